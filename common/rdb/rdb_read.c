@@ -34,14 +34,6 @@ static uint64_t load_be(const uint8_t *p, unsigned bytes)
     return value;
 }
 
-static uint64_t load_le(const uint8_t *p, unsigned bytes)
-{
-    uint64_t value = 0;
-    for (unsigned i = bytes; i-- > 0;)
-        value = value << 8 | p[i];
-    return value;
-}
-
 /* ---- numbers ---- */
 
 enum rdb_result rdb_read_byte(struct rdb_reader *r, uint8_t *value)
@@ -104,7 +96,7 @@ enum rdb_result rdb_read_double(struct rdb_reader *r, double *value)
 {
     if (r->in.len < 8)
         return too_short(r);
-    uint64_t bits = load_le(r->in.data, 8);
+    uint64_t bits = rdb_load_le(r->in.data, 8);
     memcpy(value, &bits, 8);
     slice_advance(&r->in, 8);
     return RDB_DONE;
@@ -171,7 +163,7 @@ static enum rdb_result begin_lzf(struct rdb_reader *r, struct rdb_string *s, str
 
 static int64_t integer_of(const uint8_t *p, unsigned size)
 {
-    uint64_t bits = load_le(p, size);
+    uint64_t bits = rdb_load_le(p, size);
     uint64_t sign = (uint64_t)1 << (8 * size - 1);
     return (int64_t)(bits ^ sign) - (int64_t)sign;
 }

@@ -82,3 +82,12 @@ bool rdb_string_keep(struct rdb_string *s, struct slice *value);
  * RDB_DONE. Empty strings are invalid here. */
 enum rdb_result rdb_read_block(struct rdb_reader *r, struct rdb_string *s, uint8_t **block,
                                size_t *len);
+
+/* Returns the little-endian number at p. */
+static inline uint64_t rdb_load_le(const uint8_t *p, unsigned bytes)
+{
+    uint64_t value = 0;
+    for (unsigned i = bytes; i-- > 0;)
+        value = value << 8 | p[i];
+    return value;
+}

@@ -48,13 +48,18 @@ void rdb_write_length(struct rdb_writer *w, uint64_t len)
     outbuf_append(w->out, text, size);
 }
 
+void rdb_write_le(struct outbuf *out, uint64_t value, unsigned bytes)
+{
+    uint8_t text[8];
+    store_le(text, value, 8);
+    outbuf_append(out, text, bytes);
+}
+
 void rdb_write_double(struct rdb_writer *w, double value)
 {
     uint64_t bits;
-    uint8_t bytes[8];
     memcpy(&bits, &value, 8);
-    store_le(bytes, bits, 8);
-    outbuf_append(w->out, bytes, 8);
+    rdb_write_le(w->out, bits, 8);
 }
 
 /* False: it is no integer of at most 32 bits. */

@@ -26,6 +26,8 @@ struct rdb_writer {
 
 void rdb_write_byte(struct rdb_writer *w, uint8_t value);
 void rdb_write_length(struct rdb_writer *w, uint64_t len);
+/* Appends the low bytes of value, least significant first. */
+void rdb_write_le(struct outbuf *out, uint64_t value, unsigned bytes);
 void rdb_write_double(struct rdb_writer *w, double value);
 /* At most RDB_LZF_PIECE bytes: as an integer, compressed or raw. */
 void rdb_write_string(struct rdb_writer *w, struct slice text);

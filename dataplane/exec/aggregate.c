@@ -1,36 +1,15 @@
 #include "aggregate.h"
 #include <inttypes.h>
 #include "check.h"
-#include "hash.h"
 #include "intset.h"
-#include "list.h"
 #include "listpack.h"
+#include "object_type.h"
 #include "rdb_read.h"
-#include "set.h"
-#include "xstream.h"
-#include "zset.h"
 
-void *aggregate_object_new(enum obj_type type)
-{
-    switch (type) {
-    case OBJ_HASH:
-        return hash_new();
-    case OBJ_LIST:
-        return list_new();
-    case OBJ_STREAM:
-        return xstream_new();
-    case OBJ_ZSET:
-        return zset_new();
-    default:
-        CHECK(type == OBJ_SET);
-        return set_new();
-    }
-}
-
-/* Without elements a key is gone, but for streams, which remember more than their entries. */
 static bool object_is_void(enum obj_type type, const void *object)
 {
-    return type != OBJ_STREAM && object_count(type, object) == 0;
+    const struct object_type *t = object_type(type);
+    return !(t->flags & OBJECT_KEEPS_EMPTY) && t->count(object) == 0;
 }
 
 /* Keyspace hits and misses are about keys that are read: of a command that writes, those that its
@@ -77,11 +56,14 @@ bool aggregate_find_read(struct call *c, const struct key *key, enum obj_type ty
     return find(c, key, type, 0, a);
 }
 
-/* Returns an empty hash, list, set or sorted set in a's scratch space. */
-static void *scratch_object(struct aggregate *a)
+/* Returns an empty object, in a's scratch space if its type allows, or NULL. */
+static void *fresh_object(struct aggregate *a)
 {
+    const struct object_type *t = object_type(a->type);
+    if (!t->empty_form)
+        return t->create();
     uint8_t *block = embedded_init(a->scratch, 0, sizeof(a->scratch));
-    if (a->type == OBJ_SET) {
+    if (t->empty_form == FORM_INTSET) {
         embedded_set(block, FORM_INTSET, INTSET_HEADER_BYTES);
         intset_init(block);
     } else {
@@ -98,7 +80,7 @@ bool aggregate_open(struct call *c, const struct key *key, enum obj_type type, s
     if (a->object)
         return true;
     a->fresh = true;
-    a->object = type != OBJ_STREAM ? scratch_object(a) : aggregate_object_new(type);
+    a->object = fresh_object(a);
     if (!a->object)
         reply_error(c->reply, REPLY_OOM);
     return a->object;
@@ -146,8 +128,9 @@ void aggregate_converted(struct call *c, struct aggregate *a)
 static void refit(struct call *c, struct aggregate *a)
 {
     struct embedding value;
+    const struct object_type *t = object_type(a->type);
     a->object = embedded_resolve(a->object);
-    if (a->type == OBJ_LIST && !list_should_refit(a->object))
+    if (t->should_refit && !t->should_refit(a->object))
         return;
     if (is_embedded(a->object) && !entry_is_oversized(a->entry))
         return;
@@ -280,5 +263,21 @@ bool arg_count(struct call *c, struct slice text, uint64_t *out)
     if (!arg_range(c, text, 0, INT64_MAX, "ERR value is out of range, must be positive", &value))
         return false;
     *out = (uint64_t)value;
+    return true;
+}
+
+bool arg_random_count(struct call *c, const char *option, int64_t *count, bool *has_option)
+{
+    *has_option = c->argc == 4;
+    if (!arg_range(c, c->argv[2], -INT64_MAX, INT64_MAX, NULL, count))
+        return false;
+    if (c->argc > 4 || (c->argc == 4 && !slice_equal_word(c->argv[3], option))) {
+        reply_error(c->reply, REPLY_SYNTAX);
+        return false;
+    }
+    if (*has_option && (*count < -INT64_MAX / 2 || *count > INT64_MAX / 2)) {
+        reply_error(c->reply, "ERR value is out of range");
+        return false;
+    }
     return true;
 }

@@ -56,9 +56,6 @@ void call_object_free(struct call *c, enum obj_type type, void *object);
 /* call_pace() for what types/ does at length. */
 struct pace call_pacer(struct call *c);
 
-/* An empty value of the type. NULL: out of memory. */
-void *aggregate_object_new(enum obj_type type);
-
 /* Replies with all elements of a short hash or set that is one listpack, without an array header.
  * Returns false, with no reply, for any other object. */
 bool reply_listpack_object(struct call *c, const void *object);
@@ -76,3 +73,5 @@ bool arg_range(struct call *c, struct slice text, int64_t min, int64_t max, cons
                int64_t *out);
 /* A count of elements to take: 0 … INT64_MAX. */
 bool arg_count(struct call *c, struct slice text, uint64_t *out);
+/* Parses "count [option]" after the key, as HRANDFIELD and ZRANDMEMBER have it. */
+bool arg_random_count(struct call *c, const char *option, int64_t *count, bool *has_option);

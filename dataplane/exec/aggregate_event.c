@@ -1,12 +1,5 @@
 #include "aggregate.h"
-
-static enum notify_class class_of(enum obj_type type)
-{
-    static const enum notify_class classes[OBJ_TYPES] = {
-        [OBJ_STRING] = NOTIFY_STRING, [OBJ_LIST] = NOTIFY_LIST, [OBJ_SET] = NOTIFY_SET,
-        [OBJ_ZSET] = NOTIFY_ZSET,     [OBJ_HASH] = NOTIFY_HASH, [OBJ_STREAM] = NOTIFY_STREAM};
-    return classes[type];
-}
+#include "object_type.h"
 
 bool aggregate_close_event(struct call *c, struct aggregate *a, bool changed,
                            enum notify_class class, const char *event)
@@ -33,6 +26,6 @@ bool aggregate_store_event(struct call *c, const struct key *key, enum obj_type 
     }
     if (!aggregate_store(c, key, type, object))
         return false;
-    call_notify(c, class_of(type), event, key);
+    call_notify(c, object_type(type)->events, event, key);
     return true;
 }

@@ -5,12 +5,10 @@
 #include "exec_worker.h"
 #include "metrics.h"
 #include "notify.h"
+#include "object_type.h"
 #include "repl_feed.h"
 #include "repl_log.h"
 #include "shield.h"
-#include "xstream.h"
-#include "xstream_idmp.h"
-#include "zset.h"
 
 #define FIELDS_MAX 32     /* deleted per call */
 #define HASHES_MAX 32     /* processed per lock acquisition */
@@ -113,7 +111,7 @@ static void entry_check(void *arg, const struct entry *e)
         return;
     }
     bool is_hash = entry_type(e) == OBJ_HASH;
-    int64_t first_ms = is_hash ? hash_time_first(entry_object(e)) : xstream_due_ms(entry_object(e));
+    int64_t first_ms = object_type(entry_type(e))->keyspace.due_ms(entry_object(e));
     if (is_hash && first_ms < due->now_ms &&
         (!ks_deletes_expired(due->ks) || ks_is_shielded(due->ks->shared, &key)))
         first_ms = due->now_ms + RETRY_MS;
@@ -123,15 +121,17 @@ static void entry_check(void *arg, const struct entry *e)
         next_lower(&due->next_ms, first_ms);
 }
 
-/* Every node removes a stream's idempotent IDs by its own clock, so nothing is propagated, and
- * WATCH sees no change. Returns the time at which the stream is due again. */
-static int64_t stream_expire(struct ks *ks, const struct key *key, struct xstream *s,
-                             uint32_t *deleted)
+/* For parts that every node removes by its own clock, such as a stream's idempotent IDs. Nothing is
+ * propagated, and WATCH sees no change. Returns the time at which the value is due again. */
+static int64_t local_expire(struct ks *ks, const struct key *key, const struct entry *e,
+                            uint32_t *deleted)
 {
-    int64_t before = (int64_t)xstream_mem_bytes(s);
-    *deleted += idmp_expire(s->idmp, ks->now_ms, FIELDS_MAX);
-    ks_resized(ks, key, (int64_t)xstream_mem_bytes(s) - before);
-    return xstream_due_ms(s);
+    const struct object_type *t = object_type(entry_type(e));
+    void *object = entry_object(e);
+    int64_t before = (int64_t)t->keyspace.mem_bytes(object);
+    *deleted += t->expire(object, ks->now_ms, FIELDS_MAX);
+    ks_resized(ks, key, (int64_t)t->keyspace.mem_bytes(object) - before);
+    return t->keyspace.due_ms(object);
 }
 
 /* Deletes expired parts of one value. Returns the time at which it is due again, or INT64_MAX. */
@@ -143,8 +143,8 @@ static int64_t value_expire(struct worker *w, const struct key *key, uint32_t *d
     struct entry *e = ks_find(ks, key, KS_READ_NO_STATS | KS_READ_NO_TOUCH);
     if (!e)
         return INT64_MAX;
-    if (entry_type(e) == OBJ_STREAM)
-        return stream_expire(ks, key, entry_object(e), deleted);
+    if (entry_type(e) != OBJ_HASH)
+        return local_expire(ks, key, e, deleted);
     struct hash *h = entry_object(e);
     size_t left = hash_count(h);
     uint32_t count = fields_expire(w, key, h);

@@ -10,7 +10,7 @@
 #include <stdint.h>
 #include "slice.h"
 
-/* Redis' numbers: DEBUG DIGEST and RDB use them. */
+/* Redis' numbers: DEBUG DIGEST and the scrub use them. A new type takes a free one. */
 enum obj_type {
     OBJ_STRING,
     OBJ_LIST,
@@ -19,31 +19,31 @@ enum obj_type {
     OBJ_HASH,
     OBJ_MODULE,
     OBJ_STREAM,
-    OBJ_TYPES
+    OBJ_TYPES = 16
 };
 
+/* Three bits, whose meaning depends on the type. */
 enum obj_encoding {
     ENC_INT,    /* string that is a canonical 64-bit integer */
     ENC_EMBSTR, /* string of at most 44 bytes that no in-place command has changed */
     ENC_RAW,
-    ENC_LISTPACK,
+    ENC_LISTPACK = 0,
     ENC_INTSET,
     ENC_HASHTABLE,
     ENC_QUICKLIST,
-    ENC_SKIPLIST,
-    ENC_STREAM,
-    /* Hashes of which fields have a time to live: the keyspace asks them for the first (due.c), and
-     * counts them; their number makes that cheap (HEAD_COUNTED). */
-    ENC_LISTPACK_TIMES = 12,
-    ENC_HASHTABLE_TIMES,
-    /* A stream with idempotent producers or released entries. The keyspace asks it for its first
-     * expiry too, but does not count it. */
-    ENC_STREAM_EXTENDED,
+    ENC_SKIPLIST = ENC_QUICKLIST,
+    ENC_STREAM = ENC_QUICKLIST,
+    /* A flag for aggregates whose parts expire. The keyspace asks them for their first expiry time
+     * (due.c), and counts the hashes among them. */
+    ENC_TIMES = 4,
+    ENC_LISTPACK_TIMES = ENC_LISTPACK | ENC_TIMES,
+    ENC_HASHTABLE_TIMES = ENC_HASHTABLE | ENC_TIMES,
+    ENC_STREAM_EXTENDED = ENC_STREAM | ENC_TIMES, /* has idempotent producers or released entries */
 };
 
 static inline bool encoding_has_times(enum obj_encoding enc)
 {
-    return enc >= ENC_LISTPACK_TIMES;
+    return enc & ENC_TIMES;
 }
 
 #define ENTRY_EMBED_MAX 4096 /* bytes of a string value inside the entry; above: struct bigstr */
@@ -54,8 +54,6 @@ struct bigstr;
 
 enum obj_type entry_type(const struct entry *e);
 enum obj_encoding entry_encoding(const struct entry *e);
-const char *entry_type_name(enum obj_type t);         /* "string", "list" … */
-const char *entry_encoding_name(enum obj_encoding e); /* "int", "embstr" … */
 struct slice entry_key(const struct entry *e);
 /* Unix time in ms, or EXPIRY_NONE. */
 int64_t entry_expiry_ms(const struct entry *e);

@@ -54,11 +54,11 @@ static inline bool key_move(struct key *key, struct ks_database to)
 /* What the keyspace must know of an aggregate type; index enum obj_type; strings need none. */
 struct object_ops {
     /* Frees at most budget elements; true when the object is gone. */
-    bool (*free_some)(void *object, enum obj_encoding enc, uint32_t budget);
-    /* Bytes held, sampled where large (samples 0: all). */
-    size_t (*mem_bytes)(const void *object, enum obj_encoding enc, uint32_t samples);
-    /* Elements: large ones are freed in pieces. */
-    size_t (*count)(const void *object, enum obj_encoding enc);
+    bool (*free_some)(void *object, uint32_t budget);
+    /* Bytes held outside the entry. Takes constant time. */
+    size_t (*mem_bytes)(const void *object);
+    /* The budget that freeing the whole object takes. */
+    size_t (*parts)(const void *object);
     /* When the first of its parts expires, INT64_MAX: none; asked for ENC_…_TIMES only. NULL: no
      * value of the type has such parts. */
     int64_t (*due_ms)(const void *object);
@@ -406,7 +406,7 @@ enum ks_room {
 };
 enum ks_room ks_make_room(struct ks *ks, size_t bytes);
 /* Of one key, for MEMORY USAGE. [locked] */
-size_t ks_mem_usage(struct ks *ks, const struct entry *e, uint32_t samples);
+size_t ks_mem_usage(struct ks *ks, const struct entry *e);
 
 /* ---- once per loop ---- */
 /* Begins grace periods of full (or, when idle, partial) batches and frees those whose period has

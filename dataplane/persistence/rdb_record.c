@@ -10,14 +10,6 @@
 #include "rdb_load.h"
 #include "repl_log.h"
 
-static void append_le(struct outbuf *out, uint64_t value)
-{
-    uint8_t bytes[8];
-    for (unsigned i = 0; i < sizeof(bytes); i++, value >>= 8)
-        bytes[i] = (uint8_t)value;
-    outbuf_append(out, bytes, sizeof(bytes));
-}
-
 void rdb_record_aux(struct rdb_writer *w, const char *name, const char *value)
 {
     rdb_write_byte(w, RDB_OP_AUX);
@@ -129,7 +121,7 @@ void rdb_record_key(struct worker *w, struct rdb_writer *out, const struct entry
     struct slice key = entry_key(e);
     if (entry_expiry_ms(e) != EXPIRY_NONE) {
         rdb_write_byte(out, RDB_OP_EXPIRY_MS);
-        append_le(out->out, (uint64_t)entry_expiry_ms(e));
+        rdb_write_le(out->out, (uint64_t)entry_expiry_ms(e), 8);
     }
     clock_write(w, out, e);
     rdb_write_byte(out, rdb_value_type(value));
@@ -141,13 +133,8 @@ void rdb_record_entry(struct worker *w, struct rdb_writer *out, const struct ent
 {
     out->incompressible = &w->persistence->incompressible;
     rdb_record_key(w, out, e, value);
-    if (likely_true(value->type == OBJ_STRING)) {
+    if (likely_true(value->type == OBJ_STRING))
         rdb_write_string(out, value->text);
-        return;
-    }
-    struct rdb_encoder encoder;
-    rdb_encoder_init(&encoder, value);
-    while (!rdb_encoder_step(&encoder, out, INT64_MAX))
-        continue;
-    rdb_encoder_fini(&encoder);
+    else
+        rdb_value_write(out, value);
 }

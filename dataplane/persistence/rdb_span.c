@@ -1,7 +1,7 @@
 #include "rdb_span.h"
 #include "check.h"
 #include "hot.h"
-#include "rdb_format.h"
+#include "rdb_value.h"
 
 #define DOUBLE_TEXT_MAX 252 /* larger length bytes encode NaN and the infinities */
 
@@ -67,34 +67,6 @@ static hot_inline void string_skip(struct cursor *c)
     }
 }
 
-/* The parts of a value, one letter each: s is a string, n a length, 8 that many bytes and d a
- * double as text. After * comes a count, and the remaining parts repeat that often. */
-static const char *layout_of(unsigned type)
-{
-    static const char *const layouts[] = {
-        [RDB_LIST] = "*s",
-        [RDB_SET] = "*s",
-        [RDB_ZSET] = "*sd",
-        [RDB_HASH] = "*ss",
-        [RDB_ZSET_2] = "*s8",
-        [RDB_HASH_ZIPMAP] = "s",
-        [RDB_LIST_ZIPLIST] = "s",
-        [RDB_SET_INTSET] = "s",
-        [RDB_ZSET_ZIPLIST] = "s",
-        [RDB_HASH_ZIPLIST] = "s",
-        [RDB_LIST_QUICKLIST] = "*s",
-        [RDB_HASH_LISTPACK] = "s",
-        [RDB_ZSET_LISTPACK] = "s",
-        [RDB_LIST_QUICKLIST_2] = "*ns",
-        [RDB_SET_LISTPACK] = "s",
-        [RDB_HASH_TTL] = "8*nss",
-        [RDB_HASH_LISTPACK_TTL] = "8s",
-    };
-    if (type == RDB_VALKEY_HASH_TTL)
-        return "*ss8";
-    return type < sizeof(layouts) / sizeof(layouts[0]) ? layouts[type] : NULL;
-}
-
 static void part_skip(struct cursor *c, char part)
 {
     if (part == 's') {
@@ -121,7 +93,7 @@ static void aggregate_skip(struct cursor *c, const char *layout)
 /* Returns true if the code has started a key, which is the last part of a record. */
 static bool other_skip(struct cursor *c, uint8_t code, unsigned version, uint64_t *database)
 {
-    const char *layout = layout_of(rdb_type_of(version, code));
+    const char *layout = rdb_type_layout(rdb_type_of(version, code));
     if (layout) {
         string_skip(c);
         aggregate_skip(c, layout);

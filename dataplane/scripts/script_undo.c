@@ -5,6 +5,7 @@
 #include "claim.h"
 #include "entry.h"
 #include "hash.h"
+#include "object_type.h"
 #include "object.h"
 #include "repl_feed.h"
 #include "reserve.h"
@@ -263,7 +264,7 @@ static void rebuild(struct call *c, struct script_undo *u)
 {
     void *object;
     struct entry *e;
-    MUST(object = aggregate_object_new(u->type));
+    MUST(object = object_type(u->type)->create());
     replay_undo_log(c, u, object);
     enum obj_encoding encoding = object_encoding(u->type, object);
     MUST(e = ks_entry_object(c->ks, &u->key, u->type, encoding, object, EXPIRY_NONE));

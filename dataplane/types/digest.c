@@ -6,11 +6,7 @@
 #include <stdlib.h>
 #include "bigstr.h"
 #include "check.h"
-#include "hash.h"
-#include "list.h"
-#include "set.h"
-#include "xstream.h"
-#include "zset.h"
+#include "digest_sink.h"
 
 /* One hash costs about as much as so many elements elsewhere. */
 #define SHA1_ELEMENTS 4
@@ -20,7 +16,8 @@
 
 struct digester {
     SHA_CTX context;
-    const struct pace *pace; /* of the value at hand */
+    struct digest_sink sink; /* with the pace of the current value */
+    struct digest value;     /* of that value, so far */
 };
 
 struct digester *digester_new(void)
@@ -43,7 +40,7 @@ static void sha1_add(struct digester *dg, struct slice bytes)
     while (bytes.len >= SHA1_PIECE_BYTES) {
         SHA1_Update(&dg->context, bytes.data, SHA1_PIECE_BYTES);
         bytes = slice_from(bytes.data + SHA1_PIECE_BYTES, bytes.len - SHA1_PIECE_BYTES);
-        pace_step(dg->pace, SHA1_PIECE_BYTES / SHA1_BYTES_PER_ELEMENT);
+        pace_step(dg->sink.pace, SHA1_PIECE_BYTES / SHA1_BYTES_PER_ELEMENT);
     }
     SHA1_Update(&dg->context, bytes.data, bytes.len);
 }
@@ -103,130 +100,89 @@ static void mix_string(struct digester *dg, struct digest *d, const struct entry
     size_t at = 0;
     for (struct slice piece = bigstr_peek(big, 0); piece.len > 0; piece = bigstr_peek(big, at)) {
         sha1_add(dg, piece);
-        pace_step(dg->pace, (uint32_t)(piece.len % SHA1_PIECE_BYTES) / SHA1_BYTES_PER_ELEMENT);
+        pace_step(dg->sink.pace, (uint32_t)(piece.len % SHA1_PIECE_BYTES) / SHA1_BYTES_PER_ELEMENT);
         at += piece.len;
     }
     struct digest hash = sha1_end(dg);
     digest_mix_hash(dg, d, &hash);
 }
 
-static void mix_list(struct digester *dg, struct digest *d, const void *list,
-                     const struct pace *pace)
+static struct digester *digester_of(struct digest_sink *sink)
 {
-    char text[NUMBER_TEXT_SIZE];
-    struct list_view view;
-    const struct quicklist *q = list_elements(list, &view);
-    for (struct quicklist_pos at = quicklist_seek(q, 0); at.node; at = quicklist_next(at)) {
-        digest_mix(dg, d, quicklist_get(at, text));
-        pace_step(pace, SHA1_ELEMENTS);
-    }
+    return container_from(sink, struct digester, sink);
 }
 
-static void mix_set(struct digester *dg, struct digest *d, const struct set *s,
-                    const struct pace *pace)
+static void sink_bytes(struct digest_sink *sink, struct slice bytes)
 {
-    struct set_iter it;
-    struct slice member;
-    set_iter_init(&it, s);
-    while (set_iter_next(&it, &member)) {
-        digest_xor(dg, d, member);
-        pace_step(pace, SHA1_ELEMENTS);
-    }
+    digest_mix(digester_of(sink), &digester_of(sink)->value, bytes);
+    pace_step(sink->pace, SHA1_ELEMENTS);
 }
 
-static void mix_hash(struct digester *dg, struct digest *d, const struct hash *h,
-                     const struct pace *pace)
+static void sink_number(struct digest_sink *sink, uint64_t number)
 {
-    struct hash_iter it;
-    struct hash_item item;
-    hash_iter_init(&it, h);
-    while (hash_iter_next(&it, &item)) {
-        struct digest pair = {{0}};
-        digest_mix(dg, &pair, item.field);
-        digest_mix(dg, &pair, item.value);
-        if (hash_has_times(h) && hash_time(h, item.field) != EXPIRY_NONE)
-            digest_xor(dg, &pair, slice_str("!!hexpire!!"));
-        digest_xor(dg, d, slice_from(pair.bytes, DIGEST_BYTES));
-        pace_step(pace, 5 * SHA1_ELEMENTS);
-    }
+    sink_bytes(sink, slice_from(&number, sizeof(number)));
 }
 
-static void mix_zset(struct digester *dg, struct digest *d, const struct zset *z,
-                     const struct pace *pace)
+static void sink_id(struct digest_sink *sink, struct xstream_id id)
 {
-    struct zset_iter it;
-    struct zset_item item;
+    char text[2 * NUMBER_TEXT_SIZE];
+    size_t len = format_u64(text, id.ms);
+    text[len++] = '.';
+    sink_bytes(sink, slice_from(text, len + format_u64(text + len, id.seq)));
+}
+
+static void sink_member(struct digest_sink *sink, const struct frozen_item *member)
+{
+    digest_xor(digester_of(sink), &digester_of(sink)->value, member->name);
+    pace_step(sink->pace, SHA1_ELEMENTS);
+}
+
+static void sink_field(struct digest_sink *sink, const struct frozen_item *field)
+{
+    struct digester *dg = digester_of(sink);
+    struct digest pair = {{0}};
+    digest_mix(dg, &pair, field->name);
+    digest_mix(dg, &pair, field->value);
+    if (field->expiry_ms != EXPIRY_NONE)
+        digest_xor(dg, &pair, slice_str("!!hexpire!!"));
+    digest_xor(dg, &dg->value, slice_from(pair.bytes, DIGEST_BYTES));
+    pace_step(sink->pace, 5 * SHA1_ELEMENTS);
+}
+
+static void sink_scored(struct digest_sink *sink, const struct frozen_item *member)
+{
     char text[DOUBLE_TEXT_SIZE];
-    zset_iter_init(&it, z, 0, false);
-    while (zset_iter_next(&it, &item)) {
-        struct digest pair = {{0}};
-        digest_mix(dg, &pair, item.member);
-        digest_mix(dg, &pair, slice_from(text, format_double(text, item.score)));
-        digest_xor(dg, d, slice_from(pair.bytes, DIGEST_BYTES));
-        pace_step(pace, 5 * SHA1_ELEMENTS);
-    }
+    struct slice score = slice_from(text, format_double(text, member->score));
+    sink_field(sink, &(struct frozen_item){member->name, score, {EXPIRY_NONE}});
 }
 
-static void mix_stream(struct digester *dg, struct digest *d, const struct xstream *s,
-                       const struct pace *pace)
+static struct digest entry_digest(struct digester *dg, const struct entry *e, bool with_key,
+                                  const struct pace *pace)
 {
-    struct xstream_iter it;
-    struct xstream_entry e;
-    xstream_iter_init(&it, s, XSTREAM_ID_ZERO, XSTREAM_ID_MAX, false);
-    it.pace = pace;
-    while (xstream_iter_next(&it, &e)) {
-        char id[2 * NUMBER_TEXT_SIZE];
-        struct xstream_fields fields;
-        struct xstream_field f;
-        size_t len = format_u64(id, e.id.ms);
-        id[len++] = '.';
-        len += format_u64(id + len, e.id.seq);
-        digest_mix(dg, d, slice_from(id, len));
-        xstream_fields_init(&fields, &e);
-        while (xstream_fields_next(&fields, &f)) {
-            digest_mix(dg, d, f.name);
-            digest_mix(dg, d, f.value);
-            pace_step(pace, 2 * SHA1_ELEMENTS);
-        }
-    }
-}
-
-static void mix_value(struct digester *dg, struct digest *d, const struct entry *e,
-                      const struct pace *pace)
-{
-    digest_mix_u32(dg, d, entry_type(e));
-    switch (entry_type(e)) {
-    case OBJ_STRING:
-        mix_string(dg, d, e);
-        break;
-    case OBJ_LIST:
-        mix_list(dg, d, entry_object(e), pace);
-        break;
-    case OBJ_SET:
-        mix_set(dg, d, entry_object(e), pace);
-        break;
-    case OBJ_STREAM:
-        mix_stream(dg, d, entry_object(e), pace);
-        break;
-    case OBJ_ZSET:
-        mix_zset(dg, d, entry_object(e), pace);
-        break;
-    default:
-        CHECK(entry_type(e) == OBJ_HASH);
-        mix_hash(dg, d, entry_object(e), pace);
-        break;
-    }
+    dg->sink = (struct digest_sink){.bytes = sink_bytes,
+                                    .number = sink_number,
+                                    .id = sink_id,
+                                    .scored = sink_scored,
+                                    .member = sink_member,
+                                    .field = sink_field,
+                                    .pace = pace};
+    dg->value = (struct digest){{0}};
+    if (with_key)
+        digest_mix(dg, &dg->value, entry_key(e));
+    digest_mix_u32(dg, &dg->value, entry_type(e));
+    if (entry_type(e) == OBJ_STRING)
+        mix_string(dg, &dg->value, e);
+    else
+        object_type(entry_type(e))->digest(entry_object(e), &dg->sink);
     if (entry_expiry_ms(e) != EXPIRY_NONE)
-        digest_xor(dg, d, slice_str("!!expire!!"));
+        digest_xor(dg, &dg->value, slice_str("!!expire!!"));
+    dg->sink.pace = NULL;
+    return dg->value;
 }
 
 struct digest digest_value(struct digester *dg, const struct entry *e, const struct pace *pace)
 {
-    struct digest d = {{0}};
-    dg->pace = pace;
-    mix_value(dg, &d, e, pace);
-    dg->pace = NULL;
-    return d;
+    return entry_digest(dg, e, false, pace);
 }
 
 void digest_database_begin(struct digester *dg, struct digest *all, uint32_t database)
@@ -237,11 +193,7 @@ void digest_database_begin(struct digester *dg, struct digest *all, uint32_t dat
 void digest_dataset_add(struct digester *dg, struct digest *all, const struct entry *e,
                         const struct pace *pace)
 {
-    struct digest d = {{0}};
-    dg->pace = pace;
-    digest_mix(dg, &d, entry_key(e));
-    mix_value(dg, &d, e, pace);
-    dg->pace = NULL;
+    struct digest d = entry_digest(dg, e, true, pace);
     digest_xor(dg, all, slice_from(d.bytes, DIGEST_BYTES));
 }
 

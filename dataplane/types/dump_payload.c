@@ -15,18 +15,10 @@ void dump_payload_begin(struct dump_payload *p, const struct rdb_value *v, bool 
     rdb_encoder_init(&p->encoder, v);
 }
 
-static void append_le(struct outbuf *out, uint64_t value, unsigned bytes)
-{
-    uint8_t text[8];
-    for (unsigned i = 0; i < bytes; i++, value >>= 8)
-        text[i] = (uint8_t)value;
-    outbuf_append(out, text, bytes);
-}
-
 static void footer_begin(struct dump_payload *p)
 {
     p->encoded = true;
-    append_le(&p->out, p->version, 2);
+    rdb_write_le(&p->out, p->version, 2);
     outbuf_cursor_reset(&p->out, &p->summed_to);
 }
 
@@ -62,7 +54,7 @@ bool dump_payload_step(struct dump_payload *p)
     }
     if (!sum_step(p))
         return false;
-    append_le(&p->out, p->crc, CRC_BYTES);
+    rdb_write_le(&p->out, p->crc, CRC_BYTES);
     return true;
 }
 
@@ -77,10 +69,8 @@ enum dump_verdict dump_check_step(struct dump_check *check, struct slice payload
     if (payload.len < DUMP_FOOTER_BYTES)
         return DUMP_WRONG_FOOTER;
     const uint8_t *footer = payload.data + payload.len - DUMP_FOOTER_BYTES;
-    check->version = footer[0] | (unsigned)footer[1] << 8;
-    uint64_t stated = 0;
-    for (unsigned i = CRC_BYTES; i-- > 0;)
-        stated = stated << 8 | footer[2 + i];
+    check->version = (unsigned)rdb_load_le(footer, 2);
+    uint64_t stated = rdb_load_le(footer + 2, CRC_BYTES);
     if (stated == 0 && check->version >= RDB_VERSION_TTL && check->version < RDB_VERSION_VALKEY)
         return DUMP_VALID;
     size_t left = payload.len - CRC_BYTES - check->summed;

@@ -2,10 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include "frozen_private.h"
-#include "list.h"
 #include "retire_steps.h"
 #include "slot.h"
-#include "xstream.h"
 
 #define STRIPE_BITS 12
 #define TAKEN_MAX 256        /* pieces that the owner takes from the queue in one step */
@@ -24,18 +22,11 @@ static struct stripe *stripe_of(const struct frozen_mark *mark)
     return &stripes[(uintptr_t)mark * UINT64_C(0x9e3779b97f4a7c15) >> (64 - STRIPE_BITS)];
 }
 
-/* Returns NULL for a listpack or an intset. */
+/* Returns NULL for a value that a view copies whole. */
 static struct frozen_mark *mark_of(enum obj_type type, const void *object)
 {
-    void *value = (void *)(uintptr_t)object; // NOLINT(performance-no-int-to-ptr)
-    if (type == OBJ_LIST)
-        return is_embedded(value) ? NULL : &((struct list *)value)->elements.mark;
-    if (type == OBJ_STREAM)
-        return &((struct xstream *)value)->mark;
-    struct container c = container_get(object);
-    if (c.form != FORM_TABLE)
-        return NULL;
-    return dict_mark(type == OBJ_ZSET ? ((struct zset_table *)c.body)->scores : c.body);
+    const struct frozen_ops *ops = object_type(type)->view;
+    return ops ? ops->mark(type, (void *)(uintptr_t)object) : NULL; // NOLINT(*-no-int-to-ptr)
 }
 
 /* Returns the first view of the marked value from f on, or NULL. */
@@ -189,7 +180,7 @@ void frozen_complete(struct frozen *f, const uint8_t *source)
 void frozen_note(struct frozen *f, struct slice key, struct slice value)
 {
     if (!f->notes)
-        f->notes = dict_new(f->info.type == OBJ_LIST);
+        f->notes = dict_new(value.len > 0);
     if (!f->notes || dict_put(f->notes, key, value) == DICT_NO_MEMORY)
         f->failed = true;
 }
@@ -200,16 +191,8 @@ static void copy_begin(struct frozen *f, const void *object)
 {
     void *copy = f->info.copy = object_copy(f->info.type, object, NULL);
     f->failed = !copy;
-    if (!copy)
-        return;
-    if (f->info.type == OBJ_HASH)
-        hash_iter_init(&f->fields, copy);
-    else if (f->info.type == OBJ_SET)
-        set_iter_init(&f->members, copy);
-    else if (f->info.type == OBJ_LIST)
-        f->info.items = f->left = 1;
-    else
-        zset_iter_init(&f->scores, copy, 0, false);
+    f->info.is_whole = true;
+    object_iter_init(&f->whole, f->info.type, copy, NULL);
     bytes_update(f);
 }
 
@@ -218,12 +201,7 @@ static void view_begin(struct frozen *f, void *object)
     struct stripe *stripe = stripe_of(f->mark);
     frozen_lock(f->mark);
     f->object = embedded_resolve(object);
-    if (f->info.type == OBJ_LIST)
-        frozen_list_begin(f);
-    else if (f->info.type == OBJ_STREAM)
-        frozen_stream_begin(f);
-    else
-        frozen_table_begin(f);
+    object_type(f->info.type)->view->begin(f);
     f->left = f->info.items;
     f->next = stripe->views;
     stripe->views = f;
@@ -237,8 +215,7 @@ struct frozen *frozen_open(enum obj_type type, void *object, _Atomic(int64_t) *a
     if (!f)
         return NULL;
     f->info.type = type;
-    f->info.items = object_count(type, object);
-    f->info.first_expiry_ms = type == OBJ_HASH ? hash_time_first(object) : INT64_MAX;
+    f->info.items = object_type(type)->item_count(object);
     f->account = account;
     f->last = &f->first;
     f->mark = mark_of(type, object);
@@ -258,51 +235,6 @@ const struct frozen_info *frozen_info(const struct frozen *f)
 }
 
 /* ---- reading ---- */
-
-static bool copy_next(struct frozen *f, struct frozen_item *item)
-{
-    *item = (struct frozen_item){0};
-    if (f->info.type == OBJ_LIST) {
-        if (f->left == 0)
-            return false;
-        const struct quicklist_node *n = ((struct list *)f->info.copy)->elements.head;
-        item->name = slice_from(n->data, n->bytes);
-        f->left = 0;
-        return true;
-    }
-    if (f->info.type == OBJ_SET)
-        return set_iter_next(&f->members, &item->name);
-    if (f->info.type == OBJ_ZSET) {
-        if (!zset_iter_next(&f->scores, &f->scored))
-            return false;
-        *item = (struct frozen_item){.name = f->scored.member, .score = f->scored.score};
-        return true;
-    }
-    if (!hash_iter_next(&f->fields, &f->field))
-        return false;
-    item->name = f->field.field;
-    item->value = f->field.value;
-    item->expiry_ms = hash_time(f->info.copy, item->name);
-    return true;
-}
-
-static bool is_sweeping(const struct frozen *f)
-{
-    return f->info.type == OBJ_STREAM && f->stream.sweep.phase != SWEEP_DONE;
-}
-
-static void walk(struct frozen *f)
-{
-    f->budget = FROZEN_STEP_BYTES;
-    if (is_sweeping(f))
-        frozen_groups_sweep(f);
-    else if (f->info.type == OBJ_STREAM)
-        frozen_stream_walk(f);
-    else if (f->info.type == OBJ_LIST)
-        frozen_list_walk(f);
-    else
-        frozen_table_walk(f);
-}
 
 /* Moves complete pieces from the queue to f->taken. */
 static void pieces_take(struct frozen *f)
@@ -324,19 +256,20 @@ static void pieces_take(struct frozen *f)
 static void step(struct frozen *f)
 {
     frozen_lock(f->mark);
+    f->budget = FROZEN_STEP_BYTES;
     if (!f->failed && !f->first)
-        walk(f);
+        object_type(f->info.type)->view->walk(f);
     if (!f->failed)
         pieces_take(f);
     f->ended_early = f->failed;
-    f->ended = f->failed || (f->left == 0 && !f->first && !is_sweeping(f));
+    f->ended = f->failed || (f->left == 0 && !f->first && f->sweep.phase == SWEEP_DONE);
     frozen_unlock(f->mark);
 }
 
 enum frozen_step frozen_next(struct frozen *f, struct frozen_item *item)
 {
     if (!f->mark)
-        return copy_next(f, item) ? FROZEN_ITEM : FROZEN_END;
+        return object_iter_next(&f->whole, item);
     piece_release(f->current);
     if (!f->taken && !f->ended)
         step(f);
@@ -414,9 +347,9 @@ static bool view_free_some(void *view, uint32_t budget)
 {
     struct frozen *f = view;
     enum obj_type type = f->info.type;
+    const struct frozen_ops *ops = object_type(type)->view;
     if (!pieces_free_some(&f->taken, budget) || !pieces_free_some(&f->first, budget) ||
-        (type == OBJ_LIST && !frozen_list_free_some(f, budget)) ||
-        (type == OBJ_STREAM && !frozen_stream_free_some(f, budget)) ||
+        (f->mark && ops->free_some && !ops->free_some(f, budget)) ||
         !value_free_some(type, &f->info.copy, budget) ||
         !value_free_some(type, &f->object, budget) ||
         (f->notes && !dict_free_some(f->notes, budget)))

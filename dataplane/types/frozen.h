@@ -24,11 +24,12 @@ struct ks;
 struct frozen_info {
     enum obj_type type;
     uint64_t items;          /* the number that frozen_next() returns */
-    int64_t first_expiry_ms; /* of a hash's fields; INT64_MAX if none has a TTL */
+    int64_t first_expiry_ms; /* of a hash's fields, unless is_whole; INT64_MAX if none has a TTL */
     bool has_released;       /* a stream has pending entries without a consumer */
-    /* A listpack or an intset is copied whole, and this is the copy. For a stream, this is the
-     * stream without its nodes. Its groups and producers are complete once frozen_next() has
-     * returned anything but FROZEN_AGAIN. Otherwise NULL. */
+    bool is_whole;           /* the value was copied, as a listpack or an intset is */
+    /* If is_whole is set, this is the copy. For a stream, this is the stream without its nodes.
+     * Its groups and producers are complete once frozen_next() has returned anything but
+     * FROZEN_AGAIN. Otherwise NULL. */
     void *copy;
 };
 

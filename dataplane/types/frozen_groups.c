@@ -13,7 +13,7 @@
 
 static bool is_sweeping(const struct frozen *f)
 {
-    return f->stream.sweep.phase != SWEEP_DONE;
+    return f->sweep.phase != SWEEP_DONE;
 }
 
 static bool is_new(const struct frozen *f, const void *part)
@@ -117,7 +117,7 @@ static void *name_next(struct frozen *f, const struct ordered_map *map, struct f
 static void consumers_step(struct frozen *f, const struct xstream_group *g,
                            struct xstream_group *copy)
 {
-    struct frozen_sweep *sweep = &f->stream.sweep;
+    struct frozen_sweep *sweep = &f->sweep;
     const struct xstream_consumer *consumer = name_next(f, &g->consumers, &sweep->name);
     if (consumer) {
         (void)consumer_copy(f, copy, consumer);
@@ -134,7 +134,7 @@ static void consumers_step(struct frozen *f, const struct xstream_group *g,
 static void pending_step(struct frozen *f, const struct xstream_group *g,
                          struct xstream_group *copy)
 {
-    struct frozen_sweep *sweep = &f->stream.sweep;
+    struct frozen_sweep *sweep = &f->sweep;
     struct ordered_pos at = ordered_map_seek(&g->pending, xstream_key(sweep->next_id));
     for (; at.leaf && !f->failed; at = ordered_next(at), f->budget -= PART_COST) {
         sweep->next_id = xstream_key_id(ordered_row(at)->key);
@@ -149,7 +149,7 @@ static void pending_step(struct frozen *f, const struct xstream_group *g,
 
 static void group_step(struct frozen *f, const struct xstream *s)
 {
-    struct frozen_sweep *sweep = &f->stream.sweep;
+    struct frozen_sweep *sweep = &f->sweep;
     const struct xstream_group *g = ordered_map_find(&s->groups, name_key(&sweep->group));
     struct xstream_group *copy = g ? group_copy(f, g) : NULL;
     if (!copy) { /* the command that deleted the group has copied its parts */
@@ -164,7 +164,7 @@ static void group_step(struct frozen *f, const struct xstream *s)
 
 static void producers_step(struct frozen *f, const struct xstream *s)
 {
-    struct frozen_sweep *sweep = &f->stream.sweep;
+    struct frozen_sweep *sweep = &f->sweep;
     const struct xstream *copy = f->info.copy;
     const struct idmp_producer *p =
         copy->idmp ? name_next(f, &s->idmp->producers, &sweep->name) : NULL;
@@ -176,7 +176,7 @@ static void producers_step(struct frozen *f, const struct xstream *s)
 
 void frozen_groups_sweep(struct frozen *f)
 {
-    struct frozen_sweep *sweep = &f->stream.sweep;
+    struct frozen_sweep *sweep = &f->sweep;
     const struct xstream *s = f->object;
     for (; is_sweeping(f) && f->budget > 0 && !f->failed; f->budget -= PART_COST) {
         if (sweep->phase == SWEEP_GROUP)

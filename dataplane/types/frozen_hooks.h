@@ -11,6 +11,9 @@
 #include "ordered_map.h"
 #include "xstream_node.h"
 
+/* For struct object_type. The first is for hashes, sets and sorted sets. */
+extern const struct frozen_ops frozen_table_ops, frozen_list_ops, frozen_stream_ops;
+
 void frozen_lock(const struct frozen_mark *mark);
 void frozen_unlock(const struct frozen_mark *mark);
 

@@ -32,14 +32,18 @@ static struct frozen_item item_of(const struct quicklist_node *n)
     return (struct frozen_item){.name = slice_from(n->data, n->bytes), .plain = n->plain};
 }
 
-void frozen_list_begin(struct frozen *f)
+static struct frozen_mark *mark_of(enum obj_type type, void *object)
+{
+    return is_embedded(object) ? NULL : &((struct list *)object)->elements.mark;
+}
+
+static void begin(struct frozen *f)
 {
     const struct list *list = f->object;
-    f->info.items = list_node_count(list);
     f->list.next = list->elements.head;
 }
 
-void frozen_list_walk(struct frozen *f)
+static void walk(struct frozen *f)
 {
     while (f->left > 0 && f->budget > 0 && !f->failed) {
         const struct quicklist_node *n = f->list.next;
@@ -95,7 +99,7 @@ void frozen_list_save(const struct frozen_mark *mark, struct quicklist_node *n,
     frozen_unlock(mark);
 }
 
-bool frozen_list_free_some(struct frozen *f, uint32_t budget)
+static bool free_some(struct frozen *f, uint32_t budget)
 {
     struct dict_item item;
     struct node_note note;
@@ -114,3 +118,5 @@ bool frozen_list_free_some(struct frozen *f, uint32_t budget)
     }
     return false;
 }
+
+const struct frozen_ops frozen_list_ops = {mark_of, begin, walk, free_some};

@@ -1,11 +1,6 @@
 /* What the files of the frozen views share. Unless noted, all of it is under the value's lock. */
 #pragma once
-#include "dict.h"
-#include "frozen.h"
-#include "frozen_hooks.h"
-#include "hash.h"
-#include "set.h"
-#include "zset.h"
+#include "object_type.h"
 
 /* Work under the lock in one step: bytes copied, plus ITEM_COST for each item. */
 #define FROZEN_STEP_BYTES 16384
@@ -60,12 +55,10 @@ struct frozen {
         struct {
             struct xstream_id next_id, last_id; /* of the unread nodes */
             struct ordered_map saved;           /* pieces by node ID */
-            struct frozen_sweep sweep;
         } stream;
-        struct hash_iter fields; /* these three iterate over a copy */
-        struct set_iter members;
-        struct zset_iter scores;
+        struct object_iter whole; /* over info.copy */
     };
+    struct frozen_sweep sweep;
 
     size_t kept_bytes; /* of pieces, stream.saved and an orphaned value */
     _Atomic(int64_t) bytes;
@@ -74,10 +67,6 @@ struct frozen {
     /* The owner's, without the lock. */
     struct frozen_piece *taken, *current;
     bool ended, ended_early;
-    union {
-        struct hash_item field;
-        struct zset_item scored;
-    };
 };
 
 /* ---- frozen.c ---- */
@@ -102,18 +91,15 @@ void frozen_complete(struct frozen *f, const uint8_t *source);
 /* Adds or replaces a note. Fails the view when out of memory. */
 void frozen_note(struct frozen *f, struct slice key, struct slice value);
 
-/* ---- by type ----
- * begin() records the initial position. walk() queues items until f->budget is used up. free_some()
- * runs after the view is closed, and returns true when nothing is left to free. */
-void frozen_table_begin(struct frozen *f);
-void frozen_table_walk(struct frozen *f);
+/* ---- by type ---- */
+struct frozen_ops {
+    /* Returns the value's mark, or NULL if a view copies it whole. */
+    struct frozen_mark *(*mark)(enum obj_type type, void *object);
+    void (*begin)(struct frozen *f); /* records the initial position */
+    void (*walk)(struct frozen *f);  /* queues items until f->budget is used up */
+    /* Runs after the view is closed. Returns true when nothing is left to free. May be NULL. */
+    bool (*free_some)(struct frozen *f, uint32_t budget);
+};
 
-void frozen_list_begin(struct frozen *f);
-void frozen_list_walk(struct frozen *f);
-bool frozen_list_free_some(struct frozen *f, uint32_t budget);
-
-void frozen_stream_begin(struct frozen *f);
-void frozen_stream_walk(struct frozen *f);
-bool frozen_stream_free_some(struct frozen *f, uint32_t budget);
 /* Copies groups and producers to info.copy until f->budget is used up. */
 void frozen_groups_sweep(struct frozen *f);

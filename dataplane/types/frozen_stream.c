@@ -28,18 +28,22 @@ static struct xstream *head_copy(const struct xstream *s)
     return copy;
 }
 
-void frozen_stream_begin(struct frozen *f)
+static struct frozen_mark *mark_of(enum obj_type type, void *object)
+{
+    return &((struct xstream *)object)->mark;
+}
+
+static void begin(struct frozen *f)
 {
     struct xstream *s = f->object;
     struct ordered_pos last = ordered_map_last(&s->nodes);
-    f->info.items = s->nodes.count;
     f->info.has_released = s->released > 0;
     f->info.copy = head_copy(s);
     f->failed = !f->info.copy;
     if (last.leaf)
         f->stream.last_id = xstream_key_id(ordered_row(last)->key);
     ordered_map_init(&f->stream.saved, false, &f->kept_bytes);
-    f->stream.sweep.phase = SWEEP_GROUP;
+    f->sweep.phase = SWEEP_GROUP;
     if (s->idmp)
         s->idmp->mark = &s->mark;
 }
@@ -78,8 +82,12 @@ static void node_read(struct frozen *f)
     (void)xstream_id_increment(&f->stream.next_id);
 }
 
-void frozen_stream_walk(struct frozen *f)
+static void walk(struct frozen *f)
 {
+    if (f->sweep.phase != SWEEP_DONE) {
+        frozen_groups_sweep(f);
+        return;
+    }
     while (f->left > 0 && f->budget > 0 && !f->failed)
         node_read(f);
 }
@@ -107,13 +115,15 @@ void frozen_stream_save(const struct frozen_mark *mark, struct xstream_id id, co
     frozen_unlock(mark);
 }
 
-bool frozen_stream_free_some(struct frozen *f, uint32_t budget)
+static bool free_some(struct frozen *f, uint32_t budget)
 {
     struct ordered_row row;
-    free(f->stream.sweep.group.bytes);
-    free(f->stream.sweep.name.bytes);
-    f->stream.sweep = (struct frozen_sweep){0};
+    free(f->sweep.group.bytes);
+    free(f->sweep.name.bytes);
+    f->sweep = (struct frozen_sweep){0};
     for (; budget > 0 && ordered_map_pop(&f->stream.saved, &row); budget--)
         frozen_piece_free(f, row.value);
     return f->stream.saved.count == 0;
 }
+
+const struct frozen_ops frozen_stream_ops = {mark_of, begin, walk, free_some};

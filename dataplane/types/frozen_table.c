@@ -14,8 +14,18 @@ static const struct dict *dict_of(const struct frozen *f)
     return f->info.type == OBJ_ZSET ? ((const struct zset_table *)body)->scores : body;
 }
 
-void frozen_table_begin(struct frozen *f)
+static struct frozen_mark *mark_of(enum obj_type type, void *object)
 {
+    struct container c = container_get(object);
+    if (c.form != FORM_TABLE)
+        return NULL;
+    return dict_mark(type == OBJ_ZSET ? ((struct zset_table *)c.body)->scores : c.body);
+}
+
+static void begin(struct frozen *f)
+{
+    if (f->info.type == OBJ_HASH)
+        f->info.first_expiry_ms = hash_time_first(f->object);
     if (f->info.type == OBJ_ZSET)
         f->member = ((const struct zset_table *)zset_body(f->object))->order.tail;
 }
@@ -61,7 +71,7 @@ static void member_read(struct frozen *f)
         frozen_read(f, &(struct frozen_item){.name = skiplist_member(n), .score = n->score});
 }
 
-void frozen_table_walk(struct frozen *f)
+static void walk(struct frozen *f)
 {
     while (f->left > 0 && f->budget > 0 && !f->failed) {
         if (f->info.type == OBJ_ZSET) {
@@ -73,6 +83,8 @@ void frozen_table_walk(struct frozen *f)
         CHECK(f->cursor != 0 || f->left == 0 || f->failed);
     }
 }
+
+const struct frozen_ops frozen_table_ops = {mark_of, begin, walk, NULL};
 
 /* ---- writers ---- */
 

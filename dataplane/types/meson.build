@@ -3,9 +3,11 @@ inc_types = include_directories('.')
 types_needs = [common_dep, keyspace_dep, crypto, cc.find_library('m')]
 types_lib = static_library('types',
   'bits.c', 'dict.c', 'digest.c', 'dump_payload.c', 'geo.c', 'hash.c', 'hash_ttl.c', 'hll.c', 'intset.c', 'list.c', 'listpack.c', 'listpack_pairs.c', 'object.c', 'quicklist.c',
-  'rdb_decode.c', 'rdb_encode.c', 'rdb_hash.c', 'rdb_walk.c', 'rdb_zset.c', 'set.c',
-  'ordered_map.c', 'rdb_stream.c', 'rdb_stream_encode.c', 'xstream.c', 'xstream_group.c', 'xstream_idmp.c', 'xstream_node.c', 'object_defrag.c',
-  'frozen.c', 'frozen_groups.c', 'frozen_list.c', 'frozen_stream.c', 'frozen_table.c', 'rdb_frozen.c',
+  'rdb_decode.c', 'rdb_encode.c', 'rdb_hash.c', 'rdb_walk.c', 'set.c',
+  'ordered_map.c', 'rdb_stream.c', 'rdb_stream_encode.c', 'xstream.c', 'xstream_group.c', 'xstream_idmp.c', 'xstream_node.c',
+  'frozen.c', 'frozen_groups.c', 'frozen_list.c', 'frozen_stream.c', 'frozen_table.c',
+  'command_sink.c', 'object_types.c', 'hash_type.c', 'list_type.c', 'set_type.c', 'zset_type.c',
+  'xstream_type.c', 'xstream_commands.c', 'xstream_defrag.c',
   'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
   include_directories: inc_types,
   dependencies: types_needs)

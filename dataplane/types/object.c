@@ -1,195 +1,47 @@
 #include "object.h"
 #include "compat.h"
 #include "config.h"
-#include "check.h"
-#include "frozen_hooks.h"
-#include "hash.h"
 #include "intset.h"
-#include "list.h"
-#include "listpack.h"
-#include "set.h"
-#include "xstream.h"
-#include "zset.h"
+#include "object_defrag.h"
+#include "object_type.h"
 
-static bool hash_op_free_some(void *object, enum obj_encoding enc, uint32_t budget)
+const char *object_type_name(unsigned type)
 {
-    return frozen_adopt(OBJ_HASH, object) || hash_free_some(object, budget);
+    if (type == OBJ_STRING)
+        return "string";
+    return type < OBJ_TYPES && object_ops[type] ? object_type(type)->name : NULL;
 }
-
-static size_t hash_op_mem_bytes(const void *object, enum obj_encoding enc, uint32_t samples)
-{
-    return hash_mem_bytes(object);
-}
-
-static size_t hash_op_count(const void *object, enum obj_encoding enc)
-{
-    return hash_count(object);
-}
-
-static int64_t hash_op_due_ms(const void *object)
-{
-    return hash_time_first(object);
-}
-
-static bool list_op_free_some(void *object, enum obj_encoding enc, uint32_t budget)
-{
-    return frozen_adopt(OBJ_LIST, object) || list_free_some(object, budget);
-}
-
-static size_t list_op_mem_bytes(const void *object, enum obj_encoding enc, uint32_t samples)
-{
-    return list_mem_bytes(object);
-}
-
-/* Lists are freed node by node, so that is what counts as large. */
-static size_t list_op_count(const void *object, enum obj_encoding enc)
-{
-    return list_node_count(object);
-}
-
-static bool set_op_free_some(void *object, enum obj_encoding enc, uint32_t budget)
-{
-    return frozen_adopt(OBJ_SET, object) || set_free_some(object, budget);
-}
-
-static size_t set_op_mem_bytes(const void *object, enum obj_encoding enc, uint32_t samples)
-{
-    return set_mem_bytes(object);
-}
-
-static size_t set_op_count(const void *object, enum obj_encoding enc)
-{
-    return set_count(object);
-}
-
-static bool zset_op_free_some(void *object, enum obj_encoding enc, uint32_t budget)
-{
-    return frozen_adopt(OBJ_ZSET, object) || zset_free_some(object, budget);
-}
-
-static size_t zset_op_mem_bytes(const void *object, enum obj_encoding enc, uint32_t samples)
-{
-    return zset_mem_bytes(object);
-}
-
-static size_t zset_op_count(const void *object, enum obj_encoding enc)
-{
-    return zset_count(object);
-}
-
-static bool stream_op_free_some(void *object, enum obj_encoding enc, uint32_t budget)
-{
-    return frozen_adopt(OBJ_STREAM, object) || xstream_free_some(object, budget);
-}
-
-static size_t stream_op_mem_bytes(const void *object, enum obj_encoding enc, uint32_t samples)
-{
-    return xstream_mem_bytes(object);
-}
-
-static size_t stream_op_count(const void *object, enum obj_encoding enc)
-{
-    return xstream_parts(object);
-}
-
-static int64_t stream_op_due_ms(const void *object)
-{
-    return xstream_due_ms(object);
-}
-
-static const struct object_ops hash_ops = {hash_op_free_some, hash_op_mem_bytes, hash_op_count,
-                                           hash_op_due_ms};
-static const struct object_ops list_ops = {list_op_free_some, list_op_mem_bytes, list_op_count, NULL};
-static const struct object_ops set_ops = {set_op_free_some, set_op_mem_bytes, set_op_count, NULL};
-static const struct object_ops zset_ops = {zset_op_free_some, zset_op_mem_bytes, zset_op_count, NULL};
-
-static const struct object_ops stream_ops = {stream_op_free_some, stream_op_mem_bytes,
-                                             stream_op_count, stream_op_due_ms};
-
-const struct object_ops *const object_ops[OBJ_TYPES] = {
-    [OBJ_HASH] = &hash_ops,     [OBJ_LIST] = &list_ops, [OBJ_SET] = &set_ops,
-    [OBJ_STREAM] = &stream_ops, [OBJ_ZSET] = &zset_ops,
-};
 
 size_t object_count(enum obj_type type, const void *object)
 {
-    switch (type) {
-    case OBJ_HASH:
-        return hash_count(object);
-    case OBJ_LIST:
-        return list_count(object);
-    case OBJ_ZSET:
-        return zset_count(object);
-    case OBJ_STREAM:
-        return ((const struct xstream *)object)->length;
-    default:
-        CHECK(type == OBJ_SET);
-        return set_count(object);
-    }
+    return object_type(type)->count(object);
 }
 
 size_t object_mem_bytes(enum obj_type type, const void *object)
 {
-    switch (type) {
-    case OBJ_HASH:
-        return hash_mem_bytes(object);
-    case OBJ_LIST:
-        return list_mem_bytes(object);
-    case OBJ_ZSET:
-        return zset_mem_bytes(object);
-    case OBJ_STREAM:
-        return xstream_mem_bytes(object);
-    default:
-        CHECK(type == OBJ_SET);
-        return set_mem_bytes(object);
-    }
+    return object_type(type)->keyspace.mem_bytes(object);
 }
 
 enum obj_encoding object_encoding(enum obj_type type, const void *object)
 {
-    switch (type) {
-    case OBJ_HASH:
-        return hash_encoding(object);
-    case OBJ_LIST:
-        return list_encoding(object);
-    case OBJ_ZSET:
-        return zset_encoding(object);
-    case OBJ_STREAM:
-        return xstream_is_extended(object) ? ENC_STREAM_EXTENDED : ENC_STREAM;
-    default:
-        CHECK(type == OBJ_SET);
-        return set_encoding(object);
-    }
+    return object_type(type)->encoding(object);
 }
 
 const char *object_encoding_name(enum obj_type type, enum obj_encoding encoding)
 {
-    if (encoding == ENC_LISTPACK && !compat(COMPAT_LISTPACK_NAME))
-        encoding = type == OBJ_LIST ? ENC_QUICKLIST : type == OBJ_SET ? ENC_HASHTABLE : encoding;
-    return entry_encoding_name(encoding);
+    if (type != OBJ_STRING)
+        return object_type(type)->encoding_name(encoding);
+    return encoding == ENC_INT ? "int" : encoding == ENC_EMBSTR ? "embstr" : "raw";
 }
 
 void *object_copy(enum obj_type type, const void *object, const struct pace *pace)
 {
-    switch (type) {
-    case OBJ_HASH:
-        return hash_copy(object, pace);
-    case OBJ_LIST:
-        return list_copy(object, pace);
-    case OBJ_ZSET:
-        return zset_copy(object, pace);
-    case OBJ_STREAM:
-        return xstream_copy(object, pace);
-    default:
-        CHECK(type == OBJ_SET);
-        return set_copy(object, pace);
-    }
+    return object_type(type)->copy(object, pace);
 }
 
 bool object_free_some(enum obj_type type, void *object, uint32_t budget)
 {
-    CHECK(object_ops[type]);
-    return object_ops[type]->free_some(object, ENC_RAW, budget);
+    return object_type(type)->keyspace.free_some(object, budget);
 }
 
 void object_free(enum obj_type type, void *object)
@@ -197,23 +49,25 @@ void object_free(enum obj_type type, void *object)
     CHECK(object_free_some(type, object, UINT32_MAX));
 }
 
-bool object_embedding(enum obj_type type, const void *object, struct embedding *value)
+bool container_block(const void *object, struct embedding *value)
 {
-    struct container c;
-    if (type == OBJ_HASH || type == OBJ_SET || type == OBJ_ZSET)
-        c = container_get(object);
-    else if (type == OBJ_LIST && list_listpack(object))
-        c = (struct container){.body = (void *)list_listpack(object), .form = FORM_LISTPACK};
-    else
-        return false;
+    struct container c = container_get(object);
     if (c.form == FORM_TABLE || c.times_at != 0)
         return false;
-    size_t bytes = c.form == FORM_INTSET ? intset_bytes(c.body) : listpack_bytes(c.body);
-    *value = (struct embedding){.type = type,
-                                .encoding = object_encoding(type, object),
-                                .form = c.form,
-                                .block = {c.body, bytes}};
-    return bytes <= EMBEDDED_BYTES_MAX;
+    value->form = c.form;
+    value->block =
+        slice_from(c.body, c.form == FORM_INTSET ? intset_bytes(c.body) : listpack_bytes(c.body));
+    return true;
+}
+
+bool object_embedding(enum obj_type type, const void *object, struct embedding *value)
+{
+    const struct object_type *t = object_type(type);
+    *value = (struct embedding){.type = type};
+    if (!t->block || !t->block(object, value))
+        return false;
+    value->encoding = t->encoding(object);
+    return value->block.len <= EMBEDDED_BYTES_MAX;
 }
 
 struct entry *object_entry_new(struct ks *ks, const struct key *key, enum obj_type type,
@@ -229,6 +83,36 @@ struct entry *object_entry_new(struct ks *ks, const struct key *key, enum obj_ty
     }
     return e;
 }
+
+void *object_relocate_plain(void *object, struct mover *m)
+{
+    return mover_copy(m, object);
+}
+
+bool container_move_parts(void *object, struct mover_cursor *cursor, struct mover *m)
+{
+    struct container *c = object;
+    if (c->form != FORM_TABLE) {
+        c->body = mover_move(m, c->body);
+        return true;
+    }
+    struct dict *dict = c->body;
+    bool done = dict_defrag(&dict, NULL, cursor, m);
+    c->body = dict;
+    return done;
+}
+
+static void *relocate(enum obj_type type, void *object, struct mover *m)
+{
+    return frozen_has_view(type, object) ? NULL : object_type(type)->relocate(object, m);
+}
+
+static bool move_parts(enum obj_type type, void *object, struct mover_cursor *c, struct mover *m)
+{
+    return frozen_has_view(type, object) || object_type(type)->move_parts(object, c, m);
+}
+
+const struct defrag_ops object_defrag_ops = {relocate, move_parts};
 
 struct type_limits type_limits_of(const struct config *config)
 {

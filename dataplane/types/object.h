@@ -1,4 +1,4 @@
-/* What the keyspace needs of aggregates (struct object_ops), and the limits that decide their
+/* Operations on an aggregate of any type (object_type.h), and the limits that decide their
  * encodings.
  *
  * An object is small and fixed in place; what grows hangs off it. It knows its encoding, and its
@@ -22,10 +22,11 @@ struct type_limits {
 struct config;
 struct type_limits type_limits_of(const struct config *config);
 
-/* For keyspace_new(): one row per enum obj_type; NULL for strings and modules. */
+/* For keyspace_new(): by enum obj_type; NULL for strings and unused numbers. */
 extern const struct object_ops *const object_ops[OBJ_TYPES];
 
-/* The same without going through the table, and the encoding. */
+/* Returns the name that TYPE replies, or NULL if no type has this number. */
+const char *object_type_name(unsigned type);
 size_t object_count(enum obj_type type, const void *object);
 size_t object_mem_bytes(enum obj_type type, const void *object);
 enum obj_encoding object_encoding(enum obj_type type, const void *object);

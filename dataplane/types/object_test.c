@@ -7,7 +7,7 @@
 #include "hash.h"
 #include "keyhash.h"
 #include "list.h"
-#include "object.h"
+#include "object_type.h"
 #include "set.h"
 
 static const struct type_limits limits = {.hash_listpack_entries = 8,
@@ -40,10 +40,9 @@ static void test_large_objects_are_freed_in_pieces(void **state)
     for (size_t t = 0; t < count_of(types); t++) {
         const struct object_ops *ops = object_ops[types[t]];
         void *object = object_of(types[t], 1000);
-        enum obj_encoding enc = object_encoding(types[t], object);
-        assert_true(ops->count(object, enc) >= 500);
+        assert_true(ops->parts(object) >= 500);
         unsigned calls = 1;
-        while (!ops->free_some(object, enc, 50))
+        while (!ops->free_some(object, 50))
             calls++;
         assert_in_range(calls, 10, 40);
     }
@@ -54,7 +53,7 @@ static void test_small_objects_are_freed_at_once(void **state)
     for (size_t t = 0; t < count_of(types); t++) {
         void *object = object_of(types[t], 5);
         assert_int_equal(object_count(types[t], object), 5);
-        assert_true(object_ops[types[t]]->free_some(object, object_encoding(types[t], object), 16));
+        assert_true(object_ops[types[t]]->free_some(object, 16));
     }
 }
 
@@ -79,6 +78,39 @@ static void test_strings_and_later_types_have_no_row(void **state)
     assert_null(object_ops[OBJ_MODULE]);
 }
 
+static void test_names(void **state)
+{
+    assert_string_equal(object_type_name(OBJ_STRING), "string");
+    assert_string_equal(object_type_name(OBJ_ZSET), "zset");
+    assert_string_equal(object_type_name(OBJ_STREAM), "stream");
+    assert_null(object_type_name(OBJ_MODULE));
+    assert_null(object_type_name(UINT8_MAX));
+    assert_string_equal(object_encoding_name(OBJ_STRING, ENC_INT), "int");
+    assert_string_equal(object_encoding_name(OBJ_STRING, ENC_EMBSTR), "embstr");
+    assert_string_equal(object_encoding_name(OBJ_HASH, ENC_HASHTABLE_TIMES), "hashtable");
+    assert_string_equal(object_encoding_name(OBJ_STREAM, ENC_STREAM_EXTENDED), "stream");
+}
+
+/* The compiler rejects a member that is left out, but not one that is set to NULL. */
+static void test_required_operations_are_not_null(void **state)
+{
+    unsigned count = 0;
+    for (enum obj_type type = 0; type < OBJ_TYPES; type++) {
+        if (!object_ops[type])
+            continue;
+        const struct object_type *t = object_type(type);
+        assert_true(t->keyspace.free_some && t->keyspace.mem_bytes && t->keyspace.parts);
+        assert_true(t->name && t->events && t->encoding_name && t->encoding);
+        assert_true(t->create && t->copy && t->count && t->item_count && t->next);
+        assert_true(t->relocate && t->move_parts && t->rdb_kind && t->rdb_write && t->rdb_loader);
+        assert_true(t->digest && t->digest_bytes_per_cost && t->commands);
+        assert_true(!t->keyspace.due_ms || t->expire || type == OBJ_HASH);
+        assert_true(!t->empty_form || t->block);
+        count++;
+    }
+    assert_true(count >= 5);
+}
+
 int main(void)
 {
     key_hash_seed_set(45);
@@ -87,6 +119,8 @@ int main(void)
         cmocka_unit_test(test_small_objects_are_freed_at_once),
         cmocka_unit_test(test_size_is_tracked_and_copies_have_the_same),
         cmocka_unit_test(test_strings_and_later_types_have_no_row),
+        cmocka_unit_test(test_names),
+        cmocka_unit_test(test_required_operations_are_not_null),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

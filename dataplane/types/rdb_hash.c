@@ -1,54 +1,37 @@
 #include "rdb_hash.h"
-#include <stdlib.h>
+#include "listpack_pairs.h"
 
-/* Cost of a field against the reader's budget, in addition to its bytes. A listpack adds
- * FIELD_COST_COMPACT per existing field, because an insertion searches it linearly. */
-#define FIELD_COST 192
-#define FIELD_COST_COMPACT 8
-
-static uint64_t load_le(const uint8_t bytes[8])
-{
-    uint64_t value = 0;
-    for (unsigned i = 8; i-- > 0;)
-        value = value << 8 | bytes[i];
-    return value;
-}
+/* The additional cost of a field that may have a TTL. A listpack adds TTL_COST_COMPACT per existing
+ * field, because the TTLs are searched linearly too. */
+#define TTL_COST 64
+#define TTL_COST_COMPACT 4
 
 static enum rdb_result read_time(struct rdb_reader *r, uint64_t *value)
 {
     uint8_t bytes[8];
     enum rdb_result result = rdb_read_raw(r, bytes, sizeof(bytes));
     if (result == RDB_DONE)
-        *value = load_le(bytes);
+        *value = rdb_load_le(bytes, 8);
     return result;
 }
 
-/* Adds a field. An expiry time above HASH_TIME_MAX is clamped. */
-static enum rdb_result field_add(struct rdb_decoder *d, struct rdb_reader *r, struct slice field,
-                                 struct slice value, int64_t when_ms)
+/* An expiry time above HASH_TIME_MAX is clamped. */
+static enum rdb_result ttl_set(struct rdb_decoder *d, struct slice field, int64_t when_ms)
 {
-    struct hash *h = d->object;
-    r->budget -= FIELD_COST;
-    if (hash_is_compact(h))
-        r->budget -= FIELD_COST_COMPACT * (int64_t)hash_count(h);
-    switch (hash_set(h, field, value, &d->limits)) {
-    case HASH_ADDED:
-        break;
-    case HASH_UPDATED:
-        return RDB_INVALID;
-    default:
-        return RDB_NO_MEMORY;
-    }
     if (when_ms > HASH_TIME_MAX)
         when_ms = HASH_TIME_MAX;
-    bool done = when_ms == EXPIRY_NONE || hash_time_set(h, field, when_ms, &d->limits);
+    bool done = when_ms == EXPIRY_NONE || hash_time_set(d->object, field, when_ms, &d->limits);
     return done ? RDB_DONE : RDB_NO_MEMORY;
 }
 
-static enum rdb_result invalid_empty(struct rdb_decoder *d)
+/* Adds the field that rdb_read_element() has read. */
+static enum rdb_result field_add(struct rdb_decoder *d, struct rdb_reader *r, int64_t when_ms)
 {
-    d->empty = true;
-    return RDB_INVALID;
+    r->budget -= TTL_COST;
+    if (hash_is_compact(d->object))
+        r->budget -= TTL_COST_COMPACT * (int64_t)hash_count(d->object);
+    enum rdb_result result = rdb_decoder_add(d, r, d->field, d->timed.value);
+    return result == RDB_DONE ? ttl_set(d, d->field, when_ms) : result;
 }
 
 /* Reads the earliest expiry time, the base of the relative times, unless it is already known. */
@@ -64,38 +47,6 @@ static enum rdb_result read_base(struct rdb_decoder *d, struct rdb_reader *r)
 }
 
 /* ---- formats with a field count ---- */
-
-static enum rdb_result read_count(struct rdb_decoder *d, struct rdb_reader *r)
-{
-    if (d->counted)
-        return RDB_DONE;
-    enum rdb_result result = rdb_read_length(r, &d->left);
-    if (result != RDB_DONE)
-        return result;
-    if (d->left == 0)
-        return invalid_empty(d);
-    d->object = hash_new();
-    if (!d->object ||
-        (d->left > (uint64_t)d->limits.hash_listpack_entries && !hash_convert(d->object)))
-        return RDB_NO_MEMORY;
-    d->counted = true;
-    return RDB_DONE;
-}
-
-/* Reads a field into d->field and its value into d->timed.value. */
-static enum rdb_result read_pair(struct rdb_decoder *d, struct rdb_reader *r)
-{
-    enum rdb_result result = RDB_DONE;
-    if (!d->has_field)
-        result = rdb_read_string(r, &d->first, &d->field);
-    if (result != RDB_DONE)
-        return result;
-    result = rdb_read_string(r, &d->second, &d->timed.value);
-    d->has_field = result == RDB_MORE || result == RDB_PAUSE;
-    if (d->has_field && !rdb_string_keep(&d->first, &d->field))
-        return RDB_NO_MEMORY;
-    return result;
-}
 
 static bool when_of(const struct rdb_timed *t, uint64_t time, int64_t *when_ms)
 {
@@ -115,19 +66,18 @@ static enum rdb_result read_field(struct rdb_decoder *d, struct rdb_reader *r)
     if (result != RDB_DONE)
         return result;
     t->has_time = true;
-    result = read_pair(d, r);
+    result = rdb_read_element(d, r, &t->value);
     if (result != RDB_DONE)
         return result;
     t->has_time = false;
     int64_t when_ms;
-    return when_of(t, t->time, &when_ms) ? field_add(d, r, d->field, t->value, when_ms)
-                                         : RDB_INVALID;
+    return when_of(t, t->time, &when_ms) ? field_add(d, r, when_ms) : RDB_INVALID;
 }
 
 static enum rdb_result read_field_valkey(struct rdb_decoder *d, struct rdb_reader *r)
 {
     struct rdb_timed *t = &d->timed;
-    enum rdb_result result = t->has_value ? RDB_DONE : read_pair(d, r);
+    enum rdb_result result = t->has_value ? RDB_DONE : rdb_read_element(d, r, &t->value);
     if (result != RDB_DONE)
         return result;
     result = read_time(r, &t->time);
@@ -138,148 +88,112 @@ static enum rdb_result read_field_valkey(struct rdb_decoder *d, struct rdb_reade
     if (result != RDB_DONE)
         return result;
     int64_t when_ms = (int64_t)t->time;
-    return when_ms >= EXPIRY_NONE ? field_add(d, r, d->field, t->value, when_ms) : RDB_INVALID;
+    return when_ms >= EXPIRY_NONE ? field_add(d, r, when_ms) : RDB_INVALID;
 }
 
-static enum rdb_result read_fields(struct rdb_decoder *d, struct rdb_reader *r,
-                                   enum rdb_result (*read)(struct rdb_decoder *d,
-                                                           struct rdb_reader *r))
+static enum rdb_result read_counted(struct rdb_decoder *d, struct rdb_reader *r)
 {
-    enum rdb_result result = read_count(d, r);
-    while (result == RDB_DONE && d->left > 0) {
-        if (r->budget <= 0)
-            return RDB_PAUSE;
-        result = read(d, r);
-        d->left -= result == RDB_DONE;
-    }
-    return result;
-}
-
-enum rdb_result rdb_hash_read_counted(struct rdb_decoder *d, struct rdb_reader *r)
-{
-    enum rdb_result result = read_base(d, r);
-    return result == RDB_DONE ? read_fields(d, r, read_field) : result;
-}
-
-enum rdb_result rdb_hash_read_counted_early(struct rdb_decoder *d, struct rdb_reader *r)
-{
-    return read_fields(d, r, read_field);
-}
-
-enum rdb_result rdb_hash_read_valkey(struct rdb_decoder *d, struct rdb_reader *r)
-{
-    return read_fields(d, r, read_field_valkey);
+    enum rdb_result result = d->row->type == RDB_HASH_TTL ? read_base(d, r) : RDB_DONE;
+    rdb_read_fn read = d->row->type == RDB_VALKEY_HASH_TTL ? read_field_valkey : read_field;
+    return result == RDB_DONE ? rdb_read_items(d, r, read) : result;
 }
 
 /* ---- listpack formats ---- */
 
-static enum rdb_result walk_field(struct rdb_decoder *d, struct rdb_reader *r, bool *end)
+static enum rdb_result read_triples(struct rdb_decoder *d, struct rdb_reader *r)
 {
-    char text[3][NUMBER_TEXT_SIZE];
-    struct slice parts[3];
-    int64_t when_ms;
-    for (unsigned i = 0; i < 3; i++) {
-        enum rdb_walk_result found = rdb_walk_next(&d->walk, &parts[i], text[i]);
-        *end = found == RDB_WALK_END && i == 0;
-        if (*end)
-            return RDB_DONE;
-        if (found != RDB_WALK_ELEMENT)
-            return RDB_INVALID;
-    }
-    if (!parse_i64(parts[2], &when_ms) || when_ms < 0)
+    enum rdb_result result = d->row->type == RDB_HASH_LISTPACK_TTL ? read_base(d, r) : RDB_DONE;
+    return result == RDB_DONE ? rdb_read_compact(d, r) : result;
+}
+
+static enum rdb_result load_add(struct rdb_decoder *d, struct slice field, struct slice value)
+{
+    char text[NUMBER_TEXT_SIZE];
+    struct slice time;
+    int64_t when_ms = 0;
+    if (d->row->read == read_triples && (rdb_walk_next(&d->walk, &time, text) != RDB_WALK_ELEMENT ||
+                                         !parse_i64(time, &when_ms) || when_ms < 0))
         return RDB_INVALID;
-    return field_add(d, r, parts[0], parts[1], when_ms > 0 ? when_ms : EXPIRY_NONE);
+    enum hash_result result = hash_set(d->object, field, value, &d->limits);
+    if (result != HASH_ADDED)
+        return result == HASH_UPDATED ? RDB_INVALID : RDB_NO_MEMORY;
+    return when_ms > 0 ? ttl_set(d, field, when_ms) : RDB_DONE;
 }
 
-enum rdb_result rdb_hash_read_compact_early(struct rdb_decoder *d, struct rdb_reader *r)
+static bool load_expect(struct rdb_decoder *d, uint64_t count)
 {
-    if (!d->counted) {
-        size_t len;
-        enum rdb_result result = rdb_read_block(r, &d->first, &d->blob, &len);
-        if (result != RDB_DONE)
-            return result;
-        if (!rdb_walk_init(&d->walk, RDB_WALK_LISTPACK, slice_from(d->blob, len)))
-            return RDB_INVALID;
-        d->object = hash_new();
-        if (!d->object)
-            return RDB_NO_MEMORY;
-        d->counted = true;
-    }
-    for (bool end = false; !end;) {
-        if (r->budget <= 0)
-            return RDB_PAUSE;
-        enum rdb_result result = walk_field(d, r, &end);
-        if (result != RDB_DONE)
-            return result;
-    }
-    return hash_count(d->object) > 0 ? RDB_DONE : invalid_empty(d);
+    return count <= (uint64_t)d->limits.hash_listpack_entries || hash_convert(d->object);
 }
 
-enum rdb_result rdb_hash_read_compact(struct rdb_decoder *d, struct rdb_reader *r)
+static enum rdb_result load_compact(struct rdb_decoder *d, size_t len)
 {
-    enum rdb_result result = read_base(d, r);
-    return result == RDB_DONE ? rdb_hash_read_compact_early(d, r) : result;
+    if (d->row->type != RDB_HASH_LISTPACK)
+        return rdb_decoder_begin(d, 0);
+    if (!rdb_decoder_pairs_fit(d, len, d->limits.hash_listpack_entries))
+        return rdb_decoder_begin(d, UINT64_MAX);
+    return listpack_pairs_validate(slice_from(d->blob, len)) ? rdb_decoder_adopt(d) : RDB_INVALID;
 }
+
+#define WITH_TTLS "a hash whose fields expire"
+
+static const struct rdb_row rows[] = {
+    {RDB_HASH, "a hash", "*ss", rdb_read_counted, 0},
+    {RDB_HASH_ZIPMAP, "a hash as a zipmap", "s", rdb_read_compact, RDB_WALK_ZIPMAP},
+    {RDB_HASH_ZIPLIST, "a hash as a ziplist", "s", rdb_read_compact, RDB_WALK_ZIPLIST},
+    {RDB_HASH_LISTPACK, "a hash as a listpack", "s", rdb_read_compact, RDB_WALK_LISTPACK},
+    {RDB_HASH_TTL_EARLY, WITH_TTLS, NULL, read_counted, 0},
+    {RDB_HASH_LISTPACK_TTL_EARLY, WITH_TTLS, NULL, read_triples, RDB_WALK_LISTPACK},
+    {RDB_HASH_TTL, WITH_TTLS, "8*nss", read_counted, 0},
+    {RDB_HASH_LISTPACK_TTL, WITH_TTLS, "8s", read_triples, RDB_WALK_LISTPACK},
+    {RDB_VALKEY_HASH_TTL, WITH_TTLS, "*ss8", read_counted, 0},
+    {0},
+};
+
+const struct rdb_loader rdb_hash_loader = {.rows = rows,
+                                           .add = load_add,
+                                           .expect = load_expect,
+                                           .compact = load_compact,
+                                           .pairs = true,
+                                           .unique = true};
 
 /* ---- writing ---- */
 
-uint8_t rdb_hash_type(enum rdb_dialect dialect)
+#define VALKEY_TYPE (RDB_VALKEY_HASH_TTL & UINT8_MAX)
+
+static int64_t first_expiry_ms(const struct rdb_value *v)
 {
-    static const uint8_t types[] = {[RDB_FOR_REDIS] = RDB_HASH_TTL,
-                                    [RDB_FOR_VALKEY] = RDB_VALKEY_HASH_TTL & UINT8_MAX,
-                                    [RDB_FOR_ALL] = RDB_HASH};
-    return types[dialect];
+    return v->frozen ? frozen_info(v->frozen)->first_expiry_ms : hash_time_first(v->object);
 }
 
-unsigned rdb_hash_version(enum rdb_dialect dialect)
+struct rdb_kind rdb_hash_kind(const struct rdb_value *v)
 {
-    static const unsigned versions[] = {[RDB_FOR_REDIS] = RDB_VERSION_TTL,
-                                        [RDB_FOR_VALKEY] = RDB_VERSION_VALKEY,
-                                        [RDB_FOR_ALL] = RDB_VERSION_WRITTEN};
-    return versions[dialect];
+    static const struct rdb_kind with_ttls[] = {
+        [RDB_FOR_REDIS] = {RDB_HASH_TTL, RDB_VERSION_TTL},
+        [RDB_FOR_VALKEY] = {VALKEY_TYPE, RDB_VERSION_VALKEY},
+        [RDB_FOR_ALL] = {RDB_HASH, RDB_VERSION_WRITTEN}};
+    if (v->frozen ? first_expiry_ms(v) != INT64_MAX : hash_has_times(v->object))
+        return with_ttls[v->dialect];
+    bool is_compact = !v->frozen && hash_is_compact(v->object);
+    return (struct rdb_kind){is_compact ? RDB_HASH_LISTPACK : RDB_HASH, RDB_VERSION_WRITTEN};
 }
 
-void rdb_hash_write_time(struct rdb_writer *w, int64_t when_ms)
-{
-    for (unsigned i = 0; i < 8; i++)
-        rdb_write_byte(w, (uint8_t)((uint64_t)when_ms >> (8 * i)));
-}
-
-void rdb_hash_write_offset(struct rdb_writer *w, int64_t when_ms, int64_t first_ms)
-{
-    rdb_write_length(w, when_ms == EXPIRY_NONE ? 0 : (uint64_t)(when_ms - first_ms) + 1);
-}
-
-/* The expiry time follows the value, so each call first completes the previous field. */
-static bool next_for_valkey(struct rdb_encoder *e, struct rdb_writer *w)
+bool rdb_hash_write(struct rdb_encoder *e, struct rdb_writer *w)
 {
     _Static_assert(EXPIRY_NONE == -1, "Valkey's value for a field without a TTL");
-    const struct hash *h = e->value.object;
-    if (e->started) {
-        rdb_hash_write_time(w, hash_time(h, e->pair.field));
-    } else {
-        rdb_write_length(w, hash_count(h));
-        hash_iter_init(&e->fields, h);
-    }
-    return hash_iter_next(&e->fields, &e->pair);
-}
-
-static bool next_for_redis(struct rdb_encoder *e, struct rdb_writer *w)
-{
-    const struct hash *h = e->value.object;
-    int64_t first_ms = hash_time_first(h);
-    if (!e->started) {
-        rdb_hash_write_time(w, first_ms);
-        rdb_write_length(w, hash_count(h));
-        hash_iter_init(&e->fields, h);
-    }
-    if (!hash_iter_next(&e->fields, &e->pair))
-        return false;
-    rdb_hash_write_offset(w, hash_time(h, e->pair.field), first_ms);
+    if (e->type == RDB_HASH_LISTPACK)
+        return rdb_encoder_block(e);
+    int64_t first_ms = e->type == RDB_HASH_TTL ? first_expiry_ms(&e->value) : 0;
+    if (e->type == RDB_HASH_TTL && !e->started)
+        rdb_write_le(w->out, (uint64_t)first_ms, 8);
+    if (e->type == VALKEY_TYPE && e->has_item) /* of the previous field */
+        rdb_write_le(w->out, (uint64_t)e->item.expiry_ms, 8);
+    bool more = rdb_encoder_next(e, w);
+    if (!e->has_item)
+        return more;
+    int64_t when_ms = e->item.expiry_ms;
+    if (e->type == RDB_HASH_TTL)
+        rdb_write_length(w, when_ms == EXPIRY_NONE ? 0 : (uint64_t)(when_ms - first_ms) + 1);
+    rdb_encoder_push(e, e->item.name);
+    rdb_encoder_push(e, e->item.value);
     return true;
-}
-
-bool rdb_hash_next(struct rdb_encoder *e, struct rdb_writer *w)
-{
-    return e->value.dialect == RDB_FOR_VALKEY ? next_for_valkey(e, w) : next_for_redis(e, w);
 }

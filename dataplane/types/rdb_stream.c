@@ -1,7 +1,7 @@
 #include "rdb_stream.h"
 #include <stdlib.h>
 #include "check.h"
-#include "rdb_value.h"
+#include "rdb_loader.h"
 #include "xstream_idmp.h"
 
 /* What pending entries cost, in terms of the budget; and elements of a node that are looked at. */
@@ -16,14 +16,6 @@ static struct xstream_id id_load(const uint8_t *p)
         id.seq = id.seq << 8 | p[8 + i];
     }
     return id;
-}
-
-static int64_t time_load(const uint8_t *p)
-{
-    uint64_t value = 0;
-    for (unsigned i = 8; i-- > 0;)
-        value = value << 8 | p[i];
-    return (int64_t)value;
 }
 
 enum {
@@ -246,7 +238,7 @@ static enum rdb_result read_group_pending(struct rdb_decoder *d, struct rdb_read
     struct xstream_nack *nack = xstream_nack_new(d->object, sd->group, id, NULL);
     if (!nack)
         return RDB_NO_MEMORY;
-    nack->delivered_ms = time_load(sd->raw + RDB_STREAM_ID_BYTES);
+    nack->delivered_ms = (int64_t)rdb_load_le(sd->raw + RDB_STREAM_ID_BYTES, 8);
     nack->deliveries = sd->numbers[0];
     r->budget -= PENDING_COST;
     sd->has_raw = false;
@@ -293,8 +285,8 @@ static enum rdb_result read_consumer_head(struct rdb_decoder *d, struct rdb_read
     if (result != RDB_DONE)
         return result;
     sd->has_raw = false;
-    sd->consumer->seen_ms = time_load(sd->raw);
-    sd->consumer->active_ms = time_load(sd->raw + (sd->version >= 3 ? 8 : 0));
+    sd->consumer->seen_ms = (int64_t)rdb_load_le(sd->raw, 8);
+    sd->consumer->active_ms = (int64_t)rdb_load_le(sd->raw + (sd->version >= 3 ? 8 : 0), 8);
     sd->left = sd->numbers[0];
     sd->due = READ_CONSUMER_PENDING;
     return RDB_DONE;
@@ -474,10 +466,10 @@ static enum rdb_result (*const steps[READ_STEPS])(struct rdb_decoder *d, struct 
     [READ_END] = read_end,
 };
 
-enum rdb_result rdb_stream_read(struct rdb_decoder *d, struct rdb_reader *r, unsigned version)
+static enum rdb_result stream_read(struct rdb_decoder *d, struct rdb_reader *r)
 {
     enum rdb_result result = RDB_DONE;
-    d->stream.version = version;
+    d->stream.version = 1 + (unsigned)(d->row - rdb_stream_loader.rows);
     while (result == RDB_DONE && d->stream.due < READ_STEPS) {
         if (r->budget <= 0)
             return RDB_PAUSE;
@@ -485,3 +477,15 @@ enum rdb_result rdb_stream_read(struct rdb_decoder *d, struct rdb_reader *r, uns
     }
     return result;
 }
+
+/* In the order of their versions. */
+static const struct rdb_row rows[] = {
+    {RDB_STREAM_LISTPACKS, "a stream of Redis 5", NULL, stream_read, 0},
+    {RDB_STREAM_LISTPACKS_2, "a stream", NULL, stream_read, 0},
+    {RDB_STREAM_LISTPACKS_3, "a stream of Redis 7.2", NULL, stream_read, 0},
+    {RDB_STREAM_LISTPACKS_4, "a stream of Redis 8.6", NULL, stream_read, 0},
+    {RDB_STREAM_LISTPACKS_5, "a stream with entries released by XNACK", NULL, stream_read, 0},
+    {0},
+};
+
+const struct rdb_loader rdb_stream_loader = {.rows = rows};

@@ -12,37 +12,23 @@
  * If an extended stream is written as version 2, for a reader that knows no later one, it loses its
  * idempotency state, and its released entries go to the consumer with the empty name. */
 #pragma once
+#include "object_type.h"
 #include "rdb_read.h"
 #include "rdb_write.h"
 #include "xstream.h"
-
-struct rdb_decoder;
 
 #define RDB_STREAM_ID_BYTES 16
 
 struct rdb_stream_encoder {
     uint8_t due;
-    uint8_t type; /* the type byte; the caller sets it before the first step */
+    uint8_t type; /* the type byte */
     struct ordered_pos at, group, consumer;
     const struct idmp_record *record;
     uint8_t id[RDB_STREAM_ID_BYTES];
 };
-/* Returns the earliest type that holds all of the stream's state. */
-uint8_t rdb_stream_type(const struct xstream *s);
-/* Returns the RDB version that introduced such a type. */
-unsigned rdb_stream_version(uint8_t type);
-/* Writes numbers, then says which texts follow them (at most two, perhaps none). False: nothing is
- * left. */
-struct rdb_stream_texts {
-    struct slice texts[2];
-    unsigned count;
-};
-bool rdb_stream_next(struct rdb_stream_encoder *e, const struct xstream *s, struct rdb_writer *w,
-                     struct rdb_stream_texts *out);
-/* For a caller that writes the count and the nodes itself: returns the text of a node's ID, and
- * makes rdb_stream_next() continue after the nodes. */
-struct slice rdb_stream_node_id(struct rdb_stream_encoder *e, struct xstream_id id);
-void rdb_stream_skip_nodes(struct rdb_stream_encoder *e);
+/* The type is the earliest that holds all of the stream's state, unless it is for Valkey. */
+struct rdb_kind rdb_stream_kind(const struct rdb_value *v);
+bool rdb_stream_write(struct rdb_encoder *out, struct rdb_writer *w);
 
 struct rdb_stream_decoder {
     uint8_t due;
@@ -58,5 +44,4 @@ struct rdb_stream_decoder {
     struct slice pid, iid; /* kept in the decoder's first and second string */
     uint8_t raw[RDB_STREAM_ID_BYTES + 8];
 };
-/* Version 1 to 5; as rdb_decoder_step(). */
-enum rdb_result rdb_stream_read(struct rdb_decoder *d, struct rdb_reader *r, unsigned version);
+extern const struct rdb_loader rdb_stream_loader;

@@ -1,5 +1,5 @@
 #include "rdb_stream.h"
-#include "rdb_format.h"
+#include "rdb_value.h"
 #include "xstream_idmp.h"
 
 /* Pending entries that are written at once. */
@@ -14,7 +14,6 @@ static void id_store(uint8_t *p, struct xstream_id id)
 }
 
 enum {
-    WRITE_COUNT,
     WRITE_NODE,
     WRITE_HEAD,
     WRITE_GROUP,
@@ -33,19 +32,15 @@ enum {
     WRITE_DONE
 };
 
-uint8_t rdb_stream_type(const struct xstream *s)
-{
-    if (s->released > 0)
-        return RDB_STREAM_LISTPACKS_5;
-    return xstream_uses_idmp(s) ? RDB_STREAM_LISTPACKS_4 : RDB_STREAM_LISTPACKS_2;
-}
-
-unsigned rdb_stream_version(uint8_t type)
+struct rdb_kind rdb_stream_kind(const struct rdb_value *v)
 {
     enum { VERSION_REDIS_8_6 = 13, VERSION_REDIS_8_8 = 14 };
-    if (type == RDB_STREAM_LISTPACKS_5)
-        return VERSION_REDIS_8_8;
-    return type == RDB_STREAM_LISTPACKS_4 ? VERSION_REDIS_8_6 : RDB_VERSION_WRITTEN;
+    const struct xstream *s = v->object;
+    bool has_released = v->frozen ? frozen_info(v->frozen)->has_released : s->released > 0;
+    if (v->dialect == RDB_FOR_VALKEY || !(has_released || xstream_uses_idmp(s)))
+        return (struct rdb_kind){RDB_STREAM_LISTPACKS_2, RDB_VERSION_WRITTEN};
+    return has_released ? (struct rdb_kind){RDB_STREAM_LISTPACKS_5, VERSION_REDIS_8_8}
+                        : (struct rdb_kind){RDB_STREAM_LISTPACKS_4, VERSION_REDIS_8_6};
 }
 
 static void write_id(struct rdb_writer *w, struct xstream_id id)
@@ -56,10 +51,7 @@ static void write_id(struct rdb_writer *w, struct xstream_id id)
 
 static void write_time(struct rdb_writer *w, int64_t ms)
 {
-    uint8_t bytes[8];
-    for (unsigned i = 0; i < 8; i++)
-        bytes[i] = (uint8_t)((uint64_t)ms >> (8 * i));
-    outbuf_append(w->out, bytes, sizeof(bytes));
+    rdb_write_le(w->out, (uint64_t)ms, 8);
 }
 
 static void write_head(const struct xstream *s, struct rdb_writer *w)
@@ -100,33 +92,23 @@ static void write_released(struct rdb_stream_encoder *e, struct rdb_writer *w,
     }
 }
 
-static void push(struct rdb_stream_texts *out, const void *data, size_t len)
+static void push(struct rdb_encoder *out, const void *data, size_t len)
 {
-    out->texts[out->count++] = slice_from(data, len);
+    rdb_encoder_push(out, slice_from(data, len));
 }
 
-struct slice rdb_stream_node_id(struct rdb_stream_encoder *e, struct xstream_id id)
+static bool next_node(struct rdb_stream_encoder *e, struct rdb_writer *w, struct rdb_encoder *out)
 {
-    id_store(e->id, id);
-    return slice_from(e->id, sizeof(e->id));
-}
-
-void rdb_stream_skip_nodes(struct rdb_stream_encoder *e)
-{
-    e->due = WRITE_HEAD;
-}
-
-static void next_node(struct rdb_stream_encoder *e, struct rdb_stream_texts *out)
-{
-    if (!e->at.leaf) {
+    if (!rdb_encoder_next(out, w)) {
         e->due = WRITE_HEAD;
-        return;
+        return !out->value.frozen || !frozen_failed(out->value.frozen);
     }
-    const struct ordered_row *row = ordered_row(e->at);
-    id_store(e->id, xstream_key_id(row->key));
-    push(out, e->id, sizeof(e->id));
-    push(out, row->value, listpack_bytes(row->value));
-    e->at = ordered_next(e->at);
+    if (out->has_item) {
+        id_store(e->id, out->item.id);
+        push(out, e->id, sizeof(e->id));
+        rdb_encoder_push(out, out->item.name);
+    }
+    return true;
 }
 
 static const struct xstream_consumer *nameless_consumer(const struct xstream_group *g)
@@ -187,7 +169,7 @@ static void consumers_end(struct rdb_stream_encoder *e, struct rdb_writer *w)
 }
 
 static void next_of_group(struct rdb_stream_encoder *e, struct rdb_writer *w,
-                          struct rdb_stream_texts *out)
+                          struct rdb_encoder *out)
 {
     const struct xstream_group *g = ordered_row(e->group)->value;
     switch (e->due) {
@@ -211,7 +193,7 @@ static void next_of_group(struct rdb_stream_encoder *e, struct rdb_writer *w,
 }
 
 static void next_of_consumer(struct rdb_stream_encoder *e, struct rdb_writer *w,
-                             struct rdb_stream_texts *out)
+                             struct rdb_encoder *out)
 {
     if (!e->consumer.leaf) {
         consumers_end(e, w);
@@ -256,7 +238,7 @@ static void producers_begin(struct rdb_stream_encoder *e, const struct xstream *
 }
 
 static void next_of_producer(struct rdb_stream_encoder *e, const struct xstream *s,
-                             struct rdb_writer *w, struct rdb_stream_texts *out)
+                             struct rdb_writer *w, struct rdb_encoder *out)
 {
     if (!e->at.leaf) {
         rdb_write_length(w, s->idmp ? s->idmp->added : 0);
@@ -289,19 +271,14 @@ static void next_of_producer(struct rdb_stream_encoder *e, const struct xstream 
     }
 }
 
-bool rdb_stream_next(struct rdb_stream_encoder *e, const struct xstream *s, struct rdb_writer *w,
-                     struct rdb_stream_texts *out)
+bool rdb_stream_write(struct rdb_encoder *out, struct rdb_writer *w)
 {
-    out->count = 0;
+    struct rdb_stream_encoder *e = &out->stream;
+    const struct xstream *s = out->value.object;
+    e->type = out->type;
     switch (e->due) {
-    case WRITE_COUNT:
-        rdb_write_length(w, s->nodes.count);
-        e->at = ordered_map_first(&s->nodes);
-        e->due = WRITE_NODE;
-        return true;
     case WRITE_NODE:
-        next_node(e, out);
-        return true;
+        return next_node(e, w, out);
     case WRITE_HEAD:
         write_head(s, w);
         e->group = ordered_map_first(&s->groups);

@@ -150,7 +150,8 @@ static void streams_of_redis_8(void **state)
         const struct idmp_record *record = idmp_find(s->idmp, slice_str("p"), slice_str("i"));
         assert_true(record && record->id.ms == 1 && record->id.seq == 2);
         assert_int_equal(s->idmp->added, 3);
-        assert_int_equal(rdb_stream_type(s), RDB_STREAM_LISTPACKS_4);
+        assert_int_equal(rdb_value_type(&(struct rdb_value){.type = OBJ_STREAM, .object = s}),
+                         RDB_STREAM_LISTPACKS_4);
         xstream_free(s);
         free(b.data);
     }

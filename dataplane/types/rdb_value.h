@@ -9,19 +9,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include "bigstr.h"
-#include "dict.h"
-#include "entry.h"
-#include "frozen.h"
-#include "hash.h"
-#include "object.h"
+#include "object_type.h"
 #include "quicklist.h"
 #include "rdb_format.h"
 #include "rdb_read.h"
 #include "rdb_stream.h"
 #include "rdb_walk.h"
 #include "rdb_write.h"
-#include "set.h"
-#include "zset.h"
 
 /* One value outside the keyspace. */
 struct rdb_value {
@@ -46,6 +40,10 @@ uint8_t rdb_value_type(const struct rdb_value *v);
 /* The version of RDB that has this type: RDB_VERSION_WRITTEN but for hashes whose fields have
  * times. */
 unsigned rdb_value_version(const struct rdb_value *v);
+/* Returns true if RDB_FOR_ALL omits a part of the value, which omitted_commands() then writes. */
+bool rdb_value_is_lossy(const struct rdb_value *v);
+/* Writes a small value, without its type byte, in one step. */
+void rdb_value_write(struct rdb_writer *w, const struct rdb_value *v);
 
 /* A string to be written: its bytes, those of a large string, or a listpack's frame around them. */
 struct rdb_text {
@@ -61,14 +59,11 @@ struct rdb_encoder {
     unsigned text_count, text_at;
     bool started, in_long;
     struct rdb_long_string text;
-    const struct quicklist_node *node;
-    struct set_iter items;
-    struct zset_iter members;
-    double score; /* of the member written last */
-    struct hash_iter fields;
-    struct hash_item pair;
+    bool (*write)(struct rdb_encoder *e, struct rdb_writer *w);
     struct rdb_stream_encoder stream;
-    struct frozen_item item; /* of value.frozen */
+    struct object_iter items;
+    struct frozen_item item;
+    uint8_t type; /* rdb_value_type() */
     bool has_item, pauses;
 };
 
@@ -78,9 +73,19 @@ bool rdb_encoder_step(struct rdb_encoder *e, struct rdb_writer *w, int64_t budge
 /* Ends it at any time. */
 void rdb_encoder_fini(struct rdb_encoder *e);
 
-/* ---- decoding ---- */
+/* For the types' rdb_write(). Queues a string, which must last until the next call of that. */
+static inline struct rdb_text *rdb_encoder_push(struct rdb_encoder *e, struct slice body)
+{
+    e->texts[e->text_count] = (struct rdb_text){.body = body};
+    return &e->texts[e->text_count++];
+}
+/* Reads the next item into e->item, after writing the number of items in the first call. Returns
+ * false at the end. e->has_item is also false if a view needs another step. */
+bool rdb_encoder_next(struct rdb_encoder *e, struct rdb_writer *w);
+/* Is rdb_write() for an object that is written as its block. */
+bool rdb_encoder_block(struct rdb_encoder *e);
 
-struct rdb_row;
+/* ---- decoding ---- */
 
 /* A hash with times, on the way (rdb_hash.c). */
 struct rdb_timed {
@@ -91,11 +96,13 @@ struct rdb_timed {
 
 struct rdb_decoder {
     const struct rdb_row *row; /* how its type is read */
+    const struct rdb_loader *loader;
+    enum obj_type type;
     struct type_limits limits;
     struct rdb_string first, second; /* element or field, value */
     struct slice field;              /* of a pair whose value is still to come */
     /* Reads the second half of a pair that is not a string. */
-    enum rdb_result (*second_read)(struct rdb_decoder *d, struct rdb_reader *r, struct slice *b);
+    enum rdb_result (*score_read)(struct rdb_reader *r, double *score);
     double score; /* what it read */
     struct slice text;
     struct bigstr *big;
@@ -114,6 +121,8 @@ struct rdb_decoder {
 /* Whether it is one that some server writes, so that rdb_decoder_what() says what; perhaps none
  * that is read here. */
 bool rdb_type_is_known(unsigned type);
+/* Returns the layout of an aggregate's format (struct rdb_row), or NULL. */
+const char *rdb_type_layout(unsigned type);
 /* type: rdb_type_of() the type byte, whatever it is. */
 void rdb_decoder_init(struct rdb_decoder *d, unsigned type, const struct type_limits *limits);
 /* Goes on until the value is complete (RDB_DONE) or cannot go on; the reader's budget bounds one

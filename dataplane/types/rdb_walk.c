@@ -1,4 +1,5 @@
 #include "rdb_walk.h"
+#include "rdb_read.h"
 #include "check.h"
 #include "intset.h"
 #include "listpack.h"
@@ -28,18 +29,10 @@ enum {
 
 #define ZIPMAP_LONG 254
 
-static uint64_t load_le(const uint8_t *p, unsigned bytes)
-{
-    uint64_t value = 0;
-    for (unsigned i = bytes; i-- > 0;)
-        value = value << 8 | p[i];
-    return value;
-}
-
 static int64_t load_signed(const uint8_t *p, unsigned bytes)
 {
     uint64_t sign = (uint64_t)1 << (8 * bytes - 1);
-    return (int64_t)((load_le(p, bytes) ^ sign) - sign);
+    return (int64_t)((rdb_load_le(p, bytes) ^ sign) - sign);
 }
 
 /* Where the closing byte stands. */
@@ -68,7 +61,7 @@ enum rdb_walk_result rdb_walk_listpack(struct rdb_walk *w, const uint8_t **eleme
 {
     const uint8_t *p = w->blob.data + w->at;
     if (w->at == end_of(w)) {
-        uint64_t stored = load_le(w->blob.data + 4, 2);
+        uint64_t stored = rdb_load_le(w->blob.data + 4, 2);
         return stored == COUNT_UNKNOWN || stored == w->count ? RDB_WALK_END : RDB_WALK_INVALID;
     }
     size_t size = listpack_entry_check(p, end_of(w) - w->at);
@@ -94,14 +87,14 @@ static enum rdb_walk_result listpack_step(struct rdb_walk *w, struct slice *elem
 static bool ziplist_start(struct rdb_walk *w)
 {
     w->at = ZIPLIST_HEADER_BYTES;
-    return w->blob.len > ZIPLIST_HEADER_BYTES && load_le(w->blob.data, 4) == w->blob.len;
+    return w->blob.len > ZIPLIST_HEADER_BYTES && rdb_load_le(w->blob.data, 4) == w->blob.len;
 }
 
 static enum rdb_walk_result ziplist_end(const struct rdb_walk *w)
 {
-    uint64_t stored = load_le(w->blob.data + ZIPLIST_COUNT_AT, 2);
+    uint64_t stored = rdb_load_le(w->blob.data + ZIPLIST_COUNT_AT, 2);
     bool count_right = stored == COUNT_UNKNOWN || stored == w->count;
-    bool tail_right = w->count == 0 || load_le(w->blob.data + ZIPLIST_TAIL_AT, 4) == w->last_at;
+    bool tail_right = w->count == 0 || rdb_load_le(w->blob.data + ZIPLIST_TAIL_AT, 4) == w->last_at;
     return count_right && tail_right ? RDB_WALK_END : RDB_WALK_INVALID;
 }
 
@@ -113,7 +106,7 @@ static size_t ziplist_previous(const struct rdb_walk *w)
         return p[0] == w->last_size ? 1 : 0;
     if (p[0] != PREVIOUS_LONG || end_of(w) - w->at < 5)
         return 0;
-    return load_le(p + 1, 4) == w->last_size ? 5 : 0;
+    return rdb_load_le(p + 1, 4) == w->last_size ? 5 : 0;
 }
 
 /* The length of an integer's data; -1: not an integer. */
@@ -206,7 +199,7 @@ static enum rdb_walk_result zipmap_step(struct rdb_walk *w, struct slice *elemen
     /* In front of a value Redis takes END for the mark of a long one. */
     if ((p[0] == END && !is_value) || head > room)
         return RDB_WALK_INVALID;
-    size_t len = is_long ? load_le(p + 1, 4) : p[0];
+    size_t len = is_long ? rdb_load_le(p + 1, 4) : p[0];
     size_t unused = is_value ? p[head - 1] : 0;
     if (len + unused > room - head)
         return RDB_WALK_INVALID;
@@ -222,7 +215,7 @@ static bool intset_start(struct rdb_walk *w)
     w->at = 0;
     if (w->blob.len < INTSET_HEADER_BYTES)
         return false;
-    uint64_t width = load_le(w->blob.data, 4), count = load_le(w->blob.data + 4, 4);
+    uint64_t width = rdb_load_le(w->blob.data, 4), count = rdb_load_le(w->blob.data + 4, 4);
     if (width != 2 && width != 4 && width != 8)
         return false;
     return w->blob.len - INTSET_HEADER_BYTES == count * width;

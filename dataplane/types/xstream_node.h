@@ -39,6 +39,15 @@ static inline bool xstream_id_is_zero(struct xstream_id id)
     return id.ms == 0 && id.seq == 0;
 }
 
+#define XSTREAM_ID_TEXT_SIZE 48
+/* Formats an ID as commands and replies have it. */
+static inline struct slice xstream_id_text(char text[XSTREAM_ID_TEXT_SIZE], struct xstream_id id)
+{
+    size_t len = format_u64(text, id.ms);
+    text[len++] = '-';
+    return slice_from(text, len + format_u64(text + len, id.seq));
+}
+
 /* The next id, the one before; false: there is none, and it has become the first, or the last. */
 bool xstream_id_increment(struct xstream_id *id);
 bool xstream_id_decrement(struct xstream_id *id);

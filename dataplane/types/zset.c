@@ -96,15 +96,10 @@ static bool is_compact(const struct zset *z)
     return container_get(z).form == FORM_LISTPACK;
 }
 
-struct zset *zset_from_listpack(uint8_t *lp)
-{
-    return container_new(lp, FORM_LISTPACK);
-}
-
 struct zset *zset_new(void)
 {
     uint8_t *lp = listpack_new();
-    struct zset *z = lp ? zset_from_listpack(lp) : NULL;
+    struct zset *z = lp ? container_new(lp, FORM_LISTPACK) : NULL;
     if (!z)
         free(lp);
     return z;

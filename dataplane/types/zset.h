@@ -34,9 +34,6 @@ struct zset_item {
 
 /* NULL: no memory. */
 struct zset *zset_new(void);
-/* Over bytes that were validated (listpack_pairs.h, compact_is_sorted()); takes lp over. NULL: no
- * memory, lp is kept. */
-struct zset *zset_from_listpack(uint8_t *lp);
 void zset_free(struct zset *z);
 bool zset_free_some(struct zset *z, uint32_t budget);
 

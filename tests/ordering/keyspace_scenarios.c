@@ -317,7 +317,7 @@ static int aggregate_get(struct ks *ks)
     return value;
 }
 
-static size_t no_bytes(const void *object, enum obj_encoding enc, uint32_t samples)
+static size_t no_bytes(const void *object)
 {
     return 0;
 }

@@ -9,6 +9,7 @@
 #include "families.h"
 #include "propagate.h"
 #include "rdb_format.h"
+#include "repl_value.h"
 #include "reserve.h"
 
 /* The cost of one step of dump_payload.h, and of bytes to be encoded, in elements (work.h). */
@@ -241,13 +242,6 @@ static void restore_past(struct call *c, const struct restore *r, struct entry *
 
 /* ---- propagation ---- */
 
-#define TTL_BATCH_FIELDS 32
-
-static bool has_field_ttls(enum obj_type type, const void *object)
-{
-    return type == OBJ_HASH && hash_has_times(object);
-}
-
 /* Replaces r->payload with a copy of the complete p. Returns false as make_portable() does. */
 static bool payload_replace(struct call *c, struct restore *r, struct dump_payload *p)
 {
@@ -272,8 +266,7 @@ static bool payload_replace(struct call *c, struct restore *r, struct dump_paylo
 static bool make_portable(struct call *c, struct restore *r, const struct rdb_value *v,
                           uint64_t *cost)
 {
-    if (!repl_is_on(c->worker) ||
-        (r->version <= RDB_VERSION_WRITTEN && !has_field_ttls(v->type, v->object)))
+    if (!repl_is_on(c->worker) || (r->version <= RDB_VERSION_WRITTEN && !rdb_value_is_lossy(v)))
         return true;
     struct dump_payload p;
     struct rdb_value value = *v;
@@ -285,32 +278,6 @@ static bool make_portable(struct call *c, struct restore *r, const struct rdb_va
     bool done = continues && payload_replace(c, r, &p);
     dump_payload_fini(&p);
     return done;
-}
-
-/* Propagates the field TTLs that a portable payload omits. Fields with the same expiry time share a
- * command. */
-static void say_field_ttls(struct call *c, const struct hash *h)
-{
-    enum { HEAD = 5 };
-    char time[NUMBER_TEXT_SIZE], number[NUMBER_TEXT_SIZE];
-    struct slice argv[HEAD + TTL_BATCH_FIELDS] = {SAY("HPEXPIREAT"),
-                                                  c->argv[1], [3] = SAY("FIELDS")};
-    struct zset_item items[TTL_BATCH_FIELDS];
-    struct zset_iter it;
-    uint32_t count;
-    zset_iter_init(&it, hash_ttl(h), 0, false);
-    do {
-        for (count = 0; count < TTL_BATCH_FIELDS && zset_iter_next(&it, &items[count]);)
-            count++;
-        for (uint32_t first = 0, end = 0; first < count; first = end) {
-            for (; end < count && items[end].score == items[first].score; end++)
-                argv[HEAD + end - first] = items[end].member;
-            argv[2] = call_number(time, (int64_t)items[first].score);
-            argv[4] = call_number(number, end - first);
-            repl_command(c->worker, argv, HEAD + end - first);
-        }
-        call_pace(c, 2 * count);
-    } while (count == TTL_BATCH_FIELDS);
 }
 
 /* With the time when it expires, not how long it lives. */
@@ -354,15 +321,15 @@ static enum stored restore_put(struct call *c, const struct restore *r, struct e
         call_says(c, SAY_DEL(c->worker->config->lazyfree_lazy_server_del), key->name);
         call_notify_del(c, key);
     }
-    /* The field TTLs are read from the stored hash, which needs the lock. */
-    bool timed =
-        !busy && e && r->portable && entry_type(e) == OBJ_HASH && hash_has_times(entry_object(e));
-    if (timed) {
+    /* What the portable payload omits is read from the stored value, which needs the lock. */
+    struct rdb_value stored = !busy && e && r->portable ? rdb_value_of(e) : (struct rdb_value){0};
+    bool lossy = rdb_value_is_lossy(&stored);
+    if (lossy) {
         say_restored(c, r);
-        say_field_ttls(c, entry_object(e));
+        repl_value_omitted(c->worker, key->name, &stored, call_pacer(c));
     }
     call_leave(c);
-    if (!busy && e && !timed)
+    if (!busy && e && !lossy)
         say_restored(c, r);
     return busy ? STORED_BUSY : STORED;
 }

@@ -70,7 +70,7 @@ void cmd_touch(struct call *c)
 void cmd_type(struct call *c)
 {
     const struct entry *e = ks_get(c->ks, &c->keys[0], KS_READ_NO_TOUCH);
-    reply_status(c->reply, e ? entry_type_name(entry_type(e)) : "none");
+    reply_status(c->reply, e ? object_type_name(entry_type(e)) : "none");
 }
 
 #define RANDOM_STEPS_AT_ONCE 4

@@ -5,6 +5,7 @@
 #include "check.h"
 #include "client_memory.h"
 #include "families.h"
+#include "object.h"
 #include "job.h"
 #include "numbers.h"
 #include "persistence_worker.h"
@@ -124,7 +125,8 @@ static bool is_star(struct slice pattern)
 static int type_of_name(struct slice name)
 {
     for (int t = 0; t < OBJ_TYPES; t++) {
-        if (slice_equal_word(name, entry_type_name((enum obj_type)t)))
+        const char *known = t == OBJ_MODULE ? "module" : object_type_name((unsigned)t);
+        if (known && slice_equal_word(name, known))
             return t;
     }
     return OBJ_TYPES;

@@ -96,7 +96,7 @@ static void debug_object(struct call *c)
     } else {
         char text[256];
         bool string = entry_type(e) == OBJ_STRING;
-        size_t bytes = string ? entry_string_len(e) + 1 : ks_mem_usage(c->ks, e, 5);
+        size_t bytes = string ? entry_string_len(e) + 1 : ks_mem_usage(c->ks, e);
         uint64_t idle_s = entry_idle_s(e, c->ks->now_ms);
         snprintf(text, sizeof(text),
                  "Value at:%p refcount:1 encoding:%s serializedlength:%zu lru:%llu "

@@ -26,8 +26,7 @@ void cmd_memory_usage(struct call *c)
         reply_null(c->reply);
         return;
     }
-    uint32_t limit = samples > UINT32_MAX ? UINT32_MAX : (uint32_t)samples;
-    reply_i64(c->reply, (int64_t)ks_mem_usage(c->ks, e, limit));
+    reply_i64(c->reply, (int64_t)ks_mem_usage(c->ks, e));
 }
 
 static void pair_i64(struct reply *r, const char *name, uint64_t value)

@@ -217,18 +217,10 @@ bool arg_stream_trim_end(struct call *c, struct stream_trim_args *t, bool requir
 
 /* ---- replies ---- */
 
-struct slice stream_id_text(char text[STREAM_ID_TEXT_SIZE], struct xstream_id id)
-{
-    size_t len = format_u64(text, id.ms);
-    text[len++] = '-';
-    len += format_u64(text + len, id.seq);
-    return slice_from(text, len);
-}
-
 void reply_stream_id(struct reply *r, struct xstream_id id)
 {
-    char text[STREAM_ID_TEXT_SIZE];
-    reply_bulk(r, stream_id_text(text, id));
+    char text[XSTREAM_ID_TEXT_SIZE];
+    reply_bulk(r, xstream_id_text(text, id));
 }
 
 static void reply_id_and_fields(struct call *c, const struct xstream_entry *e)

@@ -45,9 +45,7 @@ enum stream_arg arg_stream_trim(struct call *c, uint32_t *at, struct stream_trim
 bool arg_stream_trim_end(struct call *c, struct stream_trim_args *t, bool required);
 
 /* ---- replies ---- */
-#define STREAM_ID_TEXT_SIZE 48
-struct slice stream_id_text(char text[STREAM_ID_TEXT_SIZE], struct xstream_id id);
-#define SAY_ID(id) stream_id_text((char[STREAM_ID_TEXT_SIZE]){0}, id)
+#define SAY_ID(id) xstream_id_text((char[XSTREAM_ID_TEXT_SIZE]){0}, id)
 void reply_stream_id(struct reply *r, struct xstream_id id);
 /* An array of the id and an array of fields and values. */
 void reply_stream_entry(struct call *c, const struct xstream_entry *e);

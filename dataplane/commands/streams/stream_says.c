@@ -9,12 +9,12 @@ void stream_says_trimmed(struct call *c, const struct xstream *s, const struct s
                          uint32_t id_at, struct xstream_id id)
 {
     struct say_word words[3];
-    char id_text[STREAM_ID_TEXT_SIZE], first_text[STREAM_ID_TEXT_SIZE];
+    char id_text[XSTREAM_ID_TEXT_SIZE], first_text[XSTREAM_ID_TEXT_SIZE];
     uint32_t count = 0;
     if (!repl_is_on(c->worker))
         return;
     if (id_at)
-        words[count++] = (struct say_word){id_at, stream_id_text(id_text, id)};
+        words[count++] = (struct say_word){id_at, xstream_id_text(id_text, id)};
     if (t->trim.by != XSTREAM_TRIM_NONE && t->trim.approx) {
         /* Redis names the first entry of the first node, which may be deleted. */
         struct ordered_pos first = ordered_map_first(&s->nodes);
@@ -22,7 +22,7 @@ void stream_says_trimmed(struct call *c, const struct xstream *s, const struct s
             first.leaf ? xstream_key_id(ordered_row(first)->key) : XSTREAM_ID_MAX;
         struct slice kept = t->trim.by == XSTREAM_TRIM_LENGTH
                                 ? call_number(first_text, (int64_t)s->length)
-                                : stream_id_text(first_text, edge);
+                                : xstream_id_text(first_text, edge);
         words[count++] = (struct say_word){t->threshold_at - 1, SAY("=")};
         words[count++] = (struct say_word){t->threshold_at, kept};
     }
@@ -32,7 +32,7 @@ void stream_says_trimmed(struct call *c, const struct xstream *s, const struct s
 void stream_says_added(struct call *c, struct xstream_id id, uint32_t pairs_at)
 {
     struct slice few[16], *argv = few;
-    char id_text[STREAM_ID_TEXT_SIZE];
+    char id_text[XSTREAM_ID_TEXT_SIZE];
     uint32_t words = c->argc - pairs_at;
     if (!repl_is_on(c->worker))
         return;
@@ -40,7 +40,7 @@ void stream_says_added(struct call *c, struct xstream_id id, uint32_t pairs_at)
         argv = must_malloc((3 + words) * sizeof(*argv));
     argv[0] = SAY("XADD");
     argv[1] = c->argv[1];
-    argv[2] = stream_id_text(id_text, id);
+    argv[2] = xstream_id_text(id_text, id);
     memcpy(argv + 3, c->argv + pairs_at, words * sizeof(*argv));
     repl_command(c->worker, argv, 3 + words);
     if (argv != few)

@@ -8,6 +8,7 @@
 #include "reserve.h"
 #include "call_tracking.h"
 #include "work.h"
+#include "object_type.h"
 
 /* Served under one lock; who is behind them is handed over and goes on from there. */
 #define SERVE_AT_ONCE 64
@@ -188,7 +189,7 @@ static void serve_key(struct worker *w, const struct ready_key *r)
         if (may_not_write(w, wait))
             continue;
         if (!worth_it(w->ks, r, wait)) {
-            if (r->type != OBJ_STREAM)
+            if (!(object_type(r->type)->flags & OBJECT_WAKES_WHEN_GONE))
                 break; /* nor is there for anybody else */
             continue;
         }

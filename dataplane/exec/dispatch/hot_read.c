@@ -1,6 +1,6 @@
 #include "hot_read.h"
 #include "aggregate.h"
-#include "container.h"
+#include "object_type.h"
 #include "propagate.h"
 #include "read_copy.h"
 
@@ -8,11 +8,8 @@
  * depend on the time of each read. */
 static bool object_is_compact(const struct entry *e, const void *object)
 {
-    enum obj_type type = entry_type(e);
-    if (type != OBJ_HASH && type != OBJ_SET && type != OBJ_ZSET)
-        return type == OBJ_LIST && entry_encoding(e) == ENC_LISTPACK;
-    struct container container = container_get(object);
-    return container.form != FORM_TABLE && container.times_at == 0;
+    const struct object_type *t = object_type(entry_type(e));
+    return t->block && t->block(object, &(struct embedding){0});
 }
 
 /* [locked] */

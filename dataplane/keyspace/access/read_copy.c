@@ -17,7 +17,7 @@ static struct read_copy *place_of(struct ks *ks, const struct key *key)
 static void object_drop(const struct ks *ks, const struct entry *e, void *object)
 {
     const struct object_ops *ops = ks->shared->ops[entry_type(e)];
-    while (!is_embedded(object) && !ops->free_some(object, entry_encoding(e), UINT32_MAX)) {
+    while (!is_embedded(object) && !ops->free_some(object, UINT32_MAX)) {
     }
 }
 

@@ -144,8 +144,7 @@ static void object_account(struct ks *ks, uint16_t slot, struct entry *e)
     enum obj_type type = entry_type(e);
     enum obj_encoding enc = entry_encoding(e);
     if (entry_object_bytes(e) == 0)
-        entry_object_bytes_set(
-            e, (int64_t)ks->shared->ops[type]->mem_bytes(entry_object(e), enc, ACCOUNT_SAMPLES));
+        entry_object_bytes_set(e, (int64_t)ks->shared->ops[type]->mem_bytes(entry_object(e)));
     if (likely_false(encoding_has_times(enc)))
         due_note_object(ks, slot, type, entry_object(e));
 }
@@ -436,13 +435,12 @@ void ks_string_unshare(struct ks *ks, const struct key *key, const struct entry 
     section_end(ks, key->slot, begun);
 }
 
-size_t ks_mem_usage(struct ks *ks, const struct entry *e, uint32_t samples)
+size_t ks_mem_usage(struct ks *ks, const struct entry *e)
 {
     enum obj_type type = entry_type(e);
     size_t bytes = entry_mem_bytes(e) + sizeof(uint64_t); /* and its word in the index */
     if (type != OBJ_STRING)
-        return bytes +
-               ks->shared->ops[type]->mem_bytes(entry_object(e), entry_encoding(e), samples);
+        return bytes + ks->shared->ops[type]->mem_bytes(entry_object(e));
     const struct bigstr *big = entry_big(e);
     return bytes + (big ? bigstr_mem_bytes(big) : 0);
 }

@@ -11,7 +11,7 @@
 #define LFU_INIT 5u
 
 _Static_assert(OBJ_TYPES <= HEAD_TYPE_MASK + 1, "the type fits its bits");
-_Static_assert(ENC_STREAM_EXTENDED < ENC_STORED_BIG, "the encoding fits its bits");
+_Static_assert(ENC_STREAM_EXTENDED <= HEAD_ENC_MASK, "the encoding fits its bits");
 
 static size_t varint_len(size_t value)
 {
@@ -183,26 +183,8 @@ enum obj_type entry_type(const struct entry *e)
 
 enum obj_encoding entry_encoding(const struct entry *e)
 {
-    unsigned enc = head_enc(entry_head(e));
-    return enc == ENC_STORED_BIG ? ENC_RAW : (enum obj_encoding)enc;
-}
-
-const char *entry_type_name(enum obj_type t)
-{
-    static const char *const names[OBJ_TYPES] = {"string", "list",   "set",   "zset",
-                                                 "hash",   "module", "stream"};
-    CHECK((unsigned)t < OBJ_TYPES);
-    return names[t];
-}
-
-const char *entry_encoding_name(enum obj_encoding e)
-{
-    static const char *const names[] = {
-        "int",       "embstr",    "raw",      "listpack", "intset",
-        "hashtable", "quicklist", "skiplist", "stream",   [ENC_LISTPACK_TIMES] = "listpackex",
-        "hashtable", "stream"};
-    CHECK((unsigned)e < count_of(names) && names[e]);
-    return names[e];
+    uint32_t head = entry_head(e);
+    return head_is_big(head) ? ENC_RAW : (enum obj_encoding)head_enc(head);
 }
 
 struct slice entry_key(const struct entry *e)
@@ -245,8 +227,7 @@ static void *entry_pointer(const struct entry_parts *parts)
 
 struct bigstr *entry_big(const struct entry *e)
 {
-    uint32_t head = entry_head(e);
-    if (head_type(head) != OBJ_STRING || likely_true(head_is_inline(head)))
+    if (likely_true(!head_is_big(entry_head(e))))
         return NULL;
     struct entry_parts parts = entry_split(e);
     return entry_pointer(&parts);
@@ -324,7 +305,7 @@ static void head_change(struct entry *e, uint32_t mask, uint32_t bits)
 
 void entry_encoding_set(struct entry *e, enum obj_encoding enc)
 {
-    CHECK(head_enc(entry_head(e)) != ENC_STORED_BIG);
+    CHECK(!head_is_big(entry_head(e)));
     if (head_enc(entry_head(e)) != enc)
         head_change(e, HEAD_ENC_MASK << HEAD_ENC_SHIFT, (uint32_t)enc << HEAD_ENC_SHIFT);
 }

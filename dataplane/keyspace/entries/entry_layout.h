@@ -5,7 +5,7 @@
  * [1] a string inside the entry   [2] if the head says so   [3] a large string: its pointer
  * [4] an aggregate: its object area (embedded.h), which changes under the slot's lock
  *
- * head: bits 0-2 type, 3-6 encoding (15: large string), 7 has an expiry, 8-31 LRU or LFU.
+ * head: bits 0-3 type, 4-6 encoding (or ENC_STORED_BIG), 7 has an expiry, 8-31 LRU or LFU.
  * A 10-byte key with a 32-byte value is 48 bytes, exactly one size class.
  *
  * Memory ordering: all bytes are written before the release store that publishes the entry's word;
@@ -23,17 +23,17 @@ struct entry {
     uint8_t rest[];
 };
 
-#define HEAD_TYPE_MASK 7u
-#define HEAD_ENC_SHIFT 3
-#define HEAD_ENC_MASK 15u
+#define HEAD_TYPE_MASK 15u
+#define HEAD_ENC_SHIFT 4
+#define HEAD_ENC_MASK 7u
 #define HEAD_EXPIRY 128u
 #define HEAD_FLAGS 255u
 #define HEAD_CLOCK_SHIFT 8
 #define HEAD_CLOCK_MASK 0xffffffu
-#define ENC_STORED_BIG 15u
+#define ENC_STORED_BIG 4u /* of a large string */
 /* What a slot counts: keys with an expiry; hashes of which fields have one. Two heads that are the
  * same here need not be looked at further. */
-#define HEAD_COUNTED (HEAD_EXPIRY | HEAD_TYPE_MASK | 12u << HEAD_ENC_SHIFT)
+#define HEAD_COUNTED (HEAD_EXPIRY | HEAD_TYPE_MASK | ENC_TIMES << HEAD_ENC_SHIFT)
 
 static inline uint32_t entry_head(const struct entry *e)
 {
@@ -53,7 +53,12 @@ static inline unsigned head_enc(uint32_t head)
 static inline bool head_is_inline(uint32_t head)
 {
     _Static_assert(OBJ_STRING == 0 && (ENC_INT | ENC_EMBSTR | ENC_RAW) < 4, "one mask tests both");
-    return !(head & (HEAD_TYPE_MASK | 12u << HEAD_ENC_SHIFT));
+    return !(head & (HEAD_TYPE_MASK | ENC_STORED_BIG << HEAD_ENC_SHIFT));
+}
+
+static inline bool head_is_big(uint32_t head)
+{
+    return head_type(head) == OBJ_STRING && head_enc(head) == ENC_STORED_BIG;
 }
 
 static inline bool head_has_times(uint32_t head)

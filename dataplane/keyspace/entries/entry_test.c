@@ -89,17 +89,6 @@ static void test_big_entry(void **state)
     bigstr_put(big);
 }
 
-static void test_names(void **state)
-{
-    assert_string_equal(entry_type_name(OBJ_STRING), "string");
-    assert_string_equal(entry_type_name(OBJ_ZSET), "zset");
-    assert_string_equal(entry_type_name(OBJ_STREAM), "stream");
-    assert_string_equal(entry_encoding_name(ENC_INT), "int");
-    assert_string_equal(entry_encoding_name(ENC_EMBSTR), "embstr");
-    assert_string_equal(entry_encoding_name(ENC_HASHTABLE), "hashtable");
-    assert_string_equal(entry_encoding_name(ENC_STREAM), "stream");
-}
-
 static void test_lru_clock(void **state)
 {
     int64_t now_ms = 1700000000000;
@@ -159,7 +148,6 @@ int main(void)
         cmocka_unit_test(test_small_entry_is_48_bytes),
         cmocka_unit_test(test_object_entry),
         cmocka_unit_test(test_big_entry),
-        cmocka_unit_test(test_names),
         cmocka_unit_test(test_lru_clock),
         cmocka_unit_test_setup_teardown(test_lfu_counter, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_lfu_grows_with_the_logarithm, ks_setup, ks_teardown),

@@ -34,8 +34,7 @@ static void value_detach(struct ks *ks, struct entry *e, bool counted)
     retire->value = entry_big(e);
     if (!retire->value) {
         retire->value = entry_object(e);
-        retire->value_left = ks->shared->ops[head_type(head)]->count(
-            retire->value, (enum obj_encoding)head_enc(head));
+        retire->value_left = ks->shared->ops[head_type(head)]->parts(retire->value);
         retire->value_bytes = entry_value_bytes(e) > 0 ? (size_t)entry_value_bytes(e) : 0;
         if (!counted && retire->value_left > LAZY_ELEMENTS)
             metric_inc(objects_freed_lazily);
@@ -68,8 +67,7 @@ static bool value_free_some(struct ks *ks, struct retire_batch *batch, uint32_t 
     if (type == OBJ_STRING) {
         gone = bigstr_put_some(retire->value, budget);
     } else {
-        gone = ks->shared->ops[type]->free_some(
-            retire->value, (enum obj_encoding)head_enc(retire->value_head), *budget);
+        gone = ks->shared->ops[type]->free_some(retire->value, *budget);
         uint32_t freed =
             gone && retire->value_left < *budget ? (uint32_t)retire->value_left : *budget;
         elements_account(ks, batch, freed);
@@ -331,8 +329,7 @@ static void entry_free_now(void *arg, struct entry *e)
     if (entry_big(e))
         bigstr_put(entry_big(e));
     else if (!head_is_inline(head))
-        while (!k->ops[head_type(head)]->free_some(entry_object(e),
-                                                   (enum obj_encoding)head_enc(head), UINT32_MAX)) {
+        while (!k->ops[head_type(head)]->free_some(entry_object(e), UINT32_MAX)) {
         }
     entry_free(e);
 }

@@ -102,7 +102,6 @@ struct keyspace {
     _Atomic(uint64_t) shielded[SLOTS / 64];
 };
 
-#define ACCOUNT_SAMPLES 64 /* elements looked at to account a new object */
 #define NO_SLOT (-1)
 
 /* Slots as a set, walked in ascending order. */

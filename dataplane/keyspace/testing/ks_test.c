@@ -17,7 +17,7 @@ struct toy *toy_new(size_t count)
     return toy;
 }
 
-static bool toy_free_some(void *object, enum obj_encoding enc, uint32_t budget)
+static bool toy_free_some(void *object, uint32_t budget)
 {
     struct toy *toy = object;
     if (toy->count > budget) {
@@ -29,14 +29,14 @@ static bool toy_free_some(void *object, enum obj_encoding enc, uint32_t budget)
     return true;
 }
 
-static size_t toy_mem_bytes(const void *object, enum obj_encoding enc, uint32_t samples)
+static size_t toy_mem_bytes(const void *object)
 {
     if (is_embedded(object))
         return 0;
     return sizeof(struct toy) + ((const struct toy *)object)->count * 16;
 }
 
-static size_t toy_count(const void *object, enum obj_encoding enc)
+static size_t toy_count(const void *object)
 {
     return is_embedded(object) ? 1 : ((const struct toy *)object)->count;
 }

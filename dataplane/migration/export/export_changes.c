@@ -15,6 +15,7 @@
 #include "hash_slots.h"
 #include "numbers.h"
 #include "repl_log.h"
+#include "xstream_type.h"
 
 #define ARGS_INLINE 64
 #define COPY_STEP_MIN_BYTES 512
@@ -241,7 +242,7 @@ static bool command_is_due(struct export *x, const struct resp_command *r)
     if (x->paused)
         paused_check(x, command);
     else if (command->acl & ACL_STREAM && !x->extended && is_one_of(command, extended))
-        export_fail_extended(x, r->argv[at]);
+        export_fail_unsupported(x, OBJ_STREAM, r->argv[at], XSTREAM_EXTENDED_FEATURES);
     return !x->paused;
 }
 

@@ -93,15 +93,20 @@ void export_write_end(struct export *x)
         outbuf_splice(x->out, &x->control);
 }
 
+void export_words(struct export *x, const struct slice *words, size_t count)
+{
+    for (size_t i = 0; i < count && !x->failed; i++) {
+        export_put_bulk_head(x->out, words[i].len);
+        export_write(x, words[i]);
+        export_write(x, slice_str("\r\n"));
+    }
+}
+
 void export_command(struct export *x, const struct slice *argv, size_t argc)
 {
     if (!x->failed)
         export_put_array(x->out, argc);
-    for (size_t i = 0; i < argc && !x->failed; i++) {
-        export_put_bulk_head(x->out, argv[i].len);
-        export_write(x, argv[i]);
-        export_write(x, slice_str("\r\n"));
-    }
+    export_words(x, argv, argc);
     export_write_end(x);
 }
 

@@ -189,6 +189,8 @@ void export_write(struct export *x, struct slice bytes);
 void export_write_end(struct export *x);
 /* [fiber] Writes a command with arguments of any length. */
 void export_command(struct export *x, const struct slice *argv, size_t argc);
+/* Writes arguments of a command that has begun. */
+void export_words(struct export *x, const struct slice *words, size_t count);
 #define EXPORT_COMMAND(x, ...) \
     export_command(x, (struct slice[]){__VA_ARGS__}, count_of(((struct slice[]){__VA_ARGS__})))
 /* Returns the number's text, which is stored in text. */
@@ -255,12 +257,9 @@ struct held_value *export_value_hold(struct export *x, const struct pending_key 
 /* [fiber] */
 void export_value(struct export *x, const struct held_value *v);
 void export_value_free(struct export *x, struct held_value *v);
-/* [fiber] Returns the view's next item, or false at its end and after any failure. */
-struct frozen_item;
-bool export_item_next(struct export *x, struct frozen *view, struct frozen_item *item);
-void export_stream(struct export *x, struct slice name, struct frozen *view);
-/* Fails because Valkey lacks the stream features of Redis 8.6 and 8.8 that the key uses. */
-void export_fail_extended(struct export *x, struct slice name);
+/* Fails because the target lacks features that the key's value uses. */
+void export_fail_unsupported(struct export *x, enum obj_type type, struct slice name,
+                             const char *features);
 
 /* ---- export_pause.c ---- */
 /* Pauses or resumes the admission of writes, as overfull, contended and pausing require. */

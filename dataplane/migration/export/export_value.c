@@ -1,31 +1,25 @@
 /* A key as commands that slotwire and Valkey 9 both accept. A small aggregate is one RESTORE, which
  * keeps its encoding and costs the target little. A large value is a series of short commands, so
  * that neither node needs a copy of it. */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "command_sink.h"
 #include "dump_payload.h"
 #include "export_private.h"
-#include "hash.h"
 #include "log.h"
 #include "rdb_crc.h"
-#include "rdb_value.h"
 #include "retire_steps.h"
-#include "xstream.h"
 
 #define RESTORE_MAX_BYTES ((size_t)32 << 10)
 #define STRING_PART_BYTES ((size_t)128 << 10)
-#define BATCH_WORDS 128
-#define BATCH_BYTES 16384
 
 #define PUT_TEXT(out, text) outbuf_append(out, text, sizeof(text) - 1)
 
-void export_fail_extended(struct export *x, struct slice name)
+void export_fail_unsupported(struct export *x, enum obj_type type, struct slice name,
+                             const char *features)
 {
-    export_fail(x,
-                "The stream '%.100s' uses XADD IDMP, XCFGSET or XNACK, which the target does not "
-                "support",
-                log_user_data(LOG_BYTES(name)));
+    export_fail(x, "The %s '%.100s' uses %s, which the target does not support",
+                object_type_name(type), log_user_data(LOG_BYTES(name)), features);
 }
 
 /* ---- small values ---- */
@@ -46,26 +40,14 @@ static void string_put(struct outbuf *out, const struct entry *e)
     export_put_bulk(out, export_number(text, expiry_ms > 0 ? expiry_ms : 1));
 }
 
-static void append_le(struct outbuf *out, uint64_t value, size_t len)
-{
-    uint8_t bytes[sizeof(value)];
-    for (size_t i = 0; i < len; i++, value >>= 8)
-        bytes[i] = (uint8_t)value;
-    outbuf_append(out, bytes, len);
-}
-
 /* Writes the bulk string that DUMP would reply. */
 static void payload_put(struct outbuf *out, const struct rdb_value *value)
 {
     struct outbuf payload = {0};
     struct rdb_writer writer = {.out = &payload};
-    struct rdb_encoder encoder;
     rdb_write_byte(&writer, rdb_value_type(value));
-    rdb_encoder_init(&encoder, value);
-    while (!rdb_encoder_step(&encoder, &writer, INT64_MAX))
-        continue;
-    rdb_encoder_fini(&encoder);
-    append_le(&payload, rdb_value_version(value), 2);
+    rdb_value_write(&writer, value);
+    rdb_write_le(&payload, rdb_value_version(value), 2);
     uint64_t crc = 0;
     export_put_bulk_head(out, payload.len + sizeof(crc));
     while (payload.len > 0) {
@@ -77,7 +59,7 @@ static void payload_put(struct outbuf *out, const struct rdb_value *value)
         outbuf_drop(&payload, bytes.len);
     }
     outbuf_clear(&payload);
-    append_le(out, crc, sizeof(crc));
+    rdb_write_le(out, crc, sizeof(crc));
     PUT_TEXT(out, "\r\n");
 }
 
@@ -94,17 +76,15 @@ static void restore_put(struct outbuf *out, struct slice name, struct rdb_value 
     PUT_TEXT(out, "$7\r\nREPLACE\r\n$6\r\nABSTTL\r\n");
 }
 
-/* Redis and Valkey have different payloads for field TTLs, and the target's replicas may be
- * either. */
+/* Only slotwire reads every later RDB version. Redis and Valkey have different payloads for field
+ * TTLs, and the target's replicas may be either. */
 static bool is_restorable(const struct export *x, const struct entry *e, size_t max_bytes)
 {
-    enum obj_type type = entry_type(e);
-    const void *object = entry_object(e);
-    if (type == OBJ_HASH && hash_has_times(object))
+    struct rdb_value value = {.type = entry_type(e), .object = entry_object(e)};
+    if (rdb_value_version(&value) > RDB_VERSION_WRITTEN &&
+        (!x->extended || rdb_value_is_lossy(&value)))
         return false;
-    if (type == OBJ_STREAM && !x->extended && xstream_is_extended(object))
-        return false;
-    return object_mem_bytes(type, object) <= max_bytes;
+    return object_mem_bytes(value.type, value.object) <= max_bytes;
 }
 
 bool export_small_value(struct export *x, const struct entry *e)
@@ -126,10 +106,7 @@ bool export_small_value(struct export *x, const struct entry *e)
 static void part_send(struct export *x, const struct held_value *v, size_t from, size_t len)
 {
     export_put_array(x->out, 3);
-    export_put_bulk(x->out, slice_str(from == 0 ? "SET" : "APPEND"));
-    export_put_bulk_head(x->out, v->name.len);
-    export_write(x, v->name);
-    export_write(x, slice_str("\r\n"));
+    export_words(x, (struct slice[]){slice_str(from == 0 ? "SET" : "APPEND"), v->name}, 2);
     if (!x->failed)
         export_put_bulk_head(x->out, len);
     for (size_t end = from + len; from < end && !x->failed;) {
@@ -159,121 +136,8 @@ static void string_send(struct export *x, const struct held_value *v)
 
 /* ---- large aggregates ---- */
 
-bool export_item_next(struct export *x, struct frozen *view, struct frozen_item *item)
-{
-    enum frozen_step step = FROZEN_END;
-    while (!x->failed && (step = frozen_next(view, item)) == FROZEN_AGAIN)
-        export_between_commands(x);
-    if (step == FROZEN_END && frozen_failed(view))
-        export_fail(x, "Out of memory on the source");
-    return step == FROZEN_ITEM && !x->failed;
-}
-
-/* A command that adds elements. An item lasts only until the next one is read, so the words are
- * copied. One that does not fit ends the command instead. */
-struct batch {
-    struct export *export;
-    size_t argc, len;
-    bool borrows;
-    struct slice argv[2 + BATCH_WORDS];
-    /* For the hash fields in argv. */
-    int64_t expiry_ms[BATCH_WORDS / 2];
-    bool has_ttls;
-    uint8_t bytes[BATCH_BYTES];
-};
-
-static void batch_add(struct batch *b, struct slice word)
-{
-    if (word.len > sizeof(b->bytes) - b->len) {
-        b->borrows = true;
-    } else if (word.len > 0) {
-        word.data = memcpy(b->bytes + b->len, word.data, word.len);
-        b->len += word.len;
-    }
-    b->argv[b->argc++] = word;
-}
-
-static void field_ttls_send(const struct batch *b)
-{
-    char text[NUMBER_TEXT_SIZE];
-    for (size_t i = 0; 2 + 2 * i < b->argc; i++)
-        if (b->expiry_ms[i] != EXPIRY_NONE)
-            EXPORT_COMMAND(b->export, slice_str("HPEXPIREAT"), b->argv[1],
-                           export_number(text, b->expiry_ms[i]), slice_str("FIELDS"),
-                           slice_str("1"), b->argv[2 + 2 * i]);
-}
-
-static void batch_send(struct batch *b)
-{
-    if (b->argc > 2)
-        export_command(b->export, b->argv, b->argc);
-    if (b->has_ttls)
-        field_ttls_send(b);
-    b->argc = 2;
-    b->len = 0;
-    b->borrows = false;
-    export_between_commands(b->export);
-}
-
-/* Adds an element of one or two words. */
-static void batch_element(struct batch *b, struct slice first, const struct slice *second)
-{
-    batch_add(b, first);
-    if (second)
-        batch_add(b, *second);
-    if (b->argc == count_of(b->argv) || b->borrows)
-        batch_send(b);
-}
-
-static void list_node_add(struct batch *b, const struct frozen_item *node)
-{
-    char text[NUMBER_TEXT_SIZE];
-    if (node->plain) {
-        batch_element(b, node->name, NULL);
-        return;
-    }
-    for (const uint8_t *p = listpack_first(node->name.data); p && !b->export->failed;
-         p = listpack_next(p))
-        batch_element(b, listpack_get(p, text), NULL);
-}
-
-static void member_add(struct batch *b, const struct frozen_item *item)
-{
-    char text[DOUBLE_TEXT_SIZE];
-    size_t len = format_double(text, item->score);
-    if (len > NUMBER_TEXT_SIZE)
-        len = (size_t)snprintf(text, sizeof(text), "%.17g", item->score);
-    batch_element(b, slice_from(text, len), &item->name);
-}
-
-static void elements_send(struct export *x, const struct held_value *v)
-{
-    static const char *const commands[] = {
-        [OBJ_LIST] = "RPUSH", [OBJ_SET] = "SADD", [OBJ_ZSET] = "ZADD", [OBJ_HASH] = "HSET"};
-    const struct frozen_info *info = frozen_info(v->view);
-    struct frozen_item item;
-    struct batch b = {.export = x,
-                      .argc = 2,
-                      .argv = {slice_str(commands[info->type]), v->name},
-                      .has_ttls = info->first_expiry_ms != INT64_MAX};
-    while (export_item_next(x, v->view, &item)) {
-        if (info->type == OBJ_LIST) {
-            list_node_add(&b, &item);
-        } else if (info->type == OBJ_SET) {
-            batch_element(&b, item.name, NULL);
-        } else if (info->type == OBJ_ZSET) {
-            member_add(&b, &item);
-        } else {
-            b.expiry_ms[b.argc / 2 - 1] = item.expiry_ms;
-            batch_element(&b, item.name, &item.value);
-        }
-    }
-    batch_send(&b);
-}
-
-/* No command can set a stream's last ID below its highest deleted ID on every target, so such a
- * stream is one RESTORE whatever its size. The caller sends its TTL. */
-static void stream_restore_send(struct export *x, const struct held_value *v)
+/* Sends a value of any size as one RESTORE. The caller sends its TTL. */
+static void restore_send(struct export *x, const struct held_value *v)
 {
     struct dump_payload p;
     struct rdb_value value = rdb_value_frozen(v->view);
@@ -284,12 +148,9 @@ static void stream_restore_send(struct export *x, const struct held_value *v)
     uint8_t *part = malloc(STRING_PART_BYTES);
     if (p.out.failed || !part || frozen_failed(v->view))
         export_fail(x, "Out of memory on the source");
-    if (!x->failed) {
-        PUT_TEXT(x->out, "*5\r\n$7\r\nRESTORE\r\n");
-        export_put_bulk_head(x->out, v->name.len);
-        export_write(x, v->name);
-        export_write(x, slice_str("\r\n$1\r\n0\r\n"));
-    }
+    if (!x->failed)
+        export_put_array(x->out, 5);
+    export_words(x, (struct slice[]){slice_str("RESTORE"), v->name, slice_str("0")}, 3);
     if (!x->failed)
         export_put_bulk_head(x->out, p.out.len);
     while (!x->failed && p.out.len > 0)
@@ -300,16 +161,47 @@ static void stream_restore_send(struct export *x, const struct held_value *v)
     dump_payload_fini(&p);
 }
 
-static void stream_send(struct export *x, const struct held_value *v)
+struct export_sink {
+    struct command_sink sink;
+    struct export *export;
+    bool in_command;
+};
+
+static void sink_write(struct command_sink *sink, const struct slice *words, size_t count,
+                       size_t more)
 {
-    const struct frozen_info *info = frozen_info(v->view);
-    const struct xstream *head = info->copy;
-    if (!x->extended && (info->has_released || xstream_uses_idmp(head)))
-        export_fail_extended(x, v->name);
-    else if (xstream_id_compare(head->last_id, head->max_deleted_id) < 0)
-        stream_restore_send(x, v);
-    else
-        export_stream(x, v->name, v->view);
+    struct export_sink *s = container_from(sink, struct export_sink, sink);
+    struct export *x = s->export;
+    if (sink->no_memory)
+        export_fail(x, "Out of memory on the source");
+    if (!s->in_command && !x->failed)
+        export_put_array(x->out, count + more);
+    export_words(x, words, count);
+    s->in_command = more > 0 && !x->failed;
+    if (!s->in_command)
+        export_write_end(x);
+    sink->stopped |= x->failed;
+}
+
+static void sink_pause(struct command_sink *sink)
+{
+    struct export *x = container_from(sink, struct export_sink, sink)->export;
+    export_between_commands(x);
+    sink->stopped |= x->failed;
+}
+
+static void aggregate_send(struct export *x, const struct held_value *v)
+{
+    struct rdb_value value = rdb_value_frozen(v->view);
+    struct export_sink s = {
+        .sink = {.write = sink_write, .pause = sink_pause, .key = v->name, .extended = x->extended},
+        .export = x};
+    if (!object_type(value.type)->commands(&value, &s.sink))
+        restore_send(x, v);
+    else if (s.sink.unsupported)
+        export_fail_unsupported(x, value.type, v->name, s.sink.unsupported);
+    else if (s.sink.no_memory)
+        export_fail(x, "Out of memory on the source");
 }
 
 /* ---- held values ---- */
@@ -375,10 +267,8 @@ void export_value(struct export *x, const struct held_value *v)
     }
     if (!v->view)
         string_send(x, v);
-    else if (frozen_info(v->view)->type == OBJ_STREAM)
-        stream_send(x, v);
     else
-        elements_send(x, v);
+        aggregate_send(x, v);
     if (v->expiry_ms != EXPIRY_NONE)
         EXPORT_COMMAND(x, slice_str("PEXPIREAT"), v->name, export_number(text, v->expiry_ms));
 }

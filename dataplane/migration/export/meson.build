@@ -1,7 +1,7 @@
 inc_export = include_directories('.')
 
 export_lib = static_library('export', 'export.c', 'export_changes.c', 'export_defer.c', 'export_job.c', 'export_keys.c', 'export_link.c',
-  'export_out.c', 'export_pause.c', 'export_pending.c', 'export_resync.c', 'export_stream.c', 'export_value.c',
+  'export_out.c', 'export_pause.c', 'export_pending.c', 'export_resync.c', 'export_value.c',
   include_directories: inc_export,
   dependencies: exec_dep)
 

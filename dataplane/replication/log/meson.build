@@ -2,7 +2,7 @@ inc_repl_log = include_directories('.')
 
 repl_log_needs = [common_dep, resp_dep, keyspace_dep, types_dep, session_dep]
 repl_log_lib = static_library('repl_log',
-  'barrier.c', 'barrier_hold.c', 'repl_bundle.c', 'repl_feed.c', 'repl_log.c', 'repl_merge.c', 'repl_pending.c',
+  'barrier.c', 'barrier_hold.c', 'repl_bundle.c', 'repl_feed.c', 'repl_value.c', 'repl_log.c', 'repl_merge.c', 'repl_pending.c',
   include_directories: inc_repl_log,
   dependencies: repl_log_needs)
 

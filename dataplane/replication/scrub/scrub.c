@@ -6,6 +6,7 @@
 #include "log.h"
 #include "repl_log.h"
 #include "replicas_worker.h"
+#include "object.h"
 #include "scrub_private.h"
 #include "scrub_task.h"
 #include "spin.h"
@@ -245,14 +246,11 @@ void scrub_show_progress(struct node *node, uint64_t number, const struct scrub_
 
 static const char *state_text(char text[96], const struct scrub_key_state *state)
 {
-    static const char *const types[OBJ_TYPES] = {
-        [OBJ_STRING] = "string", [OBJ_LIST] = "list", [OBJ_SET] = "set",
-        [OBJ_ZSET] = "zset",     [OBJ_HASH] = "hash", [OBJ_STREAM] = "stream"};
+    const char *type = object_type_name(state->type);
     if (!state->exists)
         return "no key";
     snprintf(text, 96, "type %s, digest %016" PRIx64 ", expiry time %" PRId64,
-             state->type < OBJ_TYPES && types[state->type] ? types[state->type] : "unknown",
-             state->digest, state->expiry_ms);
+             type ? type : "unknown", state->digest, state->expiry_ms);
     return text;
 }
 

@@ -3,13 +3,8 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 #include "bigstr.h"
-#include "hash.h"
+#include "digest_sink.h"
 #include "hll.h"
-#include "list.h"
-#include "set.h"
-#include "xstream.h"
-#include "xstream_idmp.h"
-#include "zset.h"
 
 #define BYTES_PER_COST 512
 #define PIECE_BYTES 16384 /* longer strings are hashed incrementally */
@@ -19,21 +14,22 @@
 /* A digest in progress. Each addition is seeded with the previous result, so the order and the
  * boundaries of the parts matter. */
 struct chain {
+    struct digest_sink sink; /* stopped: the digest has been abandoned */
     const struct scrub_hasher *hasher;
     uint64_t value;
-    bool abandoned;
+    uint64_t sum; /* of the digests of unordered elements */
+    bool has_sum;
 };
 
-static struct chain chain_begin(const struct scrub_hasher *h)
+static struct chain *chain_of(struct digest_sink *sink)
 {
-    return (struct chain){h, h->seed, false};
+    return container_from(sink, struct chain, sink);
 }
 
-/* Returns false if the digest has been abandoned. */
-static bool spend(struct chain *c, size_t cost)
+static void spend(void *chain, uint32_t cost)
 {
-    c->abandoned = c->abandoned || !c->hasher->pace(c->hasher->arg, (uint32_t)cost);
-    return !c->abandoned;
+    struct chain *c = chain;
+    c->sink.stopped = c->sink.stopped || !c->hasher->pace(c->hasher->arg, cost);
 }
 
 static void add_number(struct chain *c, uint64_t number)
@@ -43,10 +39,10 @@ static void add_number(struct chain *c, uint64_t number)
 
 static void stream_update(struct chain *c, XXH3_state_t *state, struct slice bytes)
 {
-    for (size_t at = 0, len; at < bytes.len && !c->abandoned; at += len) {
+    for (size_t at = 0, len; at < bytes.len && !c->sink.stopped; at += len) {
         len = bytes.len - at < PIECE_BYTES ? bytes.len - at : PIECE_BYTES;
         XXH3_64bits_update(state, bytes.data + at, len);
-        spend(c, 1 + len / BYTES_PER_COST);
+        spend(c, 1 + (uint32_t)len / BYTES_PER_COST);
     }
 }
 
@@ -57,7 +53,7 @@ static void add_long(struct chain *c, const struct bigstr *big, struct slice byt
     XXH3_INITSTATE(&state);
     XXH3_64bits_reset_withSeed(&state, c->value);
     stream_update(c, &state, bytes);
-    for (size_t at = 0; big && !c->abandoned && (bytes = bigstr_peek(big, at)).len > 0;
+    for (size_t at = 0; big && !c->sink.stopped && (bytes = bigstr_peek(big, at)).len > 0;
          at += bytes.len)
         stream_update(c, &state, bytes);
     c->value = XXH3_64bits_digest(&state);
@@ -70,15 +66,7 @@ static void add_bytes(struct chain *c, struct slice bytes)
         return;
     }
     c->value = XXH3_64bits_withSeed(bytes.data, bytes.len, c->value);
-    spend(c, 1 + bytes.len / BYTES_PER_COST);
-}
-
-/* Ends an element of an unordered collection: returns its digest and restarts the chain. */
-static uint64_t element_end(struct chain *c)
-{
-    uint64_t value = c->value;
-    c->value = c->hasher->seed;
-    return value;
+    spend(c, 1 + (uint32_t)bytes.len / BYTES_PER_COST);
 }
 
 /* ---- strings ---- */
@@ -120,167 +108,83 @@ static void add_string(struct chain *c, const struct entry *e)
 
 /* ---- aggregates ---- */
 
-static void add_list(struct chain *c, const void *list)
+static void sink_bytes(struct digest_sink *sink, struct slice bytes)
 {
-    char text[NUMBER_TEXT_SIZE];
-    struct list_view view;
-    const struct quicklist *q = list_elements(list, &view);
-    for (struct quicklist_pos at = quicklist_seek(q, 0); at.node && !c->abandoned;
-         at = quicklist_next(at))
-        add_bytes(c, quicklist_get(at, text));
+    add_bytes(chain_of(sink), bytes);
 }
 
-static void add_set(struct chain *c, const struct set *s)
+static void sink_number(struct digest_sink *sink, uint64_t number)
 {
-    struct set_iter it;
-    struct slice member;
-    uint64_t sum = 0;
-    set_iter_init(&it, s);
-    while (!c->abandoned && set_iter_next(&it, &member)) {
-        add_bytes(c, member);
-        sum += element_end(c);
-    }
-    add_number(c, sum);
+    add_number(chain_of(sink), number);
 }
 
-static void add_hash(struct chain *c, const struct hash *h)
+static void sink_id(struct digest_sink *sink, struct xstream_id id)
 {
-    struct hash_iter it;
-    struct hash_item item;
-    uint64_t sum = 0;
-    hash_iter_init(&it, h);
-    while (!c->abandoned && hash_iter_next(&it, &item)) {
-        add_bytes(c, item.field);
-        add_bytes(c, item.value);
-        int64_t expiry_ms = hash_has_times(h) ? hash_time(h, item.field) : EXPIRY_NONE;
-        if (expiry_ms != EXPIRY_NONE)
-            add_number(c, (uint64_t)expiry_ms);
-        sum += element_end(c);
-    }
-    add_number(c, sum);
+    sink_number(sink, id.ms);
+    sink_number(sink, id.seq);
 }
 
-static void add_zset(struct chain *c, const struct zset *z)
+static void sink_scored(struct digest_sink *sink, const struct frozen_item *member)
 {
-    struct zset_iter it;
-    struct zset_item item;
-    zset_iter_init(&it, z, 0, false);
-    while (!c->abandoned && zset_iter_next(&it, &item)) {
-        uint64_t bits = 0; /* also for -0, which a listpack stores as 0 */
-        if (item.score != 0)
-            memcpy(&bits, &item.score, sizeof(bits));
-        add_bytes(c, item.member);
-        add_number(c, bits);
-    }
+    uint64_t bits = 0; /* also for -0, which a listpack stores as 0 */
+    if (member->score != 0)
+        memcpy(&bits, &member->score, sizeof(bits));
+    sink_bytes(sink, member->name);
+    sink_number(sink, bits);
 }
 
-static void add_id(struct chain *c, struct xstream_id id)
+/* Each unordered element has a chain of its own, which starts from the seed. */
+static void add_unordered(struct chain *c, const struct frozen_item *item, bool is_field)
 {
-    add_number(c, id.ms);
-    add_number(c, id.seq);
+    uint64_t outer = c->value;
+    c->value = c->hasher->seed;
+    add_bytes(c, item->name);
+    if (is_field)
+        add_bytes(c, item->value);
+    if (is_field && item->expiry_ms != EXPIRY_NONE)
+        add_number(c, (uint64_t)item->expiry_ms);
+    c->sum += c->value;
+    c->has_sum = true;
+    c->value = outer;
 }
 
-static void add_group(struct chain *c, const struct xstream_group *g)
+static void sink_member(struct digest_sink *sink, const struct frozen_item *member)
 {
-    add_bytes(c, slice_from(g->name, g->name_len));
-    add_id(c, g->last_id);
-    add_number(c, (uint64_t)g->entries_read);
-    add_number(c, g->consumers.count);
-    for (struct ordered_pos at = ordered_map_first(&g->consumers); at.leaf && !c->abandoned;
-         at = ordered_next(at)) {
-        const struct xstream_consumer *consumer = ordered_row(at)->value;
-        add_bytes(c, slice_from(consumer->name, consumer->name_len));
-    }
-    add_number(c, g->pending.count);
-    for (struct ordered_pos at = ordered_map_first(&g->pending); at.leaf && spend(c, 1);
-         at = ordered_next(at)) {
-        const struct xstream_nack *nack = ordered_row(at)->value;
-        add_id(c, xstream_key_id(ordered_row(at)->key));
-        if (nack->consumer)
-            add_bytes(c, slice_from(nack->consumer->name, nack->consumer->name_len));
-        if (c->hasher->extended) {
-            add_number(c, (uint64_t)nack->delivered_ms);
-            add_number(c, nack->deliveries);
-        }
-    }
+    add_unordered(chain_of(sink), member, false);
 }
 
-static bool record_outlives(const struct xstream_idmp *t, const struct idmp_record *r,
-                            int64_t time_ms)
+static void sink_field(struct digest_sink *sink, const struct frozen_item *field)
 {
-    return r->id.ms > INT64_MAX / 2 || (int64_t)r->id.ms + 1000 * (int64_t)t->duration_s > time_ms;
+    add_unordered(chain_of(sink), field, true);
 }
 
-/* A snapshot drops an unused state with the default settings, so that equals none. */
-static void add_idmp(struct chain *c, const struct xstream_idmp *t)
+static void add_aggregate(struct chain *c, const struct entry *e)
 {
-    add_number(c, t ? t->duration_s : IDMP_SETTING_DEFAULT);
-    add_number(c, t ? t->maxsize : IDMP_SETTING_DEFAULT);
-    if (!t)
-        return;
-    for (struct ordered_pos at = ordered_map_first(&t->producers); at.leaf && !c->abandoned;
-         at = ordered_next(at)) {
-        const struct idmp_producer *p = ordered_row(at)->value;
-        for (const struct idmp_record *r = p->oldest; r && spend(c, 1); r = r->newer) {
-            if (!record_outlives(t, r, c->hasher->horizon_ms))
-                continue;
-            add_bytes(c, slice_from(p->name, p->name_len));
-            add_bytes(c, slice_from(r->iid, r->iid_len));
-            add_id(c, r->id);
-        }
-    }
-}
-
-static void skipped_spend(void *arg, uint32_t elements)
-{
-    spend(arg, elements);
-}
-
-static void add_stream(struct chain *c, const struct xstream *s)
-{
-    const struct pace pace = {skipped_spend, c};
-    struct xstream_iter it;
-    struct xstream_entry e;
-    add_number(c, s->length);
-    add_number(c, s->entries_added);
-    add_id(c, s->last_id);
-    add_id(c, s->max_deleted_id);
-    xstream_iter_init(&it, s, XSTREAM_ID_ZERO, XSTREAM_ID_MAX, false);
-    it.pace = &pace;
-    while (!c->abandoned && xstream_iter_next(&it, &e)) {
-        struct xstream_fields fields;
-        struct xstream_field f;
-        add_id(c, e.id);
-        xstream_fields_init(&fields, &e);
-        while (!c->abandoned && xstream_fields_next(&fields, &f)) {
-            add_bytes(c, f.name);
-            add_bytes(c, f.value);
-        }
-    }
-    for (struct ordered_pos at = ordered_map_first(&s->groups); at.leaf && !c->abandoned;
-         at = ordered_next(at))
-        add_group(c, ordered_row(at)->value);
-    if (c->hasher->extended)
-        add_idmp(c, s->idmp);
+    const struct pace pace = {spend, c};
+    c->sink = (struct digest_sink){.bytes = sink_bytes,
+                                   .number = sink_number,
+                                   .id = sink_id,
+                                   .scored = sink_scored,
+                                   .member = sink_member,
+                                   .field = sink_field,
+                                   .pace = &pace,
+                                   .with_state = true,
+                                   .extended = c->hasher->extended,
+                                   .horizon_ms = c->hasher->horizon_ms};
+    object_type(entry_type(e))->digest(entry_object(e), &c->sink);
+    c->sink.pace = NULL;
+    if (c->has_sum)
+        add_number(c, c->sum);
 }
 
 /* ---- keys ---- */
 
 static void add_value(struct chain *c, const struct entry *e)
 {
-    enum obj_type type = entry_type(e);
-    if (type == OBJ_STRING)
+    if (entry_type(e) == OBJ_STRING)
         add_string(c, e);
-    else if (type == OBJ_LIST)
-        add_list(c, entry_object(e));
-    else if (type == OBJ_SET)
-        add_set(c, entry_object(e));
-    else if (type == OBJ_ZSET)
-        add_zset(c, entry_object(e));
-    else if (type == OBJ_STREAM)
-        add_stream(c, entry_object(e));
     else
-        add_hash(c, entry_object(e));
+        add_aggregate(c, e);
 }
 
 uint32_t scrub_entry_cost(const struct entry *e)
@@ -289,11 +193,9 @@ uint32_t scrub_entry_cost(const struct entry *e)
     uint64_t cost = 1 + entry_key(e).len / BYTES_PER_COST;
     if (type == OBJ_STRING)
         cost += entry_string_len(e) / BYTES_PER_COST + (may_be_hll(e) ? HLL_COST : 0);
-    else if (type == OBJ_STREAM) /* its entries, fields and pending entries are all small */
-        cost += object_mem_bytes(type, entry_object(e)) / 16;
     else
         cost += object_count(type, entry_object(e)) +
-                object_mem_bytes(type, entry_object(e)) / BYTES_PER_COST;
+                object_mem_bytes(type, entry_object(e)) / object_type(type)->digest_bytes_per_cost;
     return cost < UINT32_MAX ? (uint32_t)cost : UINT32_MAX;
 }
 
@@ -301,14 +203,14 @@ struct scrub_key_state scrub_key_state(const struct scrub_hasher *h, const struc
 {
     if (!e)
         return (struct scrub_key_state){.exists = false};
-    struct chain c = chain_begin(h);
+    struct chain c = {.hasher = h, .value = h->seed};
     add_value(&c, e);
     return (struct scrub_key_state){true, (uint8_t)entry_type(e), entry_expiry_ms(e), c.value};
 }
 
 uint64_t scrub_key_digest(const struct scrub_hasher *h, const struct entry *e)
 {
-    struct chain c = chain_begin(h);
+    struct chain c = {.hasher = h, .value = h->seed};
     add_value(&c, e);
     add_bytes(&c, entry_key(e));
     add_number(&c, entry_type(e));
@@ -318,7 +220,7 @@ uint64_t scrub_key_digest(const struct scrub_hasher *h, const struct entry *e)
 
 uint64_t scrub_bytes_digest(const struct scrub_hasher *h, struct slice bytes)
 {
-    struct chain c = chain_begin(h);
+    struct chain c = {.hasher = h, .value = h->seed};
     add_bytes(&c, bytes);
     return c.value;
 }

@@ -3,6 +3,7 @@
 #include "dump_payload.h"
 #include "functions.h"
 #include "propagate.h"
+#include "repl_value.h"
 #include "saved_scripts.h"
 
 #define COPY_BYTES ((size_t)64 << 10)
@@ -45,17 +46,9 @@ static bool record_end(struct scrub_task *t)
     return !lost;
 }
 
-static void field_ttls_log(struct scrub_task *t, struct slice name, const struct hash *h)
+static void commands_pace(void *task, uint32_t cost)
 {
-    struct zset_iter it;
-    struct zset_item item;
-    zset_iter_init(&it, hash_ttl(h), 0, false);
-    while (zset_iter_next(&it, &item)) {
-        const struct slice argv[] = {SAY("HPEXPIREAT"), name,     SAY_I64((int64_t)item.score),
-                                     SAY("FIELDS"),     SAY("1"), item.member};
-        repl_command(t->worker, argv, count_of(argv));
-        (void)scrub_pace(t, 2);
-    }
+    (void)scrub_pace(task, cost);
 }
 
 bool scrub_repair_key(struct scrub_task *t, uint16_t database, const struct key *key)
@@ -80,8 +73,7 @@ bool scrub_repair_key(struct scrub_task *t, uint16_t database, const struct key 
     record_begin(t, database);
     repl_command(t->worker, argv, count_of(argv));
     free((void *)payload.data);
-    if (value.type == OBJ_HASH && hash_has_times(value.object))
-        field_ttls_log(t, key->name, value.object);
+    repl_value_omitted(t->worker, key->name, &value, (struct pace){commands_pace, t});
     return record_end(t);
 }
 

@@ -1,0 +1,146 @@
+/* The operations of hashes (object_type.h). Their RDB formats are in rdb_hash.c. */
+#include "command_sink.h"
+#include "digest_sink.h"
+#include "rdb_hash.h"
+
+#define TTL_BATCH_FIELDS 32
+
+OBJECT_ADAPTERS(hash, OBJ_HASH)
+
+static int64_t due_ms(const void *object)
+{
+    return hash_time_first(object);
+}
+
+static const char *encoding_name(enum obj_encoding encoding)
+{
+    if (encoding == ENC_LISTPACK_TIMES)
+        return "listpackex";
+    return encoding == ENC_LISTPACK ? "listpack" : "hashtable";
+}
+
+static bool next(struct object_iter *it, struct frozen_item *item)
+{
+    if (!it->started)
+        hash_iter_init(&it->fields, it->object);
+    if (!hash_iter_next(&it->fields, &it->field))
+        return false;
+    item->name = it->field.field;
+    item->value = it->field.value;
+    item->expiry_ms = hash_has_times(it->object) ? hash_time(it->object, item->name) : EXPIRY_NONE;
+    return true;
+}
+
+/* The field TTLs come first, and take the two phases of a sorted set. */
+static bool move_parts(void *object, struct mover_cursor *c, struct mover *m)
+{
+    enum { PHASE_FIELDS = 2 };
+    struct container *o = container_allocated(object);
+    if (c->phase < PHASE_FIELDS) {
+        if (hash_has_times(object)) {
+            o->times_at = (uintptr_t)mover_move(m, hash_ttl(object)) & ((UINT64_C(1) << 56) - 1);
+            if (!zset_type.move_parts(hash_ttl(object), c, m))
+                return false;
+        }
+        *c = (struct mover_cursor){.phase = PHASE_FIELDS};
+    }
+    return container_move_parts(o, c, m);
+}
+
+static void digest(const void *object, struct digest_sink *sink)
+{
+    digest_items(sink, OBJ_HASH, object, sink->field);
+}
+
+/* ---- commands ---- */
+
+/* Writes one HPEXPIREAT for each run of fields that have the same expiry time. */
+static void ttls_write(struct command_sink *sink, const struct slice *fields, size_t stride,
+                       const int64_t *expiry_ms, size_t count)
+{
+    enum { HEAD = 5 };
+    struct slice argv[HEAD + COMMAND_BATCH_WORDS / 2] = {slice_str("HPEXPIREAT"),
+                                                         sink->key, [3] = slice_str("FIELDS")};
+    for (size_t first = 0, end = 0; first < count; first = end) {
+        for (; end < count && expiry_ms[end] == expiry_ms[first]; end++)
+            argv[HEAD + end - first] = fields[end * stride];
+        if (expiry_ms[first] == EXPIRY_NONE)
+            continue;
+        argv[2] = SINK_NUMBER(expiry_ms[first]);
+        argv[4] = SINK_NUMBER((int64_t)(end - first));
+        sink->write(sink, argv, HEAD + end - first, 0);
+    }
+}
+
+struct field_batch {
+    struct command_batch batch;
+    int64_t expiry_ms[COMMAND_BATCH_WORDS / 2];
+};
+
+static void command_add(struct command_batch *b, const struct frozen_item *item)
+{
+    container_from(b, struct field_batch, batch)->expiry_ms[b->argc / 2 - 1] = item->expiry_ms;
+    command_batch_add(b, item->name, &item->value);
+}
+
+static void command_sent(struct command_batch *b)
+{
+    const int64_t *expiry_ms = container_from(b, struct field_batch, batch)->expiry_ms;
+    ttls_write(b->sink, b->argv + 2, 2, expiry_ms, b->argc / 2 - 1);
+}
+
+static bool commands(const struct rdb_value *v, struct command_sink *sink)
+{
+    struct field_batch b = {.batch = {.sink = sink, .sent = command_sent}};
+    return command_batch_run(&b.batch, v, "HSET", command_add);
+}
+
+static void ttl_commands(const void *object, struct command_sink *sink)
+{
+    struct zset_item items[TTL_BATCH_FIELDS];
+    struct slice fields[TTL_BATCH_FIELDS];
+    int64_t expiry_ms[TTL_BATCH_FIELDS];
+    struct zset_iter it;
+    size_t count;
+    zset_iter_init(&it, hash_ttl(object), 0, false);
+    do {
+        for (count = 0; count < TTL_BATCH_FIELDS && zset_iter_next(&it, &items[count]); count++) {
+            fields[count] = items[count].member;
+            expiry_ms[count] = (int64_t)items[count].score;
+        }
+        ttls_write(sink, fields, 1, expiry_ms, count);
+        sink->pause(sink);
+    } while (count == TTL_BATCH_FIELDS && !sink->stopped);
+}
+
+// clang-format off
+OBJECT_TYPE(hash_type,
+    .keyspace.free_some = op_free_some,
+    .keyspace.mem_bytes = op_mem_bytes,
+    .keyspace.parts = op_count,
+    .keyspace.due_ms = due_ms,
+    .name = "hash",
+    .events = NOTIFY_HASH,
+    .encoding_name = encoding_name,
+    .flags = 0,
+    .create = op_create,
+    .copy = op_copy,
+    .encoding = op_encoding,
+    .count = op_count,
+    .expire = NULL,
+    .block = container_block,
+    .empty_form = FORM_LISTPACK,
+    .should_refit = NULL,
+    .item_count = op_count,
+    .next = next,
+    .view = &frozen_table_ops,
+    .relocate = object_relocate_plain,
+    .move_parts = move_parts,
+    .rdb_kind = rdb_hash_kind,
+    .rdb_write = rdb_hash_write,
+    .rdb_loader = &rdb_hash_loader,
+    .digest = digest,
+    .digest_bytes_per_cost = 512,
+    .commands = commands,
+    .omitted_commands = ttl_commands);
+// clang-format on

@@ -1,0 +1,191 @@
+/* The operations of sorted sets (object_type.h). */
+#include <math.h>
+#include <stdio.h>
+#include "command_sink.h"
+#include "digest_sink.h"
+#include "listpack_pairs.h"
+#include "object_defrag.h"
+#include "rdb_loader.h"
+#include "zset_compact.h"
+
+OBJECT_ADAPTERS(zset, OBJ_ZSET)
+
+static const char *encoding_name(enum obj_encoding encoding)
+{
+    return encoding == ENC_LISTPACK ? "listpack" : "skiplist";
+}
+
+static bool next(struct object_iter *it, struct frozen_item *item)
+{
+    if (!it->started)
+        zset_iter_init(&it->scores, it->object, it->descending ? zset_count(it->object) - 1 : 0,
+                       it->descending);
+    if (!zset_iter_next(&it->scores, &it->scored))
+        return false;
+    *item = (struct frozen_item){.name = it->scored.member, .score = it->scored.score};
+    return true;
+}
+
+/* Phase 0 is the dict, and phase 1 the skiplist. */
+static bool move_parts(void *object, struct mover_cursor *c, struct mover *m)
+{
+    struct container *z = object;
+    if (z->form != FORM_TABLE)
+        return container_move_parts(z, c, m);
+    if (c->phase == 0) {
+        if (!c->begun)
+            z->body = mover_move(m, z->body);
+        struct zset_table *t = z->body;
+        if (!dict_defrag(&t->scores, &t->order, c, m))
+            return false;
+        mover_next_phase(c);
+    }
+    return skiplist_defrag(&((struct zset_table *)z->body)->order, c, m);
+}
+
+static void digest(const void *object, struct digest_sink *sink)
+{
+    digest_items(sink, OBJ_ZSET, object, sink->scored);
+}
+
+static void command_add(struct command_batch *b, const struct frozen_item *item)
+{
+    char text[DOUBLE_TEXT_SIZE];
+    size_t len = format_double(text, item->score);
+    if (len > NUMBER_TEXT_SIZE)
+        len = (size_t)snprintf(text, sizeof(text), "%.17g", item->score);
+    command_batch_add(b, slice_from(text, len), &item->name);
+}
+
+static bool commands(const struct rdb_value *v, struct command_sink *sink)
+{
+    return command_batch_run(&(struct command_batch){.sink = sink}, v, "ZADD", command_add);
+}
+
+/* ---- RDB ----
+ * A score follows its member as a double or, before Redis 4, as text. In the compact formats both
+ * are elements. */
+
+static struct rdb_kind rdb_kind(const struct rdb_value *v)
+{
+    bool is_compact = !v->frozen && zset_encoding(v->object) == ENC_LISTPACK;
+    return (struct rdb_kind){is_compact ? RDB_ZSET_LISTPACK : RDB_ZSET_2, RDB_VERSION_WRITTEN};
+}
+
+static bool rdb_write(struct rdb_encoder *e, struct rdb_writer *w)
+{
+    if (e->type == RDB_ZSET_LISTPACK)
+        return rdb_encoder_block(e);
+    if (e->has_item)
+        rdb_write_double(w, e->item.score);
+    bool more = rdb_encoder_next(e, w);
+    if (e->has_item)
+        rdb_encoder_push(e, e->item.name);
+    return more;
+}
+
+static enum rdb_result read_scored(struct rdb_decoder *d, struct rdb_reader *r)
+{
+    d->score_read = d->row->type == RDB_ZSET ? rdb_read_double_text : rdb_read_double;
+    return rdb_read_counted(d, r);
+}
+
+/* score is its text. If score.data is NULL, it has been read into d->score. */
+static enum rdb_result load_add(struct rdb_decoder *d, struct slice member, struct slice score)
+{
+    struct zset_change change = {0, d->score};
+    struct type_limits limits = d->limits;
+    if (score.data && !compact_score_parse(score, &change.score))
+        return RDB_INVALID;
+    if (isnan(change.score))
+        return RDB_INVALID;
+    /* Only the count decides whether a compact sorted set stays compact. */
+    if (score.data) {
+        limits.zset_listpack_value_bytes = INT64_MAX;
+    } else if (change.score == 0 && signbit(change.score)) {
+        /* Only a table keeps -0. load_finish() decides whether the set stays one. */
+        d->has_negative_zero = true;
+        if (!zset_convert(d->object))
+            return RDB_NO_MEMORY;
+    }
+    switch (zset_add(d->object, member, &change, &limits)) {
+    case ZSET_ADDED:
+        if (score.data && change.score == 0 && signbit(change.score) &&
+            !zset_negate_zero(d->object, member))
+            return RDB_NO_MEMORY;
+        return RDB_DONE;
+    case ZSET_NO_MEMORY:
+        return RDB_NO_MEMORY;
+    default:
+        return RDB_INVALID;
+    }
+}
+
+static bool load_expect(struct rdb_decoder *d, uint64_t count)
+{
+    return count <= (uint64_t)d->limits.zset_listpack_entries || zset_convert(d->object);
+}
+
+/* A listpack that is out of order is rebuilt. */
+static enum rdb_result load_compact(struct rdb_decoder *d, size_t len)
+{
+    if (!rdb_decoder_pairs_fit(d, len, d->limits.zset_listpack_entries))
+        return rdb_decoder_begin(d, 0);
+    if (!listpack_pairs_validate(slice_from(d->blob, len)))
+        return RDB_INVALID;
+    return compact_is_sorted(d->blob) ? rdb_decoder_adopt(d) : rdb_decoder_begin(d, 0);
+}
+
+static void load_finish(struct rdb_decoder *d)
+{
+    if (d->has_negative_zero)
+        zset_pack(d->object, &d->limits, NULL);
+}
+
+static const struct rdb_row rows[] = {
+    {RDB_ZSET, "a sorted set with scores as text", "*sd", read_scored, 0},
+    {RDB_ZSET_2, "a sorted set", "*s8", read_scored, 0},
+    {RDB_ZSET_ZIPLIST, "a sorted set as a ziplist", "s", rdb_read_compact, RDB_WALK_ZIPLIST},
+    {RDB_ZSET_LISTPACK, "a sorted set as a listpack", "s", rdb_read_compact, RDB_WALK_LISTPACK},
+    {0},
+};
+
+static const struct rdb_loader loader = {.rows = rows,
+                                         .add = load_add,
+                                         .expect = load_expect,
+                                         .compact = load_compact,
+                                         .finish = load_finish,
+                                         .pairs = true,
+                                         .unique = true};
+
+// clang-format off
+OBJECT_TYPE(zset_type,
+    .keyspace.free_some = op_free_some,
+    .keyspace.mem_bytes = op_mem_bytes,
+    .keyspace.parts = op_count,
+    .keyspace.due_ms = NULL,
+    .name = "zset",
+    .events = NOTIFY_ZSET,
+    .encoding_name = encoding_name,
+    .flags = 0,
+    .create = op_create,
+    .copy = op_copy,
+    .encoding = op_encoding,
+    .count = op_count,
+    .expire = NULL,
+    .block = container_block,
+    .empty_form = FORM_LISTPACK,
+    .should_refit = NULL,
+    .item_count = op_count,
+    .next = next,
+    .view = &frozen_table_ops,
+    .relocate = object_relocate_plain,
+    .move_parts = move_parts,
+    .rdb_kind = rdb_kind,
+    .rdb_write = rdb_write,
+    .rdb_loader = &loader,
+    .digest = digest,
+    .digest_bytes_per_cost = 512,
+    .commands = commands,
+    .omitted_commands = NULL);
+// clang-format on
