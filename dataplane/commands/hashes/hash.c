@@ -433,29 +433,12 @@ static void reply_random_few(struct call *c, const struct hash *h, int64_t count
     call_object_free(c, OBJ_HASH, seen);
 }
 
-/* False: an error was replied. */
-static bool parse_random_args(struct call *c, int64_t *count, bool *with_values)
-{
-    *with_values = c->argc == 4;
-    if (!arg_range(c, c->argv[2], -INT64_MAX, INT64_MAX, NULL, count))
-        return false;
-    if (c->argc > 4 || (c->argc == 4 && !slice_equal_word(c->argv[3], "withvalues"))) {
-        reply_error(c->reply, REPLY_SYNTAX);
-        return false;
-    }
-    if (*with_values && (*count < -INT64_MAX / 2 || *count > INT64_MAX / 2)) {
-        reply_error(c->reply, "ERR value is out of range");
-        return false;
-    }
-    return true;
-}
-
 void cmd_hrandfield(struct call *c)
 {
     struct aggregate a;
     int64_t count = 0;
     bool with_values = false;
-    if (c->argc > 2 && !parse_random_args(c, &count, &with_values))
+    if (c->argc > 2 && !arg_random_count(c, "withvalues", &count, &with_values))
         return;
     if (!hash_find(c, &a))
         return;

@@ -1,6 +1,7 @@
 /* Commands on the ends of lists; those on positions and values stand in list_index.c, those that
  * wait in list_block.c. */
 #include <stdlib.h>
+#include "block_any.h"
 #include "families.h"
 #include "list_args.h"
 #include "propagate.h"
@@ -148,31 +149,7 @@ bool list_parse_end(struct call *c, struct slice word, bool *at_head)
 /* argv[first]: numkeys key … LEFT|RIGHT [COUNT n]. */
 bool list_parse_mpop(struct call *c, uint32_t first, struct list_mpop *m)
 {
-    int64_t key_count;
-    if (!arg_range(c, c->argv[first], 1, INT64_MAX, "ERR numkeys should be greater than 0",
-                   &key_count))
-        return false;
-    if (key_count > (int64_t)c->argc - first - 2 || key_count != c->key_count) {
-        reply_error(c->reply, REPLY_SYNTAX);
-        return false;
-    }
-    uint32_t at = first + (uint32_t)key_count + 1;
-    if (!list_parse_end(c, c->argv[at++], &m->at_head))
-        return false;
-    m->count = 1;
-    if (at == c->argc)
-        return true;
-    if (at + 2 > c->argc || !slice_equal_word(c->argv[at], "count")) {
-        reply_error(c->reply, REPLY_SYNTAX);
-        return false;
-    }
-    if (!arg_range(c, c->argv[at + 1], 1, INT64_MAX, "ERR count should be greater than 0",
-                   &m->count))
-        return false;
-    if (at + 2 == c->argc)
-        return true;
-    reply_error(c->reply, REPLY_SYNTAX);
-    return false;
+    return mpop_parse(c, first, (const char *[]){"left", "right"}, &m->at_head, &m->count);
 }
 
 void list_mpop_key(struct call *c, struct aggregate *a, const struct list_mpop *m)
@@ -188,20 +165,15 @@ void list_mpop_key(struct call *c, struct aggregate *a, const struct list_mpop *
 
 void cmd_lmpop(struct call *c)
 {
+    struct aggregate a;
+    bool wrong;
     struct list_mpop m;
     if (!list_parse_mpop(c, 1, &m))
         return;
-    for (uint32_t i = 0; i < c->key_count; i++) {
-        struct aggregate a;
-        if (!list_find(c, &c->keys[i], &a))
-            return;
-        call_pace(c, 1);
-        if (a.object) {
-            list_mpop_key(c, &a, &m);
-            return;
-        }
-    }
-    reply_null_array(c->reply);
+    if (block_find_any(c, OBJ_LIST, &a, &wrong))
+        list_mpop_key(c, &a, &m);
+    else if (!wrong)
+        reply_null_array(c->reply);
 }
 
 /* ---- move ---- */

@@ -1,4 +1,5 @@
 /* ZPOPMIN, ZPOPMAX, ZMPOP and ZRANDMEMBER. */
+#include "block_any.h"
 #include "families.h"
 #include "propagate.h"
 #include "random_elements.h"
@@ -65,24 +66,11 @@ void cmd_zpopmax(struct call *c)
 
 bool zset_mpop_parse(struct call *c, uint32_t first, struct zset_pop *pop)
 {
-    int64_t key_count, count = 1;
-    if (!arg_range(c, c->argv[first], 1, INT64_MAX, "ERR numkeys should be greater than 0",
-                   &key_count))
-        return false;
-    bool complete = key_count <= (int64_t)c->argc - first - 2 && key_count == c->key_count;
-    uint32_t at = complete ? first + (uint32_t)key_count + 1 : 0;
-    pop->highest = complete && slice_equal_word(c->argv[at], "max");
-    complete = complete && (pop->highest || slice_equal_word(c->argv[at], "min"));
-    bool counted = complete && at + 2 < c->argc && slice_equal_word(c->argv[at + 1], "count");
-    if (counted &&
-        !arg_range(c, c->argv[at + 2], 1, INT64_MAX, "ERR count should be greater than 0", &count))
-        return false;
+    int64_t count = 0;
+    bool parsed = mpop_parse(c, first, (const char *[]){"max", "min"}, &pop->highest, &count);
     pop->count = (uint64_t)count;
     pop->nested = true;
-    if (complete && at + 1 + 2 * counted == c->argc)
-        return true;
-    reply_error(c->reply, REPLY_SYNTAX);
-    return false;
+    return parsed;
 }
 
 void zset_mpop_key(struct call *c, struct aggregate *a, const struct zset_pop *pop)
@@ -100,20 +88,15 @@ void zset_mpop_key(struct call *c, struct aggregate *a, const struct zset_pop *p
 
 void cmd_zmpop(struct call *c)
 {
+    struct aggregate a;
+    bool wrong;
     struct zset_pop pop;
     if (!zset_mpop_parse(c, 1, &pop))
         return;
-    for (uint32_t i = 0; i < c->key_count; i++) {
-        struct aggregate a;
-        if (!zset_find(c, &c->keys[i], &a))
-            return;
-        call_pace(c, 1);
-        if (a.object) {
-            zset_mpop_key(c, &a, &pop);
-            return;
-        }
-    }
-    reply_null_array(c->reply);
+    if (block_find_any(c, OBJ_ZSET, &a, &wrong))
+        zset_mpop_key(c, &a, &pop);
+    else if (!wrong)
+        reply_null_array(c->reply);
 }
 
 /* ---- drawing ---- */
@@ -178,23 +161,6 @@ static void reply_distinct(struct call *c, const struct zset *z, uint64_t count,
         reply_walked(c, z, count, with_scores);
 }
 
-/* False: an error was replied. */
-static bool random_args_parse(struct call *c, int64_t *count, bool *with_scores)
-{
-    *with_scores = c->argc == 4;
-    if (!arg_range(c, c->argv[2], -INT64_MAX, INT64_MAX, NULL, count))
-        return false;
-    if (c->argc > 4 || (c->argc == 4 && !slice_equal_word(c->argv[3], "withscores"))) {
-        reply_error(c->reply, REPLY_SYNTAX);
-        return false;
-    }
-    if (*with_scores && (*count < -INT64_MAX / 2 || *count > INT64_MAX / 2)) {
-        reply_error(c->reply, "ERR value is out of range");
-        return false;
-    }
-    return true;
-}
-
 static void reply_one(struct call *c, const struct zset *z)
 {
     struct zset_item item;
@@ -211,7 +177,7 @@ void cmd_zrandmember(struct call *c)
     struct aggregate a;
     int64_t count = 0;
     bool with_scores = false;
-    if (c->argc > 2 && !random_args_parse(c, &count, &with_scores))
+    if (c->argc > 2 && !arg_random_count(c, "withscores", &count, &with_scores))
         return;
     if (!zset_find(c, &c->keys[0], &a))
         return;
