@@ -11,6 +11,7 @@ failing_allocator = shared_module('failing_allocator', 'lib/failing_allocator.c'
 subdir('docs')
 subdir('node')
 subdir('sim')
+subdir('value_type')
 test('sim/model', files('model/check.py'), suite: 'sim', timeout: 1200)
 
 lab_tests = {
