@@ -122,19 +122,13 @@ bool rdb_encoder_block(struct rdb_encoder *e)
     return true;
 }
 
-bool rdb_encoder_next(struct rdb_encoder *e, struct rdb_writer *w)
+void rdb_encoder_items_begin(struct rdb_encoder *e, struct rdb_writer *w)
 {
     const struct rdb_value *v = &e->value;
-    if (!e->started) {
-        rdb_write_length(w, v->frozen ? frozen_info(v->frozen)->items
-                                      : object_type(v->type)->item_count(v->object));
-        object_iter_init(&e->items, v->type, v->object, v->frozen);
-        e->items.descending = true; /* the order in which a sorted set loads fastest */
-    }
-    enum frozen_step step = object_iter_next(&e->items, &e->item);
-    e->has_item = step == FROZEN_ITEM;
-    e->pauses = step == FROZEN_AGAIN;
-    return step != FROZEN_END;
+    rdb_write_length(w, v->frozen ? frozen_info(v->frozen)->items
+                                  : object_type(v->type)->item_count(v->object));
+    object_iter_init(&e->items, v->type, v->object, v->frozen);
+    e->items.descending = true; /* the order in which a sorted set loads fastest */
 }
 
 void rdb_encoder_init(struct rdb_encoder *e, const struct rdb_value *v)

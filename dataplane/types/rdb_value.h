@@ -79,10 +79,20 @@ static inline struct rdb_text *rdb_encoder_push(struct rdb_encoder *e, struct sl
     e->texts[e->text_count] = (struct rdb_text){.body = body};
     return &e->texts[e->text_count++];
 }
-/* Reads the next item into e->item, after writing the number of items in the first call. Returns
- * false at the end. e->has_item is also false if a view needs another step. */
-bool rdb_encoder_next(struct rdb_encoder *e, struct rdb_writer *w);
-/* Is rdb_write() for an object that is written as its block. */
+/* Writes the number of items, and starts to read them. */
+void rdb_encoder_items_begin(struct rdb_encoder *e, struct rdb_writer *w);
+/* Reads the next item into e->item. Returns false at the end. e->has_item is also false if a view
+ * needs another step. */
+static inline bool rdb_encoder_next(struct rdb_encoder *e, struct rdb_writer *w)
+{
+    if (!e->started)
+        rdb_encoder_items_begin(e, w);
+    enum frozen_step step = object_iter_next(&e->items, &e->item);
+    e->has_item = step == FROZEN_ITEM;
+    e->pauses = step == FROZEN_AGAIN;
+    return step != FROZEN_END;
+}
+/* Implements rdb_write() for an object that is written as its block. */
 bool rdb_encoder_block(struct rdb_encoder *e);
 
 /* ---- decoding ---- */
