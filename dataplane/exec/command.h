@@ -26,16 +26,18 @@ struct session;
 struct command;
 struct work;
 
-/* What a handler leaves to dispatch. */
+/* The result of one attempt to run a call. */
 enum call_verdict {
     CALL_DONE,
-    CALL_LONG,    /* nothing done yet: run it in pieces (work.h) */
-    CALL_WHOLE,   /* the same, and nothing may change meanwhile, whichever key it has */
-    CALL_BLOCKED, /* nothing done: somebody works under a claim on one of its keys */
-    CALL_WAITS,   /* nothing done: the client waits for keys (blocking.h) */
-    CALL_JOB,     /* begun: who goes on with it accounts for it at its end (job.h) */
-    CALL_FINDS,   /* nothing done: run it again, with the slots locked that it has found */
-    CALL_CONTINUES, /* begun under locks on a stack of its own, and takes long: work_take_over() */
+    /* It has had no effect. Its client is parked (park.h), and the handler is called again: */
+    CALL_NEEDS_CLAIM, /* under a claim (work.h), because it is long or has met another claim */
+    CALL_NEEDS_WHOLE, /* under a claim on the whole keyspace */
+    CALL_WAITS,       /* when one of its keys is ready (blocking.h) */
+    /* It has begun and has parked its client. The code that finishes it also accounts for it. */
+    CALL_PARKED,
+    /* For the code that holds the call's locks, which turns them into one of the above. */
+    CALL_FINDS,     /* run it again immediately, with the slots that it has found locked */
+    CALL_CONTINUES, /* it has begun on its own fiber and is long: work_take_over() */
 };
 
 /* Slots of all keys that a command needs, some of which it has found in a value (CALL_FINDS): for
@@ -75,7 +77,7 @@ struct call {
     bool found;          /* the second run of one that has said CALL_FINDS */
     bool paced;          /* runs in pieces: call_pace() may let others run */
     uint8_t verdict;     /* enum call_verdict */
-    bool waits_for_slot; /* CALL_BLOCKED by a key that is none of keys: in other_slot */
+    bool waits_for_slot; /* has met a claim in other_slot, on a key that is not in keys */
     uint16_t other_slot;
     struct work *work; /* under a claim: nothing to lock around the handler */
     /* Of a command that has waited and is called again (blocking.h): session may be NULL. */
@@ -283,8 +285,7 @@ void command_keys_flags(const struct command *cmd, const struct slice *argv, uin
 struct command_hint; /* command_prefetch.h */
 /* Executes one parsed command of a session: arity, authentication, MULTI queue, maxmemory, pause,
  * locks, statistics, slow log; the reply goes to the session's stream. hint may be NULL. When it
- * leaves SESSION_PAUSED set, the command was not executed: its bytes stay unconsumed and come
- * again. */
+ * postpones the command (park.h), the caller must leave its bytes unconsumed. */
 void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
                      const struct command_hint *hint);
 /* Locks, runs and unlocks for one call whose command is known; verdict may be left. */

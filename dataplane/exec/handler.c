@@ -18,7 +18,7 @@ bool call_may_enter(struct call *c)
     command_keys_written(c->command, c->argv, c->argc, written, c->key_count);
     for (uint32_t i = 0; i < c->key_count; i++) {
         if (!ks_claim_allows(c->ks, &c->keys[i], written[i])) {
-            c->verdict = CALL_BLOCKED;
+            c->verdict = CALL_NEEDS_CLAIM;
             return false;
         }
     }
@@ -30,7 +30,7 @@ bool call_enter_claimed(struct call *c)
     const struct key *key = &c->keys[0];
     if (!c->ks->met_claim && ks_claim_allows(c->ks, key, true))
         return true;
-    c->verdict = CALL_BLOCKED;
+    c->verdict = CALL_NEEDS_CLAIM;
     ks_unlock(c->ks, key->slot);
     return false;
 }
@@ -56,7 +56,7 @@ bool call_enter_other(struct call *c, const struct key *key)
 {
     if (!ks_lock(c->ks, key->slot) || c->held || ks_claim_allows(c->ks, key, false))
         return true;
-    c->verdict = CALL_BLOCKED;
+    c->verdict = CALL_NEEDS_CLAIM;
     c->waits_for_slot = true;
     c->other_slot = key->slot;
     ks_unlock(c->ks, key->slot);
@@ -75,7 +75,7 @@ bool call_find_key(struct call *c, const struct key *key)
 {
     struct slots_found *found = c->worker->exec->slots_found;
     if (found->count == KS_LOCK_MANY_MAX) {
-        c->verdict = CALL_LONG;
+        c->verdict = CALL_NEEDS_CLAIM;
         return false;
     }
     found->slots[found->count++] = key->slot;
@@ -86,7 +86,7 @@ bool call_may_read_key(struct call *c, const struct key *key)
 {
     if (!c->found || (ks_holds(c->ks, key->slot) && ks_claim_allows(c->ks, key, false)))
         return true;
-    c->verdict = CALL_LONG;
+    c->verdict = CALL_NEEDS_CLAIM;
     return false;
 }
 

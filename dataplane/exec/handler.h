@@ -81,7 +81,7 @@ static inline bool call_is_long(struct call *c, uint64_t elements)
 {
     if (likely_true(elements <= WORK_ELEMENTS_MAX || call_is_held_to_end(c)))
         return false;
-    c->verdict = CALL_LONG;
+    c->verdict = CALL_NEEDS_CLAIM;
     return true;
 }
 
@@ -91,7 +91,7 @@ static inline bool call_needs_whole(struct call *c)
 {
     if (c->paced)
         return false;
-    c->verdict = CALL_WHOLE;
+    c->verdict = CALL_NEEDS_WHOLE;
     return true;
 }
 
@@ -99,7 +99,7 @@ static inline bool call_needs_whole(struct call *c)
  * waiting commands run first. The handler returns and is called again after them. */
 static inline void call_restart(struct call *c)
 {
-    c->verdict = CALL_WHOLE;
+    c->verdict = CALL_NEEDS_WHOLE;
 }
 
 /* The slow path of call_pace(). */
@@ -199,7 +199,7 @@ static inline bool call_met_claim(struct call *c)
 {
     if (likely_true(!c->ks->met_claim || c->held))
         return false;
-    c->verdict = CALL_BLOCKED;
+    c->verdict = CALL_NEEDS_CLAIM;
     return true;
 }
 

@@ -9,7 +9,7 @@
 #include "config.h"
 #include "hot.h"
 #include "metrics.h"
-#include "session.h"
+#include "park.h"
 
 /* A benchmark counts cycles between these (bench/engine/engine_stages.h). */
 #ifndef BATCH_STAGE
@@ -37,8 +37,8 @@ void batch_ready(struct lcore *l, struct session *s)
     session_queue_put(&l->ready, s);
 }
 
-/* Commands that were parsed behind a parking or paused one, or are late, go back: they are parsed
- * again later. */
+/* Returns commands to the input, to be parsed again, because their client is parked or the burst is
+ * late. */
 static void batch_hold(struct batch_input *in, size_t from)
 {
     in->held = true;
@@ -55,7 +55,7 @@ static inline bool batch_lets_run(struct batch *b, struct batch_item *item)
     uint32_t flags = item->hint.session->flags;
     if (likely_false(item->input->held || flags & over))
         return false;
-    if (likely_false(flags & (SESSION_PARKED | SESSION_PAUSED) || b->late)) {
+    if (likely_false(flags & SESSION_PARKED || b->late)) {
         batch_hold(item->input, item->start);
         return false;
     }
@@ -78,7 +78,7 @@ batch_execute_one(struct lcore *l, struct batch *b, struct batch_item *item, boo
     else
         command_execute(s, item->hint.argv, item->hint.argc, &item->hint);
     b->late |= l->worker.tsc > b->until_tsc; /* its end, or 0: nobody reads a clock for it */
-    if (likely_true(!(s->flags & SESSION_PAUSED)))
+    if (likely_true(!session_is_postponed(s)))
         return 1;
     batch_hold(item->input, item->start);
     return 0;
@@ -257,8 +257,7 @@ static void batch_finish_input(struct lcore *l, struct batch_input *in)
         session_protocol_error(s, in->error);
     bool alive = session_input_done(s, in->parsed);
     session_flush(s);
-    if (!alive || (s->flags &
-                   (SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY | SESSION_PARKED | SESSION_PAUSED)))
+    if (!alive || s->flags & (SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY | SESSION_PARKED))
         return;
     if (!in->starved || s->stream->ops->peek(s->stream).len > 0)
         batch_ready(l, s);
@@ -305,7 +304,7 @@ uint32_t batch_run(struct lcore *l)
     for (; waiting > 0 && executed < b->commands_left && !b->late && !b->cut; waiting--) {
         struct session *s = session_queue_take(&l->ready);
         s->flags &= ~(uint32_t)SESSION_READABLE;
-        if (s->flags & (SESSION_CLOSING | SESSION_PARKED | SESSION_PAUSED))
+        if (s->flags & (SESSION_CLOSING | SESSION_PARKED))
             continue;
         struct batch_input *in = &b->inputs[b->input_count++];
         batch_input_begin(in, s);

@@ -467,7 +467,7 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
     }
     run->reply.failed = false;
     run_command(run, &call);
-    if (likely_false(call.verdict == CALL_LONG)) {
+    if (likely_false(call.verdict == CALL_NEEDS_CLAIM)) {
         switch_to_time_slices(run, L, &call);
         claim_keys_or_end(run, L, &call);
         run_command(run, &call);

@@ -304,7 +304,7 @@ static void run_script(struct script_run *run, struct arguments *a)
     if (run->end == SCRIPT_NEEDS_WHOLE || run->end == SCRIPT_NODE_ENDS)
         script_undo_rollback(run);
     if (run->end == SCRIPT_NEEDS_WHOLE) {
-        c->verdict = run->waits ? CALL_LONG : CALL_WHOLE;
+        c->verdict = run->waits ? CALL_NEEDS_CLAIM : CALL_NEEDS_WHOLE;
     } else {
         script_undo_commit(run);
         if (error)
@@ -362,7 +362,7 @@ static void run_under_locks(struct arguments *a)
     bool none_out;
     a->fiber = job_fiber_take(c->worker, &none_out);
     if (!a->fiber) {
-        c->verdict = CALL_LONG;
+        c->verdict = CALL_NEEDS_CLAIM;
         return;
     }
     fiber_start(a->fiber, fiber_main, a);

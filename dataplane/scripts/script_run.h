@@ -67,8 +67,8 @@ struct script_run {
 };
 
 /* Runs a script for a command handler. argv holds key_count keys, followed by the arguments. On
- * return, either the reply is written, or c->verdict is CALL_WHOLE or CALL_LONG (restart under a
- * claim) or CALL_CONTINUES (the run is suspended on its fiber). */
+ * return, either the reply is written, or c->verdict is CALL_NEEDS_WHOLE or CALL_NEEDS_CLAIM
+ * (restart under a claim) or CALL_CONTINUES (the run is suspended on its fiber). */
 void script_run(struct call *c, struct script_state *state, struct compiled_script *script,
                 const struct slice *argv, uint32_t argc, uint32_t key_count, bool read_only);
 

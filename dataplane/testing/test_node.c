@@ -19,6 +19,7 @@
 #include "object_defrag.h"
 #include "object.h"
 #include "one_lcore.h"
+#include "park.h"
 #include "qsbr.h"
 #include "repl_feed.h"
 #include "rdb_save.h"
@@ -209,7 +210,7 @@ static enum resp_result ahead_parse(struct session *s, struct slice in, struct a
 
 static bool may_run(const struct session *s)
 {
-    return !(s->flags & (SESSION_CLOSING | SESSION_PARKED | SESSION_PAUSED));
+    return !(s->flags & (SESSION_CLOSING | SESSION_PARKED));
 }
 
 /* How many have run: the others come again. */
@@ -222,7 +223,7 @@ static uint32_t ahead_run(struct session *s, struct ahead *a)
     command_burst_begin(s->worker);
     while (done < a->count && may_run(s)) {
         burst_execute(&a->hints[done]);
-        done += !(s->flags & SESSION_PAUSED);
+        done += !session_is_postponed(s);
     }
     command_burst_end(s->worker);
     return done;
@@ -260,7 +261,7 @@ static bool lcore_loop(struct test_node *n, struct test_lcore *l)
         struct session *s = session_queue_take(&l->ready);
         s->flags &= ~(uint32_t)SESSION_READABLE;
         busy = true;
-        if (!(s->flags & (SESSION_CLOSING | SESSION_PARKED | SESSION_PAUSED)))
+        if (!(s->flags & (SESSION_CLOSING | SESSION_PARKED)))
             serve(s);
     }
     blocking_run(w);
@@ -342,7 +343,7 @@ bool test_is_closed(const struct test_client *c)
 bool test_is_waiting(const struct test_client *c)
 {
     const struct session *s = c->stream->stream.user;
-    return s && s->flags & SESSION_PARKED;
+    return s && session_is_suspended(s);
 }
 
 void test_send(struct test_client *c, const void *data, size_t len)

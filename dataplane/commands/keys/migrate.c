@@ -10,10 +10,10 @@
 #include "hash_slots.h"
 #include "name_lookup.h"
 #include "notify.h"
+#include "park.h"
 #include "propagate.h"
 #include "repl_pending.h"
 #include "reserve.h"
-#include "session.h"
 #include "stats.h"
 
 #define KEYS_PER_STEP 64
@@ -246,8 +246,9 @@ static void on_cancel(struct session *s)
 
 static void start(struct call *c, struct migrate *m)
 {
+    static const struct park_reason for_claim = {.cancel = on_cancel};
     m->mail.run = mail_run;
-    session_park(c->session, m, on_cancel);
+    session_park(c->session, &for_claim, m);
     m->granted = ks_claim(c->ks, m->claim, on_granted, m);
     if (m->granted)
         job_add(&m->job);

@@ -126,7 +126,7 @@ static void *late_reader_run(void *arg)
     for (unsigned i = 0; i < 2; i++) {
         command_run(&r->calls[i]);
         if (r->calls[i].ks->met_claim)
-            r->calls[i].verdict = CALL_BLOCKED;
+            r->calls[i].verdict = CALL_NEEDS_CLAIM;
         r->calls[i].ks->met_claim = false;
     }
     qsbr_unregister();
@@ -187,8 +187,8 @@ static void test_commands_past_the_redirect_check(void **state)
     outbuf_clear(&r.out);
     assert_true(waits);
     assert_int_equal(count, 0);
-    assert_int_equal(r.calls[0].verdict, CALL_BLOCKED);
-    assert_int_equal(r.calls[1].verdict, CALL_BLOCKED);
+    assert_int_equal(r.calls[0].verdict, CALL_NEEDS_CLAIM);
+    assert_int_equal(r.calls[1].verdict, CALL_NEEDS_CLAIM);
     assert_int_equal(ks_count(test_worker(node, 0)->ks->shared), 0);
     wait_for_reply(OK);
     TEST_SAYS(reader, "GET a\r\n", "-ASK 15495 10.0.0.2:7001\r\n");

@@ -85,7 +85,7 @@ struct list_mpop {
 };
 /* From numkeys on, at argv[first]. False: an error was replied. */
 bool list_parse_mpop(struct call *c, uint32_t first, struct list_mpop *m);
-/* Replies with the key and its elements; the verdict may be CALL_LONG. */
+/* Replies with the key and its elements; the verdict may be CALL_NEEDS_CLAIM. */
 void list_mpop_key(struct call *c, struct aggregate *a, const struct list_mpop *m);
 
 /* count elements from position first on, backwards if not forward, as an array. They must be there.

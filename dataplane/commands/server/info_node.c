@@ -15,6 +15,7 @@
 #include "info.h"
 #include "migrate_link.h"
 #include "config_lease.h"
+#include "park.h"
 #include "persistence_worker.h"
 #include "rates.h"
 #include "aof_rewrite.h"
@@ -22,7 +23,6 @@
 #include "rdb_save.h"
 #include "repl_log.h"
 #include "script_store.h"
-#include "session.h"
 #include "tracking.h"
 #include "version.h"
 
@@ -168,7 +168,7 @@ void info_clients(const struct worker *w, struct text *t)
                 "total_blocking_keys_on_nokey:%u\r\n",
                 clients - (replicas < clients ? replicas : clients), cluster_connections(node),
                 (long long)w->config->maxclients,
-                blocking_clients(node) + session_paused_count(node) +
+                blocking_clients(node) + session_postponed_count(node) +
                     atomic_load_explicit(&node->repl.waiting_clients, memory_order_relaxed),
                 (unsigned long long)tracking_totals(node).clients, sessions.subscribers,
                 sessions.watchers, keys.watched, keys.waited, keys.waited_also_gone);

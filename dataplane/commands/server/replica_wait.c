@@ -7,11 +7,11 @@
 #include "families.h"
 #include "job.h"
 #include "numbers.h"
+#include "park.h"
 #include "persistence_worker.h"
 #include "repl_feed.h"
 #include "repl_log.h"
 #include "reserve.h"
-#include "session.h"
 #include "shard_ack.h"
 #include "work.h"
 
@@ -116,9 +116,7 @@ static void wait_end(struct replica_wait *wait, const char *error)
     else
         reply_state(s->worker, wait, &s->reply);
     wait_remove(wait);
-    s->flags &= ~(uint32_t)SESSION_BLOCKED;
     session_unpark(s);
-    session_flush(s);
 }
 
 /* ---- each loop iteration ---- */
@@ -181,13 +179,13 @@ uint64_t replica_waits_next_us(const struct worker *w)
     return next_us;
 }
 
-bool replica_wait_unblock(struct session *s, bool error)
+static bool wait_unblock(struct session *s, const char *error)
 {
-    if (!(s->flags & SESSION_BLOCKED) || s->parked_cancel != wait_cancel)
-        return false;
-    wait_end(s->parked, error ? "UNBLOCKED client unblocked via CLIENT UNBLOCK" : NULL);
+    wait_end(s->parked, error);
     return true;
 }
+
+static const struct park_reason for_replicas = {.cancel = wait_cancel, .unblock = wait_unblock};
 
 /* ---- WAIT, WAITAOF ---- */
 
@@ -203,8 +201,7 @@ static void wait_begin(struct call *c, const struct replica_wait *params, int64_
     w->server->replica_waits = wait;
     lcore_waits(w, true);
     atomic_fetch_add_explicit(&w->node->repl.waiting_clients, 1, memory_order_relaxed);
-    session_park(c->session, wait, wait_cancel);
-    c->session->flags |= SESSION_BLOCKED;
+    session_park(c->session, &for_replicas, wait);
 }
 
 static void wait_or_reply(struct call *c, struct replica_wait *wait, int64_t timeout_ms)

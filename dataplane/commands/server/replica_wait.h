@@ -26,5 +26,3 @@ uint64_t replica_waits_next_us(const struct worker *w);
  * the client's writes: all that are not flagged FAIL, and at least one if there are any. Replies
  * -NOREPLICAS after timeout_ms (above 0), or as soon as all are flagged FAIL. */
 void replica_wait_shard(struct call *c, int64_t timeout_ms);
-/* For CLIENT UNBLOCK. Returns false if the client is not blocked in WAIT or WAITAOF. */
-bool replica_wait_unblock(struct session *s, bool error);

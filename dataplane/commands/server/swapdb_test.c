@@ -13,7 +13,7 @@
 #include "command.h"
 #include "list.h"
 #include "metrics.h"
-#include "session.h"
+#include "park.h"
 #include "test_node.h"
 
 #define LOOPS_MAX 10000
@@ -126,7 +126,7 @@ static void a_key_hashed_before_is_no_longer_used(void **state)
     for (unsigned i = 0; i < 100; i++)
         test_lcore_run(node, 0);
     command_execute(s, get, 2, &hint);
-    assert_true(s->flags & SESSION_PAUSED); /* the command will be retried */
+    assert_true(session_is_postponed(s)); /* the command will be retried */
     test_node_run(node);
     assert_string_equal(test_replies(changes, NULL), "+OK\r\n");
     assert_string_equal(test_replies(reads, NULL), "$3\r\nnew\r\n");

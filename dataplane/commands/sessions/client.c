@@ -5,8 +5,8 @@
 #include "client_attr.h"
 #include "families.h"
 #include "numbers.h"
+#include "park.h"
 #include "reserve.h"
-#include "session.h"
 #include "visit.h"
 
 bool client_attr_check(struct call *c, struct slice what, struct slice word)
@@ -151,11 +151,10 @@ struct pause_wait {
 static void pause_holds(struct worker *w, void *arg)
 {
     struct pause_wait *wait = arg;
-    struct session *s = session_by_id(w, wait->session_id);
-    if (s && s->parked == wait) {
+    struct session *s = session_parked_on(w, wait->session_id, wait);
+    if (s) {
         reply_ok(&s->reply);
         session_unpark(s);
-        session_flush(s);
     }
     free(wait);
 }
@@ -168,7 +167,7 @@ static void pause_reply(struct call *c)
     }
     struct pause_wait *wait = must_malloc(sizeof(*wait));
     wait->session_id = c->session->id;
-    session_park(c->session, wait, NULL);
+    session_park(c->session, &park_for_mail, wait);
     workers_visit(c->worker, NULL, pause_holds, wait);
 }
 

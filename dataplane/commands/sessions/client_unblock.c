@@ -1,15 +1,13 @@
 /* CLIENT UNBLOCK: the lcore that the client lives on ends its wait. */
 #include <stdlib.h>
 #include "aggregate.h"
-#include "blocking.h"
 #include "check.h"
 #include "call_gather.h"
 #include "families.h"
 #include "gather.h"
 #include "numbers.h"
-#include "replica_wait.h"
+#include "park.h"
 #include "reserve.h"
-#include "session.h"
 
 struct unblock {
     struct gather gather;
@@ -20,8 +18,9 @@ struct unblock {
 static void unblock_each(struct gather *g, struct session *s)
 {
     struct unblock *u = container_from(g, struct unblock, gather);
-    if (s->id == u->id)
-        u->done = replica_wait_unblock(s, u->error) || blocking_unblock(s, u->error);
+    const char *error = u->error ? "UNBLOCKED client unblocked via CLIENT UNBLOCK" : NULL;
+    if (s->id == u->id && session_is_blocked(s))
+        u->done = s->park_reason->unblock(s, error);
 }
 
 static void unblock_reply(struct gather *g, struct session *s)

@@ -123,8 +123,7 @@ static bool publishing_step(struct job *j)
     struct publishing *p = container_from(j, struct publishing, job);
     if (!audience_go_on(&p->audience, &p->pub))
         return false;
-    j->stays_parked = publish(j->session, &p->pub, &p->audience, p->may_park);
-    if (!j->stays_parked)
+    if (!publish(j->session, &p->pub, &p->audience, p->may_park))
         reply_i64(j->reply, (int64_t)p->audience.receivers);
     return true;
 }
@@ -147,7 +146,7 @@ static void publish_slowly(struct call *c, const struct publication *pub, const 
     p->job.free = publishing_free;
     if (!job_start(c, &p->job))
         return;
-    c->session->flags |= SESSION_BUSY;
+    job_keep_session(&p->job);
     p->pub.channel = p->job.args.argv[1];
     p->pub.message = p->job.args.argv[2];
 }

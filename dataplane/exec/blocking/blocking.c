@@ -10,6 +10,7 @@
 #include "hash_slots.h"
 #include "monitor_line.h"
 #include "numbers.h"
+#include "park.h"
 #include "permit.h"
 #include "primary_redirect.h"
 #include "redirect.h"
@@ -237,17 +238,23 @@ static void wait_cancel(struct session *s)
     block_free(wait);
 }
 
-void blocking_park(struct call *c, bool parked)
+static bool wait_end(struct block_wait *wait, const char *text);
+
+static bool wait_unblock(struct session *s, const char *error)
+{
+    return wait_end(s->parked, error);
+}
+
+static const struct park_reason for_keys = {.cancel = wait_cancel, .unblock = wait_unblock};
+
+void blocking_park(struct call *c)
 {
     struct session *s = c->session;
     struct block_wait *wait = c->wait;
-    if (parked) {
-        s->parked = wait;
-        s->parked_cancel = wait_cancel;
-    } else {
-        session_park(s, wait, wait_cancel);
-    }
-    s->flags |= SESSION_BLOCKED;
+    if (c->work)
+        session_repark(s, &for_keys, wait);
+    else
+        session_park(s, &for_keys, wait);
     if (!wait->shown)
         monitor_show(c);
     wait->shown = true;
@@ -257,14 +264,6 @@ void blocking_park(struct call *c, bool parked)
 }
 
 /* ---- its end ---- */
-
-/* Its client goes on with what stands in its reply. */
-static void session_go_on(struct session *s)
-{
-    s->flags &= ~(uint32_t)SESSION_BLOCKED;
-    session_unpark(s);
-    session_flush(s);
-}
 
 void block_finish(struct block_wait *wait)
 {
@@ -281,7 +280,7 @@ void block_finish(struct block_wait *wait)
             repl_client_wrote(s, wait->repl_seq);
         if (s->stream && !s->reply.muted)
             outbuf_splice(s->reply.out, &wait->out);
-        session_go_on(s);
+        session_unpark(s);
     }
     block_free(wait);
 }
@@ -343,18 +342,10 @@ void blocking_run(struct worker *w)
     blocking_serve(w);
 }
 
-bool blocking_unblock(struct session *s, bool error)
-{
-    if (!(s->flags & SESSION_BLOCKED) || s->parked_cancel != wait_cancel)
-        return false;
-    return wait_end(s->parked, error ? "UNBLOCKED client unblocked via CLIENT UNBLOCK" : NULL);
-}
-
 void blocking_follow_user(struct session *s)
 {
     const struct users_row *row = session_user(s);
-    if (!(s->flags & SESSION_BLOCKED) || s->parked_cancel != wait_cancel || !row ||
-        row->rules->everything)
+    if (s->park_reason != &for_keys || !row || row->rules->everything)
         return;
     char text[PERMIT_TEXT_SIZE];
     uint32_t at;
@@ -466,7 +457,6 @@ void block_wait_on(struct block_wait *wait)
 
 void blocking_handed_begin(struct call *c)
 {
-    c->session->flags &= ~(uint32_t)SESSION_BLOCKED;
     wait_unlink(c->wait);
 }
 
@@ -476,7 +466,7 @@ void blocking_handed_end(struct call *c)
     block_note_first(c->worker, wait);
     if (c->verdict == CALL_WAITS) {
         atomic_store_explicit(&wait->status, BLOCK_WAITING, memory_order_release);
-        blocking_park(c, true);
+        blocking_park(c);
     } else {
         block_places_leave(c->ks, wait);
     }

@@ -97,7 +97,7 @@ void blocking_serve_claimed(struct call *c);
  * client's next command finds that done. */
 void blocking_claim_release(struct worker *w, struct claim *claim);
 /* After a handler said call_block(): the client is parked, or, in work.c, stays so. */
-void blocking_park(struct call *c, bool parked);
+void blocking_park(struct call *c);
 /* In work.c: a command that was handed over begins; runs under the claim of its keys; ends, before
  * the claim is given back: it waits on, or what was replied aside is sent by the caller, who then
  * calls blocking_handed_free(). */
@@ -124,8 +124,6 @@ void blocking_follow_databases(struct worker *w);
 /* Its user's rules have changed: it waits on, or hears that he may not. */
 void blocking_follow_user(struct session *s);
 
-/* ---- for INFO and CLIENT UNBLOCK ---- */
+/* ---- for INFO ---- */
 /* How many wait, on all lcores. Any thread. */
 uint32_t blocking_clients(const struct node *node);
-/* Ends the wait as a timeout, or with an error. False: it does not wait. */
-bool blocking_unblock(struct session *s, bool error);

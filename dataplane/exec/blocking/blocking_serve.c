@@ -201,7 +201,7 @@ static void serve_key(struct worker *w, const struct ready_key *r)
                 break; /* it comes first, and looks after those behind it */
             continue;
         }
-        enum call_verdict verdict = at_once ? run_for(w, wait, ready) : CALL_LONG;
+        enum call_verdict verdict = at_once ? run_for(w, wait, ready) : CALL_NEEDS_CLAIM;
         if (verdict == CALL_DONE) {
             served(w, wait);
         } else if (verdict != CALL_WAITS) {

@@ -15,6 +15,7 @@
 #include "log.h"
 #include "metrics.h"
 #include "numbers.h"
+#include "park.h"
 #include "pause.h"
 #include "permit.h"
 #include "primary_redirect.h"
@@ -23,7 +24,6 @@
 #include "repl_feed.h"
 #include "reservation.h"
 #include "reserve.h"
-#include "session.h"
 #include "slot_pause.h"
 #include "stats.h"
 #include "subscribe.h"
@@ -147,6 +147,20 @@ void command_reply_help(struct call *c, const char *const *lines)
     reply_status(c->reply, "    Prints this help.");
 }
 
+/* ---- postponing ---- */
+
+static enum admit_result retry_soon(struct call *c)
+{
+    session_hold(c->session);
+    return ADMIT_DONE;
+}
+
+static enum admit_result retry_after_pause(struct call *c)
+{
+    session_pause(c->session);
+    return ADMIT_DONE;
+}
+
 /* ---- the checks ---- */
 
 bool command_arity_fits(const struct command *cmd, uint32_t argc)
@@ -191,7 +205,7 @@ static enum admit_result check_user(struct call *c)
     enum permit permit = permit_check_slow(c, &at);
     if (likely_true(permit == PERMIT_GIVEN))
         return ADMIT_RUN;
-    if (!session_user(c->session)) { /* deleted: session_users.h is about to find it */
+    if (!session_user(c->session)) { /* deleted, but acl_recheck.h has not reached the client yet */
         session_close(c->session, false);
         return ADMIT_DONE;
     }
@@ -240,10 +254,7 @@ static enum admit_result check_redirect(struct call *c)
     bool waits = false;
     if (!redirect_admit(c, text, &waits))
         return redirect(c, text);
-    if (likely_true(!waits))
-        return ADMIT_RUN;
-    session_hold(c->session);
-    return ADMIT_DONE;
+    return likely_true(!waits) ? ADMIT_RUN : retry_soon(c);
 }
 
 /* The transaction's commands count for EXEC itself. */
@@ -264,8 +275,7 @@ static hot_noinline enum admit_result check_primary_redirect(struct call *c)
     case PRIMARY_REDIRECT_NOW:
         return redirect(c, text);
     case PRIMARY_REDIRECT_LATER:
-        session_pause(c->session);
-        return ADMIT_DONE;
+        return retry_after_pause(c);
     default:
         return ADMIT_RUN;
     }
@@ -304,8 +314,7 @@ static size_t request_bytes(const struct call *c)
 static enum admit_result hold(struct call *c)
 {
     metric_inc(writes_held);
-    session_hold(c->session);
-    return ADMIT_DONE;
+    return retry_soon(c);
 }
 
 /* Synchronous replication. It comes after the slot's check, so its view is not an older one. */
@@ -318,8 +327,7 @@ static hot_noinline enum admit_result check_gate(struct call *c)
     case GATE_LATER:
         return hold(c);
     case GATE_POSTPONE:
-        session_pause(c->session);
-        return ADMIT_DONE;
+        return retry_after_pause(c);
     default:
         return ADMIT_RUN;
     }
@@ -364,8 +372,7 @@ static enum admit_result check_publish(struct call *c)
     uint32_t publishes = CMD_MAY_REPLICATE | (w->config->notify_events != 0 ? CMD_WRITE : 0u);
     if (!backlog_holds(c->session) || !(shown || effective_flags(c) & publishes))
         return ADMIT_RUN;
-    session_hold(c->session);
-    return ADMIT_DONE;
+    return retry_soon(c);
 }
 
 /* Applications test their handling of -OOM with "maxmemory 1", which even an empty Redis exceeds.
@@ -507,10 +514,8 @@ static bool may_unsubscribe(const struct command *cmd)
 static enum admit_result check_subscriber(struct call *c)
 {
     char text[192];
-    if (may_unsubscribe(c->command) && subscriptions_must_stay(c->session)) {
-        session_hold(c->session);
-        return ADMIT_DONE;
-    }
+    if (may_unsubscribe(c->command) && subscriptions_must_stay(c->session))
+        return retry_soon(c);
     if (c->session->reply.protocol != 2 || c->command->flags & CMD_SUBSCRIBER)
         return ADMIT_RUN;
     snprintf(
@@ -561,10 +566,8 @@ static enum admit_result check_pause(struct call *c)
     if (!waits || (c->session->flags & SESSION_REPLICA && gate_holds(c->worker)))
         return ADMIT_RUN;
     if (atomic_load_explicit(&c->worker->node->holds, memory_order_relaxed) & HOLD_ALL)
-        session_hold(c->session); /* for some microseconds */
-    else
-        session_pause(c->session);
-    return ADMIT_DONE;
+        return retry_soon(c); /* it lasts for some microseconds */
+    return retry_after_pause(c);
 }
 
 static enum admit_result enqueue(struct call *c)
@@ -591,14 +594,16 @@ static bool allowed_in_multi(const struct call *c)
 }
 
 /* Many bytes are copied in pieces, like many arguments. */
-static enum admit_result admit_long(const struct call *c)
+static enum admit_result admit_long(struct call *c)
 {
     size_t bytes = 0;
     if (c->command->keys[0].begin == 0 || c->command->flags & CMD_PARKS || c->argc > WORK_ARGS_MAX)
         return ADMIT_RUN;
     for (uint32_t i = 1; i < c->argc && bytes <= WORK_BYTES_MAX; i++)
         bytes += c->argv[i].len;
-    return bytes > WORK_BYTES_MAX ? ADMIT_LONG : ADMIT_RUN;
+    if (bytes > WORK_BYTES_MAX)
+        c->verdict = CALL_NEEDS_CLAIM;
+    return ADMIT_RUN;
 }
 
 #define TRY(check)                           \
@@ -706,8 +711,7 @@ static enum admit_result check_copy(struct call *c)
                          "'replica-max-lag-ms' allows.");
     if (apply_pending(c->worker) == 0 || !apply_holds_call(c))
         return ADMIT_RUN;
-    session_hold(c->session);
-    return ADMIT_DONE;
+    return retry_soon(c);
 }
 
 static enum admit_result check_unusual(struct call *c)
@@ -727,7 +731,7 @@ static enum admit_result admit_apart(struct call *c)
     if (result == ADMIT_DONE || !(s->flags & SESSION_TRACKS))
         return result;
     c->tracks = tracked_kind(s);
-    return result == ADMIT_RUN ? ADMIT_TRACKED : result;
+    return ADMIT_TRACKED;
 }
 
 enum admit_result admit(struct call *c)

@@ -6,10 +6,9 @@
 #include "command.h"
 
 enum admit_result {
-    ADMIT_RUN,
+    ADMIT_RUN,     /* under a claim, if the call's verdict says so */
     ADMIT_TRACKED, /* as ADMIT_RUN, for a client with CLIENT TRACKING (call_tracking.h) */
-    ADMIT_LONG,    /* run it in time slices */
-    ADMIT_DONE,    /* rejected or queued (the reply is written), or postponed (SESSION_PAUSED) */
+    ADMIT_DONE,    /* rejected or queued (the reply is written), or postponed (park.h) */
 };
 
 /* Returns true if the data is read-only for this client: the node is a read-only replica or is

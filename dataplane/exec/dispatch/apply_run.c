@@ -4,6 +4,7 @@
 #include "apply_private.h"
 #include "burst.h"
 #include "clock.h"
+#include "park.h"
 #include "shield.h"
 
 #define TURN_US 70 /* then the lcore's clients have their turn */
@@ -61,8 +62,7 @@ void apply_lcore_free(struct apply_lcore *a)
 {
     if (!a)
         return;
-    if (a->session.flags & SESSION_PARKED && a->session.parked_cancel)
-        a->session.parked_cancel(&a->session);
+    session_park_cancel(&a->session);
     outbuf_clear(&a->sink.out);
     free(a);
 }

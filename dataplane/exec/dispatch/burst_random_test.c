@@ -180,7 +180,7 @@ static uint32_t requests_run(struct request *first, uint32_t count, bool togethe
 static void burst_run(struct worker *w, struct request *requests, bool together)
 {
     const uint32_t over = SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY;
-    const uint32_t waits = SESSION_PARKED | SESSION_PAUSED;
+    const uint32_t waits = SESSION_PARKED;
     for (unsigned i = 1; together && i < TOGETHER; i++)
         requests[i].hint.again =
             requests[i].hint.argc == requests[i - 1].hint.argc &&

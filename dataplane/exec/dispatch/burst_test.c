@@ -316,8 +316,7 @@ static void fast_paths_can_be_turned_off(void **state)
 static void a_new_session_flag_turns_fast_paths_off(void **state)
 {
     struct session *s = client->stream->stream.user;
-    /* All bits are assigned. Like a new flag, this one is not listed, and alone has no effect. */
-    const uint32_t unlisted = SESSION_PAUSED_ALL;
+    const uint32_t unlisted = 1 << 27; /* not assigned to a flag */
     TEST_SAYS(client, "SET w v\r\n", "+OK\r\n");
     s->flags |= unlisted;
     assert_int_equal(fast_path_commands(), 2); /* the STRLENs, each admitted in full */

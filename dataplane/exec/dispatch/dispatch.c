@@ -13,10 +13,10 @@
 #include "key_costs.h"
 #include "metrics.h"
 #include "monitor_line.h"
+#include "park.h"
 #include "propagate.h"
 #include "redact.h"
 #include "reserve.h"
-#include "session.h"
 #include "slowlog.h"
 #include "stats.h"
 #include "call_tracking.h"
@@ -126,7 +126,7 @@ static void run_locking_many(struct call *c)
 {
     uint16_t slots[KS_LOCK_MANY_MAX];
     if (c->key_count > KS_LOCK_MANY_MAX) {
-        c->verdict = CALL_LONG;
+        c->verdict = CALL_NEEDS_CLAIM;
         return;
     }
     for (uint32_t i = 0; i < c->key_count; i++)
@@ -144,7 +144,7 @@ void command_run(struct call *c)
             run_locking_many(c);
         else
             /* claiming the whole keyspace is no slower than locking it */
-            c->verdict = CALL_BLOCKED;
+            c->verdict = CALL_NEEDS_CLAIM;
     } else if (likely_true(c->key_count == 1)) {
         if (command_reads_aggregate(c->command) && c->worker->node->lcore_count > 1 &&
             hot_read_run(c))
@@ -163,44 +163,35 @@ void command_run(struct call *c)
     }
 }
 
-/* Handles a call that has not completed: it is long, has met a claim, blocks, or has become a job.
- * A reply written by an attempt that will be repeated is discarded. Returns false if the call turns
- * out to be complete.
- *
- * met_claim only restarts lock-free readers. A writing handler checks for claims under its lock. */
+static void run_with_found_slots(struct call *c)
+{
+    const struct slots_found *found = c->worker->exec->slots_found;
+    c->verdict = CALL_DONE;
+    c->found = true;
+    run_locking_slots(c, found->slots, found->count);
+}
+
+/* Parks the client of a call that has not completed, unless its handler has done so. Returns false
+ * if the call turns out to be complete. */
 static bool call_defer(struct call *c, size_t replied_before)
 {
     burst_flush_stats(c->worker);
-    if (c->verdict == CALL_FINDS) {
-        c->verdict = CALL_DONE;
-        c->found = true;
-        run_locking_slots(c, c->worker->exec->slots_found->slots,
-                          c->worker->exec->slots_found->count);
-    }
-    bool met = c->ks->met_claim;
+    if (c->verdict == CALL_FINDS)
+        run_with_found_slots(c);
+    /* Only a lock-free reader is retried. A writer has checked for claims under its lock. */
+    if (c->verdict == CALL_DONE && c->command->flags & CMD_LOCK_NONE)
+        (void)call_met_claim(c);
     c->ks->met_claim = false;
-    if (c->nested) {
-        bool is_long = c->verdict == CALL_LONG; /* the calling script retries it */
-        if (is_long)
-            outbuf_truncate(c->reply->out, c->reply->out->len - replied_before);
-        return is_long;
-    }
-    if (c->verdict == CALL_WAITS) {
-        c->worker->tsc = 0;
-        blocking_park(c, false);
-        return true;
-    }
-    if (c->verdict == CALL_JOB || c->verdict == CALL_CONTINUES) {
-        c->worker->tsc = 0;
-        return true;
-    }
-    if (met && c->verdict == CALL_DONE && c->command->flags & CMD_LOCK_NONE)
-        c->verdict = CALL_BLOCKED;
-    if (c->verdict == CALL_DONE)
-        return false;
-    outbuf_truncate(c->reply->out, c->reply->out->len - replied_before);
+    bool retries = c->verdict == CALL_NEEDS_CLAIM || (c->verdict == CALL_NEEDS_WHOLE && !c->nested);
+    if (retries)
+        outbuf_truncate(c->reply->out, c->reply->out->len - replied_before);
+    if (c->nested || c->verdict == CALL_DONE)
+        return retries; /* a script retries its own commands */
     c->worker->tsc = 0;
-    work_start(c);
+    if (retries)
+        work_start(c);
+    else if (c->verdict == CALL_WAITS)
+        blocking_park(c);
     return true;
 }
 
@@ -268,7 +259,7 @@ static void asking_end(const struct call *c)
     struct session *s = c->session;
     bool was_asking = c->command && c->command->role == ROLE_ASKING;
     bool in_multi = s->flags & SESSION_MULTI && !(c->command && c->command->flags & CMD_EXEC);
-    if (in_multi || s->flags & SESSION_PAUSED)
+    if (in_multi || session_is_postponed(s))
         return;
     if (!was_asking)
         s->flags &= ~(uint32_t)SESSION_ASKING;
@@ -312,7 +303,7 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
     if (likely_true(admitted == ADMIT_RUN)) {
         struct call_keys keys;
         if (likely_false(has_many_args(&c)))
-            c.verdict = CALL_LONG; /* even hashing its keys must be time-sliced */
+            c.verdict = CALL_NEEDS_CLAIM; /* even hashing its keys must be time-sliced */
         if (likely_false(c.verdict != CALL_DONE)) {
             burst_flush_stats(w);
             work_start(&c);
@@ -325,8 +316,7 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
         }
     } else if (admitted == ADMIT_TRACKED && c.verdict == CALL_DONE && !has_many_args(&c)) {
         run_tracked(&c);
-    } else if (admitted != ADMIT_DONE) {
-        c.verdict = CALL_LONG;
+    } else if (admitted == ADMIT_TRACKED) {
         burst_flush_stats(w);
         work_start(&c);
     }
@@ -337,6 +327,6 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
             import_hooks->executed(&c);
     }
     if (likely_false(s->flags & (SESSION_REPLY_SKIP | SESSION_REPLY_SKIP_NEXT)) &&
-        !(s->flags & (SESSION_PAUSED | SESSION_PARKED)))
+        !(s->flags & SESSION_PARKED))
         session_reply_mode_advance(s);
 }

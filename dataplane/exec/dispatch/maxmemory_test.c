@@ -11,6 +11,7 @@
 #include <unistd.h>
 #include <cmocka.h>
 #include "metrics.h"
+#include "park.h"
 #include "qsbr.h"
 #include "test_node.h"
 
@@ -110,7 +111,7 @@ static bool somebody_waits(void)
         const struct test_client *c = writers[i];
         const struct session *s = c ? c->stream->stream.user : NULL;
         if (s && !test_is_closed(c))
-            waits |= session_input_pending(s) || s->flags & SESSION_PAUSED;
+            waits |= session_input_pending(s) || session_is_postponed(s);
     }
     return waits;
 }

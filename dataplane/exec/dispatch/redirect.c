@@ -328,7 +328,7 @@ bool redirect_admit(struct call *c, char text[REDIRECT_TEXT_SIZE], bool *waits)
     /* MIGRATE waits for its keys by itself, and a script has its own already. */
     if (likely_false(pass && r.met) && c->work == NULL && !(c->command->flags & CMD_PARKS) &&
         !c->nested)
-        c->verdict = CALL_BLOCKED;
+        c->verdict = CALL_NEEDS_CLAIM;
     if (likely_false(waits && r.entry != CLUSTER_VIEW_SELF))
         *waits = pass && route_waits(&r);
     return pass;

@@ -19,8 +19,8 @@ uint8_t client_family(const struct session *s);
 
 /* False: another node must be asked, or nobody can be: text is the error reply. EXEC answers for
  * all commands of its transaction. Commands without keys, and nodes without a cluster, pass. One
- * whose key is just being moved passes with the verdict CALL_BLOCKED: it must wait, and be checked
- * again then. */
+ * whose key is just being moved passes with the verdict CALL_NEEDS_CLAIM: it must wait, and be
+ * checked again then. */
 bool redirect_check(struct call *c, char text[REDIRECT_TEXT_SIZE]);
 /* The same for admission. Also sets *waits if the command passes, but must be postponed because its
  * slot is about to change hands (CLUSTER_VIEW_HELD). */

@@ -299,15 +299,15 @@ static void exec_at_once(struct call *c, struct transaction *t)
     if (t->count > EXEC_COMMANDS_MAX || t->arg_count > WORK_ARGS_MAX ||
         t->command_flags & CMD_PARKS || t->queue_bytes > WORK_BYTES_MAX ||
         !slot_list_fill(&l, c, t)) {
-        c->verdict = CALL_LONG;
+        c->verdict = CALL_NEEDS_CLAIM;
         return;
     }
     bool claimed = ks_lock_many(c->ks, l.slots, l.count, false);
     ks_freeze_time(c->ks, true);
     if (claimed && !exec_each_key(c->ks, t, key_allowed, c))
-        c->verdict = CALL_BLOCKED;
+        c->verdict = CALL_NEEDS_CLAIM;
     else if (exec_is_long(c, t))
-        c->verdict = CALL_LONG;
+        c->verdict = CALL_NEEDS_CLAIM;
     else
         exec_held(c, t);
     call_log_end(c);

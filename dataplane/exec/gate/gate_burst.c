@@ -3,6 +3,7 @@
 #include "gate_private.h"
 #include "hot.h"
 #include "numbers.h"
+#include "park.h"
 
 /* ---- the end of a burst ---- */
 
@@ -224,7 +225,7 @@ void gate_execute(struct command_hint *hint)
     g->source.scope = SCOPE_NOTHING;
     command_execute(s, hint->argv, hint->argc, hint);
     struct reply_source source = g->source;
-    if (source.scope == SCOPE_NOTHING || s->flags & SESSION_PAUSED)
+    if (source.scope == SCOPE_NOTHING || session_is_postponed(s))
         return;
     bool parked = s->flags & SESSION_PARKED;
     size_t len = s->reply.out->len;

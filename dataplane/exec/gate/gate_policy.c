@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "gate_private.h"
 #include "hot.h"
+#include "park.h"
 
 struct gate *gate_new(void)
 {
@@ -62,7 +63,7 @@ static const struct command *command_in(const struct command *command, uint16_t 
 /* Holds the future reply of a command that was parked before the mode was switched on. */
 static void parked_adopt(void *arg, struct session *s)
 {
-    if ((s->flags & (SESSION_PARKED | SESSION_PRIMARY | SESSION_REPLICA)) != SESSION_PARKED ||
+    if (!session_is_suspended(s) || s->flags & (SESSION_PRIMARY | SESSION_REPLICA) ||
         session_is_gated(s))
         return;
     const struct command *command = NULL;

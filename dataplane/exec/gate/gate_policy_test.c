@@ -1,6 +1,7 @@
 /* Changes of the policy, refusals, and connections that end while their replies are held. */
 #include "burst.h"
 #include "gated_node.h"
+#include "park.h"
 
 #define ONE "$1\r\n1\r\n"
 #define TOO_FEW "NOSYNCREPLICAS Fewer replicas are in sync than min-sync-replicas requires"
@@ -203,12 +204,12 @@ static void test_postponed_refusal(void **state)
         burst_execute(&hint);
         command_burst_end(w);
         (void)gate_run(w);
-        assert_true(s->flags & SESSION_PAUSED);
+        assert_true(session_is_postponed(s));
         REPLIES(both[i], "");
         policy->postpones = false;
         policy->refusal = i == 0 ? SYNC_REFUSAL_NO_TERM : SYNC_REFUSAL_NONE;
         (void)gate_run(w);
-        assert_false(s->flags & SESSION_PAUSED);
+        assert_false(session_is_postponed(s));
     }
     TEST_SAYS(client, "GET a\r\n", ONE);
 }

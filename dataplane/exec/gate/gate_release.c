@@ -1,5 +1,6 @@
 /* Once per loop iteration: seals the replies of parked commands, and sends what is committed. */
 #include "gate_private.h"
+#include "park.h"
 #include "replicas_worker.h"
 
 /* Neither a new lease nor a new policy wakes an lcore. */
@@ -26,7 +27,7 @@ void gate_seal(struct held_replies *h)
     else if (reveals || h->first)
         held_replies_seal(h, dependency);
     g->must_pass |= reveals;
-    if (!(s->flags & SESSION_PARKED))
+    if (!session_is_suspended(s))
         h->parked = (struct reply_source){0};
 }
 

@@ -7,21 +7,15 @@
 #include "exec_worker.h"
 #include "acl_recheck.h"
 #include "latency.h"
+#include "park.h"
 #include "redirect.h"
 #include "reserve.h"
-#include "session.h"
 #include "slowlog.h"
 #include "tracking.h"
 #include "slot_stats.h"
 #include "stats.h"
 #include "transaction.h"
 #include "work.h"
-
-/* The client ends first: the answer finds nobody. */
-static void ask_cancel(struct session *s)
-{
-    s->parked = NULL;
-}
 
 /* What the lcores count is reset here, the node's counters were on the control thread. Two at a
  * time would get in each other's way, and mean the same. */
@@ -114,17 +108,16 @@ static void ask_account(struct worker *w, struct session *s, const struct admin_
 static void ask_reply(struct mail *mail, void *receiver)
 {
     struct admin_request *request = answered(mail, receiver);
-    struct session *s = session_by_id(receiver, request->session_id);
+    struct session *s = session_parked_on(receiver, request->session_id, request);
     if (request->kind == ADMIN_CONFIG_SET)
         tracking_enforce_limit(receiver);
-    if (s && s->parked == request) {
+    if (s) {
         size_t before = s->reply.out->len;
         s->reply.failed = false;
         ask_answer(&s->reply, request);
         if (request->command)
             ask_account(receiver, s, request, s->reply.out->len - before);
         session_unpark(s);
-        session_flush(s);
     }
     admin_request_free(request);
 }
@@ -245,8 +238,8 @@ void admin_ask(struct call *c, enum admin_kind kind, const struct slice *words, 
     if (counts_later(kind)) {
         request->command = c->command;
         request->cycles = clock_tsc() - c->worker->tsc;
-        c->verdict = CALL_JOB;
+        c->verdict = CALL_PARKED;
     }
-    session_park(c->session, request, ask_cancel);
+    session_park(c->session, &park_for_mail, request);
     admin_request_post(c->worker->node->control, request);
 }

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <cmocka.h>
 #include "job.h"
+#include "park.h"
 #include "test_log.h"
 
 enum loss { LOSS_RESET, LOSS_KILL, LOSS_OUTPUT_LIMIT, LOSS_REPLY_OFF, LOSSES };
@@ -50,9 +51,9 @@ static void run_and_lose(const char *request, enum loss loss)
     if (loss == LOSS_REPLY_OFF)
         TEST_SAYS(c, "CLIENT REPLY OFF\r\n", "");
     test_stream_push(c->stream, request, strlen(request));
-    for (unsigned i = 0; i < 100 && !(s->flags & SESSION_BUSY); i++)
+    for (unsigned i = 0; i < 100 && !session_is_kept(s); i++)
         test_lcore_run(node, 0);
-    assert_true(s->flags & SESSION_BUSY);
+    assert_true(session_is_kept(s));
     if (loss == LOSS_RESET) {
         test_stream_reset(c->stream);
     } else if (loss == LOSS_OUTPUT_LIMIT) {

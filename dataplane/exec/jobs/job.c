@@ -1,13 +1,12 @@
 #include "job.h"
 #include <stdlib.h>
-#include "check.h"
 #include "clock.h"
 #include "exec_worker.h"
 #include "fiber.h"
 #include "handler.h"
 #include "held_replies.h"
+#include "park.h"
 #include "slowlog.h"
-#include "tracking.h"
 #include "work.h"
 
 #define FIBERS_SPARE 32 /* so that as many clients do not map and unmap stacks in turn */
@@ -128,6 +127,9 @@ static void job_abandon(struct session *s)
     j->due_us = 0;
 }
 
+static const struct park_reason for_job = {.cancel = job_abandon};
+static const struct park_reason for_kept_job = {.keeps_session = true};
+
 /* False: out of memory. */
 static bool job_keep_call(struct job *j, struct call *c)
 {
@@ -166,16 +168,20 @@ bool job_start(struct call *c, struct job *j)
         return false;
     }
     j->cycles = clock_tsc() - w->tsc;
-    c->verdict = CALL_JOB;
+    c->verdict = CALL_PARKED;
     jobs_append(w->exec->jobs, j);
-    session_park(c->session, j, job_abandon);
+    session_park(c->session, &for_job, j);
     return true;
+}
+
+void job_keep_session(struct job *j)
+{
+    session_repark(j->session, &for_kept_job, j);
 }
 
 void job_add(struct job *j)
 {
-    CHECK(j->session->flags & SESSION_PARKED);
-    j->session->flags |= SESSION_BUSY;
+    job_keep_session(j);
     jobs_append(j->worker->exec->jobs, j);
 }
 
@@ -201,16 +207,12 @@ static bool job_turn(struct job *j)
             return false;
         job_account(j);
     }
-    bool stays_parked = j->stays_parked;
+    bool unparks = s && s->parked == j; /* otherwise its last step has reparked the client */
     job_free(j);
-    if (s) {
-        s->flags &= ~(uint32_t)SESSION_BUSY;
-        if (!stays_parked)
-            session_unpark(s);
-        else if (s->flags & SESSION_TRACKS)
-            tracking_catch_up(s);
+    if (unparks)
+        session_unpark(s);
+    else if (s)
         session_flush(s);
-    }
     return true;
 }
 
@@ -230,10 +232,8 @@ static void job_drop(struct worker *w)
     struct session *s = j->session;
     w->exec->jobs->head = j->next;
     job_free(j);
-    if (!s)
-        return;
-    s->flags &= ~(uint32_t)SESSION_BUSY;
-    session_unpark(s);
+    if (s)
+        session_repark(s, &park_for_mail, NULL); /* nothing is left to cancel */
 }
 
 void jobs_finish(struct worker *w)

@@ -11,8 +11,8 @@
 #include "session.h"
 
 struct job {
-    /* Does one piece of at most some 20 µs; true: finished, the reply was written to reply.
-     * Not called again after that, nor once the client is gone. */
+    /* Does one piece of at most some 20 µs; true: finished, the reply was written to reply, or the
+     * client was reparked (park.h). Not called again after that, nor once the client is gone. */
     bool (*step)(struct job *j);
     /* Frees the job and what it holds; always the last call. */
     void (*free)(struct job *j);
@@ -22,7 +22,6 @@ struct job {
     struct ks *ks;
     uint64_t due_us;   /* not before this (worker->now_us); 0: at once */
     bool must_end;     /* once begun: the node's end waits for it */
-    bool stays_parked; /* set by step: the session waits on, for something else */
     /* Of job_start(): what the statistics and the slow log are told when it ends. */
     struct call call;
     struct kept_args args;
@@ -41,8 +40,10 @@ void jobs_free(struct jobs *jobs);
  * client goes. step, free, due_us and waited_us are set by the caller, the rest here. True: the
  * session is parked, and the arguments are those of j->args; else j is gone. */
 bool job_start(struct call *c, struct job *j);
-/* The same for a session that is parked already, and kept (SESSION_BUSY) until the job has
- * finished; session and worker are set, too. */
+/* Lets a job of job_start() run to its end even if its client disconnects. */
+void job_keep_session(struct job *j);
+/* Queues a job whose client is already parked, and keeps the session until the job has finished.
+ * The caller also sets session and worker. */
 void job_add(struct job *j);
 /* The node ends, and sessions are there still: runs jobs that must end to their end, and frees the
  * others. */

@@ -106,7 +106,7 @@ static void work_main(void *arg)
         blocking_run_handed(c);
     else
         command_run(c);
-    CHECK(c->verdict == CALL_DONE || c->verdict == CALL_WAITS || c->verdict == CALL_WHOLE);
+    CHECK(c->verdict == CALL_DONE || c->verdict == CALL_WAITS || c->verdict == CALL_NEEDS_WHOLE);
     work_claim_end(c);
 }
 
@@ -232,12 +232,11 @@ static void work_end(struct work *w)
     if (w->handed)
         blocking_handed_end(c);
     else if (c->verdict == CALL_WAITS)
-        blocking_park(c, true);
+        blocking_park(c);
     if (w->whole && w->claim)
         call_exclusive_end(c); /* safe: no other command can be exclusive during this claim */
     if (w->claim)
         blocking_claim_release(c->worker, w->claim);
-    w->job.stays_parked = c->verdict == CALL_WAITS;
     if (c->verdict == CALL_WAITS)
         return;
     command_account(c, w->cycles);
@@ -300,7 +299,7 @@ bool work_step(struct job *j)
         return false;
     job_fiber_give(worker, w->fiber);
     w->fiber = NULL;
-    if (likely_false(w->call.verdict == CALL_WHOLE)) {
+    if (likely_false(w->call.verdict == CALL_NEEDS_WHOLE)) {
         work_restart(w);
         return false;
     }

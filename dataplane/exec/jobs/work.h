@@ -38,8 +38,7 @@ void call_sleep(struct call *c, uint64_t until_us);
  * turn (admin_ask.h). */
 struct admin_request **work_early_request(struct work *w);
 
-/* For dispatch: takes over a call that was deferred (CALL_LONG, CALL_WHOLE, CALL_BLOCKED) or has
- * too many arguments. */
+/* For dispatch: takes over a call that needs a claim, and parks its client. */
 void work_start(struct call *c);
 /* Returns the BUSY error if a script has exceeded busy-reply-threshold, otherwise NULL. Any
  * thread. */
@@ -61,7 +60,7 @@ struct call_stack {
 };
 /* [locked] Called on that fiber before it first yields; claims the locked keys, or their whole
  * slots. Returns false if a conflicting claim has been granted, if FLUSHALL has run, or when out of
- * memory. The handler must then undo its changes and finish with CALL_LONG. */
+ * memory. The handler must then undo its changes and finish with CALL_NEEDS_CLAIM. */
 bool call_may_continue(struct call *c, bool slots);
 /* [locked] For dispatch: takes over a call that returned CALL_CONTINUES and has set
  * worker->exec->stack. */
@@ -70,5 +69,5 @@ void work_take_over(struct call *c);
  * claim. */
 void work_taken_end(struct call *c);
 /* [locked] Returns true if no claim conflicts with the call's keys. Otherwise sets the verdict to
- * CALL_BLOCKED. */
+ * CALL_NEEDS_CLAIM. */
 bool call_may_enter(struct call *c);

@@ -57,17 +57,16 @@ static struct claim *claim_slot(uint16_t slot)
 bool work_claim_make(struct work *w)
 {
     struct call *c = &w->call;
-    enum call_verdict verdict = w->verdict;
     w->swaps = ks_swaps(c->ks->shared);
     uint32_t flags = c->command->flags;
     bool write = (flags & CMD_WRITE) != 0;
     if (c->waits_for_slot) {
         w->claim = claim_slot(c->other_slot);
-    } else if (c->command->claims && verdict == CALL_WHOLE) {
+    } else if (c->command->claims && w->needs_whole) {
         w->claim = work_claim_for_restart(w);
     } else if (c->command->claims) {
         w->claim = c->command->claims->make(c, &w->whole);
-    } else if (flags & CMD_LOCK_ALL || verdict == CALL_WHOLE ||
+    } else if (flags & CMD_LOCK_ALL || w->needs_whole ||
                (c->command->any_key && c->command->any_key(c->argv, c->argc)) ||
                (c->argc > WORK_WHOLE_ARGS && !(flags & CMD_ONE_KEY))) {
         w->claim = claim_whole(w, write);

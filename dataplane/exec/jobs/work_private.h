@@ -16,7 +16,7 @@ struct work {
     bool whole;          /* the claim covers the whole keyspace */
     bool keys_found;
     bool no_memory;            /* the claim could not be allocated */
-    enum call_verdict verdict; /* the reason why the call was deferred */
+    bool needs_whole;          /* the call was deferred with CALL_NEEDS_WHOLE */
     uint32_t swaps;            /* ks_swaps() when the claim was made */
     bool cancelled;            /* the client is gone, but the grant mail is still in flight */
     bool restarting;           /* is in the job list, waiting for its second claim */

@@ -8,6 +8,7 @@
 #include "clock.h"
 #include "exec_worker.h"
 #include "metrics.h"
+#include "park.h"
 #include "propagate.h"
 #include "reserve.h"
 #include "slowlog.h"
@@ -35,11 +36,6 @@ static void work_job_free(struct job *j)
 }
 
 /* ---- waiting ---- */
-
-static void work_begin(struct work *w)
-{
-    job_add(&w->job);
-}
 
 /* A SWAPDB has run since the claim was made, so the keys are in other slots, which the claim does
  * not cover. Replaces the claim. Returns true if the new one was granted immediately, or if the
@@ -90,7 +86,7 @@ static void mail_run(struct mail *mail, void *receiver)
         bool knows_slots = w->keys_found || !w->whole;
         bool swapped = knows_slots && w->swaps != ks_swaps(w->call.ks->shared);
         if (!swapped || claim_again(w))
-            work_begin(w);
+            job_add(&w->job);
         return;
     }
     ks_claim_release(w->call.ks, w->claim);
@@ -107,13 +103,14 @@ void work_granted(void *arg)
 static void work_cancel(struct session *s)
 {
     struct work *w = s->parked;
-    CHECK(!(s->flags & SESSION_BUSY));
     waiting_remove(w);
     if (ks_claim_cancel(w->call.ks, w->claim))
         work_free(w);
     else
         w->cancelled = true;
 }
+
+static const struct park_reason for_claim = {.cancel = work_cancel};
 
 /* ---- starting ---- */
 
@@ -154,7 +151,7 @@ static struct work *work_new(struct call *c)
         return NULL;
     }
     work_init(w, c);
-    w->verdict = c->verdict;
+    w->needs_whole = c->verdict == CALL_NEEDS_WHOLE;
     w->call.argv = w->args.argv;
     /* Without a fiber the call cannot yield, so its keys are hashed in one step. */
     w->call.paced = false;
@@ -206,9 +203,9 @@ void work_start(struct call *c)
     bool granted = !w->claim || ks_claim(c->ks, w->claim, work_granted, w);
     if (granted && c->command->keys_suffice && work_run_inline(w))
         return;
-    session_park(c->session, w, work_cancel);
+    session_park(c->session, &for_claim, w);
     if (granted)
-        work_begin(w);
+        job_add(&w->job);
     else
         waiting_add(w);
 }
@@ -246,7 +243,6 @@ static void refuse_busy(struct work *w, const char *text)
     }
     work_free(w);
     session_unpark(s);
-    session_flush(s);
 }
 
 void work_follow_busy(struct worker *w)
@@ -317,8 +313,9 @@ void work_take_over(struct call *c)
     w->now_ms = c->ks->now_ms;
     w->fiber = stack->fiber;
     stack->moved(stack->arg, &w->call);
-    session_park(c->session, w, work_cancel);
-    work_begin(w);
+    c->verdict = CALL_PARKED;
+    session_park(c->session, &for_claim, w);
+    job_add(&w->job);
 }
 
 void work_taken_end(struct call *c)
@@ -332,7 +329,6 @@ void work_taken_end(struct call *c)
 
 void work_start_handed(struct call *c, struct claim *claim)
 {
-    struct session *s = c->session;
     struct work *w = must_calloc(1, sizeof(*w));
     metric_inc(long_commands);
     blocking_handed_begin(c);
@@ -342,7 +338,5 @@ void work_start_handed(struct call *c, struct claim *claim)
     w->keys_found = true;
     w->handed = true;
     w->claim = claim;
-    s->parked = w;
-    s->parked_cancel = work_cancel;
-    work_begin(w);
+    job_add(&w->job);
 }

@@ -8,6 +8,7 @@
 #include "import_private.h"
 #include "job.h"
 #include "log.h"
+#include "park.h"
 #include "request.h"
 #include "reserve.h"
 #include "shield.h"
@@ -145,7 +146,6 @@ static void link_open(struct import *job)
     s->database = 0;
     session_reply_mode_apply(s);
     session_unpark(s);
-    session_flush(s);
     import_event_post(job, import_event_new(job, IMPORT_READY));
 }
 
@@ -228,7 +228,6 @@ static void refuse(struct import *job, const char *error)
     if (s) {
         reply_error(&s->reply, error);
         session_unpark(s);
-        session_flush(s);
     }
     import_free(job);
 }
@@ -292,6 +291,8 @@ static bool offers_extensions(const struct call *c)
     return false;
 }
 
+static const struct park_reason for_control_thread = {.cancel = session_ended};
+
 static void establish(struct call *c, struct import *job)
 {
     struct import_request request;
@@ -319,7 +320,7 @@ static void establish(struct call *c, struct import *job)
     memcpy(event->name, job->name, sizeof(event->name));
     memcpy(event->slots, job->slots.words, sizeof(event->slots));
     event->ours = job->ours;
-    session_park(s, job, session_ended);
+    session_park(s, &for_control_thread, job);
     import_event_post(job, event);
 }
 

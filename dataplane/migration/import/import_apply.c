@@ -6,6 +6,7 @@
 #include "hash_slots.h"
 #include "import_private.h"
 #include "numbers.h"
+#include "park.h"
 #include "repl_feed.h"
 #include "shield.h"
 
@@ -26,7 +27,7 @@ void import_command_failed(struct import *job, const struct command *command, bo
 static bool result_check(struct import *job)
 {
     struct session *s = job->session;
-    if (s->flags & SESSION_PARKED)
+    if (session_is_suspended(s))
         return true;
     const struct command *command = job->running;
     job->running = NULL;
@@ -47,7 +48,7 @@ void import_executed(struct call *c)
     if (!job || job->phase != PHASE_RECEIVING)
         return;
     /* A parked command runs between other work, so its growth cannot be measured. */
-    if (admitted && c->session->flags & SESSION_PARKED)
+    if (admitted && session_is_suspended(c->session))
         job->stored_bytes += (int64_t)job->running_bytes;
     else if (admitted)
         job->stored_bytes += ks_own_used_bytes(c->ks) - job->used_before;
@@ -267,7 +268,7 @@ void import_link_cron(struct import *job)
         return;
     /* While a command waits, the silence is not the source's. */
     uint64_t active_us =
-        s->flags & (SESSION_PARKED | SESSION_PAUSED) ? w->now_us : session_active_us(s);
+        s->flags & SESSION_PARKED ? w->now_us : session_active_us(s);
     if (active_us > job->heard_us)
         job->heard_us = active_us;
     if (w->now_us - job->heard_us > (uint64_t)w->config->repl_timeout_s * 1000000) {

@@ -8,6 +8,7 @@
 #include "handler.h"
 #include "import_private.h"
 #include "numbers.h"
+#include "park.h"
 #include "repl_feed.h"
 
 /* After so many writes without an idle loop iteration, the link is the bottleneck. Only then are
@@ -184,7 +185,7 @@ bool import_batches_run(struct import *job)
     struct import_batches *all = job->batches;
     bool wrote = job->wrote;
     job->wrote = false;
-    if (!wrote && job->streak > 0 && job->session && !(job->session->flags & SESSION_PARKED))
+    if (!wrote && job->streak > 0 && job->session && !session_is_suspended(job->session))
         job->streak = 0;
     if (!import_batches_are_active(job))
         return false;

@@ -9,6 +9,7 @@
 #include "eviction_policy.h"
 #include "import_private.h"
 #include "log.h"
+#include "park.h"
 #include "reservation.h"
 #include "reserve.h"
 #include "shield.h"

@@ -8,9 +8,9 @@
 #include "follower_batch.h"
 #include "metrics.h"
 #include "numbers.h"
+#include "park.h"
 #include "persistence_worker.h"
 #include "reserve.h"
-#include "session.h"
 
 #define ACK_US 1000000
 #define AOF_POLL_US 5000 /* while an acknowledgement waits for an AOF rewrite, which wakes no lcore */
@@ -246,7 +246,7 @@ static bool end_go_on(struct follower *f)
         return false;
     if (f->session) {
         session_close(f->session, false); /* once its command has ended */
-        return !(f->session->flags & SESSION_BUSY);
+        return !session_is_kept(f->session);
     }
     (void)repl_log_merge(log);
     if (!repl_log_settled(log))

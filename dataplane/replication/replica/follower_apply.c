@@ -8,10 +8,10 @@
 #include "hash_slots.h"
 #include "log.h"
 #include "metrics.h"
+#include "park.h"
 #include "pause.h"
 #include "persistence_worker.h"
 #include "rdb_read.h"
-#include "session.h"
 
 #define BURST_COMMANDS 32
 #define BURST_SLICES 512
@@ -239,7 +239,7 @@ static bool execute(struct follower *f, const struct follower_command *item)
     f->worker->ks->applying = true;
     command_execute(s, item->hint.argv, item->hint.argc, &item->hint);
     f->worker->ks->applying = false;
-    if (s->flags & SESSION_PAUSED)
+    if (session_is_postponed(s))
         return false;
     bool no_memory = s->flags & SESSION_CLOSING || reply_oom_count != f->oom_count;
     if (likely_false(no_memory && s->flags & SESSION_MULTI)) {
@@ -405,7 +405,7 @@ static uint32_t burst_run(struct follower *f, bool *waits)
 /* Held back for a round of the loop, not by CLIENT PAUSE. */
 static bool session_is_held(const struct follower *f)
 {
-    return f->session->flags & SESSION_PAUSED && pause_now(f->worker) == PAUSE_NONE;
+    return session_is_postponed(f->session) && pause_now(f->worker) == PAUSE_NONE;
 }
 
 static void running_done(struct follower *f)
@@ -427,7 +427,7 @@ static bool session_goes_on(struct follower *f)
                       "the internal client that applies the commands was closed");
         return false;
     }
-    if (s->flags & (SESSION_PARKED | SESSION_PAUSED) || f->function.argv)
+    if (s->flags & SESSION_PARKED || f->function.argv)
         return false;
     running_done(f);
     return true;
@@ -461,7 +461,7 @@ bool follower_apply(struct follower *f)
 void follower_settle(struct follower *f)
 {
     follower_batch_log(f);
-    if (f->session && !(f->session->flags & SESSION_PARKED) && !f->function.argv)
+    if (f->session && !session_is_suspended(f->session) && !f->function.argv)
         running_done(f);
     bytes_log(f);
 }

@@ -42,8 +42,8 @@ void session_flags_text(const struct session *s, char to[SESSION_FLAGS_TEXT_SIZE
         *at++ = 'P';
     if (s->flags & SESSION_MULTI)
         *at++ = 'x';
-    if (s->flags & (SESSION_PAUSED | SESSION_BLOCKED))
-        *at++ = 'b'; /* a client that is only parked does not count as blocked */
+    if (session_is_postponed(s) || session_is_blocked(s))
+        *at++ = 'b'; /* other suspended commands do not count as blocked */
     const struct tracking_state *tracking = tracking_of(s);
     if (tracking)
         *at++ = 't';

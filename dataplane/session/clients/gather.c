@@ -50,12 +50,11 @@ static void gather_finish(struct gather *g)
         g->gathered(g);
         return;
     }
-    struct session *s = session_by_id(g->home, g->session_id);
-    if (s && s->parked == g) {
+    struct session *s = session_parked_on(g->home, g->session_id, g);
+    if (s) {
         g->to = &s->reply;
         g->reply(g, s);
         session_unpark(s);
-        session_flush(s);
     }
     g->free(g);
 }
@@ -120,7 +119,7 @@ void gather_start(struct gather *g, struct session *s)
         g->free(g);
         return;
     }
-    session_park(s, g, NULL);
+    session_park(s, &park_for_mail, g);
     if (alone)
         gather_post(g, w);
     else

@@ -112,12 +112,13 @@ void held_replies_release(struct held_replies *h)
         session_close(s, false);
 }
 
+static const struct park_reason for_held_replies = {.postpones = true};
+
 void held_replies_flush(struct held_replies *h)
 {
     struct session *s = h->session;
-    if (h->throttled && s->flags & SESSION_PAUSED)
-        session_resume(s);
-    h->throttled = false;
+    if (s->park_reason == &for_held_replies)
+        session_unpark(s);
     if (!h->first && !h->parked.scope && !h->discards && s->stream) {
         outbuf_splice(&s->stream->out, &h->open);
         s->reply.out = &s->stream->out;
@@ -128,16 +129,7 @@ void held_replies_flush(struct held_replies *h)
 
 void held_replies_throttle(struct held_replies *h)
 {
-    h->throttled = true;
-    session_pause(h->session);
-}
-
-void sessions_readmit_paused(struct worker *w)
-{
-    for (struct session *s = w->sessions->first; s && w->sessions->paused > 0; s = s->next) {
-        if (s->flags & SESSION_PAUSED && !(session_is_gated(s) && held_replies_of(s)->throttled))
-            session_resume(s);
-    }
+    session_park(h->session, &for_held_replies, NULL);
 }
 
 /* ---- the list `written` ---- */
@@ -145,7 +137,7 @@ void sessions_readmit_paused(struct worker *w)
 void held_replies_written(struct session *s)
 {
     struct held_replies *h = held_replies_of(s);
-    bool unparked = h->parked.scope && !(s->flags & SESSION_PARKED);
+    bool unparked = h->parked.scope && !session_is_suspended(s);
     if (h->written || h->discards || (h->open.len == 0 && !h->open.failed && !unparked))
         return;
     h->written = true;
@@ -193,11 +185,8 @@ bool held_replies_linger(struct session *s)
     const struct held_replies *h = held_replies_of(s);
     if (!s->stream || !(s->flags & SESSION_CLOSE_AFTER_REPLY) || h->discards)
         return false;
-    if (s->flags & SESSION_BLOCKED) { /* it must not take an element that nobody will read */
-        s->parked_cancel(s);
-        s->flags &= ~(uint32_t)SESSION_BLOCKED;
-        session_unpark(s);
-    }
+    if (session_is_blocked(s)) /* it must not take an element that nobody will read */
+        session_park_cancel(s);
     held_replies_written(s);
     return h->first || h->open.len > 0;
 }

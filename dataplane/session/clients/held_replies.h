@@ -40,7 +40,6 @@ struct held_replies {
     size_t sealed_bytes;        /* memory of the segments */
     struct reply_source parked; /* of the command whose reply is still to come */
     bool written;               /* is in the table's list of that name */
-    bool throttled;             /* paused until a segment is released */
     bool discards;              /* nothing is ever released; the session is closing */
 };
 
@@ -98,10 +97,6 @@ struct held_replies *held_table_take_written(struct held_table *t);
 
 /* Also visits closing sessions. each() may free its argument. */
 void held_replies_each(struct worker *w, void (*each)(struct held_replies *h));
-
-/* Lets all paused clients try their command again. Call it between the commands of a loop iteration
- * and its session_reap(). */
-void sessions_readmit_paused(struct worker *w);
 
 /* ---- at any time ---- */
 /* Closes the client after the replies that were released. All others are dropped, also future ones.

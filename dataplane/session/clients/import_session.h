@@ -19,7 +19,7 @@ static inline bool session_imports(const struct session *s)
 
 struct import_hooks {
     /* Before a known command. Returns false if the command is consumed, or if it is postponed
-     * (SESSION_PAUSED). */
+     * (park.h). */
     bool (*admit)(struct call *c);
     /* After every command, even one that was rejected or continues in time slices. */
     void (*executed)(struct call *c);

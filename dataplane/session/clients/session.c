@@ -8,7 +8,6 @@
 #include "import_session.h"
 #include "log.h"
 #include "monitor.h"
-#include "pause.h"
 #include "reserve.h"
 #include "session_private.h"
 #include "subscribe.h"
@@ -66,19 +65,18 @@ static void list_remove(struct session_list *l, struct session *s)
 
 /* ---- what the stream tells ---- */
 
-/* A session that waits is woken when its wait ends. */
-static void wake_unless_waiting(struct session *s)
+void session_wake_unless_parked(struct session *s)
 {
     /* The node of commands/replayer.h has neither a control thread nor an lcore to wake. */
     if (likely_false(s->flags & SESSION_PRIMARY) && !s->worker->node->control)
         return;
-    if (!(s->flags & (SESSION_CLOSING | SESSION_PARKED | SESSION_PAUSED)))
+    if (!(s->flags & (SESSION_CLOSING | SESSION_PARKED)))
         session_wake(s);
 }
 
 static void on_readable(struct stream *stream)
 {
-    wake_unless_waiting(stream->user);
+    session_wake_unless_parked(stream->user);
 }
 
 static void on_drained(struct stream *stream)
@@ -92,10 +90,10 @@ static void on_eof(struct stream *stream)
 {
     struct session *s = stream->user;
     s->flags |= SESSION_EOF;
-    if (s->flags & SESSION_BLOCKED)
+    if (session_is_blocked(s))
         session_close(s, true); /* nobody would take what it waits for */
     else
-        wake_unless_waiting(s);
+        session_wake_unless_parked(s);
 }
 
 static void on_ended(struct stream *stream, enum stream_end why)
@@ -198,22 +196,7 @@ void session_close(struct session *s, bool after_reply)
     s->worker->sessions->closing = s;
 }
 
-/* ---- waiting ---- */
-
-void session_park(struct session *s, void *what, void (*cancel)(struct session *s))
-{
-    CHECK(!(s->flags & SESSION_PARKED));
-    s->flags |= SESSION_PARKED;
-    s->parked = what;
-    s->parked_cancel = cancel;
-}
-
-static void wake_if_pending(struct session *s)
-{
-    /* Our primary's has nothing to parse, but the loop must come round for it (follower.h). */
-    if (s->flags & (SESSION_EOF | SESSION_PRIMARY) || session_input_pending(s))
-        wake_unless_waiting(s);
-}
+/* ---- reply modes and totals ---- */
 
 void session_reply_mode_apply(struct session *s)
 {
@@ -231,49 +214,6 @@ void session_reply_mode_advance(struct session *s)
     session_reply_mode_apply(s);
 }
 
-void session_unpark(struct session *s)
-{
-    CHECK(s->flags & SESSION_PARKED);
-    s->flags &= ~(uint32_t)SESSION_PARKED;
-    s->parked = NULL;
-    s->parked_cancel = NULL;
-    if (likely_false(s->flags & SESSION_TRACKS))
-        tracking_catch_up(s);
-    if (likely_false(s->flags & (SESSION_REPLY_SKIP | SESSION_REPLY_SKIP_NEXT)))
-        session_reply_mode_advance(s);
-    wake_if_pending(s);
-}
-
-void session_pause(struct session *s)
-{
-    CHECK(!(s->flags & SESSION_PAUSED));
-    s->flags |= SESSION_PAUSED | (pause_now(s->worker) == PAUSE_ALL ? SESSION_PAUSED_ALL : 0u);
-    s->worker->sessions->paused++;
-}
-
-/* What held it back is over, or holds only writes back now. */
-static bool pause_passes(const struct session *s)
-{
-    return pause_now(s->worker) < (s->flags & SESSION_PAUSED_ALL ? PAUSE_ALL : PAUSE_WRITES);
-}
-
-void session_hold(struct session *s)
-{
-    struct session_list *l = s->worker->sessions;
-    session_pause(s);
-    s->held_next = NULL;
-    *(l->held ? l->held_end : &l->held) = s;
-    l->held_end = &s->held_next;
-}
-
-uint32_t session_paused_count(const struct node *node)
-{
-    uint32_t count = 0;
-    for (unsigned i = 0; i < node->lcore_count; i++)
-        count += atomic_load_explicit(&node->workers[i]->sessions->paused, memory_order_relaxed);
-    return count;
-}
-
 struct session_totals session_totals(const struct node *node)
 {
     struct session_totals totals = {0};
@@ -283,13 +223,6 @@ struct session_totals session_totals(const struct node *node)
         totals.watchers += atomic_load_explicit(&l->watchers, memory_order_relaxed);
     }
     return totals;
-}
-
-void session_resume(struct session *s)
-{
-    s->flags &= ~(uint32_t)(SESSION_PAUSED | SESSION_PAUSED_ALL);
-    s->worker->sessions->paused--;
-    wake_if_pending(s);
 }
 
 /* ---- its end ---- */
@@ -328,10 +261,7 @@ void stream_end_in_order(struct stream *stream)
 static void session_end(struct session *s)
 {
     struct session_list *l = s->worker->sessions;
-    if (s->flags & SESSION_PARKED && s->parked_cancel)
-        s->parked_cancel(s);
-    if (s->flags & SESSION_PAUSED)
-        l->paused--;
+    session_park_cancel(s);
     transaction_discard(s);
     subscriptions_drop(s);
     tracking_end(s);
@@ -357,19 +287,6 @@ static void session_end(struct session *s)
     free(s);
 }
 
-/* Before closing ones are freed: they may be among them. */
-static void held_go_on(struct session_list *l)
-{
-    struct session *next;
-    for (struct session *s = l->held; s; s = next) {
-        next = s->held_next;
-        s->held_next = NULL;
-        if (s->flags & SESSION_PAUSED)
-            session_resume(s);
-    }
-    l->held = NULL;
-}
-
 bool session_reap(struct worker *w)
 {
     struct session **place = &w->sessions->closing;
@@ -379,12 +296,12 @@ bool session_reap(struct worker *w)
     if (likely_false(w->sessions->trash != NULL))
         transaction_trash_free(w->sessions, TRASH_PIECE);
     if (likely_false(w->sessions->held != NULL))
-        held_go_on(w->sessions);
+        sessions_readmit_held(w->sessions); /* before closing ones among them are freed */
     if (likely_false(w->sessions->orphans_evicted))
         client_memory_sweep(w);
     while (likely_false(*place != NULL)) {
         struct session *s = *place;
-        bool waits = s->flags & (SESSION_READABLE | SESSION_BUSY) ||
+        bool waits = s->flags & SESSION_READABLE || session_is_kept(s) ||
                      (session_is_gated(s) && held_replies_linger(s));
         if (waits || !subscriptions_drop_some(s, &budget)) {
             place = &s->closing_next;
@@ -418,16 +335,15 @@ static void cron_one(struct session *s)
     struct worker *w = s->worker;
     if (s->flags & SESSION_CLOSING)
         return;
-    bool throttled = session_is_gated(s) && held_replies_of(s)->throttled;
-    if (s->flags & SESSION_PAUSED && !throttled && pause_passes(s))
-        session_resume(s);
+    if (s->flags & SESSION_PARKED && pause_now(w) < s->park_reason->pause)
+        session_unpark(s);
     if (s->output_watch)
         session_check_output(s);
     client_stats_cron(s);
     int64_t timeout_s = w->config->timeout_s;
     if (timeout_s > 0 && !session_is_gated(s) &&
         !(s->flags & (SESSION_PUBSUB | SESSION_MONITOR | SESSION_REPLICA | SESSION_PRIMARY |
-                      SESSION_PARKED | SESSION_PAUSED)) &&
+                      SESSION_PARKED)) &&
         w->now_us - session_active_us(s) > (uint64_t)timeout_s * 1000000)
         session_close(s, true);
 }
@@ -441,7 +357,7 @@ static uint32_t cron_budget(const struct worker *w, uint32_t budget)
 {
     const struct session_list *l = w->sessions;
     uint32_t share = l->by_id.count / (uint32_t)w->config->hz, most = CRON_SESSIONS_MAX;
-    if (l->paused && pause_now(w) == PAUSE_NONE)
+    if (l->postponed && pause_now(w) == PAUSE_NONE)
         share = most = CRON_PAUSE_OVER_MAX;
     if (budget < share)
         budget = share < most ? share : most;

@@ -14,6 +14,7 @@
 #include "stream.h"
 #include "worker.h"
 
+struct park_reason;
 struct transaction;
 struct subscriptions;
 
@@ -21,8 +22,7 @@ enum session_flags {
     SESSION_AUTHENTICATED = 1 << 0,
     SESSION_CLOSE_AFTER_REPLY = 1 << 1, /* QUIT, protocol errors: flush, then close */
     SESSION_CLOSING = 1 << 2,           /* the stream is gone or going: execute nothing more */
-    SESSION_PARKED = 1 << 3,            /* waits for mail: its next commands stay unparsed */
-    SESSION_PAUSED = 1 << 4,            /* CLIENT PAUSE or session_hold() holds its command back */
+    SESSION_PARKED = 1 << 3,            /* waits (park.h): its input stays unparsed */
     SESSION_REPLY_OFF = 1 << 5,
     SESSION_REPLY_SKIP_NEXT = 1 << 6,
     SESSION_REPLY_SKIP = 1 << 7,
@@ -34,18 +34,15 @@ enum session_flags {
     SESSION_UNIX = 1 << 13,
     SESSION_EOF = 1 << 14,
     SESSION_NO_TOUCH = 1 << 15,
-    SESSION_BUSY = 1 << 16, /* a command of it has begun and goes on in pieces: not freed before */
     SESSION_QUERY_KEPT = 1 << 19, /* kept_args has the query buffer, till session_input_done() */
     SESSION_ASKING = 1 << 17,     /* ASKING was the last command, or came before MULTI */
     SESSION_QUERY_LONG = 1 << 20, /* the query buffer is larger than QUERY_LONG_BYTES */
     SESSION_READONLY = 1 << 18,   /* READONLY: reads of our primary's slots are served here */
-    SESSION_BLOCKED = 1 << 21,    /* parked until a key is ready; its peer's FIN ends it at once */
     SESSION_MONITOR = 1 << 22,
     SESSION_WROTE = 1 << 23,      /* something for the replication log */
     SESSION_REPLCONF = 1 << 24,   /* has a replica_link (replication/primary/replica_link.h) */
     SESSION_REPLICA = 1 << 25,    /* said PSYNC or SYNC: gets the log's bytes, and no reply */
     SESSION_PRIMARY = 1 << 26,    /* what our primary sends is executed in its name, unanswered */
-    SESSION_PAUSED_ALL = 1 << 27, /* with SESSION_PAUSED: though it may only read */
     SESSION_HEARS_MOVES = 1 << 28, /* CLIENT MAINT_NOTIFICATIONS ON: sessions/maint_notifications.c */
     SESSION_TRACKS = 1 << 29,      /* CLIENT TRACKING ON: tracking.h */
     SESSION_CACHING = 1 << 30,     /* CLIENT CACHING came before this command, or MULTI */
@@ -107,7 +104,7 @@ struct session {
         void *parked; /* what it waits for: owned by the command that parked it */
         struct session *held_next;
     };
-    void (*parked_cancel)(struct session *s); /* the session ends first */
+    const struct park_reason *park_reason; /* park.h; NULL: not parked */
 };
 
 /* It comes from this machine, through the kernel. */
@@ -153,24 +150,11 @@ void session_flush(struct session *s);
 bool session_cron(struct worker *w, uint32_t budget);
 /* The next piece of that round; true: there is more. */
 bool session_cron_go_on(struct worker *w);
-/* A command of this session waits for mail or a job: its next commands stay unparsed. cancel (may
- * be NULL) is called when the session ends first. */
-void session_park(struct session *s, void *what, void (*cancel)(struct session *s));
-/* Ends the wait: the reply is complete, parsing goes on; flush it afterwards. */
-void session_unpark(struct session *s);
 /* After SESSION_REPLY_OFF or _SKIP changed. */
 void session_reply_mode_apply(struct session *s);
-/* A command's reply is complete: CLIENT REPLY SKIP silences the one after it. Not for commands that
- * are parked (session_unpark() does it) or held back. */
+/* A command's reply is complete: CLIENT REPLY SKIP silences the one after it. Not for a parked
+ * client: session_unpark() does it. */
 void session_reply_mode_advance(struct session *s);
-/* CLIENT PAUSE holds the command back that is being executed: SESSION_PAUSED is set, the caller
- * leaves its bytes unconsumed and it comes again once session_cron() has seen the end of the pause.
- */
-void session_pause(struct session *s);
-/* The same, until the next round of the loop: memory must be freed first. */
-void session_hold(struct session *s);
-/* How many are held back now, on all lcores. */
-uint32_t session_paused_count(const struct node *node);
 /* Returns the numbers of clients with subscriptions and with watched keys, on all lcores. */
 struct session_totals {
     uint32_t subscribers, watchers;

@@ -243,7 +243,7 @@ static bool query_within_limit(struct session *s)
 /* The peer sends nothing more: what is left can never become a command. */
 static __attribute__((noinline)) bool input_goes_on(struct session *s)
 {
-    if (s->flags & (SESSION_PARKED | SESSION_PAUSED) || session_input_pending(s))
+    if (s->flags & SESSION_PARKED || session_input_pending(s))
         return true;
     session_close(s, true);
     return false;
@@ -296,7 +296,7 @@ static void query_read_direct(struct session *s)
     struct session_input *in = s->input;
     size_t end = in->query_pos + resp_parser_bulk_end(&in->parser);
     if (end <= in->query_len + INPUT_BURST_BYTES ||
-        s->flags & (SESSION_CLOSING | SESSION_PARKED | SESSION_PAUSED))
+        s->flags & (SESSION_CLOSING | SESSION_PARKED))
         return;
     /* Asking for more than the argument shows whether the socket is empty afterwards. */
     end += INPUT_BURST_BYTES;

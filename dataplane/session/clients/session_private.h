@@ -1,7 +1,7 @@
 /* What the files of session/ share. */
 #pragma once
 #include "held_replies.h"
-#include "session.h"
+#include "park.h"
 
 struct session_list {
     struct session *first, *last; /* by age */
@@ -15,7 +15,7 @@ struct session_list {
     size_t cron_bounded_bytes;    /* as in struct worker … */
     size_t cron_largest;          /* … of the same */
     struct chain_table by_id;     /* all of them */
-    _Atomic(uint32_t) paused;     /* w: this lcore, r: INFO on any */
+    _Atomic(uint32_t) postponed;  /* w: this lcore, r: INFO on any */
     uint64_t rounds;              /* of the loop */
     struct session_walk *walks;   /* gather.h */
     struct transaction *trash;    /* long ones that ended, freed in pieces */
@@ -37,8 +37,10 @@ static inline void session_count_add(_Atomic(uint32_t) *count, int delta)
     atomic_store_explicit(count, before + (uint32_t)delta, memory_order_relaxed);
 }
 
-/* session.c: ends session_pause(). */
-void session_resume(struct session *s);
+/* park.c: ends every session_hold(). */
+void sessions_readmit_held(struct session_list *l);
+/* session.c: schedules the session's input. A parked session is scheduled when its wait ends. */
+void session_wake_unless_parked(struct session *s);
 /* session.c: consumes all received bytes. */
 void stream_discard_input(struct stream *stream);
 /* session.c: closes the stream after its queued bytes, without a reset. */

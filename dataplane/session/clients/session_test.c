@@ -7,8 +7,8 @@
 #include <string.h>
 #include <cmocka.h>
 #include "check.h"
+#include "park.h"
 #include "rng.h"
-#include "session.h"
 #include "session_queue.h"
 #include "test_stream.h"
 
@@ -190,24 +190,50 @@ static void count_cancel(struct session *s)
     cancelled++;
 }
 
+static const struct park_reason counted = {.cancel = count_cancel};
+
 static void waiting_sessions_are_woken_in_the_end(void **state)
 {
     struct test_stream *t;
     struct session *s = connect_to(&t);
-    session_park(s, &t, count_cancel);
+    session_park(s, &counted, &t);
     test_stream_push(t, COMMAND, COMMAND_LEN);
     assert_int_equal(wakes, 0);
     session_unpark(s);
     assert_int_equal(wakes, 1);
     assert_int_equal(parse_all(s, 9), 1);
-    session_park(s, &t, count_cancel);
+    session_park(s, &counted, &t);
     session_unpark(s);
     assert_int_equal(wakes, 1); /* nothing to parse */
-    session_park(s, &t, count_cancel);
+    session_park(s, &counted, &t);
     cancelled = 0;
     test_stream_reset(t);
     session_reap(worker);
     assert_int_equal(cancelled, 1);
+    test_stream_free(t);
+}
+
+static void held_sessions_are_woken_only_by_the_reap(void **state)
+{
+    struct test_stream *t;
+    struct session *s = connect_to(&t);
+    session_hold(s);
+    test_stream_push(t, COMMAND, COMMAND_LEN);
+    sessions_readmit_paused(worker); /* it must not leave the list of held sessions this way */
+    assert_true(session_is_postponed(s));
+    assert_int_equal(wakes, 0);
+    session_reap(worker);
+    assert_int_equal(wakes, 1);
+    assert_int_equal(parse_all(s, 9), 1);
+    session_pause(s);
+    session_reap(worker);
+    assert_true(session_is_postponed(s));
+    sessions_readmit_paused(worker);
+    assert_false(s->flags & SESSION_PARKED);
+    session_hold(s);
+    test_stream_reset(t);
+    session_reap(worker);
+    session_validate(worker);
     test_stream_free(t);
 }
 
@@ -255,6 +281,7 @@ int main(void)
         WITH_WORKER(any_split_and_any_budget_give_all_commands),
         WITH_WORKER(sessions_are_found_by_id),
         WITH_WORKER(waiting_sessions_are_woken_in_the_end),
+        WITH_WORKER(held_sessions_are_woken_only_by_the_reap),
         WITH_WORKER(sessions_in_the_parse_list_are_reaped_later),
         cmocka_unit_test(the_parse_list_keeps_its_order),
     };

@@ -18,28 +18,28 @@ static void session_validate_one(const struct worker *w, const struct session *s
                                        subscriptions_count(s, CHANNEL_PATTERN) +
                                        subscriptions_count(s, CHANNEL_SHARD) >
                                    0);
-    CHECK(s->flags & SESSION_PARKED || (!s->parked && !s->parked_cancel));
+    CHECK(s->flags & SESSION_PARKED ? s->park_reason != NULL : !s->parked && !s->park_reason);
     CHECK(s->reply.protocol == 2 || s->reply.protocol == 3);
 }
 
 void session_validate(const struct worker *w)
 {
     const struct session_list *l = w->sessions;
-    uint32_t count = 0, paused = 0, closing = 0, listed = 0;
+    uint32_t count = 0, postponed = 0, closing = 0, listed = 0;
     const struct session *before = NULL;
     for (const struct session *s = l->first; s; s = s->next) {
         CHECK(s->prev == before);
         CHECK(!before || before->id < s->id);
         session_validate_one(w, s);
         count++;
-        paused += !!(s->flags & SESSION_PAUSED);
+        postponed += session_is_postponed(s);
         closing += !!(s->flags & SESSION_CLOSING);
         before = s;
     }
     CHECK(l->last == before);
     CHECK(l->held == NULL);
     CHECK(l->by_id.count == count);
-    CHECK(l->paused == paused);
+    CHECK(l->postponed == postponed);
     for (const struct session *s = l->closing; s; s = s->closing_next)
         listed++;
     CHECK(closing == listed);

@@ -4,8 +4,8 @@
 #include "cluster_mail.h"
 #include "cluster_view.h"
 #include "delivery.h"
+#include "park.h"
 #include "reserve.h"
-#include "session.h"
 #include "subscribe.h"
 
 /* A publisher that waits until its messages are delivered; touched on its own lcore only. */
@@ -62,11 +62,10 @@ static void wait_done(struct worker *w, struct publish_wait *wait)
 {
     if (--wait->left > 0)
         return;
-    struct session *s = w ? session_by_id(w, wait->session_id) : NULL;
-    if (s && s->parked == wait) {
+    struct session *s = w ? session_parked_on(w, wait->session_id, wait) : NULL;
+    if (s) {
         reply_i64(&s->reply, (int64_t)wait->receivers);
         session_unpark(s);
-        session_flush(s);
     }
     free(wait);
 }
@@ -134,10 +133,9 @@ static void publisher_wait(struct session *publisher, struct publish_wait **wait
         *wait = must_malloc(sizeof(**wait));
         **wait = (struct publish_wait){.session_id = publisher->id};
         if (publisher->flags & SESSION_PARKED)
-            publisher->parked = *wait;
+            session_repark(publisher, &park_for_mail, *wait);
         else
-            session_park(publisher, *wait, NULL);
-        publisher->parked_cancel = NULL;
+            session_park(publisher, &park_for_mail, *wait);
     }
     (*wait)->left++;
     m->wait = *wait;

@@ -80,8 +80,7 @@ static void redirect_broke(struct tracker *c)
  * value. A blocked client has not read anything yet. */
 static bool is_busy(const struct session *s)
 {
-    return s->flags & SESSION_BUSY ||
-           (s->flags & (SESSION_PARKED | SESSION_BLOCKED)) == SESSION_PARKED;
+    return session_is_suspended(s) && !session_is_blocked(s);
 }
 
 static void send_directly(const struct tracker *c, const struct slice *key)
