@@ -97,7 +97,7 @@ struct cluster_host cluster_host_make(struct cluster_seat *seat)
 {
     seat->machine->node.cluster = &seat->shared;
     seat->machine->node.cluster_publish = control_cluster_publish;
-    import_event_run = control_cluster_import;
+    seat->machine->node.cluster_import = control_cluster_import;
     return (struct cluster_host){.arg = seat,
                                  .shared = &seat->shared,
                                  .slot_key_count = slot_key_count,

@@ -3,7 +3,6 @@
 #include "dual_channel.h"
 #include "export.h"
 #include "follower.h"
-#include "import.h"
 #include "persistence_worker.h"
 #include "rdb_save.h"
 #include "repl_log.h"
@@ -97,16 +96,9 @@ static void refuse(void *arg, bool refuses)
     load_state_set(&((struct machine *)arg)->node.load, refuses ? LOAD_LOST : LOAD_NONE);
 }
 
-static void promoted(struct worker *w)
-{
-    follower_abort_moves(w);
-    imports_adopt(w);
-}
-
 struct repl_host replication_host_make(struct machine *machine)
 {
     machine->node.replica_seat_run = control_replica_seat;
-    role_promoted = promoted;
     return (struct repl_host){.arg = machine,
                               .shared = &machine->node.repl,
                               .log = log_range,

@@ -2,8 +2,6 @@
 #include <stdio.h>
 #include "reserve.h"
 
-void (*import_event_run)(struct mail *mail, void *control);
-
 void import_order_post(const struct import_link *link, enum import_order_kind kind,
                        const char *text)
 {

@@ -48,9 +48,6 @@ struct import_event {
     uint64_t slots[SLOTS / 64]; /* bit (slot % 64) of word (slot / 64) */
 };
 
-/* Runs an event on the control thread. Set before the lcores start; NULL: imports are refused. */
-extern void (*import_event_run)(struct mail *mail, void *control);
-
 enum import_order_kind {
     IMPORT_ACCEPT,
     IMPORT_REFUSE,  /* text: the error reply, "ERR ..." */

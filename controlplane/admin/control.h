@@ -107,7 +107,7 @@ void control_stop(struct control *c, const char *why);
 /* For struct node: a client's PUBLISH for the other nodes (common/mail/cluster_mail.h). control:
  * what the mailbox is run with. */
 void control_cluster_publish(struct mail *mail, void *control);
-/* For import_event_run (common/mail/import_mail.h). */
+/* For struct node: an event of an import (common/mail/import_mail.h). */
 void control_cluster_import(struct mail *mail, void *control);
 /* For struct node, and for replication's host: mail of a replica's lcore, and of a snapshot
  * (common/mail/replica_mail.h). */

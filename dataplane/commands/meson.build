@@ -44,7 +44,7 @@ command_rooms = {
     'sessions/pubsub.c', 'sessions/maint_notifications.c', 'sessions/tracking.c', 'sessions/tracking_slots.c', 'sessions/transactions.c'),
 }
 inc_commands = [include_directories('.')]
-commands_sources = files('replayer.c', 'table.c', 'worker_tables.c')
+commands_sources = files('replayer.c', 'table.c', 'upcalls_register.c', 'worker_tables.c')
 command_libs = []
 foreach room, sources : command_rooms
   inc_commands += include_directories(room)
@@ -52,7 +52,7 @@ foreach room, sources : command_rooms
   command_libs += static_library('commands_' + room, sources, families_h,
     include_directories: inc_commands, dependencies: [repl_replica_dep, import_dep, scripts_dep])
 endforeach
-commands_lib = static_library('commands', 'replayer.c', 'table.c', 'worker_tables.c', families_h,
+commands_lib = static_library('commands', 'replayer.c', 'table.c', 'upcalls_register.c', 'worker_tables.c', families_h,
   include_directories: inc_commands, dependencies: [repl_replica_dep, import_dep, scripts_dep])
 
 commands_dep = declare_dependency(

@@ -3,10 +3,7 @@
 #include "command.h"
 #include "databases.h"
 #include "function.h"
-#include "functions.h"
 #include "families.h"
-#include "script_libraries.h"
-#include "script_log.h"
 #include "transaction_run.h"
 #include "eval.h"
 
@@ -74,6 +71,4 @@ static struct command commands[] = {
 void commands_init(void)
 {
     command_table_set(commands, count_of(commands));
-    functions_inspect = script_libraries_inspect;
-    saved_script_hooks = &script_log_hooks;
 }

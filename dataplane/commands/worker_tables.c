@@ -12,8 +12,6 @@
 #include "rdb_file_writer.h"
 #include "rdb_save.h"
 #include "repl_feed.h"
-#include "replayer.h"
-#include "replica_link.h"
 #include "replicas_worker.h"
 #include "script_log.h"
 #include "script_state.h"
@@ -29,11 +27,6 @@ static bool shared_tables_new(struct worker *w)
     struct node *node = w->node;
     if (node->tables_users++ > 0)
         return true;
-    if (!load_replayer_ops) { /* a replayer's node comes later, on another thread */
-        imports_init();
-        replica_links_hook();
-        load_replayer_ops = &replayer_ops;
-    }
     node->channels = channels_new(node->lcore_count);
     node->repl_log = repl_log_new(w->ks->shared);
     node->scripts = script_store_new(node->lcore_count);

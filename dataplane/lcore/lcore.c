@@ -24,6 +24,7 @@
 #include "subscribe.h"
 #include "slot_drop.h"
 #include "tls_stream.h"
+#include "upcalls_register.h"
 #include "worker_tables.h"
 
 #define LAST_MAIL_BURST 256
@@ -165,7 +166,6 @@ static struct stream *lcore_connect_replication(struct worker *w, const uint8_t 
 static bool lcore_build_worker(struct lcore *l)
 {
     struct worker *w = &l->worker;
-    export_pause_ended = lcore_follow_view;
     w->connect = lcore_connect;
     w->connect_replication = lcore_connect_replication;
     w->id = l->config.id;
@@ -196,7 +196,7 @@ struct lcore *lcore_new(const struct lcore_config *config)
     l->config.net.lcore = (uint16_t)config->id;
     l->config.net.steering = l->config.tcp.steering = config->steering;
     defrag_cycle_init(&l->defrag);
-    session_wake = lcore_wake_session;
+    upcalls_register(lcore_wake_session, lcore_follow_view);
     char name[RTE_RING_NAMESIZE];
     snprintf(name, sizeof(name), "steered%u", config->id);
     l->steered = rte_ring_create(name, STEER_RING_SIZE, (int)rte_socket_id(), RING_F_SC_DEQ);

@@ -15,6 +15,7 @@
 #include "local_stream.h"
 #include "metrics.h"
 #include "session.h"
+#include "upcalls.h"
 
 #define CLIENTS_MAX (2 * LOCAL_CALLS_MAX + 1)
 #define LARGE_BYTES ((size_t)4 << 20) /* more than a socket's send buffer */
@@ -168,7 +169,7 @@ static int set_up(void **state)
 {
     memset(&f, 0, sizeof(f));
     metrics_attach(0);
-    session_wake = on_wake;
+    upcalls.session_wake = on_wake;
     f.config = config_new();
     f.node.lcore_count = 1;
     f.worker.node = &f.node;

@@ -4,8 +4,7 @@
 #include <string.h>
 #include "rdb_format.h"
 #include "rdb_write.h"
-
-void (*functions_inspect)(struct function_library *first, bool brief);
+#include "upcalls.h"
 
 struct slice function_library_name(const struct function_library *library)
 {
@@ -135,8 +134,8 @@ bool functions_apply_node(struct persistence_node *p, const struct slice *argv, 
     int error = errno;
     changed(p);
     pthread_mutex_unlock(&p->functions_lock);
-    if (functions_inspect)
-        functions_inspect(p->functions, true);
+    if (upcalls.functions_inspect)
+        upcalls.functions_inspect(p->functions, true);
     return done || fail(error);
 }
 

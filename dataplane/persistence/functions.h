@@ -42,10 +42,6 @@ struct functions_used {
 bool functions_use(struct persistence_node *p, struct functions_used *used);
 void functions_unuse(struct functions_used *used);
 
-/* Hook set by the script engine; NULL if there is none. Runs the code of each library in the list
- * that has not been inspected yet, so that the names of its functions are known immediately. Any
- * thread; does not yield. With `brief`, an lcore is waiting, and slow libraries are skipped. */
-extern void (*functions_inspect)(struct function_library *first, bool brief);
 /* Takes ownership of the list and records it as the library's functions, or frees it if they are
  * already known. Any thread. */
 void function_library_set_info(struct function_library *library, struct function_info *info);

@@ -5,6 +5,7 @@
 #include "persistence_worker.h"
 #include "reserve.h"
 #include "tracking.h"
+#include "upcalls.h"
 #include "visit.h"
 
 struct placing {
@@ -27,7 +28,7 @@ static void exchange(struct placing *p)
     result->data = NULL;
     functions_replace(p->worker->node->persistence, result->info.functions);
     result->info.functions = NULL;
-    saved_script_hooks->replace(p->worker->node, result->info.scripts);
+    upcalls.scripts->replace(p->worker->node, result->info.scripts);
     if (p->worker->node->cluster)
         slot_moves_replace(&p->worker->node->persistence->moves, result->info.moves);
     else
@@ -93,7 +94,7 @@ static void drop_old(struct worker *w, void *arg)
     ks_flush_all(w->ks);
     tracking_flush(w);
     functions_replace(w->node->persistence, NULL);
-    saved_script_hooks->replace(w->node, NULL);
+    upcalls.scripts->replace(w->node, NULL);
     slot_moves_replace(&w->node->persistence->moves, NULL);
     d->dropped(d->arg, d->log_end);
     clients_hold_back(w->node, false);

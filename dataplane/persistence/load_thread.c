@@ -18,13 +18,12 @@
 #include "one_lcore.h"
 #include "qsbr.h"
 #include "reserve.h"
+#include "upcalls.h"
 
 #define TELL_US 5000000 /* between two lines in the log */
 #define RECLAIM_BUDGET 4096
 #define CROWDED_WAIT_US 1000
 #define DELAY_PIECE_US 10000
-
-const struct load_replayer_ops *load_replayer_ops;
 
 /* The state of one thread. */
 struct loader {
@@ -176,17 +175,17 @@ static const char *commands_run(void *arg, struct slice text)
     }
     if (text.len == 0)
         return NULL;
-    if (!l->replayer && !(l->replayer = load_replayer_ops->open(t->ks)))
+    if (!l->replayer && !(l->replayer = upcalls.replayer->open(t->ks)))
         return "out of memory";
-    return load_replayer_ops->run(l->replayer, text);
+    return upcalls.replayer->run(l->replayer, text);
 }
 
 /* [locked] */
 static void commands_end(struct load *l)
 {
-    if (!load_replayer_ops->is_between_commands(l->replayer))
+    if (!upcalls.replayer->is_between_commands(l->replayer))
         load_fail(l, l->bytes, "the payload ends in the middle of a command");
-    load_replayer_ops->close(l->replayer);
+    upcalls.replayer->close(l->replayer);
     l->replayer = NULL;
     l->load.info.keys = ks_count(l->keyspace);
 }
@@ -378,8 +377,8 @@ static void *thread_main(void *arg)
     load_begin(l);
     loader_run(l->loaders[0]);
     load_end(l);
-    if (functions_inspect && l->result.good)
-        functions_inspect(l->result.info.functions, false);
+    if (upcalls.functions_inspect && l->result.good)
+        upcalls.functions_inspect(l->result.info.functions, false);
     qsbr_unregister();
     mail_post(l->options.mailbox, &l->mail);
     return NULL;

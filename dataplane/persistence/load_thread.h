@@ -34,8 +34,6 @@ struct load_replayer_ops {
     bool (*is_between_commands)(const struct load_replayer *r);
     void (*close)(struct load_replayer *r);
 };
-/* Set before the first load. */
-extern const struct load_replayer_ops *load_replayer_ops;
 
 struct load_options {
     int fd;           /* read from where it stands on; stays the caller's */

@@ -9,6 +9,7 @@
 #include "rdb_format.h"
 #include "rdb_load.h"
 #include "repl_log.h"
+#include "upcalls.h"
 
 void rdb_record_aux(struct rdb_writer *w, const char *name, const char *value)
 {
@@ -95,7 +96,7 @@ void rdb_record_state(struct worker *w, struct rdb_writer *out, const char *repl
     aux_number(out, "aof-base", 0);
     slot_moves_each_import(&node->persistence->moves,
                            valkey ? import_write_for_valkey : import_write, out);
-    (void)saved_script_hooks->each(node, script_write, out);
+    (void)upcalls.scripts->each(node, script_write, out);
     for (const struct function_library *f = node->persistence->functions; f; f = f->next) {
         rdb_write_byte(out, RDB_FUNCTION);
         text_write(out, slice_from(f->code, f->len));

@@ -2,8 +2,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-const struct saved_script_hooks *saved_script_hooks;
-
 bool saved_scripts_add(struct saved_script **list, struct slice text)
 {
     struct saved_script *script = malloc(sizeof(*script) + text.len);

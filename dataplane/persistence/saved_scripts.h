@@ -27,5 +27,3 @@ struct saved_script_hooks {
     /* Replaces them by copies of those in the list. */
     void (*replace)(struct node *node, const struct saved_script *list);
 };
-/* Set by the script engine at startup. */
-extern const struct saved_script_hooks *saved_script_hooks;

@@ -74,7 +74,7 @@ const struct script_function *script_library_function(const struct script_librar
 /* Adds a function to the library. Returns false if out of memory. */
 bool script_library_add(struct script_library *library, const struct script_function_spec *spec);
 
-/* Implements functions_inspect (persistence/functions.h). Any thread: it uses a temporary state. */
+/* Implements upcalls.functions_inspect. Any thread: it uses a temporary state. */
 void script_libraries_inspect(struct function_library *first, bool brief);
 
 /* Frees the state's libraries; for script_state_free(). */

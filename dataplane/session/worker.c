@@ -1,8 +1,11 @@
 #include "worker.h"
 #include <stdlib.h>
 #include <string.h>
+#include "upcalls.h"
 
 #define CACHE_LINE_BYTES 64
+
+struct upcalls upcalls;
 
 void *worker_part_new(size_t bytes)
 {

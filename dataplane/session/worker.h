@@ -1,5 +1,6 @@
 /* What sessions and commands use of the lcore they run on. One per lcore, built by lcore/, passed
- * down; there are no globals.
+ * down. A lower layer calls a higher one through the function pointers in these structs, or through
+ * the process-wide table in upcalls.h.
  *
  * Owner: the lcore, but for the mailboxes, which anyone may post to. */
 #pragma once
@@ -71,6 +72,8 @@ struct node {
     struct load_progress load;
     /* A client's PUBLISH for the other nodes; runs on the control thread; set with cluster. */
     void (*cluster_publish)(struct mail *mail, void *control);
+    /* An import_event (common/mail/import_mail.h); the same. NULL: imports are refused. */
+    void (*cluster_import)(struct mail *mail, void *control);
     /* An SPUBLISH; runs on an lcore that has a link to the shard. */
     void (*shard_publish)(struct mail *mail, void *worker);
     struct cluster_shared *cluster; /* cluster_view.h; NULL: cluster-enabled no */

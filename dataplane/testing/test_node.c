@@ -30,6 +30,7 @@
 #include "replica_wait.h"
 #include "session_queue.h"
 #include "table.h"
+#include "upcalls_register.h"
 #include "users_change.h"
 #include "work.h"
 #include "worker_tables.h"
@@ -116,7 +117,7 @@ struct test_node *test_node_new(unsigned lcore_count)
     clock_init();
     commands_init();
     qsbr_register();
-    session_wake = wake;
+    upcalls_register(wake, NULL);
     config_publish(config_new());
     users_publish(users_draft());
     CHECK(mailbox_init(&n->control));

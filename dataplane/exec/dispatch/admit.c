@@ -30,6 +30,7 @@
 #include "call_tracking.h"
 #include "transaction.h"
 #include "handler.h"
+#include "upcalls.h"
 
 #define ERROR_ARGS_MAX 128
 /* Redis' words. */
@@ -619,7 +620,7 @@ static enum admit_result admit_primary(struct call *c)
     struct session *s = c->session;
     if (apply_owns_session(s))
         return admit_long(c); /* the batch was admitted as a whole */
-    if (session_imports(s) && !import_hooks->admit(c))
+    if (session_imports(s) && !upcalls.import->admit(c))
         return ADMIT_DONE;
     bool held = c->worker->write_limits & (WRITES_HELD | WRITES_BEHIND) ||
                 (c->ks->crowded && (ks_crowded(c->ks) || ks_retired_is_stuck(c->ks)));

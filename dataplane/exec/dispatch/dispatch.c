@@ -20,6 +20,7 @@
 #include "slowlog.h"
 #include "stats.h"
 #include "call_tracking.h"
+#include "upcalls.h"
 #include "watching.h"
 #include "work.h"
 
@@ -324,7 +325,7 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
         w->ks->keeps_clocks = false;
         asking_end(&c);
         if (session_imports(s))
-            import_hooks->executed(&c);
+            upcalls.import->executed(&c);
     }
     if (likely_false(s->flags & (SESSION_REPLY_SKIP | SESSION_REPLY_SKIP_NEXT)) &&
         !(s->flags & SESSION_PARKED))

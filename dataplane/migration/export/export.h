@@ -26,9 +26,6 @@ bool exports_run(struct worker *w, uint32_t budget_us);
 void exports_clients_served(struct worker *w, uint64_t round_us);
 /* Returns when exports_run() must be called at the latest, in terms of worker->now_us. */
 uint64_t exports_next_us(const struct worker *w);
-/* Set by lcore/; may be NULL. Runs on every lcore when a write pause has ended, to redirect the
- * clients that wait for the slots or listen to them. */
-extern void (*export_pause_ended)(struct worker *w);
 /* The lcore shuts down: fails all of its jobs. */
 void exports_stop(struct worker *w);
 /* Frees the state of jobs that were never ended, when no mail runs any more. */

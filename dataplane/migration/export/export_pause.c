@@ -3,9 +3,8 @@
  * are sealed inside that barrier (slot_pause.h). */
 #include "barrier.h"
 #include "export_private.h"
+#include "upcalls.h"
 #include "visit.h"
-
-void (*export_pause_ended)(struct worker *w);
 
 void export_gate_update(struct export *x)
 {
@@ -49,7 +48,7 @@ static void on_redirected(struct worker *w, void *arg)
 void export_resume(struct export *x)
 {
     if (x->paused)
-        workers_visit(x->worker, export_pause_ended, on_redirected, NULL);
+        workers_visit(x->worker, upcalls.follow_view, on_redirected, NULL);
     x->pausing = x->sealed = false;
     export_gate_update(x);
 }

@@ -61,7 +61,7 @@ static void shield_set(struct import *job, bool shielded)
 struct import_event *import_event_new(const struct import *job, enum import_event_kind kind)
 {
     struct import_event *event = must_calloc(1, sizeof(*event));
-    event->mail.run = import_event_run;
+    event->mail.run = job->worker->node->cluster_import;
     event->kind = kind;
     event->link = (struct import_link){&job->worker->mailbox, job->id, order_run};
     return event;
@@ -298,7 +298,7 @@ static void establish(struct call *c, struct import *job)
     struct import_request request;
     struct session *s = c->session;
     const char *error = import_establish_parse(c->argv + 3, c->argc - 3, &request);
-    if (!error && !import_event_run)
+    if (!error && !c->worker->node->cluster_import)
         error = "ERR This node does not import slots";
     if (!error && s->flags & (SESSION_PUBSUB | SESSION_MONITOR | SESSION_TRACKS | SESSION_REPLCONF))
         error = "ERR A slot import needs a connection of its own";
@@ -338,11 +338,7 @@ void import_command(struct call *c)
     }
 }
 
-void imports_init(void)
-{
-    static const struct import_hooks hooks = {import_admit, import_executed, session_ended};
-    import_hooks = &hooks;
-}
+const struct import_hooks import_session_hooks = {import_admit, import_executed, session_ended};
 
 /* ---- imports without a link ---- */
 

@@ -11,8 +11,7 @@
 #pragma once
 #include "command.h"
 
-/* Once, before the lcores start. */
-void imports_init(void);
+extern const struct import_hooks import_session_hooks;
 /* Handles CLUSTER SYNCSLOTS from a client of a cluster node that is not an import link. */
 void import_command(struct call *c);
 /* Ends the imports that a former primary or an earlier process left unfinished. Their keys are

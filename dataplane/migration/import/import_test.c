@@ -99,10 +99,10 @@ static int setup(void **state)
     view->nodes[OTHER].redirect = slice_str("10.0.0.2:6379");
     atomic_store(&shared.view, view);
     atomic_store(&shared.lease_until_us, UINT64_MAX);
-    import_event_run = on_event;
     events[0] = '\0';
     node = test_node_new(2);
     test_node_shared(node)->cluster = &shared;
+    test_node_shared(node)->cluster_import = on_event;
     stream = test_log_new(node);
     client = test_connect(node, 0);
     source = test_connect(node, 1);

@@ -585,7 +585,7 @@ void replica_link_ack_sync(struct replica_link *link, uint64_t offset, uint64_t 
 
 /* ---- its end ---- */
 
-static void link_end(struct session *s)
+void replica_link_session_ended(struct session *s)
 {
     struct worker *w = s->worker;
     struct replica_link **at = &w->replicas->links, *link;
@@ -602,11 +602,6 @@ static void link_end(struct session *s)
     spill_free(link->payload_spill);
     outbuf_clear(&link->keyless);
     free(link);
-}
-
-void replica_links_hook(void)
-{
-    session_replica_ended = link_end;
 }
 
 void replica_links_init(struct node *node)

@@ -123,7 +123,7 @@ bool replica_links_run(struct worker *w);
 void replica_links_wake(struct node *node);
 /* Some times a second: newlines, timeouts, limits. */
 void replica_links_cron(struct worker *w);
-/* Once per process, before the first session. */
-void replica_links_hook(void);
+/* Frees the link of a session that ends. */
+void replica_link_session_ended(struct session *s);
 /* Once per node, before the first session, with the log there. */
 void replica_links_init(struct node *node);

@@ -6,6 +6,7 @@
 #include "persistence_worker.h"
 #include "repl_log.h"
 #include "reserve.h"
+#include "upcalls.h"
 
 struct role_change {
     struct mail mail; /* first */
@@ -13,8 +14,6 @@ struct role_change {
     bool follows, logs;
     void (*news_run)(struct mail *mail, void *control);
 };
-
-void (*role_promoted)(struct worker *w);
 
 static void role_set(struct node *node, struct keyspace *keyspace, bool follows)
 {
@@ -37,8 +36,8 @@ static void change(void *arg, uint64_t log_end)
     bool logs = c->logs || (aof_is_on(node->persistence->aof) && !c->follows);
     if (news->logged != logs)
         repl_log_switch(node->repl_log, logs);
-    if (promoted && role_promoted)
-        role_promoted(c->worker);
+    if (promoted)
+        upcalls.promoted(c->worker);
     mail_post(node->control, &news->mail);
     free(c);
 }

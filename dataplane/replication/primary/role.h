@@ -9,8 +9,5 @@
  * on. news_run: what the mail to the control thread (struct role_news) runs. */
 void role_order(struct worker *w, bool follows, bool logs,
                 void (*news_run)(struct mail *mail, void *control));
-/* Called in the write barrier in which a replica has become a primary. Set once at startup; may be
- * NULL. */
-extern void (*role_promoted)(struct worker *w);
 /* Before the lcores run: nobody writes from the first moment on. */
 void role_begin_as_replica(struct node *node, struct keyspace *keyspace);

@@ -31,7 +31,7 @@ void follower_take_file(struct primary_link *link, struct worker *w, struct stre
 bool follower_run(struct worker *w);
 /* When the next acknowledgement or the end of patience is due. */
 uint64_t follower_next_us(const struct worker *w);
-/* For role_promoted (role.h). Ends the atomic slot migrations that a former Redis primary left
+/* For upcalls.promoted. Ends the atomic slot migrations that a former Redis primary left
  * unfinished, and deletes the keys of their slots unless this node serves them. */
 void follower_abort_moves(struct worker *w);
 /* The lcore is about to end: so does the link. True: its loops should go on for a moment, something

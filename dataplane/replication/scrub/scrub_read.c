@@ -2,6 +2,7 @@
 #include "functions.h"
 #include "saved_scripts.h"
 #include "slot_walk.h"
+#include "upcalls.h"
 
 /* A list ends with the bucket in which it reaches one of these limits. */
 #define LIST_NAMES 128
@@ -214,5 +215,5 @@ bool scrub_read_scripts(struct node *node, uint64_t seed, struct scrub_report *r
 {
     struct scrub_hasher h = {.seed = seed, .pace = pace_nothing, .arg = &report->states[1]};
     report->states[1] = (struct scrub_key_state){.exists = true, .expiry_ms = EXPIRY_NONE};
-    return saved_script_hooks->each(node, script_sum, &h);
+    return upcalls.scripts->each(node, script_sum, &h);
 }

@@ -5,6 +5,7 @@
 #include "propagate.h"
 #include "repl_value.h"
 #include "saved_scripts.h"
+#include "upcalls.h"
 
 #define COPY_BYTES ((size_t)64 << 10)
 #define STEP_COST 256 /* so that every step checks the clock */
@@ -102,6 +103,6 @@ bool scrub_repair_scripts(struct scrub_task *t)
     record_begin(t, 0);
     repl_pace(t->worker, NULL, NULL); /* the scripts are read under a mutex */
     repl_command(t->worker, (struct slice[]){SAY("SCRIPT"), SAY("FLUSH")}, 2);
-    (void)saved_script_hooks->each(t->worker->node, script_load_log, t->worker);
+    (void)upcalls.scripts->each(t->worker->node, script_load_log, t->worker);
     return record_end(t);
 }

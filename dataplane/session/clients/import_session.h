@@ -26,6 +26,3 @@ struct import_hooks {
     /* The session is about to be freed. None of its commands is running. */
     void (*ended)(struct session *s);
 };
-
-/* Set by imports_init(). */
-extern const struct import_hooks *import_hooks;

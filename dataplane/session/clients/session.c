@@ -13,15 +13,12 @@
 #include "subscribe.h"
 #include "tracking.h"
 #include "transaction.h"
+#include "upcalls.h"
 
 #define TRASH_PIECE 256 /* some 20 µs */
 #define SUBSCRIPTIONS_PIECE 128
 
 _Static_assert(sizeof(struct session) <= 160, "a size of jemalloc's");
-
-void (*session_wake)(struct session *s);
-void (*session_replica_ended)(struct session *s);
-const struct import_hooks *import_hooks;
 
 struct session_list *session_list_new(void)
 {
@@ -71,7 +68,7 @@ void session_wake_unless_parked(struct session *s)
     if (likely_false(s->flags & SESSION_PRIMARY) && !s->worker->node->control)
         return;
     if (!(s->flags & (SESSION_CLOSING | SESSION_PARKED)))
-        session_wake(s);
+        upcalls.session_wake(s);
 }
 
 static void on_readable(struct stream *stream)
@@ -267,9 +264,9 @@ static void session_end(struct session *s)
     tracking_end(s);
     monitor_remove(s);
     if (s->flags & SESSION_REPLCONF)
-        session_replica_ended(s);
+        upcalls.replica_session_ended(s);
     if (session_imports(s))
-        import_hooks->ended(s);
+        upcalls.import->ended(s);
     if (session_is_gated(s))
         held_replies_free(s);
     list_remove(l, s);

@@ -127,8 +127,7 @@ struct session_list *session_list_new(void);
 void session_list_free(struct session_list *l);
 
 /* For an accepted stream: sets its user and user_ops. When bytes arrive, or a wait ends with bytes
- * unparsed, session_wake() is called, which puts the session into the lcore's parse list. NULL:
- * maxclients is reached
+ * unparsed, upcalls.session_wake() is called. NULL: maxclients is reached
  * ("-ERR max number of clients reached" was queued and the stream closed). */
 struct session *session_new(struct worker *w, struct stream *stream);
 /* For our primary, whatever maxclients says; its replies are dropped. Nothing is parsed from the
@@ -160,11 +159,6 @@ struct session_totals {
     uint32_t subscribers, watchers;
 };
 struct session_totals session_totals(const struct node *node);
-/* Set by lcore/ before the first session: puts s into the parse list, unless it is in it already
- * (SESSION_READABLE is lcore/'s mark for that). */
-extern void (*session_wake)(struct session *s);
-/* Set by replication/primary/ before the first session: one with SESSION_REPLCONF ends. */
-extern void (*session_replica_ended)(struct session *s);
 struct session *session_by_id(struct worker *w, uint64_t id);
 void session_each(struct worker *w, void (*each)(void *arg, struct session *s), void *arg);
 uint32_t session_count(const struct worker *w);

@@ -11,6 +11,7 @@
 #include "session_private.h"
 #ifndef SW_SANITIZE
 #include <jemalloc/jemalloc.h>
+#include "upcalls.h"
 #endif
 
 /* Bytes moved into the query buffer in one go, so that one client cannot hold the loop: with as
@@ -308,7 +309,7 @@ static void query_read_direct(struct session *s)
         return;
     in->query_len += got;
     metric_add(net_input_bytes, got);
-    session_wake(s);
+    upcalls.session_wake(s);
 }
 
 /* Of a session that has an input of its own. */

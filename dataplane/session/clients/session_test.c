@@ -11,6 +11,7 @@
 #include "rng.h"
 #include "session_queue.h"
 #include "test_stream.h"
+#include "upcalls.h"
 
 static struct node shared;
 static struct config *config;
@@ -33,7 +34,7 @@ static int setup(void **state)
     worker->config = config;
     worker->sessions = session_list_new();
     worker->now_us = 1;
-    session_wake = count_wake;
+    upcalls.session_wake = count_wake;
     wakes = 0;
     return 0;
 }
