@@ -63,6 +63,15 @@ bool call_enter_other(struct call *c, const struct key *key)
     return false;
 }
 
+struct claim *call_claim_whole(struct call *c, bool *whole)
+{
+    struct claim *claim = claim_new(1);
+    if (claim)
+        claim_add_all(claim, true);
+    *whole = true;
+    return claim;
+}
+
 void call_find_begin(struct call *c)
 {
     c->worker->exec->slots_found->count = 0;

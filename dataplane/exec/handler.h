@@ -173,6 +173,9 @@ static inline void call_entries_free(struct call_entries *found)
         free(found->at);
 }
 
+/* For command_claims.make: claims the whole keyspace exclusively. */
+struct claim *call_claim_whole(struct call *c, bool *whole);
+
 /* ---- keys derived from values ---- */
 
 /* SORT reads keys that its patterns generate, and must read all of them atomically. Its first pass

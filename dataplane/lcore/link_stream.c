@@ -9,7 +9,7 @@ struct link_stream {
     struct link *link;
     struct lcore *lcore;
     struct stream *stream;           /* NULL: an offer */
-    struct link_stream *next, *prev; /* all of the lcore */
+    LIST_ENTRY(link_stream) entry; /* all of the lcore */
     bool connecting;
     bool in_is_here;  /* ours to fill */
     bool out_is_here; /* held back: TCP has enough */
@@ -25,7 +25,7 @@ static _Thread_local struct tcp_lingering lingering;
 
 static struct link_stream *offer_find(const struct lcore *l, uint16_t port)
 {
-    for (struct link_stream *ls = l->link_streams; ls; ls = ls->next) {
+    for (struct link_stream *ls = LIST_FIRST(&l->link_streams); ls; ls = LIST_NEXT(ls, entry)) {
         if (!ls->stream && ls->link->port == port)
             return ls;
     }
@@ -43,12 +43,7 @@ static void offers_follow(struct lcore *l, uint16_t port)
 static void stream_free(struct link_stream *ls)
 {
     struct lcore *l = ls->lcore;
-    if (ls->prev)
-        ls->prev->next = ls->next;
-    else
-        l->link_streams = ls->next;
-    if (ls->next)
-        ls->next->prev = ls->prev;
+    LIST_REMOVE(ls, entry);
     if (!ls->stream)
         offers_follow(l, ls->link->port);
     ls->link->lcore_state = NULL;
@@ -187,10 +182,7 @@ static void mail_open(struct link *link, struct lcore *l)
         return;
     }
     link->lcore_state = ls;
-    ls->next = l->link_streams;
-    if (ls->next)
-        ls->next->prev = ls;
-    l->link_streams = ls;
+    LIST_INSERT_HEAD(&l->link_streams, ls, entry);
 }
 
 static void mail_out(struct link_stream *ls)
@@ -268,16 +260,16 @@ void link_stream_mail(struct link *link, struct link_mail *mail, void *worker)
 
 void link_streams_end(struct lcore *l)
 {
-    while (l->link_streams) {
-        struct link *link = l->link_streams->link;
-        bool is_offer = l->link_streams->stream == NULL; /* control would renew an aborted one */
-        stream_end(l->link_streams, true);
+    for (struct link_stream *ls; (ls = LIST_FIRST(&l->link_streams));) {
+        struct link *link = ls->link;
+        bool is_offer = ls->stream == NULL; /* control would renew an aborted one */
+        stream_end(ls, true);
         link_gone(link, is_offer ? STREAM_END_CLOSED : STREAM_END_ABORTED);
     }
 }
 
 void link_streams_free(struct lcore *l)
 {
-    while (l->link_streams)
-        stream_end(l->link_streams, true);
+    while (!LIST_EMPTY(&l->link_streams))
+        stream_end(LIST_FIRST(&l->link_streams), true);
 }

@@ -15,16 +15,6 @@
 
 /* ---- LIST ---- */
 
-static struct claim *list_claim(struct call *c, bool *whole)
-{
-    struct claim *claim = claim_new(1);
-    (void)c;
-    if (claim)
-        claim_add_all(claim, true);
-    *whole = true;
-    return claim;
-}
-
 static bool list_note(struct call *c, struct claim *claim)
 {
     (void)c;
@@ -32,7 +22,7 @@ static bool list_note(struct call *c, struct claim *claim)
     return true; /* no key changes */
 }
 
-const struct command_claims function_list_claims = {list_claim, list_note};
+const struct command_claims function_list_claims = {call_claim_whole, list_note};
 
 struct list_options {
     struct slice pattern; /* data is NULL for all libraries */

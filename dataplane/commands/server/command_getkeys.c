@@ -30,8 +30,7 @@ static const struct command *getkeys_command(struct call *c)
         reply_error(c->reply, "ERR The command has no key arguments");
         return NULL;
     }
-    bool arity_fits = cmd->arity > 0 ? (uint32_t)cmd->arity == argc : argc >= (uint32_t)-cmd->arity;
-    if (arity_fits)
+    if (command_arity_fits(cmd, argc))
         return cmd;
     reply_error(c->reply, "ERR Invalid number of arguments specified for command");
     return NULL;

@@ -126,16 +126,6 @@ void cmd_flushdb(struct call *c)
     reply_ok(c->reply);
 }
 
-static struct claim *flushdb_claim(struct call *c, bool *whole)
-{
-    struct claim *claim = claim_new(1);
-    (void)c;
-    if (claim)
-        claim_add_all(claim, true);
-    *whole = true;
-    return claim;
-}
-
 static bool flushdb_note(struct call *c, struct claim *claim)
 {
     bool noted = true;
@@ -146,7 +136,7 @@ static bool flushdb_note(struct call *c, struct claim *claim)
     return noted;
 }
 
-const struct command_claims flushdb_claims = {flushdb_claim, flushdb_note};
+const struct command_claims flushdb_claims = {call_claim_whole, flushdb_note};
 
 /* ---- CLUSTER FLUSHSLOT ---- */
 
@@ -240,7 +230,7 @@ static bool flushslot_note(struct call *c, struct claim *claim)
     return noted;
 }
 
-const struct command_claims flushslot_claims = {flushdb_claim, flushslot_note};
+const struct command_claims flushslot_claims = {call_claim_whole, flushslot_note};
 
 /* ---- TRIMSLOTS ---- */
 
@@ -356,7 +346,7 @@ static bool trimslots_note(struct call *c, struct claim *claim)
     return noted;
 }
 
-const struct command_claims trimslots_claims = {flushdb_claim, trimslots_note};
+const struct command_claims trimslots_claims = {call_claim_whole, trimslots_note};
 
 /* ---- SWAPDB ---- */
 

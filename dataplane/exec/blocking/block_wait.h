@@ -1,6 +1,7 @@
 /* A client that waits for keys, as blocking*.c see it. Private to them: see blocking.h. */
 #pragma once
 #include <stdatomic.h>
+#include <sys/queue.h>
 #include "blocking.h"
 #include "claim.h"
 #include "mailbox.h"
@@ -34,7 +35,7 @@ struct block_wait {
     bool also_gone, parked, shown /* by MONITOR */;
     void *state;
     void (*state_free)(void *state);
-    struct block_wait *next, *prev; /* all of the worker */
+    LIST_ENTRY(block_wait) link;    /* all of the worker */
     uint64_t deadline_us;           /* 0: none */
     uint64_t end_us;                /* of the wait, where it is also called again before; 0: none */
     uint32_t again_ms;              /* 0: it is not */
@@ -69,10 +70,10 @@ struct blocking {
     struct ready_key *ready, **ready_end;
     /* Handed over to this lcore, with the claim: run as soon as it holds no lock. */
     struct block_wait *granted, **granted_end;
-    bool under_claim;         /* another one has been entered */
-    struct block_wait *first; /* waits of this lcore's clients … */
-    _Atomic(uint32_t) count;  /* … w: the lcore, r: any, relaxed */
-    struct block_wait **heap; /* by deadline, the earliest first */
+    bool under_claim;              /* another one has been entered */
+    LIST_HEAD(, block_wait) waits; /* of this lcore's clients … */
+    _Atomic(uint32_t) count;       /* … w: the lcore, r: any, relaxed */
+    struct block_wait **heap;      /* by deadline, the earliest first */
     uint32_t heap_count, heap_size;
     uint64_t view_version;
     bool lease_before;

@@ -35,7 +35,7 @@ void blocking_free(struct blocking *b)
 {
     if (!b)
         return;
-    CHECK(!b->first && b->heap_count == 0);
+    CHECK(LIST_EMPTY(&b->waits) && b->heap_count == 0);
     while (b->ready) {
         struct ready_key *r = b->ready;
         b->ready = r->next;
@@ -191,11 +191,7 @@ static void wait_link(struct block_wait *wait)
 {
     struct blocking *b = wait->call.worker->exec->blocking;
     wait->parked = true;
-    wait->prev = NULL;
-    wait->next = b->first;
-    if (b->first)
-        b->first->prev = wait;
-    b->first = wait;
+    LIST_INSERT_HEAD(&b->waits, wait, link);
     block_deadline_add(b, wait);
     count_add(b, 1);
     /* The node may be a primary too briefly for follow_role() to notice. */
@@ -209,12 +205,7 @@ static void wait_unlink(struct block_wait *wait)
     if (!wait->parked)
         return;
     wait->parked = false;
-    if (wait->prev)
-        wait->prev->next = wait->next;
-    else
-        b->first = wait->next;
-    if (wait->next)
-        wait->next->prev = wait->prev;
+    LIST_REMOVE(wait, link);
     block_deadline_remove(b, wait);
     count_add(b, UINT32_MAX);
 }
@@ -374,7 +365,8 @@ static void places_move(struct worker *w, struct block_wait *wait)
 
 void blocking_follow_databases(struct worker *w)
 {
-    for (struct block_wait *wait = w->exec->blocking->first; wait; wait = wait->next)
+    struct block_wait *wait = LIST_FIRST(&w->exec->blocking->waits);
+    for (; wait; wait = LIST_NEXT(wait, link))
         places_move(w, wait);
 }
 
@@ -386,8 +378,8 @@ static bool end_all(struct blocking *b, bool (*end_one)(struct block_wait *wait)
 {
     struct block_wait *next;
     bool all = true;
-    for (struct block_wait *wait = b->first; wait; wait = next) {
-        next = wait->next;
+    for (struct block_wait *wait = LIST_FIRST(&b->waits); wait; wait = next) {
+        next = LIST_NEXT(wait, link);
         all &= end_one(wait);
     }
     return all;

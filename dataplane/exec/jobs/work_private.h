@@ -22,7 +22,8 @@ struct work {
     bool restarting;           /* is in the job list, waiting for its second claim */
     bool restarted;            /* its claim is not the one from its admission */
     const void *waits_for;     /* the token of work_wait(); NULL: not waiting */
-    struct work *waiting_next, **waiting_from; /* in worker->exec->waiting */
+    bool waiting;              /* is in worker->exec->waiting */
+    LIST_ENTRY(work) waiting_link;
     struct admin_request *early_requests;
     bool handed; /* a blocked command that was handed over (blocking.h) */
     struct fiber *fiber;

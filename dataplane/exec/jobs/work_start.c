@@ -55,22 +55,15 @@ static bool claim_again(struct work *w)
 
 static void waiting_add(struct work *w)
 {
-    struct work **first = &w->call.worker->exec->waiting;
-    w->waiting_next = *first;
-    w->waiting_from = first;
-    if (*first)
-        (*first)->waiting_from = &w->waiting_next;
-    *first = w;
+    LIST_INSERT_HEAD(&w->call.worker->exec->waiting, w, waiting_link);
+    w->waiting = true;
 }
 
 static void waiting_remove(struct work *w)
 {
-    if (!w->waiting_from)
-        return;
-    *w->waiting_from = w->waiting_next;
-    if (w->waiting_next)
-        w->waiting_next->waiting_from = w->waiting_from;
-    w->waiting_from = NULL;
+    if (w->waiting)
+        LIST_REMOVE(w, waiting_link);
+    w->waiting = false;
 }
 
 static void mail_run(struct mail *mail, void *receiver)
@@ -251,8 +244,8 @@ void work_follow_busy(struct worker *w)
     if (!busy)
         return;
     struct work *next;
-    for (struct work *waiting = w->exec->waiting; waiting; waiting = next) {
-        next = waiting->waiting_next;
+    for (struct work *waiting = LIST_FIRST(&w->exec->waiting); waiting; waiting = next) {
+        next = LIST_NEXT(waiting, waiting_link);
         refuse_busy(waiting, busy);
     }
 }

@@ -14,9 +14,9 @@
 
 /* A channel or pattern that clients of this lcore listen to. */
 struct topic {
-    struct chain_node node;    /* in pubsub->topics[kind] */
-    struct topic *next, *prev; /* all of the kind: patterns are walked */
-    struct subscription *first;
+    struct chain_node node; /* in pubsub->topics[kind] */
+    LIST_ENTRY(topic) link; /* all of the kind: patterns are walked */
+    LIST_HEAD(, subscription) list;
     struct slice name; /* behind the struct */
 };
 
@@ -25,21 +25,20 @@ struct subscription {
     struct topic *topic;
     struct session *session;
     uint64_t born; /* deliveries->sequence when it was made */
-    struct subscription *topic_next, *topic_prev;
-    struct subscription *session_next, *session_prev;
-    struct subscription *new_next, **new_from; /* in pubsub->new; new_from NULL: it has caught up */
-    struct catch_up *catch_up;                 /* NULL: nothing was fetched for it */
-    struct ended *previous;                    /* the client's last one to this topic, or NULL */
+    LIST_ENTRY(subscription) topic_link, session_link, new_link;
+    struct catch_up *catch_up; /* NULL: nothing was fetched for it */
+    struct ended *previous;    /* the client's last one to this topic, or NULL */
+    bool is_new;               /* it has not caught up, and is in pubsub->new */
     bool has_received;
 };
 
 struct pubsub {
     struct worker *worker;
     struct chain_table topics[CHANNEL_KINDS];
-    struct topic *all[CHANNEL_KINDS];
+    LIST_HEAD(, topic) all[CHANNEL_KINDS];
     struct chain_table subscriptions;
-    struct subscription *new[CHANNEL_KINDS]; /* those that have not caught up */
-    uint64_t postponed_us;                   /* for their catch_up_run() */
+    LIST_HEAD(, subscription) new[CHANNEL_KINDS]; /* those that have not caught up */
+    uint64_t postponed_us;                        /* for their catch_up_run() */
     /* The last client that subscriptions_must_stay() has released, and since when it had waited. */
     struct {
         uint64_t session_id, round, since_us;
@@ -51,7 +50,7 @@ struct pubsub {
 
 /* Hangs off a session that has subscriptions. */
 struct subscriptions {
-    struct subscription *first[CHANNEL_KINDS];
+    LIST_HEAD(, subscription) list[CHANNEL_KINDS];
     uint32_t count[CHANNEL_KINDS];
     /* While a command is postponed: the delivery that it waits for (0: none), and the horizon of
      * the client's input. */
@@ -100,10 +99,7 @@ static struct topic *topic_new(struct pubsub *p, enum channel_kind kind, uint64_
     t->name = slice_from(t + 1, name.len);
     t->node.hash = hash;
     MUST(chain_table_add(&p->topics[kind], &t->node));
-    t->next = p->all[kind];
-    if (t->next)
-        t->next->prev = t;
-    p->all[kind] = t;
+    LIST_INSERT_HEAD(&p->all[kind], t, link);
     return t;
 }
 
@@ -116,14 +112,9 @@ static void cursor_to_pattern(struct deliveries *all, struct topic *t)
 static void topic_free(struct pubsub *p, enum channel_kind kind, struct topic *t)
 {
     if (p->deliveries.pattern == t)
-        cursor_to_pattern(&p->deliveries, t->next);
+        cursor_to_pattern(&p->deliveries, LIST_NEXT(t, link));
     chain_table_remove(&p->topics[kind], &t->node);
-    if (t->prev)
-        t->prev->next = t->next;
-    else
-        p->all[kind] = t->next;
-    if (t->next)
-        t->next->prev = t->prev;
+    LIST_REMOVE(t, link);
     free(t);
 }
 
@@ -147,32 +138,16 @@ static struct subscription *subscription_find(const struct pubsub *p, const stru
 static void subscription_link(struct subscription *sub, enum channel_kind kind)
 {
     struct subscriptions *of = sub->session->subscriptions;
-    sub->topic_next = sub->topic->first;
-    if (sub->topic_next)
-        sub->topic_next->topic_prev = sub;
-    sub->topic->first = sub;
-    sub->session_next = of->first[kind];
-    if (sub->session_next)
-        sub->session_next->session_prev = sub;
-    of->first[kind] = sub;
+    LIST_INSERT_HEAD(&sub->topic->list, sub, topic_link);
+    LIST_INSERT_HEAD(&of->list[kind], sub, session_link);
     of->count[kind]++;
 }
 
 static void subscription_unlink(struct subscription *sub, enum channel_kind kind)
 {
     struct subscriptions *of = sub->session->subscriptions;
-    if (sub->topic_prev)
-        sub->topic_prev->topic_next = sub->topic_next;
-    else
-        sub->topic->first = sub->topic_next;
-    if (sub->topic_next)
-        sub->topic_next->topic_prev = sub->topic_prev;
-    if (sub->session_prev)
-        sub->session_prev->session_next = sub->session_next;
-    else
-        of->first[kind] = sub->session_next;
-    if (sub->session_next)
-        sub->session_next->session_prev = sub->session_prev;
+    LIST_REMOVE(sub, topic_link);
+    LIST_REMOVE(sub, session_link);
     of->count[kind]--;
 }
 
@@ -213,22 +188,16 @@ static void new_add(struct pubsub *p, struct subscription *sub, enum channel_kin
 {
     sub->previous = ended_take(&p->ended, ended_key_of(sub, kind));
     p->postponed_us = earlier(p->postponed_us, postponed_since_us(p, sub->session));
-    sub->new_from = &p->new[kind];
-    sub->new_next = p->new[kind];
-    if (sub->new_next)
-        sub->new_next->new_from = &sub->new_next;
-    p->new[kind] = sub;
+    sub->is_new = true;
+    LIST_INSERT_HEAD(&p->new[kind], sub, new_link);
     p->worker->new_subscriptions = true;
 }
 
 static void new_remove(struct subscription *sub)
 {
-    if (!sub->new_from)
-        return;
-    *sub->new_from = sub->new_next;
-    if (sub->new_next)
-        sub->new_next->new_from = sub->new_from;
-    sub->new_from = NULL;
+    if (sub->is_new)
+        LIST_REMOVE(sub, new_link);
+    sub->is_new = false;
 }
 
 #define WANTED_STEPS 1024
@@ -239,12 +208,12 @@ static bool is_wanted(const struct worker *w, const struct publication *pub)
     const struct pubsub *p = w->pubsub;
     enum channel_kind kind = pub->sharded ? CHANNEL_SHARD : CHANNEL_NAME;
     const struct topic *t =
-        p->new[kind] ? topic_find(p, kind, key_hash(pub->channel), pub->channel) : NULL;
-    if (t && t->first->new_from) /* a topic's newest subscription is its first */
+        LIST_FIRST(&p->new[kind]) ? topic_find(p, kind, key_hash(pub->channel), pub->channel) : NULL;
+    if (t && LIST_FIRST(&t->list)->is_new) /* a topic's newest subscription is its first */
         return true;
     size_t steps = WANTED_STEPS;
-    const struct subscription *sub = pub->sharded ? NULL : p->new[CHANNEL_PATTERN];
-    for (; sub; sub = sub->new_next) {
+    const struct subscription *sub = pub->sharded ? NULL : LIST_FIRST(&p->new[CHANNEL_PATTERN]);
+    for (; sub; sub = LIST_NEXT(sub, new_link)) {
         struct glob glob = {.pattern = sub->topic->name, .text = pub->channel};
         if (glob_step(&glob, &steps) != GLOB_NO || steps-- <= 1)
             return true;
@@ -261,7 +230,7 @@ void subscriptions_catch_up(struct worker *w)
     struct catch_up *c = catch_up_run(w, p->postponed_us, is_wanted);
     p->postponed_us = UINT64_MAX;
     for (int k = 0; k < CHANNEL_KINDS; k++) {
-        for (struct subscription *sub; (sub = p->new[k]) != NULL; new_remove(sub)) {
+        for (struct subscription *sub; (sub = LIST_FIRST(&p->new[k])) != NULL; new_remove(sub)) {
             sub->catch_up = c;
             if (c)
                 c->references++;
@@ -333,7 +302,7 @@ static void subscription_remove(struct subscription *sub, enum channel_kind kind
     struct pubsub *p = s->worker->pubsub;
     struct topic *t = sub->topic;
     if (p->deliveries.at == sub)
-        p->deliveries.at = sub->topic_next;
+        p->deliveries.at = LIST_NEXT(sub, topic_link);
     chain_table_remove(&p->subscriptions, &sub->node);
     subscription_unlink(sub, kind);
     new_remove(sub);
@@ -342,7 +311,7 @@ static void subscription_remove(struct subscription *sub, enum channel_kind kind
     catch_up_release(sub->catch_up);
     free(sub);
     channels_remove(s->worker->node->channels, kind, t->name, s->worker->id);
-    if (!t->first)
+    if (!LIST_FIRST(&t->list))
         topic_free(p, kind, t);
     for (int k = 0; k < CHANNEL_KINDS; k++) {
         if (s->subscriptions->count[k] > 0)
@@ -368,8 +337,8 @@ bool subscriptions_remove(struct session *s, enum channel_kind kind, struct slic
 void subscriptions_remove_all(struct session *s, enum channel_kind kind,
                               void (*told)(void *arg, struct slice name), void *arg)
 {
-    while (s->subscriptions && s->subscriptions->first[kind]) {
-        struct subscription *sub = s->subscriptions->first[kind];
+    while (s->subscriptions && LIST_FIRST(&s->subscriptions->list[kind])) {
+        struct subscription *sub = LIST_FIRST(&s->subscriptions->list[kind]);
         size_t len = sub->topic->name.len;
         uint8_t *name = reserve_malloc(len + 1);
         if (!name) {
@@ -386,10 +355,10 @@ void subscriptions_remove_all(struct session *s, enum channel_kind kind,
 bool subscriptions_drop_some(struct session *s, uint32_t *budget)
 {
     for (int k = 0; k < CHANNEL_KINDS; k++) {
-        for (; s->subscriptions && s->subscriptions->first[k]; --*budget) {
+        for (; s->subscriptions && LIST_FIRST(&s->subscriptions->list[k]); --*budget) {
             if (*budget == 0)
                 return false;
-            subscription_remove(s->subscriptions->first[k], (enum channel_kind)k);
+            subscription_remove(LIST_FIRST(&s->subscriptions->list[k]), (enum channel_kind)k);
         }
     }
     return true;
@@ -405,17 +374,17 @@ void subscriptions_drop_topics(struct worker *w, bool (*lost)(void *arg, struct 
                                void (*told)(struct session *s, struct slice name), void *arg)
 {
     struct topic *next;
-    for (struct topic *t = w->pubsub->all[CHANNEL_SHARD]; t; t = next) {
-        next = t->next;
+    for (struct topic *t = LIST_FIRST(&w->pubsub->all[CHANNEL_SHARD]); t; t = next) {
+        next = LIST_NEXT(t, link);
         if (!lost(arg, t->name))
             continue;
         struct slice name = slice_from(reserve_malloc(t->name.len + 1), t->name.len);
         if (name.data)
             memcpy((uint8_t *)(uintptr_t)name.data, t->name.data, name.len);
         struct subscription *after;
-        for (struct subscription *sub = t->first; sub; sub = after) {
+        for (struct subscription *sub = LIST_FIRST(&t->list); sub; sub = after) {
             struct session *s = sub->session;
-            after = sub->topic_next;
+            after = LIST_NEXT(sub, topic_link);
             subscription_remove(sub, CHANNEL_SHARD); /* the last one takes the topic along */
             if (name.data)
                 told(s, name);
@@ -450,8 +419,8 @@ bool subscriptions_fit(const struct session *s,
                        const void *arg)
 {
     for (int k = 0; k < CHANNEL_KINDS && s->subscriptions; k++) {
-        for (const struct subscription *sub = s->subscriptions->first[k]; sub;
-             sub = sub->session_next) {
+        for (const struct subscription *sub = LIST_FIRST(&s->subscriptions->list[k]); sub;
+             sub = LIST_NEXT(sub, session_link)) {
             if (!fits(arg, (enum channel_kind)k, sub->topic->name))
                 return false;
         }
@@ -471,8 +440,8 @@ void cursor_begin(struct worker *w, const struct publication *pub)
     struct pubsub *p = w->pubsub;
     enum channel_kind kind = pub->sharded ? CHANNEL_SHARD : CHANNEL_NAME;
     const struct topic *t = topic_find(p, kind, key_hash(pub->channel), pub->channel);
-    p->deliveries.at = t ? t->first : NULL;
-    cursor_to_pattern(&p->deliveries, pub->sharded ? NULL : p->all[CHANNEL_PATTERN]);
+    p->deliveries.at = t ? LIST_FIRST(&t->list) : NULL;
+    cursor_to_pattern(&p->deliveries, pub->sharded ? NULL : LIST_FIRST(&p->all[CHANNEL_PATTERN]));
 }
 
 #define STEPS_AT_ONCE 4096
@@ -486,10 +455,10 @@ static void pattern_compare(struct deliveries *all, struct delivery *d, size_t *
     enum glob_result result = glob_step(&all->glob, steps);
     if (result == GLOB_MORE)
         return;
-    cursor_to_pattern(all, t->next);
+    cursor_to_pattern(all, LIST_NEXT(t, link));
     if (result == GLOB_YES) {
         publication_pattern(&d->pub, t->name);
-        all->at = t->first;
+        all->at = LIST_FIRST(&t->list);
     }
 }
 
@@ -513,7 +482,7 @@ uint32_t cursor_step(struct worker *w, struct delivery *d)
     struct subscription *sub = all->at;
     size_t steps = STEPS_AT_ONCE;
     if (sub) {
-        all->at = sub->topic_next;
+        all->at = LIST_NEXT(sub, topic_link);
         if (!receives(sub, d))
             return 1;
         uint64_t *delivered = &w->pubsub->delivered[d->pub.origin];

@@ -203,12 +203,12 @@ static void begin(struct tracking *t, const struct invalidation *m)
     q->begun = true;
     if (m->everything) {
         (void)atomic_exchange_explicit(&t->overflowed, false, memory_order_seq_cst);
-        q->client = t->all;
+        q->client = LIST_FIRST(&t->all);
         t->era++;
         return;
     }
     q->key = tracked_key_take(t, &m->key, m->spared);
-    q->prefix = t->prefixes;
+    q->prefix = LIST_FIRST(&t->prefixes);
 }
 
 /* Invalidates all keys for the next client. Its earlier reads are dropped; later ones are tracked
@@ -218,7 +218,7 @@ static uint32_t step_everything(struct tracking *t)
     struct tracker *c = t->queue.client;
     if (!c)
         return 0;
-    t->queue.client = c->next;
+    t->queue.client = LIST_NEXT(c, link);
     reads_drop(t, c->reads);
     c->reads = reads_new(c);
     return client_notify(c, NULL);

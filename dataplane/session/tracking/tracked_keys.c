@@ -40,7 +40,7 @@ static struct tracked_key *key_add(struct tracking *t, const struct key *key)
     if (!k)
         return NULL;
     k->node.hash = key->hash;
-    k->first = NULL;
+    LIST_INIT(&k->interests);
     k->slot = key->slot;
     k->len = key->name.len;
     if (k->len > 0)
@@ -79,33 +79,19 @@ static struct interest *interest_find(const struct tracking *t, const struct tra
 static void interest_add(struct tracking *t, struct tracked_key *k, struct reads *r)
 {
     struct interest *i = must_malloc(sizeof(*i));
-    *i = (struct interest){.key = k, .reads = r, .key_next = k->first, .client_next = r->first};
+    *i = (struct interest){.key = k, .reads = r};
     i->node.hash = interest_hash(k, r);
     MUST(chain_table_add(&t->interests, &i->node));
-    if (k->first)
-        k->first->key_prev = i;
-    k->first = i;
-    if (r->first)
-        r->first->client_prev = i;
-    r->first = i;
+    LIST_INSERT_HEAD(&k->interests, i, key_link);
+    LIST_INSERT_HEAD(&r->interests, i, client_link);
     tracking_count(&t->item_count, 1);
 }
 
 static void interest_remove(struct tracking *t, struct interest *i)
 {
     chain_table_remove(&t->interests, &i->node);
-    if (i->key_next)
-        i->key_next->key_prev = i->key_prev;
-    if (i->key_prev)
-        i->key_prev->key_next = i->key_next;
-    else
-        i->key->first = i->key_next;
-    if (i->client_next)
-        i->client_next->client_prev = i->client_prev;
-    if (i->client_prev)
-        i->client_prev->client_next = i->client_next;
-    else
-        i->reads->first = i->client_next;
+    LIST_REMOVE(i, key_link);
+    LIST_REMOVE(i, client_link);
     free(i);
     tracking_count(&t->item_count, -1);
 }
@@ -249,7 +235,7 @@ struct tracked_key *tracked_key_take(struct tracking *t, const struct key *key, 
 
 bool tracked_key_next(struct tracking *t, struct tracked_key *k, struct tracker **client)
 {
-    struct interest *i = k->first;
+    struct interest *i = LIST_FIRST(&k->interests);
     if (!i) {
         key_free(t, k);
         return false;
@@ -267,7 +253,7 @@ static void interest_free(struct tracking *t, struct interest *i)
 {
     struct tracked_key *k = i->key;
     interest_remove(t, i);
-    if (k->first || k == t->queue.key)
+    if (LIST_FIRST(&k->interests) || k == t->queue.key)
         return;
     const struct key key = {slice_from(k->name, k->len), k->node.hash, k->slot};
     chain_table_remove(&t->keys, &k->node);
@@ -280,8 +266,8 @@ void reads_free_some(struct tracking *t, uint32_t *budget)
     while (t->dropped && *budget > 0) {
         struct reads *r = t->dropped;
         --*budget;
-        if (r->first) {
-            interest_free(t, r->first);
+        if (LIST_FIRST(&r->interests)) {
+            interest_free(t, LIST_FIRST(&r->interests));
         } else {
             t->dropped = r->next;
             free(r);

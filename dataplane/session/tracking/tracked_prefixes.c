@@ -11,8 +11,8 @@
 
 /* A prefix in an lcore's list. */
 struct prefix {
-    struct prefix *next, *prev;
-    struct prefix_client *first;
+    LIST_ENTRY(prefix) link;
+    LIST_HEAD(, prefix_client) clients;
     size_t len;
     uint8_t name[];
 };
@@ -20,7 +20,7 @@ struct prefix {
 struct prefix_client {
     struct prefix *prefix;
     struct tracker *client;
-    struct prefix_client *next, *prev; /* in the prefix's list */
+    LIST_ENTRY(prefix_client) link; /* in the prefix's list */
     struct prefix_client *client_next;
 };
 
@@ -64,9 +64,9 @@ uint64_t prefixes_lcores(const struct node *node, struct slice key)
 
 static struct prefix *prefix_find(const struct tracking *t, struct slice name)
 {
-    struct prefix *p = t->prefixes;
+    struct prefix *p = LIST_FIRST(&t->prefixes);
     while (p && !slice_equal(slice_from(p->name, p->len), name))
-        p = p->next;
+        p = LIST_NEXT(p, link);
     return p;
 }
 
@@ -76,23 +76,15 @@ static struct prefix *prefix_new(struct tracking *t, struct slice name)
     p->len = name.len;
     if (name.len > 0)
         memcpy(p->name, name.data, name.len);
-    p->next = t->prefixes;
-    if (p->next)
-        p->next->prev = p;
-    t->prefixes = p;
+    LIST_INSERT_HEAD(&t->prefixes, p, link);
     return p;
 }
 
 static void prefix_free(struct tracking *t, struct prefix *p)
 {
     if (t->queue.prefix == p)
-        t->queue.prefix = p->next;
-    if (p->next)
-        p->next->prev = p->prev;
-    if (p->prev)
-        p->prev->next = p->next;
-    else
-        t->prefixes = p->next;
+        t->queue.prefix = LIST_NEXT(p, link);
+    LIST_REMOVE(p, link);
     free(p);
 }
 
@@ -108,10 +100,7 @@ void tracking_prefix_add(struct session *s, struct slice prefix)
     l->prefix = prefix_find(t, prefix);
     if (!l->prefix)
         l->prefix = prefix_new(t, prefix);
-    l->next = l->prefix->first;
-    if (l->next)
-        l->next->prev = l;
-    l->prefix->first = l;
+    LIST_INSERT_HEAD(&l->prefix->clients, l, link);
     l->client_next = c->prefixes;
     c->prefixes = l;
     tracking_prefix_hold(s->worker, prefix);
@@ -121,16 +110,11 @@ static void listener_free(struct tracking *t, struct prefix_client *l)
 {
     struct prefix *p = l->prefix;
     if (t->queue.listener == l)
-        t->queue.listener = l->next;
-    if (l->next)
-        l->next->prev = l->prev;
-    if (l->prev)
-        l->prev->next = l->next;
-    else
-        p->first = l->next;
+        t->queue.listener = LIST_NEXT(l, link);
+    LIST_REMOVE(l, link);
     free(l);
     tracking_prefix_release(t->worker, slice_from(p->name, p->len));
-    if (!p->first)
+    if (LIST_EMPTY(&p->clients))
         prefix_free(t, p);
 }
 
@@ -166,14 +150,14 @@ bool prefixes_next(struct tracking *t, struct slice key, struct tracker **client
     *client = NULL;
     if (q->listener) {
         *client = q->listener->client;
-        q->listener = q->listener->next;
+        q->listener = LIST_NEXT(q->listener, link);
         return true;
     }
     for (unsigned i = 0; i < PREFIXES_PER_STEP && q->prefix && !q->listener; i++) {
         const struct prefix *p = q->prefix;
-        q->prefix = p->next;
+        q->prefix = LIST_NEXT(p, link);
         if (prefix_matches(p, key))
-            q->listener = p->first;
+            q->listener = LIST_FIRST(&p->clients);
     }
     return q->listener || q->prefix;
 }

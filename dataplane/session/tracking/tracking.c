@@ -18,7 +18,7 @@ void tracking_free(struct tracking *t)
     uint32_t all = UINT32_MAX;
     if (!t)
         return;
-    CHECK(!t->all);
+    CHECK(LIST_EMPTY(&t->all));
     invalidations_drop(t);
     while (t->dropped)
         reads_free_some(t, &all);
@@ -45,10 +45,7 @@ static struct tracker *tracker_new(struct session *s)
     c->reads = reads_new(c);
     c->by_id.hash = s->id;
     MUST(chain_table_add(&t->clients, &c->by_id));
-    c->next = t->all;
-    if (c->next)
-        c->next->prev = c;
-    t->all = c;
+    LIST_INSERT_HEAD(&t->all, c, link);
     tracking_count(&t->client_count, 1);
     s->flags |= SESSION_TRACKS;
     return c;
@@ -69,18 +66,13 @@ void tracking_end(struct session *s)
     if (likely_true(!c))
         return;
     if (t->queue.client == c)
-        t->queue.client = c->next;
+        t->queue.client = LIST_NEXT(c, link);
     held_messages_drop(c);
     prefixes_drop(t, c);
     reads_drop(t, c->reads);
     tracking_turn_post(t);
     chain_table_remove(&t->clients, &c->by_id);
-    if (c->next)
-        c->next->prev = c->prev;
-    if (c->prev)
-        c->prev->next = c->next;
-    else
-        t->all = c->next;
+    LIST_REMOVE(c, link);
     free(c);
     tracking_count(&t->client_count, -1);
     s->flags &= ~(uint32_t)(SESSION_TRACKS | SESSION_CACHING);

@@ -1,6 +1,7 @@
 /* Shared by the files of client-side caching: tracking.c (clients), tracked_keys.c (their reads),
  * tracked_prefixes.c (BCAST) and invalidate.c (delivery). */
 #pragma once
+#include <sys/queue.h>
 #include "tracking.h"
 #include "tracking_served.h"
 
@@ -11,8 +12,8 @@ struct prefix_client;
  * an invalidation of all keys. */
 struct reads {
     struct tracker *client; /* NULL: dropped */
-    struct interest *first; /* its list of interests */
-    struct reads *next;     /* in tracking->dropped */
+    LIST_HEAD(, interest) interests;
+    struct reads *next; /* in tracking->dropped */
 };
 
 /* An invalidation that is held until the client's pending reply has been written. */
@@ -29,7 +30,7 @@ struct tracker {
     struct tracking_state state;
     struct reads *reads;
     struct prefix_client *prefixes;
-    struct tracker *next, *prev; /* in tracking->all */
+    LIST_ENTRY(tracker) link; /* in tracking->all */
     struct held_message *held, **held_end;
     size_t held_bytes;
     bool held_everything; /* an invalidation of all keys replaces held */
@@ -38,7 +39,7 @@ struct tracker {
 /* A key that clients of this lcore may have cached. */
 struct tracked_key {
     struct chain_node node; /* by the key's hash */
-    struct interest *first;
+    LIST_HEAD(, interest) interests;
     uint16_t slot;
     uint32_t era; /* tracking->era at the last ks_track() for this key */
     size_t len;
@@ -50,8 +51,7 @@ struct interest {
     struct chain_node node; /* in tracking->interests, hashed by key and reads */
     struct tracked_key *key;
     struct reads *reads;
-    struct interest *key_next, *key_prev;
-    struct interest *client_next, *client_prev;
+    LIST_ENTRY(interest) key_link, client_link;
 };
 
 /* The lcore's queue of invalidations, in arrival order (invalidate.c). */
@@ -71,8 +71,8 @@ struct invalidations {
 struct tracking {
     struct worker *worker;
     struct chain_table clients, keys, interests;
-    struct tracker *all;
-    struct prefix *prefixes;
+    LIST_HEAD(, tracker) all;
+    LIST_HEAD(, prefix) prefixes;
     struct reads *dropped; /* to be freed */
     /* Incremented when all keys are invalidated. After an overflow, the keyspace may have consumed
      * the registration of any key in the table without a mail that names it. */
