@@ -8,6 +8,7 @@
 #include "clock.h"
 #include "command_prefetch.h"
 #include "command.h"
+#include "dispatch.h"
 #include "qsbr.h"
 #include "rng.h"
 #include "test_log.h"

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include "channels.h"
 #include "error_counts.h"
-#include "exec_worker.h"
+#include "exec_setup.h"
 #include "follower.h"
 #include "import.h"
 #include "job.h"

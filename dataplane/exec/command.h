@@ -82,8 +82,8 @@ struct call {
     struct work *work; /* under a claim: nothing to lock around the handler */
     /* Of a command that has waited and is called again (blocking.h): session may be NULL. */
     const struct key *ready;
-    void *block_state;
     struct block_wait *wait;
+    uint64_t repl_seq; /* without a session: the bundle of its last log record; 0: none */
 };
 
 typedef void (*command_fn)(struct call *c);
@@ -281,23 +281,12 @@ void command_keys_written(const struct command *cmd, const struct slice *argv, u
 void command_keys_flags(const struct command *cmd, const struct slice *argv, uint32_t argc,
                         const uint32_t *at, uint32_t count, uint16_t *flags);
 
-/* ---- dispatch.c ---- */
-struct command_hint; /* command_prefetch.h */
-/* Executes one parsed command of a session: arity, authentication, MULTI queue, maxmemory, pause,
- * locks, statistics, slow log; the reply goes to the session's stream. hint may be NULL. When it
- * postpones the command (park.h), the caller must leave its bytes unconsumed. */
-void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
-                     const struct command_hint *hint);
-/* Locks, runs and unlocks for one call whose command is known; verdict may be left. */
-void command_run(struct call *c);
+/* ---- calls ---- */
 /* The key of that name that the call means. */
 static inline struct key call_key(const struct call *c, struct slice name)
 {
     return key_in(c->ks->databases[c->database], name);
 }
-/* Hashes the keys of a call; *allocated is to be freed after its end. */
-void command_keys_find(struct call *c, struct key room[COMMAND_KEYS_INLINE],
-                       struct key **allocated);
 /* One of several commands that count as one, while all that they need is held by outer. */
 static inline struct call call_within(const struct call *outer, const struct command *command,
                                       const struct slice *argv, uint32_t argc, uint16_t database)
@@ -317,22 +306,16 @@ static inline struct call call_within(const struct call *outer, const struct com
                          .paced = outer->paced,
                          .work = outer->work};
 }
-/* Extracts its keys and runs it, with statistics, slow log and latency; not only a nested one. */
-void command_call_nested(struct call *c);
-/* The same for a call that has its keys. */
-void command_call_keyed(struct call *c);
 
-/* ---- burst.c ---- */
-/* Counts a call that took so many cycles of the lcore in all: statistics, slow log, latency. */
-void command_account(struct call *c, uint64_t cycles);
-/* Around several command_execute() in a row whose arguments stay till the end, right behind the
- * prefetches of all of them: quick ones are timed together. */
-void command_burst_begin(struct worker *w);
-void command_burst_end(struct worker *w);
+static inline bool command_arity_fits(const struct command *cmd, uint32_t argc)
+{
+    return cmd->arity >= 0 ? argc == (uint32_t)cmd->arity : argc >= (uint32_t)-cmd->arity;
+}
 
-/* ---- admit.c ---- */
-bool command_arity_fits(const struct command *cmd, uint32_t argc);
-
+/* ---- command_errors.c ---- */
+/* Formats the error for an unknown command, or for an unknown subcommand of c->command. */
+#define COMMAND_UNKNOWN_SIZE 384
+void command_unknown_text(const struct call *c, char text[COMMAND_UNKNOWN_SIZE]);
 /* "ERR wrong number of arguments for 'get' command", "ERR unknown subcommand …" and the like. */
 void command_reply_arity(struct call *c);
 void command_reply_unknown_sub(struct call *c);

@@ -7,6 +7,7 @@
 #include <sys/queue.h>
 #include "replace.h"
 #include "slice.h"
+#include "time_slice.h"
 #include "worker.h"
 
 struct acl_log;
@@ -76,8 +77,13 @@ struct exec_worker {
     const struct call *prefetched_call;
     const struct ks_lookup *prefetched;
     struct gate *gate;           /* gate.h */
-    struct apply_node *apply;    /* apply_batch.h; shared by the node */
-    struct apply_lcore *applier; /* apply_private.h */
+    struct apply_node *apply;    /* apply_readers.h; shared by the node */
+    struct apply_lcore *applier; /* apply_run.h */
+    /* apply_readers.h */
+    const struct session *apply_session;
+    bool apply_holding;  /* the lcore's bit is set in apply->holding */
+    bool apply_held_now; /* it has held a client back in this loop iteration */
+    struct time_slice slice;
 };
 
 struct exec_node {
@@ -91,10 +97,3 @@ struct exec_node {
     struct apply_node *apply;
     _Atomic(uint64_t) slot_resets; /* slot_stats.h */
 };
-
-/* The constructors return false when out of memory; the destructors also free a partly built state.
- * Create the node's state first. */
-bool exec_node_new(struct node *node);
-void exec_node_free(struct node *node);
-bool exec_worker_new(struct worker *w);
-void exec_worker_free(struct worker *w);

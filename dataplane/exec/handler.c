@@ -2,14 +2,83 @@
 #include <stdlib.h>
 #include "claim.h"
 #include "exec_worker.h"
-#include "free_pages.h"
+#include "fiber.h"
 #include "prefetch.h"
+#include "reserve.h"
 #include "session.h"
-#include "work.h"
 
 #ifdef SW_TINY_SLICES
 bool work_tiny_slices;
 #endif
+
+/* Elements processed between two clock checks. */
+#define CLOCK_CHECK_ELEMENTS 16
+
+/* Returns true if the reply to the client is the command's only result. A script uses the replies
+ * of the commands that it calls, whether or not its client is still connected. */
+static bool only_replies(const struct command *command)
+{
+    return (command->flags & (CMD_READONLY | CMD_MAY_REPLICATE)) == CMD_READONLY &&
+           !(command->acl & ACL_SCRIPTING);
+}
+
+bool call_pace_slow(struct worker *w, uint32_t cost)
+{
+    struct time_slice *slice = &w->exec->slice;
+    const struct call *c = slice->call;
+    slice->units += cost;
+    bool ends = slice->units >= WORK_SLICE;
+    if (!ends && slice->units - slice->units_checked >= CLOCK_CHECK_ELEMENTS) {
+        slice->units_checked = slice->units;
+        ends = time_slice_is_late(slice);
+    }
+    if (ends)
+        fiber_yield(slice->fiber);
+    return !(c->session->flags & SESSION_CLOSING) || !only_replies(c->command);
+}
+
+void command_keys_find(struct call *c, struct key inline_keys[COMMAND_KEYS_INLINE],
+                       struct key **allocated)
+{
+    uint32_t inline_at[COMMAND_KEYS_INLINE], *at = inline_at;
+    int count = command_keys(c->command, c->argv, c->argc, at, COMMAND_KEYS_INLINE);
+    struct ks_database in = c->ks->databases[c->database];
+    c->keys = inline_keys;
+    *allocated = NULL;
+    if (count <= 0)
+        return; /* the handler reports an invalid key count */
+    if (count > COMMAND_KEYS_INLINE) {
+        at = must_malloc((size_t)count * sizeof(*at));
+        *allocated = must_malloc((size_t)count * sizeof(**allocated));
+        c->keys = *allocated;
+        count = command_keys(c->command, c->argv, c->argc, at, (uint32_t)count);
+    }
+    for (int i = 0; i < count; i++) {
+        c->keys[i] = key_in(in, c->argv[at[i]]);
+        call_pace(c, 1);
+    }
+    c->key_count = (uint32_t)count;
+    if (at != inline_at)
+        free(at);
+    if (likely_false(c->command->other_database != NULL))
+        c->command->other_database(c);
+}
+
+bool command_spans_databases(const struct call *of)
+{
+    struct key room[COMMAND_KEYS_INLINE], *allocated = NULL;
+    struct call c = {.ks = of->ks,
+                     .command = of->command,
+                     .argv = of->argv,
+                     .argc = of->argc,
+                     .database = of->database};
+    bool elsewhere = false;
+    command_keys_find(&c, room, &allocated);
+    for (uint32_t i = 0; i < c.key_count; i++)
+        elsewhere |= ks_database_of(c.ks->shared, c.keys[i].slot) != c.database;
+    free(allocated);
+    return elsewhere;
+}
 
 bool call_may_enter(struct call *c)
 {
@@ -141,10 +210,4 @@ void call_reply_flush(struct call *c)
 {
     if (reply_is_buffered(c))
         session_flush(c->session);
-}
-
-struct lent *call_lend(const struct call *c, struct slice value)
-{
-    bool lends = c->work && !c->nested && !free_pages_wants_copy(value.len);
-    return lends ? work_lend(c->work, value) : NULL;
 }

@@ -103,7 +103,7 @@ static inline void call_restart(struct call *c)
 }
 
 /* The slow path of call_pace(). */
-bool work_pace(struct work *w, uint32_t cost);
+bool call_pace_slow(struct worker *w, uint32_t cost);
 
 /* A yield point after a step worth cost elements. The data must be consistent and no lock may be
  * held, because other commands may run. Returns false if the client has disconnected and the
@@ -115,7 +115,7 @@ bool work_pace(struct work *w, uint32_t cost);
  * (propagate.h), string_reply() with a large value, and call_pacer(). */
 static inline bool call_pace(struct call *c, uint32_t cost)
 {
-    return likely_true(!c->paced) || work_pace(c->work, cost);
+    return likely_true(!c->paced) || call_pace_slow(c->worker, cost);
 }
 
 /* Returns the cost of an element of the given size. */
@@ -126,6 +126,14 @@ static inline uint32_t work_cost(size_t bytes)
 
 /* ---- the call's keys ---- */
 
+/* Hashes the keys of a call. Free *allocated after the call has ended. */
+void command_keys_find(struct call *c, struct key inline_keys[COMMAND_KEYS_INLINE],
+                       struct key **allocated);
+/* For MOVE and COPY: returns true if a key of the command is outside its database. */
+bool command_spans_databases(const struct call *of);
+
+/* [locked] Returns true if no claim conflicts with the call's keys. Otherwise defers the call. */
+bool call_may_enter(struct call *c);
 /* Slow paths of call_enter() and call_leave(). */
 bool call_enter_claimed(struct call *c);
 bool call_enter_many(struct call *c);
@@ -233,11 +241,3 @@ static inline bool call_is_time_sliced(const struct call *c)
  * remains part of the transaction's reply. */
 struct reply *call_reply_immediate(struct call *c);
 void call_reply_flush(struct call *c);
-
-/* ---- the call's arguments ---- */
-
-struct lent;
-/* Returns a handle to the request buffer, so that value can be stored without a copy. This requires
- * that value fills most of the buffer. Returns NULL if the value must be copied, or if a copy
- * wastes less memory (free_pages.h). */
-struct lent *call_lend(const struct call *c, struct slice value);

@@ -2,7 +2,7 @@
 inc_exec = include_directories('.', 'blocking', 'dispatch', 'effects', 'gate', 'jobs', 'statistics')
 
 exec_sources = files(
-  'aggregate.c', 'aggregate_event.c', 'entry_copy.c', 'exec_worker.c', 'field_expiry.c', 'handler.c', 'text_reply.c',
+  'aggregate.c', 'aggregate_event.c', 'entry_copy.c', 'exec_setup.c', 'command_errors.c', 'field_expiry.c', 'handler.c', 'text_reply.c',
   'blocking/block_any.c', 'blocking/blocking.c', 'blocking/blocking_deadline.c', 'blocking/blocking_ready.c',
   'blocking/blocking_serve.c',
   'dispatch/acl_log.c', 'dispatch/admit.c', 'dispatch/command_prefetch.c', 'dispatch/burst.c', 'dispatch/dispatch.c',
@@ -10,11 +10,11 @@ exec_sources = files(
   'dispatch/acl_recheck.c', 'dispatch/hot_read.c', 'dispatch/keys.c', 'dispatch/lookup.c', 'dispatch/permit.c', 'dispatch/redirect.c',
   'dispatch/primary_redirect.c', 'dispatch/slot_pause.c', 'dispatch/transaction_run.c',
   'effects/keep.c', 'effects/notify.c', 'effects/propagate.c', 'effects/call_tracking.c', 'effects/deferred_messages.c',
-  'gate/gate_admit.c', 'gate/gate_burst.c', 'gate/gate_commit.c', 'gate/gate_expiry.c', 'gate/gate_messages.c',
+  'gate/gate_admit.c', 'gate/gate_settle.c', 'dispatch/gate_burst.c', 'dispatch/gate_loop.c', 'gate/gate_commit.c', 'gate/gate_expiry.c', 'gate/gate_messages.c',
   'gate/gate_policy.c', 'gate/gate_release.c',
   'jobs/admin_ask.c', 'jobs/call_gather.c', 'jobs/each_lcore.c', 'jobs/fiber.c', 'jobs/job.c', 'jobs/slot_drop.c',
   'jobs/work.c', 'jobs/work_claim.c', 'jobs/work_start.c',
-  'statistics/hotkeys.c', 'statistics/key_costs.c', 'statistics/key_sketch.c',
+  'statistics/account.c', 'statistics/hotkeys.c', 'statistics/key_costs.c', 'statistics/key_sketch.c',
   'statistics/latency.c', 'statistics/latency_events.c', 'statistics/monitor_line.c', 'statistics/redact.c',
   'statistics/slot_stats.c', 'statistics/slowlog.c', 'statistics/stats.c')
 exec_lib = static_library('exec', exec_sources,

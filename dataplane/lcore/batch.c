@@ -7,6 +7,7 @@
 #include "clock.h"
 #include "command.h"
 #include "config.h"
+#include "gate_burst.h"
 #include "hot.h"
 #include "metrics.h"
 #include "park.h"

@@ -10,6 +10,7 @@
 #include "follow_view.h"
 #include "follower.h"
 #include "gate.h"
+#include "gate_loop.h"
 #include "idle.h"
 #include "import.h"
 #include "job.h"

@@ -10,6 +10,7 @@
 #include "clock.h"
 #include "compat.h"
 #include "cut.h"
+#include "dispatch.h"
 #include "double_shortest.h"
 #include "exec_worker.h"
 #include "handler.h"

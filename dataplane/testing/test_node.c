@@ -13,6 +13,8 @@
 #include "command.h"
 #include "follower.h"
 #include "gate.h"
+#include "gate_burst.h"
+#include "gate_loop.h"
 #include "handler.h"
 #include "import.h"
 #include "job.h"

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 #include <pthread.h>
 #include "burst.h"
+#include "dispatch.h"
 #include "disturb.h"
 #include "qsbr.h"
 #include "test_log.h"

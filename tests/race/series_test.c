@@ -11,6 +11,7 @@
 #include <pthread.h>
 #include "burst.h"
 #include "command_prefetch.h"
+#include "dispatch.h"
 #include "disturb.h"
 #include "qsbr.h"
 #include "test_log.h"

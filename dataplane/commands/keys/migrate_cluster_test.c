@@ -3,6 +3,7 @@
 #include <semaphore.h>
 #include "cluster_view.h"
 #include "command.h"
+#include "dispatch.h"
 #include "qsbr.h"
 #include "redirect.h"
 #include "migrate_fixture.h"

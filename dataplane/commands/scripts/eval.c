@@ -3,6 +3,7 @@
 #include "admit.h"
 #include "claim.h"
 #include "families.h"
+#include "handler.h"
 #include "log.h"
 #include "numbers.h"
 #include "propagate.h"

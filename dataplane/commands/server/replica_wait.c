@@ -5,6 +5,7 @@
 #include "blocking.h"
 #include "check.h"
 #include "families.h"
+#include "handler.h"
 #include "job.h"
 #include "numbers.h"
 #include "park.h"
@@ -13,7 +14,6 @@
 #include "repl_log.h"
 #include "reserve.h"
 #include "shard_ack.h"
-#include "work.h"
 
 #define OFFSET_UNKNOWN UINT64_MAX /* the client's last write is not in the log yet */
 

@@ -11,6 +11,7 @@
 #include "claim.h"
 #include "command_prefetch.h"
 #include "command.h"
+#include "dispatch.h"
 #include "list.h"
 #include "metrics.h"
 #include "park.h"

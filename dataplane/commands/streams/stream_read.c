@@ -152,7 +152,7 @@ static bool parse_from(struct call *c, const struct read_args *r, uint32_t i, st
             return false;
         }
         if (c->ready)
-            from->after = ((const struct xstream_id *)c->block_state)[i];
+            from->after = ((const struct xstream_id *)call_block_state(c))[i];
         else if (s)
             from->after = s->last_id;
         return true;
@@ -420,7 +420,7 @@ static void wait_on(struct call *c, const struct read_args *r)
 static void read_ready(struct call *c, struct read_args *r)
 {
     uint32_t i = (uint32_t)(c->ready - c->keys);
-    struct read_from from = {.after = ((const struct xstream_id *)c->block_state)[i],
+    struct read_from from = {.after = ((const struct xstream_id *)call_block_state(c))[i],
                              .is_new = r->of_group};
     struct aggregate a;
     struct xstream_group *g = NULL;

@@ -5,6 +5,7 @@
 #include "exec_worker.h"
 #include "notify.h"
 #include "numbers.h"
+#include "work.h"
 
 static void chunk_release(void *arg)
 {

@@ -2,8 +2,8 @@
 #pragma once
 #include <stdatomic.h>
 #include <sys/queue.h>
-#include "blocking.h"
 #include "claim.h"
+#include "command.h"
 #include "mailbox.h"
 #include "session.h"
 #include "tracking_served.h"
@@ -67,6 +67,7 @@ struct ready_key {
 };
 
 struct blocking {
+    void (*run_long)(struct call *c, struct claim *claim);
     struct ready_key *ready, **ready_end;
     /* Handed over to this lcore, with the claim: run as soon as it holds no lock. */
     struct block_wait *granted, **granted_end;

@@ -1,4 +1,6 @@
 /* The life of a wait on its own lcore. */
+#include "blocking.h"
+#include "account.h"
 #include "acl_log.h"
 #include "admit.h"
 #include "block_wait.h"
@@ -18,14 +20,14 @@
 #include "slot_pause.h"
 #include "call_tracking.h"
 #include "handler.h"
-#include "key_costs.h"
 #include "slowlog.h"
 
-struct blocking *blocking_new(void)
+struct blocking *blocking_new(void (*run_long)(struct call *c, struct claim *claim))
 {
     struct blocking *b = calloc(1, sizeof(*b));
     if (!b)
         return NULL;
+    b->run_long = run_long;
     b->ready_end = &b->ready;
     b->granted_end = &b->granted;
     return b;
@@ -170,6 +172,11 @@ void call_block(struct call *c, const struct block_on *on)
         on->state_free(on->state);
     c->verdict = CALL_DONE;
     reply_error(c->reply, REPLY_OOM);
+}
+
+void *call_block_state(const struct call *c)
+{
+    return c->wait->state;
 }
 
 static void count_add(struct blocking *b, uint32_t delta)

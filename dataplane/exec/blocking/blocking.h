@@ -10,7 +10,7 @@
  * as the last thing it does, with nothing replied. When one of the keys has become ready it is
  * called again, with c->ready the key (one of keys), to look at that one only and to reply, or to
  * say call_block() again when that key does not serve it after all: it then keeps its place.
- * c->block_state is what it has left in block_on.state. Called again it may run on the lcore of
+ * call_block_state() is what it has left in block_on.state. Called again it may run on the lcore of
  * the client that made the key ready: c->session is NULL then, and nothing but c->worker, c->ks,
  * c->reply and the arguments may be used.
  *
@@ -51,8 +51,8 @@ struct block_on {
     /* It is called again every so often, too, with each of the keys in turn: what it waits for may
      * come with time. 0: only when a key is ready. */
     uint32_t again_ms;
-    /* Kept until the wait has ended, for c->block_state; freed by state_free (may be NULL). Not
-     * looked at when the command was called again. */
+    /* Kept until the wait has ended, for call_block_state(); freed by state_free (may be NULL).
+     * Not looked at when the command was called again. */
     void *state;
     void (*state_free)(void *state);
 };
@@ -65,6 +65,8 @@ static inline bool call_may_block(const struct call *c)
 
 /* The client waits; see above. */
 void call_block(struct call *c, const struct block_on *on);
+/* For a command that is called again: returns block_on.state. */
+void *call_block_state(const struct call *c);
 /* [locked] The key's value has changed in a way that somebody may wait for. */
 void call_key_ready(struct call *c, const struct key *key, enum obj_type type);
 
@@ -78,7 +80,8 @@ bool call_timeout_ms(struct call *c, struct slice text, int64_t *timeout_ms);
 
 /* ---- for dispatch, EXEC and work.c ---- */
 struct blocking; /* of a worker */
-struct blocking *blocking_new(void);
+/* run_long continues a served command in time slices, under the granted claim on its keys. */
+struct blocking *blocking_new(void (*run_long)(struct call *c, struct claim *claim));
 /* No session is left. */
 void blocking_free(struct blocking *b);
 /* The slow half. */

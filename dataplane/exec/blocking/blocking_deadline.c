@@ -1,6 +1,7 @@
 /* Timeouts: a binary heap of waits, each of which knows its place. */
 #include <stdlib.h>
 #include "block_wait.h"
+#include "blocking.h"
 #include "exec_worker.h"
 #include "reserve.h"
 

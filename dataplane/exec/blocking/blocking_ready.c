@@ -1,6 +1,7 @@
 /* The keys that a worker has made ready: noted, put in order, taken. */
 #include <stdlib.h>
 #include "block_wait.h"
+#include "blocking.h"
 #include "exec_worker.h"
 #include "notify.h"
 #include "reserve.h"

@@ -2,12 +2,13 @@
 #include <stdlib.h>
 #include "admit.h"
 #include "block_wait.h"
+#include "blocking.h"
 #include "clock.h"
 #include "exec_worker.h"
+#include "handler.h"
 #include "propagate.h"
 #include "reserve.h"
 #include "call_tracking.h"
-#include "work.h"
 #include "object_type.h"
 
 /* Served under one lock; who is behind them is handed over and goes on from there. */
@@ -71,11 +72,12 @@ static enum call_verdict run_for(struct worker *w, struct block_wait *wait, uint
     call.ks = w->ks;
     call.reply = &wait->reply;
     call.ready = &wait->call.keys[ready];
-    call.block_state = wait->state;
     wait->reply.errors = w->errors;
     wait->reply.failed = false;
     call_handle(&call);
     tracking_served_end(w, before);
+    if (call.repl_seq)
+        wait->repl_seq = call.repl_seq;
     wait->cycles += clock_tsc() - start;
     if (call.verdict == CALL_DONE) {
         remember(w, wait);
@@ -267,7 +269,7 @@ static void mail_long(struct mail *mail, void *receiver)
     wait->claim = NULL;
     if (wait->session) {
         struct call call = block_call(wait);
-        work_start_handed(&call, claim);
+        call.worker->exec->blocking->run_long(&call, claim);
         return;
     }
     block_note_first(receiver, wait);
@@ -357,7 +359,7 @@ void blocking_claim_release(struct worker *w, struct claim *claim)
     blocking_serve(w);
 }
 
-#define SERVE_COST 32 /* in elements (work.h) */
+#define SERVE_COST 32 /* in elements (handler.h) */
 
 void blocking_serve_claimed(struct call *c)
 {
@@ -374,7 +376,6 @@ void blocking_serve_claimed(struct call *c)
 void blocking_run_handed(struct call *c)
 {
     struct block_wait *wait = c->wait;
-    c->block_state = wait->state;
     c->ready = &c->keys[wait->ready];
     call_handle(c);
     block_note_first(c->worker, wait);

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include "acl_log.h"
 #include "admit_checks.h"
-#include "apply_run.h"
+#include "apply_readers.h"
 #include "check.h"
 #include "cluster_view.h"
 #include "compat.h"
@@ -32,7 +32,6 @@
 #include "handler.h"
 #include "upcalls.h"
 
-#define ERROR_ARGS_MAX 128
 /* Redis' words. */
 #define REPLY_MISCONF                                                                              \
     "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to "  \
@@ -68,24 +67,11 @@ static enum admit_result refuse(struct call *c, const char *text)
     return ADMIT_DONE;
 }
 
-/* Arguments as text, cut at a NUL as C strings are, and at what is left of max bytes. */
-static int text_length(struct slice s, size_t max)
-{
-    size_t len = s.len < max ? s.len : max;
-    const uint8_t *nul = len ? memchr(s.data, '\0', len) : NULL;
-    return (int)(nul ? (size_t)(nul - s.data) : len);
-}
-
 static enum admit_result refuse_unknown(struct call *c)
 {
-    char args[ERROR_ARGS_MAX + 8] = "", text[2 * ERROR_ARGS_MAX + 128];
-    size_t used = 0;
-    for (uint32_t i = 1; i < c->argc && used < ERROR_ARGS_MAX; i++)
-        used += (size_t)snprintf(args + used, sizeof(args) - used, "'%.*s' ",
-                                 text_length(c->argv[i], ERROR_ARGS_MAX - used),
-                                 (const char *)c->argv[i].data);
-    snprintf(text, sizeof(text), "ERR unknown command '%.*s', with args beginning with: %s",
-             text_length(c->argv[0], ERROR_ARGS_MAX), (const char *)c->argv[0].data, args);
+    char text[COMMAND_UNKNOWN_SIZE];
+    command_unknown_text(c, text);
+    c->command = NULL;
     return refuse(c, text);
 }
 
@@ -97,55 +83,6 @@ static enum admit_result refuse_http(struct call *c)
         "commands to this node: an attempt at cross protocol scripting. Connection closed.");
     session_protocol_error(c->session, "POST and Host: are not commands");
     return ADMIT_DONE;
-}
-
-static void upper_case(const char *name, char *to, size_t size)
-{
-    size_t i = 0;
-    for (; name[i] && name[i] != '|' && i + 1 < size; i++)
-        to[i] = name[i] >= 'a' && name[i] <= 'z' ? (char)(name[i] - 'a' + 'A') : name[i];
-    to[i] = '\0';
-}
-
-static enum admit_result refuse_unknown_sub(struct call *c)
-{
-    char name[32], text[2 * ERROR_ARGS_MAX];
-    upper_case(c->command->name, name, sizeof(name));
-    snprintf(text, sizeof(text), "ERR unknown subcommand '%.*s'. Try %s HELP.",
-             text_length(c->argv[1], ERROR_ARGS_MAX), (const char *)c->argv[1].data, name);
-    c->command = NULL;
-    return refuse(c, text);
-}
-
-void command_reply_arity(struct call *c)
-{
-    reply_errorf(c->reply, "ERR wrong number of arguments for '%s' command", c->command->full_name);
-}
-
-void command_reply_unknown_sub(struct call *c)
-{
-    char name[32];
-    upper_case(c->command->full_name, name, sizeof(name));
-    reply_errorf(c->reply,
-                 "ERR unknown subcommand or wrong number of arguments for '%.*s'. Try %s HELP.",
-                 text_length(c->argv[1], ERROR_ARGS_MAX), (const char *)c->argv[1].data, name);
-}
-
-void command_reply_help(struct call *c, const char *const *lines)
-{
-    char name[32], first[96];
-    uint64_t count = 0;
-    while (lines[count])
-        count++;
-    upper_case(c->command->full_name, name, sizeof(name));
-    snprintf(first, sizeof(first),
-             "%s <subcommand> [<arg> [value] [opt] ...]. Subcommands are:", name);
-    reply_array(c->reply, count + 3);
-    reply_status(c->reply, first);
-    for (uint64_t i = 0; i < count; i++)
-        reply_status(c->reply, lines[i]);
-    reply_status(c->reply, "HELP");
-    reply_status(c->reply, "    Prints this help.");
 }
 
 /* ---- postponing ---- */
@@ -163,11 +100,6 @@ static enum admit_result retry_after_pause(struct call *c)
 }
 
 /* ---- the checks ---- */
-
-bool command_arity_fits(const struct command *cmd, uint32_t argc)
-{
-    return cmd->arity >= 0 ? argc == (uint32_t)cmd->arity : argc >= (uint32_t)-cmd->arity;
-}
 
 static enum admit_result refuse_arity(struct call *c)
 {
@@ -189,7 +121,7 @@ static enum admit_result resolve(struct call *c)
         return ADMIT_RUN;
     const struct command *sub = command_sub_lookup(c->command, c->argv[1]);
     if (!sub)
-        return refuse_unknown_sub(c);
+        return refuse_unknown(c);
     c->command = sub;
     return ADMIT_RUN;
 }

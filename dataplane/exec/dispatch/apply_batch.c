@@ -1,6 +1,6 @@
+#include "apply_batch.h"
 #include <stdlib.h>
 #include <string.h>
-#include "apply_private.h"
 #include "channels.h"
 #include "claim.h"
 #include "handler.h"
@@ -8,6 +8,7 @@
 #include "monitor_line.h"
 #include "pause.h"
 #include "qsbr.h"
+#include "session.h"
 
 #define LCORE_BYTES ((size_t)128 * 1024)
 /* A smaller batch does not repay its start, and its partitions are too short for prefetching. The
@@ -260,9 +261,4 @@ bool apply_batch_finish(struct apply_batch *b)
         return false;
     apply_batch_cancel(b);
     return true;
-}
-
-void apply_skip_turn(struct worker *w)
-{
-    w->exec->applier->skips_turn = true;
 }

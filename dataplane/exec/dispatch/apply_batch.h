@@ -12,10 +12,9 @@
  * Owner: one lcore, which calls all functions here. A node runs one batch at a time. */
 #pragma once
 #include <stdatomic.h>
-#include "command.h"
+#include "apply_readers.h"
 #include "short_command.h"
 
-#define APPLY_PARTITIONS 64
 #define APPLY_PARTITION_COMMANDS 496 /* not a power of two: the rows use different cache sets */
 #define APPLY_BYTES_MAX (1u << 21)
 /* A larger command does not join a batch. */
@@ -80,13 +79,6 @@ static inline size_t apply_parse(struct slice data, struct short_head *head, str
     return apply_parse_slow(data, argv, argc);
 }
 
-/* Every database has a multiple of APPLY_PARTITIONS slots, so a hash slot and the keyspace slots of
- * its keys are in the same partition. */
-static inline unsigned apply_partition(uint16_t slot)
-{
-    return slot % APPLY_PARTITIONS;
-}
-
 /* Returns a bit for each partition in which the command has a key. Returns 0 if it cannot join a
  * batch: it is not a write, may wait, or may need keys that it does not name. */
 uint64_t apply_partitions_of(const struct command *command, const struct slice *argv,
@@ -142,5 +134,3 @@ bool apply_batch_has_untaken(const struct apply_batch *b);
 /* Returns true, after releasing the claim, if all commands have run. The lcore that runs the last
  * one wakes the owner. */
 bool apply_batch_finish(struct apply_batch *b);
-/* Keeps the owner from taking a partition in this loop iteration, because it has serial work. */
-void apply_skip_turn(struct worker *w);

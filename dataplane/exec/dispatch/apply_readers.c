@@ -1,6 +1,5 @@
-/* Decides which commands of a replica's clients wait for an apply batch. */
+#include "apply_readers.h"
 #include <string.h>
-#include "apply_private.h"
 
 #define KEYS_CHECKED_MAX 64 /* a command with more keys waits for the whole batch */
 
@@ -47,22 +46,22 @@ static uint64_t partitions_needed(const struct call *c)
 bool apply_holds_call(const struct call *c)
 {
     struct worker *w = c->worker;
-    struct apply_lcore *a = w->exec->applier;
+    struct exec_worker *e = w->exec;
     if ((partitions_needed(c) & apply_pending(w)) == 0)
         return false;
-    if (!a->holding)
-        atomic_fetch_or_explicit(&w->exec->apply->holding, UINT64_C(1) << w->id,
+    if (!e->apply_holding)
+        atomic_fetch_or_explicit(&e->apply->holding, UINT64_C(1) << w->id,
                                  memory_order_relaxed);
-    a->holding = a->held_now = true;
+    e->apply_holding = e->apply_held_now = true;
     return true;
 }
 
 void apply_readers_follow(struct worker *w)
 {
-    struct apply_lcore *a = w->exec->applier;
-    if (a->holding && !a->held_now)
-        atomic_fetch_and_explicit(&w->exec->apply->holding, ~(UINT64_C(1) << w->id),
+    struct exec_worker *e = w->exec;
+    if (e->apply_holding && !e->apply_held_now)
+        atomic_fetch_and_explicit(&e->apply->holding, ~(UINT64_C(1) << w->id),
                                   memory_order_relaxed);
-    a->holding = a->held_now;
-    a->held_now = false;
+    e->apply_holding = e->apply_held_now;
+    e->apply_held_now = false;
 }

@@ -1,13 +1,34 @@
-/* Runs the partitions of an apply batch. */
+#include "apply_run.h"
 #include <stdlib.h>
 #include <string.h>
-#include "apply_private.h"
+#include "apply_batch.h"
 #include "burst.h"
 #include "clock.h"
+#include "dispatch.h"
 #include "park.h"
 #include "shield.h"
 
 #define TURN_US 70 /* then the lcore's clients have their turn */
+
+#define APPLY_BURST_COMMANDS 64
+#define APPLY_BURST_ARGS 384 /* a burst ends with the command that exceeds this */
+
+struct apply_lcore {
+    /* It is in no list of sessions, so CLIENT LIST, CLIENT KILL and maxclients do not see it. */
+    struct session session;
+    struct session_input input;
+    struct stream sink;
+
+    struct apply_batch *batch; /* NULL: the lcore has no partition */
+    unsigned partition;
+    uint32_t next;                 /* index of its next command */
+    const struct command *running; /* the last command, until its result is checked */
+    uint32_t oom_count;            /* reply_oom_count before that command */
+    bool skips_turn;
+
+    struct command_hint hints[APPLY_BURST_COMMANDS];
+    struct slice args[APPLY_BURST_ARGS + APPLY_COMMAND_ARGS_MAX];
+};
 
 /* ---- the session ---- */
 
@@ -55,6 +76,7 @@ struct apply_lcore *apply_lcore_new(struct worker *w)
         .input = &a->input,
         .flags = SESSION_PRIMARY | SESSION_AUTHENTICATED | SESSION_REPLY_OFF | SESSION_READABLE,
     };
+    w->exec->apply_session = &a->session;
     return a;
 }
 
@@ -67,9 +89,9 @@ void apply_lcore_free(struct apply_lcore *a)
     free(a);
 }
 
-bool apply_owns_session(const struct session *s)
+void apply_skip_turn(struct worker *w)
 {
-    return s == &s->worker->exec->applier->session;
+    w->exec->applier->skips_turn = true;
 }
 
 /* ---- one command ---- */

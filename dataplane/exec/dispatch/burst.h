@@ -11,6 +11,7 @@
  *
  * Owner: the lcore. */
 #pragma once
+#include "account.h"
 #include "admit_checks.h"
 #include "command_prefetch.h"
 #include "cluster_view.h"
@@ -31,16 +32,10 @@
 #define BURST_ARGS_MAX 6
 #define BURST_WRITE_MAX 1024
 
-/* Accounts for the pending timing group, and sets worker->tsc to the current time. */
-void burst_flush_stats_slow(struct worker *w);
-/* Accounts for a call together with the pending timing group that it ends. */
-void burst_account(struct call *c, uint64_t cycles);
-
-static inline void burst_flush_stats(struct worker *w)
-{
-    if (likely_false(w->exec->burst.count > 0))
-        burst_flush_stats_slow(w);
-}
+/* Bracket the commands of a burst, immediately after their prefetch. Their arguments must stay in
+ * place until the end. */
+void command_burst_begin(struct worker *w);
+void command_burst_end(struct worker *w);
 
 /* ---- GETs and SETs ---- */
 
@@ -286,17 +281,6 @@ static inline uint32_t burst_serves(struct command_hint *hint, uint32_t count, s
 {
     uint32_t done = burst_gets(hint, count, stride);
     return likely_true(done > 0) ? done : burst_sets(hint, count, stride);
-}
-
-/* Executes one command of a burst after command_prefetch(). */
-static inline void burst_execute(struct command_hint *hint)
-{
-    if (hint->session->worker->exec->burst.gated) {
-        if (gate_serves(hint, 1, 0) == 0)
-            gate_execute(hint);
-    } else if (burst_serves(hint, 1, 0) == 0) {
-        command_execute(hint->session, hint->argv, hint->argc, hint);
-    }
 }
 
 /* ---- timing groups ---- */

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 #include "burst.h"
 #include "cluster_view.h"
+#include "dispatch.h"
 #include "metrics.h"
 #include "rng.h"
 #include "stats.h"

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 #include "burst.h"
 #include "clock.h"
+#include "gate_burst.h"
 #include "latency.h"
 #include "slowlog.h"
 #include "stats.h"

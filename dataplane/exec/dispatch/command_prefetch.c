@@ -1,5 +1,5 @@
 #include "command_prefetch.h"
-#include "apply_run.h"
+#include "apply_readers.h"
 #include "cluster_view.h"
 #include "cut.h"
 #include "exec_worker.h"

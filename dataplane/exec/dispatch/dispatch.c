@@ -1,27 +1,22 @@
-#include "command.h"
+#include "dispatch.h"
 #include <stdlib.h>
+#include "account.h"
 #include "admit.h"
 #include "command_prefetch.h"
 #include "blocking.h"
 #include "burst.h"
-#include "check.h"
 #include "clock.h"
 #include "exec_worker.h"
 #include "hot.h"
 #include "hot_read.h"
 #include "import_session.h"
-#include "key_costs.h"
-#include "metrics.h"
 #include "monitor_line.h"
 #include "park.h"
 #include "propagate.h"
-#include "redact.h"
 #include "reserve.h"
 #include "slowlog.h"
-#include "stats.h"
 #include "call_tracking.h"
 #include "upcalls.h"
-#include "watching.h"
 #include "work.h"
 
 /* ---- keys of one call ---- */
@@ -30,33 +25,6 @@ struct call_keys {
     struct key inline_keys[COMMAND_KEYS_INLINE];
     struct key *allocated;
 };
-
-void command_keys_find(struct call *c, struct key inline_keys[COMMAND_KEYS_INLINE],
-                       struct key **allocated)
-{
-    uint32_t inline_at[COMMAND_KEYS_INLINE], *at = inline_at;
-    int count = command_keys(c->command, c->argv, c->argc, at, COMMAND_KEYS_INLINE);
-    struct ks_database in = c->ks->databases[c->database];
-    c->keys = inline_keys;
-    *allocated = NULL;
-    if (count <= 0)
-        return; /* the handler reports an invalid key count */
-    if (count > COMMAND_KEYS_INLINE) {
-        at = must_malloc((size_t)count * sizeof(*at));
-        *allocated = must_malloc((size_t)count * sizeof(**allocated));
-        c->keys = *allocated;
-        count = command_keys(c->command, c->argv, c->argc, at, (uint32_t)count);
-    }
-    for (int i = 0; i < count; i++) {
-        c->keys[i] = key_in(in, c->argv[at[i]]);
-        call_pace(c, 1);
-    }
-    c->key_count = (uint32_t)count;
-    if (at != inline_at)
-        free(at);
-    if (likely_false(c->command->other_database != NULL))
-        c->command->other_database(c);
-}
 
 /* Takes the keys of a multi-key command from its prefetch. */
 static void keys_copy(struct call *c, struct call_keys *keys, const struct command_hint *hint)

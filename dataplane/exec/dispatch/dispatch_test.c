@@ -1,5 +1,6 @@
 #include "command_prefetch.h"
 #include "command.h"
+#include "dispatch.h"
 #include "metrics.h"
 #include "name_key.h"
 #include "stats.h"

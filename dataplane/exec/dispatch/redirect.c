@@ -8,7 +8,6 @@
 #include "session.h"
 #include "slot_drop.h"
 #include "transaction.h"
-#include "transaction_run.h"
 #include "handler.h"
 
 /* What has been found out about the keys so far. */

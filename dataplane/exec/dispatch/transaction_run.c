@@ -5,6 +5,7 @@
 #include "channels.h"
 #include "check.h"
 #include "claim.h"
+#include "dispatch.h"
 #include "field_expiry.h"
 #include "in_place.h"
 #include "object.h"
@@ -22,22 +23,6 @@ void call_unwatch(struct call *c)
 }
 
 /* ---- which keys ---- */
-
-bool command_spans_databases(const struct call *of)
-{
-    struct key room[COMMAND_KEYS_INLINE], *allocated = NULL;
-    struct call c = {.ks = of->ks,
-                     .command = of->command,
-                     .argv = of->argv,
-                     .argc = of->argc,
-                     .database = of->database};
-    bool elsewhere = false;
-    command_keys_find(&c, room, &allocated);
-    for (uint32_t i = 0; i < c.key_count; i++)
-        elsewhere |= ks_database_of(c.ks->shared, c.keys[i].slot) != c.database;
-    free(allocated);
-    return elsewhere;
-}
 
 static bool reaches_elsewhere(struct ks *ks, const struct queued_command *q)
 {

@@ -13,6 +13,3 @@ void call_unwatch(struct call *c);
 
 /* For the command table: claims the keys of the queued commands and the watched keys. */
 extern const struct command_claims exec_claims;
-
-/* For MOVE and COPY: returns true if a key of the command is outside its database. */
-bool command_spans_databases(const struct call *of);

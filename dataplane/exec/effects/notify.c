@@ -2,7 +2,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "check.h"
-#include "blocking.h"
 #include "exec_worker.h"
 #include "gate.h"
 #include "pause.h"
@@ -129,7 +128,6 @@ void notify_init(struct worker *w)
     w->ks->on_add = on_add;
     w->ks->on_change = on_change;
     w->ks->on_miss = on_miss;
-    w->ks->on_ready = blocking_note_ready;
     w->ks->on_tracked = tracking_changed;
     w->ks->is_paused = is_paused;
 }

@@ -50,6 +50,5 @@ static inline void call_put_string(struct call *c, const struct key *key, struct
         ks_put(c->ks, key, e);
 }
 
-/* Hooks of keyspace/ for this worker's handle, once at start: expired, evicted, new, keymiss, and
- * keys that somebody waits for (blocking.h). */
+/* Hooks of keyspace/ for this worker's handle, once at start: expired, evicted, new, keymiss. */
 void notify_init(struct worker *w);

@@ -1,6 +1,5 @@
 #include "propagate.h"
 #include <stdlib.h>
-#include "block_wait.h"
 #include "exec_worker.h"
 #include "gate.h"
 #include "hot.h"
@@ -10,12 +9,12 @@
 #include "handler.h"
 
 /* WAIT asks for it. A client that has waited may live on another lcore. */
-static void seq_note(const struct call *c, uint64_t seq)
+static void seq_note(struct call *c, uint64_t seq)
 {
     if (seq && c->session)
         session_wrote(c->session, seq);
-    else if (seq && c->wait)
-        c->wait->repl_seq = seq;
+    else if (seq)
+        c->repl_seq = seq;
 }
 
 void call_log_end(struct call *c)

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 #include <pthread.h>
 #include "burst.h"
+#include "gate_burst.h"
 #include "qsbr.h"
 #include "test_log.h"
 

@@ -11,7 +11,7 @@
  * Owner: the lcore. A node outside a cluster pays one test for each inline function below. */
 #pragma once
 #include "cluster_view.h"
-#include "command_prefetch.h"
+#include "command.h"
 #include "exec_worker.h"
 #include "repl_feed.h"
 #include "subscribe.h"
@@ -33,7 +33,6 @@ static inline bool gate_holds(const struct worker *w)
 /* ---- the lcore's loop ---- */
 
 void gate_follow_slow(struct worker *w);
-bool gate_run_slow(struct worker *w);
 
 /* Adopts the published policy. Call it after each quiescent state, before a command runs or ends.
  */
@@ -43,24 +42,8 @@ static inline void gate_follow(struct worker *w)
         gate_follow_slow(w);
 }
 
-/* Releases what is committed. Call it after the log was merged and before session_reap(). Returns
- * true if it has done something, or must be called again immediately. */
-static inline bool gate_run(struct worker *w)
-{
-    return w->node->cluster && gate_run_slow(w);
-}
-
-/* Returns when gate_run() is due, or UINT64_MAX. An acknowledgement wakes the lcore by itself. */
-uint64_t gate_next_us(const struct worker *w);
-/* For shutdown: closes the clients whose replies are still held, without sending those. */
-void gate_stop(struct worker *w);
-
 /* ---- a burst, if burst.gated is set ---- */
 
-/* Replaces burst_serves() and command_execute(). Returns the number of commands that the fast paths
- * have executed. If that is 0, call gate_execute(). */
-uint32_t gate_serves(struct command_hint *hint, uint32_t count, size_t stride);
-void gate_execute(struct command_hint *hint);
 /* Takes back the burst's replies that must wait. */
 void gate_settle(struct worker *w);
 

@@ -3,13 +3,12 @@
  * the reply waits. */
 #include <stdlib.h>
 #include <string.h>
-#include "field_expiry.h"
 #include "gate_private.h"
+#include "hash.h"
 
 /* Above this, a reply that shows a further key as expired is dropped with its connection. The list
  * grows only while deletions are impossible, as during CLIENT PAUSE. */
 #define HIDDEN_BYTES_MAX (16u << 20)
-#define DELETIONS_MAX 32 /* per loop iteration */
 
 struct hidden_key {
     struct hidden_key *next;
@@ -52,7 +51,7 @@ void gate_reads_hash(struct worker *w, const struct key *key, const struct hash 
         gate_on_hidden(w, key);
 }
 
-static void first_remove(struct worker *w)
+void gate_expiry_remove_first(struct worker *w)
 {
     struct gate *g = w->exec->gate;
     struct hidden_key *k = g->hidden_first;
@@ -64,24 +63,13 @@ static void first_remove(struct worker *w)
     free(k);
 }
 
-bool gate_expiry_run(struct worker *w)
+const struct key *gate_expiry_first(const struct gate *g)
 {
-    struct gate *g = w->exec->gate;
-    unsigned steps = 0;
-    for (; g->hidden_first && steps < DELETIONS_MAX; steps++) {
-        uint32_t hidden = g->hidden;
-        enum expired_step step = expired_delete_step(w, &g->hidden_first->key);
-        /* A pause that begins during the step hides the key again. */
-        if (step == EXPIRED_LATER || g->hidden != hidden)
-            break;
-        if (step == EXPIRED_GONE)
-            first_remove(w);
-    }
-    return steps > 0;
+    return g->hidden_first ? &g->hidden_first->key : NULL;
 }
 
 void gate_expiry_drop(struct worker *w)
 {
     while (w->exec->gate->hidden_first)
-        first_remove(w);
+        gate_expiry_remove_first(w);
 }

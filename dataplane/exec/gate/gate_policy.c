@@ -33,7 +33,7 @@ void gate_abandon(struct session *s)
 
 /* ---- all clients ---- */
 
-static void abandon_any(struct held_replies *h)
+void gate_abandon_held(struct held_replies *h)
 {
     gate_abandon(h->session);
 }
@@ -44,12 +44,6 @@ static void abandon_if_replied(struct held_replies *h)
 {
     if (h->first || h->open.len > 0)
         gate_abandon(h->session);
-}
-
-void gate_stop(struct worker *w)
-{
-    (void)gate_run(w);
-    held_replies_each(w, abandon_any);
 }
 
 static const struct command *command_in(const struct command *command, uint16_t id)
@@ -120,7 +114,7 @@ static hot_noinline void policy_change(struct worker *w, const struct sync_polic
     w->exec->burst.gated = policy->holds || policy->refusal;
     if (held && breaks) {
         gate_runs_abandon(w);
-        held_replies_each(w, policy->holds ? abandon_if_replied : abandon_any);
+        held_replies_each(w, policy->holds ? abandon_if_replied : gate_abandon_held);
     }
     if (held && relaxes)
         held_replies_each(w, parked_readmit);

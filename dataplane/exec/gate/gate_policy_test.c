@@ -1,5 +1,7 @@
 /* Changes of the policy, refusals, and connections that end while their replies are held. */
 #include "burst.h"
+#include "gate_burst.h"
+#include "gate_loop.h"
 #include "gated_node.h"
 #include "park.h"
 

@@ -35,13 +35,13 @@ struct gate {
     uint64_t seen_offset, seen_merged; /* the inputs of the last search */
     uint64_t mark_seq, mark_offset;    /* a bundle and its end, for replicas that lag far */
     bool lags;                         /* a bundle was uncommitted at the last update */
-    /* gate_burst.c */
+    /* gate_burst.c and gate_settle.c */
     struct reply_source source; /* of the command that gate_admit() has admitted last */
     bool may_hold;              /* false: no run waits, and none has a client with held replies */
     uint32_t run_count;
     const struct session *run_session; /* of the last run; NULL: there is none */
     struct gate_run runs[GATE_RUNS];
-    /* gate_release.c */
+    /* gate_release.c and gate_loop.c */
     uint64_t released_below; /* pending_from at the last pass over all held replies */
     bool must_pass;          /* that pass could release something even if pending_from stays */
     bool listens;            /* has its bit in replicas_node.gate_lcores */
@@ -70,13 +70,14 @@ bool gate_commit_update(struct worker *w);
 bool gate_lease_check(struct worker *w, uint64_t *now_us);
 /* Closes the client without its held replies. */
 void gate_abandon(struct session *s);
+void gate_abandon_held(struct held_replies *h);
 
 /* ---- gate_admit.c ---- */
 struct reply_source gate_source_of(const struct worker *w, const struct command *command);
 /* After the command has run: returns the dependency of its reply. */
 uint64_t gate_dependency(const struct session *s, const struct reply_source *source);
 
-/* ---- gate_burst.c ---- */
+/* ---- gate_settle.c ---- */
 /* Abandons the clients of the current burst that have replies which reveal data. */
 void gate_runs_abandon(struct worker *w);
 
@@ -86,10 +87,16 @@ void gate_seal(struct held_replies *h);
 /* Sends all of a client's held replies, because the mode was switched off. */
 void gate_release_all(struct held_replies *h);
 
+/* Seals the output of parked commands that have replied. Returns true if there was any. */
+bool gate_written_seal(struct held_table *t);
+/* Sends the replies that are committed. Returns true if there were any. */
+bool gate_replies_release(struct worker *w, struct held_table *t);
+
 /* ---- gate_expiry.c ---- */
 void gate_on_hidden(void *worker, const struct key *key);
-/* Deletes keys and fields that readers have seen as expired. Returns true if it did. */
-bool gate_expiry_run(struct worker *w);
+/* Returns the oldest key that a reader has seen as expired, or NULL. */
+const struct key *gate_expiry_first(const struct gate *g);
+void gate_expiry_remove_first(struct worker *w);
 void gate_expiry_drop(struct worker *w);
 
 /* ---- gate_messages.c ---- */

@@ -1,10 +1,6 @@
 /* Once per loop iteration: seals the replies of parked commands, and sends what is committed. */
 #include "gate_private.h"
 #include "park.h"
-#include "replicas_worker.h"
-
-/* Neither a new lease nor a new policy wakes an lcore. */
-#define POLL_US 1000
 
 /* ---- sealing ---- */
 
@@ -31,7 +27,7 @@ void gate_seal(struct held_replies *h)
         h->parked = (struct reply_source){0};
 }
 
-static bool written_seal(struct held_table *t)
+bool gate_written_seal(struct held_table *t)
 {
     bool any = !LIST_EMPTY(&t->written);
     for (struct held_replies *h; (h = held_table_take_written(t));) {
@@ -72,7 +68,7 @@ static bool client_release(struct worker *w, struct held_replies *h, uint64_t no
 }
 
 /* All segments were sealed before the clock is read. */
-static bool replies_release(struct worker *w, struct held_table *t)
+bool gate_replies_release(struct worker *w, struct held_table *t)
 {
     struct gate *g = w->exec->gate;
     uint64_t now_us;
@@ -91,82 +87,4 @@ static bool replies_release(struct worker *w, struct held_table *t)
         released |= client_release(w, h, now_us);
     }
     return released;
-}
-
-/* ---- the loop ---- */
-
-static bool is_waiting(const struct worker *w)
-{
-    const struct gate *g = w->exec->gate;
-    return !LIST_EMPTY(&held_table_of(w)->waiting) || g->messages_first || g->hidden_first;
-}
-
-/* Returns the commit offset from which this lcore can release something, or 0 if that is unknown.
- */
-static uint64_t awaited_offset(const struct worker *w)
-{
-    const struct gate *g = w->exec->gate;
-    uint64_t oldest = gate_messages_dependency(g);
-    const struct held_replies *h;
-    LIST_FOREACH(h, &held_table_of(w)->waiting, waiting_link)
-    {
-        if (h->first->dependency < oldest)
-            oldest = h->first->dependency;
-    }
-    uint64_t end = g->pending_from > 0 ? repl_bundle_end(w->repl->log, oldest) : UINT64_MAX;
-    return end == UINT64_MAX ? 0 : end;
-}
-
-/* Asks to be woken by an acknowledgement. An lcore runs its loop once more after it has announced
- * its sleep, so either it sees the acknowledgement here, or the lcore that records it sees the bit.
- * Returns true if the lcore must not sleep. */
-static bool listen_begin(struct worker *w)
-{
-    struct gate *g = w->exec->gate;
-    uint64_t pending_from = g->pending_from;
-    atomic_store_explicit(&w->replicas->gate_awaits, awaited_offset(w), memory_order_relaxed);
-    atomic_fetch_or(&w->node->replicas->gate_lcores, UINT64_C(1) << w->id);
-    g->listens = true;
-    return g->policy.holds && (gate_commit_update(w) || g->pending_from != pending_from);
-}
-
-static void listen_end(struct worker *w)
-{
-    w->exec->gate->listens = false;
-    atomic_fetch_and(&w->node->replicas->gate_lcores, ~(UINT64_C(1) << w->id));
-}
-
-bool gate_run_slow(struct worker *w)
-{
-    struct gate *g = w->exec->gate;
-    gate_follow_slow(w);
-    if (likely_false(g->resumes)) {
-        g->resumes = false;
-        sessions_readmit_paused(w);
-    }
-    if (!g->policy.holds && !g->messages_first && !g->listens)
-        return false;
-    struct held_table *t = held_table_of(w);
-    bool work = gate_expiry_run(w);
-    work |= written_seal(t);
-    bool again = g->policy.holds && gate_commit_update(w);
-    work |= gate_messages_run(w);
-    work |= replies_release(w, t);
-    bool waits = is_waiting(w);
-    work |= waits && again;
-    if (waits && !work && w->node->lcore_count > 1 &&
-        atomic_load_explicit(&w->mailbox.sleeping, memory_order_relaxed))
-        return listen_begin(w);
-    if (g->listens)
-        listen_end(w);
-    return work;
-}
-
-uint64_t gate_next_us(const struct worker *w)
-{
-    if (!w->node->cluster)
-        return UINT64_MAX;
-    if (gate_holds(w) && !LIST_EMPTY(&held_table_of(w)->written))
-        return 0; /* a job has ended after gate_run() */
-    return is_waiting(w) ? w->now_us + POLL_US : UINT64_MAX;
 }

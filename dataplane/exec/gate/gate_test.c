@@ -1,6 +1,8 @@
 /* Which replies wait, for what, and in which order. The keys a, b and c are in different slots. */
 #include "burst.h"
 #include <poll.h>
+#include "gate_burst.h"
+#include "gate_loop.h"
 #include "gated_node.h"
 #include "replicas_worker.h"
 #include "metrics.h"

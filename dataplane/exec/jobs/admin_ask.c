@@ -2,10 +2,12 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include "account.h"
 #include "check.h"
 #include "clock.h"
 #include "exec_worker.h"
 #include "acl_recheck.h"
+#include "job.h"
 #include "latency.h"
 #include "park.h"
 #include "redirect.h"
@@ -127,7 +129,7 @@ static void ask_reply_exec(struct mail *mail, void *receiver)
 {
     struct admin_request *request = answered(mail, receiver);
     request->answered = true;
-    if (!work_answer(receiver, request) && !request->ahead_for)
+    if (!job_answer(receiver, request) && !request->ahead_for)
         admin_request_free(request);
 }
 
@@ -194,20 +196,9 @@ static struct admin_request *ahead_take(struct call *c)
     return request;
 }
 
-void admin_ahead_drop(struct admin_request *ahead)
-{
-    while (ahead) {
-        struct admin_request *next = ahead->ahead_next;
-        ahead->ahead_for = NULL;
-        if (ahead->answered)
-            admin_request_free(ahead);
-        ahead = next;
-    }
-}
-
 static void ask_in_exec(struct call *c, struct admin_request *request)
 {
-    if (!request->answered && !work_wait(c->work, request)) {
+    if (!request->answered && !call_wait(c, request)) {
         reply_error(c->reply, "ERR the node is shutting down");
         return;
     }

@@ -10,5 +10,3 @@
  * between DELSLOTS and ADDSLOTS (redis-cli --cluster fix). */
 void admin_ask(struct call *c, enum admin_kind kind, const struct slice *words,
                uint32_t word_count);
-/* EXEC has ended: what was asked for it before its turn, if the node ends meanwhile. */
-void admin_ahead_drop(struct admin_request *ahead);

@@ -1,10 +1,10 @@
 #include "call_gather.h"
-#include "work.h"
+#include "job.h"
 
 /* During shutdown the waiting command may be gone; the result is then freed here. */
 static void on_gathered(struct gather *g)
 {
-    if (!work_answer(g->home, g))
+    if (!job_answer(g->home, g))
         g->free(g);
 }
 
@@ -16,7 +16,7 @@ void call_gather(struct call *c, struct gather *g)
     }
     g->gathered = on_gathered;
     gather_start(g, c->session);
-    if (!work_wait(c->work, g))
+    if (!call_wait(c, g))
         return;
     g->to = c->reply;
     g->reply(g, c->session);

@@ -1,19 +1,19 @@
 #include "each_lcore.h"
 #include "check.h"
+#include "job.h"
 #include "visit.h"
-#include "work.h"
 
 /* During shutdown the waiting command may be gone. */
 static void visited(struct worker *w, void *work)
 {
-    (void)work_answer(w, work);
+    (void)job_answer(w, work);
 }
 
 bool call_each_lcore(struct call *c, void (*run)(struct worker *w))
 {
     CHECK(c->work);
     workers_visit(c->worker, run, visited, c->work);
-    if (work_wait(c->work, c->work))
+    if (call_wait(c, c->work))
         return true;
     reply_error(c->reply, "ERR the node is shutting down");
     return false;

@@ -1,5 +1,6 @@
 #include "job.h"
 #include <stdlib.h>
+#include "account.h"
 #include "clock.h"
 #include "exec_worker.h"
 #include "fiber.h"
@@ -7,7 +8,6 @@
 #include "held_replies.h"
 #include "park.h"
 #include "slowlog.h"
-#include "work.h"
 
 #define FIBERS_SPARE 32 /* so that as many clients do not map and unmap stacks in turn */
 
@@ -16,7 +16,6 @@ struct jobs {
     struct job *tail;
     struct fiber *spare[FIBERS_SPARE];
     unsigned spare_count, out_count;
-    uint64_t until_tsc; /* of the round's budget; 0: it has none */
     bool ending;
 };
 
@@ -97,13 +96,54 @@ static bool job_step_measured(struct job *j)
     return finished;
 }
 
+bool call_wait(struct call *c, const void *what)
+{
+    const struct time_slice *slice = &c->worker->exec->slice;
+    struct job *j = slice->job;
+    j->waits_for = what;
+    while (j->waits_for && !jobs_ending(c->worker)) {
+        j->due_us = UINT64_MAX;
+        fiber_yield(slice->fiber);
+    }
+    bool answered = !j->waits_for;
+    j->waits_for = NULL;
+    j->due_us = 0;
+    return answered;
+}
+
+bool job_answer(struct worker *w, const void *what)
+{
+    struct job *j = w->exec->jobs->head;
+    while (j && j->waits_for != what)
+        j = j->next;
+    if (!j)
+        return false;
+    j->waits_for = NULL;
+    j->due_us = 0;
+    return true;
+}
+
+#define SLEEP_CHECK_US 100000 /* interval of the check for a disconnect or shutdown */
+
+void call_sleep(struct call *c, uint64_t until_us)
+{
+    const struct worker *w = c->worker;
+    const struct time_slice *slice = &w->exec->slice;
+    while (w->now_us < until_us && !jobs_ending(w) && !(c->session->flags & SESSION_CLOSING)) {
+        uint64_t check_us = w->now_us + SLEEP_CHECK_US;
+        slice->job->due_us = check_us < until_us ? check_us : until_us;
+        fiber_yield(slice->fiber);
+    }
+    slice->job->due_us = 0;
+}
+
 /* In EXEC: it has a stack of its own to wait on. */
 static void held_wait(struct call *c, const struct job *j)
 {
     uint64_t begun_us = c->worker->now_us;
     if (j->due_us == 0 || !c->work)
         return;
-    work_sleep(c->work, j->due_us);
+    call_sleep(c, j->due_us);
     c->worker->tsc -= cycles_of(c->worker->now_us - begun_us); /* counts as if it had worked */
 }
 
@@ -151,6 +191,7 @@ bool job_start(struct call *c, struct job *j)
     j->reply = c->reply;
     j->ks = c->ks;
     j->reply_bytes = 0;
+    j->waits_for = NULL;
     if (c->held) {
         held_wait(c, j);
         while (!j->step(j))
@@ -256,28 +297,9 @@ bool jobs_ending(const struct worker *w)
     return w->exec->jobs->ending;
 }
 
-struct job *jobs_find(const struct worker *w, bool (*is)(const struct job *j, const void *arg),
-                      const void *arg)
-{
-    struct job *j = w->exec->jobs->head;
-    while (j && !is(j, arg))
-        j = j->next;
-    return j;
-}
-
 bool jobs_any(const struct worker *w)
 {
     return w->exec->jobs->head != NULL;
-}
-
-bool jobs_late(const struct worker *w)
-{
-    return w->exec->jobs->until_tsc && clock_tsc() >= w->exec->jobs->until_tsc;
-}
-
-void jobs_budget(struct worker *w, uint32_t budget_us)
-{
-    w->exec->jobs->until_tsc = budget_us ? clock_tsc() + budget_us * clock_tsc_hz() / 1000000 : 0;
 }
 
 bool jobs_run(struct worker *w, uint32_t budget_us)
@@ -285,7 +307,8 @@ bool jobs_run(struct worker *w, uint32_t budget_us)
     struct jobs *jobs = w->exec->jobs;
     if (!jobs->head)
         return false;
-    jobs_budget(w, budget_us);
+    struct time_slice *slice = &w->exec->slice;
+    time_slice_budget(slice, budget_us);
     struct job *last = jobs->tail;
     bool more = false;
     do {
@@ -303,7 +326,7 @@ bool jobs_run(struct worker *w, uint32_t budget_us)
             last = jobs->tail;
             more = false;
         }
-    } while (jobs->head && jobs->until_tsc && !jobs_late(w));
+    } while (jobs->head && slice->until_tsc && !time_slice_is_late(slice));
     return jobs_next_us(w) <= w->now_us;
 }
 

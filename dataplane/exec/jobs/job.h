@@ -22,6 +22,8 @@ struct job {
     struct ks *ks;
     uint64_t due_us;   /* not before this (worker->now_us); 0: at once */
     bool must_end;     /* once begun: the node's end waits for it */
+    /* The token of call_wait(); NULL: it does not wait. */
+    const void *waits_for;
     /* Of job_start(): what the statistics and the slow log are told when it ends. */
     struct call call;
     struct kept_args args;
@@ -50,9 +52,15 @@ void job_add(struct job *j);
 void jobs_finish(struct worker *w);
 /* It is doing so: what a job waits for will not come. */
 bool jobs_ending(const struct worker *w);
-/* One that is; NULL: none. */
-struct job *jobs_find(const struct worker *w, bool (*is)(const struct job *j, const void *arg),
-                      const void *arg);
+
+/* For a time-sliced call (work.h): suspends it until job_answer() is called with the same token.
+ * Returns false if the node is shutting down; the caller then no longer owns `what`. */
+bool call_wait(struct call *c, const void *what);
+/* Resumes the command that waits for `what`. Call it on the command's lcore; the client may have
+ * disconnected. Returns false if no command waits for it. */
+bool job_answer(struct worker *w, const void *what);
+/* Suspends a time-sliced call until until_us, or until its client or the node ends. */
+void call_sleep(struct call *c, uint64_t until_us);
 
 /* Stacks for jobs, kept from one to the next; at most JOB_FIBERS_MAX are out at a time. NULL: none
  * is left; *none_out: and no job has any, so that waiting would not help. */
@@ -64,10 +72,5 @@ bool jobs_any(const struct worker *w);
 /* Once per loop: runs pieces in turn for about budget_us, at least one when one is due; finished
  * sessions are flushed and go on. True: more is due at once. */
 bool jobs_run(struct worker *w, uint32_t budget_us);
-/* For a long piece: that budget is used up. Never with a budget of 0, where each runs one piece, as
- * long as it is. */
-bool jobs_late(const struct worker *w);
-/* For one that runs outside of jobs_run(): the budget counts from now on. */
-void jobs_budget(struct worker *w, uint32_t budget_us);
 /* When the next job is due, in terms of worker->now_us: 0 at once, UINT64_MAX none. */
 uint64_t jobs_next_us(const struct worker *w);

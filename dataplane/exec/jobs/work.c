@@ -1,4 +1,6 @@
 /* Runs a time-sliced command on its fiber. */
+#include "work.h"
+#include "account.h"
 #include "acl_log.h"
 #include "admit.h"
 #include "blocking.h"
@@ -10,19 +12,18 @@
 #include "each_lcore.h"
 #include "exec_worker.h"
 #include "fiber.h"
-#include "key_costs.h"
+#include "free_pages.h"
 #include "lent.h"
 #include "metrics.h"
 #include "permit.h"
 #include "primary_redirect.h"
+#include "propagate.h"
 #include "redirect.h"
 #include "slot_pause.h"
 #include "slowlog.h"
 #include "transaction.h"
 #include "work_private.h"
 
-/* Elements processed between two clock checks. */
-#define CLOCK_CHECK_ELEMENTS 16
 /* Slots opened or closed for a multi-key write per time slice. */
 #define SLOTS_PER_SLICE 64
 
@@ -105,36 +106,16 @@ static void work_main(void *arg)
     if (c->wait)
         blocking_run_handed(c);
     else
-        command_run(c);
+        call_handle(c);
     CHECK(c->verdict == CALL_DONE || c->verdict == CALL_WAITS || c->verdict == CALL_NEEDS_WHOLE);
     work_claim_end(c);
 }
 
-/* Returns true if the reply to the client is the command's only result. A script uses the replies
- * of the commands that it calls, whether or not its client is still connected. */
-static bool only_replies(const struct command *command)
+struct lent *call_lend(const struct call *c, struct slice value)
 {
-    return (command->flags & (CMD_READONLY | CMD_MAY_REPLICATE)) == CMD_READONLY &&
-           !(command->acl & ACL_SCRIPTING);
-}
-
-bool work_pace(struct work *w, uint32_t cost)
-{
-    const struct call *c = &w->call;
-    w->units += cost;
-    bool ends = w->units >= WORK_SLICE;
-    if (!ends && w->units - w->units_checked >= CLOCK_CHECK_ELEMENTS) {
-        w->units_checked = w->units;
-        ends = jobs_late(c->worker);
-    }
-    if (ends)
-        fiber_yield(w->fiber);
-    return !(c->session->flags & SESSION_CLOSING) || !only_replies(c->command);
-}
-
-struct lent *work_lend(struct work *w, struct slice value)
-{
-    struct kept_args *args = &w->args;
+    if (!c->work || c->nested || free_pages_wants_copy(value.len))
+        return NULL;
+    struct kept_args *args = &c->work->args;
     size_t most = args->size - args->size / 4;
     if (!args->bytes || value.len < most || value.data < args->bytes ||
         value.data > args->bytes + args->size)
@@ -142,38 +123,6 @@ struct lent *work_lend(struct work *w, struct slice value)
     if (!args->lent)
         args->lent = lent_new(args->bytes);
     return args->lent;
-}
-
-bool work_wait(struct work *w, const void *what)
-{
-    w->waits_for = what;
-    while (w->waits_for && !jobs_ending(w->call.worker)) {
-        w->job.due_us = UINT64_MAX;
-        fiber_yield(w->fiber);
-    }
-    bool answered = !w->waits_for;
-    w->waits_for = NULL;
-    w->job.due_us = 0;
-    return answered;
-}
-
-#define SLEEP_CHECK_US 100000 /* interval of the check for a disconnect or shutdown */
-
-void work_sleep(struct work *w, uint64_t until_us)
-{
-    const struct worker *worker = w->call.worker;
-    while (worker->now_us < until_us && !jobs_ending(worker) &&
-           !(w->call.session->flags & SESSION_CLOSING)) {
-        uint64_t check_us = worker->now_us + SLEEP_CHECK_US;
-        w->job.due_us = check_us < until_us ? check_us : until_us;
-        fiber_yield(w->fiber);
-    }
-    w->job.due_us = 0;
-}
-
-void call_sleep(struct call *c, uint64_t until_us)
-{
-    work_sleep(c->work, until_us);
 }
 
 /* The incomplete reply counts against maxmemory-clients, because many commands may be building
@@ -197,7 +146,9 @@ static bool work_run_slice(struct work *w)
     struct call *c = &w->call;
     struct worker *worker = c->worker;
     uint64_t start = clock_tsc();
-    w->units = w->units_checked = 0;
+    struct time_slice *slice = &worker->exec->slice;
+    *slice = (struct time_slice){
+        .call = c, .job = &w->job, .fiber = w->fiber, .until_tsc = slice->until_tsc};
     worker->tsc = start - w->part_cycles;
     defer_messages(worker, w->deferred);
     metric_inc(long_command_pieces);
@@ -307,22 +258,7 @@ bool work_step(struct job *j)
     return true;
 }
 
-static bool waits_for(const struct job *j, const void *what)
-{
-    return j->step == work_step && container_from(j, struct work, job)->waits_for == what;
-}
-
 struct admin_request **work_early_request(struct work *w)
 {
     return &w->early_requests;
-}
-
-bool work_answer(struct worker *worker, const void *what)
-{
-    struct job *j = jobs_find(worker, waits_for, what);
-    if (!j)
-        return false;
-    container_from(j, struct work, job)->waits_for = NULL;
-    j->due_us = 0;
-    return true;
 }

@@ -21,19 +21,10 @@
 struct claim;
 struct lent;
 
-/* For call_lend(). */
-struct lent *work_lend(struct work *w, struct slice value);
-/* Suspends the command until work_answer() is called with the same token `what`. For a command in
- * EXEC that needs a reply from another thread; other commands run meanwhile. Returns false if the
- * node is shutting down; the caller then no longer owns `what`. */
-bool work_wait(struct work *w, const void *what);
-/* Resumes the command that waits for `what`. Call it on the command's lcore; the client may have
- * disconnected. Returns false if no command waits for it. */
-bool work_answer(struct worker *worker, const void *what);
-/* Suspends the command until until_us, or until its client disconnects or the node shuts down. */
-void work_sleep(struct work *w, uint64_t until_us);
-/* The same, for the handler of a time-sliced call. */
-void call_sleep(struct call *c, uint64_t until_us);
+/* Returns a handle to the request buffer, so that value can be stored without a copy. This requires
+ * that value fills most of the buffer. Returns NULL if the value must be copied, or if a copy
+ * wastes less memory (free_pages.h). */
+struct lent *call_lend(const struct call *c, struct slice value);
 /* Returns the head of the list of requests that EXEC has sent to the control thread ahead of their
  * turn (admin_ask.h). */
 struct admin_request **work_early_request(struct work *w);
@@ -68,6 +59,3 @@ void work_take_over(struct call *c);
 /* Called on the fiber when a call that was taken over finishes: propagates it and closes its
  * claim. */
 void work_taken_end(struct call *c);
-/* [locked] Returns true if no claim conflicts with the call's keys. Otherwise sets the verdict to
- * CALL_NEEDS_CLAIM. */
-bool call_may_enter(struct call *c);

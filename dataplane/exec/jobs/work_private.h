@@ -1,10 +1,10 @@
 /* Private to work.c, work_claim.c and work_start.c: the state of one time-sliced command. */
 #pragma once
 #include "deferred_messages.h"
+#include "handler.h"
 #include "job.h"
 #include "repl_feed.h"
 #include "session.h"
-#include "work.h"
 
 struct work {
     struct job job;
@@ -21,7 +21,6 @@ struct work {
     bool cancelled;            /* the client is gone, but the grant mail is still in flight */
     bool restarting;           /* is in the job list, waiting for its second claim */
     bool restarted;            /* its claim is not the one from its admission */
-    const void *waits_for;     /* the token of work_wait(); NULL: not waiting */
     bool waiting;              /* is in worker->exec->waiting */
     LIST_ENTRY(work) waiting_link;
     struct admin_request *early_requests;
@@ -32,7 +31,6 @@ struct work {
     int64_t now_ms;                     /* fixed for the whole command */
     size_t request_bytes;               /* for the command log */
     uint64_t cycles, part_cycles;       /* in total, and of the current command of an EXEC */
-    uint32_t units, units_checked;      /* cost of this slice so far, and at the last clock check */
     struct deferred_messages *deferred; /* worker->exec->deferred, saved between slices */
     struct repl_unit repl;              /* its replication record, saved between slices */
 };

@@ -1,7 +1,7 @@
 /* Creates a time-sliced command, and queues it until its claim is granted. */
 #include <stdlib.h>
-#include "admin_ask.h"
-#include "apply_run.h"
+#include "admin_mail.h"
+#include "apply_readers.h"
 #include "blocking.h"
 #include "check.h"
 #include "claim.h"
@@ -13,12 +13,25 @@
 #include "reserve.h"
 #include "slowlog.h"
 #include "transaction.h"
+#include "work.h"
 #include "work_private.h"
+
+/* If the node shuts down during EXEC. A request that is still unanswered is freed by its mail. */
+static void early_requests_drop(struct admin_request *ahead)
+{
+    while (ahead) {
+        struct admin_request *next = ahead->ahead_next;
+        ahead->ahead_for = NULL;
+        if (ahead->answered)
+            admin_request_free(ahead);
+        ahead = next;
+    }
+}
 
 static void work_free(struct work *w)
 {
     CHECK(!w->fiber);
-    admin_ahead_drop(w->early_requests);
+    early_requests_drop(w->early_requests);
     claim_free(w->claim);
     outbuf_clear(&w->out);
     free(w->keys);
@@ -173,7 +186,7 @@ static struct work *work_new(struct call *c)
 static bool work_run_inline(struct work *w)
 {
     struct worker *worker = w->call.worker;
-    jobs_budget(worker, INLINE_US);
+    time_slice_budget(&worker->exec->slice, INLINE_US);
     do {
         if (!work_step(&w->job))
             continue;
@@ -181,7 +194,7 @@ static bool work_run_inline(struct work *w)
         work_free(w);
         worker->tsc = clock_tsc(); /* the start time of the next command */
         return true;
-    } while (w->fiber && w->job.due_us == 0 && !jobs_late(worker));
+    } while (w->fiber && w->job.due_us == 0 && !time_slice_is_late(&worker->exec->slice));
     return false;
 }
 

@@ -1,4 +1,5 @@
 /* Concurrency and virtual time. The replies of HOTKEYS are tested in tests/conformance/usage.py. */
+#include "account.h"
 #include "hotkeys.h"
 #include <pthread.h>
 #include <setjmp.h>

@@ -1,4 +1,4 @@
-/* Charges the CPU time and the bytes of a command to its keys, for CLUSTER SLOT-STATS and HOTKEYS.
+/* The costs that account.h charges to a command's keys, for CLUSTER SLOT-STATS and HOTKEYS.
  *
  * While either of them collects, the lcore times each command individually, which disables the GET
  * and SET fast paths (burst.h). Both share one flag byte, so a node that uses neither tests it only
@@ -24,16 +24,3 @@ static inline unsigned key_costs_sinks(const struct worker *w)
 
 /* Any lcore. */
 void key_costs_switch(struct worker *w, enum cost_sink sink, bool on);
-
-/* Charges a command that has finished. The commands of a transaction are charged individually.
- * Those of a script are part of the script's costs. */
-void key_costs_add(struct call *c, const struct call_costs *costs);
-
-/* The slow path of key_costs_note(). */
-void key_costs_note_slow(struct call *c, uint64_t cycles, size_t replied);
-/* As key_costs_add(), for a command that is short enough to measure its request now. */
-static inline void key_costs_note(struct call *c, uint64_t cycles, size_t replied)
-{
-    if (likely_false(key_costs_sinks(c->worker) != 0))
-        key_costs_note_slow(c, cycles, replied);
-}

@@ -8,7 +8,6 @@
 #include "latency_events.h"
 #include "reserve.h"
 #include "spin.h"
-#include "watching.h"
 
 /* ---- histograms ---- */
 

@@ -1,5 +1,5 @@
 /* The latency monitor and the commands' histograms: one struct latency for all lcores;
- * latency_note() and latency_sample() in watching.h add to it.
+ * latency_note() and latency_sample() add to it, outside any lock.
  *
  * Monitor: for each named event the worst delay of each of the last 160 seconds that had one of at
  * least latency-monitor-threshold; any lcore, under a lock that covers a few stores. Event names
@@ -14,14 +14,20 @@
 
 struct latency;
 struct command;
-#define LATENCY_EVENTS_MAX 16
-#define LATENCY_SAMPLES 160
+struct worker;
 
 /* After command_table_set(). */
 struct latency *latency_new(unsigned lcore_count);
 void latency_free(struct latency *l);
+struct latency_events *latency_events_of(struct latency *l);
 /* Forgets all histograms (CONFIG RESETSTAT). Any thread. */
 void latency_histograms_reset(struct latency *l);
+
+/* An event of latency-monitor-threshold or more: "command", "fast-command", "eviction-cycle" … */
+void latency_note(struct worker *w, const char *event, uint64_t duration_ms);
+/* Samples of a command's histogram, all of one duration (latency-tracking). */
+void latency_sample(struct worker *w, const struct command *cmd, uint64_t duration_us,
+                    uint32_t count);
 
 /* A command's histogram over all lcores. */
 struct latency_summary {

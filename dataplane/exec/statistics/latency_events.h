@@ -2,9 +2,11 @@
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
-#include "latency.h"
 #include "slice.h"
 #include "spin.h"
+
+#define LATENCY_EVENTS_MAX 16
+#define LATENCY_SAMPLES 160
 
 struct latency_sample_row {
     int64_t time_s;
@@ -22,8 +24,6 @@ struct latency_events {
     struct spin lock;
     struct latency_event event[LATENCY_EVENTS_MAX];
 };
-
-struct latency_events *latency_events_of(struct latency *l);
 
 /* Several delays within one second count as one: the worst. */
 void latency_events_add(struct latency_events *l, const char *name, int64_t now_s,

@@ -11,7 +11,6 @@
 #include "command.h"
 #include "latency_events.h"
 #include "table.h"
-#include "watching.h"
 
 static void test_buckets_follow_each_other(void **state)
 {

@@ -12,6 +12,7 @@
 #include "barrier.h"
 #include "command.h"
 #include "export_private.h"
+#include "handler.h"
 #include "hash_slots.h"
 #include "numbers.h"
 #include "repl_log.h"

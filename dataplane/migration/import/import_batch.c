@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "apply_batch.h"
+#include "apply_run.h"
 #include "handler.h"
 #include "import_private.h"
 #include "numbers.h"

@@ -7,6 +7,7 @@
  * are evicted too. A bitmap remembers the keys. A collision only evicts one more. */
 #include <stdlib.h>
 #include "eviction_policy.h"
+#include "handler.h"
 #include "import_private.h"
 #include "log.h"
 #include "park.h"

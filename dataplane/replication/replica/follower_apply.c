@@ -4,6 +4,7 @@
 #include "check.h"
 #include "cluster_view.h"
 #include "command.h"
+#include "dispatch.h"
 #include "follower_batch.h"
 #include "hash_slots.h"
 #include "log.h"

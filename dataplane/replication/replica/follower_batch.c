@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "aof.h"
+#include "apply_run.h"
 #include "clock.h"
 #include "metrics.h"
 #include "persistence_worker.h"

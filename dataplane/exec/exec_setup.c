@@ -1,10 +1,11 @@
-#include "exec_worker.h"
+#include "exec_setup.h"
 #include <stdlib.h>
 #include "acl_log.h"
 #include "apply_run.h"
 #include "blocking.h"
 #include "command.h"
 #include "command_prefetch.h"
+#include "exec_worker.h"
 #include "field_expiry.h"
 #include "gate.h"
 #include "hotkeys.h"
@@ -15,6 +16,7 @@
 #include "slowlog.h"
 #include "stats.h"
 #include "transaction.h"
+#include "work.h"
 
 bool exec_node_new(struct node *node)
 {
@@ -54,7 +56,7 @@ bool exec_worker_new(struct worker *w)
     w->exec = e;
     if (!e)
         return false;
-    e->blocking = blocking_new();
+    e->blocking = blocking_new(work_start_handed);
     e->jobs = jobs_new();
     e->field_expiry = field_expiry_new();
     e->gate = gate_new();
@@ -67,6 +69,7 @@ bool exec_worker_new(struct worker *w)
     e->apply = w->node->exec->apply;
     e->applier = apply_lcore_new(w);
     notify_init(w);
+    w->ks->on_ready = blocking_note_ready;
     w->databases_moved = databases_moved;
     return e->blocking && e->jobs && e->field_expiry && e->gate && e->slots_found && e->lookups &&
            e->applier;
