@@ -73,7 +73,7 @@ if lto
   test_args = with_tests ? ['-fno-lto'] : []
 endif
 
-# Lets tests lower the limits of time slices at run time (dataplane/exec/handler.h).
+# Lets tests lower the limits of time slices at run time (dataplane/exec/call/handler.h).
 tiny_slices = with_tests and not lto
 if tiny_slices
   add_project_arguments('-DSW_TINY_SLICES=1', language: 'c')

@@ -7,9 +7,11 @@ with sources is in the drawing and has a table row, and every source file that t
 Tests, benchmarks and testing/ directories may include anything, and the node includes nothing from them.
 
 Calls follow the same order, whichever header declares the function. The exceptions are declared in *_upcalls.h.
+In dataplane/exec, modules (NAME.c with NAME.h) may not include each other in a cycle, even within one directory.
 
 A command handler must not inspect how it is run: dataplane/exec has functions for that.
 """
+import graphlib
 import re
 import sys
 from collections.abc import Iterator, Mapping
@@ -19,6 +21,7 @@ from typing import NamedTuple
 PAGE = "docs/internals/architecture.md"
 GLOSSARY = "docs/internals/glossary.md"
 NOT_PRODUCT = re.compile(r"(^|/)(tests|bench|testing)/|_test\.c$")
+ACYCLIC = "dataplane/exec/"
 HANDLERS = "dataplane/commands/"
 HOW_IT_RUNS = re.compile(r"\b(?:c|call)->(?:(?:held|nested|paced|found|work|verdict)|ks->applying)\b")
 INCLUDE = re.compile(r'^\s*#\s*include\s+"([^"]+)"')
@@ -104,6 +107,25 @@ def check_calls(drawn: Mapping[str, Place], sources: Mapping[str, str]) -> Itera
                 yield f"{path}: {layer} calls {name}() of {home}, which is not below it in {PAGE}"
 
 
+def check_cycles(sources: Mapping[str, str]) -> Iterator[str]:
+    """Yields the include cycles between the modules under ACYCLIC, each with the lines that form it."""
+    paths = sorted(path for path in sources if path.startswith(ACYCLIC) and not NOT_PRODUCT.search(path))
+    graph: dict[str, dict[str, str]] = {PurePath(path).stem: {} for path in paths}
+    for path in paths:
+        module = PurePath(path).stem
+        for line, name in includes(sources[path]):
+            if (target := PurePath(name).stem) in graph and target != module:
+                graph[module].setdefault(target, f"{path}:{line} includes {name}")
+    while True:
+        try:
+            graphlib.TopologicalSorter(graph).prepare()
+            return
+        except graphlib.CycleError as error:
+            cycle = error.args[1][::-1]
+        steps = [graph[module].pop(target) for module, target in zip(cycle, cycle[1:])]
+        yield "\n    ".join([f"include cycle between modules: {' -> '.join(cycle)}", *steps])
+
+
 def check_table(page: str, paths: set[str]) -> Iterator[str]:
     directories = {str(PurePath(path).parent) for path in paths if not NOT_PRODUCT.search(path)}
     for directory in sorted(directories):
@@ -117,7 +139,7 @@ def check_handlers(sources: Mapping[str, str]) -> Iterator[str]:
             continue
         for number, line in enumerate(text.splitlines(), 1):
             if found := HOW_IT_RUNS.search(line):
-                yield f"{path}:{number}: {found[0]} is private to dataplane/exec; use the functions in exec/handler.h"
+                yield f"{path}:{number}: {found[0]} is private to dataplane/exec; use the functions in handler.h"
 
 
 def check_names(title: str, page: str, paths: set[str]) -> Iterator[str]:
@@ -170,6 +192,12 @@ def self_test() -> None:
     calls = {"main/m.c": "int up(void)\n{\n    down();\n}\n", "common/x.c": "void down(void)\n{\n    up();\n}\n"}
     assert [finding.split(",")[0] for finding in check_calls(drawn, calls)] == ["common/x.c: common calls up() of main"]
     assert list(check_calls(drawn, calls | {"common/x_upcalls.h": "int up(void);"})) == []
+    chain = {f"{ACYCLIC}a.h": '#include "b.h"', f"{ACYCLIC}a.c": '#include "a.h"', f"{ACYCLIC}b.c": '#include "c.h"',
+             f"{ACYCLIC}c.h": "", f"{ACYCLIC}c_test.c": '#include "a.h"',
+             "x/x.h": '#include "y.h"', "x/y.h": '#include "x.h"'}
+    assert list(check_cycles(chain)) == []
+    [cycle] = check_cycles(chain | {f"{ACYCLIC}c.c": '\n#include "a.h"'})
+    assert "a -> b -> c -> a" in cycle and f"{ACYCLIC}c.c:2 includes a.h" in cycle
     assert list(check_handlers({"dataplane/exec/x.c": "c->held", "dataplane/commands/x_test.c": "c->held",
                                 "dataplane/commands/x.c": "c->keys, c->worker->exec"})) == []
     assert len(list(check_handlers({"dataplane/commands/keys/x.c": "if (c->held)\nif (w->call->work)\nc->workers"}))) == 2
@@ -194,7 +222,7 @@ def main() -> int:
     findings = [*check_layers(drawn, sources), *check_calls(drawn, sources), *check_table(page, set(sources)),
                 *check_names(PAGE, page, set(sources)),
                 *check_names(GLOSSARY, (root / GLOSSARY).read_text(encoding="utf-8"), set(sources)),
-                *check_handlers(sources)]
+                *check_cycles(sources), *check_handlers(sources)]
     print("\n".join(findings) or f"{len(sources)} files conform to the layer drawing")
     return 1 if findings else 0
 

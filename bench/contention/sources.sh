@@ -5,8 +5,9 @@
 export LC_ALL=C
 cd "$(dirname "$0")/../.." || exit
 unused='keyspace/[a-z]*/(bigstr.*|cut.*|defrag.*|directory_shrink|fill|free_pages|huge_pages|mover|scan|slot_walk|validate)|keyspace/testing/.*'
-unused="$unused|exec/(entry_copy|text_reply)|dispatch/(acl_.*|apply_batch|primary_redirect|transaction_run)"
-unused="$unused|jobs/(admin_ask|call_gather|each_lcore|slot_drop)|log/barrier.*|session/visit|clients/session_user"
+unused="$unused|values/entry_copy|call/(command_errors|text_reply)|admit/(acl_log|primary_redirect)"
+unused="$unused|dispatch/(gate_.*|transaction_run)"
+unused="$unused|jobs/(call_gather|each_lcore|slot_drop)|log/barrier.*|session/visit|clients/session_user"
 unused="$unused|scripts/script_(flags|header|libraries)|.*_test"
 printf '%s\n' \
   common/byte_chain.c common/chain_table.c common/clock.c common/outbuf.c common/qsbr.c common/mail/cluster_mail.c \
@@ -16,6 +17,8 @@ printf '%s\n' \
   dataplane/session/*.c dataplane/session/pubsub/*.c dataplane/session/clients/session*.c \
   dataplane/session/clients/client_memory.c dataplane/resp/reply.c \
   dataplane/exec/*.c dataplane/exec/dispatch/*.c dataplane/exec/effects/*.c dataplane/exec/jobs/*.c \
+  dataplane/exec/admit/*.c dataplane/exec/call/*.c dataplane/exec/values/*.c dataplane/exec/work/*.c \
+  dataplane/exec/apply/apply_run.c dataplane/exec/statistics/account.c dataplane/session/clients/park.c \
   dataplane/exec/statistics/stats.c dataplane/exec/statistics/slot_stats.c dataplane/exec/gate/gate_policy.c \
   dataplane/scripts/script_*.c dataplane/commands/scripts/eval.c dataplane/commands/scripts/script_*.c \
   dataplane/types/hash.c dataplane/types/listpack*.c dataplane/types/object.c dataplane/types/zset*.c \

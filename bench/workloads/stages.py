@@ -29,7 +29,7 @@ RULES = [
     ("Lookup", r"keyspace/(key|access/prefetch|access/read)\.c|keyhash|xxhash|command_prefetch\.c"),
     ("Parsing", r"resp/(parse|short_command)|batch_parse"),
     ("Reply", r"resp/reply|outbuf\.c"),
-    ("Command", r"dataplane/(commands|types|keyspace)/.*\.c:|exec/(aggregate|handler)\.c|exec/effects/.*\.c:"),
+    ("Command", r"dataplane/(commands|types|keyspace)/.*\.c:|/(aggregate|handler)\.c|exec/effects/.*\.c:"),
     ("Dispatch", r"dataplane/exec/.*\.c:|dispatch/burst\.h|lcore/batch\.c|common/(users|bus)/"),
     ("Network", r"dataplane/(tcp|net)/.*\.c:|drivers/|dpdk/|:rte_|:common_ring"),
     ("Loop", r"dataplane/(lcore|session|bus)/.*\.c:|controlplane/|common/mail/"),

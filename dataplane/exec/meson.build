@@ -1,41 +1,48 @@
-# The subdirectories depend on each other: they are one library and one layer.
-inc_exec = include_directories('.', 'blocking', 'dispatch', 'effects', 'gate', 'jobs', 'statistics')
-
-exec_sources = files(
-  'aggregate.c', 'aggregate_event.c', 'entry_copy.c', 'exec_setup.c', 'command_errors.c', 'field_expiry.c', 'handler.c', 'text_reply.c',
-  'blocking/block_any.c', 'blocking/blocking.c', 'blocking/blocking_deadline.c', 'blocking/blocking_ready.c',
-  'blocking/blocking_serve.c',
-  'dispatch/acl_log.c', 'dispatch/admit.c', 'dispatch/command_prefetch.c', 'dispatch/burst.c', 'dispatch/dispatch.c',
-  'dispatch/apply_batch.c', 'dispatch/apply_readers.c', 'dispatch/apply_run.c',
-  'dispatch/acl_recheck.c', 'dispatch/hot_read.c', 'dispatch/keys.c', 'dispatch/lookup.c', 'dispatch/permit.c', 'dispatch/redirect.c',
-  'dispatch/primary_redirect.c', 'dispatch/slot_pause.c', 'dispatch/transaction_run.c',
-  'effects/keep.c', 'effects/notify.c', 'effects/propagate.c', 'effects/call_tracking.c', 'effects/deferred_messages.c',
-  'gate/gate_admit.c', 'gate/gate_settle.c', 'dispatch/gate_burst.c', 'dispatch/gate_loop.c', 'gate/gate_commit.c', 'gate/gate_expiry.c', 'gate/gate_messages.c',
-  'gate/gate_policy.c', 'gate/gate_release.c',
-  'jobs/admin_ask.c', 'jobs/call_gather.c', 'jobs/each_lcore.c', 'jobs/fiber.c', 'jobs/job.c', 'jobs/slot_drop.c',
-  'jobs/work.c', 'jobs/work_claim.c', 'jobs/work_start.c',
-  'statistics/account.c', 'statistics/hotkeys.c', 'statistics/key_costs.c', 'statistics/key_sketch.c',
-  'statistics/latency.c', 'statistics/latency_events.c', 'statistics/monitor_line.c', 'statistics/redact.c',
-  'statistics/slot_stats.c', 'statistics/slowlog.c', 'statistics/stats.c')
-exec_lib = static_library('exec', exec_sources,
-  include_directories: inc_exec,
-  dependencies: repl_primary_dep)
+# From the lowest layer to the highest: each is compiled with its own include path and those before it.
+exec_layers = {
+  'call': files('call/command_errors.c', 'call/fiber.c', 'call/handler.c', 'call/keys.c', 'call/lookup.c', 'call/text_reply.c'),
+  'statistics': files('statistics/account.c', 'statistics/hotkeys.c', 'statistics/key_costs.c', 'statistics/key_sketch.c',
+    'statistics/latency.c', 'statistics/latency_events.c', 'statistics/monitor_line.c', 'statistics/redact.c',
+    'statistics/slot_stats.c', 'statistics/slowlog.c', 'statistics/stats.c'),
+  'gate': files('gate/gate_admit.c', 'gate/gate_commit.c', 'gate/gate_expiry.c', 'gate/gate_messages.c', 'gate/gate_policy.c',
+    'gate/gate_release.c', 'gate/gate_settle.c'),
+  'effects': files('effects/call_tracking.c', 'effects/deferred_messages.c', 'effects/keep.c', 'effects/notify.c',
+    'effects/propagate.c'),
+  'jobs': files('jobs/call_gather.c', 'jobs/each_lcore.c', 'jobs/job.c', 'jobs/slot_drop.c'),
+  'values': files('values/aggregate.c', 'values/aggregate_event.c', 'values/entry_copy.c', 'values/field_expiry.c'),
+  'admit': files('admit/acl_log.c', 'admit/admit.c', 'admit/apply_readers.c', 'admit/permit.c', 'admit/primary_redirect.c',
+    'admit/redirect.c', 'admit/slot_pause.c'),
+  'blocking': files('blocking/block_any.c', 'blocking/blocking.c', 'blocking/blocking_deadline.c', 'blocking/blocking_ready.c',
+    'blocking/blocking_serve.c'),
+  'work': files('work/work.c', 'work/work_claim.c', 'work/work_start.c'),
+  'admin': files('admin/acl_recheck.c', 'admin/admin_ask.c'),
+  'dispatch': files('dispatch/burst.c', 'dispatch/command_prefetch.c', 'dispatch/dispatch.c', 'dispatch/gate_burst.c',
+    'dispatch/gate_loop.c', 'dispatch/hot_read.c', 'dispatch/transaction_run.c'),
+  'apply': files('apply/apply_batch.c', 'apply/apply_run.c'),
+}
+inc_exec = []
+exec_libs = []
+foreach layer, sources : exec_layers
+  inc_exec += include_directories(layer)
+  exec_libs += static_library('exec_' + layer, sources,
+    include_directories: inc_exec, implicit_include_directories: false, dependencies: repl_primary_dep)
+endforeach
+inc_exec += include_directories('.')
+exec_libs += static_library('exec', 'exec_setup.c', include_directories: inc_exec, dependencies: repl_primary_dep)
 
 exec_dep = declare_dependency(
   include_directories: inc_exec,
-  link_with: exec_lib,
+  link_with: exec_libs,
   dependencies: repl_primary_dep)
 
-foreach name : ['aggregate', 'failed_allocation']
-  node_tests += {'exec/' + name: files(name + '_test.c')}
-endforeach
-foreach name : ['blocking/blocking', 'dispatch/burst', 'dispatch/burst_random', 'dispatch/dispatch', 'dispatch/maxmemory',
-                'dispatch/redirect', 'effects/notify', 'effects/propagate', 'effects/propagate_order', 'gate/gate', 'gate/gate_effects',
-                'gate/gate_limits', 'gate/gate_policy', 'jobs/disconnect', 'jobs/job', 'jobs/large',
-                'jobs/work', 'statistics/key_sketch', 'statistics/monitor', 'statistics/stats']
+node_tests += {'exec/failed_allocation': files('failed_allocation_test.c')}
+foreach name : ['admit/maxmemory', 'admit/redirect', 'blocking/blocking', 'dispatch/burst', 'dispatch/burst_random',
+                'dispatch/dispatch', 'effects/notify', 'effects/propagate', 'effects/propagate_order', 'gate/gate',
+                'gate/gate_effects', 'gate/gate_limits', 'gate/gate_policy', 'jobs/job', 'statistics/key_sketch',
+                'statistics/monitor', 'statistics/stats', 'values/aggregate', 'work/disconnect', 'work/large', 'work/work']
   node_tests += {name: files(name + '_test.c')}
 endforeach
-foreach name : ['blocking/blocking_race', 'dispatch/hot_read', 'gate/gate_race', 'jobs/work_race', 'statistics/hotkeys',
-                'statistics/latency', 'statistics/slowlog']
+foreach name : ['blocking/blocking_race', 'dispatch/hot_read', 'gate/gate_race', 'statistics/hotkeys', 'statistics/latency',
+                'statistics/slowlog', 'work/work_race']
   node_race_tests += {name: files(name + '_test.c')}
 endforeach

@@ -1,6 +1,6 @@
 /* One run of a script or function, from EVAL or FCALL to the reply.
  *
- * A script's first run is time-sliced, under a claim on the whole keyspace (exec/jobs/work.h). If
+ * A script's first run is time-sliced, under a claim on the whole keyspace (exec/work/work.h). If
  * it stayed within the slots of its declared keys, later runs start immediately, on a fiber, under
  * the locks of those slots. If such a run takes long, its locks are converted to a claim, and it
  * continues in time slices. The claim covers the declared keys, or their slots if the script is

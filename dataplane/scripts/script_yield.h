@@ -1,5 +1,5 @@
 /* Makes a long script yield to other clients. A run that started under locks continues in time
- * slices under a claim (exec/jobs/work.h). The yield points are Lua's count hook and script_pace().
+ * slices under a claim (exec/work/work.h). The yield points are Lua's count hook and script_pace().
  *
  * In this directory, "yield" means that the fiber gives up the lcore. It is unrelated to Lua
  * coroutines, and invisible to the script.

@@ -85,7 +85,7 @@ struct node {
     struct repl_log *repl_log;            /* replication/log/repl_log.h */
     struct persistence_node *persistence; /* persistence/persistence_worker.h */
     struct replicas_node *replicas;       /* replication/primary/replicas_worker.h */
-    struct exec_node *exec;               /* exec/exec_worker.h */
+    struct exec_node *exec;               /* exec/call/exec_worker.h */
     struct script_store *scripts;         /* scripts/script_store.h */
     _Atomic(uint32_t) exports;            /* slot migrations that read the replication log */
     _Atomic(uint32_t) slot_drops[SLOTS];  /* unfinished orders: exec/jobs/slot_drop.h */
@@ -107,7 +107,7 @@ enum write_limits {
     WRITES_UNWRITTEN = 4, /* the append-only file cannot be written: persistence/aof_rewrite.h */
     WRITES_BEHIND = 8,    /* it is far behind */
     WRITES_NO_MEMORY = 16, /* the kernel refuses more memory: lcore/low_memory.h */
-    WRITES_SLOTS_PAUSED = 32, /* only those to paused_slots: exec/dispatch/slot_pause.h */
+    WRITES_SLOTS_PAUSED = 32, /* only those to paused_slots: exec/admit/slot_pause.h */
 };
 
 struct worker {
@@ -142,7 +142,7 @@ struct worker {
     struct repl_feed *repl;                 /* replication/log/repl_feed.h */
     struct persistence_worker *persistence; /* persistence/persistence_worker.h */
     struct replicas_worker *replicas;       /* replication/primary/replicas_worker.h */
-    struct exec_worker *exec;               /* exec/exec_worker.h */
+    struct exec_worker *exec;               /* exec/call/exec_worker.h */
     struct keys_worker *keys;               /* commands/keys/keys_worker.h */
     struct server_worker *server;           /* commands/server/server_worker.h */
     struct script_log *script_log;          /* commands/scripts/script_log.h */
@@ -169,7 +169,7 @@ struct worker {
                                           void *user);
     struct export *exports;             /* migration/export/export.h; NULL: none */
     struct slot_drop *drops, *last_drop; /* exec/jobs/slot_drop.h; NULL: none */
-    uint64_t paused_slots[SLOTS / 64];  /* exec/dispatch/slot_pause.h */
+    uint64_t paused_slots[SLOTS / 64];  /* exec/admit/slot_pause.h */
     uint64_t sealed_slots[SLOTS / 64];  /* the same */
 };
 

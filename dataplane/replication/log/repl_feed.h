@@ -6,7 +6,7 @@
  * or what the handler says instead. Several commands of one record, among them those of EXEC and
  * keys that expired on the way, stand in MULTI and EXEC.
  *
- * A script, or a command that runs in time slices (exec/jobs/work.h), has a *late* unit, which is
+ * A script, or a command that runs in time slices (exec/work/work.h), has a *late* unit, which is
  * placed at its end: its locks or its claim hide its changes until then.
  *
  * Order. A unit joins the lcore's open bundle unless it could depend on a newer one. Otherwise the

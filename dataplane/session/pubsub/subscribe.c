@@ -207,8 +207,8 @@ static bool is_wanted(const struct worker *w, const struct publication *pub)
 {
     const struct pubsub *p = w->pubsub;
     enum channel_kind kind = pub->sharded ? CHANNEL_SHARD : CHANNEL_NAME;
-    const struct topic *t =
-        LIST_FIRST(&p->new[kind]) ? topic_find(p, kind, key_hash(pub->channel), pub->channel) : NULL;
+    bool any = !LIST_EMPTY(&p->new[kind]);
+    const struct topic *t = any ? topic_find(p, kind, key_hash(pub->channel), pub->channel) : NULL;
     if (t && LIST_FIRST(&t->list)->is_new) /* a topic's newest subscription is its first */
         return true;
     size_t steps = WANTED_STEPS;
