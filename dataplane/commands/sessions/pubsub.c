@@ -111,6 +111,12 @@ struct publishing {
     bool may_park;
 };
 
+/* A time-sliced SPUBLISH has parked its client already, and its job ends that wait. */
+static bool may_park(const struct call *c)
+{
+    return call_may_block(c) && !call_is_time_sliced(c);
+}
+
 static void publishing_free(struct job *j)
 {
     struct publishing *p = container_from(j, struct publishing, job);
@@ -141,7 +147,7 @@ static void publish_slowly(struct call *c, const struct publication *pub, const 
     p->audience = *a;
     p->channels = c->worker->node->channels;
     p->hold = channels_hold(p->channels);
-    p->may_park = call_may_block(c);
+    p->may_park = may_park(c);
     p->job.step = publishing_step;
     p->job.free = publishing_free;
     if (!job_start(c, &p->job))
@@ -188,7 +194,7 @@ static void publish_as(struct call *c, bool sharded)
     publish_to_cluster(c->worker, &pub);
     if (likely_false(!audience_go_on(&a, &pub)))
         publish_slowly(c, &pub, &a);
-    else if (!publish(c->session, &pub, &a, call_may_block(c)))
+    else if (!publish(c->session, &pub, &a, may_park(c)))
         reply_i64(c->reply, (int64_t)a.receivers);
 }
 

@@ -182,6 +182,25 @@ static void what_is_on_its_way_is_bounded(void **state)
     free(text);
 }
 
+/* SPUBLISH has a key, so a long message makes it time-sliced. These fill the receiving lcore. */
+static void a_long_sharded_message_is_answered(void **state)
+{
+    TEST_SEND(far, "SSUBSCRIBE x\r\n");
+    size_t len = 4 * 1024 * 1024;
+    char *text = malloc(len + 64);
+    int head = sprintf(text, "*3\r\n$8\r\nSPUBLISH\r\n$1\r\nx\r\n$%zu\r\n", len);
+    memset(text + head, 'm', len);
+    memcpy(text + head + len, "\r\n", 2);
+    for (int i = 0; i < 7; i++)
+        test_stream_push(b->stream, text, (size_t)head + len + 2);
+    while (test_lcore_run(node, 0) && !test_worker(node, 0)->backlog.full)
+        continue;
+    assert_true(test_worker(node, 0)->backlog.full);
+    test_node_run(node);
+    assert_string_equal(test_replies(b, NULL), ":1\r\n:1\r\n:1\r\n:1\r\n:1\r\n:1\r\n:1\r\n");
+    free(text);
+}
+
 static void subscribers_that_end_are_forgotten(void **state)
 {
     for (int i = 0; i < 100; i++) {
@@ -656,6 +675,7 @@ int main(void)
         WITH_NODE(muted_clients_get_messages),
         WITH_NODE(slow_subscribers_are_cut),
         WITH_NODE(what_is_on_its_way_is_bounded),
+        WITH_NODE(a_long_sharded_message_is_answered),
         WITH_NODE(subscribers_that_end_are_forgotten),
         WITH_NODE(crowds_are_served_in_pieces),
         WITH_NODE(crowds_may_change_meanwhile),
