@@ -42,7 +42,7 @@ static void wait_for_target(unsigned count)
 /* Waits in real time for the RCU grace period that follows the deletion. */
 static void wait_for_reply(const char *want)
 {
-    char got[64] = "";
+    char got[128] = "";
     for (unsigned i = 0; got[0] == '\0' && i < 100000; i++) {
         usleep(100);
         test_node_advance(node, 1);
@@ -279,11 +279,40 @@ static void test_refused_with_synchronous_replication(void **state)
     confirmation_end(view, ":1\r\n");
 }
 
+/* Sends MIGRATE with 2,000 missing keys of one slot, and then the given key. */
+static void migrate_many(const char *last, const char *want)
+{
+    static char request[32768];
+    int len = sprintf(request, "MIGRATE 10.0.0.2 7001 \"\" 0 1000 KEYS");
+    for (int i = 0; i < 2000; i++)
+        len += sprintf(request + len, " {a}%d", i);
+    len += sprintf(request + len, " %s\r\n", last);
+    test_stream_push(client->stream, request, (size_t)len);
+    wait_for_reply(want);
+}
+
+/* Other commands with so many arguments are time-sliced, and their last keys are checked later. */
+static void test_many_keys(void **state)
+{
+    struct cluster_shared shared = {};
+    migrate_many("b", "+NOKEY\r\n");
+    struct cluster_view *view = cluster_begin(&shared);
+    migrate_many("a", "+NOKEY\r\n");
+    migrate_many("b", "-CROSSSLOT Keys in request don't hash to the same slot\r\n");
+    test_node_shared(node)->cluster = NULL;
+    free(view);
+    SAYS("ACL SETUSER u on nopass +@all ~{a}*\r\nAUTH u x", OK OK);
+    migrate_many("{a}x", "+NOKEY\r\n");
+    migrate_many("b", "-NOPERM this user has no permissions to access one of the keys used as "
+                      "arguments\r\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_waiting_clients_get_ask),
         TEST(test_a_script_has_the_key),
+        TEST(test_many_keys),
         TEST(test_commands_past_the_redirect_check),
         TEST(test_confirmed_keys_are_deleted),
         TEST(test_target_without_confirmation),

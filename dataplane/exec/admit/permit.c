@@ -174,7 +174,7 @@ static enum permit check_rules(struct call *c, const struct rules *rules, uint32
     if (allows_key_list_fast(c, &rules->fast))
         return PERMIT_GIVEN;
     if (likely_true(c->argc <= WORK_ARGS_MAX || c->command->keys[0].begin == 0 ||
-                    c->command->flags & CMD_ONE_KEY))
+                    c->command->flags & (CMD_ONE_KEY | CMD_PARKS)))
         return rules_permit(rules, c->command, c->argv, c->argc, at);
     if (c->paced)
         return check_time_sliced(c, rules, at);

@@ -64,12 +64,11 @@ static void each_of_command(struct route *r, const struct command *command,
         look(r, argv[at[i]], NULL);
 }
 
-/* On a fiber. */
-static void each_of_paced(struct route *r, const struct queued_command *q, route_key_fn look)
+/* All keys: on a fiber, or for a command that never gets one. */
+static void each_of_paced(struct route *r, struct call queued, route_key_fn look)
 {
-    struct call queued = call_within(r->call, q->command, q->argv, q->argc, q->database);
     struct key room[COMMAND_KEYS_INLINE], *allocated = NULL;
-    if (q->command->keys[0].begin != 0)
+    if (queued.command->keys[0].begin != 0)
         command_keys_find(&queued, room, &allocated);
     for (uint32_t i = 0; i < queued.key_count; i++) {
         look(r, queued.keys[i].name, &queued.keys[i]);
@@ -87,7 +86,7 @@ static void each_of_transaction(struct route *r, route_key_fn look)
         struct call queued = call_within(r->call, q->command, q->argv, q->argc, q->database);
         command_begin(r, &queued);
         if (r->call->paced)
-            each_of_paced(r, q, look);
+            each_of_paced(r, queued, look);
         else
             each_of_command(r, q->command, q->argv, q->argc, look);
     }
@@ -121,6 +120,8 @@ static void route_each(struct route *r, route_key_fn look)
             look(r, c->keys[i].name, &c->keys[i]);
             call_pace(c, 1);
         }
+    } else if (c->command->flags & CMD_PARKS) {
+        each_of_paced(r, call_within(c, c->command, c->argv, c->argc, c->database), look);
     } else {
         each_of_command(r, c->command, c->argv, c->argc, look);
     }

@@ -242,9 +242,11 @@ static uint32_t args_unsliced_max(const struct command *command)
     return (command->flags & changes) == changes ? WORK_CHANGES_MAX : WORK_ARGS_MAX;
 }
 
+/* MIGRATE (CMD_PARKS) parks its client and claims its keys by itself. */
 static inline bool has_many_args(const struct call *c)
 {
-    return c->argc > args_unsliced_max(c->command) && c->command->keys[0].begin != 0;
+    return c->argc > args_unsliced_max(c->command) && c->command->keys[0].begin != 0 &&
+           !(c->command->flags & CMD_PARKS);
 }
 
 void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
