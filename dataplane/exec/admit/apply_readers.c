@@ -50,8 +50,7 @@ bool apply_holds_call(const struct call *c)
     if ((partitions_needed(c) & apply_pending(w)) == 0)
         return false;
     if (!e->apply_holding)
-        atomic_fetch_or_explicit(&e->apply->holding, UINT64_C(1) << w->id,
-                                 memory_order_relaxed);
+        atomic_fetch_or_explicit(&e->apply->holding, UINT64_C(1) << w->id, memory_order_relaxed);
     e->apply_holding = e->apply_held_now = true;
     return true;
 }

@@ -28,8 +28,8 @@ bool redirect_admit(struct call *c, char text[REDIRECT_TEXT_SIZE], bool *waits);
 /* Finds the hash slot of a command or transaction that has passed. Returns false if it has no
  * keys. */
 bool redirect_find_slot(struct call *c, uint16_t *slot);
-/* Like redirect_check(), for a command that has waited for its keys since it was let in: a slot that moves keeps
- * it until it has gone. */
+/* Like redirect_check(), for a command that has waited for its keys since it was let in: a slot
+ * that moves keeps it until it has gone. */
 bool redirect_check_waiting(struct call *c, char text[REDIRECT_TEXT_SIZE]);
 /* The same for a read of all keys of a hash slot. While the slot migrates, no node has them all:
  * the error is TRYAGAIN. Cluster mode only. */

@@ -35,8 +35,7 @@ void command_unknown_text(const struct call *c, char text[COMMAND_UNKNOWN_SIZE])
         used += (size_t)snprintf(args + used, sizeof(args) - used, "'%.*s' ",
                                  text_length(c->argv[i], ERROR_ARGS_MAX - used),
                                  (const char *)c->argv[i].data);
-    snprintf(text, COMMAND_UNKNOWN_SIZE,
-             "ERR unknown command '%.*s', with args beginning with: %s",
+    snprintf(text, COMMAND_UNKNOWN_SIZE, "ERR unknown command '%.*s', with args beginning with: %s",
              text_length(c->argv[0], ERROR_ARGS_MAX), (const char *)c->argv[0].data, args);
 }
 

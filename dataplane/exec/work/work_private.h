@@ -15,13 +15,13 @@ struct work {
     struct claim *claim; /* NULL: the command needs none */
     bool whole;          /* the claim covers the whole keyspace */
     bool keys_found;
-    bool no_memory;            /* the claim could not be allocated */
-    bool needs_whole;          /* the call was deferred with CALL_NEEDS_WHOLE */
-    uint32_t swaps;            /* ks_swaps() when the claim was made */
-    bool cancelled;            /* the client is gone, but the grant mail is still in flight */
-    bool restarting;           /* is in the job list, waiting for its second claim */
-    bool restarted;            /* its claim is not the one from its admission */
-    bool waiting;              /* is in worker->exec->waiting */
+    bool no_memory;   /* the claim could not be allocated */
+    bool needs_whole; /* the call was deferred with CALL_NEEDS_WHOLE */
+    uint32_t swaps;   /* ks_swaps() when the claim was made */
+    bool cancelled;   /* the client is gone, but the grant mail is still in flight */
+    bool restarting;  /* is in the job list, waiting for its second claim */
+    bool restarted;   /* its claim is not the one from its admission */
+    bool waiting;     /* is in worker->exec->waiting */
     LIST_ENTRY(work) waiting_link;
     struct admin_request *early_requests;
     bool handed; /* a blocked command that was handed over (blocking.h) */

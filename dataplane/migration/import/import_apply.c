@@ -267,8 +267,7 @@ void import_link_cron(struct import *job)
     if (!s || !import_is_sound(job))
         return;
     /* While a command waits, the silence is not the source's. */
-    uint64_t active_us =
-        s->flags & SESSION_PARKED ? w->now_us : session_active_us(s);
+    uint64_t active_us = s->flags & SESSION_PARKED ? w->now_us : session_active_us(s);
     if (active_us > job->heard_us)
         job->heard_us = active_us;
     if (w->now_us - job->heard_us > (uint64_t)w->config->repl_timeout_s * 1000000) {

@@ -296,8 +296,7 @@ static void query_read_direct(struct session *s)
 {
     struct session_input *in = s->input;
     size_t end = in->query_pos + resp_parser_bulk_end(&in->parser);
-    if (end <= in->query_len + INPUT_BURST_BYTES ||
-        s->flags & (SESSION_CLOSING | SESSION_PARKED))
+    if (end <= in->query_len + INPUT_BURST_BYTES || s->flags & (SESSION_CLOSING | SESSION_PARKED))
         return;
     /* Asking for more than the argument shows whether the socket is empty afterwards. */
     end += INPUT_BURST_BYTES;
