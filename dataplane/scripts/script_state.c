@@ -314,13 +314,6 @@ void script_state_follow(struct script_state *state, struct script_store *store)
     state->generation = generation;
 }
 
-static uint64_t sha_hash(const char *sha)
-{
-    uint64_t hash;
-    memcpy(&hash, sha, sizeof(hash));
-    return hash * UINT64_C(0x9e3779b97f4a7c15) >> 16;
-}
-
 /* Compares by words, because the compiler calls memcmp() for this length. */
 static bool sha_equal(const char *a, const char *b)
 {
@@ -337,7 +330,7 @@ static bool sha_equal(const char *a, const char *b)
 
 struct compiled_script *script_compiled(const struct script_state *state, const char *sha)
 {
-    for (struct chain_node *n = chain_first(&state->compiled, sha_hash(sha)); n;
+    for (struct chain_node *n = chain_first(&state->compiled, script_sha_hash(sha)); n;
          n = chain_next(n)) {
         struct compiled_script *c = container_from(n, struct compiled_script, node);
         if (sha_equal(c->script->sha, sha))
@@ -388,7 +381,7 @@ struct compiled_script *script_compiled_add(struct script_state *state, struct s
     struct compiled_script *c = malloc(sizeof(*c));
     if (c) {
         *c = (struct compiled_script){.script = script, .function = function};
-        c->node.hash = sha_hash(script->sha);
+        c->node.hash = script_sha_hash(script->sha);
         if (chain_table_add(&state->compiled, &c->node))
             return c;
     }

@@ -108,17 +108,9 @@ void script_digest(struct slice text, char sha[SCRIPT_SHA_LEN + 1])
     script_digest_paced(text, sha, pace_nothing, NULL);
 }
 
-/* The digest is already well distributed, so its first characters suffice. */
-static uint64_t sha_hash(const char *sha)
-{
-    uint64_t hash;
-    memcpy(&hash, sha, sizeof(hash));
-    return hash * UINT64_C(0x9e3779b97f4a7c15) >> 16;
-}
-
 static struct script *find(const struct script_store *store, const char *sha)
 {
-    for (struct chain_node *n = chain_first(&store->table, sha_hash(sha)); n; n = chain_next(n)) {
+    for (struct chain_node *n = chain_first(&store->table, script_sha_hash(sha)); n; n = chain_next(n)) {
         struct script *script = container_from(n, struct script, node);
         if (memcmp(script->sha, sha, SCRIPT_SHA_LEN) == 0)
             return script;
@@ -160,7 +152,7 @@ struct script *script_new(struct slice text, const char sha[SCRIPT_SHA_LEN + 1],
     memcpy(script->sha, sha, SCRIPT_SHA_LEN + 1);
     memcpy(script->text, text.data, text.len);
     script->text[text.len] = '\0';
-    script->node.hash = sha_hash(sha);
+    script->node.hash = script_sha_hash(sha);
     return script;
 }
 

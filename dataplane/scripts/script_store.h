@@ -140,6 +140,14 @@ struct script_store_size script_store_size(const struct script_store *store);
 
 /* Converts a client-supplied digest to lower case. Returns false if its length is wrong. */
 bool script_sha_lower(struct slice sha, char lower[SCRIPT_SHA_LEN]);
+/* For tables: the digest is already well distributed, so its first characters suffice. */
+static inline uint64_t script_sha_hash(const char *sha)
+{
+    uint64_t hash;
+    memcpy(&hash, sha, sizeof(hash));
+    return hash * UINT64_C(0x9e3779b97f4a7c15) >> 16;
+}
+
 /* Writes the SHA-1 of text as 40 lower-case digits and a NUL. */
 void script_digest(struct slice text, char sha[SCRIPT_SHA_LEN + 1]);
 /* The same in chunks, calling pace(arg) between them. pace() may raise a Lua error: nothing needs

@@ -5,6 +5,7 @@
 #include "check.h"
 #include "client_memory.h"
 #include "families.h"
+#include "hash_slots.h"
 #include "object.h"
 #include "job.h"
 #include "numbers.h"
@@ -359,4 +360,16 @@ void cmd_keys(struct call *c)
     k->job.step = keys_step;
     k->job.free = keys_free;
     job_start(c, &k->job);
+}
+
+int scan_pattern_slot(struct slice pattern)
+{
+    size_t fixed = 0;
+    if (!pattern.data)
+        return -1;
+    while (fixed < pattern.len && !memchr("*?[\\", pattern.data[fixed], 4))
+        fixed++;
+    const uint8_t *open = memchr(pattern.data, '{', fixed);
+    const uint8_t *close = open ? memchr(open, '}', fixed - (size_t)(open - pattern.data)) : NULL;
+    return (close && close > open + 1) || fixed == pattern.len ? key_slot(pattern) : -1;
 }

@@ -25,3 +25,6 @@ struct scan_walk {
 
 /* Walks until COUNT keys are found, and replies with the cursor and the keys. */
 void scan_reply(struct call *c, const struct scan_options *options, struct scan_walk *walk);
+
+/* Returns the slot of all keys that match the pattern, or -1 if they can be in several. */
+int scan_pattern_slot(struct slice pattern);

@@ -6,6 +6,7 @@
 #include "keyhash.h"
 #include "numbers.h"
 #include "permit.h"
+#include "scan.h"
 #include "sort.h"
 #include "string_value.h"
 
@@ -71,23 +72,11 @@ static int option_words(const struct slice *argv, uint32_t argc, uint32_t at)
     return -1;
 }
 
-/* Returns true if every key that the pattern can name is in the slot of key. As in Redis, no glob
- * character may precede the end of the hash tag, although only '*' is special to SORT. */
-static bool pattern_is_in_slot_of(struct slice pattern, struct slice key)
-{
-    size_t fixed = 0;
-    while (fixed < pattern.len && !memchr("*?[\\", pattern.data[fixed], 4))
-        fixed++;
-    const uint8_t *open = memchr(pattern.data, '{', fixed);
-    const uint8_t *close = open ? memchr(open, '}', fixed - (size_t)(open - pattern.data)) : NULL;
-    bool has_tag = close && close > open + 1;
-    return (has_tag || fixed == pattern.len) && key_slot(pattern) == key_slot(key);
-}
-
 /* A pattern names keys that are not among the arguments. Returns true after an error reply. */
 static bool refuse_pattern(struct call *c, const char *option, struct slice pattern)
 {
-    if (c->worker->node->cluster && !pattern_is_in_slot_of(pattern, c->argv[1]))
+    /* As in Redis, it is read as a glob, although only '*' is special to SORT. */
+    if (c->worker->node->cluster && scan_pattern_slot(pattern) != key_slot(c->argv[1]))
         reply_errorf(c->reply, "ERR %s option of SORT denied in Cluster mode%s.", option,
                      compat(COMPAT_SORT_SLOT_ERROR)
                          ? " when keys formed by the pattern may be in different slots"

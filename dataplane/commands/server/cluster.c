@@ -5,6 +5,7 @@
 #include "admin_ask.h"
 #include "check.h"
 #include "cluster_cmd.h"
+#include "cluster_view.h"
 #include "families.h"
 #include "hash_slots.h"
 #include "import.h"
@@ -22,6 +23,15 @@ bool cluster_is_enabled(struct call *c)
         return true;
     reply_error(c->reply, "ERR This instance has cluster support disabled");
     return false;
+}
+
+bool cluster_serves_slot(const struct call *c, unsigned slot)
+{
+    if (!c->worker->node->cluster)
+        return true;
+    const struct cluster_view *view = cluster_view_get(c->worker->node->cluster);
+    unsigned us = view && !view->primary ? view->self_primary : CLUSTER_VIEW_SELF;
+    return view && us != CLUSTER_VIEW_NONE && (view->slots[slot] & CLUSTER_VIEW_OWNER) == us;
 }
 
 /* Subcommands whose last argument may be left out, and what Redis says to one argument too many. */

@@ -107,19 +107,6 @@ static bool options_parse(struct call *c, struct scan_options *options, int64_t 
     return true;
 }
 
-/* Returns the slot of all keys that match the pattern, or -1 if they can be in several. */
-static int pattern_slot(struct slice pattern)
-{
-    size_t fixed = 0;
-    if (!pattern.data)
-        return -1;
-    while (fixed < pattern.len && !memchr("*?[\\", pattern.data[fixed], 4))
-        fixed++;
-    const uint8_t *open = memchr(pattern.data, '{', fixed);
-    const uint8_t *close = open ? memchr(open, '}', fixed - (size_t)(open - pattern.data)) : NULL;
-    return (close && close > open + 1) || fixed == pattern.len ? key_slot(pattern) : -1;
-}
-
 /* Limits the walk to one slot. A new scan starts there, and a cursor elsewhere is at its end. */
 static void walk_limit(struct cluster_walk *w, uint16_t slot, bool starts)
 {
@@ -171,7 +158,7 @@ void cmd_clusterscan(struct call *c)
     }
     if (slot >= 0)
         walk_limit(&w, (uint16_t)slot, starts);
-    int matching = pattern_slot(options.pattern);
+    int matching = scan_pattern_slot(options.pattern);
     if (matching >= 0)
         walk_limit(&w, (uint16_t)matching, starts && slot < 0);
     if (starts) { /* any node can answer: the cursor leads to the owner of the first slot */

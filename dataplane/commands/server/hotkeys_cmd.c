@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "clock.h"
+#include "cluster_cmd.h"
 #include "cluster_view.h"
 #include "families.h"
 #include "handler.h"
@@ -12,16 +13,6 @@
 #include "users.h"
 
 #define ALREADY_ACTIVE "ERR hotkey tracking session already in progress"
-
-/* Returns true if this node or its primary has the slot, and always outside a cluster. */
-static bool slot_is_served(const struct call *c, unsigned slot)
-{
-    if (!c->worker->node->cluster)
-        return true;
-    const struct cluster_view *view = cluster_view_get(c->worker->node->cluster);
-    unsigned us = view && !view->primary ? view->self_primary : CLUSTER_VIEW_SELF;
-    return view && us != CLUSTER_VIEW_NONE && (view->slots[slot] & CLUSTER_VIEW_OWNER) == us;
-}
 
 /* ---- START ---- */
 
@@ -91,7 +82,7 @@ static bool parse_slots(struct parser *p)
     for (; count > 0; count--) {
         if (!parse_number(p, 0, SLOTS - 1, "ERR Invalid or out of range slot", &slot))
             return false;
-        if (!slot_is_served(p->call, slot)) {
+        if (!cluster_serves_slot(p->call, slot)) {
             reply_errorf(p->call->reply, "ERR slot %u not handled by this node", slot);
             return false;
         }
@@ -172,7 +163,7 @@ static void report_fill(struct call *c, const struct hotkeys_run *run, struct re
     /* After the keys, so that the totals include their weights. */
     report->summary = hotkeys_run_summary(c->worker, run);
     for (unsigned slot = 0; !o->has_slots && slot < SLOTS; slot++) {
-        o->slots[slot / 64] |= (uint64_t)slot_is_served(c, slot) << (slot % 64);
+        o->slots[slot / 64] |= (uint64_t)cluster_serves_slot(c, slot) << (slot % 64);
         if (slot % 64 == 0)
             call_pace(c, 1);
     }

@@ -106,13 +106,6 @@ static bool parse(struct call *c, struct slot_query *q)
 
 /* ---- result rows ---- */
 
-static bool is_served(const struct call *c, unsigned slot)
-{
-    const struct cluster_view *view = cluster_view_get(c->worker->node->cluster);
-    unsigned us = view && !view->primary ? view->self_primary : CLUSTER_VIEW_SELF;
-    return view && us != CLUSTER_VIEW_NONE && (view->slots[slot] & CLUSTER_VIEW_OWNER) == us;
-}
-
 static void row_fill(const struct call *c, const struct slot_query *q, unsigned slot,
                      struct slot_row *row)
 {
@@ -182,7 +175,7 @@ void cmd_cluster_slot_stats(struct call *c)
         return;
     }
     for (unsigned slot = q.first; slot <= q.last; slot++) {
-        if (is_served(c, slot))
+        if (cluster_serves_slot(c, slot))
             row_fill(c, &q, slot, &buffer[count++]);
         call_pace(c, cost);
     }

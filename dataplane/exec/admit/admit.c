@@ -609,12 +609,6 @@ static bool copy_is_stale(const struct worker *w)
            !w->config->replica_serve_stale_data;
 }
 
-static bool copy_lags(const struct worker *w)
-{
-    uint64_t max_lag_ms = (uint64_t)w->config->replica_max_lag_ms;
-    return max_lag_ms > 0 && repl_lag_ms(&w->node->repl, w->now_us) > max_lag_ms;
-}
-
 bool admit_is_stale(const struct call *c)
 {
     return likely_false(admit_applies(c->worker, ADMIT_CHECK_IS_REPLICA)) &&
@@ -623,7 +617,7 @@ bool admit_is_stale(const struct call *c)
 
 bool admit_copy_is_readable(const struct worker *w)
 {
-    return !copy_is_stale(w) && !copy_lags(w);
+    return !copy_is_stale(w) && !redirect_copy_lags(w);
 }
 
 /* The data is a copy, and may be an old one. */
@@ -639,7 +633,7 @@ static enum admit_result check_copy(struct call *c)
     if (admit_is_stale(c) && !bears_old_data(c))
         return refuse(c, "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set "
                          "to 'no'.");
-    if (copy_lags(c->worker) && effective_flags(c) & CMD_READONLY)
+    if (redirect_copy_lags(c->worker) && effective_flags(c) & CMD_READONLY)
         return refuse(c, "MASTERDOWN The data of this replica may be older than "
                          "'replica-max-lag-ms' allows.");
     if (apply_pending(c->worker) == 0 || !apply_holds_call(c))

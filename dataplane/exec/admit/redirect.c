@@ -244,13 +244,6 @@ static const char *route_refused(const struct route *r, bool down)
     return likely_false(down) ? refuse_when_down(r) : NULL;
 }
 
-/* What a replica has may be too old. */
-static bool is_fresh(const struct worker *w)
-{
-    int64_t max_ms = w->config->replica_max_lag_ms;
-    return likely_true(max_ms == 0) || repl_lag_ms(&w->node->repl, w->now_us) <= (uint64_t)max_ms;
-}
-
 static bool route_decide(const struct route *r, bool down, char text[REDIRECT_TEXT_SIZE])
 {
     const char *refused = route_refused(r, down);
@@ -268,7 +261,7 @@ static bool route_decide(const struct route *r, bool down, char text[REDIRECT_TE
     bool may_read = r->call->session->flags & SESSION_READONLY || r->sharded;
     if (may_read && !is_write(r->call) && !r->view->primary &&
         r->view->self_primary == (r->entry & CLUSTER_VIEW_OWNER) &&
-        (r->sharded || is_fresh(r->call->worker)))
+        (r->sharded || !redirect_copy_lags(r->call->worker)))
         return true;
     return point_to(r, "MOVED", cluster_view_owner(r->view, r->entry), text);
 }

@@ -17,6 +17,13 @@
 /* enum cluster_family of it: by that, clients are told where nodes are. */
 uint8_t client_family(const struct session *s);
 
+/* Returns true if a replica's data may be older than replica-max-lag-ms. */
+static inline bool redirect_copy_lags(const struct worker *w)
+{
+    uint64_t max_lag_ms = (uint64_t)w->config->replica_max_lag_ms;
+    return max_lag_ms > 0 && repl_lag_ms(&w->node->repl, w->now_us) > max_lag_ms;
+}
+
 /* False: another node must be asked, or nobody can be: text is the error reply. EXEC answers for
  * all commands of its transaction. Commands without keys, and nodes without a cluster, pass. One
  * whose key is just being moved passes with the verdict CALL_NEEDS_CLAIM: it must wait, and be

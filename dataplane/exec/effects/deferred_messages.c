@@ -1,6 +1,5 @@
 #include "deferred_messages.h"
 #include <stdlib.h>
-#include <string.h>
 #include "check.h"
 #include "gate.h"
 #include "reserve.h"
@@ -12,23 +11,17 @@ struct deferred_message {
     uint8_t bytes[];
 };
 
-static struct slice copied(uint8_t *to, struct slice from)
-{
-    if (from.len > 0)
-        memcpy(to, from.data, from.len);
-    return slice_from(to, from.len);
-}
-
 void deferred_messages_add(struct deferred_messages *h, const struct publication *pub, bool own)
 {
-    struct deferred_message *m = malloc(sizeof(*m) + pub->channel.len + pub->message.len);
-    bool lost = !m;
-    if (!m)
-        m = must_malloc(sizeof(*m) + pub->channel.len);
-    *m = (struct deferred_message){
-        .own = own || lost, .pub.sharded = pub->sharded, .pub.lost = lost};
-    m->pub.channel = copied(m->bytes, pub->channel);
-    m->pub.message = copied(m->bytes + pub->channel.len, lost ? slice_str("") : pub->message);
+    struct publication kept = *pub;
+    struct deferred_message *m = malloc(sizeof(*m) + kept.channel.len + kept.message.len);
+    kept.lost = !m;
+    if (!m) {
+        kept.message.len = 0;
+        m = must_malloc(sizeof(*m) + kept.channel.len);
+    }
+    *m = (struct deferred_message){.own = own || kept.lost};
+    publication_copy(&m->pub, m->bytes, &kept);
     if (h->last)
         h->last->next = m;
     else

@@ -57,13 +57,6 @@ static void message_arrived(struct mail *mail, void *receiver)
     g->messages_last = m;
 }
 
-static struct slice copied(uint8_t *to, struct slice from)
-{
-    if (from.len > 0)
-        memcpy(to, from.data, from.len);
-    return slice_from(to, from.len);
-}
-
 static void message_post(struct worker *w, const struct publication *pub, enum message_kind kind)
 {
     subscriptions_catch_up(w); /* as in publish_begin() */
@@ -73,13 +66,11 @@ static void message_post(struct worker *w, const struct publication *pub, enum m
         return;
     }
     *m = (struct held_message){.mail.run = message_arrived,
-                               .pub = {.sharded = pub->sharded, .lost = pub->lost},
                                .kind = kind,
                                .publisher = w->publisher,
                                .dependency = kind == MESSAGE_QUEUED ? 0 : repl_depends_on_unit(w),
                                .tenure = w->exec->gate->policy.tenure};
-    m->pub.channel = copied(m->bytes, pub->channel);
-    m->pub.message = copied(m->bytes + pub->channel.len, pub->message);
+    publication_copy(&m->pub, m->bytes, pub);
     atomic_fetch_add_explicit(&first_gate(w)->message_bytes, message_bytes(pub),
                               memory_order_relaxed);
     if (kind != MESSAGE_EVENT)

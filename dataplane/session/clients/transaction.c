@@ -126,11 +126,6 @@ bool transaction_unwatch_some(struct session *s, uint32_t budget)
     return false;
 }
 
-void transaction_unwatch(struct session *s)
-{
-    transaction_unwatch_some(s, UINT32_MAX);
-}
-
 void transactions_follow_databases(struct worker *w)
 {
     for (struct session *s = w->sessions->first; s; s = s->next)

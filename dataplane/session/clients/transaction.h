@@ -60,9 +60,7 @@ bool transaction_queue(struct session *s, const struct command *cmd, uint32_t co
                        const struct slice *argv, uint32_t argc);
 /* WATCH of one key; outside of any lock. */
 void transaction_watch(struct session *s, const struct key *key);
-/* UNWATCH; also while its slots are held. */
-void transaction_unwatch(struct session *s);
-/* The same for at most budget keys. False: none is left. */
+/* UNWATCH for at most budget keys; also while their slots are held. False: none is left. */
 bool transaction_unwatch_some(struct session *s, uint32_t budget);
 /* Databases lie elsewhere: the lcore's clients watch the keys that have these names now. */
 void transactions_follow_databases(struct worker *w);

@@ -27,25 +27,32 @@ struct publish_mail {
     uint8_t bytes[];
 };
 
+void publication_copy(struct publication *to, uint8_t *bytes, const struct publication *from)
+{
+    *to = (struct publication){.channel = slice_from(bytes, from->channel.len),
+                               .message = slice_from(bytes + from->channel.len, from->message.len),
+                               .sharded = from->sharded,
+                               .lost = from->lost};
+    if (from->channel.len > 0)
+        memcpy(bytes, from->channel.data, from->channel.len);
+    if (from->message.len > 0)
+        memcpy(bytes + from->channel.len, from->message.data, from->message.len);
+}
+
 static struct publish_mail *mail_new(struct worker *from, struct worker *to,
                                      const struct publication *pub)
 {
-    struct slice channel = pub->channel, message = pub->message;
-    struct publish_mail *m = malloc(sizeof(*m) + channel.len + message.len);
-    bool lost = pub->lost || !m;
+    struct publication kept = *pub;
+    struct publish_mail *m = malloc(sizeof(*m) + kept.channel.len + kept.message.len);
     if (!m) {
-        message.len = 0;
-        m = must_malloc(sizeof(*m) + channel.len);
+        kept.lost = true;
+        kept.message.len = 0;
+        m = must_malloc(sizeof(*m) + kept.channel.len);
     }
-    *m = (struct publish_mail){.to = to, .from = from, .len = channel.len + message.len};
-    m->delivery.pub.lost = lost;
-    memcpy(m->bytes, channel.data, channel.len);
-    memcpy(m->bytes + channel.len, message.data, message.len);
-    m->delivery.pub.sharded = pub->sharded;
+    *m = (struct publish_mail){.to = to, .from = from, .len = kept.channel.len + kept.message.len};
+    publication_copy(&m->delivery.pub, m->bytes, &kept);
     m->delivery.pub.origin = pub->origin;
     m->delivery.pub.sequence = pub->sequence;
-    m->delivery.pub.channel = slice_from(m->bytes, channel.len);
-    m->delivery.pub.message = slice_from(m->bytes + channel.len, message.len);
     return m;
 }
 

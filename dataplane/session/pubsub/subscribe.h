@@ -67,6 +67,9 @@ struct publication {
     size_t rendered_len[2];
 };
 
+/* Copies the channel and the message of `from` to bytes, and makes `to` refer to the copy. */
+void publication_copy(struct publication *to, uint8_t *bytes, const struct publication *from);
+
 /* Who is to get a message: found in pieces, for patterns may be many, and slow to compare. */
 struct audience {
     uint64_t receivers; /* those of matching patterns counted once per pattern */
