@@ -110,7 +110,8 @@ void script_digest(struct slice text, char sha[SCRIPT_SHA_LEN + 1])
 
 static struct script *find(const struct script_store *store, const char *sha)
 {
-    for (struct chain_node *n = chain_first(&store->table, script_sha_hash(sha)); n; n = chain_next(n)) {
+    for (struct chain_node *n = chain_first(&store->table, script_sha_hash(sha)); n;
+         n = chain_next(n)) {
         struct script *script = container_from(n, struct script, node);
         if (memcmp(script->sha, sha, SCRIPT_SHA_LEN) == 0)
             return script;

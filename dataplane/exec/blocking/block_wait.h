@@ -72,7 +72,7 @@ struct blocking {
     /* Handed over to this lcore, with the claim: run as soon as it holds no lock. */
     struct block_wait *granted, **granted_end;
     bool under_claim;              /* another one has been entered */
-    LIST_HEAD(, block_wait) waits; /* of this lcore's clients … */
+    LIST_HEAD(block_wait_list, block_wait) waits; /* of this lcore's clients … */
     _Atomic(uint32_t) count;       /* … w: the lcore, r: any, relaxed */
     struct block_wait **heap;      /* by deadline, the earliest first */
     uint32_t heap_count, heap_size;

@@ -66,7 +66,7 @@ struct exec_worker {
     struct slowlog *slowlog;                      /* shared by the node */
     struct latency *latency;                      /* shared by the node */
     struct acl_log *acl_log;                      /* shared by the node */
-    LIST_HEAD(, work) waiting;                    /* work.h: commands that wait for a claim */
+    LIST_HEAD(work_list, work) waiting;           /* work.h: commands that wait for a claim */
     struct deferred_messages *deferred;           /* of the running script; NULL: none */
     struct slot_stats *slot_stats;                /* slot_stats.h; NULL: disabled */
     _Atomic(struct slot_stats *) slot_stats_kept; /* w: the lcore, r: any */

@@ -16,7 +16,7 @@
 struct topic {
     struct chain_node node; /* in pubsub->topics[kind] */
     LIST_ENTRY(topic) link; /* all of the kind: patterns are walked */
-    LIST_HEAD(, subscription) list;
+    LIST_HEAD(subscription_list, subscription) list;
     struct slice name; /* behind the struct */
 };
 
@@ -35,9 +35,9 @@ struct subscription {
 struct pubsub {
     struct worker *worker;
     struct chain_table topics[CHANNEL_KINDS];
-    LIST_HEAD(, topic) all[CHANNEL_KINDS];
+    LIST_HEAD(topic_list, topic) all[CHANNEL_KINDS];
     struct chain_table subscriptions;
-    LIST_HEAD(, subscription) new[CHANNEL_KINDS]; /* those that have not caught up */
+    struct subscription_list new[CHANNEL_KINDS]; /* those that have not caught up */
     uint64_t postponed_us;                        /* for their catch_up_run() */
     /* The last client that subscriptions_must_stay() has released, and since when it had waited. */
     struct {
@@ -50,7 +50,7 @@ struct pubsub {
 
 /* Hangs off a session that has subscriptions. */
 struct subscriptions {
-    LIST_HEAD(, subscription) list[CHANNEL_KINDS];
+    struct subscription_list list[CHANNEL_KINDS];
     uint32_t count[CHANNEL_KINDS];
     /* While a command is postponed: the delivery that it waits for (0: none), and the horizon of
      * the client's input. */

@@ -12,7 +12,7 @@
 /* A prefix in an lcore's list. */
 struct prefix {
     LIST_ENTRY(prefix) link;
-    LIST_HEAD(, prefix_client) clients;
+    LIST_HEAD(prefix_client_list, prefix_client) clients;
     size_t len;
     uint8_t name[];
 };

@@ -12,7 +12,7 @@ struct prefix_client;
  * an invalidation of all keys. */
 struct reads {
     struct tracker *client; /* NULL: dropped */
-    LIST_HEAD(, interest) interests;
+    LIST_HEAD(interest_list, interest) interests;
     struct reads *next; /* in tracking->dropped */
 };
 
@@ -39,7 +39,7 @@ struct tracker {
 /* A key that clients of this lcore may have cached. */
 struct tracked_key {
     struct chain_node node; /* by the key's hash */
-    LIST_HEAD(, interest) interests;
+    struct interest_list interests;
     uint16_t slot;
     uint32_t era; /* tracking->era at the last ks_track() for this key */
     size_t len;
@@ -71,8 +71,8 @@ struct invalidations {
 struct tracking {
     struct worker *worker;
     struct chain_table clients, keys, interests;
-    LIST_HEAD(, tracker) all;
-    LIST_HEAD(, prefix) prefixes;
+    LIST_HEAD(tracker_list, tracker) all;
+    LIST_HEAD(tracked_prefix_list, prefix) prefixes;
     struct reads *dropped; /* to be freed */
     /* Incremented when all keys are invalidated. After an overflow, the keyspace may have consumed
      * the registration of any key in the table without a mail that names it. */
