@@ -9,11 +9,17 @@
 
 enum info_set { INFO_DEFAULT = 1, INFO_ALL = 2 };
 
+/* Not a field of CLIENT INFO, because some client libraries reject unknown fields there. */
+static void info_connection(const struct worker *w, struct text *t)
+{
+    text_printf(t, "connection_lcore:%u\r\n", (unsigned)w->id);
+}
+
 static const struct info_section {
     const char *name, *title;
     void (*write)(const struct worker *w, struct text *t);
     bool (*write_some)(const struct worker *w, struct text *t, struct info_place *at);
-    unsigned sets; /* enum info_set */
+    unsigned sets; /* enum info_set; 0: returned only if it is named */
 } sections[] = {
     {"server", "Server", info_server, NULL, INFO_DEFAULT | INFO_ALL},
     {"clients", "Clients", info_clients, NULL, INFO_DEFAULT | INFO_ALL},
@@ -29,6 +35,7 @@ static const struct info_section {
     {"cluster", "Cluster", info_cluster, NULL, INFO_DEFAULT | INFO_ALL},
     {"keyspace", "Keyspace", info_keyspace, NULL, INFO_DEFAULT | INFO_ALL},
     {"slotwire", "Slotwire", NULL, info_slotwire, INFO_DEFAULT | INFO_ALL},
+    {"connection", "Connection", info_connection, NULL, 0},
 };
 
 struct info_job {
@@ -46,7 +53,8 @@ static bool section_wanted(const struct call *c, const struct info_section *s)
         return s->sets & INFO_DEFAULT;
     for (uint32_t i = 1; i < c->argc; i++) {
         struct slice word = c->argv[i];
-        if (slice_equal_word(word, s->name) || slice_equal_word(word, "everything") ||
+        if (slice_equal_word(word, s->name) ||
+            (slice_equal_word(word, "everything") && s->sets != 0) ||
             (slice_equal_word(word, "default") && (s->sets & INFO_DEFAULT)) ||
             (slice_equal_word(word, "all") && (s->sets & INFO_ALL)))
             return true;
@@ -94,7 +102,7 @@ void info_write_everything(struct node *node, uint64_t now_us, struct text *t)
                             .exec = node->workers[0]->exec};
     struct info_job i = {.job.worker = &reader, .text = *t, .has_stats = true};
     for (unsigned s = 0; s < count_of(sections); s++) {
-        while (!section_write(&i, &sections[s]))
+        while (sections[s].sets != 0 && !section_write(&i, &sections[s]))
             continue;
         i.begun = false;
         info_place_free(&i.at);

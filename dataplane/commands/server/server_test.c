@@ -193,6 +193,8 @@ static void test_info_sections(void **state)
     assert_non_null(strstr(more, "# Commandstats"));
     assert_non_null(strstr(more, "# Slotwire\r\nlcores:2\r\n"));
     assert_non_null(strstr(ask("INFO everything\r\n"), "# Slotwire\r\nlcores:2\r\n"));
+    assert_null(strstr(ask("INFO default all everything\r\n"), "# Connection"));
+    assert_non_null(strstr(ask("INFO connection\r\n"), "# Connection\r\nconnection_lcore:0\r\n"));
     SAYS("SET k v EX 100", OK);
     const char *two = ask("INFO keyspace cluster nosuch\r\n");
     assert_non_null(strstr(two, "# Cluster\r\ncluster_enabled:0\r\n\r\n# Keyspace\r\n"));
