@@ -12,5 +12,6 @@ struct histogram {
 };
 
 void histogram_add(struct histogram *h, uint64_t value);
+void histogram_merge(struct histogram *h, const struct histogram *other);
 /* The value below which percent of 100 lie; 0 when empty. */
 uint64_t histogram_percentile(const struct histogram *h, double percent);

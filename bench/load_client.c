@@ -5,13 +5,11 @@
 #include "load_client.h"
 #include "stream.h"
 
-#define PIPELINE_MAX 1024
 #define KEY_BYTES 11 /* "key:" and seven digits */
 #define NUMBER_BYTES 7
 #define NUMBER_FIRST 1000000 /* so that it has no leading zeros */
 #define NUMBERS_MAX 64
 #define TEMPLATE_BYTES_MAX 4000
-#define VALUE_BYTES_MAX (512u << 20)
 #define VALUE_COPY_MAX 4096 /* longer values are queued by reference */
 #define MAIL_BURST 64
 
@@ -29,13 +27,8 @@ struct load_client {
     struct reply_count replies;
     uint64_t expected; /* replies.replies when the pipeline is answered */
     uint64_t sent_us;
+    bool logging_in;
 };
-
-bool load_plan_valid(const struct load_plan *p)
-{
-    return p->pipeline >= 1 && p->pipeline <= PIPELINE_MAX && p->keys >= 1 && p->keys <= 9999999 &&
-           p->value_bytes <= VALUE_BYTES_MAX;
-}
 
 static size_t word_encoded_len(const char *word, size_t len)
 {
@@ -90,8 +83,13 @@ static bool tls_init(struct load *l)
         return false;
     l->tls = tls_new(&(struct tls_options){.home = &l->mailbox, .now_us = &l->now_us});
     l->tls_context = SSL_CTX_new(TLS_client_method());
-    return l->tls != NULL && l->tls_context != NULL &&
-           SSL_CTX_set_min_proto_version(l->tls_context, TLS1_3_VERSION) == 1;
+    if (l->tls == NULL || l->tls_context == NULL ||
+        SSL_CTX_set_min_proto_version(l->tls_context, TLS1_3_VERSION) != 1)
+        return false;
+    const char *cert = l->plan.cert_file, *key = l->plan.key_file ? l->plan.key_file : cert;
+    return cert == NULL ||
+           (SSL_CTX_use_certificate_chain_file(l->tls_context, cert) == 1 &&
+            SSL_CTX_use_PrivateKey_file(l->tls_context, key, SSL_FILETYPE_PEM) == 1);
 }
 
 void load_flush(struct load *l)
@@ -104,21 +102,26 @@ void load_flush(struct load *l)
 
 void load_fini(struct load *l)
 {
-    if (l->tls == NULL)
-        return;
-    tls_free(l->tls);
-    SSL_CTX_free(l->tls_context);
-    mailbox_fini(&l->mailbox);
+    if (l->tls != NULL) {
+        tls_free(l->tls);
+        SSL_CTX_free(l->tls_context);
+        mailbox_fini(&l->mailbox);
+    }
+    free(l->clients);
+    free(l->value);
+    free(l->template);
 }
 
-bool load_init(struct load *l, const struct load_plan *plan, unsigned clients)
+bool load_init(struct load *l, const struct load_plan *plan, const struct load_share *share)
 {
     l->plan = *plan;
     if (plan->fill)
         l->plan.command = LOAD_SET;
-    rng_seed(&l->rng, 42);
-    l->client_max = clients;
-    l->clients = calloc(clients, sizeof(*l->clients));
+    rng_seed(&l->rng, share->seed);
+    l->filled = share->fill_first;
+    l->fill_end = share->fill_end;
+    l->client_max = share->clients;
+    l->clients = calloc(share->clients, sizeof(*l->clients));
     l->value = malloc(plan->value_bytes + 1);
     if (l->clients == NULL || l->value == NULL || (plan->tls && !tls_init(l)))
         return false;
@@ -192,8 +195,8 @@ static void send_pipeline(struct load_client *c)
 {
     struct load *l = c->load;
     unsigned n = l->plan.pipeline;
-    if (l->plan.fill && l->plan.keys - l->filled < n)
-        n = (unsigned)(l->plan.keys - l->filled);
+    if (l->plan.fill && l->fill_end - l->filled < n)
+        n = (unsigned)(l->fill_end - l->filled);
     if (n == 0) {
         l->resting++;
         return;
@@ -205,10 +208,58 @@ static void send_pipeline(struct load_client *c)
     c->stream->ops->kick(c->stream);
 }
 
+static void queue_bulk(struct outbuf *out, struct slice word)
+{
+    char length[24];
+    outbuf_append(out, length, (size_t)snprintf(length, sizeof(length), "$%zu\r\n", word.len));
+    outbuf_append(out, word.data, word.len);
+    outbuf_append(out, "\r\n", 2);
+}
+
 static void client_connected(struct stream *s)
 {
     struct load_client *c = s->user;
-    c->load->connected++;
+    const struct load_plan *plan = &c->load->plan;
+    if (plan->user == NULL && plan->password.len == 0) {
+        c->load->connected++;
+        return;
+    }
+    outbuf_append(&s->out, plan->user != NULL ? "*3\r\n" : "*2\r\n", 4);
+    queue_bulk(&s->out, slice_str("AUTH"));
+    if (plan->user != NULL)
+        queue_bulk(&s->out, slice_str(plan->user));
+    queue_bulk(&s->out, plan->password);
+    c->logging_in = true;
+    s->ops->kick(s);
+}
+
+/* Prints the first error reply that begins in these bytes. It stops before a quoted command, which
+ * may contain the password. */
+static void error_print(struct slice bytes)
+{
+    const char *text = (const char *)bytes.data, *end = text + bytes.len;
+    const char *at = text[0] == '-' ? text : memmem(text, bytes.len, "\n-", 2);
+    if (at == NULL)
+        return;
+    at += at[0] == '-' ? 1 : 2;
+    const char *quote = memmem(at, (size_t)(end - at), ", with args", 11);
+    int len = 0;
+    while (at + len < (quote != NULL ? quote : end) && at[len] >= ' ' && len < 200)
+        len++;
+    fprintf(stderr, "loadgen: the server replied %.*s\n", len, at);
+}
+
+/* Handles the reply to AUTH, or an error with which the server rejects the connection. */
+static void login_finish(struct load_client *c)
+{
+    if (c->replies.errors > 0) {
+        c->load->broken++;
+        c->stream->ops->abort(c->stream);
+        return;
+    }
+    c->load->connected += c->logging_in;
+    c->logging_in = false;
+    c->replies.replies = 0;
 }
 
 static void client_readable(struct stream *s)
@@ -216,7 +267,7 @@ static void client_readable(struct stream *s)
     struct load_client *c = s->user;
     struct load *l = c->load;
     struct slice piece;
-    uint64_t before = c->replies.replies, errors = c->replies.errors;
+    uint64_t before = c->replies.replies, errors = c->replies.errors, bytes = 0;
     while ((piece = s->ops->peek(s)).len > 0) {
         if (!reply_count_feed(&c->replies, piece.data, piece.len)) {
             fprintf(stderr, "loadgen: a reply is not RESP\n");
@@ -224,9 +275,19 @@ static void client_readable(struct stream *s)
             s->ops->abort(s);
             return;
         }
-        l->reply_bytes += piece.len;
+        if (c->replies.errors > 0 && !l->error_printed) {
+            l->error_printed = true;
+            error_print(piece);
+        }
+        bytes += piece.len;
         s->ops->consume(s, piece.len);
     }
+    if (c->expected == 0) {
+        if (c->replies.replies > 0)
+            login_finish(c);
+        return;
+    }
+    l->reply_bytes += bytes;
     l->replies += c->replies.replies - before;
     l->counted.errors += c->replies.errors - errors;
     if (c->replies.replies < c->expected)
@@ -243,15 +304,20 @@ static void client_drained(struct stream *s)
 static void client_eof(struct stream *s)
 {
     struct load_client *c = s->user;
-    c->load->broken++;
+    if (c->load->broken++ == 0)
+        fprintf(stderr, "loadgen: the server closed a connection\n");
     s->ops->abort(s);
 }
 
 static void client_ended(struct stream *s, enum stream_end why)
 {
     struct load_client *c = s->user;
-    c->load->broken++;
-    fprintf(stderr, "loadgen: a connection ended (%d)\n", (int)why);
+    const char *cause = why == STREAM_END_REFUSED   ? "refused; check --port"
+                        : why == STREAM_END_TIMEOUT ? "timed out"
+                        : c->load->plan.tls         ? "reset, or TLS failed; check --port and --cert"
+                                                    : "reset";
+    if (c->load->broken++ == 0)
+        fprintf(stderr, "loadgen: a connection ended (%d): %s\n", (int)why, cause);
 }
 
 static const struct stream_user_ops client_ops = {client_connected, client_readable, client_drained,
@@ -303,6 +369,19 @@ void load_stop(struct load *l)
         if (l->broken == 0)
             s->ops->abort(s);
     }
+}
+
+void load_add(struct load *sum, const struct load *l)
+{
+    sum->connected += l->connected;
+    sum->broken += l->broken;
+    if (sum->start_us == 0 || (l->start_us != 0 && l->start_us < sum->start_us))
+        sum->start_us = l->start_us;
+    sum->stop_us = l->stop_us > sum->stop_us ? l->stop_us : sum->stop_us;
+    sum->replies += l->replies;
+    sum->reply_bytes += l->reply_bytes;
+    sum->counted.errors += l->counted.errors;
+    histogram_merge(&sum->latency_us, &l->latency_us);
 }
 
 void load_print(const struct load *l)

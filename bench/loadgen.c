@@ -1,8 +1,9 @@
-/* The load generator: many pipelining Redis clients on one lcore, over the node's own stack and any
- * port that the node itself can use. Prints one line per figure: "loadgen METRIC VALUE UNIT".
+/* The load generator: many pipelining Redis clients, over the node's own stack and any port that
+ * the node itself can use. Prints one line per figure: "loadgen METRIC VALUE UNIT".
  *
- * One lcore, polling; EAL's main thread only waits. */
-#include <getopt.h>
+ * Each lcore polls one queue and has its own share of the connections. As in the node, it forwards
+ * the frames of other lcores' connections through rings. EAL's main thread follows the link. */
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,11 +11,13 @@
 #include <unistd.h>
 #include <rte_ether.h>
 #include <rte_mbuf.h>
+#include <rte_ring.h>
 #include "check.h"
 #include "clock.h"
 #include "eal.h"
 #include "flow.h"
 #include "load_client.h"
+#include "loadgen_options.h"
 #include "log.h"
 #include "metrics.h"
 #include "net_output.h"
@@ -27,140 +30,70 @@
 #define RX_BURST 32
 #define CONNECT_BURST 64 /* connections opened per round: a listener's backlog is finite */
 #define CONNECT_WAIT_US 60000000
-#define ADDRESSES_MAX 8 /* each has its own ports: some 28,000 connections */
-
-struct options {
-    const char *nic, *ip, *server, *lcores;
-    uint16_t port;
-    double seconds;
-    unsigned connections, addresses;
-    bool huge;
-    struct load_plan plan;
-};
+#define LINK_POLL_MS 100
+#define TX_DRAIN_US 100000 /* for a NIC to send the last resets before it is stopped */
+#define FORWARD_RING_SIZE 4096
 
 /* One address with a stack of its own; all share the port. */
 struct host {
+    struct generator *generator;
     struct netif *net;
     struct tcp *tcp;
 };
 
+/* The state of one lcore. */
 struct generator {
-    const struct options *options;
+    struct mailbox mailbox; /* of struct neighbour_mail */
+    struct rte_ring *forwarded;
+    const struct loadgen_options *options;
     struct port_queue *queue;
-    struct flow_steering steering;
-    struct host hosts[ADDRESSES_MAX];
-    struct ip_addr first;
+    struct host hosts[LOADGEN_ADDRESSES_MAX];
     struct load load;
-    struct ip_addr server;
-    unsigned opened;
-    uint64_t end_us;
-    bool failed;
+    unsigned index, connections, opened;
 };
 
-static void usage(void)
+struct neighbour_mail {
+    struct mail mail;
+    unsigned host;
+    struct ip_addr address;
+    uint8_t mac[6];
+};
+
+/* The atomics publish no other data. The main thread reads the results after joining the lcores. */
+static struct {
+    struct flow_steering steering;
+    struct generator *generators;
+    unsigned count;
+    atomic_uint connected, finished; /* lcores */
+    atomic_bool stop;                /* after a signal, or a failure on any lcore */
+} run;
+
+static bool stopping(void)
 {
-    fputs(
-        "slotwire-loadgen --nic SPEC --ip ADDR/PREFIX --server ADDR [--port 6379] [--lcores 1-1]\n"
-        "  [--connections 50] [--pipeline 1] [--seconds 5] [--command get|set|ping|'WORDS']\n"
-        "  [--keys 100000] [--value-bytes 32] [--fill | --hold] [--huge] [--addresses 1] [--tls]\n"
-        "WORDS are any command, such as 'HSET hash:# field value'; each # is a random number.\n"
-        "--fill sets every key once instead of running for a time; --hold opens the connections\n"
-        "and leaves them idle; --addresses N spreads them over N source addresses from --ip on.\n",
-        stderr);
+    return atomic_load_explicit(&run.stop, memory_order_relaxed);
 }
 
-static void parse_command(const char *word, struct load_plan *plan)
+static void stop_all(int signo)
 {
-    static const char *const words[] = {"get", "set", "ping"};
-    plan->command = LOAD_WORDS;
-    plan->words = word;
-    for (unsigned i = 0; i < count_of(words); i++) {
-        if (strcmp(words[i], word) == 0)
-            plan->command = (enum load_command)i;
-    }
+    atomic_store_explicit(&run.stop, true, memory_order_relaxed);
 }
 
-static bool parse_options(int argc, char **argv, struct options *o)
+static bool all_lcores(atomic_uint *counter)
 {
-    static const struct option longs[] = {{"nic", 1, 0, 'n'},         {"ip", 1, 0, 'i'},
-                                          {"server", 1, 0, 's'},      {"port", 1, 0, 'p'},
-                                          {"lcores", 1, 0, 'l'},      {"connections", 1, 0, 'c'},
-                                          {"pipeline", 1, 0, 'P'},    {"seconds", 1, 0, 't'},
-                                          {"command", 1, 0, 'm'},     {"keys", 1, 0, 'k'},
-                                          {"value-bytes", 1, 0, 'v'}, {"fill", 0, 0, 'f'},
-                                          {"huge", 0, 0, 'h'},        {"hold", 0, 0, 'o'},
-                                          {"addresses", 1, 0, 'a'},   {"tls", 0, 0, 'T'},
-                                          {0, 0, 0, 0}};
-    int c;
-    while ((c = getopt_long(argc, argv, "", longs, NULL)) != -1) {
-        switch (c) {
-        case 'n':
-            o->nic = optarg;
-            break;
-        case 'i':
-            o->ip = optarg;
-            break;
-        case 's':
-            o->server = optarg;
-            break;
-        case 'l':
-            o->lcores = optarg;
-            break;
-        case 'p':
-            o->port = (uint16_t)atoi(optarg);
-            break;
-        case 'c':
-            o->connections = (unsigned)atoi(optarg);
-            break;
-        case 'P':
-            o->plan.pipeline = (unsigned)atoi(optarg);
-            break;
-        case 't':
-            o->seconds = atof(optarg);
-            break;
-        case 'k':
-            o->plan.keys = (unsigned)atoi(optarg);
-            break;
-        case 'v':
-            o->plan.value_bytes = (unsigned)atoi(optarg);
-            break;
-        case 'f':
-            o->plan.fill = true;
-            break;
-        case 'h':
-            o->huge = true;
-            break;
-        case 'T':
-            o->plan.tls = true;
-            break;
-        case 'o':
-            o->plan.hold = true;
-            break;
-        case 'a':
-            o->addresses = (unsigned)atoi(optarg);
-            break;
-        case 'm':
-            parse_command(optarg, &o->plan);
-            break;
-        default:
-            return false;
-        }
-    }
-    return o->nic != NULL && o->ip != NULL && o->server != NULL && o->connections > 0 &&
-           o->seconds > 0 && o->seconds < 1e9 && o->addresses > 0 && o->addresses <= ADDRESSES_MAX &&
-           load_plan_valid(&o->plan);
+    return atomic_load_explicit(counter, memory_order_relaxed) == run.count;
 }
 
 static void open_some(struct generator *g)
 {
+    const struct loadgen_options *o = g->options;
     /* No more half-open ones than a listener's backlog takes. */
-    for (unsigned i = 0; i < CONNECT_BURST && g->opened < g->options->connections &&
+    for (unsigned i = 0; i < CONNECT_BURST && g->opened < g->connections &&
                          g->opened - g->load.connected < CONNECT_BURST;
          i++) {
-        struct host *h = &g->hosts[g->opened % g->options->addresses];
+        struct host *h = &g->hosts[g->opened % o->addresses];
         /* Only three SYNs could wait for ARP; the others would be retransmitted a second later. */
-        if (!netif_reachable(h->net, &g->server) ||
-            !load_client_open(&g->load, h->tcp, &g->server, g->options->port))
+        if (!netif_reachable(h->net, &o->server) ||
+            !load_client_open(&g->load, h->tcp, &o->server, (uint16_t)o->port))
             return; /* the neighbour is not resolved yet, or no port: next round */
         g->opened++;
     }
@@ -175,22 +108,62 @@ static unsigned frame_host(const struct generator *g, struct rte_mbuf *m)
     if (rte_pktmbuf_data_len(m) <= at)
         return 0;
     uint8_t last = *rte_pktmbuf_mtod_offset(m, const uint8_t *, at);
-    unsigned host = (unsigned)(uint8_t)(last - g->first.b[15]);
+    unsigned host = (unsigned)(uint8_t)(last - g->options->ip.b[15]);
     return host < g->options->addresses ? host : 0;
+}
+
+static void frames_input(struct generator *g, struct rte_mbuf **frames, uint16_t n,
+                         void (*input)(struct netif *, struct rte_mbuf **, uint16_t))
+{
+    if (n > 0 && g->options->addresses == 1) {
+        input(g->hosts[0].net, frames, n);
+        return;
+    }
+    for (uint16_t i = 0; i < n; i++)
+        input(g->hosts[frame_host(g, frames[i])].net, &frames[i], 1);
+}
+
+static void frame_forward(void *arg, uint16_t owner, struct rte_mbuf *frame)
+{
+    if (rte_ring_mp_enqueue(run.generators[owner].forwarded, frame) != 0)
+        rte_pktmbuf_free(frame);
+}
+
+/* The receiver is NULL when the mailbox is emptied at the end. */
+static void neighbour_mail_run(struct mail *mail, void *receiver)
+{
+    struct neighbour_mail *m = container_from(mail, struct neighbour_mail, mail);
+    struct generator *g = receiver;
+    if (g != NULL)
+        netif_neighbour_set(g->hosts[m->host].net, &m->address, m->mac);
+    free(m);
+}
+
+/* Lcore 0 receives all ARP and neighbour discovery replies, and passes them on. */
+static void neighbour_learned(void *arg, const struct ip_addr *address, const uint8_t mac[6])
+{
+    struct host *h = arg;
+    for (unsigned i = 1; i < run.count; i++) {
+        struct neighbour_mail *m = malloc(sizeof(*m));
+        if (m == NULL)
+            return; /* the lcore repeats its request */
+        m->mail.run = neighbour_mail_run;
+        m->host = (unsigned)(h - h->generator->hosts);
+        m->address = *address;
+        memcpy(m->mac, mac, sizeof(m->mac));
+        mail_post(&run.generators[i].mailbox, &m->mail);
+    }
 }
 
 static void receive(struct generator *g)
 {
     struct rte_mbuf *frames[RX_BURST];
-    uint16_t n = g->queue->rx(g->queue, frames, RX_BURST);
-    if (n == 0)
+    frames_input(g, frames, g->queue->rx(g->queue, frames, RX_BURST), netif_receive);
+    if (run.count == 1)
         return;
-    if (g->options->addresses == 1) {
-        netif_input(g->hosts[0].net, frames, n);
-        return;
-    }
-    for (uint16_t i = 0; i < n; i++)
-        netif_input(g->hosts[frame_host(g, frames[i])].net, &frames[i], 1);
+    unsigned n = rte_ring_sc_dequeue_burst(g->forwarded, (void **)frames, RX_BURST, NULL);
+    frames_input(g, frames, (uint16_t)n, netif_input);
+    mailbox_run(&g->mailbox, g, RX_BURST);
 }
 
 static void round_once(struct generator *g)
@@ -213,38 +186,55 @@ static void round_once(struct generator *g)
     qsbr_quiescent();
 }
 
+/* Returns true when all lcores have all their connections. */
 static bool connect_all(struct generator *g)
 {
     uint64_t until_us = clock_now_us() + CONNECT_WAIT_US;
-    while (g->load.connected < g->options->connections) {
+    bool counted = false;
+    while (!all_lcores(&run.connected)) {
         open_some(g);
         round_once(g);
-        if (clock_now_us() > until_us || g->load.broken > 0)
+        if (clock_now_us() > until_us || g->load.broken > 0 || stopping())
             return false;
+        if (!counted && g->load.connected == g->connections) {
+            counted = true;
+            atomic_fetch_add_explicit(&run.connected, 1, memory_order_relaxed);
+        }
     }
     return true;
+}
+
+static void measure(struct generator *g)
+{
+    const struct loadgen_options *o = g->options;
+    if (g->index == 0) {
+        printf("loadgen connected %u connections\n", o->connections);
+        fflush(stdout);
+    }
+    if (!o->plan.hold)
+        load_start(&g->load);
+    uint64_t end_us = clock_now_us() + (uint64_t)(o->seconds * 1e6);
+    while (!load_finished(&g->load) && g->load.broken == 0 && !stopping() &&
+           (o->plan.fill || clock_now_us() < end_us))
+        round_once(g);
 }
 
 static int generator_run(void *arg)
 {
     struct generator *g = arg;
     qsbr_register();
-    metrics_attach(0);
-    if (!connect_all(g)) {
-        fprintf(stderr, "loadgen: established only %u of %u connections\n", g->load.connected,
-                g->options->connections);
-        g->failed = true;
-    } else {
-        printf("loadgen connected %u connections\n", g->load.connected);
-        fflush(stdout);
-        if (!g->options->plan.hold)
-            load_start(&g->load);
-        g->end_us = clock_now_us() + (uint64_t)(g->options->seconds * 1e6);
-        while (!load_finished(&g->load) && g->load.broken == 0 &&
-               (g->options->plan.fill || clock_now_us() < g->end_us))
-            round_once(g);
-        load_stop(&g->load);
-    }
+    metrics_attach((int)g->index);
+    if (g->index == 0 && !ip_addr_is4(&g->options->ip))
+        netif_announce(g->hosts[0].net); /* for switches with MLD snooping */
+    bool connected = connect_all(g);
+    if (connected)
+        measure(g);
+    if (!connected || g->load.broken > 0)
+        stop_all(0);
+    load_stop(&g->load);
+    atomic_fetch_add_explicit(&run.finished, 1, memory_order_relaxed);
+    while (!all_lcores(&run.finished)) /* the others' frames may arrive on this queue */
+        round_once(g);
     for (unsigned i = 0; i < g->options->addresses; i++) {
         tcp_free(g->hosts[i].tcp);
         netif_flush(g->hosts[i].net);
@@ -256,89 +246,182 @@ static int generator_run(void *arg)
 
 static bool host_build(struct generator *g, struct host *h, struct netif_config *net)
 {
-    struct tcp_config tcp = {.conns_max = g->options->connections / g->options->addresses + 1024,
+    struct tcp_config tcp = {.conns_max = g->connections / g->options->addresses + 1024,
                              .backlog = 16,
                              .rx_memory_bytes = 256u << 20,
-                             .steering = &g->steering,
-                             .seed = 7};
+                             .lcore = (uint16_t)g->index,
+                             .steering = &run.steering,
+                             .seed = 7 + g->index};
     random_secret(tcp.secret, sizeof(tcp.secret));
+    h->generator = g;
     h->net = netif_new(g->queue, net, tcp_l4_ops(), NULL);
     if (h->net == NULL)
         return false;
     h->net->now_us = clock_now_us();
+    h->net->foreign = frame_forward;
+    h->net->neighbour_learned = neighbour_learned;
+    h->net->neighbour_arg = h;
     h->tcp = tcp_new(h->net, &tcp);
     h->net->l4_arg = h->tcp;
     return h->tcp != NULL;
 }
 
-static bool generator_build(struct generator *g, const struct options *o, const uint8_t *rss_key)
+/* Returns where the share of an lcore begins, if `total` items are divided among all lcores. */
+static unsigned share_start(unsigned total, unsigned index)
 {
-    flow_init(&g->steering, rss_key, 1);
-    struct netif_config net = {.mtu = 1500, .seed = 1, .steering = &g->steering};
-    if (!ip_addr_parse(o->ip, &net.ip4, &net.prefix4) ||
-        !ip_addr_parse(o->server, &g->server, NULL))
+    return (unsigned)((uint64_t)total * index / run.count);
+}
+
+static bool generator_build(struct generator *g, const struct loadgen_options *o)
+{
+    const struct port_info *port = g->queue->info;
+    struct netif_config net = {
+        .mtu = port->mtu, .seed = 1, .steering = &run.steering, .lcore = (uint16_t)g->index};
+    bool is4 = ip_addr_is4(&o->ip);
+    *(is4 ? &net.ip4 : &net.ip6) = o->ip;
+    *(is4 ? &net.prefix4 : &net.prefix6) = o->prefix;
+    *(is4 ? &net.gateway4 : &net.gateway6) = o->gateway;
+    memcpy(net.mac, port->mac, 6);
+    g->options = o;
+    g->connections =
+        share_start(o->connections, g->index + 1) - share_start(o->connections, g->index);
+    char name[32];
+    snprintf(name, sizeof(name), "forwarded%u", g->index);
+    g->forwarded = rte_ring_create(name, FORWARD_RING_SIZE, SOCKET_ID_ANY, RING_F_SC_DEQ);
+    if (g->forwarded == NULL || !mailbox_init(&g->mailbox))
         return false;
-    g->first = net.ip4;
-    memcpy(net.mac, g->queue->info->mac, 6);
     for (unsigned i = 0; i < o->addresses; i++) {
         if (!host_build(g, &g->hosts[i], &net))
             return false;
         net.ip4.b[15]++;
     }
-    return load_init(&g->load, &o->plan, o->connections);
+    struct load_share share = {.clients = g->connections,
+                               .fill_first = share_start(o->plan.keys, g->index),
+                               .fill_end = share_start(o->plan.keys, g->index + 1),
+                               .seed = 42 + g->index};
+    return load_init(&g->load, &o->plan, &share);
+}
+
+static void generator_free(struct generator *g)
+{
+    void *frame;
+    while (rte_ring_sc_dequeue(g->forwarded, &frame) == 0)
+        rte_pktmbuf_free(frame);
+    rte_ring_free(g->forwarded);
+    mailbox_run(&g->mailbox, NULL, UINT32_MAX);
+    mailbox_fini(&g->mailbox);
+    for (unsigned i = 0; i < g->options->addresses; i++)
+        netif_free(g->hosts[i].net);
+}
+
+static bool generators_build(const struct loadgen_options *o, struct port *port,
+                             const uint8_t *rss_key)
+{
+    size_t size = run.count * sizeof(*run.generators);
+    flow_init(&run.steering, rss_key, (uint16_t)run.count);
+    flow_follow_port(&run.steering, port_info_get(port)->rss_entries);
+    run.generators = aligned_alloc(_Alignof(struct generator), size);
+    if (run.generators == NULL)
+        return false;
+    memset(run.generators, 0, size);
+    for (unsigned i = 0; i < run.count; i++) {
+        run.generators[i].index = i;
+        run.generators[i].queue = port_queue_get(port, (int)i);
+        if (!generator_build(&run.generators[i], o))
+            return false;
+    }
+    return true;
+}
+
+/* Starts EAL and opens the port. Returns NULL after printing the cause. */
+static struct port *port_start(const struct loadgen_options *o, struct eal *eal,
+                               const uint8_t *rss_key)
+{
+    char err[PORT_ERROR_SIZE];
+    int hugepages = o->is_device ? HUGEPAGES_AUTO : HUGEPAGES_NO;
+    struct eal_options eal_options = {.nic = o->nic,
+                                      .lcores = o->lcores,
+                                      .packet_buffers = 32768,
+                                      .mtu = (uint16_t)o->mtu,
+                                      .file_prefix = "",
+                                      .hugepages = o->huge ? HUGEPAGES_YES : hugepages};
+    struct port_options port_options = {.nic = o->nic,
+                                        .fault = "",
+                                        .mac = o->mac,
+                                        .ip = o->ip_text,
+                                        .ip6 = ip_addr_is4(&o->ip) ? NULL : o->ip_text,
+                                        .mtu = (uint16_t)o->mtu,
+                                        .vlan = (uint16_t)o->vlan,
+                                        .rss_key = rss_key,
+                                        .large_segments = true};
+    struct port *port = NULL;
+    if (!eal_start(&eal_options, eal, err) || (port = port_open(&port_options, eal, err)) == NULL)
+        fprintf(stderr, "loadgen: %s\n", err);
+    return port;
+}
+
+/* Prints the results of all lcores. Returns false if the run has failed. */
+static bool results_print(const struct loadgen_options *o, const struct port *port)
+{
+    struct load *sum = &run.generators[0].load;
+    for (unsigned i = 1; i < run.count; i++)
+        load_add(sum, &run.generators[i].load);
+    if (!all_lcores(&run.connected)) {
+        const char *hint = !port_link_get(port).up         ? ": the link is down"
+                           : run.generators[0].opened == 0 ? ": the next hop does not answer"
+                                                           : "";
+        fprintf(stderr, "loadgen: established only %u of %u connections%s\n", sum->connected,
+                o->connections, sum->broken > 0 ? "" : hint);
+        return false;
+    }
+    if (!o->plan.hold)
+        load_print(sum);
+    return sum->broken == 0 && sum->counted.errors == 0;
 }
 
 int main(int argc, char **argv)
 {
-    struct options o = {.lcores = "1-1",
-                        .port = 6379,
-                        .seconds = 5,
-                        .connections = 50,
-                        .addresses = 1,
-                        .plan = {.pipeline = 1, .keys = 100000, .value_bytes = 32}};
-    if (!parse_options(argc, argv, &o)) {
-        usage();
+    static struct loadgen_options o;
+    static struct eal eal;
+    char err[EAL_ERROR_SIZE] = "--connections must be at least the number of lcores";
+    loadgen_options_parse(argc, argv, &o);
+    run.count = (unsigned)eal_lcores_check(o.lcores, err);
+    if (run.count == 0 || run.count > o.connections) {
+        fprintf(stderr, "slotwire-loadgen: %s\n", err);
         return 2;
     }
     clock_init();
     (void)log_open(NULL, LOG_LEVEL_WARNING);
     config_publish(config_new());
-    static struct generator g;
-    struct eal eal;
-    char err[PORT_ERROR_SIZE];
-    struct eal_options eal_options = {.nic = o.nic,
-                                      .lcores = o.lcores,
-                                      .packet_buffers = 32768,
-                                      .mtu = 1500,
-                                      .file_prefix = "",
-                                      .hugepages = o.huge ? HUGEPAGES_YES : HUGEPAGES_NO};
     uint8_t rss_key[RSS_KEY_SIZE];
     random_secret(rss_key, sizeof(rss_key));
-    struct port_options port_options = {.nic = o.nic,
-                                        .fault = "",
-                                        .mac = "02:00:00:00:10:01",
-                                        .mtu = 1500,
-                                        .rss_key = rss_key,
-                                        .large_segments = true};
-    struct port *port = NULL;
-    g.options = &o;
-    if (!eal_start(&eal_options, &eal, err) ||
-        (port = port_open(&port_options, &eal, err)) == NULL) {
-        fprintf(stderr, "loadgen: %s\n", err);
+    struct port *port = port_start(&o, &eal, rss_key);
+    if (port == NULL)
+        return 1;
+    if (!generators_build(&o, port, rss_key)) {
+        fprintf(stderr, "loadgen: cannot set up the clients: out of memory, a --command that is "
+                        "too long, or an unreadable --cert or --key\n");
         return 1;
     }
-    g.queue = port_queue_get(port, 0);
-    if (!generator_build(&g, &o, rss_key)) {
-        fprintf(stderr, "loadgen: bad addresses, or out of memory\n");
-        return 1;
+    /* The first signal ends the run in order, so that the server's connections are reset. */
+    struct sigaction stop = {.sa_handler = stop_all, .sa_flags = (int)SA_RESETHAND};
+    sigaction(SIGINT, &stop, NULL);
+    sigaction(SIGTERM, &stop, NULL);
+    for (unsigned i = 0; i < run.count; i++)
+        eal_lcore_launch(&eal, (int)i, generator_run, &run.generators[i]);
+    for (unsigned ms = 1; !all_lcores(&run.finished); ms++) {
+        usleep(1000);
+        if (ms % LINK_POLL_MS == 0)
+            port_poll(port);
     }
-    eal_lcore_launch(&eal, 0, generator_run, &g);
     eal_lcores_join(&eal);
-    if (!g.failed && !o.plan.hold)
-        load_print(&g.load);
-    for (unsigned i = 0; i < o.addresses; i++)
-        netif_free(g.hosts[i].net);
+    if (o.is_device)
+        usleep(TX_DRAIN_US);
+    bool ok = results_print(&o, port);
+    for (unsigned i = 0; i < run.count; i++)
+        generator_free(&run.generators[i]);
+    free(run.generators);
     port_close(port);
     eal_stop(&eal);
-    return g.failed || g.load.broken > 0 || g.load.counted.errors > 0;
+    return !ok;
 }
