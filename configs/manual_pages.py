@@ -1,12 +1,17 @@
 #!/usr/bin/env python3
-"""manual_pages.py NODE DIRECTORY: writes man1/slotwire.1 and man5/slotwire.conf.5 below DIRECTORY.
+"""manual_pages.py NODE DIRECTORY [TOOL...]: writes the manual pages of the node and the tools below DIRECTORY.
 
-The text comes from NODE --help, which prints the table of directives (common/config/options.def)."""
+The text comes from each program's --help. The node's includes the table of directives (common/config/options.def)."""
 import pathlib
 import re
 import subprocess
 import sys
 
+SUMMARIES = {
+    "slotwire": "Redis Cluster node on DPDK",
+    "slotwire-accept": "acceptance test for a slotwire node and its NIC",
+    "slotwire-loadgen": "Redis load generator on DPDK",
+}
 FILES = {
     "/etc/slotwire/slotwire.conf": "The configuration of slotwire.service.",
     "/etc/slotwire/NAME.conf": "The configuration of slotwire@NAME.service.",
@@ -24,9 +29,9 @@ def item(term: str, text: str) -> list[str]:
     return [".TP", f"\\fB{roff(term)}\\fR", roff(" ".join(text.split()))]
 
 
-def program_page(introduction: str) -> list[str]:
+def program_page(name: str, introduction: str) -> list[str]:
     usage, *paragraphs = introduction.split("\n\n")
-    lines = [".SH NAME", "slotwire \\- Redis Cluster node on DPDK", ".SH SYNOPSIS", ".nf"]
+    lines = [".SH NAME", f"{name} \\- {SUMMARIES[name]}", ".SH SYNOPSIS", ".nf"]
     lines += [roff(line.strip()) for line in usage.removeprefix("Usage:").splitlines()]
     lines += [".fi", ".SH DESCRIPTION"]
     for paragraph in paragraphs:
@@ -39,10 +44,13 @@ def program_page(introduction: str) -> list[str]:
             break
         else:
             lines += [".PP", roff(" ".join(paragraph.split()))]
+    if name != "slotwire":
+        return lines + [".SH SEE ALSO", ".BR slotwire (1)"]
     lines.append(".SH FILES")
     for path, text in FILES.items():
         lines += item(path, text)
-    return lines + [".SH SEE ALSO", ".BR slotwire.conf (5),", ".BR redis\\-cli (1)"]
+    return lines + [".SH SEE ALSO", ".BR slotwire.conf (5),", ".BR slotwire\\-accept (1),",
+                    ".BR slotwire\\-loadgen (1),", ".BR redis\\-cli (1)"]
 
 
 def configuration_page(directives: str) -> list[str]:
@@ -59,10 +67,14 @@ def configuration_page(directives: str) -> list[str]:
 
 
 def main() -> None:
-    node, directory = sys.argv[1:]
+    node, directory, *tools = sys.argv[1:]
     version = subprocess.check_output([node, "--version"], text=True).split()[1]
     introduction, directives = subprocess.check_output([node, "--help"], text=True).split("\nDirectives (", 1)
-    pages = [("slotwire", 1, program_page(introduction)), ("slotwire.conf", 5, configuration_page(directives))]
+    pages = [("slotwire", 1, program_page("slotwire", introduction)),
+             ("slotwire.conf", 5, configuration_page(directives))]
+    for tool in tools:
+        name = pathlib.Path(tool).name
+        pages.append((name, 1, program_page(name, subprocess.check_output([tool, "--help"], text=True))))
     for name, section, lines in pages:
         path = pathlib.Path(directory, f"man{section}", f"{name}.{section}")
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -1,3 +1,4 @@
+subdir('accept')
 subdir('cluster_tool')
 
 commit_source = custom_target('commit', output: 'commit.c', build_always_stale: true,

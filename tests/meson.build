@@ -93,8 +93,18 @@ lab_first = ['nics', 'pci_links', 'reopen']
 foreach name, command : lab_tests
   priority = name in lab_long ? 10 : 0
   test('lab/' + name, command[0], suite: name in lab_one_port ? ['lab', 'vm'] : 'lab', env: tests_env,
-    timeout: 600, depends: slotwire, priority: name in lab_first ? 30 : priority)
+    timeout: 600, depends: name == 'installed' ? [slotwire, loadgen] : slotwire,
+    priority: name in lab_first ? 30 : priority)
 endforeach
+
+vhost_bridge = executable('vhost_bridge', 'lab/vhost_bridge.c', build_by_default: false,
+  dependencies: [common_dep, drivers_dep, dpdk_headers, dpdk_link_dep, test_program])
+foreach part : ['port', 'vhost', 'access', 'roles', 'faults']
+  test('lab/accept_' + part, files('lab/accept.sh'), args: part, suite: part == 'port' ? ['lab', 'vm'] : 'lab',
+    env: tests_env, timeout: 600, depends: part == 'vhost' ? [slotwire, vhost_bridge] : slotwire)
+endforeach
+test('lab/loadgen', files('lab/loadgen.sh'), suite: ['lab', 'vm'], env: tests_env, timeout: 600,
+  depends: [slotwire, loadgen], priority: 30) # like lab_first
 
 # A replica of Redis 8 and of Valkey 9.
 foreach name : ['later_primaries', 'atomic_migration']

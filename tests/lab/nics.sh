@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs nics.py against a node on each available NIC, with one lcore per queue.
+# Runs nics.py and the acceptance test against a node on each available NIC, with one lcore per queue.
 # SLOTWIRE_NICS is "KIND,LCORES,ADDRESS ..."; scripts/vm sets it.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -23,5 +23,6 @@ for nic in $SLOTWIRE_NICS; do
   grep -hE "flow steering|wake-up" "/tmp/slotwire-$SLOTWIRE_LAB/node-1/start.log"
   # Transmitted buffers stay in the NIC's rings, so there is no baseline for a leak check.
   lab exec /usr/bin/python3 "$root/tests/lab/nics.py" 10.77.0.1 "$lcores"
+  lab exec /usr/bin/python3 "$root/tests/lab/accept.py" port
   lab down
 done

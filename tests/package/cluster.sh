@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs a cluster of three nodes of the installed package as the user slotwire, without capabilities, on TAP interfaces
-# that root has prepared. Run it as root on the system or in the chroot that has the package, iproute2 and redis-tools.
-# It needs no other file of the repository.
+# that root has prepared. Run it as root on the system or in the chroot that has the package, iproute2, python3 and
+# redis-tools. It needs no other file of the repository. The acceptance test and the load generator run against a node.
 set -euo pipefail
 [ -n "${SLOTWIRE_OWN_NETWORK:-}" ] || SLOTWIRE_OWN_NETWORK=1 exec unshare --net "$0" "$@"
 work=$(mktemp -d /tmp/slotwire-cluster.XXXXXX)
@@ -71,6 +71,15 @@ for node in 1 2 3; do
   [ "$(cli $node dbsize)" -gt 0 ] || fail "node $node has no keys"
   check_keys $node
 done
+
+"${as_user[@]}" slotwire-accept 10.79.0.1 --timeout 60 --wake-limit 1000 --report - > "$work/accept.log" ||
+  fail "slotwire-accept: $(grep ^FAIL "$work/accept.log")"
+grep -q '^PASS  keys' "$work/accept.log" || fail "slotwire-accept has not used the node's slots"
+ip tuntap add load mode tap multi_queue user "$(id -u slotwire)"
+ip link set load master switch up
+"${as_user[@]}" slotwire-loadgen --nic tap:load --ip 10.79.0.9/24 --server 10.79.0.1 --lcores 2 --command ping \
+  --seconds 1 &> "$work/loadgen.log" || fail "slotwire-loadgen"
+grep -q '^loadgen answered [1-9]' "$work/loadgen.log" || fail "slotwire-loadgen got no replies"
 
 stop 2
 start 2

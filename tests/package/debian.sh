@@ -75,7 +75,7 @@ inside slotwire --test-config /etc/slotwire/slotwire.conf
 
 say "== hardening, manual pages and completion"
 # A binary given by SLOTWIRE_BINARY has the flags of its own build.
-for program in "$tree/usr/bin/slotwire" ${SLOTWIRE_BINARY:+--} "$tree"/usr/lib/slotwire/*/slotwire; do
+for program in "$tree/usr/bin/slotwire" ${SLOTWIRE_BINARY:+--} "$tree"/usr/{lib/slotwire/*/slotwire,bin/*-loadgen}; do
   [ "$program" != -- ] || break
   elf=$(readelf --wide --dynamic --program-headers --dyn-syms "$program")
   for mark in 'Flags: NOW PIE' GNU_RELRO __stack_chk_fail __snprintf_chk; do
@@ -84,6 +84,9 @@ for program in "$tree/usr/bin/slotwire" ${SLOTWIRE_BINARY:+--} "$tree"/usr/lib/s
 done
 zgrep -q 'test\\-config' "$tree/usr/share/man/man1/slotwire.1.gz" || fail "slotwire(1) lacks the options"
 zgrep -q 'maxmemory\\-policy' "$tree/usr/share/man/man5/slotwire.conf.5.gz" || fail "slotwire.conf(5) lacks the directives"
+for tool in accept loadgen; do
+  zgrep -q 'pass\\-file' "$tree/usr/share/man/man1/slotwire-$tool.1.gz" || fail "slotwire-$tool(1) lacks the options"
+done
 [[ $(dpkg-deb -f "$work/$deb" Built-Using) == "dpdk (= "*"lua5.1 (= "* ]] || fail "Built-Using"
 
 say "== the baseline binary and the launcher's choice serve requests"
@@ -110,7 +113,7 @@ for level in x86-64-v2 ""; do
 done
 
 say "== a cluster of three as an ordinary user"
-inside apt-get install -y --no-install-recommends iproute2 redis-tools >> "$work/apt.log" 2>&1 || fail "apt-get install"
+inside apt-get install -y --no-install-recommends iproute2 python3 redis-tools >> "$work/apt.log" 2>&1 || fail "apt-get install"
 cp "$root/tests/package/cluster.sh" "$tree/"
 inside /cluster.sh
 

@@ -1,0 +1,255 @@
+"""Tests slotwire-accept against the node at 10.77.0.1. accept.sh sets up each part. usage: accept.py PART [ARGUMENT]"""
+import ast
+import contextlib
+import os
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "tests/lib"))
+from resp import Client  # noqa: E402
+
+NODE = "10.77.0.1"
+INTEGRITY = [f"IPv{family} {check}" for family in "46" for check in ("sizes", "pipeline", "slow reader", "lcores")]
+IN_VM = bool(os.environ.get("SLOTWIRE_IN_VM"))
+TIMEOUT = "240" if IN_VM else "30"
+SMALL = ["--max-size", "20000"]
+PASSWORD = "correct horse"
+
+directory = tempfile.TemporaryDirectory()
+work = Path(directory.name)
+# The command must work as a copy of one file.
+program = shutil.copy(Path(os.environ.get("SLOTWIRE_BUILD", ROOT / "build"), "main/accept/slotwire-accept"), work)
+
+
+def start(*arguments, target=NODE, password=None):
+    """The limits are raised, so that a busy machine fails no check. Later arguments override them."""
+    command = [sys.executable, "-I", "-S", program, target, "--timeout", TIMEOUT, "--wake-limit", "5000", *arguments]
+    return subprocess.Popen(command, cwd=work, env={"SLOTWIRE_PASSWORD": password} if password else {}, text=True,
+                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
+
+class Run:
+    def __init__(self, *arguments, process=None, **options):
+        process = process or start(*arguments, **options)
+        self.output = process.stdout.read()
+        self.code = process.wait()
+        print("$ slotwire-accept", *process.args[4:], f"\n{self.output}", flush=True)
+        assert "Traceback" not in self.output
+        self.lines = {line[6:23].strip(): line for line in self.output.splitlines() if re.match("PASS|FAIL|SKIP", line)}
+
+    def names(self, verdict):
+        return {name for name, line in self.lines.items() if line.startswith(verdict)}
+
+    def has(self, verdict, name, *patterns):
+        line = self.lines[name]
+        assert line.startswith(verdict) and all(re.search(pattern, line) for pattern in patterns), (line, patterns)
+        return self
+
+    def passes(self, skipped=()):
+        assert self.code == 0 and not self.names("FAIL") and self.names("SKIP") == set(skipped), self.lines
+        assert {"IPv4 sizes", "connection burst", "cleanup"} <= self.names("PASS")
+        return self
+
+    def fails(self, name, *patterns, code=1):
+        assert self.code == code, self.code
+        return self.has("FAIL", name, *patterns)
+
+
+def info(client, section):
+    return dict(re.findall(r"^(\w+):(.*)\r$", client.call("INFO", section).decode(), re.M))
+
+
+def ok(client, *words):
+    assert (reply := client.call(*words)) == b"OK", (words, reply)
+
+
+def eventually(condition):
+    deadline = time.monotonic() + 120
+    while not condition():
+        assert time.monotonic() < deadline, "timeout"
+        time.sleep(0.02)
+
+
+def test_port():
+    ast.parse(Path(program).read_text(), feature_version=(3, 6))
+    node = Client(NODE, timeout=240)
+    ok(node, "SET", "slotwire-accept:mine", "kept")
+    keys = sorted(node.call("KEYS", "*"))
+    ok(node, "CONFIG", "RESETSTAT")
+    run = Run()
+    if IN_VM:  # an emulated CPU cannot keep up with its NIC
+        assert run.names("FAIL") <= {"drops"} and not run.names("SKIP")
+    else:
+        run.passes()
+    assert set(INTEGRITY) <= run.names("PASS")
+    lcores = info(node, "slotwire")["lcores"]
+    run.has("PASS", "IPv6 lcores", f"each of {lcores} lcores").has("PASS", "IPv4 sizes", "0 to 4194305 bytes")
+    assert sorted(node.call("KEYS", "*")) == keys and node.call("GET", "slotwire-accept:mine") == b"kept"
+    used = {name.removeprefix("cmdstat_") for name in info(node, "commandstats")}
+    assert used - {"keys", "config|resetstat"} == {"echo", "info", "set", "get", "del"}, used
+    counters = info(node, "slotwire")
+    assert int(counters["tcp_persist_probes"]) > 0 or IN_VM, "the window never closed"
+    report = next(work.glob("slotwire-accept-*.txt")).read_text()
+    for pattern in (r"^slotwire_version:\d", r"^port_driver:\w", "^port_caps:0x", r"^tcp_bytes_out:\d+ \(\+\d{8,}\)",
+                    "^PASS  cleanup"):
+        assert re.search(pattern, report, re.M), pattern
+    return run
+
+
+def test_vhost():
+    eventually(lambda: subprocess.run(["timeout", "1", "redis-cli", "-h", NODE, "ping"]).returncode == 0)
+    test_port().has("PASS", "node", "vhost").has("PASS", "link", "TSO")
+
+
+def test_wrong_targets():
+    for arguments in [], ["127.0.0.1"], ["[::1]:7400"], [f"{NODE}:70000"], [NODE, "--pass-file", "missing"]:
+        result = subprocess.run([sys.executable, program, *arguments], capture_output=True, text=True, cwd=work)
+        assert result.returncode == 2 and "slotwire-accept: " in result.stderr and not result.stdout, result
+    Run(target=f"{NODE}:6390").fails("node", "refused", "Check the port", code=2)
+    Run("--timeout", "0.2", target="10.77.0.99").fails("node", "Check the address", code=2)
+    Run(target=f"{NODE}:7000").fails("node", "Add --tls", code=2)
+    redis = Client("127.0.0.1", 7400)
+    ok(redis, "CONFIG", "SET", "protected-mode", "no")
+    Run(target="10.77.0.254:7400").fails("node", "is Redis, not slotwire", code=2)
+    assert "cmdstat_set" not in info(redis, "commandstats")
+
+
+def test_access(certificates):
+    test_wrong_targets()
+    node = Client(NODE)
+    Run(password=PASSWORD).fails("node", "has no password", code=2)
+    ok(node, "CONFIG", "SET", "requirepass", PASSWORD)
+    Run().fails("node", "NOAUTH", "--askpass", code=2)
+    Run(password="wrong").fails("node", "WRONGPASS", "--askpass", code=2)
+    (work / "password").write_text(PASSWORD + "\r\n")
+    tls = ["--cert", f"{certificates}/client.crt", "--key", f"{certificates}/client.key", "--pass-file", "password"]
+    Run(*tls, "--cacert", f"{certificates}/other-ca.crt", target=f"{NODE}:7000").fails("node", "--cacert", code=2)
+    tls += ["--cacert", f"{certificates}/ca.crt"]
+    run = Run(*tls, "--max-size", "300000", "--report", "-", target="[fd77::1]:7000")
+    assert set(INTEGRITY) <= run.passes().names("PASS") and "port_driver:" in run.output and PASSWORD not in run.output
+
+    ok(node, "ACL", "SETUSER", "few", "on", ">few", "+ping")
+    ok(node, "ACL", "SETUSER", "lab", "on", ">lab", "~lab:*", "+echo", "+info", "+set", "+get", "+del")
+    ok(node, "ACL", "SETUSER", "keeper", "on", ">keeper", "~*", "+echo", "+info", "+set", "+get")
+    few, lab, keeper = [start(*SMALL, "--user", user, "--prefix", "lab:", "--report", user, password=user)
+                        for user in ("few", "lab", "keeper")]
+    run = Run(process=few).passes(["link", "keys", "IPv4 lcores", "IPv6", "uptime", "errors", "drops"])
+    run.has("SKIP", "drops", r"\+info")
+    Run(process=lab).passes().has("PASS", "keys", "lab:")
+    Run(process=keeper).passes(["keys"]).has("SKIP", "keys", "NOPERM.*del")
+    assert node.call("DBSIZE") == 0
+    ok(node, "CONFIG", "SET", "requirepass", "")
+
+
+def test_full_node(node):
+    assert set(node.pipeline([("SET", f"{{b}}{i}", "v" * 100000) for i in range(100)])) == {b"OK"}
+    memory = info(node, "memory")
+    limit = int(memory["used_memory"]) - int(memory["mem_not_counted_for_evict"]) + 200000
+    ok(node, "CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru", "maxmemory-clients", "25%")
+    Run().passes(["keys"]).has("SKIP", "keys", "close to maxmemory")
+    assert node.call("DBSIZE") == 100 and info(node, "stats")["evicted_keys"] == "0"
+    ok(node, "CONFIG", "SET", "maxmemory", 0, "maxmemory-clients", 0)
+
+
+def test_signals(node):
+    """The slow reader keeps its key for half a second, which a busy machine may miss; then it is tried again."""
+    for signal_number in signal.SIGINT, signal.SIGTERM:
+        keys = []
+        while not keys:
+            process = start(*SMALL)
+            while process.poll() is None and not keys:
+                process.send_signal(signal.SIGCONT)
+                time.sleep(0.05)
+                process.send_signal(signal.SIGSTOP)
+                keys = node.call("KEYS", "slotwire-accept:*")
+        assert node.call("TTL", keys[0]) != -1
+        process.send_signal(signal_number)
+        process.send_signal(signal.SIGCONT)
+        assert Run(process=process).code == 3 and node.call("KEYS", "slotwire-accept:*") == []
+
+
+def test_roles():
+    primary, replica = Client(NODE), Client("10.77.0.2")
+    ok(primary, "CLUSTER", "ADDSLOTS", 3300, 9000, 9001)  # {b} is in slot 3300
+    eventually(lambda: b"cluster_state:ok" in primary.call("CLUSTER", "INFO"))
+    empty = start(*SMALL, "--report", "empty", target="10.77.0.2")
+    Run(*SMALL).passes().has("PASS", "keys", "SET and GET")
+    Run(process=empty).passes(["keys"]).has("SKIP", "keys", "owns no slots")
+    test_signals(primary)
+    test_full_node(primary)
+    ok(replica, "CLUSTER", "MEET", NODE, 6379)
+    eventually(lambda: replica.call("CLUSTER", "REPLICATE", primary.call("CLUSTER", "MYID")) == b"OK")
+    eventually(lambda: info(replica, "replication").get("master_link_status") == "up")
+    Run(*SMALL, target="10.77.0.2").passes(["keys"]).has("SKIP", "keys", "is a replica", "while it is a primary")
+
+
+def test_lossy():
+    run = Run("--max-size", "70000").fails("errors", "checksum_bad", "Check the cable")
+    run.fails("drops", "tcp_lost_segments", "switch")
+    assert set(INTEGRITY) <= run.names("PASS")
+
+
+@contextlib.contextmanager
+def dropping(*matches):
+    rules = "".join(f"{match} drop; " for match in matches)
+    chain = f"chain out {{ type filter hook output priority 0; {rules}}}"
+    subprocess.run(["nft", f"table inet broken {{ {chain}; }}"], check=True)
+    yield
+    subprocess.run(["nft", "delete table inet broken"], check=True)
+
+
+def relay(source, sink, change):
+    with contextlib.suppress(OSError):
+        while data := source.recv(1 << 16):
+            sink.sendall(change(data))
+    for end in source, sink:
+        with contextlib.suppress(OSError):
+            end.shutdown(socket.SHUT_RDWR)
+    source.close()
+
+
+def proxy(change):
+    """Returns the address of a proxy that changes the node's replies, as a faulty NIC could after the checksum."""
+    listener = socket.create_server(("10.77.0.254", 0), backlog=1000)
+
+    def serve():
+        while True:
+            client, node = listener.accept()[0], socket.create_connection((NODE, 6379))
+            for ends in (client, node, bytes), (node, client, change):
+                threading.Thread(target=relay, args=ends, daemon=True).start()
+    threading.Thread(target=serve, daemon=True).start()
+    return "%s:%d" % listener.getsockname()
+
+
+def test_faults():
+    node = Client(NODE)
+    ok(node, "CONFIG", "SET", "maxclients", 40)
+    flip = proxy(lambda data: re.sub(rb"(?s)^(\$2048\r\n.{93})(.)", lambda m: m[1] + bytes([m[2][0] ^ 1]), data))
+    run = Run(*SMALL, target=flip).fails("IPv4 sizes", "GET of 2048 bytes", "wrong from byte 93", "Do not use this NIC")
+    run.has("SKIP", "IPv6", "--second-address")
+    assert node.call("DBSIZE") == 0
+    with dropping("meta l4proto tcp ip6 daddr fd77::1", "meta length > 1200"):
+        run = Run("--max-size", "1400", "--timeout", "3")
+    run.fails("IPv6", "fd77::1: no answer", "IPv6 routes").fails("IPv4 sizes", r"SET of 1\d\d\d bytes", "same MTU")
+    run.fails("IPv4 pipeline", "same MTU")
+    assert node.call("DBSIZE") == 0
+
+    process = start("--timeout", "1", *SMALL)
+    assert process.stdout.readline().startswith("PASS  node")
+    lab = ROOT / "scripts/lab"
+    subprocess.run([lab, "node", "1", "pause"], check=True)
+    run = Run(process=process)
+    subprocess.run([lab, "node", "1", "resume"], check=True)
+    run.fails("uptime", "no answer").has("SKIP", "drops", "could not be read")
+
+
+globals()["test_" + sys.argv[1]](*sys.argv[2:])
