@@ -99,9 +99,9 @@ endforeach
 
 vhost_bridge = executable('vhost_bridge', 'lab/vhost_bridge.c', build_by_default: false,
   dependencies: [common_dep, drivers_dep, dpdk_headers, dpdk_link_dep, test_program])
-foreach part : ['port', 'vhost', 'access', 'roles', 'faults']
+foreach part : ['port', 'vhost', 'access', 'roles', 'faults', 'mock']
   test('lab/accept_' + part, files('lab/accept.sh'), args: part, suite: part == 'port' ? ['lab', 'vm'] : 'lab',
-    env: tests_env, timeout: 600, depends: part == 'vhost' ? [slotwire, vhost_bridge] : slotwire)
+    env: tests_env, timeout: 600, depends: [slotwire, {'vhost': vhost_bridge, 'mock': slotwire_mock}.get(part, [])])
 endforeach
 test('lab/loadgen', files('lab/loadgen.sh'), suite: ['lab', 'vm'], env: tests_env, timeout: 600,
   depends: [slotwire, loadgen], priority: 30) # like lab_first

@@ -12,7 +12,8 @@ import time
 from typing import Dict, Iterable, List, Optional, Set, Tuple
 
 from accept_client import ATTEMPTS, KB, MB, Address, Connection, Network, Word, encode, printable
-from accept_problems import ERROR_COUNTERS, REMEDY_MTU, REMEDY_PATH, REPORT_IT, Problem, Refusal, Skip, Stall
+from accept_problems import ERROR_COUNTERS, FALLBACK_FIELDS, REMEDY_MTU, REMEDY_PATH, REPORT_IT
+from accept_problems import Problem, Refusal, Skip, Stall
 
 SLOTS = 16384
 BURST_CONNECTIONS = 500
@@ -78,13 +79,13 @@ class Acceptance:
         except Refusal:
             return "the server answers, but does not identify itself without INFO"
         info = parse_info(reply)
-        if "slotwire_version" not in info:
+        if not {"slotwire_version", "port_driver"} & info.keys():  # a faulty NIC may have damaged one
             product = "Valkey" if "valkey_version" in info else "Redis"
             raise Problem(f"the server is {product}, not slotwire", "Give the address in the node's ip directive.")
         self.before, self.counter_names = info, list(parse_info(reply.partition(b"# Slotwire")[2]))
         if number(info, "maxmemory"):  # maxmemory-clients is usually a share of it
             self.largest = min(self.largest, max(number(info, "maxmemory") // 32, KB))
-        return f"slotwire {info['slotwire_version']}, driver {info.get('port_driver')}, lcores {info.get('lcores')}"
+        return f"slotwire {info.get('slotwire_version')}, driver {info.get('port_driver')}, lcores {info.get('lcores')}"
 
     def check_link(self) -> str:
         self.need_info()
@@ -362,11 +363,25 @@ class Acceptance:
         self.after = info
         return "the node has run throughout the test"
 
-    def check_counters(self, remedies: Dict[str, str], share: float) -> str:
-        """Fails if a counter has increased by more than this share of the packets."""
+    def need_counters(self) -> None:
         self.need_info()
         if not self.after:
             raise Skip("the counters could not be read again", "Fix the failure above.")
+
+    def check_fallbacks(self) -> str:
+        self.need_counters()
+        if not FALLBACK_FIELDS.keys() & self.after.keys():
+            raise Skip("this version does not check its driver", "Upgrade the node.")
+        active = [name for name in FALLBACK_FIELDS if number(self.after, name)]
+        if active:
+            shown = [name for name in active + ["port_offloads_refused"] if self.after.get(name)]
+            raise Problem(", ".join(f"{name} {self.after[name]}" for name in shown),
+                          " ".join([FALLBACK_FIELDS[name] for name in active] + [REPORT_IT]))
+        return "none since the node started"
+
+    def check_counters(self, remedies: Dict[str, str], share: float) -> str:
+        """Fails if a counter has increased by more than this share of the packets."""
+        self.need_counters()
         # The packet counters count a TSO packet once.
         packets = max(self.increase("net_rx_frames"), self.increase("net_tx_frames"),
                       self.increase("tcp_bytes_out") // (number(self.before, "port_mtu") or 1500))

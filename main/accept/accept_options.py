@@ -17,8 +17,9 @@ USAGE = """Usage: slotwire-accept HOST[:PORT] [option ...]
 
 Tests a running slotwire node and its NIC from another machine: data integrity
 at all sizes and on every lcore, IPv4 and IPv6, wake-up from idle, a burst of
-connections, and the node's drop counters. It prints PASS, FAIL or SKIP for each
-check, and writes a report without passwords or data to attach to an issue.
+connections, and the node's drop counters and driver fallbacks. It prints PASS,
+FAIL or SKIP for each check, and writes a report to attach to an issue. The
+report contains no passwords or data.
 
 The test writes only keys of its own, which have a TTL, and deletes them. If the
 node cannot store them, or might evict other keys, the test uses ECHO instead.

@@ -4,7 +4,7 @@ import re
 REPORT_IT = "Attach the report and the node's log to an issue."
 REMEDY_PATH = "Check the address, the link, the VLAN, the routes and any firewall, and read the node's log."
 REMEDY_MTU = "Full-sized frames are lost. Set the same MTU on this machine, the switches and the node (mtu)."
-REMEDY_STALL = "The NIC or its driver may have stopped a queue. " + REPORT_IT
+REMEDY_STALL = "The node hangs, or a queue of its NIC has stopped. " + REPORT_IT
 REMEDY_CORRUPT = "Do not use this NIC in production: it or its driver corrupts data. " + REPORT_IT
 REMEDY_CLOSED = "Look in the node's log for a crash or a client limit. With low limits, reduce --max-size."
 REMEDY_BUFFERS = "Raise packet-buffers."
@@ -30,6 +30,8 @@ ERROR_COUNTERS = {
     "net_rx_ip_checksum_bad": REMEDY_CABLE,
     "link_changes": "The link went down. Check the cable, the transceivers and the switch port.",
     "port_tx_errors": "The NIC failed to send frames. " + REPORT_IT,
+    "port_tx_stalls": "A transmit queue stalled. Update the NIC's firmware, and check flow control. " + REPORT_IT,
+    "port_resets": "The NIC was reset; the node's log has the cause.",
     "port_rx_no_buffer": REMEDY_BUFFERS,
     "mbuf_alloc_failures": REMEDY_BUFFERS,
     "net_mbuf_failures": REMEDY_BUFFERS,
@@ -39,6 +41,12 @@ ERROR_COUNTERS = {
     "tcp_pmtu_black_holes": REMEDY_MTU,
     "net_tx_no_route": "Set gateway or gateway6.",
     "net_address_conflicts": "Another host uses the node's address. The node's log has its MAC address.",
+}
+# INFO fields that must be 0. A fallback lasts until the node restarts, so an earlier one counts too.
+FALLBACK_FIELDS = {
+    "port_offload_fallbacks": "The driver refuses offloads, so the node spends CPU time on them. Update the firmware.",
+    "port_interrupt_fallbacks": "RX interrupts do not arrive, so idle lcores use a timer. Set idle busy.",
+    "port_driver_blocked_ms": "A call to the driver hangs. Check the firmware and, for a virtual function, the host.",
 }
 # INFO counters that may increase by a share of the traffic: bulk transfers find a path's capacity by losing packets.
 LOSS_TOLERATED = 0.01

@@ -1,6 +1,7 @@
 """Tests slotwire-accept against the node at 10.77.0.1. accept.sh sets up each part. usage: accept.py PART [ARGUMENT]"""
 import ast
 import contextlib
+import itertools
 import os
 import re
 import shutil
@@ -15,10 +16,12 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/lib"))
+from mock_nic import configure  # noqa: E402
 from resp import Client  # noqa: E402
 
 NODE = "10.77.0.1"
 INTEGRITY = [f"IPv{family} {check}" for family in "46" for check in ("sizes", "pipeline", "slow reader", "lcores")]
+COUNTERS = ["driver fallbacks", "errors", "drops"]
 IN_VM = bool(os.environ.get("SLOTWIRE_IN_VM"))
 TIMEOUT = "240" if IN_VM else "30"
 SMALL = ["--max-size", "20000"]
@@ -38,9 +41,9 @@ def start(*arguments, target=NODE, password=None):
 
 
 class Run:
-    def __init__(self, *arguments, process=None, **options):
+    def __init__(self, *arguments, process=None, output="", **options):
         process = process or start(*arguments, **options)
-        self.output = process.stdout.read()
+        self.output = output + process.stdout.read()
         self.code = process.wait()
         print("$ slotwire-accept", *process.args[4:], f"\n{self.output}", flush=True)
         assert "Traceback" not in self.output
@@ -142,7 +145,7 @@ def test_access(certificates):
     ok(node, "ACL", "SETUSER", "keeper", "on", ">keeper", "~*", "+echo", "+info", "+set", "+get")
     few, lab, keeper = [start(*SMALL, "--user", user, "--prefix", "lab:", "--report", user, password=user)
                         for user in ("few", "lab", "keeper")]
-    run = Run(process=few).passes(["link", "keys", "IPv4 lcores", "IPv6", "uptime", "errors", "drops"])
+    run = Run(process=few).passes(["link", "keys", "IPv4 lcores", "IPv6", "uptime", *COUNTERS])
     run.has("SKIP", "drops", r"\+info")
     Run(process=lab).passes().has("PASS", "keys", "lab:")
     Run(process=keeper).passes(["keys"]).has("SKIP", "keys", "NOPERM.*del")
@@ -198,15 +201,6 @@ def test_lossy():
     assert set(INTEGRITY) <= run.names("PASS")
 
 
-@contextlib.contextmanager
-def dropping(*matches):
-    rules = "".join(f"{match} drop; " for match in matches)
-    chain = f"chain out {{ type filter hook output priority 0; {rules}}}"
-    subprocess.run(["nft", f"table inet broken {{ {chain}; }}"], check=True)
-    yield
-    subprocess.run(["nft", "delete table inet broken"], check=True)
-
-
 def relay(source, sink, change):
     with contextlib.suppress(OSError):
         while data := source.recv(1 << 16):
@@ -233,14 +227,15 @@ def proxy(change):
 def test_faults():
     node = Client(NODE)
     ok(node, "CONFIG", "SET", "maxclients", 40)
-    flip = proxy(lambda data: re.sub(rb"(?s)^(\$2048\r\n.{93})(.)", lambda m: m[1] + bytes([m[2][0] ^ 1]), data))
-    run = Run(*SMALL, target=flip).fails("IPv4 sizes", "GET of 2048 bytes", "wrong from byte 93", "Do not use this NIC")
-    run.has("SKIP", "IPv6", "--second-address")
-    assert node.call("DBSIZE") == 0
-    with dropping("meta l4proto tcp ip6 daddr fd77::1", "meta length > 1200"):
-        run = Run("--max-size", "1400", "--timeout", "3")
-    run.fails("IPv6", "fd77::1: no answer", "IPv6 routes").fails("IPv4 sizes", r"SET of 1\d\d\d bytes", "same MTU")
-    run.fails("IPv4 pipeline", "same MTU")
+    delays = itertools.cycle([0.12, 0.12, 0])
+
+    def change(data):
+        if data == b"$1\r\nx\r\n":  # the probe of the wake-up check
+            time.sleep(next(delays))
+        return re.sub(rb"(?s)^(\$2048\r\n.{93})(.)", lambda m: m[1] + bytes([m[2][0] ^ 1]), data)
+    run = Run(*SMALL, "--wake-limit", "15", target=proxy(change))
+    run.fails("IPv4 sizes", "GET of 2048 bytes", "wrong from byte 93", "Do not use this NIC")
+    run.fails("wake-up", "lcore 0: median", "idle busy").has("SKIP", "IPv6", "--second-address")
     assert node.call("DBSIZE") == 0
 
     process = start("--timeout", "1", *SMALL)
@@ -250,6 +245,49 @@ def test_faults():
     run = Run(process=process)
     subprocess.run([lab, "node", "1", "resume"], check=True)
     run.fails("uptime", "no answer").has("SKIP", "drops", "could not be read")
+
+
+def run_broken(fault, last, *arguments):
+    """Runs the checks up to `last` with a fault of the mock NIC. Then it repairs the NIC and interrupts the test."""
+    configure("sw1", fault)
+    output = ""
+    while f"  {last:<17} " not in output:  # with a dead queue, all of the first connections may be lost
+        process, output = start(*arguments), ""
+        while f"  {last:<17} " not in output and (line := process.stdout.readline()):
+            output += line
+        assert f"  {last:<17} " in output or (process.wait() == 2 and "dead_queues" in fault), output
+    configure("sw1", re.sub("=[^,]+", "=0", fault))
+    process.send_signal(signal.SIGINT)
+    return Run(process=process, output=output).has("PASS", "cleanup")
+
+
+def test_mock():
+    """The fallbacks come last, because they last until the node restarts."""
+    hurried = ["--timeout", "3", *SMALL]
+    Run(*SMALL).passes().has("PASS", "node", "ixgbe")
+    run_broken("corrupt=20", "IPv4 sizes", *hurried).has("FAIL", "IPv4 sizes", "is wrong from byte", "corrupts data")
+    run_broken("drop_ip6=1", "IPv6", *hurried).has("FAIL", "IPv6", "fd77::1", "IPv6 routes").has("PASS", "IPv4 lcores")
+    run = run_broken("dead_queues=2", "IPv4 lcores", *hurried)
+    run.has("FAIL", "IPv4 lcores", "no reply from lcore (0, )?1", "a queue of its NIC")
+
+    configure("sw1", "burst=100,prepare_refuses=tso4,lost_interrupts=1")
+    run = Run(*SMALL).fails("drops", "port_rx_missed", "too slow or too few")
+    run.fails("driver fallbacks", "port_offloads_refused tso4", "refuses offloads")
+    run.fails("driver fallbacks", "port_interrupt_fallbacks", "idle busy")
+    assert set(INTEGRITY) <= run.names("PASS")
+    configure("sw1", "burst=0")
+    process = start(*SMALL)
+    first = process.stdout.readline()
+    configure("sw1", "hung=1")
+    Run(process=process, output=first).fails("errors", r"port_tx_stalls \+1", "A transmit queue stalled")
+
+
+def test_mtu():
+    """The node and this machine have jumbo frames, and the wire does not."""
+    for interface in "sw1", "br0":
+        subprocess.run(["ip", "link", "set", interface, "mtu", "9000"], check=True)
+    run = run_broken("wire_mtu=3000", "IPv4 pipeline", "--timeout", "3", *SMALL)
+    run.has("FAIL", "IPv4 sizes", r"SET of \d{4} bytes", "same MTU").has("FAIL", "IPv4 pipeline", "same MTU")
 
 
 globals()["test_" + sys.argv[1]](*sys.argv[2:])

@@ -38,4 +38,8 @@ tls-ca-cert-file $certificates/ca.crt" WITH_REDIS=7400 "$with_lab" 1 lcores "${r
     export EXPECT_NODE_DEAD=1 # connections through a broken path may remain open
     SLOTWIRE_EXTRA="nic-fault loss=3%,corrupt=1%,seed=1" "$with_lab" 1 standalone python3 "$here/accept.py" lossy
     exec "$with_lab" 1 standalone "${run[@]}" ;;
+  mock)
+    export EXPECT_NODE_DEAD=1 SLOTWIRE_MOCK=ixgbe
+    SLOTWIRE_EXTRA="mtu 9000" "$with_lab" 1 standalone python3 "$here/accept.py" mtu
+    exec "$with_lab" 1 lcores "${run[@]}" ;;
 esac
