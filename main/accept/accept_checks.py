@@ -78,6 +78,8 @@ class Acceptance:
             reply = self.network.ask(self.address, "INFO")
         except Refusal:
             return "the server answers, but does not identify itself without INFO"
+        except Stall as stall:
+            raise Problem(f"INFO, the first long reply: {stall.what}", f"{REMEDY_MTU} Otherwise: {stall.remedy}")
         info = parse_info(reply)
         if not {"slotwire_version", "port_driver"} & info.keys():  # a faulty NIC may have damaged one
             product = "Valkey" if "valkey_version" in info else "Redis"

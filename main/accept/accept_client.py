@@ -8,7 +8,7 @@ import socket
 import ssl
 import struct
 import time
-from typing import List, NamedTuple, Optional, Sequence, Union
+from typing import List, NamedTuple, Optional, Sequence, Set, Union
 
 from accept_problems import REMEDY_CLOSED, REMEDY_CORRUPT, REMEDY_PATH, REMEDY_STALL, Problem, Refusal, Skip, Stall
 
@@ -54,7 +54,7 @@ class Connection:
     """A non-blocking RESP2 client. Network.complete() sends its requests and reads its replies."""
 
     def __init__(self, address: Address, options: argparse.Namespace, receive_buffer: int) -> None:
-        self.options = options
+        self.address, self.options = address, options
         self.state = "connecting"
         self.output, self.input = bytearray(), bytearray()
         self.expected: List[Optional[bytes]] = []  # for each outstanding request; None accepts any reply
@@ -163,6 +163,7 @@ class Network:
     def __init__(self, options: argparse.Namespace) -> None:
         self.options = options
         self.connections: List[Connection] = []
+        self.reached: Set[Address] = set()
         self.stall_remedy = REMEDY_STALL  # until a check finds the cause
         self.allow(CHECKS_TIMEOUTS)
 
@@ -186,12 +187,13 @@ class Network:
         while True:
             waiting = {c.socket.fileno(): c for c in connections if c.expected}
             if not waiting:
+                self.reached.update(c.address for c in connections)
                 return
             if time.monotonic() > self.deadline:
                 raise Problem("the test ran out of time", "Fix earlier failures. On a slow path, raise --timeout.")
             if time.monotonic() > progress + self.options.timeout:
                 share = f" on {len(waiting)} of {len(connections)} connections" if len(connections) > 1 else ""
-                remedy = REMEDY_PATH if all(c.state == "connecting" for c in connections) else self.stall_remedy
+                remedy = self.stall_remedy if connections[0].address in self.reached else REMEDY_PATH
                 raise Stall(f"no answer{share} for {self.options.timeout:g} s", remedy)
             poll = select.poll()
             for descriptor, connection in waiting.items():

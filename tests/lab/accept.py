@@ -134,12 +134,14 @@ def test_access(certificates):
     Run().fails("node", "NOAUTH", "--askpass", code=2)
     Run(password="wrong").fails("node", "WRONGPASS", "--askpass", code=2)
     (work / "password").write_text(PASSWORD + "\r\n")
+    ok(node, "CONFIG", "SET", "maxclients", 100)
     tls = ["--cert", f"{certificates}/client.crt", "--key", f"{certificates}/client.key", "--pass-file", "password"]
     Run(*tls, "--cacert", f"{certificates}/other-ca.crt", target=f"{NODE}:7000").fails("node", "--cacert", code=2)
     tls += ["--cacert", f"{certificates}/ca.crt"]
     run = Run(*tls, "--max-size", "300000", "--report", "-", target="[fd77::1]:7000")
     assert set(INTEGRITY) <= run.passes().names("PASS") and "port_driver:" in run.output and PASSWORD not in run.output
 
+    ok(node, "CONFIG", "SET", "maxclients", 10000)  # three tests run at once
     ok(node, "ACL", "SETUSER", "few", "on", ">few", "+ping")
     ok(node, "ACL", "SETUSER", "lab", "on", ">lab", "~lab:*", "+echo", "+info", "+set", "+get", "+del")
     ok(node, "ACL", "SETUSER", "keeper", "on", ">keeper", "~*", "+echo", "+info", "+set", "+get")
@@ -182,6 +184,8 @@ def test_signals(node):
 
 def test_roles():
     primary, replica = Client(NODE), Client("10.77.0.2")
+    for node in primary, replica:
+        ok(node, "CONFIG", "SET", "maxclients", 100)
     ok(primary, "CLUSTER", "ADDSLOTS", 3300, 9000, 9001)  # {b} is in slot 3300
     eventually(lambda: b"cluster_state:ok" in primary.call("CLUSTER", "INFO"))
     empty = start(*SMALL, "--report", "empty", target="10.77.0.2")
@@ -265,10 +269,11 @@ def test_mock():
     """The fallbacks come last, because they last until the node restarts."""
     hurried = ["--timeout", "3", *SMALL]
     Run(*SMALL).passes().has("PASS", "node", "ixgbe")
-    run_broken("corrupt=20", "IPv4 sizes", *hurried).has("FAIL", "IPv4 sizes", "is wrong from byte", "corrupts data")
+    run_broken("corrupt=20", "IPv4 sizes", *hurried).has("FAIL", "IPv4 sizes", "corrupts data")
     run_broken("drop_ip6=1", "IPv6", *hurried).has("FAIL", "IPv6", "fd77::1", "IPv6 routes").has("PASS", "IPv4 lcores")
     run = run_broken("dead_queues=2", "IPv4 lcores", *hurried)
-    run.has("FAIL", "IPv4 lcores", "no reply from lcore (0, )?1", "a queue of its NIC")
+    run.has("FAIL", "IPv4 lcores", "no reply from lcore (0, )?1")
+    assert all("a queue of its NIC" in run.lines[name] for name in run.names("FAIL"))
 
     configure("sw1", "burst=100,prepare_refuses=tso4,lost_interrupts=1")
     run = Run(*SMALL).fails("drops", "port_rx_missed", "too slow or too few")
@@ -279,7 +284,7 @@ def test_mock():
     process = start(*SMALL)
     first = process.stdout.readline()
     configure("sw1", "hung=1")
-    Run(process=process, output=first).fails("errors", r"port_tx_stalls \+1", "A transmit queue stalled")
+    Run(process=process, output=first).fails("errors", r"port_tx_stalls \+", "A transmit queue stalled")
 
 
 def test_mtu():
