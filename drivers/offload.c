@@ -299,9 +299,14 @@ static inline uint16_t convert(struct offload *offload, struct rte_mbuf *frame,
     }
     uint16_t count = 1;
     out[0] = frame;
-    if (is_tso(frame) &&
-        !(__atomic_load_n(&offload->hardware, __ATOMIC_RELAXED) & RTE_MBUF_F_TX_TCP_SEG))
+    uint64_t hardware = is_tso(frame) ? __atomic_load_n(&offload->hardware, __ATOMIC_RELAXED) : 0;
+    if (is_tso(frame) && !(hardware & RTE_MBUF_F_TX_TCP_SEG)) {
         count = cut(offload, frame, out);
+        /* The pseudo-header checksum of a TSO packet lacks the length, which a segment needs. Not
+         * every driver has a tx_prepare that would compute it again. */
+        for (uint16_t i = 0; i < count && (hardware & RTE_MBUF_F_TX_TCP_CKSUM); i++)
+            rte_net_intel_cksum_prepare(out[i]);
+    }
     uint16_t good = 0;
     for (uint16_t i = 0; i < count; i++) {
         struct rte_mbuf *done = finish(offload, out[i]);

@@ -275,16 +275,15 @@ def test_mock():
     run.has("FAIL", "IPv4 lcores", "no reply from lcore (0, )?1")
     assert all("a queue of its NIC" in run.lines[name] for name in run.names("FAIL"))
 
-    configure("sw1", "burst=100,prepare_refuses=tso4,lost_interrupts=1")
-    run = Run(*SMALL).fails("drops", "port_rx_missed", "too slow or too few")
-    run.fails("driver fallbacks", "port_offloads_refused tso4", "refuses offloads")
+    configure("sw1", "prepare_refuses=tso4,lost_interrupts=1")
+    run = Run(*SMALL).fails("driver fallbacks", "port_offloads_refused tso4", "refuses offloads")
     run.fails("driver fallbacks", "port_interrupt_fallbacks", "idle busy")
-    assert set(INTEGRITY) <= run.names("PASS")
-    configure("sw1", "burst=0")
+    assert run.names("FAIL") == {"driver fallbacks"}, "the fallbacks lose packets"
     process = start(*SMALL)
     first = process.stdout.readline()
-    configure("sw1", "hung=1")
-    Run(process=process, output=first).fails("errors", r"port_tx_stalls \+", "A transmit queue stalled")
+    configure("sw1", "hung=1,burst=100")
+    run = Run(process=process, output=first).fails("errors", r"port_tx_stalls \+", "A transmit queue stalled")
+    assert set(INTEGRITY) <= run.fails("drops", "port_rx_missed", "too slow or too few").names("PASS")
 
 
 def test_mtu():
