@@ -19,6 +19,9 @@ SAME = [["DEBUG", "PROTOCOL", kind] for kind in KINDS] + [
     ["DEBUG", "HTSTATS-KEY", "none"], ["DEBUG", "HTSTATS-KEY", "s"], ["DEBUG", "DIGEST-VALUE", "s", "none"], ["DEBUG", "POPULATE", "5", "p", "3"],
     ["GET", "p:4"], ["DEBUG", "DIGEST"], ["DEBUG", "STRINGMATCH-LEN", "10", "*"], ["DEBUG", "NOSUCH"], ["DEBUG"],
     ["DEBUG", "QUICKLIST-PACKED-THRESHOLD", "4293918720"], ["DEBUG", "QUICKLIST-PACKED-THRESHOLD", "4293918721"],
+    # Encodings of different types share numbers.
+    ["SET", "raw", "x" * 100], ["RPUSH", "quicklist", "x" * 10000, "y"], ["XADD", "stream", "1-1", "a", "b"],
+    *(["DEBUG", "HTSTATS-KEY", key] for key in ("raw", "quicklist", "stream")), ["DEL", "raw", "quicklist", "stream"],
     ["LATENCY", "LATEST"], ["LATENCY", "HISTORY", "command"], ["LATENCY", "RESET"],
 ]
 # Text in words of its own: of the same kind.

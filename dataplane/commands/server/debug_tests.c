@@ -136,9 +136,10 @@ void debug_protocol(struct call *c)
 /* Returns the buckets of an aggregate's hash table, or 0 if it has another encoding. */
 static uint64_t buckets_of(const struct entry *e)
 {
-    if (entry_encoding(e) == ENC_SKIPLIST)
+    enum obj_type type = entry_type(e);
+    if (type == OBJ_ZSET && entry_encoding(e) == ENC_SKIPLIST)
         return dict_buckets(((const struct zset_table *)zset_body(entry_object(e)))->scores);
-    if (entry_encoding(e) != ENC_HASHTABLE)
+    if ((type != OBJ_HASH && type != OBJ_SET) || entry_encoding(e) != ENC_HASHTABLE)
         return 0;
     struct container c = container_get(entry_object(e));
     return c.form == FORM_TABLE ? dict_buckets(c.body) : 1; /* a listpack is a single chain */
