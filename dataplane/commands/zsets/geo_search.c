@@ -154,11 +154,10 @@ static struct zset *results_to_zset(struct call *c, const struct geo_search *s,
 static void results_store(struct call *c, const struct geo_search *s, const struct results *r)
 {
     struct zset *z = results_to_zset(c, s, r);
-    if (z)
-        zset_store(c, s->store, z, s->family == GEO_SEARCH ? "geosearchstore" : "georadiusstore");
-    else
+    const char *event = s->family == GEO_SEARCH ? "geosearchstore" : "georadiusstore";
+    if (!z)
         reply_error(c->reply, REPLY_OOM);
-    if (s->shape.polygon)
+    else if (zset_store(c, s->store, z, event) && s->shape.polygon)
         propagate_stored(c, s->store);
 }
 

@@ -407,8 +407,8 @@ static void algebra_command(struct call *c, unsigned flags, algebra_fn result_of
         } else if (flags & ALGEBRA_STORE) {
             struct pace pace = call_pacer(c);
             zset_pack(result, &a.type_limits, &pace);
-            zset_store(c, &c->keys[0], result, c->command->name);
-            if (a.aggregate == AGGREGATE_COUNT)
+            if (zset_store(c, &c->keys[0], result, c->command->name) &&
+                a.aggregate == AGGREGATE_COUNT)
                 propagate_stored(c, &c->keys[0]);
         } else {
             result_reply(c, &a, result);

@@ -117,7 +117,7 @@ void span_remove(struct call *c, struct aggregate *a, struct zset_span span, con
     aggregate_close_event(c, a, true, NOTIFY_ZSET, event);
 }
 
-void zset_store(struct call *c, const struct key *key, struct zset *result, const char *event)
+bool zset_store(struct call *c, const struct key *key, struct zset *result, const char *event)
 {
     uint64_t count = zset_count(result);
     if (count == 0) {
@@ -125,9 +125,10 @@ void zset_store(struct call *c, const struct key *key, struct zset *result, cons
         if (ks_delete(c->ks, key))
             call_notify_del(c, key);
     } else if (!aggregate_store(c, key, OBJ_ZSET, result)) {
-        return;
+        return false;
     } else {
         call_notify(c, NOTIFY_ZSET, event, key);
     }
     reply_i64(c->reply, (int64_t)count);
+    return true;
 }

@@ -33,8 +33,8 @@ void reply_span(struct call *c, const struct zset *z, struct zset_span span, boo
 /* Removes a span of the set found as a, and the key when nothing is left; tells of it. */
 void span_remove(struct call *c, struct aggregate *a, struct zset_span span, const char *event);
 /* Stores a result under key and tells of it; replies with how many members it has. Takes it over.
- */
-void zset_store(struct call *c, const struct key *key, struct zset *result, const char *event);
+ * Returns false, after an error reply, if it could not be stored. */
+bool zset_store(struct call *c, const struct key *key, struct zset *result, const char *event);
 
 /* ---- zset.c: what ZADD does once its arguments are known ---- */
 struct zset_pairs {
