@@ -24,7 +24,7 @@ struct ks;
 struct frozen_info {
     enum obj_type type;
     uint64_t items;          /* the number that frozen_next() returns */
-    int64_t first_expiry_ms; /* of a hash's fields, unless is_whole; INT64_MAX if none has a TTL */
+    int64_t first_expiry_ms; /* only of a hash, unless is_whole; INT64_MAX if no field has a TTL */
     bool has_released;       /* a stream has pending entries without a consumer */
     bool is_whole;           /* the value was copied, as a listpack or an intset is */
     /* If is_whole is set, this is the copy. For a stream, this is the stream without its nodes.

@@ -57,7 +57,7 @@ static void word_put(struct export *x, struct slice word)
     struct export_deferred *d = &x->deferred;
     if (word.len > (uint64_t)x->worker->config->slot_migration_buffer_limit_bytes / 4)
         d->oversized_bytes += word.len;
-    export_put_bulk_head(&d->commands, word.len);
+    request_put_head(&d->commands, '$', word.len);
     while (word.len > COPY_STEP_BYTES && !x->failed) {
         outbuf_append(&d->commands, word.data, COPY_STEP_BYTES);
         word = slice_from(word.data + COPY_STEP_BYTES, word.len - COPY_STEP_BYTES);
@@ -76,9 +76,9 @@ bool export_defer(struct export *x, const struct command *command, const struct 
     if (!keys_wait(d, command, argv, argc))
         return false;
     if (d->database != x->changes.database)
-        export_put_select(&d->commands, x->changes.database);
+        request_put_select(&d->commands, (uint16_t)x->changes.database);
     d->database = x->changes.database;
-    export_put_array(&d->commands, argc);
+    request_put_head(&d->commands, '*', argc);
     for (uint32_t i = 0; i < argc && !x->failed; i++) {
         word_put(x, argv[i]);
         if (i % PACE_WORDS == PACE_WORDS - 1)

@@ -2,7 +2,6 @@
 #include "export_private.h"
 #include "numbers.h"
 
-#define HEAD_SIZE (NUMBER_TEXT_SIZE + 3)
 #define WRITE_STEP_BYTES 16384
 
 bool export_out_check(struct export *x)
@@ -12,49 +11,9 @@ bool export_out_check(struct export *x)
     return !x->failed;
 }
 
-static void head_put(struct outbuf *out, char sign, size_t number)
-{
-    char text[HEAD_SIZE] = {sign};
-    size_t len = 1 + format_u64(text + 1, number);
-    text[len++] = '\r';
-    text[len++] = '\n';
-    outbuf_append(out, text, len);
-}
-
-void export_put_array(struct outbuf *out, size_t count)
-{
-    head_put(out, '*', count);
-}
-
-void export_put_bulk_head(struct outbuf *out, size_t len)
-{
-    head_put(out, '$', len);
-}
-
-void export_put_bulk(struct outbuf *out, struct slice bytes)
-{
-    head_put(out, '$', bytes.len);
-    outbuf_append(out, bytes.data, bytes.len);
-    outbuf_append(out, "\r\n", 2);
-}
-
-void export_put_command(struct outbuf *out, const struct slice *argv, size_t argc)
-{
-    export_put_array(out, argc);
-    for (size_t i = 0; i < argc; i++)
-        export_put_bulk(out, argv[i]);
-}
-
 struct slice export_number(char *text, int64_t number)
 {
     return slice_from(text, format_i64(text, number));
-}
-
-void export_put_select(struct outbuf *out, unsigned database)
-{
-    char text[NUMBER_TEXT_SIZE];
-    export_put_command(out, (struct slice[]){slice_str("SELECT"), export_number(text, database)},
-                       2);
 }
 
 void export_select(struct export *x, unsigned database)
@@ -62,7 +21,7 @@ void export_select(struct export *x, unsigned database)
     if (x->database == database || x->failed)
         return;
     x->database = database;
-    export_put_select(x->out, database);
+    request_put_select(x->out, (uint16_t)database);
 }
 
 static bool must_wait(const struct export *x)
@@ -96,7 +55,7 @@ void export_write_end(struct export *x)
 void export_words(struct export *x, const struct slice *words, size_t count)
 {
     for (size_t i = 0; i < count && !x->failed; i++) {
-        export_put_bulk_head(x->out, words[i].len);
+        request_put_head(x->out, '$', words[i].len);
         export_write(x, words[i]);
         export_write(x, slice_str("\r\n"));
     }
@@ -105,7 +64,7 @@ void export_words(struct export *x, const struct slice *words, size_t count)
 void export_command(struct export *x, const struct slice *argv, size_t argc)
 {
     if (!x->failed)
-        export_put_array(x->out, argc);
+        request_put_head(x->out, '*', argc);
     export_words(x, argv, argc);
     export_write_end(x);
 }

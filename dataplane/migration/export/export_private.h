@@ -9,6 +9,7 @@
 #include "export.h"
 #include "object.h"
 #include "parse.h"
+#include "request.h"
 #include "slot_pause.h"
 #include "stream.h"
 
@@ -176,12 +177,6 @@ void export_link_close(struct export *x);
 /* ---- export_out.c; nothing may be written after a failure ---- */
 /* Fails the job if its queue has lost bytes for lack of memory. Returns false after any failure. */
 bool export_out_check(struct export *x);
-void export_put_array(struct outbuf *out, size_t count);
-void export_put_bulk(struct outbuf *out, struct slice bytes);
-void export_put_bulk_head(struct outbuf *out, size_t len);
-/* Writes a command without yielding. */
-void export_put_command(struct outbuf *out, const struct slice *argv, size_t argc);
-void export_put_select(struct outbuf *out, unsigned database);
 void export_select(struct export *x, unsigned database);
 /* [fiber] Writes a part of a command, of any length. */
 void export_write(struct export *x, struct slice bytes);
@@ -234,7 +229,7 @@ void pending_drop_first(struct pending_keys *p);
 /* [fiber] Sends all keys. */
 void export_keys(struct export *x);
 
-/* ---- export_value.c, export_stream.c; to send, the caller has selected the database ---- */
+/* ---- export_value.c; to send, the caller has selected the database ---- */
 /* Sends the key without yielding, or returns false if it is too large for that. */
 bool export_small_value(struct export *x, const struct entry *e);
 

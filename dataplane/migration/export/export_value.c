@@ -32,12 +32,12 @@ static void string_put(struct outbuf *out, const struct entry *e)
         PUT_TEXT(out, "*3\r\n$3\r\nSET\r\n");
     else
         PUT_TEXT(out, "*5\r\n$3\r\nSET\r\n");
-    export_put_bulk(out, entry_key(e));
-    export_put_bulk(out, entry_string(e));
+    request_put_word(out, entry_key(e));
+    request_put_word(out, entry_string(e));
     if (expiry_ms == EXPIRY_NONE)
         return;
     PUT_TEXT(out, "$4\r\nPXAT\r\n");
-    export_put_bulk(out, export_number(text, expiry_ms > 0 ? expiry_ms : 1));
+    request_put_word(out, export_number(text, expiry_ms > 0 ? expiry_ms : 1));
 }
 
 /* Writes the bulk string that DUMP would reply. */
@@ -49,7 +49,7 @@ static void payload_put(struct outbuf *out, const struct rdb_value *value)
     rdb_value_write(&writer, value);
     rdb_write_le(&payload, rdb_value_version(value), 2);
     uint64_t crc = 0;
-    export_put_bulk_head(out, payload.len + sizeof(crc));
+    request_put_head(out, '$', payload.len + sizeof(crc));
     while (payload.len > 0) {
         struct outbuf_cursor cursor;
         outbuf_cursor_reset(&payload, &cursor);
@@ -69,9 +69,9 @@ static void restore_put(struct outbuf *out, struct slice name, struct rdb_value 
     char text[NUMBER_TEXT_SIZE];
     value.dialect = RDB_FOR_REDIS;
     PUT_TEXT(out, "*6\r\n$7\r\nRESTORE\r\n");
-    export_put_bulk(out, name);
-    export_put_bulk(out,
-                    export_number(text, expiry_ms == EXPIRY_NONE ? 0 : expiry_ms + !expiry_ms));
+    request_put_word(out, name);
+    request_put_word(out,
+                     export_number(text, expiry_ms == EXPIRY_NONE ? 0 : expiry_ms + !expiry_ms));
     payload_put(out, &value);
     PUT_TEXT(out, "$7\r\nREPLACE\r\n$6\r\nABSTTL\r\n");
 }
@@ -105,10 +105,10 @@ bool export_small_value(struct export *x, const struct entry *e)
 
 static void part_send(struct export *x, const struct held_value *v, size_t from, size_t len)
 {
-    export_put_array(x->out, 3);
+    request_put_head(x->out, '*', 3);
     export_words(x, (struct slice[]){slice_str(from == 0 ? "SET" : "APPEND"), v->name}, 2);
     if (!x->failed)
-        export_put_bulk_head(x->out, len);
+        request_put_head(x->out, '$', len);
     for (size_t end = from + len; from < end && !x->failed;) {
         struct slice bytes = bigstr_peek(v->big, from);
         bytes.len = bytes.len < end - from ? bytes.len : end - from;
@@ -149,10 +149,10 @@ static void restore_send(struct export *x, const struct held_value *v)
     if (p.out.failed || !part || frozen_failed(v->view))
         export_fail(x, "Out of memory on the source");
     if (!x->failed)
-        export_put_array(x->out, 5);
+        request_put_head(x->out, '*', 5);
     export_words(x, (struct slice[]){slice_str("RESTORE"), v->name, slice_str("0")}, 3);
     if (!x->failed)
-        export_put_bulk_head(x->out, p.out.len);
+        request_put_head(x->out, '$', p.out.len);
     while (!x->failed && p.out.len > 0)
         export_write(x, slice_from(part, outbuf_take(&p.out, part, STRING_PART_BYTES)));
     free(part);
@@ -175,7 +175,7 @@ static void sink_write(struct command_sink *sink, const struct slice *words, siz
     if (sink->no_memory)
         export_fail(x, "Out of memory on the source");
     if (!s->in_command && !x->failed)
-        export_put_array(x->out, count + more);
+        request_put_head(x->out, '*', count + more);
     export_words(x, words, count);
     s->in_command = more > 0 && !x->failed;
     if (!s->in_command)
