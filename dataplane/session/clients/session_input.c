@@ -9,9 +9,9 @@
 #include "log.h"
 #include "reserve.h"
 #include "session_private.h"
+#include "upcalls.h"
 #ifndef SW_SANITIZE
 #include <jemalloc/jemalloc.h>
-#include "upcalls.h"
 #endif
 
 /* Bytes moved into the query buffer in one go, so that one client cannot hold the loop: with as
