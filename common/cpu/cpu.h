@@ -29,7 +29,7 @@ static inline void cpu_prefetch_to_write(const void *line)
 }
 
 /* Prefetches into the second-level cache only. On AMD's CPUs, this delivers many of the lines whose
- * ordinary prefetch has no effect, but it cannot replace that (ADR 41). */
+ * ordinary prefetch has no effect, but it cannot replace that (ADR 37). */
 static inline void cpu_prefetch_l2(const void *line)
 {
     __builtin_prefetch(line, 0, 2);
