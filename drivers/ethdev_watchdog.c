@@ -83,6 +83,9 @@ static void queue_probe(struct ethdev_queue *q, struct rte_mbuf *packet, uint64_
         has_room &= result == PROBE_HAS_ROOM;
         stalled |= result == PROBE_TAKES_NOTHING ? 1u << i : 0;
     }
+    /* While LACP renegotiates, the bond takes nothing although its members have room. */
+    if (has_room && port->bond != NULL)
+        has_room = ethdev_plain_send(q, port->port_id, packet, &(unsigned){0});
     if (stalled != 0)
         stall_report(q, packet, stalled, now_us);
     else
