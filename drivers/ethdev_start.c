@@ -96,13 +96,14 @@ static void mtu_bound(struct ethdev_port *port, const struct rte_eth_dev_info *d
 }
 
 /* Returns the maximum number of mbufs per TX packet. A driver that reports no limit gives 0 or
- * UINT16_MAX. The bonding driver reports the lower value of its members, which hides that. */
+ * UINT16_MAX. The bonding driver reports the lower value of its members, which hides that.
+ * net_netvsc reports the limit of its VF, although its own is lower. */
 static uint16_t tx_segments(const struct ethdev_port *port, const struct rte_eth_dev_info *dev)
 {
     uint16_t most = port->quirks.tx_segments != 0 ? port->quirks.tx_segments : TX_SEGMENTS_DEFAULT;
     uint16_t reported = dev->tx_desc_lim.nb_seg_max;
     bool is_known = reported != 0 && reported != UINT16_MAX && port->bond == NULL;
-    if (port->kind->vdev != NULL || is_known)
+    if (port->kind->vdev != NULL || (is_known && port->quirks.tx_segments == 0))
         return reported;
     return reported != 0 && reported < most ? reported : most;
 }

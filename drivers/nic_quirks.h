@@ -7,7 +7,7 @@
 struct nic_quirks {
     uint64_t broken_tx_offloads; /* RTE_ETH_TX_OFFLOAD_*: advertised, but never to be enabled */
     uint32_t refused;            /* enum offload_kind: enabled, but to be done in software */
-    uint16_t tx_segments;        /* mbufs per TX packet; 0: as reported */
+    uint16_t tx_segments;        /* most mbufs per TX packet; 0: as reported */
     uint16_t interrupt_queues;   /* only so many queues can be armed; 0: all */
     bool unreliable_interrupts;
     bool fixed_rx_chains; /* each RX packet reserves the descriptors of the largest one */
