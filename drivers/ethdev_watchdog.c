@@ -13,7 +13,8 @@
 #define EXTRA_DESCRIPTORS 2 /* that a packet with offloads may need beyond its mbufs */
 #define REFUSALS_MIN 3 /* consecutive ones, because a full ring may drain just before a probe */
 #define STALL_US 3000000ull /* longer than the second between updates of some pause counters */
-#define BACKOFF_MAX 5       /* doublings of STALL_US, for a device that resets do not help */
+#define BACKOFF_MAX 5       /* doublings of the timeout, for a device that resets do not help */
+#define BLIND_STALL_US 30000000ull /* without a pause counter, flow control looks like a stall */
 #define RECURRENCE_US 120000000
 #define SAMPLE_US 1000000
 #define UNSENT_PACKETS_MIN 8
@@ -124,20 +125,29 @@ bool ethdev_watchdog_blocked(struct ethdev_queue *q, struct rte_mbuf *packet)
 
 /* ---- the monitor thread ---- */
 
-static void pause_counter_add(void *sum, const char *name, uint64_t value)
+struct pauses {
+    uint64_t frames;
+    unsigned devices; /* a mask of those that count pause frames */
+    int member;       /* that is being read */
+};
+
+static void pause_counter_add(void *arg, const char *name, uint64_t value)
 {
+    struct pauses *pauses = arg;
     if (strncmp(name, "rx_", 3) == 0 &&
-        (strstr(name, "xoff") || strstr(name, "pause") || strstr(name, "pfc")))
-        *(uint64_t *)sum += value;
+        (strstr(name, "xoff") || strstr(name, "pause") || strstr(name, "pfc"))) {
+        pauses->frames += value;
+        pauses->devices |= 1u << pauses->member;
+    }
 }
 
-static uint64_t pause_frames_read(const struct ethdev_port *port)
+static struct pauses pauses_read(const struct ethdev_port *port)
 {
-    uint64_t sum = 0;
-    for (int i = 0; i < PORT_BOND_MEMBERS; i++)
-        if (devices_active(port) >> i & 1)
-            ethdev_xstats_each(device_id(port, i), pause_counter_add, &sum);
-    return sum;
+    struct pauses pauses = {0};
+    for (; pauses.member < PORT_BOND_MEMBERS; pauses.member++)
+        if (devices_active(port) >> pauses.member & 1)
+            ethdev_xstats_each(device_id(port, pauses.member), pause_counter_add, &pauses);
+    return pauses;
 }
 
 /* Some drivers free a TSO packet that they cannot send, and count only an error. */
@@ -182,19 +192,41 @@ static void counters_follow(struct ethdev_port *port, struct ethdev_stall *stall
              "the device is stalled, and has sent none of the last %lu packets", taken - w->taken);
 }
 
-/* If a reset has not helped, an offload may be what hangs the device. */
-static void recover(struct ethdev_port *port, const struct ethdev_stall *stall, uint64_t now_us)
+/* Forgets old stalls, and doubles base_us for each repeated stall of these devices. */
+static uint64_t stall_timeout_us(struct ethdev_watchdog *w, unsigned devices, uint64_t base_us,
+                                 uint64_t now_us)
+{
+    unsigned stalls = 1;
+    for (int i = 0; i < PORT_BOND_MEMBERS; i++) {
+        if (now_us - w->last_stall_us[i] > RECURRENCE_US + (base_us << BACKOFF_MAX))
+            w->recent_stalls[i] = 0;
+        if ((devices >> i & 1) && w->recent_stalls[i] > stalls)
+            stalls = w->recent_stalls[i];
+    }
+    return base_us << (stalls - 1 < BACKOFF_MAX ? stalls - 1 : BACKOFF_MAX);
+}
+
+/* If a reset has not helped, an offload may be what hangs the device. Steps that last until the
+ * node restarts are taken only if flow control is ruled out. */
+static void recover(struct ethdev_port *port, const struct ethdev_stall *stall, bool may_be_paused,
+                    uint64_t now_us)
 {
     struct ethdev_watchdog *w = &port->watchdog;
-    bool recurs = w->recent_stalls++ > 0;
-    w->last_stall_us = now_us;
+    unsigned repeated = 0;
+    for (int i = 0; i < PORT_BOND_MEMBERS; i++) {
+        if (!(stall->devices >> i & 1))
+            continue;
+        repeated |= w->recent_stalls[i]++ > 0 ? 1u << i : 0;
+        w->last_stall_us[i] = now_us;
+    }
     __atomic_fetch_add(&port->tx_stalls, 1, __ATOMIC_RELAXED);
     log_warning("port %s: %s", port->info.name, stall->text);
-    if (recurs && port->bond != NULL && ethdev_bond_retire(port, stall->devices))
-        return;
-    if (recurs)
+    if (repeated != 0 && !may_be_paused) {
+        if (port->bond != NULL && ethdev_bond_retire(port, repeated))
+            return;
         (void)ethdev_fallback_set(port, OFFLOAD_ALL, "the device has stalled again");
-    ethdev_reset(port, stall->devices, recurs);
+    }
+    ethdev_reset(port, stall->devices, repeated != 0);
 }
 
 void ethdev_watchdog_poll(struct ethdev_port *port)
@@ -214,17 +246,16 @@ void ethdev_watchdog_poll(struct ethdev_port *port)
     stall.devices &= devices_active(port);
     if (stall.devices == 0)
         return;
-    uint64_t pause_frames = pause_frames_read(port);
-    if (pause_frames != w->pause_frames)
+    const struct pauses pauses = pauses_read(port);
+    if (pauses.frames != w->pause_frames)
         w->excused_us = now_us;
-    w->pause_frames = pause_frames;
-    if (now_us - w->last_stall_us > RECURRENCE_US + (STALL_US << BACKOFF_MAX))
-        w->recent_stalls = 0;
-    unsigned doublings = w->recent_stalls > 1 ? w->recent_stalls - 1 : 0;
-    uint64_t timeout_us = STALL_US << (doublings < BACKOFF_MAX ? doublings : BACKOFF_MAX);
+    w->pause_frames = pauses.frames;
+    bool may_be_paused = (stall.devices & ~pauses.devices) != 0;
+    uint64_t timeout_us =
+        stall_timeout_us(w, stall.devices, may_be_paused ? BLIND_STALL_US : STALL_US, now_us);
     if (stall.duration_us < timeout_us || now_us - w->excused_us < timeout_us)
         return;
-    recover(port, &stall, now_us);
+    recover(port, &stall, may_be_paused, now_us);
     w->excused_us = clock_now_us();
     w->counted = 0;
 }

@@ -7,8 +7,9 @@
  * monitor thread.
  *
  * The monitor thread resets the device if such reports continue for seconds while the link is up
- * and no pause frames arrive. It also follows the device's counters, which show a hung device
- * before its ring is full, and a driver that drops packets silently.
+ * and no pause frames arrive, or for much longer if the device does not count them. It also follows
+ * the device's counters, which show a hung device before its ring is full, and a driver that drops
+ * packets silently.
  *
  * A healthy burst costs one counter update. */
 #pragma once

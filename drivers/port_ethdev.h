@@ -35,8 +35,8 @@ struct ethdev_watchdog {
     /* The monitor thread's. */
     uint64_t excused_us; /* when the link was last seen down or paused, or the device was reset */
     uint64_t pause_frames;
-    uint64_t last_stall_us;
-    unsigned recent_stalls;
+    uint64_t last_stall_us[PORT_BOND_MEMBERS]; /* a single device is member 0 */
+    unsigned recent_stalls[PORT_BOND_MEMBERS];
     uint64_t sample_due_us;
     uint64_t counted, taken; /* by the device and the driver, when the former last advanced */
     uint64_t unsent_since_us;

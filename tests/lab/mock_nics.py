@@ -228,12 +228,22 @@ def member_that_stays_hung():
         expect("offloads", node.info()["port_offloads_refused"], "")
 
 
-def no_alarm(begin, end):
+def one_hang_on_each_member():
+    with Node("ixgbe,ring_max=64", "ixgbe,ring_max=64") as node:
+        for member in 0, 1:
+            within(PATIENCE_S, "the member is active", lambda: "state=active" in node.info()["bond_member%d" % member])
+            node.configure("hung=1", member)
+            node.knock_until("the reset", lambda: node.count("port_resets") > member)
+            node.configure("link_down=1", 0)
+        node.expect_fallbacks(port_tx_stalls=2, port_resets=2)
+
+
+def no_alarm(begin, end, nic="ixgbe"):
     """The queue takes nothing for longer than both timeouts, for a reason that a reset would not remove."""
     def send():
         node.local.call("MIGRATE", node.hosts[0][:-1] + "254", 1, "key", 0, 1, "COPY")  # sends a SYN
 
-    with Node("ixgbe,ring_max=64") as node, node.client() as client:
+    with Node(nic + ",ring_max=64") as node, node.client() as client:
         transfer(client, [1])
         node.configure(begin)
         client.send("PING")
@@ -297,10 +307,12 @@ CASES = {
         "member-stays-hung": member_that_stays_hung,
         "offload-hangs": offload_that_hangs,
         "paused": case(no_alarm, "paused=1", "paused=0"),
+        "paused-without-counter": case(no_alarm, "paused=1", "paused=0", nic="iavf"),
+        "hang-each-member": one_hang_on_each_member,
         "link-down": case(no_alarm, "link_down=1", "link_down=0"),
         "recovering": case(no_alarm, "hung=1,raise_event=%d" % EVENT_RECOVERING, "hung=0,raise_event=%d" % EVENT_RECOVERED),
         "hang-full-ring": case(hang, "ixgbe,ring_max=64,has_stats=0", logged=r"queue 0 is stalled.*\d+ bytes in 1 mbufs"),
-        "hang-counters": case(hang, "mlx5", logged="has sent none", pause_s=0.3),
+        "hang-counters": case(hang, "mlx5,has_pause_counter=1", logged="has sent none", pause_s=0.3),
         "hang-bond": case(hang, "ixgbe,ring_max=64", "ixgbe", logged="queue 0 is stalled"),
         "slow-link": slow_link,
         "silent-drops": silent_drops,
