@@ -221,6 +221,12 @@ static void recover(struct ethdev_port *port, const struct ethdev_stall *stall, 
     }
     __atomic_fetch_add(&port->tx_stalls, 1, __ATOMIC_RELAXED);
     log_warning("port %s: %s", port->info.name, stall->text);
+    if (port->quirks.unsafe_stop) {
+        log_warning("port %s: the driver cannot restart the device safely. Restart the node if the "
+                    "stall continues",
+                    port->info.name);
+        return;
+    }
     if (repeated != 0 && !may_be_paused) {
         if (port->bond != NULL && ethdev_bond_retire(port, repeated))
             return;

@@ -17,8 +17,10 @@ static const struct {
     {"net_ena", {.refused = OFFLOAD_TSO6 | OFFLOAD_CHECKSUM6}},
     /* In the QPL format, a TSO packet that does not fit leaks FIFO space. In the RDA format, the
      * first mbuf of a chain is sent with the wrong length. The driver does not reveal its format.
-     */
-    {"net_gve", {.broken_tx_offloads = RTE_ETH_TX_OFFLOAD_TCP_TSO | RTE_ETH_TX_OFFLOAD_MULTI_SEGS}},
+     * Its TX ring keeps pointers to mbufs that it has refused or freed, and a stop frees them. */
+    {"net_gve",
+     {.broken_tx_offloads = RTE_ETH_TX_OFFLOAD_TCP_TSO | RTE_ETH_TX_OFFLOAD_MULTI_SEGS,
+      .unsafe_stop = true}},
     /* Queues may share an interrupt, so disabling it for one disables it for all. While it is
      * disabled, the device may also hold back a frame until three more arrive. */
     {"net_i40e", {.unreliable_interrupts = true}},
@@ -45,6 +47,7 @@ void nic_quirks_add(struct nic_quirks *quirks, const char *driver)
         quirks->tx_segments = stricter(quirks->tx_segments, more->tx_segments);
         quirks->interrupt_queues = stricter(quirks->interrupt_queues, more->interrupt_queues);
         quirks->unreliable_interrupts |= more->unreliable_interrupts;
+        quirks->unsafe_stop |= more->unsafe_stop;
         quirks->fixed_rx_chains |= more->fixed_rx_chains;
     }
 }

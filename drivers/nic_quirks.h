@@ -10,6 +10,7 @@ struct nic_quirks {
     uint16_t tx_segments;        /* most mbufs per TX packet; 0: as reported */
     uint16_t interrupt_queues;   /* only so many queues can be armed; 0: all */
     bool unreliable_interrupts;
+    bool unsafe_stop;     /* stopping the device corrupts the mbuf pool */
     bool fixed_rx_chains; /* each RX packet reserves the descriptors of the largest one */
 };
 

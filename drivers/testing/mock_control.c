@@ -177,6 +177,8 @@ OPERATION(dev_stop, true, (id), uint16_t id)
 {
     if (!nic->started)
         return 0;
+    MOCK_REQUIRE(nic, !nic->is.stop_frees_twice || !mock_lcores_run(),
+                 "a stop that corrupts the mbuf pool while it is in use");
     nic->started = false;
     nic->is.hung -= nic->is.hung > 0;
     for (uint16_t i = 0; i < nic->queue_count; i++) {

@@ -55,6 +55,11 @@ void mock_violation(const struct mock_nic *nic, const char *format, ...)
     check_failed(__FILE__, __LINE__, text);
 }
 
+bool mock_lcores_run(void)
+{
+    return lcores_launched != 0;
+}
+
 void mock_queue_check(const struct mock_queue *q, const char *call)
 {
     MOCK_REQUIRE(q->nic, q->nic->started, "%s on a stopped device", call);

@@ -86,6 +86,7 @@ struct mock_nic *mock_nic_find(uint16_t port_id);
 __attribute__((format(printf, 2, 3))) _Noreturn void mock_violation(const struct mock_nic *nic,
                                                                     const char *format, ...);
 #define MOCK_REQUIRE(nic, condition, ...) ((condition) ? (void)0 : mock_violation(nic, __VA_ARGS__))
+bool mock_lcores_run(void);
 /* Requires a started device and, while the lcores run, the queue's own lcore. */
 void mock_queue_check(const struct mock_queue *q, const char *call);
 /* Requires, while the lcores run, a thread that is neither an lcore nor the control thread. */

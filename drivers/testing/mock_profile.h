@@ -46,6 +46,7 @@ enum mock_kind {
     X(fifo_bytes)        /* packets are copied to a FIFO, where a refused TSO packet leaks */    \
     X(reclaim_at)        /* sent mbufs are freed only when this many descriptors are in use */   \
     X(recycles_raw)      /* fast free leaves `next` set */                                       \
+    X(stop_frees_twice)  /* a stop frees mbufs that the driver no longer owns */                 \
     X(mbps)              /* the rate at which descriptors complete */                            \
     /* Receive and setup. */                                                                     \
     X(needs_set_mtu)    /* the device keeps an MTU of 1500 until rte_eth_dev_set_mtu() */        \

@@ -211,6 +211,15 @@ def hang(*nics, logged, pause_s=0.01):
         node.expect_fallbacks(port_tx_stalls=1, port_resets=1)
 
 
+def hang_without_safe_stop():
+    with Node("gve,fifo_bytes=4096,has_pause_counter=1") as node, node.client() as client:
+        node.configure("hung=1")
+        node.knock_until("the warning", lambda: "cannot restart the device safely" in node.log())
+        node.configure("hung=0")
+        transfer(client, [1, 1400])
+        expect("resets", node.count("port_resets"), 0)
+
+
 def offload_that_hangs():
     with Node("ice,hangs_on=tso4,ring_max=64,has_stats=0") as node, node.client() as client:
         with concurrent.futures.ThreadPoolExecutor() as pool:
@@ -314,6 +323,7 @@ CASES = {
         "hang-full-ring": case(hang, "ixgbe,ring_max=64,has_stats=0", logged=r"queue 0 is stalled.*\d+ bytes in 1 mbufs"),
         "hang-counters": case(hang, "mlx5,has_pause_counter=1", logged="has sent none", pause_s=0.3),
         "hang-bond": case(hang, "ixgbe,ring_max=64", "ixgbe", logged="queue 0 is stalled"),
+        "hang-gve": hang_without_safe_stop,
         "slow-link": slow_link,
         "silent-drops": silent_drops,
         "prepare-refuses": case(refusal, "ice,prepare_refuses=tso4+checksum6", refused="tso4,tso6,checksum6"),
