@@ -26,6 +26,7 @@
 /* For a NIC that reports no limit. net_bnxt has 32 descriptors per packet, and uses one itself. */
 #define TX_SEGMENTS_DEFAULT 31
 #define TX_CHECKSUMS (RTE_ETH_TX_OFFLOAD_IPV4_CKSUM | RTE_ETH_TX_OFFLOAD_TCP_CKSUM)
+#define RESTARTS_PER_FALLBACK 20
 #define LRO_BYTES_MAX 65535u
 /* mlx5 reserves the descriptors of the largest packet for every packet: four mbufs at this size. */
 #define LRO_FIXED_BYTES_MAX 8000u
@@ -354,10 +355,19 @@ static bool start_with_less(struct ethdev_port *port, char *err)
     return false;
 }
 
+/* A device that has worked usually fails only for a while, like a VF whose PF is down. If it came
+ * back during the fallbacks, it would lose features for good, so they are tried rarely. */
+static bool fallbacks_are_due(struct ethdev_port *port)
+{
+    return !port->has_started || ++port->failed_restarts % RESTARTS_PER_FALLBACK == 0;
+}
+
 bool ethdev_start(struct ethdev_port *port, char *err)
 {
-    if (!start(port, err) && !start_with_less(port, err))
+    if (!start(port, err) && !(fallbacks_are_due(port) && start_with_less(port, err)))
         return false;
+    port->has_started = true;
+    port->failed_restarts = 0;
     if (!(port->bond != NULL ? ethdev_bond_started(port, err) : ethdev_filters_set(port, err)))
         return false;
     if (port->spec.lro && (port->rx_offloads & RTE_ETH_RX_OFFLOAD_TCP_LRO))

@@ -84,6 +84,8 @@ struct ethdev_port {
     bool large_segments; /* as in struct port_options */
     bool rss_refused; /* and did not come up with it, or is not to be asked */
     bool interrupts_refused, offloads_refused; /* it started only without them */
+    bool has_started;                          /* at least once, so others may read `info` */
+    unsigned failed_restarts;                  /* consecutive ones */
     struct nic_quirks quirks;
     /* As in struct port_health; any thread, relaxed. `refused` is an enum offload_kind. */
     uint32_t tx_stalls, resets, refused, interrupt_fallbacks;

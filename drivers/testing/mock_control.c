@@ -153,6 +153,10 @@ static void bursts_install(void)
 OPERATION(dev_start, true, (id), uint16_t id)
 {
     MOCK_REQUIRE(nic, nic->configured && !nic->started, "start of an unconfigured or started port");
+    if (nic->is.failing_starts > 0) {
+        nic->is.failing_starts--;
+        return -EIO;
+    }
     if ((nic->is.start_refuses_interrupts && nic->conf.intr_conf.rxq) ||
         (nic->is.start_refuses_offloads && (nic->conf.txmode.offloads & CHECKSUM_OFFLOADS)))
         return -EIO;

@@ -63,6 +63,7 @@ enum mock_kind {
     X(wire_mtu)    /* longer frames are lost in both directions */                               \
     X(dead_queues) /* a mask of RX queues that lose all TCP segments */                          \
     X(burst)       /* received frames beyond this number in 10 ms count as missed */             \
+    X(failing_starts) /* this many starts fail */                                                \
     X(link_down)                                                                                 \
     X(paused)      /* the switch sends pause frames */                                           \
     X(hung)        /* nothing is sent until the device has been stopped this many times */       \

@@ -302,6 +302,15 @@ def refused_start():
         node.expect_fallbacks(port_offload_fallbacks=4, port_interrupt_fallbacks=1)
 
 
+def failed_restart(fault, **fallbacks):
+    with Node("ixgbe") as node:
+        node.configure("%s,raise_event=%d" % (fault, EVENT_RESET))
+        within(PATIENCE_S, "the reset", lambda: node.count("port_resets"))
+        with node.client() as client:
+            transfer(client)
+        node.expect_fallbacks(port_resets=1, **fallbacks)
+
+
 def case(function, *args, **options):
     return lambda: function(*args, **options)
 
@@ -335,6 +344,8 @@ CASES = {
         "some-interrupts": case(lost_interrupts, "sfc,lost_interrupts=3", "sfc"),
         "blocked": blocked_driver,
         "refused-start": refused_start,
+        "restart-fails-briefly": case(failed_restart, "failing_starts=3"),
+        "restart-refuses-offloads": case(failed_restart, "start_refuses_offloads=1", port_offload_fallbacks=4),
     },
 }
 
