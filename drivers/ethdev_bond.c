@@ -181,7 +181,8 @@ bool ethdev_bond_set_reta(struct ethdev_port *port)
         if (!ethdev_rss_set_reta(first))
             return false;
     }
-    port->info.rss_entries = first->info.rss_entries;
+    if (port->info.rss_entries != first->info.rss_entries) /* others read it during a reset */
+        port->info.rss_entries = first->info.rss_entries;
     return true;
 }
 

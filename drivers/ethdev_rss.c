@@ -45,7 +45,8 @@ bool ethdev_rss_set_reta(struct ethdev_port *port)
     }
     if (rte_eth_dev_rss_reta_update(port->port_id, reta, (uint16_t)size) != 0)
         return false;
-    port->info.rss_entries = (uint16_t)entries;
+    if (port->info.rss_entries != entries) /* others read it during a reset */
+        port->info.rss_entries = (uint16_t)entries;
     return true;
 }
 

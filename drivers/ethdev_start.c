@@ -130,8 +130,10 @@ static bool configure(struct ethdev_port *port, char *err)
     int code = rte_eth_dev_info_get(port->port_id, &dev);
     if (code != 0)
         return ethdev_fail_code(port, err, "cannot query the device's capabilities", code);
-    snprintf(port->info.driver, sizeof(port->info.driver), "%s", dev.driver_name);
-    port->info.tx_segments = tx_segments(port, &dev);
+    if (!port->has_started) {
+        snprintf(port->info.driver, sizeof(port->info.driver), "%s", dev.driver_name);
+        port->info.tx_segments = tx_segments(port, &dev);
+    }
     if (port->spec.kind == PORT_KIND_TAP)
         dev.max_rx_queues = (uint16_t)RTE_MIN(dev.max_rx_queues, PORT_TAP_QUEUES_MAX);
     if (queues > dev.max_rx_queues || queues > dev.max_tx_queues) {
@@ -259,8 +261,8 @@ static void caps_set(struct ethdev_port *port)
     /* On vhost, TSO follows the peer, which may have connected already. */
     if (port->spec.kind == PORT_KIND_VHOST)
         __atomic_fetch_or(&port->info.caps, caps, __ATOMIC_RELAXED);
-    else
-        port->info.caps = caps;
+    else if (caps != __atomic_load_n(&port->info.caps, __ATOMIC_RELAXED))
+        __atomic_store_n(&port->info.caps, caps, __ATOMIC_RELAXED);
 }
 
 static void offload_init(struct ethdev_port *port, struct offload *offload)

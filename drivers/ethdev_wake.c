@@ -173,27 +173,32 @@ static uint16_t paused_burst(struct port_queue *base, struct rte_mbuf **pkts, ui
     return 0;
 }
 
-/* The fields can be replaced one by one, because the lcore loads each of them once per call. */
+static bool paused_arm(struct port_queue *base)
+{
+    __atomic_store_n(&base->idle_max_us, IDLE_MAX_US, __ATOMIC_RELAXED);
+    return false;
+}
+
+/* The functions can be replaced one by one, because the lcore loads each of them once per call. It
+ * may replace rx itself, and it owns the queue's other fields. */
 static void calls_set(struct port_queue *to, const struct port_queue *from)
 {
-    __atomic_store_n(&to->idle_max_us, from->idle_max_us, __ATOMIC_RELAXED);
     __atomic_store_n(&to->wake_arm, from->wake_arm, __ATOMIC_RELAXED);
     __atomic_store_n(&to->wake_disarm, from->wake_disarm, __ATOMIC_RELAXED);
     __atomic_store_n(&to->tx_flush, from->tx_flush, __ATOMIC_RELAXED);
     __atomic_store_n(&to->tx, from->tx, __ATOMIC_RELAXED);
-    __atomic_store_n(&to->rx, from->rx, __ATOMIC_RELEASE);
+    __atomic_store_n(&to->rx, __atomic_load_n(&from->rx, __ATOMIC_RELAXED), __ATOMIC_RELEASE);
 }
 
 void ethdev_queue_pause(struct ethdev_queue *q)
 {
-    static const struct port_queue paused = {.idle_max_us = IDLE_MAX_US,
-                                             .wake_arm = wake_none,
+    static const struct port_queue paused = {.wake_arm = paused_arm,
                                              .wake_disarm = wake_ignore,
                                              .tx_flush = wake_ignore,
                                              .tx = paused_burst,
                                              .rx = paused_burst};
-    if (q->base.rx != paused_burst)
-        q->before = q->base;
+    if (__atomic_load_n(&q->base.rx, __ATOMIC_RELAXED) != paused_burst)
+        calls_set(&q->before, &q->base);
     calls_set(&q->base, &paused);
 }
 

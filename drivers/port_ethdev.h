@@ -57,7 +57,7 @@ struct ethdev_queue {
     int poke_fd;
     /* Arming against a vhost connection that goes away under it. */
     pthread_mutex_t arm_lock;
-    struct port_queue before; /* base as it was before a rest (ethdev_reset.h) */
+    struct port_queue before; /* the functions of base before a pause (ethdev_reset.h) */
     enum ethdev_hashes hashes;
     uint8_t frames_hashed, frames_bare; /* while it is unknown */
     /* The current wait for the driver (ethdev_watchdog.h): tx_packets at its start, the start of
