@@ -23,13 +23,16 @@
 static void member_interrupts_request(struct ethdev_port *member)
 {
     struct rte_eth_dev_info dev;
-    const struct rte_eth_conf conf = {.intr_conf.rxq = 1};
+    struct rte_eth_conf conf = {0};
     uint16_t queues = (uint16_t)member->queue_count;
-    member->wakes = member->kind->wake == PORT_WAKE_INTERRUPT &&
-                    rte_eth_dev_info_get(member->port_id, &dev) == 0 &&
-                    queues <= dev.max_rx_queues &&
-                    !member->quirks.unreliable_interrupts && port_device_wakes(&member->spec) &&
-                    rte_eth_dev_configure(member->port_id, queues, queues, &conf) == 0;
+    if (rte_eth_dev_info_get(member->port_id, &dev) != 0 || queues > dev.max_rx_queues)
+        return;
+    conf.intr_conf.rmv = ethdev_reports_removal(&dev);
+    conf.intr_conf.rxq = member->kind->wake == PORT_WAKE_INTERRUPT &&
+                         !member->quirks.unreliable_interrupts && port_device_wakes(&member->spec);
+    if ((conf.intr_conf.rmv || conf.intr_conf.rxq) &&
+        rte_eth_dev_configure(member->port_id, queues, queues, &conf) == 0)
+        member->wakes = conf.intr_conf.rxq != 0;
 }
 
 static bool members_plug(struct ethdev_port *port, const struct port_options *options, char *err)

@@ -15,6 +15,11 @@ void ethdev_removal_follow(struct ethdev_port *port);
 bool ethdev_link_read(const struct ethdev_port *port);
 /* Returns its speed in Mbit/s, or 0 if that is unknown. */
 uint32_t ethdev_link_speed_read(const struct ethdev_port *port);
+/* Some drivers (mlx5) report a removal only if intr_conf.rmv is set, and others reject the flag. */
+static inline bool ethdev_reports_removal(const struct rte_eth_dev_info *dev)
+{
+    return (*dev->dev_flags & RTE_ETH_DEV_INTR_RMV) != 0;
+}
 void ethdev_queue_init(struct ethdev_queue *q, struct ethdev_port *port, uint16_t id);
 /* Sets the device up and starts it, from what it is now; also again. False: err. */
 bool ethdev_start(struct ethdev_port *port, char *err);

@@ -164,6 +164,7 @@ static bool configure(struct ethdev_port *port, char *err)
         snprintf(why, sizeof(why), "set packet-buffers to at least %d", AF_XDP_BUFFERS_MIN);
         return ethdev_fail(port, err, "too few packet buffers (af_xdp reserves 2048 for RX)", why);
     }
+    conf.intr_conf.rmv = ethdev_reports_removal(&dev);
     conf.intr_conf.rxq = port->kind->wake != PORT_WAKE_NONE &&
                          port->kind->wake != PORT_WAKE_SOCKET && !port->interrupts_refused &&
                          !port->quirks.unreliable_interrupts && port_device_wakes(&port->spec);

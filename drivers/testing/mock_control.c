@@ -46,6 +46,8 @@ OPERATION(dev_info_get, true, (id, info), uint16_t id, struct rte_eth_dev_info *
 {
     const struct mock_profile *is = &nic->is;
     int code = __real_rte_eth_dev_info_get(nic->port_id, info);
+    if (is->has_removal_event && !(*info->dev_flags & RTE_ETH_DEV_INTR_RMV))
+        *(uint32_t *)(uintptr_t)info->dev_flags |= RTE_ETH_DEV_INTR_RMV; /* DPDK checks it too */
     info->driver_name = is->driver;
     info->rx_offload_capa = is->rx_offloads;
     info->tx_offload_capa = tx_offloads(is);

@@ -121,6 +121,8 @@ static void *wire_run(void *arg)
             mock_rx_frame(nic, frame, (uint32_t)len);
         uint64_t event = nic->is.raise_event;
         nic->is.raise_event = 0;
+        if (event == RTE_ETH_EVENT_INTR_RMV && !nic->conf.intr_conf.rmv)
+            event = 0;
         pthread_mutex_unlock(&mock_lock);
         event_raise(nic, event);
     }

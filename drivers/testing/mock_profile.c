@@ -148,6 +148,7 @@ static const struct mock_profile profiles[] = {
      .has_stats = 1,
      .has_filters = 1,
      .has_set_mtu = 1,
+     .has_removal_event = 1,          /* linux/mlx5_ethdev_os.c:791 */
      .burst_descriptors = 55,         /* mlx5_tx.h:1793,3547 */
      .reclaim_at = 32,                /* mlx5_tx.h:730 */
      .fixed_chains = 1,               /* mlx5_rxq.c:1894 */

@@ -34,6 +34,7 @@ enum mock_kind {
     X(has_stats)                                                                                 \
     X(has_filters)                                                                               \
     X(has_set_mtu)                                                                               \
+    X(has_removal_event) /* raised only if intr_conf.rmv is set */                               \
     X(has_pause_counter)                                                                         \
     /* Transmit. */                                                                              \
     X(prepare_refuses)   /* enum mock_kind */                                                    \

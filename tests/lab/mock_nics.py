@@ -30,7 +30,8 @@ DATA = random.Random(1).randbytes(1 << 20)
 SIZES = 1, 1400, 2100, 8900, 20000, 65536, 200001, 1 << 20
 FALLBACKS = "port_tx_stalls", "port_resets", "port_offload_fallbacks", "port_interrupt_fallbacks"
 STALL_TIMEOUT_S = 3
-EVENT_RESET, EVENT_RECOVERING, EVENT_RECOVERED, EVENT_RECOVERY_FAILED = 3, 12, 13, 14  # enum rte_eth_event_type
+# enum rte_eth_event_type
+EVENT_RESET, EVENT_REMOVED, EVENT_RECOVERING, EVENT_RECOVERED, EVENT_RECOVERY_FAILED = 3, 6, 12, 13, 14
 NUMBERS = itertools.count(1)
 
 
@@ -296,6 +297,12 @@ def blocked_driver():
         within(PATIENCE_S, "a lost device has no link", lambda: not node.count("link_up"))
 
 
+def removal(*nics, logged):
+    with Node(*nics) as node:
+        node.configure("raise_event=%d" % EVENT_REMOVED)
+        within(PATIENCE_S, "the warning", lambda: logged in node.log())
+
+
 def refused_start():
     with Node("ena,start_refuses_interrupts=1,start_refuses_offloads=1") as node:
         traffic(node)
@@ -343,6 +350,8 @@ CASES = {
         "silent-queue": case(lost_interrupts, "mlx5,silent_queues=2", lcores=2),
         "some-interrupts": case(lost_interrupts, "sfc,lost_interrupts=3", "sfc"),
         "blocked": blocked_driver,
+        "removed": case(removal, "mlx5", logged="has been removed"),
+        "member-removed": case(removal, "mlx5", "mlx5", logged="is out of service"),
         "refused-start": refused_start,
         "restart-fails-briefly": case(failed_restart, "failing_starts=3"),
         "restart-refuses-offloads": case(failed_restart, "start_refuses_offloads=1", port_offload_fallbacks=4),
