@@ -84,9 +84,8 @@ static void mtu_bound(struct ethdev_port *port, const struct rte_eth_dev_info *d
     uint32_t most = dev->max_mtu;
     if (most == UINT16_MAX && dev->max_rx_pktlen > FRAME_OVERHEAD_BYTES)
         most = dev->max_rx_pktlen - FRAME_OVERHEAD_BYTES;
-    bool chains =
-        (dev->rx_offload_capa & RTE_ETH_RX_OFFLOAD_SCATTER) &&
-        (tx_offloads_choose(port, dev->tx_offload_capa) & RTE_ETH_TX_OFFLOAD_MULTI_SEGS);
+    bool chains = (dev->rx_offload_capa & RTE_ETH_RX_OFFLOAD_SCATTER) &&
+                  (tx_offloads_choose(port, dev->tx_offload_capa) & RTE_ETH_TX_OFFLOAD_MULTI_SEGS);
     if (!chains)
         most = RTE_MIN(most, (uint32_t)port->eal.data_room_bytes - FRAME_OVERHEAD_BYTES);
     if (port->info.mtu <= most)

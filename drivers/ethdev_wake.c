@@ -60,8 +60,8 @@ static bool wake_interrupt_arm(struct port_queue *base)
     rte_eth_dev_rx_intr_enable(q->port->port_id, base->id);
     pthread_mutex_unlock(arm_lock(q));
     /* No interrupt announces room in the TX ring. */
-    bool polls = q->uses_timer ||
-                 (q->stage.count > 0 && __atomic_load_n(&base->link_up, __ATOMIC_RELAXED));
+    bool polls =
+        q->uses_timer || (q->stage.count > 0 && __atomic_load_n(&base->link_up, __ATOMIC_RELAXED));
     __atomic_store_n(&base->idle_max_us, polls ? IDLE_MAX_US : IDLE_MAX_WAKEABLE_US,
                      __ATOMIC_RELAXED);
     return !polls;

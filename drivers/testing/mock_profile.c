@@ -75,7 +75,7 @@ static const struct mock_profile profiles[] = {
      .fifo_bytes = 256 << 10, /* gve_tx.c:310; chosen small and slow, so that 1 MB fills it */
      .mbps = 100,
      .stop_frees_twice = 1, /* gve_tx.c:508, after a refusal (:303) or any cleanup (:19-31) */
-     .reclaim_at = 768}, /* gve_tx.c:271 */
+     .reclaim_at = 768},    /* gve_tx.c:271 */
     /* Offloads and limits: i40e_ethdev.c:3687. Operations: i40e_ethdev.c:452. tx_prepare:
      * i40e_rxtx.c:1595. Freeing: i40e_rxtx.c:1207. MTU: i40e_rxtx.c:2934. */
     {.name = "i40e",
