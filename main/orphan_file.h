@@ -1,4 +1,4 @@
-/* Stores the connections of a crashed node if the guard process cannot use the node's port. The
+/* Stores the connections of a crashed node in case the guard process cannot reopen the port. The
  * file is in `dir` and exists only until the next node starts and resets those connections. */
 #pragma once
 #include <stdbool.h>

@@ -52,7 +52,7 @@ struct guard_memory {
      * afterwards. */
     pthread_mutex_t node_lives;
     struct responder_host host;
-    uint64_t lease_expire_us; /* of host.address[LEASED]; 0: there is no lease */
+    uint64_t lease_expire_us;           /* of host.address[LEASED]; 0: there is no lease */
     bool hugepages, physical_addresses; /* as in struct eal */
     int cpu;                            /* of the first lcore */
 };
@@ -201,9 +201,9 @@ static size_t frame_receive(const struct port_standby *port, uint8_t *frame, siz
 static bool has_successor(void)
 {
     static bool found;
-    found = found || port_standby_accept(guard.listener) ||
-            (guard.claim >= 0 &&
-             port_claim_exists(&guard.options.port, PORT_CLAIM_NODE, guard.claim));
+    found =
+        found || port_standby_accept(guard.listener) ||
+        (guard.claim >= 0 && port_claim_exists(&guard.options.port, PORT_CLAIM_NODE, guard.claim));
     return found;
 }
 

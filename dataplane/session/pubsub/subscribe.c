@@ -38,7 +38,7 @@ struct pubsub {
     LIST_HEAD(topic_list, topic) all[CHANNEL_KINDS];
     struct chain_table subscriptions;
     struct subscription_list new[CHANNEL_KINDS]; /* those that have not caught up */
-    uint64_t postponed_us;                        /* for their catch_up_run() */
+    uint64_t postponed_us;                       /* for their catch_up_run() */
     /* The last client that subscriptions_must_stay() has released, and since when it had waited. */
     struct {
         uint64_t session_id, round, since_us;
