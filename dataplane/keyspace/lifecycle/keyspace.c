@@ -20,7 +20,9 @@
 static void *pages_new(size_t size)
 {
     void *pages = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    return pages == MAP_FAILED ? NULL : pages;
+    if (pages == MAP_FAILED)
+        pages = NULL;
+    return pages;
 }
 
 /* Every request looks at its slot, so that those of database 0 lie together in one huge page. */
