@@ -389,7 +389,7 @@ class Acceptance:
                       self.increase("tcp_bytes_out") // (number(self.before, "port_mtu") or 1500))
         risen = {name: self.increase(name) for name in remedies if self.increase(name) > 0}
         excessive = [name for name in risen if risen[name] > share * packets]
-        text = (", ".join(f"{name} +{count}" for name, count in risen.items()) or "none") + f" in {packets} packets"
+        text = (", ".join(f"{name} +{count}" for name, count in risen.items()) or "none") + f" in about {packets} frames"
         if excessive:
             raise Problem(text, " ".join(sorted({remedies[name] for name in excessive})))
         return text
