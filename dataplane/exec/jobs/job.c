@@ -274,7 +274,7 @@ static void job_drop(struct worker *w)
     w->exec->jobs->head = j->next;
     job_free(j);
     if (s)
-        session_repark(s, &park_for_mail, NULL); /* nothing is left to cancel */
+        session_unpark(s);
 }
 
 void jobs_finish(struct worker *w)
