@@ -1,4 +1,4 @@
-/* The byte stream under a session or a control-plane link: TCP, a local client's kernel socket, TCP
+/* The byte stream under a session or a control-plane link: our TCP, a kernel socket, either of them
  * pumped by an lcore, or memory in tests. The transport embeds struct stream; the user sees only
  * this.
  *
@@ -11,12 +11,19 @@
 
 struct stream;
 
-enum stream_kind { STREAM_TCP, STREAM_UNIX, STREAM_MEMORY, STREAM_LINK, STREAM_LOOPBACK };
+enum stream_kind {
+    STREAM_TCP, /* our own stack */
+    STREAM_UNIX,
+    STREAM_MEMORY,
+    STREAM_LINK,
+    STREAM_LOOPBACK, /* the kernel's TCP, accepted from a loopback address */
+    STREAM_KERNEL,   /* any other connection of the kernel's TCP */
+};
 
 enum stream_end {
     STREAM_END_CLOSED,      /* both sides closed in order */
     STREAM_END_RESET,       /* the peer reset it */
-    STREAM_END_DIED,        /* the same, by the guard of a node whose process is dead */
+    STREAM_END_DIED,        /* the same, because the peer's process is dead */
     STREAM_END_TIMEOUT,     /* retransmissions, keepalive or connect gave up */
     STREAM_END_REFUSED,     /* connect: no listener, or unreachable */
     STREAM_END_ABORTED,     /* we aborted it, or ran out of memory for it */
@@ -59,7 +66,7 @@ struct stream_ops {
      * later, as usual. NULL: the transport has no such source. */
     size_t (*read_into)(struct stream *s, uint8_t *to, size_t max);
     /* Marks all further packets as that class. Returns false, and changes nothing, if the class is
-     * confined to a network other than the stream's. NULL: the transport does not use the NIC. */
+     * confined to a network other than the stream's. NULL: the transport has no classes. */
     bool (*classify)(struct stream *s, enum traffic_class traffic);
 };
 #define STREAM_NAME_SIZE 128

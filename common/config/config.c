@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 #include "check.h"
 #include "compat.h"
+#include "config_kernel.h"
 #include "config_table.h"
 #include "config_tcp.h"
 #include "name_lookup.h"
@@ -136,6 +137,8 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
 {
     struct networks networks;
     err[0] = '\0';
+    if (config->kernel_sockets && !config_kernel_validate(config, err))
+        return false;
     if (config->port == 0 && config->tls_port == 0 && config->unixsocket[0] == '\0')
         snprintf(err, CONFIG_ERROR_SIZE,
                  "port 0 needs a tls-port or a unixsocket, or no client can connect");

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "check.h"
+#include "config_kernel.h"
 #include "config_table.h"
 #include "notify_class.h"
 #include "numbers.h"
@@ -182,13 +183,9 @@ static bool set_bytes(struct config *config, const struct option *option, struct
     return true;
 }
 
-bool config_set(struct config *config, struct slice name, const struct slice *words, int word_count,
-                bool booting, char err[CONFIG_ERROR_SIZE])
+static bool set_option(struct config *config, int index, const struct slice *words, int word_count,
+                       bool booting, char *err)
 {
-    err[0] = '\0';
-    int index = config_option_find(name);
-    if (index < 0)
-        return refuse(err, "Bad directive or wrong number of arguments");
     const struct option *option = option_resolve(index);
     if (!booting && (option->flags & FIXED))
         return refuse(err, "%s", config_option_fixed(index));
@@ -223,4 +220,17 @@ bool config_set(struct config *config, struct slice name, const struct slice *wo
         return output_limit_set(config, words, word_count, err);
     }
     return refuse(err, "unknown kind of directive");
+}
+
+bool config_set(struct config *config, struct slice name, const struct slice *words, int word_count,
+                bool booting, char err[CONFIG_ERROR_SIZE])
+{
+    err[0] = '\0';
+    int index = config_option_find(name);
+    if (index < 0)
+        return refuse(err, "Bad directive or wrong number of arguments");
+    if (!set_option(config, index, words, word_count, booting, err))
+        return false;
+    config_kernel_follow(config, option_resolve(index)->name);
+    return true;
 }

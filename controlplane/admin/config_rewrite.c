@@ -238,22 +238,33 @@ static bool text_has_line(struct slice text, const char *wanted)
     return false;
 }
 
+/* Appends the directives whose values the text does not produce yet. */
+static void text_add_missing(struct text *text, const char *path, const struct config *config,
+                             bool *commented)
+{
+    struct config *effect = text_effect(path, slice_from(text->data, text->len), NULL);
+    for (int i = 0; i < config_option_count(); i++) {
+        if (option_is_alias(i) || option_is_same(effect, config, i))
+            continue;
+        if (!*commented)
+            text_add_line(text, "", slice_str(generated_comment));
+        *commented = true;
+        text_add_option(text, path, config, i);
+    }
+    config_free(effect);
+}
+
 char *config_rewrite_text(const struct config *config, const char *path, struct slice old,
                           size_t *len)
 {
     struct text text = {0};
     text_append(&text, "", 0);
     rewrite_lines(config, path, old, &text);
-    struct config *effect = text_effect(path, slice_from(text.data, text.len), NULL);
     bool commented = text_has_line(slice_from(text.data, text.len), generated_comment);
-    for (int i = 0; i < config_option_count(); i++) {
-        if (option_is_alias(i) || option_is_same(effect, config, i))
-            continue;
-        if (!commented)
-            text_add_line(&text, "", slice_str(generated_comment));
-        commented = true;
-        text_add_option(&text, path, config, i);
-    }
+    text_add_missing(&text, path, config, &commented);
+    if (config->kernel_sockets) /* an appended nic line has changed some defaults */
+        text_add_missing(&text, path, config, &commented);
+    struct config *effect = text_effect(path, slice_from(text.data, text.len), NULL);
     bool same_users = users_are_same(effect, config);
     if (!same_users) {
         if (!commented)
