@@ -157,6 +157,7 @@ bool cluster_settings_from(const struct config *c, struct cluster_config *s, cha
     s->allow_replica_migration = c->cluster_allow_replica_migration;
     s->migration_barrier = (uint32_t)c->cluster_migration_barrier;
     s->replica_validity_factor = (uint32_t)c->cluster_replica_validity_factor;
+    s->repl_ping_period_s = (uint32_t)c->repl_ping_replica_period_s;
     s->repl_timeout_s = (uint32_t)c->repl_timeout_s;
     s->import_alone = c->migrate_replica_timeout_ms == 0;
     s->migration_log_max = (uint32_t)c->cluster_slot_migration_log_max_len;
