@@ -102,9 +102,9 @@ void cluster_failure_clear(struct cluster *c, struct cluster_node *n)
     else if (c->now_us - n->fail_us > cluster_timeout_us(c) * FAIL_UNDO)
         /* Nobody took its slots in all this time. */
         cluster_log(c, LOG_LEVEL_NOTICE,
-                    "Clear FAIL state for node %s: is reachable again and nobody is serving its "
-                    "slots after some time.",
-                    n->id);
+                    "Clear FAIL state for node " NODE_FORMAT ": is reachable again and nobody is "
+                    "serving its slots after some time.",
+                    NODE_ARGS(n));
     else
         return;
     n->flags &= (uint16_t)~BUS_NODE_FAIL;

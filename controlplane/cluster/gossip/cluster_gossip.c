@@ -10,12 +10,14 @@ static void gossip_report(struct cluster *c, struct cluster_node *sender, struct
         return;
     if (flags & (BUS_NODE_PFAIL | BUS_NODE_FAIL)) {
         if (cluster_report_add(c, n, sender))
-            cluster_log(c, LOG_LEVEL_VERBOSE, "Node %s reported node %s as not reachable.",
-                        sender->id, n->id);
+            cluster_log(c, LOG_LEVEL_VERBOSE,
+                        "Node " NODE_FORMAT " reported node " NODE_FORMAT " as not reachable.",
+                        NODE_ARGS(sender), NODE_ARGS(n));
         cluster_fail_if_majority(c, n);
     } else if (cluster_report_remove(n, sender)) {
-        cluster_log(c, LOG_LEVEL_VERBOSE, "Node %s reported node %s is back online.", sender->id,
-                    n->id);
+        cluster_log(c, LOG_LEVEL_VERBOSE,
+                    "Node " NODE_FORMAT " reported node " NODE_FORMAT " is back online.",
+                    NODE_ARGS(sender), NODE_ARGS(n));
     }
 }
 
