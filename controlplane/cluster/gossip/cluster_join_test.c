@@ -218,6 +218,25 @@ static void forgotten_node_comes_back(void **state)
     test_net_free(net);
 }
 
+/* A node that is reset does not carry its list of forgotten nodes into the next cluster. */
+static void reset_clears_the_forgotten_nodes(void **state)
+{
+    struct test_net *net = test_net_new(3, 6);
+    test_net_run(net, 100);
+    test_net_command(net, 0, "meet 10.0.0.2 6379");
+    test_net_run(net, 1000);
+    test_net_command(net, 0, "forget %s", cluster_self_id(test_net_node(net, 1)));
+    for (unsigned i = 0; i < 2; i++)
+        assert_string_equal(test_net_command(net, i, "reset soft"), "+OK\r\n");
+    test_net_command(net, 2, "meet 10.0.0.2 6379");
+    test_net_run(net, 1000);
+    test_net_command(net, 2, "meet 10.0.0.1 6379");
+    test_net_run(net, 2000);
+    assert_int_equal(test_net_flags(net, 2, 1), BUS_NODE_MASTER);
+    assert_int_equal(test_net_flags(net, 0, 1), BUS_NODE_MASTER);
+    test_net_free(net);
+}
+
 static void moved_node_is_followed(void **state)
 {
     struct test_net *net = test_net_new(4, 7);
@@ -509,6 +528,7 @@ int main(void)
         cmocka_unit_test(forgotten_node_can_join_anew),
         cmocka_unit_test(forgotten_node_that_is_back_stays),
         cmocka_unit_test(forgotten_node_comes_back),
+        cmocka_unit_test(reset_clears_the_forgotten_nodes),
         cmocka_unit_test(moved_node_is_followed),
         cmocka_unit_test(moved_node_outside_the_allowed_networks_is_not),
         cmocka_unit_test(restarted_nodes_find_each_other),
