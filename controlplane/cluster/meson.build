@@ -51,7 +51,8 @@ if cmocka.found()
                   'election/cluster_migration', 'election/cluster_trouble', 'election/cluster_vote',
                   'gossip/cluster_failure', 'gossip/cluster_join', 'migration/open_slots', 'migration/slot_handover',
                   'migration/slot_jobs', 'print/cluster_fingerprint', 'print/cluster_ports', 'step/cluster_input',
-                  'sync/sync', 'sync/sync_slots']
+                  'sync/sync', 'sync/sync_slots',
+                  'gossip/cluster_address']
     test('cluster/' + fs.name(path),
       executable(fs.name(path) + '_test', path + '_test.c', link_with: cluster_test_lib,
         dependencies: [cluster_dep, cmocka]),

@@ -2,9 +2,20 @@
 #include "cluster_admin.h"
 #include "cluster_election.h"
 #include "cluster_gossip.h"
+#include "ip_addr.h"
 #include "numbers.h"
 #include "slot_handover.h"
 #include "sync.h"
+
+/* Returns the address in the form in which links report it, or an empty text if it is invalid. */
+static struct slice address_normalize(struct slice ip, char text[IP_ADDR_TEXT_SIZE])
+{
+    struct ip_addr address;
+    text[0] = '\0';
+    if (bus_address_parse(ip, address.b))
+        ip_addr_format(&address, text);
+    return slice_str(text);
+}
 
 void admin_meet(struct cluster *c, const struct cluster_admin *admin)
 {
@@ -24,8 +35,10 @@ void admin_meet(struct cluster *c, const struct cluster_admin *admin)
         return;
     }
     enum cluster_meet result = CLUSTER_MEET_BAD;
+    char normal[IP_ADDR_TEXT_SIZE];
     if (port > 0 && port <= 65535 && cport > 0 && cport <= 65535)
-        result = cluster_meet_start(c, ip, (uint16_t)port, (uint16_t)cport, true);
+        result = cluster_meet_start(c, address_normalize(ip, normal), (uint16_t)port,
+                                    (uint16_t)cport, true);
     if (result == CLUSTER_MEET_BAD)
         cluster_admin_error(c, admin, "Invalid node address specified: %.*s:%.*s",
                             (int)(ip.len < 128 ? ip.len : 128), (const char *)ip.data,
@@ -112,6 +125,7 @@ static void reset(struct cluster *c, bool hard)
     for (uint32_t i = c->node_count; i > 0; i--)
         if (c->nodes[i - 1] != self)
             cluster_node_remove(c, c->nodes[i - 1]);
+    c->forgotten_count = 0; /* the next cluster must not be told to forget these nodes */
     c->own_ip = OWN_IP_UNHEARD;
     cluster_id_random(c, id);
     cluster_node_set_shard_id(c, self, id);

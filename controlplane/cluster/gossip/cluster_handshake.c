@@ -135,8 +135,8 @@ static void move_report(struct cluster *c, struct cluster_node *n, uint64_t form
     n->returns = recent && address_hash(n) == n->former_address ? n->returns + 1 : 0;
     n->former_address = former_address;
     n->moved_us = c->now_us;
-    cluster_log(c, LOG_LEVEL_WARNING, "Address updated for node %s, now %s:%u", n->id, n->ip,
-                n->port);
+    cluster_log(c, LOG_LEVEL_WARNING, "Address updated for node " NODE_FORMAT ", now %s:%u",
+                NODE_ARGS(n), n->ip, n->port);
     if (n->returns >= 2)
         cluster_alarm(c,
                       "The address of node %s keeps alternating: look for a second node with a "
@@ -256,13 +256,25 @@ static void own_ip_choose(struct cluster *c, const struct cluster_link *link, bo
     c->view_want = CLUSTER_WANT_NOW;
 }
 
+static bool peers_connect_to(const struct cluster *c, const char *ip)
+{
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (c->nodes[i]->inbound && strcmp(c->nodes[i]->inbound->local_ip, ip) == 0)
+            return true;
+    return false;
+}
+
+/* Without a configured address, the node has the one to which the last MEET was sent. A PING
+ * replaces it once no peer uses it, as after a restart with another address. */
 void cluster_own_ip_learn(struct cluster *c, const struct cluster_link *link, bool meet)
 {
     char ip[BUS_IP_SIZE];
     own_ip_choose(c, link, meet);
-    if (c->config.announce_ip[0] || c->config.ip[0] || (!meet && c->self->ip[0]))
+    if (c->config.announce_ip[0] || c->config.ip[0] || !(link->id & CLUSTER_LINK_INBOUND))
         return;
-    if (!ip_copy(ip, slice_str(link->local_ip)) || strcmp(ip, c->self->ip) == 0)
+    if (strcmp(link->local_ip, c->self->ip) == 0 || !ip_copy(ip, slice_str(link->local_ip)))
+        return;
+    if (!meet && c->self->ip[0] && peers_connect_to(c, c->self->ip))
         return;
     memcpy(c->self->ip, ip, sizeof(ip));
     cluster_log(c, LOG_LEVEL_WARNING, "IP address for this node updated to %s", ip);

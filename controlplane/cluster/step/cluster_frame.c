@@ -241,6 +241,9 @@ void cluster_frame_take(struct cluster *c, const struct cluster_event_frame *eve
     c->counts.received[m->header.type]++;
     c->counts.bytes_received += m->frame.len;
     struct cluster_node *sender = frame_sender(c, link, m);
+    /* As in Redis, a cluster of one node learns its address by meeting itself. */
+    if (sender == c->self && m->header.type == BUS_MEET && c->node_count == 1 + c->handshake_count)
+        cluster_own_ip_learn(c, link, true);
     if ((sender == c->self && link->id & CLUSTER_LINK_INBOUND) ||
         (sender && node_has(sender, BUS_NODE_HANDSHAKE)) || frame_is_mixed_up(link, sender, m)) {
         c->counts.frames_refused++;

@@ -188,7 +188,7 @@ static void step(struct test_net *net, unsigned i, struct cluster_event *event)
 
 static struct slice ip_of(const struct test_net *net, unsigned i)
 {
-    return slice_str(net->boxes[i].config.ip);
+    return slice_str(net->boxes[i].ip);
 }
 
 static void link_event(struct test_net *net, const struct item *item, enum cluster_event_kind kind)
@@ -434,7 +434,7 @@ static bool diverged(void *ctx, const char *ip, unsigned port)
 {
     const struct test_net *net = ((struct box *)ctx)->net;
     for (unsigned i = 0; i < net->count; i++)
-        if (strcmp(net->boxes[i].config.ip, ip) == 0 && net->boxes[i].config.port == port)
+        if (strcmp(net->boxes[i].ip, ip) == 0 && net->boxes[i].config.port == port)
             return net->boxes[i].diverged;
     return false;
 }
@@ -493,7 +493,8 @@ struct test_net *test_net_new(unsigned count, uint64_t seed)
         struct box *box = &net->boxes[i];
         cluster_config_defaults(&box->config);
         box->config.node_timeout_ms = 1000;
-        snprintf(box->config.ip, sizeof(box->config.ip), "10.0.0.%u", i + 1);
+        snprintf(box->ip, sizeof(box->ip), "10.0.0.%u", i + 1);
+        memcpy(box->config.ip, box->ip, sizeof(box->ip));
         box->disk.delay_us = 2 * MS;
         box->disk.works = true;
         box->net = net;
@@ -552,7 +553,10 @@ void test_net_restart_empty(struct test_net *net, unsigned i)
 void test_net_move(struct test_net *net, unsigned i, const char *ip)
 {
     test_net_crash(net, i);
-    snprintf(net->boxes[i].config.ip, BUS_IP_SIZE, "%s", ip);
+    struct box *box = &net->boxes[i];
+    snprintf(box->ip, sizeof(box->ip), "%s", ip);
+    if (box->config.ip[0])
+        memcpy(box->config.ip, box->ip, sizeof(box->ip));
     box_start(net, i);
 }
 

@@ -116,7 +116,7 @@ struct pipe *test_pipe_find(const struct test_net *net, unsigned node, cluster_l
 static int box_at(const struct test_net *net, const char *ip, unsigned cport)
 {
     for (unsigned i = 0; i < net->count; i++)
-        if (net->boxes[i].c && strcmp(net->boxes[i].config.ip, ip) == 0 &&
+        if (net->boxes[i].c && strcmp(net->boxes[i].ip, ip) == 0 &&
             net->boxes[i].config.cport == cport)
             return (int)i;
     return -1;
