@@ -91,8 +91,14 @@ static void add_capabilities(struct replica *r, const struct replica_settings *s
 {
     r->direct = s->loads_directly && !r->direct_failed;
     r->dual_offered = s->dual_channel && !r->dual_refused;
-    const char *const names[] = {"eof", "psync2", "field-ttl", r->direct ? "slotwire-stream" : NULL,
-                                 r->dual_offered ? "dual-channel" : NULL};
+    char primary[sizeof("primary-id=") + REPL_ID_SIZE];
+    snprintf(primary, sizeof(primary), "primary-id=%s", s->primary_id ? s->primary_id : "");
+    const char *const names[] = {"eof",
+                                 "psync2",
+                                 "field-ttl",
+                                 r->direct ? "slotwire-stream" : NULL,
+                                 r->dual_offered ? "dual-channel" : NULL,
+                                 s->primary_id ? primary : NULL};
     struct slice words[1 + 2 * count_of(names)] = {slice_str("REPLCONF")};
     unsigned count = 1;
     for (size_t i = 0; i < count_of(names); i++) {
@@ -288,6 +294,12 @@ static void reply_replconf(struct replica *r, const struct replica_event *e,
 {
     static const char *const options[] = {
         [PHASE_PORT] = "listening-port", [PHASE_IP] = "ip-address", [PHASE_CAPA] = "capa"};
+    if (line_begins(r, "-WRONGNODE")) {
+        tell(a, true, "Another node has the primary's address; waiting for the new address: %s",
+             r->line);
+        give_up(r, a);
+        return;
+    }
     if (r->line[0] == '-' && r->phase < PHASE_VERSION) /* no Redis knows the later ones */
         tell(a, false, "(Non critical) The primary does not understand REPLCONF %s: %s",
              options[r->phase], r->line);

@@ -14,6 +14,9 @@
  * With loads_directly the replica announces the capability slotwire-stream. If a full resync that
  * began with it fails, the replica omits it until a full resync completes or STOP.
  *
+ * In a cluster it announces primary-id=ID, because another node may have taken over the primary's
+ * address. A slotwire node with another ID replies -WRONGNODE; other servers ignore the capability.
+ *
  * Dual-channel sync (Valkey 8): after +DUALCHANNELSYNC the replica opens a second connection, the
  * RDB channel, and sends SYNC on it. The reply names the snapshot's offset, from which the first
  * connection requests the stream. Both connections then go to the lcore. If the primary rejects one
@@ -35,6 +38,7 @@ struct replica_settings {
     struct slice user, password; /* masteruser, masterauth; empty: none */
     struct slice announce_ip;    /* replica-announce-ip; empty: none */
     struct slice node_id;        /* in the cluster; empty: none */
+    const char *primary_id;      /* the primary's node ID in the cluster, or NULL */
     uint16_t port;               /* the one that clients of this node use, or the announced one */
     uint64_t timeout_us;         /* repl-timeout */
     bool failover;               /* the one that is asked is to take over */

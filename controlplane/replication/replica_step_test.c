@@ -483,6 +483,22 @@ static void test_slotwire_stream_is_omitted_after_a_failure(void **state)
     assert_true(resync_is_direct(s));
 }
 
+static void test_another_node_at_the_address(void **state)
+{
+    struct scene *s = *state;
+    s->settings.primary_id = ID_A;
+    event(s, REPLICA_EVENT_FOLLOW);
+    event(s, REPLICA_EVENT_UP);
+    say(s, "+PONG\r\n+OK\r\n-WRONGNODE This node is another\r\n+OK\r\n");
+    assert_non_null(strstr(s->trace, " capa primary-id=" ID_A "\n"));
+    assert_null(strstr(s->trace, "PSYNC"));
+    assert_int_equal(replica_link_state(s->replica), REPL_LINK_CONNECT);
+    later_ms(s, 1000);
+    event(s, REPLICA_EVENT_UP);
+    say(s, AGREES);
+    assert_non_null(strstr(s->trace, "PSYNC"));
+}
+
 #define END_OFFSET "$ENDOFF:17 " ID_A " 0 42\r\n"
 
 static void dual_begin(struct scene *s)
@@ -602,6 +618,7 @@ int main(void)
         TEST(test_a_place_that_is_lost),
         TEST(test_data_that_is_never_loaded),
         TEST(test_slotwire_stream_is_omitted_after_a_failure),
+        TEST(test_another_node_at_the_address),
         TEST(test_dual_channel),
         TEST(test_dual_channel_is_omitted_after_a_refusal),
         TEST(test_dual_channel_is_retried_after_an_interruption),

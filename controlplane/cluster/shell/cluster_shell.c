@@ -171,7 +171,7 @@ static void follow(struct cluster_shell *s, const struct cluster_action *a)
     memcpy(s->following_id, a->replicate.id, sizeof(s->following_id));
     if (s->handover.yield.on)
         yield_end(s);
-    repl_shell_identify(s->replication, cluster_self_id(s->cluster));
+    repl_shell_identify(s->replication, cluster_self_id(s->cluster), a->replicate.id);
     if (a->replicate.resumes)
         repl_shell_resume(s->replication, a->replicate.ip, a->replicate.port);
     else

@@ -45,8 +45,9 @@ void repl_shell_empty(struct repl_shell *s, void (*empty)(void *arg), void *arg)
         repl_replica_empty(s);
 }
 
-void repl_shell_identify(struct repl_shell *s, const char *node_id)
+void repl_shell_identify(struct repl_shell *s, const char *node_id, const char *primary_id)
 {
+    snprintf(s->primary_id, sizeof(s->primary_id), "%s", primary_id);
     snprintf(s->node_id, sizeof(s->node_id), "%s", node_id);
 }
 

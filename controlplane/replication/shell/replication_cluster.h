@@ -6,8 +6,8 @@
 
 /* Follow the node at this address. same: the one that is followed already, which has moved. */
 void repl_shell_follow(struct repl_shell *s, const char *ip, uint16_t port, bool same);
-/* Sets the node ID that is sent to a primary in later handshakes. */
-void repl_shell_identify(struct repl_shell *s, const char *node_id);
+/* Sets the node IDs of this node and of its primary, for later handshakes. */
+void repl_shell_identify(struct repl_shell *s, const char *node_id, const char *primary_id);
 /* We are a primary: what was applied stays, and is the beginning of a history of our own. */
 void repl_shell_lead(struct repl_shell *s);
 /* Undoes repl_shell_lead() for a promotion that has served no slot. The node follows the same

@@ -396,6 +396,7 @@ void repl_replica_step(struct repl_shell *s, struct replica_event *event)
         .password = c->masterauth,
         .announce_ip = slice_str(c->replica_announce_ip),
         .node_id = slice_str(s->node_id),
+        .primary_id = s->primary_id[0] != '\0' ? s->primary_id : NULL,
         .port = (uint16_t)(c->replica_announce_port > 0 ? c->replica_announce_port : port),
         .timeout_us = (uint64_t)c->repl_timeout_s * 1000000,
         .failover = s->failover.state == REPL_FAILOVER_IN_PROGRESS,

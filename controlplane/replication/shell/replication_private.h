@@ -66,7 +66,7 @@ struct repl_shell {
     struct retirement retired;
     uint64_t round_due_us;
     bool stopped;
-    char node_id[REPL_ID_SIZE + 1]; /* in the cluster; empty: none */
+    char node_id[REPL_ID_SIZE + 1], primary_id[REPL_ID_SIZE + 1]; /* in the cluster; empty: none */
     /* Our replicas: replication_primary.c. */
     struct primary primary;
     struct primary_actions actions;

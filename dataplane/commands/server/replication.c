@@ -3,6 +3,7 @@
 #include "admin_ask.h"
 #include "aggregate.h"
 #include "check.h"
+#include "cluster_view.h"
 #include "families.h"
 #include "numbers.h"
 #include "replica_link.h"
@@ -44,6 +45,22 @@ static void set_capability(const struct call *c, struct replica_link *link, stru
     link->dual_capable |= slice_equal_word(value, "dual-channel");
     link->field_ttl |= slice_equal_word(value, "field-ttl") ||      /* ours */
                        slice_equal_word(value, "rdb-channel-repl"); /* Redis 8 */
+}
+
+/* Returns false, with an error reply, if the capability is primary-id=ID with the ID of another
+ * node. The replica would replace its data with that of the wrong shard. */
+static bool primary_id_check(struct call *c, struct slice value)
+{
+    const struct slice prefix = slice_str("primary-id=");
+    if (value.len < prefix.len || memcmp(value.data, prefix.data, prefix.len) != 0)
+        return true;
+    struct cluster_shared *cluster = c->worker->node->cluster;
+    const struct cluster_view *view = cluster ? cluster_view_get(cluster) : NULL;
+    const char *id = view ? view->nodes[CLUSTER_VIEW_SELF].id : "not in a cluster";
+    if (slice_equal(slice_from(value.data + prefix.len, value.len - prefix.len), slice_str(id)))
+        return true;
+    reply_errorf(c->reply, "WRONGNODE This node is %s", id);
+    return false;
 }
 
 /* Only Valkey sends its version, as MAJOR.MINOR.PATCH. Any other text is ignored. */
@@ -134,6 +151,8 @@ static enum conf conf_one(struct call *c, struct replica_link *link, struct slic
         return conf_ack(c, link, value);
     if (slice_equal_word(name, "getack"))
         return CONF_SILENT; /* from a primary, whose stream does not come this way */
+    if (slice_equal_word(name, "capa") && !primary_id_check(c, value))
+        return CONF_REFUSED;
     if (slice_equal_word(name, "capa"))
         set_capability(c, link, value);
     else if (slice_equal_word(name, "version"))
