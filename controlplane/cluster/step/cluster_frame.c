@@ -124,7 +124,9 @@ static void ping_take(struct cluster *c, struct cluster_link *link, struct clust
     }
     if (!sender)
         return;
-    if (type == BUS_PING && !ours)
+    /* A primary that waits for its replicas sends no PONG, so a MEET is all that it receives from a
+     * replica that has moved. */
+    if (type != BUS_PONG && !ours)
         cluster_address_follow(c, sender, link, m);
     header_take(c, sender, m);
 }

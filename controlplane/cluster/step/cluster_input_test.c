@@ -547,6 +547,20 @@ static void of_two_addresses_we_tell_the_one_in_use(void **state)
     bench_free(b);
 }
 
+static void a_meet_shows_where_a_member_has_moved(void **state)
+{
+    struct bench *b = bench_new();
+    char id[BUS_NAME_SIZE + 1];
+    struct cluster_peer peer;
+    bench_befriend(b, id);
+    struct bus_header h = header(BUS_MEET, id);
+    h.ip = slice_str("10.0.0.12");
+    bench_send(b, &h, NULL, 0);
+    assert_true(cluster_peer_get(b->c, id, &peer));
+    assert_string_equal(peer.ip, "10.0.0.12");
+    bench_free(b);
+}
+
 /* A peer can introduce nodes and have them forgotten as fast as it can send. Each one is named in
  * our PINGs for a minute: without a bound they outgrow a frame, and then the count of extensions. */
 static void forgotten_nodes_are_bounded(void **state)
@@ -694,6 +708,7 @@ int main(void)
         cmocka_unit_test(replaced_primary_follows_after_losing_its_slots_in_parts),
         cmocka_unit_test(reports_are_counted_once_and_age),
         cmocka_unit_test(of_two_addresses_we_tell_the_one_in_use),
+        cmocka_unit_test(a_meet_shows_where_a_member_has_moved),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
