@@ -403,6 +403,7 @@ endif
 test('allocations', find_program('allocations.py'), suite: 'unit')
 test('layers', find_program('layers.py'), suite: 'unit')
 test('missing_packages', find_program('missing_packages.sh'), suite: 'unit')
+test('package_documents', find_program('package/documents.py'), suite: 'unit')
 test('bench_help', find_program('bench_help.sh'), suite: 'unit')
 
 test('symbols', files('symbols.py'), args: meson.project_build_root(), suite: 'unit', depends: slotwire, timeout: 120)

@@ -87,6 +87,7 @@ zgrep -q 'maxmemory\\-policy' "$tree/usr/share/man/man5/slotwire.conf.5.gz" || f
 for tool in accept loadgen; do
   zgrep -q 'pass\\-file' "$tree/usr/share/man/man1/slotwire-$tool.1.gz" || fail "slotwire-$tool(1) lacks the options"
 done
+"$root/tests/package/documents.py" "$tree/usr/share/doc/slotwire" || fail "the documentation has dead links"
 [[ $(dpkg-deb -f "$work/$deb" Built-Using) == "dpdk (= "*"lua5.1 (= "* ]] || fail "Built-Using"
 
 say "== the baseline binary and the launcher's choice serve requests"
