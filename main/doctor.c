@@ -218,6 +218,14 @@ static void note_print(const char *note)
 enum doctor_outcome doctor_run(const struct doctor_files *files, const struct config *config,
                                const struct config_trace *trace, const char *refused)
 {
+    if (config != NULL && config->kernel_sockets) {
+        config_trace_notes(trace, note_print);
+        if (refused[0] != '\0')
+            printf("The node would not start: %s\n", refused);
+        else
+            puts("Nothing to fix: nic kernel needs no device, hugepages or capabilities.");
+        return refused[0] != '\0' ? DOCTOR_LACKING : DOCTOR_OK;
+    }
     struct config *defaults = config_new();
     struct run *run = must_calloc(1, sizeof(*run));
     run->needs.refused = refused;

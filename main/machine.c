@@ -12,6 +12,7 @@
 #include "config_tcp.h"
 #include "control.h"
 #include "defrag_status.h"
+#include "eal_args.h"
 #include "free_pages.h"
 #include "hash_slots.h"
 #include "huge_pages.h"
@@ -24,6 +25,7 @@
 #include "machine_autoconf.h"
 #include "machine_capture.h"
 #include "machine_info.h"
+#include "machine_kernel.h"
 #include "numa_policy.h"
 #include "object.h"
 #include "port_privileges.h"
@@ -178,7 +180,6 @@ static struct lcore_config machine_lcore_config(struct machine *m, unsigned id,
         .id = id,
         .node = &m->node,
         .keyspace = m->keyspace,
-        .queue = port_queue_get(m->port, (int)id),
         .steering = &m->steering,
         .net = *net,
         .tcp = {.conns_max = conns_max(c),
@@ -193,12 +194,15 @@ static struct lcore_config machine_lcore_config(struct machine *m, unsigned id,
         .bus_publish_max = BUS_PUBLISH_MAX,
         .address_claimed = machine_address_conflict,
     };
-    if (id == 0) {
+    if (m->port != NULL) {
+        l.queue = port_queue_get(m->port, (int)id);
+        memcpy(l.net.mac, port_info_get(m->port)->mac, 6);
+        l.net.mtu = port_info_get(m->port)->mtu;
+    }
+    if (m->port != NULL && id == 0) {
         m->left = orphan_file_take(ORPHAN_FILE, l.tcp.conns_max * m->lcore_count, &l.left_count);
         l.left = m->left;
     }
-    memcpy(l.net.mac, port_info_get(m->port)->mac, 6);
-    l.net.mtu = port_info_get(m->port)->mtu;
     random_secret(&l.net.seed, sizeof(l.net.seed));
     random_secret(&l.tcp.seed, sizeof(l.tcp.seed));
     random_secret(&l.seed, sizeof(l.seed));
@@ -231,6 +235,8 @@ void machine_guard(const struct config *c)
 {
     struct reset_guard_options options = {.config = c, .conns_max = conns_max(c)};
     char ignored[MACHINE_ERROR_SIZE];
+    if (c->kernel_sockets)
+        return; /* the kernel closes the sockets of a dead process */
     int lcores = eal_lcores_check(c->lcores, ignored);
     if (lcores <= 0 || !port_spec_parse(c->nic, &options.port, ignored))
         return; /* said when the machine is built */
@@ -294,7 +300,7 @@ static bool machine_users(const struct config *c, struct users_file *users,
     return read;
 }
 
-bool machine_check(const struct config *c, char err[MACHINE_ERROR_SIZE])
+static bool port_check(const struct config *c, char err[MACHINE_ERROR_SIZE])
 {
     struct netif_config net = {0};
     struct port_spec nic;
@@ -303,12 +309,13 @@ bool machine_check(const struct config *c, char err[MACHINE_ERROR_SIZE])
     uint8_t mac[6];
     if (c->ip[0] == '\0' && c->ip6[0] == '\0') {
         snprintf(err, MACHINE_ERROR_SIZE,
-                 "the node has no address: set 'ip', for example ip 10.77.0.1/24");
+                 "the node has no address: set 'ip', for example ip 10.77.0.1/24%s",
+                 c->nic[0] == '\0' ? ", or use the host's addresses with nic kernel" : "");
         return false;
     }
     if (c->nic[0] == '\0') {
         snprintf(err, MACHINE_ERROR_SIZE,
-                 "the node has no NIC: set 'nic', for example nic tap:sw0");
+                 "the node has no NIC: set 'nic', for example nic tap:sw0, or nic kernel");
         return false;
     }
     if (!port_spec_parse(c->nic, &nic, why)) {
@@ -325,10 +332,15 @@ bool machine_check(const struct config *c, char err[MACHINE_ERROR_SIZE])
         snprintf(err, MACHINE_ERROR_SIZE, "mac '%s' is not a unicast MAC address", c->mac);
         return false;
     }
+    return machine_addresses(c, &net, err) && lcores_check(c, &nic, err) &&
+           eal_prefix_check(c->file_prefix, err);
+}
+
+bool machine_check(const struct config *c, char err[MACHINE_ERROR_SIZE])
+{
     struct users_file users = {0};
-    bool good = machine_addresses(c, &net, err) && lcores_check(c, &nic, err) &&
-                eal_prefix_check(c->file_prefix, err) && machine_commands(c, err) &&
-                machine_users(c, &users, err);
+    bool good = (c->kernel_sockets ? eal_lcores_check(c->lcores, err) > 0 : port_check(c, err)) &&
+                machine_commands(c, err) && machine_users(c, &users, err);
     users_file_free(&users);
     return good;
 }
@@ -338,12 +350,18 @@ static uint64_t lcore_nodes(const struct eal *eal)
     uint64_t nodes = 0;
     for (int i = 0; i < eal->lcore_count; i++)
         nodes |= (uint64_t)1 << eal->lcore[i].numa_node;
+    for (int cpu = 0; eal->lcore[0].cpu < 0 && cpu < CPU_SETSIZE; cpu++) {
+        if (CPU_ISSET(cpu, &eal->given_cpus)) /* lcores that are not pinned run on any of these */
+            nodes |= (uint64_t)1 << eal_node_of_cpu(cpu);
+    }
     return nodes;
 }
 
 static void helpers_confine(struct eal *eal)
 {
     cpu_set_t lcores;
+    if (eal->lcore[0].cpu < 0)
+        return;
     CPU_ZERO(&lcores);
     for (int i = 0; i < eal->lcore_count; i++)
         CPU_SET(eal->lcore[i].cpu, &lcores);
@@ -365,31 +383,39 @@ static bool monitor_begin(struct machine *m, char err[MACHINE_ERROR_SIZE])
     return m->monitor != NULL;
 }
 
+/* Starts EAL, and opens the port and its packet capture. */
+static bool port_begin(struct machine *m, const uint8_t *rss_key, char err[MACHINE_ERROR_SIZE])
+{
+    const struct config *c = config_get();
+    struct eal_options eal = eal_options_from(c);
+    struct port_options port = port_options_from(c, rss_key);
+    eal.lcores = resources_claim_cpus(c->lcores, c->nic);
+    if (!eal_start(&eal, &m->eal, err) || (m->port = port_open(&port, &m->eal, err)) == NULL)
+        return false;
+    m->lcore_count = (unsigned)m->eal.lcore_count;
+    m->capturer = machine_capturer_new(m);
+    if (m->capturer == NULL)
+        snprintf(err, MACHINE_ERROR_SIZE, "cannot initialize packet capture: out of memory");
+    return m->capturer != NULL;
+}
+
 bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_ERROR_SIZE])
 {
     const struct config *c = config_get();
     uint8_t rss_key[RSS_KEY_SIZE];
     random_secret(rss_key, sizeof(rss_key));
-    struct eal_options eal = eal_options_from(c);
-    struct port_options port = port_options_from(c, rss_key);
-    eal.lcores = resources_claim_cpus(c->lcores, c->nic);
     resources_check_maxmemory(c->maxmemory_bytes);
     machine_name_node(m);
     struct numa_facts numa = numa_policy_probe();
-    if (!eal_start(&eal, &m->eal, err) || (m->port = port_open(&port, &m->eal, err)) == NULL)
+    if (!(c->kernel_sockets ? machine_kernel_plan(m, err) : port_begin(m, rss_key, err)))
         return false;
     helpers_confine(&m->eal);
-    m->lcore_count = (unsigned)m->eal.lcore_count;
-    m->capturer = machine_capturer_new(m);
-    if (m->capturer == NULL) {
-        snprintf(err, MACHINE_ERROR_SIZE, "cannot initialize packet capture: out of memory");
-        return false;
-    }
     m->node.lcore_count = m->lcore_count;
     m->node.control = control;
     m->node.info_network = machine_info_network;
     flow_init(&m->steering, rss_key, (uint16_t)m->lcore_count);
-    flow_follow_port(&m->steering, port_info_get(m->port)->rss_entries);
+    if (m->port != NULL)
+        flow_follow_port(&m->steering, port_info_get(m->port)->rss_entries);
     struct users_file users;
     if (!machine_commands(c, err) || !machine_users(c, &users, err))
         return false;
@@ -410,6 +436,8 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
         role_begin_as_replica(&m->node, m->keyspace);
     if (!machine_build_lcores(m, err))
         return false;
+    if (m->port == NULL)
+        return true;
     if (!machine_autoconf_begin(m)) {
         snprintf(err, MACHINE_ERROR_SIZE, "cannot start DHCP or router discovery: out of memory");
         return false;
@@ -421,7 +449,9 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
 void machine_launch(struct machine *m)
 {
     machine_info_sample(m, clock_now_us());
-    for (unsigned i = 0; i < m->lcore_count; i++)
+    if (m->port == NULL)
+        machine_kernel_launch(m);
+    for (unsigned i = 0; m->port != NULL && i < m->lcore_count; i++)
         eal_lcore_launch(&m->eal, (int)i, lcore_run, m->lcores[i]);
 }
 
@@ -436,17 +466,22 @@ static void machine_read_last_mail(struct machine *m, struct control *control)
 
 void machine_halt(struct machine *m, struct control *control)
 {
-    port_monitor_stop(m->monitor);
+    if (m->monitor != NULL)
+        port_monitor_stop(m->monitor);
     for (unsigned i = 0; i < m->lcore_count; i++)
         lcore_stop(m->lcores[i]);
-    eal_lcores_join(&m->eal);
+    if (m->port != NULL)
+        eal_lcores_join(&m->eal);
+    else
+        machine_kernel_join(m);
     machine_read_last_mail(m, control);
 }
 
 void machine_destroy(struct machine *m)
 {
     qsbr_offline();
-    port_monitor_free(m->monitor);
+    if (m->monitor != NULL)
+        port_monitor_free(m->monitor);
     qsbr_online();
     for (unsigned i = 0; i < m->lcore_count && m->lcores[i] != NULL; i++)
         lcore_free(m->lcores[i]);
@@ -455,9 +490,10 @@ void machine_destroy(struct machine *m)
     reset_guard_end();
     if (m->keyspace != NULL)
         keyspace_free(m->keyspace);
+    if (m->port == NULL)
+        return;
     capturer_free(m->capturer);
-    if (m->port != NULL)
-        port_close(m->port);
+    port_close(m->port);
     eal_stop(&m->eal);
 }
 

@@ -1,6 +1,7 @@
 /* The node put together: EAL, port, keyspace, lcores. Control thread only; built once, in the order
  * of the fields, taken down in reverse. */
 #pragma once
+#include <pthread.h>
 #include <stdbool.h>
 #include "config.h"
 #include "eal.h"
@@ -18,7 +19,8 @@ struct control;
 struct machine {
     struct node node;
     struct eal eal;
-    struct port *port;
+    struct port *port;            /* NULL with `nic kernel`, as are capturer and monitor */
+    pthread_t threads[LCORES_MAX]; /* of the lcores, with `nic kernel` */
     struct capturer *capturer;
     struct machine_autoconf *autoconf; /* NULL without DHCP and router advertisements */
     struct flow_steering steering;

@@ -12,6 +12,8 @@
 
 void machine_addresses_follow(struct machine *m)
 {
+    if (m->port == NULL)
+        return;
     port_monitor_floating_set(m->monitor, config_get()->floating_ip);
     for (unsigned i = 0; i < m->lcore_count; i++)
         addresses_follow(m->lcores[i]);

@@ -35,12 +35,15 @@ const struct capture_ops machine_capture_ops = {.start = start, .stop = stop, .s
 
 void machine_capture_stop(struct machine *m)
 {
-    capturer_stop(m->capturer);
+    if (m->capturer != NULL)
+        capturer_stop(m->capturer);
 }
 
 bool machine_capture_stopped(const struct machine *m)
 {
     struct capture_status now;
+    if (m->capturer == NULL)
+        return true;
     capturer_status(m->capturer, &now);
     return !capture_active(now.state);
 }

@@ -52,6 +52,8 @@ static void tcp_tell(struct machine *m, uint64_t now_us)
 void machine_info_sample(struct machine *m, uint64_t now_us)
 {
     struct machine_sample *sample = &m->sample;
+    if (m->port == NULL)
+        return;
     const struct port_stats port = port_monitor_stats(m->monitor);
     set(&sample->buffers_used, eal_buffers_used(&m->eal));
     tcp_tell(m, now_us);
@@ -117,10 +119,14 @@ static char *network_lines(const struct machine *m, size_t *len)
     FILE *out = open_memstream(&lines, len);
     if (out == NULL)
         return NULL;
-    info_port(out, m);
-    machine_autoconf_info(out, m);
-    info_net_stats(out, m);
-    info_tcp_stats(out, m);
+    if (m->port == NULL) {
+        fputs("port:kernel\r\nport_driver:kernel\r\n", out);
+    } else {
+        info_port(out, m);
+        machine_autoconf_info(out, m);
+        info_net_stats(out, m);
+        info_tcp_stats(out, m);
+    }
     bool whole = !ferror(out);
     if (fclose(out) == 0 && whole)
         return lines;

@@ -25,6 +25,7 @@
 #include "keyhash.h"
 #include "last_save.h"
 #include "link_stream.h"
+#include "listeners.h"
 #include "lockout.h"
 #include "log.h"
 #include "log_output.h"
@@ -33,6 +34,7 @@
 #include "machine_addresses.h"
 #include "machine_autoconf.h"
 #include "machine_capture.h"
+#include "machine_kernel.h"
 #include "metrics.h"
 #include "numa_policy.h"
 #include "persistence_worker.h"
@@ -339,7 +341,10 @@ static void report(struct machine *m)
     FILE *out = open_memstream(&text, &len);
     if (out == NULL)
         return;
-    report_write(m->port, &m->eal, out);
+    if (m->port != NULL)
+        report_write(m->port, &m->eal, out);
+    else
+        machine_kernel_report(m, out);
     fprintf(out, "keyspace: %s\n", numa_policy_describe((char[NUMA_POLICY_TEXT_SIZE]){0}));
     fclose(out);
     bool has_file = config_get()->logfile[0] != '\0';
@@ -444,11 +449,11 @@ static int node_run(const char *config_path, struct config_trace *trace)
     static struct cluster_seat seat = {.machine = &machine};
     static struct site site = {.machine = &machine, .has_loaded = &run.serves};
     char err[MACHINE_ERROR_SIZE];
-    bool clustered = config_get()->cluster_enabled;
+    bool clustered = config_get()->cluster_enabled, has_port = !config_get()->kernel_sockets;
     struct cluster_host host = clustered ? cluster_host_make(&seat) : (struct cluster_host){0};
     struct repl_host replication = replication_host_make(&machine);
     struct control_options options = {.config_path = config_path,
-                                      .local_lcore_run = lcore_accept_local,
+                                      .local_lcore_run = listeners_accept_socket,
                                       .link_lcore_run = link_stream_mail,
                                       .end = {on_save, on_script, on_hold, on_file, on_stays},
                                       .load_file = on_load_file,
@@ -460,7 +465,7 @@ static int node_run(const char *config_path, struct config_trace *trace)
                                       .cluster = clustered ? &host : NULL,
                                       .replication = &replication,
                                       .arg = &run,
-                                      .capture = &machine_capture_ops,
+                                      .capture = has_port ? &machine_capture_ops : NULL,
                                       .capture_arg = &machine,
                                       .http = &site.http};
     struct control *control = control_new(&options, err);

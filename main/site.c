@@ -61,7 +61,7 @@ const char *site_check_failure(const struct site *site, enum site_check check)
 {
     struct machine *m = site->machine;
     enum load_state load = load_state_get(&m->node.load);
-    if (check == SITE_LINK && !port_link_get(m->port).up)
+    if (check == SITE_LINK && m->port != NULL && !port_link_get(m->port).up)
         return "the link is down";
     if (check == SITE_LCORES && any_lcore_is_stalled(m))
         return "an lcore is stalled";
@@ -120,7 +120,7 @@ static bool admits(void *arg, const struct stream *client)
 {
     struct machine *m = ((struct site *)arg)->machine;
     return !config_get()->protected_mode ||
-           protected_mode_trusts(&m->node, machine_autoconf_network(m), client);
+           (client != NULL && protected_mode_trusts(&m->node, machine_autoconf_network(m), client));
 }
 
 void site_init(struct site *site)

@@ -166,7 +166,8 @@ enum http_status site_serve_metrics(void *arg, const struct http_request *reques
     checks_add(&page, site);
     for (unsigned i = 0; i < m->lcore_count; i++)
         lcore_add(&page, m, i);
-    port_monitor_xstats_each(m->monitor, xstat_add, &page);
+    if (m->monitor != NULL)
+        port_monitor_xstats_each(m->monitor, xstat_add, &page);
     certificates_add(&page);
     http_add(&page, &site->http);
     if (config_get()->latency_tracking)

@@ -1,4 +1,4 @@
-/* The handover of a local client's socket (Unix socket or kernel loopback) between threads.
+/* The handover of an accepted kernel socket between threads.
  *
  * The control thread accepts the connection (controlplane/links/acceptor.h) and posts `open` to an
  * lcore, which then does all reads and writes (dataplane/lcore/local_stream.h). When the connection
@@ -14,13 +14,17 @@
 
 #define LOCAL_NAME_SIZE 108 /* sun_path */
 
+/* What a listener's connections speak. */
+enum local_service { LOCAL_CLIENTS, LOCAL_TLS_CLIENTS, LOCAL_BUS, LOCAL_SERVICES };
+
 struct local_socket {
     struct mail open;     /* control thread -> lcore */
     struct mail released; /* lcore -> control thread */
     struct mailbox *control;
     int fd; /* non-blocking */
-    bool tls;
+    enum local_service service;
+    bool loopback;              /* the peer's address is a loopback address */
     uint64_t accepted_us;       /* monotonic */
-    char name[LOCAL_NAME_SIZE]; /* the Unix socket's path, or the listener's address and port */
-    char peer[LOCAL_NAME_SIZE]; /* the client's address and port; empty on the Unix socket */
+    char name[LOCAL_NAME_SIZE]; /* the Unix socket's path, or the local address and port */
+    char peer[LOCAL_NAME_SIZE]; /* the peer's address and port; empty on the Unix socket */
 };

@@ -118,7 +118,8 @@ enum admin_outcome capture_serve(struct capture_desk *desk, struct admin_request
 {
     struct capture_status status;
     if (!desk->ops) {
-        error_set(request, "packet capture is not available on this node");
+        error_set(request, "packet capture is not available on this node: it needs a DPDK port. "
+                           "With nic kernel, use tcpdump");
         return ADMIN_DONE;
     }
     switch (request->kind) {

@@ -252,7 +252,8 @@ static void test_a_node_without_a_port(void **state)
 {
     desk.ops = NULL;
     ask(ADMIN_CAPTURE_START, "", "");
-    assert_string_equal(answered, "ERR packet capture is not available on this node");
+    assert_string_equal(answered, "ERR packet capture is not available on this node: it needs a "
+                                  "DPDK port. With nic kernel, use tcpdump");
 }
 
 int main(void)

@@ -8,6 +8,7 @@
 #include <strings.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include "bind_list.h"
 #include "check.h"
 #include "cluster_settings.h"
 #include "cluster_shell.h"
@@ -99,6 +100,13 @@ static bool cluster_fits(const struct config *config, char err[CONFIG_APPLY_ERRO
     return !config->cluster_enabled || cluster_shell_test(config, why) || refuse(err, "%s", why);
 }
 
+static bool bind_fits(const struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
+{
+    struct bind_list list;
+    return !config->kernel_sockets ||
+           bind_list_parse(config->bind, true, &list, err, CONFIG_APPLY_ERROR_SIZE);
+}
+
 static bool tls_fits(const struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
 {
     char why[CONFIG_ERROR_SIZE];
@@ -114,7 +122,7 @@ bool config_apply_test(const struct config *config, char err[CONFIG_APPLY_ERROR_
     return dir_enter(config, err) && file_fits("can't open logfile", config->logfile, err) &&
            unix_listen_test(config->unixsocket, err, CONFIG_APPLY_ERROR_SIZE) &&
            file_fits("can't listen on unixsocket", config->unixsocket, err) &&
-           aof_fits(config, err) && cluster_fits(config, err) && tls_fits(config, err);
+           bind_fits(config, err) && aof_fits(config, err) && cluster_fits(config, err) && tls_fits(config, err);
 }
 
 bool config_apply_test_pidfile(const struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])

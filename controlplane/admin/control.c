@@ -103,10 +103,15 @@ static bool control_open(struct control *c, char err[CONTROL_ERROR_SIZE])
         snprintf(err, CONTROL_ERROR_SIZE, "can't set up the control thread: %s", strerror(errno));
         return false;
     }
+    return true;
+}
+
+static bool control_listen(struct control *c, char err[CONTROL_ERROR_SIZE])
+{
     struct acceptor_options common = {.epoll_fd = c->epoll_fd,
                                       .control = &c->mailbox,
                                       .lcore_run = c->options.local_lcore_run};
-    return local_listeners_open(&c->ways, &common, err, CONTROL_ERROR_SIZE);
+    return local_listeners_open(&c->ways, &common, control_bus_port(c), err, CONTROL_ERROR_SIZE);
 }
 
 static bool control_open_cluster(struct control *c, char err[CONTROL_ERROR_SIZE])
@@ -141,7 +146,7 @@ struct control *control_new(const struct control_options *options, char err[CONT
         c->server.replication = repl_shell_new(options->replication);
     if (options->replication != NULL)
         repl_shell_connect(c->server.replication, c->server.links, &c->mailbox);
-    if (control_open(c, err) && control_open_cluster(c, err))
+    if (control_open(c, err) && control_open_cluster(c, err) && control_listen(c, err))
         return c;
     control_free(c);
     return NULL;
@@ -194,6 +199,11 @@ uint16_t control_bus_port(const struct control *c)
 const struct cluster *control_cluster(const struct control *c)
 {
     return c->server.cluster != NULL ? cluster_shell_state(c->server.cluster) : NULL;
+}
+
+bool control_ports_try(struct control *c, const struct config *next, char *reason)
+{
+    return local_listeners_try(&c->ways, next, reason);
 }
 
 void control_ports_follow(struct control *c)
@@ -387,11 +397,12 @@ void control_read_mail(struct control *c)
 
 static void control_http_start(struct control *c)
 {
-    const struct http_server_options options = {.site = c->options.http,
-                                                .port = (uint16_t)config_get()->metrics_port,
-                                                .bind = config_get()->bind,
-                                                .epoll_fd = c->epoll_fd,
-                                                .links = c->server.links};
+    const struct http_server_options options = {
+        .site = c->options.http,
+        .port = (uint16_t)config_get()->metrics_port,
+        .addresses = &c->ways.addresses,
+        .epoll_fd = c->epoll_fd,
+        .links = config_get()->kernel_sockets ? NULL : c->server.links};
     if (options.site != NULL && options.port != 0)
         c->http = http_server_new(&options);
 }

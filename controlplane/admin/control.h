@@ -19,6 +19,7 @@
 struct bus_path;
 struct cluster;
 struct cluster_host;
+struct config;
 struct control;
 struct http_site;
 struct repl_host;
@@ -70,7 +71,9 @@ struct bus_path *control_bus_path(struct control *c, unsigned lcore);
 uint16_t control_bus_port(const struct control *c);
 /* Returns the cluster's state, for reading on the control thread; NULL without a cluster. */
 const struct cluster *control_cluster(const struct control *c);
-/* On the control thread, after CONFIG SET: clients find the ports on the loopback, too. */
+/* On the control thread, before and after CONFIG SET: move the kernel's listening sockets, as
+ * local_listeners.h describes. reason has CONFIG_ERROR_SIZE bytes. */
+bool control_ports_try(struct control *c, const struct config *next, char *reason);
 void control_ports_follow(struct control *c);
 /* The cluster's file says that this node is a replica. */
 bool control_begins_as_replica(const struct control *c);

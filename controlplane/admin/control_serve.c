@@ -161,14 +161,22 @@ static enum admin_outcome serve_rewrite(struct control_server *server,
 
 /* ---- CONFIG SET ---- */
 
+static bool set_is_allowed(void *arg, const struct config *next, char reason[CONFIG_ERROR_SIZE])
+{
+    struct control_server *server = arg;
+    return (server->cluster == NULL || cluster_shell_allows_config(server->cluster, next, reason)) &&
+           control_ports_try(server->control, next, reason);
+}
+
 static enum admin_outcome serve_set(struct control_server *server, struct admin_request *request)
 {
-    const struct config_guard guard = {cluster_shell_allows_config, server->cluster};
-    if (!config_apply_set(request->words, request->word_count, request->local,
-                          server->cluster != NULL ? &guard : NULL, request->error))
+    const struct config_guard guard = {set_is_allowed, server};
+    bool set = config_apply_set(request->words, request->word_count, request->local, &guard,
+                                request->error);
+    control_ports_follow(server->control); /* a failure moves them back */
+    if (!set)
         return ADMIN_DONE;
     users_follow_config(request);
-    control_ports_follow(server->control);
     if (server->cluster != NULL)
         cluster_shell_config_set(server->cluster, request->words, request->word_count);
     if (server->replication != NULL)

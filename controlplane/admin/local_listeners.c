@@ -1,15 +1,24 @@
 #include "local_listeners.h"
 #include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <sys/resource.h>
-#include "config.h"
+#include "check.h"
 #include "log.h"
+#include "reserve.h"
 #include "startup_retry.h"
 
 #define RETRIES_ENDED UINT64_MAX
-#define FILES_OF_NODE 1024 /* descriptors that are not clients; DPDK has one per hugepage */
+/* Descriptors that are not clients: DPDK has one per hugepage, and the bus two per node. */
+#define FILES_OF_NODE 1024
+#define REASON_SIZE 160
 
-/* Each local client needs a file descriptor. Raises the soft limit so that maxclients of them fit,
- * and warns if the hard limit is too low for that. */
+#define LISTENERS_EACH(listeners, l)                  \
+    for (struct local_listener *l = (listeners)->tcp; \
+         l < (listeners)->tcp + count_of((listeners)->tcp); l++)
+
+/* Each client on a kernel socket needs a file descriptor. Raises the soft limit so that maxclients
+ * of them fit, and warns if the hard limit is too low for that. */
 static void file_limit_follow(struct local_listeners *listeners)
 {
     const struct config *config = config_get();
@@ -18,7 +27,8 @@ static void file_limit_follow(struct local_listeners *listeners)
         return;
     listeners->maxclients = config->maxclients;
     rlim_t wanted = (rlim_t)config->maxclients + FILES_OF_NODE;
-    bool listens = listeners->loopback_count > 0 || config->unixsocket[0] != '\0';
+    bool listens =
+        config->kernel_sockets || listeners->addresses.count > 0 || config->unixsocket[0] != '\0';
     if (!listens || getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur >= wanted)
         return;
     rlim_t before = limit.rlim_cur;
@@ -26,77 +36,164 @@ static void file_limit_follow(struct local_listeners *listeners)
     if (setrlimit(RLIMIT_NOFILE, &limit) != 0)
         limit.rlim_cur = before;
     if (limit.rlim_cur < wanted)
-        log_warning("The open file limit (%llu) may be too low for maxclients (%lld) on the "
-                    "loopback addresses and the unix socket. Raise 'ulimit -Hn' to %llu",
+        log_warning("The open file limit (%llu) may be too low for maxclients (%lld)%s. Raise "
+                    "'ulimit -Hn' to %llu",
                     (unsigned long long)limit.rlim_cur, (long long)config->maxclients,
+                    config->kernel_sockets ? "" : " on the loopback addresses and the unix socket",
                     (unsigned long long)wanted);
 }
 
-/* Returns false, with the reason in err, if the port cannot be opened. */
-static bool loopback_open(struct local_listeners *listeners, unsigned at, char *err,
-                          size_t err_size)
+/* ---- one listener ---- */
+
+static enum local_service service_of(const struct local_listeners *listeners,
+                                     const struct local_listener *l)
 {
-    struct acceptor_options options = listeners->options;
-    struct acceptor *acceptor = listeners->loopbacks[at].acceptor;
-    options.path = NULL;
-    options.address = listeners->loopbacks[at].address;
-    options.port = listeners->loopbacks[at].port;
-    options.tls = listeners->loopbacks[at].tls;
-    if (acceptor)
-        return listeners->loopbacks[at].opened = acceptor_move(acceptor, &options, err, err_size);
-    listeners->loopbacks[at].acceptor = acceptor = acceptor_new(&options, err, err_size);
-    listeners->loopbacks[at].opened = acceptor != NULL;
-    if (acceptor && listeners->lcore_count > 0)
-        acceptor_start(acceptor, listeners->lcores, listeners->lcore_count);
-    return acceptor != NULL;
+    return (enum local_service)((l - listeners->tcp) / BIND_ADDRESSES_MAX);
 }
 
-static void loopbacks_add(struct local_listeners *listeners, const char *bind, bool tls)
+/* Returns false, with the reason in err and errno, if the listener remains pending. */
+static bool listener_open(struct local_listeners *listeners, struct local_listener *l,
+                          char err[REASON_SIZE])
 {
-    char addresses[LOOPBACK_ADDRESSES_MAX][LOOPBACK_TEXT_SIZE];
-    unsigned count = loopback_addresses(bind, addresses);
-    for (unsigned i = 0; i < count; i++) {
-        unsigned at = listeners->loopback_count++;
-        memcpy(listeners->loopbacks[at].address, addresses[i], LOOPBACK_TEXT_SIZE);
-        listeners->loopbacks[at].tls = tls;
+    struct acceptor_options options = listeners->options;
+    options.address = l->address.text;
+    options.port = l->port;
+    options.service = service_of(listeners, l);
+    bool opened;
+    if (l->acceptor != NULL) {
+        opened = acceptor_move(l->acceptor, &options, err, REASON_SIZE);
+    } else {
+        opened = (l->acceptor = acceptor_new(&options, err, REASON_SIZE)) != NULL;
+        if (opened && listeners->lcore_count > 0)
+            acceptor_start(l->acceptor, listeners->lcores, listeners->lcore_count);
     }
+    l->pending =
+        !opened && !(config_get()->kernel_sockets && bind_address_is_skipped(&l->address, errno));
+    return !l->pending;
+}
+
+/* Closes the listener if its address or port changes. Returns true if it does. */
+static bool listener_aim(struct local_listener *l, const struct bind_address *address,
+                         uint16_t port)
+{
+    if (port == l->port && (port == 0 || (strcmp(address->text, l->address.text) == 0 &&
+                                          address->optional == l->address.optional)))
+        return false;
+    if (port != 0)
+        l->address = *address;
+    l->port = port;
+    l->pending = port != 0;
+    if (l->acceptor != NULL)
+        acceptor_stop(l->acceptor);
+    return true;
+}
+
+/* ---- all listeners ---- */
+
+/* The control thread must not wait for a name server, so names count only at startup. */
+static bool addresses_get(const struct local_listeners *listeners, const struct config *config,
+                          struct bind_list *list, char err[REASON_SIZE])
+{
+    if (listeners->bind != NULL && strcmp(listeners->bind, config->bind) == 0)
+        *list = listeners->addresses;
+    else if (config->kernel_sockets)
+        return bind_list_parse(config->bind, listeners->bind == NULL, list, err, REASON_SIZE);
+    else
+        bind_list_loopbacks(config->bind, list);
+    return true;
 }
 
 /* Closes all old ports before it opens new ones, because port and tls-port may have been swapped. A
- * port whose retries have ended is tried again only if a port setting has changed. */
+ * port whose retries have ended is tried again only if a setting has changed. Returns false, with
+ * the reason in err and errno, if a listener remains pending after that. */
+static bool listeners_move(struct local_listeners *listeners, const struct config *config,
+                           char err[REASON_SIZE])
+{
+    const uint16_t ports[LOCAL_SERVICES] = {[LOCAL_CLIENTS] = (uint16_t)config->port,
+                                            [LOCAL_TLS_CLIENTS] = (uint16_t)config->tls_port,
+                                            [LOCAL_BUS] = listeners->bus_port};
+    struct bind_list now;
+    bool changed = false;
+    int error = 0;
+    if (!addresses_get(listeners, config, &now, err))
+        return false;
+    LISTENERS_EACH(listeners, l)
+    {
+        enum local_service service = service_of(listeners, l);
+        const struct bind_list *list = service == LOCAL_BUS ? &listeners->addresses : &now;
+        size_t at = (size_t)(l - listeners->tcp) % BIND_ADDRESSES_MAX;
+        changed |= listener_aim(l, &list->at[at], at < list->count ? ports[service] : 0);
+    }
+    if (!changed)
+        return true;
+    listeners->port_until_us = 0;
+    LISTENERS_EACH(listeners, l)
+    {
+        if (l->pending && !listener_open(listeners, l, err))
+            error = errno;
+    }
+    errno = error;
+    return error == 0;
+}
+
+bool local_listeners_try(struct local_listeners *listeners, const struct config *next,
+                         char reason[CONFIG_ERROR_SIZE])
+{
+    char err[REASON_SIZE];
+    if (!next->kernel_sockets || listeners->stopped || listeners_move(listeners, next, err))
+        return true;
+    bool rebinds = strcmp(next->bind, config_get()->bind) != 0;
+    snprintf(reason, CONFIG_ERROR_SIZE, "%s: %s",
+             rebinds ? "Failed to bind to specified addresses" : "Unable to listen on this port",
+             err);
+    return false;
+}
+
 void local_listeners_follow(struct local_listeners *listeners)
 {
-    const struct config *config = config_get();
-    char ignored[256];
-    bool changed = false;
+    char ignored[REASON_SIZE];
     file_limit_follow(listeners);
-    for (unsigned i = 0; i < listeners->loopback_count; i++) {
-        uint16_t port = (uint16_t)(listeners->loopbacks[i].tls ? config->tls_port : config->port);
-        if (port == listeners->loopbacks[i].port)
-            continue;
-        changed = true;
-        listeners->loopbacks[i].port = port;
-        listeners->loopbacks[i].opened = false;
-        listeners->port_until_us = 0;
-        if (listeners->loopbacks[i].acceptor)
-            acceptor_stop(listeners->loopbacks[i].acceptor);
+    if (!listeners->stopped)
+        (void)listeners_move(listeners, config_get(), ignored); /* the tick retries */
+}
+
+/* For `nic kernel`: opens the pending listeners, and waits for ports that a killed node holds. */
+static bool listeners_require(struct local_listeners *listeners, char err[REASON_SIZE])
+{
+    unsigned waited_ms = 0;
+    bool listens = config_get()->unixsocket[0] != '\0';
+    LISTENERS_EACH(listeners, l)
+    {
+        while (l->pending && !listener_open(listeners, l, err)) {
+            if (errno != EADDRINUSE || !startup_retry_wait(&waited_ms))
+                return false;
+        }
+        listens |= l->acceptor != NULL;
     }
-    for (unsigned i = 0; changed && i < listeners->loopback_count; i++) {
-        if (listeners->loopbacks[i].port != 0 && !listeners->loopbacks[i].opened)
-            (void)loopback_open(listeners, i, ignored, sizeof(ignored)); /* the tick retries */
-    }
+    if (!listens)
+        snprintf(err, REASON_SIZE,
+                 "bind names no address of this host, and unixsocket is not set, so no client "
+                 "could connect");
+    return listens;
 }
 
 bool local_listeners_open(struct local_listeners *listeners, const struct acceptor_options *common,
-                          char *err, size_t err_size)
+                          uint16_t bus_port, char *err, size_t err_size)
 {
     const struct config *config = config_get();
-    *listeners = (struct local_listeners){.options = *common};
-    loopbacks_add(listeners, config->bind, false);
-    loopbacks_add(listeners, config->bind, true);
-    local_listeners_follow(listeners);
-    if (config->unixsocket[0] == '\0')
-        return true;
+    char why[REASON_SIZE];
+    *listeners = (struct local_listeners){.options = *common,
+                                          .bus_port = config->kernel_sockets ? bus_port : 0};
+    bool opened = addresses_get(listeners, config, &listeners->addresses, why);
+    if (opened) {
+        listeners->bind = must_strdup(config->bind);
+        local_listeners_follow(listeners);
+        opened = !config->kernel_sockets || listeners_require(listeners, why);
+    }
+    if (!opened)
+        snprintf(err, err_size, "%s", why);
+    if (!opened || config->unixsocket[0] == '\0')
+        return opened;
     struct acceptor_options options = *common;
     options.path = config->unixsocket;
     options.permissions = (unsigned)config->unixsocketperm;
@@ -109,9 +206,10 @@ static void each(struct local_listeners *listeners, void (*call)(struct acceptor
 {
     if (listeners->unix_socket)
         call(listeners->unix_socket);
-    for (unsigned i = 0; i < listeners->loopback_count; i++) {
-        if (listeners->loopbacks[i].acceptor)
-            call(listeners->loopbacks[i].acceptor);
+    LISTENERS_EACH(listeners, l)
+    {
+        if (l->acceptor)
+            call(l->acceptor);
     }
 }
 
@@ -124,24 +222,28 @@ void local_listeners_start(struct local_listeners *listeners, struct mailbox *co
         return;
     if (listeners->unix_socket)
         acceptor_start(listeners->unix_socket, lcores, lcore_count);
-    for (unsigned i = 0; i < listeners->loopback_count; i++) {
-        if (listeners->loopbacks[i].acceptor)
-            acceptor_start(listeners->loopbacks[i].acceptor, lcores, lcore_count);
+    LISTENERS_EACH(listeners, l)
+    {
+        if (l->acceptor)
+            acceptor_start(l->acceptor, lcores, lcore_count);
     }
 }
 
 /* Retries busy ports for STARTUP_RETRY_MS only. A later attempt could take the port from another
  * server while that server restarts. */
-static void loopbacks_retry(struct local_listeners *listeners, uint64_t now_us)
+static void listeners_retry(struct local_listeners *listeners, uint64_t now_us)
 {
-    char err[256];
+    char err[REASON_SIZE];
     if (listeners->port_until_us == 0)
         listeners->port_until_us = now_us + STARTUP_RETRY_MS * 1000;
     bool last = now_us >= listeners->port_until_us;
-    for (unsigned i = 0; i < listeners->loopback_count; i++) {
-        if (listeners->loopbacks[i].port != 0 && !listeners->loopbacks[i].opened &&
-            !loopback_open(listeners, i, err, sizeof(err)) && last)
-            log_warning("bind: %s. Local clients must connect to the node's ip instead", err);
+    LISTENERS_EACH(listeners, l)
+    {
+        if (l->pending && !listener_open(listeners, l, err) && last)
+            log_warning("bind: %s%s", err,
+                        config_get()->kernel_sockets
+                            ? ""
+                            : ". Local clients must connect to the node's ip instead");
     }
     if (last)
         listeners->port_until_us = RETRIES_ENDED;
@@ -150,17 +252,19 @@ static void loopbacks_retry(struct local_listeners *listeners, uint64_t now_us)
 void local_listeners_tick(struct local_listeners *listeners, uint64_t now_us)
 {
     if (listeners->lcore_count > 0 && listeners->port_until_us != RETRIES_ENDED)
-        loopbacks_retry(listeners, now_us);
+        listeners_retry(listeners, now_us);
     if (listeners->unix_socket)
         acceptor_tick(listeners->unix_socket, now_us);
-    for (unsigned i = 0; i < listeners->loopback_count; i++) {
-        if (listeners->loopbacks[i].acceptor)
-            acceptor_tick(listeners->loopbacks[i].acceptor, now_us);
+    LISTENERS_EACH(listeners, l)
+    {
+        if (l->acceptor)
+            acceptor_tick(l->acceptor, now_us);
     }
 }
 
 void local_listeners_stop(struct local_listeners *listeners)
 {
+    listeners->stopped = true;
     listeners->port_until_us = RETRIES_ENDED;
     each(listeners, acceptor_stop);
 }
@@ -168,4 +272,5 @@ void local_listeners_stop(struct local_listeners *listeners)
 void local_listeners_free(struct local_listeners *listeners)
 {
     each(listeners, acceptor_free);
+    free(listeners->bind);
 }

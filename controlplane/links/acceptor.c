@@ -12,8 +12,8 @@
 #include "check.h"
 #include "config.h"
 #include "clock.h"
+#include "kernel_socket.h"
 #include "log.h"
-#include "loopback.h"
 #include "metrics.h"
 #include "reserve.h"
 
@@ -30,7 +30,8 @@ struct acceptor {
     struct control_source source; /* first: the listener's */
     int fd;
     int epoll_fd;
-    bool tcp, tls;
+    bool tcp;
+    enum local_service service;
     bool paused; /* accept failed: not before the next tick */
     struct mailbox *control;
     void (*lcore_run)(struct mail *open, void *worker);
@@ -58,6 +59,11 @@ static void client_free(struct local_client *c)
     if (c->next)
         c->next->prev = c->prev;
     p->open_count--;
+    if (p->service == LOCAL_BUS) {
+        /* Unread input would also cause an RST. */
+        kernel_socket_reset_on_close(c->socket.fd, false);
+        (void)!recv(c->socket.fd, NULL, INT_MAX, MSG_DONTWAIT | MSG_TRUNC);
+    }
     close(c->socket.fd);
     free(c);
 }
@@ -65,6 +71,17 @@ static void client_free(struct local_client *c)
 static void client_released(struct mail *mail, void *control)
 {
     client_free(container_from(mail, struct local_client, socket.released));
+}
+
+static void tcp_prepare(struct local_socket *socket)
+{
+    (void)kernel_socket_name_local(socket->fd, socket->name, sizeof(socket->name));
+    (void)kernel_socket_name_peer(socket->fd, socket->peer, sizeof(socket->peer));
+    socket->loopback = kernel_socket_peer_is_loopback(socket->fd);
+    if (!socket->loopback)
+        kernel_socket_keepalive(socket->fd, (unsigned)config_get()->tcp_keepalive_s);
+    if (socket->service == LOCAL_BUS)
+        kernel_socket_reset_on_close(socket->fd, true);
 }
 
 static bool client_new(struct acceptor *p, int fd)
@@ -76,7 +93,7 @@ static bool client_new(struct acceptor *p, int fd)
                                           .released.run = client_released,
                                           .control = p->control,
                                           .fd = fd,
-                                          .tls = p->tls,
+                                          .service = p->service,
                                           .accepted_us = clock_now_us()},
                                .acceptor = p,
                                .next = p->clients};
@@ -84,9 +101,10 @@ static bool client_new(struct acceptor *p, int fd)
         p->clients->prev = c;
     p->clients = c;
     p->open_count++;
-    memcpy(c->socket.name, p->path, sizeof(c->socket.name));
     if (p->tcp)
-        loopback_name_peer(fd, c->socket.peer, sizeof(c->socket.peer));
+        tcp_prepare(&c->socket);
+    else
+        memcpy(c->socket.name, p->path, sizeof(c->socket.name));
     mail_post(p->lcores[p->lcore_next], &c->socket.open);
     p->lcore_next = (p->lcore_next + 1) % p->lcore_count;
     return true;
@@ -103,17 +121,43 @@ static void listener_watch(struct acceptor *p, bool on)
                     strerror(errno));
 }
 
+static bool log_is_due(struct acceptor *p)
+{
+    if (p->now_us < p->refusal_log_due_us)
+        return false;
+    p->refusal_log_due_us = p->now_us + REFUSAL_LOG_INTERVAL_US;
+    return true;
+}
+
 static void client_refuse(struct acceptor *p, int fd, const char *why)
 {
     static const char text[] = "-ERR max number of clients reached\r\n";
-    metric_inc(connections_rejected);
-    (void)!send(fd, text, sizeof(text) - 1, MSG_DONTWAIT | MSG_NOSIGNAL);
+    bool bus = p->service == LOCAL_BUS;
+    if (bus) {
+        metric_inc(bus_links_refused);
+    } else {
+        metric_inc(connections_rejected);
+        (void)!send(fd, text, sizeof(text) - 1, MSG_DONTWAIT | MSG_NOSIGNAL);
+    }
     close(fd);
-    if (p->now_us < p->refusal_log_due_us)
+    if (!log_is_due(p))
         return;
-    p->refusal_log_due_us = p->now_us + REFUSAL_LOG_INTERVAL_US;
-    log_warning("Refusing clients on %s: %s. rejected_connections in INFO counts them", p->path,
-                why);
+    if (bus)
+        log_warning("Refusing cluster bus connections on %s: %s", p->path, why);
+    else
+        log_warning("Refusing clients on %s: %s. rejected_connections in INFO counts them", p->path,
+                    why);
+}
+
+/* Returns the number of descriptors that the listener's connections must leave to others. */
+static rlim_t files_reserved(const struct acceptor *p, rlim_t limit)
+{
+    const struct config *config = config_get();
+    if (p->service == LOCAL_BUS)
+        return KERNEL_SOCKET_FILES_RESERVED;
+    rlim_t of_bus = config->kernel_sockets && config->cluster_enabled ? limit / 8 : 0;
+    return LOCAL_FILES_RESERVED +
+           (of_bus < LOCAL_FILES_OF_BUS_MAX ? of_bus : LOCAL_FILES_OF_BUS_MAX);
 }
 
 static void client_accept(struct acceptor *p, int fd)
@@ -123,10 +167,10 @@ static void client_accept(struct acceptor *p, int fd)
     long long maxclients = config_get()->maxclients;
     /* The kernel hands out the lowest free descriptor, so all below fd are in use. */
     if (getrlimit(RLIMIT_NOFILE, &files) == 0 &&
-        (rlim_t)fd + LOCAL_FILES_RESERVED >= files.rlim_cur)
+        (rlim_t)fd + files_reserved(p, files.rlim_cur) >= files.rlim_cur)
         snprintf(why, sizeof(why), "the open file limit (%llu) is reached; raise 'ulimit -n'",
                  (unsigned long long)files.rlim_cur);
-    else if (p->open_count >= maxclients + LOCAL_CLIENTS_EXTRA)
+    else if (p->service != LOCAL_BUS && p->open_count >= maxclients + LOCAL_CLIENTS_EXTRA)
         snprintf(why, sizeof(why), "maxclients (%lld) is reached", maxclients);
     else if (!client_new(p, fd))
         snprintf(why, sizeof(why), "out of memory");
@@ -146,7 +190,8 @@ static void listener_ready(struct control_source *source, uint32_t events)
             return;
         if (fd < 0) {
             /* Out of descriptors or memory: the listener would be told again at once. */
-            log_warning("Cannot accept a client on %s: %s", p->path, strerror(errno));
+            if (log_is_due(p))
+                log_warning("Cannot accept a client on %s: %s", p->path, strerror(errno));
             listener_watch(p, false);
             return;
         }
@@ -156,7 +201,7 @@ static void listener_ready(struct control_source *source, uint32_t events)
 
 static int tcp_listen_at(const struct acceptor_options *options, char *err, size_t err_size)
 {
-    int fd = loopback_listen(options->address, options->port), why = errno;
+    int fd = kernel_socket_listen(options->address, options->port), why = errno;
     if (fd < 0)
         snprintf(err, err_size, "can't listen on port %u of %s: %s", options->port,
                  options->address, strerror(why));
@@ -191,7 +236,7 @@ struct acceptor *acceptor_new(const struct acceptor_options *options, char *err,
     p->source.ready = listener_ready;
     p->fd = fd;
     p->tcp = tcp;
-    p->tls = options->tls;
+    p->service = options->service;
     p->paused = true;
     p->epoll_fd = options->epoll_fd;
     p->control = options->control;
@@ -206,7 +251,8 @@ void acceptor_start(struct acceptor *p, struct mailbox *const *lcores, unsigned 
     CHECK(p->lcore_count == 0);
     p->lcores = lcores;
     p->lcore_count = lcore_count;
-    listener_watch(p, true);
+    if (p->fd >= 0)
+        listener_watch(p, true);
 }
 
 void acceptor_stop(struct acceptor *p)

@@ -1,9 +1,12 @@
-/* Accepts local clients on one listening kernel socket: the Unix socket or a loopback address. Each
- * connection is handed to an lcore (common/mail/local_mail.h), and closed when that releases it.
+/* Accepts connections on one listening kernel socket: the Unix socket or a TCP port. Each one is
+ * handed to an lcore (common/mail/local_mail.h), and closed when that releases it.
  *
  * Owner: the control thread. The lcores enforce maxclients. The acceptor itself refuses a client,
  * with the same error, if it has LOCAL_CLIENTS_EXTRA more than maxclients or if fewer than
- * LOCAL_FILES_RESERVED file descriptors would remain. */
+ * LOCAL_FILES_RESERVED file descriptors would remain. With `nic kernel` in a cluster, clients leave
+ * a further eighth of the descriptors, at most LOCAL_FILES_OF_BUS_MAX, to the links between nodes.
+ *
+ * The kernel resets a bus connection if the process dies, and only then (bus_port.h). */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -11,8 +14,9 @@
 #include "local_mail.h"
 
 #define LOCAL_CLIENTS_EXTRA 1024 /* connections without a session: new ones and closing ones */
-#define LOCAL_FILES_RESERVED 64  /* for the AOF, RDB files, nodes.conf and name lookups */
-#define UNIX_BACKLOG 65535       /* the kernel lowers it to net.core.somaxconn */
+#define LOCAL_FILES_RESERVED 64  /* for files (kernel_socket.h) and outgoing connections */
+#define LOCAL_FILES_OF_BUS_MAX 512
+#define UNIX_BACKLOG 65535 /* the kernel lowers it to net.core.somaxconn */
 
 /* Something in the control thread's epoll set: the event's data.ptr. */
 struct control_source {
@@ -22,12 +26,12 @@ struct control_source {
 struct acceptor;
 
 struct acceptor_options {
-    const char *path;     /* NULL: TCP at address and port (loopback.h) */
+    const char *path;     /* NULL: TCP at the numeric address and port */
     unsigned permissions; /* 0: as the umask has it */
     const char *group;    /* of the socket file; NULL or empty: that of the process */
     const char *address;
     uint16_t port;
-    bool tls; /* its clients speak TLS */
+    enum local_service service;
     int epoll_fd;
     struct mailbox *control;
     /* Runs on the lcore for the `open` mail of a struct local_socket. */
@@ -39,8 +43,8 @@ struct acceptor_options {
 struct acceptor *acceptor_new(const struct acceptor_options *options, char *err, size_t err_size);
 /* From now on clients are accepted, for these lcores in turn; the array is borrowed. */
 void acceptor_start(struct acceptor *p, struct mailbox *const *lcores, unsigned lcore_count);
-/* Of one with TCP: its new clients come by another port; the others stay. False: err as above, and
- * no new ones come. */
+/* Of one with TCP: its new clients come by another address or port; the others stay. False: err as
+ * above, and no new ones come. */
 bool acceptor_move(struct acceptor *p, const struct acceptor_options *options, char *err,
                    size_t err_size);
 /* No new clients, the socket file is gone. */

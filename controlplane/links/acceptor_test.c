@@ -18,8 +18,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 #include "check.h"
+#include "bind_list.h"
 #include "config.h"
-#include "loopback.h"
+#include "kernel_socket.h"
 #include "metrics.h"
 #include "startup_retry.h"
 #include "test_exiting.h"
@@ -166,7 +167,7 @@ static int loopback_take(struct acceptor_options *options)
 {
     static char address[32];
     snprintf(address, sizeof(address), "127.%d.%d.7", 1 + getpid() / 256 % 250, getpid() % 256);
-    int taken = loopback_listen(address, 0);
+    int taken = kernel_socket_listen(address, 0);
     assert_true(taken >= 0);
     *options = (struct acceptor_options){.address = address,
                                          .port = (uint16_t)loopback_port(taken),
@@ -208,6 +209,7 @@ static void test_the_loopback_is_a_way_in(void **state)
     assert_string_equal(bench.opened[0]->name, name);
     snprintf(name, sizeof(name), "127.0.0.1:%d", loopback_port(fd));
     assert_string_equal(bench.opened[0]->peer, name);
+    assert_true(bench.opened[0]->loopback);
     close(fd);
     acceptor_free(acceptor);
 }
@@ -242,10 +244,11 @@ static void test_its_port_may_change(void **state)
 
 static void expect_loopbacks(const char *bind, const char *want)
 {
-    char addresses[LOOPBACK_ADDRESSES_MAX][LOOPBACK_TEXT_SIZE], found[128] = "";
-    unsigned count = loopback_addresses(bind, addresses);
-    for (unsigned i = 0; i < count; i++)
-        strcat(strcat(found, addresses[i]), ",");
+    struct bind_list list;
+    char found[128] = "";
+    bind_list_loopbacks(bind, &list);
+    for (unsigned i = 0; i < list.count; i++)
+        strcat(strcat(found, list.at[i].text), ",");
     assert_string_equal(found, want);
 }
 
@@ -255,6 +258,8 @@ static void test_what_bind_names(void **state)
     expect_loopbacks("127.0.0.1 -::1", "127.0.0.1,::1,");
     expect_loopbacks("10.0.0.1 127.0.0.2", "127.0.0.2,");
     expect_loopbacks("* -::*", "127.0.0.1,::1,");
+    expect_loopbacks("*", "127.0.0.1,::1,");
+    expect_loopbacks("::*", "::1,");
     expect_loopbacks("0.0.0.0", "127.0.0.1,");
     expect_loopbacks("::", "::1,");
     expect_loopbacks("redis-1 fd77::1 - 1270.0.0.1", "");

@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 #include "check.h"
+#include "kernel_socket.h"
 #include "log.h"
 #include "startup_retry.h"
 
@@ -30,17 +31,15 @@ static void listener_ready(struct control_source *source, uint32_t events)
     }
 }
 
-void http_loopback_open(struct http_loopback *l, const char *bind)
+void http_loopback_open(struct http_loopback *l, const struct bind_list *addresses)
 {
-    char addresses[LOOPBACK_ADDRESSES_MAX][LOOPBACK_TEXT_SIZE];
-    l->count = loopback_addresses(bind, addresses);
-    l->is_default = l->count == 0;
-    if (l->is_default)
-        l->count = loopback_addresses("127.0.0.1 ::1", addresses);
+    static const struct bind_list loopback = {2, {{"127.0.0.1", false}, {"::1", true}}};
+    if (addresses->count == 0)
+        addresses = &loopback;
+    l->count = addresses->count;
     for (unsigned i = 0; i < l->count; i++) {
-        l->listeners[i] =
-            (struct http_listener){.source.ready = listener_ready, .owner = l, .fd = -1};
-        memcpy(l->listeners[i].address, addresses[i], LOOPBACK_TEXT_SIZE);
+        l->listeners[i] = (struct http_listener){
+            .source.ready = listener_ready, .owner = l, .address = addresses->at[i], .fd = -1};
     }
 }
 
@@ -48,19 +47,17 @@ static void listener_retry(struct http_loopback *l, struct http_listener *listen
 {
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = &listener->source};
     if (listener->fd < 0)
-        listener->fd = loopback_listen(listener->address, l->port);
+        listener->fd = kernel_socket_listen(listener->address.text, l->port);
     if (listener->fd >= 0) {
         listener->watched = epoll_ctl(l->epoll_fd, EPOLL_CTL_ADD, listener->fd, &event) == 0;
         return;
     }
     int error = errno;
     listener->given_up = error != EADDRINUSE || now_us >= l->give_up_us;
-    /* A host without IPv6 is no reason for a warning. */
-    bool expected = l->is_default && strchr(listener->address, ':') != NULL && error != EADDRINUSE;
-    if (listener->given_up && !expected)
+    if (listener->given_up && !bind_address_is_skipped(&listener->address, error))
         log_warning("metrics-port: cannot listen on port %u of %s: %s. Nodes on one machine need "
                     "different ports, or different loopback addresses in bind",
-                    l->port, listener->address, strerror(error));
+                    l->port, listener->address.text, strerror(error));
 }
 
 uint64_t http_loopback_round(struct http_loopback *l, uint64_t now_us)

@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include "check.h"
 #include "http_loopback.h"
+#include "kernel_socket.h"
 #include "log.h"
 #include "reserve.h"
 
@@ -26,8 +27,9 @@ struct connection {
     struct control_source source;
     struct http_server *server;
     enum connection_state state;
-    int fd;                /* on the loopback; otherwise -1 */
+    int fd;                /* through the kernel; otherwise -1 */
     struct stream *stream; /* through the NIC; otherwise NULL */
+    bool forbidden;        /* by protected mode */
     uint64_t serial;       /* order of acceptance */
     uint64_t deadline_us;  /* 0: the next round sets it */
     struct http_request request;
@@ -66,11 +68,10 @@ static void connection_release(struct connection *c)
 static void connection_abort(struct connection *c)
 {
     /* Without a reset, the kernel would keep the unsent part of the response. */
-    const struct linger reset = {.l_onoff = 1};
     if (c->stream != NULL)
         c->stream->ops->abort(c->stream);
     else if (c->state == CONNECTION_WRITING)
-        (void)setsockopt(c->fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
+        kernel_socket_reset_on_close(c->fd, true);
     connection_release(c);
 }
 
@@ -102,6 +103,7 @@ static struct connection *connection_open(struct http_server *server, struct con
     if (c->state != CONNECTION_FREE)
         connection_drop(c);
     c->state = CONNECTION_READING;
+    c->forbidden = false;
     c->serial = ++server->serial;
     c->deadline_us = c->sent = c->received = 0;
     server->open++;
@@ -174,6 +176,8 @@ static void request_parse(struct connection *c)
     enum http_status status = http_request_parse(slice_from(c->head, c->received), &c->request);
     if (status == HTTP_INCOMPLETE)
         return;
+    if (c->forbidden)
+        status = HTTP_FORBIDDEN;
     if (status == HTTP_OK && (c->route = http_site_find(site, c->request.path)) == NULL)
         status = HTTP_NOT_FOUND;
     if (status != HTTP_OK) {
@@ -186,7 +190,7 @@ static void request_parse(struct connection *c)
     }
 }
 
-/* ---- clients on the loopback ---- */
+/* ---- clients on kernel sockets ---- */
 
 static void socket_read(struct connection *c)
 {
@@ -214,7 +218,10 @@ static void socket_ready(struct control_source *source, uint32_t events)
 static void socket_accepted(void *arg, int fd)
 {
     struct http_server *server = arg;
-    struct connection *c = connection_open(server, server->connections);
+    bool local = kernel_socket_peer_is_loopback(fd);
+    struct connection *c =
+        connection_open(server, server->connections + (local ? 0 : HTTP_CONNECTIONS_MAX));
+    c->forbidden = !local && !server->site->admits(server->site->arg, NULL);
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = &c->source};
     c->fd = fd;
     if (epoll_ctl(server->epoll_fd, EPOLL_CTL_ADD, fd, &event) != 0)
@@ -301,7 +308,7 @@ struct http_server *http_server_new(const struct http_server_options *options)
                                               .port = options->port,
                                               .accepted = socket_accepted,
                                               .arg = server};
-    http_loopback_open(&server->loopback, options->bind);
+    http_loopback_open(&server->loopback, options->addresses);
     if (options->links == NULL)
         return server;
     server->listener = links_listen(options->links, options->port, stream_accepted, server);

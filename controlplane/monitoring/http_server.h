@@ -1,9 +1,10 @@
 /* The HTTP server of metrics-port. It listens on the node's addresses, through the lcores
- * (links.h), and on the kernel's loopback, which needs neither the NIC nor an lcore.
+ * (links.h), and on the kernel's loopback, which needs neither the NIC nor an lcore. With
+ * `nic kernel`, remote clients also come through the kernel.
  *
  * Owner: the control thread. A connection carries one request. Bounds:
  *
- *   - The loopback and the NIC have HTTP_CONNECTIONS_MAX connections each, so remote clients cannot
+ *   - Local and remote clients have HTTP_CONNECTIONS_MAX connections each, so remote ones cannot
  *     displace a local health check. A further connection replaces the oldest one, preferably one
  *     that is not waiting for its response: idle connections cannot lock a scraper out.
  *   - A client has HTTP_REQUEST_US to send its request, and HTTP_RESPONSE_US more to receive the
@@ -12,6 +13,7 @@
  *     leaves the control thread time for the cluster. Other requests do not wait for them. */
 #pragma once
 #include <stdint.h>
+#include "bind_list.h"
 #include "http_site.h"
 #include "links.h"
 
@@ -25,9 +27,9 @@ struct http_server;
 struct http_server_options {
     struct http_site *site; /* borrowed */
     uint16_t port;
-    const char *bind;    /* the directive; without a loopback address in it: 127.0.0.1 and ::1 */
-    int epoll_fd;        /* its events point to a struct control_source */
-    struct links *links; /* started already; NULL: the loopback only */
+    const struct bind_list *addresses; /* in the kernel; if it is empty: 127.0.0.1 and ::1 */
+    int epoll_fd;                      /* its events point to a struct control_source */
+    struct links *links;               /* started already; NULL: the kernel only */
 };
 
 /* Starts listening. An address that is not available is logged and skipped. */

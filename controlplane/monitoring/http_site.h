@@ -23,7 +23,8 @@ struct http_route {
 struct http_site {
     const struct http_route *routes;
     size_t route_count;
-    /* Returns false if protected mode rejects this client of the node's own address. */
+    /* Returns false if protected mode rejects this client of the node's own address. client is
+     * NULL for a remote client on a kernel socket. */
     bool (*admits)(void *arg, const struct stream *client);
     void *arg;
     /* Counted by the server. */

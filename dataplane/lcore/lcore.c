@@ -17,6 +17,7 @@
 #include "listeners.h"
 #include "log.h"
 #include "node_stream.h"
+#include "no_port.h"
 #include "one_lcore.h"
 #include "repl_log.h"
 #include "session.h"
@@ -63,10 +64,18 @@ static void lcore_wake_session(struct session *s)
     batch_ready(container_from(s->worker, struct lcore, worker), s);
 }
 
-void lcore_accept_local(struct mail *open, void *worker)
+static bool lcore_build_port(struct lcore *l)
 {
-    struct lcore *l = container_from((struct worker *)worker, struct lcore, worker);
-    local_streams_add(&l->local, container_from(open, struct local_socket, open));
+    char name[RTE_RING_NAMESIZE];
+    snprintf(name, sizeof(name), "steered%u", l->config.id);
+    l->no_port = l->config.queue == NULL;
+    if (!l->no_port) {
+        l->steered = rte_ring_create(name, STEER_RING_SIZE, (int)rte_socket_id(), RING_F_SC_DEQ);
+    } else if ((l->config.queue = no_port_new()) != NULL) {
+        l->steered = no_port_ring(l->config.queue);
+        l->config.tcp.conns_max = l->config.tcp.backlog = 1;
+    }
+    return l->steered != NULL;
 }
 
 static bool lcore_build_network(struct lcore *l)
@@ -197,11 +206,8 @@ struct lcore *lcore_new(const struct lcore_config *config)
     l->config.net.steering = l->config.tcp.steering = config->steering;
     defrag_cycle_init(&l->defrag);
     upcalls_register(lcore_wake_session, lcore_follow_view);
-    char name[RTE_RING_NAMESIZE];
-    snprintf(name, sizeof(name), "steered%u", config->id);
-    l->steered = rte_ring_create(name, STEER_RING_SIZE, (int)rte_socket_id(), RING_F_SC_DEQ);
     l->batch = batch_new();
-    if (l->steered == NULL || l->batch == NULL || !lcore_build_worker(l) ||
+    if (!lcore_build_port(l) || l->batch == NULL || !lcore_build_worker(l) ||
         !lcore_build_network(l) || !lcore_build_bus(l) || (l->idle = idle_new(l)) == NULL ||
         !local_streams_init(&l->local, &l->worker, idle_epoll_fd(l->idle))) {
         log_warning("Cannot create lcore %u: out of memory or file descriptors, or two listeners "
@@ -237,9 +243,13 @@ bool lcores_read_mail(struct lcore **all, unsigned count)
     return ran > 0;
 }
 
-static void lcore_free_steered(struct lcore *l)
+static void lcore_free_port(struct lcore *l)
 {
     struct rte_mbuf *frame;
+    if (l->no_port) {
+        no_port_free(l->config.queue);
+        return;
+    }
     while (l->steered != NULL && rte_ring_sc_dequeue(l->steered, (void **)&frame) == 0)
         rte_pktmbuf_free(frame);
     rte_ring_free(l->steered);
@@ -260,7 +270,7 @@ void lcore_free(struct lcore *l)
         continue;
     if (l->net != NULL)
         netif_free(l->net);
-    lcore_free_steered(l);
+    lcore_free_port(l);
     session_queue_free(&l->ready);
     idle_free(l->idle);
     batch_free(l->batch);

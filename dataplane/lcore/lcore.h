@@ -1,6 +1,6 @@
 /* One lcore: everything that it owns, and its loop.
  *
- * Thread: each struct lcore belongs to the EAL worker thread that runs lcore_run(); others touch
+ * Thread: each struct lcore belongs to the thread that runs lcore_run(); others touch
  * only its mailbox, its ring of steered frames and the atomics below. No lcore waits for another.
  */
 #pragma once
@@ -30,7 +30,7 @@ struct lcore_config {
     unsigned id;
     struct node *node;
     struct keyspace *keyspace;
-    struct port_queue *queue;
+    struct port_queue *queue; /* NULL: all connections use kernel sockets (no_port.h) */
     const struct flow_steering *steering; /* for net and tcp, too */
     struct netif_config net;
     struct tcp_config tcp;
@@ -60,6 +60,7 @@ struct lcore {
     struct bus_links *bus;            /* bus/bus_link.h; NULL: no cluster */
     uint16_t port, tls_port;          /* where clients come (listeners.h); 0: nowhere */
     bool refuses;                     /* nowhere any more */
+    bool no_port;                     /* config.queue is from no_port.h */
     struct local_streams local;
     struct low_memory low_memory;
     struct defrag_cycle defrag;
@@ -94,14 +95,12 @@ bool lcores_read_mail(struct lcore **all, unsigned count);
 /* After lcore_run() has returned on all. */
 void lcore_free(struct lcore *l);
 
-/* The loop: until stop is set, then closes its clients. On its EAL worker thread. */
+/* The loop: until stop is set, then closes its clients. On its own thread. */
 int lcore_run(void *lcore);
 /* One round without the idle ladder (tests drive this): true when it did something. */
 bool lcore_round(struct lcore *l);
 /* Behind qsbr_offline() and a wait: reads anew what may be gone by now, the configuration. */
 void lcore_online(struct lcore *l);
-/* Runs the `open` mail of a struct local_socket. worker is the one in a struct lcore. */
-void lcore_accept_local(struct mail *open, void *worker);
 /* When the next timer of any kind is due. */
 uint64_t lcore_deadline_us(const struct lcore *l);
 /* Notifies the tracking, subscribed and blocked clients of slots that have moved. */

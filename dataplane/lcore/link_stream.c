@@ -205,7 +205,7 @@ static enum stream_end late_why(const struct link_stream *ls)
 {
     struct ip_addr address;
     memcpy(address.b, ls->link->address, sizeof(address.b));
-    if (ls->connecting && !netif_reachable(ls->lcore->net, &address))
+    if (ls->connecting && !ls->lcore->no_port && !netif_reachable(ls->lcore->net, &address))
         return STREAM_END_UNREACHABLE;
     return STREAM_END_TIMEOUT;
 }

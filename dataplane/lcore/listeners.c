@@ -1,5 +1,7 @@
 #include "listeners.h"
+#include "check.h"
 #include "log.h"
+#include "node_stream.h"
 #include "session.h"
 #include "protected_mode.h"
 #include "tls_client.h"
@@ -8,7 +10,7 @@ static bool accept_plain(void *arg, struct stream *stream)
 {
     struct lcore *l = arg;
     if (protected_mode_denies(&l->worker, &l->net->config, stream)) {
-        protected_mode_refuse(stream);
+        protected_mode_refuse(&l->worker, stream);
         return false;
     }
     return session_new(&l->worker, stream) != NULL;
@@ -23,6 +25,21 @@ static bool accept_tls(void *arg, struct stream *below)
         return false;
     (void)accept_plain(l, stream);
     return true;
+}
+
+static bool accept_bus(void *arg, struct stream *stream)
+{
+    (void)stream_classify(stream, TRAFFIC_BUS);
+    return node_stream_accept_bus(arg, stream);
+}
+
+void listeners_accept_socket(struct mail *open, void *worker)
+{
+    static const local_accept_fn accept[LOCAL_SERVICES] = {
+        [LOCAL_CLIENTS] = accept_plain, [LOCAL_TLS_CLIENTS] = accept_tls, [LOCAL_BUS] = accept_bus};
+    struct lcore *l = container_from((struct worker *)worker, struct lcore, worker);
+    struct local_socket *socket = container_from(open, struct local_socket, open);
+    local_streams_add(&l->local, socket, accept[socket->service], l);
 }
 
 /* Port 0 disables a listener. Returns false if tcp_listen() fails. */

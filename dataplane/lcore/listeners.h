@@ -9,6 +9,9 @@ bool listeners_begin(struct lcore *l);
 /* Stops accepting clients permanently, regardless of the configuration. */
 void listeners_end(struct lcore *l);
 void listeners_change(struct lcore *l);
+/* Runs the `open` mail of a struct local_socket, which the control thread has accepted. worker is
+ * the one in a struct lcore. */
+void listeners_accept_socket(struct mail *open, void *worker);
 
 /* Call this after each config_get() and before receiving packets, so that a client that has learned
  * the new port can connect to it. */

@@ -5,12 +5,12 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
+#include <unistd.h>
 #include "check.h"
+#include "kernel_socket.h"
 #include "log.h"
 #include "metrics.h"
 #include "reserve.h"
-#include "session.h"
-#include "tls_client.h"
 
 #define EVENTS_MAX 128
 #define VECTORS_MAX 64
@@ -21,15 +21,16 @@
 #define COPY_MAX_BYTES 8192
 /* The polling interval is the time since the last read or write, divided by this. */
 #define POLL_BACKOFF 8
+#define CONNECT_LOG_US 60000000
 
 #define EVENTS_INPUT (EPOLLIN | EPOLLPRI | EPOLLRDHUP | EPOLLET)
 
 struct local_stream {
     struct stream stream; /* first */
     struct local_streams *set;
-    struct local_socket *socket;
-    struct local_list in_set;  /* open or closed */
-    struct local_list to_read; /* reading or read_next */
+    struct local_socket *socket; /* without `control` if the stream has opened it, and owns it */
+    struct local_list in_set;    /* open or closed */
+    struct local_list to_read;   /* reading or read_next */
     struct local_list to_write;
     uint8_t *buffer;      /* holds `input`; NULL: everything is consumed */
     struct slice input;   /* read and not yet consumed */
@@ -42,7 +43,11 @@ struct local_stream {
     bool eof;
     bool blocked; /* the send buffer is full */
     bool watches_output;
-    bool closed; /* the user has left */
+    bool closed;     /* the user has left */
+    bool connecting; /* also blocked */
+    bool accepting;  /* inside the accept function, whose caller frees an aborted stream */
+    bool aborted;
+    uint8_t traffic; /* enum traffic_class */
 };
 
 /* ---- lists ---- */
@@ -90,10 +95,23 @@ static void input_drop(struct local_stream *ls)
     ls->input = slice_from(NULL, 0);
 }
 
-/* Frees the stream and returns the socket to the control thread, which closes it. */
+/* The control thread closes the sockets that it has accepted. */
+static void socket_release(struct local_socket *socket)
+{
+    if (socket->control != NULL) {
+        mail_post(socket->control, &socket->released);
+        return;
+    }
+    close(socket->fd);
+    free(socket);
+}
+
 static void stream_release(struct local_stream *ls)
 {
     struct local_socket *socket = ls->socket;
+    ls->aborted = true;
+    if (ls->accepting)
+        return;
     (void)epoll_ctl(ls->set->epoll_fd, EPOLL_CTL_DEL, socket->fd, NULL);
     list_remove(&ls->in_set);
     list_remove(&ls->to_read);
@@ -102,7 +120,7 @@ static void stream_release(struct local_stream *ls)
     input_drop(ls);
     outbuf_clear(&ls->stream.out);
     free(ls);
-    mail_post(socket->control, &socket->released);
+    socket_release(socket);
 }
 
 static void stream_fail(struct local_stream *ls, enum stream_end why)
@@ -112,6 +130,21 @@ static void stream_fail(struct local_stream *ls, enum stream_end why)
     stream_release(ls);
 }
 
+/* Ends the stream after a system call has failed with this errno. */
+static void stream_fail_with(struct local_stream *ls, int error)
+{
+    enum stream_end why = STREAM_END_RESET;
+    if (error == ECONNREFUSED)
+        why = STREAM_END_REFUSED;
+    else if (error == ETIMEDOUT)
+        why = STREAM_END_TIMEOUT;
+    else if (error == EPIPE) /* the peer's FIN came before its RST */
+        why = STREAM_END_CLOSED;
+    else if (error != ECONNRESET)
+        why = STREAM_END_UNREACHABLE;
+    stream_fail(ls, why);
+}
+
 /* Sets the events that epoll reports for the socket. Returns false if epoll_ctl() fails. */
 static bool stream_watch(struct local_stream *ls, int operation, bool output)
 {
@@ -119,7 +152,8 @@ static bool stream_watch(struct local_stream *ls, int operation, bool output)
     ls->watches_output = output;
     if (epoll_ctl(ls->set->epoll_fd, operation, ls->socket->fd, &event) == 0)
         return true;
-    log_warning("Closing a client of %s: epoll_ctl failed: %s", ls->socket->name, strerror(errno));
+    log_warning("Closing a connection of %s: epoll_ctl failed: %s", ls->socket->name,
+                strerror(errno));
     return false;
 }
 
@@ -127,8 +161,11 @@ static bool stream_watch(struct local_stream *ls, int operation, bool output)
 
 static void read_schedule(struct local_stream *ls)
 {
-    if (ls->readable && (ls->buffer == NULL || ls->hung_up) && !ls->eof && !ls->closed)
-        list_append(&ls->set->read_next, &ls->to_read);
+    struct local_streams *set = ls->set;
+    if (ls->readable && (ls->buffer == NULL || ls->hung_up) && !ls->eof && !ls->closed &&
+        !ls->connecting)
+        list_append(ls->traffic == TRAFFIC_CLIENTS ? &set->read_next : &set->nodes_reading,
+                    &ls->to_read);
 }
 
 /* Makes the first len bytes of the set's buffer the stream's input. Returns false if out of memory.
@@ -177,7 +214,7 @@ static size_t stream_read(struct local_stream *ls)
         else if (errno == EINTR)
             read_schedule(ls);
         else
-            stream_fail(ls, STREAM_END_RESET);
+            stream_fail_with(ls, errno);
         return 0;
     }
     if (got == 0) {
@@ -189,8 +226,8 @@ static size_t stream_read(struct local_stream *ls)
         read_schedule(ls);
         ls->stream.user_ops->readable(&ls->stream);
     } else {
-        log_warning("Closing a client of %s: no memory for %zd bytes of input", ls->socket->name,
-                    got);
+        log_warning("Closing a connection of %s: no memory for %zd bytes of input",
+                    ls->socket->name, got);
         stream_fail(ls, STREAM_END_ABORTED);
     }
     return (size_t)got;
@@ -200,8 +237,10 @@ static size_t stream_read(struct local_stream *ls)
 
 static void write_schedule(struct local_stream *ls)
 {
-    if (ls->stream.out.len > 0 && !ls->blocked)
-        list_append(&ls->set->writing, &ls->to_write);
+    struct local_streams *set = ls->set;
+    if ((ls->stream.out.len > 0 || ls->connecting) && !ls->blocked)
+        list_append(ls->traffic == TRAFFIC_CLIENTS ? &set->writing : &set->nodes_writing,
+                    &ls->to_write);
 }
 
 /* Passes the front of the queue to the kernel. Returns the result of send(). */
@@ -251,9 +290,37 @@ static void write_done(struct local_stream *ls, size_t len)
         ls->stream.user_ops->drained(&ls->stream);
 }
 
+/* The socket has become writable, or has an error. The stream may have been freed. */
+static void connect_finish(struct local_stream *ls)
+{
+    struct local_socket *socket = ls->socket;
+    int error = 0;
+    (void)getsockopt(socket->fd, SOL_SOCKET, SO_ERROR, &error, &(socklen_t){sizeof(error)});
+    (void)kernel_socket_name_local(socket->fd, socket->name, sizeof(socket->name));
+    /* If no server listens on an ephemeral port of this host, the socket can connect to itself. */
+    if (error == 0 && strcmp(socket->name, socket->peer) == 0)
+        error = ECONNREFUSED;
+    if (error != 0) {
+        stream_fail_with(ls, error);
+        return;
+    }
+    if (!stream_watch(ls, EPOLL_CTL_MOD, false)) {
+        stream_fail(ls, STREAM_END_ABORTED);
+        return;
+    }
+    ls->connecting = false;
+    read_schedule(ls);
+    write_schedule(ls);
+    ls->stream.user_ops->connected(&ls->stream);
+}
+
 /* Returns the number of bytes written. The stream may have been freed. */
 static size_t stream_write(struct local_stream *ls)
 {
+    if (ls->connecting) {
+        connect_finish(ls);
+        return 0;
+    }
     if (ls->stream.out.len == 0)
         return 0; /* the user has truncated the queue since the kick */
     ssize_t put = queue_send(ls->socket->fd, &ls->stream.out);
@@ -266,7 +333,7 @@ static size_t stream_write(struct local_stream *ls)
     else if (errno == EINTR)
         write_schedule(ls);
     else
-        stream_fail(ls, STREAM_END_RESET);
+        stream_fail_with(ls, errno);
     return 0;
 }
 
@@ -303,7 +370,7 @@ static size_t on_read_into(struct stream *s, uint8_t *to, size_t max)
 {
     struct local_stream *ls = local_of(s);
     ls->read_short = max >= LOCAL_READ_BYTES;
-    if (ls->buffer != NULL || !ls->readable || ls->eof)
+    if (ls->buffer != NULL || !ls->readable || ls->eof || ls->connecting)
         return 0;
     ssize_t got = recv(ls->socket->fd, to, max, MSG_DONTWAIT);
     bool emptied = got < 0 ? errno == EAGAIN : got > 0 && (size_t)got < max && !ls->read_to_eagain;
@@ -317,7 +384,7 @@ static size_t on_read_into(struct stream *s, uint8_t *to, size_t max)
 static void on_close(struct stream *s)
 {
     struct local_stream *ls = local_of(s);
-    if (s->out.len == 0) {
+    if (s->out.len == 0 || ls->connecting) {
         stream_release(ls);
         return;
     }
@@ -356,6 +423,24 @@ static uint32_t on_send_position(const struct stream *s)
     return ((const struct local_stream *)s)->written;
 }
 
+static int64_t dscp_of(const struct config *config, enum traffic_class traffic)
+{
+    if (traffic == TRAFFIC_CLIENTS)
+        return config->dscp_clients;
+    return traffic == TRAFFIC_BUS ? config->dscp_cluster_bus : config->dscp_replication;
+}
+
+/* The stream changes its lists when it is next scheduled. */
+static bool on_classify(struct stream *s, enum traffic_class traffic)
+{
+    struct local_stream *ls = local_of(s);
+    const struct config *config = ls->set->worker->config;
+    if (s->kind != STREAM_UNIX && dscp_of(config, traffic) != dscp_of(config, ls->traffic))
+        kernel_socket_dscp(ls->socket->fd, (unsigned)dscp_of(config, traffic));
+    ls->traffic = (uint8_t)traffic;
+    return true;
+}
+
 static const struct stream_ops local_stream_ops = {
     .kick = on_kick,
     .peek = on_peek,
@@ -366,6 +451,7 @@ static const struct stream_ops local_stream_ops = {
     .name_local = on_name_local,
     .send_position = on_send_position,
     .read_into = on_read_into,
+    .classify = on_classify,
 };
 
 /* ---- the set ---- */
@@ -379,6 +465,8 @@ bool local_streams_init(struct local_streams *set, struct worker *w, int epoll_f
     list_init(&set->reading);
     list_init(&set->read_next);
     list_init(&set->writing);
+    list_init(&set->nodes_reading);
+    list_init(&set->nodes_writing);
     return set->buffer != NULL;
 }
 
@@ -392,37 +480,84 @@ void local_streams_fini(struct local_streams *set)
     set->buffer = NULL;
 }
 
-/* Returns the stream for the session, or NULL if TLS cannot be set up. */
-static struct stream *stream_secure(struct local_stream *ls)
-{
-    return ls->socket->tls ? tls_client_accept(ls->set->worker, &ls->stream) : &ls->stream;
-}
-
-void local_streams_add(struct local_streams *set, struct local_socket *socket)
+/* Returns NULL, and releases the socket, if memory is lacking. */
+static struct local_stream *stream_new(struct local_streams *set, struct local_socket *socket)
 {
     struct local_stream *ls = calloc(1, sizeof(*ls));
     if (ls == NULL) {
-        mail_post(socket->control, &socket->released);
-        return;
+        socket_release(socket);
+        return NULL;
     }
     ls->stream.ops = &local_stream_ops;
-    ls->stream.kind = socket->peer[0] != '\0' ? STREAM_LOOPBACK : STREAM_UNIX;
+    ls->stream.kind = socket->peer[0] == '\0' ? STREAM_UNIX
+                      : socket->loopback      ? STREAM_LOOPBACK
+                                              : STREAM_KERNEL;
     outbuf_init(&ls->stream.out);
     ls->set = set;
     ls->socket = socket;
+    ls->blocked = ls->connecting = socket->control == NULL;
     list_init(&ls->in_set);
     list_init(&ls->to_read);
     list_init(&ls->to_write);
     list_append(&set->open, &ls->in_set);
     set->active_us = set->worker->now_us;
-    lag_forwarded(&set->worker->lag, set->worker->now_us, socket->accepted_us);
     if (set->count++ == 0)
         set->polled_us = set->sweep_us = set->served_us = set->worker->now_us;
-    struct stream *stream = stream_watch(ls, EPOLL_CTL_ADD, false) ? stream_secure(ls) : NULL;
-    if (stream != NULL)
-        (void)session_new(set->worker, stream); /* closes the stream at maxclients */
-    else
+    if (ls->stream.kind != STREAM_UNIX && set->worker->config->dscp_clients != 0)
+        kernel_socket_dscp(socket->fd, (unsigned)set->worker->config->dscp_clients);
+    if (stream_watch(ls, EPOLL_CTL_ADD, ls->connecting))
+        return ls;
+    stream_release(ls);
+    return NULL;
+}
+
+void local_streams_add(struct local_streams *set, struct local_socket *socket,
+                       local_accept_fn accept, void *arg)
+{
+    lag_forwarded(&set->worker->lag, set->worker->now_us, socket->accepted_us);
+    struct local_stream *ls = stream_new(set, socket);
+    if (ls == NULL)
+        return;
+    ls->accepting = true;
+    bool accepted = accept(arg, &ls->stream);
+    ls->accepting = false;
+    if (ls->aborted || (!accepted && !ls->closed))
         stream_release(ls);
+}
+
+/* A missing route is the user's to report, as with the node's own stack. */
+static void connect_log(struct local_streams *set, const char *peer, int error)
+{
+    if (error == ENETUNREACH || error == EHOSTUNREACH ||
+        set->worker->now_us < set->connect_log_due_us)
+        return;
+    set->connect_log_due_us = set->worker->now_us + CONNECT_LOG_US;
+    log_warning("Cannot connect to %s: %s%s", peer, strerror(error),
+                error == EMFILE ? "; raise 'ulimit -n'" : "");
+}
+
+struct stream *local_streams_connect(struct local_streams *set, const struct ip_addr *address,
+                                     uint16_t port)
+{
+    const struct config *config = set->worker->config;
+    struct local_socket *socket = calloc(1, sizeof(*socket));
+    struct ip_addr source;
+    char host[IP_ADDR_TEXT_SIZE];
+    if (socket == NULL)
+        return NULL;
+    ip_addr_format(address, host);
+    snprintf(socket->peer, sizeof(socket->peer), ip_addr_is4(address) ? "%s:%u" : "[%s]:%u", host,
+             port);
+    bool has_source = ip_addr_parse(config->bind_source_addr, &source, NULL);
+    socket->fd = kernel_socket_connect(address, port, has_source ? &source : NULL);
+    if (socket->fd < 0) {
+        connect_log(set, socket->peer, errno);
+        free(socket);
+        return NULL;
+    }
+    kernel_socket_keepalive(socket->fd, (unsigned)config->tcp_keepalive_s);
+    struct local_stream *ls = stream_new(set, socket);
+    return ls != NULL ? &ls->stream : NULL;
 }
 
 /* Calls no user, so that no stream is freed while later events still point to it. */
@@ -466,37 +601,46 @@ static bool poll_is_due(const struct local_streams *set)
            !list_is_empty(&set->read_next) || set->sweep_events > 0;
 }
 
-bool local_streams_receive(struct local_streams *set)
+/* Reads the streams of the list within one budget. Returns true if it has read any. */
+static bool list_read(struct local_list *list)
 {
     unsigned calls = 0;
-    size_t bytes = 0;
-    /* Every socket of one poll is read before any socket is read again. */
+    for (size_t bytes = 0;
+         !list_is_empty(list) && calls < LOCAL_CALLS_MAX && bytes < LOCAL_BYTES_MAX; calls++)
+        bytes += stream_read(container_from(list_take(list), struct local_stream, to_read));
+    return calls > 0;
+}
+
+static bool list_write(struct local_list *list)
+{
+    unsigned calls = 0;
+    for (size_t bytes = 0;
+         !list_is_empty(list) && calls < LOCAL_CALLS_MAX && bytes < LOCAL_BYTES_MAX; calls++)
+        bytes += stream_write(container_from(list_take(list), struct local_stream, to_write));
+    return calls > 0;
+}
+
+bool local_streams_receive(struct local_streams *set)
+{
+    /* Every client of one poll is read before any client is read again. */
     if (list_is_empty(&set->reading) && poll_is_due(set))
         set_poll(set);
-    for (; !list_is_empty(&set->reading) && calls < LOCAL_CALLS_MAX && bytes < LOCAL_BYTES_MAX;
-         calls++) {
-        struct local_list *node = list_take(&set->reading);
-        bytes += stream_read(container_from(node, struct local_stream, to_read));
-    }
+    bool work = list_read(&set->nodes_reading);
+    work |= list_read(&set->reading);
     if (list_is_empty(&set->reading) && set->sweep_events == 0)
         set->served_us = set->sweep_us;
-    if (calls > 0)
+    if (work)
         set->active_us = set->worker->now_us;
-    return calls > 0;
+    return work;
 }
 
 bool local_streams_send(struct local_streams *set)
 {
-    unsigned calls = 0;
-    size_t bytes = 0;
-    for (; !list_is_empty(&set->writing) && calls < LOCAL_CALLS_MAX && bytes < LOCAL_BYTES_MAX;
-         calls++) {
-        struct local_list *node = list_take(&set->writing);
-        bytes += stream_write(container_from(node, struct local_stream, to_write));
-    }
-    if (calls > 0)
+    bool work = list_write(&set->nodes_writing);
+    work |= list_write(&set->writing);
+    if (work)
         set->active_us = set->worker->now_us;
-    return calls > 0;
+    return work;
 }
 
 void local_streams_cron(struct local_streams *set)

@@ -1,20 +1,24 @@
-/* Streams for local clients: the lcore reads and writes their kernel sockets itself (ADR 22).
+/* Streams on kernel sockets, which the lcore reads and writes itself: those of local clients (ADR
+ * 22), and with `nic kernel` all connections (ADR 38).
  *
- * Owner: the lcore that received the socket (common/mail/local_mail.h). The sockets are in the
- * epoll set on which the lcore sleeps, edge-triggered. An lcore without local clients makes no
- * system call here. With local clients, it polls the set less often the longer they have been
- * silent, and at least every LOCAL_POLL_MAX_US.
+ * Owner: the lcore that received the socket (common/mail/local_mail.h) or opened it. The sockets
+ * are in the epoll set on which the lcore sleeps, edge-triggered. An lcore without sockets makes no
+ * system call here. With sockets, it polls the set less often the longer they have been silent, and
+ * at least every LOCAL_POLL_MAX_US.
  *
  * Bounds: a stream holds the result of one read, and is read again only when its user has consumed
  * that; the end of the input is reported as soon as the socket is empty. Bytes that the kernel does
  * not accept stay in stream->out, where the output limits count them. One loop iteration makes at
  * most LOCAL_CALLS_MAX reads and as many writes, and starts no further one after LOCAL_BYTES_MAX in
- * that direction. A user's read_into() comes on top of that. A closed stream still sends its queue,
- * until the client has accepted nothing for LOCAL_LINGER_US. */
+ * that direction. A user's read_into() comes on top of that. Streams of the bus and of replication
+ * have these budgets once more, so that they do not queue behind clients. A closed stream still
+ * sends its queue, until the peer has accepted nothing for LOCAL_LINGER_US. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
+#include "ip_addr.h"
 #include "local_mail.h"
+#include "stream.h"
 #include "worker.h"
 
 #define LOCAL_READ_BYTES 65536
@@ -41,6 +45,8 @@ struct local_streams {
     struct local_list reading;   /* had input at the last poll, and have not been read since */
     struct local_list read_next; /* join `reading` at the next poll */
     struct local_list writing;
+    struct local_list nodes_reading, nodes_writing; /* the same for the bus and replication */
+    uint64_t connect_log_due_us;
     uint64_t active_us; /* last read or write */
     uint64_t polled_us;
     /* A sweep is a series of polls that reports every socket that was ready at the first of them.
@@ -56,8 +62,16 @@ bool local_streams_init(struct local_streams *set, struct worker *w, int epoll_f
 /* Ends the remaining streams after the lcore has stopped. Also accepts a zeroed set. */
 void local_streams_fini(struct local_streams *set);
 
-/* Creates a stream and a session for the socket, or releases the socket if that fails. */
-void local_streams_add(struct local_streams *set, struct local_socket *socket);
+/* Sets the stream's user and returns true. False aborts the stream, unless the function has closed
+ * or aborted it itself. */
+typedef bool (*local_accept_fn)(void *arg, struct stream *s);
+/* Creates a stream for the socket and passes it to accept, or releases the socket if that fails. */
+void local_streams_add(struct local_streams *set, struct local_socket *socket,
+                       local_accept_fn accept, void *arg);
+/* Opens a connection. The caller sets the stream's user, whose connected() or ended() follows after
+ * this call. Returns NULL if there is no route, no descriptor or no memory. */
+struct stream *local_streams_connect(struct local_streams *set, const struct ip_addr *address,
+                                     uint16_t port);
 
 /* Polls if that is due, reads, and notifies the streams' users. Returns true if it did any work. */
 bool local_streams_receive(struct local_streams *set);
@@ -72,7 +86,8 @@ static inline bool local_streams_pending(const struct local_streams *set)
 {
     return set->count > 0 &&
            (set->reading.next != &set->reading || set->read_next.next != &set->read_next ||
-            set->writing.next != &set->writing);
+            set->writing.next != &set->writing || set->nodes_reading.next != &set->nodes_reading ||
+            set->nodes_writing.next != &set->nodes_writing);
 }
 
 /* Limits a time for lag_turn_begin() to the time up to which local input has been read. */

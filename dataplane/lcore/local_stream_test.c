@@ -66,6 +66,11 @@ static void run(void)
     }
 }
 
+static bool on_accept(void *worker, struct stream *s)
+{
+    return session_new(worker, s) != NULL;
+}
+
 static struct client *client_add(const char *name, const char *peer)
 {
     int fds[2];
@@ -77,7 +82,8 @@ static struct client *client_add(const char *name, const char *peer)
         .id = f.client_count};
     strcpy(c->socket.name, name);
     strcpy(c->socket.peer, peer);
-    local_streams_add(&f.set, &c->socket);
+    c->socket.loopback = strncmp(peer, "127.", 4) == 0;
+    local_streams_add(&f.set, &c->socket, on_accept, &f.worker);
     return c;
 }
 
@@ -218,6 +224,8 @@ static void test_names_and_kinds(void **state)
     assert_true(session_of(c)->flags & SESSION_UNIX);
     expect_names(c, "/run/s:0", "/run/s:0");
     assert_int_equal(session_of(tcp)->stream->kind, STREAM_LOOPBACK);
+    struct client *remote = client_add("127.0.0.1:6379", "10.0.0.9:4711");
+    assert_false(session_is_local(session_of(remote)));
     expect_names(tcp, "127.0.0.1:6379", "127.0.0.1:4711");
 }
 

@@ -4,15 +4,29 @@
 #include "tls_context.h"
 #include "tls_stream.h"
 
-struct stream *node_stream_open(struct lcore *l, const struct node_target *target,
-                                const struct stream_user_ops *user_ops, void *user)
+static struct stream *transport_open(struct lcore *l, const struct node_target *target,
+                                     const struct stream_user_ops *user_ops, void *user)
 {
     struct tcp_target to = {.port = target->port, .traffic = target->traffic};
     memcpy(to.address.b, target->address, sizeof(to.address.b));
-    if (!target->tls)
+    if (!l->no_port)
         return tcp_connect_to(l->tcp, &to, user_ops, user);
+    struct stream *s = local_streams_connect(&l->local, &to.address, to.port);
+    if (s != NULL) {
+        s->user_ops = user_ops;
+        s->user = user;
+        (void)stream_classify(s, to.traffic);
+    }
+    return s;
+}
+
+struct stream *node_stream_open(struct lcore *l, const struct node_target *target,
+                                const struct stream_user_ops *user_ops, void *user)
+{
+    if (!target->tls)
+        return transport_open(l, target, user_ops, user);
     SSL_CTX *ctx = tls_context_client();
-    struct stream *s = ctx != NULL ? tcp_connect_to(l->tcp, &to, NULL, NULL) : NULL;
+    struct stream *s = ctx != NULL ? transport_open(l, target, NULL, NULL) : NULL;
     if (s == NULL) {
         SSL_CTX_free(ctx);
         return NULL;

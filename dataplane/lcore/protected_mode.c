@@ -5,21 +5,25 @@
 #include "users.h"
 
 /* The beginning matches Redis, because client libraries search for it. */
-static const char denied[] =
-    "-DENIED Redis is running in protected mode because protected mode is enabled and no password "
-    "is set for the default user. In this mode connections are only accepted from this machine, "
-    "the node's own subnets, its primary, its replicas, and the nodes of its cluster. To connect "
-    "from other hosts, do one of the following: 1) Set a password (recommended): run 'CONFIG SET "
-    "requirepass <password>' from an accepted host, or set requirepass in the configuration file "
-    "and restart the node. 2) Disable protected mode: run 'CONFIG SET protected-mode no' from an "
-    "accepted host, or set 'protected-mode no' in the configuration file and restart the node. Any "
-    "client that can reach the node can then read and modify all data.\r\n";
+#define DENIED(accepted)                                                                          \
+    "-DENIED Redis is running in protected mode because protected mode is enabled and no "        \
+    "password is set for the default user. In this mode connections are only accepted "           \
+    "from " accepted ". To connect from other hosts, do one of the following: 1) Set a password " \
+    "(recommended): run 'CONFIG SET requirepass <password>' from an accepted host, or set "       \
+    "requirepass in the configuration file and restart the node. 2) Disable protected mode: run " \
+    "'CONFIG SET protected-mode no' from an accepted host, or set 'protected-mode no' in the "    \
+    "configuration file and restart the node. Any client that can reach the node can then read "  \
+    "and modify all data.\r\n"
 
-void protected_mode_refuse(struct stream *stream)
+void protected_mode_refuse(const struct worker *w, struct stream *stream)
 {
+    const char *denied = w->config->kernel_sockets
+                             ? DENIED("the loopback interface")
+                             : DENIED("this machine, the node's own subnets, its primary, its "
+                                      "replicas, and the nodes of its cluster");
     metric_inc(connections_rejected);
     stream->user = NULL;
-    outbuf_append(&stream->out, denied, sizeof(denied) - 1);
+    outbuf_append(&stream->out, denied, strlen(denied));
     stream->ops->kick(stream);
     stream->ops->close(stream);
 }
@@ -80,6 +84,8 @@ bool protected_mode_trusts(struct node *node, const struct netif_config *net,
 bool protected_mode_denies(const struct worker *w, const struct netif_config *net,
                            const struct stream *stream)
 {
-    return w->config->protected_mode && users_get()->rows[0].rules->any_password &&
-           !protected_mode_trusts(w->node, net, stream);
+    if (!w->config->protected_mode || stream->kind == STREAM_UNIX ||
+        stream->kind == STREAM_LOOPBACK || !users_get()->rows[0].rules->any_password)
+        return false;
+    return w->config->kernel_sockets || !protected_mode_trusts(w->node, net, stream);
 }

@@ -1,6 +1,6 @@
-/* With protected-mode yes, a node without a password accepts only clients from its own subnets, the
- * nodes of its cluster, its primary and its replicas. Local clients connect through the kernel and
- * are not checked here. Any lcore. */
+/* With protected-mode yes, a node without a password accepts only clients on the Unix socket or
+ * with a loopback address. A node with a DPDK port also accepts its own subnets, the nodes of its
+ * cluster, its primary and its replicas. Any lcore. */
 #pragma once
 #include <stdbool.h>
 #include "netif.h"
@@ -10,8 +10,8 @@
 /* Returns true if protected mode rejects the newly accepted stream. */
 bool protected_mode_denies(const struct worker *w, const struct netif_config *net,
                            const struct stream *stream);
-/* Returns true if the stream's peer is in one of the groups above. Also on the control thread. */
+/* Returns true if the stream's peer is in one of the further groups. Also on the control thread. */
 bool protected_mode_trusts(struct node *node, const struct netif_config *net,
                            const struct stream *stream);
 /* Sends the -DENIED error, as Redis does, and closes the stream. */
-void protected_mode_refuse(struct stream *stream);
+void protected_mode_refuse(const struct worker *w, struct stream *stream);

@@ -25,6 +25,12 @@ void tcp_queue_compact(struct tcp_queue *q)
     q->to = q->at + count;
 }
 
+/* A node without a port has no EAL and no packet buffers, and its engine never has a connection. */
+static bool is_dormant(const struct tcp *t)
+{
+    return t->nif->queue->pool == NULL;
+}
+
 /* Everything that a peer can make the engine need. calloc() leaves pages non-resident until they
  * are used. Returns false if there is no memory; storage_free() releases what was allocated. */
 static bool storage_init(struct tcp *t)
@@ -40,7 +46,7 @@ static bool storage_init(struct tcp *t)
     t->pmtus = calloc(conns, sizeof(t->pmtus[0]));
     return t->buckets && t->conns && t->waits && t->wait_addresses && t->pmtus &&
            tcp_queue_init(&t->deliver, conns) && tcp_queue_init(&t->flush, conns) &&
-           tcp_copies_init(t);
+           (is_dormant(t) || tcp_copies_init(t));
 }
 
 static void storage_free(struct tcp *t)
@@ -72,6 +78,8 @@ static void port_limits_init(struct tcp *t)
 {
     const struct port_queue *q = t->nif->queue;
     uint32_t caps = q->info->caps;
+    if (is_dormant(t))
+        return;
     t->frame_room = (uint16_t)(rte_pktmbuf_data_room_size(q->pool) - RTE_PKTMBUF_HEADROOM);
     t->reply_bytes_max = t->frame_room - 60u;
     if (caps & PORT_TX_MULTI_SEG) {

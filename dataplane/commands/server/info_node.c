@@ -65,6 +65,8 @@ static void port_listener(struct text *t, const struct config *config, const cha
         return;
     text_printf(t, "%s", head);
     char leased[CONFIG_IP_SIZE];
+    if (config->kernel_sockets)
+        bind_fields(t, config->bind);
     bind_fields(t, config_ip(config, leased));
     bind_fields(t, config->ip6);
     network_bind_fields(t, config);

@@ -1,0 +1,35 @@
+/* TCP sockets of the kernel: creating them, naming their ends and setting their options. All are
+ * non-blocking, close on exec, and have TCP_NODELAY. Any thread. */
+#pragma once
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include "ip_addr.h"
+
+/* Descriptors that no connection may take: they are for the AOF, RDB files, nodes.conf and name
+ * lookups. */
+#define KERNEL_SOCKET_FILES_RESERVED 32
+
+/* Listens on a numeric address. An IPv6 socket does not accept IPv4. Returns -1 with errno set on
+ * failure. */
+int kernel_socket_listen(const char *address, uint16_t port);
+/* Starts to connect; the socket becomes writable when that has ended. A source address of the other
+ * family, or NULL, lets the kernel choose. Returns -1 with errno set on failure, which is EMFILE if
+ * only the reserved descriptors are left. */
+int kernel_socket_connect(const struct ip_addr *address, uint16_t port,
+                          const struct ip_addr *source);
+
+/* Format an end as "10.0.0.1:4711" or "[::1]:80". Both return false, and write "?:0", if the socket
+ * has none. */
+bool kernel_socket_name_local(int fd, char *text, size_t size);
+bool kernel_socket_name_peer(int fd, char *text, size_t size);
+/* Returns true if the peer's address is in 127.0.0.0/8 or is ::1. The kernel drops packets from the
+ * network that have such a source. */
+bool kernel_socket_peer_is_loopback(int fd);
+
+/* Probes an idle connection after idle_s seconds, and ends it after as many more. 0 does nothing.
+ */
+void kernel_socket_keepalive(int fd, unsigned idle_s);
+void kernel_socket_dscp(int fd, unsigned dscp);
+/* While this is on, closing the socket sends an RST instead of a FIN, also if the process dies. */
+void kernel_socket_reset_on_close(int fd, bool on);
