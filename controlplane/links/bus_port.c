@@ -10,6 +10,8 @@
 
 #define TABLE_SIZE 1024 /* chains of links by id */
 #define LOST_LOG_US 10000000
+#define RESETS_MAX 64
+#define RESET_RECENT_US 3000000 /* longer than the backoff before the next connection */
 
 enum conn_state {
     CONN_OPENING,
@@ -57,6 +59,12 @@ struct bus_port {
     bool stopped;
     cluster_link_id shard[BUS_PORT_SHARD_MAX]; /* the links with in_shard set */
     unsigned shard_count;
+    struct bus_reset {
+        uint8_t address[BUS_ADDRESS_SIZE];
+        uint16_t port;
+        uint64_t at_us;
+    } resets[RESETS_MAX]; /* a ring of the peers that last reset a link of ours */
+    unsigned reset_next;
     struct bus_conn *table[TABLE_SIZE];
 };
 
@@ -174,10 +182,30 @@ static void link_connected(struct bus_port *p, struct bus_link *link)
         tell_up(c);
 }
 
+/* Returns true if the peer has reset our last link and now refuses this one (bus_port.h). */
+static bool death_infer(struct bus_port *p, const struct bus_conn *c)
+{
+    const struct bus_link *link = c->link;
+    if (c->id & CLUSTER_LINK_INBOUND || !config_get()->kernel_sockets)
+        return false;
+    if (link->why == STREAM_END_RESET && c->was_up) {
+        struct bus_reset *reset = &p->resets[p->reset_next++ % RESETS_MAX];
+        *reset = (struct bus_reset){.port = link->port, .at_us = p->now_us};
+        memcpy(reset->address, link->address, sizeof(reset->address));
+    }
+    for (unsigned i = 0; link->why == STREAM_END_REFUSED && i < RESETS_MAX; i++) {
+        const struct bus_reset *reset = &p->resets[i];
+        if (reset->port == link->port && p->now_us - reset->at_us < RESET_RECENT_US &&
+            memcmp(reset->address, link->address, sizeof(reset->address)) == 0)
+            return true;
+    }
+    return false;
+}
+
 static void link_gone(const struct bus_link *link)
 {
     struct bus_conn *c = link->control_state;
-    c->died = link->why == STREAM_END_DIED;
+    c->died = link->why == STREAM_END_DIED || death_infer(c->port, c);
     conn_cut(c);
 }
 
@@ -289,7 +317,7 @@ void bus_port_tick(struct bus_port *p, uint64_t now_us)
         cluster_link_id id = c->id;
         bool was_up = c->was_up, died = c->died;
         conn_end(c, true);
-        if (was_up)
+        if (was_up || died)
             p->user->down(p->arg, id, died);
         else
             p->user->failed(p->arg, id);

@@ -7,7 +7,11 @@
  * cluster-link-sendbuf-limit bytes, BUS_PORT_QUEUE_MAX without one. Who has messages of clients to
  * send waits while a link is half full (bus_port_is_behind()), so that one that moves is never cut
  * for them. Past the limit one that takes nothing is. Messages that are lost with a link are
- * counted, and told once in a while. */
+ * counted, and told once in a while.
+ *
+ * A kernel socket cannot see the mark on the RST of a peer's guard. With `nic kernel`, a peer's
+ * process therefore counts as dead if the peer resets our link and then refuses the next one. A
+ * node that shuts down in order closes its links instead. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -24,7 +28,8 @@ struct bus_port_user {
     void (*up)(void *arg, cluster_link_id id, struct slice local_ip, struct slice peer_ip);
     /* Ours could not be opened. */
     void (*failed)(void *arg, cluster_link_id id);
-    /* It ended; nothing more of it comes. died: with its peer's process (STREAM_END_DIED). */
+    /* It ended; nothing more of it comes. died: with its peer's process; such a link may never
+     * have been up. */
     void (*down)(void *arg, cluster_link_id id, bool died);
     /* The message lives for the call, which may set the frame's accepted or refused.
      * True: its sender is a node of the cluster. */
