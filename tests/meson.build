@@ -103,6 +103,10 @@ foreach part : ['port', 'vhost', 'access', 'roles', 'faults', 'mock']
   test('lab/accept_' + part, files('lab/accept.sh'), args: part, suite: part == 'port' ? ['lab', 'vm'] : 'lab',
     env: tests_env, timeout: 600, depends: [slotwire, {'vhost': vhost_bridge, 'mock': slotwire_mock}.get(part, [])])
 endforeach
+foreach part : ['access', 'listeners', 'replication', 'mixed', 'crash']
+  test('lab/kernel_' + part, files('lab/kernel.sh'), args: part, suite: 'lab', env: tests_env, timeout: 600,
+    depends: slotwire)
+endforeach
 test('lab/loadgen', files('lab/loadgen.sh'), suite: ['lab', 'vm'], env: tests_env, timeout: 600,
   depends: [slotwire, loadgen], priority: 30) # like lab_first
 
