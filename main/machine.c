@@ -235,8 +235,10 @@ void machine_guard(const struct config *c)
 {
     struct reset_guard_options options = {.config = c, .conns_max = conns_max(c)};
     char ignored[MACHINE_ERROR_SIZE];
-    if (c->kernel_sockets)
+    if (c->kernel_sockets) {
+        machine_kernel_drop_capabilities();
         return; /* the kernel closes the sockets of a dead process */
+    }
     int lcores = eal_lcores_check(c->lcores, ignored);
     if (lcores <= 0 || !port_spec_parse(c->nic, &options.port, ignored))
         return; /* said when the machine is built */

@@ -1,11 +1,22 @@
 #include "machine_kernel.h"
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include "capabilities.h"
 #include "eal_args.h"
 #include "log.h"
 #include "resources.h"
 #include "users.h"
+
+void machine_kernel_drop_capabilities(void)
+{
+    const uint64_t needless = CAPABILITY(CAP_NET_ADMIN) | CAPABILITY(CAP_NET_RAW) |
+                              CAPABILITY(CAP_SYS_ADMIN) | CAPABILITY(CAP_IPC_LOCK);
+    if (geteuid() != 0 && (capabilities_effective() & needless) && !capabilities_keep(~needless))
+        log_warning("Cannot drop the capabilities that nic kernel does not need: %s",
+                    strerror(errno));
+}
 
 bool machine_kernel_plan(struct machine *m, char err[MACHINE_ERROR_SIZE])
 {

@@ -5,6 +5,9 @@
 #include <stdio.h>
 #include "machine.h"
 
+/* Unless the process runs as root, drops the capabilities that a service unit grants for DPDK
+ * ports. Call it before any other thread starts. */
+void machine_kernel_drop_capabilities(void);
 /* Fills the CPUs and the lcores of m->eal, without starting EAL. Lcores are pinned only if the
  * directive lists their CPUs; the others have cpu -1. Returns false with the reason in err. */
 bool machine_kernel_plan(struct machine *m, char err[MACHINE_ERROR_SIZE]);
