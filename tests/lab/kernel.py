@@ -176,8 +176,30 @@ def test_descriptors(host):
         expect("a client that has waited", waiting.call("PING"), b"PONG")
 
 
+def test_quick_start(host):
+    """The README's command, and a start with the capabilities of the service unit."""
+    directory = tempfile.mkdtemp()
+    os.chmod(directory, 0o777)
+    with open(BINARY, "rb") as binary:
+        for command in ([os.path.join(cluster.ROOT, "scripts/quickstart"), "--node"],
+                        ["setpriv", "--reuid=65534", "--inh-caps=+net_admin", "--ambient-caps=+net_admin",
+                         f"/proc/self/fd/{binary.fileno()}", "--nic", "kernel", "--bind", "127.0.0.1"]):
+            with host.inside():
+                process = subprocess.Popen([*command, "--save", ""], cwd=directory, pass_fds=[binary.fileno()],
+                                           env=dict(os.environ, SLOTWIRE_BINARY=os.path.abspath(BINARY)))
+            try:
+                within(120, "the node answers", lambda: host.client().call("PING") == b"PONG")
+                expect("on the host's address", listens(host.ip), False)
+                if command[0] == "setpriv":
+                    assert re.search(r"CapEff:\s+0+\n", run("cat", f"/proc/{process.pid}/status"))
+            finally:
+                process.terminate()
+            expect("exit status", process.wait(120), 0)
+
+
 def test_listeners():
     host = Host(2)
+    test_quick_start(host)
     test_bind(host)
     test_descriptors(host)
 
