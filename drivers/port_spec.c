@@ -213,8 +213,8 @@ static bool single_parse(const char *text, struct port_spec *spec, char err[PORT
     if (colon == NULL || !kind_find(slice_from(text, (size_t)(colon - text)), &spec->kind))
         return spec_fail(err, text,
                          "must be tap:NAME, af_packet:IFACE, af_xdp:IFACE, virtio-user:SOCKET, "
-                         "vhost:SOCKET, memif:SOCKET, pci:ADDRESS, vmbus:UUID or "
-                         "bond:PORT,PORT,mode=MODE");
+                         "vhost:SOCKET, memif:SOCKET, pci:ADDRESS, vmbus:UUID, "
+                         "bond:PORT,PORT,mode=MODE or kernel");
     spec->server = spec->kind == PORT_KIND_VHOST;
     const char *target = colon + 1;
     size_t len = strcspn(target, ",");

@@ -119,7 +119,7 @@ static void test_refusals(void **state)
     /* Those of Redis that this node lacks. */
     expect_refused("socket-mark-id|7",
                    FAILED("socket-mark-id", "socket-mark-id is not available: the node does not "
-                                            "use the kernel's TCP stack; only 0 is accepted"));
+                                            "mark its sockets or packets; only 0 is accepted"));
     expect_refused("rdbchecksum|no|nope|1",
                    "ERR Unknown option or number of arguments for CONFIG SET - 'nope'");
     char err[CONFIG_APPLY_ERROR_SIZE];

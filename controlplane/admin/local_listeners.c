@@ -239,11 +239,12 @@ static void listeners_retry(struct local_listeners *listeners, uint64_t now_us)
     bool last = now_us >= listeners->port_until_us;
     LISTENERS_EACH(listeners, l)
     {
-        if (l->pending && !listener_open(listeners, l, err) && last)
-            log_warning("bind: %s%s", err,
-                        config_get()->kernel_sockets
-                            ? ""
-                            : ". Local clients must connect to the node's ip instead");
+        if (!l->pending || listener_open(listeners, l, err) || !last)
+            continue;
+        if (config_get()->kernel_sockets)
+            log_warning("bind: %s. Another process took the port during CONFIG SET", err);
+        else
+            log_warning("bind: %s. Local clients must connect to the node's ip instead", err);
     }
     if (last)
         listeners->port_until_us = RETRIES_ENDED;

@@ -68,7 +68,7 @@ static void test_what_has_no_meaning_is_accepted(void **state)
     accepted("oom-score-adj yes", "oom-score-adj: the node does not change its OOM score");
     accepted("active-defrag-max-scan-fields 500",
              "active-defrag-max-scan-fields: values of any size are defragmented in time slices");
-    accepted("socket-mark-id 0", "socket-mark-id: the node does not use the kernel's TCP stack");
+    accepted("socket-mark-id 0", "socket-mark-id: the node does not mark its sockets or packets");
     accepted("latency-tracking-info-percentiles 50 99",
              "latency-tracking-info-percentiles: INFO latencystats always reports p50, p99 and "
              "p99.9");
@@ -79,7 +79,7 @@ static void test_what_has_no_meaning_is_accepted(void **state)
 static void test_what_somebody_relies_on_is_refused(void **state)
 {
     refused("socket-mark-id 7",
-            "socket-mark-id is not available: the node does not use the kernel's TCP stack; only 0 "
+            "socket-mark-id is not available: the node does not mark its sockets or packets; only 0 "
             "is accepted");
     refused("rdma-port 6379",
             "rdma-port is not available: RDMA is not supported; only 0 is accepted");

@@ -30,9 +30,9 @@ def localize(line, directory):
 def rejection(lines, binary, directory):
     """Returns the node's error message, or None if it accepts the excerpt. Creates files in directory."""
     names = {line.split()[0] for line in lines if line.split()}
-    required = REQUIRED
+    required = [] if "nic kernel" in lines else REQUIRED
     if any(name.startswith("tls-") for name in names):
-        required = REQUIRED + REQUIRED_FOR_TLS
+        required = required + REQUIRED_FOR_TLS
         if not (directory / "ca.crt").exists():
             subprocess.run([ROOT / "tests/lib/certificates", directory], check=True)
     complete = lines + [line for line in required if line.split()[0] not in names]

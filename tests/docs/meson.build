@@ -1,7 +1,7 @@
 # The manual: its links, and the examples of each page.
 example_pages = ['README.md']
 foreach name : ['acl', 'bonding', 'caching', 'cluster', 'configuration', 'containers', 'floating-ips', 'install',
-  'migrating-from-redis', 'networks', 'nic-setup', 'persistence', 'replication', 'service', 'slot-migration',
+  'kernel-sockets', 'migrating-from-redis', 'networks', 'nic-setup', 'persistence', 'replication', 'service', 'slot-migration',
   'sync-replication', 'tls']
   example_pages += 'docs/guide/' + name + '.md'
 endforeach
