@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "cluster_domains.h"
 #include "cluster_election.h"
 #include "reserve.h"
 #include "slot_jobs.h"
@@ -194,4 +195,5 @@ void cluster_print_info(const struct cluster *c, struct text *text)
     text_try_printf(text, "total_cluster_links_buffer_limit_exceeded:%llu\r\n",
                     (unsigned long long)overrun);
     slot_jobs_print_info(c, text);
+    cluster_domains_print_info(c, text);
 }
