@@ -1,7 +1,9 @@
 /* Replica migration: a primary with slots that had replicas and has none that works gets one from
  * the primary that has the most. Redis 7.0's rules; but replicas that are FAIL are not waited for
- * when the one with the smallest id moves. */
+ * when the one with the smallest id moves, and no replica moves that its shard needs to survive the
+ * loss of a failure domain. */
 #include <string.h>
+#include "cluster_domains.h"
 #include "cluster_election.h"
 #include "slot_handover.h"
 #include "sync.h"
@@ -57,17 +59,72 @@ static struct cluster_node *orphan_find(struct cluster *c)
     return first;
 }
 
-/* Nodes are in the order of ids: the first replica that fits is the one that moves. */
-static bool is_chosen(const struct cluster *c, uint32_t most)
+static bool is_candidate(const struct cluster_node *n, uint32_t most)
 {
-    for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
-        if (!n->primary || node_has(n, BUS_NODE_FAIL) || node_has(n->primary, BUS_NODE_FAIL) ||
-            n->primary->election.working_replicas != most)
-            continue;
-        return n == c->self;
+    return n->primary && !node_has(n, BUS_NODE_FAIL) && !node_has(n->primary, BUS_NODE_FAIL) &&
+           n->primary->election.working_replicas == most;
+}
+
+/* Nodes are in the order of ids: without failure domains, the first replica that fits moves. */
+static const struct cluster_node *first_candidate(const struct cluster *c, uint32_t most)
+{
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (is_candidate(c->nodes[i], most))
+            return c->nodes[i];
+    return NULL;
+}
+
+/* Returns true if the loss of some domain would harm the replica's shard more without the replica,
+ * and beyond the tolerated fate. */
+static bool is_needed(struct domain_map *map, struct domain_node *replica,
+                      enum shard_fate tolerated)
+{
+    bool works = replica->works, needed = false;
+    for (uint32_t i = replica->primary; i != DOMAIN_NONE; i = map->nodes[i].next_member) {
+        enum shard_fate with = domain_shard_fate(map, replica->primary, map->nodes[i].domain);
+        replica->works = false;
+        enum shard_fate without = domain_shard_fate(map, replica->primary, map->nodes[i].domain);
+        replica->works = works;
+        needed |= without > with && without > tolerated;
     }
-    return false;
+    return needed;
+}
+
+/* Returns the first replica that its shard can spare, preferably from outside the orphan's domain,
+ * or NULL. If the orphan rejects writes now, another shard may accept the mere risk of that. */
+static const struct cluster_node *candidate_by_domain(const struct cluster *c,
+                                                      struct domain_map *map,
+                                                      const struct cluster_node *target,
+                                                      uint32_t most)
+{
+    const struct cluster_node *chosen = NULL;
+    uint32_t orphan = 0;
+    while (c->nodes[orphan] != target)
+        orphan++;
+    bool rejects_writes = domain_shard_fate(map, orphan, DOMAIN_NONE) == SHARD_FEW_REPLICAS;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        if (!is_candidate(c->nodes[i], most) ||
+            is_needed(map, &map->nodes[i], rejects_writes ? SHARD_FEW_REPLICAS : SHARD_SERVES))
+            continue;
+        if (map->nodes[i].domain != map->nodes[orphan].domain)
+            return c->nodes[i];
+        if (!chosen)
+            chosen = c->nodes[i];
+    }
+    return chosen;
+}
+
+static bool is_chosen(const struct cluster *c, const struct cluster_node *target, uint32_t most)
+{
+    struct domain_map map;
+    bool is_first = first_candidate(c, most) == c->self;
+    if (!cluster_domains_map(c, &map))
+        return is_first;
+    bool chosen = candidate_by_domain(c, &map, target, most) == c->self;
+    domain_map_free(&map);
+    /* If the first candidate is a node that ignores domains, it moves before this one does. */
+    return chosen &&
+           (is_first || c->now_us - target->election.orphaned_us > 2 * MIGRATION_DELAY_US);
 }
 
 void migration_tick(struct cluster *c)
@@ -84,7 +141,8 @@ void migration_tick(struct cluster *c)
     uint32_t ours = primary->election.working_replicas, most = replicas_most(c);
     if (!target || ours != most || most < 2 || ours <= c->config.migration_barrier)
         return;
-    if (c->now_us - target->election.orphaned_us <= MIGRATION_DELAY_US || !is_chosen(c, most))
+    if (c->now_us - target->election.orphaned_us <= MIGRATION_DELAY_US ||
+        !is_chosen(c, target, most))
         return;
     cluster_log(c, LOG_LEVEL_WARNING, "Migrating to orphaned master %s", target->id);
     handover_shard_leave(c, target);

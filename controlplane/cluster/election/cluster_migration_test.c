@@ -181,6 +181,57 @@ static void a_failover_comes_first(void **state)
     assert_true(owner == 3 || owner == 6 || owner == 9);
 }
 
+/* A letter for each node. */
+static void zones_set(const char *zones)
+{
+    for (unsigned i = 0; i < 10; i++) {
+        struct cluster_config config = *test_net_config(net, i);
+        snprintf(config.announced.zone, sizeof(config.announced.zone), "%c", zones[i]);
+        test_net_configure(net, i, &config);
+    }
+    test_net_run(net, 3000);
+}
+
+static bool follows(unsigned i, unsigned primary)
+{
+    return strcmp(cluster_primary_id(test_net_node(net, i)),
+                  cluster_self_id(test_net_node(net, primary))) == 0;
+}
+
+static void the_only_replica_in_another_domain_stays(void **state)
+{
+    char zones[] = "abcacaaaba";
+    unsigned first = smallest(3, 6, 9);
+    zones[first] = 'b';
+    zones_set(zones);
+    orphan(5, 8);
+    test_net_run(net, 15000);
+    assert_true(follows(first, 0));
+    assert_int_equal(followers(0), 2);
+    assert_int_equal(followers(2), 1);
+}
+
+static void a_replica_outside_the_orphans_domain_is_preferred(void **state)
+{
+    char zones[] = "abccaacabc";
+    unsigned other = smallest(3, 6, 9) == 3 ? 6 : 3;
+    zones[other] = 'b';
+    zones_set(zones);
+    orphan(5, 8);
+    test_net_run(net, 15000);
+    assert_true(follows(other, 2));
+    assert_int_equal(followers(2), 1);
+}
+
+static void a_single_domain_changes_nothing(void **state)
+{
+    zones_set("aaaaaaaaaa");
+    orphan(5, 8);
+    test_net_run(net, 8000);
+    assert_true(follows(smallest(3, 6, 9), 2));
+    assert_int_equal(followers(2), 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -191,6 +242,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_orphan_for_less_than_5_s, begin, end),
         cmocka_unit_test_setup_teardown(the_chosen_one_is_dead, begin, end),
         cmocka_unit_test_setup_teardown(a_failover_comes_first, begin, end),
+        cmocka_unit_test_setup_teardown(the_only_replica_in_another_domain_stays, begin, end),
+        cmocka_unit_test_setup_teardown(a_replica_outside_the_orphans_domain_is_preferred, begin,
+                                        end),
+        cmocka_unit_test_setup_teardown(a_single_domain_changes_nothing, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
