@@ -3,12 +3,11 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
+#include "tool_check.h"
+#include "tool_create.h"
 #include "tool_migrate.h"
 #include "tool_plan.h"
 #include "tool_terminal.h"
-
-enum outcome { TOOL_DONE, TOOL_FAILED, TOOL_MISUSED, TOOL_STOPPED };
 
 struct tool {
     struct tool_options options;
@@ -16,7 +15,7 @@ struct tool {
     struct slot_plan plan;
 };
 
-static enum outcome plan_run(struct tool *t)
+static enum tool_outcome plan_run(struct tool *t)
 {
     const struct tool_options *o = &t->options;
     unsigned total = tool_plan_print(&t->survey, &t->plan);
@@ -28,21 +27,18 @@ static enum outcome plan_run(struct tool *t)
         return TOOL_FAILED;
     if (o->dry_run)
         return TOOL_DONE;
-    if (!o->yes && !isatty(STDIN_FILENO)) {
-        tool_error("Standard input is not a terminal: pass --yes to move the slots");
-        return TOOL_MISUSED;
-    }
-    if (!o->yes && !tool_confirm("Move these slots?")) {
+    enum tool_outcome consent = tool_consent(o->yes, "Move these slots?", "move the slots");
+    if (consent == TOOL_STOPPED)
         tool_print("No slot was moved.");
-        return TOOL_STOPPED;
-    }
+    if (consent != TOOL_DONE)
+        return consent;
     tool_catch_signals();
     if (tool_migrate(&t->survey, &t->plan, total))
         return TOOL_DONE;
     return tool_interrupted() ? TOOL_STOPPED : TOOL_FAILED;
 }
 
-static enum outcome tool_run(struct tool *t, int argc, char **argv)
+static enum tool_outcome tool_run(struct tool *t, int argc, char **argv)
 {
     if (!tool_options_parse(&t->options, argc, argv))
         return TOOL_MISUSED;
@@ -53,6 +49,10 @@ static enum outcome tool_run(struct tool *t, int argc, char **argv)
     t->survey.options = &t->options;
     if (t->options.tls && !(t->survey.tls = client_tls_new(&t->options)))
         return TOOL_MISUSED;
+    if (t->options.command == COMMAND_CHECK)
+        return tool_check(&t->survey);
+    if (t->options.command == COMMAND_CREATE)
+        return tool_create(&t->survey);
     if (!survey_discover(&t->survey) || !survey_measure(&t->survey))
         return TOOL_FAILED;
     return tool_plan_make(&t->survey, &t->plan) ? plan_run(t) : TOOL_MISUSED;
@@ -66,7 +66,7 @@ int cluster_tool_main(int argc, char **argv)
         return TOOL_FAILED;
     }
     signal(SIGPIPE, SIG_IGN);
-    enum outcome outcome = tool_run(t, argc, argv);
+    enum tool_outcome outcome = tool_run(t, argc, argv);
     survey_free(&t->survey);
     SSL_CTX_free(t->survey.tls);
     free(t->plan.nodes);

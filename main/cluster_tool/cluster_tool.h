@@ -1,4 +1,4 @@
-/* "slotwire cluster rebalance|reshard": a client that moves slots in a running cluster. It starts
+/* "slotwire cluster": a client that creates a cluster, checks it, and moves slots in it. It starts
  * no part of the node, and needs neither privileges nor a NIC. */
 #pragma once
 

@@ -2,16 +2,18 @@ inc_cluster_tool = include_directories('.')
 
 cluster_tool_lib = static_library('cluster_tool',
   'cluster_tool.c', 'node_list.c', 'slot_plan.c', 'tool_client.c', 'tool_migrate.c', 'tool_options.c', 'tool_plan.c',
-  'tool_survey.c', 'tool_terminal.c',
+  'tool_survey.c', 'tool_terminal.c', 'create_plan.c', 'tool_check.c', 'tool_create.c', 'tool_join.c',
   dependencies: [common_dep, ssl, crypto, dependency('hiredis', include_type: 'system')])
 
 cluster_tool_dep = declare_dependency(include_directories: inc_cluster_tool, link_with: cluster_tool_lib,
   dependencies: common_dep)
 
 if cmocka.found()
-  test('cluster_tool/slot_plan',
-    executable('slot_plan_test', 'slot_plan_test.c', dependencies: [cluster_tool_dep, cmocka]),
-    suite: 'unit', timeout: 120)
+  foreach name : ['create_plan', 'slot_plan']
+    test('cluster_tool/' + name,
+      executable(name + '_test', name + '_test.c', dependencies: [cluster_tool_dep, cmocka]),
+      suite: 'unit', timeout: 120)
+  endforeach
 endif
 
 test('cluster_tool/node_list_seeds',

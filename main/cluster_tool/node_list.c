@@ -46,7 +46,11 @@ static bool address_parse(struct listed_node *node, char *text)
     char *address = strsep(&text, ",");
     if (text)
         snprintf(node->hostname, sizeof(node->hostname), "%s", strsep(&text, ","));
-    address[strcspn(address, "@")] = '\0';
+    char *bus_port = strchr(address, '@');
+    if (bus_port) {
+        *bus_port++ = '\0';
+        (void)number_parse(bus_port, strlen(bus_port), UINT16_MAX, &node->bus_port);
+    }
     return node_address_parse(address, node->ip, &node->port);
 }
 
@@ -57,7 +61,11 @@ static void flags_parse(struct listed_node *node, char *text)
         node->myself |= strcmp(flag, "myself") == 0;
         node->primary |= strcmp(flag, "master") == 0;
         node->handshake |= strcmp(flag, "handshake") == 0;
-        node->failing |= strncmp(flag, "fail", 4) == 0 || strcmp(flag, "noaddr") == 0;
+        node->no_failover |= strcmp(flag, "nofailover") == 0;
+        node->failing |= strncmp(flag, "fail", 4) == 0;
+        /* Arbiters have this flag so that clients ignore them, but they keep their address. */
+        if (strcmp(flag, "noaddr") == 0)
+            *(node->ip[0] && node->primary ? &node->arbiter : &node->failing) = true;
     }
 }
 

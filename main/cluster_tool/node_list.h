@@ -15,9 +15,10 @@ struct listed_node {
     char primary_id[NODE_ID_SIZE]; /* of a replica */
     char ip[NODE_HOST_SIZE];       /* empty if unknown */
     char hostname[NODE_HOST_SIZE]; /* empty unless announced */
-    unsigned port;
+    unsigned port, bus_port;
     unsigned slots;
-    bool myself, primary, failing, handshake;
+    bool myself, primary, failing, handshake, no_failover;
+    bool arbiter; /* this text reveals it only for other nodes */
 };
 
 struct node_list {

@@ -253,6 +253,15 @@ void client_address_set(struct tool_client *c, const char *host, unsigned port)
     c->port = port;
 }
 
+void client_peer_ip(const struct tool_client *c, char ip[NODE_HOST_SIZE])
+{
+    struct sockaddr_storage peer;
+    socklen_t size = sizeof(peer);
+    if (!c->reader || getpeername(c->fd, (struct sockaddr *)&peer, &size) != 0 ||
+        getnameinfo((struct sockaddr *)&peer, size, ip, NODE_HOST_SIZE, NULL, 0, NI_NUMERICHOST))
+        memcpy(ip, c->host, NODE_HOST_SIZE);
+}
+
 const redisReply *client_call(struct tool_client *c, int type, const char *command)
 {
     c->refused = false;

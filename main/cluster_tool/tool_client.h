@@ -32,6 +32,8 @@ void client_address_set(struct tool_client *c, const char *host, unsigned port);
 /* Sends a command, whose words are separated by single spaces. Returns the reply, which is valid
  * until the next call, or NULL unless it has the given REDIS_REPLY_ type. */
 const redisReply *client_call(struct tool_client *c, int type, const char *command);
+/* Writes the numeric address of the connected node, or else its host. */
+void client_peer_ip(const struct tool_client *c, char ip[NODE_HOST_SIZE]);
 void client_close(struct tool_client *c);
 
 /* Look up a field in an array of names and values. They return NULL, "" or -1 if it is missing. */

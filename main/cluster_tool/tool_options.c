@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include "create_plan.h"
 #include "file_line.h"
 #include "numbers.h"
 #include "tool_terminal.h"
@@ -17,13 +18,27 @@
 const char *const tool_metric_names[TOOL_METRICS] = {"slots", "keys", "memory", "load"};
 
 const char tool_usage[] =
-    "Usage: slotwire cluster rebalance HOST[:PORT] [option ...]\n"
+    "Usage: slotwire cluster create HOST[:PORT] ... [option ...]\n"
+    "       slotwire cluster check HOST[:PORT] [option ...]\n"
+    "       slotwire cluster rebalance HOST[:PORT] [option ...]\n"
     "       slotwire cluster reshard HOST[:PORT] --to NODE [option ...]\n"
     "\n"
-    "Moves slots between the primaries of a running slotwire or Valkey 9 cluster,\n"
-    "with atomic slot migrations. HOST is any member. NODE is a node's IP:PORT, its\n"
-    "ID, or the beginning of its ID. After an interruption, run the same command\n"
-    "again.\n"
+    "create needs every node, arbiters included. Otherwise HOST is any member. NODE\n"
+    "is a node's IP:PORT, its ID, or the beginning of its ID. After an interruption,\n"
+    "run the same command again.\n"
+    "\n"
+    "create joins empty nodes, spreading shards and voters over the failure domains:\n"
+    "  --replicas COUNT      Replicas per shard (default 1).\n"
+    "  --force               Accept a cluster that the loss of one domain would stop.\n"
+    "\n"
+    "check names each failure domain whose loss would stop a shard or the quorum,\n"
+    "also in a Redis or Valkey cluster. For create and check:\n"
+    "  --zone NODE=ZONE      The node's domain (default: its availability-zone, or\n"
+    "                        else its IP address). Repeatable.\n"
+    "\n"
+    "rebalance and reshard move slots between slotwire or Valkey 9 primaries, with\n"
+    "atomic slot migrations:\n"
+    "  --batch COUNT         Slots per migration (default 512).\n"
     "\n"
     "rebalance gives each primary an equal share:\n"
     "  --by METRIC           slots (default), keys, memory (estimated) or load.\n"
@@ -41,10 +56,9 @@ const char tool_usage[] =
     "  --from NODE           Take slots only from this primary; all of them without\n"
     "                        --slots or --total. Repeatable.\n"
     "\n"
-    "Both:\n"
+    "Common options:\n"
     "  --dry-run             Print the plan and exit.\n"
     "  -y, --yes             Do not ask for confirmation.\n"
-    "  --batch COUNT         Slots per migration (default 512).\n"
     "  --timeout SECONDS     Limit for a reply, and for the nodes to agree\n"
     "                        (default 30).\n"
     "  --user NAME           The ACL user.\n"
@@ -71,8 +85,11 @@ enum option_id {
     OPT_SLOTS,
     OPT_TOTAL,
     OPT_FROM,
-    OPT_DRY_RUN, /* both */
-    OPT_BATCH,
+    OPT_BATCH,    /* those two */
+    OPT_REPLICAS, /* create only */
+    OPT_FORCE,
+    OPT_ZONE,    /* create and check */
+    OPT_DRY_RUN, /* all */
     OPT_TIMEOUT,
     OPT_USER,
     OPT_PASS_FILE,
@@ -96,6 +113,9 @@ static const struct option table[] = {
     {"slots", required_argument, NULL, OPT_SLOTS},
     {"total", required_argument, NULL, OPT_TOTAL},
     {"from", required_argument, NULL, OPT_FROM},
+    {"replicas", required_argument, NULL, OPT_REPLICAS},
+    {"force", no_argument, NULL, OPT_FORCE},
+    {"zone", required_argument, NULL, OPT_ZONE},
     {"dry-run", no_argument, NULL, OPT_DRY_RUN},
     {"batch", required_argument, NULL, OPT_BATCH},
     {"timeout", required_argument, NULL, OPT_TIMEOUT},
@@ -150,6 +170,18 @@ static bool weight_take(struct tool_options *o)
     return node_take(o, weight);
 }
 
+static bool zone_take(struct tool_options *o)
+{
+    char *equals = strchr(optarg, '=');
+    if (!equals || equals[1] == '\0')
+        return TOOL_FAIL("--zone needs NODE=ZONE, not '%s'", optarg);
+    *equals = '\0';
+    if (!node_take(o, 0))
+        return false;
+    o->nodes[o->node_count - 1].zone = equals + 1;
+    return true;
+}
+
 static bool slots_take(struct tool_options *o)
 {
     for (char *rest = optarg; rest;) {
@@ -171,6 +203,7 @@ static void plain_take(struct tool_options *o, int id)
     o->help |= id == 'h';
     o->yes |= id == 'y';
     o->dry_run |= id == OPT_DRY_RUN;
+    o->force |= id == OPT_FORCE;
     o->fill_empty |= id == OPT_FILL_EMPTY;
     o->ask_password |= id == OPT_ASKPASS;
     o->any_name |= id == OPT_ANY_NAME;
@@ -187,11 +220,31 @@ static void plain_take(struct tool_options *o, int id)
             *strings[i].value = optarg;
 }
 
+static const char *const command_names[] = {[COMMAND_REBALANCE] = "rebalance",
+                                            [COMMAND_RESHARD] = "reshard",
+                                            [COMMAND_CHECK] = "check",
+                                            [COMMAND_CREATE] = "create"};
+
+/* Returns the commands that have the option, or NULL if all do. */
+static const char *commands_of(int id)
+{
+    if (id < OPT_BY || id >= OPT_DRY_RUN)
+        return NULL;
+    if (id >= OPT_REPLICAS)
+        return id == OPT_ZONE ? "create and check" : "create";
+    return id == OPT_BATCH ? "rebalance and reshard" : id >= OPT_TO ? "reshard" : "rebalance";
+}
+
 static bool option_take(struct tool_options *o, int id, const char *name)
 {
-    if (id >= OPT_BY && id < OPT_DRY_RUN && o->reshard != (id >= OPT_TO))
-        return TOOL_FAIL("--%s is an option of %s", name, o->reshard ? "rebalance" : "reshard");
+    const char *commands = commands_of(id);
+    if (commands && !strstr(commands, command_names[o->command]))
+        return TOOL_FAIL("--%s is an option of %s", name, commands);
     switch (id) {
+    case OPT_ZONE:
+        return zone_take(o);
+    case OPT_REPLICAS:
+        return number_take(name, 0, CREATE_NODES_MAX - 1, &o->replicas);
     case OPT_BY:
         return metric_take(o);
     case OPT_DRAIN:
@@ -217,14 +270,14 @@ static bool option_take(struct tool_options *o, int id, const char *name)
     }
 }
 
-static bool host_take(struct tool_options *o, const char *text)
+bool tool_address_parse(const char *text, char host[NODE_HOST_SIZE], unsigned *port)
 {
     char with_port[NODE_HOST_SIZE + 16];
     const char *colon = strrchr(text, ':');
     /* An IPv6 address has a port only after brackets. */
     bool has_port = colon && (colon == strchr(text, ':') || colon[-1] == ']');
     snprintf(with_port, sizeof(with_port), "%s:%d", text, DEFAULT_PORT);
-    if (!node_address_parse(has_port ? text : with_port, o->host, &o->port) || !o->host[0])
+    if (!node_address_parse(has_port ? text : with_port, host, port) || !host[0])
         return TOOL_FAIL("Invalid address '%s': expected HOST, HOST:PORT or [IPV6]:PORT", text);
     return true;
 }
@@ -262,14 +315,40 @@ static bool password_get(struct tool_options *o)
 
 static bool combination_check(const struct tool_options *o)
 {
-    if (o->reshard && !o->to)
+    bool reshard = o->command == COMMAND_RESHARD;
+    if (reshard && !o->to)
         return TOOL_FAIL("reshard needs --to NODE");
-    if (o->reshard && !o->has_slots && o->total == 0 && o->node_count == 0)
+    if (reshard && !o->has_slots && o->total == 0 && o->node_count == 0)
         return TOOL_FAIL("reshard needs --slots, --total or --from");
     if (o->has_slots && o->total > 0)
         return TOOL_FAIL("Give only one of --slots and --total");
     if (o->key && !o->cert)
         return TOOL_FAIL("--key needs --cert");
+    return true;
+}
+
+static bool command_take(struct tool_options *o, const char *name)
+{
+    for (o->command = 0; o->command <= COMMAND_CREATE; o->command++)
+        if (strcmp(name, command_names[o->command]) == 0)
+            return true;
+    return TOOL_FAIL("Expected rebalance, reshard, create or check; see 'slotwire cluster --help'");
+}
+
+static bool addresses_take(struct tool_options *o, int count, char **words)
+{
+    if (o->command == COMMAND_CREATE && (count < 1 || count > CREATE_NODES_MAX))
+        return TOOL_FAIL(
+            "create needs the addresses of 1 to %d nodes; see 'slotwire cluster --help'",
+            CREATE_NODES_MAX);
+    if (o->command != COMMAND_CREATE && count != 1)
+        return TOOL_FAIL("%s needs the address of one node; see 'slotwire cluster --help'",
+                         command_names[o->command]);
+    o->addresses = words;
+    o->address_count = (unsigned)count;
+    while (count-- > 0)
+        if (!tool_address_parse(words[count], o->host, &o->port))
+            return false;
     return true;
 }
 
@@ -279,12 +358,12 @@ bool tool_options_parse(struct tool_options *o, int argc, char **argv)
     int id, index = 0;
     o->batch_slots = 512;
     o->timeout_s = 30;
+    o->replicas = 1;
     o->sample_s = 10;
     o->threshold_percent = UNSET;
     o->help = strcmp(command, "--help") == 0 || strcmp(command, "-h") == 0;
-    o->reshard = strcmp(command, "reshard") == 0;
-    if (!o->help && !o->reshard && strcmp(command, "rebalance") != 0)
-        return TOOL_FAIL("Expected rebalance or reshard; see 'slotwire cluster --help'");
+    if (!o->help && !command_take(o, command))
+        return false;
     /* getopt_long() starts its own error messages with the first word. */
     argc--;
     argv++;
@@ -294,10 +373,8 @@ bool tool_options_parse(struct tool_options *o, int argc, char **argv)
             return false;
     if (o->help)
         return true;
-    if (optind != argc - 1)
-        return TOOL_FAIL("%s needs the address of one node; see 'slotwire cluster --help'",
-                         command);
     if (o->threshold_percent == UNSET)
         o->threshold_percent = o->metric == BY_LOAD ? 10 : 2;
-    return host_take(o, argv[optind]) && combination_check(o) && password_get(o);
+    return addresses_take(o, argc - optind, argv + optind) && combination_check(o) &&
+           password_get(o);
 }

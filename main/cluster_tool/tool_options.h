@@ -2,21 +2,25 @@
 #pragma once
 #include "node_list.h"
 
-#define TOOL_NODE_OPTIONS_MAX 256
+#define TOOL_NODE_OPTIONS_MAX 1000
 #define TOOL_PASSWORD_SIZE 4096
+
+enum tool_command { COMMAND_REBALANCE, COMMAND_RESHARD, COMMAND_CHECK, COMMAND_CREATE };
 
 enum tool_metric { BY_SLOTS, BY_KEYS, BY_MEMORY, BY_LOAD, TOOL_METRICS };
 extern const char *const tool_metric_names[TOOL_METRICS];
 
-/* --weight, --drain (weight 0) or --from. */
+/* --weight, --drain (weight 0), --from or --zone. */
 struct node_option {
     const char *name;
     double weight;
+    const char *zone;
 };
 
 struct tool_options {
-    bool help, reshard;
-    char host[NODE_HOST_SIZE];
+    enum tool_command command;
+    bool help;
+    char host[NODE_HOST_SIZE]; /* the first address */
     unsigned port;
     bool dry_run, yes;
     unsigned batch_slots, timeout_s;
@@ -33,6 +37,11 @@ struct tool_options {
     unsigned total; /* 0 without --total */
     bool has_slots, slots[SLOTS];
 
+    /* create */
+    char **addresses;
+    unsigned address_count, replicas;
+    bool force;
+
     /* connections */
     const char *user, *password, *password_file;
     bool ask_password, tls, any_name;
@@ -42,5 +51,7 @@ struct tool_options {
 
 extern const char tool_usage[];
 
+/* Parses HOST, HOST:PORT or [IPV6]:PORT. Returns false after printing an error. */
+bool tool_address_parse(const char *text, char host[NODE_HOST_SIZE], unsigned *port);
 /* argv[0] is "cluster". Also reads the password. Returns false after printing an error. */
 bool tool_options_parse(struct tool_options *o, int argc, char **argv);

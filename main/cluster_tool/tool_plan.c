@@ -27,6 +27,10 @@ static unsigned node_resolve(struct survey *s, const char *name, bool receives, 
     if (index == NODE_NONE || s->members[index].usable)
         return index;
     const struct listed_node *node = &s->list.nodes[index];
+    if (node->arbiter) {
+        tool_error("%s is an arbiter and cannot have slots", name_of(s, index));
+        return NODE_NONE;
+    }
     const char *what = node->failing ? "flagged as failing" : "a replica";
     unsigned primary = survey_shard_primary(s, index);
     char hint[CLIENT_NAME_SIZE + 64] = ". If a replica has replaced it, name that node instead";
@@ -118,7 +122,7 @@ static unsigned witnesses_count(const struct survey *s, const uint16_t *owners)
 static bool witnesses_check(const struct survey *s, const struct slot_plan *plan)
 {
     unsigned left = witnesses_count(s, plan->owners);
-    if (left >= WITNESSES_MIN || left >= witnesses_count(s, s->list.owners))
+    if (s->explicit_voters || left >= WITNESSES_MIN || left >= witnesses_count(s, s->list.owners))
         return true;
     for (unsigned i = 0; i < s->list.count; i++)
         if (s->members[i].synchronous)
@@ -151,7 +155,8 @@ bool tool_plan_make(struct survey *s, struct slot_plan *plan)
     if (is_unused)
         tool_print("Warning: %s, so the plan balances the number of slots instead.",
                    s->options->metric == BY_LOAD ? "no load was measured" : "there are no keys");
-    bool planned = s->options->reshard ? reshard_plan(s, plan) : rebalance_plan(s, plan);
+    bool planned =
+        s->options->command == COMMAND_RESHARD ? reshard_plan(s, plan) : rebalance_plan(s, plan);
     return planned && witnesses_check(s, plan);
 }
 

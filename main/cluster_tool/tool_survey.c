@@ -38,11 +38,25 @@ void survey_free(struct survey *s)
 
 /* ---- discovery ---- */
 
+/* Returns false with the client's error set. */
+static bool seed_read(struct survey *s, struct tool_client *seed)
+{
+    if (!survey_view(seed, &s->list))
+        return false;
+    const redisReply *info = client_call(seed, REDIS_REPLY_STRING, "CLUSTER INFO");
+    if (!info)
+        return false;
+    s->list.nodes[s->list.myself].arbiter = strstr(info->str, "cluster_my_arbiter:1") != NULL;
+    s->explicit_voters = strstr(info->str, "cluster_voters_state:") &&
+                         !strstr(info->str, "cluster_voters_state:implicit");
+    return true;
+}
+
 static enum health members_list(struct survey *s, char *reason)
 {
     struct tool_client seed = {.options = s->options, .tls = s->tls};
     client_address_set(&seed, s->options->host, s->options->port);
-    bool listed = survey_view(&seed, &s->list);
+    bool listed = seed_read(s, &seed);
     client_close(&seed);
     if (!listed)
         return VERDICT(BROKEN, reason, "%s", seed.error);
@@ -56,12 +70,18 @@ static enum health members_list(struct survey *s, char *reason)
             client_address_set(&m->client, node->ip, node->port);
             memcpy(m->client.certificate_name, node->hostname, NODE_HOST_SIZE);
         }
-        m->usable = node->primary && !node->failing && !node->handshake;
+        m->usable = node->primary && !node->failing && !node->handshake && !node->arbiter;
         unsigned primary = node_list_find(&s->list, node->primary_id);
         if (primary != NODE_NONE && !node->failing)
             s->members[primary].replicas++;
     }
     return HEALTHY;
+}
+
+bool survey_list(struct survey *s)
+{
+    char reason[REASON_SIZE];
+    return members_list(s, reason) == HEALTHY || TOOL_FAIL("%s", reason);
 }
 
 static enum health list_check(const struct survey *s, char *reason)

@@ -3,13 +3,16 @@
 #pragma once
 #include "tool_client.h"
 
+#define ZONE_SIZE 256
+
 struct member {
     struct tool_client client;
-    bool usable;      /* a primary that is not failing */
+    bool usable;      /* a primary that is neither failing nor an arbiter */
     bool migrates;    /* it has CLUSTER MIGRATESLOTS */
     bool can_witness; /* it supports synchronous replication */
     bool synchronous; /* its shard has that mode on */
     unsigned replicas;
+    char zone[ZONE_SIZE];            /* for check and create; empty if unknown */
     uint64_t used_memory, maxmemory; /* the use that counts against the limit; 0 if unknown */
 };
 
@@ -18,12 +21,15 @@ struct survey {
     SSL_CTX *tls;
     struct node_list list;  /* as the node on the command line sees it */
     struct member *members; /* same indexes as the list */
-    bool has_keys;          /* keys and bytes are known for all slots */
+    bool explicit_voters;
+    bool has_keys; /* keys and bytes are known for all slots */
     uint64_t keys[SLOTS];
     uint64_t bytes[SLOTS];  /* estimated from the average size of the owner's keys */
     uint64_t cpu_us[SLOTS]; /* during the sample, with --by load */
 };
 
+/* Only lists the members, in whatever state they are. */
+bool survey_list(struct survey *s);
 /* Succeeds if every slot has a reachable owner, no slot is open, and the primaries agree. It waits
  * for running migrations without a limit, and for other transient states up to the timeout. */
 bool survey_discover(struct survey *s);

@@ -78,13 +78,23 @@ void tool_progress(unsigned done, unsigned total, const char *detail, bool miles
     bar_is_shown = true;
 }
 
-bool tool_confirm(const char *question)
+static bool confirm(const char *question)
 {
     char answer[16];
     fprintf(stderr, "%s [y/N] ", question);
     if (!fgets(answer, sizeof(answer), stdin))
         return false;
     return strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0;
+}
+
+enum tool_outcome tool_consent(bool yes, const char *question, const char *action)
+{
+    if (yes)
+        return TOOL_DONE;
+    if (isatty(STDIN_FILENO))
+        return confirm(question) ? TOOL_DONE : TOOL_STOPPED;
+    tool_error("Standard input is not a terminal: pass --yes to %s", action);
+    return TOOL_MISUSED;
 }
 
 static void on_signal(int number)

@@ -4,6 +4,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* The exit status. */
+enum tool_outcome { TOOL_DONE, TOOL_FAILED, TOOL_MISUSED, TOOL_STOPPED, TOOL_AT_RISK };
+
 /* Prints a line to standard output, in place of the progress bar. */
 void tool_print(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Prints a line to standard error. */
@@ -14,8 +17,9 @@ void tool_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Redraws the bar on a terminal. Otherwise it prints a line, if milestone is set or after ten
  * seconds without one. */
 void tool_progress(unsigned done, unsigned total, const char *detail, bool milestone);
-/* Asks on the terminal. Returns true if the answer is yes. */
-bool tool_confirm(const char *question);
+/* Asks on the terminal, unless yes is set. Returns TOOL_DONE for a yes, TOOL_STOPPED for another
+ * answer, and TOOL_MISUSED, after printing an error that names the action, without a terminal. */
+enum tool_outcome tool_consent(bool yes, const char *question, const char *action);
 
 /* From now on the first SIGINT, SIGTERM or SIGHUP only sets tool_interrupted(). */
 void tool_catch_signals(void);

@@ -1,0 +1,294 @@
+/* Reads the nodes, makes the plan, and checks that the nodes can follow it. */
+#include "tool_create.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include "tool_check.h"
+
+#define SYNC_VOTERS_LEAST 3
+
+static const char *name_of(const struct creation *c, uint32_t index)
+{
+    return c->survey->members[index].client.name;
+}
+
+/* ---- reading the nodes ---- */
+
+/* Returns a directive's value until the next call, or "" if the node does not reveal one. */
+static const char *directive_get(struct tool_client *client, const char *name)
+{
+    char command[64];
+    snprintf(command, sizeof(command), "CONFIG GET %s", name);
+    return reply_text(client_call(client, REDIS_REPLY_ARRAY, command), name);
+}
+
+static bool directives_read(struct creation *c, uint32_t index)
+{
+    struct tool_client *client = &c->survey->members[index].client;
+    struct domain_node *n = &c->map.nodes[index];
+    n->synchronous = strcmp(directive_get(client, "sync-replication"), "yes") == 0;
+    n->min_replicas = (uint32_t)strtoul(directive_get(client, "min-sync-replicas"), NULL, 10);
+    if (c->survey->options->replicas > 0 && directive_get(client, "requirepass")[0] &&
+        !directive_get(client, "masterauth")[0])
+        return TOOL_FAIL("%s has requirepass but no masterauth, so it could not replicate",
+                         client->name);
+    return true;
+}
+
+static bool abilities_read(struct creation *c, uint32_t index)
+{
+    struct member *m = &c->survey->members[index];
+    struct tool_client *client = &m->client;
+    const redisReply *reply = client_call(client, REDIS_REPLY_STRING, "INFO");
+    if (!reply)
+        return TOOL_FAIL("%s", client->error);
+    zone_from_info(m, reply->str);
+    c->has_keys[index] = strstr(reply->str, ":keys=") != NULL;
+    if (!(reply = client_call(client, REDIS_REPLY_STRING, "CLUSTER INFO")))
+        return TOOL_FAIL("%s", client->error);
+    c->arbiters[index] = strstr(reply->str, "cluster_my_arbiter:1") != NULL;
+    c->data_nodes += !c->arbiters[index];
+    if (client_call(client, REDIS_REPLY_ARRAY, "CLUSTER VOTERS"))
+        return true;
+    c->old_node = client->name;
+    return (client->refused && strcasestr(client->error, "unknown subcommand")) ||
+           TOOL_FAIL("%s", client->error);
+}
+
+static bool node_read(struct creation *c, uint32_t index)
+{
+    struct survey *s = c->survey;
+    struct tool_client *client = &s->members[index].client;
+    struct listed_node *node = &s->list.nodes[index];
+    struct node_list view;
+    char host[NODE_HOST_SIZE];
+    unsigned port;
+    *client = (struct tool_client){.options = s->options, .tls = s->tls};
+    if (!tool_address_parse(s->options->addresses[index], host, &port))
+        return false;
+    client_address_set(client, host, port);
+    if (!survey_view(client, &view))
+        return TOOL_FAIL("%s", client->error);
+    *node = view.nodes[view.myself];
+    node_list_free(&view);
+    if (!node->ip[0])
+        client_peer_ip(client, node->ip);
+    unsigned first = node_list_find(&s->list, node->id);
+    if (first != index)
+        return TOOL_FAIL("%s and %s are the same node, or have copies of one nodes.conf",
+                         name_of(c, first), client->name);
+    c->map.nodes[index] =
+        (struct domain_node){.works = true, .electable = !node->no_failover, .in_sync = true};
+    return abilities_read(c, index) && (c->arbiters[index] || directives_read(c, index));
+}
+
+static bool nodes_read(struct creation *c)
+{
+    struct survey *s = c->survey;
+    unsigned count = s->options->address_count;
+    s->list.nodes = calloc(count, sizeof(*s->list.nodes));
+    s->members = calloc(count, sizeof(*s->members));
+    if (!s->list.nodes || !s->members || !domain_map_init(&c->map, count))
+        return TOOL_FAIL("Out of memory");
+    s->list.count = count;
+    for (uint32_t i = 0; i < count; i++)
+        if (!node_read(c, i))
+            return false;
+    return true;
+}
+
+/* ---- planning ---- */
+
+static bool quorum_is_safe(const struct domain_map *map)
+{
+    for (uint32_t domain = 0; domain < map->domain_count; domain++)
+        if (!domain_quorum_survives(map, domain))
+            return false;
+    return true;
+}
+
+/* Returns false, after printing an error, unless all data nodes agree. */
+static bool mode_get(const struct creation *c, bool *synchronous)
+{
+    uint32_t with = DOMAIN_NONE, without = DOMAIN_NONE;
+    for (uint32_t i = 0; i < c->map.count; i++)
+        if (!c->arbiters[i])
+            *(c->map.nodes[i].synchronous ? &with : &without) = i;
+    *synchronous = with != DOMAIN_NONE;
+    return with == DOMAIN_NONE || without == DOMAIN_NONE ||
+           TOOL_FAIL("%s has sync-replication yes, but %s does not. Set it on all data nodes or on "
+                     "none",
+                     name_of(c, with), name_of(c, without));
+}
+
+/* The primaries remain the voters where that is enough, because an explicit set keeps Redis and
+ * Valkey nodes from joining. */
+static bool voters_plan(struct creation *c, uint32_t shards)
+{
+    bool synchronous, has_arbiter = c->data_nodes < c->map.count;
+    if (!mode_get(c, &synchronous))
+        return false;
+    bool needed = has_arbiter || (synchronous && shards < SYNC_VOTERS_LEAST);
+    if (needed && c->old_node)
+        return TOOL_FAIL("%s does not support CLUSTER VOTERS, which %s needs", c->old_node,
+                         has_arbiter ? "an arbiter" : "sync-replication with under three shards");
+    if (c->old_node || (!needed && quorum_is_safe(&c->map)))
+        return true;
+    c->explicit_voters = create_plan_voters(&c->map, c->arbiters);
+    if (c->explicit_voters || !needed)
+        return true;
+    /* No choice is safe. For --force, the arbiters must still be among the voters. */
+    for (uint32_t i = 0, voters = 0; i < c->map.count; i++) {
+        bool votes = c->arbiters[i] || voters++ + has_arbiter < SYNC_VOTERS_LEAST;
+        c->map.nodes[i].voter = votes ? DOMAIN_VOTER : 0;
+    }
+    c->explicit_voters = true;
+    return true;
+}
+
+static bool plan_make(struct creation *c)
+{
+    const struct survey *s = c->survey;
+    uint32_t shards = c->data_nodes / (s->options->replicas + 1), shard = 0;
+    if (shards == 0)
+        return TOOL_FAIL(
+            "A shard with --replicas %u needs %u data node(s), but the command lists %u",
+            s->options->replicas, s->options->replicas + 1, c->data_nodes);
+    for (uint32_t i = 0; i < c->map.count; i++)
+        c->map.nodes[i].domain_name = domain_name_of(s->members[i].zone, s->list.nodes[i].ip);
+    create_plan_shards(&c->map, c->arbiters, shards);
+    for (uint32_t i = 0; i < c->map.count; i++) {
+        if (!c->map.nodes[i].has_slots)
+            continue;
+        c->first_slots[i] = SLOTS * shard++ / shards;
+        c->last_slots[i] = SLOTS * shard / shards - 1;
+    }
+    return voters_plan(c, shards);
+}
+
+/* ---- the nodes' present state ---- */
+
+/* Returns what conflicts with the plan in a node's CLUSTER NODES, or NULL. */
+static const char *conflict_find(const struct creation *c, uint32_t index,
+                                 const struct node_list *view)
+{
+    const struct node_list *all = &c->survey->list;
+    const struct listed_node *self = &view->nodes[view->myself];
+    const struct domain_node *planned = &c->map.nodes[index];
+    for (unsigned i = 0; i < view->count; i++)
+        if (!view->nodes[i].handshake && node_list_find(all, view->nodes[i].id) == NODE_NONE)
+            return "knows a node that the command does not list";
+    if (!self->primary)
+        return node_list_find(all, self->primary_id) == planned->primary
+                   ? NULL
+                   : "is a replica, but not of its planned primary";
+    if (self->slots == 0)
+        return c->has_keys[index] ? "has keys" : NULL;
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if ((view->owners[slot] == view->myself) !=
+            (planned->has_slots && slot >= c->first_slots[index] && slot <= c->last_slots[index]))
+            return "has other slots than the plan gives it";
+    return NULL;
+}
+
+static bool nodes_fit(struct creation *c)
+{
+    for (uint32_t i = 0; i < c->map.count; i++) {
+        struct tool_client *client = &c->survey->members[i].client;
+        struct node_list view;
+        if (!survey_view(client, &view))
+            return TOOL_FAIL("%s", client->error);
+        const char *conflict = conflict_find(c, i, &view);
+        node_list_free(&view);
+        if (conflict)
+            return TOOL_FAIL("%s %s. create needs empty nodes, and does not change an existing "
+                             "cluster",
+                             client->name, conflict);
+    }
+    return true;
+}
+
+/* ---- presentation ---- */
+
+static void plan_print(const struct creation *c)
+{
+    int width = (int)strlen("Node"), domain_width = (int)strlen("Domain");
+    for (uint32_t i = 0; i < c->map.count; i++) {
+        if ((int)strlen(name_of(c, i)) > width)
+            width = (int)strlen(name_of(c, i));
+        if ((int)strlen(c->map.nodes[i].domain_name) > domain_width)
+            domain_width = (int)strlen(c->map.nodes[i].domain_name);
+    }
+    tool_print("%-*s  %-*s  Voter  Role", width, "Node", domain_width, "Domain");
+    for (uint32_t i = 0; i < c->map.count; i++) {
+        const struct domain_node *n = &c->map.nodes[i];
+        char role[CLIENT_NAME_SIZE + 32] = "arbiter";
+        if (n->has_slots)
+            snprintf(role, sizeof(role), "primary of slots %u-%u", c->first_slots[i],
+                     c->last_slots[i]);
+        else if (n->primary != DOMAIN_NONE)
+            snprintf(role, sizeof(role), "replica of %s", name_of(c, n->primary));
+        tool_print("%-*s  %-*s  %-5s  %s", width, name_of(c, i), domain_width, n->domain_name,
+                   n->voter ? "yes" : "no", role);
+    }
+    if (c->explicit_voters)
+        tool_print("The voters are an explicit set, so Redis and Valkey nodes cannot join later.");
+    tool_print("%s", "");
+}
+
+static void remedies_print(const struct creation *c)
+{
+    enum shard_fate worst = SHARD_SERVES;
+    bool few_replicas = false;
+    for (uint32_t i = 0; i < c->map.count; i++) {
+        enum shard_fate fate = domain_shard_fate(&c->map, i, c->map.nodes[i].domain);
+        worst = fate > worst ? fate : worst;
+        few_replicas |= fate == SHARD_FEW_REPLICAS;
+    }
+    tool_error("This cluster would not survive the loss of a failure domain. Nothing was changed");
+    if (!quorum_is_safe(&c->map))
+        tool_error(c->map.domain_count < 3
+                       ? "The quorum needs nodes in three domains. One may have only an arbiter"
+                       : "The quorum needs more shards, so that no domain has half the primaries");
+    if (worst == SHARD_NO_PRIMARY)
+        tool_error("Each shard needs data nodes in two domains, without "
+                   "cluster-replica-no-failover. Add nodes, or raise --replicas");
+    if (few_replicas)
+        tool_error("Lower min-sync-replicas on the data nodes, or add replicas in another domain");
+    tool_error("To create it anyway, pass --force");
+}
+
+static enum tool_outcome creation_run(struct creation *c)
+{
+    const struct tool_options *o = c->survey->options;
+    if (!nodes_read(c))
+        return TOOL_FAILED;
+    if (!zones_from_options(c->survey) || !plan_make(c))
+        return TOOL_MISUSED;
+    plan_print(c);
+    if (!nodes_fit(c))
+        return TOOL_FAILED;
+    if (!domains_print(c->survey, &c->map) && !o->force) {
+        remedies_print(c);
+        return TOOL_AT_RISK;
+    }
+    if (o->dry_run)
+        return TOOL_DONE;
+    enum tool_outcome consent = tool_consent(o->yes, "Create this cluster?", "create the cluster");
+    if (consent == TOOL_STOPPED)
+        tool_print("Nothing was changed.");
+    if (consent != TOOL_DONE)
+        return consent;
+    /* A node with the directive timeout may have closed an idle connection. */
+    for (uint32_t i = 0; i < c->map.count; i++)
+        client_close(&c->survey->members[i].client);
+    return tool_join(c) ? TOOL_DONE : TOOL_FAILED;
+}
+
+enum tool_outcome tool_create(struct survey *s)
+{
+    struct creation c = {.survey = s};
+    enum tool_outcome outcome = creation_run(&c);
+    domain_map_free(&c.map);
+    return outcome;
+}
