@@ -1,6 +1,7 @@
 #include "site_status.h"
 #include <inttypes.h>
 #include <stdlib.h>
+#include "cluster_domains.h"
 #include "cluster_print.h"
 #include "control.h"
 #include "site.h"
@@ -10,6 +11,29 @@ enum http_status site_serve_status(void *site, const struct http_request *reques
 {
     text_append(body, (const char *)status_page, status_page_len);
     return HTTP_OK;
+}
+
+/* Writes "domain ID NAME" for each node, and "risk NAME quorum" or "risk NAME ID CAUSE" for what
+ * the loss of a domain would stop. */
+static void domains_print(const struct cluster *cluster, struct text *text)
+{
+    struct domain_map map;
+    if (!cluster_domains_map(cluster, &map))
+        return;
+    for (uint32_t i = 0; i < map.count; i++)
+        text_try_printf(text, "domain %s %s\n", cluster->nodes[i]->id, map.nodes[i].domain_name);
+    for (uint32_t domain = 0; domain < map.domain_count; domain++) {
+        struct domain_risk risk = domain_risk(&map, domain);
+        if (risk.stops_quorum)
+            text_try_printf(text, "risk %s quorum\n", map.names[domain]);
+        for (uint32_t i = 0; risk.stops_shards > 0 && i < map.count; i++) {
+            enum shard_fate fate = domain_shard_risk(&map, i, domain);
+            if (fate != SHARD_SERVES)
+                text_try_printf(text, "risk %s %s %s\n", map.names[domain], cluster->nodes[i]->id,
+                                shard_fate_text(fate));
+        }
+    }
+    domain_map_free(&map);
 }
 
 enum http_status site_serve_nodes(void *arg, const struct http_request *request, struct text *body)
@@ -24,6 +48,7 @@ enum http_status site_serve_nodes(void *arg, const struct http_request *request,
         const struct cluster_node *node = cluster->nodes[i];
         text_try_printf(&text, "offset %s %" PRIu64 "\n", node->id, node->offset);
     }
+    domains_print(cluster, &text);
     if (!text.failed)
         text_append(body, text.data, text.len);
     free(text.data);

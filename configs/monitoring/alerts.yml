@@ -125,6 +125,14 @@ groups:
           summary: "{{ $labels.instance }} has logged a cluster alarm."
           runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireclusteralarm
 
+      - alert: SlotwireFailureDomainCritical
+        expr: slotwire_cluster_domain_stops_quorum + slotwire_cluster_domain_stops_shards > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports that the loss of {{ $labels.domain }} would stop a shard or the quorum."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirefailuredomaincritical
+
       - alert: SlotwireRestarted
         expr: resets(slotwire_uptime_seconds[10m]) > 0
         labels: {severity: warning}

@@ -73,12 +73,19 @@ class Metrics {
   text(name) { return this.all(name + "_info")[0]?.[name] ?? ""; }
 }
 
-// Parses the lines of CLUSTER NODES, and the "offset ID BYTES" lines after them.
+// Parses the lines of CLUSTER NODES, and the lines after them that main/site_status.c adds.
 function parseNodes(text) {
-  const nodes = new Map();
+  const nodes = new Map(), risks = [];
+  const additions = {
+    offset: (id, offset) => nodes.get(id).offset = Number(offset),
+    domain: (id, name) => nodes.get(id).domain = name,
+    voter: id => nodes.get(id).voter = true,
+    arbiter: id => nodes.get(id).arbiter = true,
+    risk: (domain, id, ...cause) => risks.push({domain, shard: nodes.get(id), cause: cause.join(" ")}),
+  };
   for (const words of text.split("\n").filter(Boolean).map(line => line.split(" "))) {
-    if (words[0] === "offset") {
-      nodes.get(words[1]).offset = Number(words[2]);
+    if (words[0] in additions) {
+      additions[words[0]](...words.slice(1));
       continue;
     }
     const [id, address, flags, primary, , , , link, ...slots] = words;
@@ -90,7 +97,7 @@ function parseNodes(text) {
         .map(([first, last = first]) => [first, last]),
     });
   }
-  return [...nodes.values()];
+  return {nodes: [...nodes.values()], risks};
 }
 
 // ---- plots ----
@@ -192,7 +199,8 @@ function memberRow(m, node, primary) {
   const page = `http://${hostPort(node.ip, location.port)}/`;
   return nodeRow({
     name: hasPage ? element("a", {href: page, title: node.id}, address) : address,
-    note: node.hostname, role: isReplica ? "replica" : "primary", state, myself,
+    note: [node.hostname, node.domain, node.voter && "voter"].filter(Boolean).join(" · "),
+    role: node.arbiter ? "arbiter" : isReplica ? "replica" : "primary", state, myself,
     lag: !hasLag ? "" : myself ? ownLag(m) : peerLag(m, node, primary),
   });
 }
@@ -213,12 +221,30 @@ function drawCluster(m, nodes) {
   }))));
   fill("shards", heads.map((head, i) => {
     const title = head.ranges.length > 2 ? head.ranges.length + " ranges"
-      : head.ranges.map(range => range.join("–")).join(", ") || "No slots";
+      : head.ranges.map(range => range.join("–")).join(", ") || (head.arbiter ? "No data" : "No slots");
     const notes = [head.ranges.length && slotCount(head) + " slots", head.moving && head.moving + " migrating"];
     const members = [head, ...nodes.filter(node => node.primary === head.id && primaries.has(head.id))];
     return element("div", {class: "card shard", style: head.ranges.length ? colour(i) : "--shard:var(--line)"},
       element("h3", {}, title, element("small", {}, notes.filter(Boolean).join(", "))),
       element("table", {}, ...members.map(node => memberRow(m, node, head))));
+  }));
+}
+
+const plural = (number, noun) => `${number} ${noun}${number === 1 ? "" : "s"}`;
+
+function drawDomains(nodes, risks) {
+  const names = [...new Set(nodes.map(node => node.domain).filter(Boolean))].sort();
+  const riskText = ({shard, cause}) => "Its loss would stop " +
+    (shard ? `the shard of ${hostPort(shard.ip, shard.port)}: ${cause}.` : "the quorum.");
+  byId("failure-domains").hidden = !names.length;
+  fill("domains", names.map(name => {
+    const members = nodes.filter(node => node.domain === name);
+    const lines = risks.filter(risk => risk.domain === name).map(risk => ["warn", riskText(risk)]);
+    const otherwise = members.every(node => node.flags.has("fail") || node.flags.has("fail?"))
+      ? ["bad", "It is down."] : ["good", "Its loss would stop nothing."];
+    return element("div", {class: "card domain"},
+      element("h3", {}, name, element("small", {}, plural(members.length, "node"))),
+      ...(lines.length ? lines : [otherwise]).map(([style, text]) => element("p", {class: style}, text)));
   }));
 }
 
@@ -264,10 +290,13 @@ function alarms(m, nodes) {
     ...m.all("check_ok").filter(check => !check.value)
       .map(({check}) => ["bad", FAILED_CHECKS[check] ?? `The check ${check} fails.`]),
     ...Object.entries(FAILED_FLAGS).filter(([name]) => m.value(name) === 0).map(([, text]) => ["bad", text]),
+    ...(m.value("cluster_voters_quorum") === 0 ? [["bad", "A majority of the voters is unreachable."]] : []),
     ...(m.value("bond_degraded") ? [["warn", "The bond has lost a member."]] : []),
     ...(m.value("duplicate_addresses") ? [["bad", "Another host uses an IP address of this node; see the log."]] : []),
     ...nodes.filter(node => node.flags.has("fail"))
       .map(node => ["warn", `Node ${hostPort(node.ip, node.port)} has failed.`]),
+    ...m.all("cluster_domain_stops_quorum").map(({domain, value}) =>
+      ["warn", `The loss of ${domain} would stop ${value ? "the cluster" : "a shard"}.`]),
     ...["cluster", "replication"].map(kind => [kind, m.value(kind + "_alarms_total")]).filter(([, total]) => total)
       .map(([kind, total]) => ["warn", `${total} ${kind} alarm(s) since startup or CONFIG RESETSTAT; see the log.`]),
     ...m.all("tls_certificate_expiry_timestamp_seconds").filter(sample => daysLeft(sample) < 14)
@@ -284,9 +313,11 @@ function drawState(state, list) {
 
 function drawFacts(m) {
   fill("facts", [
-    ["Role", m.text("role") === "slave" ? "replica" : "primary"],
+    ["Role", m.value("cluster_my_arbiter") ? "arbiter" : m.text("role") === "slave" ? "replica" : "primary"],
     ["Mode", m.text("redis_mode")],
     ["Zone", m.text("availability_zone")],
+    ["Voters", m.value("cluster_voters") && `${m.value("cluster_voters_reachable")} of ${m.value("cluster_voters")}`],
+    ["Floating IP", m.text("floating_ip")],
     ["Keys", count(m.sum("db_keys"))],
     ["Clients", count(m.sum("connected_clients"))],
     ["Lcores", count(m.sum("lcores"))],
@@ -311,7 +342,7 @@ async function poll(before) {
   let m;
   try {
     m = new Metrics(await get("metrics"));
-    const nodes = m.value("cluster_enabled") ? parseNodes(await get("nodes")) : [];
+    const {nodes, risks} = parseNodes(m.value("cluster_enabled") ? await get("nodes") : "");
     const list = alarms(m, nodes);
     drawState(!list.length ? "healthy" : list[0][0] === "bad" ? "failing" : "warning", list);
     drawFacts(m);
@@ -319,6 +350,7 @@ async function poll(before) {
     byId("cluster").hidden = !nodes.length;
     if (nodes.length) drawCluster(m, nodes);
     else drawReplication(m);
+    drawDomains(nodes, risks);
   } catch (error) {
     m = undefined;
     drawState("unreachable", [["bad", `Cannot read the node's state: ${error.message}. The values below are stale.`]]);

@@ -407,6 +407,8 @@ def cluster_faults(alerts):
     OTHER_OWNER.resume()
     BUSY.start()
     alerts.await_quiet(*CLUSTER)
+    alerts.cause(OWNER, "FailureDomainCritical", lambda: ok(OTHER_OWNER, "CONFIG", "SET", "availability-zone", "rack-1"))
+    ok(OTHER_OWNER, "CONFIG", "SET", "availability-zone", "")
     stopped_shard(alerts)
 
 

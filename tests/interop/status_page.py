@@ -107,6 +107,15 @@ def failover(browser):
     shows(browser, "#state", "healthy")
     picture(browser, "cluster")
 
+    for node, zone in zip(NODES, "abcabb"):
+        ok(node, "CONFIG", "SET", "availability-zone", "rack-" + zone, "cluster-replica-no-failover", "no")
+    stops = "rack-%s ?%d nodes Its loss would stop the shard of %r: no replica that can be elected."
+    shows(browser, ".domain", stops % ("a", 2, NODES[0]), stops % ("b", 3, new), "rack-c ?1 node Its loss would stop nothing.")
+    shows(browser, "#alarms li", *["The loss of rack-%s would stop a shard." % zone for zone in "ab"])
+    picture(browser, "domains")
+    for node in NODES:
+        ok(node, "CONFIG", "SET", "availability-zone", "", "cluster-replica-no-failover", "yes")
+
     browser.open(browser.evaluate("document.querySelector('.shard a').href"))
     shows(browser, ".myself", r"%r replica online lag ≤ [\d.]+ [µm]?s" % REPLICAS[0])
 
