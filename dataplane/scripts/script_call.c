@@ -8,6 +8,7 @@
 #include "admit.h"
 #include "claim.h"
 #include "clock.h"
+#include "cluster_view.h"
 #include "compat.h"
 #include "cut.h"
 #include "dispatch.h"
@@ -159,7 +160,8 @@ static const char *refusal(const struct script_run *run, const struct command *c
  * a function, needs allow-cross-slot-keys; other scripts may cross slots, as before Redis 7.0. */
 static bool crosses_slots(struct script_run *run, const struct call *call)
 {
-    if (run->script->flags & (SCRIPT_PLAIN | SCRIPT_CROSS_SLOT) || call->key_count == 0)
+    if (run->script->flags & (SCRIPT_PLAIN | SCRIPT_CROSS_SLOT) || call->key_count == 0 ||
+        call->worker->config->cluster_allow_cross_slot)
         return false;
     uint16_t slot = key_hash_slot(call->keys);
     if (!run->has_slot)
@@ -179,6 +181,15 @@ static void restart_with_whole_keyspace(struct script_run *run, lua_State *L)
     script_run_check(run, L);
 }
 
+/* With cluster-allow-cross-slot, every stable slot of this node counts as the declared one. */
+static bool is_joined(const struct call *call, const struct key *key)
+{
+    const struct worker *w = call->worker;
+    return w->config->cluster_allow_cross_slot &&
+           cluster_view_entry(cluster_view_get(w->node->cluster), key_hash_slot(key)) ==
+               CLUSTER_VIEW_SELF;
+}
+
 /* Returns true if all keys of the call are in the script's declared slot, and that slot was stable
  * when the script started. Such a call proceeds even if a migration has started or the cluster has
  * gone down since: the script's keys cannot move before it ends, and it must stay atomic. */
@@ -188,7 +199,7 @@ static bool is_settled(const struct script_run *run, const struct call *call)
         return false;
     uint16_t slot = key_hash_slot(run->call->keys);
     for (uint32_t i = 0; i < call->key_count; i++)
-        if (key_hash_slot(&call->keys[i]) != slot)
+        if (key_hash_slot(&call->keys[i]) != slot && !is_joined(call, &call->keys[i]))
             return false;
     return true;
 }

@@ -129,6 +129,19 @@ static void route_each(struct route *r, route_key_fn look)
 
 /* ---- what is looked at ---- */
 
+/* With cluster-allow-cross-slot, slots count as one if they have the same owner and do not move.
+ * MIGRATE and sharded channels depend on having a single slot. */
+static bool slots_are_joined(const struct route *r, uint16_t slot)
+{
+    const struct worker *w = r->call->worker;
+    if (likely_true(!w->config->cluster_allow_cross_slot) || !w->node->cluster || r->sharded ||
+        strcmp(r->call->command->name, "migrate") == 0)
+        return false;
+    const struct cluster_view *view = cluster_view_get(w->node->cluster);
+    unsigned entry = view ? cluster_view_entry(view, slot) : CLUSTER_VIEW_NONE;
+    return view && entry == cluster_view_entry(view, r->slot) && !(entry & ~CLUSTER_VIEW_OWNER);
+}
+
 static void look_slot(struct route *r, struct slice name, const struct key *known)
 {
     uint16_t slot = known != NULL ? key_hash_slot(known) : key_slot(name);
@@ -136,7 +149,8 @@ static void look_slot(struct route *r, struct slice name, const struct key *know
         r->first_key = name;
         r->slot = slot;
     } else if (slot != r->slot) {
-        r->crossing = true;
+        r->crossing |= !slots_are_joined(r, slot);
+        r->several = true;
     } else if (!r->several) {
         r->several = !slice_equal(r->first_key, name);
     }
@@ -332,15 +346,11 @@ bool redirect_check(struct call *c, char text[REDIRECT_TEXT_SIZE])
     return redirect_admit(c, text, NULL);
 }
 
-/* The keys of one command are all in one slot. */
-bool redirect_check_waiting(struct call *c, char text[REDIRECT_TEXT_SIZE])
+static bool waiting_key_stays(struct call *c, const struct cluster_view *view,
+                              const struct key *key, char text[REDIRECT_TEXT_SIZE])
 {
     struct cluster_shared *shared = c->worker->node->cluster;
-    const struct cluster_view *view = shared ? cluster_view_get(shared) : NULL;
-    if (view == NULL || c->key_count == 0)
-        return true;
-    struct route r = {
-        .call = c, .view = view, .first_key = c->keys[0].name, .slot = key_hash_slot(c->keys)};
+    struct route r = {.call = c, .view = view, .first_key = key->name, .slot = key_hash_slot(key)};
     r.entry = cluster_view_entry(view, r.slot);
     const char *refused =
         route_refused(&r, !view->ok || !cluster_lease_holds(shared, c->worker->now_us));
@@ -352,6 +362,19 @@ bool redirect_check_waiting(struct call *c, char text[REDIRECT_TEXT_SIZE])
     bool may_read = c->session->flags & SESSION_READONLY && !is_write(c) && !view->primary &&
                     view->self_primary == (r.entry & CLUSTER_VIEW_OWNER);
     return stays || may_read || point_to(&r, "MOVED", cluster_view_owner(view, r.entry), text);
+}
+
+bool redirect_check_waiting(struct call *c, char text[REDIRECT_TEXT_SIZE])
+{
+    struct cluster_shared *shared = c->worker->node->cluster;
+    const struct cluster_view *view = shared ? cluster_view_get(shared) : NULL;
+    for (uint32_t i = 0; view && i < c->key_count; i++) {
+        if (!waiting_key_stays(c, view, &c->keys[i], text))
+            return false;
+        if (!c->worker->config->cluster_allow_cross_slot)
+            break; /* all keys are in one slot */
+    }
+    return true;
 }
 
 bool redirect_check_slot(struct call *c, uint16_t slot, char text[REDIRECT_TEXT_SIZE])

@@ -22,6 +22,9 @@ static void export_main(void *arg)
 {
     struct export *x = arg;
     export_changes_open(x);
+    /* A command on several slots could be neither forwarded nor dropped. */
+    if (x->worker->config->cluster_allow_cross_slot)
+        export_fail(x, "The source has cluster-allow-cross-slot yes. Restart it with no first");
     export_keys(x);
     EXPORT_COMMAND(x, slice_str("CLUSTER"), slice_str("SYNCSLOTS"), slice_str("SNAPSHOT-EOF"));
     /* Targets disagree on the database that is selected after the snapshot. */
