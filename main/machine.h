@@ -7,6 +7,7 @@
 #include "eal.h"
 #include "flow.h"
 #include "lcore.h"
+#include "machine_addresses.h"
 #include "machine_bond.h"
 #include "machine_info.h"
 #include "port_monitor.h"
@@ -34,7 +35,7 @@ struct machine {
     bool heart_stopped[LCORES_MAX]; /* told already */
     struct machine_sample sample;
     struct machine_bond bond;
-    uint64_t claim_told_us; /* machine_addresses.c */
+    struct machine_addresses addresses;
     struct port_monitor *monitor;
     struct tcp_orphan *left; /* of the node that was here before (orphan_file.h) */
 };

@@ -74,7 +74,7 @@ static void info_port(FILE *out, const struct machine *m)
     fprintf(out, "link_up:%d\r\nlink_speed_mbps:%u\r\nlink_changes:%u\r\n", link.up,
             link.speed_mbps, link.changes);
     machine_bond_info(m, out);
-    fprintf(out, "floating_ip:%s\r\n", config_get()->floating_ip);
+    fprintf(out, "floating_ip:%s\r\n", machine_addresses_used(m));
     fprintf(out, "duplicate_addresses:%u\r\n",
             atomic_load_explicit(&m->lcores[0]->net->conflicts->confirmed, memory_order_relaxed));
     fprintf(out, "packet_buffers:%u\r\npacket_buffers_used:%lu\r\n",

@@ -256,6 +256,7 @@ static void on_tick(void *arg, uint64_t now_us)
 {
     struct run *run = arg;
     machine_watch(run->machine, now_us);
+    machine_addresses_tick(run->machine, now_us);
     reload_aof_tick(&run->reload, now_us);
     resync_progress_tick(&run->resyncs, &run->machine->node.repl, now_us);
     crash_report_configuration(config_get());

@@ -50,6 +50,8 @@ lab_tests = {
   'data_sets': [files('lab/data_sets.sh')],
   'peers': [files('lab/peers.sh')],
   'installed': [files('lab/installed.sh')],
+  'failure_domains': [files('lab/failure_domains.sh')],
+  'floating_primary': [files('lab/floating_primary.sh')],
   'floating': [files('lab/floating.sh')],
   'autoconf': [files('lab/autoconf.sh')],
   'keepalived': [files('lab/keepalived.sh')],

@@ -169,6 +169,9 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
                  "'-' or '_'");
     else if (config->sync_replication && !config->cluster_enabled)
         snprintf(err, CONFIG_ERROR_SIZE, "sync-replication yes needs cluster-enabled yes");
+    else if (config->floating_ip_follows_primary && !config->cluster_enabled)
+        snprintf(err, CONFIG_ERROR_SIZE,
+                 "floating-ip-follows-primary yes needs cluster-enabled yes");
     else if (config->tcp_memory_bytes != 0 && config->tcp_memory_bytes < CONFIG_TCP_MEMORY_MIN)
         snprintf(err, CONFIG_ERROR_SIZE, "tcp-memory must be at least 1mb, or 0 for the default");
     return err[0] == '\0' && networks_parse(config, &networks, err) &&

@@ -217,7 +217,8 @@ static void set_log(const struct config *next, const struct config *before,
                     const struct slice *words, uint32_t word_count)
 {
     if (strcmp(next->floating_ip, before->floating_ip) != 0)
-        log_notice("Floating IPs of this node: %s",
+        log_notice("Floating IPs of this node%s: %s",
+                   next->floating_ip_follows_primary ? " while it is a primary" : "",
                    next->floating_ip[0] ? next->floating_ip : "none");
     for (uint32_t i = 0; i < word_count; i += 2) {
         if (config_option_find(words[i]) < 0)

@@ -61,15 +61,16 @@ void addresses_begin(struct lcore *l)
     struct ip_addr list[FLOATING_MAX];
     l->net->floating_claimed = claimed;
     l->net->conflicts->report = conflict_log;
-    floating_probe(l->net, list, list_read(config_get()->floating_ip, list), l->config.id == 0);
+    uint32_t count = list_read(addresses_used(config_get(), false), list);
+    floating_probe(l->net, list, count, l->config.id == 0);
 }
 
-static void follow(struct mail *mail, void *worker)
+static void follow(struct mail *mail, void *worker, bool is_primary)
 {
     struct lcore *l = container_from((struct worker *)worker, struct lcore, worker);
     const struct config *config = config_get();
     struct ip_addr list[FLOATING_MAX];
-    uint32_t count = list_read(config->floating_ip, list);
+    uint32_t count = list_read(addresses_used(config, is_primary), list);
     free(mail);
     bool changed = floating_set(l->net, list, count, l->config.id == 0);
     for (uint32_t i = 0; i < count; i++) {
@@ -82,6 +83,22 @@ static void follow(struct mail *mail, void *worker)
     if (changed)
         tcp_addresses_changing(l->tcp);
     l->addresses_moved |= changed;
+}
+
+static void follow_as_primary(struct mail *mail, void *worker)
+{
+    follow(mail, worker, true);
+}
+
+static void follow_as_other(struct mail *mail, void *worker)
+{
+    follow(mail, worker, false);
+}
+
+static void announce(struct mail *mail, void *worker)
+{
+    free(mail);
+    floating_announce(container_from((struct worker *)worker, struct lcore, worker)->net);
 }
 
 static void disconnect_removed(struct mail *mail, void *worker)
@@ -109,9 +126,14 @@ static void post(struct lcore *l, void (*run)(struct mail *mail, void *worker))
     mail_post(&l->worker.mailbox, mail);
 }
 
-void addresses_follow(struct lcore *l)
+void addresses_follow(struct lcore *l, bool is_primary)
 {
-    post(l, follow);
+    post(l, is_primary ? follow_as_primary : follow_as_other);
+}
+
+void addresses_announce(struct lcore *l)
+{
+    post(l, announce);
 }
 
 void addresses_disconnect_removed(struct lcore *l)
