@@ -60,10 +60,11 @@ static void client_free(struct local_client *c)
         c->next->prev = c->prev;
     p->open_count--;
     if (p->service == LOCAL_BUS) {
+        static char unread[65536]; /* MSG_TRUNC discards the bytes instead of copying them */
         /* Unread input would also cause an RST. The FIN precedes one for later input. */
         kernel_socket_reset_on_close(c->socket.fd, false);
         (void)shutdown(c->socket.fd, SHUT_WR);
-        (void)!recv(c->socket.fd, NULL, INT_MAX, MSG_DONTWAIT | MSG_TRUNC);
+        (void)!recv(c->socket.fd, unread, sizeof(unread), MSG_DONTWAIT | MSG_TRUNC);
     }
     close(c->socket.fd);
     free(c);
