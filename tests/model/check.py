@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the Promela models of synchronous replication with spin (docs/internals/sync-replication.md).
+"""Checks the Promela models of synchronous replication and of the voter set with spin.
 
 Each configuration must be searched completely without a violation, each REACHED state must occur in one of them, and
 each mutant must violate the property that its rule protects.
@@ -34,6 +34,21 @@ def shard(**changes: int) -> dict:
     return {**bounds, "WITNESS_COUNT": bounds["LIST_SIZE"] + (bounds["LISTS"] - 1) * bounds["LIST_SHIFT"]}
 
 
+def voters(**changes: int) -> dict:
+    bounds = {
+        "LISTS": 2, "LIST_SIZE": 1, "LIST_SHIFT": 1,  # as above; at most 5 nodes in all
+        "BALLOTS": 1,
+        "ELECTIONS": 0,
+        "LOSSES": 0,
+        "PROPOSERS": 0b11111, "CANDIDATES": 0b11111,  # sets of nodes
+        # Switches.
+        "IMPLICIT": 0, "SPREAD": 1, "FORCES": 0,
+    }
+    assert changes.keys() <= bounds.keys()
+    bounds.update(changes)
+    return {**bounds, "NODES": bounds["LIST_SIZE"] + (bounds["LISTS"] - 1) * bounds["LIST_SHIFT"]}
+
+
 EVERYTHING = {"DATA_LOSSES": 1, "LEASES": 1, "RESYNCS": 1}
 
 # For each model: the configurations of every run, and those that --long adds.
@@ -61,6 +76,17 @@ CONFIGURATIONS = {
         "mixed_voters": {"VOTERS": 5, "OUR_VOTERS": 3},
         "seven_voters": {"VOTERS": 7, "OUR_VOTERS": 5},
     }, {}),
+    "voters": ({
+        "concurrent_changes": voters(LISTS=3, BALLOTS=3),
+        "replace_two_of_three": voters(LIST_SIZE=3, LIST_SHIFT=2, LOSSES=1, PROPOSERS=0b10001),
+        "change_and_elections": voters(LISTS=3, ELECTIONS=2),
+        "site_elections": voters(LIST_SIZE=3, ELECTIONS=2, PROPOSERS=0b0010, CANDIDATES=0b1001, SPREAD=0),
+        "implicit_and_back": voters(LISTS=3, BALLOTS=3, IMPLICIT=1, LOSSES=1),
+        "survivor": voters(LISTS=3, BALLOTS=2, LOSSES=2, FORCES=1),
+    }, {
+        "concurrent_majorities": voters(LIST_SIZE=3, LIST_SHIFT=2, BALLOTS=2, PROPOSERS=0b10001),
+        "survivor_of_three": voters(LIST_SIZE=3, BALLOTS=2, LOSSES=2, FORCES=1),
+    }),
 }
 
 # For each mutant: a configuration that is also searched without it, and the property that must fail.
@@ -104,6 +130,21 @@ MUTANTS = {
     "first_record_after_vote": ("three_voters", "no_asynchronous_successor"),
     "vote_for_outsider": ("three_voters", "no_asynchronous_successor"),
     "vote_forgotten_early": ("three_voters", "no_asynchronous_successor"),
+
+    "skip_joint_record": ("replace_two_of_three", "one_quorum"),
+    "quorum_of_old_list_only": ("replace_two_of_three", "one_quorum"),
+    "quorum_of_new_list_only": ("replace_two_of_three", "one_quorum"),
+    "change_without_old_list": ("replace_two_of_three", "one_quorum"),
+    "identity_survives_loss": ("replace_two_of_three", "one_quorum"),
+    "skip_prepare": ("concurrent_changes", "one_quorum"),
+    "ignore_higher_ballot": ("concurrent_changes", "one_quorum"),
+    "abandon_joint_record": ("concurrent_changes", "one_quorum"),
+    "implicit_by_majority": ("implicit_and_back", "one_quorum"),
+    "force_with_next_ballot": ("survivor", "one_quorum"),
+    "count_newer_voter": ("change_and_elections", "one_winner_per_epoch"),
+    "election_survives_change": ("change_and_elections", "one_winner_per_epoch"),
+    "record_without_epoch": ("change_and_elections", "one_winner_per_epoch"),
+    "candidate_votes_for_rival": ("change_and_elections", "one_winner_per_epoch"),
 }
 
 
