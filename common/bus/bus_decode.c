@@ -314,6 +314,8 @@ static void read_header(const uint8_t *at, struct bus_header *h)
     h->flags = bus_load16(at + BUS_AT_FLAGS);
     h->state = at[BUS_AT_STATE];
     h->mflags = at[BUS_AT_MFLAGS];
+    h->voters_stamp = h->mflags & BUS_MFLAG_VOTERS ? bus_load64(at + BUS_AT_VOTERS_STAMP) : 0;
+    h->arbiter = h->mflags & BUS_MFLAG_VOTERS && at[BUS_AT_ARBITER] == 1;
     h->current_epoch = bus_load64(at + BUS_AT_CURRENT_EPOCH);
     h->config_epoch = bus_load64(at + BUS_AT_CONFIG_EPOCH);
     h->offset = bus_load64(at + BUS_AT_OFFSET);

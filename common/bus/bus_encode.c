@@ -50,6 +50,8 @@ void bus_write_begin(struct bus_writer *w, uint8_t *buf, size_t size, const stru
     bus_store16(at + BUS_AT_FLAGS, h->flags);
     at[BUS_AT_STATE] = h->state;
     at[BUS_AT_MFLAGS] = h->mflags;
+    bus_store64(at + BUS_AT_VOTERS_STAMP, h->voters_stamp);
+    at[BUS_AT_ARBITER] = h->arbiter;
     bus_store64(at + BUS_AT_CURRENT_EPOCH, h->current_epoch);
     bus_store64(at + BUS_AT_CONFIG_EPOCH, h->config_epoch);
     bus_store64(at + BUS_AT_OFFSET, h->offset);

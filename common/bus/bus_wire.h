@@ -30,13 +30,15 @@ enum bus_header_offset {
     BUS_AT_SLOTS = 80,
     BUS_AT_REPLICA_OF = 2128, /* zeros: the sender is a primary */
     BUS_AT_IP = 2168,
-    BUS_AT_EXTENSIONS = 2214, /* how many */
-    BUS_AT_UNUSED = 2216,     /* 30 bytes */
-    BUS_AT_PPORT = 2246,      /* the plain port, when port is TLS's */
-    BUS_AT_CPORT = 2248,      /* of the bus */
-    BUS_AT_FLAGS = 2250,      /* of the sender: enum bus_node_flags */
-    BUS_AT_STATE = 2252,      /* u8, 0: the cluster is ok */
-    BUS_AT_MFLAGS = 2253,     /* 3 bytes, the first: enum bus_message_flags */
+    BUS_AT_EXTENSIONS = 2214,   /* how many */
+    BUS_AT_VOTERS_STAMP = 2216, /* u64: which set of voters the sender has (voter_record.h) */
+    BUS_AT_ARBITER = 2224,      /* u8, 1: the sender is an arbiter. Both need BUS_MFLAG_VOTERS */
+    BUS_AT_UNUSED = 2225,       /* 21 bytes */
+    BUS_AT_PPORT = 2246,        /* the plain port, when port is TLS's */
+    BUS_AT_CPORT = 2248,        /* of the bus */
+    BUS_AT_FLAGS = 2250,        /* of the sender: enum bus_node_flags */
+    BUS_AT_STATE = 2252,        /* u8, 0: the cluster is ok */
+    BUS_AT_MFLAGS = 2253,       /* 3 bytes, the first: enum bus_message_flags */
     BUS_HEADER_SIZE = 2256
 };
 
@@ -88,6 +90,8 @@ enum bus_message_flags {
     BUS_MFLAG_SYNC = 1 << 6,
     /* Ours, in every header: the sender votes in concurrent elections (cluster_vote.c). */
     BUS_MFLAG_CONCURRENT = 1 << 5,
+    /* Ours, in every header: the sender supports an explicit set of voters. */
+    BUS_MFLAG_VOTERS = 1 << 4,
 };
 
 /* PING, PONG, MEET: count of these, then the extensions. */

@@ -69,6 +69,7 @@ struct cluster_view *cluster_view_alloc(uint32_t node_count, uint32_t move_count
 struct cluster_pong *cluster_pong_alloc(uint32_t plain_len, uint32_t full_len, uint32_t valkey_len)
 {
     struct cluster_pong *pong = must_malloc(sizeof(*pong) + plain_len + full_len + valkey_len);
+    pong->exclusive = false;
     pong->plain_len = plain_len;
     pong->full_len = full_len;
     pong->plain = (uint8_t *)(pong + 1);

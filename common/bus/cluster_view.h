@@ -69,6 +69,7 @@ struct cluster_view {
     uint16_t slots[UINT16_MAX + 1];
     bool ok;      /* cluster_state; false: -CLUSTERDOWN, by the options about reads when down */
     bool primary; /* our role */
+    bool quorum_lost;      /* a majority of the explicit voters is unreachable */
     uint16_t self_primary; /* a replica: the index of its primary, or NONE; a primary: SELF */
     uint16_t replicas, replicas_failed; /* of this node: all, and those flagged FAIL */
     uint32_t node_count;  /* nodes[1 … node_count - 1]; [CLUSTER_VIEW_SELF] is this node */
@@ -100,6 +101,7 @@ struct cluster_pong {
     uint32_t plain_len, full_len;
     uint32_t valkey_len;            /* 0: the same as full */
     uint8_t *plain, *full, *valkey; /* in this object's memory */
+    bool exclusive; /* only senders with BUS_MFLAG_VOTERS are answered, so no others can join */
 };
 
 #define CLUSTER_SHARD_DIRECT (UINT64_C(1) << 63)
@@ -185,6 +187,11 @@ const struct cluster_view_node *cluster_view_move_peer(const struct cluster_view
 /* Returns the dialect of the sender of m, a PING, PONG or MEET. */
 enum cluster_dialect cluster_peer_dialect(const struct bus_message *m);
 struct slice cluster_pong_in(const struct cluster_pong *pong, enum cluster_dialect dialect);
+static inline bool cluster_pong_answers(const struct cluster_pong *pong,
+                                        const struct bus_message *m)
+{
+    return !pong->exclusive || m->header.mflags & BUS_MFLAG_VOTERS;
+}
 /* The PONG that answers m. */
 static inline struct slice cluster_pong_for(const struct cluster_pong *pong,
                                             const struct bus_message *m)

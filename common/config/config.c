@@ -167,6 +167,8 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
         snprintf(err, CONFIG_ERROR_SIZE,
                  "appendfilename and appenddirname must consist of 1 to 128 letters, digits, '.', "
                  "'-' or '_'");
+    else if (config->cluster_arbiter && !config->cluster_enabled)
+        snprintf(err, CONFIG_ERROR_SIZE, "cluster-arbiter yes needs cluster-enabled yes");
     else if (config->sync_replication && !config->cluster_enabled)
         snprintf(err, CONFIG_ERROR_SIZE, "sync-replication yes needs cluster-enabled yes");
     else if (config->floating_ip_follows_primary && !config->cluster_enabled)

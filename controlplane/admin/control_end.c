@@ -222,7 +222,7 @@ static void file_round(struct control_server *server)
 static void file_or_hold(struct control_server *server)
 {
     struct control_end *end = &server->end;
-    if (end->safe && !end->force && server->cluster && cluster_shell_votes(server->cluster)) {
+    if (end->safe && !end->force && server->cluster && cluster_shell_has_slots(server->cluster)) {
         log_warning("Shutdown refused: SAFE was requested, and this node is a primary with slots. "
                     "Fail over first, or use SHUTDOWN FORCE.");
         stay(server, failed);

@@ -1,10 +1,10 @@
 # From the bottom up, as in docs/internals/architecture.md. A layer sees the headers of those before it.
 cluster_layers = {
   'nodes_conf': ['handover_record', 'nodes_conf_parse', 'nodes_conf_print', 'nodes_file', 'nodes_writer',
-    'sync_record'],
+    'sync_record', 'voter_record'],
   'state': ['cluster_types'],
   'core': ['cluster_actions', 'cluster_build', 'cluster_death', 'cluster_epoch', 'cluster_handovers', 'cluster_health', 'cluster_links',
-    'cluster_nodes', 'cluster_pending', 'cluster_probe', 'cluster_self', 'cluster_slots'],
+    'cluster_nodes', 'cluster_pending', 'cluster_probe', 'cluster_quorum', 'cluster_self', 'cluster_slots'],
   'sync': ['sync', 'sync_bus', 'sync_election', 'sync_lease', 'sync_members', 'sync_message', 'sync_ownership',
     'sync_propose', 'sync_quorum', 'sync_registers', 'sync_restart', 'sync_slots', 'sync_spread', 'sync_status',
     'sync_term', 'sync_witness'],
@@ -13,10 +13,10 @@ cluster_layers = {
   'election': ['cluster_concurrent', 'cluster_diverged', 'cluster_election', 'cluster_manual', 'cluster_migration',
     'cluster_domains', 'cluster_vote'],
   'gossip': ['cluster_claim', 'cluster_failure', 'cluster_forget', 'cluster_gossip', 'cluster_handshake',
-    'cluster_ping'],
-  'print': ['cluster_fingerprint', 'cluster_print', 'cluster_reply', 'cluster_save'],
+    'cluster_ping', 'voters_change'],
+  'print': ['cluster_fingerprint', 'cluster_print', 'cluster_reply', 'cluster_save', 'voters_status'],
   'admin': ['cluster_admin', 'cluster_admin_jobs', 'cluster_admin_nodes', 'cluster_admin_slots', 'cluster_admin_sync',
-    'sync_loss'],
+    'cluster_admin_voters', 'sync_loss'],
   'step': ['cluster', 'cluster_flush', 'cluster_frame', 'cluster_map', 'cluster_validate'],
 }
 
@@ -46,7 +46,8 @@ cluster_test_lib = static_library('cluster_test', 'testing/cluster_test_net.c', 
   dependencies: cluster_dep, build_by_default: false)
 
 if cmocka.found()
-  foreach path : ['admin/cluster_admin', 'admin/sync_operator', 'core/cluster_death', 'core/cluster_probe',
+  foreach path : ['admin/cluster_admin', 'admin/sync_operator', 'admin/voters',
+                  'core/cluster_death', 'core/cluster_probe',
                   'core/cluster_slots', 'election/cluster_election', 'election/cluster_manual',
                   'election/cluster_migration', 'election/cluster_trouble', 'election/cluster_vote',
                   'gossip/cluster_failure', 'gossip/cluster_join', 'migration/open_slots', 'migration/slot_handover',

@@ -87,6 +87,9 @@ struct sim_options {
     bool sync_replication;
     unsigned min_sync_replicas;
     unsigned drift_per_mille; /* each clock is slow by up to this */
+    /* For a site (sim_site.h). */
+    bool arbiter; /* the last node is one */
+    uint64_t arbiter_rtt_us;
 };
 
 struct sim_disk {

@@ -246,11 +246,14 @@ static void check_fail(struct sim_node *node, const uint8_t *name)
     uint64_t valid_us = sim_timeout_us(sim) * REPORT_VALIDITY, now_us = node->event_us;
     valid_us = valid_us * 1000 / (1000 - node->slow_per_mille);
     unsigned count = sim_node_is_primary(node);
+    uint32_t reporters = 0;
     for (unsigned by = 0; by < sim->count; by++) {
         uint64_t at_us = j->reported_us[subject->index][by];
-        count += at_us != 0 && now_us <= at_us + valid_us;
+        bool valid = at_us != 0 && now_us <= at_us + valid_us;
+        count += valid;
+        reporters |= (uint32_t)valid << by;
     }
-    if (count < judge_quorum(node))
+    if (judge_lacks_quorum(node, reporters, count))
         sim_fail(sim, "(7) node %u declares %u failed on the word of %u of %u", node->index,
                  subject->index, count, judge_quorum(node));
 }
@@ -342,7 +345,8 @@ void sim_check_received(struct sim_node *node, cluster_link_id link, const struc
         const struct sim_node *subject = sim_node_by_id(sim, m->fail.name);
         if (subject)
             j->fail_told_us[subject->index] = sim->now_us;
-    } else if (bus_type_is_ping(m->header.type) && !m->header.replica_of) {
+    } else if (bus_type_is_ping(m->header.type) &&
+               (!m->header.replica_of || sim->options.arbiter)) {
         reports_take(sim, j, by, m);
     }
 }

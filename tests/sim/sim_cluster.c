@@ -179,6 +179,7 @@ static const char *epoch_fault(struct sim *sim)
     for (unsigned i = 0; i < sim->count; i++)
         for (unsigned j = 0; j < i; j++)
             if (sim_node_is_primary(&sim->nodes[i]) && sim_node_is_primary(&sim->nodes[j]) &&
+                !sim->nodes[i].config.arbiter &&
                 sim_node_config_epoch(&sim->nodes[i]) == sim_node_config_epoch(&sim->nodes[j]))
                 return "two primaries have one epoch";
     return NULL;

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "cluster_quorum.h"
+#include "sim_site.h"
 #include "stock_model.h"
 
 #define PROBE_LONGEST_US(sim) (sim_timeout_us(sim) / 2)
@@ -28,6 +30,16 @@ unsigned judge_quorum(const struct sim_node *node)
     for (unsigned i = 0; i < sim->count; i++)
         size += sim_node_peer_slots(node, &sim->nodes[i]) > 0;
     return size / 2 + 1;
+}
+
+bool judge_lacks_quorum(const struct sim_node *node, uint32_t nodes, unsigned primaries)
+{
+    static const struct voter_record implicit;
+    const struct voter_record *record = node->is_stock ? &implicit : cluster_voters(node->c);
+    nodes |= 1u << node->index;
+    return (voter_record_uses_implicit(record) && primaries < judge_quorum(node)) ||
+           (record->voters.count > 0 && !site_is_majority(node->sim, &record->voters, nodes)) ||
+           (record->former.count > 0 && !site_is_majority(node->sim, &record->former, nodes));
 }
 
 /* ---- claims ---- */
@@ -241,7 +253,7 @@ static void promoted(struct sim_node *node, const struct cluster_event *event)
         sim_probe(sim, PROBE_TAKEOVER);
         return;
     }
-    if ((unsigned)__builtin_popcount(voters) < quorum)
+    if (judge_lacks_quorum(node, voters, (unsigned)__builtin_popcount(voters)))
         sim_fail(sim, "(3) node %u is a primary in epoch %llu by %d votes of %u that are needed",
                  node->index, (unsigned long long)epoch, __builtin_popcount(voters), quorum);
     j->elected_epoch = epoch;
@@ -279,6 +291,10 @@ void sim_check_stepped(struct sim_node *node, const struct cluster_event *event)
     const struct sim_node *by = event->kind == CLUSTER_EVENT_FRAME
                                     ? sim_node_by_id(sim, event->frame.message->header.sender)
                                     : NULL;
+    if (!node->is_stock && cluster_voters(node->c)->stamp != j->voters_stamp) {
+        j->voters_stamp = cluster_voters(node->c)->stamp;
+        j->voters_changed_us = sim->now_us;
+    }
     if (by)
         j->known_us[by->index] = event->now_us;
     if (sim_node_is_primary(node) != j->primary || !j->known_role || !j->primary)
@@ -365,11 +381,15 @@ void sim_check_write(struct sim_node *node, unsigned slot)
         sim_fail(sim, "(8) node %u, which shows itself as a replica, executes a write to slot %u",
                  node->index, slot);
     unsigned heard = 0;
+    uint32_t nodes = 0;
     uint64_t longest_us = sim_check_minority_us(node);
-    for (unsigned i = 0; i < sim->count; i++)
-        if (sim_node_peer_slots(node, &sim->nodes[i]) > 0)
-            heard += i == node->index || sim->now_us - j->heard_us[i] <= longest_us;
-    if (heard < judge_quorum(node))
+    for (unsigned i = 0; i < sim->count; i++) {
+        bool recent = i == node->index || sim->now_us - j->heard_us[i] <= longest_us;
+        nodes |= (uint32_t)recent << i;
+        heard += recent && sim_node_peer_slots(node, &sim->nodes[i]) > 0;
+    }
+    /* The lcores may act on the set from before a change. */
+    if (judge_lacks_quorum(node, nodes, heard) && sim->now_us - j->voters_changed_us > longest_us)
         sim_fail(sim, "(13) node %u executes a write though it hears %u of %u primaries",
                  node->index, heard, judge_quorum(node));
 }

@@ -11,6 +11,7 @@
 #include "sim_probe.h"
 #include "sim_random.h"
 #include "sim_scenario.h"
+#include "sim_site.h"
 #include "sim_sync.h"
 #include "test_size.h"
 
@@ -24,6 +25,7 @@
 #define MIGRATION_SEEDS_LONG 1500
 #define SYNC_SEEDS 40
 #define SYNC_TIME_SEEDS 3
+#define SITE_SEEDS 15
 #define JOBS_MAX 64
 
 static const char usage_text[] =
@@ -35,6 +37,8 @@ static const char usage_text[] =
     "sim --sync [--seeds N] [--first N] [--seed N] [--defect WORD] [--without WORDS] [--trace]\n"
     "sim --sync --keep-going ...    lists every seed that fails\n"
     "sim --sync-defects | --sync-times\n"
+    "sim --site [--seeds N] [--first N] [--seed N] [--site-defect WORD] [--keep-going] [--trace]\n"
+    "sim --site-defects | --site-times\n"
     "sim --mutants [--mutant WORD]  each defect that is put in is found\n";
 
 struct arguments {
@@ -46,6 +50,8 @@ struct arguments {
     bool one, same, mutants, trace, probes, migrations, unfenced;
     bool sync, sync_defects, sync_times, keep_going;
     enum sim_sync_defect defect;
+    bool site; /* the three kinds of runs above, of a site */
+    enum sim_site_defect site_defect;
     const char *without;
 };
 
@@ -242,7 +248,7 @@ static int migrations(const struct arguments *a)
 /* ---- synchronous replication ---- */
 
 /* Runs the seeds in a child process. Returns false, and prints why, if a check fails. */
-static bool sync_passes(const struct sim_sync_runs *runs)
+static bool sync_passes(const struct sim_sync_runs *runs, bool site)
 {
     FILE *said = tmpfile();
     char line[512];
@@ -254,7 +260,7 @@ static bool sync_passes(const struct sim_sync_runs *runs)
     if (pid == 0) {
         dup2(fileno(said), STDOUT_FILENO);
         dup2(fileno(said), STDERR_FILENO);
-        sim_sync_run(runs);
+        (site ? sim_site_run : sim_sync_run)(runs);
         _exit(0);
     }
     CHECK(waitpid(pid, &status, 0) == pid);
@@ -274,7 +280,7 @@ static int sync_defects(struct sim_sync_runs runs)
     bool all = true;
     for (runs.defect = SYNC_DEFECT_NONE + 1; runs.defect < SYNC_DEFECT_COUNT; runs.defect++) {
         printf("%s:\n", sim_sync_defect_word(runs.defect));
-        if (sync_passes(&runs)) {
+        if (sync_passes(&runs, false)) {
             printf("    NOT FOUND\n");
             all = false;
         }
@@ -282,12 +288,25 @@ static int sync_defects(struct sim_sync_runs runs)
     return all ? 0 : 1;
 }
 
-static int sync_each(struct sim_sync_runs runs)
+static int site_defects(struct sim_sync_runs runs)
+{
+    bool all = true;
+    for (runs.site_defect = 1; runs.site_defect < SITE_DEFECT_COUNT; runs.site_defect++) {
+        printf("%s:\n", sim_site_defect_word(runs.site_defect));
+        if (sync_passes(&runs, true)) {
+            printf("    NOT FOUND\n");
+            all = false;
+        }
+    }
+    return all ? 0 : 1;
+}
+
+static int sync_each(struct sim_sync_runs runs, bool site)
 {
     uint64_t seeds = runs.seeds, failed = 0;
     runs.seeds = 1;
     for (uint64_t i = 0; i < seeds; i++, runs.first++)
-        failed += !sync_passes(&runs);
+        failed += !sync_passes(&runs, site);
     printf("%llu of %llu seeds failed\n", (unsigned long long)failed, (unsigned long long)seeds);
     return failed > 0;
 }
@@ -297,17 +316,19 @@ static int sync_runs(const struct arguments *a)
     struct sim_sync_runs runs = {.first = a->one ? a->seed : a->first,
                                  .seeds = a->one ? 1 : a->seeds,
                                  .defect = a->defect,
+                                 .site_defect = a->site_defect,
                                  .without = a->without,
                                  .trace = a->trace};
+    uint64_t usual = a->sync_times ? SYNC_TIME_SEEDS : a->site ? SITE_SEEDS : SYNC_SEEDS;
     if (runs.seeds == 0)
-        runs.seeds = (a->sync_times ? SYNC_TIME_SEEDS : SYNC_SEEDS) * a->seconds / SECONDS_USUAL;
+        runs.seeds = usual * a->seconds / SECONDS_USUAL;
     if (a->sync_times)
-        return sim_sync_times(&runs) ? 0 : 1;
+        return (a->site ? sim_site_times : sim_sync_times)(&runs) ? 0 : 1;
     if (a->sync_defects)
-        return sync_defects(runs);
+        return (a->site ? site_defects : sync_defects)(runs);
     if (a->keep_going)
-        return sync_each(runs);
-    sim_sync_run(&runs);
+        return sync_each(runs, a->site);
+    (a->site ? sim_site_run : sim_sync_run)(&runs);
     return 0;
 }
 
@@ -317,6 +338,15 @@ static enum sim_sync_defect defect_named(const char *word)
 {
     for (enum sim_sync_defect i = SYNC_DEFECT_NONE; i < SYNC_DEFECT_COUNT; i++)
         if (strcmp(sim_sync_defect_word(i), word) == 0)
+            return i;
+    printf("no such defect: %s\n", word);
+    exit(2);
+}
+
+static enum sim_site_defect site_defect_named(const char *word)
+{
+    for (enum sim_site_defect i = SITE_DEFECT_NONE; i < SITE_DEFECT_COUNT; i++)
+        if (strcmp(sim_site_defect_word(i), word) == 0)
             return i;
     printf("no such defect: %s\n", word);
     exit(2);
@@ -349,6 +379,12 @@ static bool flag_take(struct arguments *a, const char *word)
         a->sync = a->sync_defects = true;
     else if (strcmp(word, "--sync-times") == 0)
         a->sync = a->sync_times = true;
+    else if (strcmp(word, "--site") == 0)
+        a->sync = a->site = true;
+    else if (strcmp(word, "--site-defects") == 0)
+        a->sync = a->site = a->sync_defects = true;
+    else if (strcmp(word, "--site-times") == 0)
+        a->sync = a->site = a->sync_times = true;
     else if (strcmp(word, "--keep-going") == 0)
         a->keep_going = true;
     else if (strcmp(word, "--probes") == 0)
@@ -377,6 +413,8 @@ static bool value_take(struct arguments *a, const char *word, const char *value)
         a->mutant = mutant_named(value);
     } else if (strcmp(word, "--defect") == 0) {
         a->defect = defect_named(value);
+    } else if (strcmp(word, "--site-defect") == 0) {
+        a->site_defect = site_defect_named(value);
     } else if (strcmp(word, "--without") == 0) {
         a->without = value;
     } else if (strcmp(word, "--scenario") == 0) {

@@ -37,6 +37,7 @@ void sim_node_init(struct sim *sim, unsigned index)
     if (sim->options.repl_timeout_s != 0)
         node->config.repl_timeout_s = sim->options.repl_timeout_s;
     node->config.sync_replication = sim->options.sync_replication && !node->is_stock;
+    node->config.arbiter = sim->options.arbiter && index == sim->count - 1;
     node->config.min_sync_replicas = sim->options.min_sync_replicas;
     /* A Redis replica of a slotwire primary must not stand, because it is never a member. */
     node->config.replica_no_failover = sim->sync && node->is_stock &&

@@ -391,7 +391,8 @@ void sim_shell_step(struct sim_node *node, struct cluster_event *event)
 static bool lcore_answers(struct sim_node *node, cluster_link_id id, const struct bus_message *m)
 {
     struct sim *sim = node->sim;
-    if (m->light || m->header.type == BUS_PONG || !bus_type_is_ping(m->header.type) || !node->pong)
+    if (m->light || m->header.type == BUS_PONG || !bus_type_is_ping(m->header.type) ||
+        !node->pong || !cluster_pong_answers(node->pong, m))
         return false;
     if (sim->now_us >= node->lease_until_us) {
         sim_probe(sim, PROBE_LEASE_OVER);

@@ -120,7 +120,7 @@ static void status_tell(struct sim_node *node)
 static bool reaches(const struct sim_node *node, const struct sim_node *other)
 {
     const struct sim *sim = node->sim;
-    return other->running && other->freeze != SIM_PAUSED &&
+    return other && other->running && other->freeze != SIM_PAUSED &&
            !sim_net_blocked(sim, node->index, other->index) &&
            !sim_net_blocked(sim, other->index, node->index);
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "cluster_quorum.h"
 #include "sim_sync_state.h"
 #include "sim_transfer.h"
 
@@ -36,9 +37,13 @@ struct sim_node *sync_owner(struct sim *sim, const struct sync_value *value)
 
 static bool witnesses_are_voters(struct sim *sim, const struct sync_record *record)
 {
+    /* A site that returns to too few implicit voters keeps its witnesses. */
+    const struct cluster *first = sim->nodes[0].c;
+    if (sim->options.arbiter && !cluster_voters_explicit(first) && cluster_size(first) < 3)
+        return true;
     for (unsigned i = 0; i < sim->count; i++) {
         const struct sim_node *node = &sim->nodes[i];
-        bool votes = !node->is_stock && cluster_self_votes(node->c);
+        bool votes = !node->is_stock && node_votes(node->c, node->c->self);
         if (votes != sync_witnesses_has(&record->witnesses, node->id))
             return false;
     }
@@ -182,8 +187,7 @@ struct sim *sync_world_new(const struct sim_options *options, bool range,
     return sim;
 }
 
-/* When all is calm, the promise covers every shard whose record is on. */
-static void promises_renew(struct sim *sim)
+void sync_promises_renew(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->sync->value_count; i++) {
         struct sync_value *value = &sim->sync->values[i];
@@ -296,7 +300,7 @@ static void seed_run(const struct sim_sync_runs *runs, uint64_t seed, struct syn
         sim->sync->values[i].awaited = options.sync_replication;
     sync_world_recover(sim);
     for (unsigned i = 0; i < EPISODES; i++) {
-        promises_renew(sim);
+        sync_promises_renew(sim);
         if (loses_shard && i == 1)
             sync_shard_replace(sim);
         else if (kind == KIND_PLAIN && sim_chance(sim, 200) &&
@@ -309,7 +313,7 @@ static void seed_run(const struct sim_sync_runs *runs, uint64_t seed, struct syn
         sync_world_recover(sim);
         totals->episodes++;
     }
-    promises_renew(sim);
+    sync_promises_renew(sim);
     sim_trace_watch(NULL, "");
     sim_free(sim);
 }

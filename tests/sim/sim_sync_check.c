@@ -7,6 +7,7 @@
 #include <string.h>
 #include "check.h"
 #include "sim_check.h"
+#include "sim_site.h"
 #include "sim_sync_state.h"
 #include "sim_transfer.h"
 #include "sync.h"
@@ -25,13 +26,16 @@ static const struct sync_register *register_of(const struct sim_node *node, cons
 static bool majority_lacks_newer(struct sim *sim, const struct sync_witnesses *witnesses,
                                  const struct sync_record *record)
 {
-    uint32_t count = 0;
+    uint32_t count = 0, size = 0;
     for (uint32_t i = 0; i < witnesses->count; i++) {
         const struct sim_node *witness = sim_node_by_id(sim, witnesses->ids[i]);
+        if (witness && sim->sync->written_off >> witness->index & 1)
+            continue;
+        size++;
         const struct sync_register *stored = register_of(witness, record->shard);
         count += witness && (!stored || sync_record_compare(&stored->record, record) <= 0);
     }
-    return witnesses->count == 0 || count > witnesses->count / 2;
+    return witnesses->count == 0 || count > size / 2;
 }
 
 static bool is_live(struct sim *sim, const struct sync_record *record)
@@ -101,6 +105,8 @@ void sim_sync_check_durable(struct sim_node *node)
     sync->steps++;
     sync->last_stepped = node;
     sync_check_electable(node->sim);
+    if (node->sim->options.arbiter)
+        site_check_quorums(node->sim);
 }
 
 const struct sync_record *sync_newest_record(const struct sim *sim, const char *shard)

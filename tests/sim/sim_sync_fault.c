@@ -4,6 +4,7 @@
 #include <string.h>
 #include "check.h"
 #include "sim_fault.h"
+#include "sim_site.h"
 #include "sim_sync_state.h"
 
 #define FAULTS_MAX 6
@@ -430,6 +431,8 @@ void sync_faults_run(struct sim *sim, const char *without, bool switches)
             fault_migrate(&e);
         else if (switches && sim_chance(sim, 100))
             fault_switch(&e);
+        else if (sim->options.arbiter && sim_chance(sim, 350))
+            site_operator_act(sim_chance(sim, 500) ? e.victim : any(sim));
         else
             fault_begin(&e);
     }

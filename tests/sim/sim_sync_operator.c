@@ -1,6 +1,7 @@
 /* An operator who sends random commands to random nodes, in any state. Each command must either be
  * refused or keep the promise. */
 #include "check.h"
+#include "cluster_quorum.h"
 #include "sim_sync_state.h"
 
 #define FORGOTTEN_US (65 * SECOND) /* for which nodes pass a FORGET on */
@@ -67,7 +68,9 @@ void sync_operator_act(struct sim_node *node)
         sim_node_command(node, "replicate %s", any_id(sim));
     else if (choice < 96)
         forget(node);
-    else if (!sim_node_is_primary(node))
+    /* Other nodes of a site would take a new ID, which sync_voter_replace() covers. */
+    else if (!sim_node_is_primary(node) &&
+             (!sim->options.arbiter || node_is_listed(node->c, node->c->self)))
         sim_node_command(node, "reset soft");
 }
 

@@ -1,6 +1,7 @@
 /* The manual's procedures for nodes that are lost with their disks. Each starts in a calm cluster.
  */
 #include "sim_check.h"
+#include "sim_site.h"
 #include "sim_sync_state.h"
 
 static bool all_met(struct sim *sim)
@@ -62,6 +63,34 @@ void sync_replica_replace(struct sim *sim)
     sim->sync->totals->replacements++;
 }
 
+void sync_voter_replace(struct sim *sim)
+{
+    struct sim_node *node, *sibling = NULL;
+    char id[BUS_NAME_SIZE + 1];
+    do
+        node = &sim->nodes[rng_below(&sim->rng, sim->count)];
+    while (!(sim->sync->voters >> node->index & 1));
+    for (unsigned i = 0; i < sim->count; i++)
+        if (strcmp(sim->nodes[i].replica.following, node->id) == 0 ||
+            strcmp(sim->nodes[i].id, node->replica.following) == 0)
+            sibling = &sim->nodes[i];
+    memcpy(id, node->id, sizeof(id));
+    sim_text(sim, node, "FAULT: the voter loses its disk");
+    node_destroy(node);
+    sim->sync->newcomers |= 1u << node->index;
+    sim_run(sim, sim_random(sim, 0, sim_timeout_us(sim)));
+    sim_node_start(node);
+    sim_run(sim, sim_timeout_us(sim));
+    site_service_await(sim, "(52)");
+    nodes_introduce(sim, 1u << node->index, sibling ? sibling : &sim->nodes[node->index == 0]);
+    if (sibling)
+        sim_node_command(node, "replicate %s",
+                         sibling->replica.following[0] ? sibling->replica.following : sibling->id);
+    site_voters_restore(sim);
+    forget_everywhere(sim, id);
+    sim->sync->totals->replacements++;
+}
+
 void sync_shard_replace(struct sim *sim)
 {
     struct sync_value *value = &sim->sync->values[rng_below(&sim->rng, sim->sync->value_count)];
@@ -83,7 +112,7 @@ void sync_shard_replace(struct sim *sim)
             node_destroy(&sim->nodes[i]);
     sim_run(sim, sim_random(sim, 200 * MS, 3 * sim_timeout_us(sim)));
     nodes_introduce(sim, lost, survivor);
-    for (unsigned tries = 0; !cluster_self_votes(heir->c); tries++) {
+    for (unsigned tries = 0; !cluster_self_has_slots(heir->c); tries++) {
         if (tries == 30)
             sim_fail(sim, "(47) node %u cannot replace the lost shard", heir->index);
         sim_node_command(heir, "sync accept-loss %s", ids[heir->index]);

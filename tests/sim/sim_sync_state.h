@@ -97,6 +97,7 @@ struct sync_totals {
     uint64_t episodes, faults, writes, reads, replies_dropped, promotions;
     uint64_t full_resyncs, partial_resyncs, joint_records, losses_accepted, switches, migrations;
     uint64_t replacements, commands, restores, lost_shards;
+    uint64_t voter_commands, single_faults, survivors;
 };
 
 struct sim_sync {
@@ -117,6 +118,11 @@ struct sim_sync {
     struct sync_record *records;
     size_t record_count, record_size;
     struct sync_totals *totals;
+    /* Of a site. The sets have a bit for each node. */
+    uint32_t voters;      /* the usual ones */
+    uint32_t written_off; /* by CLUSTER VOTERS ACCEPT-LOSS, until they have returned */
+    uint32_t newcomers;   /* that have started without a file */
+    uint64_t checked_stamps;
 };
 
 static inline struct sync_node *sync_of(const struct sim_node *node)
@@ -159,6 +165,8 @@ struct sim *sync_world_new(const struct sim_options *options, bool range,
                            struct sync_totals *totals);
 /* Runs until every shard is in order again, as an operator who accepts losses would. */
 void sync_world_recover(struct sim *sim);
+/* When all is calm, the promise covers every shard whose record is on. */
+void sync_promises_renew(struct sim *sim);
 /* Returns the owner of the value's slot according to node 0, which must run. May be NULL. */
 struct sim_node *sync_owner(struct sim *sim, const struct sync_value *value);
 
@@ -173,6 +181,8 @@ void sync_mode_set(struct sim_node *node, bool on);
 void sync_replica_replace(struct sim *sim);
 /* The same for all nodes of a shard. Its data is lost. */
 void sync_shard_replace(struct sim *sim);
+/* A voter of a site restarts at once on an empty disk. The operator then adds it again. */
+void sync_voter_replace(struct sim *sim);
 
 /* ---- sim_sync_operator.c ---- */
 /* Sends the node a random command that does not accept loss, or a sequence of them. */

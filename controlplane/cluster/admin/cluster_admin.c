@@ -148,6 +148,7 @@ static const struct admin_command {
     {"slaves", 2, 2, admin_replicas, false},
     {"slots", 1, 1, admin_slots, false},
     {"sync", 2, 3, admin_sync, false},
+    {"voters", 1, UINT32_MAX, admin_voters, false},
 };
 
 void cluster_admin_take(struct cluster *c, const struct cluster_admin *admin)

@@ -19,6 +19,8 @@ cluster_admin_run admin_migrateslots, admin_getslotmigrations, admin_cancelslotm
 /* cluster_admin_nodes.c */
 cluster_admin_run admin_meet, admin_forget, admin_replicate, admin_reset, admin_bumpepoch,
     admin_set_config_epoch;
+/* cluster_admin_voters.c */
+cluster_admin_run admin_voters;
 /* cluster_admin_sync.c */
 cluster_admin_run admin_sync;
 /* These send an error and return true if the command could lose acknowledged writes: this node

@@ -90,7 +90,7 @@ static bool shard_is_unique(const struct cluster *c, const struct cluster_node *
 {
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
-        if (n != target && node_votes(n) && strcmp(n->shard_id, target->shard_id) == 0)
+        if (n != target && node_has_slots(n) && strcmp(n->shard_id, target->shard_id) == 0)
             return false;
     }
     return handover_leader(c, target->shard_id) == target;
@@ -113,6 +113,8 @@ static bool target_parse(struct parser *p, struct request *r)
         return REFUSE(p, "Target node can not be this node.");
     if (!node_is_primary(n))
         return REFUSE(p, "Target node is not a master");
+    if (n->arbiter)
+        return REFUSE(p, "An arbiter cannot have slots");
     if (node_has(n, BUS_NODE_FAIL) || !n->ip[0] || (!n->handover.able && !n->handover.unable))
         return REFUSE(p, "Target node is not reachable on the cluster bus");
     if (n->handover.able && !n->shard_id[0])
@@ -120,7 +122,7 @@ static bool target_parse(struct parser *p, struct request *r)
     if (n->handover.able && !shard_is_unique(p->c, n))
         return REFUSE(p, "Target node is not the only primary of its shard");
     const char *why = sync_slots_target_obstacle(p->c, n);
-    if (why && (node_votes(n) || n->sync.unable))
+    if (why && (node_has_slots(n) || n->sync.unable))
         return REFUSE(p, "%s", why);
     return true;
 }

@@ -6,6 +6,7 @@
 #include "numbers.h"
 #include "slot_handover.h"
 #include "sync.h"
+#include "voters_change.h"
 
 /* Returns the address in the form in which links report it, or an empty text if it is invalid. */
 static struct slice address_normalize(struct slice ip, char text[IP_ADDR_TEXT_SIZE])
@@ -68,6 +69,11 @@ void admin_forget(struct cluster *c, const struct cluster_admin *admin)
         cluster_admin_error(c, admin, "Can't forget my master!");
         return;
     }
+    if (voters_need_node(c, n)) {
+        cluster_admin_error(c, admin, "Node %s is a voter. Remove it with CLUSTER VOTERS SET first",
+                            n->id);
+        return;
+    }
     if (admin_sync_refuses_forget(c, admin, n))
         return;
     cluster_forgotten_add(c, n->id, FORGOTTEN_S);
@@ -87,6 +93,10 @@ void admin_replicate(struct cluster *c, const struct cluster_admin *admin)
     }
     if (!node_is_primary(n)) {
         cluster_admin_error(c, admin, "I can only replicate a master, not a replica.");
+        return;
+    }
+    if (n->arbiter || c->self->arbiter) {
+        cluster_admin_error(c, admin, "An arbiter cannot be a replica or have one");
         return;
     }
     if (node_is_primary(c->self) && (c->self->slot_count > 0 || c->env.key_count(c->env.ctx) > 0)) {
@@ -118,6 +128,7 @@ static void reset(struct cluster *c, bool hard)
     }
     election_reset(c);
     sync_reset(c, hard);
+    voters_reset(c);
     handover_clear(c);
     cluster_slots_close_moves(c, NULL);
     for (unsigned slot = 0; slot < SLOTS; slot++)
@@ -159,7 +170,14 @@ void admin_reset(struct cluster *c, const struct cluster_admin *admin)
     }
     if (admin_sync_refuses_drop(c, admin, NULL))
         return;
-    reset(c, hard);
+    if (!hard && node_is_listed(c, c->self)) {
+        cluster_admin_error(c, admin,
+                            "This node is a voter. Remove it with CLUSTER VOTERS SET first, or use "
+                            "CLUSTER RESET HARD");
+        return;
+    }
+    /* A node with an old set may still count this ID, which must not forget the newer set. */
+    reset(c, hard || cluster_voters_explicit(c));
     cluster_admin_ok_settled(c, admin);
 }
 

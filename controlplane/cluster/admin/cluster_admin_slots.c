@@ -90,6 +90,10 @@ void admin_addslots(struct cluster *c, const struct cluster_admin *admin)
         cluster_admin_error(c, admin, "You can use ADDSLOTS only with masters.");
         return;
     }
+    if (c->self->arbiter) {
+        cluster_admin_error(c, admin, "An arbiter cannot have slots");
+        return;
+    }
     if (!slots_parse(c, admin, false, set))
         return;
     slots_assign(c, set, c->self);
@@ -133,6 +137,11 @@ static struct cluster_node *setslot_node(struct cluster *c, const struct cluster
     }
     if (!node_is_primary(n)) {
         cluster_admin_error(c, admin, "Target node is not a master");
+        return NULL;
+    }
+    /* redis-cli tells every primary the new owner of a slot, so an arbiter accepts NODE. */
+    if (n->arbiter || (c->self->arbiter && !slice_equal_word(admin->argv[2], "node"))) {
+        cluster_admin_error(c, admin, "An arbiter cannot have slots");
         return NULL;
     }
     return n;

@@ -44,6 +44,8 @@ static const char *loss_obstacle(const struct cluster *c)
     if (sync_self_is_member(c) && sync_witnesses_reachable(c, &record->witnesses) &&
         sync_witnesses_reachable(c, &record->former))
         return "This node is in the in-sync set and can reach the witnesses, so nothing is lost";
+    if (cluster_voters_explicit(c) && !voters_are_reachable(c))
+        return "A majority of the voters is unreachable. " QUORUM_REMEDY;
     if (node_is_primary(c->self) && sync_self_is_member(c) && !voters_are_reachable(c))
         return "A majority of the primaries is unreachable, so this node cannot choose new "
                "witnesses. First fail over or replace the lost shards";
@@ -100,6 +102,8 @@ static const char *adoption_obstacle(const struct cluster *c, const struct sync_
         return "No known shard with synchronous replication has this ID or a member with it. If "
                "this node has just joined the cluster, try again";
     const struct sync_record *record = &e->stored.record;
+    if (c->self->arbiter)
+        return "An arbiter cannot have slots";
     if (!node_is_primary(c->self) || sync_ownership_has_slots(c) || c->jobs.active_count > 0 ||
         c->handovers.count > 0 ||
         (record->has_holdings && slots_owned(c, record->slots, c->self) < c->self->slot_count))

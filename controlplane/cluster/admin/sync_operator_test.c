@@ -258,7 +258,7 @@ static void a_claim_of_a_new_node_deletes_nothing(void **state)
         test_net_restart(net, 0);
         test_net_restart(net, 3);
         AWAIT(10000,
-              (serves(0, 1) || serves(3, 1)) && !cluster_self_votes(test_net_node(net, SPARE)));
+              (serves(0, 1) || serves(3, 1)) && !cluster_self_has_slots(test_net_node(net, SPARE)));
         assert_true(status(0).member || status(3).member);
         assert_int_equal(test_net_deleted(net), 0);
     }

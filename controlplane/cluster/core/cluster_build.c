@@ -37,7 +37,9 @@ static void header_fill(struct cluster *c, unsigned type, unsigned mflags, struc
     h->flags |= shown->primary ? BUS_NODE_MASTER : BUS_NODE_SLAVE;
     h->flags |= BUS_NODE_EXT_SUPPORTED; /* CLUSTER_DIALECT_VALKEY */
     h->mflags = (uint8_t)(mflags | BUS_MFLAG_HANDOVER | BUS_MFLAG_SYNC | BUS_MFLAG_CONCURRENT |
-                          (c->paused_shown ? BUS_MFLAG_PAUSED : 0));
+                          BUS_MFLAG_VOTERS | (c->paused_shown ? BUS_MFLAG_PAUSED : 0));
+    h->voters_stamp = cluster_voters(c)->stamp;
+    h->arbiter = self->arbiter;
     h->state = c->ok ? 0 : 1;
     h->current_epoch = c->current_epoch;
     h->offset = cluster_offset_told(c);
@@ -220,7 +222,9 @@ static void gossip_section(struct cluster *c, struct bus_writer *w, uint32_t wan
         return;
     for (uint32_t i = 0; i < c->node_count && written < GOSSIP_MAX; i++) {
         const struct cluster_node *n = c->nodes[i];
-        if (!node_has(n, BUS_NODE_PFAIL) || node_has(n, BUS_NODE_HANDSHAKE | BUS_NODE_NOADDR))
+        /* A node that has lost nodes.conf answers with a new ID, and the old one must fail. */
+        bool hidden = node_has(n, BUS_NODE_NOADDR) && !cluster_voters_explicit(c);
+        if (!node_has(n, BUS_NODE_PFAIL) || node_has(n, BUS_NODE_HANDSHAKE) || hidden)
             continue;
         gossip_write(c, w, n);
         written++;
@@ -339,6 +343,7 @@ struct cluster_pong *cluster_build_pong(struct cluster *c)
     struct cluster_frame *full = pong_build(c, CLUSTER_DIALECT_FULL);
     struct cluster_frame *valkey = differs ? pong_build(c, CLUSTER_DIALECT_VALKEY) : NULL;
     struct cluster_pong *pong = cluster_pong_alloc(plain->len, full->len, valkey ? valkey->len : 0);
+    pong->exclusive = cluster_voters_explicit(c);
     memcpy(pong->plain, plain->bytes, plain->len);
     memcpy(pong->full, full->bytes, full->len);
     cluster_frame_put(plain);

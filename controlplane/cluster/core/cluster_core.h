@@ -3,6 +3,7 @@
  * functions that change the state run inside cluster_step(). */
 #pragma once
 #include "cluster_messages.h"
+#include "cluster_quorum.h"
 #include "cluster_state.h"
 #include "text.h"
 
@@ -62,9 +63,6 @@ struct cluster_node *cluster_replica_next(const struct cluster *c,
 bool cluster_report_remove(struct cluster_node *n, const struct cluster_node *by);
 /* Only the flag and its count. */
 void cluster_pfail_set(struct cluster *c, struct cluster_node *n, bool on);
-/* Primaries with slots; half of them and one more. */
-uint32_t cluster_size(const struct cluster *c);
-uint32_t cluster_quorum(const struct cluster *c);
 /* Whose shard id counts: a replica may not have told its new primary's yet, so its primary's does,
  * at the top of a chain of replicas; where they go round in a ring for a moment, that of the
  * smallest id in it. */
@@ -189,11 +187,13 @@ uint64_t cluster_probe_counts_from_us(const struct cluster *c, const struct clus
 void cluster_death_note(struct cluster *c, struct cluster_node *n);
 /* Until when it may be back; UINT64_MAX: nobody says that it has died. */
 uint64_t cluster_death_us(const struct cluster *c, const struct cluster_node *n);
-/* To suspect it early: a replica with data can take its place, and enough primaries live to vote.
+/* To suspect it early: a replica with data can take its place, and enough voters live.
  * Otherwise FAIL would only keep its slots down for longer than a restart does. */
 bool cluster_death_helps(const struct cluster *c, const struct cluster_node *primary);
 
 /* ---- cluster_health.c ---- */
+#define QUORUM_REMEDY \
+    "Restore a voter, or if the others have stopped for good, run CLUSTER VOTERS ACCEPT-LOSS"
 void cluster_health_update(struct cluster *c);
 /* How long a primary waits after a minority. */
 uint64_t cluster_rejoin_us(const struct cluster *c);

@@ -38,15 +38,15 @@ static bool can_succeed(const struct cluster_node *n, const struct cluster_node 
            (n->offset > 0 || primary->offset == 0);
 }
 
+static bool lives(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    return n->died_us == 0 && !node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL);
+}
+
 bool cluster_death_helps(const struct cluster *c, const struct cluster_node *primary)
 {
-    uint32_t voters = 0, successors = 0;
-    for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
-        if (n->died_us != 0 || node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL))
-            continue;
-        voters += node_votes(n);
-        successors += can_succeed(n, primary);
-    }
-    return node_votes(primary) && successors > 0 && voters >= cluster_quorum(c);
+    uint32_t successors = 0;
+    for (uint32_t i = 0; i < c->node_count; i++)
+        successors += lives(c, c->nodes[i], NULL) && can_succeed(c->nodes[i], primary);
+    return node_has_slots(primary) && successors > 0 && cluster_is_quorum(c, lives, NULL);
 }

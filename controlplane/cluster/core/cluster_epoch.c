@@ -20,6 +20,11 @@ void cluster_epoch_adopt(struct cluster *c, struct cluster_node *sender, const s
     sender->handover.unable = !sender->handover.able;
     sender->sync.able = h->mflags & BUS_MFLAG_SYNC;
     sender->sync.unable = !sender->sync.able;
+    sender->voters.able = h->mflags & BUS_MFLAG_VOTERS;
+    if (sender->arbiter != h->arbiter) {
+        sender->arbiter = h->arbiter;
+        cluster_persist_soon(c);
+    }
 }
 
 uint64_t cluster_epoch_max(const struct cluster *c)

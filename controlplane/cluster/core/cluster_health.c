@@ -7,26 +7,27 @@
 #define REJOIN_SHORTEST_US (500 * MS)
 #define REJOIN_LONGEST_US (5 * SECOND)
 
+static void quorum_note(struct cluster *c, bool lost)
+{
+    if (lost == c->voters.quorum_lost)
+        return;
+    c->voters.quorum_lost = lost;
+    c->view_want = CLUSTER_WANT_NOW;
+    if (lost && !c->stalled)
+        cluster_log(c, LOG_LEVEL_WARNING,
+                    "A majority of the voters is unreachable, so this node stops serving: the "
+                    "others may have replaced it. " QUORUM_REMEDY);
+}
+
 static bool health_compute(struct cluster *c)
 {
-    uint32_t size = 0, reachable = 0;
-    bool ok = true;
-    if (c->config.require_full_coverage && c->assigned_count < SLOTS)
-        ok = false;
-    for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
-        if (n->slot_count == 0)
-            continue;
-        if (c->config.require_full_coverage && node_has(n, BUS_NODE_FAIL))
+    bool ok = !c->config.require_full_coverage || c->assigned_count == SLOTS;
+    for (uint32_t i = 0; c->config.require_full_coverage && i < c->node_count; i++)
+        if (c->nodes[i]->slot_count > 0 && node_has(c->nodes[i], BUS_NODE_FAIL))
             ok = false;
-        if (!node_is_primary(n))
-            continue;
-        size++;
-        if (!node_has(n, BUS_NODE_FAIL | BUS_NODE_PFAIL) &&
-            (!c->stalled || n->heard || n == c->self))
-            reachable++;
-    }
-    if (reachable < size / 2 + 1) {
+    bool minority = !cluster_is_quorum(c, node_is_reachable, NULL);
+    quorum_note(c, minority && cluster_voters_explicit(c));
+    if (minority) {
         ok = false;
         c->minority_us = c->now_us;
     } else {

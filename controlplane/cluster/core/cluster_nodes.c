@@ -311,20 +311,6 @@ void cluster_pfail_set(struct cluster *c, struct cluster_node *n, bool on)
         c->pfail_count--;
 }
 
-uint32_t cluster_size(const struct cluster *c)
-{
-    uint32_t size = 0;
-    for (uint32_t i = 0; i < c->node_count; i++)
-        if (node_votes(c->nodes[i]))
-            size++;
-    return size;
-}
-
-uint32_t cluster_quorum(const struct cluster *c)
-{
-    return cluster_size(c) / 2 + 1;
-}
-
 const struct cluster_node *cluster_shard_of(const struct cluster_node *n)
 {
     for (unsigned i = 0; i < CHAIN_MAX; i++) {

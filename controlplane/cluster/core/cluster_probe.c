@@ -43,7 +43,8 @@ static uint64_t other_gap_us(const struct cluster *c)
 /* True if a failover of n would wait for this node's timeout. */
 static bool is_watched(const struct cluster *c, const struct cluster_node *n)
 {
-    return (node_votes(c->self) && node_votes(n)) || n == c->self->primary;
+    return (node_votes(c, c->self) && (node_votes(c, n) || node_has_slots(n))) ||
+           n == c->self->primary;
 }
 
 void cluster_probe_unsettle(struct cluster *c)
@@ -89,6 +90,9 @@ uint64_t cluster_probe_counts_from_us(const struct cluster *c, const struct clus
         return c->now_us;
     /* If this node was late itself, the excess is not held against n. */
     uint64_t from_us = n->data_received_us + larger(short_interval_us(c), CLUSTER_TICK_LONGEST_US);
+    /* An arbiter may be far away, and its report should not arrive after the others. */
+    if (c->self->arbiter)
+        from_us = n->data_received_us;
     uint64_t earliest_us = c->now_us - voter_gap_us(c) - CLUSTER_TICK_LONGEST_US;
     return smaller(larger(from_us, earliest_us), c->now_us);
 }

@@ -9,13 +9,15 @@ static bool has_failed(const struct cluster_node *n)
     return node_has(n, BUS_NODE_FAIL | BUS_NODE_PFAIL) || n->died_us != 0;
 }
 
+static bool votes_concurrently(const struct cluster *c, const struct cluster_node *n,
+                               const void *ctx)
+{
+    return n == c->self || (n->election.concurrent && !has_failed(n));
+}
+
 bool election_is_concurrent(const struct cluster *c)
 {
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < c->node_count; i++)
-        count +=
-            node_votes(c->nodes[i]) && c->nodes[i]->election.concurrent && !has_failed(c->nodes[i]);
-    return count >= cluster_quorum(c);
+    return cluster_is_quorum(c, votes_concurrently, NULL);
 }
 
 /* Orders the shards by their first slot, which a failover does not change. */
@@ -35,8 +37,8 @@ uint64_t election_epoch_choose(const struct cluster *c, uint64_t *margin)
     const struct cluster_node *primary = c->self->primary;
     uint64_t next = c->current_epoch + 1, others = 0, size = cluster_size(c);
     for (uint32_t i = 0; i < c->node_count; i++)
-        others += c->nodes[i] != primary && node_votes(c->nodes[i]) && has_failed(c->nodes[i]) &&
-                  c->nodes[i]->replica_count > 0;
+        others += c->nodes[i] != primary && node_has_slots(c->nodes[i]) &&
+                  has_failed(c->nodes[i]) && c->nodes[i]->replica_count > 0;
     *margin = 0;
     if (!primary || others == 0 || !election_is_concurrent(c))
         return next;
@@ -56,6 +58,6 @@ void election_withdraw(struct cluster *c, uint64_t epoch)
     char text[24];
     snprintf(text, sizeof(text), "%" PRIu64, epoch);
     for (uint32_t i = 0; i < c->node_count; i++)
-        if (node_votes(c->nodes[i]) && c->nodes[i]->election.concurrent)
+        if (node_votes(c, c->nodes[i]) && c->nodes[i]->election.concurrent)
             cluster_message_send(c, c->nodes[i], ELECTION_WITHDRAW, slice_str(text));
 }

@@ -67,7 +67,7 @@ bool cluster_domains_map(const struct cluster *c, struct domain_map *map)
         map->nodes[i] = (struct domain_node){
             .domain_name = domain_name_of(node_announced(place)->zone, place->ip),
             .primary = n->primary ? index_of(c, n->primary->id) : DOMAIN_NONE,
-            .voter = node_votes(n) ? DOMAIN_VOTER : 0,
+            .voter = node_votes(c, n) ? DOMAIN_VOTER : 0,
             .has_slots = node_is_primary(n) && n->slot_count > 0,
             .works = !node_has(n, BUS_NODE_FAIL | BUS_NODE_PFAIL | BUS_NODE_NOADDR),
             .electable = is_electable(c, n)};

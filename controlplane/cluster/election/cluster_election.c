@@ -1,5 +1,7 @@
 /* The candidate: a replica whose primary is FAIL, or whose operator said so. Votes count by voter:
- * ACKs of distinct primaries with slots whose header has exactly the election's epoch.
+ * ACKs of distinct voters whose header has exactly the election's epoch. A candidate that is a
+ * voter counts itself. That vote is saved with its promotion, and until then it gives it to no
+ * rival.
  *
  * When: at once if every sibling that works has told its offset since the primary went down and
  * none has a better claim; see start_time(). What stock nodes do by chance (500 to 1000 ms of
@@ -77,6 +79,9 @@ static const char *obstacle(const struct cluster *c)
         return "this replica's files may be copies, so it waits for the other in-sync members";
     if (cluster_sync_on(c))
         return sync_candidate_obstacle(c);
+    /* The operator has accepted the loss, perhaps long after the failure or after a restart. */
+    if (cluster_voters_forced(c) && (c->replication.synced || c->replication.restored))
+        return NULL;
     if (!c->replication.synced)
         return "this replica has never completed a synchronization with its primary";
     if (data_is_old(c))
@@ -133,7 +138,7 @@ static struct rank rank_of(struct cluster *c)
             rank.ahead += damage != 0 ? damage > 0 : n->offset > c->replication.offset;
             rank.ties += damage == 0 && n->offset == c->replication.offset && smaller;
         }
-        rank.shards += node_votes(n) && node_has(n, BUS_NODE_FAIL | BUS_NODE_PFAIL) &&
+        rank.shards += node_has_slots(n) && node_has(n, BUS_NODE_FAIL | BUS_NODE_PFAIL) &&
                        n->election.working_replicas > 0 &&
                        memcmp(n->id, primary->id, BUS_NAME_SIZE) < 0;
     }
@@ -201,7 +206,7 @@ static void ask(struct cluster *c, const struct cluster_node *n, struct cluster_
 {
     if (fail)
         cluster_send(c, n->link->id, fail);
-    if (node_votes(n))
+    if (node_votes(c, n))
         sync_record_tell(c, n, c->self); /* its own copy may not list this node yet */
     cluster_send(c, n->link->id, c->election.request);
 }
@@ -215,7 +220,7 @@ static bool can_ask(const struct cluster *c, const struct cluster_node *n)
 
 static bool owes_vote(const struct cluster *c, const struct cluster_node *n)
 {
-    return node_votes(n) && n->election.acked_epoch != c->election.epoch;
+    return node_votes(c, n) && n->election.acked_epoch != c->election.epoch;
 }
 
 /* all: those without a vote too, as the first time; they learn the epoch. */
@@ -251,39 +256,51 @@ static void election_begin(struct cluster *c, bool forced)
     cluster_log(c, LOG_LEVEL_WARNING, "Starting a failover election for epoch %llu.",
                 (unsigned long long)e->epoch);
     ask_round(c, true);
+    if (election_votes_suffice(c))
+        e->repeat_us = c->now_us; /* this node is the only voter */
 }
 
-/* What can still come in this election. */
-struct votes {
-    uint32_t given, owed, hopeless; /* hopeless: the voter has gone on to a later epoch */
-    uint32_t renewable;             /* of those given: they would be given again */
+/* What a voter has done, or may still do, in this election. */
+enum vote {
+    VOTE_GIVEN = 1 << 0,
+    VOTE_RENEWABLE = 1 << 1, /* given, and it would be given again */
+    VOTE_OWED = 1 << 2,
+    VOTE_HOPELESS = 1 << 3, /* the voter has gone on to a later epoch */
 };
 
-static struct votes votes_count(const struct cluster *c)
+static unsigned vote_of(const struct cluster *c, const struct cluster_node *n)
 {
-    struct votes votes = {0, 0, 0, 0};
-    bool overdue = c->now_us - c->election.asked_us >= OVERTAKEN_US;
-    for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
-        if (!node_votes(n) || n == c->self)
-            continue;
-        votes.renewable += !c->election.forced && !owes_vote(c, n) && election_votes_again(n);
-        if (!owes_vote(c, n))
-            votes.given++;
-        else if (!can_ask(c, n) || node_has(n, BUS_NODE_FAIL))
-            continue;
-        else if (n->election.epoch > c->election.epoch &&
-                 (!n->election.concurrent || c->election.forced || overdue))
-            votes.hopeless++;
-        else
-            votes.owed++;
-    }
-    return votes;
+    const struct election *e = &c->election;
+    if (n == c->self)
+        return election_votes_for_self(c) ? VOTE_GIVEN | VOTE_RENEWABLE : 0;
+    if (!owes_vote(c, n))
+        return VOTE_GIVEN | (!e->forced && election_votes_again(n) ? VOTE_RENEWABLE : 0);
+    if (!can_ask(c, n) || node_has(n, BUS_NODE_FAIL))
+        return 0;
+    bool overdue = c->now_us - e->asked_us >= OVERTAKEN_US;
+    return n->election.epoch > e->epoch && (!n->election.concurrent || e->forced || overdue)
+               ? VOTE_HOPELESS
+               : VOTE_OWED;
 }
 
-uint32_t election_votes_received(const struct cluster *c)
+static bool vote_is(const struct cluster *c, const struct cluster_node *n, const void *kinds)
 {
-    return votes_count(c).given;
+    return vote_of(c, n) & *(const unsigned *)kinds;
+}
+
+static bool votes_suffice(const struct cluster *c, unsigned kinds)
+{
+    return cluster_is_quorum(c, vote_is, &kinds);
+}
+
+bool election_votes_suffice(const struct cluster *c)
+{
+    return votes_suffice(c, VOTE_GIVEN);
+}
+
+struct cluster_tally election_votes_received(const struct cluster *c)
+{
+    return cluster_voters_tally(c, vote_is, &(unsigned){VOTE_GIVEN});
 }
 
 /* Returns true if a node has this epoch, or has a later one that ends this election. */
@@ -302,11 +319,9 @@ static bool epoch_is_taken(const struct cluster *c)
 static bool another_is_better(const struct cluster *c)
 {
     const struct election *e = &c->election;
-    struct votes votes = votes_count(c);
-    uint32_t quorum = cluster_quorum(c);
-    bool lost = e->rival || epoch_is_taken(c) || votes.given + votes.owed < quorum ||
+    bool lost = e->rival || epoch_is_taken(c) || !votes_suffice(c, VOTE_GIVEN | VOTE_OWED) ||
                 e->claim_epoch != c->self->primary->config_epoch;
-    return lost && votes.owed + votes.hopeless + votes.renewable >= quorum;
+    return lost && votes_suffice(c, VOTE_OWED | VOTE_HOPELESS | VOTE_RENEWABLE);
 }
 
 static void election_win(struct cluster *c)
@@ -347,7 +362,7 @@ static void asking_advance(struct cluster *c)
         election_abandon(c);
         return;
     }
-    if (votes_count(c).given >= cluster_quorum(c) && sync_may_promote(c)) {
+    if (election_votes_suffice(c) && sync_may_promote(c)) {
         /* SETSLOT and TAKEOVER take an epoch without votes. If our primary has this one, too,
          * nobody would give us its slots. */
         if (primary->config_epoch < e->epoch)
@@ -497,7 +512,11 @@ void election_on_auth_ack(struct cluster *c, struct cluster_node *sender,
                           const struct bus_message *m)
 {
     struct election *e = &c->election;
-    if (e->state != ELECTION_ASKING || m->header.current_epoch != e->epoch || !node_votes(sender))
+    if (e->state != ELECTION_ASKING || m->header.current_epoch != e->epoch ||
+        !node_votes(c, sender))
+        return;
+    /* The voter knows a newer set, in which this node's quorum may be none. */
+    if (m->header.voters_stamp > cluster_voters(c)->stamp)
         return;
     sender->election.acked_epoch = e->epoch;
     election_advance(c);
@@ -575,6 +594,13 @@ void election_on_gone(struct cluster *c, struct cluster_node *node)
         election_abandon(c);
         c->election.down_us = 0;
     }
+}
+
+/* The new voters may not know of an election that the old ones have decided in this epoch. */
+void election_on_voters(struct cluster *c)
+{
+    if (c->election.state == ELECTION_ASKING)
+        election_again(c, 0);
 }
 
 void election_on_role(struct cluster *c)

@@ -33,6 +33,8 @@ void election_on_linked(struct cluster *c, struct cluster_node *node);
 void election_on_gone(struct cluster *c, struct cluster_node *node);
 /* Our role or our primary changed (not yet shown): what was under way is void. */
 void election_on_role(struct cluster *c);
+/* This node has a newer set of voters. */
+void election_on_voters(struct cluster *c);
 /* What we show to others has changed: role, slots or epoch are durable and published. */
 void election_on_shown(struct cluster *c);
 /* Every lcore has seen a view up to c->view_settled. */
@@ -84,8 +86,12 @@ void election_withdraw(struct cluster *c, uint64_t epoch);
 void election_rival_note(struct cluster *c, const struct cluster_node *sender,
                          const struct bus_header *h);
 
-/* Returns the number of votes received in the current election. Only in ELECTION_ASKING. */
-uint32_t election_votes_received(const struct cluster *c);
+/* The votes received in the current election, and whether they are a quorum. Only in
+ * ELECTION_ASKING. */
+struct cluster_tally election_votes_received(const struct cluster *c);
+bool election_votes_suffice(const struct cluster *c);
+/* Returns true if this candidate would grant its own request. */
+bool election_votes_for_self(const struct cluster *c);
 
 /* Starts an election as CLUSTER FAILOVER FORCE does. */
 void manual_force(struct cluster *c);

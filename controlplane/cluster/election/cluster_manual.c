@@ -274,15 +274,15 @@ static void timeout_cause_log(struct cluster *c)
                     "paused primary (offset %llu)",
                     (unsigned long long)c->replication.offset,
                     (unsigned long long)e->manual_offset);
-    else if (e->forced && election_votes_received(c) >= cluster_quorum(c))
+    else if (e->forced && election_votes_suffice(c))
         cluster_log(c, LOG_LEVEL_WARNING,
                     "Manual failover failed: a majority of the shard's witnesses did not grant a "
                     "term for synchronous replication");
     else if (e->forced)
         cluster_log(c, LOG_LEVEL_WARNING,
-                    "Manual failover failed: received %u of %u required votes. The other primaries "
+                    "Manual failover failed: received %u of %u required votes. The other voters "
                     "are unreachable or have logged why they denied the vote",
-                    election_votes_received(c), cluster_quorum(c));
+                    election_votes_received(c).passed, election_votes_received(c).all / 2 + 1);
     else
         cluster_log(c, LOG_LEVEL_WARNING,
                     "Manual failover failed: the election could not start, because "

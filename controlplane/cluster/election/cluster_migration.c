@@ -24,7 +24,7 @@ void replicas_count(struct cluster *c)
 
 static bool orphaned(const struct cluster_node *n)
 {
-    return node_votes(n) && !node_has(n, BUS_NODE_FAIL) && node_has(n, BUS_NODE_MIGRATE_TO) &&
+    return node_has_slots(n) && !node_has(n, BUS_NODE_FAIL) && node_has(n, BUS_NODE_MIGRATE_TO) &&
            n->election.working_replicas == 0;
 }
 

@@ -1,4 +1,4 @@
-/* Votes. A primary with slots gives one vote per epoch, durable before it is told, to a replica
+/* Votes. A voter gives one vote per epoch, durable before it is told, to a replica
  * whose primary is FAIL and whose claims are not older than what is known. Redis 7.0's rules and
  * their order, but for four that are stricter: no vote where it could not be told at once; none by
  * a primary that may have lost its slots unheard, since its successor votes too; none to a replica
@@ -61,6 +61,19 @@ static bool epoch_is_usable(const struct cluster *c, const struct cluster_node *
     return true;
 }
 
+static bool voted_for_sibling(const struct cluster *c, const struct cluster_node *candidate)
+{
+    const struct election_node *shard = &candidate->primary->election;
+    return shard->voted_us != 0 && strcmp(shard->voted_for, candidate->id) != 0 &&
+           c->now_us - shard->voted_us < VOTE_PAUSE * cluster_timeout_us(c);
+}
+
+bool election_votes_for_self(const struct cluster *c)
+{
+    return (c->election.forced || !voted_for_sibling(c, c->self)) &&
+           (cluster_sync_on(c) || !c->self->handover.absent.marked || cluster_voters_forced(c));
+}
+
 /* Why not; NULL: it gets the vote. */
 static const char *vote_obstacle(const struct cluster *c, const struct cluster_node *sender,
                                  const struct bus_header *h)
@@ -73,7 +86,12 @@ static const char *vote_obstacle(const struct cluster *c, const struct cluster_n
     if (h->current_epoch <= c->election.vote_floor ||
         vote_find(c, h->current_epoch) < ELECTION_VOTES_KEPT)
         return "already voted in this epoch";
-    if (cluster_may_be_succeeded(c))
+    if (c->election.state == ELECTION_ASKING &&
+        (h->current_epoch == c->election.epoch || primary == c->self->primary))
+        return "this node is a candidate in the same epoch or shard";
+    /* A listed voter has no successor that would vote in its place. */
+    if (cluster_may_be_succeeded(c) && node_has_slots(c->self) &&
+        voter_record_uses_implicit(cluster_voters(c)))
         return "this node has just started, stalled or been in a minority, and may itself have "
                "been replaced";
     if (node_is_primary(sender))
@@ -82,14 +100,12 @@ static const char *vote_obstacle(const struct cluster *c, const struct cluster_n
         return "its master is unknown or differs from the one on record";
     if (!node_has(primary, BUS_NODE_FAIL) && !forced)
         return "its master is up";
-    if (!forced && primary->election.voted_us != 0 &&
-        strcmp(primary->election.voted_for, sender->id) != 0 &&
-        c->now_us - primary->election.voted_us < VOTE_PAUSE * cluster_timeout_us(c))
+    if (!forced && voted_for_sibling(c, sender))
         return "already voted for a replica of the same master within two node timeouts";
     bool member;
     if (sync_governs(c, sender, &member))
         return member ? NULL : "it is not in the in-sync set of its shard";
-    if (sender->handover.absent.marked)
+    if (sender->handover.absent.marked && !cluster_voters_forced(c))
         return "it has missed a slot migration of its shard and has not caught up";
     if (h->offset == 0 && !forced && sibling_has_data(c, sender))
         return "it has no data, but another replica of its master does";
@@ -183,7 +199,8 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
 {
     const struct bus_header *h = &m->header;
     election_rival_note(c, sender, h);
-    if (!node_votes(c->self) || !c->shown.primary || !sender->link || !sender->link->up)
+    bool votes = node_is_listed(c, c->self) || (node_votes(c, c->self) && c->shown.primary);
+    if (!votes || !sender->link || !sender->link->up)
         return;
     manual_on_auth_request(c, sender);
     sync_record_tell(c, sender, sender); /* it must not be promoted without knowing the record */

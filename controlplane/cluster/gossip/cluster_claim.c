@@ -137,8 +137,8 @@ void cluster_claim_correct(struct cluster *c, struct cluster_node *sender,
 
 void cluster_epoch_collision(struct cluster *c, struct cluster_node *sender)
 {
-    if (!node_is_primary(c->self) || !node_is_primary(sender) ||
-        sender->config_epoch != c->self->config_epoch)
+    if (!node_is_primary(c->self) || !node_is_primary(sender) || c->self->arbiter ||
+        sender->arbiter || sender->config_epoch != c->self->config_epoch)
         return;
     enum handover_tie tie = handover_tie(c, sender);
     if (tie == HANDOVER_TIE_FOLLOW) {
@@ -163,7 +163,7 @@ void cluster_epoch_collision(struct cluster *c, struct cluster_node *sender)
 void cluster_slots_loaded(struct cluster *c)
 {
     /* A synchronous shard moves no slot key by key, so such keys come from an outdated file. */
-    if (!node_is_primary(c->self) || cluster_sync_on(c))
+    if (!node_is_primary(c->self) || cluster_sync_on(c) || c->self->arbiter)
         return;
     for (unsigned slot = 0; slot < SLOTS; slot++) {
         struct cluster_node *owner = cluster_slot_node(c, slot);

@@ -1,4 +1,4 @@
-/* A node that does not answer is PFAIL to us; once a majority of the primaries with slots says so
+/* A node that does not answer is PFAIL to us; once a quorum of the voters says so
  * within two node timeouts it is FAIL, and everybody is told. Redis 7.0 counts reports of primaries
  * without slots too; a majority of those who do not vote means nothing, so we do not. */
 #include <stdlib.h>
@@ -29,14 +29,33 @@ bool cluster_report_add(struct cluster *c, struct cluster_node *n, struct cluste
     return true;
 }
 
+static bool report_counts(const struct cluster *c, const struct cluster_report *report)
+{
+    return c->now_us - report->at_us <= cluster_timeout_us(c) * REPORT_VALIDITY &&
+           node_votes(c, report->by);
+}
+
 uint32_t cluster_report_count(const struct cluster *c, const struct cluster_node *n)
 {
-    uint64_t valid_us = cluster_timeout_us(c) * REPORT_VALIDITY;
     uint32_t count = 0;
     for (uint32_t i = 0; i < n->report_count; i++)
-        if (c->now_us - n->reports[i].at_us <= valid_us && node_votes(n->reports[i].by))
-            count++;
+        count += report_counts(c, &n->reports[i]);
     return count;
+}
+
+static bool is_reporter(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    return n == c->self || n->voters.report_mark == c->voters.report_mark;
+}
+
+/* Marks the reporters first, because a search for each voter would take quadratic time. */
+static bool quorum_suspects(struct cluster *c, const struct cluster_node *n)
+{
+    c->voters.report_mark++;
+    for (uint32_t i = 0; i < n->report_count; i++)
+        if (report_counts(c, &n->reports[i]))
+            n->reports[i].by->voters.report_mark = c->voters.report_mark;
+    return cluster_is_quorum(c, is_reporter, NULL);
 }
 
 static void failed(struct cluster *c, struct cluster_node *n)
@@ -66,8 +85,7 @@ void cluster_fail_if_majority(struct cluster *c, struct cluster_node *n)
     /* After a stall the TICK decides: what is heard before it is of another time. */
     if (!node_has(n, BUS_NODE_PFAIL) || node_has(n, BUS_NODE_FAIL) || cluster_stall_pending(c))
         return;
-    uint32_t count = cluster_report_count(c, n) + (node_votes(c->self) ? 1 : 0);
-    if (count < cluster_quorum(c))
+    if (!quorum_suspects(c, n))
         return;
     cluster_log(c, LOG_LEVEL_NOTICE, "Marking node " NODE_FORMAT " as failing (quorum reached).",
                 NODE_ARGS(n));
@@ -95,7 +113,7 @@ void cluster_failure_clear(struct cluster *c, struct cluster_node *n)
         cluster_pfail_set(c, n, false);
     else if (!node_has(n, BUS_NODE_FAIL))
         return;
-    else if (!node_votes(n))
+    else if (!node_has_slots(n))
         cluster_log(c, LOG_LEVEL_NOTICE,
                     "Clear FAIL state for node " NODE_FORMAT ": %s is reachable again.",
                     NODE_ARGS(n), node_is_primary(n) ? "master without slots" : "replica");

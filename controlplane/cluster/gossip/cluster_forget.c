@@ -6,6 +6,7 @@
 #include "array_grow.h"
 #include "cluster_gossip.h"
 #include "sync_ownership.h"
+#include "voters_change.h"
 
 static struct cluster_forgotten *forgotten_find(const struct cluster *c, const void *id)
 {
@@ -55,7 +56,7 @@ void cluster_forgotten_hear(struct cluster *c, const struct cluster_node *sender
     struct cluster_node *n = cluster_node_find(c, id);
     bool forgotten = cluster_forgotten_has(c, id);
     bool ours = n == c->self || n == sender || n == c->self->primary ||
-                (n && sync_ownership_needs_node(c, n));
+                (n && (sync_ownership_needs_node(c, n) || voters_need_node(c, n)));
     if (ttl_s == 0 || (!forgotten && (!n || ours)))
         return;
     cluster_forgotten_add(c, id, ttl_s);

@@ -6,7 +6,7 @@
 static void gossip_report(struct cluster *c, struct cluster_node *sender, struct cluster_node *n,
                           unsigned flags)
 {
-    if (!node_is_primary(sender) || n == c->self)
+    if ((!node_is_primary(sender) && !node_votes(c, sender)) || n == c->self)
         return;
     if (flags & (BUS_NODE_PFAIL | BUS_NODE_FAIL)) {
         if (cluster_report_add(c, n, sender))

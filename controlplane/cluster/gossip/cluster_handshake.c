@@ -342,6 +342,7 @@ void cluster_announce(struct cluster *c)
     self->port = config->tls ? tls : plain;
     self->pport = config->tls ? plain : tls;
     self->cport = config->announce_cport ? config->announce_cport : config->cport;
+    self->arbiter = config->arbiter;
     self->flags &= (uint16_t)~BUS_NODE_NOFAILOVER;
     if (config->replica_no_failover)
         self->flags |= BUS_NODE_NOFAILOVER;

@@ -20,7 +20,7 @@ static void due(struct cluster *c, uint64_t at_us)
 /* Our word counts, or we wait for the others' (a replica of the suspect). */
 static bool suspicion_is_ours(const struct cluster *c)
 {
-    if (node_votes(c->self))
+    if (node_votes(c, c->self))
         return true;
     return c->self->primary && node_has(c->self->primary, BUS_NODE_PFAIL);
 }
@@ -33,7 +33,7 @@ void cluster_spread_suspicion(struct cluster *c)
     c->suspicion_due_us = c->now_us;
 }
 
-/* PINGs that hold only the nodes in PFAIL, to every primary. */
+/* PINGs that hold only the nodes in PFAIL, to every voter. */
 static void suspicion_tick(struct cluster *c)
 {
     if (c->suspicion_us == 0)
@@ -50,7 +50,7 @@ static void suspicion_tick(struct cluster *c)
     uint64_t primaries = 0;
     for (uint32_t i = 0; i < c->node_count; i++) {
         struct cluster_node *n = c->nodes[i];
-        if (!node_votes(n) || n == c->self)
+        if (!node_votes(c, n) || n == c->self)
             continue;
         primaries++;
         if (suspicion_is_ours(c) && !node_has(n, BUS_NODE_HANDSHAKE))

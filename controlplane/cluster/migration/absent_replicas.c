@@ -55,23 +55,32 @@ static bool is_exempt(const struct cluster *c, const struct cluster_node *n)
 
 /* ---- the primary ---- */
 
+static bool lacks_list(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    return n->handover.unable ||
+           (n != c->self && n->handover.absent.saved_round != c->handovers.absences.round);
+}
+
+static bool is_unable(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    return n->handover.unable;
+}
+
 /* Returns true if the voters that have saved the list can prevent any election. If too few voters
  * are slotwire nodes for that, it is enough that all working ones have saved it. */
 static bool list_stands(const struct cluster *c)
 {
-    const struct absences *set = &c->handovers.absences;
-    uint32_t needed = cluster_size(c) + 1 - cluster_quorum(c), saved = 0, able = 0, owing = 0;
+    if (c->handovers.absences.ticket > c->ticket_durable)
+        return false;
+    if (!cluster_may_be_quorum(c, is_unable, NULL))
+        return !cluster_may_be_quorum(c, lacks_list, NULL);
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
-        if (!node_votes(n) || n->handover.unable)
-            continue;
-        able++;
-        if (n == c->self || n->handover.absent.saved_round == set->round)
-            saved++;
-        else
-            owing += !node_has(n, BUS_NODE_FAIL);
+        if (node_votes(c, n) && !n->handover.unable && !node_has(n, BUS_NODE_FAIL) &&
+            lacks_list(c, n, NULL))
+            return false;
     }
-    return set->ticket <= c->ticket_durable && (able >= needed ? saved >= needed : owing == 0);
+    return true;
 }
 
 bool absent_excused(const struct cluster *c, const struct cluster_node *n)

@@ -149,6 +149,8 @@ const char *slot_jobs_obstacle(const struct cluster *c)
 {
     if (!node_is_primary(c->self))
         return "Slot migration can only be used on primary nodes.";
+    if (c->self->arbiter)
+        return "An arbiter cannot have slots";
     for (unsigned slot = 0; c->moving_count > 0 && slot < SLOTS; slot++)
         if (cluster_slot_importing(c, slot))
             return "Slots are being manually imported";

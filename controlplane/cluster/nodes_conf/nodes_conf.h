@@ -18,6 +18,11 @@
  * Synchronous replication adds "vars sync-register <register>" for each shard that has used it,
  * followed by "vars sync-holdings <holdings>" and "vars sync-listed <incarnation>" (sync_record.h).
  *
+ * An arbiter has a line "vars arbiter <node>". Once the set of voters has been changed, there is a
+ * line "vars voters <register>" (voter_record.h). While the set is explicit, that line lacks the
+ * word "vars", so that Redis, Valkey and earlier versions refuse the file instead of counting the
+ * primaries with slots.
+ *
  * Strict where stock nodes are not: what they would ignore or round may be a damaged file, and a
  * node that starts with less than it had promised breaks its votes. Nothing is repaired.
  *
@@ -31,6 +36,7 @@
 #include "slice.h"
 #include "sync_record.h"
 #include "text.h"
+#include "voter_record.h"
 
 #define NODES_CONF_SIZE_MAX (64u << 20)
 #define NODES_CONF_NODES_MAX 4096
@@ -56,6 +62,7 @@ struct nodes_conf_node {
     uint64_t ping_sent_ms, pong_received_ms; /* wall clock */
     uint64_t config_epoch; /* as the line says: a replica's is its primary's, not its own */
     bool connected;
+    bool arbiter;
     bool absent; /* it has missed a handover of slots: absent_replicas.h */
     const uint8_t *slots;                /* BUS_SLOTS_SIZE; NULL: none */
     const struct nodes_conf_move *moves; /* of ourselves; ascending slots */
@@ -70,6 +77,7 @@ struct nodes_conf {
     uint32_t handover_count;
     struct sync_register *registers; /* each shard once */
     uint32_t register_count;
+    struct voter_register voters;
     bool has_checksum;
     bool has_aux; /* shard ids and names were in the lines, as 7.2 writes them */
 };
@@ -94,6 +102,8 @@ void nodes_conf_print_fields(struct text *out, const struct nodes_conf_node *nod
 void nodes_conf_print_handover(struct text *out, const struct handover_record *record);
 void nodes_conf_print_register(struct text *out, const struct sync_register *stored);
 void nodes_conf_print_absent(struct text *out, const char *id);
+/* Prints nothing for the initial state. */
+void nodes_conf_print_voters(struct text *out, const struct voter_register *stored);
 /* The last line; out holds the whole file before it. */
 void nodes_conf_print_vars(struct text *out, uint64_t current_epoch, uint64_t last_vote_epoch,
                            bool checksum);

@@ -497,6 +497,24 @@ static bool read_absent(struct reader *r, struct slice id)
     return true;
 }
 
+static bool read_arbiter(struct reader *r, struct slice id)
+{
+    char name[BUS_NAME_SIZE + 1];
+    struct nodes_conf_node *n = node_id_parse(id, name) ? find(r, name) : NULL;
+    if (!n)
+        return refuse(r, "the arbiter is not a node of the file");
+    n->arbiter = true;
+    return true;
+}
+
+static bool read_voters(struct reader *r, struct slice value)
+{
+    if (r->conf->voters.promised != 0)
+        return refuse(r, "duplicate voters entry");
+    return (voter_register_parse(value, &r->conf->voters) && r->conf->voters.promised != 0) ||
+           refuse(r, "invalid voters entry");
+}
+
 static bool read_var(struct reader *r, struct slice name, struct slice value, struct vars *seen)
 {
     if (seen->checksum)
@@ -517,6 +535,10 @@ static bool read_var(struct reader *r, struct slice name, struct slice value, st
         return read_holdings(r, value);
     if (word_is(name, "sync-listed"))
         return read_listed(r, value);
+    if (word_is(name, "arbiter"))
+        return read_arbiter(r, value);
+    if (word_is(name, "voters"))
+        return read_voters(r, value);
     size_t prefix = strlen(NODES_CONF_SHARD_VAR);
     if (starts_with(name, NODES_CONF_SHARD_VAR))
         return read_shard(r, slice_from(name.data + prefix, name.len - prefix), value);
@@ -555,6 +577,10 @@ static bool read_line(struct reader *r, struct slice line)
         return refuse(r, "unexpected NUL byte");
     if (r->complete)
         return refuse(r, "unexpected text after the final vars line");
+    if (starts_with(line, "voters ")) {
+        (void)handover_field_take(&line, ' ');
+        return read_voters(r, line);
+    }
     return starts_with(line, "vars ") ? read_vars(r, line) : read_node(r, line);
 }
 

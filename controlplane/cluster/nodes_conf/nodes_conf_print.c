@@ -94,6 +94,17 @@ void nodes_conf_print_fields(struct text *out, const struct nodes_conf_node *nod
     for (size_t i = 0; i < count_of(nodes_conf_fields); i++)
         if (field_format(node, &nodes_conf_fields[i], value))
             text_printf(out, "vars %s:%s %s\n", nodes_conf_fields[i].name, node->id, value);
+    if (node->arbiter)
+        text_printf(out, "vars arbiter %s\n", node->id);
+}
+
+void nodes_conf_print_voters(struct text *out, const struct voter_register *stored)
+{
+    if (stored->promised == 0)
+        return;
+    text_printf(out, "%svoters ", voter_record_is_explicit(&stored->record) ? "" : "vars ");
+    voter_register_print(out, stored);
+    text_printf(out, "\n");
 }
 
 void nodes_conf_print_absent(struct text *out, const char *id)
@@ -176,5 +187,6 @@ void nodes_conf_print(struct text *out, const struct nodes_conf *conf)
             nodes_conf_print_absent(out, conf->nodes[i].id);
     for (uint32_t i = 0; i < conf->register_count; i++)
         nodes_conf_print_register(out, &conf->registers[i]);
+    nodes_conf_print_voters(out, &conf->voters);
     nodes_conf_print_vars(out, conf->current_epoch, conf->last_vote_epoch, conf->has_checksum);
 }

@@ -67,6 +67,14 @@ static bool counter_parse(struct slice text, uint64_t *value)
     return parse_u64(text, value) && *value < SYNC_COUNTER_LIMIT;
 }
 
+bool sync_witnesses_equal(const struct sync_witnesses *a, const struct sync_witnesses *b)
+{
+    for (uint32_t i = 0; i < a->count; i++)
+        if (!sync_witnesses_has(b, a->ids[i]))
+            return false;
+    return a->count == b->count;
+}
+
 bool sync_term_parse(struct slice text, struct sync_term *term)
 {
     memset(term, 0, sizeof(*term));
@@ -92,7 +100,7 @@ static bool members_parse(struct slice rest, struct sync_record *record)
     return true;
 }
 
-static bool witnesses_parse(struct slice rest, struct sync_witnesses *witnesses)
+bool sync_witnesses_parse(struct slice rest, struct sync_witnesses *witnesses)
 {
     for (bool more = rest.len > 0; more; more = rest.data) {
         if (witnesses->count == SYNC_WITNESSES_MAX)
@@ -125,8 +133,8 @@ bool sync_record_parse(struct slice text, struct sync_record *record)
         return false;
     record->minimum = (uint32_t)minimum;
     return members_parse(handover_field_take(&text, ':'), record) &&
-           witnesses_parse(handover_field_take(&text, ':'), &record->witnesses) && text.data &&
-           witnesses_parse(text, &record->former) && record->term.number != 0 &&
+           sync_witnesses_parse(handover_field_take(&text, ':'), &record->witnesses) && text.data &&
+           sync_witnesses_parse(text, &record->former) && record->term.number != 0 &&
            record->witnesses.count > 0;
 }
 
@@ -163,7 +171,7 @@ void sync_term_print(struct text *out, const struct sync_term *term)
         text_printf(out, "%" PRIu64 "/%.40s", term->number, term->node);
 }
 
-static void witnesses_print(struct text *out, const struct sync_witnesses *witnesses)
+void sync_witnesses_print(struct text *out, const struct sync_witnesses *witnesses)
 {
     text_printf(out, ":");
     for (uint32_t i = 0; i < witnesses->count; i++)
@@ -179,8 +187,8 @@ void sync_record_print(struct text *out, const struct sync_record *record)
     for (uint32_t i = 0; i < record->member_count; i++)
         text_printf(out, "%s%.40s/%" PRIu64, i > 0 ? "," : "", record->members[i].id,
                     record->members[i].incarnation);
-    witnesses_print(out, &record->witnesses);
-    witnesses_print(out, &record->former);
+    sync_witnesses_print(out, &record->witnesses);
+    sync_witnesses_print(out, &record->former);
 }
 
 void sync_register_print(struct text *out, const struct sync_register *stored)

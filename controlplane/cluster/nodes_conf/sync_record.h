@@ -85,11 +85,14 @@ bool sync_record_binds(const struct sync_record *record);
 bool sync_record_lists(const struct sync_record *record, unsigned slot);
 bool sync_record_has_slots(const struct sync_record *record);
 bool sync_witnesses_has(const struct sync_witnesses *witnesses, const char *id);
+bool sync_witnesses_equal(const struct sync_witnesses *a, const struct sync_witnesses *b);
 
 /* Each returns false if the text is invalid. */
 bool sync_term_parse(struct slice text, struct sync_term *term);
 bool sync_record_parse(struct slice text, struct sync_record *record);
 bool sync_register_parse(struct slice text, struct sync_register *stored);
+/* Fills a list that is all zero. */
+bool sync_witnesses_parse(struct slice rest, struct sync_witnesses *witnesses);
 /* Adds the holdings to a record that has none. */
 bool sync_holdings_parse(struct slice text, struct sync_record *record);
 
@@ -98,3 +101,5 @@ void sync_term_print(struct text *out, const struct sync_term *term);
 void sync_record_print(struct text *out, const struct sync_record *record);
 void sync_register_print(struct text *out, const struct sync_register *stored);
 void sync_holdings_print(struct text *out, const struct sync_record *record);
+/* Appends a colon and the list. */
+void sync_witnesses_print(struct text *out, const struct sync_witnesses *witnesses);

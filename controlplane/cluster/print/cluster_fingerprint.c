@@ -33,7 +33,7 @@ static void add_address(XXH3_state_t *h, const struct cluster_node *n)
 static void add_node(XXH3_state_t *h, const struct cluster *c, const struct cluster_node *n,
                      enum cluster_listing listing)
 {
-    const uint16_t role[] = {n->handle, n->flags, n->primary ? n->primary->handle : 0};
+    const uint16_t role[] = {n->handle, n->flags, n->primary ? n->primary->handle : 0, n->arbiter};
     uint64_t offset = n == c->self ? cluster_offset_told(c) : n->offset;
     XXH3_128bits_update(h, n->id, BUS_NAME_SIZE);
     XXH3_128bits_update(h, role, sizeof(role));

@@ -7,6 +7,7 @@
 #include "reserve.h"
 #include "slot_jobs.h"
 #include "sync.h"
+#include "voters_status.h"
 
 /* Every node's slots in one pass over the table: place[handle] counts from 1 in bits. */
 struct slot_sets {
@@ -71,6 +72,7 @@ static void line_fill(const struct cluster *c, const struct cluster_node *n,
         snprintf(line->hostname, sizeof(line->hostname), "%s", n->hostname);
     memcpy(line->shard_id, cluster_shard_of(n)->shard_id, sizeof(line->shard_id));
     line->flags = n->flags;
+    line->arbiter = n->arbiter;
     if (n->primary)
         memcpy(line->primary, n->primary->id, sizeof(line->primary));
     line->ping_sent_ms = cluster_wall_ms(c, n->ping_sent_us);
@@ -90,6 +92,9 @@ static void line_print(const struct cluster *c, const struct cluster_node *n,
     if (for_client) {
         snprintf(line.ip, sizeof(line.ip), "%s", node_client_ip(n, c->asker));
         line.port = node_client_port(c, n, c->asker);
+        /* Client libraries and redis-cli skip such a node, and some reject an unknown flag. */
+        if (n->arbiter && n != c->self)
+            line.flags |= BUS_NODE_NOADDR;
     }
     if (n == c->self)
         line.moves = moves = moves_make(c, &line.move_count);
@@ -136,6 +141,7 @@ void cluster_print_file(const struct cluster *c, struct text *text)
     }
     handover_save(c, text);
     sync_save(c, text);
+    nodes_conf_print_voters(text, &c->voters.stored);
     nodes_conf_print_vars(text, election_saved_epoch(c), c->last_vote_epoch, true);
     slot_sets_free(&sets);
 }
@@ -196,4 +202,5 @@ void cluster_print_info(const struct cluster *c, struct text *text)
                     (unsigned long long)overrun);
     slot_jobs_print_info(c, text);
     cluster_domains_print_info(c, text);
+    voters_print_info(c, text);
 }

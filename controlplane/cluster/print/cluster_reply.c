@@ -274,7 +274,7 @@ static const struct cluster_node *shard_head(const struct cluster *c, const stru
     if (!c->config.shards_by_id || n->slot_count > 0 || !n->shard_id[0])
         return n;
     for (uint32_t i = 0; i < c->node_count; i++)
-        if (node_votes(c->nodes[i]) && strcmp(c->nodes[i]->shard_id, n->shard_id) == 0)
+        if (node_has_slots(c->nodes[i]) && strcmp(c->nodes[i]->shard_id, n->shard_id) == 0)
             return c->nodes[i];
     return n;
 }
@@ -311,7 +311,8 @@ void cluster_reply_shards(const struct cluster *c, struct cluster_reply *r)
     size_t shards = 0;
     for (uint32_t i = c->node_count; i-- > 0;) {
         const struct cluster_node *n = c->nodes[i];
-        const struct cluster_node *head = node_is_primary(n) ? shard_head(c, n) : NULL;
+        const struct cluster_node *head =
+            node_is_primary(n) && !n->arbiter ? shard_head(c, n) : NULL;
         if (head == n) {
             x->of[n->handle].is_head = true;
             shards++;

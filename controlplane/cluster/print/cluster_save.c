@@ -38,6 +38,7 @@ static struct cluster_node *load_node(struct cluster *c, const struct nodes_conf
     memcpy(n->ip, saved->ip, sizeof(n->ip));
     load_ports(c, n, saved);
     n->cport = saved->cport;
+    n->arbiter = saved->arbiter;
     memcpy(n->shard_id, saved->shard_id, sizeof(n->shard_id));
     cluster_node_set_hostname(c, n, slice_str(saved->hostname));
     cluster_node_set_announced(c, n, &saved->announced);
@@ -94,6 +95,7 @@ bool cluster_load(struct cluster *c, const struct nodes_conf *saved)
     load_moves(c, &saved->nodes[saved->myself]);
     handover_restore(c, saved);
     sync_load(c, saved);
+    c->voters.stored = saved->voters;
     c->current_epoch = saved->current_epoch;
     c->last_vote_epoch = saved->last_vote_epoch;
     uint64_t max = cluster_epoch_max(c);

@@ -163,6 +163,7 @@ bool cluster_settings_from(const struct config *c, struct cluster_config *s, cha
     s->migration_log_max = (uint32_t)c->cluster_slot_migration_log_max_len;
     s->shards_by_id = compat(COMPAT_CLUSTER_SHARDS);
     s->short_meet_errors = compat(COMPAT_CLUSTER_MEET_ERRORS);
+    s->arbiter = c->cluster_arbiter;
     s->sync_replication = c->sync_replication;
     s->min_sync_replicas = (uint32_t)c->min_sync_replicas;
     s->sync_replica_timeout_ms = (uint32_t)c->sync_replica_timeout_ms;

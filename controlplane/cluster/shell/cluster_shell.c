@@ -667,9 +667,9 @@ void cluster_shell_start(struct cluster_shell *s, struct mailbox *const *lcores,
     cluster_shell_round(s, now_us);
 }
 
-bool cluster_shell_votes(const struct cluster_shell *s)
+bool cluster_shell_has_slots(const struct cluster_shell *s)
 {
-    return cluster_self_votes(s->cluster);
+    return cluster_self_has_slots(s->cluster);
 }
 
 void cluster_shell_stop(struct cluster_shell *s)

@@ -102,7 +102,7 @@ void cluster_shell_step_down(struct cluster_shell *s, bool begin);
 /* Returns true while that failover is in progress. */
 bool cluster_shell_steps_down(struct cluster_shell *s, uint64_t now_us);
 /* Returns true if this node is a primary with slots. */
-bool cluster_shell_votes(const struct cluster_shell *s);
+bool cluster_shell_has_slots(const struct cluster_shell *s);
 /* The node ends: no event any more, links are reset, the disk gets its last text. Requests that
  * wait are dropped. Lcores read what is published until they have ended. */
 void cluster_shell_stop(struct cluster_shell *s);

@@ -73,6 +73,16 @@ static struct nodes_conf *conf_read(struct nodes_file *file, const char *path, b
     return conf;
 }
 
+/* Returns true if the file gives this node slots, a primary or replicas. */
+static bool has_data_role(const struct nodes_conf *saved)
+{
+    const struct nodes_conf_node *self = &saved->nodes[saved->myself];
+    for (uint32_t i = 0; i < saved->node_count; i++)
+        if (strcmp(saved->nodes[i].primary, self->id) == 0)
+            return true;
+    return self->slots || self->move_count > 0 || self->flags & BUS_NODE_SLAVE;
+}
+
 static bool state_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SIZE])
 {
     bool ok;
@@ -80,6 +90,13 @@ static bool state_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SI
     struct nodes_conf *saved = conf_read(s->file, config_get()->cluster_config_file, &ok, err);
     if (!ok)
         return false;
+    if (s->settings.arbiter && saved && has_data_role(saved)) {
+        snprintf(err, CLUSTER_SHELL_ERROR_SIZE,
+                 "cluster-arbiter yes: cluster-config-file gives this node slots, a primary or "
+                 "replicas. Start the arbiter in an empty directory");
+        nodes_conf_free(saved);
+        return false;
+    }
     const struct cluster_env env = {.ctx = s,
                                     .slot_key_count = env_slot_key_count,
                                     .key_count = env_key_count,

@@ -24,7 +24,7 @@ void cluster_step_down_begin(struct cluster_step_down *d, const struct cluster *
 {
     const struct config *config = config_get();
     struct cluster_peer replica;
-    if (!cluster_self_votes(cluster))
+    if (!cluster_self_has_slots(cluster))
         return;
     if (!cluster_successor_get(cluster, &replica)) {
         log_warning("No failover before the shutdown: no reachable replica may take over");

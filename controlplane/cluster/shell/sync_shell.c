@@ -221,7 +221,8 @@ static bool voters_suffice(const struct cluster_shell *s, char reason[CONFIG_ERR
         return true;
     snprintf(reason, CONFIG_ERROR_SIZE,
              "sync-replication needs at least 3 primaries with slots that support it, and they "
-             "must be a majority. This node knows %u such primaries of %u",
+             "must be a majority. This node knows %u such primaries of %u. A smaller cluster needs "
+             "CLUSTER VOTERS SET",
              status.sync_voters, status.voters);
     return false;
 }

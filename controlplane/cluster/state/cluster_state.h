@@ -14,6 +14,7 @@
 #include "migration_state.h"
 #include "rng.h"
 #include "sync_state.h"
+#include "voters_state.h"
 
 #define MS 1000ull
 #define SECOND 1000000ull
@@ -69,6 +70,8 @@ struct cluster_node {
     struct handover_peer handover;
     struct open_slots_peer open;
     struct sync_peer sync;
+    struct voters_peer voters;
+    bool arbiter;
     struct bus_announced *announced; /* NULL: nothing; see node_announced() */
     /* The last change of its address: when, a hash of the address before it, and how many
      * consecutive changes have returned to the previous address. */
@@ -218,6 +221,7 @@ struct cluster {
     struct handovers handovers;
     struct open_slots open;
     struct sync sync;
+    struct voters voters;
 };
 
 static inline uint64_t cluster_timeout_us(const struct cluster *c)
@@ -288,8 +292,7 @@ static inline uint16_t node_client_port(const struct cluster *c, const struct cl
     return other ? other : node_port_of_kind(c, n, c->config.tls);
 }
 
-/* Counts for majorities: a primary that owns slots. */
-static inline bool node_votes(const struct cluster_node *n)
+static inline bool node_has_slots(const struct cluster_node *n)
 {
     return node_is_primary(n) && n->slot_count > 0;
 }

@@ -57,6 +57,7 @@ struct cluster_config {
     uint32_t repl_ping_period_s, repl_timeout_s;
     bool import_alone;          /* migrate-replica-timeout 0: even if all replicas have failed */
     uint32_t migration_log_max; /* cluster-slot-migration-log-max-len */
+    bool arbiter;
     bool sync_replication;
     const char *sync_conflict; /* static: why this node cannot be a member; NULL: it can */
     bool sync_switch_off;      /* by CONFIG SET: a primary stores a record that ends the mode */

@@ -11,6 +11,7 @@
 #include "slot_jobs.h"
 #include "sync.h"
 #include "sync_ownership.h"
+#include "voters_change.h"
 
 #define TICK_SHORTEST_US (10 * MS)
 
@@ -89,7 +90,7 @@ static bool hears(const struct cluster *c, const struct cluster_node *n, bool sh
 {
     const struct cluster_node *primary = c->self->primary ? c->self->primary : c->self;
     return (!sharded || n == primary || n->primary == primary) && n != c->self &&
-           !node_has(n, BUS_NODE_HANDSHAKE);
+           !node_has(n, BUS_NODE_HANDSHAKE) && !n->arbiter;
 }
 
 bool cluster_shard_links(const struct cluster *c, cluster_link_id *ids, unsigned max,
@@ -232,6 +233,7 @@ void cluster_step(struct cluster *c, const struct cluster_event *event,
     cluster_stall_notice(c);
     slot_jobs_collect(c);
     event_take(c, event);
+    voters_advance(c);
     slot_jobs_advance(c);
     open_slots_advance(c);
     sync_advance(c, event->kind != CLUSTER_EVENT_FRAME && event->kind != CLUSTER_EVENT_PUBLISH);
@@ -323,16 +325,16 @@ bool cluster_peer_get(const struct cluster *c, const char *id, struct cluster_pe
     return n != NULL;
 }
 
-bool cluster_self_votes(const struct cluster *c)
+bool cluster_self_has_slots(const struct cluster *c)
 {
-    return node_votes(c->self);
+    return node_has_slots(c->self);
 }
 
 bool cluster_successor_get(const struct cluster *c, struct cluster_peer *peer)
 {
     const struct cluster_node *n, *best = NULL;
     uint32_t i = 0;
-    while (node_votes(c->self) && (n = cluster_replica_next(c, c->self, &i))) {
+    while (node_has_slots(c->self) && (n = cluster_replica_next(c, c->self, &i))) {
         bool works = n->link && n->link->up && !node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL);
         works &= !cluster_sync_on(c) || sync_is_member(c, n);
         int damage = best ? node_has_diverged(c, best) - node_has_diverged(c, n) : 1;

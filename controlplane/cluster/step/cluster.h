@@ -65,7 +65,7 @@ bool cluster_peer_get(const struct cluster *c, const char *id, struct cluster_pe
  * if there is none, or if this node has no slots. */
 bool cluster_successor_get(const struct cluster *c, struct cluster_peer *peer);
 /* Returns true if this node is a primary with slots. */
-bool cluster_self_votes(const struct cluster *c);
+bool cluster_self_has_slots(const struct cluster *c);
 
 /* Returns the number of atomic slot migrations that have not finished. */
 uint32_t cluster_migration_count(const struct cluster *c);

@@ -7,6 +7,7 @@
 #include "open_slots.h"
 #include "slot_handover.h"
 #include "sync.h"
+#include "voters_change.h"
 
 static void answer(struct cluster *c, const struct cluster_event_frame *event)
 {
@@ -61,7 +62,7 @@ static void role_take(struct cluster *c, struct cluster_node *sender, const stru
 static bool header_is_late(struct cluster *c, struct cluster_node *sender,
                            const struct bus_header *h)
 {
-    bool old = h->config_epoch < sender->config_epoch && (!h->replica_of || node_votes(sender));
+    bool old = h->config_epoch < sender->config_epoch && (!h->replica_of || node_has_slots(sender));
     if (h->current_epoch >= sender->current_epoch && !old) {
         sender->doubt_us = 0;
         return false;
@@ -251,6 +252,10 @@ void cluster_frame_take(struct cluster *c, const struct cluster_event_frame *eve
         c->counts.frames_refused++;
         return; /* our own words, an id that we made up, or not the node that we called */
     }
+    if (!m->light && voters_exclude(c, link, &m->header)) {
+        c->counts.frames_refused++;
+        return;
+    }
     bool known = sender && sender != c->self;
     if (known && link->id & CLUSTER_LINK_INBOUND && !cluster_origin_allowed(c, sender, link, m)) {
         c->counts.frames_refused++;
@@ -268,6 +273,7 @@ void cluster_frame_take(struct cluster *c, const struct cluster_event_frame *eve
         }
         if (tells) {
             cluster_epoch_adopt(c, sender, &m->header);
+            voters_on_header(c, sender, link->id, &m->header);
             election_on_header(c, sender, m);
         }
     }

@@ -195,6 +195,7 @@ struct cluster_view *cluster_map_build(struct cluster *c)
     struct cluster_view *view = map.view;
     view->version = c->view_version;
     view->ok = c->ok;
+    view->quorum_lost = c->voters.quorum_lost;
     view->primary = node_is_primary(c->self) && cluster_image_sure(c)->primary;
     const struct cluster_node *primary = primary_shown(c);
     view->self_primary = primary ? map.index[primary->handle] : CLUSTER_VIEW_NONE;

@@ -88,6 +88,14 @@ void sync_witnesses_choose(const struct cluster *c, const struct sync_witnesses 
                            struct sync_witnesses *chosen);
 /* Returns true if the list is empty or a majority of it is linked and not suspected. */
 bool sync_witnesses_reachable(const struct cluster *c, const struct sync_witnesses *witnesses);
+/* The same, but the witnesses that CLUSTER VOTERS ACCEPT-LOSS has removed count too. */
+bool sync_witnesses_have_majority(const struct cluster *c, const struct sync_witnesses *witnesses);
+/* Returns the record of a shard with slots whose witnesses are not the voters yet, or NULL. A shard
+ * with a working node is preferred. */
+const struct sync_record *sync_witnesses_lagging(const struct cluster *c);
+/* Returns true if the mode is on in any shard with slots. */
+bool sync_is_used(const struct cluster *c);
+#define SYNC_VOTERS_LEAST 3 /* of the implicit set */
 /* Ends the term or the attempt. Held replies are never sent. */
 void sync_term_end(struct cluster *c, uint64_t retry_after_us);
 /* Returns true if some node of the shard is neither suspected nor without an address. */

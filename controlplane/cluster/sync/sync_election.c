@@ -122,7 +122,7 @@ static void return_advance(struct cluster *c)
         return;
     for (uint32_t i = 0; i < c->node_count; i++) {
         struct cluster_node *n = c->nodes[i];
-        if (!node_votes(n) || !sync_same_id(n->shard_id, record->shard))
+        if (!node_has_slots(n) || !sync_same_id(n->shard_id, record->shard))
             continue;
         cluster_log(c, LOG_LEVEL_WARNING,
                     "Reconfiguring myself as a replica of %s: its shard has not removed this node "
@@ -138,9 +138,9 @@ static void leader_follow(struct cluster *c, const struct sync_record *record)
 {
     const struct cluster_node *ours = c->self->primary ? c->self->primary : c->self;
     struct cluster_node *leader = cluster_node_find(c, record->term.node);
-    if (!leader || leader == ours || leader == c->self || !node_votes(leader) ||
+    if (!leader || leader == ours || leader == c->self || !node_has_slots(leader) ||
         !sync_node_works(leader) || !sync_same_id(leader->shard_id, record->shard) ||
-        !node_votes(ours) || leader->config_epoch <= ours->config_epoch ||
+        !node_has_slots(ours) || leader->config_epoch <= ours->config_epoch ||
         c->sync.phase >= SYNC_WON || sync_accepts_loss(c))
         return;
     cluster_log(c, LOG_LEVEL_WARNING,

@@ -353,7 +353,7 @@ static void heir_follow(struct cluster *c)
     const struct cluster_node *ours = c->self->primary ? c->self->primary : c->self;
     o->heir[0] = '\0';
     heir = heir && heir->primary ? heir->primary : heir;
-    if (!heir || heir == c->self || !node_votes(heir) || ours->slot_count > 0)
+    if (!heir || heir == c->self || !node_has_slots(heir) || ours->slot_count > 0)
         return;
     cluster_log(c, LOG_LEVEL_WARNING,
                 "Configuration change detected. Reconfiguring myself as a replica of %s", heir->id);
@@ -368,7 +368,7 @@ static void rivals_refresh(struct cluster *c)
     if (c->now_us < o->refresh_us)
         return;
     o->refresh_us = c->now_us + REFRESH_US;
-    if (!node_votes(c->self) || slots_common(o->foreign, c->shown.slots) == SLOTS)
+    if (!node_has_slots(c->self) || slots_common(o->foreign, c->shown.slots) == SLOTS)
         return;
     for (uint32_t i = 0; i < c->sync.entry_count; i++) {
         const struct sync_record *record = &c->sync.entries[i]->stored.record;

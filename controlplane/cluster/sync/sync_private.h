@@ -8,7 +8,6 @@
 #define SYNC_POLL_US (2 * MS) /* for acknowledgements, while clients wait for the outcome */
 /* A primary that has lost its term to a candidate gives the candidate this long to be elected. */
 #define SYNC_DEFER_US (500 * MS)
-#define SYNC_VOTERS_LEAST 3
 
 /* Asks for a TICK, for this step's state only. */
 static inline void sync_due(struct cluster *c, uint64_t at_us)
@@ -52,12 +51,11 @@ void sync_send(struct cluster *c, const struct cluster_node *to, const struct sy
 void sync_send_to_replicas(struct cluster *c, const struct sync_message *m);
 
 /* ---- sync_quorum.c ---- */
-struct sync_voters {
-    uint32_t able, all;
-};
-struct sync_voters sync_voters_count(const struct cluster *c);
-bool sync_voters_suffice(struct sync_voters voters);
-bool sync_witnesses_equal(const struct sync_witnesses *a, const struct sync_witnesses *b);
+cluster_node_test sync_node_is_able;
+/* Returns true if the voters allow the mode to be switched on. */
+bool sync_voters_suffice(const struct cluster *c);
+/* Returns true if this node's own answer completes a round. */
+bool sync_round_is_local(const struct cluster *c, const struct sync_record *electorate);
 void sync_round_begin(struct cluster *c);
 /* Sends the request, when it is due, to the witnesses of `electorate` that have not granted it.
  * This node answers it only with to_self, but then immediately. */

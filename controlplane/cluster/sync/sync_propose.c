@@ -54,13 +54,14 @@ static void witnesses_update(struct cluster *c, struct sync_record *next)
         memset(&next->former, 0, sizeof(next->former));
         return;
     }
-    if (c->now_us < lead->witnesses_due_us)
+    if (c->now_us < lead->witnesses_due_us || cluster_voters(c)->kind == VOTERS_JOINT)
         return;
     lead->witnesses_due_us = c->now_us + WITNESSES_CHECK_US;
     struct sync_witnesses chosen;
     sync_witnesses_choose(c, &next->witnesses, &chosen);
-    if (chosen.count < SYNC_VOTERS_LEAST || sync_witnesses_equal(&chosen, &next->witnesses) ||
-        !sync_witnesses_reachable(c, &chosen) || !sync_witnesses_reachable(c, &next->witnesses))
+    if ((chosen.count < SYNC_VOTERS_LEAST && !cluster_voters_explicit(c)) ||
+        sync_witnesses_equal(&chosen, &next->witnesses) || !sync_witnesses_reachable(c, &chosen) ||
+        !sync_witnesses_reachable(c, &next->witnesses))
         return;
     next->former = next->witnesses;
     next->witnesses = chosen;
@@ -207,7 +208,7 @@ static bool proposal_advance(struct cluster *c)
         return false;
     /* This node stores a proposal only after another one has. Otherwise an isolated primary would
      * keep the removal of its replicas, spread it after a restart, and make them unelectable. */
-    bool alone = s->lead.proposal.witnesses.count == 1;
+    bool alone = sync_round_is_local(c, &s->lead.proposal);
     bool ours = (s->round_granted || alone) && c->self->sync.round != s->round;
     if (ours || c->now_us >= s->send_us) {
         struct sync_message m = sync_message_of(c, SYNC_STORE);

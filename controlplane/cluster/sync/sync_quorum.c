@@ -5,20 +5,17 @@
  * the votes of any replica that does not know the record. */
 #include "sync_private.h"
 
-struct sync_voters sync_voters_count(const struct cluster *c)
+bool sync_node_is_able(const struct cluster *c, const struct cluster_node *n, const void *ctx)
 {
-    struct sync_voters voters = {0, 0};
-    for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
-        voters.all += node_votes(n);
-        voters.able += node_votes(n) && (n->sync.able || n == c->self);
-    }
-    return voters;
+    return n->sync.able || n == c->self;
 }
 
-bool sync_voters_suffice(struct sync_voters voters)
+bool sync_voters_suffice(const struct cluster *c)
 {
-    return voters.able >= SYNC_VOTERS_LEAST && voters.able > voters.all / 2;
+    if (cluster_voters(c)->voters.count > 0)
+        return true;
+    struct cluster_tally able = cluster_voters_tally(c, sync_node_is_able, NULL);
+    return able.passed >= SYNC_VOTERS_LEAST && able.passed > able.all / 2;
 }
 
 /* Rendezvous hashing: in a large cluster each voter is a witness of a few shards, and a failover
@@ -40,10 +37,12 @@ void sync_witnesses_choose(const struct cluster *c, const struct sync_witnesses 
                            struct sync_witnesses *chosen)
 {
     uint64_t scores[SYNC_WITNESSES_MAX];
-    memset(chosen, 0, sizeof(*chosen));
+    *chosen = cluster_voters(c)->voters;
+    if (chosen->count > 0)
+        return;
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
-        if (!node_votes(n) || n->sync.unable)
+        if (!node_has_slots(n) || n->sync.unable)
             continue;
         if (n != c->self && !n->sync.able && !sync_witnesses_has(current, n->id))
             continue;
@@ -63,26 +62,31 @@ void sync_witnesses_choose(const struct cluster *c, const struct sync_witnesses 
     }
 }
 
-bool sync_witnesses_equal(const struct sync_witnesses *a, const struct sync_witnesses *b)
+/* Returns the witnesses that count. After CLUSTER VOTERS ACCEPT-LOSS those are the ones among the
+ * remaining voters, or failing that the voters themselves. */
+static const struct sync_witnesses *counted(const struct cluster *c,
+                                            const struct sync_witnesses *witnesses,
+                                            struct sync_witnesses *survivors)
 {
-    for (uint32_t i = 0; i < a->count; i++)
-        if (!sync_witnesses_has(b, a->ids[i]))
-            return false;
-    return a->count == b->count;
+    const struct sync_witnesses *voters = &cluster_voters(c)->voters;
+    if (!cluster_voters_forced(c) || witnesses->count == 0)
+        return witnesses;
+    survivors->count = 0;
+    for (uint32_t i = 0; i < witnesses->count; i++)
+        if (sync_witnesses_has(voters, witnesses->ids[i]))
+            memcpy(survivors->ids[survivors->count++], witnesses->ids[i], BUS_NAME_SIZE + 1);
+    return survivors->count > 0 ? survivors : voters;
 }
 
 static bool majority_is(const struct cluster *c, const struct sync_witnesses *witnesses,
-                        bool (*test)(const struct cluster *c, const struct cluster_node *n))
+                        cluster_node_test *test)
 {
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < witnesses->count; i++) {
-        const struct cluster_node *n = cluster_node_find(c, witnesses->ids[i]);
-        count += n && test(c, n);
-    }
-    return witnesses->count == 0 || count > witnesses->count / 2;
+    struct sync_witnesses survivors;
+    return witnesses->count == 0 ||
+           cluster_is_majority(c, counted(c, witnesses, &survivors), test, NULL);
 }
 
-static bool is_reachable(const struct cluster *c, const struct cluster_node *n)
+static bool is_reachable(const struct cluster *c, const struct cluster_node *n, const void *ctx)
 {
     return n == c->self || (n->sync.able && sync_node_works(n) && n->link && n->link->up);
 }
@@ -92,7 +96,23 @@ bool sync_witnesses_reachable(const struct cluster *c, const struct sync_witness
     return majority_is(c, witnesses, is_reachable);
 }
 
-static bool has_granted(const struct cluster *c, const struct cluster_node *n)
+bool sync_witnesses_have_majority(const struct cluster *c, const struct sync_witnesses *witnesses)
+{
+    return witnesses->count == 0 || cluster_is_majority(c, witnesses, is_reachable, NULL);
+}
+
+static bool is_self(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    return n == c->self;
+}
+
+bool sync_round_is_local(const struct cluster *c, const struct sync_record *electorate)
+{
+    return majority_is(c, &electorate->witnesses, is_self) &&
+           majority_is(c, &electorate->former, is_self);
+}
+
+static bool has_granted(const struct cluster *c, const struct cluster_node *n, const void *ctx)
 {
     return n->sync.round == c->sync.round &&
            (n != c->self || c->sync.self_ticket <= c->ticket_durable);
@@ -109,7 +129,8 @@ void sync_round_begin(struct cluster *c)
 static bool is_asked(const struct cluster *c, const struct sync_record *electorate,
                      const struct cluster_node *n)
 {
-    return (c->sync.first && node_votes(n)) || sync_witnesses_has(&electorate->witnesses, n->id) ||
+    return ((c->sync.first || cluster_voters_forced(c)) && node_votes(c, n)) ||
+           sync_witnesses_has(&electorate->witnesses, n->id) ||
            sync_witnesses_has(&electorate->former, n->id);
 }
 
@@ -137,10 +158,5 @@ bool sync_round_granted(const struct cluster *c, const struct sync_record *elect
     if (!majority_is(c, &electorate->witnesses, has_granted) ||
         !majority_is(c, &electorate->former, has_granted))
         return false;
-    if (!c->sync.first)
-        return true;
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < c->node_count; i++)
-        count += node_votes(c->nodes[i]) && has_granted(c, c->nodes[i]);
-    return count >= cluster_quorum(c);
+    return !c->sync.first || cluster_is_quorum(c, has_granted, NULL);
 }

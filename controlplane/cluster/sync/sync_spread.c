@@ -28,7 +28,7 @@ static void record_send(struct cluster *c, const struct cluster_node *to,
  * left. The report only permits the operator's command. */
 static bool is_orphaned(const struct cluster *c, const struct sync_record *record)
 {
-    return node_votes(c->self) && !c->stalled && !sync_shard_works(c, record->shard);
+    return node_votes(c, c->self) && !c->stalled && !sync_shard_works(c, record->shard);
 }
 
 void sync_record_show(struct cluster *c, const struct cluster_node *to,
@@ -43,7 +43,7 @@ void sync_record_refresh(struct cluster *c, const struct sync_record *record)
 {
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
-        if (n != c->self && (node_votes(n) || sync_witnesses_has(&record->witnesses, n->id)))
+        if (n != c->self && (node_votes(c, n) || sync_witnesses_has(&record->witnesses, n->id)))
             record_send(c, n, record, 0);
     }
 }
@@ -114,7 +114,7 @@ static void strangers_tell(struct cluster *c)
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
         const struct sync_record *record =
-            node_votes(n) && n != c->self ? cluster_sync_record(c, n->shard_id) : NULL;
+            node_has_slots(n) && n != c->self ? cluster_sync_record(c, n->shard_id) : NULL;
         if (record && record->on && !sync_same_id(record->term.node, n->id) &&
             (n == c->self->primary || sync_witnesses_has(&record->witnesses, c->self->id)))
             record_send(c, n, record, 0);
@@ -123,8 +123,8 @@ static void strangers_tell(struct cluster *c)
 
 static bool is_spare(const struct cluster *c, const struct cluster_node *n)
 {
-    return n != c->self && node_is_primary(n) && n->slot_count == 0 && n->sync.able &&
-           sync_node_works(n);
+    return n != c->self && node_is_primary(n) && n->slot_count == 0 && !n->arbiter &&
+           n->sync.able && sync_node_works(n);
 }
 
 /* A primary without slots may be given some, or replace a lost shard. It must know which slots are
@@ -152,7 +152,7 @@ void sync_on_linked(struct cluster *c, struct cluster_node *n)
     /* It may have restarted before it saved the records. */
     n->sync.spread_generation = 0;
     n->sync.greetings = 0;
-    if (!node_votes(n) && !n->primary && c->sync.scan_us > c->now_us + SYNC_RESEND_US)
+    if (!node_has_slots(n) && !n->primary && c->sync.scan_us > c->now_us + SYNC_RESEND_US)
         c->sync.scan_us = c->now_us + SYNC_RESEND_US;
 }
 

@@ -54,9 +54,46 @@ bool sync_is_member(const struct cluster *c, const struct cluster_node *n)
 bool sync_shard_has_slots(const struct cluster *c, const char *shard)
 {
     for (uint32_t i = 0; i < c->node_count; i++)
-        if (node_votes(c->nodes[i]) && sync_same_id(c->nodes[i]->shard_id, shard))
+        if (node_has_slots(c->nodes[i]) && sync_same_id(c->nodes[i]->shard_id, shard))
             return true;
     return false;
+}
+
+static bool is_in_force(const struct cluster *c, const struct sync_record *record)
+{
+    return record->on && sync_shard_has_slots(c, record->shard);
+}
+
+bool sync_is_used(const struct cluster *c)
+{
+    for (uint32_t i = 0; i < c->sync.entry_count; i++)
+        if (is_in_force(c, &c->sync.entries[i]->stored.record))
+            return true;
+    return false;
+}
+
+static bool witnesses_lag(const struct cluster *c, const struct sync_record *record)
+{
+    const struct sync_witnesses *voters = &cluster_voters(c)->voters;
+    for (uint32_t i = 0; i < record->witnesses.count && voters->count == 0; i++) {
+        const struct cluster_node *n = cluster_node_find(c, record->witnesses.ids[i]);
+        if (!n || !node_votes(c, n))
+            return true;
+    }
+    return record->former.count > 0 ||
+           (voters->count > 0 && !sync_witnesses_equal(&record->witnesses, voters));
+}
+
+const struct sync_record *sync_witnesses_lagging(const struct cluster *c)
+{
+    const struct sync_record *found = NULL;
+    for (uint32_t i = 0; i < c->sync.entry_count; i++) {
+        const struct sync_record *record = &c->sync.entries[i]->stored.record;
+        if (witnesses_lag(c, record) && is_in_force(c, record) &&
+            (!found || sync_shard_works(c, record->shard)))
+            found = record;
+    }
+    return found;
 }
 
 bool sync_shard_works(const struct cluster *c, const char *shard)
@@ -106,8 +143,8 @@ enum sync_state sync_state_of(const struct cluster *c)
     /* With few voters it serves reads. A node that has just met a cluster must stop that at once,
      * because the records that list its slots may arrive after the claims. */
     if (!cluster_sync_on(c))
-        return s->few_voters && !sync_voters_suffice(sync_voters_count(c)) ? SYNC_STATE_FEW_VOTERS
-                                                                           : SYNC_STATE_NO_TERM;
+        return s->few_voters && !sync_voters_suffice(c) ? SYNC_STATE_FEW_VOTERS
+                                                        : SYNC_STATE_NO_TERM;
     bool eligible = (sync_self_is_member(c) && !sync_defers(c)) || sync_accepts_loss(c);
     return eligible ? SYNC_STATE_NO_TERM : SYNC_STATE_NOT_MEMBER;
 }
@@ -132,7 +169,7 @@ const char *sync_state_reason(const struct cluster *c, enum sync_state state)
     switch (state) {
     case SYNC_STATE_FEW_VOTERS:
         return "at least three primaries with slots, and a majority of all, must support "
-               "synchronous replication";
+               "synchronous replication, unless CLUSTER VOTERS SET lists the voters";
     case SYNC_STATE_NO_TERM:
         return no_term_reason(c);
     case SYNC_STATE_NOT_MEMBER:
@@ -162,7 +199,7 @@ const char *sync_state_reason(const struct cluster *c, enum sync_state state)
 void cluster_sync_status(const struct cluster *c, struct sync_status *status)
 {
     const struct sync *s = &c->sync;
-    struct sync_voters voters = sync_voters_count(c);
+    struct cluster_tally voters = cluster_voters_tally(c, sync_node_is_able, NULL);
     enum sync_state state = sync_state_of(c);
     bool has_term = s->phase == SYNC_LEADING && s->lead.established;
     *status = (struct sync_status){
@@ -176,9 +213,9 @@ void cluster_sync_status(const struct cluster *c, struct sync_status *status)
         .lease_until_us = cluster_sync_lease_us(c),
         .incarnation = s->incarnation,
         .may_drop_data = cluster_sync_may_drop(c),
-        .sync_voters = voters.able,
+        .sync_voters = voters.passed,
         .voters = voters.all,
-        .enough_voters = sync_voters_suffice(voters),
+        .enough_voters = sync_voters_suffice(c),
         .counts = s->counts,
     };
 }

@@ -79,9 +79,9 @@ static bool shard_id_separate(struct cluster *c)
 {
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
-        if (n == c->self || !node_votes(n) || !sync_same_id(n->shard_id, c->self->shard_id))
+        if (n == c->self || !node_has_slots(n) || !sync_same_id(n->shard_id, c->self->shard_id))
             continue;
-        if (c->handovers.count == 0 && node_votes(c->self) && sync_node_works(n)) {
+        if (c->handovers.count == 0 && node_has_slots(c->self) && sync_node_works(n)) {
             char id[BUS_NAME_SIZE + 1];
             cluster_id_random(c, id);
             cluster_node_set_shard_id(c, c->self, id);
@@ -95,7 +95,7 @@ static bool shard_id_separate(struct cluster *c)
 static bool electorate_decide(struct cluster *c, const struct sync_record *record)
 {
     struct sync *s = &c->sync;
-    s->few_voters = !record && !sync_voters_suffice(sync_voters_count(c));
+    s->few_voters = !record && !sync_voters_suffice(c);
     if (s->few_voters || (!record && !shard_id_separate(c)))
         return false;
     s->new_witnesses =

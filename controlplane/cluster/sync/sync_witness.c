@@ -14,7 +14,7 @@ static bool is_replaced(const struct cluster *c, const struct cluster_node *n, c
         return false;
     if (n->sync.voted_us != 0 && c->now_us - n->sync.voted_us < vote_valid_us)
         return true;
-    return !node_votes(n) && sync_shard_has_slots(c, shard);
+    return !node_has_slots(n) && sync_shard_has_slots(c, shard);
 }
 
 static bool grants(const struct cluster *c, const struct cluster_node *sender,

@@ -5,6 +5,7 @@
 #include <string.h>
 #include "check.h"
 #include "cluster.h"
+#include "cluster_quorum.h"
 #include "nodes_conf.h"
 #include "open_slots.h"
 #include "slot_handover.h"
@@ -208,6 +209,25 @@ static void sync_write(struct world *w, struct bus_writer *writer, const char *s
     free(text.data);
 }
 
+/* This node's own register, which grants its round, or a newer one. */
+static void voters_write(struct world *w, struct bus_writer *writer)
+{
+    struct voter_register stored = w->c->voters.stored;
+    struct text text = {0};
+    unsigned bits = take(&w->in);
+    if (bits & 1) {
+        stored = (struct voter_register){.promised = stored.promised + 4};
+        stored.record.stamp = stored.promised + 1;
+        stored.record.kind = (enum voter_kind)(take(&w->in) % (VOTERS_FORCED + 1));
+        witnesses_fill(take(&w->in), &stored.record.voters);
+        witnesses_fill(bits & 2 ? take(&w->in) : 0, &stored.record.former);
+    }
+    voter_register_print(&text, &stored);
+    bus_write_module(writer, CLUSTER_MODULE_ID, bits & 4 ? VOTERS_ASK : VOTERS_TELL,
+                     slice_from(text.data, text.len));
+    free(text.data);
+}
+
 static void frame_body(struct world *w, struct bus_writer *writer, unsigned type,
                        const char *sender)
 {
@@ -233,6 +253,8 @@ static void frame_body(struct world *w, struct bus_writer *writer, unsigned type
         bus_write_publish(writer, slice_str("c"), slice_str("m"));
     } else if (type == BUS_MODULE && take(&w->in) & 1) {
         sync_write(w, writer, sender);
+    } else if (type == BUS_MODULE && take(&w->in) & 1) {
+        voters_write(w, writer);
     } else if (type == BUS_MODULE) {
         handover_write(w, writer);
     }
@@ -250,7 +272,9 @@ static void frame(struct world *w)
                            .port = 6379,
                            .cport = 16379,
                            .mflags = bits & (7 | BUS_MFLAG_HANDOVER | BUS_MFLAG_SYNC |
-                                             BUS_MFLAG_CONCURRENT),
+                                             BUS_MFLAG_CONCURRENT | BUS_MFLAG_VOTERS),
+                           .voters_stamp = primary & 64 ? UINT64_MAX : 0,
+                           .arbiter = (primary & 48) == 48,
                            .current_epoch = take(&w->in),
                            .config_epoch = take(&w->in),
                            .offset = take(&w->in),
@@ -304,6 +328,11 @@ static const char *const commands[] = {
     "sync status",
     "sync accept-loss",
     "getslotmigrations",
+    "voters",
+    "voters set # # #",
+    "voters set #",
+    "voters implicit",
+    "voters accept-loss",
 };
 
 static void command(struct world *w)

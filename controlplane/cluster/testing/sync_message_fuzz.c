@@ -31,9 +31,22 @@ static void register_check(struct slice input)
     free(text.data);
 }
 
+static void voters_check(struct slice input)
+{
+    struct voter_register stored, again;
+    struct text text = {0};
+    if (!voter_register_parse(input, &stored))
+        return;
+    voter_register_print(&text, &stored);
+    CHECK(voter_register_parse(slice_from(text.data, text.len), &again));
+    CHECK(memcmp(&stored, &again, sizeof(stored)) == 0);
+    free(text.data);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len)
 {
     message_check(slice_from(data, len));
     register_check(slice_from(data, len));
+    voters_check(slice_from(data, len));
     return 0;
 }

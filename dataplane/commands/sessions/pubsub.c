@@ -40,6 +40,11 @@ static void confirm_at_once(struct call *c, enum channel_kind kind, const char *
 
 static void subscribe(struct call *c, enum channel_kind kind, const char *word)
 {
+    if (c->worker->config->cluster_arbiter) {
+        reply_error(c->reply, "ERR This node is an arbiter, which receives no messages. Subscribe "
+                              "on another node");
+        return;
+    }
     if (call_is_long(c, c->argc))
         return;
     for (uint32_t i = 1; i < c->argc && !(c->session->flags & SESSION_CLOSING); i++) {

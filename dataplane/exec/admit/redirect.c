@@ -188,6 +188,9 @@ static const char *refuse_when_down(const struct route *r)
     if (r->sharded)
         return config->cluster_allow_pubsubshard_when_down ? NULL
                                                            : "CLUSTERDOWN The cluster is down";
+    if (!config->cluster_allow_reads_when_down && r->view->quorum_lost)
+        return "CLUSTERDOWN The cluster is down: a majority of the voters is unreachable, see "
+               "CLUSTER VOTERS";
     if (!config->cluster_allow_reads_when_down)
         return "CLUSTERDOWN The cluster is down";
     return is_write(r->call) ? "CLUSTERDOWN The cluster is down and only accepts read commands"

@@ -1,0 +1,147 @@
+/* CLUSTER VOTERS: checks the operator's request before voters_change.h carries it out. */
+#include <stdlib.h>
+#include "cluster_admin.h"
+#include "sync.h"
+#include "voters_change.h"
+#include "voters_status.h"
+
+#define REFUSE(...) (cluster_admin_error(c, admin, __VA_ARGS__), false)
+
+static bool answers(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    return n == c->self || (node_is_reachable(c, n, ctx) && n->voters.able && node_has_answered(n));
+}
+
+static int id_compare(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+/* This and the next functions return false after an error reply. */
+static bool list_parse(struct cluster *c, const struct cluster_admin *admin,
+                       struct sync_witnesses *list)
+{
+    if (admin->argc - 2 > VOTERS_MAX)
+        return REFUSE("At most %d nodes can be voters", VOTERS_MAX);
+    for (uint32_t arg = 2; arg < admin->argc; arg++) {
+        const struct cluster_node *n = admin_node(c, admin, arg);
+        if (!n)
+            return false;
+        if (node_has(n, BUS_NODE_HANDSHAKE))
+            return REFUSE("Unknown node %s", n->id);
+        if (sync_witnesses_has(list, n->id))
+            return REFUSE("Node %s is listed twice", n->id);
+        memcpy(list->ids[list->count++], n->id, sizeof(n->id));
+    }
+    qsort(list->ids, list->count, sizeof(list->ids[0]), id_compare);
+    return true;
+}
+
+static bool nodes_check(struct cluster *c, const struct cluster_admin *admin,
+                        const struct sync_witnesses *wanted)
+{
+    bool needs_all = wanted->count == 0 || voter_record_uses_implicit(cluster_voters(c));
+    for (uint32_t i = 0; needs_all && i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (n != c->self && (n->sync.able || n->sync.unable) && !n->voters.able)
+            return REFUSE("Node %s does not support explicit voters: it runs Redis, Valkey or an "
+                          "older slotwire version. Upgrade or remove it",
+                          n->id);
+    }
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (node_has(n, BUS_NODE_HANDSHAKE) || answers(c, n, NULL))
+            continue;
+        if (needs_all)
+            return REFUSE("Node %s is unreachable, and a change from or to the implicit voters "
+                          "needs every node. Try again, or remove it with CLUSTER FORGET",
+                          n->id);
+        if (sync_witnesses_has(wanted, n->id) && !node_is_listed(c, n))
+            return REFUSE("Node %s is unreachable, so it cannot become a voter", n->id);
+    }
+    if (!needs_all && !cluster_is_quorum(c, answers, NULL))
+        return REFUSE("A majority of the voters is unreachable. " QUORUM_REMEDY);
+    if (!needs_all && !cluster_is_majority(c, wanted, answers, NULL))
+        return REFUSE("A majority of the voters is unreachable in the new set");
+    return true;
+}
+
+static bool change_check(struct cluster *c, const struct cluster_admin *admin,
+                         const struct sync_witnesses *wanted)
+{
+    if (c->voters.command.until_us != 0)
+        return REFUSE("Another change of the voters is in progress on this node");
+    if (!nodes_check(c, admin, wanted))
+        return false;
+    /* Only while the set is forced can a shard replace witnesses that are lost. */
+    const struct sync_record *lagging = cluster_voters_forced(c) ? sync_witnesses_lagging(c) : NULL;
+    if (lagging && sync_shard_works(c, lagging->shard) &&
+        !(sync_witnesses_have_majority(c, &lagging->witnesses) &&
+          sync_witnesses_have_majority(c, &lagging->former)))
+        return REFUSE("Shard %s has not replaced its lost witnesses yet. Try again, or check "
+                      "CLUSTER SYNC STATUS on its nodes",
+                      lagging->shard);
+    if (wanted->count == 0 && cluster_size(c) < SYNC_VOTERS_LEAST && sync_is_used(c))
+        return REFUSE("Synchronous replication needs explicit voters while fewer than %d primaries "
+                      "have slots. Set sync-replication no first",
+                      SYNC_VOTERS_LEAST);
+    return true;
+}
+
+static void change(struct cluster *c, const struct cluster_admin *admin)
+{
+    struct sync_witnesses wanted = {0};
+    if (admin->argc == 2 && !cluster_voters_explicit(c) && c->voters.command.until_us == 0 &&
+        cluster_voters(c)->stamp == 0)
+        cluster_admin_ok(c, admin);
+    else if (list_parse(c, admin, &wanted) && change_check(c, admin, &wanted))
+        voters_change_begin(c, admin, &wanted);
+}
+
+static const char *loss_obstacle(const struct cluster *c)
+{
+    if (!cluster_voters_explicit(c))
+        return "This cluster has no explicit voters. Use CLUSTER FAILOVER TAKEOVER";
+    if (c->self->arbiter)
+        return "An arbiter has no data. Run the command on a node of the surviving server";
+    if (cluster_is_quorum(c, node_is_reachable, NULL))
+        return "A majority of the voters is reachable or not yet suspected. Use CLUSTER VOTERS "
+               "SET, or try again after cluster-node-timeout";
+    return NULL;
+}
+
+static void accept_loss(struct cluster *c, const struct cluster_admin *admin)
+{
+    struct sync_witnesses survivors = {0};
+    for (uint32_t i = 0; i < c->node_count && survivors.count < VOTERS_MAX; i++)
+        if (node_votes(c, c->nodes[i]) && answers(c, c->nodes[i], NULL))
+            memcpy(survivors.ids[survivors.count++], c->nodes[i]->id, BUS_NAME_SIZE);
+    if (survivors.count == 0)
+        memcpy(survivors.ids[survivors.count++], c->self->id, BUS_NAME_SIZE);
+    const char *obstacle = loss_obstacle(c);
+    if (!obstacle && !voters_force(c, &survivors))
+        obstacle = "The set of voters cannot change any more: its ballots are used up";
+    if (obstacle)
+        cluster_admin_error(c, admin, "%s", obstacle);
+    else
+        admin_reply_settled(c, admin,
+                            "+OK The reachable nodes continue alone. Writes that only the lost "
+                            "nodes have are lost. If those nodes still run, or restart out of "
+                            "reach, both sides accept writes, and those of one side will be "
+                            "discarded.\r\n");
+}
+
+void admin_voters(struct cluster *c, const struct cluster_admin *admin)
+{
+    if (admin->argc == 1) {
+        struct cluster_reply r = {.resp3 = admin->resp3};
+        cluster_reply_voters(c, &r);
+        cluster_reply_send(c, admin, &r);
+    } else if (slice_equal_word(admin->argv[1], admin->argc > 2 ? "set" : "implicit")) {
+        change(c, admin);
+    } else if (slice_equal_word(admin->argv[1], "accept-loss") && admin->argc == 2) {
+        accept_loss(c, admin);
+    } else {
+        admin_syntax_error(c, admin);
+    }
+}

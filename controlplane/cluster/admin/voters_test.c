@@ -1,0 +1,302 @@
+/* CLUSTER VOTERS and the arbiter. Node 0 is the only primary, node 1 its replica, node 2 an
+ * arbiter, and node 3 has not joined. T = 1000 ms. tests/sim/sim_site.h has the random runs. */
+#include <stdlib.h>
+#include "cluster_quorum.h"
+#include "cluster_test_election.h"
+#include "nodes_conf.h"
+
+enum { PRIMARY, REPLICA, ARBITER, SPARE, NODES };
+
+#define ASK(node, ...) test_net_command(net, node, __VA_ARGS__)
+#define OK(node, ...) assert_string_equal(ASK(node, __VA_ARGS__), "+OK\r\n")
+#define SHOWS(node, text, ...) contains(ASK(node, __VA_ARGS__), text)
+
+/* Remembers the ID for the time when the node is down. */
+static const char *id(unsigned i)
+{
+    static char ids[NODES][BUS_NAME_SIZE + 1];
+    if (test_net_running(net, i))
+        memcpy(ids[i], cluster_self_id(test_net_node(net, i)), sizeof(ids[i]));
+    return ids[i];
+}
+
+static void contains(const char *text, const char *part)
+{
+    if (!strstr(text, part))
+        fail_msg("\"%s\" lacks \"%s\"", text, part);
+}
+
+static bool serves(unsigned i)
+{
+    const struct cluster_view *view = test_net_view(net, i);
+    return view->ok && view->primary && view->sync.refusal == SYNC_REFUSAL_NONE &&
+           cluster_entry_is_ours(cluster_view_entry(view, 0));
+}
+
+static bool file_has(unsigned i, const char *part)
+{
+    struct slice text = test_net_disk_text(net, i);
+    return memmem(text.data, text.len, part, strlen(part));
+}
+
+static int start(void **state)
+{
+    net = test_net_new(NODES, 55);
+    struct cluster_config config = *test_net_config(net, ARBITER);
+    config.arbiter = true;
+    test_net_configure(net, ARBITER, &config);
+    test_net_run(net, 100);
+    for (unsigned i = 0; i < NODES; i++)
+        (void)id(i);
+    OK(PRIMARY, "addslotsrange 0 16383");
+    OK(REPLICA, "meet 10.0.0.1 6379");
+    OK(ARBITER, "meet 10.0.0.1 6379");
+    test_net_run(net, 4000);
+    OK(REPLICA, "replicate %s", id(PRIMARY));
+    test_net_run(net, 1000);
+    return 0;
+}
+
+static void site_set(void)
+{
+    OK(REPLICA, "voters set %s %s %s", id(PRIMARY), id(REPLICA), id(ARBITER));
+    test_net_run(net, 500);
+}
+
+static void sync_enable(void)
+{
+    for (unsigned i = PRIMARY; i <= REPLICA; i++) {
+        struct cluster_config config = *test_net_config(net, i);
+        config.sync_replication = true;
+        config.min_sync_replicas = 0;
+        test_net_configure(net, i, &config);
+    }
+    test_net_run(net, 3000);
+}
+
+static void spare_join(void)
+{
+    OK(SPARE, "meet 10.0.0.2 6379");
+    test_net_run(net, 3000);
+}
+
+static void arbiter_has_no_data_role(void **state)
+{
+    SHOWS(ARBITER, "An arbiter cannot", "addslots 1");
+    SHOWS(ARBITER, "An arbiter cannot", "replicate %s", id(PRIMARY));
+    SHOWS(ARBITER, "An arbiter cannot", "setslot 1 importing %s", id(PRIMARY));
+    SHOWS(REPLICA, "An arbiter cannot", "replicate %s", id(ARBITER));
+    SHOWS(PRIMARY, "An arbiter cannot", "setslot 1 node %s", id(ARBITER));
+    SHOWS(PRIMARY, "An arbiter cannot", "migrateslots slotsrange 1 2 node %s", id(ARBITER));
+    SHOWS(ARBITER, "does not vote until", "info");
+    assert_null(strstr(ASK(PRIMARY, "info"), "voter"));
+    assert_null(strstr(ASK(PRIMARY, "shards"), id(ARBITER)));
+    assert_null(strstr(ASK(PRIMARY, "slots"), id(ARBITER)));
+    SHOWS(PRIMARY, "10.0.0.3:6379@16379 master,noaddr - ", "nodes");
+    assert_int_equal(cluster_config_epoch(test_net_node(net, ARBITER)), 0);
+    test_net_crash(net, ARBITER);
+    test_net_crash(net, PRIMARY);
+    test_net_restart(net, PRIMARY);
+    test_net_run(net, 100);
+    assert_null(strstr(ASK(PRIMARY, "shards"), id(ARBITER)));
+}
+
+static void bad_requests_are_refused(void **state)
+{
+    SHOWS(PRIMARY, "syntax error", "voters set");
+    SHOWS(PRIMARY, "syntax error", "voters implicit now");
+    SHOWS(PRIMARY, "Unknown node x", "voters set x");
+    SHOWS(PRIMARY, "listed twice", "voters set %s %s", id(PRIMARY), id(PRIMARY));
+    SHOWS(PRIMARY, "no explicit voters", "voters accept-loss");
+    OK(PRIMARY, "voters implicit");
+    assert_false(file_has(PRIMARY, "voters"));
+    spare_join();
+    test_net_crash(net, SPARE);
+    test_net_run(net, 2000);
+    SHOWS(PRIMARY, "needs every node", "voters set %s", id(PRIMARY));
+    test_net_restart(net, SPARE);
+    test_net_run(net, 2000);
+    site_set();
+    test_net_crash(net, SPARE);
+    test_net_run(net, 2000);
+    SHOWS(PRIMARY, "cannot become a voter", "voters set %s %s", id(PRIMARY), id(SPARE));
+    SHOWS(PRIMARY, "is a voter", "forget %s", id(ARBITER));
+    SHOWS(ARBITER, "is a voter", "reset soft");
+    SHOWS(ARBITER, "An arbiter has no data", "voters accept-loss");
+    SHOWS(PRIMARY, "majority of the voters is reachable", "voters accept-loss");
+}
+
+/* Sends node `to` a PING of node `from` without the flag, as an older version would. */
+static void old_ping_inject(unsigned from, unsigned to)
+{
+    static uint8_t frame[BUS_HEADER_SIZE], slots[BUS_SLOTS_SIZE];
+    struct bus_writer w;
+    const struct bus_header h = {.type = BUS_PING,
+                                 .port = 6379,
+                                 .cport = 16379,
+                                 .flags = BUS_NODE_MASTER,
+                                 .mflags = BUS_MFLAG_SYNC | BUS_MFLAG_HANDOVER,
+                                 .current_epoch = 1000,
+                                 .sender = (const uint8_t *)id(from),
+                                 .slots = slots};
+    bus_write_begin(&w, frame, sizeof(frame), &h);
+    assert_true(test_net_inject(net, from, to, slice_from(frame, bus_write_end(&w))));
+}
+
+static void older_member_prevents_the_set(void **state)
+{
+    spare_join();
+    test_net_pause(net, SPARE, 500);
+    test_net_run(net, 20);
+    old_ping_inject(SPARE, PRIMARY);
+    test_net_run(net, 20);
+    SHOWS(PRIMARY, "does not support explicit voters", "voters set %s", id(PRIMARY));
+}
+
+static void older_node_is_not_heard_afterwards(void **state)
+{
+    spare_join();
+    site_set();
+    unsigned alarms = test_net_alarms(net);
+    old_ping_inject(SPARE, PRIMARY);
+    test_net_run(net, 20);
+    assert_int_equal(test_net_alarms(net), alarms + 1);
+    assert_true(cluster_current_epoch(test_net_node(net, PRIMARY)) < 1000);
+}
+
+static void one_shard_fails_over(void **state)
+{
+    sync_enable();
+    assert_false(serves(PRIMARY));
+    site_set();
+    test_net_run(net, 2000);
+    assert_true(serves(PRIMARY));
+    SHOWS(PRIMARY, "Set sync-replication no first", "voters implicit");
+    test_net_crash(net, PRIMARY);
+    test_net_run(net, 1500);
+    assert_true(serves(REPLICA));
+    test_net_restart(net, PRIMARY);
+    test_net_run(net, 5000);
+    /* The two servers are a majority without the arbiter. */
+    test_net_crash(net, ARBITER);
+    test_net_run(net, 2000);
+    OK(PRIMARY, "failover");
+    test_net_run(net, 1000);
+    assert_true(serves(PRIMARY));
+    assert_false(serves(REPLICA));
+}
+
+static void survivor_stops_until_the_loss_is_accepted(void **state)
+{
+    site_set();
+    sync_enable();
+    test_net_crash(net, PRIMARY);
+    test_net_crash(net, ARBITER);
+    test_net_run(net, 3000);
+    assert_true(test_net_view(net, REPLICA)->quorum_lost);
+    SHOWS(REPLICA, "cluster_voters_reachable:1\r\ncluster_voters_quorum:0\r\n", "info");
+    SHOWS(REPLICA, "run CLUSTER VOTERS ACCEPT-LOSS", "voters");
+    SHOWS(REPLICA, "run CLUSTER VOTERS ACCEPT-LOSS", "voters set %s", id(REPLICA));
+    SHOWS(REPLICA, "run CLUSTER VOTERS ACCEPT-LOSS", "sync accept-loss");
+    assert_false(serves(REPLICA));
+    SHOWS(REPLICA, "+OK The reachable nodes continue alone", "voters accept-loss");
+    test_net_run(net, 500);
+    assert_true(serves(REPLICA));
+    test_net_restart(net, PRIMARY);
+    test_net_restart(net, ARBITER);
+    test_net_run(net, 4000);
+    assert_false(serves(PRIMARY));
+    SHOWS(PRIMARY, "cluster_voters_state:forced", "info");
+    site_set();
+    SHOWS(PRIMARY, "cluster_voters_state:stable", "info");
+}
+
+static bool final_record_drop(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
+{
+    return from != REPLICA || m->header.type != BUS_MODULE ||
+           !memmem(m->module.payload.data, m->module.payload.len, "final", 5) ||
+           cluster_voters(test_net_node(net, REPLICA))->voters.count != 2;
+}
+
+static void another_voter_finishes_a_change(void **state)
+{
+    site_set();
+    /* The final record never leaves its proposer. */
+    test_net_watch(net, final_record_drop, NULL);
+    SHOWS(REPLICA, "may still do so", "voters set %s %s", id(PRIMARY), id(ARBITER));
+    SHOWS(PRIMARY, "cluster_voters_state:stable\r\ncluster_voters:2\r\n", "info");
+}
+
+static void reset_of_a_former_voter_changes_its_id(void **state)
+{
+    char before[BUS_NAME_SIZE + 1];
+    site_set();
+    OK(PRIMARY, "voters set %s", id(PRIMARY));
+    test_net_run(net, 500);
+    memcpy(before, id(ARBITER), sizeof(before));
+    OK(ARBITER, "reset soft");
+    assert_string_not_equal(before, id(ARBITER));
+    assert_false(file_has(ARBITER, "voters"));
+}
+
+/* Earlier versions skip unknown variables, but refuse an unknown line. */
+static void file_allows_a_rollback_only_with_the_implicit_set(void **state)
+{
+    site_set();
+    for (unsigned i = PRIMARY; i <= ARBITER; i++)
+        assert_true(file_has(i, "\nvoters "));
+    OK(ARBITER, "voters implicit");
+    for (unsigned i = PRIMARY; i <= ARBITER; i++) {
+        assert_false(file_has(i, "\nvoters "));
+        assert_true(file_has(i, "\nvars voters "));
+    }
+    assert_true(serves(PRIMARY));
+}
+
+#define A "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
+#define B "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
+
+static void register_text_is_checked(void **state)
+{
+    static const char *const good[] = {"4:0:final::", "4:5:joint:" A "," B ":", "8:5:joint::" A,
+                                       "4:6:forced:" A ":"};
+    static const char *const bad[] = {"",
+                                      "4:6:final:",
+                                      "5:6:final::",
+                                      "4:10:final::",
+                                      "4:5:joint::",
+                                      "4:6:forced::",
+                                      "4:0:final:" A ":",
+                                      "4:6:final:" A ":" B,
+                                      "4:6:final:" A "," A ":",
+                                      "4:6:done:" A ":",
+                                      "9223372036854775808:6:final::"};
+    struct voter_register stored;
+    for (size_t i = 0; i < count_of(good); i++) {
+        struct text text = {0};
+        assert_true(voter_register_parse(slice_str(good[i]), &stored));
+        voter_register_print(&text, &stored);
+        assert_true(slice_equal(slice_from(text.data, text.len), slice_str(good[i])));
+        free(text.data);
+    }
+    for (size_t i = 0; i < count_of(bad); i++)
+        assert_false(voter_register_parse(slice_str(bad[i]), &stored));
+}
+
+int main(void)
+{
+#define SITE(test) cmocka_unit_test_setup_teardown(test, start, end)
+    const struct CMUnitTest tests[] = {
+        SITE(arbiter_has_no_data_role),
+        SITE(bad_requests_are_refused),
+        SITE(older_member_prevents_the_set),
+        SITE(older_node_is_not_heard_afterwards),
+        SITE(one_shard_fails_over),
+        SITE(survivor_stops_until_the_loss_is_accepted),
+        SITE(another_voter_finishes_a_change),
+        SITE(reset_of_a_former_voter_changes_its_id),
+        SITE(file_allows_a_rollback_only_with_the_implicit_set),
+        cmocka_unit_test(register_text_is_checked),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
