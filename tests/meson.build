@@ -31,6 +31,7 @@ lab_tests = {
   'cluster_publish': [files('lab/cluster_publish.sh')],
   'dead_process': [files('lab/dead_process.sh')],
   'empty_primary': [files('lab/empty_primary.sh')],
+  'arbiter': [files('lab/arbiter.sh')],
   'last_copy': [files('lab/last_copy.sh')],
   'shutdown': [files('lab/shutdown.sh')],
   'nodes': [files('lab/nodes.sh')],
