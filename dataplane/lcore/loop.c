@@ -346,6 +346,8 @@ static bool lcore_commands(struct lcore *l)
     w->publisher = 0;
     if (likely_false(w->new_subscriptions))
         subscriptions_catch_up(w);
+    /* The watchdog reads this, and must not take a long turn for a stall. */
+    atomic_store_explicit(&w->lag.served_us, w->now_us, memory_order_relaxed);
     if (batch_is_cut(l->batch))
         return work;
     bool deferred = session_queue_count(&l->ready) > 0;

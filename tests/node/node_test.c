@@ -14,6 +14,7 @@
 #include "barrier.h"
 #include "batch.h"
 #include "claim.h"
+#include "clock.h"
 #include "config.h"
 #include "job.h"
 #include "lcore.h"
@@ -119,7 +120,9 @@ static void test_who_had_no_turn_is_told_of(void **state)
     for (int i = 0; i < PEERS; i++)
         peer_send(peers[i], request, sizeof(request) - 1);
     for (int i = 0; i < 10; i++) {
+        uint64_t before_us = clock_now_us();
         peer_rounds(peers[0], 1);
+        assert_true(w->lag.served_us >= before_us); /* the lcore is busy, not stalled */
         told |= is_behind(w);
     }
     assert_true(told);

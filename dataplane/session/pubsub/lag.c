@@ -13,7 +13,6 @@ void lag_forwarded(struct lag *own, uint64_t round_us, uint64_t since_us)
 void lag_turn_end(struct lag *own, uint64_t round_us, bool deferred)
 {
     uint64_t horizon_us = deferred ? own->last_turn_us : own->turn_us;
-    atomic_store_explicit(&own->served_us, round_us, memory_order_relaxed);
     atomic_store_explicit(&own->horizon_us, horizon_us, memory_order_release);
     /* With one generation, steady forwarding would keep the earliest time for ever. */
     struct lag_forwarded *newer = &own->forwarded[0], *older = &own->forwarded[1];

@@ -57,7 +57,6 @@ static void a_full_queue_delays_the_horizon_by_a_bounded_time(void **state)
         round_at(1000 + round, false, false);
         uint64_t least = round < LAG_QUEUE_ROUNDS ? round : LAG_QUEUE_ROUNDS;
         assert_in_range(1000 + round - lag_horizon_us(far), least, 2 * LAG_QUEUE_ROUNDS);
-        assert_int_equal(far->served_us, 1000 + round);
     }
 }
 
