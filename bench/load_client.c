@@ -12,6 +12,7 @@
 #define TEMPLATE_BYTES_MAX 4000
 #define VALUE_COPY_MAX 4096 /* longer values are queued by reference */
 #define MAIL_BURST 64
+#define PROGRESS_SAMPLE_US 100000
 
 /* One encoded command, and where its numbers stand. */
 struct load_template {
@@ -350,7 +351,7 @@ bool load_client_open(struct load *l, struct tcp *tcp, const struct ip_addr *ser
 void load_start(struct load *l)
 {
     l->running = true;
-    l->start_us = l->now_us;
+    l->start_us = l->progress_us = l->now_us;
     for (unsigned i = 0; i < l->client_count; i++)
         send_pipeline(&l->clients[i]);
 }
@@ -358,6 +359,21 @@ void load_start(struct load *l)
 bool load_finished(const struct load *l)
 {
     return l->plan.fill && l->resting == l->client_count;
+}
+
+uint64_t load_stalled_us(struct load *l)
+{
+    if (l->now_us < l->progress_due_us)
+        return 0;
+    l->progress_due_us = l->now_us + PROGRESS_SAMPLE_US;
+    uint64_t queued = 0;
+    for (unsigned i = 0; i < l->client_count; i++)
+        queued += l->clients[i].stream->out.len;
+    if (l->replies != l->progress_replies || queued != l->progress_queued)
+        l->progress_us = l->now_us;
+    l->progress_replies = l->replies;
+    l->progress_queued = queued;
+    return l->now_us - l->progress_us;
 }
 
 void load_stop(struct load *l)

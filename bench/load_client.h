@@ -42,6 +42,8 @@ struct load {
     struct load_client *clients;
     unsigned client_count, client_max, connected, broken;
     uint64_t now_us, start_us, stop_us;
+    uint64_t progress_us, progress_due_us; /* when the next two last changed; the next sample */
+    uint64_t progress_replies, progress_queued;
     uint64_t filled, fill_end; /* the next key to set, and the end of the share */
     unsigned resting; /* clients that have nothing left to do */
     bool running, error_printed;
@@ -66,6 +68,9 @@ void load_fini(struct load *l);
 void load_start(struct load *l);
 void load_stop(struct load *l);
 bool load_finished(const struct load *l); /* fill: every key was answered */
+/* Returns for how long the server has neither replied nor taken request bytes. Call it regularly,
+ * and only while no connection is broken. */
+uint64_t load_stalled_us(struct load *l);
 /* Adds the results of another lcore. */
 void load_add(struct load *sum, const struct load *l);
 void load_print(const struct load *l);

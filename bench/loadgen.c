@@ -29,7 +29,6 @@
 
 #define RX_BURST 32
 #define CONNECT_BURST 64 /* connections opened per round: a listener's backlog is finite */
-#define CONNECT_WAIT_US 60000000
 #define LINK_POLL_MS 100
 #define TX_DRAIN_US 100000 /* for a NIC to send the last resets before it is stopped */
 #define FORWARD_RING_SIZE 4096
@@ -189,7 +188,7 @@ static void round_once(struct generator *g)
 /* Returns true when all lcores have all their connections. */
 static bool connect_all(struct generator *g)
 {
-    uint64_t until_us = clock_now_us() + CONNECT_WAIT_US;
+    uint64_t until_us = clock_now_us() + g->options->timeout_s * 1000000ull;
     bool counted = false;
     while (!all_lcores(&run.connected)) {
         open_some(g);
@@ -204,6 +203,18 @@ static bool connect_all(struct generator *g)
     return true;
 }
 
+/* Returns false, and fails the run, if the server has stopped answering. */
+static bool fill_advances(struct generator *g)
+{
+    unsigned timeout_s = g->options->timeout_s;
+    if (load_stalled_us(&g->load) < timeout_s * 1000000ull)
+        return true;
+    fprintf(stderr, "loadgen: the server has not answered for %u s; check it, or raise --timeout\n",
+            timeout_s);
+    g->load.broken++;
+    return false;
+}
+
 static void measure(struct generator *g)
 {
     const struct loadgen_options *o = g->options;
@@ -215,7 +226,7 @@ static void measure(struct generator *g)
         load_start(&g->load);
     uint64_t end_us = clock_now_us() + (uint64_t)(o->seconds * 1e6);
     while (!load_finished(&g->load) && g->load.broken == 0 && !stopping() &&
-           (o->plan.fill || clock_now_us() < end_us))
+           (o->plan.fill ? fill_advances(g) : clock_now_us() < end_us))
         round_once(g);
 }
 

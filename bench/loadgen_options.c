@@ -25,8 +25,8 @@ static const char usage[] =
     "generator follows no redirections: for a cluster node, give a command with a\n"
     "hash tag of one of its slots.\n"
     "\n"
-    "The exit code is 1 after an error reply or a lost connection, and 2 for an\n"
-    "invalid argument.\n"
+    "The exit code is 1 after an error reply, a lost connection or a timeout, and 2\n"
+    "for an invalid argument.\n"
     "\n"
     "  --nic PORT           As the node's nic directive, such as pci:0000:3b:00.0.\n"
     "  --ip ADDRESS/PREFIX  The generator's IPv4 or IPv6 address.\n"
@@ -49,6 +49,8 @@ static const char usage[] =
     "  --keys COUNT         The number of keys, or of values of # (default 100000).\n"
     "  --value-bytes BYTES  The size of the values for SET (default 32).\n"
     "  --fill               Set every key once, and exit.\n"
+    "  --timeout SECONDS    The limit for opening the connections, and for a wait\n"
+    "                       without progress during --fill (default 60).\n"
     "  --hold               Open the connections and leave them idle.\n"
     "  --user NAME          The ACL user.\n"
     "  --pass-file FILE     Read the password from the first line of this file. The\n"
@@ -127,6 +129,7 @@ static void arguments_read(int argc, char **argv, struct loadgen_options *o, str
         {"keys", .number = &o->plan.keys, 1, 9999999},
         {"value-bytes", .number = &o->plan.value_bytes, 0, 512u << 20},
         {"fill", .flag = &o->plan.fill},
+        {"timeout", .number = &o->timeout_s, 1, 86400},
         {"hold", .flag = &o->plan.hold},
         {"user", .text = &o->plan.user},
         {"pass-file", .text = &t->pass_file},
@@ -212,6 +215,7 @@ void loadgen_options_parse(int argc, char **argv, struct loadgen_options *o)
                                   .mtu = 1500,
                                   .connections = 50,
                                   .addresses = 1,
+                                  .timeout_s = 60,
                                   .plan = {.pipeline = 1, .keys = 100000, .value_bytes = 32}};
     arguments_read(argc, argv, o, &t);
     if (t.help || t.version) {

@@ -12,7 +12,7 @@ struct loadgen_options {
     struct ip_addr ip, gateway,
         server; /* of one family; the gateway is all zero if there is none */
     unsigned prefix;
-    unsigned port, mtu, vlan, connections, addresses;
+    unsigned port, mtu, vlan, connections, addresses, timeout_s;
     double seconds;
     bool huge;
     bool is_device; /* the port is a PCI or VMBus device, or a bond of them */

@@ -59,6 +59,16 @@ expect 0 "^loadgen answered 20 requests" --lcores 2 --ip fd77::9/64 --server fd7
   --value-bytes 100000 --port 7000 --cert "$certs/client.crt" --key "$certs/client.key"
 [ "$(cli strlen key:0000019)" = 100000 ] || fail "no large value arrived over IPv6 and TLS"
 
+echo "--fill gives up on a server that keeps its connections and does not answer"
+cli client pause 600000 write
+for timeout in 1 5 30; do # the limit also applies to opening the connections, which a busy machine may delay
+  code=0
+  timeout 200 "${loadgen[@]}" --fill --keys 100 --timeout "$timeout" &> "$out" || code=$?
+  grep -q "established only" "$out" || break
+done
+if [ $code != 1 ] || ! grep -q "has not answered for $timeout s" "$out"; then fail "exit code $code after no reply"; fi
+cli client unpause
+
 echo "a signal ends the run with its results; with_lab checks that no connection remains"
 cli config resetstat
 "${loadgen[@]}" --lcores 2 --seconds 600 --keys 1000 &> "$out" &
