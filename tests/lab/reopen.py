@@ -125,8 +125,8 @@ def check_closed_port(crash):
     subprocess.run(["ip", "neigh", "flush", "dev", "br0"], check=True)
     for host in DYING.host, "fd77::3":
         within(PATIENCE_S, "%s refuses connections" % host, lambda host=host: is_refused(host))
-    status = pathlib.Path("/proc/%d/status" % crash.guard).read_text()
-    expect("the guard has dropped its capabilities", "CapPrm:\t0000000000000000" in status, True)
+    status = pathlib.Path("/proc/%d/status" % crash.guard)
+    within(PATIENCE_S, "the guard drops its capabilities", lambda: "CapPrm:\t0000000000000000" in status.read_text())
 
 
 def check_restarts():
@@ -188,7 +188,8 @@ def main():
     if args.time is not None:
         return
     for node in NODES[:2]:
-        expect("%r has seen the marked RST" % node, log_count(node, "has died"), 1)
+        within(PATIENCE_S, "%r logs the marked RST" % node, lambda node=node: log_count(node, "has died"))
+        expect("the deaths in the log of %r" % node, log_count(node, "has died"), 1)
     check_closed_port(crash)
     crash.restart()
     check_restarts()
