@@ -66,7 +66,7 @@ for timeout in 1 5 30; do # the limit also applies to opening the connections, w
   timeout 200 "${loadgen[@]}" --fill --keys 100 --timeout "$timeout" &> "$out" || code=$?
   grep -q "established only" "$out" || break
 done
-if [ $code != 1 ] || ! grep -q "has not answered for $timeout s" "$out"; then fail "exit code $code after no reply"; fi
+if [ "$code" != 1 ] || ! grep -q "has not answered for $timeout s" "$out"; then fail "exit code $code after no reply"; fi
 cli client unpause
 
 echo "a signal ends the run with its results; with_lab checks that no connection remains"
