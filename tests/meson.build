@@ -104,7 +104,8 @@ vhost_bridge = executable('vhost_bridge', 'lab/vhost_bridge.c', build_by_default
   dependencies: [common_dep, drivers_dep, dpdk_headers, dpdk_link_dep, test_program])
 foreach part : ['port', 'vhost', 'access', 'roles', 'faults', 'mock']
   test('lab/accept_' + part, files('lab/accept.sh'), args: part, suite: part == 'port' ? ['lab', 'vm'] : 'lab',
-    env: tests_env, timeout: 600, depends: [slotwire, {'vhost': vhost_bridge, 'mock': slotwire_mock}.get(part, [])])
+    env: tests_env, timeout: 600, depends: [slotwire, {'vhost': vhost_bridge, 'mock': slotwire_mock}.get(part, [])],
+    priority: part in ['faults', 'mock'] ? 10 : 0)
 endforeach
 foreach part : ['access', 'listeners', 'replication', 'mixed', 'crash']
   test('lab/kernel_' + part, files('lab/kernel.sh'), args: part, suite: 'lab', env: tests_env, timeout: 600,

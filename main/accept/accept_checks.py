@@ -13,11 +13,12 @@ from typing import Dict, Iterable, List, Optional, Set, Tuple
 
 from accept_client import ATTEMPTS, KB, MB, Address, Connection, Network, Word, encode, printable
 from accept_problems import ERROR_COUNTERS, FALLBACK_FIELDS, REMEDY_MTU, REMEDY_PATH, REPORT_IT
-from accept_problems import Problem, Refusal, Skip, Stall
+from accept_problems import OutOfTime, Problem, Refusal, Skip, Stall
 
 SLOTS = 16384
 BURST_CONNECTIONS = 500
 WAKE_SAMPLES = 11
+BLACK_HOLES = "tcp_pmtu_black_holes"
 OFFLOADS = {0x1: "checksums", 0x2: "TSO", 0x8: "multi-segment TX", 0x20: "RSS hash", 0x40: "RSS", 0x80: "scattered RX"}
 
 Info = Dict[str, str]
@@ -228,7 +229,7 @@ class Acceptance:
 
     def check_slow_reader(self, address: Address) -> str:
         connection = self.connect(address, 32 * KB)
-        connection.read_at, connection.read_pause = time.monotonic() + min(0.5, self.options.timeout / 4), 0.002
+        connection.long_pause, connection.read_pause = min(0.5, self.options.timeout / 4), 0.002
         count = self.transfer(connection, [min(size, self.largest) for size in (MB, 100, 64 * KB, 256 * KB)], True)
         return f"{count} values returned intact through a closed and then a small window"
 
@@ -380,6 +381,29 @@ class Acceptance:
             raise Problem(", ".join(f"{name} {self.after[name]}" for name in shown),
                           " ".join([FALLBACK_FIELDS[name] for name in active] + [REPORT_IT]))
         return "none since the node started"
+
+    def black_hole_recurs(self) -> bool:
+        """Returns False if a long reply arrives in each family without a reduction of its segment size."""
+        count = number(self.after, BLACK_HOLES)
+        try:
+            for _ in range(ATTEMPTS):
+                for address in [self.address] + ([self.second] if self.second else []):
+                    value = os.urandom(min(64 * KB, self.largest))
+                    self.network.call(self.network.open(address), [self.echo, value], value)
+                previous, count = count, number(self.read_info(), BLACK_HOLES)
+                if count == previous:
+                    return False
+        except (OutOfTime, Stall):
+            pass
+        return True
+
+    def check_errors(self) -> str:
+        """The node also counts a black hole after 1.4 s without an ACK, which a busy CPU at either end can cause."""
+        if not self.increase(BLACK_HOLES) or self.black_hole_recurs():
+            return self.check_counters(ERROR_COUNTERS, 0)
+        others = {name: remedy for name, remedy in ERROR_COUNTERS.items() if name != BLACK_HOLES}
+        return (f"{self.check_counters(others, 0)}; {BLACK_HOLES} +{self.increase(BLACK_HOLES)} came from an outage "
+                "of over a second, not from the MTU")
 
     def check_counters(self, remedies: Dict[str, str], share: float) -> str:
         """Fails if a counter has increased by more than this share of the packets."""

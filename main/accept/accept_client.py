@@ -10,7 +10,8 @@ import struct
 import time
 from typing import List, NamedTuple, Optional, Sequence, Set, Union
 
-from accept_problems import REMEDY_CLOSED, REMEDY_CORRUPT, REMEDY_PATH, REMEDY_STALL, Problem, Refusal, Skip, Stall
+from accept_problems import REMEDY_CLOSED, REMEDY_CORRUPT, REMEDY_PATH, REMEDY_STALL
+from accept_problems import OutOfTime, Problem, Refusal, Skip, Stall
 
 KB, MB = 1 << 10, 1 << 20
 CHECKS_TIMEOUTS = 17  # the time for the checks, in units of --timeout; the counters and the cleanup get ATTEMPTS each
@@ -61,6 +62,7 @@ class Connection:
         self.reply = b""  # the latest one
         self.handshake_events = select.POLLOUT
         self.read_at = self.read_pause = 0.0  # for a slow reader
+        self.long_pause = 0.0  # taken once, within a reply, so that the window closes however late that reply begins
         family, _, _, _, target = socket.getaddrinfo(*address, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)[0]
         self.socket = socket.socket(family)
         self.socket.setblocking(False)
@@ -126,6 +128,8 @@ class Connection:
         self.input += data
         while self.input and self.take_reply():
             pass
+        if self.input and self.long_pause:
+            self.read_at, self.long_pause = time.monotonic() + self.long_pause, 0.0
 
     def take_reply(self) -> bool:
         """Checks and removes the first reply. Returns False if it is incomplete.
@@ -189,18 +193,19 @@ class Network:
             if not waiting:
                 self.reached.update(c.address for c in connections)
                 return
-            if time.monotonic() > self.deadline:
-                raise Problem("the test ran out of time", "Fix earlier failures. On a slow path, raise --timeout.")
-            if time.monotonic() > progress + self.options.timeout:
-                share = f" on {len(waiting)} of {len(connections)} connections" if len(connections) > 1 else ""
-                remedy = self.stall_remedy if connections[0].address in self.reached else REMEDY_PATH
-                raise Stall(f"no answer{share} for {self.options.timeout:g} s", remedy)
+            now = time.monotonic()  # before the poll, so that a pause of this process is not blamed on the node
             poll = select.poll()
             for descriptor, connection in waiting.items():
                 poll.register(descriptor, connection.events())
             for descriptor, _ in poll.poll(2 if connections[0].read_pause else 100):
                 waiting[descriptor].advance()
                 progress = time.monotonic()
+            if now > progress + self.options.timeout:
+                share = f" on {len(waiting)} of {len(connections)} connections" if len(connections) > 1 else ""
+                remedy = self.stall_remedy if connections[0].address in self.reached else REMEDY_PATH
+                raise Stall(f"no answer{share} for {self.options.timeout:g} s", remedy)
+            if now > self.deadline:
+                raise OutOfTime("the test ran out of time", "Fix earlier failures. On a slow path, raise --timeout.")
 
     def call(self, connection: Connection, words: Sequence[Word], expected: Optional[bytes] = None) -> bytes:
         connection.request(words, expected)
@@ -209,13 +214,17 @@ class Network:
 
     def ask(self, address: Address, *words: Word) -> bytes:
         """Runs a command on a new connection, and on others if that one stalls."""
-        for attempt in range(1, ATTEMPTS + 1):
+        stalls: List[Stall] = []
+        while len(stalls) < ATTEMPTS:
             connection = self.open(address)
             try:
                 return self.call(connection, words)
-            except Stall:
-                if attempt == ATTEMPTS:
+            except Stall as stall:
+                stalls.append(stall)
+            except OutOfTime:
+                if not stalls:
                     raise
+                break
             finally:
                 connection.close()
-        raise AssertionError
+        raise stalls[-1]

@@ -76,6 +76,10 @@ class Stall(Problem):
     """The node has not answered in time."""
 
 
+class OutOfTime(Problem):
+    """The time for the checks has run out."""
+
+
 class Refusal(Problem):
     """An error reply."""
 

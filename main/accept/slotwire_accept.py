@@ -10,7 +10,7 @@ from typing import Callable, List, Optional
 from accept_checks import Acceptance
 from accept_client import Address
 from accept_options import VERSION, parse_options, resolve
-from accept_problems import DROP_COUNTERS, ERROR_COUNTERS, LOSS_TOLERATED, REMEDY_CORRUPT, Problem
+from accept_problems import DROP_COUNTERS, LOSS_TOLERATED, REMEDY_CORRUPT, Problem
 
 # The report has the numbers of INFO slotwire and these fields. Others may contain paths, names or addresses.
 REPORTED = re.compile(r"slotwire_version|redis_(git_sha1|git_dirty|mode)|os|uptime_in_seconds|role|maxmemory|"
@@ -56,7 +56,7 @@ class Results:
         self.run("connection burst", test.check_burst)
         self.run("uptime", test.check_uptime)
         self.run("driver fallbacks", test.check_fallbacks)
-        self.run("errors", lambda: test.check_counters(ERROR_COUNTERS, 0))
+        self.run("errors", test.check_errors)
         self.run("drops", lambda: test.check_counters(DROP_COUNTERS, LOSS_TOLERATED))
 
     def report(self) -> str:

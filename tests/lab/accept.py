@@ -1,6 +1,7 @@
 """Tests slotwire-accept against the node at 10.77.0.1. accept.sh sets up each part. usage: accept.py PART [ARGUMENT]"""
 import ast
 import contextlib
+import functools
 import itertools
 import os
 import re
@@ -17,7 +18,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/lib"))
 from mock_nic import configure  # noqa: E402
-from resp import Client  # noqa: E402
+import resp  # noqa: E402
 
 NODE = "10.77.0.1"
 INTEGRITY = [f"IPv{family} {check}" for family in "46" for check in ("sizes", "pipeline", "slow reader", "lcores")]
@@ -26,23 +27,36 @@ IN_VM = bool(os.environ.get("SLOTWIRE_IN_VM"))
 TIMEOUT = "240" if IN_VM else "30"
 SMALL = ["--max-size", "20000"]
 PASSWORD = "correct horse"
+PATIENCE_S = 240
+IP_MINTTL = 21
+# True reports about a machine that keeps a thread waiting: queues overflow, TCP retransmits, or a driver call is slow.
+OVERLOAD = r"FAIL  (drops |driver fallbacks +port_driver_blocked_ms \d+\.)"
 
+Client = functools.partial(resp.Client, timeout=PATIENCE_S)
 directory = tempfile.TemporaryDirectory()
 work = Path(directory.name)
 # The command must work as a copy of one file.
 program = shutil.copy(Path(os.environ.get("SLOTWIRE_BUILD", ROOT / "build"), "main/accept/slotwire-accept"), work)
 
 
+def spawn(command, env):
+    process = subprocess.Popen(command, cwd=work, env=env, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    process.env = env
+    return process
+
+
 def start(*arguments, target=NODE, password=None):
     """The limits are raised, so that a busy machine fails no check. Later arguments override them."""
     command = [sys.executable, "-I", "-S", program, target, "--timeout", TIMEOUT, "--wake-limit", "5000", *arguments]
-    return subprocess.Popen(command, cwd=work, env={"SLOTWIRE_PASSWORD": password} if password else {}, text=True,
-                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    return spawn(command, {"SLOTWIRE_PASSWORD": password} if password else {})
 
 
 class Run:
     def __init__(self, *arguments, process=None, output="", **options):
-        process = process or start(*arguments, **options)
+        self.collect(process or start(*arguments, **options), output)
+
+    def collect(self, process, output=""):
+        self.process = process
         self.output = output + process.stdout.read()
         self.code = process.wait()
         print("$ slotwire-accept", *process.args[4:], f"\n{self.output}", flush=True)
@@ -52,18 +66,37 @@ class Run:
     def names(self, verdict):
         return {name for name, line in self.lines.items() if line.startswith(verdict)}
 
+    def lines_of(self, verdict):
+        return [line for line in self.lines.values() if line.startswith(verdict)]
+
+    def summary(self):
+        """The failures come first, because the report of a failed test keeps only the start of a line."""
+        return " | ".join(self.lines_of("FAIL") + self.lines_of("SKIP") + [f"exit code {self.code}"])
+
+    def without_overload(self, expected=()):
+        """Waits for a run that no overload has disturbed. A port that loses packets by itself never has one."""
+        def is_undisturbed():
+            failures = [self.lines[name] for name in self.names("FAIL") - set(expected)]
+            if not failures or not all(re.match(OVERLOAD, line) for line in failures):
+                return True
+            self.collect(spawn(self.process.args, self.process.env))
+            return False
+        eventually(is_undisturbed, self.summary)
+        return self
+
     def has(self, verdict, name, *patterns):
-        line = self.lines[name]
+        line = self.lines.get(name, f"no line '{name}': {self.summary()}")
         assert line.startswith(verdict) and all(re.search(pattern, line) for pattern in patterns), (line, patterns)
         return self
 
     def passes(self, skipped=()):
-        assert self.code == 0 and not self.names("FAIL") and self.names("SKIP") == set(skipped), self.lines
+        self.without_overload()
+        assert self.code == 0 and not self.names("FAIL") and self.names("SKIP") == set(skipped), self.summary()
         assert {"IPv4 sizes", "connection burst", "cleanup"} <= self.names("PASS")
         return self
 
     def fails(self, name, *patterns, code=1):
-        assert self.code == code, self.code
+        assert self.code == code, self.summary()
         return self.has("FAIL", name, *patterns)
 
 
@@ -75,32 +108,47 @@ def ok(client, *words):
     assert (reply := client.call(*words)) == b"OK", (words, reply)
 
 
-def eventually(condition):
-    deadline = time.monotonic() + 120
+def eventually(condition, describe=lambda: "timeout"):
+    deadline = time.monotonic() + PATIENCE_S
     while not condition():
-        assert time.monotonic() < deadline, "timeout"
+        assert time.monotonic() < deadline, describe()
         time.sleep(0.02)
+
+
+def with_short_timeout(test, first):
+    """Calls test(timeout), which waits for timeouts to expire. It gets a longer one if a healthy path was too slow."""
+    for timeout in first, 10:
+        try:
+            return test(str(timeout))
+        except AssertionError as error:
+            if not re.search("no answer|out of time", str(error)):
+                raise
+    return test(TIMEOUT)
+
+
+def count(client, field):
+    return int(info(client, "slotwire")[field])
 
 
 def test_port():
     ast.parse(Path(program).read_text(), feature_version=(3, 6))
-    node = Client(NODE, timeout=240)
+    node = Client(NODE)
     ok(node, "SET", "slotwire-accept:mine", "kept")
     keys = sorted(node.call("KEYS", "*"))
     ok(node, "CONFIG", "RESETSTAT")
     run = Run()
     if IN_VM:  # an emulated CPU cannot keep up with its NIC
-        assert run.names("FAIL") <= {"drops"} and not run.names("SKIP")
+        assert run.names("FAIL") <= {"drops"} and not run.names("SKIP"), run.summary()
     else:
         run.passes()
-    assert set(INTEGRITY) <= run.names("PASS")
+        # An lcore that does not run during the slow reader's pause sends no probe.
+        eventually(lambda: count(node, "tcp_persist_probes") or not Run().passes(), lambda: "the window never closed")
+    assert set(INTEGRITY) <= run.names("PASS"), run.summary()
     lcores = info(node, "slotwire")["lcores"]
     run.has("PASS", "IPv6 lcores", f"each of {lcores} lcores").has("PASS", "IPv4 sizes", "0 to 4194305 bytes")
     assert sorted(node.call("KEYS", "*")) == keys and node.call("GET", "slotwire-accept:mine") == b"kept"
     used = {name.removeprefix("cmdstat_") for name in info(node, "commandstats")}
     assert used - {"keys", "config|resetstat"} == {"echo", "info", "set", "get", "del"}, used
-    counters = info(node, "slotwire")
-    assert int(counters["tcp_persist_probes"]) > 0 or IN_VM, "the window never closed"
     report = next(work.glob("slotwire-accept-*.txt")).read_text()
     for pattern in (r"^slotwire_version:\d", r"^port_driver:\w", "^port_caps:0x", r"^tcp_bytes_out:\d+ \(\+\d{8,}\)",
                     "^PASS  cleanup"):
@@ -109,7 +157,7 @@ def test_port():
 
 
 def test_vhost():
-    eventually(lambda: subprocess.run(["timeout", "1", "redis-cli", "-h", NODE, "ping"]).returncode == 0)
+    eventually(lambda: subprocess.run(["timeout", "5", "redis-cli", "-h", NODE, "ping"]).returncode == 0)
     test_port().has("PASS", "node", "vhost").has("PASS", "link", "TSO")
 
 
@@ -202,7 +250,7 @@ def test_roles():
 def test_lossy():
     run = Run("--max-size", "70000").fails("errors", "checksum_bad", "Check the cable")
     run.fails("drops", "tcp_lost_segments", "switch")
-    assert set(INTEGRITY) <= run.names("PASS")
+    assert set(INTEGRITY) <= run.names("PASS"), run.summary()
 
 
 def relay(source, sink, change):
@@ -228,6 +276,35 @@ def proxy(change):
     return "%s:%d" % listener.getsockname()
 
 
+def test_outage(node):
+    """A connection that gets no ACKs makes the node count a black hole, although the MTU is right."""
+    ok(node, "CLIENT", "PAUSE", 1000 * PATIENCE_S, "WRITE")  # holds the run after its first INFO
+    process = start(*SMALL, "--timeout", str(PATIENCE_S))
+    first = process.stdout.readline()
+    before = count(node, "tcp_pmtu_black_holes")
+    with contextlib.closing(Client(NODE)) as deaf:
+        deaf.sock.setsockopt(socket.IPPROTO_IP, IP_MINTTL, 255)
+        deaf.send("INFO")
+        eventually(lambda: count(node, "tcp_pmtu_black_holes") > before)
+        deaf.sock.setsockopt(socket.IPPROTO_IP, IP_MINTTL, 0)
+        deaf.read()
+    ok(node, "CLIENT", "UNPAUSE")
+    Run(process=process, output=first).has("PASS", "errors", r"tcp_pmtu_black_holes \+\d+ came from an outage")
+
+
+def test_hung_node(timeout):
+    pid = int(subprocess.check_output([ROOT / "scripts/lab", "node", "1", "pid"]))
+    with contextlib.closing(Client(NODE)) as node:
+        ok(node, "CLIENT", "PAUSE", 1000 * PATIENCE_S, "WRITE")  # so that the run cannot pass before the signal
+        process = start("--timeout", timeout, *SMALL)
+        first = process.stdout.readline()
+        os.kill(pid, signal.SIGSTOP)
+        run = Run(process=process, output=first)
+        os.kill(pid, signal.SIGCONT)
+        ok(node, "CLIENT", "UNPAUSE")
+    run.has("PASS", "node").fails("uptime", "no answer").has("SKIP", "drops", "could not be read")
+
+
 def test_faults():
     node = Client(NODE)
     ok(node, "CONFIG", "SET", "maxclients", 40)
@@ -241,47 +318,54 @@ def test_faults():
     run.fails("IPv4 sizes", "GET of 2048 bytes", "wrong from byte 93", "Do not use this NIC")
     run.fails("wake-up", "lcore 0: median", "idle busy").has("SKIP", "IPv6", "--second-address")
     assert node.call("DBSIZE") == 0
-
-    process = start("--timeout", "1", *SMALL)
-    assert process.stdout.readline().startswith("PASS  node")
-    lab = ROOT / "scripts/lab"
-    subprocess.run([lab, "node", "1", "pause"], check=True)
-    run = Run(process=process)
-    subprocess.run([lab, "node", "1", "resume"], check=True)
-    run.fails("uptime", "no answer").has("SKIP", "drops", "could not be read")
+    test_outage(node)
+    with_short_timeout(test_hung_node, 0.5)
 
 
-def run_broken(fault, last, *arguments):
-    """Runs the checks up to `last` with a fault of the mock NIC. Then it repairs the NIC and interrupts the test."""
-    configure("sw1", fault)
-    output = ""
-    while f"  {last:<17} " not in output:  # with a dead queue, all of the first connections may be lost
-        process, output = start(*arguments), ""
-        while f"  {last:<17} " not in output and (line := process.stdout.readline()):
-            output += line
-        assert f"  {last:<17} " in output or (process.wait() == 2 and "dead_queues" in fault), output
-    configure("sw1", re.sub("=[^,]+", "=0", fault))
-    process.send_signal(signal.SIGINT)
-    return Run(process=process, output=output).has("PASS", "cleanup")
+def run_broken(fault, last, verify, first_timeout=1):
+    """Runs the checks up to `last` with a fault of the mock NIC, repairs the NIC, interrupts the run and verifies it."""
+    def attempt(timeout):
+        configure("sw1", fault)
+        output = ""
+        while f"  {last:<17} " not in output:  # with a dead queue, all of the first connections may be lost
+            process, output = start("--timeout", timeout, *SMALL), ""
+            while f"  {last:<17} " not in output and (line := process.stdout.readline()):
+                output += line
+            assert f"  {last:<17} " in output or (process.wait() == 2 and "dead_queues" in fault), output
+        configure("sw1", re.sub("=[^,]+", "=0", fault))
+        process.send_signal(signal.SIGINT)
+        run = Run(process=process, output=output)
+        try:
+            verify(run.has("PASS", "cleanup"))
+        except AssertionError as error:  # the cause may be in an earlier line
+            raise AssertionError(f"{error}: {run.summary()}") from error
+    with_short_timeout(attempt, first_timeout)
+
+
+def verify_dead_queue(run):
+    run.has("FAIL", "IPv4 lcores", "no reply from lcore (0, )?1")
+    assert all("a queue of its NIC" in line for line in run.lines_of("FAIL"))
 
 
 def test_mock():
     """The fallbacks come last, because they last until the node restarts."""
-    hurried = ["--timeout", "3", *SMALL]
     Run(*SMALL).passes().has("PASS", "node", "ixgbe")
-    run_broken("corrupt=20", "IPv4 sizes", *hurried).has("FAIL", "IPv4 sizes", "corrupts data")
-    run_broken("drop_ip6=1", "IPv6", *hurried).has("FAIL", "IPv6", "fd77::1", "IPv6 routes").has("PASS", "IPv4 lcores")
-    run = run_broken("dead_queues=2", "IPv4 lcores", *hurried)
-    run.has("FAIL", "IPv4 lcores", "no reply from lcore (0, )?1")
-    assert all("a queue of its NIC" in run.lines[name] for name in run.names("FAIL"))
+    run_broken("corrupt=20", "IPv4 sizes", lambda run: run.has("FAIL", "IPv4 sizes", "corrupts data"))
+    run_broken("drop_ip6=1", "IPv6",
+               lambda run: run.has("FAIL", "IPv6", "fd77::1", "IPv6 routes").has("PASS", "IPv4 lcores"))
+    run_broken("dead_queues=2", "IPv4 lcores", verify_dead_queue)
 
     configure("sw1", "prepare_refuses=tso4,lost_interrupts=1")
-    run = Run(*SMALL).fails("driver fallbacks", "port_offloads_refused tso4", "refuses offloads")
+    run = Run(*SMALL).without_overload(["driver fallbacks"])
+    run.fails("driver fallbacks", "port_offloads_refused tso4", "refuses offloads")
     run.fails("driver fallbacks", "port_interrupt_fallbacks", "idle busy")
-    assert run.names("FAIL") == {"driver fallbacks"}, "the fallbacks lose packets"
+    assert run.names("FAIL") == {"driver fallbacks"}, run.summary()
+    node = Client(NODE)
+    ok(node, "CLIENT", "PAUSE", 1000 * PATIENCE_S, "WRITE")  # holds the run after its first INFO
     process = start(*SMALL)
     first = process.stdout.readline()
     configure("sw1", "hung=1,burst=100")
+    node.send("CLIENT", "UNPAUSE")
     run = Run(process=process, output=first).fails("errors", r"port_tx_stalls \+", "A transmit queue stalled")
     assert set(INTEGRITY) <= run.fails("drops", "port_rx_missed", "too slow or too few").names("PASS")
 
@@ -290,8 +374,16 @@ def test_mtu():
     """The node and this machine have jumbo frames, and the wire does not."""
     for interface in "sw1", "br0":
         subprocess.run(["ip", "link", "set", interface, "mtu", "9000"], check=True)
-    run = run_broken("wire_mtu=3000", "IPv4 pipeline", "--timeout", "3", *SMALL)
-    run.has("FAIL", "IPv4 sizes", r"SET of \d{4} bytes", "same MTU").has("FAIL", "IPv4 pipeline", "same MTU")
+    run_broken("wire_mtu=3000", "IPv4 pipeline", lambda run: run.has("FAIL", "IPv4 pipeline", "same MTU")
+               .has("FAIL", "IPv4 sizes", r"SET of \d{4} bytes", "same MTU"), first_timeout=3)  # INFO needs 1.4 s
+
+    # Now only the node sends frames that are too long, and only over IPv6. It gets through with shorter ones.
+    for route in [NODE, "advmss", "1460"], ["fd77::1", "advmss", "8940"]:
+        subprocess.run(["ip", "route", "add", *route, "dev", "br0", "mtu", "1500"], check=True)
+    ok(Client(NODE), "CONFIG", "SET", "maxclients", 40)
+    configure("sw1", "wire_mtu=3000")
+    run = Run(*SMALL).fails("errors", "tcp_pmtu_black_holes", "same MTU")
+    assert set(INTEGRITY) <= run.names("PASS"), run.summary()
 
 
 globals()["test_" + sys.argv[1]](*sys.argv[2:])
