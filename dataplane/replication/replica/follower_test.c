@@ -236,6 +236,31 @@ static void test_long_command(void **state)
     TEST_SAYS(client, "GET a\r\n", "$1\r\nb\r\n");
 }
 
+/* A client's long read holds the keys, so the primary's write waits for its claim. If the link ends
+ * then, the offset must not include the write: a partial resync would skip it. */
+static void test_a_cancelled_command_is_not_counted(void **state)
+{
+    test_node_config(node, "enable-debug-command", "yes");
+    TEST_SAYS(client, "DEBUG POPULATE 2000\r\n", "+OK\r\n");
+    begin("");
+    test_node_job_budget(node, 0);
+    test_stream_push(client->stream, "DEBUG DIGEST\r\n", 14);
+    test_lcore_run(node, 1);
+    test_stream_push(tcp, SET_A_B, 27);
+    for (int i = 0; i < 10; i++)
+        test_lcore_run(node, 0);
+    assert_true(test_is_waiting(client));
+    assert_int_equal(applied(), 0);
+    test_stream_reset(tcp);
+    for (int i = 0; i < 10; i++)
+        test_lcore_run(node, 0);
+    end();
+    (void)test_replies(client, NULL);
+    TEST_SAYS(client, "GET a\r\n", "$-1\r\n");
+    assert_int_equal(link.applied, 0);
+    assert_int_equal(applied(), 0);
+}
+
 /* Redis propagates MAXLEN ~ 1 LIMIT 5 in this form. */
 static void test_exact_trim_with_a_limit(void **state)
 {
@@ -720,6 +745,7 @@ int main(void)
         TEST(test_any_split),
         TEST(test_incomplete_transaction),
         TEST(test_long_command),
+        TEST(test_a_cancelled_command_is_not_counted),
         TEST(test_exact_trim_with_a_limit),
         TEST(test_expired_keys_are_the_primarys),
         TEST(test_strings_longer_than_those_of_clients),

@@ -257,8 +257,14 @@ void stream_end_in_order(struct stream *stream)
 
 static void session_end(struct session *s)
 {
+    static const struct park_reason for_ever = {.cancel = NULL};
     struct session_list *l = s->worker->sessions;
+    bool unfinished = session_is_suspended(s);
     session_park_cancel(s);
+    /* The owners below take an unparked session's command as complete. A replica would then count
+     * a cancelled write in its offset. */
+    if (unfinished)
+        session_park(s, &for_ever, NULL);
     transaction_discard(s);
     subscriptions_drop(s);
     tracking_end(s);
