@@ -56,7 +56,8 @@ static void succeed(struct rdb_saves *s, const struct save *save)
 }
 
 /* The file is there, or is not. One that gave way to the node's last save has not failed: should
- * the node stay, writes would be refused without a reason. */
+ * the node stay, writes would be refused without a reason. As in Redis, only a failed background
+ * save stops writes: SAVE and SHUTDOWN report the failure to their caller. */
 static void on_written(void *arg, const char *error)
 {
     struct save *save = arg;
@@ -76,7 +77,7 @@ static void on_written(void *arg, const char *error)
         log_warning("Background saving error: %s", error);
     if (given_up && !cancelled)
         atomic_store_explicit(&s->scheduled, true, memory_order_relaxed);
-    else if (!cancelled)
+    else if (!error || (!cancelled && !save->done))
         atomic_store_explicit(&s->failed, error != NULL, memory_order_release);
     atomic_store_explicit(&s->running, false, memory_order_release);
     if (save->done)
@@ -105,13 +106,14 @@ static bool has_data_set(const struct worker *w)
     return !load_state_empty(load_state_get(&w->node->load));
 }
 
-static enum save_start start_failed(struct worker *w)
+static enum save_start start_failed(struct worker *w, bool background)
 {
     struct rdb_saves *s = saves_of(w);
     log_warning(
         "Can't save in background: no memory for the snapshot, or its thread cannot be started");
     atomic_store_explicit(&s->began_us, w->now_us, memory_order_relaxed);
-    atomic_store_explicit(&s->failed, true, memory_order_release);
+    if (background)
+        atomic_store_explicit(&s->failed, true, memory_order_release);
     return SAVE_FAILED;
 }
 
@@ -143,7 +145,7 @@ static enum save_start save_start(struct worker *w, bool last, void (*done)(void
         if (save && save->writer)
             rdb_writer_thread_cancel(save->writer);
         free(save);
-        enum save_start result = save_must_wait(w, last) ? SAVE_LATER : start_failed(w);
+        enum save_start result = save_must_wait(w, last) ? SAVE_LATER : start_failed(w, !done);
         atomic_store_explicit(&s->running, false, memory_order_release);
         return result;
     }

@@ -172,6 +172,7 @@ static void test_debug_reload(void **state)
     SAYS("RPUSH l 1 2 3", ":3\r\n");
     TEST_SEND(client, "DEBUG RELOAD\r\n");
     reloaded();
+    assert_true(atomic_load(&test_node_shared(node)->load.keys) > 0); /* for INFO */
     assert_string_equal(test_replies(client, NULL), OK);
     SAYS("MGET a b", "*2\r\n$1\r\n1\r\n$1\r\n2\r\n");
     SAYS("LLEN l", ":3\r\n");
@@ -311,6 +312,19 @@ static void test_a_disk_that_fails(void **state)
     saved();
     test_node_run(node);
     SAYS("SET a 3", OK);
+}
+
+static void test_a_failed_save_command_does_not_stop_writes(void **state)
+{
+    assert_int_equal(mkdir("other.rdb", 0700), 0);
+    test_node_config(node, "dbfilename", "other.rdb");
+    test_node_config(node, "save", "3600 1");
+    TEST_SEND(client, "SAVE\r\n");
+    reloaded();
+    assert_string_equal(test_replies(client, NULL), "-ERR\r\n");
+    test_node_advance(node, 1000);
+    test_node_run(node);
+    SAYS("SET a 1", OK);
 }
 
 /* ---- readers of the snapshot itself ---- */
@@ -706,6 +720,7 @@ int main(void)
         TEST(test_writes_beside_a_reload),
         TEST(test_reload_behind_swapdb),
         TEST(test_a_disk_that_fails),
+        TEST(test_a_failed_save_command_does_not_stop_writes),
         TEST(test_a_slow_reader_holds_it_back),
         TEST(test_a_script_changes_large_values),
         TEST(test_it_is_not_far_ahead),

@@ -162,6 +162,7 @@ static void load_begin(struct reload *r)
                                              .threads = r->job.worker->node->lcore_count,
                                              .place_of = r->job.worker->ks->shared,
                                              .keep_expired = follows,
+                                             .progress = &r->job.worker->node->load,
                                              .mailbox = &r->job.worker->mailbox,
                                              .ended = on_loaded,
                                              .arg = r};
