@@ -191,7 +191,7 @@ static bool set_option(struct config *config, int index, const struct slice *wor
         return refuse(err, "%s", config_option_fixed(index));
     bool many = option->kind == OPTION_SPECIAL || (option->flags & WORDS);
     const char *more = word_count > 1 ? config_option_more(index) : NULL;
-    if (word_count < 1 || (word_count > 1 && !many))
+    if ((word_count < 1 && !(option->flags & SAVES)) || (word_count > 1 && !many))
         return refuse(err, "wrong number of arguments%s%s", more ? "; " : "", more ? more : "");
     if (word_count > CONFIG_STRING_MAX)
         return refuse(err, "wrong number of arguments");

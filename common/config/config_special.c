@@ -275,7 +275,8 @@ bool save_points_set(struct config *config, const struct slice *words, int word_
     struct slice tokens[SAVE_BYTES_MAX / 2];
     char text[SAVE_BYTES_MAX];
     int count = words_split(words, word_count, tokens, (int)count_of(tokens));
-    bool adds = booting && config->save_given && count > 0 && config->save[0];
+    /* save "" clears the points of earlier lines; save without a value clears only the defaults. */
+    bool adds = booting && config->save_given && (count > 0 || word_count == 0) && config->save[0];
     size_t len = (size_t)snprintf(text, sizeof(text), "%s", adds ? config->save : "");
     bool valid = count >= 0 && count % 2 == 0;
     for (int i = 0; i < count && valid; i += 2) {

@@ -333,33 +333,60 @@ static bool refuse_args(char err[CONFIG_FILE_ERROR_SIZE], const struct slice *wo
     return false;
 }
 
+/* Applies one directive of the command line. words: its name, without --, first. */
+static bool args_set(const struct loading *loading, const struct slice *words, int count)
+{
+    char reason[CONFIG_ERROR_SIZE], path[PATH_MAX];
+    if (!slice_equal_word(words[0], "include")) {
+        if (!directive_set(loading, words, count, reason))
+            return refuse_args(loading->err, words, count, reason);
+        config_trace_set(loading->trace, loading->config, words[0], NULL, 0);
+        return true;
+    }
+    if (count != 2)
+        return refuse_args(loading->err, words, count, "wrong number of arguments");
+    if (words[1].len >= PATH_MAX)
+        return refuse_args(loading->err, words, count, "the path is too long");
+    snprintf(path, sizeof(path), "%.*s", (int)words[1].len, (const char *)words[1].data);
+    return config_file_load(loading->config, path, loading->trace, loading->err);
+}
+
+/* Applies the directive at argv[*at], and advances *at past its values. */
+static bool args_take(const struct loading *loading, int argc, char *const *argv, int *at)
+{
+    struct slice words[CONFIG_WORDS_MAX], *split;
+    struct slice first = slice_str(argv[(*at)++] + 2);
+    int count = config_line_split(first, &split);
+    bool fits = count > 0 && count < CONFIG_WORDS_MAX;
+    if (fits)
+        memcpy(words, split, (size_t)count * sizeof(*words));
+    if (count == 1 && *at < argc && !slice_equal_word(words[0], "save"))
+        words[count++] = slice_str(argv[(*at)++]); /* the first value may begin with -- */
+    for (; fits && *at < argc && !is_directive(argv[*at]); (*at)++) {
+        fits = count < CONFIG_WORDS_MAX;
+        if (fits)
+            words[count++] = slice_str(argv[*at]);
+    }
+    if (count == 1 && slice_equal_word(words[0], "save"))
+        words[count++] = slice_str(""); /* a shell or a YAML parser has dropped the "" */
+    bool taken = fits ? args_set(loading, words, count)
+                      : refuse_args(loading->err, &first, 1,
+                                    count < 0 ? "Unbalanced quotes in configuration line"
+                                              : "wrong number of arguments");
+    free(split);
+    return taken;
+}
+
 bool config_args_load(struct config *config, int argc, char *const *argv,
                       struct config_trace *trace, char err[CONFIG_FILE_ERROR_SIZE])
 {
     struct loading loading = {.config = config, .trace = trace, .err = err};
     err[0] = '\0';
     for (int i = 0; i < argc;) {
-        const char *directive = argv[i++];
-        struct slice words[CONFIG_WORDS_MAX];
-        char reason[CONFIG_ERROR_SIZE];
-        int count = 1;
-        if (!is_directive(directive))
-            return refuse_word(err, directive, "expected a directive that begins with --");
-        words[0] = slice_str(directive + 2);
-        for (; i < argc && !is_directive(argv[i]); i++) {
-            if (count == CONFIG_WORDS_MAX)
-                return refuse_args(err, words, count, "wrong number of arguments");
-            words[count++] = slice_str(argv[i]);
-        }
-        if (slice_equal_word(words[0], "include")) {
-            if (count != 2)
-                return refuse_args(err, words, count, "wrong number of arguments");
-            if (!config_file_load(config, argv[i - 1], trace, err))
-                return false;
-        } else if (!directive_set(&loading, words, count, reason)) {
-            return refuse_args(err, words, count, reason);
-        }
-        config_trace_set(trace, config, words[0], NULL, 0);
+        if (!is_directive(argv[i]))
+            return refuse_word(err, argv[i], "expected a directive that begins with --");
+        if (!args_take(&loading, argc, argv, &i))
+            return false;
     }
     return true;
 }

@@ -33,7 +33,8 @@ bool config_file_load(struct config *config, const char *path, struct config_tra
 bool config_text_load(struct config *config, const char *name, struct slice text,
                       char err[CONFIG_FILE_ERROR_SIZE]);
 /* "--port 7000 --save "" --client-output-buffer-limit normal 0 0 0": the words of one directive go
- * up to the next that begins with "--"; argv[0] is the first word. */
+ * up to the next that begins with "--"; argv[0] is the first word. As in Redis, the first value may
+ * begin with "--", one argument may hold both the name and values, and "--save" alone means "". */
 bool config_args_load(struct config *config, int argc, char *const *argv,
                       struct config_trace *trace, char err[CONFIG_FILE_ERROR_SIZE]);
 

@@ -364,9 +364,48 @@ static void test_command_line(void **state)
     config_free(config);
 }
 
+/* The forms that Compose files and Kubernetes manifests for Redis use. */
+static void test_command_line_forms_of_redis(void **state)
+{
+    char err[CONFIG_FILE_ERROR_SIZE];
+    struct config *config = config_new();
+    char *joined[] = {"--timeout 7", "--dbfilename 'my data.rdb'", "--save 60", "5"};
+    assert_true(config_args_load(config, 4, joined, NULL, err));
+    assert_int_equal(config->timeout_s, 7);
+    assert_string_equal(config->db_filename, "my data.rdb");
+    assert_string_equal(config->save, "60 5");
+    assert_true(load_args(config, "--save --timeout 8", err));
+    assert_string_equal(config->save, "");
+    assert_int_equal(config->timeout_s, 8);
+    assert_true(load_args(config, "--save 1 2 --dbfilename --odd --save", err));
+    assert_string_equal(config->save, "");
+    assert_string_equal(config->db_filename, "--odd");
+    assert_false(load_args(config, "--dbfilename --timeout 9", err));
+    assert_non_null(strstr(err, "wrong number of arguments"));
+    char *unbalanced[] = {"--requirepass 'secret"}, *blank[] = {"-- "};
+    assert_false(config_args_load(config, 1, unbalanced, NULL, err));
+    assert_non_null(strstr(err, "Unbalanced quotes"));
+    assert_null(strstr(err, "secret"));
+    assert_false(config_args_load(config, 1, blank, NULL, err));
+    config_free(config);
+}
+
+static void test_save_without_a_value(void **state)
+{
+    char err[CONFIG_FILE_ERROR_SIZE];
+    struct config *config = config_new();
+    assert_true(config_text_load(config, "a.conf", slice_str("save\n"), err));
+    assert_string_equal(config->save, "");
+    assert_true(config_text_load(config, "a.conf", slice_str("save 60 5\nsave\n"), err));
+    assert_string_equal(config->save, "60 5");
+    config_free(config);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_command_line_forms_of_redis),
+        cmocka_unit_test(test_save_without_a_value),
         cmocka_unit_test(test_words),
         cmocka_unit_test_setup_teardown(test_a_file_is_read, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_an_empty_file_is_fine, set_up, tear_down),
