@@ -29,8 +29,6 @@ ask_redis() {
   wait $client
 }
 
-ran_ns() { cat /proc/"$1"/task/*/schedstat | awk '{ns += $1} END {printf "%.0f", ns}'; }
-
 # rate WHO COMMAND: requests per second of the server's time. With an error among the replies there is no figure.
 rate() {
   local before after

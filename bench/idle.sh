@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# CPU use of ten idle nodes, and the latency of the first PING after an idle period
+# Idle nodes: CPU use and latency of the first PING on TAP; CPU use and resident memory on kernel sockets
 . "$root/bench/lib.sh"
 
 nodes=${NODES:-10} seconds=${SECONDS_PER_RUN:-10}
@@ -35,7 +35,38 @@ times.sort()
 print("%.0f %.0f" % (times[len(times) // 2], times[int(len(times) * 0.99)]))
 P
 )
+lab down
+
+# On kernel sockets: one standalone node, and a cluster of three. A new cluster needs some seconds to become quiet.
+ns=swbench-$$
+ip netns add "$ns"
+namespaces+=("$ns")
+ip -n "$ns" link set lo up
+for port in {7000..7003}; do
+  mkdir "$work/$port"
+  start "$work/$port/log" ip netns exec "$ns" "$node_binary" --nic kernel --bind 127.0.0.1 --port "$port" --save '' \
+    --dir "$work/$port" --cluster-enabled "$([ "$port" = 7000 ] && echo no || echo yes)"
+  wait_ping 127.0.0.1 "$port" ip netns exec "$ns"
+done
+ip netns exec "$ns" redis-cli --cluster create 127.0.0.1:{7001..7003} --cluster-yes > /dev/null
+sleep 12
+for pid in "${started[@]}"; do before[$pid]=$(ran_ns "$pid"); done
+sleep "$seconds"
+
+# kernel_figures NAME PID...: prints the highest CPU use and the largest resident set among the processes.
+kernel_figures() {
+  local pid cpu=() rss=()
+  for pid in "${@:2}"; do
+    cpu+=("$(ratio $(($(ran_ns "$pid") - ${before[$pid]})) "${seconds}e7")")
+    rss+=("$(awk '$1 == "VmRSS:" {printf "%.1f", $2 * 1024 / 1e6}' "/proc/$pid/status")")
+  done
+  figure "$1_cpu" "$(printf '%s\n' "${cpu[@]}" | sort -n | tail -1)" "%"
+  figure "$1_rss" "$(printf '%s\n' "${rss[@]}" | sort -n | tail -1)" MB
+}
+
 say
+kernel_figures kernel "${started[0]}"
+kernel_figures kernel_cluster "${started[@]:1}"
 figure cpu_worst "$worst" "%"
 figure first_ping_p50 "${first% *}" us
 figure first_ping_p99 "${first#* }" us

@@ -47,6 +47,9 @@ figure() { printf '%s %s %s %s\n' "$name" "$1" "$2" "$3"; }
 median() { sort -n | awk '{v[NR] = $1} END {print NR % 2 ? v[(NR + 1) / 2] : (v[NR / 2] + v[NR / 2 + 1]) / 2}'; }
 range() { sort -n | awk 'NR == 1 {low = $1} {high = $1} END {print low "-" high}'; }
 
+# ran_ns PID: the CPU time of all its threads.
+ran_ns() { cat /proc/"$1"/task/*/schedstat | awk '{ns += $1} END {printf "%.0f", ns}'; }
+
 wait_ping() { # host port [command prefix...]
   local host=$1 port=$2 i; shift 2
   for ((i = 0; i < 200; i++)); do

@@ -1,6 +1,7 @@
 /* Runs a workload against several servers over kernel sockets, and measures each server's
  * user-space CPU time per request. The servers take short turns, so that a change in the machine's
- * speed affects all of them. bench/workloads.sh starts the servers. */
+ * speed affects all of them. bench/workloads.sh starts the servers. With --throughput, it is a
+ * plain load generator for bench/transports.sh. */
 #include <arpa/inet.h>
 #include <err.h>
 #include <errno.h>
@@ -17,7 +18,7 @@
 #include "user_time.h"
 #include "workload.h"
 
-#define CONNECTIONS 16
+#define CONNECTIONS_MAX 64
 #define SERVERS_MAX 8
 #define TIMEOUT_S 40
 #define TURN_S 0.25
@@ -28,12 +29,15 @@ static const char usage[] =
     "usage: slotwire-workload [OPTION...] SERVER... WORKLOAD\n"
     "Prints one line per server: its user-space ns per request, the ns of idle polling that were\n"
     "subtracted from it, the requests per second and the hit ratio.\n"
-    "  --pipeline N     requests in flight on each of the 16 connections (default: 32)\n"
+    "  --throughput     only generate load: print a line after the warm-up, and then one with the\n"
+    "                   requests per second and the share of a CPU that this client has used\n"
+    "  --connections N  at most 64 (default: 16)\n"
+    "  --pipeline N     requests in flight on each connection (default: 32)\n"
     "  --seconds S      measured time per server (default: 1.5); 0 only fills\n"
     "  --keys N         number of keys instead of the workload's default\n"
     "  --no-fill        use the data set of an earlier run\n"
     "Each SERVER is --server IP, followed by its own options:\n"
-    "  --pid PID        the server's process (required)\n"
+    "  --pid PID        the server's process (required without --throughput)\n"
     "  --cluster        give the keys of one request a common hash tag\n"
     "  --no-info        the server has no INFO command, so its evictions are not checked\n"
     "  --setup COMMAND  inline command for each new connection, such as AUTH; can be repeated\n"
@@ -53,7 +57,7 @@ struct settings {
     struct server servers[SERVERS_MAX];
     unsigned server_count;
     double seconds;
-    bool no_fill;
+    bool no_fill, throughput;
 };
 
 /* Sums over the turns of one server. */
@@ -69,9 +73,10 @@ struct client {
     bool polls; /* the server is slotwire */
     struct user_time user_time;
     struct totals totals;
-    struct pollfd fds[CONNECTIONS];
-    size_t held[CONNECTIONS]; /* bytes of an incomplete reply at the start of in */
-    uint8_t in[CONNECTIONS][4 * WORKLOAD_MESSAGE_MAX];
+    uint32_t connections;
+    struct pollfd fds[CONNECTIONS_MAX];
+    size_t held[CONNECTIONS_MAX]; /* bytes of an incomplete reply at the start of in */
+    uint8_t in[CONNECTIONS_MAX][4 * WORKLOAD_MESSAGE_MAX];
     uint8_t out[WORKLOAD_PIPELINE_MAX * WORKLOAD_MESSAGE_MAX];
 };
 
@@ -80,11 +85,16 @@ struct reading {
     double idle_loops;
 };
 
-static double now_s(void)
+static double clock_s(clockid_t clock)
 {
     struct timespec t;
-    clock_gettime(CLOCK_MONOTONIC, &t);
+    clock_gettime(clock, &t);
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
+}
+
+static double now_s(void)
+{
+    return clock_s(CLOCK_MONOTONIC);
 }
 
 static int connect_to(const char *server)
@@ -189,13 +199,13 @@ static void run(struct client *c, double seconds)
 {
     double end_s = now_s() + seconds;
     unsigned active = 0;
-    for (uint32_t i = 0; i < CONNECTIONS; i++)
+    for (uint32_t i = 0; i < c->connections; i++)
         active += send_turn(c, i);
     while (active > 0) {
-        if (poll(c->fds, CONNECTIONS, TIMEOUT_S * 1000) <= 0)
+        if (poll(c->fds, c->connections, TIMEOUT_S * 1000) <= 0)
             errx(1, "no reply within %d s", TIMEOUT_S);
         bool more = now_s() < end_s;
-        for (uint32_t i = 0; i < CONNECTIONS; i++)
+        for (uint32_t i = 0; i < c->connections; i++)
             if (c->fds[i].revents != 0 && receive_replies(c, i) && !(more && send_turn(c, i)))
                 active--;
     }
@@ -254,6 +264,21 @@ static void report(const struct client *c)
         err(1, "cannot write the samples of %s", c->server->address);
 }
 
+/* The caller reads the server's CPU time at each of the two lines. */
+static void throughput_report(struct client *c, double seconds)
+{
+    run(c, WARM_UP_S);
+    puts("warm");
+    fflush(stdout);
+    uint64_t replies = workload_counts(c->workload).replies;
+    double start_s = now_s(), cpu_s = clock_s(CLOCK_PROCESS_CPUTIME_ID);
+    run(c, seconds);
+    double took_s = now_s() - start_s;
+    printf("%.0f %.3f\n", (double)(workload_counts(c->workload).replies - replies) / took_s,
+           (clock_s(CLOCK_PROCESS_CPUTIME_ID) - cpu_s) / took_s);
+    fflush(stdout);
+}
+
 static void server_option(struct server *server, int option)
 {
     if (option == 'p')
@@ -275,11 +300,14 @@ static void server_option(struct server *server, int option)
 static struct settings parse(int argc, char **argv)
 {
     static const struct option options[] = {
-        {"server", 1, NULL, 'h'},  {"pid", 1, NULL, 'p'},     {"pipeline", 1, NULL, 'P'},
-        {"seconds", 1, NULL, 's'}, {"keys", 1, NULL, 'k'},    {"no-fill", 0, NULL, 'n'},
-        {"cluster", 0, NULL, 'c'}, {"no-info", 0, NULL, 'i'}, {"setup", 1, NULL, 'a'},
-        {"wait", 0, NULL, 'w'},    {"samples", 1, NULL, 'f'}, {0}};
-    struct settings s = {.workload = {.connections = CONNECTIONS, .pipeline = 32, .seed = 1},
+        {"server", 1, NULL, 'h'},      {"pid", 1, NULL, 'p'},
+        {"pipeline", 1, NULL, 'P'},    {"seconds", 1, NULL, 's'},
+        {"keys", 1, NULL, 'k'},        {"no-fill", 0, NULL, 'n'},
+        {"cluster", 0, NULL, 'c'},     {"no-info", 0, NULL, 'i'},
+        {"setup", 1, NULL, 'a'},       {"wait", 0, NULL, 'w'},
+        {"samples", 1, NULL, 'f'},     {"throughput", 0, NULL, 't'},
+        {"connections", 1, NULL, 'C'}, {0}};
+    struct settings s = {.workload = {.connections = 16, .pipeline = 32, .seed = 1},
                          .seconds = 1.5};
     for (int o; (o = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         if (o == 'h' && s.server_count < SERVERS_MAX)
@@ -292,6 +320,10 @@ static struct settings parse(int argc, char **argv)
             s.workload.keys = (uint32_t)atoi(optarg);
         else if (o == 'n')
             s.no_fill = true;
+        else if (o == 't')
+            s.throughput = true;
+        else if (o == 'C' && atoi(optarg) > 0 && atoi(optarg) <= CONNECTIONS_MAX)
+            s.workload.connections = (uint32_t)atoi(optarg);
         else if (s.server_count > 0)
             server_option(&s.servers[s.server_count - 1], o);
         else
@@ -309,12 +341,13 @@ static void client_start(struct client *c, const struct settings *s, const struc
     struct workload_options options = s->workload;
     options.cluster = server->cluster;
     c->server = server;
+    c->connections = options.connections;
     c->workload = workload_new(&options);
     if (c->workload == NULL)
         errx(2, "unknown workload '%s', or --keys or --pipeline is out of range", options.name);
     c->admin_fd = connect_to(server->address);
     c->polls = take_reading(c).idle_loops > 0;
-    for (unsigned i = 0; i < CONNECTIONS; i++) {
+    for (unsigned i = 0; i < c->connections; i++) {
         c->fds[i] = (struct pollfd){.fd = connect_to(server->address), .events = POLLIN};
         for (unsigned k = 0; k < server->setups; k++)
             (void)query(c->fds[i].fd, server->setup[k]);
@@ -325,7 +358,7 @@ static void client_start(struct client *c, const struct settings *s, const struc
     if (workload_evicts(c->workload) && !server->no_info &&
         info_field(query(c->admin_fd, "INFO stats"), "\nevicted_keys:") == 0)
         errx(1, "%s has evicted no keys during the fill; check its maxmemory", server->address);
-    if (s->seconds > 0 && !user_time_start(&c->user_time, server->pid))
+    if (s->seconds > 0 && !s->throughput && !user_time_start(&c->user_time, server->pid))
         err(1, "cannot sample process %d with perf events", (int)server->pid);
     workload_set_phase(c->workload, WORKLOAD_RUN);
 }
@@ -334,7 +367,7 @@ int main(int argc, char **argv)
 {
     static struct client clients[SERVERS_MAX];
     struct settings s = parse(argc, argv);
-    double turns = ceil(s.seconds / TURN_S);
+    double turns = s.throughput ? 0 : ceil(s.seconds / TURN_S);
     signal(SIGPIPE, SIG_IGN);
     for (unsigned i = 0; i < s.server_count; i++)
         client_start(&clients[i], &s, &s.servers[i]);
@@ -343,6 +376,8 @@ int main(int argc, char **argv)
             measure_turn(&clients[i], s.seconds / turns);
     }
     for (unsigned i = 0; i < s.server_count; i++) {
+        if (s.throughput)
+            throughput_report(&clients[i], s.seconds);
         if (turns > 0)
             report(&clients[i]);
         workload_free(clients[i].workload);

@@ -1,0 +1,132 @@
+#!/usr/bin/env bash
+# GET and SET on kernel sockets, TAP and vhost with one binary, next to Valkey: throughput and CPU time per request
+#
+# TRANSPORTS selects slotwire's rows. VALKEY is the path of valkey-server; by default it is taken from PATH or installed
+# from conda-forge with micromamba. Without either, or with VALKEY=no, the comparison server is redis-server.
+# AGAINST is a second slotwire binary, which is measured on kernel sockets.
+# ONLY is a regular expression that selects among get-1, get-16, set-1 and set-16.
+#
+# Columns: requests per second; the median and range of each round's ratio to the comparison server; the server's user
+# and kernel time per request, including slotwire's polling; how busy the server's and the client's CPU were.
+# A row whose client is near 100% shows the client's limit, and not the server's.
+# shellcheck source=bench/lib.sh
+. "$root/bench/lib.sh"
+
+transports=${TRANSPORTS:-kernel tap vhost} valkey=${VALKEY:-} against=${AGAINST:-} only=${ONLY:-.}
+rounds=${ROUNDS:-7} seconds=${SECONDS_PER_RUN:-0.5} connections=${CONNECTIONS:-50}
+socket_client=$build_dir/bench/workloads/slotwire-workload
+vhost_client=$build_dir/bench/engine/slotwire-quickload
+ns=swbench-$$
+declare -A pid net
+
+# server_start SERVER NUMBER: all threads of the server run on CPU 0. A server on kernel sockets has its own network
+# namespace, behind a veth pair.
+server_start() {
+  local server=$1 dir=$work/$1 binary=$node_binary link=sw$2 home=$ns directives
+  net[$server]=10.79.$2
+  local ip=${net[$server]}.1
+  mkdir "$dir"
+  case $server in
+    kernel) directives=('nic kernel' "bind $ip") ;;
+    against) directives=('nic kernel' "bind $ip") binary=$against ;;
+    tap) directives=("nic tap:$link" "ip $ip/24" 'hugepages no') ;;
+    vhost) directives=("nic vhost:$dir/vhost.sock" "ip $ip/24" 'hugepages no' 'packet-buffers 32768') ;;
+    "$peer") directives=("bind $ip") binary=$valkey ;;
+    *) die "unknown transport '$server' in TRANSPORTS" ;;
+  esac
+  if [[ $server != tap && $server != vhost ]]; then
+    home=$ns-$server
+    ip netns add "$home"
+    namespaces+=("$home")
+    ip -n "$ns" link add "$link" type veth peer name eth0 netns "$home"
+    ip -n "$home" addr add "$ip/24" dev eth0
+    ip -n "$home" link set eth0 up
+  fi
+  printf '%s\n' "dir $dir" 'save ""' 'protected-mode no' "${directives[@]}" > "$dir/conf"
+  start "$dir/log" ip netns exec "$home" taskset -c 0 "$binary" "$dir/conf"
+  pid[$server]=$!
+  until grep -q 'Ready to accept' "$dir/log"; do
+    kill -0 "${pid[$server]}" 2> /dev/null || die "$server has exited: $(tail -n 3 "$dir/log")"
+    sleep 0.05
+  done
+  [ "$server" != vhost ] || return 0
+  ip -n "$ns" addr add "${net[$server]}.2/24" dev "$link"
+  ip -n "$ns" link set "$link" up
+  ip netns exec "$ns" "$socket_client" --seconds 0 --server "$ip" get
+}
+
+# load SERVER COMMAND DEPTH: runs the client on CPU 1. It prints one line after its warm-up and one with its result.
+load() {
+  local options=(--connections "$connections" --pipeline "$3" --seconds "$seconds" --server "${net[$1]}.1")
+  if [ "$1" = vhost ]; then
+    "$vhost_client" "${options[@]}" --nic "virtio-user:$work/vhost/vhost.sock" --ip "${net[$1]}.2" --lcores 1-1 \
+      --mix "$2" --rounds 2
+  else
+    ip netns exec "$ns" taskset -c 1 "$socket_client" --throughput --no-fill "${options[@]}" "$2"
+  fi
+}
+
+# mark PID: appends the time, and the user and kernel ticks of the process, to marks. It starts no process.
+mark() {
+  local stat
+  read -r -a stat < "/proc/$1/stat"
+  marks+=("${EPOCHREALTIME/,/.}" "${stat[13]}" "${stat[14]}")
+}
+
+# sample SERVER ROW: prints "requests/s user kernel client", the last three as shares of a CPU.
+sample() {
+  local marks=() result
+  {
+    read -r _ && mark "${pid[$1]}" && read -r -a result && mark "${pid[$1]}" ||
+      die "the client failed on $1: $(tail -n 3 "$work/client.log" "$work/$1/log")"
+    cat > /dev/null
+  } < <(load "$1" "${2%-*}" "${2#*-}" 2> "$work/client.log")
+  [ "$1" != vhost ] || result=("${result[4]}" "${result[9]}")
+  echo "${marks[*]} ${result[*]}" |
+    awk -v hz="$(getconf CLK_TCK)" '{ticks = ($4 - $1) * hz; print $7, ($5 - $2) / ticks, ($6 - $3) / ticks, $8}'
+}
+
+# report ROW SERVER: prints a row of the table, and appends its figures to a file.
+report() {
+  local samples=$work/$1.$2 ratios rate ratio user kernel server client
+  ratios=$(paste "$samples" "$work/$1.$peer" | awk '{printf "%.2f\n", $1 / $5}')
+  rate=$(median < "$samples" | awk '{printf "%.0f", $1}') ratio=$(median <<< "$ratios" | awk '{printf "%.2f", $1}')
+  read -r user kernel server client < <(awk '{n += $1; u += $2; k += $3; c += $4}
+    END {printf "%.0f %.0f %.0f %.0f\n", u / n * 1e9, k / n * 1e9, (u + k) / NR * 100, c / NR * 100}' "$samples")
+  table_row "$1" "$2" "$rate" "$ratio" "$(range <<< "$ratios")" "$user" "$kernel" "$server%" "$client%"
+  {
+    figure "$2_$1" "$rate" req/s
+    [ "$2" = "$peer" ] || figure "$2_$1_ratio" "$ratio" x
+    figure "$2_$1_user" "$user" ns
+    figure "$2_$1_kernel" "$kernel" ns
+  } >> "$work/figures"
+}
+
+table_row() { printf '%-7s %-8s %10s %6s %12s %8s %10s %7s %7s\n' "$@"; }
+
+peer=valkey
+if [ "$valkey" = no ] || ! { [ -n "$valkey" ] || command -v valkey-server || command -v micromamba; } > /dev/null; then
+  peer=redis valkey=redis-server
+fi
+find_valkey
+mapfile -t rows < <(printf '%s\n' {get,set}-{1,16} | grep -E "$only")
+[ ${#rows[@]} != 0 ] || die "no row matches ONLY='$only'"
+read -r -a servers <<< "$peer $transports${against:+ against}"
+ip netns add "$ns"
+namespaces+=("$ns")
+for i in "${!servers[@]}"; do server_start "${servers[i]}" "$i"; done
+
+say "Comparison server: $("$valkey" --version | cut -d' ' -f1-3)"
+table_row load server requests/s ratio range 'user ns' 'kernel ns' server client
+for row in "${rows[@]}"; do
+  # The servers take turns in rotating order, because the machine's speed drifts.
+  for ((round = 0; round < rounds; round++)); do
+    for i in "${!servers[@]}"; do
+      server=${servers[(round + i) % ${#servers[@]}]}
+      sample "$server" "$row" >> "$work/$row.$server"
+    done
+  done
+  for server in "${servers[@]}"; do report "$row" "$server"; done
+done
+say
+cat "$work/figures"
