@@ -19,6 +19,7 @@ struct idle {
     int port_fd; /* in the epoll set; -1: none */
     uint32_t port_fd_generation;
     uint64_t idle_since_us;  /* 0: the last round had work */
+    uint64_t short_sleep_us; /* a sleep of this length is no longer short */
     unsigned short_sleeps;   /* in a row, at most IDLE_SHORT_SLEEPS */
     uint64_t handed_over_us; /* when partial batches of retired memory last were */
 };
@@ -29,6 +30,7 @@ struct idle *idle_new(struct lcore *l)
     if (i == NULL)
         return NULL;
     i->lcore = l;
+    i->short_sleep_us = l->no_port ? IDLE_SHORT_SLEEP_KERNEL_US : IDLE_SHORT_SLEEP_US;
     i->port_fd = -1;
     i->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     struct epoll_event mail = {.events = EPOLLIN};
@@ -137,7 +139,7 @@ static void idle_sleep(struct idle *i, uint64_t timeout_us)
     if (rte_ring_empty(l->steered) && !lcore_round(l) && timeout_us > 0) {
         metric_inc(lcore_sleeps);
         bool timed_out = idle_wait(i, timeout_us, port_wakes);
-        if (clock_now_us() - l->worker.now_us >= IDLE_SHORT_SLEEP_US)
+        if (clock_now_us() - l->worker.now_us >= i->short_sleep_us)
             i->short_sleeps = 0;
         else if (i->short_sleeps < IDLE_SHORT_SLEEPS)
             i->short_sleeps++;

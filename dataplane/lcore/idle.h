@@ -14,6 +14,9 @@
  * until several in a row have been short. */
 #define IDLE_SHORT_SLEEP_US 1000
 #define IDLE_SHORT_SLEEPS 3
+/* The same with `nic kernel`, where the node usually shares its CPU or has a quota. A longer sleep,
+ * including the time to wake up, means that polling would have ended before the work arrived. */
+#define IDLE_SHORT_SLEEP_KERNEL_US (2 * IDLE_PAUSE_US)
 #define IDLE_SLEEP_MAX_US 100000
 #define IDLE_INTERRUPT_LATE_US 5000 /* far more than a NIC's interrupt moderation */
 #define IDLE_HAND_OVER_US 50000 /* partial batches of retired memory go to RCU this often */
