@@ -64,7 +64,7 @@ static bool snapshot_store(struct replica_spool *s)
 
 static void file_feed(struct replica_spool *s, struct byte_chain *chain)
 {
-    static _Thread_local uint8_t piece[BLOCK_BYTES];
+    uint8_t piece[BLOCK_BYTES];
     ssize_t len;
     for (off_t at = 0; !stopped(s) && (len = pread(s->fd, piece, sizeof(piece), at)) > 0;
          at += len) {
