@@ -398,9 +398,15 @@ static void on_close(struct stream *s)
     write_schedule(ls);
 }
 
+/* Without a reset, the kernel would still deliver what it has accepted, such as the RESTORE of a
+ * MIGRATE that has timed out. Accepted sockets end with a FIN, as in Redis, and because a reset of
+ * the bus signals a crash. */
 static void on_abort(struct stream *s)
 {
-    stream_release(local_of(s));
+    struct local_stream *ls = local_of(s);
+    if (ls->socket->control == NULL)
+        kernel_socket_reset_on_close(ls->socket->fd, true);
+    stream_release(ls);
 }
 
 /* Redis names both ends of a Unix socket connection "PATH:0". */

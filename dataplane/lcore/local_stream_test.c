@@ -5,6 +5,7 @@
 #include <setjmp.h>
 #include <cmocka.h>
 #include <errno.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 #include "error_counts.h"
+#include "kernel_socket.h"
 #include "local_stream.h"
 #include "metrics.h"
 #include "session.h"
@@ -513,6 +515,55 @@ static void test_a_short_tail_is_written_with_the_reply(void **state)
     assert_int_equal(out->len, 0);
 }
 
+/* ---- outgoing connections ---- */
+
+static void on_progress(struct stream *s)
+{
+}
+
+static void on_ended_abort(struct stream *s, enum stream_end why)
+{
+    f.woken++;
+    s->ops->abort(s);
+}
+
+/* Connects to a listener of the test, and returns the accepted end in *peer. */
+static struct stream *outgoing_new(int *peer)
+{
+    static const struct stream_user_ops ops = {
+        .connected = on_progress, .drained = on_progress, .ended = on_ended_abort};
+    struct sockaddr_in at = {0};
+    int listener = kernel_socket_listen("127.0.0.1", 0);
+    assert_int_equal(getsockname(listener, (struct sockaddr *)&at, &(socklen_t){sizeof(at)}), 0);
+    struct ip_addr address = ip_addr_from4(at.sin_addr.s_addr);
+    struct stream *s = local_streams_connect(&f.set, &address, ntohs(at.sin_port));
+    assert_non_null(s);
+    s->user_ops = &ops;
+    assert_int_equal(poll(&(struct pollfd){.fd = listener, .events = POLLIN}, 1, -1), 1);
+    *peer = accept(listener, NULL, NULL);
+    close(listener);
+    run();
+    return s;
+}
+
+static void test_aborting_discards_what_the_kernel_has_not_sent(void **state)
+{
+    static uint8_t bytes[LARGE_BYTES];
+    int peer;
+    struct stream *s = outgoing_new(&peer);
+    outbuf_append_ref(&s->out, bytes, sizeof(bytes), NULL, NULL);
+    s->ops->kick(s);
+    run();
+    size_t written = sizeof(bytes) - s->out.len, received = 0;
+    s->ops->abort(s);
+    ssize_t got;
+    while ((got = recv(peer, bytes, sizeof(bytes), 0)) > 0)
+        received += (size_t)got;
+    assert_true(got < 0 && errno == ECONNRESET);
+    assert_true(received < written);
+    close(peer);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -535,6 +586,7 @@ int main(void)
         TEST(test_refused_at_maxclients),
         TEST(test_released_if_epoll_refuses_the_socket),
         TEST(test_the_lcore_stops_with_a_closed_stream),
+        TEST(test_aborting_discards_what_the_kernel_has_not_sent),
     };
     return cmocka_run_group_tests_name("local_stream", tests, NULL, NULL);
 }
