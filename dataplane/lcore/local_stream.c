@@ -45,7 +45,7 @@ struct local_stream {
     bool watches_output;
     bool closed;     /* the user has left */
     bool connecting; /* also blocked */
-    bool accepting;  /* inside the accept function, whose caller frees an aborted stream */
+    bool held;       /* inside accept() or ended(), whose caller frees an aborted stream */
     bool aborted;
     uint8_t traffic; /* enum traffic_class */
 };
@@ -110,7 +110,7 @@ static void stream_release(struct local_stream *ls)
 {
     struct local_socket *socket = ls->socket;
     ls->aborted = true;
-    if (ls->accepting)
+    if (ls->held)
         return;
     (void)epoll_ctl(ls->set->epoll_fd, EPOLL_CTL_DEL, socket->fd, NULL);
     list_remove(&ls->in_set);
@@ -125,8 +125,10 @@ static void stream_release(struct local_stream *ls)
 
 static void stream_fail(struct local_stream *ls, enum stream_end why)
 {
+    ls->held = true;
     if (!ls->closed)
         ls->stream.user_ops->ended(&ls->stream, why);
+    ls->held = false;
     stream_release(ls);
 }
 
@@ -524,9 +526,9 @@ void local_streams_add(struct local_streams *set, struct local_socket *socket,
     struct local_stream *ls = stream_new(set, socket);
     if (ls == NULL)
         return;
-    ls->accepting = true;
+    ls->held = true;
     bool accepted = accept(arg, &ls->stream);
-    ls->accepting = false;
+    ls->held = false;
     if (ls->aborted || (!accepted && !ls->closed))
         stream_release(ls);
 }

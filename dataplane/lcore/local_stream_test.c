@@ -564,6 +564,18 @@ static void test_aborting_discards_what_the_kernel_has_not_sent(void **state)
     close(peer);
 }
 
+static void test_the_user_may_abort_inside_ended(void **state)
+{
+    int peer;
+    (void)outgoing_new(&peer);
+    kernel_socket_reset_on_close(peer, true);
+    close(peer);
+    assert_int_equal(poll(&(struct pollfd){.fd = f.set.epoll_fd, .events = POLLIN}, 1, -1), 1);
+    run();
+    assert_int_equal(f.woken, 1);
+    assert_int_equal(f.set.count, 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -587,6 +599,7 @@ int main(void)
         TEST(test_released_if_epoll_refuses_the_socket),
         TEST(test_the_lcore_stops_with_a_closed_stream),
         TEST(test_aborting_discards_what_the_kernel_has_not_sent),
+        TEST(test_the_user_may_abort_inside_ended),
     };
     return cmocka_run_group_tests_name("local_stream", tests, NULL, NULL);
 }
