@@ -22,6 +22,9 @@
 /* The polling interval is the time since the last read or write, divided by this. */
 #define POLL_BACKOFF 8
 #define CONNECT_LOG_US 60000000
+/* As in the node's own stack. A socket becomes writable only when a third of its send buffer is
+ * free, which takes a remote reader longer than LOCAL_LINGER_US. */
+#define LINGER_REMOTE_US 60000000
 
 #define EVENTS_INPUT (EPOLLIN | EPOLLPRI | EPOLLRDHUP | EPOLLET)
 
@@ -653,10 +656,11 @@ bool local_streams_send(struct local_streams *set)
 
 void local_streams_cron(struct local_streams *set)
 {
+    uint64_t linger_us = set->worker->config->kernel_sockets ? LINGER_REMOTE_US : LOCAL_LINGER_US;
     for (struct local_list *node = set->closed.next, *next; node != &set->closed; node = next) {
         struct local_stream *ls = container_from(node, struct local_stream, in_set);
         next = node->next;
-        if (set->worker->now_us - ls->progress_us > LOCAL_LINGER_US)
+        if (set->worker->now_us - ls->progress_us > linger_us)
             stream_release(ls);
     }
 }

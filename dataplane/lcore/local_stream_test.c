@@ -440,6 +440,21 @@ static void test_the_linger_time_counts_from_the_last_write(void **state)
     assert_true(c->released);
 }
 
+static void test_a_closed_stream_waits_longer_with_nic_kernel(void **state)
+{
+    struct client *c = client_new();
+    f.config->kernel_sockets = true;
+    reply(c, LARGE_BYTES);
+    session_close(session_of(c), true);
+    run();
+    for (int i = 1; i <= 2; i++) {
+        f.worker.now_us += 40000000;
+        local_streams_cron(&f.set);
+        run();
+        assert_int_equal(c->released, i == 2);
+    }
+}
+
 static void test_aborting_drops_input_and_output(void **state)
 {
     struct client *c = client_new();
@@ -593,6 +608,7 @@ int main(void)
         TEST(test_unread_replies_stay_in_the_queue),
         TEST(test_closing_sends_the_rest),
         TEST(test_the_linger_time_counts_from_the_last_write),
+        TEST(test_a_closed_stream_waits_longer_with_nic_kernel),
         TEST(test_aborting_drops_input_and_output),
         TEST(test_a_client_that_leaves_with_replies_outstanding),
         TEST(test_refused_at_maxclients),
