@@ -67,6 +67,10 @@ class Acceptance:
         if not self.before:
             raise Skip("the user may not run INFO", "Grant it +info.")
 
+    def need_port(self, remedy: str = "Check the host's interface with ip -s link.") -> None:
+        if self.before.get("port_driver") == "kernel":
+            raise Skip("the node uses the host's network (nic kernel)", remedy)
+
     def identify(self) -> str:
         try:
             self.network.ask(self.address, "ECHO", "")
@@ -92,6 +96,7 @@ class Acceptance:
 
     def check_link(self) -> str:
         self.need_info()
+        self.need_port()
         if number(self.before, "duplicate_addresses"):
             raise Problem("the node has a duplicate address", ERROR_COUNTERS["net_address_conflicts"])
         if number(self.before, "bond_degraded"):
@@ -288,6 +293,7 @@ class Acceptance:
             candidates = [self.options.second_address]
         else:
             self.need_info()
+            self.need_port("Give --second-address.")  # bind may have wildcards, names and loopback addresses
             listener = self.before.get("listener2" if self.options.context else "listener0", "")
             candidates = re.findall(r"bind=([^,]+)", listener)
             # Behind NAT, the node's own addresses may be those of other hosts here, which must not get the password.
@@ -368,6 +374,7 @@ class Acceptance:
 
     def need_counters(self) -> None:
         self.need_info()
+        self.need_port()
         if not self.after:
             raise Skip("the counters could not be read again", "Fix the failure above.")
 

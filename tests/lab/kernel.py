@@ -109,6 +109,12 @@ def test_access():
         node.start()
         expect("after the restart", node.call("PING"), b"PONG")
 
+        report = subprocess.run([sys.executable, "-B", os.path.join(cluster.ROOT, "main/accept/slotwire_accept.py"),
+                                 host.ip, "--max-size", "2000", "--timeout", "120", "--report", os.devnull],
+                                stdout=subprocess.PIPE, text=True).stdout
+        expect(report, re.findall(r"^SKIP  (.*?) +the node uses the host's network", report, re.M),
+               ["link", "IPv6", "driver fallbacks", "errors", "drops"])
+
     for directive in "ip dhcp", "ip6 fd77::2/64", "vlan 7", "floating-ip 10.0.0.1", "capture-secondary yes", "mtu 9000":
         name, value = directive.split()
         done = subprocess.run([BINARY, "--test-config", "--" + name, value, "--nic", "kernel"], capture_output=True)
