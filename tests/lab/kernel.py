@@ -74,6 +74,7 @@ def test_access():
         local = host.client()
         expect("defaults", [local.call("CONFIG", "GET", name)[1] for name in ("protected-mode", "bind")],
                [b"yes", b"* -::*"])
+        expect("multiplexing_api", info(local, "server")["multiplexing_api"], "epoll")
 
         # Only the peer's address counts: not its subnet, and not that it is on the same host.
         for client in Client(host.ip), Client(host.ip6), tls_client(host.ip), host.client(host.ip):

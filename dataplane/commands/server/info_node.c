@@ -105,11 +105,12 @@ void info_server(const struct worker *w, struct text *t)
                 "os:%s %s %s\r\n"
                 "arch_bits:%zu\r\n"
                 "monotonic_clock:TSC @ %llu ticks/us\r\n"
-                "multiplexing_api:dpdk\r\n"
+                "multiplexing_api:%s\r\n"
                 "atomicvar_api:c11-builtin\r\n",
                 compat_version(), version_commit.hash, version_commit.dirty,
                 node->cluster != NULL ? "cluster" : "standalone", os.sysname, os.release,
-                os.machine, sizeof(void *) * 8, (unsigned long long)(clock_tsc_hz() / 1000000));
+                os.machine, sizeof(void *) * 8, (unsigned long long)(clock_tsc_hz() / 1000000),
+                w->config->kernel_sockets ? "epoll" : "dpdk");
     text_printf(t,
                 "gcc_version:%d.%d.%d\r\n"
                 "process_id:%d\r\n"
