@@ -170,6 +170,11 @@ void kernel_socket_dscp(int fd, unsigned dscp)
     option_set(fd, IPPROTO_IPV6, IPV6_TCLASS, (int)dscp << 2);
 }
 
+void kernel_socket_limit_unsent(int fd, int bytes)
+{
+    option_set(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, bytes);
+}
+
 void kernel_socket_reset_on_close(int fd, bool on)
 {
     const struct linger linger = {.l_onoff = on};

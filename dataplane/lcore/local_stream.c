@@ -448,6 +448,9 @@ static bool on_classify(struct stream *s, enum traffic_class traffic)
     const struct config *config = ls->set->worker->config;
     if (s->kind != STREAM_UNIX && dscp_of(config, traffic) != dscp_of(config, ls->traffic))
         kernel_socket_dscp(ls->socket->fd, (unsigned)dscp_of(config, traffic));
+    /* Migration and the bus measure their backlog in `out`, and cannot see the kernel's. */
+    if (s->kind != STREAM_UNIX && traffic != TRAFFIC_CLIENTS && traffic != ls->traffic)
+        kernel_socket_limit_unsent(ls->socket->fd, LOCAL_BYTES_MAX);
     ls->traffic = (uint8_t)traffic;
     return true;
 }

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 #include "error_counts.h"
@@ -561,6 +562,21 @@ static struct stream *outgoing_new(int *peer)
     return s;
 }
 
+static void test_the_backlog_of_replication_stays_visible(void **state)
+{
+    static uint8_t bytes[LARGE_BYTES];
+    int peer, received = 0;
+    struct stream *s = outgoing_new(&peer);
+    assert_true(stream_classify(s, TRAFFIC_REPLICATION));
+    outbuf_append_ref(&s->out, bytes, sizeof(bytes), NULL, NULL);
+    s->ops->kick(s);
+    run();
+    assert_int_equal(ioctl(peer, FIONREAD, &received), 0);
+    assert_in_range(sizeof(bytes) - s->out.len, 1, (size_t)received + 3 * LOCAL_BYTES_MAX);
+    s->ops->abort(s);
+    close(peer);
+}
+
 static void test_aborting_discards_what_the_kernel_has_not_sent(void **state)
 {
     static uint8_t bytes[LARGE_BYTES];
@@ -614,6 +630,7 @@ int main(void)
         TEST(test_refused_at_maxclients),
         TEST(test_released_if_epoll_refuses_the_socket),
         TEST(test_the_lcore_stops_with_a_closed_stream),
+        TEST(test_the_backlog_of_replication_stays_visible),
         TEST(test_aborting_discards_what_the_kernel_has_not_sent),
         TEST(test_the_user_may_abort_inside_ended),
     };
