@@ -189,6 +189,22 @@ static void single_run(struct sim *sim)
     totals->single_faults++;
 }
 
+/* The others fail over and continue, and stop before the server starts again. */
+static void survivor_outdate(struct sim *sim, uint32_t lost)
+{
+    NODES_EACH (node, sim, ~lost)
+        sim_node_crash(node, SIM_END_SILENT);
+    detection_await(sim);
+    site_service_await(sim, "(51)");
+    NODES_EACH (node, sim, lost)
+        sim_node_crash(node, SIM_END_SILENT);
+    NODES_EACH (node, sim, ~lost) {
+        sim_node_start(node);
+        sync_check_loss_accepted(sim, cluster_self_shard_id(node->c));
+    }
+    sim_run(sim, 2 * sim_timeout_us(sim)); /* it may load its data for so long */
+}
+
 static void survivor_run(struct sim *sim, bool others_run)
 {
     unsigned machine = (unsigned)rng_below(&sim->rng, 2);
@@ -199,6 +215,8 @@ static void survivor_run(struct sim *sim, bool others_run)
         survivor = !survivor || sim_chance(sim, 500) ? node : survivor;
     if (others_run)
         sim_fault_partition(sim, lost);
+    else if (sim_chance(sim, 400))
+        survivor_outdate(sim, lost);
     NODES_EACH (node, sim, others_run ? 0 : lost)
         sim_node_crash(node, SIM_END_SILENT);
     detection_await(sim);
@@ -213,6 +231,11 @@ static void survivor_run(struct sim *sim, bool others_run)
     sim_node_command(survivor, "voters accept-loss");
     site_service_await(sim, "(53)");
     sim_run(sim, sim_random(sim, 0, 2 * SECOND));
+    sim_fault_end(sim);
+    sync_world_recover(sim);
+    for (unsigned i = 0; i < sim->sync->value_count; i++)
+        if (lost >> sync_owner(sim, &sim->sync->values[i])->index & 1)
+            sim_fail(sim, "(53) a node that was written off has taken a shard back");
     sim->sync->totals->survivors++;
 }
 

@@ -7,7 +7,8 @@
  *   (51) Service continues while any one machine is lost, paused or cut off, or one link is cut.
  *        Only the loss of a primary causes a failover, and only one.
  *   (52) A voter that has lost its nodes.conf is failed over, and can be replaced.
- *   (53) A lone server stops. ACCEPT-LOSS restarts it with every answered write.
+ *   (53) A lone server stops. ACCEPT-LOSS restarts it with every answered write that it has, and it
+ *        keeps its shards when the others return.
  *   (54) With the arbiter 50 ms of round trip away, a failover takes at most 200 ms longer than
  *        with three local primaries, and a write takes no longer (sim_sync_times.c). */
 #pragma once

@@ -110,14 +110,24 @@ static const char *loss_obstacle(const struct cluster *c)
     return NULL;
 }
 
+/* Lists the nodes that this one reaches. If they are too many, it prefers itself, then the voters,
+ * then the primaries with slots. */
+static void survivors_list(const struct cluster *c, struct sync_witnesses *list)
+{
+    for (unsigned rank = 0; rank < 4; rank++) {
+        for (uint32_t i = 0; i < c->node_count && list->count < VOTERS_MAX; i++) {
+            const struct cluster_node *n = c->nodes[i];
+            unsigned own = n == c->self ? 0 : node_votes(c, n) ? 1 : node_has_slots(n) ? 2 : 3;
+            if (own == rank && !node_has(n, BUS_NODE_HANDSHAKE) && answers(c, n, NULL))
+                memcpy(list->ids[list->count++], n->id, sizeof(n->id));
+        }
+    }
+}
+
 static void accept_loss(struct cluster *c, const struct cluster_admin *admin)
 {
     struct sync_witnesses survivors = {0};
-    for (uint32_t i = 0; i < c->node_count && survivors.count < VOTERS_MAX; i++)
-        if (node_votes(c, c->nodes[i]) && answers(c, c->nodes[i], NULL))
-            memcpy(survivors.ids[survivors.count++], c->nodes[i]->id, BUS_NAME_SIZE);
-    if (survivors.count == 0)
-        memcpy(survivors.ids[survivors.count++], c->self->id, BUS_NAME_SIZE);
+    survivors_list(c, &survivors);
     const char *obstacle = loss_obstacle(c);
     if (!obstacle && !voters_force(c, &survivors))
         obstacle = "The set of voters cannot change any more: its ballots are used up";

@@ -13,6 +13,7 @@
 #define STEP_FINAL 2
 /* A forced record must outrank the changes that the lost voters have made unheard. */
 #define FORCE_LEAD 1024
+#define FORCE_LEAD_EPOCHS 100000 /* and the survivors' claims must outrank their failovers */
 
 /* ---- the register ---- */
 
@@ -69,6 +70,18 @@ static void record_log(struct cluster *c)
         cluster_log(c, LOG_LEVEL_NOTICE, "The voters are the primaries with slots");
 }
 
+/* The operator vouches that no lost node has replaced this one. If one has, it must give way when
+ * it returns, because this node may have accepted writes for days by then. */
+static void survivor_prevail(struct cluster *c)
+{
+    c->minority_us = 0;
+    c->current_epoch = cluster_epoch_max(c) + FORCE_LEAD_EPOCHS;
+    if (!node_has_slots(c->self))
+        return;
+    c->self->config_epoch = c->current_epoch;
+    cluster_self_changed(c);
+}
+
 static void record_take(struct cluster *c, const struct voter_record *record)
 {
     if (record->stamp <= cluster_voters(c)->stamp)
@@ -77,8 +90,8 @@ static void record_take(struct cluster *c, const struct voter_record *record)
     c->voters.ticket = cluster_persist_now(c);
     c->pong_want = CLUSTER_WANT_NOW;
     c->health_want = true;
-    if (record->kind == VOTERS_FORCED)
-        c->minority_us = 0; /* the operator vouches that this node has no successor */
+    if (record->kind == VOTERS_FORCED && node_is_listed(c, c->self))
+        survivor_prevail(c);
     ballot_postpone(c);
     record_log(c);
     cluster_probe_unsettle(c);
