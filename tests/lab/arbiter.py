@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""One synchronous shard with an arbiter, on real nodes: what clients and Redis see, a failover, and the survivor."""
+"""One synchronous shard with an arbiter on `nic kernel`: what clients and Redis see, a failover, and the survivor."""
 import os
 import pathlib
+import shutil
 import sys
 import tempfile
 
@@ -9,10 +10,13 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import sync  # noqa: E402
 from cluster import (Failed, Ours, all_ok, await_link, check_clean, end_stock, end_with, expect,  # noqa: E402
                      stock_nodes, tool_ok, within)
+from kernel_node import NOBODY, Host, Kernel  # noqa: E402
 from resp import Error  # noqa: E402
 
 LAB = pathlib.Path(os.environ["LAB_DIR"])
-NODES = FIRST, SECOND, ARBITER = [Ours(number) for number in range(1, 4)]
+FIRST, SECOND = Ours(1), Ours(2)
+ARBITER = Kernel(Host(33), "cluster-enabled yes", "cluster-arbiter yes", "cluster-node-timeout 20000", "protected-mode no")
+NODES = [FIRST, SECOND, ARBITER]
 PATIENCE_S = 90
 
 
@@ -32,19 +36,7 @@ def await_ok(node, *command):
     within(PATIENCE_S, "%r accepts %r" % (node, command), lambda: node.call(*command) == b"OK")
 
 
-def directory(node):
-    return LAB / ("node-%d" % node.number)
-
-
-def restart_as_arbiter(node):
-    node.kill()
-    with open(directory(node) / "slotwire.conf", "a", encoding="utf-8") as file:
-        file.write("cluster-arbiter yes\n")
-    node.start()
-
-
 def form():
-    restart_as_arbiter(ARBITER)
     ok(FIRST, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     for node in SECOND, ARBITER:
         ok(node, "CLUSTER", "MEET", FIRST.host, FIRST.port)
@@ -64,7 +56,7 @@ def redis_is_no_member(redis, voters):
     ok(redis, "CLUSTER", "MEET", FIRST.host, FIRST.port)
     rejection = "Rejecting node %s" % redis.id()
     within(PATIENCE_S, "Redis is rejected", lambda: ok(redis, "CLUSTER", "MEET", FIRST.host, FIRST.port) or
-           rejection in (directory(FIRST) / "slotwire.log").read_text())
+           rejection in (LAB / "node-1" / "slotwire.log").read_text())
     if FIRST.id().encode() in redis.call("CLUSTER", "NODES") or redis.id().encode() in FIRST.call("CLUSTER", "NODES"):
         raise Failed("Redis has joined")
 
@@ -78,7 +70,15 @@ def clients_avoid_the_arbiter():
     await_error(ARBITER, b"arbiter", "SUBSCRIBE", "channel")
 
 
-def main():
+def data_node_is_no_arbiter():
+    ARBITER.stop()
+    shutil.copy(LAB / "node-2" / "nodes.conf", os.path.join(ARBITER.directory, "other.conf"))
+    os.chown(os.path.join(ARBITER.directory, "other.conf"), NOBODY, NOBODY)
+    expect("the exit status", ARBITER.launch("--cluster-config-file", "other.conf").process.wait(120), 1)
+    expect("the reason", ARBITER.has_logged("gives this node slots, a primary or replicas"), True)
+
+
+def site_run():
     form()
     voters = [node.id() for node in NODES]
     with tempfile.TemporaryDirectory() as temporary:
@@ -108,6 +108,12 @@ def main():
     sync.await_in_sync(SECOND, 1)
     within(PATIENCE_S, "the set is stable",
            lambda: all(node.info().get("cluster_voters_state") == "stable" for node in NODES))
+
+
+def main():
+    with ARBITER:
+        site_run()
+        data_node_is_no_arbiter()
 
 
 end_with(main)
