@@ -25,7 +25,8 @@
 #define MIGRATION_SEEDS_LONG 1500
 #define SYNC_SEEDS 40
 #define SYNC_TIME_SEEDS 3
-#define SITE_SEEDS 15
+#define SITE_SEEDS 8
+#define SITE_TIME_SEEDS 8 /* the phase of the PINGs varies by more than the limit */
 #define JOBS_MAX 64
 
 static const char usage_text[] =
@@ -320,6 +321,7 @@ static int sync_runs(const struct arguments *a)
                                  .without = a->without,
                                  .trace = a->trace};
     uint64_t usual = a->sync_times ? SYNC_TIME_SEEDS : a->site ? SITE_SEEDS : SYNC_SEEDS;
+    usual = a->site && a->sync_times ? SITE_TIME_SEEDS : usual;
     if (runs.seeds == 0)
         runs.seeds = usual * a->seconds / SECONDS_USUAL;
     if (a->sync_times)

@@ -181,6 +181,8 @@ uint64_t cluster_probe_due_us(const struct cluster *c, const struct cluster_node
  * voters, and at a replica, which collects the reports of Redis and Valkey voters on its primary.
  */
 uint64_t cluster_probe_counts_from_us(const struct cluster *c, const struct cluster_node *n);
+/* Returns by how much that time can precede the PING if either node is an arbiter, or else 0. */
+uint64_t cluster_probe_arbiter_lead_us(const struct cluster *c, const struct cluster_node *n);
 
 /* ---- cluster_death.c: processes that have died ---- */
 /* A link says so. */

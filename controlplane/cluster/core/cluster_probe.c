@@ -2,7 +2,11 @@
  *
  * While the cluster changes, or a node may have failed, every node is probed at the short
  * interval. A calm cluster probes less often. So that this delays no failover, the timeout then
- * counts from the moment at which the short interval would have sent the PING. */
+ * counts from the moment at which the short interval would have sent the PING.
+ *
+ * An arbiter may be a small machine far away. It exchanges few PINGs whatever the node timeout is,
+ * and between it and another node the timeout counts from the last message. Its reports therefore
+ * arrive no later than the others, which still decide when a primary fails. */
 #include <string.h>
 #include "cluster_core.h"
 
@@ -11,6 +15,7 @@
 #define CALM_AFTER_US (5 * SECOND) /* without a change */
 #define VOTER_GAP_PART 16          /* of the node timeout */
 #define VOTER_GAP_LONGEST_US (500 * MS)
+#define ARBITER_GAP_PART 4
 #define OTHER_GAP_PART 2
 #define OTHER_GAP_LONGEST_US (2500 * MS)
 
@@ -40,11 +45,20 @@ static uint64_t other_gap_us(const struct cluster *c)
     return smaller(cluster_timeout_us(c) / OTHER_GAP_PART, OTHER_GAP_LONGEST_US);
 }
 
-/* True if a failover of n would wait for this node's timeout. */
+static uint64_t arbiter_gap_us(const struct cluster *c)
+{
+    return smaller(cluster_timeout_us(c) / ARBITER_GAP_PART, OTHER_GAP_LONGEST_US);
+}
+
+static bool matters(const struct cluster *c, const struct cluster_node *n)
+{
+    return node_has_slots(n) || node_votes(c, n);
+}
+
+/* True if a failover of n, or this node's minority rule, would wait for its timeout. */
 static bool is_watched(const struct cluster *c, const struct cluster_node *n)
 {
-    return (node_votes(c, c->self) && (node_votes(c, n) || node_has_slots(n))) ||
-           n == c->self->primary;
+    return (matters(c, c->self) && matters(c, n)) || n == c->self->primary;
 }
 
 void cluster_probe_unsettle(struct cluster *c)
@@ -58,7 +72,8 @@ void cluster_probe_tick(struct cluster *c)
     if (unsettled || c->view_version != c->calm_view_version)
         cluster_probe_unsettle(c);
     c->calm_view_version = c->view_version;
-    bool saves = voter_gap_us(c) > short_interval_us(c) + CLUSTER_TICK_LONGEST_US;
+    bool saves =
+        c->self->arbiter || voter_gap_us(c) > short_interval_us(c) + CLUSTER_TICK_LONGEST_US;
     bool was_calm = c->calm;
     c->calm = saves && c->now_us >= c->calm_from_us;
     if (c->calm)
@@ -69,6 +84,11 @@ void cluster_probe_tick(struct cluster *c)
 
 uint64_t cluster_probe_due_us(const struct cluster *c, const struct cluster_node *n)
 {
+    /* The arbiter starts the exchange, so that it wakes up once for all nodes. */
+    if (n->arbiter || (c->self->arbiter && c->calm))
+        return smaller(n->pong_received_us + cluster_timeout_us(c) / OTHER_GAP_PART,
+                       n->data_received_us + arbiter_gap_us(c) +
+                           (n->arbiter ? CLUSTER_TICK_LONGEST_US : 0));
     if (!c->calm || (n == c->self->primary && c->config.limits_lag))
         return n->pong_received_us + short_interval_us(c);
     uint64_t due_us = n->pong_received_us + other_gap_us(c);
@@ -81,8 +101,16 @@ uint64_t cluster_probe_due_us(const struct cluster *c, const struct cluster_node
     return smaller(due_us, n->data_received_us + gap_us);
 }
 
+uint64_t cluster_probe_arbiter_lead_us(const struct cluster *c, const struct cluster_node *n)
+{
+    return n->arbiter || c->self->arbiter ? arbiter_gap_us(c) + CLUSTER_TICK_LONGEST_US : 0;
+}
+
 uint64_t cluster_probe_counts_from_us(const struct cluster *c, const struct cluster_node *n)
 {
+    uint64_t lead_us = cluster_probe_arbiter_lead_us(c, n);
+    if (lead_us != 0 && n->data_received_us != 0)
+        return c->now_us - smaller(c->now_us - n->data_received_us, lead_us);
     if (!is_watched(c, n))
         return c->now_us;
     /* The first PINGs after a calm period end a long gap too. */
@@ -90,9 +118,6 @@ uint64_t cluster_probe_counts_from_us(const struct cluster *c, const struct clus
         return c->now_us;
     /* If this node was late itself, the excess is not held against n. */
     uint64_t from_us = n->data_received_us + larger(short_interval_us(c), CLUSTER_TICK_LONGEST_US);
-    /* An arbiter may be far away, and its report should not arrive after the others. */
-    if (c->self->arbiter)
-        from_us = n->data_received_us;
     uint64_t earliest_us = c->now_us - voter_gap_us(c) - CLUSTER_TICK_LONGEST_US;
     return smaller(larger(from_us, earliest_us), c->now_us);
 }

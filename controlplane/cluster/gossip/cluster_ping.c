@@ -99,7 +99,8 @@ static void open_tick(struct cluster *c)
 static bool link_is_silent(const struct cluster *c, const struct cluster_node *n)
 {
     uint64_t patience_us = cluster_timeout_us(c) / 2;
-    return n->ping_sent_us != 0 && c->now_us - n->ping_sent_us > patience_us &&
+    return n->ping_sent_us != 0 &&
+           c->now_us - n->ping_sent_us > patience_us + cluster_probe_arbiter_lead_us(c, n) &&
            c->now_us - n->link->created_us > 2 * patience_us &&
            c->now_us - cluster_link_taken_us(c, n->link) > patience_us;
 }
