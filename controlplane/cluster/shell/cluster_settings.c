@@ -6,6 +6,8 @@
 #include "networks.h"
 
 #define BUS_PORT_ABOVE 10000 /* the client port */
+/* The lcores' lease is half of the node timeout, and must outlast the 100 ms between two ticks. */
+#define NODE_TIMEOUT_SHORTEST_MS 300
 
 static bool refuse(char *err, const char *text)
 {
@@ -150,6 +152,8 @@ bool cluster_settings_from(const struct config *c, struct cluster_config *s, cha
     memset(s, 0, sizeof(*s));
     cluster_config_defaults(s);
     s->node_timeout_ms = (uint32_t)c->cluster_node_timeout_ms;
+    if (s->node_timeout_ms < NODE_TIMEOUT_SHORTEST_MS)
+        s->node_timeout_ms = NODE_TIMEOUT_SHORTEST_MS;
     s->endpoint = (enum cluster_endpoint)c->cluster_preferred_endpoint_type;
     s->require_full_coverage = c->cluster_require_full_coverage;
     s->limits_lag = c->replica_max_lag_ms > 0;

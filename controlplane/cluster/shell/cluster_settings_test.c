@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <cmocka.h>
+#include "cluster_core.h"
 #include "cluster_settings.h"
 
 static void set(struct config *config, const char *name, const char *value)
@@ -29,10 +30,23 @@ static void terms_of_the_replica_validity_are_configured(void **state)
     config_free(config);
 }
 
+/* Redis's timer also works with a node timeout of 1 ms, which test setups use. */
+static void tiny_node_timeout_is_raised(void **state)
+{
+    char err[CLUSTER_SETTINGS_ERROR_SIZE];
+    struct cluster_config settings;
+    struct config *config = config_new();
+    set(config, "cluster-node-timeout", "1");
+    assert_true(cluster_settings_from(config, &settings, err));
+    assert_true(settings.node_timeout_ms * UINT64_C(1000) / 2 > CLUSTER_TICK_LONGEST_US);
+    config_free(config);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(terms_of_the_replica_validity_are_configured),
+        cmocka_unit_test(tiny_node_timeout_is_raised),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
