@@ -107,7 +107,7 @@ foreach part : ['port', 'vhost', 'access', 'roles', 'faults', 'mock']
     env: tests_env, timeout: 600, depends: [slotwire, {'vhost': vhost_bridge, 'mock': slotwire_mock}.get(part, [])],
     priority: part in ['faults', 'mock'] ? 10 : 0)
 endforeach
-foreach part : ['access', 'listeners', 'replication', 'mixed', 'crash']
+foreach part : ['access', 'listeners', 'replication', 'mixed', 'addresses', 'crash']
   test('lab/kernel_' + part, files('lab/kernel.sh'), args: part, suite: 'lab', env: tests_env, timeout: 600,
     depends: slotwire)
 endforeach

@@ -309,6 +309,52 @@ def test_mixed():
             cluster.end_stock([redis])
 
 
+def await_addresses(nodes):
+    """Every node, the one that has moved included, must send clients to the current addresses."""
+    want = {(node.host.encode(), node.port) for node in nodes}
+    for node in nodes:
+        within(120, f"{node} lists {nodes}", lambda: want == {
+            (entry[0], entry[1]) for shard in node.call("CLUSTER", "SLOTS") for entry in shard[2:]})
+    all_ok(nodes, 120)
+
+
+def expect_replicated(primary, replica, value):
+    within(120, "the primary serves", lambda: primary.call("SET", "b", value) == b"OK")
+    within(120, "the replica has the write",
+           lambda: replica.call("READONLY") == b"OK" and replica.call("GET", "b") == value)
+
+
+def test_addresses():
+    """Nodes on one IPv6 address change their ports and addresses."""
+    home, other = Host(2), Host(3)
+    home.ip, other.ip = home.ip6, other.ip6
+    common = *CLUSTER, "appendonly yes"
+    with (Kernel(home, *common, port=7001) as first, Kernel(home, *common, "cluster-port 7102", port=7002) as second,
+          Kernel(home, *common, port=7003) as replica):
+        nodes = [first, second, replica]
+        ok(first, "CLUSTER", "ADDSLOTSRANGE", 0, 8191)
+        ok(second, "CLUSTER", "ADDSLOTSRANGE", 8192, 16383)
+        ok(first, "CLUSTER", "MEET", "FD77:0::2", 7002, 7102)
+        follow(replica, first, nodes)
+        await_addresses(nodes)
+        expect_replicated(first, replica, b"1")
+
+        ok(first, "CONFIG", "SET", "port", 7011)
+        first.port = 7011
+        await_addresses(nodes)
+        expect("redirect", second.call("GET", "b"), b"MOVED 3300 fd77::2:7011")
+        expect_replicated(first, replica, b"2")
+
+        first.stop()
+        first.machine, first.host, first.port = other, other.ip, 7021
+        first.start("--port", "7021")
+        await_addresses(nodes)
+        expect_replicated(first, replica, b"3")
+
+        ok(first, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 3300, 3300, "NODE", second.id())
+        within(120, "the key has moved", lambda: second.call("GET", "b") == b"3")
+
+
 def test_crash():
     """The bus uses TLS. Peers tell a crash from an orderly shutdown."""
     directives = *CLUSTER, "cluster-node-timeout 30000", "tls-cluster yes", "tls-replication yes", *tls_directives()
