@@ -78,30 +78,45 @@ static void each_of_paced(struct route *r, struct call queued, route_key_fn look
     call_pace(r->call, 1);
 }
 
+/* Names of sharded channels, which command_keys() does not take for keys. */
+static void each_of_channels(struct route *r, const struct call *c, route_key_fn look)
+{
+    uint32_t end = c->command->keys[0].last < 0 ? c->argc : 2;
+    if (!r->call->paced) {
+        r->partial |= end > r->left;
+        end = r->partial ? r->left : end;
+        r->left -= end;
+    }
+    for (uint32_t i = 1; i < end; i++) {
+        look(r, c->argv[i], NULL);
+        call_pace(r->call, 1);
+    }
+}
+
+static void look_slot(struct route *r, struct slice name, const struct key *known);
+
+/* Sharded channels must be in the transaction's slot too, but have no presence to check. A
+ * transaction without keys is routed like SPUBLISH. */
 static void each_of_transaction(struct route *r, route_key_fn look)
 {
     const struct transaction *t = r->call->session->transaction;
     const struct queued_command *q = t != NULL ? t->first : NULL;
+    bool keys = false;
     for (; q != NULL && !r->partial; q = q->next) {
         struct call queued = call_within(r->call, q->command, q->argv, q->argc, q->database);
+        if (likely_false(q->command->flags & CMD_PUBSUB) && q->command->keys[0].begin != 0) {
+            if (look == look_slot)
+                each_of_channels(r, &queued, look);
+            continue;
+        }
+        keys |= q->command->keys[0].begin != 0;
         command_begin(r, &queued);
         if (r->call->paced)
             each_of_paced(r, queued, look);
         else
             each_of_command(r, q->command, q->argv, q->argc, look);
     }
-}
-
-/* Names of sharded channels, which command_keys() does not take for keys. */
-static void each_of_channels(struct route *r, route_key_fn look)
-{
-    struct call *c = r->call;
-    uint32_t end = c->command->keys[0].last < 0 ? c->argc : 2;
-    r->partial = !c->paced && end > WORK_ARGS_MAX;
-    for (uint32_t i = 1; i < (r->partial ? WORK_ARGS_MAX : end); i++) {
-        look(r, c->argv[i], NULL);
-        call_pace(c, 1);
-    }
+    r->sharded = !keys;
 }
 
 static void route_each(struct route *r, route_key_fn look)
@@ -110,7 +125,7 @@ static void route_each(struct route *r, route_key_fn look)
     r->left = WORK_ARGS_MAX;
     command_begin(r, c);
     if (likely_false(r->sharded)) {
-        each_of_channels(r, look);
+        each_of_channels(r, c, look);
     } else if (likely_true(c->command->flags & CMD_ONE_KEY) && c->first_key != NULL) {
         look(r, c->first_key->name, c->first_key);
     } else if (c->command->flags & CMD_EXEC) {
@@ -305,7 +320,8 @@ bool redirect_find_slot(struct call *c, uint16_t *slot)
     if (c->command->keys[0].begin != 0 || c->command->flags & CMD_EXEC)
         route_each(&r, look_slot);
     *slot = r.slot;
-    return r.first_key.data != NULL;
+    /* A channel does not confine the writes of a transaction without keys, such as FLUSHALL. */
+    return r.first_key.data != NULL && !(r.sharded && c->command->flags & CMD_EXEC);
 }
 
 /* The keys that a slot had when it left this node must be gone before an import adds new ones. */

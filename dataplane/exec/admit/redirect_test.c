@@ -315,6 +315,29 @@ static void test_sharded_channels(void **state)
     TEST_SAYS(f->client, "PING\r\n", "+PONG\r\n");
 }
 
+static void test_sharded_channels_in_a_transaction(void **state)
+{
+    struct fixture *f = *state;
+    f->shared.shard_route = CLUSTER_SHARD_DIRECT; /* to no link, and not by a control thread */
+    f->view->slots[SLOT_B] = CLUSTER_VIEW_SELF;
+    TEST_SAYS(f->client, "MULTI\r\nSPUBLISH b 1\r\nGET a\r\nEXEC\r\n",
+              "+OK\r\n+QUEUED\r\n+QUEUED\r\n"
+              "-CROSSSLOT Keys in request don't hash to the same slot\r\n");
+    /* The channel does not count as a key that has already been migrated. */
+    TEST_SAYS(f->client, "SET a 1\r\n", "+OK\r\n");
+    moves(f, SLOT_A, CLUSTER_VIEW_SELF | CLUSTER_VIEW_MIGRATING, OTHER);
+    TEST_SAYS(f->client, "MULTI\r\nSPUBLISH {a}1 1\r\nGET a\r\nEXEC\r\n",
+              "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:0\r\n$1\r\n1\r\n");
+    /* The subscribers have left with the slot. */
+    TEST_SAYS(f->client, "MULTI\r\nSPUBLISH b 1\r\n", "+OK\r\n+QUEUED\r\n");
+    f->view->slots[SLOT_B] = OTHER;
+    TEST_SAYS(f->client, "EXEC\r\n", "-MOVED 3300 10.0.0.2:6379\r\n");
+    /* A replica needs no READONLY, and the cluster may be down. */
+    f->view->primary = f->view->ok = false;
+    f->view->self_primary = OTHER;
+    TEST_SAYS(f->client, "MULTI\r\nSPUBLISH b 1\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n:0\r\n");
+}
+
 static void follow(struct fixture *f)
 {
     f->view->version++;
@@ -592,6 +615,7 @@ int main(void)
         TEST(test_old_copies_are_not_read),
         TEST(test_unbalanced_streams),
         TEST(test_sharded_channels),
+        TEST(test_sharded_channels_in_a_transaction),
         TEST(test_slots_and_their_keys),
         TEST(test_asking_lives_until_a_long_command_runs),
         TEST(test_a_long_failed_transaction_checks_its_slots),
