@@ -80,7 +80,8 @@ static const char *obstacle(const struct cluster *c)
     if (cluster_sync_on(c))
         return sync_candidate_obstacle(c);
     /* The operator has accepted the loss, perhaps long after the failure or after a restart. */
-    if (cluster_voters_forced(c) && (c->replication.synced || c->replication.restored))
+    bool any_age = cluster_voters_forced(c) || c->config.replica_validity_factor == 0;
+    if (any_age && (c->replication.synced || c->replication.restored))
         return NULL;
     if (!c->replication.synced)
         return "this replica has never completed a synchronization with its primary";

@@ -265,6 +265,28 @@ static void old_data_is_no_data(void **state)
     assert_int_equal(owner_of(0, 3), 3);
 }
 
+static void restarted_replica_stands_without_a_validity_limit(void **state)
+{
+    (void)state;
+    begin(3, 6);
+    test_net_unsynced(net, 3, true);
+    test_net_restored(net, 3, true);
+    test_net_crash(net, 0);
+    test_net_run(net, 5000);
+    assert_int_equal(owner_of(0, 3), 0);
+    /* An empty replica does not stand even then. */
+    struct cluster_config config = *test_net_config(net, 3);
+    config.replica_validity_factor = 0;
+    test_net_restored(net, 3, false);
+    test_net_run(net, 200);
+    test_net_configure(net, 3, &config);
+    test_net_run(net, 5000);
+    assert_int_equal(owner_of(0, 3), 0);
+    test_net_restored(net, 3, true);
+    test_net_run(net, 2000);
+    assert_int_equal(owner_of(0, 3), 3);
+}
+
 struct orders {
     unsigned all, resuming;
 };
@@ -336,6 +358,7 @@ int main(void)
         cmocka_unit_test_teardown(a_silent_sibling_is_waited_for_500_ms, end),
         cmocka_unit_test_teardown(an_unsynchronised_replica_never_stands, end),
         cmocka_unit_test_teardown(old_data_is_no_data, end),
+        cmocka_unit_test_teardown(restarted_replica_stands_without_a_validity_limit, end),
         cmocka_unit_test_teardown(an_abandoned_promotion_resumes_replication, end),
         cmocka_unit_test_teardown(replica_no_failover_means_it, end),
     };

@@ -326,6 +326,7 @@ static void replication(struct test_net *net, const struct item *item)
     event.replication = (struct cluster_replication){.offset = box->offset,
                                                      .link_up = linked,
                                                      .synced = !box->unsynced,
+                                                     .restored = box->restored,
                                                      .loading = box->loading,
                                                      .stuck = box->stuck,
                                                      .contact_us = box->contact_us,
@@ -696,6 +697,11 @@ void test_net_replica_stop(struct test_net *net, unsigned i, bool stopped)
 void test_net_unsynced(struct test_net *net, unsigned i, bool unsynced)
 {
     net->boxes[i].unsynced = unsynced;
+}
+
+void test_net_restored(struct test_net *net, unsigned i, bool restored)
+{
+    net->boxes[i].restored = restored;
 }
 
 void test_net_loading(struct test_net *net, unsigned i, bool loading)

@@ -63,6 +63,8 @@ void test_net_watch_actions(struct test_net *net,
  * that is not synced does not count. Primaries write one byte every 100 ms, and this. */
 void test_net_replica_stop(struct test_net *net, unsigned i, bool stopped);
 void test_net_unsynced(struct test_net *net, unsigned i, bool unsynced);
+/* An unsynced replica has loaded keys from its own files. */
+void test_net_restored(struct test_net *net, unsigned i, bool restored);
 void test_net_loading(struct test_net *net, unsigned i, bool loading);
 void test_net_stuck(struct test_net *net, unsigned i, bool stuck);
 void test_net_diverged(struct test_net *net, unsigned i, bool is);
