@@ -29,7 +29,7 @@ fi
 [ "$(lab status)" = "lab '$name' is down" ] || fail "status before the start"
 ! lab up 1 no-such-configuration 2> /dev/null || fail "a lab started without its configuration"
 [ ! -e "/tmp/slotwire-lab.$user.$name.pid" ] || fail "a failed start left its holder process"
-lab up 2
+as_user SLOTWIRE_LAB_KERNEL=3 'SLOTWIRE_EXTRA_3=maxmemory 3mb' scripts/lab up 3
 holder=$(cat "/tmp/slotwire-lab.$user.$name.pid")
 [ ! -e "/run/netns/slotwire-$name" ] || fail "the lab is in the host's /run"
 [ "$(stat -c %u "/proc/$(lab node 1 pid)")" = $user ] || fail "the node does not run as the user"
@@ -41,9 +41,13 @@ holder=$(cat "/tmp/slotwire-lab.$user.$name.pid")
 lab node 1 kill
 lab node 1 start
 lab wait PONG redis-cli -h 10.77.0.1 ping
-node=$(lab node 1 pid)
+lab node 3 kill
+lab node 3 start
+[ "$(lab exec redis-cli -h fd77::3 config get nic | tail -n 1)" = kernel ] || fail "node 3 does not use kernel sockets"
+[ "$(lab exec redis-cli -h 10.77.0.3 config get maxmemory | tail -n 1)" = 3145728 ] || fail "node 3 lacks its directive"
+node=$(lab node 1 pid) kernel_node=$(lab node 3 pid)
 as_user scripts/quickstart --stop | grep "Stopped lab '$name'" || fail "quickstart --stop"
-for pid in "$holder" "$node"; do
+for pid in "$holder" "$node" "$kernel_node"; do
   for _ in $(seq 200); do grep -qsa . "/proc/$pid/cmdline" || continue 2; sleep 0.05; done
   fail "process $pid is still running"
 done
