@@ -145,12 +145,17 @@ test('lab/cluster_no_memory', files('lab/cluster_no_memory.sh'), args: failing_a
   env: tests_env, timeout: 300, depends: slotwire)
 
 # Real processes under seeded faults; the mixes are in lab/nemesis/mixes.py.
-foreach mix : ['planned', 'durable', 'wipe', 'moving', 'stranded', 'all', 'sync_memory']
+foreach mix : ['planned', 'durable', 'wipe', 'moving', 'stranded', 'all', 'sync_memory', 'site_async']
   test('lab/nemesis_' + mix, files('lab/nemesis/run.py'), args: mix, suite: 'lab', env: tests_env,
     timeout: 300, depends: slotwire, priority: 5)
 endforeach
 foreach mix, lcores : {'sync': 'lcores 4', 'operator': 'lcores 2'}
   test('lab/nemesis_' + mix, files('lab/nemesis/run.py'), args: [mix, '--directive', lcores], suite: 'lab',
+    env: tests_env, timeout: 600, depends: slotwire, priority: 5)
+endforeach
+foreach name, options : {'site_shards': '--shards 3',
+  'site': '--episodes 3 --alone isolate disaster --faults voters commands replace'}
+  test('lab/nemesis_' + name, files('lab/nemesis/run.py'), args: ['site'] + options.split(), suite: 'lab',
     env: tests_env, timeout: 600, depends: slotwire, priority: 5)
 endforeach
 # This checks the test rather than the node, so the sanitizer run does not repeat it.

@@ -9,7 +9,7 @@ from typing import Callable
 from cluster import Failed, key_slot
 from history import APPEND, FAILED, OK, READ, UNKNOWN, History, Operation
 from resp import Client, Closed, Error
-from shards import SHARDS, Shards, address, eventually, require
+from shards import address, eventually, require
 
 TAGS_PER_SHARD = 3
 APPENDS_PER_KEY = 20  # attempts; lists stay short, so a long run costs linear time and memory
@@ -151,12 +151,12 @@ class ClusterClient:
 
 
 class Workload:
-    def __init__(self, shards, seed, population):
-        self.shards, self.seed = shards, seed
+    def __init__(self, shards, seed, population, pause_seconds):
+        self.shards, self.seed, self.pause_seconds = shards, seed, pause_seconds
         self.history = History()
         self.tags, self.baseline_keys = [], []
-        for shard in range(SHARDS):
-            fixed, *movable = tags_in(Shards.first_slots(shard), 1 + TAGS_PER_SHARD)
+        for shard in range(shards.count):
+            fixed, *movable = tags_in(shards.first_slots(shard), 1 + TAGS_PER_SHARD)
             self.baseline_keys.append(fixed + "baseline")
             self.tags += movable
         self.layouts = dict(zip(self.tags, itertools.cycle(population.layouts)))
@@ -192,7 +192,7 @@ class Workload:
     def _client(self, number, habit):
         rng = random.Random("%d/%d" % (self.seed, number))
         client = ClusterClient(self.shards, rng, habit)
-        while not self.stopping.wait(rng.uniform(0, 0.03)):
+        while not self.stopping.wait(rng.uniform(0, self.pause_seconds)):
             choice, tag = rng.random(), rng.choice(self.tags)
             if choice < habit.appends:
                 self._append(client, self._key(tag, 1), wait=choice < habit.waits)
@@ -221,6 +221,13 @@ class Workload:
             raise Failed("a client has ended with an exception")
         for tag in self.tags:
             self._confirmed_append(lambda t=tag: self._key(t, 1))
+
+    def probe(self, tag, lost):
+        """Raises unless a node other than the lost ones accepts a write with this tag and answers a read."""
+        key = self._key(tag, 1)
+        for run in lambda: self._append(self.own, key, False), lambda: self._record(self.own.read(self._layout(key), key)):
+            operation = run()
+            require(operation.outcome == OK and operation.node not in lost, operation)
 
     def stop(self):
         self.stopping.set()

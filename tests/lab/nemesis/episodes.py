@@ -2,15 +2,20 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from faults import FAULTS, Wipe
+from faults import FAULTS
+from machine_faults import MACHINE_FAULTS
 from members import Members
 from operators import OPERATOR_FAULTS
 from reshard import end_imports
 from shards import eventually
 
-ALL_FAULTS = {**FAULTS, **OPERATOR_FAULTS}
-OVERLAP_MAX = 3  # no more than there are shards, so every fault finds a target
+ALL_FAULTS = {**FAULTS, **OPERATOR_FAULTS, **MACHINE_FAULTS}
+OVERLAP_MAX = 3  # with three shards, every fault then finds a target
 STAGGER_SECONDS = 1.5
+
+
+class NoTarget(Exception):
+    """Other faults control all processes that a fault could strike. This happens only in a site with two servers."""
 
 
 def fault_names(rng, names):
@@ -20,10 +25,11 @@ def fault_names(rng, names):
 
 
 class Episode:
-    def __init__(self, rng, shards, roles, slots):
-        """roles: the nodes of each shard, the primary first. slots: those that may move."""
-        self.rng, self.shards, self.roles = rng, shards, roles
-        self.free_nodes, self.free_slots = self.nodes(), list(slots)
+    def __init__(self, rng, shards, roles, workload):
+        """roles: the nodes of each shard, the primary first."""
+        self.rng, self.shards, self.roles, self.workload = rng, shards, roles, workload
+        self.free_nodes, self.free_slots = self.nodes(), workload.slots()
+        self.free_arbiters = list(shards.arbiters)
         self.faults, self.delays = [], []
         self.members = Members(shards)
 
@@ -47,20 +53,40 @@ class Episode:
         fault has struck, but only once: a wiped primary with two restarted replicas waits for an operator."""
         struck = [self.shard_of(node) for node in self.nodes() if node not in self.free_nodes]
         eligible = [node for node in self.free_nodes if struck.count(self.shard_of(node)) < 2]
+        if not eligible:
+            raise NoTarget()
         weights = [(3 if self.is_primary(n) else 1) * (4 if self.shard_of(n) in struck else 1) for n in eligible]
         node = self.rng.choices(eligible, weights)[0]
         self.free_nodes.remove(node)
         return node
+
+    def draw_machine(self, machines):
+        """Returns the nodes of one of the machines. One with primaries is more likely."""
+        if not machines:
+            raise NoTarget()
+        weights = [2 if any(members[0] in nodes for members in self.roles) else 1 for nodes in machines]
+        return self.rng.choices(machines, weights)[0]
+
+    def take_machine(self):
+        """Draws a machine whose processes no other fault controls."""
+        free = self.free_nodes + self.free_arbiters
+        taken = self.draw_machine([nodes for nodes in self.shards.machines if set(nodes) <= set(free)])
+        for node in taken:
+            (self.free_arbiters if node in self.free_arbiters else self.free_nodes).remove(node)
+        return taken
 
     def take_slots(self, count):
         return [self.free_slots.pop(self.rng.randrange(len(self.free_slots))) for _ in range(count)]
 
     def add(self, name):
         # A second wipe could delete a shard's last copy, or silence the majority that has to elect the replicas.
-        if issubclass(ALL_FAULTS[name], Wipe) and any(isinstance(fault, Wipe) for fault in self.faults):
+        if ALL_FAULTS[name].destroys and any(fault.destroys for fault in self.faults):
             name = "kill" if self.shards.persistent else "pause"
         self.delays.append(self.rng.uniform(0, STAGGER_SECONDS) if self.faults else 0)
-        self.faults.append(ALL_FAULTS[name](self))
+        try:
+            self.faults.append(ALL_FAULTS[name](self))
+        except NoTarget:
+            self.faults.append(ALL_FAULTS["link"](self))
 
     def __str__(self):
         return "\n".join("  at %.1f s: %s" % entry for entry in sorted(zip(self.delays, map(str, self.faults))))
@@ -73,8 +99,9 @@ class Episode:
         with ThreadPoolExecutor(len(self.faults)) as pool:
             list(pool.map(inject, self.delays, self.faults))
         # A reset node must have its new ID before a forgotten one is met.
-        for fault in sorted(self.faults, key=lambda fault: not isinstance(fault, Wipe)):
+        for fault in sorted(self.faults, key=lambda fault: not fault.destroys):
             fault.rejoin()
+        self.shards.reconfigure()
         if not self.has_one_fault():
             eventually("imports end", lambda: end_imports(self.shards))
             for fault in self.faults:

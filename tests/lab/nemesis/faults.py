@@ -13,7 +13,7 @@ import atomic
 from cluster import Failed, Ours, within
 from partition import dropping, nft
 from reshard import complete_move, move_slot
-from shards import SHARDS, UNAVAILABLE, Refused, call, directory, eventually, expect_no_crash, require, view
+from shards import UNAVAILABLE, Refused, call, directory, eventually, expect_no_crash, require, view
 
 # Both shorter and longer than the node timeout of one second.
 DURATIONS = (0.2, 0.8, 1.5, 2.0, 2.5)
@@ -26,9 +26,14 @@ KEPT_FILES = re.compile(r"nodes\.conf|slotwire\.(conf|log|pid)|start\.log")
 
 
 class Fault:
+    destroys = False  # it deletes a node's data or identity
+
     def __init__(self, episode):
         self.episode, self.shards = episode, episode.shards
         self.seconds = episode.rng.choice(DURATIONS)
+
+    def other_shard(self, shard):
+        return (shard + self.episode.rng.randrange(1, self.shards.count)) % self.shards.count
 
     def rejoin(self):
         """Brings back a node that the fault has removed from the cluster, when all faults of the episode are over."""
@@ -87,6 +92,7 @@ class Kill(ProcessFault):
 
 class Wipe(Kill):
     """Kills a node and deletes its data files. With synchronous replication, no operator helps afterwards."""
+    destroys = True
 
     def loses_data(self):
         return True
@@ -111,7 +117,11 @@ class Wipe(Kill):
             print("  node %d took over by command" % holder, flush=True)
 
     def while_down(self):
-        for entry in os.scandir(directory(self.node)):
+        self.delete_files(self.node)
+
+    @staticmethod
+    def delete_files(node):
+        for entry in os.scandir(directory(node)):
             if not KEPT_FILES.match(entry.name):
                 (shutil.rmtree if entry.is_dir() else os.remove)(entry.path)
 
@@ -215,8 +225,8 @@ class Reshard(Fault):
         agreed = view(self.primaries[0])
         self.moves, self.started = [], []
         for slot in episode.take_slots(2):
-            source = next(shard for shard in range(SHARDS) if agreed[self.primaries[shard]].owns(slot))
-            self.moves.append((slot, source, (source + episode.rng.randrange(1, SHARDS)) % SHARDS))
+            source = next(shard for shard in range(self.shards.count) if agreed[self.primaries[shard]].owns(slot))
+            self.moves.append((slot, source, self.other_shard(source)))
 
     def __str__(self):
         return "reshard " + " and ".join("slot %d from shard %d to %d" % move for move in self.moves)
@@ -289,7 +299,7 @@ class Strand(Fault):
         self.primaries = [members[0] for members in episode.roles]
         agreed = view(self.primaries[0])
         self.source = next(node for node in self.primaries if agreed[node].owns(self.slot))
-        self.shard = (episode.shard_of(self.source) + episode.rng.randrange(1, SHARDS)) % SHARDS
+        self.shard = self.other_shard(episode.shard_of(self.source))
         self.target, *self.replicas = episode.roles[self.shard]
         self.isolated = episode.rng.random() < 0.5
 

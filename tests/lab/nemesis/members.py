@@ -40,21 +40,22 @@ class Members:
         self.destroyed = set()
         self.lock = threading.Lock()
 
-    def proposals_are_saved(self, node):
+    def proposals_are_saved(self, node, doomed):
         """A paused primary may have just proposed a set without its replicas, which no file shows yet."""
         if not any("myself,master" in line for line in stored_lines(node)):
             return True
         try:
-            for other in set(self.shards.nodes) - {node}:
+            for other in set(self.shards.nodes) - {node, *doomed}:
                 within(SAVE_SECONDS, "node %d saves" % other, lambda n=other: has_saved(n))
         except Failed:
             return False
         return True
 
-    def claim(self, node):
+    def claim(self, node, doomed=()):
         """Returns true if every stored record of the node's shard names another member with intact data. The caller must
-        then destroy the node's data. The node must be paused, so that it cannot propose a smaller set meanwhile."""
-        if not self.proposals_are_saved(node):
+        then destroy the node's data. The node must be paused, so that it cannot propose a smaller set meanwhile.
+        doomed: other paused nodes whose files the caller destroys too."""
+        if not self.proposals_are_saved(node, doomed):
             return False
         ids = self.shards.ids
         shard = {ids[n] for members in self.shards.members if node in members for n in members}

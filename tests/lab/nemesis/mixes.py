@@ -11,6 +11,11 @@ DIRECTIVES = ("cluster-node-timeout 1000", "cluster-allow-replica-migration no",
               "cluster-require-full-coverage no")
 
 
+# In a site with two servers, service must continue during each of these.
+ONE_MACHINE = ("lose", "link", "freeze", "isolate", "crash", "replace")
+SITE_DIRECTIVES = ("appendonly yes", "appendfsync always", "cluster-require-full-coverage yes")
+
+
 @dataclass(frozen=True)
 class Mix:
     faults: tuple  # names in faults.FAULTS
@@ -22,6 +27,9 @@ class Mix:
     slow: tuple = ()  # further faults that take a minute, for runs with --minutes or SLOTWIRE_LONG
     varied: bool = False  # the clients of clients.VARIED, which send no WAIT
     replicas: int = 1  # for each primary
+    site: bool = False  # two servers and an arbiter, instead of three shards on machines of their own
+    alone: tuple = ()  # every other episode has only one of these faults
+    pause_ms: int = 30  # a client's longest pause between two operations
 
 
 MIXES = {
@@ -52,4 +60,12 @@ MIXES = {
     # The promise holds without persistence too, where the replicas have the only other copies.
     "sync_memory": Mix(("wipe", "pause", "partition", "depose", "failover", "atomic"), 3, 2, ("sync-replication yes",),
                        tuple(ANOMALIES), varied=True, replicas=2),
+    # Two servers and an arbiter survive any one fault, and no faults or commands together undo an answered write or read.
+    "site": Mix(ONE_MACHINE + ("voters", "voters", "voters", "commands", "commands", "link", "kill", "wipe", "restore",
+                               "depose", "failover", "atomic", "reset_voter", "fix"), 3, 4,
+                ("sync-replication yes", "min-sync-replicas 0", *SITE_DIRECTIVES), tuple(ANOMALIES), slow=("forget",),
+                varied=True, site=True, alone=ONE_MACHINE + ("disaster",), pause_ms=100),
+    # Without synchronous replication, service continues too, but a failover can lose writes.
+    "site_async": Mix(ONE_MACHINE + ("disaster", "failover", "voters"), 1, 4, SITE_DIRECTIVES, INTEGRITY + ("emptied",),
+                      site=True, pause_ms=100),
 }

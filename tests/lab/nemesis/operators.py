@@ -37,7 +37,7 @@ class Commands(Fault):
         """Returns a sequence of commands for the node."""
         rng, ids = self.rng, self.shards.ids
         slot, other = rng.choice(self.slots), rng.choice(self.shards.nodes)
-        sibling = rng.choice(next(members for members in self.shards.members if node in members))
+        sibling = rng.choice(next((members for members in self.shards.members if node in members), self.shards.nodes))
         cluster = rng.choice([
             [("BUMPEPOCH",)], [("FAILOVER",)], [("FAILOVER", "FORCE")], [("FAILOVER", "TAKEOVER")], [("FLUSHSLOTS",)],
             [("FAILOVER", "FORCE"), ("FAILOVER", "TAKEOVER")], [("DELSLOTS", slot), ("ADDSLOTS", slot), ("BUMPEPOCH",)],

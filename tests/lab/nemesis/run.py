@@ -23,6 +23,7 @@ from episodes import ALL_FAULTS, OVERLAP_MAX, Episode, fault_names  # noqa: E402
 from mixes import DIRECTIVES, INTEGRITY, MIXES  # noqa: E402
 from seed import default_seed  # noqa: E402
 from shards import SHARDS, UNAVAILABLE, Shards, call, eventually, expect_no_crash  # noqa: E402
+from two_servers import Site, lab_settings  # noqa: E402
 
 LONG_FACTOR = 20
 QUIET_SECONDS = 0.3  # of traffic before each episode
@@ -40,13 +41,18 @@ def parse_options():
     parser.add_argument("--overlap", type=int, choices=range(1, OVERLAP_MAX + 1), help="faults in each episode")
     parser.add_argument("--forbid", nargs="*", choices=ANOMALIES, help="the anomalies that fail the run")
     parser.add_argument("--replicas", type=int, choices=(1, 2, 3), help="for each of the three primaries")
+    parser.add_argument("--shards", type=int, choices=range(1, 8), default=1, help="in a site with two servers")
+    parser.add_argument("--alone", nargs="*", choices=ALL_FAULTS, help="every other episode has only one of these faults")
+    parser.add_argument("--pause-ms", type=int, help="a client's longest pause between two operations")
     parser.add_argument("--directive", action="append", default=[], help="one more line for every node, such as 'lcores 2'")
     parser.add_argument("--history", metavar="FILE", help="save the history for checker.py")
     parser.add_argument("--in-lab", action="store_true", help=argparse.SUPPRESS)
     given = parser.parse_args()
     mix = MIXES[given.mix]
     slow = mix.slow if given.minutes or os.environ.get("SLOTWIRE_LONG") else ()
-    parser.set_defaults(faults=mix.faults + slow, overlap=mix.overlap, forbid=mix.forbid, replicas=mix.replicas,
+    faults = [name for name in mix.faults + slow if name != "atomic" or not mix.site or given.shards > 1]
+    parser.set_defaults(faults=faults, overlap=mix.overlap, forbid=mix.forbid, replicas=mix.replicas, alone=mix.alone,
+                        pause_ms=mix.pause_ms,
                         episodes=mix.episodes * (LONG_FACTOR if os.environ.get("SLOTWIRE_LONG") else 1))
     return parser.parse_args()
 
@@ -66,7 +72,11 @@ def start_lab(options):
     # The bus links stay open, so the count of connections has no baseline to return to.
     environment = dict(os.environ, SLOTWIRE_EXTRA=";".join(directives), EXPECT_NODE_DEAD="yes")
     environment["SLOTWIRE_APPLY_FORCE"] = "1"  # nodes with several lcores apply even a few commands in parallel
-    lab = [os.path.join(LIB, "with_lab"), str(SHARDS * (1 + options.replicas)), "cluster"]
+    nodes = SHARDS * (1 + options.replicas)
+    if MIXES[options.mix].site:
+        nodes = 2 * options.shards + 1
+        environment.update(lab_settings(options.shards, environment.get("SLOTWIRE_LAB_KERNEL", "")))
+    lab = [os.path.join(LIB, "with_lab"), str(nodes), "cluster"]
     code = subprocess.call([*lab, sys.executable, *command, "--in-lab"], env=environment)
     if code != 0:
         print("FAIL with seed %d. The seed fixes the faults, not their timing. Repeat as root (SLOTWIRE_KEEP=1 keeps the "
@@ -83,14 +93,17 @@ def episode_numbers(options):
 
 def run_episodes(options, shards, workload):
     rng = random.Random(options.seed)
-    names = fault_names(rng, options.faults)
+    names, alone = fault_names(rng, options.faults), fault_names(rng, options.alone)
     for number in episode_numbers(options):
         time.sleep(QUIET_SECONDS)
-        episode = Episode(rng, shards, eventually("the cluster converges", shards.converged), workload.slots())
-        for name in MIXES[options.mix].constant:
-            episode.add(name)
-        for _ in range(options.overlap):
-            episode.add(next(names))
+        episode = Episode(rng, shards, eventually("the cluster converges", shards.converged), workload)
+        if options.alone and number % 2:
+            episode.add(next(alone))
+        else:
+            for name in MIXES[options.mix].constant:
+                episode.add(name)
+            for _ in range(options.overlap):
+                episode.add(next(names))
         print("%s episode %d\n%s" % (time.strftime("%H:%M:%S"), number, episode), flush=True)
         episode.run()
         eventually("the cluster converges", shards.converged)
@@ -103,6 +116,8 @@ def explain_failure(shards):
             print("--- node %d\n%s" % (node, call(node, "CLUSTER", "NODES", timeout=1).decode()), flush=True)
             if shards.synchronous:
                 print(call(node, "CLUSTER", "SYNC", "STATUS", timeout=1), flush=True)
+            if shards.arbiters:
+                print(call(node, "CLUSTER", "VOTERS", timeout=1), flush=True)
         except UNAVAILABLE as obstacle:
             print("--- node %d: %r" % (node, obstacle), flush=True)
     for node in shards.nodes:
@@ -126,8 +141,9 @@ def main():
     if not options.in_lab:
         return start_lab(options)
     print("mix %s, seed %d" % (options.mix, options.seed), flush=True)
-    shards = Shards(options.replicas)
-    workload = Workload(shards, options.seed, VARIED if MIXES[options.mix].varied else UNIFORM)
+    mix = MIXES[options.mix]
+    shards = Site(options.shards) if mix.site else Shards(options.replicas)
+    workload = Workload(shards, options.seed, VARIED if mix.varied else UNIFORM, options.pause_ms / 1000)
     try:
         shards.form()
         eventually("the cluster forms", shards.converged)
@@ -143,6 +159,8 @@ def main():
     finally:
         if options.history:
             workload.history.save(options.history)
+    if mix.site:
+        print(", ".join("%s: %d" % entry for entry in sorted(shards.tally.items())))
     judge(options, workload.history)
     return 0
 

@@ -1,4 +1,4 @@
-"""The cluster under test, as an operator sees it: nodes by their lab numbers, in three shards of fixed membership."""
+"""The cluster under test, as an operator sees it: nodes by their lab numbers, in shards of fixed membership."""
 import os
 from contextlib import closing
 from dataclasses import dataclass
@@ -95,10 +95,12 @@ def view(node, timeout=20):
 
 
 class Shards:
-    def __init__(self, replicas):
-        self.replicas = replicas
-        self.nodes = list(range(1, SHARDS * (1 + replicas) + 1))
-        self.members = [self.nodes[shard::SHARDS] for shard in range(SHARDS)]
+    def __init__(self, replicas, count=SHARDS, arbiters=0):
+        self.replicas, self.count = replicas, count
+        holders = count * (1 + replicas)
+        self.nodes = list(range(1, holders + arbiters + 1))
+        self.members = [self.nodes[shard:holders:count] for shard in range(count)]
+        self.arbiters = self.nodes[holders:]
         self.ids = {node: call(node, "CLUSTER", "MYID").decode() for node in self.nodes}
         self.synchronous = self.is_set("sync-replication", "yes")
         self.persistent = self.is_set("appendonly", "yes")
@@ -108,9 +110,8 @@ class Shards:
     def is_set(directive, value):
         return call(1, "CONFIG", "GET", directive)[1].decode() == value
 
-    @staticmethod
-    def first_slots(shard):
-        return range(SLOTS * shard // SHARDS, SLOTS * (shard + 1) // SHARDS)
+    def first_slots(self, shard):
+        return range(SLOTS * shard // self.count, SLOTS * (shard + 1) // self.count)
 
     def form(self):
         for shard, (primary, *_) in enumerate(self.members):
@@ -125,17 +126,23 @@ class Shards:
                 eventually("node %d replicates" % replica,
                            lambda r=replica, p=primary: call(r, "CLUSTER", "REPLICATE", self.ids[p]))
 
+    def reconfigure(self):
+        """Restores the configuration after an episode."""
+
+    def view(self, node):
+        return view(node)
+
     def agreed_view(self):
         """Returns the view that all nodes share, with no failed node and one primary in each shard, or raises."""
-        agreed = view(1)
+        agreed = self.view(1)
         require(sorted(agreed) == self.nodes, "node 1 knows %s" % sorted(agreed))
         for node, member in agreed.items():
             require(member.flags in ({"master"}, {"slave"}), "node %d is %s" % (node, sorted(member.flags)))
         for members in self.members:
             require(sum("master" in agreed[n].flags for n in members) == 1, "nodes %s have not one primary" % members)
-        require(len({m.epoch for m in agreed.values() if "master" in m.flags}) == SHARDS, "config epochs collide")
+        require(len({agreed[members[0]].epoch for members in self.roles(agreed)}) == self.count, "config epochs collide")
         for node in self.nodes[1:]:
-            other = view(node)
+            other = self.view(node)
             differences = {n: (member, other.get(n)) for n, member in agreed.items() if member != other.get(n)}
             require(not differences, "nodes 1 and %d disagree: %s" % (node, differences))
         return agreed
