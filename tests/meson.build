@@ -53,6 +53,8 @@ lab_tests = {
   'installed': [files('lab/installed.sh')],
   'failure_domains': [files('lab/failure_domains.sh')],
   'floating_primary': [files('lab/floating_primary.sh')],
+  'container_entrypoint': [files('container/entrypoint.py')],
+  'container_pods': [files('container/pods.py')],
   'floating': [files('lab/floating.sh')],
   'autoconf': [files('lab/autoconf.sh')],
   'keepalived': [files('lab/keepalived.sh')],
@@ -326,6 +328,7 @@ subdir('conformance')
 if is_variable('launcher')
   test('package/debian', files('package/debian.sh'), suite: 'package', timeout: 7200, depends: launcher,
     is_parallel: false)
+  test('package/image', files('package/image.sh'), suite: 'package', timeout: 7200, is_parallel: false)
   test('package/service_vm', files('package/service_vm.sh'), suite: 'package', timeout: 7200, is_parallel: false)
 endif
 # Each builds an earlier release.

@@ -1,0 +1,145 @@
+#!/usr/bin/env bash
+# Builds the image on a base from debootstrap, and runs it and the Compose file with podman, in a network namespace and
+# with temporary storage. SLOTWIRE_BASE_TREE names an existing root file system; see also packages.sh.
+# shellcheck source=scripts/lib.sh disable=SC2154
+. "$(dirname "$0")/../../scripts/lib.sh"
+# shellcheck source=tests/package/packages.sh
+. "$root/tests/package/packages.sh"
+
+[ "${SLOTWIRE_OWN_MOUNTS:-}" = 1 ] || SLOTWIRE_OWN_MOUNTS=1 exec unshare --mount --propagation private "$0" "$@"
+trap 'exit 130' INT TERM
+fail() { echo "FAIL: $*"; exit 1; }
+image=localhost/slotwire:0.3.0
+
+eventually() {
+  local until=$((SECONDS + 120))
+  until "$@"; do
+    [ $SECONDS -lt $until ] || fail "timeout: $*"
+    sleep 0.3
+  done
+}
+
+# replies PATTERN ARGUMENT...: succeeds if the output of redis-cli matches.
+replies() { [[ $(timeout 10 redis-cli "${@:2}" 2>&1) =~ $1 ]]; }
+replies_inside() { [[ $(podman exec node redis-cli "${@:2}" 2>&1) =~ $1 ]]; }
+
+# The containers get no cgroups, and limits that any host allows.
+configure_podman() {
+  export CONTAINERS_STORAGE_CONF=$work/storage.conf CONTAINERS_CONF=$work/containers.conf
+  printf '[storage]\ndriver="overlay"\ngraphroot="%s"\nrunroot="%s"\n' "$work/storage" "$work/run" > "$work/storage.conf"
+  cat > "$work/containers.conf" << T
+[containers]
+cgroups="disabled"
+default_ulimits=["nofile=4096:4096", "nproc=4096:4096"]
+log_driver="k8s-file"
+[network]
+network_backend="netavark"
+network_config_dir="$work/networks"
+[engine]
+runtime="crun"
+cgroup_manager="cgroupfs"
+events_logger="file"
+lock_type="file"
+tmp_dir="$work/tmp"
+T
+}
+
+build_image() {
+  local base=${SLOTWIRE_BASE_TREE:-$work/base}
+  mkdir -p "$work/context/"{build-package,configs}
+  current_package "$work/context/build-package/slotwire_current.deb"
+  cp -r "$root/configs/container" "$work/context/configs"
+  cp "$root"/{Containerfile,.dockerignore} "$work/context"
+  [ -d "$base" ] || debootstrap --variant=minbase "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$base" \
+    "$(mirror)" > "$work/debootstrap.log" 2>&1 || fail "debootstrap"
+  tar -C "$base" --exclude='*.deb' -c . | podman import --quiet - localhost/base
+  podman build --pull=never --isolation chroot --network host --layers=false --build-arg BASE=localhost/base --tag $image \
+    "$work/context" > "$work/build.log" 2>&1 || fail "podman build: $(tail "$work/build.log")"
+}
+
+node_stop() {
+  podman stop --time 60 node > /dev/null
+  [ "$(podman inspect --format '{{.State.ExitCode}}' node)" = 0 ] || fail "the node did not shut down cleanly"
+  podman rm node > /dev/null
+}
+
+test_single_nodes() {
+  say "== without a password, only local clients"
+  podman run -d --name node -p 127.0.0.1:6379:6379 $image > /dev/null
+  eventually replies DENIED ping
+  eventually replies_inside PONG ping
+  [ "$(podman exec node stat -c %U /proc/1)" = slotwire ] || fail "the node does not run as the user slotwire"
+  node_stop
+
+  say "== any user, read-only, without capabilities, with a secret"
+  local confined=(--user 4711:4711 --read-only --read-only-tmpfs=false --cap-drop ALL -v data:/var/lib/slotwire)
+  echo 'a secret' > "$work/secret"
+  podman secret create password "$work/secret" > /dev/null
+  podman run -d --name node -p 127.0.0.1:6379:6379 "${confined[@]}" --secret password \
+    -e SLOTWIRE_PASSWORD_FILE=/run/secrets/password $image > /dev/null
+  eventually replies NOAUTH ping
+  REDISCLI_AUTH='a secret' eventually replies OK set key kept
+  node_stop
+  podman run -d --name node -p 127.0.0.1:6379:6379 "${confined[@]}" $image --protected-mode no > /dev/null
+  eventually replies kept get key
+  node_stop
+
+  say "== with a device, the packaged TAP port"
+  podman run -d --name node --cap-add NET_ADMIN --device /dev/net/tun $image --maxmemory 2gb > /dev/null
+  eventually replies_inside tap:slotwire0 config get nic
+  node_stop
+}
+
+compose() {
+  podman-compose -p test -f "$root/configs/container/compose.yaml" "$@" >> "$work/compose.log" 2>&1 ||
+    fail "podman-compose $*: $(tail "$work/compose.log")"
+}
+
+cluster_is_complete() {
+  local port replicas=0
+  for port in {7001..7006}; do
+    replies 'cluster_state:ok.*cluster_slots_ok:16384' -p "$port" cluster info || return 1
+    ! replies 'disconnected|fail' -p "$port" cluster nodes || return 1
+    ! replies master_link_status:up -p "$port" info replication || replicas=$((replicas + 1))
+  done
+  [ $replicas = 3 ]
+}
+
+test_compose() {
+  say "== the Compose file, before and after a change of all addresses"
+  export SLOTWIRE_PASSWORD=a-long-random-text REDISCLI_AUTH=a-long-random-text
+  local key
+  compose up -d
+  eventually cluster_is_complete
+  for key in a b c; do replies OK -c -p 7001 set $key "value-$key" || fail "SET $key"; done
+  compose down
+  podman network rm test_default > /dev/null
+  podman network create --subnet 10.77.1.0/24 test_default > /dev/null
+  compose up -d
+  eventually cluster_is_complete
+  for key in a b c; do replies "value-$key" -c -p 7001 get $key || fail "GET $key"; done
+}
+
+containers_remove() {
+  local code=$? name
+  [ $code = 0 ] || for name in $(podman ps -a --format '{{.Names}}'); do echo "--- $name" && podman logs --tail 15 "$name"; done
+  podman rm --all --force --time 0 > /dev/null
+  exit $code
+}
+
+if [ "${1:-}" = --run ]; then
+  work=$2
+  trap containers_remove EXIT
+  mount -t tmpfs none /run
+  # crun does not support a mixture of cgroup versions.
+  ! mountpoint -q /sys/fs/cgroup/unified || umount /sys/fs/cgroup/unified
+  ip link set lo up
+  test_single_nodes
+  test_compose
+else
+  work=$(mktemp -d /tmp/slotwire-image.XXXXXX)
+  trap 'umount -l "$work/storage/overlay" 2> /dev/null || true; rm -rf --one-file-system "$work"' EXIT
+  configure_podman
+  build_image
+  unshare --net --mount "$0" --run "$work"
+fi
