@@ -10,6 +10,7 @@ import yaml
 from runtime import ROOT, Container, eventually, own_image, stop
 from cluster import end_with, expect, key_slot
 from resp import Client
+from size import test_size
 
 PASSWORD = "a-long-random-text"
 MANIFEST = {item["kind"]: item["spec"]
@@ -144,12 +145,12 @@ def test_exchanged_addresses(pods):
     pods.start({other.name: numbers.pop(other.name)})
     pods[replica.name].wait_for_log("Another node has the primary's address")
     expect("the replica's keys", {*call(pods[replica.name], "KEYS", "*")}, keys)
-    pods.start(numbers)
-    pods.publish()
-    keeper = pod_start(pods.image, KEEPER, "keeper", 101)
-    pods.wait_until_ready()
-    pods.expect_keys()
-    return keeper
+    if test_size(False, True):
+        pods.start(numbers)
+        pods.publish()
+        pod_start(pods.image, KEEPER, "keeper", 101)
+        pods.wait_until_ready()
+        pods.expect_keys()
 
 
 def main():
@@ -158,8 +159,7 @@ def main():
         keeper = test_creation(pods)
         test_new_addresses(pods)
         stop(keeper)
-        keeper = test_exchanged_addresses(pods)
-        stop(keeper, *pods.values(), kill=True)
+        test_exchanged_addresses(pods)
 
 
 end_with(main)
