@@ -10,7 +10,6 @@ import yaml
 from runtime import ROOT, Container, eventually, own_image, stop
 from cluster import end_with, expect, key_slot
 from resp import Client
-from size import test_size
 
 PASSWORD = "a-long-random-text"
 MANIFEST = {item["kind"]: item["spec"]
@@ -145,12 +144,11 @@ def test_exchanged_addresses(pods):
     pods.start({other.name: numbers.pop(other.name)})
     pods[replica.name].wait_for_log("Another node has the primary's address")
     expect("the replica's keys", {*call(pods[replica.name], "KEYS", "*")}, keys)
-    if test_size(False, True):
-        pods.start(numbers)
-        pods.publish()
-        pod_start(pods.image, KEEPER, "keeper", 101)
-        pods.wait_until_ready()
-        pods.expect_keys()
+    pods.start(numbers)
+    pods.publish()
+    pod_start(pods.image, KEEPER, "keeper", 101)
+    pods.wait_until_ready()
+    pods.expect_keys()
 
 
 def main():
