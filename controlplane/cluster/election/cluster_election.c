@@ -402,7 +402,9 @@ static void waiting_advance(struct cluster *c)
     }
     election_epoch_reserve(c);
     uint64_t start_us = start_time(c, &rank);
-    if (start_us > c->now_us && start_us != e->start_us)
+    /* While other shards rank ahead, the time is computed again every SHARD_LOOK_US. */
+    bool repeats = e->start_us != 0 && rank.shards > 0;
+    if (start_us > c->now_us && start_us != e->start_us && !repeats)
         cluster_log(c, LOG_LEVEL_WARNING,
                     "Start of election delayed for %llu milliseconds (rank #%u, offset %llu).",
                     (unsigned long long)((start_us - c->now_us) / MS), rank.ahead + rank.ties,
