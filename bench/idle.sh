@@ -53,15 +53,17 @@ sleep 12
 for pid in "${started[@]}"; do before[$pid]=$(ran_ns "$pid"); done
 sleep "$seconds"
 
-# kernel_figures NAME PID...: prints the highest CPU use and the largest resident set among the processes.
+highest() { sort -n | tail -1; }
+status_mb() { awk -v field="$2:" '$1 == field {printf "%.1f\n", $2 * 1024 / 1e6}' "/proc/$1/status"; }
+
+# kernel_figures NAME PID...: prints the highest values among the processes. The part of the resident set that is not
+# anonymous depends on the linker and on the state of the page cache.
 kernel_figures() {
-  local pid cpu=() rss=()
-  for pid in "${@:2}"; do
-    cpu+=("$(ratio $(($(ran_ns "$pid") - ${before[$pid]})) "${seconds}e7")")
-    rss+=("$(awk '$1 == "VmRSS:" {printf "%.1f", $2 * 1024 / 1e6}' "/proc/$pid/status")")
-  done
-  figure "$1_cpu" "$(printf '%s\n' "${cpu[@]}" | sort -n | tail -1)" "%"
-  figure "$1_rss" "$(printf '%s\n' "${rss[@]}" | sort -n | tail -1)" MB
+  local label=$1 pid
+  shift
+  figure "${label}_cpu" "$(for pid; do ratio $(($(ran_ns "$pid") - ${before[$pid]})) "${seconds}e7"; echo; done | highest)" "%"
+  figure "${label}_rss" "$(for pid; do status_mb "$pid" VmRSS; done | highest)" MB
+  figure "${label}_rss_anonymous" "$(for pid; do status_mb "$pid" RssAnon; done | highest)" MB
 }
 
 say
