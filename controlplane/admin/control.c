@@ -381,7 +381,10 @@ static uint64_t control_rest_us(const struct control *c, uint64_t now_us)
     if (c->stop_until_us > 0 || c->end_soon)
         return STOPPING_TICK_US;
     uint64_t due_us = c->tick_due_us;
-    if (c->server.cluster != NULL && cluster_shell_next_us(c->server.cluster) < due_us)
+    /* This tick may also be a little late, or the two would never meet and wake the thread twice.
+     */
+    if (c->server.cluster != NULL &&
+        cluster_shell_next_us(c->server.cluster) < due_us + CONTROL_TICK_US / 2)
         due_us = cluster_shell_next_us(c->server.cluster);
     if (c->server.replication != NULL && repl_shell_next_us(c->server.replication) < due_us)
         due_us = repl_shell_next_us(c->server.replication);
