@@ -36,7 +36,7 @@ struct sim_sync_runs {
     uint64_t first, seeds;
     enum sim_sync_defect defect;
     unsigned site_defect; /* enum sim_site_defect */
-    const char *without; /* names of faults and features to leave out, with commas; may be NULL */
+    const char *without;  /* names of faults and features to leave out, with commas; may be NULL */
     bool trace;
 };
 

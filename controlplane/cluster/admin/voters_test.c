@@ -211,6 +211,23 @@ static void survivor_stops_until_the_loss_is_accepted(void **state)
     SHOWS(PRIMARY, "cluster_voters_state:stable", "info");
 }
 
+static void voter_without_an_address_fails_after_a_restart(void **state)
+{
+    site_set();
+    test_net_crash(net, REPLICA);
+    test_net_crash(net, ARBITER);
+    test_net_restart_empty(net, ARBITER);
+    test_net_run(net, 3000);
+    assert_true(file_has(PRIMARY, "noaddr"));
+    test_net_crash(net, PRIMARY);
+    test_net_restart(net, PRIMARY);
+    test_net_run(net, 5000);
+    assert_false(serves(PRIMARY));
+    SHOWS(PRIMARY, "+OK", "voters accept-loss");
+    test_net_run(net, 500);
+    assert_true(serves(PRIMARY));
+}
+
 static bool final_record_drop(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
 {
     return from != REPLICA || m->header.type != BUS_MODULE ||
@@ -293,6 +310,7 @@ int main(void)
         SITE(older_node_is_not_heard_afterwards),
         SITE(one_shard_fails_over),
         SITE(survivor_stops_until_the_loss_is_accepted),
+        SITE(voter_without_an_address_fails_after_a_restart),
         SITE(another_voter_finishes_a_change),
         SITE(reset_of_a_former_voter_changes_its_id),
         SITE(file_allows_a_rollback_only_with_the_implicit_set),
