@@ -228,6 +228,26 @@ static void voter_without_an_address_fails_after_a_restart(void **state)
     assert_true(serves(PRIMARY));
 }
 
+static void reused_node_does_not_impose_its_voters(void **state)
+{
+    OK(SPARE, "voters set %s", id(SPARE));
+    unsigned alarms = test_net_alarms(net);
+    spare_join();
+    assert_true(test_net_alarms(net) > alarms);
+    for (unsigned i = PRIMARY; i <= ARBITER; i++)
+        assert_false(file_has(i, "voters"));
+    assert_true(serves(PRIMARY));
+}
+
+static void new_node_learns_the_voters(void **state)
+{
+    site_set();
+    unsigned alarms = test_net_alarms(net);
+    spare_join();
+    SHOWS(SPARE, "cluster_voters_state:stable\r\ncluster_voters:3\r\n", "info");
+    assert_int_equal(test_net_alarms(net), alarms);
+}
+
 static bool final_record_drop(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
 {
     return from != REPLICA || m->header.type != BUS_MODULE ||
@@ -311,6 +331,8 @@ int main(void)
         SITE(one_shard_fails_over),
         SITE(survivor_stops_until_the_loss_is_accepted),
         SITE(voter_without_an_address_fails_after_a_restart),
+        SITE(reused_node_does_not_impose_its_voters),
+        SITE(new_node_learns_the_voters),
         SITE(another_voter_finishes_a_change),
         SITE(reset_of_a_former_voter_changes_its_id),
         SITE(file_allows_a_rollback_only_with_the_implicit_set),

@@ -102,12 +102,52 @@ static void record_take(struct cluster *c, const struct voter_record *record)
         cluster_fail_if_majority(c, c->nodes[i]);
 }
 
+static bool alarm_is_due(struct cluster *c)
+{
+    if (c->voters.refused_us != 0 && c->now_us - c->voters.refused_us < ALARM_US)
+        return false;
+    c->voters.refused_us = c->now_us;
+    return true;
+}
+
+static bool has_spoken(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    return n == c->self || ((n->sync.able || n->sync.unable) && node_is_reachable(c, n, ctx));
+}
+
+/* A cluster leaves the implicit set only with the promise of every node. An explicit record without
+ * that promise is therefore of another cluster, which this node may be joining. It is not if its
+ * own shards continue without the record, and it waits until it hears those voters. */
+static bool record_is_foreign(const struct cluster *c, const struct voter_record *record)
+{
+    if (cluster_voters_explicit(c) || !voter_record_is_explicit(record) ||
+        (record->stamp & ~VOTER_STEP_MASK) <= c->voters.stored.promised)
+        return false;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (n != c->self && node_has_slots(n->primary == c->self ? c->self : n) &&
+            has_spoken(c, n, NULL) && n->voters.shown_stamp <= cluster_voters(c)->stamp)
+            return true;
+    }
+    const struct sync_witnesses *list =
+        record->voters.count > 0 ? &record->voters : &record->former;
+    return !cluster_is_majority(c, list, has_spoken, NULL);
+}
+
 void voters_message_take(struct cluster *c, struct cluster_node *sender,
                          const struct bus_message *m)
 {
     struct voter_register theirs;
     if (!voter_register_parse(m->module.payload, &theirs)) {
         c->counts.frames_refused++;
+        return;
+    }
+    if (record_is_foreign(c, &theirs.record)) {
+        if (c->now_us - sender->created_us > cluster_handshake_us(c) && alarm_is_due(c))
+            cluster_alarm(c,
+                          "Ignoring the explicit voters of node %s: they are unreachable or of "
+                          "another cluster. Run CLUSTER RESET HARD on a node before you reuse it",
+                          sender->id);
         return;
     }
     promise_take(c, theirs.promised);
@@ -123,6 +163,7 @@ void voters_message_take(struct cluster *c, struct cluster_node *sender,
 void voters_on_header(struct cluster *c, struct cluster_node *sender, cluster_link_id link,
                       const struct bus_header *h)
 {
+    sender->voters.shown_stamp = h->voters_stamp;
     if (!sender->voters.able || h->voters_stamp >= cluster_voters(c)->stamp ||
         c->now_us - sender->voters.told_us < RESEND_US)
         return;
@@ -310,13 +351,11 @@ bool voters_exclude(struct cluster *c, const struct cluster_link *link, const st
 {
     if (!cluster_voters_explicit(c) || h->mflags & BUS_MFLAG_VOTERS)
         return false;
-    if (c->voters.refused_us == 0 || c->now_us - c->voters.refused_us >= ALARM_US) {
-        c->voters.refused_us = c->now_us;
+    if (alarm_is_due(c))
         cluster_alarm(c,
                       "Rejecting node %.40s at %s: this cluster has explicit voters, which Redis, "
                       "Valkey and older slotwire versions do not support",
                       (const char *)h->sender, link->peer_ip);
-    }
     return true;
 }
 

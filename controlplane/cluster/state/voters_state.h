@@ -37,6 +37,7 @@ struct voters {
 struct voters_peer {
     bool able;                /* its headers have BUS_MFLAG_VOTERS */
     uint64_t promised, stamp; /* on its disk, by its last answer */
+    uint64_t shown_stamp;     /* in its last header */
     uint64_t told_us;         /* when it was last sent a newer record */
     uint64_t report_mark;     /* equal to that of struct voters: it reports the node at hand */
 };
