@@ -211,6 +211,46 @@ static void survivor_stops_until_the_loss_is_accepted(void **state)
     SHOWS(PRIMARY, "cluster_voters_state:stable", "info");
 }
 
+/* After a power cut, a node cannot prove that its data is complete. */
+static void lone_restart(unsigned i, uint64_t keys)
+{
+    test_net_crash(net, i);
+    test_net_data_lost(net, i);
+    test_net_restart(net, i);
+    test_net_keys(net, i, 1, keys);
+    test_net_run(net, 4000);
+}
+
+static void survivor_outside_the_in_sync_set_resumes_once(void **state)
+{
+    site_set();
+    sync_enable();
+    test_net_crash(net, PRIMARY);
+    test_net_crash(net, ARBITER);
+    lone_restart(REPLICA, 5);
+    SHOWS(REPLICA, "+OK", "voters accept-loss");
+    test_net_run(net, 1000);
+    assert_true(serves(REPLICA));
+    lone_restart(REPLICA, 5);
+    assert_false(serves(REPLICA));
+}
+
+static void empty_survivor_needs_another_command(void **state)
+{
+    site_set();
+    sync_enable();
+    test_net_crash(net, REPLICA);
+    test_net_crash(net, ARBITER);
+    lone_restart(PRIMARY, 0);
+    SHOWS(PRIMARY, "+OK", "voters accept-loss");
+    test_net_run(net, 2000);
+    assert_false(serves(PRIMARY));
+    SHOWS(PRIMARY, "run CLUSTER SYNC ACCEPT-LOSS", "voters");
+    OK(PRIMARY, "sync accept-loss");
+    test_net_run(net, 1000);
+    assert_true(serves(PRIMARY));
+}
+
 static void voter_without_an_address_fails_after_a_restart(void **state)
 {
     site_set();
@@ -330,6 +370,8 @@ int main(void)
         SITE(older_node_is_not_heard_afterwards),
         SITE(one_shard_fails_over),
         SITE(survivor_stops_until_the_loss_is_accepted),
+        SITE(survivor_outside_the_in_sync_set_resumes_once),
+        SITE(empty_survivor_needs_another_command),
         SITE(voter_without_an_address_fails_after_a_restart),
         SITE(reused_node_does_not_impose_its_voters),
         SITE(new_node_learns_the_voters),

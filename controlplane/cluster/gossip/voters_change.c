@@ -75,6 +75,7 @@ static void record_log(struct cluster *c)
 static void survivor_prevail(struct cluster *c)
 {
     c->minority_us = 0;
+    c->voters.survivor = true;
     c->current_epoch = cluster_epoch_max(c) + FORCE_LEAD_EPOCHS;
     if (!node_has_slots(c->self))
         return;

@@ -22,6 +22,7 @@ struct voters {
     struct voter_register stored;
     uint64_t ticket;  /* the save that includes its last change */
     bool quorum_lost; /* with an explicit set: this node cannot reach a quorum */
+    bool survivor;    /* CLUSTER VOTERS ACCEPT-LOSS has yet to restart its synchronous shard */
     uint64_t report_mark;
     uint64_t refused_us; /* the last alarm about a node that cannot join */
 

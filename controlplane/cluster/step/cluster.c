@@ -234,6 +234,8 @@ void cluster_step(struct cluster *c, const struct cluster_event *event,
     slot_jobs_collect(c);
     event_take(c, event);
     voters_advance(c);
+    if (c->voters.survivor && event->kind == CLUSTER_EVENT_TICK)
+        sync_survivor_advance(c);
     slot_jobs_advance(c);
     open_slots_advance(c);
     sync_advance(c, event->kind != CLUSTER_EVENT_FRAME && event->kind != CLUSTER_EVENT_PUBLISH);

@@ -7,9 +7,7 @@
 
 #define FORCED_TERMS 1024 /* per ballot of the voters */
 
-/* After CLUSTER VOTERS ACCEPT-LOSS, a term must be above those that the lost nodes may have won
- * unheard. Otherwise their record would replace the survivors' when they return. */
-static uint64_t term_floor(const struct cluster *c)
+uint64_t sync_term_floor(const struct cluster *c)
 {
     uint64_t ballots = cluster_voters(c)->stamp >> VOTER_COUNT_SHIFT;
     return cluster_voters_forced(c) ? ballots * FORCED_TERMS : 0;
@@ -141,8 +139,8 @@ static void prepare_begin(struct cluster *c, const struct sync_record *record)
         return;
     if (sync_entry_term(e)->number > s->highest_number)
         s->highest_number = sync_entry_term(e)->number;
-    if (term_floor(c) > s->highest_number)
-        s->highest_number = term_floor(c);
+    if (sync_term_floor(c) > s->highest_number)
+        s->highest_number = sync_term_floor(c);
     if (s->highest_number + 1 >= SYNC_COUNTER_LIMIT)
         return;
     s->term.number = ++s->highest_number;
@@ -201,7 +199,7 @@ static void term_check(struct cluster *c, const struct sync_record *record)
     bool on = record != NULL, as_primary = s->phase == SYNC_LEADING || s->phase == SYNC_RESIGNED;
     const struct sync_entry *e = sync_entry_find(c, s->shard);
     if (!e || !needs_term(c, on) || !sync_same_id(s->shard, c->self->shard_id) ||
-        s->term.number < term_floor(c) || s->incarnation != s->term_incarnation ||
+        s->term.number < sync_term_floor(c) || s->incarnation != s->term_incarnation ||
         (as_primary && !node_is_primary(c->self)))
         sync_term_end(c, 0);
     else if (s->phase == SYNC_RESIGNED && c->election.pause != PAUSE_STOPPED)
