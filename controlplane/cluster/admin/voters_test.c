@@ -288,6 +288,24 @@ static void new_node_learns_the_voters(void **state)
     assert_int_equal(test_net_alarms(net), alarms);
 }
 
+static void pause_note(void *ctx, unsigned node, const struct cluster_action *action)
+{
+    *(bool *)ctx |= node == PRIMARY && action->kind == CLUSTER_ACTION_UNPAUSE;
+}
+
+static void primary_without_a_vote_waits_for_a_late_winner(void **state)
+{
+    static bool resumed;
+    OK(PRIMARY, "voters set %s", id(ARBITER));
+    test_net_disk(net, ARBITER, 20000, true);
+    test_net_watch_actions(net, pause_note, &resumed);
+    OK(REPLICA, "failover");
+    test_net_run(net, 7000);
+    assert_false(resumed);
+    test_net_run(net, 4000);
+    assert_true(resumed);
+}
+
 static bool final_record_drop(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
 {
     return from != REPLICA || m->header.type != BUS_MODULE ||
@@ -375,6 +393,7 @@ int main(void)
         SITE(voter_without_an_address_fails_after_a_restart),
         SITE(reused_node_does_not_impose_its_voters),
         SITE(new_node_learns_the_voters),
+        SITE(primary_without_a_vote_waits_for_a_late_winner),
         SITE(another_voter_finishes_a_change),
         SITE(reset_of_a_former_voter_changes_its_id),
         SITE(file_allows_a_rollback_only_with_the_implicit_set),

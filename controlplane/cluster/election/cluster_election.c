@@ -231,7 +231,10 @@ static void ask_round(struct cluster *c, bool all)
         primary_is_silent(c) ? cluster_build_fail(c, c->self->primary) : NULL;
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
-        if (can_ask(c, n) && (all || (owes_vote(c, n) && !node_has(n, BUS_NODE_FAIL))))
+        /* The request also prolongs the pause of a primary that does not vote. */
+        bool due =
+            owes_vote(c, n) || (n == c->self->primary && node_has_slots(n) && !node_votes(c, n));
+        if (can_ask(c, n) && (all || (due && !node_has(n, BUS_NODE_FAIL))))
             ask(c, n, fail);
     }
     if (fail)

@@ -199,10 +199,10 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
 {
     const struct bus_header *h = &m->header;
     election_rival_note(c, sender, h);
+    manual_on_auth_request(c, sender); /* the paused primary need not be a voter */
     bool votes = node_is_listed(c, c->self) || (node_votes(c, c->self) && c->shown.primary);
     if (!votes || !sender->link || !sender->link->up)
         return;
-    manual_on_auth_request(c, sender);
     sync_record_tell(c, sender, sender); /* it must not be promoted without knowing the record */
     if (vote_repeat(c, sender, h))
         return;

@@ -4,7 +4,7 @@
 #include "cluster_gossip.h"
 #include "sync.h"
 
-#define COMMAND_US (10 * SECOND)
+#define COMMAND_US (9500 * MS) /* the reply is due within 10 s */
 #define RESEND_US (100 * MS)
 #define RETRY_US (300 * MS)    /* at least, after another proposer has outbid this one */
 #define FINISH_US (2 * SECOND) /* at least, without progress, before a voter finishes a change */
