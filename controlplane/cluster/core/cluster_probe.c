@@ -84,11 +84,13 @@ void cluster_probe_tick(struct cluster *c)
 
 uint64_t cluster_probe_due_us(const struct cluster *c, const struct cluster_node *n)
 {
-    /* The arbiter starts the exchange, so that it wakes up once for all nodes. */
-    if (n->arbiter || (c->self->arbiter && c->calm))
-        return smaller(n->pong_received_us + cluster_timeout_us(c) / OTHER_GAP_PART,
-                       n->data_received_us + arbiter_gap_us(c) +
-                           (n->arbiter ? CLUSTER_TICK_LONGEST_US : 0));
+    /* The arbiter starts the exchange, so that it wakes up once for all nodes. The others rarely
+     * check their own links to it. */
+    if (n->arbiter || (c->self->arbiter && c->calm)) {
+        uint64_t own_us = larger(cluster_timeout_us(c) / OTHER_GAP_PART, OTHER_GAP_LONGEST_US);
+        uint64_t gap_us = arbiter_gap_us(c) + (n->arbiter ? CLUSTER_TICK_LONGEST_US : 0);
+        return smaller(n->pong_received_us + own_us, n->data_received_us + gap_us);
+    }
     if (!c->calm || (n == c->self->primary && c->config.limits_lag))
         return n->pong_received_us + short_interval_us(c);
     uint64_t due_us = n->pong_received_us + other_gap_us(c);
@@ -118,6 +120,9 @@ uint64_t cluster_probe_counts_from_us(const struct cluster *c, const struct clus
         return c->now_us;
     /* If this node was late itself, the excess is not held against n. */
     uint64_t from_us = n->data_received_us + larger(short_interval_us(c), CLUSTER_TICK_LONGEST_US);
+    /* Explicit voters do without that allowance, which makes up for an arbiter's round trips. */
+    if (cluster_voters_explicit(c))
+        from_us = n->data_received_us;
     uint64_t earliest_us = c->now_us - voter_gap_us(c) - CLUSTER_TICK_LONGEST_US;
     return smaller(larger(from_us, earliest_us), c->now_us);
 }
