@@ -46,6 +46,7 @@ static void record_take(const struct cluster *c, const struct cluster_node *n,
     if (!record || !record->on)
         return;
     out->in_sync = sync_record_member(record, n->id) != NULL;
+    out->electable = !node_has(n, BUS_NODE_NOFAILOVER); /* membership proves more than an offset */
     if (!out->has_slots)
         return;
     out->synchronous = true;
@@ -53,6 +54,21 @@ static void record_take(const struct cluster *c, const struct cluster_node *n,
     out->witness_count = record->witnesses.count;
     for (uint32_t i = 0; i < record->witnesses.count; i++)
         out->witnesses[i] = index_of(c, record->witnesses.ids[i]);
+}
+
+/* Marks the nodes of a list, which is the implicit set if it is empty. Returns the number of voters
+ * that this node does not know. */
+static uint32_t voters_mark(const struct cluster *c, struct domain_map *map,
+                            const struct sync_witnesses *list, enum domain_voter set)
+{
+    uint32_t unknown = list->count;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        bool listed = sync_witnesses_has(list, c->nodes[i]->id);
+        if (listed || (list->count == 0 && node_has_slots(c->nodes[i])))
+            map->nodes[i].voter |= (uint8_t)set;
+        unknown -= listed;
+    }
+    return unknown;
 }
 
 bool cluster_domains_map(const struct cluster *c, struct domain_map *map)
@@ -67,12 +83,15 @@ bool cluster_domains_map(const struct cluster *c, struct domain_map *map)
         map->nodes[i] = (struct domain_node){
             .domain_name = domain_name_of(node_announced(place)->zone, place->ip),
             .primary = n->primary ? index_of(c, n->primary->id) : DOMAIN_NONE,
-            .voter = node_votes(c, n) ? DOMAIN_VOTER : 0,
-            .has_slots = node_is_primary(n) && n->slot_count > 0,
+            .has_slots = node_has_slots(n),
             .works = !node_has(n, BUS_NODE_FAIL | BUS_NODE_PFAIL | BUS_NODE_NOADDR),
             .electable = is_electable(c, n)};
         record_take(c, n, &map->nodes[i]);
     }
+    const struct voter_record *record = cluster_voters(c);
+    map->unknown_voters = voters_mark(c, map, &record->voters, DOMAIN_VOTER);
+    if (record->kind == VOTERS_JOINT)
+        map->unknown_joint_voters = voters_mark(c, map, &record->former, DOMAIN_VOTER_JOINT);
     domain_map_index(map);
     return true;
 }
