@@ -47,6 +47,10 @@ enum http_status site_serve_nodes(void *arg, const struct http_request *request,
     for (uint32_t i = 0; i < cluster->node_count; i++) {
         const struct cluster_node *node = cluster->nodes[i];
         text_try_printf(&text, "offset %s %" PRIu64 "\n", node->id, node->offset);
+        if (node_is_listed(cluster, node))
+            text_try_printf(&text, "voter %s\n", node->id);
+        if (node->arbiter)
+            text_try_printf(&text, "arbiter %s\n", node->id);
     }
     domains_print(cluster, &text);
     if (!text.failed)

@@ -95,7 +95,7 @@ groups:
           runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwiredatanotloaded
 
       - alert: SlotwireClusterDown
-        expr: slotwire_cluster_ok == 0
+        expr: slotwire_cluster_ok == 0 unless slotwire_cluster_my_arbiter == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -124,6 +124,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has logged a cluster alarm."
           runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwireclusteralarm
+
+      - alert: SlotwireVoterUnreachable
+        expr: slotwire_cluster_voters_reachable < slotwire_cluster_voters
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reaches only {{ $value }} of the voters."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirevoterunreachable
 
       - alert: SlotwireFailureDomainCritical
         expr: slotwire_cluster_domain_stops_quorum + slotwire_cluster_domain_stops_shards > 0

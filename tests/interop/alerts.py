@@ -372,6 +372,16 @@ def stopped_shard(alerts):
     alerts.await_quiet(*CLUSTER)
 
 
+def lost_voter(alerts):
+    """The lost voter is a replica, so the cluster stays up."""
+    replica = STANDBY if field(STANDBY, "role") == "slave" else OWNER
+    within(PATIENCE_S, "the voters are set",
+           lambda: BUSY.call("CLUSTER", "VOTERS", "SET", BUSY.id(), OTHER_OWNER.id(), replica.id()) == b"OK")
+    alerts.cause(BUSY, "VoterUnreachable", replica.pause)
+    replica.resume()
+    alerts.await_quiet(*CLUSTER)
+
+
 def cluster_faults(alerts):
     def await_briefly(node, name):
         with contextlib.suppress(Failed):
@@ -410,6 +420,7 @@ def cluster_faults(alerts):
     alerts.cause(OWNER, "FailureDomainCritical", lambda: ok(OTHER_OWNER, "CONFIG", "SET", "availability-zone", "rack-1"))
     ok(OTHER_OWNER, "CONFIG", "SET", "availability-zone", "")
     stopped_shard(alerts)
+    lost_voter(alerts)
 
 
 # ---- setup ----
