@@ -169,6 +169,22 @@ static bool record_read(struct survey *s, struct domain_map *map, uint32_t index
     return true;
 }
 
+/* A failed node cannot report its zone, but the others may remember it. */
+static void failed_zones_read(struct survey *s, const struct domain_map *map)
+{
+    const redisReply *shards =
+        client_call(&s->members[s->list.myself].client, REDIS_REPLY_ARRAY, "CLUSTER SHARDS");
+    for (size_t i = 0; shards && i < shards->elements; i++) {
+        const redisReply *nodes = reply_field(shards->element[i], "nodes", REDIS_REPLY_ARRAY);
+        for (size_t j = 0; nodes && j < nodes->elements; j++) {
+            uint32_t index = index_of(s, reply_text(nodes->element[j], "id"));
+            if (index != DOMAIN_NONE && !map->nodes[index].works && !s->members[index].zone[0])
+                snprintf(s->members[index].zone, ZONE_SIZE, "%s",
+                         reply_text(nodes->element[j], "availability-zone"));
+        }
+    }
+}
+
 /* Adds what only the node itself can report. */
 static bool member_read(struct survey *s, struct domain_map *map, uint32_t index)
 {
@@ -203,6 +219,7 @@ static bool map_read(struct survey *s, struct domain_map *map)
     }
     if (!voters_read(s, map))
         return false;
+    failed_zones_read(s, map);
     for (uint32_t i = 0; i < map->count; i++) {
         struct member *m = &s->members[i];
         if (map->nodes[i].works && !member_read(s, map, i))
