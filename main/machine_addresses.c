@@ -30,13 +30,20 @@ static bool has_slots(const struct cluster_view *view)
     return false;
 }
 
+/* A node that has lost its nodes.conf claims the slots of its keys, as a cluster of its own. */
+static bool is_stranger(const struct cluster_view *view)
+{
+    return view->node_count == CLUSTER_VIEW_SELF + 1 &&
+           view->nodes[CLUSTER_VIEW_SELF].config_epoch == 0;
+}
+
 /* A primary that is cut off or may have been replaced stops serving, and so releases its addresses.
  * A refusal that only postpones commands changes nothing. */
 static bool serves_as_primary(struct machine *m, uint64_t now_us)
 {
     const struct cluster_view *view = m->node.cluster ? cluster_view_get(m->node.cluster) : NULL;
     if (!view || !view->primary || !view->ok || !cluster_lease_holds(m->node.cluster, now_us) ||
-        load_state_get(&m->node.load) == LOAD_LOST || !has_slots(view))
+        load_state_get(&m->node.load) == LOAD_LOST || !has_slots(view) || is_stranger(view))
         return false;
     return !sync_refuses_reads(view->sync.refusal) || (view->sync.postpones && is_primary(m));
 }
