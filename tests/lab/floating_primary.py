@@ -1,16 +1,19 @@
 #!/usr/bin/env python3
-"""A client without cluster support uses a single shard through a floating IP that follows the primary."""
+"""A client without cluster support uses a single shard through a floating IP that follows the primary.
+"slotwire cluster create" then extends that shard to a synchronous site with an arbiter."""
 import os
 import re
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Node, Ours, all_ok, end_with, expect, promote, within  # noqa: E402
-from cluster_cli import run  # noqa: E402
-from resp import Client, Error  # noqa: E402
+from cluster import Failed, Node, Ours, all_ok, end_with, expect, promote, within  # noqa: E402
+from cluster_cli import AT_RISK, await_risks, run  # noqa: E402
+from partition import dropping  # noqa: E402
+from resp import Client, Closed, Error  # noqa: E402
+from scrape import get  # noqa: E402
 
 PATIENCE_S = 120
-A, B, THIRD = (Ours(number) for number in (1, 2, 3))
+A, B, THIRD = SITE = [Ours(number) for number in (1, 2, 3)]
 ADDRESSES = "10.77.0.100", "fd77::100"
 
 
@@ -58,15 +61,112 @@ def no_atomic_migration():
     expect("SETSLOT", A.call("CLUSTER", "SETSLOT", 3300, "STABLE"), b"OK")
 
 
+def configure(nodes, *words):
+    for node in nodes:
+        within(PATIENCE_S, "CONFIG SET %r" % (words,), lambda n=node: n.call("CONFIG", "SET", *words) == b"OK")
+
+
+def site_create():
+    """The third node becomes the arbiter, and the shard keeps its data."""
+    THIRD.forget()
+    THIRD.lab("stop")
+    with open(os.path.join(os.environ["LAB_DIR"], "node-3", "slotwire.conf"), "a") as file:
+        file.write("cluster-arbiter yes\navailability-zone a\n")
+    THIRD.start()
+    configure([A], "availability-zone", "a")
+    configure([B], "availability-zone", "b")
+    run("create", *SITE, "--yes", code=AT_RISK, shows=["The loss of a would stop the quorum", "three domains"])
+    configure([THIRD], "availability-zone", "c")
+    run("create", *SITE, "--yes", shows=["arbiter", "The cluster is ready."])
+    configure([A, B], "sync-replication", "yes")
+    run("create", *SITE, "--yes", code=AT_RISK, shows=["Lower min-sync-replicas"])
+    configure([A, B], "min-sync-replicas", 0)
+    run("create", *SITE, "--yes", shows=["The cluster is ready."])
+    expect("a write", Node(ADDRESSES[0]).call("INCR", "a"), 3)
+
+
+def await_risks_everywhere(*risks):
+    await_risks(THIRD, *risks)
+    critical = {"cluster_domain_" + risk.split()[0] for risk in risks}
+    for node in SITE:
+        within(PATIENCE_S, "%r reports %r" % (node, critical),
+               lambda n=node: {name for name in n.info() if name.startswith("cluster_domain_")} == critical)
+
+
+def site_check():
+    await_risks_everywhere()
+    configure([A], "min-sync-replicas", 1)
+    await_risks_everywhere(*["%s would stop the shard of %r: too few in-sync replicas for min-sync-replicas, so writes fail."
+                             % (zone, A) for zone in "ab"])
+    configure([A], "min-sync-replicas", 0)
+    expect("the arbiter's /readyz", get(THIRD.host, "/readyz"), (200, "ok\n"))
+    expect("the voters and arbiters of /nodes", set(re.findall(r"^(?:voter|arbiter) .*", get(A.host, "/nodes")[1], re.M)),
+           {"arbiter " + THIRD.id()} | {"voter " + node.id() for node in SITE})
+    for seed in A, THIRD:
+        run("rebalance", seed, "--fill-empty", "--yes", shows=["Nothing to move."])
+        run("reshard", seed, "--to", THIRD, "--total", 1, "--yes", code=2, shows=["is an arbiter"])
+
+
+def await_member(node):
+    configure(SITE, "cluster-node-timeout", 60000)
+    within(PATIENCE_S, "%r is in sync" % node, lambda: field(node, "sync_replication_state") == "in-sync")
+
+
+def cut_off_primary():
+    """The clients still reach it. The timeout is short only during a fault, so that a stall causes no failover."""
+    client = Client(ADDRESSES[0], timeout=PATIENCE_S)
+    expect("a write", client.call("INCR", "a"), 4)
+    with dropping("cut", [([1], [2, 3]), ([2, 3], [1])]):
+        configure(SITE, "cluster-node-timeout", 2000)
+        await_holder(B, A, THIRD)
+        await_risks(B, *["%s would stop the quorum: no majority of the voters." % zone for zone in "bc"],
+                    "b would stop the shard of %r: no replica that can be elected." % B)
+        expect("the failed node's domain", bool(re.search(r"^a .*it is down", run("check", B, code=AT_RISK), re.M)), True)
+    try:
+        raise Failed("the old connection got %r" % client.call("PING"))
+    except (ConnectionError, Closed):
+        pass
+    await_member(A)
+    await_holder(B, A, THIRD)
+
+
+def paused_primary():
+    B.pause()
+    configure([A, THIRD], "cluster-node-timeout", 2000)
+    await_holder(A, THIRD)
+    B.resume()
+    await_member(B)
+    await_holder(A, B, THIRD)
+
+
+def lost_nodes_conf():
+    """The node then claims the slots of its keys, but must leave the addresses alone."""
+    directory = os.path.join(os.environ["LAB_DIR"], "node-1")
+    within(PATIENCE_S, "SAVE", lambda: A.call("DEBUG", "DIGEST") == B.call("DEBUG", "DIGEST") and A.call("SAVE") == b"OK")
+    A.kill()
+    os.remove(os.path.join(directory, "nodes.conf"))
+    with open(os.path.join(directory, "slotwire.conf"), "a") as file:
+        file.write("cluster-require-full-coverage no\n")
+    A.start()
+    within(PATIENCE_S, "it serves its old data", lambda: A.call("GET", "a") == b"4")
+    configure([A], "floating-ip-follows-primary", "yes")  # updates the addresses immediately
+    expect("its addresses", field(A, "floating_ip"), "")
+
+
 def main():
-    expect("addresses without slots", [field(node, "floating_ip") for node in (A, B, THIRD)], [""] * 3)
+    expect("addresses without slots", [field(node, "floating_ip") for node in SITE], [""] * 3)
     run("create", A, B, "--force", "--yes")
     await_holder(A, B, THIRD)
     several_slots()
     no_atomic_migration()
+    site_create()
+    site_check()
+    cut_off_primary()
+    paused_primary()
     promote(B)
     await_holder(B, A, THIRD)
-    expect("the data", Node(ADDRESSES[0]).call("MGET", "a", "c"), [b"2", b"2"])
+    within(PATIENCE_S, "the data", lambda: Node(ADDRESSES[0]).call("MGET", "a", "c") == [b"4", b"2"])
+    lost_nodes_conf()
 
 
 end_with(main)
