@@ -1,5 +1,5 @@
 /* Link profiles for the TCP benchmarks and tests. Most have an RTT of 40 ms and one impairment;
- * "far" and "sea" are for `scripts/bench long-paths`. */
+ * "far" and "sea" are for `scripts/bench long-paths`, and "rtt-*" for `arbiter`. */
 #pragma once
 #include <stddef.h>
 #include <string.h>
@@ -20,6 +20,8 @@ static const struct bad_link bad_links[] = {
     {"long", {.delay_us = 150000, .loss = 0.01}},
     {"far", {.delay_us = 150000, .rate_bps = 100000000, .queue_max = 2000}},
     {"sea", {.delay_us = 50000, .rate_bps = 200000000, .queue_max = 2000}},
+    {"rtt-50", {.delay_us = 25000}},
+    {"rtt-100", {.delay_us = 50000}},
     {"tail-loss", {HALF_RTT, .tail_loss = 0.1}},
     {"queue", {HALF_RTT, .rate_bps = 20000000, .queue_max = 67}},
     /* For flows that compete. A fraction of a millisecond in round-trip time decides whose packets
