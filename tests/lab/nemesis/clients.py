@@ -119,7 +119,8 @@ class ClusterClient:
         for _ in range(REDIRECTS_MAX):
             node = target
             outcome, reply = self._exchange(node, *asking, *self.habit.form(command))
-            if outcome != FAILED or not reply.startswith(("MOVED ", "ASK ")):
+            # As in Redis, a primary has no address from when a node with another ID answers there until its failover.
+            if outcome != FAILED or not reply.startswith(("MOVED ", "ASK ")) or reply.endswith(" :0"):
                 break
             target = {address(n) + ":6379": n for n in self.shards.nodes}[reply.split()[2]]
             asking = [("ASKING",)] if reply.startswith("ASK ") else []
