@@ -11,6 +11,7 @@
 #include "hotkeys.h"
 #include "job.h"
 #include "latency.h"
+#include "local_expiry.h"
 #include "notify.h"
 #include "slot_stats.h"
 #include "slowlog.h"
@@ -84,6 +85,7 @@ void exec_worker_free(struct worker *w)
     jobs_free(e->jobs);
     gate_free(w);
     field_expiry_free(e->field_expiry);
+    local_expiry_free(w);
     blocking_free(e->blocking);
     free(e->slots_found);
     free(e->lookups);

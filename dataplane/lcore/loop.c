@@ -18,6 +18,7 @@
 #include "lcore.h"
 #include "link_stream.h"
 #include "listeners.h"
+#include "local_expiry.h"
 #include "log.h"
 #include "metrics.h"
 #include "migrate_link.h"
@@ -207,6 +208,7 @@ static bool lcore_expire(struct lcore *l)
     uint64_t start = clock_tsc();
     uint32_t deleted = ks_expire_cycle(l->worker.ks, EXPIRE_BUDGET);
     deleted += field_expiry_cycle(&l->worker, EXPIRE_BUDGET);
+    deleted += local_expiry_cycle(&l->worker, EXPIRE_BUDGET);
     uint64_t took_us = (clock_tsc() - start) * 1000000 / clock_tsc_hz() + 1;
     bool productive = deleted >= EXPIRE_PRODUCTIVE;
     if (!productive && l->expire_pieces > 0)

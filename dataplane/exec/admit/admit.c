@@ -12,6 +12,7 @@
 #include "gate.h"
 #include "hot.h"
 #include "import_session.h"
+#include "local_expiry.h"
 #include "log.h"
 #include "metrics.h"
 #include "numbers.h"
@@ -599,7 +600,13 @@ const char *admit_write_refusal(const struct call *c)
 
 bool admit_may_write(const struct call *c)
 {
-    return likely_true(!admit_only_reads(c)) || !(effective_flags(c) & CMD_WRITE);
+    if (likely_true(!atomic_load_explicit(&c->worker->node->follows, memory_order_relaxed)))
+        return true;
+    if (admit_only_reads(c))
+        return !(effective_flags(c) & CMD_WRITE);
+    if (!call_is_applied(c))
+        local_expiry_note(c);
+    return true;
 }
 
 static bool copy_is_stale(const struct worker *w)

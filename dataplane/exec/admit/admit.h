@@ -20,7 +20,8 @@ bool admit_is_stale(const struct call *c);
  * replica-max-lag-ms. */
 bool admit_copy_is_readable(const struct worker *w);
 /* admit_may_write() returns false if the call would modify read-only data. The caller then replies
- * with admit_write_refusal(), which returns one of these errors. */
+ * with admit_write_refusal(), which returns one of these errors. On a writable replica it notes the
+ * keys of a permitted write (local_expiry.h). */
 #define ADMIT_LOADING "LOADING Redis is loading the dataset in memory"
 #define ADMIT_READONLY "READONLY You can't write against a read only replica."
 bool admit_may_write(const struct call *c);

@@ -23,6 +23,7 @@ struct gate;
 struct hotkeys;
 struct jobs;
 struct latency;
+struct local_expiry;
 struct script_running;
 struct slots_found;
 struct slot_stats;
@@ -84,6 +85,7 @@ struct exec_worker {
     bool apply_holding;  /* the lcore's bit is set in apply->holding */
     bool apply_held_now; /* it has held a client back in this loop iteration */
     struct time_slice slice;
+    struct local_expiry *local_expiry; /* NULL until a client writes on a replica */
 };
 
 struct exec_node {

@@ -10,6 +10,7 @@
 #include "cluster_view.h"
 #include "command.h"
 #include "follower.h"
+#include "local_expiry.h"
 #include "log.h"
 #include "metrics.h"
 #include "persistence_worker.h"
@@ -309,6 +310,34 @@ static void stops(const char *text, const char *why)
 }
 
 /* proto-max-bulk-len limits only clients, not the primary. */
+/* The primary sends no DEL for keys that it does not know. */
+static void test_a_writable_replica_expires_its_own_keys(void **state)
+{
+    struct worker *w = test_worker(node, 1);
+    atomic_store(&test_node_shared(node)->follows, true);
+    ks_follow(w->ks->shared, true);
+    test_node_config(node, "replica-read-only", "no");
+    begin(SET_A_B);
+    feed("*3\r\n$7\r\nPEXPIRE\r\n$1\r\na\r\n$3\r\n500\r\n");
+    uint64_t offset = applied();
+    TEST_SAYS(client, "SET direct 1 PX 500\r\nCOPY a copied\r\n", "+OK\r\n:1\r\n");
+    TEST_SAYS(client, "SET later 1 PX 5000\r\nSET kept 1 PX 500\r\nPERSIST kept\r\n",
+              "+OK\r\n+OK\r\n:1\r\n");
+    TEST_SAYS(client, "EVAL \"return redis.call('SET', 'scripted', 1, 'PX', 500)\" 0\r\n",
+              "+OK\r\n");
+    TEST_SAYS(client, "MULTI\r\nSADD queued m\r\nPEXPIRE queued 500\r\n",
+              "+OK\r\n+QUEUED\r\n+QUEUED\r\n");
+    assert_int_equal(local_expiry_cycle(w, 100), 2); /* kept has no TTL, queued does not exist */
+    TEST_SAYS(client, "EXEC\r\nDBSIZE\r\n", "*2\r\n:1\r\n:1\r\n:7\r\n");
+    test_node_advance(node, 1000);
+    run();
+    assert_int_equal(local_expiry_cycle(w, 100), 4);
+    TEST_SAYS(client, "DBSIZE\r\nEXISTS later kept\r\n", ":3\r\n:2\r\n");
+    assert_int_equal(applied(), offset);
+    feed("*2\r\n$7\r\nPERSIST\r\n$1\r\na\r\n"); /* the primary's key was only hidden */
+    TEST_SAYS(client, "GET a\r\n", "$1\r\nb\r\n");
+}
+
 static void test_strings_longer_than_those_of_clients(void **state)
 {
     test_node_config(node, "proto-max-bulk-len", "1mb");
@@ -745,6 +774,7 @@ int main(void)
         TEST(test_any_split),
         TEST(test_incomplete_transaction),
         TEST(test_long_command),
+        TEST(test_a_writable_replica_expires_its_own_keys),
         TEST(test_a_cancelled_command_is_not_counted),
         TEST(test_exact_trim_with_a_limit),
         TEST(test_expired_keys_are_the_primarys),
