@@ -7,13 +7,20 @@
 #define REJOIN_SHORTEST_US (500 * MS)
 #define REJOIN_LONGEST_US (5 * SECOND)
 
-static void quorum_note(struct cluster *c, bool lost)
+static bool is_unsuspected(const struct cluster *c, const struct cluster_node *n, const void *ctx)
 {
+    return !node_has(n, BUS_NODE_FAIL | BUS_NODE_PFAIL);
+}
+
+/* The short minority after a stall is not reported. */
+static void quorum_note(struct cluster *c)
+{
+    bool lost = cluster_voters_explicit(c) && !cluster_is_quorum(c, is_unsuspected, NULL);
     if (lost == c->voters.quorum_lost)
         return;
     c->voters.quorum_lost = lost;
     c->view_want = CLUSTER_WANT_NOW;
-    if (lost && !c->stalled)
+    if (lost)
         cluster_log(c, LOG_LEVEL_WARNING,
                     "A majority of the voters is unreachable, so this node stops serving: the "
                     "others may have replaced it. " QUORUM_REMEDY);
@@ -25,9 +32,8 @@ static bool health_compute(struct cluster *c)
     for (uint32_t i = 0; c->config.require_full_coverage && i < c->node_count; i++)
         if (c->nodes[i]->slot_count > 0 && node_has(c->nodes[i], BUS_NODE_FAIL))
             ok = false;
-    bool minority = !cluster_is_quorum(c, node_is_reachable, NULL);
-    quorum_note(c, minority && cluster_voters_explicit(c));
-    if (minority) {
+    quorum_note(c);
+    if (!cluster_is_quorum(c, node_is_reachable, NULL)) {
         ok = false;
         c->minority_us = c->now_us;
     } else {

@@ -12,7 +12,8 @@ static const char *refusal_text(enum sync_refusal refusal)
         return "NOSYNCREPLICAS Fewer replicas are in sync than min-sync-replicas requires";
     case SYNC_REFUSAL_FEW_VOTERS:
         return "NOSYNCREPLICAS sync-replication needs at least three slotwire primaries with "
-               "slots, and they must be a majority of all primaries with slots";
+               "slots, and they must be a majority of all primaries with slots. A smaller cluster "
+               "needs CLUSTER VOTERS SET";
     case SYNC_REFUSAL_NO_TERM:
         return "CLUSTERDOWN The voting primaries have not confirmed this node as the primary of "
                "its shard";
