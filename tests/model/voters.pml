@@ -235,9 +235,8 @@ end:
     :: d_step {
         UP(n) && FORCES && !forced && !QUORUM(n, ALL & ~down) ->
         forced = 1;
-        wish = (voters[n] | (former[n] == NONE -> 0 : former[n])) & ~down;
         promised[n] = (MUTANT(force_with_next_ballot) -> promised[n] + 1 : FORCED_BALLOT);
-        wish = (wish == 0 -> BIT(n) : wish);
+        wish = ALL & ~down;
         record_set(n, 4 * promised[n] + 2, wish, NONE);
         give_up(n);
         for (i : 0 .. NODES - 1) {

@@ -251,6 +251,25 @@ static void empty_survivor_needs_another_command(void **state)
     assert_true(serves(PRIMARY));
 }
 
+static void late_survivor_does_not_outrank_its_successor(void **state)
+{
+    spare_join();
+    OK(PRIMARY, "voters set %s", id(ARBITER));
+    test_net_crash(net, ARBITER);
+    test_net_run(net, 3000);
+    test_net_partition(net, 1u << PRIMARY);
+    SHOWS(REPLICA, "+OK", "voters accept-loss");
+    test_net_run(net, 4000);
+    assert_true(serves(REPLICA));
+    /* It learns the set from a node that claims no slots. */
+    test_net_partition(net, 1u << REPLICA);
+    test_net_run(net, 500);
+    test_net_partition(net, 0);
+    test_net_run(net, 4000);
+    assert_true(serves(REPLICA));
+    assert_false(serves(PRIMARY));
+}
+
 static void voter_without_an_address_fails_after_a_restart(void **state)
 {
     site_set();
@@ -390,6 +409,7 @@ int main(void)
         SITE(survivor_stops_until_the_loss_is_accepted),
         SITE(survivor_outside_the_in_sync_set_resumes_once),
         SITE(empty_survivor_needs_another_command),
+        SITE(late_survivor_does_not_outrank_its_successor),
         SITE(voter_without_an_address_fails_after_a_restart),
         SITE(reused_node_does_not_impose_its_voters),
         SITE(new_node_learns_the_voters),

@@ -34,6 +34,20 @@ static inline bool node_is_listed(const struct cluster *c, const struct cluster_
                                                 sync_witnesses_has(&record->former, n->id));
 }
 
+/* Returns true if CLUSTER VOTERS ACCEPT-LOSS has kept the node, and no later change has followed.
+ */
+static inline bool node_is_survivor(const struct cluster *c, const struct cluster_node *n)
+{
+    return cluster_voters_forced(c) && node_is_listed(c, n);
+}
+
+/* Returns where the survivors' epochs and terms continue: above any that the lost nodes may have
+ * won unheard, so that those give way when they return. Returns 0 unless the set is forced. */
+static inline uint64_t cluster_forced_floor(const struct cluster *c)
+{
+    return cluster_voters_forced(c) ? (cluster_voters(c)->stamp >> VOTER_COUNT_SHIFT) * 1024 : 0;
+}
+
 static inline bool node_votes(const struct cluster *c, const struct cluster_node *n)
 {
     return (node_has_slots(n) && voter_record_uses_implicit(cluster_voters(c))) ||

@@ -80,7 +80,7 @@ static const char *obstacle(const struct cluster *c)
     if (cluster_sync_on(c))
         return sync_candidate_obstacle(c);
     /* The operator has accepted the loss, perhaps long after the failure or after a restart. */
-    bool any_age = cluster_voters_forced(c) || c->config.replica_validity_factor == 0;
+    bool any_age = node_is_survivor(c, c->self) || c->config.replica_validity_factor == 0;
     if (any_age && (c->replication.synced || c->replication.restored))
         return NULL;
     if (!c->replication.synced)

@@ -71,7 +71,7 @@ static bool voted_for_sibling(const struct cluster *c, const struct cluster_node
 bool election_votes_for_self(const struct cluster *c)
 {
     return (c->election.forced || !voted_for_sibling(c, c->self)) &&
-           (cluster_sync_on(c) || !c->self->handover.absent.marked || cluster_voters_forced(c));
+           (cluster_sync_on(c) || !c->self->handover.absent.marked || node_is_survivor(c, c->self));
 }
 
 /* Why not; NULL: it gets the vote. */
@@ -105,7 +105,7 @@ static const char *vote_obstacle(const struct cluster *c, const struct cluster_n
     bool member;
     if (sync_governs(c, sender, &member))
         return member ? NULL : "it is not in the in-sync set of its shard";
-    if (sender->handover.absent.marked && !cluster_voters_forced(c))
+    if (sender->handover.absent.marked && !node_is_survivor(c, sender))
         return "it has missed a slot migration of its shard and has not caught up";
     if (h->offset == 0 && !forced && sibling_has_data(c, sender))
         return "it has no data, but another replica of its master does";

@@ -13,7 +13,6 @@
 #define STEP_FINAL 2
 /* A forced record must outrank the changes that the lost voters have made unheard. */
 #define FORCE_LEAD 1024
-#define FORCE_LEAD_EPOCHS 100000 /* and the survivors' claims must outrank their failovers */
 
 /* ---- the register ---- */
 
@@ -71,16 +70,23 @@ static void record_log(struct cluster *c)
 }
 
 /* The operator vouches that no lost node has replaced this one. If one has, it must give way when
- * it returns, because this node may have accepted writes for days by then. */
+ * it returns, because this node may have accepted writes for days by then. The epoch depends only
+ * on the record, so a node that learns it late does not outrank a successor that was elected since.
+ */
 static void survivor_prevail(struct cluster *c)
 {
+    const struct sync_witnesses *list = &cluster_voters(c)->voters;
+    uint64_t epoch = cluster_forced_floor(c);
     c->minority_us = 0;
     c->voters.survivor = true;
-    c->current_epoch = cluster_epoch_max(c) + FORCE_LEAD_EPOCHS;
-    if (!node_has_slots(c->self))
-        return;
-    c->self->config_epoch = c->current_epoch;
-    cluster_self_changed(c);
+    if (c->current_epoch < epoch + VOTERS_MAX)
+        c->current_epoch = epoch + VOTERS_MAX;
+    for (uint32_t i = 0; strcmp(list->ids[i], c->self->id) != 0; i++)
+        epoch++;
+    if (node_has_slots(c->self) && c->self->config_epoch < epoch) {
+        c->self->config_epoch = epoch;
+        cluster_self_changed(c);
+    }
 }
 
 static void record_take(struct cluster *c, const struct voter_record *record)
@@ -91,7 +97,7 @@ static void record_take(struct cluster *c, const struct voter_record *record)
     c->voters.ticket = cluster_persist_now(c);
     c->pong_want = CLUSTER_WANT_NOW;
     c->health_want = true;
-    if (record->kind == VOTERS_FORCED && node_is_listed(c, c->self))
+    if (node_is_survivor(c, c->self))
         survivor_prevail(c);
     ballot_postpone(c);
     record_log(c);

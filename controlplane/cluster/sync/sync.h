@@ -96,9 +96,6 @@ const struct sync_record *sync_witnesses_lagging(const struct cluster *c);
 /* Returns true if the mode is on in any shard with slots. */
 bool sync_is_used(const struct cluster *c);
 #define SYNC_VOTERS_LEAST 3 /* of the implicit set */
-/* After CLUSTER VOTERS ACCEPT-LOSS, a term must be above those that the lost nodes may have won
- * unheard. Otherwise their record would replace the survivors' when they return. */
-uint64_t sync_term_floor(const struct cluster *c);
 /* Ends the term or the attempt. Held replies are never sent. */
 void sync_term_end(struct cluster *c, uint64_t retry_after_us);
 /* Returns true if some node of the shard is neither suspected nor without an address. */

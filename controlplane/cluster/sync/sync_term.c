@@ -5,14 +5,6 @@
 
 #define RETRY_SPREAD_US (50 * MS) /* separates two candidates that outbid each other */
 
-#define FORCED_TERMS 1024 /* per ballot of the voters */
-
-uint64_t sync_term_floor(const struct cluster *c)
-{
-    uint64_t ballots = cluster_voters(c)->stamp >> VOTER_COUNT_SHIFT;
-    return cluster_voters_forced(c) ? ballots * FORCED_TERMS : 0;
-}
-
 bool sync_wanted(const struct cluster *c)
 {
     return c->config.sync_replication && node_is_primary(c->self) &&
@@ -139,8 +131,8 @@ static void prepare_begin(struct cluster *c, const struct sync_record *record)
         return;
     if (sync_entry_term(e)->number > s->highest_number)
         s->highest_number = sync_entry_term(e)->number;
-    if (sync_term_floor(c) > s->highest_number)
-        s->highest_number = sync_term_floor(c);
+    if (cluster_forced_floor(c) > s->highest_number)
+        s->highest_number = cluster_forced_floor(c);
     if (s->highest_number + 1 >= SYNC_COUNTER_LIMIT)
         return;
     s->term.number = ++s->highest_number;
@@ -199,7 +191,7 @@ static void term_check(struct cluster *c, const struct sync_record *record)
     bool on = record != NULL, as_primary = s->phase == SYNC_LEADING || s->phase == SYNC_RESIGNED;
     const struct sync_entry *e = sync_entry_find(c, s->shard);
     if (!e || !needs_term(c, on) || !sync_same_id(s->shard, c->self->shard_id) ||
-        s->term.number < sync_term_floor(c) || s->incarnation != s->term_incarnation ||
+        s->term.number < cluster_forced_floor(c) || s->incarnation != s->term_incarnation ||
         (as_primary && !node_is_primary(c->self)))
         sync_term_end(c, 0);
     else if (s->phase == SYNC_RESIGNED && c->election.pause != PAUSE_STOPPED)
