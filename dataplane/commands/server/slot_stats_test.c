@@ -82,6 +82,9 @@ static void test_costs(void **state)
          OK "+QUEUED\r\n+QUEUED\r\n*2\r\n$2\r\n22\r\n$2\r\n22\r\n");
     costs("176", "45");
     slot_stats_reset(test_node_shared(node)); /* CONFIG RESETSTAT */
+    SAYS("GET k", "$2\r\n22\r\n");
+    costs("20", "8");
+    slot_stats_reset(test_node_shared(node));
     costs("0", "0");
     TEST_SEND(client, "HELLO 3\r\nCLUSTER SLOT-STATS ORDERBY network-bytes-in LIMIT 1\r\n");
     assert_non_null(

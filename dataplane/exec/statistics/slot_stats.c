@@ -91,7 +91,12 @@ struct slot_costs slot_stats_sum(const struct node *node, uint16_t slot)
 
 void slot_stats_add(const struct call *c, const struct call_costs *costs)
 {
-    struct slot_row *row = &c->worker->exec->slot_stats->rows[key_hash_slot(c->keys)];
+    struct slot_stats *stats = c->worker->exec->slot_stats;
+    uint64_t resets = resets_now(c->worker->node);
+    /* Otherwise the next cron would discard the commands since CONFIG RESETSTAT. */
+    if (atomic_load_explicit(&stats->resets, memory_order_relaxed) != resets)
+        rows_clear(stats, resets);
+    struct slot_row *row = &stats->rows[key_hash_slot(c->keys)];
     stat_add(&row->cycles, costs->cycles);
     stat_add(&row->bytes_in, costs->bytes_in);
     stat_add(&row->bytes_out, costs->bytes_out);
