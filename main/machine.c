@@ -309,6 +309,10 @@ static bool port_check(const struct config *c, char err[MACHINE_ERROR_SIZE])
     struct fault_spec fault;
     char why[PORT_SPEC_ERROR_SIZE > FAULT_ERROR_SIZE ? PORT_SPEC_ERROR_SIZE : FAULT_ERROR_SIZE];
     uint8_t mac[6];
+    if (c->nic[0] != '\0' && !port_spec_parse(c->nic, &nic, why)) {
+        snprintf(err, MACHINE_ERROR_SIZE, "%s", why);
+        return false;
+    }
     if (c->ip[0] == '\0' && c->ip6[0] == '\0') {
         snprintf(err, MACHINE_ERROR_SIZE,
                  "the node has no address: set 'ip', for example ip 10.77.0.1/24%s",
@@ -318,10 +322,6 @@ static bool port_check(const struct config *c, char err[MACHINE_ERROR_SIZE])
     if (c->nic[0] == '\0') {
         snprintf(err, MACHINE_ERROR_SIZE,
                  "the node has no NIC: set 'nic', for example nic tap:sw0, or nic kernel");
-        return false;
-    }
-    if (!port_spec_parse(c->nic, &nic, why)) {
-        snprintf(err, MACHINE_ERROR_SIZE, "%s", why);
         return false;
     }
     if (!port_arguments_check(&nic, err))

@@ -113,6 +113,7 @@ refused "the node has no address" --port 1 --daemonize yes
 refused "the node has no NIC: set 'nic', for example" --ip 10.77.0.1/24
 refused "'--maxmemory 4xb'" "${whole[@]}" --maxmemory 4xb
 refused "must be tap:NAME" --nic foo: --ip 10.77.0.1/24
+refused "or kernel" --nic kernal
 refused "not a valid host address" --nic tap:sw0 --ip 10.77.0.0/24
 refused "not a valid host address" --nic tap:sw0 --ip 127.0.0.1/8
 refused "is not an address" --nic tap:sw0 --ip 10.77.0.1

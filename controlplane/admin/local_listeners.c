@@ -165,7 +165,12 @@ static bool listeners_require(struct local_listeners *listeners, char err[REASON
     LISTENERS_EACH(listeners, l)
     {
         while (l->pending && !listener_open(listeners, l, err)) {
-            if (errno != EADDRINUSE || !startup_retry_wait(&waited_ms))
+            if (errno != EADDRINUSE)
+                return false;
+            if (waited_ms == 0)
+                log_notice("Port %u is in use: waiting up to %d s for it", l->port,
+                           STARTUP_RETRY_MS / 1000);
+            if (!startup_retry_wait(&waited_ms))
                 return false;
         }
         listens |= l->acceptor != NULL;

@@ -153,6 +153,12 @@ def test_bind(host):
                                  (["--bind", "-10.77.0.99", "--unixsocket", ""], "no client could connect")):
             expect(arguments, node.launch(*arguments).process.wait(120), 1)
             assert node.has_logged(cause), node.log()
+        with host.inside():
+            taken = socket.create_server((host.ip, 6379))
+        node.launch("--bind", host.ip)
+        within(120, "the wait is logged", lambda: node.has_logged("Port 6379 is in use: waiting"))
+        expect("with a busy port", (node.process.wait(120), node.has_logged("Address already in use")), (1, True))
+        taken.close()
 
 
 def test_descriptors(host):
