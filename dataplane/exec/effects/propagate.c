@@ -58,8 +58,13 @@ static void pace(void *arg, size_t bytes)
 static void gate_tell(const struct call *c)
 {
     /* A change of a stream's consumer groups is logged, but the keyspace does not report it. */
-    if (c->worker->repl->unit.told && c->key_count > 0)
+    if (c->worker->repl->unit.told && c->key_count > 0) {
         repl_pending_unit(c->worker, c->keys[0].slot);
+        /* With cluster-allow-cross-slot, the streams of XREADGROUP may be in several slots. */
+        for (uint32_t i = 1; i < c->key_count && c->command->acl & ACL_STREAM; i++)
+            if (c->keys[i].slot != c->keys[0].slot)
+                repl_pending_unit(c->worker, c->keys[i].slot);
+    }
     if (c->nested && c->key_count == 0)
         gate_ran_nested(c);
 }
