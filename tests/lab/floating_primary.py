@@ -18,7 +18,8 @@ ADDRESSES = "10.77.0.100", "fd77::100"
 
 
 def field(node, name):
-    return re.search(r"^%s:(.*)\r" % name, node.call("INFO", "everything").decode(), re.M)[1]
+    match = re.search(r"^%s:(.*)\r" % name, node.call("INFO", "everything").decode(), re.M)
+    return match and match[1]
 
 
 def await_holder(holder, *others):
@@ -107,9 +108,27 @@ def site_check():
         run("reshard", seed, "--to", THIRD, "--total", 1, "--yes", code=2, shows=["is an arbiter"])
 
 
+def unconfirmed_delivery():
+    """XREADGROUP changes the group of a stream in its second slot. No reply may reveal that early."""
+    reader, observer = Client(A.host, timeout=PATIENCE_S), Client(A.host, timeout=PATIENCE_S)
+    reader.pipeline([("XGROUP", "CREATE", key, "group", 0, "MKSTREAM") for key in ("s1", "s2")] +
+                    [("XADD", "s2", "*", "field", "value")] * 5000)
+    B.pause()
+    reader.send("XREADGROUP", "GROUP", "group", "consumer", "STREAMS", "s1", "s2", ">", ">")
+    within(PATIENCE_S, "the delivery waits", lambda: field(A, "sync_held_clients") == "1")
+    observer.send("XPENDING", "s2", "group")
+    within(PATIENCE_S, "XPENDING waits too", lambda: field(A, "sync_held_clients") == "2")
+    B.resume()
+    expect("the delivery", (len(reader.read()[0][1]), observer.read()[0]), (5000, 5000))
+
+
 def await_member(node):
+    """A former primary still reports in-sync by its old record, until it has a link and the new record."""
     configure(SITE, "cluster-node-timeout", 60000)
-    within(PATIENCE_S, "%r is in sync" % node, lambda: field(node, "sync_replication_state") == "in-sync")
+    within(PATIENCE_S, "%r is in sync" % node, lambda: (
+        field(node, "role") == "slave" and field(node, "master_link_status") == "up" and
+        field(A, "sync_replication_term") == field(B, "sync_replication_term") and
+        field(node, "sync_replication_state") == "in-sync"))
 
 
 def cut_off_primary():
@@ -161,6 +180,7 @@ def main():
     no_atomic_migration()
     site_create()
     site_check()
+    unconfirmed_delivery()
     cut_off_primary()
     paused_primary()
     promote(B)
