@@ -231,7 +231,8 @@ static void set_log(const struct config *next, const struct config *before,
 
 /* Each directive is right by itself; are they all together? What the cluster's shell could not
  * follow is told now: it would keep all of its old settings without a word. */
-static bool set_is_sound(const struct config *next, char reason[CONFIG_ERROR_SIZE])
+static bool set_is_sound(const struct config *next, const char **culprit,
+                         char reason[CONFIG_ERROR_SIZE])
 {
     _Static_assert(CLUSTER_SETTINGS_ERROR_SIZE <= CONFIG_ERROR_SIZE,
                    "the reason buffer is too small");
@@ -240,6 +241,7 @@ static bool set_is_sound(const struct config *next, char reason[CONFIG_ERROR_SIZ
         snprintf(reason, CONFIG_ERROR_SIZE,
                  "Unable to listen on port %u: the cluster bus uses it until the next restart",
                  bus_port);
+        *culprit = next->port == bus_port ? "port" : "tls-port";
         return false;
     }
     return config_validate(next, reason) &&
@@ -311,9 +313,11 @@ bool config_apply_set(const struct slice *words, uint32_t word_count, bool local
             return refuse_set(err, words[i], reason);
         }
     }
-    if (!set_is_sound(next, reason) || (guard && !guard->allows(guard->arg, next, reason))) {
+    const char *culprit = NULL;
+    if (!set_is_sound(next, &culprit, reason) ||
+        (guard && !guard->allows(guard->arg, next, &culprit, reason))) {
         config_free(next);
-        return refuse_set(err, words[0], reason);
+        return refuse_set(err, culprit ? slice_str(culprit) : words[0], reason);
     }
     struct tls_contexts tls = {0};
     uint32_t tls_at = set_find_tls(words, word_count);

@@ -18,9 +18,11 @@ bool config_apply_test(const struct config *config, char err[CONFIG_APPLY_ERROR_
 bool config_apply_test_pidfile(const struct config *config, char err[CONFIG_APPLY_ERROR_SIZE]);
 
 /* Decides on what depends on the node's state. allows() is called with a valid configuration that
- * is about to be published, and returns false with a reason to reject it. */
+ * is about to be published, and returns false with a reason to reject it. If it knows which
+ * directive has failed, it stores the name in *culprit. */
 struct config_guard {
-    bool (*allows)(void *arg, const struct config *next, char reason[CONFIG_ERROR_SIZE]);
+    bool (*allows)(void *arg, const struct config *next, const char **culprit,
+                   char reason[CONFIG_ERROR_SIZE]);
     void *arg;
 };
 

@@ -201,9 +201,10 @@ const struct cluster *control_cluster(const struct control *c)
     return c->server.cluster != NULL ? cluster_shell_state(c->server.cluster) : NULL;
 }
 
-bool control_ports_try(struct control *c, const struct config *next, char *reason)
+bool control_ports_try(struct control *c, const struct config *next, const char **culprit,
+                       char *reason)
 {
-    return local_listeners_try(&c->ways, next, reason);
+    return local_listeners_try(&c->ways, next, culprit, reason);
 }
 
 void control_ports_follow(struct control *c)

@@ -73,7 +73,8 @@ uint16_t control_bus_port(const struct control *c);
 const struct cluster *control_cluster(const struct control *c);
 /* On the control thread, before and after CONFIG SET: move the kernel's listening sockets, as
  * local_listeners.h describes. reason has CONFIG_ERROR_SIZE bytes. */
-bool control_ports_try(struct control *c, const struct config *next, char *reason);
+bool control_ports_try(struct control *c, const struct config *next, const char **culprit,
+                       char *reason);
 void control_ports_follow(struct control *c);
 /* The cluster's file says that this node is a replica. */
 bool control_begins_as_replica(const struct control *c);

@@ -161,11 +161,12 @@ static enum admin_outcome serve_rewrite(struct control_server *server,
 
 /* ---- CONFIG SET ---- */
 
-static bool set_is_allowed(void *arg, const struct config *next, char reason[CONFIG_ERROR_SIZE])
+static bool set_is_allowed(void *arg, const struct config *next, const char **culprit,
+                           char reason[CONFIG_ERROR_SIZE])
 {
     struct control_server *server = arg;
     return (server->cluster == NULL || cluster_shell_allows_config(server->cluster, next, reason)) &&
-           control_ports_try(server->control, next, reason);
+           control_ports_try(server->control, next, culprit, reason);
 }
 
 static enum admin_outcome serve_set(struct control_server *server, struct admin_request *request)

@@ -136,13 +136,32 @@ static bool listeners_move(struct local_listeners *listeners, const struct confi
     return error == 0;
 }
 
+/* Returns the directive that has made listeners_move() fail with this errno value, or NULL. */
+static const char *culprit_find(struct local_listeners *listeners, const struct config *next,
+                                int error)
+{
+    const struct config *now = config_get();
+    const char *port = NULL;
+    LISTENERS_EACH(listeners, l)
+    {
+        enum local_service service = service_of(listeners, l);
+        if (l->pending && service == LOCAL_CLIENTS && next->port != now->port)
+            port = "port";
+        if (l->pending && service == LOCAL_TLS_CLIENTS && next->tls_port != now->tls_port)
+            port = "tls-port";
+    }
+    bool is_port_error = port != NULL && (error == EADDRINUSE || error == EACCES);
+    return !is_port_error && strcmp(next->bind, now->bind) != 0 ? "bind" : port;
+}
+
 bool local_listeners_try(struct local_listeners *listeners, const struct config *next,
-                         char reason[CONFIG_ERROR_SIZE])
+                         const char **culprit, char reason[CONFIG_ERROR_SIZE])
 {
     char err[REASON_SIZE];
     if (!next->kernel_sockets || listeners->stopped || listeners_move(listeners, next, err))
         return true;
-    bool rebinds = strcmp(next->bind, config_get()->bind) != 0;
+    *culprit = culprit_find(listeners, next, errno);
+    bool rebinds = *culprit != NULL && strcmp(*culprit, "bind") == 0;
     snprintf(reason, CONFIG_ERROR_SIZE, "%s: %s",
              rebinds ? "Failed to bind to specified addresses" : "Unable to listen on this port",
              err);

@@ -45,9 +45,10 @@ bool local_listeners_open(struct local_listeners *listeners, const struct accept
 void local_listeners_start(struct local_listeners *listeners, struct mailbox *const *lcores,
                            unsigned lcore_count);
 /* Called before CONFIG SET publishes `next`. With `nic kernel`, moves the listeners to its
- * addresses and ports, and returns false if that fails. */
+ * addresses and ports, and returns false if that fails. *culprit is then the directive at fault, or
+ * NULL if that is not known. */
 bool local_listeners_try(struct local_listeners *listeners, const struct config *next,
-                         char reason[CONFIG_ERROR_SIZE]);
+                         const char **culprit, char reason[CONFIG_ERROR_SIZE]);
 /* Called after CONFIG SET, whether it has succeeded or not: moves the listeners to the published
  * addresses and ports, and adjusts the open file limit to maxclients. */
 void local_listeners_follow(struct local_listeners *listeners);

@@ -124,7 +124,7 @@ def test_access():
 
 
 def test_bind(host):
-    with Kernel(host, *OPEN, f"bind localhost {host.ip6} -10.77.0.99", "unixsocket s") as node:
+    with Kernel(host, *OPEN, f"bind localhost {host.ip6} -10.77.0.99", "unixsocket s", *tls_directives()[1:]) as node:
         local = Client(node.directory + "/s")
         expect("listeners", [listens(host.ip), listens(host.ip6), host.client().call("PING")], [False, True, b"PONG"])
         ok(local, "CONFIG", "SET", "port", "6380")
@@ -138,6 +138,11 @@ def test_bind(host):
             taken = socket.create_server((host.ip, 6390))
         fails(local.call("CONFIG", "SET", "port", "6390"), "Unable to listen on this port", "in use")
         fails(local.call("CONFIG", "SET", "bind", "10.77.0.99"), "Failed to bind")
+        for culprit, *words in (("port", "port", "6390"), ("port", "bind", host.ip + " ::1", "port", "6390"),
+                                ("bind", "port", "6391", "bind", "10.77.0.99"), ("bind", "bind", "localhost"),
+                                ("tls-port", "port", "6391", "tls-port", "6390")):
+            fails(local.call("CONFIG", "SET", "timeout", "77", *words), f"argument '{culprit}')")
+        expect("the other directive", local.call("CONFIG", "GET", "timeout")[1], b"0")
         fails(local.call("CONFIG", "SET", "bind", "localhost"), "only at startup")
         fails(local.call("CONFIG", "SET", "port", "6391", "tls-cert-file", "missing", "tls-port", "7000"), "TLS")
         expect("after refusals", [node.call("CONFIG", "GET", "port")[1], listens(host.ip, 6391)], [b"6379", False])
