@@ -1,6 +1,20 @@
 #include "tool_check.h"
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+
+/* Concurrent connections. One to each node of a large cluster would exhaust the descriptors. */
+#define CONNECT_BATCH 32
+
+/* Returns the value of a field of INFO or CLUSTER INFO, up to the end of the text, or NULL. */
+static const char *info_field(const char *info, const char *name)
+{
+    size_t len = strlen(name);
+    for (const char *at = info; (at = strstr(at, name)); at += len)
+        if ((at == info || at[-1] == '\n') && at[len] == ':')
+            return at + len + 1;
+    return NULL;
+}
 
 /* ---- zones ---- */
 
@@ -17,12 +31,9 @@ bool zones_from_options(struct survey *s)
 
 void zone_from_info(struct member *m, const char *info)
 {
-    static const char label[] = "\navailability_zone:";
-    const char *at = strstr(info, label);
-    if (!at || m->zone[0])
-        return;
-    at += strlen(label);
-    snprintf(m->zone, ZONE_SIZE, "%.*s", (int)strcspn(at, "\r\n"), at);
+    const char *at = info_field(info, "availability_zone");
+    if (at && !m->zone[0])
+        snprintf(m->zone, ZONE_SIZE, "%.*s", (int)strcspn(at, "\r\n"), at);
 }
 
 /* ---- the report ---- */
@@ -114,13 +125,32 @@ static uint32_t index_of(const struct survey *s, const char *id)
     return index == NODE_NONE ? DOMAIN_NONE : index;
 }
 
-/* Marks the nodes in a list of CLUSTER VOTERS. Returns the number of unknown ones. */
-static uint32_t voters_mark(const struct survey *s, struct domain_map *map, const redisReply *ids,
+/* Takes the next node ID from a field's comma-separated list, which may be NULL. Returns false at
+ * the end of the list. */
+static bool id_next(const struct survey *s, const char **list, uint32_t *index)
+{
+    char id[NODE_ID_SIZE];
+    size_t len = *list ? strcspn(*list, ",\r\n") : 0;
+    if (len == 0)
+        return false;
+    snprintf(id, sizeof(id), "%.*s", (int)len, *list);
+    *index = index_of(s, id);
+    *list += len + ((*list)[len] == ',');
+    return true;
+}
+
+/* Marks the nodes in a list of voters. Returns the number of unknown ones. */
+static uint32_t voters_mark(const struct survey *s, struct domain_map *map, const char *ids,
                             enum domain_voter set)
 {
-    uint32_t unknown = 0;
-    for (size_t i = 0; ids && i < ids->elements; i++) {
-        uint32_t index = index_of(s, ids->element[i]->str);
+    uint32_t unknown = 0, index;
+    if (!ids || strncmp(ids, "implicit", strlen("implicit")) == 0) {
+        for (uint32_t i = 0; i < map->count; i++)
+            if (map->nodes[i].has_slots)
+                map->nodes[i].voter |= (uint8_t)set;
+        return 0;
+    }
+    while (id_next(s, &ids, &index)) {
         if (index == DOMAIN_NONE)
             unknown++;
         else
@@ -129,58 +159,63 @@ static uint32_t voters_mark(const struct survey *s, struct domain_map *map, cons
     return unknown;
 }
 
-static bool voters_read(struct survey *s, struct domain_map *map)
+/* CLUSTER VOTERS and CLUSTER SYNC are not used, because the permission to read with them is also
+ * the permission to change the cluster. */
+static void voters_read(const struct survey *s, struct domain_map *map, const char *cluster_info)
 {
-    struct tool_client *c = &s->members[s->list.myself].client;
-    if (!s->explicit_voters) {
-        for (uint32_t i = 0; i < map->count; i++)
-            map->nodes[i].voter = map->nodes[i].has_slots ? DOMAIN_VOTER : 0;
-        return true;
-    }
-    const redisReply *reply = client_call(c, REDIS_REPLY_ARRAY, "CLUSTER VOTERS");
-    if (!reply)
-        return TOOL_FAIL("%s", c->error);
+    const char *former = info_field(cluster_info, "cluster_voters_former_ids");
     map->unknown_voters =
-        voters_mark(s, map, reply_field(reply, "voters", REDIS_REPLY_ARRAY), DOMAIN_VOTER);
-    map->unknown_joint_voters =
-        voters_mark(s, map, reply_field(reply, "former", REDIS_REPLY_ARRAY), DOMAIN_VOTER_JOINT);
-    return true;
+        voters_mark(s, map, info_field(cluster_info, "cluster_voters_ids"), DOMAIN_VOTER);
+    if (former)
+        map->unknown_joint_voters = voters_mark(s, map, former, DOMAIN_VOTER_JOINT);
 }
 
-/* Reads the record of a member's shard. */
-static bool record_read(struct survey *s, struct domain_map *map, uint32_t index,
+/* Reads the record of a shard from the INFO of one of its nodes. It replaces an earlier one. */
+static void record_read(const struct survey *s, struct domain_map *map, const char *info,
                         struct domain_node *head)
 {
-    struct tool_client *c = &s->members[index].client;
-    const redisReply *status = client_call(c, REDIS_REPLY_ARRAY, "CLUSTER SYNC STATUS");
-    if (!status)
-        return TOOL_FAIL("%s", c->error);
-    const redisReply *members = reply_field(status, "members", REDIS_REPLY_ARRAY);
-    const redisReply *witnesses = reply_field(status, "witnesses", REDIS_REPLY_ARRAY);
-    head->synchronous = true;
-    head->min_replicas = (uint32_t)reply_number(status, "min-replicas");
-    for (size_t i = 0; members && i < members->elements; i++) {
-        uint32_t member = index_of(s, members->element[i]->str);
-        if (member != DOMAIN_NONE)
-            map->nodes[member].in_sync = true;
-    }
-    for (size_t i = 0; witnesses && i < witnesses->elements && i < DOMAIN_WITNESSES_MAX; i++)
-        head->witnesses[head->witness_count++] = index_of(s, witnesses->element[i]->str);
-    return true;
+    const char *minimum = info_field(info, "sync_replication_min_replicas");
+    const char *members = info_field(info, "sync_replication_members");
+    const char *witnesses = info_field(info, "sync_replication_witnesses");
+    uint32_t index;
+    for (uint32_t i = 0; head->synchronous && i < map->count; i++)
+        if (map->nodes[i].primary == (uint32_t)(head - map->nodes))
+            map->nodes[i].in_sync = false;
+    head->synchronous = strstr(info, "\nsync_replication_enabled:1") != NULL;
+    head->min_replicas = minimum ? (uint32_t)strtoul(minimum, NULL, 10) : 0;
+    head->witness_count = 0;
+    while (id_next(s, &members, &index))
+        if (index != DOMAIN_NONE)
+            map->nodes[index].in_sync = true;
+    while (head->witness_count < DOMAIN_WITNESSES_MAX && id_next(s, &witnesses, &index))
+        head->witnesses[head->witness_count++] = index;
+}
+
+static void failed_zone_set(struct survey *s, const struct domain_map *map, uint32_t index,
+                            const char *zone, size_t len)
+{
+    if (index != DOMAIN_NONE && !map->nodes[index].works && !s->members[index].zone[0])
+        snprintf(s->members[index].zone, ZONE_SIZE, "%.*s", (int)len, zone);
 }
 
 /* A failed node cannot report its zone, but the others may remember it. */
-static void failed_zones_read(struct survey *s, const struct domain_map *map)
+static void failed_zones_read(struct survey *s, const struct domain_map *map,
+                              const char *cluster_info)
 {
+    const char *next = info_field(cluster_info, "cluster_arbiter_zones"); /* ID=ZONE,... */
+    uint32_t index;
+    for (const char *item = next; id_next(s, &next, &index); item = next)
+        if (index != DOMAIN_NONE && item[NODE_ID_SIZE - 1] == '=')
+            failed_zone_set(s, map, index, item + NODE_ID_SIZE,
+                            strcspn(item + NODE_ID_SIZE, ",\r\n"));
     const redisReply *shards =
         client_call(&s->members[s->list.myself].client, REDIS_REPLY_ARRAY, "CLUSTER SHARDS");
     for (size_t i = 0; shards && i < shards->elements; i++) {
         const redisReply *nodes = reply_field(shards->element[i], "nodes", REDIS_REPLY_ARRAY);
         for (size_t j = 0; nodes && j < nodes->elements; j++) {
-            uint32_t index = index_of(s, reply_text(nodes->element[j], "id"));
-            if (index != DOMAIN_NONE && !map->nodes[index].works && !s->members[index].zone[0])
-                snprintf(s->members[index].zone, ZONE_SIZE, "%s",
-                         reply_text(nodes->element[j], "availability-zone"));
+            const char *zone = reply_text(nodes->element[j], "availability-zone");
+            failed_zone_set(s, map, index_of(s, reply_text(nodes->element[j], "id")), zone,
+                            strlen(zone));
         }
     }
 }
@@ -196,6 +231,11 @@ static bool member_read(struct survey *s, struct domain_map *map, uint32_t index
         tool_print("Warning: %s", m->client.error);
         return true;
     }
+    if (!info && m->client.unreachable) {
+        tool_print("Warning: %s. The node is unreachable and counts as failed.", m->client.error);
+        n->works = false;
+        return true;
+    }
     if (!info)
         return TOOL_FAIL("%s%s", m->client.error,
                          n->has_slots ? "" : ". To check without this node, name it in --zone");
@@ -203,13 +243,33 @@ static bool member_read(struct survey *s, struct domain_map *map, uint32_t index
     if (strstr(info->str, "\nmaster_link_down_since_seconds:-1") ||
         strstr(info->str, "\nmaster_sync_in_progress:1"))
         n->electable = false;
-    bool has_best_record = head == n || (!head->works && !head->synchronous);
-    return !has_best_record || !strstr(info->str, "\nsync_replication_enabled:1") ||
-           record_read(s, map, index, head);
+    /* The primary's record is the best, but a primary that is read later may be unreachable. */
+    if (head == n || (!head->synchronous && (!head->works || head > n)))
+        record_read(s, map, info->str, head);
+    if (head == n && n->synchronous && n->witness_count == 0)
+        tool_print("Warning: the version of %s does not report its shard's witnesses, so they are "
+                   "not checked.",
+                   m->client.name);
+    return true;
+}
+
+/* Connects to several members concurrently, so that the nodes of a lost server share one wait. */
+static bool members_read(struct survey *s, struct domain_map *map)
+{
+    for (uint32_t i = 0, started = 0; i < map->count; i++) {
+        for (; started < map->count && started < i + CONNECT_BATCH; started++)
+            if (map->nodes[started].works && started != s->list.myself)
+                client_connect_start(&s->members[started].client, s->options->reach_s * 1000);
+        if (map->nodes[i].works && !member_read(s, map, i))
+            return false;
+        client_close(&s->members[i].client);
+    }
+    return true;
 }
 
 static bool map_read(struct survey *s, struct domain_map *map)
 {
+    struct tool_client *seed = &s->members[s->list.myself].client;
     for (uint32_t i = 0; i < map->count; i++) {
         const struct listed_node *node = &s->list.nodes[i];
         map->nodes[i] = (struct domain_node){.primary = index_of(s, node->primary_id),
@@ -217,14 +277,15 @@ static bool map_read(struct survey *s, struct domain_map *map)
                                              .works = !node->failing && !node->handshake,
                                              .electable = !node->no_failover};
     }
-    if (!voters_read(s, map))
+    if (!members_read(s, map))
         return false;
-    failed_zones_read(s, map);
+    const redisReply *info = client_call(seed, REDIS_REPLY_STRING, "CLUSTER INFO");
+    if (!info)
+        return TOOL_FAIL("%s", seed->error);
+    voters_read(s, map, info->str);
+    failed_zones_read(s, map, info->str);
     for (uint32_t i = 0; i < map->count; i++) {
-        struct member *m = &s->members[i];
-        if (map->nodes[i].works && !member_read(s, map, i))
-            return false;
-        client_close(&m->client); /* a large cluster would exhaust the descriptors */
+        const struct member *m = &s->members[i];
         const char *ip = s->list.nodes[i].ip;
         map->nodes[i].domain_name = domain_name_of(m->zone, ip[0] ? ip : m->client.host);
     }

@@ -51,21 +51,22 @@ static bool failed(struct tool_client *c, const char *what, const char *cause)
 }
 
 /* Returns false, with errno set, after the timeout. */
-static bool await(const struct tool_client *c, short events)
+static bool await(struct tool_client *c, short events, unsigned limit_ms)
 {
     struct pollfd wanted = {.fd = c->fd, .events = events};
     int ready;
     do
-        ready = poll(&wanted, 1, (int)c->options->timeout_s * 1000);
+        ready = poll(&wanted, 1, (int)limit_ms);
     while (ready < 0 && errno == EINTR);
     if (ready == 0)
         errno = ETIMEDOUT;
+    c->unreachable = ready == 0;
     return ready > 0;
 }
 
 /* Called after I/O has returned a result below 1. Waits until it can be repeated and returns NULL,
  * or returns the cause of its failure. */
-static const char *io_wait(const struct tool_client *c, int result, short events)
+static const char *io_wait(struct tool_client *c, int result, short events)
 {
     if (c->ssl) {
         int error = SSL_get_error(c->ssl, result);
@@ -75,38 +76,64 @@ static const char *io_wait(const struct tool_client *c, int result, short events
     } else if (result == 0 || errno != EAGAIN) {
         return result == 0 ? "Connection closed" : strerror(errno);
     }
-    return await(c, events) ? NULL : strerror(errno);
+    return await(c, events, c->options->timeout_s * 1000) ? NULL : strerror(errno);
 }
 
-/* Returns 0 or an errno value. */
-static int socket_connect(struct tool_client *c, const struct addrinfo *to)
+/* Closes the socket and returns the error. */
+static int socket_abandon(struct tool_client *c, int error)
 {
-    int error = 0;
-    socklen_t size = sizeof(error);
+    close(c->fd);
+    c->fd = -1;
+    return error;
+}
+
+/* This function and the next return 0 or an errno value. */
+static int socket_start(struct tool_client *c, const struct addrinfo *to)
+{
     c->fd = socket(to->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (c->fd < 0)
         return errno;
-    if ((connect(c->fd, to->ai_addr, to->ai_addrlen) != 0 && errno != EINPROGRESS) ||
-        !await(c, POLLOUT) || getsockopt(c->fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0)
+    if (connect(c->fd, to->ai_addr, to->ai_addrlen) != 0 && errno != EINPROGRESS)
+        return socket_abandon(c, errno);
+    return 0;
+}
+
+static int socket_finish(struct tool_client *c, unsigned limit_ms)
+{
+    int error = 0;
+    socklen_t size = sizeof(error);
+    if (!await(c, POLLOUT, limit_ms) || getsockopt(c->fd, SOL_SOCKET, SO_ERROR, &error, &size) != 0)
         error = errno;
-    if (error != 0) {
-        close(c->fd);
-        c->fd = -1;
-    }
-    return error;
+    return error != 0 ? socket_abandon(c, error) : 0;
+}
+
+/* Returns the result of getaddrinfo(). */
+static int address_resolve(const struct tool_client *c, struct addrinfo **found)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    char port[16];
+    snprintf(port, sizeof(port), "%u", c->port);
+    return getaddrinfo(c->host, port, &hints, found);
 }
 
 static bool tcp_open(struct tool_client *c)
 {
-    struct addrinfo *found, hints = {.ai_socktype = SOCK_STREAM};
-    char port[16];
-    snprintf(port, sizeof(port), "%u", c->port);
-    int error = getaddrinfo(c->host, port, &hints, &found);
-    if (error != 0)
-        return failed(c, "Cannot resolve", gai_strerror(error));
-    for (const struct addrinfo *to = found; to && c->fd < 0; to = to->ai_next)
-        error = socket_connect(c, to);
-    freeaddrinfo(found);
+    int error;
+    if (c->connect_by_ms) {
+        uint64_t now_ms = tool_now_ms();
+        error =
+            socket_finish(c, c->connect_by_ms > now_ms ? (unsigned)(c->connect_by_ms - now_ms) : 0);
+        c->connect_by_ms = 0;
+    } else {
+        struct addrinfo *found;
+        if ((error = address_resolve(c, &found)) != 0)
+            return failed(c, "Cannot resolve", gai_strerror(error));
+        for (const struct addrinfo *to = found; to && c->fd < 0; to = to->ai_next)
+            if ((error = socket_start(c, to)) == 0)
+                error = socket_finish(c, c->options->timeout_s * 1000);
+        freeaddrinfo(found);
+    }
+    c->unreachable = c->fd < 0;
     return c->fd >= 0 || failed(c, "Cannot connect to", strerror(error));
 }
 
@@ -190,6 +217,7 @@ void client_close(struct tool_client *c)
     c->reply = NULL;
     c->reader = NULL;
     c->ssl = NULL;
+    c->connect_by_ms = 0;
 }
 
 /* Sends a command and receives its reply. */
@@ -236,13 +264,32 @@ static bool authenticate(struct tool_client *c)
            failed(c, "Cannot authenticate to", c->reply->str);
 }
 
+/* Returns true immediately if the client is connected. */
 static bool client_open(struct tool_client *c)
 {
-    c->fd = -1;
-    c->reader = redisReaderCreate();
+    if (c->reader && !c->connect_by_ms)
+        return true;
+    if (!c->reader) {
+        c->fd = -1;
+        c->reader = redisReaderCreate();
+    }
     if (!c->reader)
         return failed(c, "Cannot connect to", strerror(ENOMEM));
     return tcp_open(c) && (!c->tls || tls_open(c)) && authenticate(c);
+}
+
+void client_connect_start(struct tool_client *c, unsigned limit_ms)
+{
+    struct addrinfo *found;
+    if (c->reader || address_resolve(c, &found) != 0)
+        return;
+    c->fd = -1;
+    c->reader = redisReaderCreate();
+    if (c->reader && socket_start(c, found) == 0)
+        c->connect_by_ms = tool_now_ms() + limit_ms;
+    else
+        client_close(c); /* the next call tries again, and reports the error */
+    freeaddrinfo(found);
 }
 
 void client_address_set(struct tool_client *c, const char *host, unsigned port)
@@ -264,8 +311,8 @@ void client_peer_ip(const struct tool_client *c, char ip[NODE_HOST_SIZE])
 
 const redisReply *client_call(struct tool_client *c, int type, const char *command)
 {
-    c->refused = false;
-    if ((!c->reader && !client_open(c)) || !exchange_words(c, command)) {
+    c->refused = c->unreachable = false;
+    if (!client_open(c) || !exchange_words(c, command)) {
         client_close(c);
         return NULL;
     }

@@ -16,9 +16,11 @@ struct tool_client {
     char name[CLIENT_NAME_SIZE];   /* HOST:PORT, for messages */
     char error[CLIENT_ERROR_SIZE]; /* why the last call failed, with the node's name */
     bool refused;                  /* that failure was an error reply */
+    bool unreachable;              /* it was a failure to connect, or a timeout */
 
     redisReader *reader; /* NULL while disconnected */
     int fd;
+    uint64_t connect_by_ms; /* not 0 between client_connect_start() and the next call */
     SSL *ssl;
     redisReply *reply;
 };
@@ -29,6 +31,9 @@ SSL_CTX *client_tls_new(const struct tool_options *options);
 /* Sets the address. The first call connects and authenticates, and so does the next one after a
  * connection has failed. */
 void client_address_set(struct tool_client *c, const char *host, unsigned port);
+/* Starts to connect to a numeric address, so that several clients can wait concurrently. The next
+ * call fails unless the connection is established within limit_ms from now. */
+void client_connect_start(struct tool_client *c, unsigned limit_ms);
 /* Sends a command, whose words are separated by single spaces. Returns the reply, which is valid
  * until the next call, or NULL unless it has the given REDIS_REPLY_ type. */
 const redisReply *client_call(struct tool_client *c, int type, const char *command);

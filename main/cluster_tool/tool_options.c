@@ -60,7 +60,7 @@ const char tool_usage[] =
     "  --dry-run             Print the plan and exit.\n"
     "  -y, --yes             Do not ask for confirmation.\n"
     "  --timeout SECONDS     Limit for a reply, and for the nodes to agree\n"
-    "                        (default 30).\n"
+    "                        (default 30; 4 for check to connect to a member).\n"
     "  --user NAME           The ACL user.\n"
     "  --pass-file FILE      Read the password from the first line of FILE.\n"
     "  --askpass             Prompt for the password.\n"
@@ -263,7 +263,10 @@ static bool option_take(struct tool_options *o, int id, const char *name)
     case OPT_BATCH:
         return number_take(name, 1, SLOTS, &o->batch_slots);
     case OPT_TIMEOUT:
-        return number_take(name, 1, 86400, &o->timeout_s);
+        if (!number_take(name, 1, 86400, &o->timeout_s))
+            return false;
+        o->reach_s = o->timeout_s;
+        return true;
     default:
         plain_take(o, id);
         return true;
@@ -358,6 +361,7 @@ bool tool_options_parse(struct tool_options *o, int argc, char **argv)
     int id, index = 0;
     o->batch_slots = 512;
     o->timeout_s = 30;
+    o->reach_s = 4; /* time for three SYNs */
     o->replicas = 1;
     o->sample_s = 10;
     o->threshold_percent = UNSET;

@@ -24,6 +24,7 @@ struct tool_options {
     unsigned port;
     bool dry_run, yes;
     unsigned batch_slots, timeout_s;
+    unsigned reach_s; /* check counts a node as lost if it cannot connect within this time */
     struct node_option nodes[TOOL_NODE_OPTIONS_MAX];
     unsigned node_count;
 

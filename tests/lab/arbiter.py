@@ -2,22 +2,26 @@
 """One synchronous shard with an arbiter on `nic kernel`: what clients and Redis see, a failover, and the survivor."""
 import os
 import pathlib
+import re
 import shutil
 import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import sync  # noqa: E402
-from cluster import (Failed, Ours, all_ok, await_link, check_clean, end_stock, end_with, expect,  # noqa: E402
+from cluster import (ROOT, Failed, Ours, all_ok, await_link, check_clean, end_stock, end_with, expect,  # noqa: E402
                      stock_nodes, tool_ok, within)
-from kernel_node import NOBODY, Host, Kernel  # noqa: E402
-from resp import Error  # noqa: E402
+from cluster_cli import AT_RISK, await_risks, run  # noqa: E402
+from kernel_node import NOBODY, Host, Kernel, run as execute  # noqa: E402
+from resp import Client, Error  # noqa: E402
 
 LAB = pathlib.Path(os.environ["LAB_DIR"])
 FIRST, SECOND = Ours(1), Ours(2)
-ARBITER = Kernel(Host(33), "cluster-enabled yes", "cluster-arbiter yes", "cluster-node-timeout 20000", "protected-mode no")
+ARBITER = Kernel(Host(33), "cluster-enabled yes", "cluster-arbiter yes", "cluster-node-timeout 20000", "protected-mode no",
+                 "availability-zone third-site")
 NODES = [FIRST, SECOND, ARBITER]
 PATIENCE_S = 90
+MONITOR = "--user", "monitor", "--pass", "secret"
 
 
 def ok(node, *command):
@@ -70,6 +74,27 @@ def clients_avoid_the_arbiter():
     await_error(ARBITER, b"arbiter", "SUBSCRIBE", "channel")
 
 
+def monitor_can_only_check():
+    manual = pathlib.Path(ROOT, "docs/reference/command-line.md").read_text()
+    for node in NODES:
+        ok(node, "ACL", "SETUSER", "monitor", "on", ">secret", *re.search(r"`check` needs `(.*?)`", manual)[1].split())
+    await_risks(SECOND, options=MONITOR)
+    monitor = Client(FIRST.host)
+    ok(monitor, "AUTH", "monitor", "secret")
+    for words in ("VOTERS", "SET", FIRST.id()), ("VOTERS", "ACCEPT-LOSS"), ("SYNC", "ACCEPT-LOSS"):
+        expect(words, monitor.call("CLUSTER", *words)[:6], b"NOPERM")
+    witnesses = re.search(r"sync_replication_witnesses:(.*)\r", monitor.call("INFO", "replication").decode())[1]
+    expect("the witnesses", sorted(witnesses.split(",")), sorted(node.id() for node in NODES))
+
+
+def check_without_the_arbiter():
+    """The first node has failed, and the arbiter's link goes down before any node suspects it."""
+    execute("ip", "link", "set", "sw33", "down")
+    output = run("check", SECOND, *MONITOR, code=AT_RISK, shows=["no quorum now"], timeout=())
+    expect("the arbiter's domain", bool(re.search(r"^third-site .*it is down", output, re.M)), True)
+    execute("ip", "link", "set", "sw33", "up")
+
+
 def data_node_is_no_arbiter():
     ARBITER.stop()
     shutil.copy(LAB / "node-2" / "nodes.conf", os.path.join(ARBITER.directory, "other.conf"))
@@ -91,10 +116,12 @@ def site_run():
 
     sync.switch(FIRST, True, 1)
     await_ok(FIRST, "SET", "key", 1)
+    monitor_can_only_check()
     FIRST.kill()
     await_ok(SECOND, "SET", "other", 2)
     expect("the acknowledged write", SECOND.call("GET", "key"), b"1")
 
+    check_without_the_arbiter()
     ARBITER.kill()
     ok(SECOND, "CONFIG", "SET", "cluster-node-timeout", 1000)
     await_error(SECOND, b"a majority of the voters is unreachable", "GET", "key")

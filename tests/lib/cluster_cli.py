@@ -9,9 +9,9 @@ ENVIRONMENT = {name: value for name, value in os.environ.items() if name not in 
 AT_RISK = 4
 
 
-def run(*words, code=0, shows=()):
+def run(*words, code=0, shows=(), timeout=("--timeout", "120")):
     """Checks the exit code and that the output contains each text. Returns the output."""
-    done = subprocess.run([BINARY, "cluster", *map(str, words), "--timeout", "120"], stdin=subprocess.DEVNULL, text=True,
+    done = subprocess.run([BINARY, "cluster", *map(str, words), *timeout], stdin=subprocess.DEVNULL, text=True,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=ENVIRONMENT, timeout=500, check=False)
     report = "$ slotwire cluster %s\n%s" % (" ".join(map(str, words)), done.stdout)
     if done.returncode != code or not all(text in done.stdout for text in shows):

@@ -63,6 +63,9 @@ void cluster_print_sync_info(const struct cluster *c, struct text *text)
                     record->minimum);
     for (uint32_t i = 0; i < record->member_count; i++)
         text_try_printf(text, "%s%s", i > 0 ? "," : "", record->members[i].id);
+    text_try_printf(text, "\r\nsync_replication_witnesses:");
+    for (uint32_t i = 0; i < record->witnesses.count; i++)
+        text_try_printf(text, "%s%s", i > 0 ? "," : "", record->witnesses.ids[i]);
     text_try_printf(text,
                     "\r\n"
                     "sync_terms_won:%" PRIu64 "\r\n"

@@ -42,6 +42,28 @@ static const char *reason(const struct cluster *c)
                : "";
 }
 
+static void ids_print(struct text *text, const char *field, const struct sync_witnesses *list)
+{
+    text_try_printf(text, "%s:%s", field, list->count == 0 ? "implicit" : "");
+    for (uint32_t i = 0; i < list->count; i++)
+        text_try_printf(text, "%s%s", i > 0 ? "," : "", list->ids[i]);
+    text_try_printf(text, "\r\n");
+}
+
+/* CLUSTER SHARDS has the zones of all other nodes. */
+static void arbiter_zones_print(const struct cluster *c, struct text *text)
+{
+    unsigned count = 0;
+    text_try_printf(text, "cluster_arbiter_zones:");
+    for (uint32_t i = 0; i < c->node_count && count < VOTERS_MAX; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        const char *zone = node_announced(n)->zone;
+        if (n->arbiter && zone[0])
+            text_try_printf(text, "%s%s=%s", count++ > 0 ? "," : "", n->id, zone);
+    }
+    text_try_printf(text, "\r\n");
+}
+
 void voters_print_info(const struct cluster *c, struct text *text)
 {
     if (!cluster_voters_explicit(c) && !c->self->arbiter)
@@ -57,6 +79,11 @@ void voters_print_info(const struct cluster *c, struct text *text)
                     "cluster_my_arbiter:%d\r\n",
                     state_name(c), tally.all, tally.passed, has_quorum(c), reason(c),
                     node_votes(c, c->self), c->self->arbiter);
+    const struct voter_record *record = cluster_voters(c);
+    ids_print(text, "cluster_voters_ids", &record->voters);
+    if (record->kind == VOTERS_JOINT)
+        ids_print(text, "cluster_voters_former_ids", &record->former);
+    arbiter_zones_print(c, text);
 }
 
 static void nodes_reply(const struct cluster *c, struct cluster_reply *r, cluster_node_test *test)
