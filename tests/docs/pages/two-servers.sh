@@ -26,8 +26,6 @@ await_listed 4 1 master
 await_link 4
 await_listed 1 4 slave
 await 4 cluster_voters_reachable:2 CLUSTER INFO
-# before: cluster check
-await_survival 1
 # before: VOTERS ACCEPT-LOSS
 lab node 3 kill
 lab node 1 kill
