@@ -67,9 +67,9 @@ struct cluster_view {
     /* By hash slot. The entries above SLOTS are NONE, so that a fast path can index the table with
      * any keyspace slot: a key outside database 0 takes the slow path without a test of its own. */
     uint16_t slots[UINT16_MAX + 1];
-    bool ok;      /* cluster_state; false: -CLUSTERDOWN, by the options about reads when down */
-    bool primary; /* our role */
-    bool quorum_lost;      /* a majority of the explicit voters is unreachable */
+    bool ok;          /* cluster_state; false: -CLUSTERDOWN, by the options about reads when down */
+    bool primary;     /* our role */
+    bool quorum_lost; /* a majority of the explicit voters is unreachable */
     uint16_t self_primary; /* a replica: the index of its primary, or NONE; a primary: SELF */
     uint16_t replicas, replicas_failed; /* of this node: all, and those flagged FAIL */
     uint32_t node_count;  /* nodes[1 … node_count - 1]; [CLUSTER_VIEW_SELF] is this node */

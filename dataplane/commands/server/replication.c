@@ -1,4 +1,5 @@
-/* What replicas say: REPLCONF, PSYNC, SYNC. What they get is replication/primary/replica_link.h's matter.
+/* What replicas say: REPLCONF, PSYNC, SYNC. What they get is replication/primary/replica_link.h's
+ * matter.
  */
 #include "admin_ask.h"
 #include "aggregate.h"
