@@ -325,6 +325,9 @@ static void test_a_failed_save_command_does_not_stop_writes(void **state)
     test_node_advance(node, 1000);
     test_node_run(node);
     SAYS("SET a 1", OK);
+    /* The save point may have started a save, which must not outlive the node. */
+    test_node_config(node, "save", "");
+    saved();
 }
 
 /* ---- readers of the snapshot itself ---- */
