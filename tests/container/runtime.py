@@ -135,6 +135,10 @@ def own_image():
         raise
     finally:
         for container in image.containers:
+            # A change of the user cancels unshare's --kill-child.
+            if container.process.poll() is None:
+                with contextlib.suppress(subprocess.CalledProcessError, ProcessLookupError):
+                    os.kill(container.pid(), signal.SIGKILL)
             container.process.kill()
             container.process.wait()
         shell('umount -l "$1"; rmdir "$1"', work)
