@@ -100,7 +100,8 @@ def site_check():
     await_risks_everywhere(*["%s would stop the shard of %r: too few in-sync replicas for min-sync-replicas, so writes fail."
                              % (zone, A) for zone in "ab"])
     configure([A], "min-sync-replicas", 0)
-    expect("the arbiter's /readyz", get(THIRD.host, "/readyz"), (200, "ok\n"))
+    # The check fails while an lcore is stalled.
+    within(PATIENCE_S, "the arbiter is ready", lambda: get(THIRD.host, "/readyz") == (200, "ok\n"))
     expect("the voters and arbiters of /nodes", set(re.findall(r"^(?:voter|arbiter) .*", get(A.host, "/nodes")[1], re.M)),
            {"arbiter " + THIRD.id()} | {"voter " + node.id() for node in SITE})
     for seed in A, THIRD:

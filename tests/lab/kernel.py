@@ -81,8 +81,8 @@ def test_access():
             fails(client.read(), "DENIED", "loopback interface")
         fails(host.client(source=(host.ip, 0)).read(), "DENIED")
         expect("remote metrics", [http_get(address, "/metrics")[0] for address in (host.ip, host.ip6)], [403, 403])
-        with host.inside():
-            expect("local health check", http_get("127.0.0.1", "/readyz"), (200, b"ok\n"))
+        with host.inside():  # the check fails while an lcore is stalled
+            within(60, "the local health check passes", lambda: http_get("127.0.0.1", "/readyz") == (200, b"ok\n"))
         for client in local, host.client("::1"), host.client("127.0.0.2"):
             ok(client, "DEBUG", "SLEEP", "0")
             ok(client, "CONFIG", "SET", "dbfilename", "a.rdb")
@@ -235,6 +235,12 @@ def await_digest(primary, *replicas):
         within(120, "the digests are equal", lambda: replica.call("DEBUG", "DIGEST") == primary.call("DEBUG", "DIGEST"))
 
 
+def await_rewrite(replica):
+    """A full resync ends with an AOF rewrite. A node exits without freeing its snapshot, which LeakSanitizer reports."""
+    within(120, "the AOF is complete", lambda: not re.search(
+        rb"(in_progress|scheduled):1|aof_has_dataset:0", replica.call("INFO", "persistence", "replication")))
+
+
 def test_replication():
     dpdk, one, two = Ours(1), Host(2), Host(3)
     with two.inside():
@@ -273,6 +279,7 @@ def test_replication():
         await_digest(redis.client, primary)
         ok(replica, "REPLICAOF", "10.77.0.254", "7501")
         within(60, "the cause is logged", lambda: replica.has_logged("Connection refused"))
+        await_rewrite(primary)
 
 
 def follow(replica, primary, nodes):
@@ -364,6 +371,7 @@ def test_addresses():
 
         ok(first, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 3300, 3300, "NODE", second.id())
         within(120, "the key has moved", lambda: second.call("GET", "b") == b"3")
+        await_rewrite(replica)
 
 
 def test_crash():
