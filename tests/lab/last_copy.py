@@ -78,14 +78,24 @@ def field(node, section, name):
         return None
 
 
+def await_aof(node):
+    """Clients of a replica see a write before it is in the AOF, also with appendfsync always."""
+    def is_written():
+        state = info(node, "persistence")
+        return all(state.get("aof_" + name, "0") == "0"
+                   for name in ("rewrite_in_progress", "rewrite_scheduled", "buffer_length"))
+
+    within(30, "%r has written its AOF" % node, is_written)
+
+
 def fill(primary, replicas):
     within(20, "%r serves" % primary, lambda: call(primary, "SET", "{b}0", "value") == b"OK")
-    primary.pipeline([("SET", "{b}%d" % i, "value") for i in range(KEYS)])
+    # After a stall of half the node timeout, the primary replies CLUSTERDOWN for a while.
+    within(20, "%r has the keys" % primary,
+           lambda: set(primary.pipeline([("SET", "{b}%d" % i, "value") for i in range(KEYS)])) == {b"OK"})
     for replica in replicas:
         within(30, "%r has the keys" % replica, lambda r=replica: call(r, "DBSIZE") == KEYS)
-        within(30, "%r has written its AOF" % replica,
-               lambda r=replica: field(r, "persistence", "aof_rewrite_in_progress") == "0" ==
-               field(r, "persistence", "aof_rewrite_scheduled"))
+        await_aof(replica)
 
 
 def saved_line(node, other_id):
@@ -195,11 +205,14 @@ def failed_replica(nodes, workdir):
     primary, replica, _ = nodes
     primary.fresh(CLUSTER)
     replica.fresh(CLUSTER)
-    voters = [stock_node(port, workdir) for port in (7002, 7003)]
+    # Their timeout is long until the replica is paused, so that a stall of the primary causes no failover.
+    voters = [stock_node(port, workdir, "--cluster-node-timeout", "60000") for port in (7002, 7003)]
     try:
         shard(primary, [replica], voters)
         name = replica.id()
         replica.pause()
+        for voter in voters:
+            expect("CONFIG SET", voter.call("CONFIG", "SET", "cluster-node-timeout", 1000), b"OK")
         within(30, "the replica is saved as failed", lambda: "fail" in saved_line(primary, name)[2].split(","))
         primary.kill()
         primary.start()
@@ -314,6 +327,7 @@ def expired_copy(nodes, workdir):
         expect("DEBUG", primary.call("DEBUG", "SET-ACTIVE-EXPIRE", 0), b"OK")
         primary.pipeline([("PEXPIRE", "{b}%d" % i, 100) for i in range(KEYS)])
         within(20, "the keys have expired", lambda: call(replica, "GET", "{b}%d" % (KEYS - 1)) is None)
+        await_aof(replica)
         replica.kill()
         primary.kill()
         primary.start()
