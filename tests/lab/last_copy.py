@@ -78,16 +78,6 @@ def field(node, section, name):
         return None
 
 
-def await_aof(node):
-    """Clients of a replica see a write before it is in the AOF, also with appendfsync always."""
-    def is_written():
-        state = info(node, "persistence")
-        return all(state.get("aof_" + name, "0") == "0"
-                   for name in ("rewrite_in_progress", "rewrite_scheduled", "buffer_length"))
-
-    within(30, "%r has written its AOF" % node, is_written)
-
-
 def fill(primary, replicas):
     within(20, "%r serves" % primary, lambda: call(primary, "SET", "{b}0", "value") == b"OK")
     # After a stall of half the node timeout, the primary replies CLUSTERDOWN for a while.
@@ -95,7 +85,9 @@ def fill(primary, replicas):
            lambda: set(primary.pipeline([("SET", "{b}%d" % i, "value") for i in range(KEYS)])) == {b"OK"})
     for replica in replicas:
         within(30, "%r has the keys" % replica, lambda r=replica: call(r, "DBSIZE") == KEYS)
-        await_aof(replica)
+        within(30, "%r has written its AOF" % replica,
+               lambda r=replica: field(r, "persistence", "aof_rewrite_in_progress") == "0" ==
+               field(r, "persistence", "aof_rewrite_scheduled"))
 
 
 def saved_line(node, other_id):
@@ -327,7 +319,6 @@ def expired_copy(nodes, workdir):
         expect("DEBUG", primary.call("DEBUG", "SET-ACTIVE-EXPIRE", 0), b"OK")
         primary.pipeline([("PEXPIRE", "{b}%d" % i, 100) for i in range(KEYS)])
         within(20, "the keys have expired", lambda: call(replica, "GET", "{b}%d" % (KEYS - 1)) is None)
-        await_aof(replica)
         replica.kill()
         primary.kill()
         primary.start()
