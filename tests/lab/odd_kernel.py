@@ -13,6 +13,7 @@ from resp import Client, Closed, Error  # noqa: E402
 
 BINARY, SHIM = sys.argv[1:]
 HOUR = 3600
+PATIENCE_S = 60  # the files are on the disk, and an AOF rewrite needs several fsyncs
 
 
 class Node:
@@ -65,7 +66,7 @@ def clock(node):
     client = node.start("--save", "")
     client.call("SET", "before", "1", "EX", "100")
     node.odd(clock=-HOUR)
-    within(10, "the event is logged", lambda: node.has_logged("clock was set back by "))
+    within(PATIENCE_S, "the event is logged", lambda: node.has_logged("clock was set back by "))
     client.call("SET", "after", "1", "EXAT", int(time.time()) - HOUR + 100)
     expect("a key that expires soon by the new time", client.call("GET", "after"), b"1")
     if not HOUR < client.call("TTL", "before") <= HOUR + 100:
@@ -92,10 +93,10 @@ def suspend(node):
     """The machine is suspended and its TSC stops: the node detects the gap and serves again."""
     client = node.start("--save", "", "--cluster-enabled", "yes")
     expect("CLUSTER ADDSLOTSRANGE", client.call("CLUSTER", "ADDSLOTSRANGE", "0", "16383"), b"OK")
-    within(10, "the cluster is up", lambda: client.call("SET", "k", "v") == b"OK")
+    within(PATIENCE_S, "the cluster is up", lambda: client.call("SET", "k", "v") == b"OK")
     node.odd(slept=HOUR)
-    within(10, "the event is logged", lambda: node.has_logged("TSC has drifted from the system clock"))
-    within(10, "writes are taken again", lambda: client.call("SET", "k", "w") == b"OK")
+    within(PATIENCE_S, "the event is logged", lambda: node.has_logged("TSC has drifted from the system clock"))
+    within(PATIENCE_S, "writes are taken again", lambda: client.call("SET", "k", "w") == b"OK")
     up = int(client.call("INFO", "server").split(b"uptime_in_seconds:")[1].split()[0])
     if not HOUR <= up < HOUR + 100:
         raise Failed("the node reports an uptime of %d s" % up)
@@ -108,7 +109,7 @@ def nfs_directory(node):
     client = node.start("--appendonly", "yes", "--cluster-enabled", "yes")
     expect("SAVE", client.call("SAVE"), b"OK")
     expect("BGREWRITEAOF", client.call("BGREWRITEAOF"), b"Background append only file rewriting started")
-    within(10, "a new base", lambda: b"aof_rewrites:1\r\n" in client.call("INFO", "persistence"))
+    within(PATIENCE_S, "a new base", lambda: b"aof_rewrites:1\r\n" in client.call("INFO", "persistence"))
     if b"aof_last_bgrewrite_status:ok" not in client.call("INFO", "persistence"):
         raise Failed("the rewrite has failed")
     node.end()
@@ -119,14 +120,14 @@ def sync(node):
     aof, mark = os.path.join(node.directory, "appendonlydir"), "appendonly.aof.unsynced"
     client = node.start("--appendonly", "yes")
     node.odd(sync=errno.EIO)
-    client.call("SET", "k", "v")
-    expect("the node's exit code", node.process.wait(10), 1)
+    client.send("SET", "k", "v")  # the node may exit before it has replied
+    expect("the node's exit code", node.process.wait(PATIENCE_S), 1)
     if mark not in os.listdir(aof):
         raise Failed("no mark in %s" % os.listdir(aof))
     node.odd()
     client = node.start("--appendonly", "yes")
     expect("GET", client.call("GET", "k"), b"v")
-    within(10, "a new base", lambda: mark not in os.listdir(aof))
+    within(PATIENCE_S, "a new base", lambda: mark not in os.listdir(aof))
     expect("the cause is logged", node.has_logged("An AOF rewrite is scheduled"), True)
     client.call("SET", "k", "w")
     node.end()
@@ -151,25 +152,28 @@ def full(node):
             if answer == b"OK":
                 keys.append(key)
             return isinstance(answer, Error) and answer.startswith(b"MISCONF")
-        within(10, "writes are refused", refused)
+        within(PATIENCE_S, "writes are refused", refused)
         expect("a mark", mark in os.listdir(aof), True)
         expect("GET", client.call("GET", "before"), b"1")
         node.odd()
-        within(10, "writes are taken again", lambda: client.call("SET", "last", "1") == b"OK")
+        within(PATIENCE_S, "writes are taken again", lambda: client.call("SET", "last", "1") == b"OK")
         expect("a mark", mark in os.listdir(aof), False)
+    # A write that was accepted just before the refusals began is appended only now.
+    within(PATIENCE_S, "the file has every write",
+           lambda: b"aof_buffer_length:0\r\n" in client.call("INFO", "persistence"))
     node.process.kill()
     node.process.wait()
     client = node.start("--appendonly", "yes")
     expect("keys", client.call("EXISTS", *keys), len(keys))
     # With appendonly off, the node accepts writes although the disk is still full.
     node.odd(sync=errno.ENOSPC)
-    within(10, "writes are refused", lambda: isinstance(client.call("SET", "k", "1"), Error))
+    within(PATIENCE_S, "writes are refused", lambda: isinstance(client.call("SET", "k", "1"), Error))
     expect("CONFIG SET", client.call("CONFIG", "SET", "appendonly", "no"), b"OK")
-    within(10, "writes are taken again", lambda: client.call("SET", "k", "2") == b"OK")
+    within(PATIENCE_S, "writes are taken again", lambda: client.call("SET", "k", "2") == b"OK")
     expect("a mark", mark in os.listdir(aof), True)
     node.odd()
     expect("CONFIG SET", client.call("CONFIG", "SET", "appendonly", "yes"), b"OK")
-    within(10, "a new base", lambda: mark not in os.listdir(aof))
+    within(PATIENCE_S, "a new base", lambda: mark not in os.listdir(aof))
     node.end()
 
 
