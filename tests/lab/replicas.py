@@ -21,7 +21,7 @@ import random_load  # noqa: E402
 from resp import Client, Closed, Error, encode  # noqa: E402
 from seed import default_seed  # noqa: E402
 from size import test_size  # noqa: E402
-from stock import Stock, info, wait_for  # noqa: E402
+from stock import Stock, info, prevent_tilt, wait_for  # noqa: E402
 
 NODE = ("10.77.0.1", 6379)
 HERE = "10.77.0.254"
@@ -394,12 +394,13 @@ def silent(node, args):
     value = os.urandom(1000000)
     for i in range(30):
         node.call("SET", "large:%d" % i, value)
-    connections = []
+    connections, full = [], counters(node)[0]
     for _ in range(100):
         s = socket.create_connection(NODE)
         s.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         s.sendall(encode(["REPLCONF", "capa", "eof"]) + encode(["SYNC"]))
         connections.append(s)
+    wait_for("their full resync", lambda: counters(node)[0] > full)
     peak, until = 0, time.monotonic() + 60
     while time.monotonic() < until and (peak == 0 or info(node)["connected_slaves"] != "0"):
         peak = max(peak, int(info(node, "memory")["used_memory"]) - before)
@@ -564,6 +565,7 @@ def emptied(_, args):
         watch = sentinel(folder, 26400)
         try:
             watcher = wait_for("Sentinel", lambda: connected(HERE, 26400))
+            prevent_tilt(watcher)
             wait_for("Sentinel to know the replica", lambda: watcher.call("SENTINEL", "REPLICAS", "lab"))
             time.sleep(1)
             node = node_starts_anew()

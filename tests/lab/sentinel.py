@@ -10,7 +10,7 @@ import time
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..")
 sys.path[:0] = [os.path.join(ROOT, "lib")]
 from resp import Client  # noqa: E402
-from stock import ask, standing, wait_for  # noqa: E402
+from stock import ask, prevent_tilt, standing, wait_for  # noqa: E402
 
 NODES = ["10.77.0.%d" % i for i in (1, 2, 3)]
 HERE, PORT = "10.77.0.254", 26401
@@ -59,6 +59,7 @@ def main():
         process = watch(folder)
         try:
             watcher = wait_for("Sentinel", lambda: connected())
+            prevent_tilt(watcher)
             first = settled(watcher, None)
             wait_for("Sentinel to know two replicas", lambda: len(watcher.call("SENTINEL", "REPLICAS", "lab")) == 2)
             write(first, b"before")

@@ -12,7 +12,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import tls  # noqa: E402
 from resp import Client, Error  # noqa: E402
-from stock import Stock, info, standing, wait_for  # noqa: E402
+from stock import Stock, info, prevent_tilt, standing, wait_for  # noqa: E402
 
 NODES = ["10.77.0.1", "10.77.0.2"]
 HERE, PLAIN, TLS_PORT, SENTINEL = "10.77.0.254", 7401, 7000, 26401
@@ -115,7 +115,7 @@ def sentinel(ours):
         with open(path, "w", encoding="ascii") as f:
             f.write("\n".join(["port 0", "bind " + HERE, "dir " + directory, "logfile sentinel.log", *lines,
                                "sentinel monitor lab %s %d 1" % (NODES[0], TLS_PORT),
-                               "sentinel down-after-milliseconds lab 2000", ""]))
+                               "sentinel down-after-milliseconds lab 60000", ""]))  # only the test starts a failover
         process = subprocess.Popen(["redis-server", path, "--sentinel"])
         try:
             def watcher():
@@ -124,6 +124,7 @@ def sentinel(ours):
                 except OSError:
                     return None
             sentinel_client = wait_for("Sentinel", watcher)
+            prevent_tilt(sentinel_client)
             wait_for("the replica", lambda: [dict(zip(r[::2], r[1::2]))[b"port"] for r in
                                              sentinel_client.call("SENTINEL", "REPLICAS", "lab")] == [b"%d" % TLS_PORT])
             wait_for("a failover", lambda: sentinel_client.call("SENTINEL", "FAILOVER", "lab") == b"OK")

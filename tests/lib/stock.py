@@ -91,6 +91,12 @@ def wait_for(what, condition, seconds=30):
     raise SystemExit("%s: not within %d s" % (what, seconds))
 
 
+def prevent_tilt(sentinel):
+    """A Sentinel that has not been scheduled for two seconds would enter TILT mode, and do nothing for 30 seconds."""
+    reply = sentinel.call("SENTINEL", "DEBUG", "TILT-TRIGGER", 600000)
+    assert reply == b"OK", reply
+
+
 def makes_minus_0(words):
     """A score of -0 loses its sign in Redis 7.0 where the sorted set is small (and small sets are stored otherwise by a
     server that has once sorted them)."""
