@@ -3,6 +3,7 @@
 resolver, and a Sentinel that knows all servers by name.
 
 Runs in a lab with two nodes and a private /etc/hosts. The test is its own DNS server."""
+import contextlib
 import os
 import socket
 import subprocess
@@ -13,7 +14,7 @@ import threading
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..")
 sys.path[:0] = [os.path.join(ROOT, "lib")]
 from resp import Client  # noqa: E402
-from stock import Stock, ask, info, standing, wait_for  # noqa: E402
+from stock import Stock, ask, info, prevent_tilt, standing, wait_for  # noqa: E402
 
 HERE, SENTINEL = "10.77.0.254", 26401
 NAMES = {"10.77.0.1": "one.lab", "10.77.0.2": "two.lab", HERE: "redis.lab"}
@@ -144,6 +145,8 @@ def sentinel(servers):
         process = subprocess.Popen(["redis-server", path, "--sentinel"])
         try:
             wait_for("Sentinel", lambda: ask((HERE, SENTINEL), "PING"))
+            with contextlib.closing(Client(HERE, SENTINEL)) as watcher:
+                prevent_tilt(watcher)
             settled(servers, None)
             redis.end()
             settled(servers[1:], NAMES[servers[0][0]])
