@@ -20,6 +20,7 @@
 
 #define DIR "appendonlydir/"
 #define MANIFEST DIR "appendonly.aof.manifest"
+#define POLLS_MAX 100000 /* at least 20 s: a busy disk can take seconds for an fsync */
 
 static struct test_node *node;
 static struct test_client *client, *other;
@@ -61,7 +62,7 @@ static bool info_has(const char *line)
 
 static void wait_info(const char *line)
 {
-    for (int i = 0; i < 20000 && !info_has(line); i++)
+    for (int i = 0; i < POLLS_MAX && !info_has(line); i++)
         some_time();
     assert_true(info_has(line));
 }
@@ -159,7 +160,7 @@ static void switch_thrice(int first, int second)
     assert_true(is_stored(value_before));
     test_send(client, text, (size_t)snprintf(text, sizeof(text), "SET b %s\r\n", value_after));
     assert_string_equal(test_replies(client, NULL), OK);
-    for (int i = 0; i < 20000 && !is_stored(value_after); i++)
+    for (int i = 0; i < POLLS_MAX && !is_stored(value_after); i++)
         some_time();
     assert_true(is_stored(value_after));
     test_node_config(node, "appendonly", "no");
@@ -251,7 +252,7 @@ static void test_a_new_file_names_the_database(void **state)
     wait_info("aof_rewrite_in_progress:0\r\n");
     assert_string_equal(content(DIR "appendonly.aof.3.incr.aof"), SELECT("3"));
     repl_log_append(test_node_shared(node)->repl_log, slice_str(SET_B), REPL_SAME_DATABASE);
-    for (int i = 0; i < 20000 && !strstr(content(DIR "appendonly.aof.3.incr.aof"), "SET"); i++)
+    for (int i = 0; i < POLLS_MAX && !strstr(content(DIR "appendonly.aof.3.incr.aof"), "SET"); i++)
         some_time();
     assert_string_equal(content(DIR "appendonly.aof.3.incr.aof"), SELECT("3") SET_B);
 }
@@ -302,7 +303,7 @@ static void test_a_gap_delays_replies_while_the_file_is_vouched_for(void **state
 static void await_reply(const char *want)
 {
     const char *got = test_replies(client, NULL);
-    for (int i = 0; i < 20000 && !*got; i++) {
+    for (int i = 0; i < POLLS_MAX && !*got; i++) {
         some_time();
         got = test_replies(client, NULL);
     }
@@ -363,13 +364,13 @@ static void test_a_write_that_fails(void **state)
     signal(SIGXFSZ, SIG_IGN);
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &small), 0);
     SAYS("SET a 1", OK);
-    for (int i = 0; i < 20000 && !aof_fails(shared); i++)
+    for (int i = 0; i < POLLS_MAX && !aof_fails(shared); i++)
         some_time();
     bool whole = aof_is_whole(shared), fails = aof_fails(shared);
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
     signal(SIGXFSZ, SIG_DFL);
     assert_true(whole && fails);
-    for (int i = 0; i < 20000 && aof_fails(shared); i++)
+    for (int i = 0; i < POLLS_MAX && aof_fails(shared); i++)
         some_time();
     assert_false(aof_fails(shared));
 }

@@ -18,6 +18,8 @@
 #include "snapshot.h"
 #include "test_node.h"
 
+#define POLLS_MAX 200000 /* at least 20 s: a busy disk can take seconds for an fsync */
+
 static struct test_node *node;
 static struct test_client *client;
 static char folder[] = "/tmp/slotwire-save-XXXXXX", before[4096];
@@ -52,6 +54,15 @@ static void saved(void)
 {
     while (atomic_load(&saves()->running)) {
         usleep(100);
+        test_node_run(node);
+    }
+}
+
+static void reloaded(void)
+{
+    for (int i = 0; i < POLLS_MAX && test_is_waiting(client); i++) {
+        usleep(100);
+        test_node_advance(node, 1);
         test_node_run(node);
     }
 }
@@ -129,9 +140,9 @@ static void test_functions_are_changes(void **state)
     SAYS("FUNCTION LOAD \"#!lua name=l\\nredis.register_function('f', function() end)\"",
          "$1\r\nl\r\n");
     assert_int_equal(rdb_changes_unsaved(test_node_shared(node)), 1);
-    SAYS("SAVE", "");
-    saved();
-    test_replies(client, NULL);
+    TEST_SEND(client, "SAVE\r\n");
+    reloaded();
+    assert_string_equal(test_replies(client, NULL), OK);
     assert_int_equal(rdb_changes_unsaved(test_node_shared(node)), 0);
 }
 
@@ -141,7 +152,7 @@ static void test_save_answers_when_it_is_there(void **state)
     SAYS("SET a 1", OK);
     TEST_SEND(client, "SAVE\r\n");
     TEST_SAYS(other, "SET b 2\r\n", OK);
-    for (int i = 0; i < 10000 && test_is_waiting(client); i++) {
+    for (int i = 0; i < POLLS_MAX && test_is_waiting(client); i++) {
         usleep(100);
         test_node_advance(node, 1);
         test_node_run(node);
@@ -154,15 +165,6 @@ static void test_save_answers_when_it_is_there(void **state)
     test_node_run(node);
     saved();
     assert_int_equal(atomic_load(&saves()->count), 2);
-}
-
-static void reloaded(void)
-{
-    for (int i = 0; i < 10000 && test_is_waiting(client); i++) {
-        usleep(100);
-        test_node_advance(node, 1);
-        test_node_run(node);
-    }
 }
 
 static void test_debug_reload(void **state)
@@ -199,7 +201,7 @@ static void test_writes_beside_a_reload(void **state)
     SAYS("SET a 1", OK);
     TEST_SEND(client, "DEBUG RELOAD\r\n");
     TEST_SEND(others[1], "DEBUG RELOAD\r\n");
-    for (int i = 0; i < 10000 && (test_is_waiting(client) || test_is_waiting(others[1])); i++) {
+    for (int i = 0; i < POLLS_MAX && (test_is_waiting(client) || test_is_waiting(others[1])); i++) {
         if (!test_is_waiting(others[0])) {
             snprintf(text, sizeof(text), "RPUSH l %u\r\n", count++);
             test_send(others[0], text, strlen(text));
@@ -545,18 +547,18 @@ static void last_save_order(void)
 
 static void last_save_wait(void)
 {
-    for (int i = 0; i < 20000 && last.answers == 0; i++) {
+    for (int i = 0; i < POLLS_MAX && last.answers == 0; i++) {
         usleep(100);
         test_node_run(node);
         mailbox_run(&last.control, NULL, 1);
     }
+    assert_int_equal(last.answers, 1);
 }
 
 static void last_save_run(void)
 {
     last_save_order();
     last_save_wait();
-    assert_int_equal(last.answers, 1);
 }
 
 static void test_writers_wait_behind_the_last_save(void **state)
@@ -626,7 +628,7 @@ static void test_a_save_that_gave_way_to_the_last(void **state)
     over = (struct last_save){
         .mail.run = rdb_last_save, .control = &last.control, .saved = on_last, .over = true};
     mail_post(&test_worker(node, 0)->mailbox, &over.mail);
-    for (int i = 0; i < 20000 && atomic_load(&saves()->count) == 0; i++) {
+    for (int i = 0; i < POLLS_MAX && atomic_load(&saves()->count) == 0; i++) {
         usleep(100);
         test_node_run(node);
         assert_false(atomic_load(&saves()->failed));
@@ -658,7 +660,6 @@ static void test_the_last_save_does_not_wait_for_writers(void **state)
         test_lcore_run(node, i % 2);
     }
     last_save_wait();
-    assert_int_equal(last.answers, 1);
     assert_true(last.save.ok);
     assert_true(file_size("dump.rdb") > 16 * 1024);
     mailbox_fini(&last.control);
@@ -698,7 +699,7 @@ static void test_the_end_leaves_no_temporary_file(void **state)
     assert_true(bytes && writer);
     assert_true(byte_chain_append(bytes, "REDIS", 5));
     rdb_writer_thread_begin(writer, bytes);
-    for (int i = 0; i < 10000 && file_size(name) == 0; i++)
+    for (int i = 0; i < POLLS_MAX && file_size(name) == 0; i++)
         usleep(100);
     assert_int_equal(file_size(name), 5);
     rdb_writer_threads_stop(test_node_shared(node));

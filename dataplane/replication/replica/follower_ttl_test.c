@@ -19,6 +19,7 @@
 
 #define INCREMENT "appendonlydir/appendonly.aof.2.incr.aof"
 #define NEXT_INCREMENT "appendonlydir/appendonly.aof.3.incr.aof"
+#define POLLS_MAX 100000 /* at least 20 s: a busy disk can take seconds for an fsync */
 
 static struct test_node *node;
 static struct test_client *client;
@@ -123,7 +124,7 @@ static void file_has(const char *name, const char *const *lines)
         }
         len += put(want + len, line);
     }
-    for (int i = 0; i < 5000 && strlen(got) < len; i++) {
+    for (int i = 0; i < POLLS_MAX && strlen(got) < len; i++) {
         int fd = open(name, O_RDONLY);
         ssize_t some = read(fd, got, sizeof(got) - 1);
         got[some > 0 ? some : 0] = '\0';
@@ -221,7 +222,7 @@ static void test_the_database_of_a_new_file(void **state)
     some_time();
     file_has(INCREMENT, first);
     test_send(client, "BGREWRITEAOF\r\n", 14);
-    for (int i = 0; i < 20000 && access(NEXT_INCREMENT, F_OK) != 0; i++)
+    for (int i = 0; i < POLLS_MAX && access(NEXT_INCREMENT, F_OK) != 0; i++)
         some_time();
     test_stream_push(tcp, text, put(text, next[1]));
     some_time();
