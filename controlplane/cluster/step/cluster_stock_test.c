@@ -337,10 +337,23 @@ static void stock_start(unsigned i)
     _exit(77);
 }
 
+/* Returns the output of redis-cli, which is valid until the next call. */
+static const char *stock_call(unsigned i, const char *name, const char *words)
+{
+    static char out[65536];
+    char line[512];
+    snprintf(line, sizeof(line), "redis-cli -p %u %s %s 2>&1", stock_port(i), name, words);
+    FILE *pipe = popen(line, "r");
+    CHECK(pipe);
+    size_t len = fread(out, 1, sizeof(out) - 1, pipe);
+    out[len] = 0;
+    pclose(pipe);
+    return out;
+}
+
 /* CLUSTER with these words, to a stock node by redis-cli, or to ours. */
 static const char *ask(bool ours, unsigned i, const char *words)
 {
-    static char out[65536];
     char line[512];
     if (ours) {
         struct slice argv[8];
@@ -354,13 +367,7 @@ static const char *ask(bool ours, unsigned i, const char *words)
         shell_step(&shells[i], event);
         return shells[i].reply;
     }
-    snprintf(line, sizeof(line), "redis-cli -p %u cluster %s 2>&1", stock_port(i), words);
-    FILE *pipe = popen(line, "r");
-    CHECK(pipe);
-    size_t len = fread(out, 1, sizeof(out) - 1, pipe);
-    out[len] = 0;
-    pclose(pipe);
-    return out;
+    return stock_call(i, "cluster", words);
 }
 
 static void stop_all(void)
@@ -412,6 +419,18 @@ static void expect_all(const char *words, const char *text, unsigned count)
         if (stock[i] > 0)
             expect(words, text, count, false, i);
     printf("all say %u times '%.*s'\n", count, (int)strcspn(text, "\n"), text);
+}
+
+static void await_link(unsigned replica)
+{
+    uint64_t end_us = now_us(CLOCK_MONOTONIC) + STARTUP_RETRY_MS * 1000ull;
+    while (!strstr(stock_call(replica, "info", "replication"), "master_link_status:up")) {
+        if (now_us(CLOCK_MONOTONIC) > end_us) {
+            fprintf(stderr, "stock node %u has not synchronised\n", replica);
+            exit(1);
+        }
+        run_ms(100);
+    }
 }
 
 static void command(bool ours, unsigned i, const char *words)
@@ -502,7 +521,7 @@ static void a_stock_replica_is_elected(void)
     snprintf(words, sizeof(words), "replicate %.40s", ask(false, 1, "myid"));
     command(false, 2, words);
     expect_all("nodes", "slave ", 1);
-    run_ms(3000); /* until it has synchronised */
+    await_link(2);
     kill(stock[1], SIGKILL);
     waitpid(stock[1], NULL, 0);
     stock[1] = 0;
@@ -550,12 +569,13 @@ int main(void)
         return 77;
     CHECK(mkdtemp(folder));
     atexit(stop_all);
-    base_port = 20000 + (unsigned)getpid() % 10000;
+    /* The bus ports stay below 32768, where the ports of outgoing connections begin. */
+    base_port = 20000 + (unsigned)getpid() % 2500;
     for (unsigned i = 0; i < STOCK; i++)
         stock_start(i);
     for (unsigned i = 0; i < OURS; i++)
         shell_start(i);
-    run_ms(500);
+    expect_all("info", "cluster_known_nodes:1", 1);
     everybody_meets();
     slots_are_spread();
     slots_move();
