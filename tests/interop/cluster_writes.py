@@ -218,14 +218,16 @@ class ShardListener(Worker):
         self.followed += 1
 
 
-def go_round(nodes, rounds):
-    """The lowest slots from node to node."""
+def go_round(nodes, rounds, listener):
+    """The lowest slots from node to node. The listener must follow each move."""
     for source, target in itertools.islice(itertools.cycle(zip(nodes, nodes[1:] + nodes[:1])), rounds * len(nodes)):
         expect("slot 0 is at", slot_owners(nodes[0], nodes)[0], source)
+        followed = listener.followed
         tool_ok("reshard", nodes[0], "--cluster-from", source.id(), "--cluster-to", target.id(), "--cluster-slots",
                 MOVING, "--cluster-yes", "--cluster-pipeline", 10)
         within(20, "everybody knows", lambda t=target: all(
             slot_owners(n, nodes)[:MOVING] == [t] * MOVING for n in nodes))
+        within(30, "the subscriber follows", lambda f=followed: listener.followed > f and listener.connection)
 
 
 def start_clients():
@@ -259,7 +261,7 @@ def run(nodes):
     within(30, "the first SSUBSCRIBE", lambda: shard_listener.connection)
     clients = start_clients()
     try:
-        go_round(nodes, 3 if os.environ.get("SLOTWIRE_LONG") else 1)
+        go_round(nodes, 3 if os.environ.get("SLOTWIRE_LONG") else 1, shard_listener)
         for client in clients:
             finish_client(client)
     except Failed:
@@ -274,7 +276,6 @@ def run(nodes):
     within(30, "the last message", lambda: shard_publisher.heard[-1] in shard_listener.got)
     shard_listener.finish()
     expect("sharded messages", shard_listener.got, sorted(shard_listener.early.union(shard_publisher.heard)))
-    expect("the subscriber followed", shard_listener.followed >= len(nodes), True)
     for listener in listeners:
         listener.verify(len(nodes), publisher.steps)
     for w in writers:

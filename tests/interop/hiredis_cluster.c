@@ -12,6 +12,7 @@
 #define NODES_MAX 16
 #define TAGS_MAX 16
 #define REDIRECTS_MAX 400
+#define TRYAGAIN_MAX 4000 /* at least 20 s: it lasts until the slot has moved */
 #define NEW_KEYS 100
 
 struct node {
@@ -101,7 +102,7 @@ static redisReply *ask(struct tag *t, const char *const *commands, int count)
 {
     struct node *n = t->owner;
     int asking = 0;
-    for (int tries = 0; tries < REDIRECTS_MAX; tries++) {
+    for (int redirects = 0, waits = 0; redirects < REDIRECTS_MAX && waits < TRYAGAIN_MAX;) {
         int replies = count + asking + (count > 1 ? 2 : 0);
         if (asking)
             redisAppendCommand(n->context, "ASKING");
@@ -122,6 +123,12 @@ static redisReply *ask(struct tag *t, const char *const *commands, int count)
         }
         if (error == NULL)
             return last;
+        if (strncmp(error->str, "TRYAGAIN ", 9) == 0) {
+            waits++;
+            redirects = 0;
+        } else {
+            redirects++;
+        }
         n = follow(t, n, error, &asking);
         freeReplyObject(error);
         freeReplyObject(last);

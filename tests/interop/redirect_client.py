@@ -6,6 +6,7 @@ from cluster import Failed, key_slot
 from resp import Client, Error
 
 REDIRECTS_MAX = 400
+TRYAGAIN_MAX = 4000  # at least 20 s: TRYAGAIN lasts until the slot has moved, and redis-cli may stall
 
 
 class RedirectClient:
@@ -46,12 +47,14 @@ class RedirectClient:
         """Commands that go together to the node of the key: one, or MULTI … EXEC. Their replies."""
         slot = key_slot(key)
         c, asking = self._where(first_error, slot) if first_error is not None else (self.at(slot), False)
-        for _ in range(REDIRECTS_MAX):
+        redirects = waits = 0
+        while redirects < REDIRECTS_MAX and waits < TRYAGAIN_MAX:
             replies = c.pipeline(([("ASKING",)] if asking else []) + commands)[int(asking):]
             error = next((r for r in replies if isinstance(r, Error)), None)
             if error is None:
                 return replies
             c, asking = self._where(error, slot)
+            redirects, waits = (0, waits + 1) if error.startswith(b"TRYAGAIN") else (redirects + 1, waits)
         raise Failed("%r: redirected without end: %r" % (commands[0], error))
 
     def pipeline(self, key, commands):

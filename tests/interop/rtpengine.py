@@ -54,13 +54,14 @@ class Engine:
             ["rtpengine", "--config-file=none", "--foreground", "--log-stderr", "--log-level=5", "--table=-1", "--interface=" + OWN,
              "--listen-ng=%s:%d" % self.control, "--listen-cli=%s:%d" % (OWN, 2230 + number),
              "--port-min=%d" % first, "--port-max=%d" % (first + 999),
-             "--redis=%s/%d" % (server, number), "--subscribe-keyspace=%d" % other])
+             "--redis=%s/%d" % (server, number), "--subscribe-keyspace=%d" % other,
+             "--redis-connect-timeout=20000"])
 
     def request(self, command, **words):
         self.sequence += 1
         cookie = b"%d_%d " % (os.getpid(), self.sequence)
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
-            s.settimeout(2)
+            s.settimeout(2 if command == "ping" else 20)  # a ping is lost while the process starts
             s.sendto(cookie + bencode(dict(words, command=command)), self.control)
             try:
                 reply = s.recv(65536)
@@ -98,6 +99,7 @@ def share_a_call(host, port):
     try:
         for engine in (first, second):
             within(20, "rtpengine answers", lambda e=engine: ok(e.request("ping")))
+        within(20, "both have subscribed", lambda: client.call("PUBSUB", "NUMPAT") == 2)
         call = {"call-id": "a call", "from-tag": "caller"}
         offer = first.request("offer", sdp=SDP % (OWN, OWN, 40000), **call)
         assert ok(offer), offer
