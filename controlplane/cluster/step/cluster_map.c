@@ -116,8 +116,10 @@ static size_t map_text_size(const struct cluster *c)
 /* The handle of whom the view shows as owner. */
 static uint16_t owner_shown(const struct cluster *c, unsigned slot)
 {
+    if (c->slots[slot] != c->self->handle)
+        return c->slots[slot];
     const struct cluster_before *before = c->before ? cluster_slot_before(c, slot) : NULL;
-    CHECK(before || c->slots[slot] != c->self->handle || bus_slot_get(c->durable.slots, slot));
+    CHECK(before || bus_slot_get(c->durable.slots, slot));
     return before ? before->owner : c->slots[slot];
 }
 
@@ -131,7 +133,7 @@ static const struct cluster_node *from_shown(const struct cluster *c, unsigned s
 /* As nearly all do. A view is made for each CLUSTER SETSLOT, while a client waits. */
 static bool slot_rests(const struct cluster *c, unsigned slot)
 {
-    return !c->before && !(c->migrating && c->migrating[slot]) &&
+    return !(c->before && c->before[slot].importing) && !(c->migrating && c->migrating[slot]) &&
            !(c->importing && c->importing[slot]);
 }
 
@@ -153,10 +155,8 @@ static const struct cluster_node *primary_shown(const struct cluster *c)
 static uint32_t moves_count(const struct cluster *c)
 {
     uint32_t count = c->moving_count;
-    for (unsigned slot = 0; c->before && slot < SLOTS; slot++) {
-        const struct cluster_before *before = cluster_slot_before(c, slot);
-        count += before && before->importing;
-    }
+    for (unsigned slot = 0; c->before && slot < SLOTS; slot++)
+        count += c->before[slot].importing && cluster_slot_before(c, slot);
     return count;
 }
 
