@@ -132,8 +132,10 @@ enum sync_state sync_state_of(const struct cluster *c)
     const struct sync *s = &c->sync;
     if (!sync_applies(c))
         return SYNC_STATE_OFF;
+    /* After a restart or a failover, the record may be outdated until the first LEASE. */
     if (!node_is_primary(c->self))
-        return sync_self_is_member(c) ? SYNC_STATE_IN_SYNC : SYNC_STATE_OUT_OF_SYNC;
+        return sync_self_is_member(c) && s->follow.heard_us != 0 ? SYNC_STATE_IN_SYNC
+                                                                 : SYNC_STATE_OUT_OF_SYNC;
     if (sync_leads(c) && s->lead.drain_version == 0)
         return sync_replicas_stored(c) < sync_minimum(c) ? SYNC_STATE_FEW_REPLICAS
                                                          : SYNC_STATE_SERVING;
@@ -181,7 +183,9 @@ const char *sync_state_reason(const struct cluster *c, enum sync_state state)
     case SYNC_STATE_FEW_REPLICAS:
         return "fewer replicas are in sync than min-sync-replicas requires";
     case SYNC_STATE_OUT_OF_SYNC:
-        return "this replica is not in the in-sync set and cannot be elected";
+        return sync_self_is_member(c)
+                   ? "the primary has not yet confirmed that this replica is in the in-sync set"
+                   : "this replica is not in the in-sync set and cannot be elected";
     default:
         if (state == SYNC_STATE_SERVING &&
             !sync_witnesses_reachable(c, &c->sync.lead.stored.witnesses))

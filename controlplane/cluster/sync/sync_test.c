@@ -326,6 +326,29 @@ static void resync_waits_for_the_removal(void **state)
     assert_false(status(3).may_drop_data);
 }
 
+static bool no_sync_message_to_0(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
+{
+    (void)ctx, (void)from;
+    return to != 0 || m->header.type != BUS_MODULE;
+}
+
+/* The former primary learns of its successor before it receives the record without itself. */
+static void outdated_record_is_not_in_sync(void **state)
+{
+    (void)state;
+    begin_on(6, 0);
+    test_net_partition(net, 1 << 0);
+    AWAIT(3000, serves(3));
+    test_net_watch(net, no_sync_message_to_0, NULL);
+    test_net_partition(net, 0);
+    AWAIT(3000, !cluster_is_primary(test_net_node(net, 0)));
+    assert_true(status(0).member);
+    assert_int_equal(status(0).state, SYNC_STATE_OUT_OF_SYNC);
+    test_net_watch(net, NULL, NULL);
+    AWAIT(3000, status(0).state == SYNC_STATE_IN_SYNC);
+    AWAIT(100, replicas(3) == 1);
+}
+
 static void manual_failover_does_not_wait_for_the_lease(void **state)
 {
     (void)state;
@@ -570,6 +593,7 @@ int main(void)
         cmocka_unit_test_teardown(many_voters_are_not_all_witnesses, end),
         cmocka_unit_test_teardown(restarted_primary_takes_a_new_term, end),
         cmocka_unit_test_teardown(resync_waits_for_the_removal, end),
+        cmocka_unit_test_teardown(outdated_record_is_not_in_sync, end),
         cmocka_unit_test_teardown(manual_failover_does_not_wait_for_the_lease, end),
         cmocka_unit_test_teardown(forced_failover_waits_for_the_lease, end),
         cmocka_unit_test_teardown(switching_on_after_a_failback_is_prompt, end),
