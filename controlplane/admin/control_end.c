@@ -50,8 +50,10 @@ static void stay(struct control_server *server, const char *error)
     struct control_end *end = &server->end;
     if (server->replication != NULL)
         repl_shell_last_over(server->replication);
-    if (server->cluster != NULL)
+    if (server->cluster != NULL) {
         cluster_shell_step_down(server->cluster, false);
+        cluster_shell_shutdown_set(server->cluster, false);
+    }
     end->stage = CONTROL_END_NONE;
     end->signal = NULL;
     if (end->host.stays != NULL)
@@ -258,6 +260,8 @@ static void begin(struct control_server *server, const char *why, unsigned words
     end->why = why;
     end->now = (words & END_NOW) != 0;
     end->safe = first && (words & END_SAFE);
+    if (server->cluster != NULL)
+        cluster_shell_shutdown_set(server->cluster, true);
     if (first && server->cluster != NULL &&
         ((words & END_FAILOVER) || (!end->now && cluster_shell_should_leave(server->cluster)))) {
         end->stage = CONTROL_END_FAILOVER;

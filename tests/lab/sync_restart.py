@@ -13,6 +13,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from cluster import Failed, Ours, all_ok, end_with, expect, form, within  # noqa: E402
 from resp import Closed, Error  # noqa: E402
 from scrape import get  # noqa: E402
+from stock import info_fields  # noqa: E402
 
 LAB = pathlib.Path(os.environ["LAB_DIR"])
 NODES = [Ours(number) for number in range(1, 5)]
@@ -148,6 +149,32 @@ def orderly_shutdown():
     expect("the incarnation", status(primary)["incarnation"], incarnation)
     expect("the value after the restart", answer(primary, "GET", KEY), value)
     replica.start()
+
+
+def replicas_joined(node):
+    return info_fields(node.call("INFO", "everything"))["sync_replicas_joined"]
+
+
+def shutdown_with_failover():
+    """The former primary must not join its successor's set, whose writes would wait for it after its exit."""
+    primary, replica = await_shard()
+    value, joined = write(primary), replicas_joined(replica)
+    shut_down(primary, "SAVE", "FAILOVER")
+    await_state(replica, "few-replicas")
+    expect("the replicas that have joined", replicas_joined(replica), joined)
+    expect("the value on the successor", answer(replica, "GET", KEY), value)
+    primary.start()
+
+
+def failed_shutdown():
+    """A replica that cannot save keeps running, and joins the set again."""
+    _, replica = await_shard()
+    file = data_dir(replica) / "dump.rdb"
+    file.unlink(missing_ok=True)
+    file.mkdir()
+    refused(replica, "Errors trying to SHUTDOWN", "SHUTDOWN", "SAVE")
+    file.rmdir()
+    await_shard()
 
 
 def has_members(node, count):
@@ -321,8 +348,9 @@ def switch_off():
 
 
 def main():
-    for step in (switch_on, orderly_shutdown, crash_with_older_file, crash_without_data, restart_with_eviction,
-                 half_applied_transaction, crash_with_aof, older_aof, changed_owner, accept_loss, switch_off):
+    for step in (switch_on, orderly_shutdown, crash_with_older_file, crash_without_data, shutdown_with_failover,
+                 failed_shutdown, restart_with_eviction, half_applied_transaction, crash_with_aof, older_aof,
+                 changed_owner, accept_loss, switch_off):
         start = time.monotonic()
         step()
         print("%4.1f s %s" % (time.monotonic() - start, step.__name__), flush=True)

@@ -94,6 +94,8 @@ enum admin_outcome cluster_shell_serve(struct cluster_shell *s, struct admin_req
 void cluster_shell_publish(struct cluster_shell *s, struct cluster_publication *p);
 /* Handles an event of a slot import, and frees it. Also after cluster_shell_stop(). */
 void cluster_shell_import(struct cluster_shell *s, struct import_event *event);
+/* A shutdown has begun, or was given up. Meanwhile the node declines to be in an in-sync set. */
+void cluster_shell_shutdown_set(struct cluster_shell *s, bool shuts_down);
 /* Returns true if this replica should leave the in-sync set before it shuts down, so that its
  * primary does not wait for it. cluster_shell_step_down() does that. */
 bool cluster_shell_should_leave(const struct cluster_shell *s);

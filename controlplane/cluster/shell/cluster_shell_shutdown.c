@@ -8,6 +8,11 @@
 #define SUCCESSOR_US 5000000 /* for a primary to exit after it has named its successor */
 #define LEAVE_US 2000000     /* for a replica to be removed from the in-sync set */
 
+void cluster_shell_shutdown_set(struct cluster_shell *s, bool shuts_down)
+{
+    s->sync.shuts_down = shuts_down;
+}
+
 bool cluster_shell_should_leave(const struct cluster_shell *s)
 {
     return cluster_sync_on(s->cluster) && !cluster_is_primary(s->cluster) && s->standing.link_up &&

@@ -33,7 +33,7 @@ void sync_shell_standing(const struct cluster_shell *s, struct cluster_replicati
     standing->progress = inc->aof_proven ? s->host.files(s->host.arg).aof_position : 0;
     standing->loaded_progress = inc->loaded_position;
     standing->files_touched = inc->touched;
-    standing->wants_resync = s->sync.resync_denied || s->sync.leaves_until_us != 0;
+    standing->wants_resync = s->sync.resync_denied || s->sync.shuts_down;
 }
 
 uint64_t sync_shell_log_end(void *shell)

@@ -20,6 +20,7 @@ struct sync_shell {
     uint64_t held_until_us;   /* it does not ask for a resync again before then */
     bool resync_denied;       /* a replica: it waits to be removed from the set */
     uint64_t leaves_until_us; /* the same, before a shutdown; 0: it does not */
+    bool shuts_down;          /* it joins no set, even if it becomes a replica meanwhile */
     bool inherited;           /* sync-replication yes was set by the shell, not by the operator */
     bool switch_off;
     bool idle;             /* the mode was off at the last review */
