@@ -133,6 +133,14 @@ groups:
           summary: "{{ $labels.instance }} reaches only {{ $value }} of the voters."
           runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirevoterunreachable
 
+      - alert: SlotwireVotersForced
+        expr: slotwire_cluster_voters_state_info{cluster_voters_state="forced"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} still has the reduced set of voters from CLUSTER VOTERS ACCEPT-LOSS."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirevotersforced
+
       - alert: SlotwireFailureDomainCritical
         expr: slotwire_cluster_domain_stops_quorum + slotwire_cluster_domain_stops_shards > 0
         for: 5m

@@ -382,6 +382,24 @@ def lost_voter(alerts):
     alerts.await_quiet(*CLUSTER)
 
 
+def forced_voters(alerts):
+    """The loss of one of two voters ends the quorum."""
+    def voters_set(*nodes):
+        within(PATIENCE_S, "the voters are set",
+               lambda: BUSY.call("CLUSTER", "VOTERS", "SET", *[node.id() for node in nodes]) == b"OK")
+
+    def force():
+        replica.pause()
+        within(PATIENCE_S, "the loss is accepted", lambda: BUSY.call("CLUSTER", "VOTERS", "ACCEPT-LOSS")[:3] == b"OK ")
+
+    replica = STANDBY if field(STANDBY, "role") == "slave" else OWNER
+    voters_set(BUSY, replica)
+    alerts.cause(BUSY, "VotersForced", force)
+    replica.resume()
+    voters_set(BUSY, OTHER_OWNER, replica)
+    alerts.await_quiet(*CLUSTER)
+
+
 def cluster_faults(alerts):
     def await_briefly(node, name):
         with contextlib.suppress(Failed):
@@ -421,6 +439,7 @@ def cluster_faults(alerts):
     ok(OTHER_OWNER, "CONFIG", "SET", "availability-zone", "")
     stopped_shard(alerts)
     lost_voter(alerts)
+    forced_voters(alerts)
 
 
 # ---- setup ----
