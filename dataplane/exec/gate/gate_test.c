@@ -120,6 +120,37 @@ static void test_reads_of_a_consumer_group_wait(void **state)
     expect_held(other, "XPENDING a g - + 1\r\n", "*0\r\n");
 }
 
+static void test_blocked_group_read_across_slots(void **state)
+{
+    static const char add[] = "*5\r\n$4\r\nXADD\r\n$1\r\nb\r\n$3\r\n1-1\r\n$1\r\nf\r\n$1\r\nv\r\n";
+    test_node_config(node, "cluster-allow-cross-slot", "yes");
+    expect_committed("XGROUP CREATE a g 0 MKSTREAM\r\nXGROUP CREATE b g 0 MKSTREAM\r\n");
+    TEST_SAYS(client, "XREADGROUP GROUP g c BLOCK 0 STREAMS a b > >\r\n", "");
+    commit();
+    uint64_t added = log_end() + strlen(add);
+    send_text(test_connect(node, 0), add);
+    assert_true(added < log_end());
+    acknowledge_as(INCARNATION, added); /* the entry, but not its delivery */
+    expect_held(other, "XPENDING b g\r\n",
+                "*4\r\n:1\r\n$3\r\n1-1\r\n$3\r\n1-1\r\n*1\r\n*2\r\n$1\r\nc\r\n" ONE);
+    assert_non_null(strstr(test_replies(client, NULL), "1-1"));
+}
+
+/* A repeated delivery changes a counter, which the keyspace does not report. This one runs in time
+ * slices, so it has no slot lock that would stamp the second stream's slot either. */
+static void test_repeated_delivery_across_slots(void **state)
+{
+    test_node_config(node, "cluster-allow-cross-slot", "yes");
+    expect_committed("XGROUP CREATE a g 0 MKSTREAM\r\nXGROUP CREATE b g 0 MKSTREAM\r\n");
+    expect_committed(
+        "EVAL \"for i = 1, 1000 do redis.call('XADD', KEYS[1], i, 'f', 'v') end\" 1 b\r\n");
+    expect_committed("XREADGROUP GROUP g c STREAMS a b > >\r\n");
+    TEST_SAYS(client, "XREADGROUP GROUP g c STREAMS a b 0 0\r\n", "");
+    expect_held(other, "XPENDING b g - + 1\r\n",
+                "*1\r\n*4\r\n$3\r\n1-0\r\n$1\r\nc\r\n:0\r\n:2\r\n");
+    assert_non_null(strstr(test_replies(client, NULL), "1000-0"));
+}
+
 static void test_reads_of_function_libraries_wait(void **state)
 {
     static const char *const reads[] = {"FUNCTION DUMP\r\n", "FUNCTION LIST\r\n"};
@@ -416,6 +447,8 @@ int main(void)
         GATED_TEST(test_reads_after_late_units_wait),
         GATED_TEST(test_scans_wait_for_a_write_in_progress),
         GATED_TEST(test_reads_of_a_consumer_group_wait),
+        GATED_TEST(test_blocked_group_read_across_slots),
+        GATED_TEST(test_repeated_delivery_across_slots),
         GATED_TEST(test_reads_of_function_libraries_wait),
         GATED_TEST(test_other_slots_do_not_wait),
         GATED_TEST(test_run_of_gets),
