@@ -16,6 +16,8 @@ repl_replica_dep = declare_dependency(
 node_tests += {
   'replica/follower': files('follower_test.c'),
   'replica/follower_batch': files('follower_batch_test.c'),
+  'replica/follower_commands': files('follower_commands_test.c'),
+  'replica/follower_errors': files('follower_errors_test.c'),
   'replica/follower_load': files('follower_load_test.c'),
   'replica/follower_ttl': files('follower_ttl_test.c'),
 }
