@@ -259,7 +259,7 @@ static bool members_read(struct survey *s, struct domain_map *map)
     for (uint32_t i = 0, started = 0; i < map->count; i++) {
         for (; started < map->count && started < i + CONNECT_BATCH; started++)
             if (map->nodes[started].works && started != s->list.myself)
-                client_connect_start(&s->members[started].client, s->options->reach_s * 1000);
+                client_connect_start(&s->members[started].client);
         if (map->nodes[i].works && !member_read(s, map, i))
             return false;
         client_close(&s->members[i].client);

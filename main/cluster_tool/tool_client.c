@@ -278,7 +278,7 @@ static bool client_open(struct tool_client *c)
     return tcp_open(c) && (!c->tls || tls_open(c)) && authenticate(c);
 }
 
-void client_connect_start(struct tool_client *c, unsigned limit_ms)
+void client_connect_start(struct tool_client *c)
 {
     struct addrinfo *found;
     if (c->reader || address_resolve(c, &found) != 0)
@@ -286,7 +286,7 @@ void client_connect_start(struct tool_client *c, unsigned limit_ms)
     c->fd = -1;
     c->reader = redisReaderCreate();
     if (c->reader && socket_start(c, found) == 0)
-        c->connect_by_ms = tool_now_ms() + limit_ms;
+        c->connect_by_ms = tool_now_ms() + c->options->timeout_s * UINT64_C(1000);
     else
         client_close(c); /* the next call tries again, and reports the error */
     freeaddrinfo(found);

@@ -32,8 +32,8 @@ SSL_CTX *client_tls_new(const struct tool_options *options);
  * connection has failed. */
 void client_address_set(struct tool_client *c, const char *host, unsigned port);
 /* Starts to connect to a numeric address, so that several clients can wait concurrently. The next
- * call fails unless the connection is established within limit_ms from now. */
-void client_connect_start(struct tool_client *c, unsigned limit_ms);
+ * call fails unless the connection is established within the timeout from now. */
+void client_connect_start(struct tool_client *c);
 /* Sends a command, whose words are separated by single spaces. Returns the reply, which is valid
  * until the next call, or NULL unless it has the given REDIS_REPLY_ type. */
 const redisReply *client_call(struct tool_client *c, int type, const char *command);

@@ -19,13 +19,13 @@ const char *const tool_metric_names[TOOL_METRICS] = {"slots", "keys", "memory", 
 
 const char tool_usage[] =
     "Usage: slotwire cluster create HOST[:PORT] ... [option ...]\n"
-    "       slotwire cluster check HOST[:PORT] [option ...]\n"
+    "       slotwire cluster check HOST[:PORT] ... [option ...]\n"
     "       slotwire cluster rebalance HOST[:PORT] [option ...]\n"
     "       slotwire cluster reshard HOST[:PORT] --to NODE [option ...]\n"
     "\n"
-    "create needs every node, arbiters included. Otherwise HOST is any member. NODE\n"
-    "is a node's IP:PORT, its ID, or the beginning of its ID. After an interruption,\n"
-    "run the same command again.\n"
+    "create needs every node, arbiters included. Otherwise HOST is any member; check\n"
+    "uses the first that answers. NODE is a node's IP:PORT, its ID, or the beginning\n"
+    "of its ID. After an interruption, run the same command again.\n"
     "\n"
     "create joins empty nodes, spreading shards and voters over the failure domains:\n"
     "  --replicas COUNT      Replicas per shard (default 1).\n"
@@ -59,8 +59,8 @@ const char tool_usage[] =
     "Common options:\n"
     "  --dry-run             Print the plan and exit.\n"
     "  -y, --yes             Do not ask for confirmation.\n"
-    "  --timeout SECONDS     Limit for a reply, and for the nodes to agree\n"
-    "                        (default 30; 4 for check to connect to a member).\n"
+    "  --timeout SECONDS     Limit for connecting, for a reply, and for the nodes\n"
+    "                        to agree (default 30; 4 for check).\n"
     "  --user NAME           The ACL user.\n"
     "  --pass-file FILE      Read the password from the first line of FILE.\n"
     "  --askpass             Prompt for the password.\n"
@@ -263,10 +263,7 @@ static bool option_take(struct tool_options *o, int id, const char *name)
     case OPT_BATCH:
         return number_take(name, 1, SLOTS, &o->batch_slots);
     case OPT_TIMEOUT:
-        if (!number_take(name, 1, 86400, &o->timeout_s))
-            return false;
-        o->reach_s = o->timeout_s;
-        return true;
+        return number_take(name, 1, 86400, &o->timeout_s);
     default:
         plain_take(o, id);
         return true;
@@ -340,17 +337,20 @@ static bool command_take(struct tool_options *o, const char *name)
 
 static bool addresses_take(struct tool_options *o, int count, char **words)
 {
+    char host[NODE_HOST_SIZE];
+    unsigned port;
     if (o->command == COMMAND_CREATE && (count < 1 || count > CREATE_NODES_MAX))
         return TOOL_FAIL(
             "create needs the addresses of 1 to %d nodes; see 'slotwire cluster --help'",
             CREATE_NODES_MAX);
-    if (o->command != COMMAND_CREATE && count != 1)
+    bool takes_several = o->command == COMMAND_CREATE || o->command == COMMAND_CHECK;
+    if (count < 1 || (count > 1 && !takes_several))
         return TOOL_FAIL("%s needs the address of one node; see 'slotwire cluster --help'",
                          command_names[o->command]);
     o->addresses = words;
     o->address_count = (unsigned)count;
-    while (count-- > 0)
-        if (!tool_address_parse(words[count], o->host, &o->port))
+    for (int i = 0; i < count; i++)
+        if (!tool_address_parse(words[i], host, &port))
             return false;
     return true;
 }
@@ -360,14 +360,14 @@ bool tool_options_parse(struct tool_options *o, int argc, char **argv)
     const char *command = argc > 1 ? argv[1] : "";
     int id, index = 0;
     o->batch_slots = 512;
-    o->timeout_s = 30;
-    o->reach_s = 4; /* time for three SYNs */
     o->replicas = 1;
     o->sample_s = 10;
     o->threshold_percent = UNSET;
     o->help = strcmp(command, "--help") == 0 || strcmp(command, "-h") == 0;
     if (!o->help && !command_take(o, command))
         return false;
+    /* check is run while machines are down. Its limit leaves time for three SYNs. */
+    o->timeout_s = o->command == COMMAND_CHECK ? 4 : 30;
     /* getopt_long() starts its own error messages with the first word. */
     argc--;
     argv++;

@@ -20,11 +20,10 @@ struct node_option {
 struct tool_options {
     enum tool_command command;
     bool help;
-    char host[NODE_HOST_SIZE]; /* the first address */
-    unsigned port;
+    char **addresses; /* at least one, all valid; several only for create and check */
+    unsigned address_count;
     bool dry_run, yes;
     unsigned batch_slots, timeout_s;
-    unsigned reach_s; /* check counts a node as lost if it cannot connect within this time */
     struct node_option nodes[TOOL_NODE_OPTIONS_MAX];
     unsigned node_count;
 
@@ -39,8 +38,7 @@ struct tool_options {
     bool has_slots, slots[SLOTS];
 
     /* create */
-    char **addresses;
-    unsigned address_count, replicas;
+    unsigned replicas;
     bool force;
 
     /* connections */

@@ -52,13 +52,29 @@ static bool seed_read(struct survey *s, struct tool_client *seed)
     return true;
 }
 
+/* Tries the addresses of the command line in order. Returns false with the last one's error set. */
+static bool seed_find(struct survey *s, struct tool_client *seed)
+{
+    for (unsigned i = 0; i < s->options->address_count; i++) {
+        char host[NODE_HOST_SIZE];
+        unsigned port;
+        if (i > 0)
+            tool_print("Warning: %s. Trying the next address.", seed->error);
+        (void)tool_address_parse(s->options->addresses[i], host, &port);
+        client_address_set(seed, host, port);
+        bool listed = seed_read(s, seed);
+        client_close(seed);
+        if (listed)
+            return true;
+        node_list_free(&s->list);
+    }
+    return false;
+}
+
 static enum health members_list(struct survey *s, char *reason)
 {
     struct tool_client seed = {.options = s->options, .tls = s->tls};
-    client_address_set(&seed, s->options->host, s->options->port);
-    bool listed = seed_read(s, &seed);
-    client_close(&seed);
-    if (!listed)
+    if (!seed_find(s, &seed))
         return VERDICT(BROKEN, reason, "%s", seed.error);
     if (!(s->members = calloc(s->list.count, sizeof(*s->members))))
         return VERDICT(BROKEN, reason, "Out of memory");

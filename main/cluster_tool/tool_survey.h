@@ -19,7 +19,7 @@ struct member {
 struct survey {
     const struct tool_options *options;
     SSL_CTX *tls;
-    struct node_list list;  /* as the node on the command line sees it */
+    struct node_list list;  /* as the first node on the command line that answers sees it */
     struct member *members; /* same indexes as the list */
     bool explicit_voters;
     bool has_keys; /* keys and bytes are known for all slots */

@@ -11,7 +11,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import sync  # noqa: E402
 from cluster import (ROOT, Failed, Ours, all_ok, await_link, check_clean, end_stock, end_with, expect,  # noqa: E402
                      stock_nodes, tool_ok, within)
-from cluster_cli import AT_RISK, await_risks, run  # noqa: E402
+from cluster_cli import AT_RISK, await_risks, await_run  # noqa: E402
 from kernel_node import NOBODY, Host, Kernel, run as execute  # noqa: E402
 from resp import Client, Error  # noqa: E402
 
@@ -90,7 +90,7 @@ def monitor_can_only_check():
 def check_without_the_arbiter():
     """The first node has failed, and the arbiter's link goes down before any node suspects it."""
     execute("ip", "link", "set", "sw33", "down")
-    output = run("check", SECOND, *MONITOR, code=AT_RISK, shows=["no quorum now"], timeout=())
+    output = await_run("check", SECOND, *MONITOR, code=AT_RISK, shows=["no quorum now"])
     expect("the arbiter's domain", bool(re.search(r"^third-site .*it is down", output, re.M)), True)
     execute("ip", "link", "set", "sw33", "up")
 

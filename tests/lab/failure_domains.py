@@ -28,6 +28,8 @@ def refusals(nodes):
     run("create", first, "%s:1" % first.host, code=1, shows=["Cannot connect"])
     run("create", *nodes, "--zone", "a", code=2, shows=["NODE=ZONE"])
     run("create", *nodes, "--zone", "10.77.0.9:1=a", code=2, shows=["No node matches"])
+    run("check", code=2, shows=["needs the address"])
+    run("rebalance", *nodes[:2], code=2, shows=["the address of one node"])
     run("check", first, "--force", code=2, shows=["an option of create"])
     run("create", *nodes, "--yes", code=AT_RISK, shows=[QUORUM % first.host, "no availability-zone", "three domains"])
     run("create", *nodes, *spread, "--replicas", 0, code=AT_RISK, shows=[SHARD % ("a", first), "raise --replicas"])

@@ -1,6 +1,7 @@
 """Runs "slotwire cluster" for tests."""
 import os
 import subprocess
+import time
 
 from cluster import ROOT, Failed, within
 
@@ -18,6 +19,18 @@ def run(*words, code=0, shows=(), timeout=("--timeout", "120")):
         raise Failed("expected the exit code %d and %r, but got %d:\n%s" % (code, shows, done.returncode, report))
     print(report, flush=True)
     return done.stdout
+
+
+def await_run(*words, **expected):
+    """Repeats run() with the tool's default timeout, which a stalled node can exceed, until it passes."""
+    deadline = time.monotonic() + 120
+    while True:
+        try:
+            return run(*words, **expected, timeout=())
+        except Failed:
+            if time.monotonic() > deadline:
+                raise
+        time.sleep(0.2)
 
 
 def await_risks(node, *risks, options=()):
