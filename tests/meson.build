@@ -26,6 +26,7 @@ lab_tests = {
   'cluster': [files('lab/cluster.sh')],
   'cluster_loading': [files('lab/cluster_loading.sh')],
   'cluster_tool': [files('lab/cluster_tool.sh')],
+  'cluster_tool_access': [files('lab/cluster_tool_access.sh')],
   'cluster_tools': [files('lab/cluster_tools.sh')],
   'cluster_failover': [files('lab/cluster_failover.sh')],
   'cluster_publish': [files('lab/cluster_publish.sh')],

@@ -14,22 +14,23 @@ static const char *name_of(const struct creation *c, uint32_t index)
 
 /* ---- reading the nodes ---- */
 
-/* Returns a directive's value until the next call, or "" if the node does not reveal one. */
-static const char *directive_get(struct tool_client *client, const char *name)
-{
-    char command[64];
-    snprintf(command, sizeof(command), "CONFIG GET %s", name);
-    return reply_text(client_call(client, REDIS_REPLY_ARRAY, command), name);
-}
-
 static bool directives_read(struct creation *c, uint32_t index)
 {
     struct tool_client *client = &c->survey->members[index].client;
     struct domain_node *n = &c->map.nodes[index];
-    n->synchronous = strcmp(directive_get(client, "sync-replication"), "yes") == 0;
-    n->min_replicas = (uint32_t)strtoul(directive_get(client, "min-sync-replicas"), NULL, 10);
-    if (c->survey->options->replicas > 0 && directive_get(client, "requirepass")[0] &&
-        !directive_get(client, "masterauth")[0])
+    const redisReply *values =
+        client_call(client, REDIS_REPLY_ARRAY,
+                    "CONFIG GET sync-replication min-sync-replicas requirepass masterauth");
+    /* rename-command may have removed CONFIG, which no option of this tool can remedy. */
+    if (!values && !(client->refused && strstr(client->error, "unknown command")))
+        return TOOL_FAIL("%s", client->error);
+    if (!values)
+        tool_print("Warning: %s has no CONFIG command, so the plan assumes sync-replication no.",
+                   client->name);
+    n->synchronous = strcmp(reply_text(values, "sync-replication"), "yes") == 0;
+    n->min_replicas = (uint32_t)strtoul(reply_text(values, "min-sync-replicas"), NULL, 10);
+    if (c->survey->options->replicas > 0 && reply_text(values, "requirepass")[0] &&
+        !reply_text(values, "masterauth")[0])
         return TOOL_FAIL("%s has requirepass but no masterauth, so it could not replicate",
                          client->name);
     return true;
