@@ -17,6 +17,7 @@ import socket
 import subprocess
 import sys
 import time
+import traceback
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import mock_nic  # noqa: E402
@@ -495,8 +496,12 @@ def main():
         alerts = Alerts(prometheus)
         alerts.await_quiet(*NODES)
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            for group in [pool.submit(faults, alerts) for faults in (local_faults, replication_faults, cluster_faults)]:
-                group.result()
+            groups = [pool.submit(faults, alerts) for faults in (local_faults, replication_faults, cluster_faults)]
+        failed = [group for group in groups if group.exception()]
+        for group in failed[1:]:
+            traceback.print_exception(group.exception())
+        if failed:
+            failed[0].result()
     expect("alerts that the test has not caused", names - alerts.fired - alerts.skipped, set())
 
 
