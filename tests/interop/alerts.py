@@ -80,7 +80,7 @@ class Alerts:
     def active(self, node):
         """Returns the names of the pending and firing alerts."""
         return {labels["alertname"].removeprefix("Slotwire")
-                for labels, _ in self.prometheus.query('ALERTS{instance="%s"}' % instance(node))}
+                for labels in self.prometheus.alerts() if labels.get("instance") == instance(node)}
 
     def await_quiet(self, *nodes):
         try:

@@ -75,10 +75,20 @@ class Prometheus:
         self.process.kill()
         self.process.wait()
 
-    def query(self, expression):
-        """Returns the labels and the value of each result. There are none while the server is starting."""
-        status, body = get("127.0.0.1", "/api/v1/query?" + urllib.parse.urlencode({"query": expression}), self.PORT)
+    def rows(self, path, name):
+        """There are none while the server is starting."""
+        status, body = get("127.0.0.1", "/api/v1/" + path, self.PORT)
         if status == 503:
             return []
         assert status == 200, body
-        return [(row["metric"], float(row["value"][1])) for row in json.loads(body)["data"]["result"]]
+        return json.loads(body)["data"][name]
+
+    def query(self, expression):
+        """Returns the labels and the value of each result."""
+        rows = self.rows("query?" + urllib.parse.urlencode({"query": expression}), "result")
+        return [(row["metric"], float(row["value"][1])) for row in rows]
+
+    def alerts(self):
+        """Returns the labels of the pending and firing alerts. The series ALERTS is only a record of them, which shows an
+        alert for five more minutes if its end was not stored."""
+        return [row["labels"] for row in self.rows("alerts", "alerts")]
