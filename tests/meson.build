@@ -32,6 +32,7 @@ lab_tests = {
   'cluster_publish': [files('lab/cluster_publish.sh')],
   'dead_process': [files('lab/dead_process.sh')],
   'empty_primary': [files('lab/empty_primary.sh')],
+  'empty_survivor': [files('lab/empty_survivor.sh')],
   'arbiter': [files('lab/arbiter.sh')],
   'last_copy': [files('lab/last_copy.sh')],
   'shutdown': [files('lab/shutdown.sh')],

@@ -16,7 +16,7 @@ cluster_layers = {
     'cluster_ping', 'voters_change'],
   'print': ['cluster_fingerprint', 'cluster_print', 'cluster_reply', 'cluster_save', 'voters_status'],
   'admin': ['cluster_admin', 'cluster_admin_jobs', 'cluster_admin_nodes', 'cluster_admin_slots', 'cluster_admin_sync',
-    'cluster_admin_voters', 'sync_loss'],
+    'cluster_admin_voters', 'sync_loss', 'voters_loss'],
   'step': ['cluster', 'cluster_flush', 'cluster_frame', 'cluster_map', 'cluster_validate'],
 }
 

@@ -37,6 +37,3 @@ const char *sync_accept_loss(struct cluster *c);
 /* This primary replaces a shard that has no working node. id names the shard or one of its nodes.
  */
 const char *sync_accept_loss_of(struct cluster *c, struct slice id);
-/* Calls sync_accept_loss(), once, if CLUSTER VOTERS ACCEPT-LOSS has left this node as the only one
- * of its shard, with data but outside the in-sync set. Only while c->voters.survivor. */
-void sync_survivor_advance(struct cluster *c);

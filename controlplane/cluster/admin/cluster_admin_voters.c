@@ -3,6 +3,7 @@
 #include "cluster_admin.h"
 #include "sync.h"
 #include "voters_change.h"
+#include "voters_loss.h"
 #include "voters_status.h"
 
 #define REFUSE(...) (cluster_admin_error(c, admin, __VA_ARGS__), false)
@@ -98,49 +99,6 @@ static void change(struct cluster *c, const struct cluster_admin *admin)
         voters_change_begin(c, admin, &wanted);
 }
 
-static const char *loss_obstacle(const struct cluster *c)
-{
-    if (!cluster_voters_explicit(c))
-        return "This cluster has no explicit voters. Use CLUSTER FAILOVER TAKEOVER";
-    if (c->self->arbiter)
-        return "An arbiter has no data. Run the command on a node of the surviving server";
-    if (cluster_is_quorum(c, node_is_reachable, NULL))
-        return "A majority of the voters is reachable or not yet suspected. Use CLUSTER VOTERS "
-               "SET, or try again after cluster-node-timeout";
-    return NULL;
-}
-
-/* Lists the nodes that this one reaches. If they are too many, it prefers itself, then the voters,
- * then the primaries with slots. */
-static void survivors_list(const struct cluster *c, struct sync_witnesses *list)
-{
-    for (unsigned rank = 0; rank < 4; rank++) {
-        for (uint32_t i = 0; i < c->node_count && list->count < VOTERS_MAX; i++) {
-            const struct cluster_node *n = c->nodes[i];
-            unsigned own = n == c->self ? 0 : node_votes(c, n) ? 1 : node_has_slots(n) ? 2 : 3;
-            if (own == rank && !node_has(n, BUS_NODE_HANDSHAKE) && answers(c, n, NULL))
-                memcpy(list->ids[list->count++], n->id, sizeof(n->id));
-        }
-    }
-}
-
-static void accept_loss(struct cluster *c, const struct cluster_admin *admin)
-{
-    struct sync_witnesses survivors = {0};
-    survivors_list(c, &survivors);
-    const char *obstacle = loss_obstacle(c);
-    if (!obstacle && !voters_force(c, &survivors))
-        obstacle = "The set of voters cannot change any more: its ballots are used up";
-    if (obstacle)
-        cluster_admin_error(c, admin, "%s", obstacle);
-    else
-        admin_reply_settled(c, admin,
-                            "+OK The reachable nodes continue alone. Writes that only the lost "
-                            "nodes have are lost. If those nodes still run, or restart out of "
-                            "reach, both sides accept writes, and those of one side will be "
-                            "discarded.\r\n");
-}
-
 void admin_voters(struct cluster *c, const struct cluster_admin *admin)
 {
     if (admin->argc == 1) {
@@ -149,8 +107,10 @@ void admin_voters(struct cluster *c, const struct cluster_admin *admin)
         cluster_reply_send(c, admin, &r);
     } else if (slice_equal_word(admin->argv[1], admin->argc > 2 ? "set" : "implicit")) {
         change(c, admin);
-    } else if (slice_equal_word(admin->argv[1], "accept-loss") && admin->argc == 2) {
-        accept_loss(c, admin);
+    } else if (slice_equal_word(admin->argv[1], "accept-loss") &&
+               (admin->argc == 2 ||
+                (admin->argc == 3 && slice_equal_word(admin->argv[2], "empty")))) {
+        voters_loss_begin(c, admin, admin->argc == 3);
     } else {
         admin_syntax_error(c, admin);
     }

@@ -70,29 +70,6 @@ const char *sync_accept_loss(struct cluster *c)
     return NULL;
 }
 
-static bool is_alone_in_shard(const struct cluster *c)
-{
-    for (uint32_t i = 0; i < c->node_count; i++) {
-        const struct cluster_node *n = c->nodes[i];
-        if (n != c->self && node_in_shard(n, c->self->shard_id) &&
-            (node_is_listed(c, n) || !node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL)))
-            return false;
-    }
-    return true;
-}
-
-/* The operator must still choose among several nodes, and decide whether an empty one may replace
- * the data of those that return. */
-void sync_survivor_advance(struct cluster *c)
-{
-    const struct sync_record *record = sync_own_record(c);
-    if (!cluster_voters_forced(c) || !record || record->term.number >= cluster_forced_floor(c))
-        c->voters.survivor = false;
-    else if (!sync_self_is_member(c) && is_alone_in_shard(c) && c->env.key_count(c->env.ctx) > 0 &&
-             !sync_accept_loss(c))
-        c->voters.survivor = false;
-}
-
 /* ---- a lost shard ---- */
 
 /* A new node may know a lost one from gossip alone, which does not name its shard. */

@@ -1,6 +1,7 @@
 /* CLUSTER VOTERS and the arbiter. Node 0 is the only primary, node 1 its replica, node 2 an
  * arbiter, and node 3 has not joined. T = 1000 ms. tests/sim/sim_site.h has the random runs. */
 #include <stdlib.h>
+#include "cluster_messages.h"
 #include "cluster_quorum.h"
 #include "cluster_test_election.h"
 #include "nodes_conf.h"
@@ -105,6 +106,7 @@ static void bad_requests_are_refused(void **state)
 {
     SHOWS(PRIMARY, "syntax error", "voters set");
     SHOWS(PRIMARY, "syntax error", "voters implicit now");
+    SHOWS(PRIMARY, "syntax error", "voters accept-loss now");
     SHOWS(PRIMARY, "Unknown node x", "voters set x");
     SHOWS(PRIMARY, "listed twice", "voters set %s %s", id(PRIMARY), id(PRIMARY));
     SHOWS(PRIMARY, "no explicit voters", "voters accept-loss");
@@ -235,31 +237,118 @@ static void survivor_outside_the_in_sync_set_resumes_once(void **state)
     assert_false(serves(REPLICA));
 }
 
-static void empty_survivor_needs_another_command(void **state)
+static void empty_survivor_run(unsigned survivor)
+{
+    test_net_crash(net, survivor == PRIMARY ? REPLICA : PRIMARY);
+    test_net_crash(net, ARBITER);
+    lone_restart(survivor, 0);
+    SHOWS(survivor, "or run CLUSTER VOTERS ACCEPT-LOSS EMPTY", "voters accept-loss");
+    test_net_run(net, 2000);
+    assert_false(serves(survivor));
+    assert_false(file_has(survivor, "forced"));
+    SHOWS(survivor, "Shards that resume empty: 1. The lost nodes will discard their data.\r\n",
+          "voters accept-loss empty");
+    test_net_run(net, 1000);
+    assert_true(serves(survivor));
+}
+
+static void empty_member_needs_consent(void **state)
 {
     site_set();
     sync_enable();
-    test_net_crash(net, REPLICA);
-    test_net_crash(net, ARBITER);
+    empty_survivor_run(PRIMARY);
     lone_restart(PRIMARY, 0);
-    SHOWS(PRIMARY, "+OK", "voters accept-loss");
-    test_net_run(net, 2000);
     assert_false(serves(PRIMARY));
-    SHOWS(PRIMARY, "run CLUSTER SYNC ACCEPT-LOSS", "voters");
-    OK(PRIMARY, "sync accept-loss");
+}
+
+static void empty_asynchronous_replica_needs_consent(void **state)
+{
+    site_set();
+    test_net_unsynced(net, REPLICA, true);
+    test_net_run(net, 200);
+    empty_survivor_run(REPLICA);
+}
+
+static void command_on_another_node_covers_an_empty_survivor(void **state)
+{
+    spare_join();
+    site_set();
+    sync_enable();
+    test_net_crash(net, PRIMARY);
+    test_net_crash(net, ARBITER);
+    lone_restart(REPLICA, 0);
+    SHOWS(SPARE, id(REPLICA), "voters accept-loss");
+    assert_false(file_has(REPLICA, "forced"));
+    SHOWS(SPARE, "Shards that resume empty: 1.", "voters accept-loss empty");
     test_net_run(net, 1000);
-    assert_true(serves(PRIMARY));
+    assert_true(serves(REPLICA));
+}
+
+/* Both nodes of the shard survive a power cut, but the only voter does not. */
+static void outsiders_survive(uint64_t primary_keys, uint64_t replica_keys)
+{
+    OK(PRIMARY, "voters set %s", id(ARBITER));
+    sync_enable();
+    test_net_crash(net, ARBITER);
+    lone_restart(PRIMARY, primary_keys);
+    lone_restart(REPLICA, replica_keys);
+}
+
+static void only_copy_is_preferred_to_an_empty_primary(void **state)
+{
+    outsiders_survive(0, 5);
+    SHOWS(PRIMARY, "will be discarded.\r\n", "voters accept-loss empty");
+    test_net_run(net, 2000);
+    assert_true(serves(REPLICA));
+    assert_false(serves(PRIMARY));
+}
+
+static void operator_chooses_among_several_copies(void **state)
+{
+    outsiders_survive(5, 5);
+    SHOWS(PRIMARY, "Shards that stay down: 1.", "voters accept-loss");
+    test_net_run(net, 2000);
+    assert_false(serves(PRIMARY) || serves(REPLICA));
+    SHOWS(PRIMARY, "run CLUSTER SYNC ACCEPT-LOSS", "voters");
+    OK(REPLICA, "sync accept-loss");
+    test_net_run(net, 2000);
+    assert_true(serves(REPLICA));
+}
+
+static void survivor_that_never_fails_over_by_itself_resumes(void **state)
+{
+    struct cluster_config config = *test_net_config(net, REPLICA);
+    config.replica_no_failover = true;
+    test_net_configure(net, REPLICA, &config);
+    site_set();
+    sync_enable();
+    test_net_crash(net, PRIMARY);
+    test_net_crash(net, ARBITER);
+    test_net_run(net, 3000);
+    SHOWS(REPLICA, "+OK", "voters accept-loss");
+    test_net_run(net, 2000);
+    assert_true(serves(REPLICA));
+}
+
+/* The primary is cut off as soon as it has answered that it survives. */
+static bool primary_answers_once(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
+{
+    bool *answered = ctx, passes = !*answered || (from != PRIMARY && to != PRIMARY);
+    *answered |= from == PRIMARY && m->header.type == BUS_MODULE && m->module.type == VOTERS_COPY;
+    return passes;
 }
 
 static void late_survivor_does_not_outrank_its_successor(void **state)
 {
+    static bool answered;
     spare_join();
     OK(PRIMARY, "voters set %s", id(ARBITER));
     test_net_crash(net, ARBITER);
     test_net_run(net, 3000);
-    test_net_partition(net, 1u << PRIMARY);
+    test_net_watch(net, primary_answers_once, &answered);
     SHOWS(REPLICA, "+OK", "voters accept-loss");
-    test_net_run(net, 4000);
+    SHOWS(REPLICA, "cluster_voters:3\r\n", "info");
+    test_net_watch(net, NULL, NULL);
     assert_true(serves(REPLICA));
     /* It learns the set from a node that claims no slots. */
     test_net_partition(net, 1u << REPLICA);
@@ -408,7 +497,12 @@ int main(void)
         SITE(one_shard_fails_over),
         SITE(survivor_stops_until_the_loss_is_accepted),
         SITE(survivor_outside_the_in_sync_set_resumes_once),
-        SITE(empty_survivor_needs_another_command),
+        SITE(empty_member_needs_consent),
+        SITE(empty_asynchronous_replica_needs_consent),
+        SITE(command_on_another_node_covers_an_empty_survivor),
+        SITE(only_copy_is_preferred_to_an_empty_primary),
+        SITE(operator_chooses_among_several_copies),
+        SITE(survivor_that_never_fails_over_by_itself_resumes),
         SITE(late_survivor_does_not_outrank_its_successor),
         SITE(voter_without_an_address_fails_after_a_restart),
         SITE(reused_node_does_not_impose_its_voters),

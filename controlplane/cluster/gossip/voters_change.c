@@ -97,6 +97,7 @@ static void record_take(struct cluster *c, const struct voter_record *record)
     c->voters.ticket = cluster_persist_now(c);
     c->pong_want = CLUSTER_WANT_NOW;
     c->health_want = true;
+    c->voters.survivor = c->voters.appointed = false;
     if (node_is_survivor(c, c->self))
         survivor_prevail(c);
     ballot_postpone(c);
@@ -348,6 +349,9 @@ void voters_reset(struct cluster *c)
 {
     if (c->voters.command.until_us != 0)
         command_end(c, "CLUSTER RESET has cancelled the change of the voters");
+    if (c->voters.loss.until_us != 0)
+        cluster_admin_error(c, &(struct cluster_admin){.id = c->voters.loss.id},
+                            "CLUSTER RESET has cancelled CLUSTER VOTERS ACCEPT-LOSS");
     c->voters = (struct voters){.report_mark = c->voters.report_mark};
     c->pong_want = CLUSTER_WANT_NOW;
 }

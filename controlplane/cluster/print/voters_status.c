@@ -32,8 +32,8 @@ static const char *reason(const struct cluster *c)
                    ? "the change waits for every known node. Start or forget those that are down"
                    : "the change waits for majorities of the old and the new voters";
     if (record->kind == VOTERS_FORCED && sync_witnesses_lagging(c))
-        return "a synchronous shard has not resumed yet. If its surviving nodes are empty, or "
-               "several are outside the in-sync set, run CLUSTER SYNC ACCEPT-LOSS on one of them";
+        return "a synchronous shard has not resumed yet. If its surviving nodes are all outside "
+               "the in-sync set, run CLUSTER SYNC ACCEPT-LOSS on the one with the best data";
     if (record->kind == VOTERS_FORCED)
         return "CLUSTER VOTERS ACCEPT-LOSS has removed voters. Run CLUSTER VOTERS SET when the "
                "lost nodes are back or replaced";

@@ -97,6 +97,10 @@ static void yield_tick(struct cluster_shell *s, uint64_t now_us)
         log_warning("This primary now serves clients with an empty dataset: empty-primary-restart "
                     "is serve");
         yield_end(s);
+    } else if (cluster_is_appointed(s->cluster)) {
+        log_warning("This primary now serves clients with an empty dataset, after CLUSTER VOTERS "
+                    "ACCEPT-LOSS EMPTY");
+        yield_end(s);
     } else if (cluster_yield_nothing_lost(&s->handover.yield)) {
         log_notice("No replica has data either: this primary now serves clients");
         yield_end(s);

@@ -43,6 +43,11 @@ static bool env_loading(void *ctx)
     return s->loading || s->handover.yield.on;
 }
 
+static bool env_yields(void *ctx)
+{
+    return cluster_shell_yields(ctx);
+}
+
 static bool env_diverged(void *ctx, const char *ip, unsigned port)
 {
     const struct cluster_shell *s = ctx;
@@ -104,6 +109,7 @@ static bool state_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SI
                                     .link_moved = env_moved,
                                     .links_overrun = env_overrun,
                                     .loading = env_loading,
+                                    .yields = env_yields,
                                     .diverged = env_diverged,
                                     .log_end = sync_shell_log_end,
                                     .sync_acknowledged = sync_shell_acknowledged,

@@ -88,6 +88,8 @@ struct cluster_env {
     uint64_t (*links_overrun)(void *ctx);
     /* Returns true while the node is loading its data, or has lost it. NULL: false. */
     bool (*loading)(void *ctx);
+    /* Returns true while this primary has lost its data and waits for a replica. NULL: false. */
+    bool (*yields)(void *ctx);
     /* Returns true if a scrub has found other data on the replica at this address. NULL: false. */
     bool (*diverged)(void *ctx, const char *ip, unsigned port);
     /* Reads the counters of an export that has not been closed. May be NULL. */

@@ -12,6 +12,7 @@
 #include "sync.h"
 #include "sync_ownership.h"
 #include "voters_change.h"
+#include "voters_loss.h"
 
 #define TICK_SHORTEST_US (10 * MS)
 
@@ -234,8 +235,7 @@ void cluster_step(struct cluster *c, const struct cluster_event *event,
     slot_jobs_collect(c);
     event_take(c, event);
     voters_advance(c);
-    if (c->voters.survivor && event->kind == CLUSTER_EVENT_TICK)
-        sync_survivor_advance(c);
+    voters_loss_advance(c, event->kind == CLUSTER_EVENT_TICK);
     slot_jobs_advance(c);
     open_slots_advance(c);
     sync_advance(c, event->kind != CLUSTER_EVENT_FRAME && event->kind != CLUSTER_EVENT_PUBLISH);
@@ -271,6 +271,11 @@ const char *cluster_self_shard_id(const struct cluster *c)
 bool cluster_is_primary(const struct cluster *c)
 {
     return node_is_primary(c->self);
+}
+
+bool cluster_is_appointed(const struct cluster *c)
+{
+    return c->voters.appointed;
 }
 
 bool cluster_state_ok(const struct cluster *c)

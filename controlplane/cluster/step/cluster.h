@@ -40,6 +40,8 @@ void cluster_validate(const struct cluster *c);
 const char *cluster_self_id(const struct cluster *c);
 const char *cluster_self_shard_id(const struct cluster *c);
 bool cluster_is_primary(const struct cluster *c);
+/* Returns true while CLUSTER VOTERS ACCEPT-LOSS wants this node to serve whatever data it has. */
+bool cluster_is_appointed(const struct cluster *c);
 bool cluster_state_ok(const struct cluster *c);
 uint64_t cluster_current_epoch(const struct cluster *c);
 uint64_t cluster_config_epoch(const struct cluster *c); /* our own; a replica: its primary's */

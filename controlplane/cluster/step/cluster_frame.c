@@ -8,6 +8,7 @@
 #include "slot_handover.h"
 #include "sync.h"
 #include "voters_change.h"
+#include "voters_loss.h"
 
 static void answer(struct cluster *c, const struct cluster_event_frame *event)
 {

@@ -209,7 +209,7 @@ static void sync_write(struct world *w, struct bus_writer *writer, const char *s
     free(text.data);
 }
 
-/* This node's own register, which grants its round, or a newer one. */
+/* This node's own register, which grants its round, or a newer one, or a message of ACCEPT-LOSS. */
 static void voters_write(struct world *w, struct bus_writer *writer)
 {
     struct voter_register stored = w->c->voters.stored;
@@ -222,9 +222,14 @@ static void voters_write(struct world *w, struct bus_writer *writer)
         witnesses_fill(take(&w->in), &stored.record.voters);
         witnesses_fill(bits & 2 ? take(&w->in) : 0, &stored.record.former);
     }
-    voter_register_print(&text, &stored);
-    bus_write_module(writer, CLUSTER_MODULE_ID, bits & 4 ? VOTERS_ASK : VOTERS_TELL,
-                     slice_from(text.data, text.len));
+    enum cluster_message type = bits & 4 ? VOTERS_ASK : VOTERS_TELL;
+    if (bits & 8) {
+        type = bits & 4 ? VOTERS_PROBE : VOTERS_COPY;
+        text_printf(&text, "%llu", bits & 16 ? (unsigned long long)stored.record.stamp : bits >> 5);
+    } else {
+        voter_register_print(&text, &stored);
+    }
+    bus_write_module(writer, CLUSTER_MODULE_ID, (uint8_t)type, slice_from(text.data, text.len));
     free(text.data);
 }
 
@@ -333,6 +338,7 @@ static const char *const commands[] = {
     "voters set #",
     "voters implicit",
     "voters accept-loss",
+    "voters accept-loss empty",
 };
 
 static void command(struct world *w)

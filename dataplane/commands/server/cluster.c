@@ -259,9 +259,10 @@ void cmd_cluster_help(struct call *c)
         "    this node replaces the lost shard of that node.",
         "SYNCSLOTS <message> [<argument> ...]",
         "    Internal: the source of an atomic slot migration sends it to the target.",
-        "VOTERS [SET <node-id> [<node-id> ...]|IMPLICIT|ACCEPT-LOSS]",
+        "VOTERS [SET <node-id> [<node-id> ...]|IMPLICIT|ACCEPT-LOSS [EMPTY]]",
         "    Return the nodes that vote. SET lists them, and IMPLICIT returns to the primaries",
         "    with slots. ACCEPT-LOSS continues without a lost majority, and may lose writes.",
+        "    EMPTY allows a shard to resume on a node without data.",
         NULL,
     };
     if (cluster_is_enabled(c))

@@ -1,0 +1,50 @@
+#!/usr/bin/env python3
+"""CLUSTER VOTERS ACCEPT-LOSS when the survivor is an asynchronous primary that has restarted empty, and is therefore
+silent on the bus. The command is refused on any node until the operator adds EMPTY."""
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Ours, all_ok, await_link, end_with, expect, within  # noqa: E402
+
+NODES = PRIMARY, REPLICA, SPARE = Ours(1), Ours(2), Ours(3)
+PATIENCE_S = 90
+
+
+def await_reply(node, text, *command):
+    within(PATIENCE_S, "%r answers %r with %r" % (node, command, text), lambda: text in node.call(*command))
+
+
+def main():
+    await_reply(PRIMARY, b"OK", "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    for node in REPLICA, SPARE:
+        await_reply(node, b"OK", "CLUSTER", "MEET", PRIMARY.host, PRIMARY.port)
+    all_ok(NODES, PATIENCE_S)
+    primary_id = PRIMARY.id()
+    await_reply(REPLICA, b"OK", "CLUSTER", "REPLICATE", primary_id)
+    await_link(REPLICA)
+    await_reply(PRIMARY, b"OK", "SET", "key", "old")
+    await_reply(PRIMARY, b"slave " + primary_id.encode(), "CLUSTER", "NODES")
+    within(PATIENCE_S, "the voters are set",
+           lambda: SPARE.call("CLUSTER", "VOTERS", "SET", primary_id, REPLICA.id()) == b"OK")
+    await_reply(PRIMARY, b"OK", "CLUSTER", "SAVECONFIG")
+
+    REPLICA.kill()
+    PRIMARY.kill()
+    PRIMARY.start()
+    await_reply(PRIMARY, b"LOADING", "SET", "key", "new")
+    for node in PRIMARY, SPARE:
+        await_reply(node, b"OK", "CONFIG", "SET", "cluster-node-timeout", 1000)
+        await_reply(node, b"Node %s has no data" % primary_id.encode(), "CLUSTER", "VOTERS", "ACCEPT-LOSS")
+        expect("the state after a refusal", node.info()["cluster_voters_state"] == "forced", False)
+    await_reply(PRIMARY, b"LOADING", "SET", "key", "new")
+
+    def resume():
+        if SPARE.info()["cluster_voters_state"] != "forced":
+            SPARE.call("CLUSTER", "VOTERS", "ACCEPT-LOSS", "EMPTY")
+        return PRIMARY.call("SET", "key", "new") == b"OK"
+
+    within(PATIENCE_S, "the empty primary serves", resume)
+
+
+end_with(main)
