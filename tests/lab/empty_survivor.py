@@ -6,6 +6,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import Ours, all_ok, await_link, end_with, expect, within  # noqa: E402
+from cluster_cli import AT_RISK, run  # noqa: E402
 
 NODES = PRIMARY, REPLICA, SPARE = Ours(1), Ours(2), Ours(3)
 PATIENCE_S = 90
@@ -28,6 +29,7 @@ def main():
     within(PATIENCE_S, "the voters are set",
            lambda: SPARE.call("CLUSTER", "VOTERS", "SET", primary_id, REPLICA.id()) == b"OK")
     await_reply(PRIMARY, b"OK", "CLUSTER", "SAVECONFIG")
+    run("check", SPARE, code=AT_RISK, shows=["The loss of %s would stop the quorum" % REPLICA.host], timeout=())
 
     REPLICA.kill()
     PRIMARY.kill()

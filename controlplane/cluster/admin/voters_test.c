@@ -128,6 +128,28 @@ static void bad_requests_are_refused(void **state)
     SHOWS(PRIMARY, "majority of the voters is reachable", "voters accept-loss");
 }
 
+static void fragility_count(void *ctx, unsigned node, const struct cluster_action *action)
+{
+    *(unsigned *)ctx += action->kind == CLUSTER_ACTION_LOG &&
+                        action->log.level == LOG_LEVEL_WARNING &&
+                        strstr(action->log.text, "tolerates no failure");
+}
+
+static void set_that_tolerates_no_failure_is_reported(void **state)
+{
+    static unsigned warnings;
+    test_net_watch_actions(net, fragility_count, &warnings);
+    site_set();
+    SHOWS(PRIMARY, "cluster_voters_reason:\r\n", "info");
+    assert_int_equal(warnings, 0);
+    OK(PRIMARY, "voters set %s %s", id(PRIMARY), id(REPLICA));
+    test_net_run(net, 500);
+    assert_int_equal(warnings, 3);
+    SHOWS(REPLICA, "cluster_voters_reason:with fewer than three voters", "info");
+    OK(PRIMARY, "voters set %s", id(ARBITER));
+    SHOWS(PRIMARY, "the loss of any voter stops the cluster", "voters");
+}
+
 /* Sends node `to` a PING of node `from` without the flag, as an older version would. */
 static void old_ping_inject(unsigned from, unsigned to)
 {
@@ -492,6 +514,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         SITE(arbiter_has_no_data_role),
         SITE(bad_requests_are_refused),
+        SITE(set_that_tolerates_no_failure_is_reported),
         SITE(older_member_prevents_the_set),
         SITE(older_node_is_not_heard_afterwards),
         SITE(one_shard_fails_over),

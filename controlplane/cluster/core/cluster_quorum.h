@@ -26,6 +26,16 @@ static inline bool cluster_voters_forced(const struct cluster *c)
     return cluster_voters(c)->kind == VOTERS_FORCED;
 }
 
+/* Returns true if the operator has listed so few voters that the loss of any one is fatal. */
+static inline bool cluster_voters_fragile(const struct cluster *c)
+{
+    const struct voter_record *record = cluster_voters(c);
+    return record->kind == VOTERS_FINAL && record->voters.count > 0 && record->voters.count < 3;
+}
+#define VOTERS_FRAGILE                                                                            \
+    "with fewer than three voters, the loss of any voter stops the cluster. List three or more, " \
+    "in different failure domains, with CLUSTER VOTERS SET"
+
 /* Returns true if an explicit list has the node. */
 static inline bool node_is_listed(const struct cluster *c, const struct cluster_node *n)
 {

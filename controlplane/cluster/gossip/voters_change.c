@@ -67,6 +67,9 @@ static void record_log(struct cluster *c)
                     record->voters.count, own);
     else
         cluster_log(c, LOG_LEVEL_NOTICE, "The voters are the primaries with slots");
+    if (cluster_voters_fragile(c))
+        cluster_log(c, LOG_LEVEL_WARNING,
+                    "The set of voters tolerates no failure: " VOTERS_FRAGILE);
 }
 
 /* The operator vouches that no lost node has replaced this one. If one has, it must give way when

@@ -37,9 +37,9 @@ static const char *reason(const struct cluster *c)
     if (record->kind == VOTERS_FORCED)
         return "CLUSTER VOTERS ACCEPT-LOSS has removed voters. Run CLUSTER VOTERS SET when the "
                "lost nodes are back or replaced";
-    return sync_witnesses_lagging(c)
-               ? "a synchronous shard still has the old voters as witnesses. Keep them running"
-               : "";
+    if (sync_witnesses_lagging(c))
+        return "a synchronous shard still has the old voters as witnesses. Keep them running";
+    return cluster_voters_fragile(c) ? VOTERS_FRAGILE : "";
 }
 
 static void ids_print(struct text *text, const char *field, const struct sync_witnesses *list)
