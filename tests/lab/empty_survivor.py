@@ -2,10 +2,11 @@
 """CLUSTER VOTERS ACCEPT-LOSS when the survivor is an asynchronous primary that has restarted empty, and is therefore
 silent on the bus. The command is refused on any node until the operator adds EMPTY."""
 import os
+import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Ours, all_ok, await_link, end_with, expect, within  # noqa: E402
+from cluster import ROOT, Ours, all_ok, await_link, end_with, expect, within  # noqa: E402
 from cluster_cli import AT_RISK, run  # noqa: E402
 
 NODES = PRIMARY, REPLICA, SPARE = Ours(1), Ours(2), Ours(3)
@@ -14,6 +15,11 @@ PATIENCE_S = 90
 
 def await_reply(node, text, *command):
     within(PATIENCE_S, "%r answers %r with %r" % (node, command, text), lambda: text in node.call(*command))
+
+
+def timeout_set(ms):
+    for node in PRIMARY, SPARE:
+        await_reply(node, b"OK", "CONFIG", "SET", "cluster-node-timeout", ms)
 
 
 def main():
@@ -33,20 +39,28 @@ def main():
 
     REPLICA.kill()
     PRIMARY.kill()
-    PRIMARY.start()
-    await_reply(PRIMARY, b"LOADING", "SET", "key", "new")
+    # This returns only when the node serves.
+    starter = subprocess.Popen([os.path.join(ROOT, "scripts", "lab"), "node", "1", "start"])
+    ping = ["timeout", "1", "redis-cli", "-h", PRIMARY.host, "ping"]
+    within(PATIENCE_S, "the primary answers", lambda: subprocess.run(ping, capture_output=True, check=False).stdout)
+    await_reply(PRIMARY, b"LOADING", "DBSIZE")
+    timeout_set(1000)
+    within(PATIENCE_S, "both nodes suspect the others",
+           lambda: [node.info()["cluster_voters_reachable"] for node in (PRIMARY, SPARE)] == ["1", "0"])
+    timeout_set(20000)  # the links to the silent primary then stay open
     for node in PRIMARY, SPARE:
-        await_reply(node, b"OK", "CONFIG", "SET", "cluster-node-timeout", 1000)
         await_reply(node, b"Node %s has no data" % primary_id.encode(), "CLUSTER", "VOTERS", "ACCEPT-LOSS")
         expect("the state after a refusal", node.info()["cluster_voters_state"] == "forced", False)
-    await_reply(PRIMARY, b"LOADING", "SET", "key", "new")
+    await_reply(PRIMARY, b"LOADING", "DBSIZE")
 
-    def resume():
-        if SPARE.info()["cluster_voters_state"] != "forced":
-            SPARE.call("CLUSTER", "VOTERS", "ACCEPT-LOSS", "EMPTY")
-        return PRIMARY.call("SET", "key", "new") == b"OK"
+    await_reply(SPARE, b"Shards that resume empty: 1.", "CLUSTER", "VOTERS", "ACCEPT-LOSS", "EMPTY")
+    timeout_set(1000)
+    await_reply(PRIMARY, b"OK", "SET", "key", "new")
+    starter.wait()
 
-    within(PATIENCE_S, "the empty primary serves", resume)
+    REPLICA.start()
+    within(PATIENCE_S, "the replica learns of the loss", lambda: REPLICA.info()["cluster_voters_state"] == "forced")
+    within(PATIENCE_S, "the primary keeps its shard", lambda: PRIMARY.call("GET", "key") == b"new")
 
 
 end_with(main)

@@ -8,6 +8,7 @@
 
 #define COMMAND_US (9500 * MS)
 #define SUSPECTS_US (500 * MS) /* for suspected nodes to answer */
+#define LINKED_US (5 * SECOND) /* for those that accept connections, as a silent primary does */
 #define RESEND_US (100 * MS)
 
 #define HAS_QUORUM                                                                         \
@@ -267,7 +268,9 @@ static const struct cluster_node *probes_send(struct cluster *c)
             continue;
         if (due)
             number_send(c, n, VOTERS_PROBE, n->voters.appointed ? loss->stamp : 0);
-        if (forced || is_unsuspected(c, n))
+        bool linked = n->link && n->link->up;
+        if (forced || is_unsuspected(c, n) ||
+            c->now_us < loss->since_us + (linked ? LINKED_US : SUSPECTS_US))
             awaited = n;
     }
     return awaited;
@@ -281,7 +284,7 @@ static void command_advance(struct cluster *c)
     if (loss->stamp == 0 && awaited && late)
         REFUSE("Node %s has not answered, and is not suspected yet. Nothing has changed. Try again",
                awaited->id);
-    if (loss->stamp == 0 && !awaited && c->now_us >= loss->decide_us)
+    if (loss->stamp == 0 && !awaited)
         loss_decide(c);
     else if (loss->stamp != 0 && (!awaited || late))
         reply_send(c);
@@ -318,7 +321,7 @@ void voters_loss_begin(struct cluster *c, const struct cluster_admin *admin, boo
         c->nodes[i]->voters.appointed = false;
     }
     c->voters.loss = (struct voters_loss){.until_us = c->now_us + COMMAND_US,
-                                          .decide_us = c->now_us + SUSPECTS_US,
+                                          .since_us = c->now_us,
                                           .id = admin->id,
                                           .allows_empty = empty};
 }

@@ -30,7 +30,7 @@ enum voters_copy {
 /* The CLUSTER VOTERS ACCEPT-LOSS command that waits for its reply on this node. */
 struct voters_loss {
     uint64_t until_us; /* 0: none */
-    uint64_t id, decide_us, send_us;
+    uint64_t id, since_us, send_us;
     uint64_t stamp; /* of its record; 0: nothing has changed yet */
     uint32_t shards_empty, shards_down;
     bool allows_empty;
