@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the Promela models of synchronous replication and of the voter set with spin.
+"""Checks the Promela models of synchronous replication, the voter set and ACCEPT-LOSS with spin.
 
 Each configuration must be searched completely without a violation, each REACHED state must occur in one of them, and
 each mutant must violate the property that its rule protects.
@@ -49,6 +49,18 @@ def voters(**changes: int) -> dict:
     return {**bounds, "NODES": bounds["LIST_SIZE"] + (bounds["LISTS"] - 1) * bounds["LIST_SHIFT"]}
 
 
+def site(**changes: int) -> dict:
+    bounds = {
+        "SHARD": 0b0011, "VOTERS": 0b1011,  # sets of nodes; node 3 is the arbiter
+        "STOPS": 2,     # changes of the reachable nodes before the command
+        "RESTARTS": 1,  # with an incomplete or empty dataset
+        # Switches.
+        "SYNCHRONOUS": 0, "RESTORES": 0,
+    }
+    assert changes.keys() <= bounds.keys()
+    return {**bounds, **changes}
+
+
 EVERYTHING = {"DATA_LOSSES": 1, "LEASES": 1, "RESYNCS": 1}
 
 # For each model: the configurations of every run, and those that --long adds.
@@ -87,6 +99,12 @@ CONFIGURATIONS = {
         "concurrent_majorities": voters(LIST_SIZE=3, LIST_SHIFT=2, BALLOTS=2, PROPOSERS=0b10001),
         "survivor_of_three": voters(LIST_SIZE=3, BALLOTS=2, LOSSES=2, FORCES=1),
     }),
+    "accept_loss": ({
+        "sync_site": site(SYNCHRONOUS=1, RESTARTS=2, RESTORES=1),
+        "sync_lost_voter": site(SYNCHRONOUS=1, VOTERS=0b1000, RESTARTS=2, RESTORES=1),
+        "async_siblings": site(SHARD=0b0111, STOPS=3, RESTARTS=2),
+        "async_lost_voter": site(SHARD=0b0111, VOTERS=0b1000, RESTARTS=2),
+    }, {}),
 }
 
 # For each mutant: a configuration that is also searched without it, and the property that must fail.
@@ -145,6 +163,33 @@ MUTANTS = {
     "election_survives_change": ("change_and_elections", "one_winner_per_epoch"),
     "record_without_epoch": ("change_and_elections", "one_winner_per_epoch"),
     "candidate_votes_for_rival": ("change_and_elections", "one_winner_per_epoch"),
+
+    "force_with_quorum": ("sync_site", "no_lost_write"),
+    "list_only_receiver": ("async_siblings", "survivor_keeps_shard"),
+    "list_lost_voters": ("sync_site", "resumes"),
+    "list_silent_primary": ("async_lost_voter", "resumes"),
+    "config_epoch_stays": ("async_siblings", "survivor_keeps_shard"),
+    "current_epoch_stays": ("async_siblings", "survivor_keeps_shard"),
+    "current_epoch_among_primaries": ("async_lost_voter", "survivor_keeps_shard"),
+    "epoch_by_arrival": ("async_lost_voter", "survivor_keeps_shard"),
+    "term_without_floor": ("sync_site", "no_lost_write"),
+    "old_term_continues": ("sync_site", "no_lost_write"),
+    "lost_witnesses_count": ("sync_site", "resumes"),
+    "no_witness_is_left": ("sync_lost_voter", "resumes"),
+    "set_before_new_witnesses": ("sync_site", "resumes"),
+    "vote_without_record": ("sync_lost_voter", "no_lost_write"),
+    "old_data_bars": ("async_siblings", "resumes"),
+    "absent_mark_bars": ("async_siblings", "resumes"),
+    "appoint_nobody": ("async_siblings", "resumes"),
+    "appoint_beside_member": ("sync_lost_voter", "no_lost_write"),
+    "appoint_primary_before_copy": ("sync_lost_voter", "no_lost_write"),
+    "appoint_any_copy": ("sync_lost_voter", "no_lost_write"),
+    "appointed_stays_silent": ("async_siblings", "resumes"),
+    "empty_without_consent": ("sync_site", "no_lost_write"),
+    "late_outsider_waits": ("sync_site", "resumes"),
+    "late_outsider_may_be_empty": ("sync_site", "no_lost_write"),
+    "outsider_ignores_siblings": ("sync_lost_voter", "no_lost_write"),
+    "loss_accepted_again": ("sync_site", "no_lost_write"),
 }
 
 

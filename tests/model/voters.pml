@@ -231,7 +231,8 @@ end:
         fi;
         quorums_check()
     }
-    /* CLUSTER VOTERS ACCEPT-LOSS. The operator vouches that the unreachable nodes have stopped. */
+    /* CLUSTER VOTERS ACCEPT-LOSS. The operator vouches that the unreachable nodes have stopped.
+     * accept_loss.pml has the rules for the survivors' shards. */
     :: d_step {
         UP(n) && FORCES && !forced && !QUORUM(n, ALL & ~down) ->
         forced = 1;
