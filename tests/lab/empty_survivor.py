@@ -7,7 +7,7 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import ROOT, Ours, all_ok, await_link, end_with, expect, within  # noqa: E402
-from cluster_cli import AT_RISK, run  # noqa: E402
+from cluster_cli import AT_RISK, await_run  # noqa: E402
 
 NODES = PRIMARY, REPLICA, SPARE = Ours(1), Ours(2), Ours(3)
 PATIENCE_S = 90
@@ -35,7 +35,7 @@ def main():
     within(PATIENCE_S, "the voters are set",
            lambda: SPARE.call("CLUSTER", "VOTERS", "SET", primary_id, REPLICA.id()) == b"OK")
     await_reply(PRIMARY, b"OK", "CLUSTER", "SAVECONFIG")
-    run("check", SPARE, code=AT_RISK, shows=["The loss of %s would stop the quorum" % REPLICA.host], timeout=())
+    await_run("check", SPARE, code=AT_RISK, shows=["The loss of %s would stop the quorum" % REPLICA.host])
 
     REPLICA.kill()
     PRIMARY.kill()
@@ -61,6 +61,7 @@ def main():
     REPLICA.start()
     within(PATIENCE_S, "the replica learns of the loss", lambda: REPLICA.info()["cluster_voters_state"] == "forced")
     within(PATIENCE_S, "the primary keeps its shard", lambda: PRIMARY.call("GET", "key") == b"new")
+    await_link(REPLICA)  # a leak checker would report a snapshot that begins just before the primary stops
 
 
 end_with(main)
