@@ -260,6 +260,9 @@ static const struct cluster_node *probes_send(struct cluster *c)
     struct voters_loss *loss = &c->voters.loss;
     const struct cluster_node *awaited = NULL;
     bool due = c->now_us >= loss->send_us, forced = loss->stamp != 0;
+    /* The time for which this node itself has stalled does not count against the others. */
+    if (loss->send_us != 0 && c->now_us > loss->send_us + CLUSTER_TICK_LONGEST_US)
+        loss->since_us += c->now_us - loss->send_us;
     if (due)
         loss->send_us = c->now_us + RESEND_US;
     for (uint32_t i = 0; i < c->node_count; i++) {
@@ -282,7 +285,7 @@ static void command_advance(struct cluster *c)
     bool late = c->now_us >= loss->until_us;
     const struct cluster_node *awaited = probes_send(c);
     if (loss->stamp == 0 && awaited && late)
-        REFUSE("Node %s has not answered, and is not suspected yet. Nothing has changed. Try again",
+        REFUSE("Node %s has not answered, but may still be running. Nothing has changed. Try again",
                awaited->id);
     if (loss->stamp == 0 && !awaited)
         loss_decide(c);

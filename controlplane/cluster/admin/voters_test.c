@@ -352,6 +352,49 @@ static void survivor_that_never_fails_over_by_itself_resumes(void **state)
     assert_true(serves(REPLICA));
 }
 
+/* The primary restarts empty. The replica has the data, but cannot be elected. */
+static void primary_silence(void)
+{
+    site_set();
+    test_net_unsynced(net, REPLICA, true);
+    test_net_keys(net, REPLICA, 1, 5);
+    test_net_yields(net, PRIMARY, true);
+    lone_restart(PRIMARY, 0);
+    SHOWS(PRIMARY, "cluster_voters_reachable:1\r\ncluster_voters_quorum:0\r\n", "info");
+    SHOWS(REPLICA, "cluster_voters_quorum:1\r\n", "info");
+}
+
+/* Its links are reopened once in each node timeout, so the command is tried at many moments. */
+static void silent_primary_cannot_force_a_healthy_cluster(void **state)
+{
+    primary_silence();
+    for (unsigned i = 0; i < 40; i++) {
+        SHOWS(PRIMARY, "majority of the voters is reachable", "voters accept-loss empty");
+        test_net_run(net, 70);
+    }
+    assert_false(file_has(PRIMARY, "forced"));
+}
+
+static bool primary_stalls_once(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
+{
+    bool *stalled = ctx;
+    if (!*stalled && m->header.type == BUS_MODULE && m->module.type == VOTERS_PROBE) {
+        test_net_pause(net, PRIMARY, 6000);
+        *stalled = true;
+    }
+    return true;
+}
+
+static void own_stall_does_not_make_the_others_lost(void **state)
+{
+    static bool stalled;
+    primary_silence();
+    test_net_watch(net, primary_stalls_once, &stalled);
+    SHOWS(PRIMARY, "majority of the voters is reachable", "voters accept-loss empty");
+    assert_true(stalled);
+    assert_false(file_has(PRIMARY, "forced"));
+}
+
 /* The primary is cut off as soon as it has answered that it survives. */
 static bool primary_answers_once(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
 {
@@ -526,6 +569,8 @@ int main(void)
         SITE(only_copy_is_preferred_to_an_empty_primary),
         SITE(operator_chooses_among_several_copies),
         SITE(survivor_that_never_fails_over_by_itself_resumes),
+        SITE(silent_primary_cannot_force_a_healthy_cluster),
+        SITE(own_stall_does_not_make_the_others_lost),
         SITE(late_survivor_does_not_outrank_its_successor),
         SITE(voter_without_an_address_fails_after_a_restart),
         SITE(reused_node_does_not_impose_its_voters),

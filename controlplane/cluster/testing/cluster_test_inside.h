@@ -61,7 +61,7 @@ struct box {
     struct cluster_config config;
     char ip[BUS_IP_SIZE]; /* where it is reached; config.ip is the same, or empty */
     uint64_t life, tick_at_us, paused_until_us, offset, contact_us;
-    bool writes_paused, replica_stopped, unsynced, restored, loading, stuck;
+    bool writes_paused, replica_stopped, unsynced, restored, loading, stuck, yields;
     uint64_t incarnation, progress, loaded_progress;
     bool wants_resync, files_touched, diverged;
     cluster_link_id inbound_next;

@@ -51,6 +51,8 @@ static void frame_send(struct test_net *net, unsigned i, struct pipe *p, unsigne
     enum bus_reason why;
     CHECK(bus_decode(frame, &limits, &m, &why) == BUS_OK);
     send_check(&net->boxes[i], &m);
+    if (net->boxes[i].yields && bus_type_is_ping(m.header.type))
+        return;
     if (net->pass && !net->pass(net->pass_ctx, i, p->ends[to], &m))
         test_pipe_cut(net, p);
     else
@@ -440,6 +442,11 @@ static bool diverged(void *ctx, const char *ip, unsigned port)
     return false;
 }
 
+static bool box_yields(void *ctx)
+{
+    return ((struct box *)ctx)->yields;
+}
+
 static uint64_t log_end(void *ctx)
 {
     return ((struct box *)ctx)->offset;
@@ -467,6 +474,7 @@ static void box_start(struct test_net *net, unsigned i)
     const struct cluster_env env = {.ctx = box,
                                     .slot_key_count = slot_key_count,
                                     .key_count = key_count,
+                                    .yields = box_yields,
                                     .diverged = diverged,
                                     .log_end = log_end,
                                     .sync_acknowledged = sync_acknowledged};
@@ -707,6 +715,11 @@ void test_net_restored(struct test_net *net, unsigned i, bool restored)
 void test_net_loading(struct test_net *net, unsigned i, bool loading)
 {
     net->boxes[i].loading = loading;
+}
+
+void test_net_yields(struct test_net *net, unsigned i, bool yields)
+{
+    net->boxes[i].yields = yields;
 }
 
 void test_net_stuck(struct test_net *net, unsigned i, bool stuck)

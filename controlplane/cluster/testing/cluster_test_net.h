@@ -66,6 +66,8 @@ void test_net_unsynced(struct test_net *net, unsigned i, bool unsynced);
 /* An unsynced replica has loaded keys from its own files. */
 void test_net_restored(struct test_net *net, unsigned i, bool restored);
 void test_net_loading(struct test_net *net, unsigned i, bool loading);
+/* The node is an empty primary that waits for its replicas, and sends no PING or PONG. */
+void test_net_yields(struct test_net *net, unsigned i, bool yields);
 void test_net_stuck(struct test_net *net, unsigned i, bool stuck);
 void test_net_diverged(struct test_net *net, unsigned i, bool is);
 void test_net_wants_resync(struct test_net *net, unsigned i, bool wants);
