@@ -149,8 +149,9 @@ class Ours(Node):
         self.number = number
 
     def lab(self, action):
+        timeout = int(os.environ.get("SLOTWIRE_START_SECONDS", 60))  # the lab's own limit
         done = subprocess.run([os.path.join(ROOT, "scripts", "lab"), "node", str(self.number), action],
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=60, check=False)
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=timeout, check=False)
         if done.returncode != 0:
             raise Failed("lab node %d %s: %s" % (self.number, action, done.stdout.decode()))
         return done.stdout
