@@ -131,6 +131,10 @@ if [ "${1:-}" = --run ]; then
   work=$2
   trap containers_remove EXIT
   mount -t tmpfs none /run
+  # crun gives a container's standard input to the container's user, so it must not be the host's /dev/null.
+  mknod -m 666 /run/null c 1 3
+  mount --bind /run/null /dev/null
+  exec < /dev/null
   # crun does not support a mixture of cgroup versions.
   ! mountpoint -q /sys/fs/cgroup/unified || umount /sys/fs/cgroup/unified
   ip link set lo up
