@@ -406,6 +406,7 @@ int main(int argc, char **argv)
     config_publish(config_new());
     uint8_t rss_key[RSS_KEY_SIZE];
     random_secret(rss_key, sizeof(rss_key));
+    flow_key_spread_ports(rss_key);
     struct port *port = port_start(&o, &eal, rss_key);
     if (port == NULL)
         return 1;

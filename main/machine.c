@@ -406,6 +406,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
     const struct config *c = config_get();
     uint8_t rss_key[RSS_KEY_SIZE];
     random_secret(rss_key, sizeof(rss_key));
+    flow_key_spread_ports(rss_key);
     resources_check_maxmemory(c->maxmemory_bytes);
     machine_name_node(m);
     struct numa_facts numa = numa_policy_probe();

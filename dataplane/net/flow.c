@@ -11,6 +11,35 @@ static uint32_t key_window(const uint8_t key[40], unsigned at)
     return (uint32_t)(bits >> (8 - at % 8));
 }
 
+/* Whether two of the first 2^bits even ports agree in the lowest `bits` bits of the hash. The hash
+ * is linear, so it is enough to compare with port 0. port_at is a bit offset in its input. */
+static bool ports_collide(const uint8_t key[40], unsigned port_at, unsigned bits)
+{
+    for (unsigned port = 2; port < 2u << bits; port += 2) {
+        uint32_t hash = 0;
+        for (unsigned bit = 1; bit <= bits; bit++)
+            hash ^= port >> bit & 1 ? key_window(key, port_at + 15 - bit) : 0;
+        if (hash % (1u << bits) == 0)
+            return true;
+    }
+    return false;
+}
+
+void flow_key_spread_ports(uint8_t key[40])
+{
+    static const unsigned ports_at[] = {64, 80, 256, 272}; /* after two IPv4 or IPv6 addresses */
+    for (unsigned i = 0; i < sizeof ports_at / sizeof ports_at[0]; i++) {
+        for (unsigned bits = 1; bits <= 8; bits++) {
+            /* This key bit links the highest of the port's bits to the highest of the hash's bits.
+             * The narrower matrix does not contain it and is regular, so exactly one of its two
+             * values makes this matrix regular too. */
+            unsigned corner = (ports_at[i] + 15 - bits) + (32 - bits);
+            if (ports_collide(key, ports_at[i], bits))
+                key[corner / 8] ^= (uint8_t)(0x80u >> corner % 8);
+        }
+    }
+}
+
 void flow_init(struct flow_steering *f, const uint8_t key[40], uint16_t lcore_count)
 {
     CHECK(lcore_count > 0 && lcore_count <= UINT8_MAX);

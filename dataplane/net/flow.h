@@ -26,6 +26,12 @@ struct flow_steering {
     uint16_t lcore_count;
 };
 
+/* Adjusts up to 32 bits of a random key, so that neighbouring ports reach different lcores: with
+ * 2^k lcores, each aligned run of 2^k even ports, or of twice as many consecutive ones, is spread
+ * evenly. The hash is linear, so some random keys send all ports of such a run to a few lcores, and
+ * a client host takes its ports from one run. Call it before the port receives the key. */
+void flow_key_spread_ports(uint8_t key[40]);
+
 /* key: 40 random bytes. The table spreads round robin, as drivers/ programs the NIC. */
 void flow_init(struct flow_steering *f, const uint8_t key[40], uint16_t lcore_count);
 

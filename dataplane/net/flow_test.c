@@ -83,6 +83,38 @@ static void agrees_with_rte_softrss(void **state)
     }
 }
 
+/* Linux gives even ports to outgoing connections. `port` points into t. */
+static void expect_one_port_per_lcore(const uint8_t key[40], struct flow_tuple *t, uint16_t *port,
+                                      unsigned lcores)
+{
+    bool reached[256] = {0};
+    unsigned first = (uint16_t)random_next() / (2 * lcores) * (2 * lcores);
+    for (unsigned i = 0; i < lcores; i++) {
+        *port = (uint16_t)(first + 2 * i);
+        unsigned lcore = hash_by_dpdk(key, t) % lcores;
+        assert_false(reached[lcore]);
+        reached[lcore] = true;
+    }
+}
+
+static void neighbouring_ports_reach_every_lcore(void **state)
+{
+    for (unsigned round = 0; round < 100; round++) {
+        uint8_t key[40] __attribute__((aligned(4)));
+        for (unsigned i = 0; i < sizeof key; i++)
+            key[i] = round == 0 ? 0 : round == 1 ? 0xff : (uint8_t)(random_next() >> 24);
+        flow_key_spread_ports(key);
+        for (unsigned i = 0; i < sizeof vectors / sizeof vectors[0]; i += 5) { /* IPv4 and IPv6 */
+            struct flow_tuple t = {.remote = test_ip(vectors[i].remote),
+                                   .local = test_ip(vectors[i].local)};
+            for (unsigned lcores = 2; lcores <= 256; lcores *= 2) {
+                expect_one_port_per_lcore(key, &t, &t.remote_port, lcores);
+                expect_one_port_per_lcore(key, &t, &t.local_port, lcores);
+            }
+        }
+    }
+}
+
 static void table_spreads_round_robin(void **state)
 {
     flow_init(&steering, rss_key, 3);
@@ -336,6 +368,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(agrees_with_the_specification),
         cmocka_unit_test(agrees_with_rte_softrss),
+        cmocka_unit_test(neighbouring_ports_reach_every_lcore),
         cmocka_unit_test(table_spreads_round_robin),
         cmocka_unit_test(table_repeats_a_shorter_one),
         cmocka_unit_test(picked_ports_hash_back),
