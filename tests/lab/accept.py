@@ -248,6 +248,8 @@ def test_roles():
 
 
 def test_lossy():
+    # The kernel gives up a neighbour after three solicitations, which this link loses in one run of about 2,000.
+    eventually(lambda: subprocess.run(["timeout", "5", "redis-cli", "-h", "fd77::1", "ping"]).returncode == 0)
     run = Run("--max-size", "70000").fails("errors", "checksum_bad", "Check the cable")
     run.fails("drops", "tcp_lost_segments", "switch")
     assert set(INTEGRITY) <= run.names("PASS"), run.summary()
