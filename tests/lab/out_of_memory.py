@@ -58,13 +58,14 @@ def fill(command):
     raise Failed("the limit is never reached")
 
 
-def operator_works():
-    """Checks the administrative commands on a new connection, and returns it."""
+def operator_works(kept_key=None):
+    """Checks the administrative commands on a new connection, and returns it. Deletes any one key but kept_key."""
     client = connect(1)
     expect("INFO", b"used_memory:" in client.call("INFO", "everything"), True)
     expect("CLIENT LIST", b"cmd=client|list" in client.call("CLIENT", "LIST"), True)
     expect("CONFIG SET", client.call("CONFIG", "SET", "timeout", "0"), b"OK")
-    expect("DEL", client.call("DEL", client.call("RANDOMKEY")), 1)
+    keys = set(client.pipeline([("RANDOMKEY",)] * 8)) - {kept_key}
+    expect("DEL", client.call("DEL", keys.pop()), 1)
     return client
 
 
@@ -141,7 +142,7 @@ def copies():
     expect("SUBSCRIBE", subscriber.call("SUBSCRIBE", huge)[-1], 1)
     limit(1)
     fill(lambda i: ("SET", i, VALUE * 30))
-    operator_works()
+    operator_works(kept_key=b"list")
     monitor.call("MONITOR")
     whole_or_refused("EXISTS", [("EXISTS", *[bytes(60000)] * 150)], lambda r: r == 0)
     monitor.close()
