@@ -63,7 +63,10 @@ wait $start && fail "it did not end while it loaded"
 sed -i '/key-load-delay/d;/^save/d' "$dir/slotwire.conf"
 
 echo "a damaged file"
-printf '\x55' | dd of="$dir/dump.rdb" bs=1 seek=$(($(stat -c %s "$dir/dump.rdb") / 2)) conv=notrunc 2> /dev/null
+# The order of the keys is random, so a constant could be the byte that is already there.
+middle=$(($(stat -c %s "$dir/dump.rdb") / 2))
+byte=$(od -An -tu1 -j $middle -N 1 "$dir/dump.rdb")
+printf %b "\\x$(printf %02x $((byte ^ 0x55)))" | dd of="$dir/dump.rdb" bs=1 seek=$middle conv=notrunc 2> /dev/null
 before=$(sha1sum "$dir/dump.rdb")
 lab exec timeout 30 "${SLOTWIRE_BINARY:-${SLOTWIRE_BUILD:-$root/build}/main/slotwire}" "$dir/slotwire.conf" > /dev/null && fail "it started"
 [ "$before" = "$(sha1sum "$dir/dump.rdb")" ] || fail "the file was changed"
