@@ -303,6 +303,41 @@ def damaged(rng, body):
 KNOWN = set(range(0, 6)) | {9, 10, 11, 12, 13, 14, 16, 17, 18}
 
 
+STRINGS_PER_ELEMENT = {2: 1, 4: 2}  # by the RDB type: a set and a hash that are hash tables
+
+
+def read_length(body, at):
+    """Returns a length of up to 32 bits, and the offset after it."""
+    if body[at] == 0x80:
+        return int.from_bytes(body[at + 1:at + 5], "big"), at + 5
+    return (body[at], at + 1) if body[at] < 64 else ((body[at] & 0x3f) << 8 | body[at + 1], at + 2)
+
+
+def string_end(body, at):
+    if body[at] in (0xc0, 0xc1, 0xc2):  # an integer
+        return at + 1 + (1 << (body[at] & 3))
+    if body[at] == 0xc3:  # compressed: the stored length, then the original one
+        size, at = read_length(body, at + 1)
+        return read_length(body, at)[1] + size
+    size, at = read_length(body, at)
+    return at + size
+
+
+def in_fixed_order(body):
+    """Sorts the elements of a hash table. Their order is random, so the seed would not determine what a damage hits."""
+    if body[0] not in STRINGS_PER_ELEMENT:
+        return body
+    count, at = read_length(body, 1)
+    head, elements = body[:at], []
+    for _ in range(count):
+        start = at
+        for _ in range(STRINGS_PER_ELEMENT[body[0]]):
+            at = string_end(body, at)
+        elements.append(body[start:at])
+    assert at == len(body), body
+    return head + b"".join(sorted(elements))
+
+
 def payloads_to_try(values, pool, count):
     """(body, whether it is whole) of what is to be restored: of the types that are here, in the forms of 7.0."""
     found = []
@@ -359,7 +394,8 @@ def run(sides, rng, count, damages):
         exchange(sides, values, b"k%d" % (i % 50))
         if i % 20 == 0:
             exchange_stream(sides, values, b"stream", i % 40 == 0)
-    pool = [d[:-FOOTER_BYTES] for d in (sides.ours.call("DUMP", b"k%d" % i) for i in range(50)) if d and len(d) < 400]
+    dumps = [sides.ours.call("DUMP", b"k%d" % i) for i in range(50)]
+    pool = [in_fixed_order(d[:-FOOTER_BYTES]) for d in dumps if d and len(d) < 400]
     tried = taken = 0
     while tried < damages:
         tries = payloads_to_try(values, pool, 100)
