@@ -421,6 +421,44 @@ static void expect_all(const char *words, const char *text, unsigned count)
     printf("all say %u times '%.*s'\n", count, (int)strcspn(text, "\n"), text);
 }
 
+/* Returns the config epochs that a node lists, one bit each. */
+static uint64_t epochs_listed(bool ours, unsigned i)
+{
+    uint64_t epochs = 0;
+    /* Each line goes on with "@bus-port flags primary ping pong epoch". */
+    for (const char *at = ask(ours, i, "nodes"); (at = strchr(at, '@')); at++) {
+        unsigned epoch;
+        CHECK(sscanf(at, "%*s %*s %*s %*s %*s %u", &epoch) == 1);
+        epochs |= 1ull << epoch % 64;
+    }
+    return epochs;
+}
+
+static bool epochs_are_settled(void)
+{
+    uint64_t epochs = epochs_listed(true, 0);
+    bool settled = __builtin_popcountll(epochs) == OURS + STOCK;
+    for (unsigned i = 1; i < OURS && settled; i++)
+        settled = epochs_listed(true, i) == epochs;
+    for (unsigned i = 0; i < STOCK && settled; i++)
+        settled = epochs_listed(false, i) == epochs;
+    return settled;
+}
+
+/* All nodes start with epoch 0, and their random IDs decide how long the collisions go on. A slot
+ * that moves meanwhile can be lost, because a collision may raise the epoch of its old owner. */
+static void await_distinct_epochs(void)
+{
+    uint64_t end_us = now_us(CLOCK_MONOTONIC) + STARTUP_RETRY_MS * 1000ull;
+    while (!epochs_are_settled()) {
+        if (now_us(CLOCK_MONOTONIC) > end_us) {
+            fprintf(stderr, "the config epochs have not settled:\n%s\n", ask(true, 0, "nodes"));
+            exit(1);
+        }
+        run_ms(100);
+    }
+}
+
 static void await_link(unsigned replica)
 {
     uint64_t end_us = now_us(CLOCK_MONOTONIC) + STARTUP_RETRY_MS * 1000ull;
@@ -578,6 +616,7 @@ int main(void)
     expect_all("info", "cluster_known_nodes:1", 1);
     everybody_meets();
     slots_are_spread();
+    await_distinct_epochs();
     slots_move();
     a_stock_primary_fails();
     a_stock_replica_is_elected();
