@@ -16,6 +16,7 @@
 #include "free_pages.h"
 #include "hash_slots.h"
 #include "huge_pages.h"
+#include "idle.h"
 #include "keyspace.h"
 #include "orphan_file.h"
 #include "log.h"
@@ -525,7 +526,8 @@ void machine_watch(struct machine *m, uint64_t now_us)
         }
         uint64_t beat =
             atomic_load_explicit(&m->lcores[i]->worker.lag.served_us, memory_order_relaxed);
-        bool stopped = beat != 0 && now_us > beat + HEART_STOPPED_US;
+        bool stopped =
+            beat != 0 && now_us > beat + HEART_STOPPED_US + idle_slack_us(m->lcores[i]->idle);
         if (stopped && !m->heart_stopped[i])
             log_warning("lcore %u is stalled: no loop iteration has completed for %lu ms", i,
                         (now_us - beat) / 1000);

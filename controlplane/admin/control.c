@@ -382,12 +382,15 @@ static uint64_t control_rest_us(const struct control *c, uint64_t now_us)
     if (c->stop_until_us > 0 || c->end_soon)
         return STOPPING_TICK_US;
     uint64_t due_us = c->tick_due_us;
+    /* An arbiter has no data to look after, so only the cluster wakes it. */
+    bool has_data = !config_get()->cluster_arbiter;
     /* This tick may also be a little late, or the two would never meet and wake the thread twice.
      */
     if (c->server.cluster != NULL &&
-        cluster_shell_next_us(c->server.cluster) < due_us + CONTROL_TICK_US / 2)
+        (!has_data || cluster_shell_next_us(c->server.cluster) < due_us + CONTROL_TICK_US / 2))
         due_us = cluster_shell_next_us(c->server.cluster);
-    if (c->server.replication != NULL && repl_shell_next_us(c->server.replication) < due_us)
+    if (has_data && c->server.replication != NULL &&
+        repl_shell_next_us(c->server.replication) < due_us)
         due_us = repl_shell_next_us(c->server.replication);
     if (c->http != NULL && c->http_due_us < due_us)
         due_us = c->http_due_us;

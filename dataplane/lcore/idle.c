@@ -20,6 +20,7 @@ struct idle {
     uint32_t port_fd_generation;
     uint64_t idle_since_us;  /* 0: the last round had work */
     uint64_t short_sleep_us; /* a sleep of this length is no longer short */
+    uint64_t slack_us;       /* constant */
     unsigned short_sleeps;   /* in a row, at most IDLE_SHORT_SLEEPS */
     uint64_t handed_over_us; /* when partial batches of retired memory last were */
 };
@@ -31,6 +32,7 @@ struct idle *idle_new(struct lcore *l)
         return NULL;
     i->lcore = l;
     i->short_sleep_us = l->no_port ? IDLE_SHORT_SLEEP_KERNEL_US : IDLE_SHORT_SLEEP_US;
+    i->slack_us = l->no_port && config_get()->cluster_arbiter ? IDLE_ARBITER_SLACK_US : 0;
     i->port_fd = -1;
     i->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     struct epoll_event mail = {.events = EPOLLIN};
@@ -55,6 +57,11 @@ void idle_free(struct idle *i)
 int idle_epoll_fd(const struct idle *i)
 {
     return i->epoll_fd;
+}
+
+uint64_t idle_slack_us(const struct idle *i)
+{
+    return i->slack_us;
 }
 
 /* The port's descriptor may change when a vhost peer reconnects. */
@@ -173,8 +180,8 @@ void idle_step(struct idle *i, bool had_work)
         tcp_timers_postpone(l->tcp);
     uint64_t deadline_us = lcore_deadline_us(l);
     uint64_t timeout_us = deadline_us > now_us ? deadline_us - now_us : 0;
-    if (timeout_us > IDLE_SLEEP_MAX_US)
-        timeout_us = IDLE_SLEEP_MAX_US;
+    if (timeout_us > IDLE_SLEEP_MAX_US + i->slack_us)
+        timeout_us = IDLE_SLEEP_MAX_US + i->slack_us;
     if (timeout_us > 0)
         idle_sleep(i, timeout_us);
 }

@@ -18,8 +18,10 @@
  * including the time to wake up, means that polling would have ended before the work arrived. */
 #define IDLE_SHORT_SLEEP_KERNEL_US (2 * IDLE_PAUSE_US)
 #define IDLE_SLEEP_MAX_US 100000
+/* An arbiter has no data, so on kernel sockets its periodic tasks wait this much for other work. */
+#define IDLE_ARBITER_SLACK_US 400000
 #define IDLE_INTERRUPT_LATE_US 5000 /* far more than a NIC's interrupt moderation */
-#define IDLE_HAND_OVER_US 50000 /* partial batches of retired memory go to RCU this often */
+#define IDLE_HAND_OVER_US 50000     /* partial batches of retired memory go to RCU this often */
 
 struct idle *idle_new(struct lcore *l); /* NULL: no epoll to be had */
 void idle_free(struct idle *i);
@@ -28,6 +30,9 @@ int idle_epoll_fd(const struct idle *i);
 /* Returns a descriptor that is readable while packets or local clients' requests wait, or -1. Only
  * a PORT_SLOW port's descriptor works without being armed. */
 int idle_input_fd(const struct idle *i);
+/* Returns by how much a sleep may delay the periodic tasks and exceed IDLE_SLEEP_MAX_US. Any thread
+ * may call it. */
+uint64_t idle_slack_us(const struct idle *i);
 /* Called after a round; had_work = it did something. May sleep, at most until lcore_deadline_us().
  */
 void idle_step(struct idle *i, bool had_work);

@@ -102,6 +102,47 @@ static void arbiter_has_no_data_role(void **state)
     assert_null(strstr(ASK(PRIMARY, "shards"), id(ARBITER)));
 }
 
+/* Returns the longest wait for a TICK that node i asks for within the next ms. */
+static uint64_t longest_rest_ms(unsigned i, unsigned ms)
+{
+    uint64_t longest_us = 0;
+    for (; ms > 0; ms--) {
+        test_net_run(net, 1);
+        uint64_t next_us = cluster_next_us(test_net_node(net, i)), now_us = test_net_now_us(net);
+        if (next_us > now_us + longest_us)
+            longest_us = next_us - now_us;
+    }
+    return longest_us / 1000;
+}
+
+static void arbiter_skips_ticks_only_while_it_waits_for_nothing(void **state)
+{
+    site_set();
+    assert_in_range(longest_rest_ms(ARBITER, 3000), 1, 100);
+    test_net_run(net, 5000);
+    /* The lease of the shell lasts T / 2. */
+    assert_in_range(longest_rest_ms(ARBITER, 3000), 1, 250);
+
+    for (unsigned i = PRIMARY; i <= ARBITER; i++) {
+        struct cluster_config config = *test_net_config(net, i);
+        config.node_timeout_ms = 15000;
+        test_net_configure(net, i, &config);
+    }
+    test_net_run(net, 6000);
+    assert_in_range(longest_rest_ms(PRIMARY, 3000), 1, 100);
+    assert_in_range(longest_rest_ms(ARBITER, 3000), 400, 500);
+
+    /* Any event restores the usual pace. */
+    for (unsigned ms = 0; longest_rest_ms(ARBITER, 1) < 400; ms++)
+        assert_true(ms < 3000);
+    SHOWS(ARBITER, "cluster_state:ok", "info");
+    assert_true(cluster_next_us(test_net_node(net, ARBITER)) <= test_net_now_us(net) + 100000);
+
+    test_net_crash(net, PRIMARY);
+    test_net_run(net, 3100);
+    assert_in_range(longest_rest_ms(ARBITER, 3000), 1, 100);
+}
+
 static void bad_requests_are_refused(void **state)
 {
     SHOWS(PRIMARY, "syntax error", "voters set");
@@ -556,6 +597,7 @@ int main(void)
 #define SITE(test) cmocka_unit_test_setup_teardown(test, start, end)
     const struct CMUnitTest tests[] = {
         SITE(arbiter_has_no_data_role),
+        SITE(arbiter_skips_ticks_only_while_it_waits_for_nothing),
         SITE(bad_requests_are_refused),
         SITE(set_that_tolerates_no_failure_is_reported),
         SITE(older_member_prevents_the_set),

@@ -176,6 +176,9 @@ void cluster_probe_unsettle(struct cluster *c);
 void cluster_probe_tick(struct cluster *c);
 /* Returns when n, which has answered every PING, is due for the next. */
 uint64_t cluster_probe_due_us(const struct cluster *c, const struct cluster_node *n);
+/* At the end of a TICK, returns when the next one is needed unless another event comes first. That
+ * is tick_next_us, or later on a calm arbiter that waits for nothing. */
+uint64_t cluster_probe_rest_until_us(const struct cluster *c);
 /* Returns the time, now or earlier, from which the timeout of a PING that is sent to n now counts.
  * It is earlier only after a calm gap, and only where a failover waits for the timeout: between
  * voters, and at a replica, which collects the reports of Redis and Valkey voters on its primary.

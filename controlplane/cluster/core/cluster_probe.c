@@ -6,7 +6,8 @@
  *
  * An arbiter may be a small machine far away. It exchanges few PINGs whatever the node timeout is,
  * and between it and another node the timeout counts from the last message. Its reports therefore
- * arrive no later than the others, which still decide when a primary fails. */
+ * arrive no later than the others, which still decide when a primary fails. Between its PINGs it
+ * skips TICKs, because waking up is most of what it costs. */
 #include <string.h>
 #include "cluster_core.h"
 
@@ -16,6 +17,7 @@
 #define VOTER_GAP_PART 16          /* of the node timeout */
 #define VOTER_GAP_LONGEST_US (500 * MS)
 #define ARBITER_GAP_PART 4
+#define ARBITER_REST_LONGEST_US (500 * MS)
 #define OTHER_GAP_PART 2
 #define OTHER_GAP_LONGEST_US (2500 * MS)
 
@@ -101,6 +103,22 @@ uint64_t cluster_probe_due_us(const struct cluster *c, const struct cluster_node
     bool starts = n == c->self->primary || memcmp(c->self->id, n->id, BUS_NAME_SIZE) < 0;
     uint64_t gap_us = voter_gap_us(c) + (starts ? 0 : CLUSTER_TICK_LONGEST_US);
     return smaller(due_us, n->data_received_us + gap_us);
+}
+
+uint64_t cluster_probe_rest_until_us(const struct cluster *c)
+{
+    uint64_t next_us = c->tick_next_us;
+    if (!c->self->arbiter || !c->calm || next_us < c->now_us + CLUSTER_TICK_LONGEST_US)
+        return next_us;
+    uint64_t ping_us = UINT64_MAX; /* 0 while an answer or a link is awaited */
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (c->nodes[i] != c->self)
+            ping_us = smaller(ping_us, c->node_due_us[i]);
+    /* Whole TICKs are skipped, so that one of them still sends the PINGs to all nodes. */
+    uint64_t last_us = c->now_us + smaller(arbiter_gap_us(c), ARBITER_REST_LONGEST_US);
+    while (next_us < ping_us && next_us + CLUSTER_TICK_LONGEST_US <= last_us)
+        next_us += CLUSTER_TICK_LONGEST_US;
+    return next_us;
 }
 
 uint64_t cluster_probe_arbiter_lead_us(const struct cluster *c, const struct cluster_node *n)

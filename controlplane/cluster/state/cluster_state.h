@@ -215,6 +215,7 @@ struct cluster {
     bool calm; /* nothing has changed for a while, and no node is suspected */
     uint64_t calm_from_us, calm_view_version;
     uint64_t calm_seen_us; /* the last TICK at which it was calm; 0: none */
+    bool rests;            /* TICKs before tick_due_us are skipped, until any event comes */
 
     struct election election;
     struct slot_jobs jobs;

@@ -168,7 +168,8 @@ static void tick(struct cluster *c)
     }
     if (c->tick_next_us < c->now_us + TICK_SHORTEST_US)
         c->tick_next_us = c->now_us + TICK_SHORTEST_US;
-    c->tick_due_us = c->tick_next_us;
+    c->tick_due_us = cluster_probe_rest_until_us(c);
+    c->rests = c->tick_due_us > c->tick_next_us;
 }
 
 static void event_take(struct cluster *c, const struct cluster_event *event)
@@ -231,6 +232,7 @@ void cluster_step(struct cluster *c, const struct cluster_event *event,
     }
     if (!c->started)
         first_step(c);
+    c->rests = false;
     cluster_stall_notice(c);
     slot_jobs_collect(c);
     event_take(c, event);
@@ -253,7 +255,8 @@ uint64_t cluster_next_us(const struct cluster *c)
         next_us = c->jobs.due_us;
     if (c->sync.due_us != 0 && c->sync.due_us < next_us)
         next_us = c->sync.due_us;
-    return next_us < c->tick_next_us ? next_us : c->tick_next_us;
+    uint64_t tick_us = c->rests ? c->tick_due_us : c->tick_next_us;
+    return next_us < tick_us ? next_us : tick_us;
 }
 
 /* ---- looking at it ---- */

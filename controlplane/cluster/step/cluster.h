@@ -29,7 +29,7 @@ void cluster_free(struct cluster *c);
 /* Appends to actions, which may hold earlier ones. */
 void cluster_step(struct cluster *c, const struct cluster_event *event,
                   struct cluster_actions *actions);
-/* When the next TICK is wanted, at most 100 ms after the last. */
+/* When the next TICK is wanted: at most 100 ms after the last, or 500 ms on an idle arbiter. */
 uint64_t cluster_next_us(const struct cluster *c);
 
 /* Walks everything and CHECKs what must always hold; for simulation, tests and fuzzers. */
