@@ -63,6 +63,7 @@ static void flags_parse(struct listed_node *node, char *text)
         node->handshake |= strcmp(flag, "handshake") == 0;
         node->no_failover |= strcmp(flag, "nofailover") == 0;
         node->failing |= strncmp(flag, "fail", 4) == 0;
+        node->suspected |= strcmp(flag, "fail?") == 0;
         /* Arbiters have this flag so that clients ignore them, but they keep their address. */
         if (strcmp(flag, "noaddr") == 0)
             *(node->ip[0] && node->primary ? &node->arbiter : &node->failing) = true;

@@ -18,7 +18,8 @@ struct listed_node {
     unsigned port, bus_port;
     unsigned slots;
     bool myself, primary, failing, handshake, no_failover;
-    bool arbiter; /* this text reveals it only for other nodes */
+    bool suspected; /* failing, but no majority has confirmed it */
+    bool arbiter;   /* this text reveals it only for other nodes */
 };
 
 struct node_list {

@@ -220,6 +220,23 @@ static void failed_zones_read(struct survey *s, const struct domain_map *map,
     }
 }
 
+/* A link can fail while the nodes at both of its ends look well to all others. */
+static void view_read(struct survey *s, uint32_t index)
+{
+    struct tool_client *c = &s->members[index].client;
+    struct node_list view;
+    if (!survey_view(c, &view)) {
+        tool_print("Warning: %s. Its links are not checked.", c->error);
+        return;
+    }
+    for (uint32_t i = 0; i < s->list.count; i++) {
+        unsigned seen = node_list_find(&view, s->list.nodes[i].id);
+        if (seen == NODE_NONE || view.nodes[seen].failing)
+            s->members[i].unseen_by = c->name;
+    }
+    node_list_free(&view);
+}
+
 /* Adds what only the node itself can report. */
 static bool member_read(struct survey *s, struct domain_map *map, uint32_t index)
 {
@@ -227,6 +244,10 @@ static bool member_read(struct survey *s, struct domain_map *map, uint32_t index
     struct domain_node *n = &map->nodes[index];
     struct domain_node *head = n->primary == DOMAIN_NONE ? n : &map->nodes[n->primary];
     const redisReply *info = client_call(&m->client, REDIS_REPLY_STRING, "INFO");
+    if (!info && s->list.nodes[index].failing) {
+        n->works = false;
+        return true;
+    }
     if (!info && m->zone[0] && !n->has_slots) {
         tool_print("Warning: %s", m->client.error);
         return true;
@@ -238,7 +259,7 @@ static bool member_read(struct survey *s, struct domain_map *map, uint32_t index
     }
     if (!info)
         return TOOL_FAIL("%s%s", m->client.error,
-                         n->has_slots ? "" : ". To check without this node, name it in --zone");
+                         n->has_slots ? "" : " (to check without this node, name it in --zone)");
     zone_from_info(m, info->str);
     if (strstr(info->str, "\nmaster_link_down_since_seconds:-1") ||
         strstr(info->str, "\nmaster_sync_in_progress:1"))
@@ -250,6 +271,7 @@ static bool member_read(struct survey *s, struct domain_map *map, uint32_t index
         tool_print("Warning: the version of %s does not report its shard's witnesses, so they are "
                    "not checked.",
                    m->client.name);
+    view_read(s, index); /* last, because it frees the previous reply */
     return true;
 }
 
@@ -267,14 +289,24 @@ static bool members_read(struct survey *s, struct domain_map *map)
     return true;
 }
 
+static void voters_state_print(const char *cluster_info)
+{
+    const char *reason = info_field(cluster_info, "cluster_voters_reason");
+    if (reason && !strstr(cluster_info, "cluster_voters_state:stable") &&
+        !strstr(cluster_info, "cluster_voters_state:implicit"))
+        tool_print("Warning: %.*s.", (int)strcspn(reason, "\r\n"), reason);
+}
+
 static bool map_read(struct survey *s, struct domain_map *map)
 {
     struct tool_client *seed = &s->members[s->list.myself].client;
     for (uint32_t i = 0; i < map->count; i++) {
         const struct listed_node *node = &s->list.nodes[i];
+        /* A suspected node is asked, because the seed may be the one that is cut off. */
+        bool may_work = !node->failing || (node->suspected && node->ip[0]);
         map->nodes[i] = (struct domain_node){.primary = index_of(s, node->primary_id),
                                              .has_slots = node->primary && node->slots > 0,
-                                             .works = !node->failing && !node->handshake,
+                                             .works = may_work && !node->handshake,
                                              .electable = !node->no_failover};
     }
     if (!members_read(s, map))
@@ -283,6 +315,7 @@ static bool map_read(struct survey *s, struct domain_map *map)
     if (!info)
         return TOOL_FAIL("%s", seed->error);
     voters_read(s, map, info->str);
+    voters_state_print(info->str);
     failed_zones_read(s, map, info->str);
     for (uint32_t i = 0; i < map->count; i++) {
         const struct member *m = &s->members[i];
@@ -299,6 +332,14 @@ static enum tool_outcome map_report(const struct survey *s, const struct domain_
     for (unsigned slot = 0; slot < SLOTS; slot++)
         unowned += s->list.owners[slot] == NODE_NONE;
     bool survives = domains_print(s, map);
+    for (uint32_t i = 0; i < map->count; i++) {
+        const struct member *m = &s->members[i];
+        if (!map->nodes[i].works || !m->unseen_by)
+            continue;
+        tool_print("%s does not see %s, which is running. The table assumes that all links work.",
+                   m->unseen_by, m->client.name);
+        survives = false;
+    }
     if (unowned > 0)
         tool_print("%u slots have no owner.", unowned);
     if (!survives || unowned > 0)

@@ -13,6 +13,7 @@ struct member {
     bool synchronous; /* its shard has that mode on */
     unsigned replicas;
     char zone[ZONE_SIZE];            /* for check and create; empty if unknown */
+    const char *unseen_by;           /* for check: a member that suspects or lacks it, or NULL */
     uint64_t used_memory, maxmemory; /* the use that counts against the limit; 0 if unknown */
 };
 

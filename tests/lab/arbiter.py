@@ -13,6 +13,7 @@ from cluster import (ROOT, Failed, Ours, all_ok, await_link, check_clean, end_st
                      stock_nodes, tool_ok, within)
 from cluster_cli import AT_RISK, await_risks, await_run  # noqa: E402
 from kernel_node import NOBODY, Host, Kernel, run as execute  # noqa: E402
+from partition import dropping  # noqa: E402
 from resp import Client, Error  # noqa: E402
 
 LAB = pathlib.Path(os.environ["LAB_DIR"])
@@ -87,6 +88,18 @@ def monitor_can_only_check():
     expect("the witnesses", sorted(witnesses.split(",")), sorted(node.id() for node in NODES))
 
 
+def check_with_a_cut_link():
+    """Only the replica and the arbiter suspect each other, but the loss of the primary would now stop the site."""
+    unseen = "%r does not see %s:" % (SECOND, ARBITER.host)
+    with dropping("cut", [([2], [33]), ([33], [2])]):
+        ok(SECOND, "CONFIG", "SET", "cluster-node-timeout", 2000)
+        for seed in FIRST, SECOND:
+            output = await_run("check", seed, "--timeout", 120, *MONITOR, code=AT_RISK, shows=[unseen])
+            expect("a domain is down", "it is down" in output, False)
+        ok(SECOND, "CONFIG", "SET", "cluster-node-timeout", 20000)
+    await_risks(FIRST, options=MONITOR)
+
+
 def check_without_the_arbiter():
     """The first node has failed, and the arbiter's link goes down before any node suspects it."""
     execute("ip", "link", "set", "sw33", "down")
@@ -117,6 +130,7 @@ def site_run():
     sync.switch(FIRST, True, 1)
     await_ok(FIRST, "SET", "key", 1)
     monitor_can_only_check()
+    check_with_a_cut_link()
     FIRST.kill()
     await_ok(SECOND, "SET", "other", 2)
     expect("the acknowledged write", SECOND.call("GET", "key"), b"1")
@@ -128,6 +142,7 @@ def site_run():
     ok(SECOND, "CONFIG", "SET", "cluster-node-timeout", 20000)
     expect("the reply", SECOND.call("CLUSTER", "VOTERS", "ACCEPT-LOSS")[:3], b"OK ")
     await_ok(SECOND, "SET", "key", 3)
+    await_run("check", SECOND, code=AT_RISK, shows=["Run CLUSTER VOTERS SET"])
 
     ARBITER.start()
     FIRST.start()
