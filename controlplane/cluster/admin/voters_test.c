@@ -143,6 +143,15 @@ static void arbiter_skips_ticks_only_while_it_waits_for_nothing(void **state)
     assert_in_range(longest_rest_ms(ARBITER, 3000), 1, 100);
 }
 
+static void lone_arbiter_does_not_advise_accepting_a_loss(void **state)
+{
+    site_set();
+    test_net_partition(net, 1u << ARBITER);
+    test_net_run(net, 3000);
+    SHOWS(ARBITER, "unreachable from this arbiter", "voters");
+    assert_null(strstr(ASK(ARBITER, "info"), "ACCEPT-LOSS"));
+}
+
 static void bad_requests_are_refused(void **state)
 {
     SHOWS(PRIMARY, "syntax error", "voters set");
@@ -598,6 +607,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         SITE(arbiter_has_no_data_role),
         SITE(arbiter_skips_ticks_only_while_it_waits_for_nothing),
+        SITE(lone_arbiter_does_not_advise_accepting_a_loss),
         SITE(bad_requests_are_refused),
         SITE(set_that_tolerates_no_failure_is_reported),
         SITE(older_member_prevents_the_set),

@@ -199,6 +199,8 @@ bool cluster_death_helps(const struct cluster *c, const struct cluster_node *pri
 /* ---- cluster_health.c ---- */
 #define QUORUM_REMEDY \
     "Restore a voter, or if the others have stopped for good, run CLUSTER VOTERS ACCEPT-LOSS"
+#define ARBITER_ALONE \
+    "a majority of the voters is unreachable from this arbiter. The servers may still be serving"
 void cluster_health_update(struct cluster *c);
 /* How long a primary waits after a minority. */
 uint64_t cluster_rejoin_us(const struct cluster *c);

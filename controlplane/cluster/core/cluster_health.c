@@ -20,7 +20,9 @@ static void quorum_note(struct cluster *c)
         return;
     c->voters.quorum_lost = lost;
     c->view_want = CLUSTER_WANT_NOW;
-    if (lost)
+    if (lost && c->self->arbiter)
+        cluster_log(c, LOG_LEVEL_WARNING, "No quorum: " ARBITER_ALONE);
+    else if (lost)
         cluster_log(c, LOG_LEVEL_WARNING,
                     "A majority of the voters is unreachable, so this node stops serving: the "
                     "others may have replaced it. " QUORUM_REMEDY);

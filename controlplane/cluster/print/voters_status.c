@@ -24,6 +24,8 @@ static const char *reason(const struct cluster *c)
         return "this arbiter does not vote until CLUSTER VOTERS SET lists it";
     if (!cluster_voters_explicit(c))
         return has_quorum(c) ? "" : "no majority of the primaries with slots is reachable";
+    if (!has_quorum(c) && c->self->arbiter)
+        return ARBITER_ALONE;
     if (!has_quorum(c))
         return "a majority of the voters is unreachable, so this node does not "
                "serve. " QUORUM_REMEDY;
