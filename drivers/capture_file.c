@@ -62,10 +62,20 @@ static void sums_fill(struct rte_mbuf *copy, const struct capture_block *block)
     copy->pkt_len = length;
 }
 
-static void block_finish(const struct capture_file *file, struct rte_mbuf *copy)
+/* Each round reads the clock with another error, which must not make time run backwards. A step of
+ * a second or more means that the clock was set. */
+static uint64_t stamp_next(struct capture_file *file, uint64_t cycles)
+{
+    uint64_t ns = wall_ns(file, cycles);
+    if (ns > file->last_stamp_ns || file->last_stamp_ns - ns >= NS_PER_S)
+        file->last_stamp_ns = ns;
+    return file->last_stamp_ns;
+}
+
+static void block_finish(struct capture_file *file, struct rte_mbuf *copy)
 {
     struct capture_block *block = rte_pktmbuf_mtod(copy, struct capture_block *);
-    capture_block_stamp_set(block, wall_ns(file, capture_block_stamp(block)));
+    capture_block_stamp_set(block, stamp_next(file, capture_block_stamp(block)));
     if (block->captured_bytes == block->frame_bytes)
         sums_fill(copy, block);
 }

@@ -20,6 +20,7 @@ struct capture_file {
     /* Cycles and the wall clock, read at the same moment. */
     uint64_t clock_cycles;
     uint64_t clock_ns;
+    uint64_t last_stamp_ns;
 };
 
 /* Makes it in the working directory, for its owner's eyes only; an existing file is never touched.

@@ -325,6 +325,41 @@ static void test_sums_are_filled_in(void **state)
     assert_int_equal(eal_buffers_used(eal), 0);
 }
 
+/* Each reading of the clock has an error, which is large if the thread is descheduled during it. */
+static void test_stamps_go_back_only_if_the_clock_is_set(void **state)
+{
+    static const uint64_t back_ms[] = {0, 20, 0, 60000};
+    struct capture_file file;
+    struct capture_hook hook = {0};
+    struct rte_mbuf *copies[4], *frames[4];
+    char err[CAPTURE_ERROR_SIZE] = "";
+    struct capture_queue *queue = aligned_alloc(CACHE_LINE, sizeof(*queue));
+    *queue = (struct capture_queue){.snaplen = 100};
+    assert_true(capture_queue_init(queue, 64));
+    for (unsigned i = 0; i < 4; i++)
+        frames[i] = test_frame_new(&(struct test_frame){.pool = eal->lcore[0].pool});
+    capture_attach(&hook, queue);
+    capture_tx(&hook, frames, 4);
+    capture_detach(&hook);
+    rte_pktmbuf_free_bulk(frames, 4);
+    unlink(NAME);
+    assert_true(capture_file_open(&file, NAME, interface, "memory", err));
+    assert_int_equal(capture_queue_take(queue, copies, 4), 4);
+    for (unsigned i = 0; i < 4; i++) {
+        file.clock_ns -= back_ms[i] * 1000000;
+        assert_true(capture_file_write(&file, &copies[i], 1, err));
+    }
+    capture_file_close(&file, 0);
+    capture_queue_fini(queue);
+    free(queue);
+    struct pcapng_view *view = pcapng_view_new(NAME);
+    assert_int_equal(view->count, 4);
+    assert_int_equal(view->packets[1].stamp_ns, view->packets[0].stamp_ns);
+    assert_int_equal(view->packets[2].stamp_ns, view->packets[0].stamp_ns);
+    assert_int_equal(view->packets[0].stamp_ns - view->packets[3].stamp_ns, 60020 * 1000000ull);
+    pcapng_view_free(view);
+}
+
 /* ---- bounds ---- */
 
 static void test_full_queue_drops(void **state)
@@ -574,6 +609,7 @@ int main(void)
         cmocka_unit_test(test_offloaded_vlan_tag_is_captured),
         cmocka_unit_test(test_a_frame_that_waits_is_captured_once),
         cmocka_unit_test(test_sums_are_filled_in),
+        cmocka_unit_test(test_stamps_go_back_only_if_the_clock_is_set),
         cmocka_unit_test(test_full_queue_drops),
         cmocka_unit_test(test_packets_end_it),
         cmocka_unit_test(test_bytes_end_it),
