@@ -15,6 +15,7 @@ excluded=(
   lab/vlan                 # slotwire-guard
   main/doctor              # a second user in the user namespace
   lab/admin                # the same
+  lab/kernel_access        # the same
   missing_packages         # native libraries
 )
 
