@@ -409,6 +409,40 @@ static void a_backlog_holds_other_nodes_back(void **state)
     assert_string_equal(test_replies(far, NULL), MESSAGE("x", "hi"));
 }
 
+/* The order of a client's messages and its backpressure both depend on the publisher's ID. */
+static void spublish_is_admitted_like_publish(void **state)
+{
+    struct worker *w = test_worker(node, 0);
+    TEST_SAYS(a, "PUBLISH y hi\r\n", ":0\r\n");
+    uint64_t id = w->publisher;
+    TEST_SAYS(b, "PUBLISH y hi\r\n", ":0\r\n");
+    assert_int_not_equal(w->publisher, id);
+    TEST_SAYS(a, "SPUBLISH y hi\r\n", ":0\r\n");
+    assert_int_equal(w->publisher, id);
+
+    size_t charge = backlog_charge(w, 2, PUBLISH_IN_FLIGHT_MAX + 1);
+    says_on_its_lcore(a, "SPUBLISH y hi\r\n", "");
+    backlog_discharge(test_worker(node, 2), charge);
+    test_node_advance(node, 10);
+    test_node_run(node);
+    assert_string_equal(test_replies(a, NULL), ":0\r\n");
+
+    TEST_SAYS(far, "CLIENT PAUSE 100000 WRITE\r\n", "+OK\r\n");
+    TEST_SAYS(a, "SPUBLISH y hi\r\n", "");
+    TEST_SAYS(b, "MULTI\r\nSPUBLISH y hi\r\n", "+OK\r\n");
+    TEST_SAYS(far, "CLIENT UNPAUSE\r\n", "+OK\r\n");
+    test_node_advance(node, 10);
+    test_node_run(node);
+    assert_string_equal(test_replies(a, NULL), ":0\r\n");
+    assert_string_equal(test_replies(b, NULL), "+QUEUED\r\n");
+    TEST_SAYS(far, "CLIENT PAUSE 100000 WRITE\r\n", "+OK\r\n");
+    TEST_SAYS(b, "EXEC\r\n", "");
+    TEST_SAYS(far, "CLIENT UNPAUSE\r\n", "+OK\r\n");
+    test_node_advance(node, 10);
+    test_node_run(node);
+    assert_string_equal(test_replies(b, NULL), "*1\r\n:0\r\n");
+}
+
 static void other_nodes_wait_for_earlier_input(void **state)
 {
     struct worker *w = test_worker(node, 1);
@@ -685,6 +719,7 @@ int main(void)
         WITH_NODE(a_stalled_lcore_holds_only_its_publishers_back),
         WITH_NODE(shard_messages_bypass_control_but_keep_their_order),
         WITH_NODE(a_backlog_holds_other_nodes_back),
+        WITH_NODE(spublish_is_admitted_like_publish),
         WITH_NODE(other_nodes_wait_for_earlier_input),
         WITH_NODE(patterns_are_looked_at_in_pieces),
         WITH_NODE(many_subscriptions_come_and_go_in_pieces),

@@ -275,17 +275,24 @@ static bool may_write(const struct call *c, uint32_t flags)
            (flags & CMD_MAY_REPLICATE && (flags & CMD_EXEC || c->command->acl & ACL_SCRIPTING));
 }
 
-/* Besides writes, the log gets PFCOUNT, which updates its key's cached count, and outside a cluster
- * PUBLISH and SPUBLISH. A transaction's flags show SPUBLISH only as CMD_PUBSUB. */
-static bool may_log(const struct call *c, uint32_t flags)
+/* SPUBLISH lacks CMD_MAY_REPLICATE, because read-only scripts may call it. A transaction's flags
+ * show it only as CMD_PUBSUB. */
+static bool may_publish(const struct call *c)
 {
     const struct session *s = c->session;
+    return command_publishes(c->command) ||
+           (c->command->flags & CMD_EXEC && s->flags & SESSION_MULTI &&
+            s->transaction->command_flags & CMD_PUBSUB);
+}
+
+/* Besides writes, the log gets PFCOUNT, which updates its key's cached count, and outside a cluster
+ * PUBLISH and SPUBLISH. */
+static bool may_log(const struct call *c, uint32_t flags)
+{
     bool alone = !c->worker->node->cluster;
     if (command_publishes(c->command))
         return alone;
-    return flags & (CMD_WRITE | CMD_MAY_REPLICATE) ||
-           (alone && flags & CMD_EXEC && s->flags & SESSION_MULTI &&
-            s->transaction->command_flags & CMD_PUBSUB);
+    return flags & (CMD_WRITE | CMD_MAY_REPLICATE) || (alone && may_publish(c));
 }
 
 /* Records pile up behind those of a descheduled lcore, or a replica is too far behind. */
@@ -304,7 +311,7 @@ static enum admit_result check_publish(struct call *c)
         return ADMIT_RUN;
     bool shown = atomic_load_explicit(&w->node->monitor_lcores, memory_order_relaxed) != 0;
     uint32_t publishes = CMD_MAY_REPLICATE | (w->config->notify_events != 0 ? CMD_WRITE : 0u);
-    if (!backlog_holds(c->session) || !(shown || effective_flags(c) & publishes))
+    if (!backlog_holds(c->session) || !(shown || effective_flags(c) & publishes || may_publish(c)))
         return ADMIT_RUN;
     return retry_soon(c);
 }
@@ -495,7 +502,8 @@ static enum admit_result check_pause(struct call *c)
 {
     enum pause_kind kind = pause_now(c->worker);
     bool waits = kind == PAUSE_ALL ||
-                 (kind == PAUSE_WRITES && effective_flags(c) & (CMD_WRITE | CMD_MAY_REPLICATE));
+                 (kind == PAUSE_WRITES &&
+                  (effective_flags(c) & (CMD_WRITE | CMD_MAY_REPLICATE) || may_publish(c)));
     /* Held replies need the replicas' acknowledgements. */
     if (!waits || (c->session->flags & SESSION_REPLICA && gate_holds(c->worker)))
         return ADMIT_RUN;
@@ -703,7 +711,7 @@ enum admit_result admit(struct call *c)
     if (likely_false(s->flags &
                      (SESSION_PUBSUB | SESSION_REPLICA | SESSION_MONITOR | SESSION_NO_TOUCH)))
         TRY(check_unusual(c));
-    if (likely_false(c->command->flags & (CMD_MAY_REPLICATE | CMD_EXEC) ||
+    if (likely_false(c->command->flags & (CMD_MAY_REPLICATE | CMD_EXEC | CMD_PUBSUB) ||
                      admit_applies(w, ADMIT_CHECK_EVENTS) || admit_applies(w, ADMIT_CHECK_MONITOR)))
         TRY(check_publish(c));
     if (likely_false(admit_applies(w, ADMIT_CHECK_LOADING)))
