@@ -425,7 +425,7 @@ static void expect_all(const char *words, const char *text, unsigned count)
 static uint64_t epochs_listed(bool ours, unsigned i)
 {
     uint64_t epochs = 0;
-    /* Each line goes on with "@bus-port flags primary ping pong epoch". */
+    /* Each line continues with "@bus-port flags primary ping pong epoch". */
     for (const char *at = ask(ours, i, "nodes"); (at = strchr(at, '@')); at++) {
         unsigned epoch;
         CHECK(sscanf(at, "%*s %*s %*s %*s %*s %u", &epoch) == 1);
