@@ -28,6 +28,7 @@ struct rules_command {
  * must remain valid. */
 void rules_commands_set(const struct rules_command *rows, unsigned count);
 const char *rules_command_name(unsigned command);
+uint32_t rules_command_categories(unsigned command);
 
 /* ---- compiled rules ---- */
 

@@ -68,6 +68,12 @@ const char *rules_command_name(unsigned command)
     return rows[command].name;
 }
 
+uint32_t rules_command_categories(unsigned command)
+{
+    CHECK(command < row_count);
+    return rows[command].categories;
+}
+
 /* ---- setting ---- */
 
 static void bit_set(struct rules_selector *selector, unsigned command, bool allowed)

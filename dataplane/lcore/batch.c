@@ -260,7 +260,8 @@ static void batch_finish_input(struct lcore *l, struct batch_input *in)
     session_flush(s);
     if (!alive || s->flags & (SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY | SESSION_PARKED))
         return;
-    if (!in->starved || s->stream->ops->peek(s->stream).len > 0)
+    if (!in->starved || (likely_false(!s->input->shared) && session_input_pending(s)) ||
+        s->stream->ops->peek(s->stream).len > 0)
         batch_ready(l, s);
     else if (s->flags & SESSION_EOF)
         session_close(s, true);
@@ -305,8 +306,10 @@ uint32_t batch_run(struct lcore *l)
     for (; waiting > 0 && executed < b->commands_left && !b->late && !b->cut; waiting--) {
         struct session *s = session_queue_take(&l->ready);
         s->flags &= ~(uint32_t)SESSION_READABLE;
-        if (s->flags & (SESSION_CLOSING | SESSION_PARKED))
+        if (likely_false(s->flags & (SESSION_CLOSING | SESSION_PARKED))) {
+            session_read_ahead(s);
             continue;
+        }
         struct batch_input *in = &b->inputs[b->input_count++];
         batch_input_begin(in, s);
         executed += batch_parse_session(l, b, in);

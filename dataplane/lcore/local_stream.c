@@ -42,7 +42,6 @@ struct local_stream {
     bool readable;        /* the socket may have input for which no further event will come */
     bool read_to_eagain;  /* a short read does not prove that the socket is empty */
     bool read_short;      /* the user will read most of the next input with read_into() */
-    bool hung_up;         /* the client will send nothing more than the socket holds */
     bool eof;
     bool blocked; /* the send buffer is full */
     bool watches_output;
@@ -167,8 +166,7 @@ static bool stream_watch(struct local_stream *ls, int operation, bool output)
 static void read_schedule(struct local_stream *ls)
 {
     struct local_streams *set = ls->set;
-    if (ls->readable && (ls->buffer == NULL || ls->hung_up) && !ls->eof && !ls->closed &&
-        !ls->connecting)
+    if (ls->readable && ls->buffer == NULL && !ls->eof && !ls->closed && !ls->connecting)
         list_append(ls->traffic == TRAFFIC_CLIENTS ? &set->read_next : &set->nodes_reading,
                     &ls->to_read);
 }
@@ -192,25 +190,9 @@ static bool input_keep(struct local_stream *ls, size_t len)
     return true;
 }
 
-/* For a stream with unconsumed input: a blocked session must learn that its client has left, or it
- * would be served. An error also counts as the end, so that the commands already read still run.
- * The stream may have been freed. */
-static void eof_probe(struct local_stream *ls)
-{
-    uint8_t byte;
-    if (recv(ls->socket->fd, &byte, 1, MSG_DONTWAIT | MSG_PEEK) > 0)
-        return;
-    ls->eof = true;
-    ls->stream.user_ops->eof(&ls->stream);
-}
-
 /* Returns the number of bytes read. The stream may have been freed. */
 static size_t stream_read(struct local_stream *ls)
 {
-    if (ls->buffer != NULL) {
-        eof_probe(ls);
-        return 0;
-    }
     size_t max = ls->read_short ? LOCAL_SHORT_READ_BYTES : LOCAL_READ_BYTES;
     ssize_t got = recv(ls->socket->fd, ls->set->buffer, max, MSG_DONTWAIT);
     if (got < 0) {
@@ -228,7 +210,6 @@ static size_t stream_read(struct local_stream *ls)
     } else if (input_keep(ls, (size_t)got)) {
         ls->readable = (size_t)got == max || ls->read_to_eagain;
         ls->read_short = false;
-        read_schedule(ls);
         ls->stream.user_ops->readable(&ls->stream);
     } else {
         log_warning("Closing a connection of %s: no memory for %zd bytes of input",
@@ -581,7 +562,6 @@ static void event_note(struct local_stream *ls, uint32_t events)
         ls->readable = true;
         /* A read stops before the end of file, an error or urgent data. */
         ls->read_to_eagain |= (events & ~(uint32_t)(EPOLLIN | EPOLLOUT)) != 0;
-        ls->hung_up |= (events & (EPOLLRDHUP | EPOLLHUP)) != 0;
         read_schedule(ls);
     }
     if (ls->blocked && events & (EPOLLOUT | EPOLLHUP | EPOLLERR)) {

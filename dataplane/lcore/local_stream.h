@@ -7,12 +7,12 @@
  * at least every LOCAL_POLL_MAX_US.
  *
  * Bounds: a stream holds the result of one read, and is read again only when its user has consumed
- * that; the end of the input is reported as soon as the socket is empty. Bytes that the kernel does
- * not accept stay in stream->out, where the output limits count them. One loop iteration makes at
- * most LOCAL_CALLS_MAX reads and as many writes, and starts no further one after LOCAL_BYTES_MAX in
- * that direction. A user's read_into() comes on top of that. Streams of the bus and of replication
- * have these budgets once more, so that they do not queue behind clients. A closed stream still
- * sends its queue, until the peer has accepted nothing for LOCAL_LINGER_US (nic kernel: 60 s). */
+ * that. Bytes that the kernel does not accept stay in stream->out, where the output limits count
+ * them. One loop iteration makes at most LOCAL_CALLS_MAX reads and as many writes, and starts no
+ * further one after LOCAL_BYTES_MAX in that direction. A user's read_into() comes on top of that.
+ * Streams of the bus and of replication have these budgets once more, so that they do not queue
+ * behind clients. A closed stream still sends its queue, until the peer has accepted nothing for
+ * LOCAL_LINGER_US (nic kernel: 60 s). */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>

@@ -268,8 +268,8 @@ static void test_input_of_a_client_that_has_left_arrives_in_full(void **state)
         struct slice input = input_of(c);
         assert_in_range(input.len, 1, LOCAL_READ_BYTES);
         assert_memory_equal(input.data, bytes + at, input.len);
+        assert_false(session_of(c)->flags & SESSION_EOF);
         at += input.len;
-        assert_int_equal((session_of(c)->flags & SESSION_EOF) != 0, at == sizeof(bytes));
         consume(c, input.len);
     }
     run();

@@ -264,8 +264,10 @@ static bool lcore_loop(struct test_node *n, struct test_lcore *l)
         struct session *s = session_queue_take(&l->ready);
         s->flags &= ~(uint32_t)SESSION_READABLE;
         busy = true;
-        if (!(s->flags & (SESSION_CLOSING | SESSION_PARKED)))
+        if (may_run(s))
             serve(s);
+        else
+            session_read_ahead(s);
     }
     blocking_run(w);
     if (w->follower)

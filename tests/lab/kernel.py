@@ -13,6 +13,7 @@ import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import cluster  # noqa: E402
+from blocked import leave_behind_input  # noqa: E402
 from cluster import Ours, all_ok, await_link, end_with, expect, on_owners, promote, tool_ok, within  # noqa: E402
 from kernel_node import BINARY, Host, Kernel, run  # noqa: E402
 from resp import Client, Closed  # noqa: E402
@@ -109,6 +110,8 @@ def test_access():
         node.stop()
         node.start()
         expect("after the restart", node.call("PING"), b"PONG")
+        leave_behind_input(node, lambda: Client(host.ip))
+        leave_behind_input(node, lambda: tls_client(host.ip))
 
         report = subprocess.run([sys.executable, "-B", os.path.join(cluster.ROOT, "main/accept/slotwire_accept.py"),
                                  host.ip, "--max-size", "2000", "--timeout", "120", "--report", os.devnull],

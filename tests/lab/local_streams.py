@@ -1,4 +1,5 @@
 """Local clients on the Unix socket, on the loopback, and with TLS on the loopback.
+Blocked clients are also tested on the node's port.
 
 Usage: local_streams.py DIRECTORY. The node's Unix socket is DIRECTORY/s."""
 import random
@@ -10,6 +11,7 @@ import sys
 from typing import Any
 
 sys.path.insert(0, __file__.rsplit("/", 2)[0] + "/lib")
+from blocked import leave_behind_input  # noqa: E402
 from resp import Client, Closed, encode  # noqa: E402
 from stock import wait_for  # noqa: E402
 
@@ -24,6 +26,10 @@ admin = Client("10.77.0.1")
 def connect(kind: str) -> Any:
     if kind == "tls":
         return Client("127.0.0.1", 7000, tls=TLS)
+    if kind == "port":
+        return Client("10.77.0.1")
+    if kind == "port with tls":
+        return Client("10.77.0.1", 7000, tls=TLS)
     return Client(f"{DIRECTORY}/s" if kind == "unix" else "127.0.0.1")
 
 
@@ -73,11 +79,11 @@ def input_waits_behind_a_blocked_command(kind: str) -> None:
     client = connect(kind)
     client.send("BLPOP", "list", 0)
     wait_for("the client to block", lambda: info("blocked_clients") == 1)
-    client.send_raw(encode(("ECHO", LARGE[:1000])) * 100)
+    client.send_raw(encode(("ECHO", LARGE[:1000])) * 100 + encode(("ECHO", LARGE)))
     sleeps = info("lcore_sleeps")
     wait_for("the lcores to sleep", lambda: info("lcore_sleeps") > sleeps + 4)
     admin.call("RPUSH", "list", "x")
-    assert [client.read() for _ in range(101)] == [[b"list", b"x"]] + [LARGE[:1000]] * 100
+    assert [client.read() for _ in range(102)] == [[b"list", b"x"]] + [LARGE[:1000]] * 100 + [LARGE]
     client.send("BLPOP", "list", 0)
     wait_for("the client to block again", lambda: info("blocked_clients") == 1)
     client.close()
@@ -96,6 +102,7 @@ def blocked_client_leaves_with_unread_input(kind: str) -> None:
         client.close()
         wait_for("the blocked client to go", lambda: info("connected_clients") == 1)
         assert [admin.call("RPUSH", "list", "x"), admin.call("LPOP", "list")] == [1, b"x"]
+    leave_behind_input(admin, lambda: connect(kind))
 
 
 def large_arguments_in_parts(kind: str) -> None:
@@ -166,4 +173,8 @@ for kind in ("unix", "tcp", "tls"):
         print(kind, check.__name__, flush=True)
         wait_for("earlier clients to go", lambda: info("connected_clients") == 1)
         check(kind)
+for kind in ("port", "port with tls"):
+    print(kind, flush=True)
+    input_waits_behind_a_blocked_command(kind)
+    blocked_client_leaves_with_unread_input(kind)
 replica_on_the_loopback()

@@ -7,6 +7,7 @@
 #include <pthread.h>
 #include <sched.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 #include "blocking.h"
@@ -532,6 +533,98 @@ static void test_gone_while_waiting(void **state)
     expect(f->c[2], "*2\r\n$1\r\nk\r\n$1\r\n1\r\n");
 }
 
+/* The disconnect and the push arrive in the same loop iteration. */
+static void test_gone_just_before_the_push(void **state)
+{
+    struct fixture *f = *state;
+    for (int reset = 0; reset < 2; reset++) {
+        struct test_client *c = test_connect(f->node, 0);
+        TEST_SAYS(c, "BLPOP k 0\r\n", "");
+        (reset ? test_stream_reset : test_stream_eof)(c->stream);
+        TEST_SAYS(f->writer, "RPUSH k 1\r\n", ":1\r\n");
+        TEST_SAYS(f->writer, "LPOP k\r\n", "$1\r\n1\r\n");
+    }
+}
+
+static void test_gone_before_it_blocks(void **state)
+{
+    static const char *const commands[] = {"BLPOP k 0\r\n", "WAIT 1 0\r\n"};
+    struct fixture *f = *state;
+    for (size_t i = 0; i < count_of(commands); i++) {
+        test_stream_push(f->c[i]->stream, commands[i], strlen(commands[i]));
+        test_stream_eof(f->c[i]->stream);
+        test_node_run(f->node);
+        assert_true(test_is_closed(f->c[i]));
+    }
+}
+
+/* A transport reports the end of the input only once it has been able to receive all of it. The
+ * pipeline has long and short commands, and the first piece ends inside one. */
+static void test_input_behind_it_is_read_and_runs_later(void **state)
+{
+    enum { COMMANDS = 300, SIZE = 4 << 20 };
+    struct fixture *f = *state;
+    struct test_client *c = f->c[0];
+    char *request = malloc(SIZE), *want = malloc(SIZE);
+    size_t len = (size_t)sprintf(request, "BLPOP k 0\r\n"), total = 0;
+    size_t want_len = (size_t)sprintf(want, "*2\r\n$1\r\nk\r\n$1\r\n1\r\n");
+    for (int i = 1; i <= COMMANDS; i++) {
+        int size = i % 10 == 0 ? 300 * i : 20 + i;
+        len += (size_t)sprintf(request + len, "*3\r\n$6\r\nAPPEND\r\n$1\r\ns\r\n$%d\r\n%0*d\r\n%s",
+                               size, size, i, i == COMMANDS / 2 ? "BLPOP k 0\r\n" : "");
+        total += (size_t)size;
+        want_len += (size_t)sprintf(want + want_len, ":%zu\r\n%s", total,
+                                    i == COMMANDS / 2 ? "*2\r\n$1\r\nk\r\n$1\r\n2\r\n" : "");
+    }
+    test_send(c, request, 40);
+    test_send_pieces(c, request + 40, len - 50, 200000);
+    assert_null(c->stream->first);
+    TEST_SAYS(f->writer, "RPUSH k 1\r\n", ":1\r\n");
+    expect_blocked(f, 1);
+    test_stream_push(c->stream, request + len - 10, 10);
+    TEST_SAYS(f->writer, "RPUSH k 2\r\n", ":1\r\n");
+    expect(c, want);
+    free(request);
+    free(want);
+}
+
+static void test_input_behind_it_is_limited(void **state)
+{
+    static const char *const limits[] = {"maxmemory-clients", "client-query-buffer-limit"};
+    static char input[600000];
+    struct fixture *f = *state;
+    memset(input, '\n', sizeof(input));
+    for (size_t i = 0; i < count_of(limits); i++) {
+        test_node_config(f->node, "maxmemory-clients", "0");
+        test_node_config(f->node, limits[i], "1mb");
+        TEST_SAYS(f->c[i], "BLPOP k 0\r\n", "");
+        test_send(f->c[i], input, sizeof(input));
+        TEST_SEND(f->writer, "CLIENT LIST\r\n");
+        assert_non_null(strstr(test_replies(f->writer, NULL), " qbuf=600000 "));
+        test_send(f->c[i], input, sizeof(input));
+        assert_true(test_is_closed(f->c[i]));
+        expect_blocked(f, 0);
+    }
+}
+
+/* Any other paused command still runs, because its client may have closed only one direction. */
+static void test_gone_while_paused(void **state)
+{
+    struct fixture *f = *state;
+    TEST_SAYS(f->writer, "RPUSH k 1\r\nCLIENT PAUSE 100000 WRITE\r\n", ":1\r\n+OK\r\n");
+    TEST_SAYS(f->c[0], "BLPOP k 0\r\nPING\r\n", "");
+    TEST_SAYS(f->c[1], "BLPOP k 0\r\nPING\r\n", "");
+    TEST_SAYS(f->c[2], "RPUSH l 1\r\n", "");
+    assert_null(f->c[0]->stream->first);
+    test_stream_eof(f->c[0]->stream);
+    test_stream_eof(f->c[2]->stream);
+    test_node_run(f->node);
+    assert_true(test_is_closed(f->c[0]));
+    TEST_SAYS(f->writer, "CLIENT UNPAUSE\r\n", "+OK\r\n");
+    expect(f->c[1], "*2\r\n$1\r\nk\r\n$1\r\n1\r\n+PONG\r\n");
+    expect(f->c[2], ":1\r\n");
+}
+
 static void test_kill_and_unblock(void **state)
 {
     struct fixture *f = *state;
@@ -591,6 +684,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_never_waits_in_exec, setup, teardown),
         cmocka_unit_test_setup_teardown(test_errors, setup, teardown),
         cmocka_unit_test_setup_teardown(test_gone_while_waiting, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_gone_just_before_the_push, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_gone_before_it_blocks, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_input_behind_it_is_read_and_runs_later, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_input_behind_it_is_limited, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_gone_while_paused, setup, teardown),
         cmocka_unit_test_setup_teardown(test_kill_and_unblock, setup, teardown),
         cmocka_unit_test_setup_teardown(test_shown, setup, teardown),
     };

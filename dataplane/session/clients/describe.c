@@ -19,6 +19,8 @@ size_t session_mem_bytes(const struct session *s)
     size_t bytes = sizeof(*s) + session_query_mem_bytes(s) +
                    resp_parser_mem_bytes(&s->input->parser) + transaction_mem_bytes(s) +
                    subscriptions_mem_bytes(s);
+    if (session_input_ahead(s))
+        bytes += session_input_ahead(s)->mem_bytes;
     if (s->stream)
         bytes += s->stream->out.mem_bytes;
     if (s->stream && s->stream->ops->held_bytes)
@@ -76,8 +78,9 @@ struct describe_sizes {
 static struct describe_sizes describe_sizes_of(const struct session *s)
 {
     const struct outbuf *out = s->stream ? &s->stream->out : NULL;
+    const struct outbuf *ahead = session_input_ahead(s);
     return (struct describe_sizes){
-        .query = s->input->query_len - s->input->query_pos,
+        .query = s->input->query_len - s->input->query_pos + (ahead ? ahead->len : 0),
         .query_free = session_query_mem_bytes(s) - s->input->query_len,
         .arguments = resp_parser_mem_bytes(&s->input->parser),
         .transaction = transaction_mem_bytes(s),

@@ -185,8 +185,6 @@ bool held_replies_linger(struct session *s)
     const struct held_replies *h = held_replies_of(s);
     if (!s->stream || !(s->flags & SESSION_CLOSE_AFTER_REPLY) || h->discards)
         return false;
-    if (session_is_blocked(s)) /* it must not take an element that nobody will read */
-        session_park_cancel(s);
     held_replies_written(s);
     return h->first || h->open.len > 0;
 }

@@ -1,12 +1,33 @@
 #include "park.h"
+#include "categories.h"
 #include "check.h"
+#include "rules.h"
 #include "session_private.h"
 #include "tracking.h"
+#include "upcalls.h"
 
 const struct park_reason park_for_mail = {.cancel = NULL};
 static const struct park_reason for_next_iteration = {.postpones = true};
 static const struct park_reason for_write_pause = {.postpones = true, .pause = PAUSE_WRITES};
 static const struct park_reason for_full_pause = {.postpones = true, .pause = PAUSE_ALL};
+
+bool session_reads_ahead(const struct session *s)
+{
+    if (!(s->flags & SESSION_PARKED) || s->flags & SESSION_PRIMARY)
+        return false;
+    if (session_is_blocked(s))
+        return true;
+    return s->park_reason->pause != PAUSE_NONE && !(s->flags & SESSION_MULTI) &&
+           s->last_command != SESSION_NO_COMMAND &&
+           rules_command_categories(s->last_command) & ACL_BLOCKING;
+}
+
+/* The stream does not announce again the input, or the end of it, that has already arrived. */
+static void read_ahead_begin(struct session *s)
+{
+    if (session_reads_ahead(s))
+        upcalls.session_wake(s);
+}
 
 void session_park(struct session *s, const struct park_reason *reason, void *what)
 {
@@ -16,6 +37,7 @@ void session_park(struct session *s, const struct park_reason *reason, void *wha
     s->parked = what;
     if (reason->postpones)
         session_count_add(&s->worker->sessions->postponed, 1);
+    read_ahead_begin(s);
 }
 
 void session_repark(struct session *s, const struct park_reason *reason, void *what)
@@ -25,6 +47,7 @@ void session_repark(struct session *s, const struct park_reason *reason, void *w
     s->parked = what;
     if (likely_false(s->flags & SESSION_TRACKS))
         tracking_catch_up(s); /* a blocked client receives the invalidations that were held */
+    read_ahead_begin(s);
 }
 
 static void park_clear(struct session *s)
@@ -59,6 +82,12 @@ void session_park_cancel(struct session *s)
     if (s->park_reason->cancel)
         s->park_reason->cancel(s);
     park_clear(s);
+}
+
+void session_blocking_cancel(struct session *s)
+{
+    if (session_reads_ahead(s))
+        session_park_cancel(s);
 }
 
 struct session *session_parked_on(struct worker *w, uint64_t id, const void *what)

@@ -6,6 +6,9 @@
  *   postponed  It has not begun. Its bytes stay in the input and are parsed again afterwards.
  *   suspended  It has begun. Its owner keeps the arguments and writes the reply.
  *
+ * A client in a blocking command may wait indefinitely, and must not be served once it has left.
+ * The end of its connection follows all of its input, so the session reads that input ahead.
+ *
  * Owner: the session's lcore. Another thread ends a wait only by mail. That mail runs between
  * commands, so it cannot arrive before the command that expects it has parked its client. */
 #pragma once
@@ -38,6 +41,12 @@ void session_unpark(struct session *s);
 void session_park_cancel(struct session *s);
 /* Returns the session if it is still open and waits for `what`, otherwise NULL. */
 struct session *session_parked_on(struct worker *w, uint64_t id, const void *what);
+
+/* For a parked session that the lcore takes from its parse list, outside session_input_begin() and
+ * session_input_done(). If the client waits in a blocking command, moves a burst of input from the
+ * stream to the session, and schedules the session again if there is more. Closes the client if it
+ * has left or exceeds client-query-buffer-limit. */
+void session_read_ahead(struct session *s);
 
 /* Postpones the current command until the end of this loop iteration. */
 void session_hold(struct session *s);

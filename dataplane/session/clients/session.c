@@ -73,7 +73,11 @@ void session_wake_unless_parked(struct session *s)
 
 static void on_readable(struct stream *stream)
 {
-    session_wake_unless_parked(stream->user);
+    struct session *s = stream->user;
+    if (likely_false(s->flags & SESSION_PARKED) && session_reads_ahead(s))
+        upcalls.session_wake(s);
+    else
+        session_wake_unless_parked(s);
 }
 
 static void on_drained(struct stream *stream)
@@ -87,10 +91,12 @@ static void on_eof(struct stream *stream)
 {
     struct session *s = stream->user;
     s->flags |= SESSION_EOF;
-    if (session_is_blocked(s))
-        session_close(s, true); /* nobody would take what it waits for */
-    else
+    if (session_reads_ahead(s)) {
+        session_close(s, true);
+        session_blocking_cancel(s);
+    } else {
         session_wake_unless_parked(s);
+    }
 }
 
 static void on_ended(struct stream *stream, enum stream_end why)
@@ -99,6 +105,7 @@ static void on_ended(struct stream *stream, enum stream_end why)
     s->stream = NULL;
     s->reply.muted = true;
     session_close(s, false);
+    session_blocking_cancel(s);
 }
 
 static const struct stream_user_ops session_stream_ops = {
@@ -304,6 +311,7 @@ bool session_reap(struct worker *w)
         client_memory_sweep(w);
     while (likely_false(*place != NULL)) {
         struct session *s = *place;
+        session_blocking_cancel(s);
         bool waits = s->flags & SESSION_READABLE || session_is_kept(s) ||
                      (session_is_gated(s) && held_replies_linger(s));
         if (waits || !subscriptions_drop_some(s, &budget)) {

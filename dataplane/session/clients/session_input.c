@@ -37,14 +37,62 @@
 /* From this size on, a piece of a large argument repays the fence of copy_uncached(). */
 #define UNCACHED_PIECE_MIN 8192
 
+/* The input of a client that does not use the shared one. */
+struct own_input {
+    struct session_input input; /* first */
+    /* Read ahead: it follows the query buffer and precedes the stream's bytes. It is kept apart
+     * because a large command takes the whole query buffer along (args_take()). */
+    struct outbuf ahead;
+};
+
+static struct outbuf *ahead_of(const struct session *s)
+{
+    return &container_from(s->input, struct own_input, input)->ahead;
+}
+
+/* A session that applies the primary's commands may embed a bare struct session_input. */
+const struct outbuf *session_input_ahead(const struct session *s)
+{
+    if (likely_true(s->input->shared) || s->flags & SESSION_PRIMARY || ahead_of(s)->len == 0)
+        return NULL;
+    return ahead_of(s);
+}
+
+/* Returns the first contiguous bytes after the query buffer. */
+static inline struct slice piece_peek(const struct session *s)
+{
+    const struct outbuf *ahead = session_input_ahead(s);
+    if (likely_true(!ahead))
+        return s->stream->ops->peek(s->stream);
+    struct outbuf_cursor front;
+    outbuf_cursor_reset(ahead, &front);
+    return outbuf_peek(ahead, &front);
+}
+
+static void stream_consume(struct session *s, size_t used)
+{
+    if (used == 0)
+        return;
+    s->stream->ops->consume(s->stream, used);
+    metric_add(net_input_bytes, used);
+}
+
+static void piece_consume(struct session *s, size_t used)
+{
+    if (session_input_ahead(s))
+        outbuf_drop(ahead_of(s), used);
+    else
+        stream_consume(s, used);
+}
+
 /* What stands in the shared one is this session's: it takes it along. */
 static void input_own(struct session *s)
 {
-    struct session_input *own = must_malloc(sizeof(*own));
-    *own = *s->input;
-    own->shared = false;
+    struct own_input *own = must_malloc(sizeof(*own));
+    *own = (struct own_input){.input = *s->input, .ahead.may_fail = true};
+    own->input.shared = false;
     resp_parser_init(&s->input->parser);
-    s->input = own;
+    s->input = &own->input;
 }
 
 void session_input_free(struct session *s)
@@ -54,6 +102,7 @@ void session_input_free(struct session *s)
     resp_parser_free(&s->input->parser);
     if (!(s->flags & SESSION_QUERY_KEPT))
         free(s->input->query);
+    outbuf_clear(ahead_of(s));
     free(s->input);
     s->input = &s->worker->sessions->input;
 }
@@ -98,6 +147,14 @@ static size_t query_reserve_size(const struct session *s)
     return command && command < limit ? command : limit + QUERY_MOVE_MAX;
 }
 
+static void close_for_memory(struct session *s, size_t size)
+{
+    metric_inc(clients_query_limit);
+    log_warning("Closing client id=%llu: no memory for a query buffer of %zu bytes",
+                (unsigned long long)s->id, size);
+    session_close(s, false);
+}
+
 /* False: out of memory, the session was closed. */
 static bool query_grow(struct session *s, size_t need)
 {
@@ -119,10 +176,7 @@ static bool query_grow(struct session *s, size_t need)
                                        : realloc(s->input->query, size);
     }
     if (!query) {
-        metric_inc(clients_query_limit);
-        log_warning("Closing client id=%llu: no memory for a query buffer of %zu bytes",
-                    (unsigned long long)s->id, size);
-        session_close(s, false);
+        close_for_memory(s, size);
         return false;
     }
     s->input->query = query;
@@ -204,14 +258,13 @@ static void query_fill(struct session *s)
     }
     size_t moved = 0, burst = query_burst_bytes(s);
     while (moved < burst && !(s->flags & SESSION_CLOSING)) {
-        struct slice piece = s->stream->ops->peek(s->stream);
+        struct slice piece = piece_peek(s);
         if (piece.len == 0)
             break;
         if (piece.len > burst - moved)
             piece.len = burst - moved;
         query_append(s, piece);
-        s->stream->ops->consume(s->stream, piece.len);
-        metric_add(net_input_bytes, piece.len);
+        piece_consume(s, piece.len);
         moved += piece.len;
     }
 }
@@ -221,8 +274,8 @@ struct slice session_input_begin(struct session *s)
     if (!s->stream)
         return slice_from(NULL, 0);
     s->last_active_us = s->worker->now_us & SESSION_TIME_MASK;
-    if (likely_true(!s->input->query))
-        return s->stream->ops->peek(s->stream);
+    if (likely_true(s->input->shared || !s->input->query))
+        return piece_peek(s);
     /* Whole commands that wait in the buffer come first; pieces follow once one is unfinished. */
     if (!resp_parser_idle(&s->input->parser) || s->input->query_pos == s->input->query_len)
         query_fill(s);
@@ -231,7 +284,8 @@ struct slice session_input_begin(struct session *s)
 
 static bool query_within_limit(struct session *s)
 {
-    size_t bytes = s->input->query_len + resp_parser_mem_bytes(&s->input->parser);
+    size_t bytes =
+        s->input->query_len + resp_parser_mem_bytes(&s->input->parser) + ahead_of(s)->len;
     if (likely_true(bytes <= s->worker->config->client_query_buffer_limit_bytes))
         return true;
     metric_inc(clients_query_limit);
@@ -268,19 +322,10 @@ static void query_done(struct session *s, size_t used)
     }
 }
 
-static void piece_consume(struct session *s, size_t used)
-{
-    if (used == 0)
-        return;
-    s->stream->ops->consume(s->stream, used);
-    metric_add(net_input_bytes, used);
-}
-
-/* The parser worked on the stream's first piece: an unfinished command moves to the query buffer.
- */
+/* The parser worked on the first piece: an unfinished command moves to the query buffer. */
 static void piece_done(struct session *s, size_t used)
 {
-    struct slice piece = s->stream->ops->peek(s->stream);
+    struct slice piece = piece_peek(s);
     CHECK(used <= piece.len);
     if (!resp_parser_idle(&s->input->parser)) {
         query_append(s, slice_from(piece.data + used, piece.len - used));
@@ -320,11 +365,11 @@ static __attribute__((noinline)) bool own_done(struct session *s, size_t used)
         query_done(s, used);
     else
         piece_done(s, used);
-    if (s->stream->ops->read_into)
+    if (s->stream->ops->read_into && !session_input_ahead(s))
         query_read_direct(s);
     if (!query_within_limit(s))
         return false;
-    if (!s->input->query && resp_parser_idle(&s->input->parser))
+    if (!s->input->query && resp_parser_idle(&s->input->parser) && !session_input_ahead(s))
         session_input_free(s);
     if (s->input->query_size < CLIENT_LARGE_BYTES && !s->transaction && !client_is_large(s))
         return true;
@@ -337,10 +382,45 @@ bool session_input_done(struct session *s, size_t used)
     if (s->flags & SESSION_CLOSING || !s->stream)
         return false;
     if (likely_true(s->input->shared))
-        piece_consume(s, used);
+        stream_consume(s, used);
     else if (!own_done(s, used))
         return false;
     return input_may_go_on(s);
+}
+
+/* Returns true if the stream has more input. */
+static bool ahead_fill(struct session *s)
+{
+    struct slice piece;
+    for (size_t moved = 0; (piece = s->stream->ops->peek(s->stream)).len > 0; moved += piece.len) {
+        if (moved >= INPUT_BULK_BYTES)
+            return true;
+        if (s->input->shared)
+            input_own(s);
+        outbuf_append(ahead_of(s), piece.data, piece.len);
+        stream_consume(s, piece.len);
+        s->last_active_us = s->worker->now_us & SESSION_TIME_MASK;
+    }
+    return false;
+}
+
+void session_read_ahead(struct session *s)
+{
+    if (!session_reads_ahead(s))
+        return;
+    if (s->flags & SESSION_EOF && !(s->flags & SESSION_CLOSING))
+        session_close(s, true);
+    bool more = !(s->flags & SESSION_CLOSING) && ahead_fill(s);
+    if (!s->input->shared && !(s->flags & SESSION_CLOSING)) {
+        if (ahead_of(s)->failed)
+            close_for_memory(s, ahead_of(s)->len);
+        else if (query_within_limit(s))
+            client_memory_update(s);
+    }
+    if (s->flags & SESSION_CLOSING)
+        session_blocking_cancel(s);
+    else if (more)
+        upcalls.session_wake(s);
 }
 
 static size_t args_bytes(const struct slice *argv, uint32_t argc)
@@ -433,5 +513,5 @@ bool session_input_pending(const struct session *s)
         return false;
     if (s->input->query_pos < s->input->query_len && resp_parser_idle(&s->input->parser))
         return true;
-    return s->stream->ops->peek(s->stream).len > 0;
+    return piece_peek(s).len > 0;
 }

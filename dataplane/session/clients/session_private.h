@@ -39,6 +39,11 @@ static inline void session_count_add(_Atomic(uint32_t) *count, int delta)
 
 /* park.c: ends every session_hold(). */
 void sessions_readmit_held(struct session_list *l);
+/* park.c: returns true if the client waits in a blocking command, which may also be paused. */
+bool session_reads_ahead(const struct session *s);
+/* park.c: cancels such a wait of a closing session, so that it takes no element before it is
+ * freed. Only between commands. */
+void session_blocking_cancel(struct session *s);
 /* session.c: schedules the session's input. A parked session is scheduled when its wait ends. */
 void session_wake_unless_parked(struct session *s);
 /* session.c: consumes all received bytes. */
@@ -51,6 +56,8 @@ void session_check_output(struct session *s);
 #define OUTPUT_UNCOUNTED_BYTES (16 * 1024)
 /* session_input.c: of the query buffer, without address space that is not used yet. */
 size_t session_query_mem_bytes(const struct session *s);
+/* session_input.c: the input that session_read_ahead() has queued, or NULL if there is none. */
+const struct outbuf *session_input_ahead(const struct session *s);
 void session_input_free(struct session *s);
 /* transaction.c: frees pieces of what transaction_discard() has left, at most budget of them. */
 void transaction_trash_free(struct session_list *l, uint32_t budget);
