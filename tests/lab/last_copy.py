@@ -15,6 +15,7 @@ from stock import ask, info  # noqa: E402
 
 KEYS = 100
 CLUSTER = "cluster-enabled yes"
+SERVE = "empty-primary-restart serve"
 AOF = ("appendonly yes", "appendfsync always")
 
 
@@ -252,6 +253,36 @@ def no_copy(nodes, workdir):
     within(20, "the primary serves", lambda: call(primary, "SET", "{b}1", "new") == b"OK")
 
 
+def restart_empty(primary, replicas):
+    """The replicas drop their keys and follow. The filler makes the old offset larger than the new one."""
+    expect("SET", call(primary, "SET", "{b}0", "x" * 100000), b"OK")
+    for replica in replicas:
+        within(30, "%r has the filler" % replica,
+               lambda r=replica: int(field(r, "replication", "master_repl_offset")) > 100000)
+    primary.kill()
+    primary.start()
+    within(20, "the primary serves", lambda: call(primary, "SET", "{b}new", "value") == b"OK")
+    for replica in replicas:
+        within(30, "%r follows" % replica, lambda r=replica: call(r, "DBSIZE") == 1)
+
+
+def cache(nodes, workdir):
+    """With empty-primary-restart serve on every node, a chain of replicas follows a primary that restarts empty."""
+    for node, source in zip(nodes, [None, *nodes]):
+        node.fresh(SERVE, *(["replicaof %s %d" % (source.host, source.port)] if source else []))
+    fill(nodes[0], nodes[1:])
+    restart_empty(nodes[0], nodes[1:])
+
+
+def cache_cluster(nodes, workdir):
+    """The same in a cluster, where no failover comes first."""
+    primary, replica, _ = nodes
+    primary.fresh(CLUSTER, SERVE)
+    replica.fresh(CLUSTER, SERVE)
+    shard(primary, [replica])
+    restart_empty(primary, [replica])
+
+
 def hidden(nodes, workdir):
     """During a full resync a replica is left out of CLUSTER SLOTS only while it answers -LOADING."""
     primary, replica, _ = nodes
@@ -351,8 +382,8 @@ def empty_file(nodes, workdir):
         end_stock([replica])
 
 
-SCENARIOS = (from_aof, from_rdb, stock_replica, failed_replica, two_copies, no_copy, hidden, restarted_replica, expired_copy,
-           empty_file)
+SCENARIOS = (from_aof, from_rdb, stock_replica, failed_replica, two_copies, no_copy, cache, cache_cluster, hidden,
+             restarted_replica, expired_copy, empty_file)
 
 
 def main():

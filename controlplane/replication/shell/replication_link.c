@@ -332,7 +332,8 @@ static void hand_over(struct repl_shell *s, const struct replica_actions *a)
     link->control = f->control;
     link->lcore = links_lcore(f->links, link_lcore(f));
     link->control_state = s;
-    link->cautious = (f->copied || f->restored) && resync != REPL_RESYNC_TRUSTED;
+    link->cautious = (f->copied || f->restored) && resync != REPL_RESYNC_TRUSTED &&
+                     config_get()->empty_primary_restart == EMPTY_PRIMARY_YIELD;
     link->restored_offset = f->copied ? 0 : f->restored_offset;
     link->full = a->transfer == REPLICA_TRANSFER_FULL;
     link->direct = a->direct;

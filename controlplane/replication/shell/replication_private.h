@@ -10,6 +10,8 @@
 #include "retired.h"
 #include "rng.h"
 
+enum { EMPTY_PRIMARY_YIELD, EMPTY_PRIMARY_SERVE }; /* empty-primary-restart */
+
 /* Our primary: replication_replica.c. */
 struct repl_following {
     struct links *links;

@@ -282,6 +282,20 @@ static void test_a_place_that_is_lost_here(void **state)
     assert_int_equal(view()->link, REPL_LINK_SYNC);
 }
 
+static void test_a_cache_accepts_an_empty_primary(void **state)
+{
+    struct config *config = config_copy(config_get());
+    follow();
+    config->empty_primary_restart = 1;
+    config_publish(config);
+    struct primary_link *first = b.primary;
+    repl_shell_spoilt(b.shell);
+    run();
+    lcore_sends(&first->released);
+    answers("+FULLRESYNC " ID_B " 0\r\n");
+    assert_true(b.primary->full && !b.primary->cautious);
+}
+
 /* The cluster is told, since nothing goes on by itself. */
 static void test_stands_still_until_told(void **state)
 {
@@ -624,6 +638,7 @@ int main(void)
                                        TEST(test_spoilt_data_has_no_history),
                                        TEST(test_a_partial_batch_has_no_history),
                                        TEST(test_a_place_that_is_lost_here),
+                                       TEST(test_a_cache_accepts_an_empty_primary),
                                        TEST(test_load_ends_after_another_is_wanted),
                                        TEST(test_emptied_behind_the_link),
                                        TEST(test_an_abandoned_promotion_keeps_the_copy),

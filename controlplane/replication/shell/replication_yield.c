@@ -12,8 +12,6 @@
 #include "metrics.h"
 #include "replication_private.h"
 
-enum { YIELD, SERVE }; /* empty-primary-restart */
-
 /* Unwanted for so long, it goes: data sets may be empty for moments. */
 #define REMOVE_AFTER_US 10000000
 
@@ -79,7 +77,7 @@ void repl_shell_no_file(struct repl_shell *s)
         return;
     place_follow(s);
     if (!y->marker.there || s->view.role != REPL_ROLE_PRIMARY ||
-        config_get()->empty_primary_restart == SERVE)
+        config_get()->empty_primary_restart == EMPTY_PRIMARY_SERVE)
         return;
     y->on = true;
     s->host.refuse(s->host.arg, true);
@@ -127,7 +125,7 @@ void repl_yield_round(struct repl_shell *s, uint64_t now_us)
     struct repl_yield *y = &s->yield;
     if (config_get()->cluster_enabled)
         return;
-    if (y->on && config_get()->empty_primary_restart == SERVE) {
+    if (y->on && config_get()->empty_primary_restart == EMPTY_PRIMARY_SERVE) {
         log_warning("This primary now serves clients with an empty dataset: empty-primary-restart "
                     "is serve");
         repl_yield_end(s);
