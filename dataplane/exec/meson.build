@@ -37,7 +37,8 @@ exec_dep = declare_dependency(
 
 node_tests += {'exec/failed_allocation': files('failed_allocation_test.c')}
 foreach name : ['admit/maxmemory', 'admit/redirect', 'blocking/blocking', 'dispatch/burst', 'dispatch/burst_random',
-                'dispatch/dispatch', 'effects/notify', 'effects/propagate', 'effects/propagate_order', 'gate/gate',
+                'dispatch/dispatch', 'effects/expiry_order', 'effects/replay_random',
+                'effects/notify', 'effects/propagate', 'effects/propagate_order', 'gate/gate',
                 'gate/gate_effects', 'gate/gate_limits', 'gate/gate_policy', 'jobs/job', 'statistics/key_sketch',
                 'statistics/monitor', 'statistics/stats', 'values/aggregate', 'work/disconnect', 'work/large', 'work/work']
   node_tests += {name: files(name + '_test.c')}

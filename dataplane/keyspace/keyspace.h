@@ -1,11 +1,14 @@
 /* The keyspace: slots shared by all lcores; readers take no lock, writers take the slot's spinlock
- * (docs/internals/dataplane-rules.md, 9 to 19). The first 16,384 are the cluster's, and database 0; each
- * other database has a range of its own behind them. So whatever works on slots (locks, claims,
- * watching, expiry, eviction, snapshots) need not know of databases.
+ * (docs/internals/dataplane-rules.md, 9 to 19). The first 16,384 are the cluster's, and database 0;
+ * each other database has a range of its own behind them. So whatever works on slots (locks,
+ * claims, watching, expiry, eviction, snapshots) need not know of databases.
  *
  * struct keyspace is shared; struct ks is one lcore's handle to it (retired memory, sizes, random
- * numbers, what it holds locked). Every function belongs to the lcore of its handle. now_ms is set
- * by the lcore once per loop and frozen while a transaction runs.
+ * numbers, what it holds locked). Every function belongs to the lcore of its handle.
+ *
+ * Time. The lcore sets now_ms in each loop iteration. Taking a lock reads the node's clock again,
+ * because other lcores may have seen a key expire since. now_ms then stays fixed while the lock is
+ * held, and likewise from ks_claim_enter() to ks_claim_leave().
  *
  * Locking. A command that writes, or reads an aggregate, runs between ks_lock…() and ks_unlock…().
  * Inside, functions marked [locked] see and change the slots that are held. Functions marked [read]
@@ -14,9 +17,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include "chain_table.h"
+#include "check.h"
 #include "entry.h"
 #include "keyhash.h"
 #include "slice.h"
+
+/* Asserts that a write has not treated a key or field as absent without deleting it. Active in
+ * every build that the tests use. */
+#if defined(SW_TINY_SLICES) || defined(SW_SANITIZE)
+#define CHECK_DELETED(expr) CHECK(expr)
+#else
+#define CHECK_DELETED(expr) ((void)0)
+#endif
 
 struct keyspace;
 struct ks_cut;
@@ -83,10 +95,12 @@ struct ks {
     struct keyspace *shared;
     /* By number. SWAPDB changes them beside those who look at no key; ks_swaps() says when. */
     const _Atomic(struct ks_database) *databases;
-    int64_t now_ms; /* set each loop; see ks_freeze_time() */
-    /* Whoever holds or has read several keys looks at the node's clock again (clock_wall_ms()):
-     * what others have seen expired by then is expired here. False: time is the owner's alone. */
-    bool follows_clock;
+    int64_t now_ms;
+    bool follows_clock; /* clock_wall_ms(); if false, only the owner sets now_ms */
+    /* A write command is running. Each key that it holds has passed ks_claim_allows(exclusive) or
+     * ks_write_may_read(), so an expired one is deleted despite any later claim, pause or shield.
+     * Copies would otherwise apply the command to the old value. */
+    bool writes;
     bool master; /* expired keys are deleted here; false: only hidden; see ks_follow() */
     /* What runs is the primary's: for it a key is there until it says otherwise (Redis' rule). */
     bool applying;
@@ -168,9 +182,12 @@ const struct entry *ks_get(struct ks *ks, const struct key *key, unsigned flags)
 void ks_get_many(struct ks *ks, const struct key *keys, unsigned n, const struct entry **out,
                  unsigned flags);
 
-/* Behind a look at a key: no earlier than any lcore's time when it was written, so that it has no
- * more left than it was given. */
+/* Returns the time from which to count the TTL of a key that was just read. It is not earlier than
+ * the time of the key's writer, so the TTL never exceeds the one that was set. */
 int64_t ks_time_ms(struct ks *ks);
+/* Reads the clock although a lock or claim is held, and returns the time. Call it only before a
+ * command begins. */
+int64_t ks_time_renew(struct ks *ks);
 
 /* ---- locking ---- */
 /* One slot, for a change to one key. Nests inside ks_lock_many() of the same slot (then it does
@@ -192,6 +209,10 @@ bool ks_holds_many(const struct ks *ks);
 /* The live entry or NULL; expired ones are deleted first. May be used to change an aggregate in
  * place, then call ks_changed(). */
 struct entry *ks_find(struct ks *ks, const struct key *key, unsigned flags);
+/* Checks a key that a write command is about to read but not change, and deletes it if it has
+ * expired. Returns false if the command must wait: a claim excludes readers, or the key has expired
+ * and has another reader, for which it may still exist. */
+bool ks_write_may_read(struct ks *ks, const struct key *key);
 
 /* New entries, not yet in the index: at most one allocation for small ones. NULL: out of memory
  * (the caller replies -OOM). expiry_ms or EXPIRY_NONE. */
@@ -330,6 +351,8 @@ void ks_watch(struct ks *ks, const struct key *key, struct ks_watch *w, _Atomic(
 void ks_unwatch(struct ks *ks, struct ks_watch *w);
 /* The key's changes since ks->withholds was set stay, or were taken back. */
 void ks_watch_settle(struct ks *ks, const struct key *key, bool stay);
+/* [locked] Returns true if the key has expired since ks_watch(), and is not deleted yet. */
+bool ks_watch_has_expired(struct ks *ks, const struct ks_watch *w);
 /* Behind ks_swap(): the key of that name stands in slot now. One that was or is there has changed.
  */
 void ks_watch_move(struct ks *ks, struct ks_watch *w, uint16_t slot);
@@ -448,8 +471,6 @@ struct ks_expiry_means {
     double stale;  /* of all: 0 to 1: had expired */
 };
 struct ks_expiry_means ks_expiry_means(const struct keyspace *k, unsigned database);
-/* Time stands still for this handle until unfrozen (EXEC); between its locks. */
-void ks_freeze_time(struct ks *ks, bool frozen);
 
 /* Invariants of one slot, for tests and fuzzers. [locked] */
 void ks_validate_slot(struct ks *ks, uint16_t slot);

@@ -231,7 +231,10 @@ enum script_kept script_undo_keep(struct script_run *run, const struct call *cal
     struct script_undo *u = undo_find(run, key);
     if (u && !u->logged)
         return SCRIPT_KEPT;
-    struct entry *e = ks_find(run->call->ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+    /* An expired key is deleted before it is recorded, so that a rollback keeps its DEL. */
+    call->ks->writes = true;
+    struct entry *e = ks_find(call->ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+    call->ks->writes = false;
     if (u)
         return watch(u, call, e);
     if (run->undo_count == KEYS_MAX)

@@ -1,6 +1,6 @@
 # A complete node without a network, and the tests of all modules that need one.
 inc_testing = include_directories('.')
-test_node_lib = static_library('test_node', 'test_log.c', 'test_node.c', 'test_race.c',
+test_node_lib = static_library('test_node', 'random_command.c', 'test_log.c', 'test_node.c', 'test_race.c',
   include_directories: inc_testing,
   dependencies: [commands_dep, test_helpers],
   build_by_default: false)
@@ -11,6 +11,7 @@ test_node_dep = declare_dependency(
 
 log_tool = executable('log_tool', 'log_tool.c', dependencies: [test_node_dep, test_program])
 
+racing_lcore = ['-Wl,--wrap=clock_wall_ms,--wrap=ks_find']
 node_test_options = {
   'commands/replayer': ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=aligned_alloc'],
   'scripts/script_memory': ['-Wl,--wrap=free', '-Wl,--wrap=malloc', '-Wl,--wrap=realloc'],
@@ -18,6 +19,8 @@ node_test_options = {
   'scrub/repair': ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'],
   'effects/propagate': ['-Wl,--wrap=malloc,--wrap=mallocx'],
   'gate/gate_limits': ['-Wl,--wrap=malloc,--wrap=calloc'],
+  'effects/expiry_order': racing_lcore,
+  'effects/replay_random': racing_lcore,
   'sessions/client_attrs': ['-Wl,--wrap=malloc'],
 }
 if cmocka.found()

@@ -67,13 +67,10 @@ static size_t count_take(struct slice *in, char mark)
     return count;
 }
 
-const char *test_log_take(struct test_log *t)
+char *test_log_text(struct slice in)
 {
-    struct slice in = test_log_bytes(t);
-    free(t->text);
-    t->text = malloc(4 * in.len + 1);
-    CHECK(t->text);
-    char *to = t->text;
+    char *text = malloc(4 * in.len + 1), *to = text;
+    CHECK(text);
     while (in.len > 0) {
         for (size_t argc = count_take(&in, '*'); argc > 0; argc--) {
             size_t len = count_take(&in, '$');
@@ -85,5 +82,12 @@ const char *test_log_take(struct test_log *t)
         }
     }
     *to = '\0';
+    return text;
+}
+
+const char *test_log_take(struct test_log *t)
+{
+    free(t->text);
+    t->text = test_log_text(test_log_bytes(t));
     return t->text;
 }

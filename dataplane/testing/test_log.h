@@ -13,3 +13,5 @@ void test_log_free(struct test_log *t);
 const char *test_log_take(struct test_log *t);
 /* The same as bytes. */
 struct slice test_log_bytes(struct test_log *t);
+/* Converts such bytes to that text, which the caller frees. */
+char *test_log_text(struct slice bytes);

@@ -7,6 +7,7 @@
 #include "claim.h"
 #include "cluster_view.h"
 #include "families.h"
+#include "field_expiry.h"
 #include "hash.h"
 #include "keyhash.h"
 #include "list.h"
@@ -40,6 +41,7 @@ struct sorting {
     size_t first, last; /* of them that are asked for, last excluded */
     bool not_a_number;
     bool no_memory;
+    bool read_field_ttls; /* a pattern has named a hash that has fields with a TTL */
     struct text_block *texts;
     uint8_t *name; /* of the key that a pattern gives */
     size_t name_size;
@@ -112,8 +114,10 @@ static struct found look_up(struct sorting *w, const struct sort_pattern *p, str
         gate_reads_hash(w->call->worker, &key, entry_object(e));
     if (p->kind == PATTERN_STRING && entry_type(e) == OBJ_STRING)
         f.string = e;
-    else if (p->kind == PATTERN_HASH && entry_type(e) == OBJ_HASH)
-        hash_get_seen(entry_object(e), w->call->ks->now_ms, p->field, &f.value, f.text);
+    if (p->kind == PATTERN_HASH && entry_type(e) == OBJ_HASH) {
+        w->read_field_ttls |= hash_has_times(entry_object(e));
+        hash_get_seen(entry_object(e), hash_now(w->call), p->field, &f.value, f.text);
+    }
     if (lies_in(f.value, f.text))
         f.value = text_keep(w, f.value);
     return f;
@@ -284,6 +288,9 @@ static bool result_is_propagated(const struct sorting *w)
 {
     const struct call *c = w->call;
     const struct sort *s = &w->sort;
+    /* Expired fields were skipped, not deleted. */
+    if (w->read_field_ttls)
+        return true;
     /* Equal weights leave elements in the order of the set, which differs between nodes. */
     if (w->type == OBJ_SET && s->alpha && s->by_pattern)
         return true;

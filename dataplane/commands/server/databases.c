@@ -177,7 +177,7 @@ static void hash_slot_flush(struct call *c, uint16_t database, uint16_t hash_slo
     struct flush_batch batch;
     slot_moves_flushed(&c->worker->node->persistence->moves, hash_slot);
     if (repl_is_on(c->worker))
-        repl_runs(c->worker, database, true);
+        repl_runs(c->worker, database);
     do {
         uint64_t cursor = scan.cursor;
         batch.count = 0;

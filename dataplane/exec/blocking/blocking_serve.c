@@ -190,6 +190,7 @@ static void serve_key(struct worker *w, const struct ready_key *r)
         next = r->alone ? NULL : place_next(p);
         if (may_not_write(w, wait))
             continue;
+        ks_time_renew(w->ks); /* the command that made the key ready may have begun long ago */
         if (!worth_it(w->ks, r, wait)) {
             if (!(object_type(r->type)->flags & OBJECT_WAKES_WHEN_GONE))
                 break; /* nor is there for anybody else */
@@ -287,10 +288,10 @@ static enum call_verdict run_claimed(struct worker *w, struct block_wait *wait)
     bool gone = w == wait->call.worker && !wait->session;
     enum call_verdict verdict = CALL_DONE;
     w->exec->blocking->under_claim = true;
-    ks_claim_enter(w->ks, wait->claim, ks_claim_time(w->ks));
+    ks_claim_enter(w->ks, wait->claim, ks_time_renew(w->ks));
     while (!ks_claim_open(w->ks, wait->claim, SLOTS))
         continue;
-    ks_claim_time(w->ks); /* who had a slot until now may have seen a key expired */
+    ks_time_renew(w->ks); /* who had a slot until now may have seen a key expired */
     if (!gone)
         verdict = run_any(w, wait);
     if (verdict == CALL_DONE || verdict == CALL_WAITS) {

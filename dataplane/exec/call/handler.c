@@ -80,13 +80,20 @@ bool command_spans_databases(const struct call *of)
     return elsewhere;
 }
 
+bool command_may_use_key(struct ks *ks, const struct command *cmd, const struct key *key,
+                         bool written)
+{
+    return cmd->flags & CMD_WRITE && !written ? ks_write_may_read(ks, key)
+                                              : ks_claim_allows(ks, key, written);
+}
+
 bool call_may_enter(struct call *c)
 {
     bool written[KS_LOCK_MANY_MAX];
     CHECK(c->key_count <= KS_LOCK_MANY_MAX);
     command_keys_written(c->command, c->argv, c->argc, written, c->key_count);
     for (uint32_t i = 0; i < c->key_count; i++) {
-        if (!ks_claim_allows(c->ks, &c->keys[i], written[i])) {
+        if (!command_may_use_key(c->ks, c->command, &c->keys[i], written[i])) {
             c->verdict = CALL_NEEDS_CLAIM;
             return false;
         }
@@ -162,7 +169,8 @@ bool call_find_key(struct call *c, const struct key *key)
 
 bool call_may_read_key(struct call *c, const struct key *key)
 {
-    if (!c->found || (ks_holds(c->ks, key->slot) && ks_claim_allows(c->ks, key, false)))
+    if (!c->found ||
+        (ks_holds(c->ks, key->slot) && command_may_use_key(c->ks, c->command, key, false)))
         return true;
     c->verdict = CALL_NEEDS_CLAIM;
     return false;

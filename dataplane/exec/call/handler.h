@@ -132,7 +132,11 @@ void command_keys_find(struct call *c, struct key inline_keys[COMMAND_KEYS_INLIN
 /* For MOVE and COPY: returns true if a key of the command is outside its database. */
 bool command_spans_databases(const struct call *of);
 
-/* [locked] Returns true if no claim conflicts with the call's keys. Otherwise defers the call. */
+/* [locked, or under a claim] Returns true if no other claim conflicts with the command's use of the
+ * key. A write also changes a key that it only reads, if that has expired: it deletes the key. */
+bool command_may_use_key(struct ks *ks, const struct command *cmd, const struct key *key,
+                         bool written);
+/* The same for all keys of the call. If it returns false, it has deferred the call. */
 bool call_may_enter(struct call *c);
 /* Slow paths of call_enter() and call_leave(). */
 bool call_enter_claimed(struct call *c);

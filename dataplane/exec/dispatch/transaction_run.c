@@ -97,14 +97,16 @@ static bool slot_list_fill(struct slot_list *l, const struct call *c, const stru
 }
 
 /* With the slots held nothing can change any more. A watched key whose time has come is deleted
- * here, which counts as a change unless it was expired when WATCH saw it. */
+ * here if possible. Either way it has changed, unless it was expired when WATCH saw it. */
 static bool exec_is_clean(struct call *c, struct transaction *t)
 {
+    bool expired = false;
     for (struct watched_key *k = t->watched; k; k = k->next) {
-        ks_find(c->ks, &k->key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+        if (!ks_find(c->ks, &k->key, KS_READ_NO_TOUCH | KS_READ_NO_STATS))
+            expired |= ks_watch_has_expired(c->ks, &k->watch);
         call_pace(c, 1);
     }
-    return !atomic_load_explicit(&t->dirty, memory_order_acquire);
+    return !expired && !atomic_load_explicit(&t->dirty, memory_order_acquire);
 }
 
 /* One after the other; in pieces each is freed at once, so that the end has less to do. */
@@ -209,7 +211,8 @@ static bool key_allowed(void *arg, const struct queued_command *q, const struct 
                         bool written)
 {
     struct call *c = arg;
-    return ks_claim_allows(c->ks, key, written);
+    return q ? command_may_use_key(c->ks, q->command, key, written)
+             : ks_claim_allows(c->ks, key, false);
 }
 
 struct exec_size {
@@ -288,7 +291,6 @@ static void exec_at_once(struct call *c, struct transaction *t)
         return;
     }
     bool claimed = ks_lock_many(c->ks, l.slots, l.count, false);
-    ks_freeze_time(c->ks, true);
     if (claimed && !exec_each_key(c->ks, t, key_allowed, c))
         c->verdict = CALL_NEEDS_CLAIM;
     else if (exec_is_long(c, t))
@@ -297,7 +299,6 @@ static void exec_at_once(struct call *c, struct transaction *t)
         exec_held(c, t);
     call_log_end(c);
     blocking_serve(c->worker);
-    ks_freeze_time(c->ks, false);
     ks_unlock_many(c->ks);
 }
 
@@ -356,8 +357,11 @@ const struct command_claims exec_claims = {claim_make, claim_note};
 void transaction_run(struct call *c)
 {
     struct transaction *t = c->session->transaction;
-    if (c->work)
+    if (!c->work)
+        exec_at_once(c, t);
+    else if (!(t->command_flags & CMD_WRITE) || ks_claim_covers_all(c->ks) ||
+             exec_each_key(c->ks, t, key_allowed, c))
         exec_held(c, t);
     else
-        exec_at_once(c, t);
+        call_restart(c); /* a write must delete an expired key that has another reader */
 }

@@ -113,12 +113,10 @@ static void on_change(void *arg, uint16_t slot)
 }
 
 /* Expiry and eviction stop while writes are paused, because the pause waits for replicas to catch
- * up. The exception is a write that started before the pause: it must propagate the deletion of its
- * expired keys, or replicas would apply it to a key that the primary treats as absent. */
+ * up. */
 static bool is_paused(void *arg)
 {
-    const struct worker *w = arg;
-    return pause_stops_writes(w) && !(repl_is_on(w) && w->repl->unit.writes);
+    return pause_stops_writes(arg);
 }
 
 void notify_init(struct worker *w)

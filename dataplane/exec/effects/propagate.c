@@ -110,7 +110,7 @@ hot_flatten void call_handle_logged(struct call *c)
         w->repl->unit.keyless = command_publishes(c->command);
     if (outer && c->paced)
         repl_pace(w, pace, c);
-    repl_runs(w, c->database, c->command->flags & CMD_WRITE);
+    repl_runs(w, c->database);
     uint32_t oom_count = reply_oom_count;
     c->command->handler(c);
     if (likely_false(c->verdict == CALL_CONTINUES))

@@ -19,10 +19,12 @@ void call_handle_logged(struct call *c);
 static inline void call_handle(struct call *c)
 {
     call_keep(c);
+    c->ks->writes = c->command->flags & CMD_WRITE;
     if (likely_true(!repl_is_on(c->worker)))
         c->command->handler(c);
     else
         call_handle_logged(c);
+    c->ks->writes = false;
 }
 
 /* For handlers whose command is not what replicas are to do: it was random, depends on the time, or

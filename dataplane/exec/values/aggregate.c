@@ -1,6 +1,7 @@
 #include "aggregate.h"
 #include <inttypes.h>
 #include "check.h"
+#include "hash.h"
 #include "intset.h"
 #include "listpack.h"
 #include "object_type.h"
@@ -154,6 +155,8 @@ bool aggregate_close(struct call *c, struct aggregate *a, bool changed)
     }
     if (!changed)
         return true;
+    CHECK_DELETED(a->type != OBJ_HASH || !c->ks->writes || !ks_is_own(c->ks) ||
+                  hash_passed(a->object, c->ks->now_ms) == 0);
     if (object_is_void(a->type, a->object)) {
         ks_delete(c->ks, a->key);
         return true;

@@ -53,6 +53,14 @@ static bool overtakes_blocked_client(struct call *c)
     return ks_claims_ahead(c->ks);
 }
 
+/* A write shares the keys that it only reads. Returns false if one of them has expired and has
+ * another reader, so that the write needs an exclusive claim to delete it. */
+static bool sources_are_settled(struct work *w)
+{
+    struct call *c = &w->call;
+    return w->whole || w->handed || !(c->command->flags & CMD_WRITE) || call_may_enter(c);
+}
+
 /* On the fiber. */
 static void work_main(void *arg)
 {
@@ -101,7 +109,12 @@ static void work_main(void *arg)
     w->request_bytes = slowlog_request_bytes(c, true);
     while (!ks_claim_open(c->ks, w->claim, SLOTS_PER_SLICE))
         call_pace(c, WORK_SLICE);
-    w->now_ms = ks_claim_time(c->ks);
+    w->now_ms = ks_time_renew(c->ks);
+    if (!sources_are_settled(w)) {
+        call_restart(c);
+        work_claim_end(c);
+        return;
+    }
     call_track(c);
     if (c->wait)
         blocking_run_handed(c);
@@ -159,7 +172,10 @@ static bool work_run_slice(struct work *w)
     c->ks->keeps_clocks = c->session && c->session->flags & SESSION_NO_TOUCH;
     worker->publisher = c->session ? c->session->id : 0;
     tracked_changes_begin(c);
+    c->ks->writes = w->writes;
     bool ended = fiber_resume(w->fiber);
+    w->writes = c->ks->writes;
+    c->ks->writes = false;
     tracked_changes_end(c);
     c->ks->applying = applying;
     c->ks->keeps_clocks = false;
@@ -243,7 +259,7 @@ bool work_step(struct job *j)
         }
         if (w->claim)
             ks_claim_begin(w->call.ks, w->claim);
-        w->now_ms = ks_claim_time(w->call.ks);
+        w->now_ms = ks_time_renew(w->call.ks);
         fiber_start(w->fiber, work_main, w);
     }
     if (!work_run_slice(w))

@@ -28,6 +28,7 @@ struct work {
     struct fiber *fiber;
     struct reply reply; /* writes to out, not to the client's send queue */
     struct outbuf out;
+    bool writes;                        /* ks->writes, saved between slices */
     int64_t now_ms;                     /* fixed for the whole command */
     size_t request_bytes;               /* for the command log */
     uint64_t cycles, part_cycles;       /* in total, and of the current command of an EXEC */

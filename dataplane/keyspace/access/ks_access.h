@@ -9,7 +9,8 @@
 /* Why an entry goes. */
 enum drop_reason { DROP_COMMAND, DROP_DETACH, DROP_EXPIRED, DROP_EVICTED, DROP_EVICTED_SHIELDED };
 /* [locked] Unlinks the entry at place; tells the hook and the watchers; retires. False: it has
- * expired or is to be evicted, but somebody works under a claim of it. */
+ * expired or is to be evicted, but is claimed or shielded. That never stops a write (ks->writes).
+ */
 bool entry_drop(struct ks *ks, const struct key *key, struct place *place, enum drop_reason reason);
 /* What an entry that is stored in slot adds to the used bytes; and to what is due there. */
 void entry_account(struct ks *ks, uint16_t slot, struct entry *e);

@@ -123,10 +123,15 @@ static inline struct entry *read_entry(struct ks *ks, const struct key *key)
     return likely_true(read_try(ks->shared, key, &e) != READ_DISTURBED) ? e : read_again(ks, key);
 }
 
-/* A reader that met an expired key deletes it if that needs no waiting. */
+/* A reader that met an expired key deletes it if that needs no waiting. A write that has claimed
+ * the key must delete it. */
 static hot_noinline void read_expire(struct ks *ks, const struct key *key)
 {
     bool nested = ks_holds(ks, key->slot);
+    if (ks->writes && ks->p->claim) {
+        (void)ks_find(ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+        return;
+    }
     if (!ks_deletes_expired(ks) || (!nested && !section_try(ks, key->slot))) {
         expired_hide(ks, key);
         return;
@@ -167,7 +172,14 @@ static const struct entry *read_finish(struct ks *ks, const struct key *key, str
 
 int64_t ks_time_ms(struct ks *ks)
 {
-    if (ks->follows_clock && !ks->p->claim && !ks->p->frozen)
+    if (none_held(ks))
+        ks_look_at_clock(ks);
+    return ks_now(ks);
+}
+
+int64_t ks_time_renew(struct ks *ks)
+{
+    if (ks->follows_clock)
         ks->now_ms = clock_wall_ms();
     return ks_now(ks);
 }

@@ -64,6 +64,14 @@ static void entry_recycle(struct ks *ks, struct entry *e)
     retire_replaced(ks, &ks->p->retire, e, size);
 }
 
+/* [locked] Returns true if a claim or a shield keeps the key from expiry and eviction. */
+static bool is_protected(struct ks *ks, const struct key *key, bool ignores_shield)
+{
+    return likely_false(!ks_claim_allows(ks, key, true)) ||
+           (likely_false(atomic_load_explicit(&ks->shared->shields, memory_order_relaxed) > 0) &&
+            !ignores_shield && ks_is_shielded(ks->shared, key));
+}
+
 hot_noinline hot_flatten bool entry_drop(struct ks *ks, const struct key *key, struct place *place,
                                          enum drop_reason reason)
 {
@@ -72,10 +80,7 @@ hot_noinline hot_flatten bool entry_drop(struct ks *ks, const struct key *key, s
     if (likely_false(ignores_shield))
         reason = DROP_EVICTED;
     if (reason == DROP_EXPIRED || reason == DROP_EVICTED) {
-        if (likely_false(!ks_claim_allows(ks, key, true)))
-            return false;
-        if (likely_false(atomic_load_explicit(&ks->shared->shields, memory_order_relaxed) > 0) &&
-            !ignores_shield && ks_is_shielded(ks->shared, key))
+        if (!(reason == DROP_EXPIRED && write_holds(ks)) && is_protected(ks, key, ignores_shield))
             return false;
         if (ks->on_delete)
             ks->on_delete(ks->hook_arg, key,
@@ -136,6 +141,22 @@ hot_flatten struct entry *ks_find(struct ks *ks, const struct key *key, unsigned
 struct entry *ks_find_open(struct ks *ks, const struct key *key, unsigned flags)
 {
     return find(ks, key, flags, false);
+}
+
+bool ks_write_may_read(struct ks *ks, const struct key *key)
+{
+    bool begun = section_begin(ks, key->slot), writes = ks->writes;
+    struct place place;
+    struct entry *e = section_find(ks, key, &place);
+    bool deletes = e && ks_expired(ks, e) && ks_is_own(ks);
+    bool allowed = ks_claim_allows(ks, key, deletes);
+    /* Now rather than in the handler: another reader may join a shared claim at any time. */
+    ks->writes = true;
+    if (allowed && deletes)
+        entry_drop(ks, key, &place, DROP_EXPIRED);
+    ks->writes = writes;
+    section_end(ks, key->slot, begun);
+    return allowed;
 }
 
 /* Of an aggregate. */
@@ -219,6 +240,8 @@ static hot_noinline hot_flatten void put(struct ks *ks, const struct key *key, s
     struct entry *old = section_find(ks, key, &place);
     if (kind == PUT_NEW && old && expires_first(ks, key, old, &place))
         old = NULL;
+    CHECK_DELETED(kind != PUT_NEW || !old || !ks_expired(ks, old) || !ks_is_own(ks) ||
+                  !(ks_tells(ks->shared) & TELL_CHANGES));
     section_change(ks, key->slot);
     if (cut_lives(ks->shared))
         ks_cut_keep(ks, key);

@@ -277,11 +277,16 @@ static void test_frozen_time(void **state)
 {
     struct ks *ks = ks_of(state);
     struct key key = test_key("volatile");
-    test_set(ks, key, "v", ks->now_ms + 10);
-    ks_freeze_time(ks, true);
-    ks->now_ms += 100;
-    assert_true(test_is(ks, key, "v"));
-    ks_freeze_time(ks, false);
+    ks->follows_clock = true;
+    int64_t begun_ms = clock_wall_refresh_ms();
+    test_set(ks, key, "v", begun_ms);
+    ks_lock_many(ks, &key.slot, 1, false);
+    while (clock_wall_refresh_ms() == begun_ms)
+        continue;
+    assert_int_equal(ks_time_ms(ks), begun_ms);
+    assert_non_null(ks_find(ks, &key, 0));
+    ks_unlock_many(ks);
+    (void)ks_time_ms(ks);
     assert_true(test_is(ks, key, NULL));
 }
 
@@ -319,12 +324,12 @@ static void test_time_left_goes_by_the_newest_time(void **state)
     while ((there_ms = clock_wall_refresh_ms()) == begun_ms)
         continue;
     assert_true(ks_time_ms(ks) >= there_ms);
-    ks_freeze_time(ks, true);
+    ks_lock(ks, 0);
     int64_t frozen_ms = ks->now_ms;
     while (clock_wall_refresh_ms() == frozen_ms)
         continue;
     assert_int_equal(ks_time_ms(ks), frozen_ms);
-    ks_freeze_time(ks, false);
+    ks_unlock(ks, 0);
 }
 
 static void test_access_clocks(void **state)

@@ -62,7 +62,7 @@ static void chain_hide(struct ks *ks, const struct bucket *b, uint16_t slot)
             if (!word_is_entry(word) || !entry_expired(word_entry(word), ks_now(ks)))
                 continue;
             struct key key = key_of_entry(word_entry(word), slot);
-            expired_hide(ks, &key);
+            ks->on_hidden(ks->hook_arg, &key);
         }
     }
 }

@@ -281,12 +281,6 @@ void ks_free(struct ks *ks)
     free(ks);
 }
 
-void ks_freeze_time(struct ks *ks, bool frozen)
-{
-    ks->p->frozen = frozen;
-    ks->p->frozen_ms = ks->now_ms;
-}
-
 void ks_huge_pages_defer(struct keyspace *k)
 {
     huge_pages_defer(k->reads);

@@ -279,22 +279,17 @@ void ks_claim_enter(struct ks *ks, struct claim *claim, int64_t now_ms)
     struct ks_private *p = ks->p;
     CHECK(p->held == NO_SLOT && !p->many && !p->claim);
     CHECK(!claim || claim->state == CLAIM_GRANTED);
+    p->entered = true;
     p->claim = claim;
     p->loop_ms = ks->now_ms;
     ks->now_ms = now_ms;
-}
-
-int64_t ks_claim_time(struct ks *ks)
-{
-    if (ks->follows_clock && !ks->p->frozen)
-        ks->now_ms = clock_wall_ms();
-    return ks->now_ms;
 }
 
 void ks_claim_leave(struct ks *ks)
 {
     struct ks_private *p = ks->p;
     CHECK(p->held == NO_SLOT && !p->many);
+    p->entered = false;
     p->claim = NULL;
     ks->now_ms = p->loop_ms;
 }
@@ -482,7 +477,7 @@ bool ks_owns(const struct ks *ks, const struct key *key)
 {
     const struct claim *claim = ks->p->claim;
     if (!claim)
-        return !(ks->p->section & SECTION_TRIED);
+        return !ks->p->tried;
     for (unsigned i = 0; i < claim->count; i++) {
         const struct claim_part *part = &claim->parts[i];
         if (part->mode == CLAIM_CHANGE &&

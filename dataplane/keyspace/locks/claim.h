@@ -20,8 +20,8 @@
  * whole keyspace, ks_claim_open() locks only the noted slots. Its owner must lock any other slot
  * once before it keeps an entry from there.
  *
- * While a claim is granted its keys are neither expired nor evicted, so entries and objects found
- * under it live across quiescent states. */
+ * Once its owner has had a key's slot, no other command deletes, expires or evicts the key, so
+ * entries and objects found under a claim live across quiescent states. */
 #pragma once
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -76,11 +76,10 @@ void ks_claim_release(struct ks *ks, struct claim *claim);
 /* ---- working under a granted claim ---- */
 /* From enter to leave the handle works under the claim (NULL: under none), with time standing still
  * at now_ms: operations marked [locked] lock for themselves, and ks_lock() may be taken as usual.
- * Leave before anything else runs on the lcore, that is around every piece. */
+ * Leave before anything else runs on the lcore, that is around every piece. A command takes its
+ * time with ks_time_renew() when its claim is open, because an earlier holder of one of its slots
+ * may have seen a key expire until then. */
 void ks_claim_enter(struct ks *ks, struct claim *claim, int64_t now_ms);
-/* For a claim that begins, and again when it is open: the time of its command. Who had locked one
- * of its slots before may have seen a key expired until then. */
-int64_t ks_claim_time(struct ks *ks);
 void ks_claim_leave(struct ks *ks);
 /* What an exclusive claim of the whole keyspace is going to change, since that cannot be seen from
  * it. False: out of memory. */

@@ -153,9 +153,11 @@ hot_inline bool ks_lock(struct ks *ks, uint16_t slot)
     if (likely_false(!section_lock_try(p, &p->k->writes[slot].lock)))
         section_lock_contended(p, slot);
     p->held = slot;
-    p->section = 0;
+    p->tried = false;
     p->found.entry = NULL;
     section_sync(ks, slot, ks_epoch(p->k));
+    ks_look_at_clock(
+        ks); /* first, so that the owner of a claim that is missed has no earlier time */
     return section_claimed(p->k, slot);
 }
 
@@ -167,7 +169,7 @@ bool section_try(struct ks *ks, uint16_t slot)
     if (!section_lock_try(p, &p->k->writes[slot].lock))
         return false;
     p->held = slot;
-    p->section = SECTION_TRIED;
+    p->tried = true;
     p->found.entry = NULL;
     section_sync(ks, slot, ks_epoch(p->k));
     return true;
@@ -265,8 +267,10 @@ static void many_begin(struct ks *ks)
     p->many_claimed = false;
     p->found.entry = NULL;
     many_each(ks, many_lock);
-    p->section = 0;
+    p->tried = false;
     ks_look_at_clock(ks);
+    /* As in ks_lock(). The owners of other claims take their time after they have had the locks. */
+    p->many_claimed |= atomic_load_explicit(&p->k->claims_all, memory_order_acquire) != 0;
     p->many = true;
     p->stock.may_allocate = true;
     /* One epoch for all: a FLUSHALL that comes now passes over the whole section or none of it. */

@@ -177,6 +177,15 @@ static const struct entry *watched_entry(struct ks *ks, const struct ks_watch *w
                       &place);
 }
 
+bool ks_watch_has_expired(struct ks *ks, const struct ks_watch *w)
+{
+    bool begun = section_begin(ks, w->slot);
+    const struct entry *e = watched_entry(ks, w);
+    bool expired = e && !w->expired_at_watch && ks_expired(ks, e);
+    section_end(ks, w->slot, begun);
+    return expired;
+}
+
 void ks_watch_move(struct ks *ks, struct ks_watch *w, uint16_t slot)
 {
     struct keyspace *k = ks->shared;

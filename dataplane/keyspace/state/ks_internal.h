@@ -132,7 +132,7 @@ struct ks_private {
 
     bool alone;      /* one_lcore.h */
     int held;        /* by ks_lock() or section_try(), or NO_SLOT */
-    uint8_t section; /* SECTION_… of what is held */
+    bool tried;      /* the lock was taken by section_try(), not for a command */
     bool many;       /* inside ks_lock_many() */
     bool many_all;
     bool many_changed; /* tx_seq is odd */
@@ -142,12 +142,11 @@ struct ks_private {
     int64_t changes_shown; /* as share.changes was then */
 
     bool many_claimed;
+    bool entered;        /* between ks_claim_enter() and ks_claim_leave() */
     struct claim *claim; /* ks_claim_enter() */
     int64_t loop_ms;     /* ks->now_ms outside of it */
 
     uint32_t flush_seen; /* epoch that ks_lock_many() brought its slots to */
-    bool frozen;
-    int64_t frozen_ms;
 
     struct stock stock;
     struct retire retire;
@@ -194,32 +193,33 @@ struct ks_private {
 
 static inline int64_t ks_now(const struct ks *ks)
 {
-    return ks->p->frozen ? ks->p->frozen_ms : ks->now_ms;
+    return ks->now_ms;
 }
 
-enum { SECTION_TRIED = 1 /* section_try() */, SECTION_TIMED = 2 /* its time stands still */ };
-
-/* Not while a command's time stands still. */
+/* Call it with no lock held, or just after locking. */
 static inline void ks_look_at_clock(struct ks *ks)
 {
-    if (ks->follows_clock && !ks->p->claim && !ks->p->frozen)
+    if (ks->follows_clock && !ks->p->entered)
         ks->now_ms = clock_wall_ms();
-    ks->p->section |= SECTION_TIMED;
 }
 
-/* A primary's commands see its keys as it does, whatever the clock says here. Who holds a lock may
- * be about to change what others have seen expired, and looks at the clock once. */
+/* A primary's commands see its keys as it does, whatever the clock says here. */
 static inline bool ks_expired(struct ks *ks, const struct entry *e)
 {
-    if (likely_true(!entry_has_expiry(e)) || ks->applying)
-        return false;
-    if (!(ks->p->section & SECTION_TIMED) && ks->p->held != NO_SLOT)
-        ks_look_at_clock(ks);
-    return entry_expired(e, ks_now(ks));
+    return likely_false(entry_has_expiry(e)) && !ks->applying && entry_expired(e, ks_now(ks));
+}
+
+/* [locked] Returns true if the lock or claim is that of a write command; see ks->writes. */
+static inline bool write_holds(const struct ks *ks)
+{
+    return ks->writes && !ks->p->tried;
 }
 
 static inline void expired_hide(struct ks *ks, const struct key *key)
 {
+    /* A write repeats a lock-free lookup under its lock, but not under its claim. */
+    CHECK_DELETED(!ks->writes || !ks_is_own(ks) ||
+                  !(ks->p->claim || ks->p->many || (ks->p->held != NO_SLOT && !ks->p->tried)));
     if (ks->on_hidden)
         ks->on_hidden(ks->hook_arg, key);
 }

@@ -14,5 +14,5 @@ bool ks_is_own(const struct ks *ks)
 
 bool ks_deletes_expired(const struct ks *ks)
 {
-    return ks_is_own(ks) && !(ks->is_paused && ks->is_paused(ks->hook_arg));
+    return ks_is_own(ks) && (ks->writes || !ks->is_paused || !ks->is_paused(ks->hook_arg));
 }

@@ -40,7 +40,6 @@ struct repl_unit {
     bool muted;                /* repl_mute() */
     bool abandoned;            /* repl_abandon() */
     bool keyless;              /* it depends on no key, like PUBLISH, and needs no fence */
-    bool writes;               /* the handler that runs may change keys */
     uint16_t database;         /* of the handler that runs */
     uint32_t in_bundle;        /* length of its only command, if that was written to the bundle */
     /* Of one that is late: called between parts of what is copied; NULL: it is copied in one go. */
@@ -179,11 +178,10 @@ static inline void repl_pace(struct worker *w, void (*pace)(void *arg, size_t by
     w->repl->unit.pace = pace;
     w->repl->unit.pace_arg = arg;
 }
-/* Before a handler: its keys are in that database, and whether it may change them. */
-static inline void repl_runs(struct worker *w, uint16_t database, bool writes)
+/* Before a handler: its keys are in that database. */
+static inline void repl_runs(struct worker *w, uint16_t database)
 {
     w->repl->unit.database = database;
-    w->repl->unit.writes = writes;
 }
 /* A handler has returned; argv: the command as it came. */
 void repl_ran(struct worker *w, const struct slice *argv, uint32_t argc);

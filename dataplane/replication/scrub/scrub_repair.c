@@ -32,7 +32,7 @@ static void copy_pace(void *arg, size_t bytes)
 static void record_begin(struct scrub_task *t, uint16_t database)
 {
     CHECK(repl_begin(t->worker, true));
-    repl_runs(t->worker, database, true);
+    repl_runs(t->worker, database);
     repl_pace(t->worker, copy_pace, t);
 }
 

@@ -1,0 +1,271 @@
+#include "random_command.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include "check.h"
+
+#define COMMANDS_MAX 512
+
+static void request_add_bytes(struct request *r, struct slice word)
+{
+    text_printf(&r->words, "$%zu\r\n", word.len);
+    text_append(&r->words, (const char *)word.data, word.len);
+    text_append(&r->words, "\r\n", 2);
+    r->count++;
+}
+
+void request_add(struct request *r, const char *word)
+{
+    request_add_bytes(r, slice_str(word));
+}
+
+static void request_add_number(struct request *r, int64_t number)
+{
+    char text[32];
+    snprintf(text, sizeof(text), "%lld", (long long)number);
+    request_add(r, text);
+}
+
+void request_push(struct request *r, struct test_client *c)
+{
+    char header[32];
+    int len = snprintf(header, sizeof(header), "*%u\r\n", r->count);
+    test_stream_push(c->stream, header, (size_t)len);
+    test_stream_push(c->stream, r->words.data, r->words.len);
+    free(r->words.data);
+    *r = (struct request){0};
+}
+
+/* ---- commands ---- */
+
+static bool is_data_command(const struct command *cmd)
+{
+    return cmd->keys[0].begin != 0 && !(cmd->keys[0].flags & KEY_NOT_KEY) &&
+           !(cmd->acl & (ACL_SCRIPTING | ACL_TRANSACTION)) && !(cmd->flags & CMD_PARKS);
+}
+
+const struct command *const *data_commands(void)
+{
+    static const struct command *list[COMMANDS_MAX];
+    unsigned count = 0;
+    for (unsigned i = 0; i < command_count(); i++) {
+        const struct command *cmd = command_at(i);
+        if (is_data_command(cmd))
+            list[count++] = cmd;
+        for (const struct command *sub = cmd->subcommands; sub && sub->name; sub++)
+            if (is_data_command(sub))
+                list[count++] = sub;
+        CHECK(count < COMMANDS_MAX / 2 + COMMANDS_MAX / 4);
+    }
+    list[count] = NULL;
+    return list;
+}
+
+struct draw {
+    struct request *request;
+    struct random_source *from;
+    const struct command *command;
+    unsigned repeats; /* of every repeated argument, so that counts and lists agree */
+    unsigned keys;    /* used so far */
+};
+
+static uint64_t below(struct draw *d, uint64_t limit)
+{
+    return rng_below(&d->from->rng, limit);
+}
+
+/* Adds one of the words in choices, which are separated by spaces. */
+static void choice_add(struct draw *d, const char *choices)
+{
+    unsigned count = 1;
+    for (const char *at = choices; (at = strchr(at, ' ')); at++)
+        count++;
+    for (uint64_t skip = below(d, count); skip > 0; skip--)
+        choices = strchr(choices, ' ') + 1;
+    request_add_bytes(d->request, slice_from(choices, strcspn(choices, " ")));
+}
+
+#define ELEMENTS               \
+    "1 1 2 2 3 4 5 6 7 8 new " \
+    "an-element-that-is-too-long-for-the-compact-encoding-of-any-data-type"
+#define STREAM_IDS "1-1 2-1 3-1 4-1 7-1 0 5000-1"
+
+/* The first row that matches an argument applies. NULL matches anything. */
+static const struct {
+    const char *command, *group, *name, *type, *choices;
+} syntax[] = {
+    {"xreadgroup", NULL, "id", NULL, "> > 0"},
+    {"xrange", NULL, NULL, NULL, "- + 3"},
+    {"xpending", NULL, "start", NULL, "-"},
+    {"xpending", NULL, "end", NULL, "+"},
+    {"pfdebug", NULL, "subcommand", NULL, "GETREG TODENSE DECODE"},
+    {"zrangestore", NULL, NULL, "string", "0 1 3 -1"},
+    {NULL, "stream", "group", NULL, "g g g other"},
+    {NULL, "stream", "groupname", NULL, "g g g other"},
+    {NULL, "stream", "min-idle-time", NULL, "0 0 2"},
+    {NULL, "stream", "threshold", NULL, "0 3 100"},
+    {NULL, "stream", "id", NULL, STREAM_IDS},
+    {NULL, "stream", "last-id", NULL, STREAM_IDS},
+    {NULL, "stream", "stream-id", NULL, STREAM_IDS},
+    {NULL, NULL, "min", "string", "- - [2 0"},
+    {NULL, NULL, "max", "string", "+ + [6 -1"},
+    {NULL, NULL, "max", NULL, "3 6 +inf"},
+    {NULL, NULL, "encoding", NULL, "u4 i8 i32"},
+    {NULL, NULL, "bit", NULL, "0 1"},
+    {NULL, NULL, "cursor", NULL, "0"},
+    {NULL, NULL, "radius", NULL, "300 900000"},
+    {NULL, NULL, "width", NULL, "300 900000"},
+    {NULL, NULL, "height", NULL, "300 900000"},
+    {NULL, NULL, "timeout", NULL, "0.002"},
+    {NULL, NULL, "db", NULL, "0 1"},
+    {NULL, NULL, "destination-db", NULL, "0 1"},
+    {NULL, NULL, "ttl", NULL, "0 1 3"},
+    {NULL, NULL, "milliseconds", NULL, "1 1 2 3 5 8 20 -1"},
+    {NULL, NULL, "weight", NULL, "1 2"}, /* the sign of a zero score depends on the encoding */
+    {NULL, NULL, NULL, "pattern", "k* k*->1 k*->2 nosort"},
+    {NULL, NULL, NULL, "integer", "0 1 1 1 2 3 5 -1 -3 150 9000"},
+    {NULL, NULL, NULL, "double", "1 2 3 5 1.5"},
+    {NULL, NULL, NULL, NULL, ELEMENTS},
+};
+
+static bool matches(const char *wanted, const char *actual)
+{
+    return !wanted || strcmp(wanted, actual) == 0;
+}
+
+static void word_add(struct draw *d, const struct command_arg *arg)
+{
+    struct request *r = d->request;
+    if (matches("key", arg->type)) {
+        unsigned next = d->keys++;
+        request_add(r, d->from->keys[below(d, 8) ? next % RANDOM_KEYS : 0]);
+    } else if (strncmp(arg->name, "num", 3) == 0) {
+        request_add_number(r, d->repeats);
+    } else if (matches("unix-time", arg->type)) {
+        int64_t when_ms = d->from->now_ms - 2 + (int64_t)below(d, 12);
+        request_add_number(r, strstr(arg->name, "milli") ? when_ms : when_ms / 1000 + 1);
+    } else if (matches("serialized-value", arg->name)) {
+        request_add_bytes(r, d->from->payload);
+    } else {
+        unsigned i = 0;
+        while (!matches(syntax[i].command, d->command->name) ||
+               !matches(syntax[i].group, d->command->group) ||
+               !matches(syntax[i].name, arg->name) || !matches(syntax[i].type, arg->type))
+            i++;
+        choice_add(d, syntax[i].choices);
+    }
+}
+
+static void argument_add(struct draw *d, const struct command_arg *arg)
+{
+    unsigned children = 0;
+    if (arg->flags & ARG_OPTIONAL && below(d, 3) != 0)
+        return;
+    while (arg->children && arg->children[children].name)
+        children++;
+    for (unsigned i = 0; i < (arg->flags & ARG_MULTIPLE ? d->repeats : 1); i++) {
+        if (arg->token && (i == 0 || arg->flags & ARG_MULTIPLE_TOKEN))
+            request_add(d->request, arg->token);
+        if (matches("oneof", arg->type))
+            argument_add(d, &arg->children[below(d, children)]);
+        else if (matches("block", arg->type))
+            for (unsigned k = 0; k < children; k++)
+                argument_add(d, &arg->children[k]);
+        else if (!matches("pure-token", arg->type))
+            word_add(d, arg);
+    }
+}
+
+void random_command_add(struct request *r, struct random_source *from, const struct command *cmd)
+{
+    struct draw d = {r, from, cmd, 1 + (unsigned)rng_below(&from->rng, RANDOM_KEYS), 0};
+    size_t parent_len = strcspn(cmd->full_name, "|");
+    if (cmd->full_name[parent_len])
+        request_add_bytes(r, slice_from(cmd->full_name, parent_len));
+    request_add(r, cmd->name);
+    for (const struct command_arg *arg = cmd->args; arg && arg->name; arg++)
+        argument_add(&d, arg);
+}
+
+/* ---- values ---- */
+
+/* Each type in each encoding, and on both sides of the sizes at which a script copies a value, logs
+ * its changes, or runs in time slices. */
+const struct test_value test_values[] = {
+    {"string", "absent", 0, 0},
+    {"string", "string", 1, 0},
+    {"string", "string", 30, 10},
+    {"string", "string", 90, 100},
+    {"hyperloglog", "hll", 8, 0},
+    {"hyperloglog", "hll", 2500, 0},
+    {"list", "list", 8, 0},
+    {"list", "list", 120, 40},
+    {"list", "list", 700, 60},
+    {"set", "set", 8, 0},
+    {"set", "set", 512, 0},
+    {"set", "set", 120, 40},
+    {"set", "set", 9, 5000},
+    {"set", "set", 200, 20},
+    {"set", "set", 700, 60},
+    {"hash", "hash", 8, 0},
+    {"hash", "hash", 120, 30},
+    {"hash", "hash", 9, 5000},
+    {"hash", "hash", 700, 30},
+    {"hash", "timed", 8, 0},
+    {"hash", "timed", 140, 70},
+    {"hash", "timed", 700, 30},
+    {"sorted-set", "zset", 8, 0},
+    {"sorted-set", "zset", 120, 40},
+    {"sorted-set", "zset", 9, 5000},
+    {"sorted-set", "zset", 700, 30},
+    {"geo", "geo", 8, 0},
+    {"geo", "geo", 200, 20},
+    {"stream", "stream", 8, 0},
+    {"stream", "stream", 200, 30},
+    {"stream", "stream", 700, 60},
+};
+const unsigned test_value_count = count_of(test_values);
+
+const struct test_value *test_value_for(struct rng *rng, const struct command *cmd)
+{
+    const char *group = matches("bitmap", cmd->group) ? "string" : cmd->group;
+    const struct test_value *value = NULL;
+    for (unsigned tries = 0; tries < 100 && !(value && matches(group, value->group)); tries++)
+        value = &test_values[rng_below(rng, test_value_count)];
+    return value;
+}
+
+static const char store_script[] =
+    "local key, kind, count, bytes = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4]) "
+    "local call = redis.call call('DEL', key) "
+    "for i = 1, count do "
+    "  local e = i <= 8 and i or bytes == 0 and i .. '0000000000' or i .. ('x'):rep(bytes) "
+    "  if kind == 'string' then call('APPEND', key, e) "
+    "  elseif kind == 'hll' then call('PFADD', key, e .. count) "
+    "  elseif kind == 'list' then call('RPUSH', key, e) "
+    "  elseif kind == 'set' then call('SADD', key, e) "
+    "  elseif kind == 'zset' then call('ZADD', key, i, e) "
+    "  elseif kind == 'geo' then call('GEOADD', key, i % 9, i % 7, e) "
+    "  elseif kind == 'stream' then call('XADD', key, i .. '-1', 'f', e) "
+    "  else call('HSET', key, e, e) end "
+    "end "
+    "if kind == 'string' and count == 1 then call('SET', key, 1) end "
+    "if kind == 'timed' then call('HPEXPIRE', key, ARGV[5], 'FIELDS', 3, 1, 2, 3) end "
+    "if kind == 'stream' then call('XGROUP', 'CREATE', key, 'g', 0) "
+    "  call('XREADGROUP', 'GROUP', 'g', 1, 'COUNT', 4, 'STREAMS', key, '>') end "
+    "return 1";
+
+void test_value_store(struct test_client *c, const char *key, const struct test_value *value,
+                      unsigned field_ttl_ms)
+{
+    struct request r = {0};
+    const char *const words[] = {"EVAL", store_script, "0", key, value->kind};
+    for (unsigned i = 0; i < count_of(words); i++)
+        request_add(&r, words[i]);
+    request_add_number(&r, value->elements);
+    request_add_number(&r, value->element_bytes);
+    request_add_number(&r, field_ttl_ms);
+    request_push(&r, c);
+    test_node_run(c->node);
+    CHECK(strcmp(test_replies(c, NULL), ":1\r\n") == 0);
+}

@@ -1,0 +1,48 @@
+/* Random commands, built from the arguments that the command table documents, and values of every
+ * type and encoding to run them on. A new command is therefore covered without a change here,
+ * unless one of its arguments needs a special syntax.
+ *
+ * Owner: the test's thread. The same seed gives the same commands. */
+#pragma once
+#include "command.h"
+#include "rng.h"
+#include "test_node.h"
+#include "text.h"
+
+#define RANDOM_KEYS 3
+
+struct random_source {
+    struct rng rng;
+    int64_t now_ms;                /* absolute times are drawn around it */
+    const char *keys[RANDOM_KEYS]; /* a command takes its keys from here, in order */
+    struct slice payload;          /* for RESTORE */
+};
+
+/* The arguments of a request, in RESP, without the array header. All zero is empty. */
+struct request {
+    struct text words;
+    unsigned count;
+};
+void request_add(struct request *r, const char *word);
+/* Queues the request for the client without running its lcore, and empties it. */
+void request_push(struct request *r, struct test_client *c);
+
+/* Returns the commands and subcommands that read or write keys, except scripts, WATCH and MIGRATE.
+ * The list ends with NULL. Call it after test_node_new(). */
+const struct command *const *data_commands(void);
+/* Appends the command's name and random arguments. Most are valid, and name elements that the test
+ * values have. Times are a few milliseconds or seconds away. */
+void random_command_add(struct request *r, struct random_source *from, const struct command *cmd);
+
+struct test_value {
+    const char *group; /* of the commands that work on it */
+    const char *kind;
+    unsigned elements, element_bytes;
+};
+extern const struct test_value test_values[];
+extern const unsigned test_value_count;
+/* Returns a random value that suits the command. */
+const struct test_value *test_value_for(struct rng *rng, const struct command *cmd);
+/* Stores the value under key, replacing any other. Its hash fields expire after field_ttl_ms. */
+void test_value_store(struct test_client *c, const char *key, const struct test_value *value,
+                      unsigned field_ttl_ms);
