@@ -10,7 +10,9 @@
 #include "repl_feed.h"
 #include "reserve.h"
 #include "script_run.h"
+#include "set.h"
 #include "undo_log.h"
+#include "zset.h"
 
 /* Aggregates up to this size are copied, which is cheaper than an undo log. */
 #define COPY_BYTES_MAX 4096
@@ -65,23 +67,6 @@ void script_undo_begin(struct script_run *run)
 
 /* ---- large aggregates ---- */
 
-static bool is_named(const struct call *c, const char *const *names)
-{
-    while (*names && strcmp(c->command->name, *names) != 0)
-        names++;
-    return *names;
-}
-
-/* Returns true if the command only sets or clears the TTL. EXPIRE with a time in the past deletes
- * the key instead. */
-static bool sets_expiry(const struct call *c)
-{
-    static const char *const names[] = {"expire", "pexpire", NULL}, *const persist[] = {"persist",
-                                                                                        NULL};
-    int64_t time;
-    return is_named(c, persist) || (is_named(c, names) && parse_i64(c->argv[2], &time) && time > 0);
-}
-
 /* Returns true if XADD or XTRIM may change idempotent IDs or consumer groups. A field or value that
  * equals such an option only costs time. */
 static bool changes_more_than_entries(const struct call *c)
@@ -99,17 +84,19 @@ static bool changes_more_than_entries(const struct call *c)
 /* Returns true if the undo log can record all changes of the command, element by element. */
 static bool is_loggable(const struct call *c)
 {
-    static const char *const streams[] = {"xadd", "xdel", "xtrim", NULL};
-    static const char *const pop[] = {"spop", NULL};
-    const uint32_t acl = c->command->acl;
-    if (acl & ACL_STREAM)
-        return is_named(c, streams) && !changes_more_than_entries(c);
-    if (!(acl & (ACL_HASH | ACL_LIST | ACL_SET | ACL_SORTEDSET | ACL_GEO)))
-        return sets_expiry(c);
-    for (unsigned i = 0; i < KEY_SPECS_MAX; i++)
-        if (c->command->keys[i].flags & KEY_OW)
-            return false;
-    return c->argc == 2 || !is_named(c, pop); /* SPOP with a count may replace the whole set */
+    int64_t ttl;
+    switch (c->command->undo_log) {
+    case UNDO_LOG_ALWAYS:
+        return true;
+    case UNDO_LOG_WITHOUT_COUNT:
+        return c->argc == 2;
+    case UNDO_LOG_ENTRIES_ONLY:
+        return !changes_more_than_entries(c);
+    case UNDO_LOG_POSITIVE_TTL:
+        return parse_i64(c->argv[2], &ttl) && ttl > 0;
+    default:
+        return false;
+    }
 }
 
 /* The log copies the elements that a command removes, and must not run out of memory halfway.
@@ -140,6 +127,15 @@ static enum script_kept watch(struct script_undo *u, const struct call *c, struc
         return SCRIPT_NOT_KEPT;
     undo_log_watch(&u->log, entry_object(e));
     return SCRIPT_KEPT;
+}
+
+/* Returns true for a hash, set or sorted set in one block. An undo log would restore neither that
+ * encoding nor the order of its elements, and a copy costs no more than a search in it. */
+static bool is_compact(const struct entry *e)
+{
+    const struct object_type *t = object_type(entry_type(e));
+    return entry_type(e) != OBJ_LIST && t->block &&
+           t->block(entry_object(e), &(struct embedding){0});
 }
 
 static bool can_log(const struct entry *e, const struct call *c)
@@ -244,7 +240,9 @@ enum script_kept script_undo_keep(struct script_run *run, const struct call *cal
         return SCRIPT_KEPT;
     }
     size_t bytes = object_mem_bytes(entry_type(e), entry_object(e));
-    if (bytes > COPY_BYTES_MAX && can_log(e, call)) {
+    if (bytes <= COPY_BYTES_MAX || is_compact(e))
+        return keep_copy(run, key, e);
+    if (can_log(e, call)) {
         keep_log(run, key, e);
         return SCRIPT_KEPT;
     }
@@ -268,6 +266,13 @@ static void rebuild(struct call *c, struct script_undo *u)
     void *object;
     struct entry *e;
     MUST(object = object_type(u->type)->create());
+    /* It may have too few elements to outgrow the compact encoding again. */
+    if (u->type == OBJ_HASH)
+        MUST(hash_convert(object));
+    else if (u->type == OBJ_SET)
+        MUST(set_convert(object));
+    else if (u->type == OBJ_ZSET)
+        MUST(zset_convert(object));
     replay_undo_log(c, u, object);
     enum obj_encoding encoding = object_encoding(u->type, object);
     MUST(e = ks_entry_object(c->ks, &u->key, u->type, encoding, object, EXPIRY_NONE));

@@ -203,6 +203,17 @@ enum command_channels {
     CHANNELS_PATTERNS, /* all, and they are patterns */
 };
 
+/* When a script may roll back a command's changes to a large aggregate from an undo log
+ * (types/undo_log.h), instead of copying the value first. The command must change the value in
+ * place, element by element, and may delete the key only by removing its last element. */
+enum command_undo_log {
+    UNDO_LOG_NEVER, /* always correct */
+    UNDO_LOG_ALWAYS,
+    UNDO_LOG_WITHOUT_COUNT, /* with a count, it may replace the whole value */
+    UNDO_LOG_ENTRIES_ONLY,  /* unless an option changes a stream's groups or idempotent IDs */
+    UNDO_LOG_POSITIVE_TTL,  /* any other TTL deletes the key */
+};
+
 struct command_stats;
 
 struct command {
@@ -213,6 +224,7 @@ struct command {
     uint32_t acl;
     uint8_t role;     /* enum command_role */
     uint8_t channels; /* enum command_channels */
+    uint8_t undo_log; /* enum command_undo_log */
     struct key_spec keys[KEY_SPECS_MAX];
     /* As command_keys(), where the specifications cannot describe it; NULL: they can. All keys are
      * then written. */
