@@ -322,6 +322,8 @@ foreach name : ['commandlog', 'detached_aof', 'directives', 'tls_users', 'usage'
 endforeach
 test('conformance/combination', files('combination/run.sh'), suite: 'conformance', env: tests_env,
   timeout: 600, depends: [slotwire, failing_allocator], priority: 10)
+test('conformance/copies', files('combination/copies.sh'), suite: 'conformance', env: tests_env,
+  timeout: 600, depends: slotwire, priority: 10)
 test('conformance/config_file', files('conformance/config_file.sh'), args: slotwire, suite: 'conformance',
   timeout: 120)
 

@@ -1,6 +1,6 @@
 /* Lcores change the same keys at once: what the replication log says, one command after the other,
  * gives another node the same data; and so does a snapshot of some moment with what the log says
- * behind it. For the thread sanitizer too. */
+ * behind it. Keys expire meanwhile, by the real clock. For the thread sanitizer too. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <cmocka.h>
 #include <pthread.h>
+#include "clock.h"
 #include "disturb.h"
 #include "qsbr.h"
 #include "rng.h"
@@ -44,12 +45,18 @@ struct racer {
 
 /* %d: a number; the keys are few. Those of the first rows are never overwritten, so that an order
  * that was wrong once shows in the end: every other command is one of them. */
-#define LASTING 4
+#define LASTING 8
 static const char *const commands[] = {
     "APPEND order0 %d%d\r\n",
     "APPEND order%d %d\r\n",
     "MULTI\r\nAPPEND order%d %d\r\nAPPEND order0 x\r\nEXEC\r\n",
     "RPUSH lasting%d %d\r\n",
+    "SET t%d 10%d PX 1 NX\r\n",
+    "BITOP XOR sum%1$d sum%1$d t%2$d\r\n",
+    "EVAL \"redis.call('BITOP', 'XOR', KEYS[1], KEYS[1], KEYS[2]) redis.call('PTTL', KEYS[2]) "
+    "return redis.call('EXISTS', KEYS[2])\" 2 sum%d t%d\r\n",
+    "EVAL \"return redis.call('GET', 'undeclared')\" 0\r\n",
+    "APPEND t%d %d\r\nPEXPIRE t0 1\r\n",
     "SET s%d %d\r\n",
     "SET s%d %d NX\r\n",
     "INCRBY n%d %d\r\n",
@@ -79,7 +86,7 @@ static const char *const commands[] = {
     "DEL s%d e%d n2\r\n",
     "MSET s0 %d s%d y n1 7\r\n",
     "MSETNX s0 %d s%d y\r\n",
-    "PEXPIREAT s%d 170000000000%d\r\n",
+    "PEXPIRE s%d %d\r\n",
     "BITOP XOR s%d s0 s1\r\n",
     "PFADD p%d %d\r\n",
     "MULTI\r\nINCR n%d\r\nRPUSH l%d a\r\nDEL e1\r\nEXEC\r\n",
@@ -89,7 +96,7 @@ static const char *const commands[] = {
 
 static void burst_push(struct racer *r)
 {
-    char text[128];
+    char text[256];
     for (unsigned i = 0; i < BURST; i++) {
         uint64_t kind = rng_below(&r->rng, rng_below(&r->rng, 2) ? LASTING : count_of(commands));
         int a = (int)rng_below(&r->rng, 4), b = (int)rng_below(&r->rng, 4);
@@ -120,6 +127,14 @@ static void picture_take(struct racer *r)
     CHECK(r->picture->snapshot);
 }
 
+static void racer_step(struct racer *r)
+{
+    struct worker *w = test_worker(r->node, r->lcore);
+    w->ks->now_ms = w->now_ms = clock_wall_refresh_ms();
+    w->ks->follows_clock = true;
+    test_lcore_run(r->node, r->lcore);
+}
+
 static void *racer_main(void *arg)
 {
     struct racer *r = arg;
@@ -135,7 +150,7 @@ static void *racer_main(void *arg)
         if (!test_is_waiting(r->waiter))
             test_stream_push(r->waiter->stream, waits, sizeof(waits) - 1);
         do {
-            test_lcore_run(r->node, r->lcore);
+            racer_step(r);
         } while (test_is_waiting(r->client));
         size_t len;
         free(test_stream_take(r->client->stream, &len));
@@ -144,13 +159,16 @@ static void *racer_main(void *arg)
     disturb_end(&r->disturb);
     atomic_fetch_add(r->finished, 1);
     while (atomic_load(r->finished) < lcores)
-        test_lcore_run(r->node, r->lcore);
+        racer_step(r);
     qsbr_unregister();
     return NULL;
 }
 
+/* At a time when every TTL has passed. */
 static void digest_take(struct test_client *c, char digest[64])
 {
+    test_worker(c->node, 0)->ks->follows_clock = false;
+    test_node_clock_set(c->node, INT64_C(1) << 42);
     test_node_config(c->node, "enable-debug-command", "yes");
     TEST_SEND(c, "DEBUG DIGEST\r\n");
     snprintf(digest, 64, "%s", test_replies(c, NULL));
@@ -210,6 +228,7 @@ static void expect_digest(const char *raced, struct picture *p, struct slice log
     struct test_client *c = test_connect(n, 0);
     if (p)
         picture_load(p, test_worker(n, 0)->ks);
+    /* The new node's clock is far behind, so only the log deletes keys. */
     test_send_pieces(c, log.data, log.len, 16384);
     test_replies(c, NULL);
     digest_take(c, replayed);
