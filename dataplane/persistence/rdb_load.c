@@ -5,6 +5,7 @@
 #include "numbers.h"
 #include "rdb_format.h"
 #include "rdb_span.h"
+#include "repl_log.h"
 
 struct function_library *function_library_new(struct slice code)
 {
@@ -361,13 +362,17 @@ static enum rdb_load_result fail(struct rdb_load *l, enum rdb_result result, con
     return RDB_LOAD_FAILED;
 }
 
-/* Nobody can go on in a stream whose database is unknown, as some versions of Redis saved it, or
- * not here. */
-static void position_check(struct rdb_load *l)
+/* A stream cannot be continued if its database is unknown, as some versions of Redis saved it. A
+ * database that this node lacks is no obstacle until the stream writes to it. */
+static enum rdb_result position_check(struct rdb_load *l)
 {
-    int64_t database = l->info.repl_database;
-    if (database < 0 || database >= (int64_t)l->options.databases)
+    if (l->info.repl_database < 0 || l->info.repl_database >= REPL_SAME_DATABASE)
         l->info.repl_offset = -1;
+    /* The announced offset is that of the payload's start, so the replica cannot fall back on it.
+     */
+    if (l->has_commands && l->info.repl_offset < 0)
+        return wrong(l, RDB_INVALID, "the payload has commands, but no replication offset");
+    return RDB_DONE;
 }
 
 /* Passes over the next whole records. Returns false if the one after them should wait for more
@@ -435,12 +440,11 @@ enum rdb_load_result rdb_load_step(struct rdb_load *l, struct slice *in, bool la
         result = RDB_INVALID;
     if (!rdb_file_leave(&l->file, &l->reader))
         result = RDB_NO_MEMORY;
+    if (result == RDB_DONE)
+        result = position_check(l);
     if ((result != RDB_DONE && result != RDB_MORE) || (result == RDB_MORE && last))
         return fail(l, result, in);
     l->offset += in->len - l->reader.in.len;
     *in = l->reader.in;
-    if (result != RDB_DONE)
-        return RDB_LOAD_MORE;
-    position_check(l);
-    return RDB_LOAD_DONE;
+    return result == RDB_DONE ? RDB_LOAD_DONE : RDB_LOAD_MORE;
 }

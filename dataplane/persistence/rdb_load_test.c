@@ -188,13 +188,14 @@ static void test_attributes(void **state)
 static void test_position_without_its_database(void **state)
 {
     struct test_load t;
-    const char *databases[] = {"\xfa\x0erepl-stream-db\x02-1", "\xfa\x0erepl-stream-db\xc0\x63",
-                               "\xfa\x05other\x01x", "\xfa\x0erepl-stream-db\x01\x30"};
-    for (unsigned i = 0; i < 4; i++) {
+    const char *databases[] = {"\xfa\x0erepl-stream-db\x02-1", "\xfa\x0erepl-stream-db\00565536",
+                               "\xfa\x05other\x01x", "\xfa\x0erepl-stream-db\x01\x30",
+                               "\xfa\x0erepl-stream-db\xc0\x63"};
+    for (unsigned i = 0; i < count_of(databases); i++) {
         char parts[100] = "\xfa\x0brepl-offset\xc1\x39\x30";
         strcat(parts, databases[i]);
         check_parts(&t, "REDIS0010", parts, strlen(parts), false, NULL);
-        assert_int_equal(t.load.info.repl_offset, i == 3 ? 12345 : -1);
+        assert_int_equal(t.load.info.repl_offset, i >= 3 ? 12345 : -1);
         test_load_end(&t);
     }
 }

@@ -207,6 +207,8 @@ static void replica_feed(struct slice bytes, uint64_t offset)
         tcp->stream.user_ops->eof(&tcp->stream);
     while (!f.gone && !f.synced)
         replica_step();
+    if (f.synced)
+        assert_int_equal(f.link.offset, f.end_offset);
     if (f.synced && bytes.len > len)
         test_stream_push(tcp, bytes.data + len, bytes.len - len);
     while (!f.gone && repl_log_end(test_node_shared(f.node)->repl_log) != offset)
@@ -232,7 +234,6 @@ static void expect_same(const char *commands)
     replica_feed(bytes, offset);
     if (!f.synced)
         fail_msg("%s", f.link.why);
-    assert_int_equal(f.link.offset, f.end_offset);
     assert_int_equal(f.link.applied, offset);
     assert_string_equal(call(commands), want);
     free((void *)bytes.data);
@@ -467,6 +468,27 @@ static void test_cached_count(void **state)
     expect_same(STATE);
 }
 
+/* What a primary with more databases than the replica logs for a client in one of them. */
+static void publish_in_another_database(void)
+{
+    static const char record[] =
+        "*2\r\n$6\r\nSELECT\r\n$2\r\n99\r\n*3\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n$1\r\nm\r\n";
+    struct repl_log *log = test_node_shared(f.node)->repl_log;
+    if (!f.payload.block || f.kinds++ > 0)
+        return;
+    repl_log_append(log, slice_str(record), 99);
+    repl_log_select(log);
+}
+
+static void test_ends_in_a_database_that_the_replica_lacks(void **state)
+{
+    call("SET k 1");
+    resync_run(publish_in_another_database);
+    assert_true(f.end_offset > f.began_offset);
+    call("INCR k");
+    expect_same(STATE);
+}
+
 static void swap_once(void)
 {
     if (f.payload.block && f.kinds++ == 0)
@@ -547,6 +569,7 @@ int main(void)
         TEST(test_ends_without_readers),
         TEST(test_keys_after_a_flush),
         TEST(test_cached_count),
+        TEST(test_ends_in_a_database_that_the_replica_lacks),
         TEST(test_swapdb_fails_it),
         TEST(test_damaged_payloads),
         TEST(test_commands_that_are_not_changes),

@@ -188,6 +188,9 @@ static bool is_refused(struct follower *f, const struct load_result *result, boo
     else if (!complete || result->behind > 0)
         follower_fail(f, FOLLOWER_LOST,
                       "the full resync payload has extra bytes after the end of the RDB data");
+    else if (result->info.repl_database >= REPL_SAME_DATABASE)
+        follower_fail(f, FOLLOWER_STUCK, "invalid database %lld in the dataset's repl-stream-db",
+                      (long long)result->info.repl_database);
     else if (is_suspicious(f, result))
         follower_fail(
             f, FOLLOWER_STUCK,
