@@ -31,9 +31,10 @@ static void test_missing_database_matters_only_for_writes(void **state)
                                    "*2\r\n$6\r\nSELECT\r\n$1\r\n1\r\n" PUBLISH SELECT_99 PUBLISH
                                    "*2\r\n$7\r\nPFCOUNT\r\n$1\r\na\r\n*1\r\n$7\r\nFLUSHDB\r\n"
                                    "*1\r\n$5\r\nMULTI\r\n" PUBLISH "*1\r\n$4\r\nEXEC\r\n"
-                                   "*3\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n$1\r\nm\r\n";
+                                   "*3\r\n$8\r\nSPUBLISH\r\n$1\r\nc\r\n$1\r\nm\r\n";
     struct test_client *listener = test_connect(node, 1);
     TEST_SAYS(listener, "SUBSCRIBE c\r\n", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n");
+    TEST_SAYS(listener, "SSUBSCRIBE c\r\n", "*3\r\n$10\r\nssubscribe\r\n$1\r\nc\r\n:1\r\n");
     begin(SET_A_B);
     feed(harmless);
     assert_int_equal(gone, 0);
@@ -42,7 +43,8 @@ static void test_missing_database_matters_only_for_writes(void **state)
     size_t len;
     free(test_stream_take(tcp, NULL));
     (void)test_replies(listener, &len);
-    assert_int_equal(len, 4 * strlen("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n"));
+    assert_int_equal(len,
+                     4 * strlen("*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n") + strlen("s"));
     /* The selected database survives a reconnect. */
     end();
     begin("");

@@ -95,6 +95,8 @@ static enum inspected foreign_inspect(struct follower *f, const struct follower_
 {
     const struct command *command = c->hint.command;
     bool writes = follower_writes(command) || is_script(c);
+    if (command->flags & CMD_PUBSUB) /* channels belong to no database */
+        return INSPECTED_RUN;
     if (command->keys[0].begin == 0 &&
         !command->subcommands) /* FLUSHDB is skipped: that database never had keys */
         return slice_equal_word(c->hint.argv[0], "flushdb") ? INSPECTED_DONE : INSPECTED_RUN;
@@ -117,7 +119,7 @@ static bool is_for_us(const struct follower_command *c)
     const struct command *command = c->hint.command;
     if (follower_writes(command))
         return true;
-    if (command->flags & CMD_MAY_REPLICATE)
+    if (command->flags & CMD_MAY_REPLICATE || strcmp(command->name, "spublish") == 0)
         return command->arity >= 0 ? c->hint.argc == (uint32_t)command->arity
                                    : c->hint.argc >= (uint32_t)-command->arity;
     return command->flags & CMD_EXEC || slice_equal_word(c->hint.argv[0], "multi") ||
