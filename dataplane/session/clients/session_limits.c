@@ -2,8 +2,10 @@
 #include <stdlib.h>
 #include "check.h"
 #include "client_memory.h"
+#include "import_session.h"
 #include "log.h"
 #include "out_of_memory.h"
+#include "rdb_read.h"
 #include "session_private.h"
 
 /* What a client may leave unread before it has given the password. */
@@ -12,7 +14,9 @@
 struct resp_limits session_parse_limits(const struct session *s)
 {
     return (struct resp_limits){
-        .bulk_max_bytes = s->worker->config->proto_max_bulk_len,
+        /* The source may store longer elements: a script made them, or its limit is higher. */
+        .bulk_max_bytes =
+            session_imports(s) ? RDB_STRING_MAX : s->worker->config->proto_max_bulk_len,
         .inline_max_bytes = RESP_INLINE_MAX,
         .authenticated = !session_needs_auth(s),
         .general_only = !s->worker->config->fast_paths,
