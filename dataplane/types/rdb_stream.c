@@ -157,6 +157,12 @@ static struct xstream_id number_id(const uint64_t *numbers)
     return (struct xstream_id){numbers[0], numbers[1]};
 }
 
+/* Redis and earlier releases save counters outside the ranges of xstream.h. */
+static uint64_t clamped(uint64_t count, uint64_t least, uint64_t most)
+{
+    return count < least ? least : count > most ? most : count;
+}
+
 static enum rdb_result read_head(struct rdb_decoder *d, struct rdb_reader *r)
 {
     struct rdb_stream_decoder *sd = &d->stream;
@@ -174,7 +180,7 @@ static enum rdb_result read_head(struct rdb_decoder *d, struct rdb_reader *r)
     } else {
         s->first_id = number_id(sd->numbers + 3);
         s->max_deleted_id = number_id(sd->numbers + 5);
-        s->entries_added = sd->numbers[7];
+        s->entries_added = clamped(sd->numbers[7], s->length, INT64_MAX);
     }
     sd->groups = sd->numbers[count - 1];
     sd->due = READ_GROUP;
@@ -203,6 +209,7 @@ static enum rdb_result read_group(struct rdb_decoder *d, struct rdb_reader *r)
 static enum rdb_result read_group_head(struct rdb_decoder *d, struct rdb_reader *r)
 {
     struct rdb_stream_decoder *sd = &d->stream;
+    const struct xstream *s = d->object;
     struct xstream_group *g = sd->group;
     unsigned count = sd->version == 1 ? 3 : 4;
     enum rdb_result result = numbers_read(sd, r, count);
@@ -210,11 +217,9 @@ static enum rdb_result read_group_head(struct rdb_decoder *d, struct rdb_reader 
         return result;
     g->last_id = number_id(sd->numbers);
     if (sd->version == 1)
-        g->entries_read = xstream_count_up_to(d->object, g->last_id);
-    else
-        g->entries_read = (int64_t)sd->numbers[2];
-    if (g->entries_read < XSTREAM_READ_UNKNOWN)
-        return RDB_INVALID;
+        g->entries_read = xstream_count_up_to(s, g->last_id);
+    else if (sd->numbers[2] != (uint64_t)XSTREAM_READ_UNKNOWN)
+        g->entries_read = (int64_t)clamped(sd->numbers[2], 0, s->entries_added);
     sd->left = sd->numbers[count - 1];
     sd->due = READ_GROUP_PENDING;
     return RDB_DONE;
@@ -239,7 +244,7 @@ static enum rdb_result read_group_pending(struct rdb_decoder *d, struct rdb_read
     if (!nack)
         return RDB_NO_MEMORY;
     nack->delivered_ms = (int64_t)rdb_load_le(sd->raw + RDB_STREAM_ID_BYTES, 8);
-    nack->deliveries = sd->numbers[0];
+    nack->deliveries = clamped(sd->numbers[0], 0, INT64_MAX);
     r->budget -= PENDING_COST;
     sd->has_raw = false;
     sd->left--;

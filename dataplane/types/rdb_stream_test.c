@@ -385,14 +385,11 @@ static void counters_must_fit(void **state)
     const char *const *entry = NODE("1", "0", "1", "f", "0", "2", "0", "0", "v", "4");
     assert_invalid(stream_of_node(entry, 2));
     assert_invalid(stream_of_node(entry, 0));
-    /* Two groups of one name; entries read before the first. */
+    /* Two groups of one name. */
     assert_invalid(COMPOSE(RDB_STREAM_LISTPACKS_2, COUNT(0), COUNT(0), COUNT(9), COUNT(0), COUNT(0),
                            COUNT(0), COUNT(0), COUNT(0), COUNT(3), COUNT(2), LITERAL("g"), COUNT(0),
                            COUNT(0), COUNT(0), COUNT(0), COUNT(0), LITERAL("g"), COUNT(0), COUNT(0),
                            COUNT(0), COUNT(0), COUNT(0)));
-    assert_invalid(COMPOSE(RDB_STREAM_LISTPACKS_2, COUNT(0), COUNT(0), COUNT(9), COUNT(0), COUNT(0),
-                           COUNT(0), COUNT(0), COUNT(0), COUNT(3), COUNT(1), LITERAL("g"), COUNT(0),
-                           COUNT(0), COUNT(SIZE_MAX - 1), COUNT(0), COUNT(0)));
     /* Nodes out of order. */
     uint8_t *lp = node_of(entry);
     struct slice node = slice_from(lp, listpack_bytes(lp));
@@ -403,6 +400,20 @@ static void counters_must_fit(void **state)
                            COUNT(9), COUNT(0), COUNT(1), COUNT(0), COUNT(0), COUNT(0), COUNT(1),
                            COUNT(0)));
     free(lp);
+}
+
+/* Earlier releases saved these after XSETID and XGROUP SETID with the highest count. */
+static void overflowed_counters_are_lowered(void **state)
+{
+    const size_t count = (size_t)INT64_MAX + 1;
+    struct bytes b = COMPOSE(RDB_STREAM_LISTPACKS_2, COUNT(0), COUNT(0), COUNT(9), COUNT(0),
+                             COUNT(0), COUNT(0), COUNT(0), COUNT(0), COUNT(count), COUNT(1),
+                             LITERAL("g"), COUNT(0), COUNT(0), COUNT(count), COUNT(0), COUNT(0));
+    struct xstream *s = decoded_stream(slice_from(b.data, b.len));
+    assert_int_equal(s->entries_added, INT64_MAX);
+    assert_int_equal(xstream_group_find(s, slice_str("g"))->entries_read, INT64_MAX);
+    xstream_free(s);
+    free(b.data);
 }
 
 int main(void)
@@ -417,6 +428,7 @@ int main(void)
         cmocka_unit_test(flags_that_take_more_room_are_refused),
         cmocka_unit_test(pending_entries_have_one_consumer),
         cmocka_unit_test(counters_must_fit),
+        cmocka_unit_test(overflowed_counters_are_lowered),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -378,7 +378,7 @@ enum xstream_result xstream_append(struct xstream *s, struct xstream_id id,
     uint8_t *lp = tail_with_room(s, &a, &n);
     if (!(lp ? append_to_tail(s, lp, &n, &a) : append_new_node(s, &a)))
         return XSTREAM_NO_MEMORY;
-    s->entries_added++;
+    s->entries_added += s->entries_added < INT64_MAX; /* no command could set a higher count */
     s->last_id = id;
     if (s->length == 1)
         s->first_id = id;

@@ -4,7 +4,9 @@
  *
  * A node takes stream-node-max-entries entries and stream-node-max-bytes bytes. An empty stream is
  * a value like any other: it remembers its last id, and has groups. Counters of entries, and of
- * what groups have read, follow Redis 8, so that "lag" is the same.
+ * what groups have read, follow Redis 8, so that "lag" is the same. They stay in the range that
+ * XSETID and XGROUP can set, because replicas and migration targets receive them that way:
+ * length <= entries_added <= INT64_MAX, and entries_read <= entries_added.
  *
  * Every pending entry (nack) is in its group's map, and in its consumer's map unless XNACK has
  * released it. Owner: whoever holds the key's lock. Entries, iterators and pointers to nacks are

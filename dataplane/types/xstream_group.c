@@ -309,7 +309,7 @@ void xstream_group_advance(const struct xstream *s, struct xstream_group *g, str
 {
     if (g->entries_read != XSTREAM_READ_UNKNOWN && !deleted_from(s, g->last_id) &&
         xstream_id_compare(g->last_id, s->first_id) >= 0)
-        g->entries_read = (int64_t)((uint64_t)g->entries_read + 1);
+        g->entries_read += (uint64_t)g->entries_read < s->entries_added;
     else if (s->entries_added > 0)
         g->entries_read = xstream_count_up_to(s, id);
     g->last_id = id;

@@ -48,9 +48,31 @@ static void digest(const void *object, struct digest_sink *sink)
     digest_items(sink, OBJ_ZSET, object, sink->scored);
 }
 
+struct member_batch {
+    struct command_batch batch;
+    bool is_table; /* the receiver has got a member that is too long for a listpack */
+};
+
+/* A listpack stores -0 as 0, so a long placeholder first converts the receiver's set. */
+static void negative_zero_send(struct command_sink *sink, struct slice placeholder,
+                               struct slice member)
+{
+    SINK_COMMAND(sink, slice_str("ZADD"), sink->key, slice_str("0"), placeholder, slice_str("-0"),
+                 member);
+    SINK_COMMAND(sink, slice_str("ZREM"), sink->key, placeholder);
+}
+
 static void command_add(struct command_batch *b, const struct frozen_item *item)
 {
+    static const uint8_t placeholder[1024];
+    struct member_batch *m = container_from(b, struct member_batch, batch);
     char text[DOUBLE_TEXT_SIZE];
+    m->is_table |= item->name.len >= sizeof(placeholder); /* so no member equals it */
+    if (item->score == 0 && signbit(item->score) && !m->is_table) {
+        negative_zero_send(b->sink, slice_from(placeholder, sizeof(placeholder)), item->name);
+        m->is_table = true;
+        return;
+    }
     size_t len = format_double(text, item->score);
     if (len > NUMBER_TEXT_SIZE)
         len = (size_t)snprintf(text, sizeof(text), "%.17g", item->score);
@@ -59,7 +81,8 @@ static void command_add(struct command_batch *b, const struct frozen_item *item)
 
 static bool commands(const struct rdb_value *v, struct command_sink *sink)
 {
-    return command_batch_run(&(struct command_batch){.sink = sink}, v, "ZADD", command_add);
+    struct member_batch b = {.batch.sink = sink};
+    return command_batch_run(&b.batch, v, "ZADD", command_add);
 }
 
 /* ---- RDB ----

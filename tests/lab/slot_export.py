@@ -96,7 +96,8 @@ def large_values(tag):
             *(["XADD", stream, i + 1, "f", word] for i, word in enumerate(words)),
             ["XGROUP", "CREATE", stream, "g", 0], ["XGROUP", "CREATECONSUMER", stream, "g", "idle"],
             ["XREADGROUP", "GROUP", "g", "c", "COUNT", 30, "STREAMS", stream, ">"], ["XTRIM", stream, "MINID", 5],
-            ["XDEL", stream, 20], *(["PEXPIREAT", tag + name, far] for name in ("long list", "long string", "long stream"))]
+            ["XDEL", stream, 20], ["XSETID", stream, 1500, "ENTRIESADDED", 1495],
+            *(["PEXPIREAT", tag + name, far] for name in ("long list", "long string", "long stream"))]
 
 
 def fill(tee, slots, writes):

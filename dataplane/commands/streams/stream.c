@@ -408,6 +408,18 @@ static void stream_close_as_restore(struct call *c, struct aggregate *a)
     free((void *)payload.data);
 }
 
+/* Also lowers the count of each group that has read more. */
+static void entries_added_set(struct call *c, struct xstream *s, int64_t count)
+{
+    s->entries_added = (uint64_t)count;
+    for (struct ordered_pos at = ordered_map_first(&s->groups); at.leaf; at = ordered_next(at)) {
+        const struct xstream_group *g = ordered_row(at)->value;
+        if (g->entries_read > count) /* the lookup lets frozen views save the group */
+            xstream_group_find(s, slice_from(g->name, g->name_len))->entries_read = count;
+        call_pace(c, 1);
+    }
+}
+
 void cmd_xsetid(struct call *c)
 {
     struct aggregate a;
@@ -419,7 +431,7 @@ void cmd_xsetid(struct call *c)
         reply_error(c->reply, REPLY_NO_KEY);
         return;
     }
-    if (call_is_long(c, stream_lookups_cost(s, 1)))
+    if (call_is_long(c, stream_lookups_cost(s, 1) + s->groups.count))
         return;
     const char *error = setid_conflict(c, s, &args);
     if (error) {
@@ -432,7 +444,7 @@ void cmd_xsetid(struct call *c)
         return;
     s->last_id = args.id;
     if (args.entries_added != -1)
-        s->entries_added = (uint64_t)args.entries_added;
+        entries_added_set(c, s, args.entries_added);
     if (!xstream_id_is_zero(args.max_deleted_id))
         s->max_deleted_id = args.max_deleted_id;
     if (restores)

@@ -351,6 +351,7 @@ static void last_id_lower(void)
 
 static void test_last_id_below_a_deleted_one(void **state)
 {
+    f.job->extended = false;
     stream_fill();
     last_id_lower();
     stream_expect_same();

@@ -11,7 +11,7 @@ import_dep = declare_dependency(
   link_with: import_lib,
   dependencies: exec_dep)
 
-node_tests += {'import/import': files('import_test.c')}
+node_tests += {'import/import': files('import_test.c'), 'migration/copy': files('copy_test.c')}
 
 import_seeds = 'testing/import_establish_fuzz_seeds'
 test('import/establish_seeds',
