@@ -34,10 +34,13 @@
 #include "port_spec.h"
 #include "qsbr.h"
 #include "rates.h"
+#include "rdb_file_writer.h"
+#include "replica_spool.h"
 #include "reset_guard.h"
 #include "resources.h"
 #include "rng.h"
 #include "role.h"
+#include "snapshot.h"
 #include "table.h"
 #include "users_serve.h"
 
@@ -478,6 +481,13 @@ void machine_halt(struct machine *m, struct control *control)
         eal_lcores_join(&m->eal);
     else
         machine_kernel_join(m);
+    machine_read_last_mail(m, control);
+    /* The threads that store a snapshot outlive it, and return its remains by mail. */
+    if (snapshot_runs(&m->node))
+        return;
+    rdb_writer_threads_stop(&m->node);
+    replica_spools_stop(&m->node);
+    control_read_mail(control);
     machine_read_last_mail(m, control);
 }
 

@@ -24,6 +24,7 @@
 #include "steer.h"
 #include "subscribe.h"
 #include "slot_drop.h"
+#include "snapshot.h"
 #include "tls_stream.h"
 #include "upcalls_register.h"
 #include "worker_tables.h"
@@ -236,6 +237,7 @@ bool lcores_read_mail(struct lcore **all, unsigned count)
         ran += jobs_any(w); /* they may write to an lcore that had its turn */
         jobs_finish(w);
         ran += mailbox_run(&w->mailbox, w, LAST_MAIL_BURST);
+        ran += snapshot_stop(w);
         exports_stop(w);
         if (w->exports) /* their fibers may have waited for that mail */
             ran += exports_run(w, 0) || !w->exports;

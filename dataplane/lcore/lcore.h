@@ -90,7 +90,7 @@ void lcore_link(struct lcore **all, unsigned count);
 /* After lcore_run() has returned on all, before the first is freed: runs, on the calling thread,
  * commands that were begun to their end, since others may have to hear of what they change, and
  * mail that came when its lcore had left already, a burst for each. False: there was none. What
- * they send control is for the caller to have read. */
+ * they send control is for the caller to have read. A snapshot in progress is given up. */
 bool lcores_read_mail(struct lcore **all, unsigned count);
 /* After lcore_run() has returned on all. */
 void lcore_free(struct lcore *l);

@@ -166,7 +166,7 @@ static void *thread_main(void *arg)
         copy_all(t);
         file_finish(t);
     }
-    if (stage == BEGUN && !stopped(t))
+    if (stage == BEGUN)
         mail_post(&t->worker->mailbox, &t->mail);
     else
         free(t);
@@ -204,7 +204,7 @@ struct rdb_writer_thread *rdb_writer_thread_new(struct worker *w, const struct r
     if (place->folder_fd == AT_FDCWD && w->config->appendonly)
         snprintf(t->manifest, sizeof(t->manifest), "%s/%s.manifest", w->config->appenddirname,
                  w->config->appendfilename);
-    if (!thread_start(t)) {
+    if (stopped(t) || !thread_start(t)) {
         free(t);
         return NULL;
     }

@@ -44,5 +44,5 @@ void rdb_writer_thread_begin(struct rdb_writer_thread *t, struct byte_chain *byt
 /* Up to this offset; 0: they are not complete and never will be. */
 void rdb_writer_thread_end(struct rdb_writer_thread *t, uint64_t end);
 /* When no lcore runs any more: waits for all of them. What is not complete is given up, and leaves
- * no file behind. */
+ * no file behind. Each has posted the mail that calls written(), and no new one can be created. */
 void rdb_writer_threads_stop(struct node *node);

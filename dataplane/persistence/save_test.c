@@ -687,6 +687,11 @@ static void test_the_last_save_does_not_wait_for_readers(void **state)
     mailbox_fini(&last.control);
 }
 
+static void count_failure(void *count, const char *error)
+{
+    *(int *)count += error != NULL;
+}
+
 /* SHUTDOWN NOSAVE in the middle of BGSAVE. */
 static void test_the_end_leaves_no_temporary_file(void **state)
 {
@@ -694,8 +699,9 @@ static void test_the_end_leaves_no_temporary_file(void **state)
     snprintf(name, sizeof(name), "temp-%d.rdb", (int)getpid());
     struct byte_chain *bytes = byte_chain_new(0, 4096);
     const struct rdb_place place = {.folder_fd = AT_FDCWD, .name = "dump.rdb"};
+    int failures = 0;
     struct rdb_writer_thread *writer =
-        rdb_writer_thread_new(test_worker(node, 0), &place, NULL, NULL);
+        rdb_writer_thread_new(test_worker(node, 0), &place, count_failure, &failures);
     assert_true(bytes && writer);
     assert_true(byte_chain_append(bytes, "REDIS", 5));
     rdb_writer_thread_begin(writer, bytes);
@@ -705,6 +711,8 @@ static void test_the_end_leaves_no_temporary_file(void **state)
     rdb_writer_threads_stop(test_node_shared(node));
     assert_int_not_equal(access(name, F_OK), 0);
     assert_int_not_equal(access("dump.rdb", F_OK), 0);
+    test_node_run(node);
+    assert_int_equal(failures, 1);
     byte_chain_free(bytes);
 }
 

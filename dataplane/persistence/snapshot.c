@@ -135,6 +135,14 @@ void snapshot_finish(struct snapshot *s, const struct worker *w)
         finish(s);
 }
 
+bool snapshot_stop(struct worker *w)
+{
+    snapshot_give_up_any(w);
+    if (w->persistence->snapshot)
+        snapshot_finish(w->persistence->snapshot->snapshot, w);
+    return snapshot_runs(w->node);
+}
+
 /* ---- the begin ---- */
 
 static void mail_begin(struct mail *mail, void *receiver)

@@ -50,6 +50,9 @@ void snapshot_give_up(struct snapshot *s);
 bool snapshot_was_given_up(const struct snapshot *s);
 /* The same for whichever is under way, if w's lcore has begun with it. */
 void snapshot_give_up_any(struct worker *w);
+/* Replaces snapshot_run() once w's lcore has left its loop: gives the snapshot up, so that it ends
+ * and is freed as the lcores' mail is read. Returns true as long as there is one. */
+bool snapshot_stop(struct worker *w);
 /* Any lcore: one is under way. */
 bool snapshot_runs(const struct node *node);
 /* On w's lcore: it does not go on, since a reader is far behind. */

@@ -81,7 +81,6 @@ def main():
     within(30, "it serves", lambda: replica.call("SET", KEY, "other") == b"OK")
     primary.start()
     within(60, "the old primary follows", lambda: role(primary) == b"slave")
-    await_links(replica, primary, nodes)
     all_ok(nodes, 60)
     print("ok   killed, and replaced", flush=True)
 

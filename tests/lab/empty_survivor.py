@@ -61,7 +61,6 @@ def main():
     REPLICA.start()
     within(PATIENCE_S, "the replica learns of the loss", lambda: REPLICA.info()["cluster_voters_state"] == "forced")
     within(PATIENCE_S, "the primary keeps its shard", lambda: PRIMARY.call("GET", "key") == b"new")
-    await_link(REPLICA)  # a leak checker would report a snapshot that begins just before the primary stops
 
 
 end_with(main)

@@ -238,12 +238,6 @@ def await_digest(primary, *replicas):
         within(120, "the digests are equal", lambda: replica.call("DEBUG", "DIGEST") == primary.call("DEBUG", "DIGEST"))
 
 
-def await_rewrite(replica):
-    """A full resync ends with an AOF rewrite. A node exits without freeing its snapshot, which LeakSanitizer reports."""
-    within(120, "the AOF is complete", lambda: not re.search(
-        rb"(in_progress|scheduled):1|aof_has_dataset:0", replica.call("INFO", "persistence", "replication")))
-
-
 def test_replication():
     dpdk, one, two = Ours(1), Host(2), Host(3)
     with two.inside():
@@ -282,7 +276,6 @@ def test_replication():
         await_digest(redis.client, primary)
         ok(replica, "REPLICAOF", "10.77.0.254", "7501")
         within(60, "the cause is logged", lambda: replica.has_logged("Connection refused"))
-        await_rewrite(primary)
 
 
 def follow(replica, primary, nodes):
@@ -374,7 +367,6 @@ def test_addresses():
 
         ok(first, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 3300, 3300, "NODE", second.id())
         within(120, "the key has moved", lambda: second.call("GET", "b") == b"3")
-        await_rewrite(replica)
 
 
 def test_crash():

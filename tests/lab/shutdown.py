@@ -2,13 +2,17 @@
 """Opens clients in every state over every transport. All must see their connection close when the node shuts down.
 
 usage: shutdown.py HOST UNIX-SOCKET
-TLS_FOLDER names the certificates. Prints "ready" when the clients are connected."""
+TLS_FOLDER names the certificates. Prints "ready" when the clients are connected.
+
+shutdown.py HOST --during COMMAND shuts the node down during the snapshot that the command starts."""
+import glob
 import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import tls  # noqa: E402
 from resp import Client, Closed, encode  # noqa: E402
+from stock import wait_for  # noqa: E402
 
 LARGE = 3000000
 
@@ -57,8 +61,31 @@ def sees_the_end(c):
         return False
 
 
+def shut_down_during(host, command):
+    """SYNC stores the snapshot in a file, and PSYNC streams it."""
+    admin, replica = Client(host, timeout=60), Client(host)
+    admin.call("DEBUG", "POPULATE", 200000, "key", 100)
+    admin.pipeline([("RPUSH", "list", *range(20000)), ("SET", "large", b"x" * LARGE)])
+    if command == "PSYNC":
+        replica.call("REPLCONF", "capa", "eof")
+        replica.call("PSYNC", "?", -1)
+    elif command == "SYNC":
+        replica.send("SYNC")
+        wait_for("the snapshot", lambda: b"repl_backlog_active:1" in admin.call("INFO", "replication"))
+    else:
+        directory = admin.call("CONFIG", "GET", "dir")[1].decode()
+        admin.call(command)
+        wait_for("the snapshot", lambda: glob.glob(directory + "/**/temp-*.rdb", recursive=True) or
+                 b"in_progress:1" not in admin.call("INFO", "persistence"))
+    admin.pipeline([("RPUSH", "list", "x"), ("APPEND", "large", "x")])  # the snapshot keeps the old values
+    admin.send("SHUTDOWN", "NOSAVE", "NOW", "FORCE")
+    return 0 if sees_the_end(admin) else 1
+
+
 def main():
     host, path = sys.argv[1:3]
+    if path == "--during":
+        return shut_down_during(host, sys.argv[3])
     ways = {"TCP": lambda: Client(host), "TLS": lambda: Client(host, 7000, tls=tls.context()),
             "unix socket": lambda: Client(path), "loopback": lambda: Client("127.0.0.1")}
     with_large = Client(host)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# A node shuts down cleanly by each method, with and without clients: on one and two lcores, with port faults, and with
-# an AOF. Under a sanitizer it must also leak nothing.
+# A node shuts down cleanly by each method, with and without clients: on one and two lcores, with port faults, with
+# an AOF or during a snapshot. Under a sanitizer it must also leak nothing.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs a TAP port"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
@@ -22,6 +22,7 @@ way_of() { # METHOD: requests the shutdown
       --key "$TLS_FOLDER/client.key" -h 10.77.0.1 -p 7000 shutdown nosave ;;
     unix) redis-cli -s "$work/s" shutdown nosave ;;
     loopback) inside redis-cli shutdown nosave ;;
+    BGSAVE | BGREWRITEAOF | SYNC | PSYNC) inside python3 "$here/shutdown.py" 10.77.0.1 --during "$1" ;;
     SIGTERM) kill -TERM "$node" ;;
   esac
 }
@@ -46,6 +47,7 @@ ends() {
   node=''
   [ $code = 0 ] || { head -n 60 "$work/start.log"; fail "$1, $2, ${*:3}: the node ended with $code"; }
   grep -q "bye bye" "$work/node.log" || fail "no orderly end in the log"
+  [ -z "$(find "$work" -name 'temp-*')" ] || fail "$1: a temporary file is left"
   [ -z "$crowd" ] || wait "$crowd" || fail "$1: $(cat "$work/crowd")"
   rm -r "$work"/node.log "$work"/appendonlydir 2> /dev/null || true
   echo "ok   $*"
@@ -59,3 +61,7 @@ ends unix alone --nic-fault loss=1%,reorder=5%
 ends unix crowd --lcores 2
 ends SIGTERM crowd --lcores 2 --appendonly yes
 ends unix alone --lcores 2 --appendonly yes
+for snapshot in BGSAVE BGREWRITEAOF SYNC PSYNC; do
+  ends $snapshot alone --lcores 2 --enable-debug-command yes --repl-diskless-sync-delay 0
+done
+ends BGREWRITEAOF alone --enable-debug-command yes --appendonly yes

@@ -20,6 +20,7 @@
 #include "lcore.h"
 #include "node_fixture.h"
 #include "qsbr.h"
+#include "snapshot.h"
 #include "test_eal.h"
 
 static bool is_behind(const struct worker *w)
@@ -333,6 +334,33 @@ static void test_a_command_outlives_its_lcore(void **state)
     peer_close(p);
 }
 
+static void snapshot_cut(void *arg, uint64_t log_end)
+{
+}
+
+static void snapshot_ended(void *failures, bool ok)
+{
+    *(int *)failures += !ok;
+}
+
+/* The lcore leaves its loop before the snapshot point, and after it. */
+static void test_a_snapshot_ends_with_its_lcore(void **state)
+{
+    struct worker *w = node_worker(*state, 0);
+    for (unsigned mails = 0; mails < 8; mails++) {
+        int failures = 0;
+        const struct snapshot_options options = {
+            .on_cut = snapshot_cut, .on_end = snapshot_ended, .arg = &failures};
+        assert_non_null(snapshot_start(w, &options));
+        for (unsigned i = 0; i < mails; i++)
+            (void)mailbox_run(&w->mailbox, w, 1);
+        node_read_last_mail(*state);
+        assert_int_equal(failures, 1);
+        assert_false(snapshot_runs(w->node));
+        assert_true(keys_are_free(w));
+    }
+}
+
 static void *lcore_end(void *lcore)
 {
     lcore_stop(lcore);
@@ -397,6 +425,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_connections_come_and_go, node_setup_one,
                                         node_teardown),
         cmocka_unit_test_setup_teardown(test_a_command_outlives_its_lcore, node_setup_one,
+                                        node_teardown),
+        cmocka_unit_test_setup_teardown(test_a_snapshot_ends_with_its_lcore, node_setup_one,
                                         node_teardown),
         cmocka_unit_test_setup_teardown(test_a_silent_client_is_reset_more_than_once,
                                         node_setup_one, node_teardown),

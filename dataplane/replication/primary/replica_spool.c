@@ -97,7 +97,7 @@ static void *spool_main(void *arg)
         news_post(s, SNAPSHOT_COMPLETE);
         file_feed(s, chain);
         byte_chain_free(chain);
-    } else if (!stopped(s)) {
+    } else if (atomic_load_explicit(&s->news, memory_order_acquire)) {
         news_post(s, SNAPSHOT_FAILED);
     }
     if (s->fd >= 0)

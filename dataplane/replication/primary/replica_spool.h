@@ -18,5 +18,5 @@ struct replica_spool *replica_spool_start(struct node *node, const struct chain_
 /* The snapshot has so many bytes; ok false: it has failed. news is posted to the control thread
  * when the file is there, as COMPLETE with a payload, or as FAILED. */
 void replica_spool_end(struct replica_spool *s, bool ok, uint64_t end, struct snapshot_news *news);
-/* No lcore runs any more: waits for the threads. */
+/* No lcore runs any more: waits for the threads. Those whose snapshot has ended post its news. */
 void replica_spools_stop(struct node *node);
