@@ -3,6 +3,5 @@
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
-# The links of the bus stay open, so there is no baseline to return to.
 export SLOTWIRE_EXTRA="cluster-node-timeout 2000;cluster-allow-replica-migration no;${SLOTWIRE_EXTRA:-}"
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 1 cluster python3 "$here/cluster_settings.py"
+exec "$here/../lib/with_lab" 1 cluster python3 "$here/cluster_settings.py"

@@ -5,5 +5,4 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 # The lab's short node timeout would end a handshake during a stall.
 export SLOTWIRE_EXTRA="lcores 2;cluster-node-timeout 30000;${SLOTWIRE_EXTRA:-}"
-# The links of the cluster bus stay open, so there is no baseline of connections to return to.
-EXPECT_NODE_DEAD=yes exec "$here/at_7.4" "$here/../lib/with_lab" 2 cluster python3 "$here/sort_cluster.py"
+exec "$here/at_7.4" "$here/../lib/with_lab" 2 cluster python3 "$here/sort_cluster.py"

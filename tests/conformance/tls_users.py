@@ -149,6 +149,7 @@ def main():
                     expect("%s, as in %s" % (field, program), ours, theirs)
     check_edges(admin)
     check_reload(admin)
+    admin.call("CONFIG", "SET", "requirepass", "")  # for the leak checks of with_lab
 
 
 if __name__ == "__main__":

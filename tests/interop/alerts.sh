@@ -9,5 +9,4 @@ done
 here=$(cd "$(dirname "$0")" && pwd)
 # Only the test starts failovers.
 export SLOTWIRE_EXTRA="metrics-port 9121;cluster-node-timeout 2000;cluster-replica-no-failover yes;maxmemory 100mb"
-# The links between the nodes stay open.
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 7 cluster python3 "$here/alerts.py"
+exec "$here/../lib/with_lab" 7 cluster python3 "$here/alerts.py"

@@ -14,5 +14,4 @@ esac
 . "$(dirname "$0")/packages.sh"
 export TEST_LAB=${TEST_LAB:-test-cache-$$}
 "$here/../lib/with_lab" 1 lcores bash "$here/client_cache.sh" alone
-# The links of the bus stay open, so there is no baseline to return to.
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 3 cluster bash "$here/client_cache.sh" cluster
+exec "$here/../lib/with_lab" 3 cluster bash "$here/client_cache.sh" cluster

@@ -10,5 +10,4 @@ if [ "${1:-}" = inside ]; then
 fi
 . "$(dirname "$0")/packages.sh"
 export TEST_LAB=${TEST_LAB:-test-types-$$}
-# The links of the bus stay open, so there is no baseline to return to.
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 3 cluster bash "$here/cluster_types.sh" inside
+exec "$here/../lib/with_lab" 3 cluster bash "$here/cluster_types.sh" inside

@@ -8,5 +8,4 @@ set -euo pipefail
 export TEST_LAB=${TEST_LAB:-test-writes-$$}
 # Nobody is to be suspected on a busy machine: then a PUBLISH could be lost with a link.
 export SLOTWIRE_EXTRA="cluster-node-timeout 15000;cluster-allow-replica-migration no"
-# The links of the bus stay open, so there is no baseline to return to.
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 3 cluster python3 "$here/cluster_writes.py"
+exec "$here/../lib/with_lab" 3 cluster python3 "$here/cluster_writes.py"

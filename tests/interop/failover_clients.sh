@@ -5,4 +5,4 @@ set -euo pipefail
 . "$(dirname "$0")/packages.sh"
 export HIREDIS_FAILOVER=$1
 export TEST_LAB=${TEST_LAB:-test-failing-$$}
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 4 cluster python3 "$here/failover_clients.py"
+exec "$here/../lib/with_lab" 4 cluster python3 "$here/failover_clients.py"

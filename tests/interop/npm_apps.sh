@@ -47,5 +47,4 @@ if [ "$nodes" = 1 ]; then
   export SLOTWIRE_EXTRA="lcores 0-$(($(nproc) > 1 ? 1 : 0))"
   exec "$here/../lib/with_lab" 1 standalone bash "$here/npm_apps.sh" inside "${hosts[@]}"
 fi
-# The links of the bus stay open, so there is no baseline to return to.
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" "$nodes" cluster bash "$here/npm_apps.sh" inside "${hosts[@]}"
+exec "$here/../lib/with_lab" "$nodes" cluster bash "$here/npm_apps.sh" inside "${hosts[@]}"

@@ -8,5 +8,4 @@ done
 here=$(cd "$(dirname "$0")" && pwd)
 # A stalled node must not cause a failover.
 export SLOTWIRE_EXTRA="metrics-port 9121;cluster-node-timeout 60000"
-# The links between the nodes stay open.
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 3 cluster python3 "$here/prometheus.py"
+exec "$here/../lib/with_lab" 3 cluster python3 "$here/prometheus.py"

@@ -19,9 +19,8 @@ export TEST_LAB=test-redis-py-$$
   head -c 3000000 /dev/urandom > "$TLS_FOLDER/bytes"
   timeout 20 redis-cli "${tls[@]}" -x set bytes < "$TLS_FOLDER/bytes" > /dev/null
   timeout 20 redis-cli "${tls[@]}" get bytes | head -c -1 | cmp - "$TLS_FOLDER/bytes"' "$here"
-# The links of the bus stay open, so there is no baseline to return to.
 # shellcheck disable=SC2016
-EXPECT_NODE_DEAD=yes "$here/../lib/with_lab" 3 cluster bash -euc '
+"$here/../lib/with_lab" 3 cluster bash -euc '
   cd "$0"
   ./make_cluster.sh 10.77.0.1 10.77.0.2 10.77.0.3
   timeout 60 "$CURRENT_PYTHON" tls_cluster.py 10.77.0.2 7000

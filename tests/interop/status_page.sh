@@ -6,5 +6,4 @@ command -v chromium > /dev/null || { echo "needs chromium"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
 # Only the test starts failovers.
 export SLOTWIRE_EXTRA="metrics-port 9121;cluster-node-timeout 2000;cluster-replica-no-failover yes"
-# The links between the nodes stay open.
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 7 cluster python3 "$here/status_page.py"
+exec "$here/../lib/with_lab" 7 cluster python3 "$here/status_page.py"

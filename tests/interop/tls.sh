@@ -12,7 +12,7 @@ for bus in yes no; do
   echo "== tls-cluster $bus"
   [ $bus = no ] || export CLUSTER_TLS=7000
   # shellcheck disable=SC2016
-  EXPECT_NODE_DEAD=yes SLOTWIRE_EXTRA="$SLOTWIRE_EXTRA;tls-cluster $bus" "$here/../lib/with_lab" 3 cluster bash -euc '
+  SLOTWIRE_EXTRA="$SLOTWIRE_EXTRA;tls-cluster $bus" "$here/../lib/with_lab" 3 cluster bash -euc '
     "$0/make_cluster.sh" 10.77.0.1 10.77.0.2 10.77.0.3
     timeout 120 node "$NODE_MODULES/tls_cluster.mjs" 10.77.0.2 7000
     timeout 60 /usr/bin/python3 "$0/tls_cluster.py" 10.77.0.3 7000' "$here"

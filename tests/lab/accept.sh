@@ -32,14 +32,14 @@ case $1 in
     "$here/../lib/certificates" "$certificates"
     SLOTWIRE_EXTRA="tls-port 7000;tls-cert-file $certificates/node.crt;tls-key-file $certificates/node.key;\
 tls-ca-cert-file $certificates/ca.crt" WITH_REDIS=7400 "$with_lab" 1 lcores "${run[@]}" "$certificates" ;;
-  roles) # the links between the nodes remain open
-    SLOTWIRE_EXTRA="cluster-require-full-coverage no" EXPECT_NODE_DEAD=1 exec "$with_lab" 2 cluster "${run[@]}" ;;
+  roles)
+    SLOTWIRE_EXTRA="cluster-require-full-coverage no" exec "$with_lab" 2 cluster "${run[@]}" ;;
   faults)
-    export EXPECT_NODE_DEAD=1 # connections through a broken path may remain open
+    export LAB_UNCHECKED=1 # connections through a broken path may remain open
     SLOTWIRE_EXTRA="nic-fault loss=3%,corrupt=1%,seed=1" "$with_lab" 1 standalone python3 "$here/accept.py" lossy
     exec "$with_lab" 1 standalone "${run[@]}" ;;
   mock)
-    export EXPECT_NODE_DEAD=1 SLOTWIRE_MOCK=ixgbe
+    export LAB_UNCHECKED=1 SLOTWIRE_MOCK=ixgbe
     SLOTWIRE_EXTRA="mtu 9000" "$with_lab" 1 standalone python3 "$here/accept.py" mtu
     exec "$with_lab" 1 lcores "${run[@]}" ;;
 esac

@@ -7,6 +7,5 @@ here=$(cd "$(dirname "$0")" && pwd)
 databases=1
 [[ $1 != valkey-* ]] || databases=6
 export SLOTWIRE_EXTRA="appendonly yes;cluster-databases $databases;cluster-node-timeout 60000;${SLOTWIRE_EXTRA:-}"
-# The links of the bus stay open, so there is no baseline to return to.
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_peer" "$1" "$here/../lib/with_lab" 3 cluster \
+exec "$here/../lib/with_peer" "$1" "$here/../lib/with_lab" 3 cluster \
   python3 "$here/atomic_migration.py" "$1-server" "${@:2}"

@@ -8,4 +8,4 @@ here=$(cd "$(dirname "$0")" && pwd)
 export SLOTWIRE_BINARY=${SLOTWIRE_BINARY:-$here/../../build/main/slotwire}
 # Only the test starts failovers.
 export SLOTWIRE_EXTRA="cluster-replica-no-failover yes"
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 1 cluster python3 "$here/autoconf.py"
+exec "$here/../lib/with_lab" 1 cluster python3 "$here/autoconf.py"

@@ -3,5 +3,4 @@
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
-# The links of the bus stay open, so there is no baseline to return to.
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 2 cluster python3 "$here/bad_member.py"
+exec "$here/../lib/with_lab" 2 cluster python3 "$here/bad_member.py"

@@ -4,8 +4,7 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 if [ -z "${BAD_NODES_INSIDE:-}" ]; then
-  # The node ends again and again, so there is no baseline to return to.
-  export BAD_NODES_INSIDE=1 EXPECT_NODE_DEAD=yes
+  export BAD_NODES_INSIDE=1
   exec "$here/../lib/with_lab" 1 cluster "$0"
 fi
 

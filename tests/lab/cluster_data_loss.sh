@@ -3,7 +3,5 @@
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
-# The links of the bus stay open, so there is no baseline to return to.
-export EXPECT_NODE_DEAD=yes
 export SLOTWIRE_EXTRA="appendonly yes;cluster-databases 16;cluster-allow-replica-migration no;cluster-node-timeout 60000"
 exec "$here/../lib/with_peer" redis-8.8 "$here/../lib/with_lab" 3 cluster python3 "$here/cluster_data_loss.py"

@@ -7,5 +7,4 @@ here=$(cd "$(dirname "$0")" && pwd)
 export SLOTWIRE_EXTRA="cluster-node-timeout 8000;repl-diskless-sync-delay 0"
 # A node abandons a failover if saving nodes.conf takes over 2.5 s, as it may on a busy disk.
 export SLOTWIRE_LAB_TMPFS=yes
-# The links of the bus stay open, so there is no baseline to return to.
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 3 cluster python3 "$here/cluster_failover.py" "$@"
+exec "$here/../lib/with_lab" 3 cluster python3 "$here/cluster_failover.py" "$@"

@@ -3,8 +3,6 @@
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
-# The links of the bus stay open, so there is no baseline to return to.
-export EXPECT_NODE_DEAD=yes
 export SLOTWIRE_EXTRA="cluster-allow-replica-migration no;cluster-node-timeout 60000"
 if [ "$1" = redis ]; then
   exec "$here/../lib/with_peer" redis-8.8 "$here/../lib/with_lab" 3 cluster python3 "$here/cluster_redis_8.py"

@@ -3,6 +3,5 @@
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
-# The links of the bus stay open, so there is no baseline to return to.
 export SLOTWIRE_EXTRA="cluster-node-timeout 15000;cluster-link-sendbuf-limit 4mb"
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 4 cluster python3 "$here/cluster_publish.py" "$@"
+exec "$here/../lib/with_lab" 4 cluster python3 "$here/cluster_publish.py" "$@"

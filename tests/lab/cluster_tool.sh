@@ -4,8 +4,6 @@ set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
 lib=$here/../lib
-# The links of the bus stay open, so there is no baseline to return to.
-export EXPECT_NODE_DEAD=yes
 export SLOTWIRE_EXTRA="cluster-node-timeout 60000;${SLOTWIRE_EXTRA:-}"
 [ "${1:-}" = valkey ] || exec "$lib/with_lab" 3 cluster python3 "$here/cluster_tool.py"
 TLS_FOLDER=$(mktemp -d /tmp/slotwire-tls-XXXXXX)

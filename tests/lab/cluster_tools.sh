@@ -5,5 +5,4 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 # A node that stalls for half of the node timeout replies CLUSTERDOWN.
 export SLOTWIRE_EXTRA="cluster-allow-replica-migration no;cluster-node-timeout 10000"
-# The links of the bus stay open, so there is no baseline to return to.
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 4 cluster python3 "$here/cluster_tools.py"
+exec "$here/../lib/with_lab" 4 cluster python3 "$here/cluster_tools.py"

@@ -7,4 +7,4 @@ here=$(cd "$(dirname "$0")" && pwd)
 export SLOTWIRE_EXTRA="cluster-node-timeout 600000;repl-diskless-sync-delay 0;appendonly yes;appendfsync always"
 # A node abandons a failover if saving nodes.conf takes over 2.5 s, as it may on a busy disk.
 export SLOTWIRE_LAB_TMPFS=yes
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 4 cluster python3 "$here/dead_process.py"
+exec "$here/../lib/with_lab" 4 cluster python3 "$here/dead_process.py"

@@ -10,7 +10,7 @@ if [ $# = 0 ] || [ "$1" = replica ]; then
   command -v keepalived > /dev/null || { echo "needs Debian's keepalived"; exit 77; }
   export SLOTWIRE_EXTRA="unixsocket slotwire.sock;requirepass secret;masterauth secret" REDISCLI_AUTH=secret
   export REPLICA=${1:-}
-  EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 2 standalone "$0" inside
+  exec "$here/../lib/with_lab" 2 standalone "$0" inside
 fi
 
 # run_keepalived I: runs the keepalived of node I; the caller has created its namespaces.

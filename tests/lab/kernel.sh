@@ -6,4 +6,4 @@ here=$(cd "$(dirname "$0")" && pwd)
 config=standalone
 [ "$1" != mixed ] || config=cluster
 export SLOTWIRE_EXTRA="repl-diskless-sync-delay 0;enable-debug-command yes;cluster-node-timeout 600000"
-EXPECT_NODE_DEAD=1 exec "$here/../lib/with_lab" 1 $config python3 "$here/kernel.py" "$1"
+exec "$here/../lib/with_lab" 1 $config python3 "$here/kernel.py" "$1"

@@ -4,4 +4,4 @@ set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
 export SLOTWIRE_EXTRA="cluster-node-timeout 1000;repl-diskless-sync-delay 0"
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 3 standalone python3 "$here/last_copy.py" "$@"
+exec "$here/../lib/with_lab" 3 standalone python3 "$here/last_copy.py" "$@"

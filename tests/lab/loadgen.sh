@@ -8,7 +8,7 @@ if [ $# = 0 ]; then
   certs=$(mktemp -d /tmp/slotwire-loadgen.XXXXXX)
   trap 'rm -rf "$certs"' EXIT
   "$here/../lib/certificates" "$certs"
-  [ -z "${SLOTWIRE_NIC:-}" ] || export EXPECT_NODE_DEAD=1 # a NIC may be closed before it has sent the last resets
+  [ -z "${SLOTWIRE_NIC:-}" ] || export LAB_UNCHECKED=1 # a NIC may be closed before it has sent the last resets
   SLOTWIRE_EXTRA="tls-port 7000;tls-cert-file $certs/node.crt;tls-key-file $certs/node.key;\
 tls-ca-cert-file $certs/ca.crt" "$here/../lib/with_lab" 1 standalone "$0" "$certs"
   exit

@@ -7,5 +7,5 @@ TLS_FOLDER=$(mktemp -d /tmp/slotwire-tls-XXXXXX)
 export TLS_FOLDER
 trap 'rm -rf "$TLS_FOLDER"' EXIT
 "$here/../lib/certificates" "$TLS_FOLDER"
-EXPECT_NODE_DEAD=yes SLOTWIRE_EXTRA="metrics-port 9121;lcores 2;repl-diskless-sync-delay 0" \
+SLOTWIRE_EXTRA="metrics-port 9121;lcores 2;repl-diskless-sync-delay 0" \
   "$here/../lib/with_lab" 2 standalone python3 "$here/metrics.py"

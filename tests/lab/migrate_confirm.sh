@@ -4,5 +4,4 @@ set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
 export SLOTWIRE_EXTRA="cluster-node-timeout 60000;migrate-replica-timeout 60000;${SLOTWIRE_EXTRA:-}"
-# The links of the bus stay open, so there is no baseline to return to.
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 3 cluster python3 "$here/migrate_confirm.py"
+exec "$here/../lib/with_lab" 3 cluster python3 "$here/migrate_confirm.py"

@@ -6,4 +6,4 @@ here=$(cd "$(dirname "$0")" && pwd)
 rounds=10
 # Without persistence, the restarted primary would yield to its replica.
 export SLOTWIRE_EXTRA="appendonly yes;unixsocket socket"
-EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 2 cluster python3 "$here/responder.py" --rounds $rounds "$@"
+exec "$here/../lib/with_lab" 2 cluster python3 "$here/responder.py" --rounds $rounds "$@"

@@ -3,8 +3,6 @@
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
-# The links between the nodes stay open.
-export EXPECT_NODE_DEAD=yes
 export SLOTWIRE_EXTRA="repl-diskless-sync-delay 0;repl-backlog-size 64mb;scrub-cpu-percent 100;save \"\""
 case $1 in
   cluster)

@@ -10,5 +10,4 @@ trap 'rm -rf "$TLS_FOLDER"' EXIT
 export SLOTWIRE_EXTRA="tls-port 7000;tls-replication yes;tls-cluster yes;tls-cert-file $TLS_FOLDER/node.crt;\
 tls-key-file $TLS_FOLDER/node.key;tls-ca-cert-file $TLS_FOLDER/ca.crt;cluster-databases 6;cluster-node-timeout 60000;\
 cluster-allow-replica-migration no;repl-diskless-sync-delay 0;${SLOTWIRE_EXTRA:-}"
-# The links of the bus stay open, so there is no baseline to return to.
-EXPECT_NODE_DEAD=yes "$here/../lib/with_peer" valkey-9.1 "$here/../lib/with_lab" 3 cluster python3 "$here/slot_export.py" "$@"
+"$here/../lib/with_peer" valkey-9.1 "$here/../lib/with_lab" 3 cluster python3 "$here/slot_export.py" "$@"

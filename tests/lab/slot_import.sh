@@ -5,8 +5,6 @@ set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
 lib=$here/../lib
-# The links of the bus stay open, so there is no baseline to return to.
-export EXPECT_NODE_DEAD=yes
 common="appendonly yes;cluster-databases 6;cluster-node-timeout 60000;cluster-allow-replica-migration no;${SLOTWIRE_EXTRA:-}"
 case $1 in
   valkey) SLOTWIRE_EXTRA=$common exec "$lib/with_peer" valkey-9.1 \

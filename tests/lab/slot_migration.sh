@@ -3,8 +3,6 @@
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
-# The links of the bus stay open, so there is no baseline to return to.
-export EXPECT_NODE_DEAD=yes
 export SLOTWIRE_EXTRA="appendonly yes;appendfsync no;repl-diskless-sync-delay 0;cluster-allow-replica-migration no;cluster-node-timeout 120000"
 peer=()
 [ $# = 0 ] || peer=("$here/../lib/with_peer" valkey-9.1)

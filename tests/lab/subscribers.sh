@@ -7,8 +7,7 @@ if [ "${1:-}" = cluster ]; then
   [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
   # A link that is silent for half of the node timeout is closed, and its messages are lost.
   SLOTWIRE_EXTRA+=";cluster-node-timeout 60000"
-  # The links of the bus stay open, so there is no baseline to return to.
-  EXPECT_NODE_DEAD=yes exec "$here/../lib/with_lab" 2 cluster \
+  exec "$here/../lib/with_lab" 2 cluster \
     timeout 500 python3 "$here/subscribers.py" 10.77.0.1 6379 10.77.0.2 6379
 fi
 exec "$here/../lib/with_lab" 1 standalone timeout 500 python3 "$here/subscribers.py" 10.77.0.1 6379

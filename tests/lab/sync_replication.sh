@@ -4,8 +4,6 @@
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
-# The links of the bus stay open, so there is no baseline to return to.
-export EXPECT_NODE_DEAD=yes
 export SLOTWIRE_EXTRA="cluster-allow-replica-migration no;cluster-replica-validity-factor 0"
 if [ $# != 0 ]; then
   SLOTWIRE_EXTRA+=";cluster-node-timeout 20000;min-sync-replicas 0"

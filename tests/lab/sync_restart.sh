@@ -3,8 +3,6 @@
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
-# The links of the bus stay open, so there is no baseline to return to.
-export EXPECT_NODE_DEAD=yes
 # A replica that stalls for half the node timeout leaves the set, which closes the connections with held replies.
 export SLOTWIRE_EXTRA="cluster-node-timeout 30000;cluster-allow-replica-migration no;repl-diskless-sync-delay 0;\
 metrics-port 9121"

@@ -10,8 +10,7 @@ trap 'rm -rf "$TLS_FOLDER"' EXIT
 export SLOTWIRE_EXTRA="tls-port 7000;tls-replication yes;tls-cert-file $TLS_FOLDER/node.crt;\
 tls-key-file $TLS_FOLDER/node.key;tls-ca-cert-file $TLS_FOLDER/ca.crt"
 case $1 in
-  # The links of the bus stay open, so there is no baseline to return to.
-  cluster) EXPECT_NODE_DEAD=yes SLOTWIRE_EXTRA="$SLOTWIRE_EXTRA;tls-cluster yes;cluster-allow-replica-migration no" \
+  cluster) SLOTWIRE_EXTRA="$SLOTWIRE_EXTRA;tls-cluster yes;cluster-allow-replica-migration no" \
     "$here/../lib/with_lab" 3 cluster python3 "$here/tls_cluster.py" ;;
   replication) "$here/../lib/with_lab" 2 standalone python3 "$here/tls_replication.py" ;;
 esac

@@ -19,6 +19,5 @@ if [ -z "$old" ]; then
     ninja -C "$source_dir/build" main/slotwire > "$source_dir/build.log" || die "cannot build $release: see $source_dir/build.log"
   fi
 fi
-# The links of the bus stay open, so there is no baseline of connections to return to.
-SLOTWIRE_BINARY=$old SLOTWIRE_EXTRA="appendonly yes;cluster-node-timeout 15000${2:+;$2}" EXPECT_NODE_DEAD=yes \
+SLOTWIRE_BINARY=$old SLOTWIRE_EXTRA="appendonly yes;cluster-node-timeout 15000${2:+;$2}" \
   exec "$root/tests/lib/with_lab" 6 cluster python3 "$root/tests/package/rolling_upgrade.py" "$old" "$node_binary"

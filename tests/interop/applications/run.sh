@@ -6,7 +6,6 @@ lab=$here/../../lib/with_lab
 export TEST_LAB=test-${1%.*}-$$
 if [ "${2:-}" = cluster ]; then
   [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
-  # The links of the bus stay open, so there is no baseline to return to.
-  EXPECT_NODE_DEAD=yes exec "$lab" 3 cluster timeout 170 "$here/$1" 10.77.0.1 6379 cluster
+  exec "$lab" 3 cluster timeout 170 "$here/$1" 10.77.0.1 6379 cluster
 fi
 SLOTWIRE_EXTRA="lcores 0-$(($(nproc) > 1 ? 1 : 0))" exec "$lab" 1 standalone timeout 170 "$here/$1" 10.77.0.1 6379

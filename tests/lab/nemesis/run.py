@@ -69,8 +69,7 @@ def start_lab(options):
     directives = [*DIRECTIVES, *MIXES[options.mix].directives, *options.directive]
     if options.control:
         directives.append("sync-replication no")
-    # The bus links stay open, so the count of connections has no baseline to return to.
-    environment = dict(os.environ, SLOTWIRE_EXTRA=";".join(directives), EXPECT_NODE_DEAD="yes")
+    environment = dict(os.environ, SLOTWIRE_EXTRA=";".join(directives))
     environment["SLOTWIRE_APPLY_FORCE"] = "1"  # nodes with several lcores apply even a few commands in parallel
     nodes = SHARDS * (1 + options.replicas)
     if MIXES[options.mix].site:
