@@ -422,6 +422,7 @@ endif
 
 # Checks of the source text, which need no build.
 test('allocations', find_program('allocations.py'), suite: 'unit')
+test('test_plan', find_program('plan_test.py'), suite: 'unit')
 test('layers', find_program('layers.py'), suite: 'unit')
 test('missing_packages', find_program('missing_packages.sh'), suite: 'unit')
 test('package_documents', find_program('package/documents.py'), suite: 'unit')
