@@ -115,8 +115,8 @@ mirror() {
 test_build=(-Dbuildtype=debugoptimized -Dc_args=-g1)
 
 # build_node [meson options]: configures once, and again when packages have come; builds what changed: everything,
-# build_targets, or what the tests selected by build_suites need (see test_select.py). SLOTWIRE_MESON_OPTIONS adds
-# options to meson setup.
+# build_targets, or what the tests of the meson suites in build_suites need. SLOTWIRE_MESON_OPTIONS adds options to
+# meson setup.
 build_targets=() build_suites=()
 build_node() {
   local again=() options selected
@@ -133,7 +133,7 @@ build_node() {
   [ ${#again[@]} != 0 ] || say "Building for the first time. To follow the progress: tail -f $log"
   if [ ${#build_suites[@]} != 0 ]; then
     ninja -C "$build_dir" build.ninja > "$log" 2>&1 || true # what meson knows of the tests may be old
-    selected=$("$root/scripts/test_select.py" targets "$build_dir" "${build_suites[@]}") || exit
+    selected=$("$root/scripts/test_select.py" "$build_dir" "${build_suites[@]}") || exit
     read -ra build_targets <<< "${selected:-build.ninja}"
   fi
   # Since meson 1.7, "all" omits the programs that only tests need.

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs the README's commands, scripts/quickstart and scripts/test, on fresh root file systems from debootstrap.
-# usage: tests/platforms.sh [--build-only] [PLATFORM...]    (as root; default: all)
+# usage: tests/platforms.sh [--build-only | --start-only] [PLATFORM...]    (as root; default: all)
+# --build-only builds the node, and --start-only also starts it once.
 # SLOTWIRE_PLATFORMS_DIR keeps the root file systems and their builds for the next run.
 # shellcheck source=scripts/lib.sh disable=SC2154
 . "$(dirname "$0")/../scripts/lib.sh"
@@ -46,10 +47,12 @@ tree_create() {
 }
 
 # tree_update TREE: copies the source, with its timestamps for an incremental build, and the host's network settings.
+# tar exits with 1 if a concurrent test adds a file, such as Python's bytecode, to a directory that it is reading.
 tree_update() {
   mkdir -p "$1/slotwire" &&
     find "$1/slotwire" -mindepth 1 -maxdepth 1 ! -name 'build*' -exec rm -rf {} + &&
-    tar -C "$root" -c --exclude=./.git --exclude='./build*' . | tar -C "$1/slotwire" -x --no-same-owner &&
+    { tar -C "$root" -c --exclude=./.git --exclude='./build*' . || [ $? = 1 ]; } |
+    tar -C "$1/slotwire" -x --no-same-owner &&
     cp -L /etc/hosts /etc/resolv.conf "$1/etc/" &&
     { [ -z "${NODE_EXTRA_CA_CERTS:-}" ] || install -D -m 644 "$NODE_EXTRA_CA_CERTS" "$1/extra-ca.crt"; }
 }
@@ -73,15 +76,16 @@ platform_test() {
   "${run[@]}" bash -ec '. scripts/lib.sh
     need_packages "$CC" "${build_packages[@]}" "${run_packages[@]}" openssl
     build_targets=(main/slotwire)
-    [ -z "$0" ] || build_node "${test_build[@]}"' "$build_only" < /dev/null || return 1
-  [ -z "$build_only" ] || return 0
+    [ -z "$0" ] || build_node "${test_build[@]}"' "$only" < /dev/null || return 1
+  [ "$only" != --start-only ] || "${run[@]}" bash -ec 'scripts/lab up 1; scripts/lab down' < /dev/null || return 1
+  [ -z "$only" ] || return 0
   local tests=(scripts/test)
   [ "$1" != optimised ] || tests=(meson test -C build --no-rebuild --print-errorlogs -t 3 "${optimised_tests[@]}")
   "${run[@]}" bash -ec 'scripts/quickstart; scripts/quickstart --stop; "$@"' - "${tests[@]}" < /dev/null
 }
 
-build_only=
-[ "${1:-}" != --build-only ] || { build_only=yes; shift; }
+only=
+[[ ${1:-} != --@(build|start)-only ]] || { only=$1; shift; }
 names=("$@")
 [ $# != 0 ] || mapfile -t names < <(printf '%s\n' "${!platforms[@]}" | sort)
 for name in "${names[@]}"; do

@@ -16,7 +16,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 90
     container:
       image: debian:12
       # The tests create network namespaces, TAP devices and mounts. --init reaps orphaned node processes.
@@ -30,9 +30,9 @@ jobs:
 
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # scripts/check compares the tree with its baseline commit
+          fetch-depth: 0 # scripts/check and the selection of tests compare the tree with earlier commits
           persist-credentials: false
 
-      # Runs the quick tier and the rest of the full tier, which install their own dependencies.
-      - name: Run the quick and full tiers
+      # The tests install their own dependencies.
+      - name: Run the fixed and the selected tests
         run: .ci/run
