@@ -5,6 +5,7 @@
 #include "client_names.h"
 #include "client_stats.h"
 #include "gather.h"
+#include "hot.h"
 #include "import_session.h"
 #include "log.h"
 #include "monitor.h"
@@ -71,13 +72,21 @@ void session_wake_unless_parked(struct session *s)
         upcalls.session_wake(s);
 }
 
-static void on_readable(struct stream *stream)
+static hot_noinline void readable_slowly(struct session *s)
 {
-    struct session *s = stream->user;
-    if (likely_false(s->flags & SESSION_PARKED) && session_reads_ahead(s))
+    if (session_reads_ahead(s))
         upcalls.session_wake(s);
     else
         session_wake_unless_parked(s);
+}
+
+static void on_readable(struct stream *stream)
+{
+    struct session *s = stream->user;
+    if (likely_false(s->flags & (SESSION_PRIMARY | SESSION_CLOSING | SESSION_PARKED)))
+        readable_slowly(s);
+    else
+        upcalls.session_wake(s);
 }
 
 static void on_drained(struct stream *stream)

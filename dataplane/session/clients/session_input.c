@@ -274,7 +274,9 @@ struct slice session_input_begin(struct session *s)
     if (!s->stream)
         return slice_from(NULL, 0);
     s->last_active_us = s->worker->now_us & SESSION_TIME_MASK;
-    if (likely_true(s->input->shared || !s->input->query))
+    if (likely_true(s->input->shared))
+        return s->stream->ops->peek(s->stream);
+    if (!s->input->query)
         return piece_peek(s);
     /* Whole commands that wait in the buffer come first; pieces follow once one is unfinished. */
     if (!resp_parser_idle(&s->input->parser) || s->input->query_pos == s->input->query_len)
