@@ -197,6 +197,8 @@ def main():
             last = time.monotonic() > end if options.minutes else number == test_size(4, 40)
             if last or number % 5 == 0:
                 check_restart(primary, want)
+                # They would take the next FLUSHALL for a loss of the primary's data.
+                check_copies(primary, [replica, chained, valkey])
             if last:
                 break
     for copy in replica, chained:
