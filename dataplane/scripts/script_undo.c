@@ -279,12 +279,22 @@ static void rebuild(struct call *c, struct script_undo *u)
     ks_put(c->ks, &u->key, e);
 }
 
+/* Deletes a value that the script has created. Its TTL may have passed, but it has never existed
+ * for others, so neither a claim nor a pause may keep it as an expired key. */
+static void delete_created(struct ks *ks, const struct key *key)
+{
+    bool applying = ks->applying;
+    ks->applying = true;
+    ks_delete(ks, key);
+    ks->applying = applying;
+}
+
 static void restore_from_log(struct call *c, struct script_undo *u)
 {
     struct aggregate a;
     undo_log_unwatch(&u->log);
     if (u->gone)
-        ks_delete(c->ks, &u->key);
+        delete_created(c->ks, &u->key);
     CHECK(aggregate_find(c, &u->key, u->type, &a)); /* the type cannot have changed */
     if (a.object) {
         replay_undo_log(c, u, a.object);
@@ -303,7 +313,7 @@ static void restore(struct call *c, struct script_undo *u)
     else if (u->old)
         ks_put_back(c->ks, &u->key, u->old);
     else
-        ks_delete(c->ks, &u->key);
+        delete_created(c->ks, &u->key);
 }
 
 /* Releases the undo records, and caches their memory for the next run. */

@@ -120,7 +120,7 @@ static bool parse_ttl(struct call *c, struct restore *r)
     }
     if (ttl == 0)
         return true;
-    if (__builtin_add_overflow(ttl, r->absolute ? 0 : c->ks->now_ms, &r->expiry_ms)) {
+    if (__builtin_add_overflow(ttl, r->absolute ? 0 : ks_time_ms(c->ks), &r->expiry_ms)) {
         reply_errorf(c->reply, "ERR invalid expire time in '%s' command", c->command->full_name);
         return false;
     }

@@ -153,7 +153,9 @@ static enum populate_result populate_one(struct populate_job *p, uint64_t number
     if (!e)
         return POPULATE_NO_MEMORY;
     bool may = !ks_lock(ks, key.slot) || ks_claim_allows(ks, &key, true);
+    ks->writes = true;
     bool missing = may && !ks_find(ks, &key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+    ks->writes = false;
     if (missing)
         ks_put(ks, &key, e);
     ks_unlock(ks, key.slot);

@@ -72,7 +72,7 @@ bool set_time_resolve(struct call *c, struct slice text, unsigned flags, int64_t
     bool seconds = flags & (SET_EX | SET_EXAT);
     bool relative = flags & (SET_EX | SET_PX);
     if (ms <= 0 || (seconds && __builtin_mul_overflow(ms, 1000, &ms)) ||
-        (relative && __builtin_add_overflow(ms, c->ks->now_ms, &ms))) {
+        (relative && __builtin_add_overflow(ms, ks_time_ms(c->ks), &ms))) {
         reply_bad_expire(c);
         return false;
     }

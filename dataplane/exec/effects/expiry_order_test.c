@@ -86,6 +86,30 @@ static void a_rollback_keeps_the_deletion(void **state)
     LOGGED("DEL k\nINCR k\n");
 }
 
+/* The second call replaces a large list by a string that has expired, and is rolled back. */
+static void a_rollback_deletes_an_expired_value_despite_a_claim(void **state)
+{
+#define REPLACES                                                 \
+    "EVAL \"if ARGV[1] then redis.call('LTRIM', KEYS[1], 1, 0) " \
+    "redis.call('SET', KEYS[1], 1, 'PXAT', 1) return redis.call('GET', ARGV[1]) end\" 1 k"
+    (void)ask(client,
+              "EVAL \"for i = 1, 400 do redis.call('RPUSH', 'k', 1e15 .. i .. 'xxxx') end\" 0");
+    SAYS(REPLACES, "$-1\r\n");
+    (void)test_log_take(written);
+    racing.claims_one_in = 1;
+    SAYS(REPLACES " undeclared", "$-1\r\n");
+    LOGGED("MULTI\nLTRIM k 1 0\nSET k 1 PXAT 1\nEXEC\n");
+}
+
+static void debug_populate_replaces_an_expired_key_despite_a_claim(void **state)
+{
+    test_node_config(node, "enable-debug-command", "yes");
+    SAYS("SET key:0 old PX 1", "+OK\r\n");
+    racing.wall_ms += 3;
+    racing.claims_one_in = 1;
+    SAYS("DEBUG POPULATE 1\r\nGET key:0", "+OK\r\n$7\r\nvalue:0\r\n");
+}
+
 static struct claim *reader_begin(const char *name)
 {
     struct key key = key_of(slice_str(name));
@@ -211,6 +235,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_later_claim_does_not_stop_the_deletion),
         TEST(a_rollback_keeps_the_deletion),
+        TEST(a_rollback_deletes_an_expired_value_despite_a_claim),
+        TEST(debug_populate_replaces_an_expired_key_despite_a_claim),
         TEST(a_write_waits_for_readers_of_its_expired_source),
         TEST(a_write_shares_a_live_source_with_readers),
         TEST(a_shield_does_not_stop_the_deletion),
