@@ -200,6 +200,14 @@ def with_member_ranges(ours, theirs):
     return [b if is_by_ranks(a, b) else a for a, b in zip(ours, theirs)] + ours[len(theirs):]
 
 
+def has_unportable_number(command):
+    """Redis 7.0 propagates numbers that later versions reject. We propagate an equivalent, which the replay checks."""
+    name = command[0].upper()
+    if name in (b"ZREMRANGEBYSCORE", b"ZRANGESTORE"):
+        return any(re.fullmatch(rb"\(?( .*|0x10|)", word) for word in command[2 + (name == b"ZRANGESTORE"):][:2])
+    return name.startswith((b"ZADD", b"ZINCRBY", b"ZUNION", b"ZINTER", b"GEO")) and b"0x10" in command[2:]
+
+
 class Comparison:
     def __init__(self, tool, folder):
         self.first, self.second = Stock(folder, "first"), Stock(folder, "second")
@@ -231,6 +239,7 @@ class Comparison:
             ours, theirs = without_progress(without_consumers(without_history(ours, theirs), theirs)), without_progress(theirs)
         if oracle.differs("effects:PXAT"):
             theirs = [with_only_pxat(command) for command in theirs]
+        broken |= bool(ours) and any(map(has_unportable_number, theirs))
         if broken or any(same(with_member_ranges(kept, theirs), theirs) for kept in (ours, without_growth(ours, theirs))):
             return
         self.differences += 1

@@ -5,6 +5,7 @@
 #include "geo_args.h"
 #include "geo_parse.h"
 #include "propagate_stored.h"
+#include "zset_args.h"
 
 /* A place that was found. */
 struct found {
@@ -151,13 +152,23 @@ static struct zset *results_to_zset(struct call *c, const struct geo_search *s,
     return NULL;
 }
 
+/* A member whose name looks like a number only costs a longer record. */
+static bool numbers_are_portable(const struct call *c)
+{
+    double number;
+    for (uint32_t i = 2; i < c->argc; i++)
+        if (!number_is_portable(c->argv[i]) && parse_double(c->argv[i], &number))
+            return false;
+    return true;
+}
+
 static void results_store(struct call *c, const struct geo_search *s, const struct results *r)
 {
     struct zset *z = results_to_zset(c, s, r);
     const char *event = s->family == GEO_SEARCH ? "geosearchstore" : "georadiusstore";
     if (!z)
         reply_error(c->reply, REPLY_OOM);
-    else if (zset_store(c, s->store, z, event) && s->shape.polygon)
+    else if (zset_store(c, s->store, z, event) && (s->shape.polygon || !numbers_are_portable(c)))
         propagate_stored(c, s->store);
 }
 

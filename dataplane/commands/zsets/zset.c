@@ -5,6 +5,8 @@
 #include "compat.h"
 #include "double_shortest.h"
 #include "families.h"
+#include "propagate.h"
+#include "reserve.h"
 #include "scan_elements.h"
 #include "zset_args.h"
 
@@ -155,12 +157,34 @@ void zset_add_pairs(struct call *c, const struct zset_pairs *pairs)
     add_reply(c, pairs, &out);
 }
 
+/* Propagates the command with decimal scores, if it has others. */
+static void scores_propagate(struct call *c, const struct add_args *args)
+{
+    uint32_t count = args->pairs.count, portable = 0;
+    while (portable < count && number_is_portable(c->argv[args->first + 2 * portable]))
+        portable++;
+    if (likely_true(portable == count))
+        return;
+    struct say_word *words = must_malloc(count * sizeof(*words));
+    char(*texts)[NUMBER_TEXT_SIZE] = must_malloc(count * sizeof(*texts));
+    for (uint32_t i = 0; i < count; i++) {
+        size_t len = format_double_shortest(texts[i], args->scores[i]);
+        words[i] = (struct say_word){args->first + 2 * i, slice_from(texts[i], len)};
+        call_pace(c, 1);
+    }
+    call_says_with(c, words, count);
+    free(texts);
+    free(words);
+}
+
 static void zset_add_command(struct call *c, unsigned flags)
 {
     struct add_args args = {.pairs.flags = flags};
     if (!add_args_parse(c, &args))
         return;
     zset_add_pairs(c, &args.pairs);
+    if (call_has_changed(c))
+        scores_propagate(c, &args);
     scores_free(&args);
 }
 

@@ -29,6 +29,7 @@ enum algebra_flags {
 #define SOURCES_INLINE 8
 
 struct algebra {
+    bool unportable; /* a weight: number_is_portable() */
     unsigned flags; /* enum algebra_flags */
     struct source *sources;
     uint32_t count;
@@ -147,6 +148,7 @@ static bool weights_parse(struct call *c, struct algebra *a, uint32_t at)
             reply_error(c->reply, "ERR weight value is not a float");
             return false;
         }
+        a->unportable |= !number_is_portable(c->argv[at + i]);
         call_pace(c, 1);
     }
     return true;
@@ -408,7 +410,7 @@ static void algebra_command(struct call *c, unsigned flags, algebra_fn result_of
             struct pace pace = call_pacer(c);
             zset_pack(result, &a.type_limits, &pace);
             if (zset_store(c, &c->keys[0], result, c->command->name) &&
-                a.aggregate == AGGREGATE_COUNT)
+                (a.aggregate == AGGREGATE_COUNT || a.unportable))
                 propagate_stored(c, &c->keys[0]);
         } else {
             result_reply(c, &a, result);

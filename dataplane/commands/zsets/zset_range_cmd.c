@@ -125,6 +125,13 @@ static bool span_is_arbitrary(const struct zset *z, const struct range_args *r)
     return has_first && zset_iter_next(&it, &last) && first.score != last.score;
 }
 
+/* The bounds are the argument at and the next one. */
+static bool bounds_are_portable(const struct call *c, const struct range_args *r, uint32_t at)
+{
+    return r->by != BY_SCORE ||
+           (number_is_portable(c->argv[at]) && number_is_portable(c->argv[at + 1]));
+}
+
 /* ---- replying ---- */
 
 static void range_command(struct call *c, enum range_by by, enum range_order order)
@@ -213,7 +220,7 @@ void cmd_zrangestore(struct call *c)
     if (call_is_long(c, span.count))
         return;
     struct zset *copy = a.object ? span_copy(c, a.object, span, r.by == BY_RANK) : zset_new();
-    bool arbitrary = span_is_arbitrary(a.object, &r);
+    bool arbitrary = span_is_arbitrary(a.object, &r) || !bounds_are_portable(c, &r, 3);
     if (!copy)
         reply_error(c->reply, REPLY_OOM);
     else
@@ -255,7 +262,7 @@ static void remove_command(struct call *c, enum range_by by, const char *event)
         span = range_span(a.object, &r);
     if (call_is_long(c, span.count))
         return;
-    bool arbitrary = span_is_arbitrary(a.object, &r);
+    bool arbitrary = span_is_arbitrary(a.object, &r) || !bounds_are_portable(c, &r, 2);
     span_remove(c, &a, span, event);
     if (arbitrary && span.count > 0)
         call_says(c, SAY("ZREMRANGEBYRANK"), c->argv[1], SAY_I64((int64_t)span.first),

@@ -661,9 +661,28 @@ static void test_long_name(void **state)
     free(text);
 }
 
+/* Redis 8 and Valkey would reject these numbers, and so skip the write. */
+static void test_numbers_are_decimal(void **state)
+{
+    static const char *const cases[][2] = {
+        {"ZADD z 1 0x1 0x10 b\r\n", "ZADD z 1 0x1 16 b\n"},
+        {"ZINCRBY z 0x1.8 b\r\n", "ZINCRBY z 1.5 b\n"},
+        {"ZUNIONSTORE u 1 z WEIGHTS 0x2\r\n", "MULTI\nDEL u\nZADD u 2 0x1 35 b\nEXEC\n"},
+        {"ZRANGESTORE u z \" 1\" 2 BYSCORE\r\n", "ZRANGESTORE u z 0 0\n"},
+        {"GEORADIUS z 0x1 1 1 m STORE u\r\n", "DEL u\n"},
+        {"ZREMRANGEBYSCORE z (0x1 +inf\r\n", "ZREMRANGEBYRANK z 1 1\n"},
+    };
+    struct fixture *f = *state;
+    for (size_t i = 0; i < count_of(cases); i++) {
+        test_send(f->c, cases[i][0], strlen(cases[i][0]));
+        assert_string_equal(test_log_take(f->log), cases[i][1]);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_numbers_are_decimal, setup, teardown),
         cmocka_unit_test_setup_teardown(test_as_it_came, setup, teardown),
         cmocka_unit_test_setup_teardown(test_log_switched_off_during_a_command, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_series_that_outgrows_its_block, setup, teardown),
