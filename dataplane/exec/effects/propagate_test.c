@@ -369,7 +369,7 @@ static void test_expired_in_a_pause(void **state)
     LOGS(f->c, "MULTI\r\nCLIENT PAUSE 1000 WRITE\r\nGET a\r\nSCARD b\r\nEXEC\r\n", "");
     LOGS(f->c, "GET a\r\nSCARD b\r\nCLIENT UNPAUSE\r\n", "");
     LOGS(f->c, "MULTI\r\nCLIENT PAUSE 1000 WRITE\r\nINCR a\r\nSUNIONSTORE c b none\r\nEXEC\r\n",
-         "DEL a\nDEL b\nINCR a\n");
+         "DEL b\nDEL a\nINCR a\n"); /* a source goes before the transaction begins */
 }
 
 /* By nobody's command. */
