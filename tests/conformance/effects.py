@@ -208,6 +208,12 @@ def has_unportable_number(command):
     return name.startswith((b"ZADD", b"ZINCRBY", b"ZUNION", b"ZINTER", b"GEO")) and b"0x10" in command[2:]
 
 
+def replaces_numeric_sort(ours, theirs):
+    """The same for a weight of SORT, which is in the data: we propagate the stored list."""
+    return any(c[0].upper() == b"SORT" and b"ALPHA" not in map(bytes.upper, c) and c not in ours
+               and any(o[0] == b"DEL" and o[1] in c for o in ours) for c in theirs)
+
+
 class Comparison:
     def __init__(self, tool, folder):
         self.first, self.second = Stock(folder, "first"), Stock(folder, "second")
@@ -239,7 +245,7 @@ class Comparison:
             ours, theirs = without_progress(without_consumers(without_history(ours, theirs), theirs)), without_progress(theirs)
         if oracle.differs("effects:PXAT"):
             theirs = [with_only_pxat(command) for command in theirs]
-        broken |= bool(ours) and any(map(has_unportable_number, theirs))
+        broken |= bool(ours) and any(map(has_unportable_number, theirs)) or replaces_numeric_sort(ours, theirs)
         if broken or any(same(with_member_ranges(kept, theirs), theirs) for kept in (ours, without_growth(ours, theirs))):
             return
         self.differences += 1

@@ -3,6 +3,14 @@
 #include "propagate.h"
 #include "repl_value.h"
 
+bool number_is_portable(struct slice text)
+{
+    for (size_t i = 0; i < text.len; i++)
+        if (text.data[i] <= ' ' || (text.data[i] | 0x20) == 'x')
+            return false;
+    return text.len > 0 && text.data[text.len - 1] != '(';
+}
+
 void propagate_stored(struct call *c, const struct key *key)
 {
     if (!call_has_changed(c))

@@ -41,6 +41,7 @@ struct sorting {
     size_t first, last; /* of them that are asked for, last excluded */
     bool not_a_number;
     bool no_memory;
+    bool unportable;      /* a weight: number_is_portable() */
     bool read_field_ttls; /* a pattern has named a hash that has fields with a TTL */
     struct text_block *texts;
     uint8_t *name; /* of the key that a pattern gives */
@@ -239,6 +240,8 @@ static void items_weigh(struct sorting *w)
             item->by = by;
         else if (by.data && !sort_score(by, &item->score))
             w->not_a_number = true;
+        else if (by.data && s->store)
+            w->unportable |= !number_is_portable(by);
         call_pace(w->call, s->by_pattern ? LOOK_COST : 1);
     }
 }
@@ -288,8 +291,8 @@ static bool result_is_propagated(const struct sorting *w)
 {
     const struct call *c = w->call;
     const struct sort *s = &w->sort;
-    /* Expired fields were skipped, not deleted. */
-    if (w->read_field_ttls)
+    /* Expired fields were skipped, not deleted. Later servers would reject such a weight. */
+    if (w->read_field_ttls || w->unportable)
         return true;
     /* Equal weights leave elements in the order of the set, which differs between nodes. */
     if (w->type == OBJ_SET && s->alpha && s->by_pattern)

@@ -5,7 +5,6 @@
 #include "geo_args.h"
 #include "geo_parse.h"
 #include "propagate_stored.h"
-#include "zset_args.h"
 
 /* A place that was found. */
 struct found {

@@ -6,6 +6,7 @@
 #include "double_shortest.h"
 #include "families.h"
 #include "propagate.h"
+#include "propagate_stored.h"
 #include "reserve.h"
 #include "scan_elements.h"
 #include "zset_args.h"

@@ -20,14 +20,6 @@ static bool score_parse(struct slice text, double *score)
     return *end == '\0' && !isnan(*score);
 }
 
-bool number_is_portable(struct slice text)
-{
-    for (size_t i = 0; i < text.len; i++)
-        if (text.data[i] <= ' ' || (text.data[i] | 0x20) == 'x')
-            return false;
-    return text.len > 0 && text.data[text.len - 1] != '(';
-}
-
 static bool score_bound_parse(struct slice text, double *score, bool *exclusive)
 {
     *exclusive = text.len > 0 && text.data[0] == '(';

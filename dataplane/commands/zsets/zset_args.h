@@ -15,10 +15,6 @@ static inline uint64_t zset_length(const struct aggregate *a)
     return a->object ? zset_count(a->object) : 0;
 }
 
-/* Returns false for a valid number or bound in a form that only strtod() reads, such as "0x10" or
- * " 1". Redis 8 and Valkey reject these, so they must not reach replicas. */
-bool number_is_portable(struct slice text);
-
 /* "5", "(5", "-inf"; "[a", "(a", "-", "+". False: an error was replied. */
 bool arg_score_range(struct call *c, struct slice min, struct slice max,
                      struct zset_score_range *range);

@@ -2,6 +2,7 @@
  * ZREMRANGEBY…, ZCOUNT, ZLEXCOUNT. */
 #include "families.h"
 #include "propagate.h"
+#include "propagate_stored.h"
 #include "zset_args.h"
 
 enum range_by { BY_ANY /* the options say */, BY_RANK, BY_SCORE, BY_LEX };

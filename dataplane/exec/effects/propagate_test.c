@@ -670,6 +670,7 @@ static void test_numbers_are_decimal(void **state)
         {"ZUNIONSTORE u 1 z WEIGHTS 0x2\r\n", "MULTI\nDEL u\nZADD u 2 0x1 35 b\nEXEC\n"},
         {"ZRANGESTORE u z \" 1\" 2 BYSCORE\r\n", "ZRANGESTORE u z 0 0\n"},
         {"GEORADIUS z 0x1 1 1 m STORE u\r\n", "DEL u\n"},
+        {"RPUSH l 0x10\r\nSORT l STORE u\r\n", "RPUSH l 0x10\nMULTI\nDEL u\nRPUSH u 0x10\nEXEC\n"},
         {"ZREMRANGEBYSCORE z (0x1 +inf\r\n", "ZREMRANGEBYRANK z 1 1\n"},
     };
     struct fixture *f = *state;
