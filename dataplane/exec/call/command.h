@@ -240,7 +240,7 @@ struct command {
     bool (*keys_suffice)(struct call *c);
     /* What counts instead of flags when it is admitted: scripts say what they do. NULL: flags. */
     uint32_t (*flags_now)(const struct call *c);
-    /* From so many arguments on it may look at all bytes of a string; 0: never, or see ACL_BITMAP. */
+    /* From so many arguments on it may read all bytes of a string; 0: never, or see ACL_BITMAP. */
     uint8_t looks_through;
     const char *group, *since, *complexity, *summary;
     const char *const *tips; /* NULL-terminated */

@@ -130,10 +130,10 @@ struct ks_private {
     struct rng rng;
     int64_t reserve_unused, reserve_window; /* reservation.h; 0 <= unused <= window */
 
-    bool alone;      /* one_lcore.h */
-    int held;        /* by ks_lock() or section_try(), or NO_SLOT */
-    bool tried;      /* the lock was taken by section_try(), not for a command */
-    bool many;       /* inside ks_lock_many() */
+    bool alone; /* one_lcore.h */
+    int held;   /* by ks_lock() or section_try(), or NO_SLOT */
+    bool tried; /* the lock was taken by section_try(), not for a command */
+    bool many;  /* inside ks_lock_many() */
     bool many_all;
     bool many_changed; /* tx_seq is odd */
     int many_one;      /* its slot, where it is a single one; NO_SLOT: they are in held_many */
