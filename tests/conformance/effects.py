@@ -204,8 +204,8 @@ def has_unportable_number(command):
     """Redis 7.0 propagates numbers that later versions reject. We propagate an equivalent, which the replay checks."""
     name = command[0].upper()
     if name in (b"ZREMRANGEBYSCORE", b"ZRANGESTORE"):
-        return any(re.fullmatch(rb"\(?( .*|0x10|)", word) for word in command[2 + (name == b"ZRANGESTORE"):][:2])
-    return name.startswith((b"ZADD", b"ZINCRBY", b"ZUNION", b"ZINTER", b"GEO")) and b"0x10" in command[2:]
+        return any(re.fullmatch(rb"\(?( .*|0x.*|)", word) for word in command[2 + (name == b"ZRANGESTORE"):][:2])
+    return name.startswith((b"ZADD", b"ZINCRBY", b"ZUNION", b"ZINTER", b"GEO")) and any(w[:2] == b"0x" for w in command[2:])
 
 
 def replaces_numeric_sort(ours, theirs):
