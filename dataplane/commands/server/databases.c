@@ -182,10 +182,7 @@ static void hash_slot_flush(struct call *c, uint16_t database, uint16_t hash_slo
         uint64_t cursor = scan.cursor;
         batch.count = 0;
         batch.overflowed = false;
-        bool applying = c->ks->applying;
-        c->ks->applying = true; /* finds expired keys too */
         ks_hash_slot_scan(c->ks, &scan, flush_batch_add, &batch);
-        c->ks->applying = applying;
         for (unsigned i = 0; i < batch.count; i++) {
             const struct key key = key_in(c->ks->databases[database], batch.names[i]);
             call_says(c, SAY_DEL(how != SLOT_FLUSH_SYNC), key.name);

@@ -37,18 +37,19 @@ struct scan {
     void *arg;
 };
 
-/* True: it has expired keys. For the commands of our primary no key has expired. */
+/* True: it has expired keys. For the commands of our primary no key has expired. A write such as
+ * FLUSHSLOT also gets the expired keys, which it must delete. */
 static bool bucket_visit(const struct scan *scan, const struct bucket *b)
 {
     int64_t now_ms = ks_now(scan->ks);
     uint64_t word = 0;
-    bool expired = false;
+    bool expired = false, all = scan->ks->applying || (scan->ks->writes && ks_is_own(scan->ks));
     for (;; b = word_chain(word)) {
         for (unsigned i = 0; i < BUCKET_WORDS; i++) {
             word = bucket_word(b, i);
             if (!word_is_entry(word))
                 continue;
-            if (entry_expired(word_entry(word), now_ms) && !scan->ks->applying)
+            if (entry_expired(word_entry(word), now_ms) && !all)
                 expired = true;
             else
                 scan->each(scan->arg, word_entry(word));
