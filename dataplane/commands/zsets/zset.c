@@ -7,7 +7,6 @@
 #include "families.h"
 #include "propagate.h"
 #include "propagate_stored.h"
-#include "reserve.h"
 #include "scan_elements.h"
 #include "zset_args.h"
 
@@ -166,16 +165,21 @@ static void scores_propagate(struct call *c, const struct add_args *args)
         portable++;
     if (likely_true(portable == count))
         return;
-    struct say_word *words = must_malloc(count * sizeof(*words));
-    char(*texts)[NUMBER_TEXT_SIZE] = must_malloc(count * sizeof(*texts));
-    for (uint32_t i = 0; i < count; i++) {
-        size_t len = format_double_shortest(texts[i], args->scores[i]);
-        words[i] = (struct say_word){args->first + 2 * i, slice_from(texts[i], len)};
-        call_pace(c, 1);
+    struct slice *argv = malloc(c->argc * sizeof(*argv));
+    char(*texts)[NUMBER_TEXT_SIZE] = malloc(count * sizeof(*texts));
+    if (argv && texts) {
+        memcpy(argv, c->argv, c->argc * sizeof(*argv));
+        for (uint32_t i = 0; i < count; i++) {
+            size_t len = format_double_shortest(texts[i], args->scores[i]);
+            argv[args->first + 2 * i] = slice_from(texts[i], len);
+            call_pace(c, 1);
+        }
+        repl_command(c->worker, argv, c->argc);
+    } else {
+        c->worker->repl->unit.lost = true; /* as for a record that does not fit: a full resync */
     }
-    call_says_with(c, words, count);
     free(texts);
-    free(words);
+    free(argv);
 }
 
 static void zset_add_command(struct call *c, unsigned flags)
