@@ -486,6 +486,8 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
     }
     if (undo_logs_any())
         script_undo_called(run);
+    if (likely_false(call.verdict == CALL_NEEDS_WHOLE))
+        restart_with_whole_keyspace(run, L);
     if (monitor_is_on(call.worker))
         script_run_show(run, &call);
     script_run_resumed(run, L);

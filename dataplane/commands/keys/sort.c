@@ -6,6 +6,7 @@
 #include "check.h"
 #include "claim.h"
 #include "cluster_view.h"
+#include "deferred_messages.h"
 #include "families.h"
 #include "field_expiry.h"
 #include "hash.h"
@@ -377,12 +378,18 @@ static bool names_may_have_moved(struct sorting *w)
 /* ---- the command ---- */
 
 /* Redis turns the sorted set that it sorts into a skiplist for good: an encoding that can be seen.
- * Not while others are in the middle of reading it. */
-static void zset_unpack(struct call *c, struct zset *z)
+ * Not while others are in the middle of reading it. Returns false if the calling script must first
+ * restart with the whole keyspace, because its rollback would not restore the encoding. */
+static bool zset_unpack(struct call *c, struct zset *z)
 {
     const struct key *key = &c->keys[0];
     if (zset_encoding(z) == ENC_SKIPLIST || zset_count(z) > WORK_ELEMENTS_MAX)
-        return;
+        return true;
+    const struct deferred_messages *undoable = c->worker->exec->deferred;
+    if (undoable && !undoable->has_changed(undoable->arg, key)) {
+        call_restart(c);
+        return false;
+    }
     bool held = ks_holds(c->ks, key->slot);
     if (!held)
         ks_lock(c->ks, key->slot);
@@ -391,9 +398,10 @@ static void zset_unpack(struct call *c, struct zset *z)
         ks_converted(c->ks, key, zset_encoding(z), (int64_t)zset_mem_bytes(z) - before);
     if (!held)
         ks_unlock(c->ks, key->slot);
+    return true;
 }
 
-/* False: an error was replied. */
+/* Returns false after an error reply, or if the call is deferred. */
 static bool source_find(struct sorting *w, unsigned flags)
 {
     struct call *c = w->call;
@@ -405,8 +413,8 @@ static bool source_find(struct sorting *w, unsigned flags)
         reply_error(c->reply, REPLY_WRONG_TYPE);
         return false;
     }
-    if (w->type == OBJ_ZSET)
-        zset_unpack(c, entry_object(e));
+    if (w->type == OBJ_ZSET && !zset_unpack(c, entry_object(e)))
+        return false;
     w->source = entry_object(e);
     w->source_count = object_count(w->type, w->source);
     return true;

@@ -226,11 +226,40 @@ static void a_replaced_destination_is_restored(void **state)
     teardown();
 }
 
+/* SORT converts a compact sorted set to a skiplist, although it only reads that key. */
+static void a_sorted_source_keeps_its_encoding(void **state)
+{
+    static const char *const sorts[] = {"FCALL f 2 %1$s to SORT_RO %1$s ALPHA ;\r\n",
+                                        "FCALL f 2 %1$s to SORT %1$s ALPHA ;\r\n",
+                                        "FCALL f 2 %1$s to SORT %1$s ALPHA STORE to ;\r\n",
+                                        "FCALL f 2 %1$s to ; SORT_RO %1$s ALPHA ;\r\n"};
+    setup(2);
+    for (unsigned i = 0; i < count_of(sorts); i++) {
+        TEST_SAYS(client, "DEL source\r\nZADD source 1 a\r\n", i ? ":1\r\n:1\r\n" : ":0\r\n:1\r\n");
+        function_load();
+        (void)ask(sorts[i], "source");
+        test_node_run(node);
+        (void)test_replies(client, NULL);
+        TEST_SAYS(client, "OBJECT ENCODING source\r\n", "$8\r\nlistpack\r\n");
+    }
+    /* A run that completes does convert it, whether it is the script's first run or a later one. */
+    for (unsigned i = 0; i < 3; i++) {
+        TEST_SAYS(client, "DEL source\r\nZADD source 1 a\r\n", ":1\r\n:1\r\n");
+        TEST_SAYS(client,
+                  "EVAL \"return {redis.call('OBJECT', 'ENCODING', KEYS[1]), "
+                  "redis.call('SORT_RO', KEYS[1], 'ALPHA'), "
+                  "redis.call('OBJECT', 'ENCODING', KEYS[1])}\" 1 source\r\n",
+                  "*3\r\n$8\r\nlistpack\r\n*1\r\n$1\r\na\r\n$8\r\nskiplist\r\n");
+    }
+    teardown();
+}
+
 int main(void)
 {
     static unsigned one = 1, two = 2; /* a single lcore also edits strings in place */
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_replaced_destination_is_restored),
+        cmocka_unit_test(a_sorted_source_keeps_its_encoding),
         cmocka_unit_test_prestate(every_command_is_rolled_back, &one),
         cmocka_unit_test_prestate(every_command_is_rolled_back, &two),
     };

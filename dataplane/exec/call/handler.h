@@ -96,7 +96,8 @@ static inline bool call_needs_whole(struct call *c)
 }
 
 /* For a call that holds the whole keyspace and has had no side effect: gives up the claim so that
- * waiting commands run first. The handler returns and is called again after them. */
+ * waiting commands run first. The handler returns and is called again after them. In a script that
+ * can be rolled back, it restarts the script with the whole keyspace instead. */
 static inline void call_restart(struct call *c)
 {
     c->verdict = CALL_NEEDS_WHOLE;
