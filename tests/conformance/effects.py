@@ -32,6 +32,9 @@ LEFT_OUT = {b"SPOP", b"DEBUG", b"CONFIG", b"CLIENT", b"SUBSCRIBE", b"PSUBSCRIBE"
 # What depends on the moment: both clocks are of one machine, but the commands do not run at once.
 TIME = re.compile(rb"1[5-9]\d{11}")
 TIME_SLACK_MS = 5000
+# Steps that the generator rarely produces. They precede the random ones.
+FIXED = (b"XADD twice 1 f v|XADD twice 2 f v|XGROUP CREATE twice g 0|XREADGROUP GROUP g c STREAMS twice twice > 1|DEL twice|"
+         b"ZADD nul 1 a|ZRANGESTORE nul nul 1 1\0x BYSCORE|ZREMRANGEBYSCORE nul 1 1\0x")
 
 
 class Stock:
@@ -174,10 +177,19 @@ def without_consumers(ours, theirs):
 
 def without_history(ours, theirs):
     """Redis does not propagate the delivery counts and times that a read of a consumer's history changes."""
-    def is_reread(c):
-        return c[0] == b"XCLAIM" and not any(t[0] == b"XCLAIM" and (t[1], t[5]) == (c[1], c[5]) for t in theirs)
+    def delivery(claim):
+        return claim[1:6], claim[8:10]  # without its time
 
-    kept = [c for c in ours if not is_reread(c)]
+    # One step can both deliver an entry and read it again, so each of Redis's claims accounts for only one of ours.
+    unmatched, kept = [delivery(t) for t in theirs if t[0] == b"XCLAIM"], []
+    for c in ours:
+        if c[0] != b"XCLAIM":
+            kept.append(c)
+        elif delivery(c) in unmatched[:1]:
+            kept.append(c)
+            unmatched.pop(0)
+        elif c[8:10] == [b"RETRYCOUNT", b"1"] and delivery(c) in map(delivery, kept):
+            kept.append(c)  # a second read would have raised the count
     return kept[1:-1] if kept[:1] == [[b"MULTI"]] and len(kept) <= 3 else kept
 
 
@@ -204,7 +216,7 @@ def has_unportable_number(command):
     """Redis 7.0 propagates numbers that later versions reject. We propagate an equivalent, which the replay checks."""
     name = command[0].upper()
     if name in (b"ZREMRANGEBYSCORE", b"ZRANGESTORE"):
-        return any(re.fullmatch(rb"\(?( .*|0x.*|)", word) for word in command[2 + (name == b"ZRANGESTORE"):][:2])
+        return any(re.fullmatch(rb"\(?( .*|0x.*|.*\0.*|)", word) for word in command[2 + (name == b"ZRANGESTORE"):][:2])
     return name.startswith((b"ZADD", b"ZINCRBY", b"ZUNION", b"ZINTER", b"GEO")) and any(w[:2] == b"0x" for w in command[2:])
 
 
@@ -271,6 +283,7 @@ class Comparison:
 
 
 def steps(rng, count):
+    yield from ([command.split()] for command in FIXED.split(b"|"))
     generator = Generator(rng)
     while count > 0:
         batch = [generator.command() for _ in range(rng.choice((1, 1, 1, 1, 1, 4)))]
