@@ -17,6 +17,7 @@ from stock import Stock, info  # noqa: E402
 REDIS = ("10.77.0.254", 7488)
 KEYS = ("s1", "s2", "s3")
 FUTURE_MS = 9 * 10**12  # after an entry with this time, both servers generate the same IDs, and no idempotent ID expires
+LARGE_BYTES = 32 << 10  # a resync by slot sends a larger stream as commands, none of which sets the IDMP counters
 # Redis always reports these fields; the node omits them while the stream does not use the feature.
 UNUSED = {b"idmp-duration": 100, b"idmp-maxsize": 100, b"pids-tracked": 0, b"iids-tracked": 0, b"iids-added": 0,
           b"iids-duplicates": 0}
@@ -123,9 +124,12 @@ def expect_equal(what, ours, theirs):
         expect(what, ours, theirs)
 
 
-def expect_same_streams(what, first, second, idle_consumers=True):
+def expect_same_streams(what, first, second, idle_consumers=True, by_slot=False):
+    """by_slot: first has just had a resync by slot from second."""
     for key in KEYS:
         states = state(first, key), state(second, key)
+        if by_slot and second.call("MEMORY", "USAGE", key) > LARGE_BYTES and states[0] != states[1]:
+            states[1].update({b"iids-added": states[1][b"iids-tracked"], b"iids-duplicates": 0})
         for group in [] if idle_consumers else states[0][b"groups"] + states[1][b"groups"]:
             group[b"consumers"] = {name: entries for name, entries in group[b"consumers"].items() if entries}
         expect_equal(f"{what}: {key}", *states)
@@ -134,9 +138,10 @@ def expect_same_streams(what, first, second, idle_consumers=True):
 
 
 def idmp_section(client, key):
-    """Returns the end of DUMP's payload, which has the last producer's newest idempotent IDs."""
+    """Returns the bytes of DUMP's payload before the two counters, which have the last producer's newest idempotent IDs."""
     state_ = state(client, key)
-    return client.call("DUMP", key)[-24:-10] if state_[b"iids-tracked"] else None
+    counters = sum(1 if n < 64 else 2 if n < 16384 else 5 for n in (state_[b"iids-added"], state_[b"iids-duplicates"]))
+    return client.call("DUMP", key)[:-10 - counters][-12:] if state_[b"iids-tracked"] else None
 
 
 def run(generator, count, servers):
@@ -262,8 +267,9 @@ def main():
         expect_same_streams("the rewritten AOF", node, redis)
         node.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
         check_valkey(node)
+        node.call("XADD", "s1", "IDMP", "zz", "large", "*", "f", "v" * LARGE_BYTES)  # so that every seed has a large stream
         follow(replica, node, aof_node.HOST, 6379)
-        expect_same_streams("a full resync", replica, node)
+        expect_same_streams("a full resync", replica, node, by_slot=True)
         with Stock(REDIS[0], REDIS[1] + 1) as second:
             follow(second.client, node, aof_node.HOST, 6379)
             run(generator, count // 4, [node])
