@@ -164,6 +164,13 @@ bool admin_sync_refuses_drop(struct cluster *c, const struct cluster_admin *admi
                              const struct cluster_node *next_primary)
 {
     const struct sync_record *record = record_in_force(c, c->self->shard_id);
+    if (record && next_primary && strcmp(next_primary->shard_id, record->shard) != 0 &&
+        sync_holds_handover(c)) {
+        cluster_admin_error(c, admin,
+                            "This replica is in the in-sync set, and its shard is handing over "
+                            "slots. Try again when the slot migration has ended");
+        return true;
+    }
     if (!record || node_is_primary(c->self) || !sync_may_be_member(c, record->shard) ||
         (next_primary && strcmp(next_primary->shard_id, record->shard) == 0) ||
         c->env.key_count(c->env.ctx) == 0)

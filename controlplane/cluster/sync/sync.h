@@ -76,7 +76,10 @@ void sync_record_tell(struct cluster *c, const struct cluster_node *to,
 /* Returns true if a claim for this primary's slots must be ignored. Then takes a greater epoch. */
 bool sync_defends(struct cluster *c, const struct cluster_node *claimant, uint64_t epoch,
                   const uint8_t *slots);
-/* Returns true if the set would fall below its minimum without this replica. */
+/* Returns true if this replica may be a member, and has a fence or a commit. A move to another
+ * shard would drop that record, although the replica can still return and be elected. */
+bool sync_holds_handover(const struct cluster *c);
+/* Returns true for such a replica, and if the set would fall below its minimum without this one. */
 bool sync_needs_replica(const struct cluster *c);
 
 /* ---- for CLUSTER SYNC ACCEPT-LOSS, and for the files of this layer ---- */

@@ -27,10 +27,19 @@ bool sync_governs(const struct cluster *c, const struct cluster_node *replica, b
     return record && record->on;
 }
 
+bool sync_holds_handover(const struct cluster *c)
+{
+    for (const struct handover *h = c->handovers.list; h; h = h->next)
+        if (h->record.state == HANDOVER_FENCED || h->record.state == HANDOVER_COMMITTED)
+            return !node_is_primary(c->self) && sync_may_be_member(c, c->self->shard_id);
+    return false;
+}
+
 bool sync_needs_replica(const struct cluster *c)
 {
     const struct sync_record *record = sync_own_record(c);
-    return sync_self_is_member(c) && record->member_count - 1 <= record->minimum;
+    return sync_holds_handover(c) ||
+           (sync_self_is_member(c) && record->member_count - 1 <= record->minimum);
 }
 
 /* A member that claims all slots has taken over, and is going to win a term. */

@@ -260,6 +260,21 @@ static void a_replica_joins_only_with_the_records(void **state)
     assert_non_null(test_net_node(net, 3)->handovers.list);
 }
 
+/* It would drop the fence, and could return to the shard as a member if its primary has died. */
+static void a_member_with_a_fence_stays_in_its_shard(void **state)
+{
+    (void)state;
+    switch_on(1, 0);
+    export_until_fence(1);
+    orders_are("pause;");
+    starts_with(test_net_command(net, 3, "replicate %s", id(2)),
+                "-ERR This replica is in the in-sync set, and its shard is handing over slots");
+    assert_string_equal(test_net_command(net, 3, "replicate %s", id(0)), OK);
+    assert_string_equal(test_net_command(net, 0, "cancelslotmigrations"), OK);
+    test_net_run(net, 500);
+    assert_string_equal(test_net_command(net, 3, "replicate %s", id(2)), OK);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, start, end)
 
 int main(void)
@@ -274,6 +289,7 @@ int main(void)
         TEST(an_import_waits_for_a_member_until_it_has_left),
         TEST(a_member_saves_the_commit_before_the_claim),
         TEST(a_replica_joins_only_with_the_records),
+        TEST(a_member_with_a_fence_stays_in_its_shard),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
