@@ -91,6 +91,7 @@ struct bus_link {
     uint16_t port;                     /* with open: of the peer's bus */
     bool aborted;        /* with end: reset it; else what TCP has queued goes out first */
     enum stream_end why; /* with gone */
+    uint64_t gone_us;    /* with gone, if a stream has ended; the clock of arrived_us */
     /* With connected: addresses without port, NUL-terminated; empty: not known. */
     char local_ip[BUS_IP_SIZE], peer_ip[BUS_IP_SIZE];
     /* w: lcore, 0: never. When the peer took bytes while more were waiting, by path->ran_us; when

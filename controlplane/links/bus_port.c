@@ -33,7 +33,8 @@ struct bus_conn {
     struct bus_link *link;
     cluster_link_id id;
     enum conn_state state;
-    bool was_up, died;
+    uint64_t died_us; /* see down() in bus_port.h */
+    bool was_up;
     bool end_posted;
     struct port_send *sends; /* that the lcore has not given back … */
     uint64_t queued_bytes;   /* … and their bytes … */
@@ -205,7 +206,8 @@ static bool death_infer(struct bus_port *p, const struct bus_conn *c)
 static void link_gone(const struct bus_link *link)
 {
     struct bus_conn *c = link->control_state;
-    c->died = link->why == STREAM_END_DIED || death_infer(c->port, c);
+    if (link->why == STREAM_END_DIED || death_infer(c->port, c))
+        c->died_us = link->gone_us;
     conn_cut(c);
 }
 
@@ -315,10 +317,11 @@ void bus_port_tick(struct bus_port *p, uint64_t now_us)
     while (p->cut_count > 0 && !p->stopped) {
         struct bus_conn *c = find_cut(p);
         cluster_link_id id = c->id;
-        bool was_up = c->was_up, died = c->died;
+        bool was_up = c->was_up;
+        uint64_t died_us = c->died_us;
         conn_end(c, true);
-        if (was_up || died)
-            p->user->down(p->arg, id, died);
+        if (was_up || died_us != 0)
+            p->user->down(p->arg, id, died_us);
         else
             p->user->failed(p->arg, id);
     }

@@ -28,9 +28,9 @@ struct bus_port_user {
     void (*up)(void *arg, cluster_link_id id, struct slice local_ip, struct slice peer_ip);
     /* Ours could not be opened. */
     void (*failed)(void *arg, cluster_link_id id);
-    /* It ended; nothing more of it comes. died: with its peer's process; such a link may never
-     * have been up. */
-    void (*down)(void *arg, cluster_link_id id, bool died);
+    /* It ended; nothing more of it comes. died_us is when it ended with its peer's process,
+     * or else 0. Such a link may never have been up. */
+    void (*down)(void *arg, cluster_link_id id, uint64_t died_us);
     /* The message lives for the call, which may set the frame's accepted or refused.
      * True: its sender is a node of the cluster. */
     bool (*frame)(void *arg, cluster_link_id id, struct bus_frame *frame);

@@ -70,10 +70,11 @@ static void on_up(void *arg, cluster_link_id id, struct slice local_ip, struct s
     assert_int_equal(id, LINK);
 }
 
-static void on_down(void *arg, cluster_link_id id, bool died)
+static void on_down(void *arg, cluster_link_id id, uint64_t died_us)
 {
     down_count++;
-    death_count += died;
+    death_count += died_us != 0;
+    assert_true(died_us == 0 || died_us == START_US);
 }
 
 static const struct bus_port_user user = {.up = on_up, .down = on_down};
@@ -208,6 +209,7 @@ static void test_full_of_frames(void **state)
 static void test_a_link_ends_with_its_process(void **state)
 {
     link->why = STREAM_END_DIED;
+    link->gone_us = START_US;
     bus_link_post_control(&link->gone);
     run(START_US + 1);
     run(START_US + 2);
@@ -216,6 +218,7 @@ static void test_a_link_ends_with_its_process(void **state)
     bus_port_open(port, LINK, "10.77.0.9", 17000);
     run(START_US + 3);
     link->why = STREAM_END_RESET;
+    link->gone_us = START_US + 3;
     bus_link_post_control(&link->gone);
     run(START_US + 4);
     run(START_US + 5);

@@ -117,6 +117,7 @@ static void end_gone(struct bus_end *e, enum stream_end why)
 {
     end_detach(e, true);
     e->link->why = why;
+    e->link->gone_us = e->all->config.worker->now_us;
     bus_link_post_control(&e->link->gone);
 }
 

@@ -76,7 +76,7 @@ static bool on_frame(void *arg, cluster_link_id id, struct bus_frame *came)
     return true;
 }
 
-static void on_down(void *arg, cluster_link_id id, bool died)
+static void on_down(void *arg, cluster_link_id id, uint64_t died_us)
 {
     struct heard *h = find(id);
     CHECK(h && h->up);

@@ -14,6 +14,9 @@
 
 void cluster_death_note(struct cluster *c, struct cluster_node *n)
 {
+    if (c->event_us < n->evidence_us)
+        return; /* it has restarted since, while this event was queued */
+    n->evidence_us = c->event_us;
     if (n->died_us != 0)
         return;
     n->died_us = c->now_us;

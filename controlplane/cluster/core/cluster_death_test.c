@@ -86,6 +86,31 @@ static void a_quick_restart_causes_no_failover(void **state)
     assert_true(test_net_all_ok(net));
 }
 
+/* A stalled control thread can see the messages of the new process before the end of the old one.
+ */
+static void a_death_before_the_last_ping_is_ignored(void **state)
+{
+    begin(3, 6);
+    timeout_set(6);
+    test_net_deaths_late(net, 600);
+    test_net_die(net, 0);
+    test_net_run(net, 100);
+    test_net_restart(net, 0);
+    test_net_run(net, 400);
+    test_net_partition(net, 1);
+    test_net_run(net, TIMEOUT_MS / 2);
+    assert_no_node_suspected(6);
+}
+
+static void a_death_that_is_reported_late_counts(void **state)
+{
+    begin(3, 6);
+    timeout_set(6);
+    test_net_deaths_late(net, 600);
+    test_net_die(net, 0);
+    assert_in_range(test_net_until(net, TIMEOUT_MS, writes_again), RESTART_MS, RESTART_MS + 700);
+}
+
 /* The links close without a crash mark, so the node may just be restarting. */
 static void a_stopped_node_gets_the_node_timeout(void **state)
 {
@@ -151,6 +176,8 @@ int main(void)
         cmocka_unit_test_teardown(a_dead_primary_is_replaced_before_the_node_timeout, end),
         cmocka_unit_test_teardown(views_record_the_succession, end),
         cmocka_unit_test_teardown(a_quick_restart_causes_no_failover, end),
+        cmocka_unit_test_teardown(a_death_before_the_last_ping_is_ignored, end),
+        cmocka_unit_test_teardown(a_death_that_is_reported_late_counts, end),
         cmocka_unit_test_teardown(a_stopped_node_gets_the_node_timeout, end),
         cmocka_unit_test_teardown(links_that_break_are_no_death, end),
         cmocka_unit_test_teardown(a_primary_without_a_candidate_gets_the_node_timeout, end),

@@ -364,11 +364,12 @@ static void on_failed(void *arg, cluster_link_id id)
     cluster_shell_step(arg, &event);
 }
 
-static void on_down(void *arg, cluster_link_id id, bool died)
+static void on_down(void *arg, cluster_link_id id, uint64_t died_us)
 {
     owed_forget(arg, id);
     struct cluster_event event = {.kind = CLUSTER_EVENT_LINK_DOWN,
-                                  .link = {.id = id, .died = died}};
+                                  .now_us = died_us,
+                                  .link = {.id = id, .died = died_us != 0}};
     cluster_shell_step(arg, &event);
 }
 

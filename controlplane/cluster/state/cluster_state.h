@@ -59,6 +59,7 @@ struct cluster_node {
     uint64_t doubt_us;      /* since when its headers show an older epoch; 0: they do not */
     uint64_t created_us, data_received_us, fail_us;
     uint64_t died_us;     /* a link ended with its process, nothing was heard since; 0: none did */
+    uint64_t evidence_us; /* when its latest PING, PONG or death occurred; a stall keeps it */
     uint64_t open_at_us;  /* not before */
     uint64_t gossip_mark; /* the last gossip section that has it */
     uint64_t claim_hash;  /* of a claim that was exactly what the table says; 0: none */

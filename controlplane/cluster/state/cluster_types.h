@@ -183,7 +183,7 @@ struct cluster_publish {
 
 struct cluster_event {
     enum cluster_event_kind kind;
-    uint64_t now_us;  /* monotonic; a FRAME's: when it arrived */
+    uint64_t now_us;  /* monotonic; for a FRAME or a death: when it arrived */
     uint64_t wall_ms; /* since 1970, at now_us; may jump */
     union {
         struct cluster_event_link link;

@@ -21,13 +21,17 @@ static void answer(struct cluster *c, const struct cluster_event_frame *event)
                                          CLUSTER_GOSSIP_USUAL));
 }
 
-/* A sign of life is as old as its arrival. */
-static void life_take(const struct cluster *c, struct cluster_node *n)
+/* A sign of life is as old as its arrival. Only a PING, PONG or MEET can refute a death that is
+ * reported later, because the shell may give other messages a time after their arrival. */
+static void life_take(const struct cluster *c, struct cluster_node *n, bool ping)
 {
     if (c->event_us > n->data_received_us)
         n->data_received_us = c->event_us;
-    if (c->event_us > n->died_us)
+    if (c->event_us > n->evidence_us) {
         n->died_us = 0;
+        if (ping)
+            n->evidence_us = c->event_us;
+    }
     n->heard = true;
 }
 
@@ -119,7 +123,7 @@ static void ping_take(struct cluster *c, struct cluster_link *link, struct clust
             return;
         if (!sender) {
             sender = link->node; /* it has its name now */
-            life_take(c, sender);
+            life_take(c, sender, true);
             cluster_epoch_adopt(c, sender, &m->header);
         }
         pong_take(c, sender);
@@ -267,7 +271,7 @@ void cluster_frame_take(struct cluster *c, const struct cluster_event_frame *eve
     bool tells = !m->light && !bus_type_is_publish(m->header.type);
     bool expected = known && ((link->id & CLUSTER_LINK_INBOUND) || link->node == sender);
     if (known && expected) {
-        life_take(c, sender);
+        life_take(c, sender, ping);
         if (link->id & CLUSTER_LINK_INBOUND) {
             cluster_link_bind(c, link, sender);
             sender->flags &= (uint16_t)~BUS_NODE_MEET;

@@ -79,6 +79,7 @@ struct test_net {
     struct item *heap;
     size_t heap_count, heap_size;
     uint64_t now_us, sequence, steps, reply_next, reply_id;
+    uint64_t death_delay_us;
     uint32_t side;
     unsigned loss_per_mille, deleted, alarms;
     struct rng rng;

@@ -167,7 +167,8 @@ static void step(struct test_net *net, unsigned i, struct cluster_event *event)
     struct box *box = &net->boxes[i];
     struct cluster_actions actions;
     uint64_t life = box->life;
-    event->now_us = net->now_us;
+    if (event->now_us == 0)
+        event->now_us = net->now_us;
     event->wall_ms = WALL_OFFSET_MS + net->now_us / MS;
     cluster_actions_init(&actions);
     cluster_step(box->c, event, &actions);
@@ -214,6 +215,8 @@ static void link_event(struct test_net *net, const struct item *item, enum clust
                                            .local_ip = ip_of(net, p->ends[end]),
                                            .peer_ip = ip_of(net, p->ends[1 - end]),
                                            .died = p->died && kind == CLUSTER_EVENT_LINK_DOWN}};
+    if (event.link.died && net->death_delay_us > 0)
+        event.now_us = item->at_us - net->death_delay_us;
     step(net, item->node, &event);
 }
 
@@ -540,6 +543,11 @@ void test_net_die(struct test_net *net, unsigned i)
     for (struct pipe *p = net->pipes; p; p = p->next)
         p->died |= !p->cut && (p->ends[0] == i || p->ends[1] == i);
     test_net_crash(net, i);
+}
+
+void test_net_deaths_late(struct test_net *net, uint64_t ms)
+{
+    net->death_delay_us = ms * MS;
 }
 
 void test_net_restart(struct test_net *net, unsigned i)

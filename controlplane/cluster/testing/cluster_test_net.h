@@ -36,6 +36,8 @@ void test_net_migration(struct test_net *net, unsigned i, const struct migration
 void test_net_crash(struct test_net *net, unsigned i);
 /* The same, and links say that the process has died. */
 void test_net_die(struct test_net *net, unsigned i);
+/* Such links are reported that much later, with the time at which they ended. */
+void test_net_deaths_late(struct test_net *net, uint64_t ms);
 /* From what was durable; what was not is lost. */
 void test_net_restart(struct test_net *net, unsigned i);
 /* As a new node on an empty disk. */

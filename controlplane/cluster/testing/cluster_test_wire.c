@@ -98,7 +98,8 @@ void test_pipe_cut(struct test_net *net, struct pipe *p)
     for (unsigned end = 0; end < 2; end++) {
         test_pipe_empty(p, end);
         if (p->open[end])
-            test_pipe_schedule(net, p, end, WHAT_DOWN, test_delay_us(net));
+            test_pipe_schedule(net, p, end, WHAT_DOWN,
+                               test_delay_us(net) + (p->died ? net->death_delay_us : 0));
     }
 }
 
