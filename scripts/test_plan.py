@@ -263,7 +263,7 @@ class CiPlan(NamedTuple):
 def ci_plan(full: Sequence[Job], fixed: list[Job], costs: Costs, changes: tuple[str, Sequence[str]], covers: Rows) -> CiPlan:
     """`changes` has the commit, and the files changed since the base, newest first."""
     commit, changed = changes
-    select(full, [selector for row in covers for selector in row[1:]])  # rejects the names of removed tests
+    listed = select(full, [selector for row in covers for selector in row[1:]])  # rejects the names of removed tests
     for job in fixed:
         costs.add(job)
     fixed_build_s, fixed_test_s = costs.build_s, costs.test_s
@@ -287,6 +287,8 @@ def ci_plan(full: Sequence[Job], fixed: list[Job], costs: Costs, changes: tuple[
     fixed_s = CONFIGURE_S + fixed_build_s + fixed_test_s
     required = [job.key for job in full] + [f"{kind}:{build}" for build in costs.graphs for kind in ("compile", "link")]
     problems = [f"{key} has no recorded duration; run scripts/test --record" for key in required if key not in costs.durations]
+    problems += [f"no change to the code selects {job.key}; list it in tests/covers.txt" for job in without(optional, listed)
+                 if job.real_processes and any(path.startswith("tests/") for path in job.sources)]
     if fixed_s > FIXED_BUDGET_S:
         problems.append(f"the fixed part takes {fixed_s:.0f} s of {FIXED_BUDGET_S}; omit tests in tests/fixed.txt")
     summary = (f"fixed part: {fixed_s:.0f} s of {FIXED_BUDGET_S}, with {fixed_build_s:.0f} s of builds; "

@@ -24,7 +24,7 @@ FULL = [UNIT, SANITIZED, *LABS]
 DURATIONS = {**{job.key: Duration(120, 90) for job in LABS},  # each has half of the machine for two minutes
              UNIT.key: Duration(10, 10), SANITIZED.key: Duration(20, 20),
              **{f"{kind}:{build}": Duration(1, 100) for kind in ("compile", "link") for build in ("plain", "asan")}}
-COVERS = plan.parse_rows("tcp lab/0? # comment\n\ntcp/cc lab/39\nnet lab/2?\n")
+COVERS = plan.parse_rows("tcp lab/0? # comment\n\ntcp/cc lab/39\nnet lab/2?\nrest lab/[13]?\n")
 
 
 def costs(durations=DURATIONS):
@@ -99,6 +99,13 @@ class Budget(unittest.TestCase):
             problem, = ci(durations={**DURATIONS, key: Duration(2100, 2100)}).problems
             self.assertIn("the fixed part takes", problem)
         self.assertRaises(plan.PlanError, ci, covers=[["tcp", "lab/renamed"]])
+
+    def test_real_processes_need_a_directory(self):
+        problem, = ci(covers=[["tcp", "lab/[012]?", "lab/3[0-8]"]]).problems
+        self.assertIn("no change to the code selects asan:lab/39", problem)
+        stored = Job("asan", "tcp/port", ("port",), sources=("tcp/port_test.c",))
+        result = plan.ci_plan([stored, LABS[0]], [LABS[0]], costs({**DURATIONS, stored.key: Duration(1, 1)}), ("a", []), [])
+        self.assertEqual(result.problems, [])
 
     def test_recording_ignores_noise(self):
         old = {"same": Duration(10, 5), "slower": Duration(10, 5), "absent": Duration(1, 1)}
