@@ -7,8 +7,9 @@ from checker import ANOMALIES
 INTEGRITY = ("duplicate", "invented", "reordered")
 
 # Nodes stay in their shards, and a replica remains electable however long a busy machine has delayed it.
+# A partition can drop the RST of an aborted connection. Keepalive must end it before with_lab's leak check gives up.
 DIRECTIVES = ("cluster-node-timeout 1000", "cluster-allow-replica-migration no", "cluster-replica-validity-factor 0",
-              "cluster-require-full-coverage no")
+              "cluster-require-full-coverage no", "tcp-keepalive 55")
 
 
 # In a site with two servers, service must continue during each of these.
