@@ -12,6 +12,7 @@ executable('cluster-sim-bench', '../../bench/cluster_sim_bench.c', link_with: si
   dependencies: cluster_dep)
 
 test('sim/seeds', sim, args: ['--jobs', '2'], suite: 'sim', priority: 20, timeout: 900)
+test('sim/takeover_after_gossip', sim, args: ['--seed', '712403772', '--seconds', '60'], suite: 'sim')
 test('sim/scenarios', sim, args: ['--scenario', 'all'], suite: 'sim', timeout: 300)
 test('sim/mutants', sim, args: ['--mutants'], suite: 'sim', timeout: 600)
 test('sim/same', sim, args: ['--same'], suite: 'sim', timeout: 120)

@@ -95,7 +95,7 @@ void sim_check_started(struct sim_node *node)
     memset(j->fail_told_us, 0, sizeof(j->fail_told_us));
     memset(j->death_us, 0, sizeof(j->death_us));
     for (unsigned i = 0; i < sim->count; i++)
-        j->heard_us[i] = j->known_us[i] = sim->now_us;
+        j->heard_us[i] = j->known_us[i] = j->vouched_us[i] = sim->now_us;
     for (unsigned shard = 0; shard < SIM_FAULTY_MAX; shard++)
         j->owners[shard] = -1;
 }
@@ -327,6 +327,19 @@ static void ack_take(struct judge_node *j, const struct sim_node *by, uint64_t e
     j->acks[j->ack_count++ % JUDGE_ACKS] = (struct judge_acks){epoch, 1u << by->index};
 }
 
+/* A replica spares its PING to a node from which others have just had a PONG. If it then takes
+ * over, that counts as contact until its own PINGs have timed out. */
+static void pong_times_take(struct sim_node *node, const struct bus_message *m)
+{
+    const uint8_t *at = m->gossip.data;
+    for (unsigned i = 0; i < m->gossip_count; i++, at += BUS_GOSSIP_SIZE) {
+        const struct sim_node *subject = sim_node_by_id(node->sim, at + BUS_GOSSIP_NAME);
+        if (subject && bus_load32(at + BUS_GOSSIP_PONG_RECEIVED) != 0 &&
+            !(bus_load16(at + BUS_GOSSIP_FLAGS) & (BUS_NODE_PFAIL | BUS_NODE_FAIL)))
+            judge_of(node)->vouched_us[subject->index] = node->sim->now_us;
+    }
+}
+
 void sim_check_received(struct sim_node *node, cluster_link_id link, const struct bus_message *m)
 {
     struct sim *sim = node->sim;
@@ -339,6 +352,8 @@ void sim_check_received(struct sim_node *node, cluster_link_id link, const struc
     j->heard_us[by->index] = sim->now_us;
     if (sim->now_us > j->death_us[by->index])
         j->death_us[by->index] = 0;
+    if (bus_type_is_ping(m->header.type) && !m->light && !sim_node_is_primary(node))
+        pong_times_take(node, m);
     if (m->header.type == BUS_AUTH_ACK) {
         ack_take(j, by, m->header.current_epoch);
     } else if (m->header.type == BUS_FAIL) {

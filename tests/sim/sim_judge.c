@@ -384,7 +384,8 @@ void sim_check_write(struct sim_node *node, unsigned slot)
     uint32_t nodes = 0;
     uint64_t longest_us = sim_check_minority_us(node);
     for (unsigned i = 0; i < sim->count; i++) {
-        bool recent = i == node->index || sim->now_us - j->heard_us[i] <= longest_us;
+        bool recent = i == node->index || sim->now_us - j->heard_us[i] <= longest_us ||
+                      sim->now_us - j->vouched_us[i] <= longest_us;
         nodes |= (uint32_t)recent << i;
         heard += recent && sim_node_peer_slots(node, &sim->nodes[i]) > 0;
     }

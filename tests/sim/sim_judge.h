@@ -44,6 +44,7 @@ struct judge_node {
     uint64_t requested_epoch;
     uint64_t heard_us[SIM_FAULTY_MAX];     /* the last frame of each other node */
     uint64_t known_us[SIM_FAULTY_MAX];     /* and of those, what the state was told */
+    uint64_t vouched_us[SIM_FAULTY_MAX];   /* as a replica, it got a PONG time of it by gossip */
     uint64_t fail_told_us[SIM_FAULTY_MAX]; /* FAIL about it arrived */
     uint64_t death_us[SIM_FAULTY_MAX];     /* a link told it, and nothing came since; 0: none did */
     uint64_t reported_us[SIM_FAULTY_MAX][SIM_FAULTY_MAX]; /* [subject][by] */
