@@ -63,7 +63,7 @@ void cmd_reset(struct call *c)
     if (call_is_long(c, subscriptions_all(c->session)))
         return;
     do {
-        budget = WORK_SLICE / 2;
+        budget = (WORK_SLICE + 1) / 2;
     } while (!subscriptions_drop_some(c->session, &budget) && call_pace(c, WORK_SLICE));
     session_reset(c->session);
     c->ks->keeps_clocks = false; /* NO-TOUCH has ended, and command_execute() sees none */
