@@ -26,12 +26,10 @@ static void request_add_number(struct request *r, int64_t number)
     request_add(r, text);
 }
 
-void request_push(struct request *r, struct test_client *c)
+void request_finish(struct request *r, struct text *to)
 {
-    char header[32];
-    int len = snprintf(header, sizeof(header), "*%u\r\n", r->count);
-    test_stream_push(c->stream, header, (size_t)len);
-    test_stream_push(c->stream, r->words.data, r->words.len);
+    text_printf(to, "*%u\r\n", r->count);
+    text_append(to, r->words.data, r->words.len);
     free(r->words.data);
     *r = (struct request){0};
 }
@@ -82,7 +80,11 @@ static void choice_add(struct draw *d, const char *choices)
         count++;
     for (uint64_t skip = below(d, count); skip > 0; skip--)
         choices = strchr(choices, ' ') + 1;
-    request_add_bytes(d->request, slice_from(choices, strcspn(choices, " ")));
+    char word[256];
+    bool names_keys = strncmp(choices, "k*", 2) == 0 && d->from->key_prefix;
+    snprintf(word, sizeof(word), "%s%.*s", names_keys ? d->from->key_prefix : "",
+             (int)strcspn(choices, " "), choices);
+    request_add(d->request, word);
 }
 
 #define ELEMENTS               \
@@ -236,7 +238,7 @@ const struct test_value *test_value_for(struct rng *rng, const struct command *c
 }
 
 static const char store_script[] =
-    "local key, kind, count, bytes = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4]) "
+    "local key, kind, count, bytes = KEYS[1], ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]) "
     "local call = redis.call call('DEL', key) "
     "for i = 1, count do "
     "  local e = i <= 8 and i or bytes == 0 and i .. '0000000000' or i .. ('x'):rep(bytes) "
@@ -250,22 +252,18 @@ static const char store_script[] =
     "  else call('HSET', key, e, e) end "
     "end "
     "if kind == 'string' and count == 1 then call('SET', key, 1) end "
-    "if kind == 'timed' then call('HPEXPIRE', key, ARGV[5], 'FIELDS', 3, 1, 2, 3) end "
+    "if kind == 'timed' then call('HPEXPIRE', key, ARGV[4], 'FIELDS', 3, 1, 2, 3) end "
     "if kind == 'stream' then call('XGROUP', 'CREATE', key, 'g', 0) "
     "  call('XREADGROUP', 'GROUP', 'g', 1, 'COUNT', 4, 'STREAMS', key, '>') end "
     "return 1";
 
-void test_value_store(struct test_client *c, const char *key, const struct test_value *value,
-                      unsigned field_ttl_ms)
+void test_value_add(struct request *r, const char *key, const struct test_value *value,
+                    unsigned field_ttl_ms)
 {
-    struct request r = {0};
-    const char *const words[] = {"EVAL", store_script, "0", key, value->kind};
+    const char *const words[] = {"EVAL", store_script, "1", key, value->kind};
     for (unsigned i = 0; i < count_of(words); i++)
-        request_add(&r, words[i]);
-    request_add_number(&r, value->elements);
-    request_add_number(&r, value->element_bytes);
-    request_add_number(&r, field_ttl_ms);
-    request_push(&r, c);
-    test_node_run(c->node);
-    CHECK(strcmp(test_replies(c, NULL), ":1\r\n") == 0);
+        request_add(r, words[i]);
+    request_add_number(r, value->elements);
+    request_add_number(r, value->element_bytes);
+    request_add_number(r, field_ttl_ms);
 }

@@ -6,7 +6,6 @@
 #pragma once
 #include "command.h"
 #include "rng.h"
-#include "test_node.h"
 #include "text.h"
 
 #define RANDOM_KEYS 3
@@ -15,6 +14,7 @@ struct random_source {
     struct rng rng;
     int64_t now_ms;                /* absolute times are drawn around it */
     const char *keys[RANDOM_KEYS]; /* a command takes its keys from here, in order */
+    const char *key_prefix;        /* of the keys that SORT's patterns name; may be NULL */
     struct slice payload;          /* for RESTORE */
 };
 
@@ -24,11 +24,11 @@ struct request {
     unsigned count;
 };
 void request_add(struct request *r, const char *word);
-/* Queues the request for the client without running its lcore, and empties it. */
-void request_push(struct request *r, struct test_client *c);
+/* Appends the whole request to the text, and empties it. */
+void request_finish(struct request *r, struct text *to);
 
 /* Returns the commands and subcommands that read or write keys, except scripts, WATCH and MIGRATE.
- * The list ends with NULL. Call it after test_node_new(). */
+ * The list ends with NULL. Call it after commands_init(). */
 const struct command *const *data_commands(void);
 /* Appends the command's name and random arguments. Most are valid, and name elements that the test
  * values have. Times are a few milliseconds or seconds away. */
@@ -43,6 +43,7 @@ extern const struct test_value test_values[];
 extern const unsigned test_value_count;
 /* Returns a random value that suits the command. */
 const struct test_value *test_value_for(struct rng *rng, const struct command *cmd);
-/* Stores the value under key, replacing any other. Its hash fields expire after field_ttl_ms. */
-void test_value_store(struct test_client *c, const char *key, const struct test_value *value,
-                      unsigned field_ttl_ms);
+/* Appends a command that stores the value under key, replacing any other, and replies with 1. Its
+ * hash fields expire after field_ttl_ms. */
+void test_value_add(struct request *r, const char *key, const struct test_value *value,
+                    unsigned field_ttl_ms);

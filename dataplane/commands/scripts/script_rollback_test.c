@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <cmocka.h>
-#include "random_command.h"
+#include "random_client.h"
 #include "test_log.h"
 #include "test_seed.h"
 #include "test_size.h"

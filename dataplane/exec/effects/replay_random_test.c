@@ -10,7 +10,7 @@
 #include <string.h>
 #include <cmocka.h>
 #include "racing_lcore.h"
-#include "random_command.h"
+#include "random_client.h"
 #include "test_log.h"
 #include "test_seed.h"
 #include "test_size.h"
