@@ -481,6 +481,7 @@ void machine_halt(struct machine *m, struct control *control)
         eal_lcores_join(&m->eal);
     else
         machine_kernel_join(m);
+    control_lcores_joined(control);
     machine_read_last_mail(m, control);
     /* The threads that store a snapshot outlive it, and return its remains by mail. */
     if (snapshot_runs(&m->node))

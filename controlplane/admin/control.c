@@ -275,6 +275,12 @@ bool control_loaded(struct control *c, const struct control_data *data)
            !(c->server.cluster != NULL && cluster_shell_yields(c->server.cluster));
 }
 
+void control_lcores_joined(struct control *c)
+{
+    if (c->server.replication != NULL)
+        repl_shell_joined(c->server.replication);
+}
+
 void control_halted(struct control *c)
 {
     if (c->server.cluster != NULL)

@@ -86,6 +86,8 @@ void control_lcores_set(struct control *c, struct mailbox *const *lcores, unsign
  * metrics block, and has called log_start(). Further signals change nothing: supervisors send them
  * twice, and the end is bounded. */
 void control_run(struct control *c);
+/* After that, when the lcores' threads have ended. It may send them mail. */
+void control_lcores_joined(struct control *c);
 /* After that: what lcores' last mail (lcores_read_mail()) has led to. */
 void control_read_mail(struct control *c);
 /* After that, in an orderly shutdown, while the node's data still exists. */

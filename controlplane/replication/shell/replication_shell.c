@@ -65,6 +65,11 @@ void repl_shell_stop(struct repl_shell *s)
     repl_replica_stop(s);
 }
 
+void repl_shell_joined(struct repl_shell *s)
+{
+    repl_writes_go_on(s);
+}
+
 void repl_shell_free(struct repl_shell *s)
 {
     repl_primary_free(s);

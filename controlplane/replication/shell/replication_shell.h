@@ -70,6 +70,9 @@ void repl_shell_configure(struct repl_shell *s);
 uint64_t repl_shell_next_us(const struct repl_shell *s);
 /* The node ends: replicas are let go with their lcores. */
 void repl_shell_stop(struct repl_shell *s);
+/* The lcores have left their loops, but their mail is still read. Ends a failover's write pause,
+ * which must last for as long as a client can write. */
+void repl_shell_joined(struct repl_shell *s);
 /* No lcore runs any more. */
 void repl_shell_free(struct repl_shell *s);
 
