@@ -350,8 +350,12 @@ def reloaded():
         expect("FCALL", client.call("FCALL", "f", "0"), 7)
         writer = threading.Thread(target=writes_on, args=("more", ends, written))
         writer.start()
+        operator = connect()
         for _ in range(5):
-            expect("DEBUG LOADAOF", client.call("DEBUG", "LOADAOF"), b"OK")
+            client.send("DEBUG", "LOADAOF")
+            for _ in range(200):
+                expect("the replay is no client to kill", operator.call("CLIENT", "KILL", "TYPE", "master"), 0)
+            expect("DEBUG LOADAOF", client.read(), b"OK")
             so_far = len(written)
             within(30, "more is written", lambda: len(written) > so_far + 10)
         ends.set()

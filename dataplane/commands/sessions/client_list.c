@@ -4,6 +4,7 @@
 #include "check.h"
 #include "client_filter.h"
 #include "families.h"
+#include "follower.h"
 #include "held_replies.h"
 #include "reserve.h"
 #include "session.h"
@@ -114,7 +115,7 @@ struct kill_gather {
 static void kill_each(struct gather *g, struct session *s)
 {
     struct kill_gather *k = container_from(g, struct kill_gather, gather);
-    if (!client_filter_matches(&k->filter, s))
+    if (!client_filter_matches(&k->filter, s) || follower_replays_file(s))
         return;
     k->killed++;
     if (s->worker == g->home && s->id == g->session_id) {

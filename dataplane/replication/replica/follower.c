@@ -300,6 +300,12 @@ void follower_take_file(struct primary_link *link, struct worker *w, struct stre
     w->follower->eof = true; /* nothing will be added */
 }
 
+bool follower_replays_file(const struct session *s)
+{
+    const struct follower *f = s->worker->follower;
+    return f != NULL && f->session == s && f->read != NULL;
+}
+
 /* What is left in a connection that the primary has closed is still applied. */
 static void patience(struct follower *f)
 {
