@@ -1,0 +1,113 @@
+/* Clocks, randomness, and what a process can learn about its machine. */
+#include <netdb.h>
+#include <sched.h>
+#include <sys/resource.h>
+#include <sys/utsname.h>
+#include <time.h>
+#include <unistd.h>
+#include "kernel.h"
+
+#define CPUS 8
+#define MEMORY_BYTES (16ll << 30)
+
+int64_t clock_ns(clockid_t id)
+{
+    int64_t monotonic_ns = (int64_t)os_cpu_counter();
+    bool wall = id == CLOCK_REALTIME || id == CLOCK_REALTIME_COARSE;
+    return wall ? host_wall_ns(current->process->host) : monotonic_ns;
+}
+
+int os_clock_gettime(clockid_t id, struct timespec *now)
+{
+    *now = timespec_from(clock_ns(id));
+    return 0;
+}
+
+time_t os_time(time_t *result)
+{
+    CHECK(result == NULL);
+    return clock_ns(CLOCK_REALTIME) / (int64_t)SECONDS;
+}
+
+struct tm *os_localtime_r(const time_t *seconds, struct tm *parts)
+{
+    return gmtime_r(seconds, parts);
+}
+
+bool os_cpu_counter_is_invariant(void)
+{
+    return true;
+}
+
+int os_nanosleep(const struct timespec *t, struct timespec *left)
+{
+    sleep_ns(t->tv_sec * SECONDS + t->tv_nsec + os_below(50 * US));
+    return 0;
+}
+
+int os_usleep(useconds_t us)
+{
+    sleep_ns(us * US + os_below(50 * US));
+    return 0;
+}
+
+ssize_t os_getrandom(unsigned char *to, size_t len, unsigned flags)
+{
+    for (size_t i = 0; i < len; i++)
+        to[i] = (unsigned char)rng_next(&os_rng);
+    return (ssize_t)len;
+}
+
+long os_sysconf(int name)
+{
+    switch (name) {
+    case _SC_PAGESIZE:
+        return sysconf(name);
+    case _SC_PHYS_PAGES:
+        return MEMORY_BYTES / sysconf(_SC_PAGESIZE);
+    case _SC_NPROCESSORS_CONF:
+    case _SC_NPROCESSORS_ONLN:
+        return CPUS;
+    default:
+        return refuse(EINVAL);
+    }
+}
+
+int os_sched_getaffinity(pid_t pid, size_t size, cpu_set_t *cpus)
+{
+    CPU_ZERO(cpus);
+    for (int cpu = 0; cpu < CPUS; cpu++)
+        CPU_SET(cpu, cpus);
+    return 0;
+}
+
+int os_getrlimit(int resource, struct rlimit *limit)
+{
+    limit->rlim_cur = limit->rlim_max = resource == RLIMIT_NOFILE ? 1 << 20 : RLIM_INFINITY;
+    return 0;
+}
+
+int os_getrusage(int who, struct rusage *usage)
+{
+    *usage = (struct rusage){0};
+    return 0;
+}
+
+int os_uname(struct utsname *name)
+{
+    *name = (struct utsname){.sysname = "Linux", .release = "simulated"};
+    return 0;
+}
+
+int os_mincore(void *pages, size_t bytes, unsigned char *resident)
+{
+    return refuse(ENOSYS);
+}
+
+int os_getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
+                   struct addrinfo **found)
+{
+    struct addrinfo numeric = *hints;
+    numeric.ai_flags = (numeric.ai_flags | AI_NUMERICHOST | AI_NUMERICSERV) & ~AI_ADDRCONFIG;
+    return getaddrinfo(name, service, &numeric, found);
+}

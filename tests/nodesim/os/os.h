@@ -1,0 +1,116 @@
+/* A simulated operating system for the node's unchanged main() (ADR 41): machines with a clock, a
+ * disk and an address, processes with threads, and TCP as a byte stream.
+ *
+ * Everything runs on one real thread, and the seed decides every outcome. A function named os_NAME
+ * replaces the library function NAME in a process; the scenario's threads may call them too.
+ * Times are in nanoseconds. Sizes are small and fixed, and exceeding one fails the run. */
+#pragma once
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+#include "rng.h"
+#include "text.h"
+
+#define US 1000ull
+#define MS 1000000ull
+#define SECONDS 1000000000ull
+#define NEVER UINT64_MAX
+#define HOSTS_MAX 12
+
+struct process;
+struct disk;
+
+/* The scenario sets the faults directly. */
+struct host {
+    unsigned index; /* the address is 10.0.0.(index + 1) */
+    char ip[16];
+    bool off;
+    int64_t wall_offset_ns;
+    unsigned cut_to[HOSTS_MAX]; /* nonzero: packets to that host are lost */
+    uint64_t extra_latency_ns;  /* for packets from this host */
+    struct disk *disk;
+    bool disk_full;
+    uint64_t disk_hangs_until_ns, sync_ns;
+    unsigned allocation_fails_one_in; /* 0: none */
+};
+extern struct host hosts[HOSTS_MAX];
+
+/* How this run's machines behave without a fault. */
+struct os_tuning {
+    unsigned points_per_switch; /* the mean number of os_point() calls between preemptions */
+    unsigned stall_one_in;      /* of the preemptions; 0: none */
+    uint64_t stall_max_ns, latency_ns;
+    size_t socket_buffer_bytes;
+    bool splits_segments;
+    bool zeroes_torn_tails; /* after a power cut, a file can have its new size without the data */
+};
+
+/* Loads the node's shared object. Call it once, before any fork. */
+void os_load(const char *path);
+/* Runs the scenario as the first thread, on the last host, until it returns. */
+void os_run(uint64_t seed, const struct os_tuning *tuning, void (*scenario)(void *arg));
+
+/* ---- time and threads ---- */
+
+extern uint64_t now_ns;
+int64_t host_wall_ns(const struct host *host);
+void sleep_ns(uint64_t ns);
+/* Starts another thread of the scenario. */
+void spawn(void (*run)(void *arg), void *arg);
+/* Returns a number of at most `max`, whose order of magnitude is uniformly distributed. */
+uint64_t rng_magnitude(struct rng *rng, uint64_t max);
+
+/* ---- processes ---- */
+
+struct process_options {
+    struct host *host;
+    const char *name;        /* in the history */
+    const char *const *argv; /* ends with NULL */
+    const char *const *env;  /* NAME=VALUE; ends with NULL */
+    bool tiny_slices;
+};
+#define STATUS_RUNNING (-1)
+#define STATUS_KILLED (-2)
+
+/* The result stays valid for the whole run. An abort or a leak in the process fails the run. */
+struct process *process_start(const struct process_options *options);
+/* Returns the exit status, or one of STATUS_*. */
+int process_status(const struct process *p);
+void process_kill(struct process *p);
+void process_terminate(struct process *p); /* SIGTERM */
+void process_pause(struct process *p, uint64_t ns);
+/* Kills the host's processes without a packet to their peers, and loses unsynced writes. The host
+ * stays off until the scenario clears `off`. */
+void host_power_cut(struct host *host);
+
+/* ---- disks ---- */
+
+struct disk *disk_new(void);
+/* Creates or replaces a file, durably. Paths are absolute, and processes start in "/". */
+void disk_put(struct host *host, const char *path, const char *text);
+/* Copies the files whose path starts with the prefix, as cp would. Either disk may be a backup. */
+void disk_copy(struct host *host, struct disk *to, const struct disk *from, const char *prefix);
+void disk_remove(struct disk *disk, const char *prefix);
+/* Writes the files into a real directory. */
+void disk_export(const struct disk *disk, const char *directory);
+
+/* ---- sockets of the scenario ---- */
+
+/* Returns a non-blocking descriptor, or -1 if the connection is not established in time. */
+int tcp_connect(const struct host *to, uint16_t port, uint64_t timeout_ns);
+/* Waits for one of poll()'s events. Returns false at the deadline. */
+bool fd_await(int fd, short events, uint64_t deadline_ns);
+ssize_t os_read(int fd, void *to, size_t len);
+ssize_t os_write(int fd, const void *from, size_t len);
+int os_close(int fd);
+
+/* ---- provided by the scenario ---- */
+
+/* Receives each line that a process prints. */
+void on_output(const char *name, const char *line);
+/* Ends the run. `kind` is the same for all failures of one check. */
+_Noreturn void fail(const char *kind, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* A hash of every context switch and of all bytes that were sent, written or printed. */
+extern uint64_t trace_hash;
