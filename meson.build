@@ -79,6 +79,13 @@ if tiny_slices
   add_project_arguments('-DSW_TINY_SLICES=1', language: 'c')
 endif
 
+# The whole-node simulator compiles the node again, with plain malloc() and with its seams (ADR 41).
+nodesim = get_option('nodesim')
+if nodesim
+  add_project_arguments('-DSW_SANITIZE=1', '-DSW_TINY_SLICES=1', '-U_FORTIFY_SOURCE', '-fno-semantic-interposition',
+                        '-fno-omit-frame-pointer', '-include', meson.current_source_dir() / 'tests/nodesim/seams.h', language: 'c')
+endif
+
 if cc.get_id() == 'clang'
   # Tests continue long strings in tables on the next line, and take suffixes of literals.
   test_args += ['-Wno-string-concatenation', '-Wno-string-plus-int']
@@ -104,7 +111,7 @@ test_program = declare_dependency(compile_args: test_args, link_args: test_args 
 if cmocka.found()
   cmocka = declare_dependency(dependencies: [cmocka, test_program])
 endif
-jemalloc = sanitize ? declare_dependency() : dependency('jemalloc', version: '>=5.3')
+jemalloc = sanitize or nodesim ? declare_dependency() : dependency('jemalloc', version: '>=5.3')
 crypto = dependency('libcrypto')
 ssl = dependency('libssl')
 
@@ -132,4 +139,4 @@ subdir('controlplane')
 subdir('bench')
 subdir('main')
 subdir('configs')
-subdir('tests')
+subdir(nodesim ? 'tests/nodesim' : 'tests')

@@ -89,6 +89,9 @@ foreach name : dpdk_shared
   dpdk_group_args += '-l' + name
 endforeach
 dpdk_link_dep = declare_dependency(link_args: dpdk_whole_args + dpdk_group_args)
+if nodesim # it loads many copies of the node, and they open no port
+  dpdk_link_dep = dpdk.partial_dependency(link_args: true, links: true)
+endif
 
 drivers_dep = declare_dependency(
   include_directories: inc_drivers,

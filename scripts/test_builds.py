@@ -25,6 +25,7 @@ BUILDS = {
     "asan": ("build-asan-long" if LONG else "build-asan",
              f"build_node {SANITIZED} -fno-sanitize-recover=all{POINTER_CHECKS}' -Db_sanitize=address,undefined"),
     "tsan": ("build-tsan", f"build_node {SANITIZED}' -Db_sanitize=thread"),
+    "nodesim": ("build-nodesim", f"build_node {SANITIZED}' -Dnodesim=true -Db_staticpic=true -Dtests=disabled"),
     # Not optimised, because this build is mainly a compile check.
     "fuzz": ("build-fuzz-check", "CC=clang build_node -Dbuildtype=plain -Dfuzz=true -Db_sanitize=address -Db_lundef=false"),
 }

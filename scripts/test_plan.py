@@ -14,11 +14,11 @@ from typing import Callable, Iterable, Mapping, NamedTuple, Sequence
 CORES = 2  # of the machine that the budgets apply to
 FIXED_BUDGET_S = 18 * 60
 SELECTED_BUDGET_S = 12 * 60
-CONFIGURE_S = 30  # meson setup, for the three builds
+CONFIGURE_S = 40  # meson setup, for the four builds
 HEADER_BYTES = 10_000  # the headers of a source file take as long to compile as this much code
 MIN_LOAD = 1 / 3  # a test that mostly waits still has bursts of work
 HEADROOM = 4 / 3  # real nodes miss their deadlines on saturated cores
-IN_PROCESS_SUITES = {"unit", "sim", "race", "race-tsan", "fuzz"}
+IN_PROCESS_SUITES = {"unit", "sim", "nodesim", "race", "race-tsan", "fuzz"}
 
 
 class PlanError(Exception):
@@ -101,6 +101,7 @@ SUITES = {
     "check": {"script": ["check"]},
     "race": {"plain": ["race"], "tsan": ["race-tsan"]},
     "sanitize": {"asan": ["unit", "port", "lab"]},
+    "nodesim": {"nodesim": ["nodesim"]},
     "fuzz": {"fuzz": ["fuzz"]},
     "debian13": {"script": ["debian13"]},
     "platforms": {"script": ["platforms"]},
@@ -120,7 +121,7 @@ def full_tier(catalog: Catalog, lists: Mapping[str, list[str]]) -> list[Job]:
     plain = select(catalog("plain"), ["unit", "sim", "race", "conformance", "interop", "programs", *unsanitized,
                                       *lists["quick"], *(s.lstrip("-") for s in lists["unsanitized"])])
     scripts = select(catalog("script"), ["check", "debian13"])
-    return select(scripts + plain + sanitized + select(catalog("tsan"), ["race-tsan"]),
+    return select(scripts + plain + sanitized + select(catalog("tsan"), ["race-tsan"]) + suite(catalog, "nodesim"),
                   ["*", *("-" + s for s in lists["long"])])
 
 

@@ -25,7 +25,7 @@ DURATIONS_HEADER = """\
 # Written by scripts/test --full and --record; see docs/internals/testing.md.
 # Rows have wall time and CPU time in seconds. "compile" is for 1 MB of source, and "link" for 100 programs.
 """
-LONG_SUITES = "check unit sim port lab conformance interop race sanitize fuzz debian13 package vm".split()
+LONG_SUITES = "check unit sim nodesim port lab conformance interop race sanitize fuzz debian13 package vm".split()
 COMMITS_WITHOUT_BASE = 20
 
 
@@ -153,7 +153,7 @@ class Run:
         print(f"{len(set(changed))} files have changed", f"since the full pass on {self.full_pass[:8]}" if known else
               f"in the last {COMMITS_WITHOUT_BASE} commits; the history has no recorded full pass")
         full = plan.full_tier(self.catalog, self.lists)
-        costs = plan.Costs(self.durations, {build: builds.graph(build) for build in ("plain", "asan", "tsan")})
+        costs = plan.Costs(self.durations, {build: builds.graph(build) for build in ("plain", "asan", "tsan", "nodesim")})
         result = plan.ci_plan(full, plan.fixed_part(full, self.lists), costs, (self.commit, changed), rows("covers"))
         show("selected for these changes", result.covering)
         show("selected by rotation", result.rotating)

@@ -49,7 +49,7 @@ class Tiers(unittest.TestCase):
         def catalog(build):
             if build == "script":
                 return [Job(build, name, (name,)) for name in ("check", "debian13", "vm")]
-            suites = "unit sim race race-tsan conformance interop programs port package".split()
+            suites = "unit sim nodesim race race-tsan conformance interop programs port package".split()
             labs = ["quick", "usual", "heavy", "long"] + (["manual"] if build == "plain" else [])
             return [Job(build, name, (name,)) for name in suites] + [Job(build, name, ("lab",)) for name in labs]
 
@@ -57,7 +57,7 @@ class Tiers(unittest.TestCase):
         full = plan.full_tier(catalog, lists)
         self.assertCountEqual(keys(full), """script:check script:debian13 plain:unit plain:sim plain:race plain:conformance
             plain:interop plain:programs plain:quick plain:heavy plain:manual asan:unit asan:port asan:quick asan:usual
-            tsan:race-tsan""".split())
+            tsan:race-tsan nodesim:nodesim""".split())
         self.assertEqual(keys(plan.fixed_part(full, lists)), ["script:check", "plain:quick", "plain:unit"])
 
 

@@ -1,0 +1,170 @@
+#include "copies.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Keys keep expiring, so two descriptions can differ by the time between them. A fault lasts. */
+#define TRIES 12
+#define RETRY_NS (400 * MS)
+#define REPLY_TIMEOUT_NS (10 * SECONDS)
+#define KEYS_KEPT 40
+
+/* Everything that a copy must preserve. */
+static const char questions[] = "DEBUG DIGEST-VALUE %1$s\r\nPEXPIRETIME %1$s\r\n"
+                                "HPEXPIRETIME %1$s FIELDS 4 1 2 3 4\r\nXPENDING %1$s g\r\n"
+                                "XINFO GROUPS %1$s\r\n";
+#define QUESTIONS 5
+
+static int key_compare(const void *a, const void *b)
+{
+    return strcmp((*(redisReply *const *)a)->str, (*(redisReply *const *)b)->str);
+}
+
+/* Returns the sorted keys of the database, which the caller frees, or NULL. */
+static redisReply *keys_fetch(struct client *c, const struct host *host, unsigned database)
+{
+    if (!reply_is_good(client_call(c, host, "SELECT %u", database)) ||
+        !reply_is_good(client_call(c, host, "KEYS *")))
+        return NULL;
+    redisReply *keys = c->reply;
+    c->reply = NULL;
+    if (keys->elements > 0)
+        qsort(keys->element, keys->elements, sizeof(*keys->element), key_compare);
+    return keys;
+}
+
+static bool database_describe(struct text *to, struct client *c, const struct host *host,
+                              unsigned database)
+{
+    redisReply *keys = keys_fetch(c, host, database);
+    struct text request = {0};
+    if (keys == NULL)
+        return false;
+    for (size_t i = 0; i < keys->elements; i++)
+        text_printf(&request, questions, keys->element[i]->str);
+    client_send(c, request.data, request.len);
+    for (size_t i = 0; i < keys->elements; i++) {
+        text_printf(to, "%s in database %u:", keys->element[i]->str, database);
+        for (unsigned k = 0; k < QUESTIONS; k++) {
+            const redisReply *reply = client_receive(c, REPLY_TIMEOUT_NS);
+            text_append(to, " ", 1);
+            if (!reply_is_error(reply, "WRONGTYPE") && !reply_is_error(reply, "NOGROUP"))
+                reply_print(to, reply);
+        }
+        text_printf(to, "\n");
+    }
+    free(request.data);
+    freeReplyObject(keys);
+    bool whole = c->to != NULL;
+    text_printf(to, "~ database %u has %s keys\n", database,
+                reply_summary(client_call(c, host, "DBSIZE")));
+    return whole;
+}
+
+/* Returns one line for each key, or a line with the error. */
+static struct text describe(const struct host *host)
+{
+    struct text lines = {0};
+    struct client c = {0};
+    bool whole = true;
+    client_call(&c, host, "READONLY");
+    for (unsigned database = 0; database < (is_clustered() ? DATABASES : 3) && whole; database++)
+        whole = database_describe(&lines, &c, host, database);
+    if (!whole)
+        text_printf(&lines, "%s: %s\n", host->ip, reply_summary(c.reply));
+    client_close(&c);
+    return lines;
+}
+
+static _Noreturn void difference_report(const char *kind, const char *const names[2], const char *a,
+                                        const char *b)
+{
+    char prefix[64];
+    for (size_t len; len = strcspn(a, "\n") + 1, strncmp(a, b, len) == 0; a += len)
+        b += len;
+    const char *first = *b == '\0' || (*a != '\0' && strcmp(a, b) < 0) ? a : b;
+    snprintf(prefix, sizeof(prefix), "%.*s", (int)strcspn(first, ": ") + 1, first);
+    failure_subject(first[0] == '{' ? prefix : "");
+    fail(kind, "\n  %s: %.*s\n  %s: %.*s", names[0], (int)strcspn(a, "\n"), a, names[1],
+         (int)strcspn(b, "\n"), b);
+}
+
+static void compare(const char *kind, const struct server *n, const struct host *copy,
+                    const char *copy_name)
+{
+    for (unsigned tries = 1;; tries++) {
+        struct text a = describe(n->host), b = describe(copy);
+        bool equal = strcmp(a.data, b.data) == 0;
+        if (!equal && tries == TRIES)
+            difference_report(kind, (const char *[]){n->name, copy_name}, a.data, b.data);
+        free(a.data);
+        free(b.data);
+        if (equal)
+            return;
+        sleep_ns(RETRY_NS);
+    }
+}
+
+/* Starts a standalone node from a copy of the files. */
+static void aof_check(const struct server *n)
+{
+    static const char *const argv[] = {"slotwire", "--nic",
+                                       "kernel",   "--bind",
+                                       "0.0.0.0",  "--protected-mode",
+                                       "no",       "--appendonly",
+                                       "yes",      "--enable-debug-command",
+                                       "yes",      "--redis-compatibility",
+                                       "7.4",      "--maxclients",
+                                       "10",       "--databases",
+                                       "3",        NULL};
+    struct client c = {0};
+    for (uint64_t end_ns = now_ns + 30 * SECONDS;; sleep_ns(100 * MS)) {
+        if (reply_contains(client_call(&c, n->host, "INFO persistence"), "aof_has_dataset:1"))
+            break;
+        if (now_ns > end_ns)
+            fail("the AOF stays incomplete", "%s: %s", n->name, c.reply ? c.reply->str : "");
+    }
+    sleep_ns(200 * MS);
+    disk_remove(SPARE_HOST->disk, "/");
+    disk_copy(SPARE_HOST, SPARE_HOST->disk, n->host->disk, "/appendonlydir");
+    struct process *replay = process_start(
+        &(struct process_options){.host = SPARE_HOST, .name = "replay", .argv = argv});
+    while (!reply_is_good(client_call(&c, SPARE_HOST, "DBSIZE"))) {
+        if (process_status(replay) != STATUS_RUNNING)
+            fail("the AOF does not load", "of %s", n->name);
+        sleep_ns(10 * MS);
+    }
+    client_close(&c);
+    compare("the AOF differs", n, SPARE_HOST, "its AOF");
+    process_kill(replay);
+}
+
+void copies_check(void)
+{
+    static unsigned turn;
+    each_node (n) {
+        struct server *upstream = node_upstream(n);
+        if (upstream == NULL)
+            fail("no service", "%s does not answer INFO", n->name);
+        if (upstream != n)
+            compare("a replica differs", upstream, n->host, n->name);
+        if (has(aof) && !n->is_arbiter && (unsigned)(n - nodes) % 2 == turn % 2)
+            aof_check(n);
+    }
+    turn++;
+}
+
+void copies_trim(void)
+{
+    struct client c = {0};
+    each_node (n) {
+        for (unsigned database = 0; database < DATABASES && node_upstream(n) == n; database++) {
+            redisReply *keys = keys_fetch(&c, n->host, database);
+            for (size_t i = KEYS_KEPT / plan.shards; keys != NULL && i < keys->elements; i++)
+                if (strchr(keys->element[i]->str, ':') != NULL)
+                    client_call(&c, n->host, "DEL %s", keys->element[i]->str);
+            freeReplyObject(keys);
+        }
+    }
+    client_close(&c);
+}

@@ -1,0 +1,19 @@
+/* The faults of one episode. Each undoes itself, and tells loss_allow() what it may cost. */
+#pragma once
+#include "world.h"
+
+#define SERVICE_BOUND_NS (20 * SECONDS) /* from the end of the faults */
+
+extern struct rng fault_rng;
+
+/* Injects up to three overlapping faults into a healthy cluster, and returns when all have ended.
+ */
+void faults_run(void);
+/* Starts a node again that has exited because of a disk fault. Any other exit fails the run. */
+void nodes_supervise(void *arg);
+
+/* operator.c */
+void operator_commands(void);
+void operator_migration(void);
+/* If "slotwire cluster check" passes, cuts the power of a failure domain and requires service. */
+void operator_lose_domain(void);

@@ -1,0 +1,217 @@
+#include "lists.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define CLIENTS 3
+#define PAUSE_MAX_NS (200 * MS)
+
+enum result { DONE, REFUSED, UNKNOWN };
+
+struct operation {
+    uint64_t start_ns, end_ns;
+    unsigned value; /* 0: a read */
+    enum result result;
+    size_t length; /* of the list afterwards */
+    uint64_t hash; /* of the values that were read */
+    bool settled;  /* a check has found it on every copy */
+    bool forgiven; /* it precedes a loss that was allowed */
+};
+
+struct list_client {
+    struct client connections[NODES_MAX];
+    struct routes routes;
+    const bool *active;
+    unsigned *running;
+};
+
+static struct text histories[TAGS]; /* struct operation, in the order of their ends */
+static struct rng rng;
+static struct list_client prober;
+
+static uint64_t hash_next(uint64_t hash, unsigned value)
+{
+    return (hash + value) * 0x9e3779b97f4a7c15u + (hash >> 31);
+}
+
+static unsigned value_at(const redisReply *list, size_t i)
+{
+    return list->element[i]->str != NULL ? (unsigned)atoi(list->element[i]->str) : 0;
+}
+
+static enum result result_of(const redisReply *reply)
+{
+    static const char *const refusals[] = {"MOVED",   "ASK",      "CLUSTERDOWN",    "TRYAGAIN",
+                                           "LOADING", "READONLY", "NOSYNCREPLICAS", "MISCONF"};
+    for (size_t i = 0; i < sizeof(refusals) / sizeof(*refusals); i++)
+        if (reply_is_error(reply, refusals[i]))
+            return REFUSED;
+    return reply_is_good(reply) ? DONE : UNKNOWN;
+}
+
+/* Returns the reply. */
+static const redisReply *operation_run(struct list_client *c, unsigned tag, bool appends)
+{
+    static unsigned last_value;
+    struct server *n = &nodes[c->routes.node[tag]];
+    struct client *connection = &c->connections[n - nodes];
+    struct operation op = {.start_ns = now_ns, .value = appends ? ++last_value : 0};
+    char command[128];
+    int letter = 'a' + (int)tag;
+    if (!appends)
+        snprintf(command, sizeof(command), "LRANGE {%c}list 0 -1", letter);
+    else if (has(scripts) && rng_below(&rng, 4) == 0)
+        snprintf(command, sizeof(command),
+                 "EVAL \"return redis.pcall('RPUSH', KEYS[1], ARGV[1])\" 1 {%c}list %u", letter,
+                 op.value);
+    else
+        snprintf(command, sizeof(command), "RPUSH {%c}list %u", letter, op.value);
+    bool connected = client_connect(connection, n->host);
+    const redisReply *reply = connected ? client_call(connection, n->host, "%s", command) : NULL;
+    routes_learn(&c->routes, tag, reply);
+    op.end_ns = now_ns;
+    op.result = connected ? result_of(reply) : REFUSED;
+    if (op.result == DONE) {
+        op.length = appends ? (size_t)reply->integer : reply->elements;
+        for (size_t i = 0; !appends && i < op.length; i++)
+            op.hash = hash_next(op.hash, value_at(reply, i));
+    }
+    if (op.result == DONE)
+        note_traffic("%s: %s, since %.6f: length %zu", n->name, command,
+                     (double)op.start_ns / SECONDS, op.length);
+    else if (op.result == UNKNOWN)
+        note_traffic("%s: %s: %s", n->name, command, reply_summary(reply));
+    if (op.result == DONE || (appends && op.result == UNKNOWN))
+        text_append(&histories[tag], (char *)&op, sizeof(op));
+    outcome->requests++;
+    return reply;
+}
+
+static void list_client_run(void *arg)
+{
+    struct list_client *c = arg;
+    while (*c->active) {
+        operation_run(c, (unsigned)rng_below(&rng, TAGS), rng_below(&rng, 3) > 0);
+        sleep_ns(rng_magnitude(&rng, PAUSE_MAX_NS) + MS);
+    }
+    for (unsigned i = 0; i < NODES_MAX; i++)
+        client_close(&c->connections[i]);
+    (*c->running)--;
+    free(c);
+}
+
+void lists_start(const bool *active, unsigned *running)
+{
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        struct list_client *c = malloc(sizeof(*c));
+        *c = (struct list_client){.routes = prober.routes, .active = active, .running = running};
+        (*running)++;
+        spawn(list_client_run, c);
+    }
+}
+
+static const redisReply *operation_follow(unsigned tag, bool appends)
+{
+    const redisReply *reply = NULL;
+    if (rng.s[0] == 0)
+        plan_rng(&rng, RNG_LISTS);
+    for (unsigned tries = 0; tries <= node_count && !reply_is_good(reply); tries++)
+        reply = operation_run(&prober, tag, appends);
+    return reply;
+}
+
+const char *lists_probe(void)
+{
+    for (unsigned tag = 0; tag < TAGS; tag++) {
+        const redisReply *reply = operation_follow(tag, true);
+        if (!reply_is_good(reply) && !(has(maxmemory) && reply_contains(reply, "OOM")))
+            return reply_summary(reply);
+    }
+    return NULL;
+}
+
+/* ---- the check ---- */
+
+struct check {
+    char key[16];
+    struct operation *ops, *end;
+    const redisReply *final;
+};
+
+static _Noreturn void anomaly(const struct check *k, const char *kind, const struct operation *op)
+{
+    failure_subject(k->key);
+    fail(kind, "%s: the %s %u from %.6f to %.6f left %zu elements; the list now has %zu", k->key,
+         op->value ? "append of" : "read", op->value, (double)op->start_ns / SECONDS,
+         (double)op->end_ns / SECONDS, op->length, k->final->elements);
+}
+
+/* Returns the position of the append, from 1, or 0 if the list lacks it. */
+static size_t position_of(const struct check *k, const struct operation *op)
+{
+    size_t position = 0;
+    for (size_t i = 0; op->value != 0 && i < k->final->elements; i++) {
+        if (value_at(k->final, i) == op->value && position != 0)
+            anomaly(k, "duplicate write", op);
+        if (value_at(k->final, i) == op->value)
+            position = i + 1;
+    }
+    return position;
+}
+
+static void read_check(const struct check *k, const struct operation *op)
+{
+    uint64_t hash = 0;
+    for (size_t i = 0; i < op->length && i < k->final->elements; i++)
+        hash = hash_next(hash, value_at(k->final, i));
+    if (hash != op->hash)
+        anomaly(k, "undone read", op);
+}
+
+/* An operation must see every one that had ended when it started. */
+static void order_check(const struct check *k, const struct operation *op, size_t seen)
+{
+    for (const struct operation *other = k->ops; other->end_ns < op->start_ns; other++)
+        if (other->result == DONE && !other->forgiven && other->length > seen)
+            anomaly(k, op->value ? "reordered write" : "stale read", op);
+}
+
+static void list_check(struct check *k)
+{
+    size_t found = 0;
+    for (struct operation *op = k->ops; op < k->end; op++) {
+        size_t position = position_of(k, op);
+        found += position != 0;
+        op->forgiven |=
+            allowed_loss == LOSES_ANYTHING || (allowed_loss == LOSES_RECENT && !op->settled);
+        if (op->forgiven)
+            continue;
+        if (op->value != 0 && op->result == DONE && position != op->length)
+            anomaly(k, position == 0 ? "lost write" : "moved write", op);
+        if (op->value == 0)
+            read_check(k, op);
+        if (!op->settled && (op->value == 0 || position != 0))
+            order_check(k, op, op->value == 0 ? op->length : position - 1);
+        op->settled = true;
+    }
+    failure_subject(k->key);
+    if (found != k->final->elements)
+        fail("invented write", "%s has %zu elements that no client appended, or that were refused",
+             k->key, k->final->elements - found);
+    failure_subject("");
+    k->end[-1].forgiven = false; /* the read of the final list */
+    k->end[-1].settled = true;
+}
+
+void lists_check(void)
+{
+    for (unsigned tag = 0; tag < TAGS; tag++) {
+        struct check k = {.final = operation_follow(tag, false)};
+        snprintf(k.key, sizeof(k.key), "{%c}list", 'a' + tag);
+        if (!reply_is_good(k.final))
+            fail("no service", "LRANGE %s: %s", k.key, reply_summary(k.final));
+        k.ops = (struct operation *)histories[tag].data;
+        k.end = k.ops + histories[tag].len / sizeof(*k.ops);
+        list_check(&k);
+    }
+}

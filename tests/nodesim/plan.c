@@ -1,0 +1,131 @@
+#include "plan.h"
+#include <string.h>
+#include "check.h"
+
+#define FEATURE_NAME(name) #name,
+const char *const feature_names[FEATURE_COUNT] = {FEATURES(FEATURE_NAME)};
+
+#define TOPOLOGIES (BIT(F_single) | BIT(F_replicated) | BIT(F_cluster) | BIT(F_site))
+#define PICK(rng, ...) \
+    ((const uint64_t[]){__VA_ARGS__})[rng_below(rng, count_of(((const uint64_t[]){__VA_ARGS__})))]
+
+struct plan plan;
+static uint64_t seed;
+
+void plan_rng(struct rng *rng, unsigned purpose)
+{
+    rng_seed(rng, seed * 8 + purpose);
+}
+
+void features_print(struct text *to, uint64_t features)
+{
+    for (unsigned i = 0; i < FEATURE_COUNT; i++)
+        if (features & BIT(i))
+            text_printf(to, "%s%s", features & (BIT(i) - 1) ? "," : "", feature_names[i]);
+}
+
+static uint64_t features_draw(struct rng *rng, const struct plan_request *request)
+{
+    uint64_t topology = PICK(rng, F_single, F_replicated, F_replicated, F_replicated, F_cluster,
+                             F_cluster, F_cluster, F_site, F_site);
+    uint64_t features = (rng_next(rng) & (BIT(F_zero_tails) - 1) & ~TOPOLOGIES) | request->with;
+    uint64_t common = BIT(F_commands) | BIT(F_lcores) | BIT(F_stalls) | BIT(F_ttls) | BIT(F_aof);
+    uint64_t rare = BIT(F_maxmemory) | BIT(F_allocations) | BIT(F_disk_full);
+    features |= common & rng_next(rng);
+    features &= ~(rare & rng_next(rng) & ~request->with);
+    if (!(features & TOPOLOGIES))
+        features |= BIT(topology);
+    return features & ~(request->without & ~TOPOLOGIES);
+}
+
+void plan_draw(const struct plan_request *request)
+{
+    struct rng rng;
+    seed = request->seed;
+    plan_rng(&rng, RNG_PLAN);
+    plan.features = features_draw(&rng, request);
+    if (!is_clustered())
+        plan.features &= ~(BIT(F_sync) | BIT(F_migration) | BIT(F_lose_domain));
+    if (!has(aof))
+        plan.features &= ~BIT(F_always);
+    uint64_t replicas = PICK(&rng, 0, 1, 1, 1, 2), site_shards = PICK(&rng, 1, 2);
+    plan.shards = has(cluster) ? 3 : has(site) ? (unsigned)site_shards : 1;
+    plan.replicas = has(single) ? 0 : has(site) ? 1 : (unsigned)replicas;
+    if (has(replicated) && plan.replicas == 0)
+        plan.replicas = 2;
+    if (request->replicas_plus_one > 0)
+        plan.replicas = request->replicas_plus_one - 1;
+    plan.episodes = request->episodes;
+    plan.node_timeout_ms = (unsigned)PICK(&rng, 1000, 1000, 2000);
+    plan.tuning.points_per_switch = (unsigned)PICK(&rng, 3, 20, 100);
+    plan.tuning.stall_one_in = (unsigned)PICK(&rng, 30, 200, 2000) * has(stalls);
+    plan.tuning.stall_max_ns = PICK(&rng, 100 * US, 2 * MS, 2 * MS, 10 * MS) * has(stalls);
+    plan.tuning.latency_ns = PICK(&rng, 20 * US, 200 * US, 2 * MS);
+    plan.tuning.socket_buffer_bytes = PICK(&rng, 8192, 65536, 1 << 20);
+    plan.tuning.splits_segments = rng_below(&rng, 2);
+    plan.tuning.zeroes_torn_tails = has(zero_tails);
+}
+
+/* None of these values weakens a promise that the checks rely on. */
+static const struct {
+    const char *name, *choices;
+} directives[] = {
+    {"hz", "1|10|100"},
+    {"fast-paths", "yes|no"},
+    {"active-expire-effort", "1|10"},
+    {"lazyfree-lazy-expire", "yes|no"},
+    {"lazyfree-lazy-server-del", "yes|no"},
+    {"rdbcompression", "yes|no"},
+    {"snapshot-memory-limit", "1mb|256mb"},
+    {"auto-aof-rewrite-min-size", "20kb|500kb|64mb"},
+    {"repl-backlog-size", "1|50kb|10mb"},
+    {"repl-diskless-sync", "yes|no"},
+    {"repl-diskless-load", "disabled|on-empty-db|swapdb"},
+    {"repl-sync-by-slot", "yes|no"},
+    {"dual-channel-replication-enabled", "yes|no"},
+    {"repl-spill-limit", "0|64gb"},
+    {"repl-ping-replica-period", "1|2"},
+    {"replica-serve-stale-data", "yes|no"},
+    {"sync-reply-buffer-limit", "1kb|1mb"},
+    {"scrub-interval", "0|1|5"},
+    {"notify-keyspace-events", "g|KEA|KEAmn"},
+    {"hash-max-listpack-entries", "0|4|512"},
+    {"set-max-intset-entries", "0|4|512"},
+    {"set-max-listpack-entries", "0|4|128"},
+    {"zset-max-listpack-entries", "0|4|128"},
+    {"list-max-listpack-size", "1|4|-2"},
+    {"cluster-slot-stats-enabled", "yes|no"},
+    {"slowlog-log-slower-than", "0|10000"},
+    {"client-stats-enabled", "yes|no"},
+};
+
+void choice_append(struct text *to, struct rng *rng, const char *choices)
+{
+    unsigned count = 1;
+    for (const char *at = choices; (at = strchr(at, '|')); at++)
+        count++;
+    for (uint64_t skip = rng_below(rng, count); skip > 0; skip--)
+        choices = strchr(choices, '|') + 1;
+    text_append(to, choices, strcspn(choices, "|"));
+}
+
+static void directive_append(struct text *to, struct rng *rng, size_t row)
+{
+    text_printf(to, "%s ", directives[row].name);
+    choice_append(to, rng, directives[row].choices);
+}
+
+void directive_draw(struct text *to, struct rng *rng)
+{
+    directive_append(to, rng, rng_below(rng, count_of(directives)));
+}
+
+void directives_draw(struct text *to, struct rng *rng)
+{
+    for (size_t row = 0; row < count_of(directives); row++) {
+        if (rng_below(rng, 2) == 0) {
+            directive_append(to, rng, row);
+            text_printf(to, "\n");
+        }
+    }
+}

@@ -1,0 +1,13 @@
+#!/usr/bin/env bash
+# The same seed gives the same trace, in concurrent processes whose libraries are at different addresses.
+set -euo pipefail
+nodesim=$1 output=$(mktemp -d)
+trap 'rm -r "$output"' EXIT
+pids=()
+for run in 1 2; do
+  "$nodesim" --seeds 4 --episodes 1 --with lcores,stalls,commands,scripts --list > "$output/$run" &
+  pids+=($!)
+done
+for pid in "${pids[@]}"; do wait "$pid" || { cat "$output"/*; exit 1; }; done
+diff <(grep '^seed' "$output/1") <(grep '^seed' "$output/2")
+[ "$(grep -o 'trace [0-9a-f]*' "$output/1" | sort -u | wc -l)" = 4 ]

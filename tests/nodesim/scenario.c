@@ -1,0 +1,104 @@
+#include "scenario.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include "copies.h"
+#include "faults.h"
+#include "lists.h"
+#include "traffic.h"
+
+/* Returns NULL if the node is in its steady state, or else what is missing. */
+static const char *node_problem(struct client *c, const struct server *n)
+{
+    const redisReply *info = client_call(c, n->host, "INFO replication persistence");
+    if (!reply_contains(info, "\nloading:0"))
+        return "it does not answer, or is loading";
+    if (reply_contains(info, "role:slave") && !reply_contains(info, "master_link_status:up"))
+        return "the link to its primary is down";
+    if (atoi(reply_field(info, "primary_commands_refused")) != 0)
+        fail("a replicated command failed", "on %s", n->name);
+    if (has(sync) && reply_contains(info, "role:slave") && !reply_contains(info, "state:in-sync"))
+        return "it is out of sync";
+    if (!is_clustered())
+        return NULL;
+    if (!reply_contains(client_call(c, n->host, "CLUSTER INFO"), "cluster_state:ok"))
+        return "its cluster state is not ok";
+    if (reply_contains(client_call(c, n->host, "CLUSTER NODES"), "fail"))
+        return "it suspects a node";
+    return NULL;
+}
+
+static void state_note(void)
+{
+    struct client c = {0};
+    each_node (n) {
+        if (has(sync))
+            note("%s: %s", n->name, reply_summary(client_call(&c, n->host, "CLUSTER SYNC STATUS")));
+    }
+    client_close(&c);
+}
+
+/* A manual failover or a migration may still be in flight, so the state must also last. */
+static void service_await(void)
+{
+    struct client c = {0};
+    uint64_t end_ns = now_ns + SERVICE_BOUND_NS;
+    for (unsigned good = 0; good < 3; sleep_ns(200 * MS)) {
+        const char *problem = NULL, *name = "a write";
+        for (struct server *n = nodes; n < nodes + node_count && problem == NULL; n++)
+            if ((problem = node_problem(&c, n)) != NULL)
+                name = n->name;
+        if (problem == NULL)
+            problem = lists_probe();
+        good = problem == NULL ? good + 1 : 0;
+        if (problem != NULL && now_ns > end_ns) {
+            problem = strdup(problem);
+            state_note();
+            fail("no service", "%s: %s", name, problem);
+        }
+    }
+    client_close(&c);
+}
+
+static void episode_run(unsigned number)
+{
+    bool active = true;
+    unsigned clients = 0;
+    history_episode_begin();
+    note("episode %u", number);
+    allowed_loss = LOSES_NOTHING;
+    lists_start(&active, &clients);
+    traffic_start(&active, &clients);
+    sleep_ns(rng_below(&fault_rng, SECONDS));
+    if (has(lose_domain) && rng_below(&fault_rng, 4) == 0)
+        operator_lose_domain();
+    else
+        faults_run();
+    note("the faults have ended");
+    sleep_ns(rng_below(&fault_rng, 2 * SECONDS));
+    for (active = false; clients > 0;)
+        sleep_ns(10 * MS);
+    service_await();
+    lists_check();
+    copies_check();
+    copies_trim();
+}
+
+void scenario_run(void *arg)
+{
+    plan_rng(&fault_rng, RNG_FAULTS);
+    world_create();
+    spawn(nodes_supervise, NULL);
+    service_await();
+    for (unsigned i = 1; i <= plan.episodes; i++)
+        episode_run(i);
+    history_episode_begin();
+    each_node (n) {
+        note("%s is stopped, which checks for leaks", n->name);
+        n->busy = true;
+        if (!node_stop(n) || process_status(n->process) != EXIT_SUCCESS)
+            fail("no shutdown", "%s, with status %d", n->name, process_status(n->process));
+    }
+    outcome->trace_hash = trace_hash;
+    outcome->simulated_ns = now_ns;
+}

@@ -1,0 +1,308 @@
+#include "traffic.h"
+#include <fnmatch.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include "check.h"
+#include "random_command.h"
+
+#define CLIENTS 5
+#define GROUP_KEYS 4 /* the patterns of SORT turn the elements 1 to 4 into their names */
+#define PIPELINE_MAX 32
+#define GROUP_PAUSE_MAX_NS (300 * MS)
+
+/* The arguments are commands separated by ';'. An empty command makes the script yield. The comment
+ * makes it a new script, which may use keys that it has not declared. */
+#define SCRIPT                                                                       \
+    "local words = {} for _, word in ipairs(ARGV) do if word ~= ';' then "           \
+    "words[#words + 1] = word elseif #words == 0 then for _ = 1, 20000 do end else " \
+    "redis.pcall(unpack(words)) words = {} end end -- %u"
+
+static struct {
+    char prefix[24], keys[GROUP_KEYS][32];
+    unsigned tag, database, requests_left;
+    const struct command *like; /* most commands are of its group */
+    uint64_t starts_ns;
+} group;
+
+struct pipeline {
+    struct text bytes;
+    unsigned count;
+    int commands[PIPELINE_MAX]; /* the index in `commands`, or -1 */
+};
+
+static const bool *active;
+static unsigned *running;
+static struct random_source source;
+static struct routes routes;
+static const struct command *const *commands;
+static unsigned command_total;
+
+static uint64_t below(uint64_t limit)
+{
+    return rng_below(&source.rng, limit);
+}
+
+/* ---- requests ---- */
+
+static void request_note(const struct request *r, const char *end)
+{
+    struct text t = {0};
+    for (char *at = r->words.data; at < r->words.data + r->words.len;) {
+        size_t len = strtoul(at + 1, &at, 10);
+        text_printf(&t, " %.*s%s", len > 30 ? 12 : (int)len, at + 2, len > 30 ? "..." : "");
+        at += len + 4;
+    }
+    note_traffic("%s <-%s%s", nodes[routes.node[group.tag]].name, t.data, end);
+    free(t.data);
+}
+
+static void pipeline_add(struct pipeline *p, struct request *r, int command)
+{
+    CHECK(p->count < PIPELINE_MAX);
+    request_note(r, "");
+    request_finish(r, &p->bytes);
+    p->commands[p->count++] = command;
+    outcome->requests++;
+}
+
+/* The words are separated by spaces. */
+static void pipeline_add_words(struct pipeline *p, char *words)
+{
+    struct request r = {0};
+    for (char *word; (word = strsep(&words, " ")) != NULL;)
+        request_add(&r, word);
+    pipeline_add(p, &r, -1);
+}
+
+#define pipeline_addf(p, ...)                          \
+    do {                                               \
+        char words_[128];                              \
+        snprintf(words_, sizeof(words_), __VA_ARGS__); \
+        pipeline_add_words(p, words_);                 \
+    } while (0)
+
+static void keys_draw(void)
+{
+    for (unsigned i = 0; i < RANDOM_KEYS; i++)
+        source.keys[i] = group.keys[below(GROUP_KEYS)];
+    source.now_ms = host_wall_ns(&hosts[HOSTS_MAX - 1]) / (int64_t)MS;
+}
+
+static int command_add(struct request *r)
+{
+    bool any = below(8) == 0, writes = below(4) > 0;
+    for (;;) {
+        int index = (int)below(command_total);
+        const struct command *cmd = commands[index];
+        bool suits =
+            strcmp(cmd->group, group.like->group) == 0 || strcmp(cmd->group, "generic") == 0;
+        if ((any || suits) && (!writes || cmd->flags & CMD_WRITE)) {
+            random_command_add(r, &source, cmd);
+            return index;
+        }
+    }
+}
+
+/* An empty first call shows that the script stays within its keys, so the next starts under locks.
+ */
+static void script_add(struct pipeline *p)
+{
+    static unsigned version;
+    char script[512];
+    struct request r = {0};
+    snprintf(script, sizeof(script), SCRIPT, version++);
+    for (uint64_t call = below(4) == 0; call < 2; call++) {
+        request_add(&r, "EVAL");
+        request_add(&r, script);
+        request_add(&r, "3");
+        for (unsigned i = 0; i < RANDOM_KEYS; i++)
+            request_add(&r, source.keys[i]);
+        for (uint64_t left = call * (1 + below(5)); left > 0; left--) {
+            if (below(6) == 0)
+                keys_draw();
+            if (below(6) > 0)
+                command_add(&r);
+            request_add(&r, ";");
+        }
+        pipeline_add(p, &r, -1);
+    }
+}
+
+static void request_draw(struct pipeline *p)
+{
+    struct request r = {0};
+    uint64_t kind = below(10);
+    keys_draw();
+    if (kind < 2 && has(ttls)) {
+        pipeline_addf(p, "PEXPIRE %s %u", source.keys[0], 1 + (unsigned)below(4));
+    } else if (kind >= 2 && kind < 4 && has(scripts)) {
+        script_add(p);
+    } else if (kind == 4 && has(transactions)) {
+        if (below(3) == 0)
+            pipeline_addf(p, "WATCH %s", source.keys[1]);
+        pipeline_addf(p, "MULTI");
+        for (uint64_t left = 1 + below(4); left > 0; left--) {
+            command_add(&r);
+            pipeline_add(p, &r, -1);
+        }
+        pipeline_addf(p, "EXEC");
+    } else {
+        pipeline_add(p, &r, command_add(&r));
+    }
+}
+
+static void group_begin(void)
+{
+    static unsigned number;
+    group.tag = (unsigned)below(TAGS);
+    group.database = (unsigned)below(DATABASES);
+    group.like = commands[below(command_total)];
+    group.requests_left = 0;
+    snprintf(group.prefix, sizeof(group.prefix), "{%c}%u:", 'a' + group.tag, ++number);
+    for (unsigned i = 0; i < GROUP_KEYS; i++)
+        snprintf(group.keys[i], sizeof(group.keys[i]), "%sk%u", group.prefix, i + 1);
+    group.starts_ns = now_ns + rng_below(&source.rng, GROUP_PAUSE_MAX_NS);
+}
+
+/* ---- clients ---- */
+
+static void pipeline_run(struct client *c, struct pipeline *p, uint64_t timeout_ns)
+{
+    unsigned tag = group.tag;
+    char prefix[sizeof(group.prefix)];
+    strcpy(prefix, group.prefix);
+    const struct server *n = &nodes[routes.node[tag]];
+    bool leaves = has(disconnects) && below(20) == 0;
+    if (!client_connect(c, n->host) ||
+        !client_send(c, p->bytes.data, leaves && below(2) ? below(p->bytes.len) : p->bytes.len)) {
+        routes_learn(&routes, tag, NULL);
+    } else if (leaves) {
+        sleep_ns(rng_magnitude(&source.rng, 4 * MS));
+        note_traffic("%s: the client of %s disconnects", n->name, prefix);
+        client_close(c);
+    }
+    for (unsigned i = 0; i < p->count && c->to != NULL; i++) {
+        const redisReply *reply = client_receive(c, timeout_ns);
+        note_traffic("%s -> %s %s", n->name, prefix, reply_summary(reply));
+        if (reply != NULL && n == &nodes[routes.node[tag]])
+            routes_learn(&routes, tag, reply);
+        if (reply_is_good(reply) && p->commands[i] >= 0)
+            outcome->succeeded[p->commands[i]]++;
+    }
+    free(p->bytes.data);
+    *p = (struct pipeline){0};
+}
+
+/* Stores the values of each group, and lets the other clients work on it. */
+static void leader_run(void *arg)
+{
+    struct client c = {0};
+    struct pipeline p = {0};
+    struct request r = {0};
+    while (*active) {
+        group_begin();
+        sleep_ns(group.starts_ns - now_ns);
+        pipeline_addf(&p, "SELECT %u", group.database);
+        pipeline_addf(&p, "EXISTS %s", group.keys[0]);
+        pipeline_run(&c, &p, 200 * MS); /* finds the node */
+        pipeline_addf(&p, "SELECT %u", group.database);
+        for (unsigned i = 0; i < GROUP_KEYS; i++) {
+            test_value_add(&r, group.keys[i], test_value_for(&source.rng, group.like),
+                           has(ttls) ? 1 + (unsigned)below(20) : 3600000);
+            pipeline_add(&p, &r, -1);
+        }
+        pipeline_run(&c, &p, SECONDS);
+        for (group.requests_left = 10 + (unsigned)below(60); group.requests_left > 0 && *active;)
+            sleep_ns(2 * MS);
+    }
+    client_close(&c);
+    (*running)--;
+}
+
+static void worker_run(void *arg)
+{
+    struct client c = {0};
+    struct pipeline p = {0};
+    while (*active) {
+        sleep_ns(group.requests_left == 0 ? 5 * MS : rng_magnitude(&source.rng, 3 * MS));
+        if (group.requests_left == 0)
+            continue;
+        if (has(databases))
+            pipeline_addf(&p, "SELECT %u", group.database);
+        for (uint64_t left = 1 + below(4); left > 0 && group.requests_left > 0; left--) {
+            request_draw(&p);
+            group.requests_left--;
+        }
+        pipeline_run(&c, &p, 100 * MS); /* a blocking command may have no timeout */
+    }
+    client_close(&c);
+    (*running)--;
+}
+
+/* Any command of the table that does not delete the lists or need an administrator. */
+static const struct command *wild_command(void)
+{
+    for (;;) {
+        const struct command *cmd = command_at((unsigned)below(command_count()));
+        unsigned count = 0;
+        while (cmd->subcommands != NULL && cmd->subcommands[count].name != NULL)
+            count++;
+        if (count > 0)
+            cmd = &cmd->subcommands[below(count)];
+        bool flushes =
+            fnmatch("*flush[ads]*", cmd->full_name, 0) == 0 || !strcmp(cmd->name, "swapdb");
+        if (!(cmd->acl & ACL_ADMIN) && !flushes && (cmd->keys[0].begin == 0 || below(8) == 0))
+            return cmd;
+    }
+}
+
+/* These commands change the protocol, subscribe or silence replies, so the replies are ignored. */
+static void wild_run(void *arg)
+{
+    static const char *const starts[] = {"PING", "HELLO 3\r\nCLIENT TRACKING ON BCAST",
+                                         "HELLO 3\r\nPSUBSCRIBE *", "READONLY", "MONITOR"};
+    char replies[16384];
+    for (struct client c = {0}; *active; client_close(&c)) {
+        struct text bytes = {0};
+        struct request r = {0};
+        const struct server *n = &nodes[below(node_count)];
+        text_printf(&bytes, "%s\r\n", starts[below(count_of(starts))]);
+        for (uint64_t left = 1 + below(8); left > 0; left--) {
+            keys_draw();
+            random_command_add(&r, &source, wild_command());
+            request_note(&r, " (or another node)");
+            request_finish(&r, &bytes);
+            outcome->requests++;
+        }
+        uint64_t until_ns = now_ns + 10 * MS + rng_magnitude(&source.rng, SECONDS);
+        bool reads = below(4) > 0;
+        if (client_connect(&c, n->host) && client_send(&c, bytes.data, bytes.len))
+            while (reads && fd_await(c.fd, POLLIN, until_ns) && now_ns < until_ns &&
+                   os_read(c.fd, replies, sizeof(replies)) > 0)
+                continue;
+        sleep_ns(until_ns > now_ns ? until_ns - now_ns : 0);
+        free(bytes.data);
+    }
+    (*running)--;
+}
+
+void traffic_start(const bool *is_active, unsigned *running_count)
+{
+    static const char payload[] = "\0\xc0\x07\x0a\0\0\0\0\0\0\0\0\0"; /* 7, without a checksum */
+    if (commands == NULL) {
+        plan_rng(&source.rng, RNG_TRAFFIC);
+        source.payload = slice_from(payload, sizeof(payload) - 1);
+        source.key_prefix = group.prefix;
+        for (commands = data_commands(); commands[command_total] != NULL;)
+            command_total++;
+    }
+    active = is_active;
+    running = running_count;
+    group_begin();
+    for (unsigned i = 0; has(commands) && i <= CLIENTS; i++, (*running)++)
+        spawn(i == 0 ? leader_run : worker_run, NULL);
+    for (unsigned i = 0; has(wild) && i < 2; i++, (*running)++)
+        spawn(wild_run, NULL);
+}

@@ -1,0 +1,179 @@
+#include "world.h"
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include "check.h"
+
+#define STOP_TIMEOUT_NS (30 * SECONDS)
+#define TOOL_TIMEOUT_NS (200 * SECONDS)
+
+struct server nodes[NODES_MAX];
+unsigned node_count;
+enum loss allowed_loss;
+
+void loss_allow(enum loss loss)
+{
+    if (!has(sync) && loss > allowed_loss)
+        allowed_loss = loss;
+}
+
+static void cluster_configure(struct text *t, const struct server *n, struct rng *rng)
+{
+    text_printf(t,
+                "cluster-enabled yes\ncluster-node-timeout %u\ncluster-databases %u\n"
+                "cluster-replica-validity-factor 0\ncluster-allow-replica-migration no\n",
+                plan.node_timeout_ms, DATABASES);
+    if (has(site))
+        text_printf(t, "availability-zone zone-%u\n", n->domain);
+    if (n->is_arbiter)
+        text_printf(t, "cluster-arbiter yes\n");
+    else if (has(sync))
+        text_printf(t, "sync-replication yes\nmin-sync-replicas %d\n", plan.replicas > 1);
+    if (rng_below(rng, 3) == 0)
+        text_printf(t, "shutdown-on-sigterm failover\n");
+}
+
+static void node_configure(struct server *n, struct rng *rng)
+{
+    struct text t = {0}, drawn = {0};
+    unsigned index = (unsigned)(n - nodes), lcores = 2 + (unsigned)rng_below(rng, 3);
+    bool chained = rng_below(rng, 2), evicts = rng_below(rng, 2) && !has(sync);
+    text_printf(&t,
+                "nic kernel\nbind 0.0.0.0\nprotected-mode no\nenable-debug-command yes\n"
+                "redis-compatibility 7.4\nmaxclients 200\nlcores %u\nshutdown-timeout 2\n"
+                "repl-diskless-sync-delay 0\nrepl-timeout 6\nrepl-ping-replica-period 2\n",
+                has(lcores) ? lcores : 1);
+    if (is_clustered())
+        cluster_configure(&t, n, rng);
+    else /* otherwise an operator must decide */
+        text_printf(&t, "empty-primary-restart serve\ndatabases 3\n");
+    if (!is_clustered() && index > 0)
+        text_printf(&t, "replicaof %s 6379\n", hosts[chained ? index - 1 : 0].ip);
+    text_printf(&t, "save %s\n", has(rdb) && !n->is_arbiter ? "2 100" : "\"\"");
+    if (has(aof) && !n->is_arbiter)
+        text_printf(&t, "appendonly yes\nappendfsync %s\n", has(always) ? "always" : "everysec");
+    if (has(maxmemory))
+        text_printf(&t, "maxmemory 3mb\nmaxmemory-policy %s\n",
+                    evicts ? "volatile-lru" : "noeviction");
+    directives_draw(&drawn, rng);
+    if (has(directives))
+        text_append(&t, drawn.data, drawn.len);
+    disk_put(n->host, "/slotwire.conf", t.data);
+    free(t.data);
+    free(drawn.data);
+    n->tiny_slices = rng_below(rng, 4) > 0 && has(tiny_slices);
+    n->env[0] = rng_below(rng, 2) && has(directives) ? "SLOTWIRE_APPLY_FORCE=1" : "A=";
+    n->env[1] = rng_below(rng, 4) == 0 && has(directives) ? "SLOTWIRE_DEFRAG_FORCE=1" : NULL;
+    n->host->sync_ns = 100 * US + rng_magnitude(rng, 8 * MS);
+}
+
+void node_start(struct server *n)
+{
+    static const char *const argv[] = {"slotwire", "/slotwire.conf", NULL};
+    n->may_exit = n->host->disk_full;
+    n->process =
+        process_start(&(struct process_options){n->host, n->name, argv, n->env, n->tiny_slices});
+}
+
+bool node_is_running(const struct server *n)
+{
+    return process_status(n->process) == STATUS_RUNNING;
+}
+
+static bool exit_await(const struct process *p, uint64_t timeout_ns)
+{
+    for (uint64_t end_ns = now_ns + timeout_ns; process_status(p) == STATUS_RUNNING;) {
+        if (now_ns > end_ns)
+            return false;
+        sleep_ns(5 * MS);
+    }
+    return true;
+}
+
+bool node_stop(struct server *n)
+{
+    process_terminate(n->process);
+    return exit_await(n->process, STOP_TIMEOUT_NS);
+}
+
+struct server *node_at(const char *address)
+{
+    unsigned number = 0;
+    sscanf(address, "10.0.0.%u", &number);
+    return number >= 1 && number <= node_count ? &nodes[number - 1] : NULL;
+}
+
+struct server *node_upstream(struct server *n)
+{
+    struct client c = {0};
+    const redisReply *info = client_call(&c, n->host, "INFO replication");
+    struct server *upstream =
+        reply_contains(info, "role:master") ? n : node_at(reply_field(info, "master_host"));
+    client_close(&c);
+    return upstream;
+}
+
+int tool_run(const char *format, ...)
+{
+    char line[512], *rest;
+    const char *argv[32] = {"slotwire", "cluster"};
+    va_list args;
+    va_start(args, format);
+    vsnprintf(line, sizeof(line), format, args);
+    va_end(args);
+    note("slotwire cluster %s", line);
+    for (size_t i = 2; (argv[i] = strtok_r(i == 2 ? line : NULL, " ", &rest)) != NULL; i++)
+        CHECK(i + 1 < count_of(argv));
+    struct process *tool = process_start(
+        &(struct process_options){.host = &hosts[HOSTS_MAX - 1], .name = "tool", .argv = argv});
+    if (!exit_await(tool, TOOL_TIMEOUT_NS))
+        fail("the tool hangs", "slotwire cluster %s", line);
+    return process_status(tool);
+}
+
+static void cluster_create(void)
+{
+    struct text addresses = {0};
+    struct client c = {0};
+    each_node (n) {
+        while (!reply_is_good(client_call(&c, n->host, "CLUSTER MYID")) && node_is_running(n))
+            sleep_ns(20 * MS);
+        snprintf(n->id, sizeof(n->id), "%s", reply_summary(c.reply));
+        text_printf(&addresses, " %s", n->host->ip);
+    }
+    client_close(&c);
+    if (tool_run("create%s --replicas %u --yes --force", addresses.data, plan.replicas) != 0)
+        fail("no cluster", "slotwire cluster create has failed");
+    free(addresses.data);
+}
+
+void world_create(void)
+{
+    struct rng rng;
+    plan_rng(&rng, RNG_DIRECTIVES);
+    node_count = plan.shards * (1 + plan.replicas) + has(site);
+    CHECK(node_count <= NODES_MAX);
+    for (unsigned i = 0; i < node_count; i++) {
+        struct server *n = &nodes[i];
+        snprintf(n->name, sizeof(n->name), "node%u", i + 1);
+        n->host = &hosts[i];
+        n->is_arbiter = has(site) && i == node_count - 1;
+        n->domain = !has(site) ? i : n->is_arbiter ? 2 : i % 2;
+        node_configure(n, &rng);
+        node_start(n);
+    }
+    if (is_clustered())
+        cluster_create();
+}
+
+void routes_learn(struct routes *routes, unsigned tag, const redisReply *reply)
+{
+    bool moved = reply != NULL && reply_is_error(reply, "MOVED");
+    struct server *to = moved ? node_at(strrchr(reply->str, ' ') + 1) : NULL;
+    if (to != NULL)
+        routes->node[tag] = (unsigned)(to - nodes);
+    else if (is_clustered() && (reply == NULL || reply_is_error(reply, "CLUSTERDOWN") ||
+                                reply_is_error(reply, "LOADING")))
+        routes->node[tag] = (routes->node[tag] + 1) % node_count;
+}
