@@ -14,9 +14,9 @@ nodesim_program = executable('nodesim',
   dependencies: [commands_dep, dependency('hiredis', include_type: 'system')])
 
 nodesim_tests = {
-  'seeds': ['--seeds', '12', '--episodes', '2'],
-  'standalone': ['--seeds', '12', '--episodes', '2', '--with', 'replicated,commands,lcores,stalls,ttls,scripts,aof'],
-  'site': ['--seeds', '8', '--episodes', '2', '--with', 'site,sync,aof,always', '--without', 'commands'],
+  'seeds': ['--seeds', '10', '--episodes', '2'],
+  'standalone': ['--seeds', '6', '--episodes', '2', '--with', 'replicated,commands,lcores,stalls,ttls,scripts,aof'],
+  'site': ['--seeds', '6', '--episodes', '2', '--with', 'site,sync,aof,always', '--without', 'commands'],
 }
 foreach name, args : nodesim_tests
   test('nodesim/' + name, nodesim_program, args: args, suite: 'nodesim', depends: node_image, timeout: 300)

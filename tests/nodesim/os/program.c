@@ -137,23 +137,34 @@ static void variables_find(struct image *image)
     memcpy(image->initial_locals, image->locals, image->locals_bytes);
 }
 
-/* The dynamic linker loads a file only once, so each copy needs a file of its own. */
+/* The dynamic linker loads a file only once, so each copy needs a file of its own. Lua hashes the
+ * low 32 bits of static addresses, which an alignment of 4 GB makes the same in every run. */
+static int file_copy(void)
+{
+    int from = open(image_path, O_RDONLY), copy = memfd_create("node", 0);
+    ElfW(Ehdr) file;
+    ElfW(Phdr) segments[32];
+    size_t bytes = 0;
+    CHECK(from >= 0 && pread(from, &file, sizeof(file), 0) == sizeof(file));
+    CHECK(file.e_phnum <= count_of(segments));
+    CHECK(pread(from, segments, sizeof(segments), (off_t)file.e_phoff) == sizeof(segments));
+    for (ElfW(Phdr) *s = segments; s < segments + file.e_phnum; s++) {
+        if (s->p_offset + s->p_filesz > bytes)
+            bytes = s->p_offset + s->p_filesz;
+        if (s->p_type == PT_LOAD && s->p_offset == 0)
+            s->p_align = 1ull << 32;
+    }
+    CHECK(sendfile(copy, from, NULL, bytes) == (ssize_t)bytes);
+    CHECK(pwrite(copy, segments, sizeof(segments), (off_t)file.e_phoff) == sizeof(segments));
+    close(from);
+    return copy;
+}
+
 static void image_load(struct image *image)
 {
     char path[32];
     struct link_map *map;
-    int from = open(image_path, O_RDONLY), copy = memfd_create("node", 0);
-    ElfW(Ehdr) file;
-    ElfW(Phdr) segment;
-    size_t bytes = 0;
-    CHECK(from >= 0 && pread(from, &file, sizeof(file), 0) == sizeof(file));
-    for (off_t i = 0; i < file.e_phnum; i++) {
-        CHECK(pread(from, &segment, sizeof(segment), file.e_phoff + i * sizeof(segment)) > 0);
-        if (segment.p_offset + segment.p_filesz > bytes)
-            bytes = segment.p_offset + segment.p_filesz;
-    }
-    CHECK(sendfile(copy, from, NULL, bytes) == (ssize_t)bytes);
-    close(from);
+    int copy = file_copy();
     snprintf(path, sizeof(path), "/proc/%d/fd/%d", getpid(), copy); /* gdb would hang on "self" */
     image->handle = dlopen(path, RTLD_LAZY | RTLD_LOCAL);
     if (image->handle == NULL)
