@@ -62,7 +62,7 @@ static bool database_describe(struct text *to, struct client *c, const struct ho
 }
 
 /* Returns one line for each key, or a line with the error. */
-static struct text describe(const struct host *host)
+static struct text describe(const struct host *host, bool with_offset)
 {
     struct text lines = {0};
     struct client c = {0};
@@ -72,6 +72,9 @@ static struct text describe(const struct host *host)
         whole = database_describe(&lines, &c, host, database);
     if (!whole)
         text_printf(&lines, "%s: %s\n", host->ip, reply_summary(c.reply));
+    if (with_offset)
+        text_printf(&lines, "~ offset %lld\n",
+                    atoll(reply_field(client_call(&c, host, "INFO"), "master_repl_offset")));
     client_close(&c);
     return lines;
 }
@@ -93,7 +96,8 @@ static void compare(const char *kind, const struct server *n, const struct host 
                     const char *copy_name)
 {
     for (unsigned tries = 1;; tries++) {
-        struct text a = describe(n->host), b = describe(copy);
+        struct text a = describe(n->host, copy != SPARE_HOST),
+                    b = describe(copy, copy != SPARE_HOST);
         bool equal = strcmp(a.data, b.data) == 0;
         if (!equal && tries == TRIES)
             difference_report(kind, (const char *[]){n->name, copy_name}, a.data, b.data);

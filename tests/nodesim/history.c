@@ -72,17 +72,7 @@ static void record(enum kind kind, const char *format, va_list args)
     }
 RECORDER(note, STEP)
 RECORDER(note_traffic, TRAFFIC)
-static RECORDER(note_log, LOG)
-
-    /* Omits the process ID and the date of a log line. */
-    void on_output(const char *name, const char *line)
-{
-    int skip = 0;
-    sscanf(line, "%*d:%*c %*d %*s %*d %*s %n", &skip);
-    note_log("%s: %s", name, line + skip);
-    if (strstr(line, "differs on replica") != NULL)
-        fail("a scrub has found a difference", "%s: %s", name, line + skip);
-}
+RECORDER(note_log, LOG)
 
 void failure_subject(const char *key)
 {

@@ -23,6 +23,8 @@ extern const char *export_directory;
 void note(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Records a request or a reply. A failure prints the last that contain its subject. */
 void note_traffic(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Records a line of a process. A failure prints the last few. */
+void note_log(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Names the key that the next failure concerns. */
 void failure_subject(const char *key);
 void history_episode_begin(void);

@@ -135,7 +135,8 @@ const char *lists_probe(void)
 struct check {
     char key[16];
     struct operation *ops, *end;
-    const redisReply *final;
+    unsigned *values; /* of the list as it is now */
+    size_t count;
 };
 
 static _Noreturn void anomaly(const struct check *k, const char *kind, const struct operation *op)
@@ -143,17 +144,17 @@ static _Noreturn void anomaly(const struct check *k, const char *kind, const str
     failure_subject(k->key);
     fail(kind, "%s: the %s %u from %.6f to %.6f left %zu elements; the list now has %zu", k->key,
          op->value ? "append of" : "read", op->value, (double)op->start_ns / SECONDS,
-         (double)op->end_ns / SECONDS, op->length, k->final->elements);
+         (double)op->end_ns / SECONDS, op->length, k->count);
 }
 
 /* Returns the position of the append, from 1, or 0 if the list lacks it. */
 static size_t position_of(const struct check *k, const struct operation *op)
 {
     size_t position = 0;
-    for (size_t i = 0; op->value != 0 && i < k->final->elements; i++) {
-        if (value_at(k->final, i) == op->value && position != 0)
+    for (size_t i = 0; op->value != 0 && i < k->count; i++) {
+        if (k->values[i] == op->value && position != 0)
             anomaly(k, "duplicate write", op);
-        if (value_at(k->final, i) == op->value)
+        if (k->values[i] == op->value)
             position = i + 1;
     }
     return position;
@@ -162,8 +163,8 @@ static size_t position_of(const struct check *k, const struct operation *op)
 static void read_check(const struct check *k, const struct operation *op)
 {
     uint64_t hash = 0;
-    for (size_t i = 0; i < op->length && i < k->final->elements; i++)
-        hash = hash_next(hash, value_at(k->final, i));
+    for (size_t i = 0; i < op->length && i < k->count; i++)
+        hash = hash_next(hash, k->values[i]);
     if (hash != op->hash)
         anomaly(k, "undone read", op);
 }
@@ -195,9 +196,9 @@ static void list_check(struct check *k)
         op->settled = true;
     }
     failure_subject(k->key);
-    if (found != k->final->elements)
+    if (found != k->count)
         fail("invented write", "%s has %zu elements that no client appended, or that were refused",
-             k->key, k->final->elements - found);
+             k->key, k->count - found);
     failure_subject("");
     k->end[-1].forgiven = false; /* the read of the final list */
     k->end[-1].settled = true;
@@ -206,12 +207,17 @@ static void list_check(struct check *k)
 void lists_check(void)
 {
     for (unsigned tag = 0; tag < TAGS; tag++) {
-        struct check k = {.final = operation_follow(tag, false)};
+        const redisReply *final = operation_follow(tag, false);
+        struct check k = {0};
         snprintf(k.key, sizeof(k.key), "{%c}list", 'a' + tag);
-        if (!reply_is_good(k.final))
-            fail("no service", "LRANGE %s: %s", k.key, reply_summary(k.final));
+        if (!reply_is_good(final))
+            fail("no service", "LRANGE %s: %s", k.key, reply_summary(final));
         k.ops = (struct operation *)histories[tag].data;
         k.end = k.ops + histories[tag].len / sizeof(*k.ops);
+        k.values = calloc(final->elements + 1, sizeof(*k.values));
+        for (; k.count < final->elements; k.count++)
+            k.values[k.count] = value_at(final, k.count);
         list_check(&k);
+        free(k.values);
     }
 }

@@ -29,7 +29,8 @@ static uint64_t features_draw(struct rng *rng, const struct plan_request *reques
     uint64_t topology = PICK(rng, F_single, F_replicated, F_replicated, F_replicated, F_cluster,
                              F_cluster, F_cluster, F_site, F_site);
     uint64_t features = (rng_next(rng) & (BIT(F_zero_tails) - 1) & ~TOPOLOGIES) | request->with;
-    uint64_t common = BIT(F_commands) | BIT(F_lcores) | BIT(F_stalls) | BIT(F_ttls) | BIT(F_aof);
+    uint64_t common =
+        BIT(F_commands) | BIT(F_lcores) | BIT(F_stalls) | BIT(F_ttls) | BIT(F_scripts) | BIT(F_aof);
     uint64_t rare = BIT(F_maxmemory) | BIT(F_allocations) | BIT(F_disk_full);
     features |= common & rng_next(rng);
     features &= ~(rare & rng_next(rng) & ~request->with);
@@ -57,6 +58,7 @@ void plan_draw(const struct plan_request *request)
         plan.replicas = request->replicas_plus_one - 1;
     plan.episodes = request->episodes;
     plan.node_timeout_ms = (unsigned)PICK(&rng, 1000, 1000, 2000);
+    plan.group_pause_max_ns = PICK(&rng, 5 * MS, 50 * MS, 400 * MS) * plan.shards;
     plan.tuning.points_per_switch = (unsigned)PICK(&rng, 3, 20, 100);
     plan.tuning.stall_one_in = (unsigned)PICK(&rng, 30, 200, 2000) * has(stalls);
     plan.tuning.stall_max_ns = PICK(&rng, 100 * US, 2 * MS, 2 * MS, 10 * MS) * has(stalls);

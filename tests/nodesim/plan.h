@@ -12,7 +12,7 @@
     X(sync) X(aof) X(always) X(rdb) X(lcores) X(directives) X(tiny_slices) X(maxmemory) \
     X(databases) X(stalls) \
     /* The clients. Those of lists.h always run. */ \
-    X(commands) X(scripts) X(transactions) X(ttls) X(disconnects) X(wild) \
+    X(commands) X(large) X(scripts) X(transactions) X(ttls) X(disconnects) X(wild) \
     /* The faults. */ \
     X(kill) X(power) X(restart) X(wipe) X(restore) X(pause) X(clock) X(partition) X(slow_link) \
     X(disk_full) X(disk_slow) X(allocations) X(operator) X(migration) X(lose_domain) \
@@ -36,6 +36,7 @@ struct plan {
     uint64_t features;
     unsigned shards, replicas, episodes;
     unsigned node_timeout_ms;
+    uint64_t group_pause_max_ns; /* of the general workload */
     struct os_tuning tuning;
 };
 extern struct plan plan;

@@ -7,9 +7,44 @@
 #include "lists.h"
 #include "traffic.h"
 
-/* Returns NULL if the node is in its steady state, or else what is missing. */
-static const char *node_problem(struct client *c, const struct server *n)
+void on_output(const char *name, const char *line)
 {
+    int skip = 0; /* the process ID and the date */
+    sscanf(line, "%*d:%*c %*d %*s %*d %*s %n", &skip);
+    line += skip;
+    note_log("%s: %s", name, line);
+    if (strstr(line, "differs on replica") != NULL)
+        fail("a scrub has found a difference", "%s: %s", name, line);
+    if (strstr(line, "Replication has stopped") == NULL)
+        return;
+    bool excused = (has(allocations) && strstr(line, "memory") != NULL) ||
+                   (allowed_loss == LOSES_ANYTHING && strstr(line, "may have lost its data"));
+    if (!excused)
+        fail("replication has stopped", "%s: %s", name, line);
+    each_node (n) {
+        n->stopped_replicating |= strcmp(n->name, name) == 0;
+    }
+}
+
+/* The remedy that the log line gives. */
+static void replication_restart(struct client *c, struct server *n)
+{
+    const struct server *upstream = node_upstream(n);
+    n->stopped_replicating = false;
+    if (upstream == NULL || upstream == n)
+        return;
+    if (is_clustered())
+        client_call(c, n->host, "CLUSTER REPLICATE %s", upstream->id);
+    else
+        client_call(c, n->host, "REPLICAOF %s 6379", upstream->host->ip);
+    note("%s: the operator restarts replication: %s", n->name, reply_summary(c->reply));
+}
+
+/* Returns NULL if the node is in its steady state, or else what is missing. */
+static const char *node_problem(struct client *c, struct server *n)
+{
+    if (n->stopped_replicating)
+        replication_restart(c, n);
     const redisReply *info = client_call(c, n->host, "INFO replication persistence");
     if (!reply_contains(info, "\nloading:0"))
         return "it does not answer, or is loading";

@@ -10,7 +10,8 @@
 #define CLIENTS 5
 #define GROUP_KEYS 4 /* the patterns of SORT turn the elements 1 to 4 into their names */
 #define PIPELINE_MAX 32
-#define GROUP_PAUSE_MAX_NS (300 * MS)
+#define DENSE_GROUPS 150 /* in an episode; the further ones follow slowly */
+#define SMALL_ELEMENTS_MAX 30
 
 /* The arguments are commands separated by ';'. An empty command makes the script yield. The comment
  * makes it a new script, which may use keys that it has not declared. */
@@ -23,7 +24,6 @@ static struct {
     char prefix[24], keys[GROUP_KEYS][32];
     unsigned tag, database, requests_left;
     const struct command *like; /* most commands are of its group */
-    uint64_t starts_ns;
 } group;
 
 struct pipeline {
@@ -148,8 +148,25 @@ static void request_draw(struct pipeline *p)
             pipeline_add(p, &r, -1);
         }
         pipeline_addf(p, "EXEC");
+    } else if (kind == 5 && has(databases) && below(2)) {
+        /* A message changes no key, but is replicated, also from a database that a replica lacks.
+         */
+        pipeline_addf(p, "SELECT %u", (unsigned)below(16));
+        pipeline_addf(p, "PUBLISH %s message", source.keys[0]);
+        pipeline_addf(p, "SELECT %u", group.database);
     } else {
         pipeline_add(p, &r, command_add(&r));
+    }
+}
+
+/* Storing a large value costs as much as hundreds of commands. */
+static const struct test_value *value_draw(void)
+{
+    bool large = has(large) && below(3) == 0;
+    for (;;) {
+        const struct test_value *value = test_value_for(&source.rng, group.like);
+        if (large || value->elements <= SMALL_ELEMENTS_MAX)
+            return value;
     }
 }
 
@@ -163,7 +180,6 @@ static void group_begin(void)
     snprintf(group.prefix, sizeof(group.prefix), "{%c}%u:", 'a' + group.tag, ++number);
     for (unsigned i = 0; i < GROUP_KEYS; i++)
         snprintf(group.keys[i], sizeof(group.keys[i]), "%sk%u", group.prefix, i + 1);
-    group.starts_ns = now_ns + rng_below(&source.rng, GROUP_PAUSE_MAX_NS);
 }
 
 /* ---- clients ---- */
@@ -201,15 +217,15 @@ static void leader_run(void *arg)
     struct client c = {0};
     struct pipeline p = {0};
     struct request r = {0};
-    while (*active) {
+    for (unsigned count = 0; *active; count++) {
         group_begin();
-        sleep_ns(group.starts_ns - now_ns);
+        sleep_ns(below(count < DENSE_GROUPS ? plan.group_pause_max_ns : SECONDS));
         pipeline_addf(&p, "SELECT %u", group.database);
         pipeline_addf(&p, "EXISTS %s", group.keys[0]);
         pipeline_run(&c, &p, 200 * MS); /* finds the node */
         pipeline_addf(&p, "SELECT %u", group.database);
         for (unsigned i = 0; i < GROUP_KEYS; i++) {
-            test_value_add(&r, group.keys[i], test_value_for(&source.rng, group.like),
+            test_value_add(&r, group.keys[i], value_draw(),
                            has(ttls) ? 1 + (unsigned)below(20) : 3600000);
             pipeline_add(&p, &r, -1);
         }
@@ -241,7 +257,8 @@ static void worker_run(void *arg)
     (*running)--;
 }
 
-/* Any command of the table that does not delete the lists or need an administrator. */
+/* Any command of the table that does not delete the lists, leave the databases that all nodes have,
+ * or need an administrator. */
 static const struct command *wild_command(void)
 {
     for (;;) {
@@ -251,9 +268,9 @@ static const struct command *wild_command(void)
             count++;
         if (count > 0)
             cmd = &cmd->subcommands[below(count)];
-        bool flushes =
-            fnmatch("*flush[ads]*", cmd->full_name, 0) == 0 || !strcmp(cmd->name, "swapdb");
-        if (!(cmd->acl & ACL_ADMIN) && !flushes && (cmd->keys[0].begin == 0 || below(8) == 0))
+        bool excluded = fnmatch("*flush[ads]*", cmd->full_name, 0) == 0 ||
+                        !strcmp(cmd->name, "swapdb") || !strcmp(cmd->name, "select");
+        if (!(cmd->acl & ACL_ADMIN) && !excluded && (cmd->keys[0].begin == 0 || below(8) == 0))
             return cmd;
     }
 }

@@ -39,6 +39,7 @@ static void node_configure(struct server *n, struct rng *rng)
     struct text t = {0}, drawn = {0};
     unsigned index = (unsigned)(n - nodes), lcores = 2 + (unsigned)rng_below(rng, 3);
     bool chained = rng_below(rng, 2), evicts = rng_below(rng, 2) && !has(sync);
+    bool few_databases = rng_below(rng, 2);
     text_printf(&t,
                 "nic kernel\nbind 0.0.0.0\nprotected-mode no\nenable-debug-command yes\n"
                 "redis-compatibility 7.4\nmaxclients 200\nlcores %u\nshutdown-timeout 2\n"
@@ -47,7 +48,7 @@ static void node_configure(struct server *n, struct rng *rng)
     if (is_clustered())
         cluster_configure(&t, n, rng);
     else /* otherwise an operator must decide */
-        text_printf(&t, "empty-primary-restart serve\ndatabases 3\n");
+        text_printf(&t, "empty-primary-restart serve\ndatabases %d\n", few_databases ? 3 : 16);
     if (!is_clustered() && index > 0)
         text_printf(&t, "replicaof %s 6379\n", hosts[chained ? index - 1 : 0].ip);
     text_printf(&t, "save %s\n", has(rdb) && !n->is_arbiter ? "2 100" : "\"\"");
@@ -72,6 +73,7 @@ void node_start(struct server *n)
 {
     static const char *const argv[] = {"slotwire", "/slotwire.conf", NULL};
     n->may_exit = n->host->disk_full;
+    n->stopped_replicating = false;
     n->process =
         process_start(&(struct process_options){n->host, n->name, argv, n->env, n->tiny_slices});
 }

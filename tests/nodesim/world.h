@@ -16,6 +16,7 @@ struct server {
     bool is_arbiter;
     bool busy;     /* a fault owns it, and starts it again */
     bool may_exit; /* its disk has failed since it started */
+    bool stopped_replicating; /* for a documented cause, and waits for the operator */
     bool tiny_slices;
     const char *env[3];
 };
