@@ -257,6 +257,7 @@ class CiPlan(NamedTuple):
     covering: list[Job]
     rotating: list[Job]
     omitted: list[Job]
+    crowded_out: list[Job]  # the omitted tests that cover the changes
     summary: str
     problems: list[str]  # the budget check fails if there are any
 
@@ -273,7 +274,8 @@ def ci_plan(full: Sequence[Job], fixed: list[Job], costs: Costs, changes: tuple[
 
     # The queue that has used the least time is next, so that every changed directory gets its share.
     first: dict[str, Job] = {}
-    queues = {i: iter(queue) for i, queue in enumerate(covering(optional, changed, covers))}
+    wanted = covering(optional, changed, covers)
+    queues = {i: iter(queue) for i, queue in enumerate(wanted)}
     used_s = dict.fromkeys(queues, 0.0)
     while queues:
         turn = min(queues, key=used_s.__getitem__)
@@ -291,8 +293,12 @@ def ci_plan(full: Sequence[Job], fixed: list[Job], costs: Costs, changes: tuple[
     problems += [f"no change to the code selects {job.key}; list it in tests/covers.txt" for job in without(optional, listed)
                  if job.real_processes and any(path.startswith("tests/") for path in job.sources)]
     if fixed_s > FIXED_BUDGET_S:
-        problems.append(f"the fixed part takes {fixed_s:.0f} s of {FIXED_BUDGET_S}; omit tests in tests/fixed.txt")
+        longest = ", ".join(job.key for job in sorted(fixed, key=costs.run_s, reverse=True)[:3])
+        problems.append(f"the fixed part takes {fixed_s:.0f} s of {FIXED_BUDGET_S}; omit tests in tests/fixed.txt, or remove "
+                        f"them from tests/quick.txt if it lists them. The longest are {longest}")
     summary = (f"fixed part: {fixed_s:.0f} s of {FIXED_BUDGET_S}, with {fixed_build_s:.0f} s of builds; "
                f"selected part: {costs.total_s - fixed_build_s - fixed_test_s:.0f} s of {SELECTED_BUDGET_S}, "
                f"with {costs.build_s - fixed_build_s:.0f} s of builds")
-    return CiPlan(fixed, list(first.values()), rotating, without(optional, [*first.values(), *rotating]), summary, problems)
+    omitted = without(optional, [*first.values(), *rotating])
+    crowded_out = without(omitted, without(omitted, (job for queue in wanted for job in queue)))
+    return CiPlan(fixed, list(first.values()), rotating, omitted, crowded_out, summary, problems)

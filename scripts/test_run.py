@@ -44,7 +44,7 @@ def git(*arguments: str) -> list[str]:
 
 
 def show(title: str, jobs: Sequence[Job]) -> None:
-    print(f"{title}: {len(jobs)}")
+    print(f"{title}: {len(jobs)} tests")
     for line in textwrap.wrap(" ".join(sorted(job.key for job in jobs)), 158, break_on_hyphens=False):
         print("  " + line)
 
@@ -157,7 +157,8 @@ class Run:
         result = plan.ci_plan(full, plan.fixed_part(full, self.lists), costs, (self.commit, changed), rows("covers"))
         show("selected for these changes", result.covering)
         show("selected by rotation", result.rotating)
-        show("left out", result.omitted)
+        show("left out, although they cover these changes", result.crowded_out)
+        show("left out otherwise", plan.without(result.omitted, result.crowded_out))
         self.say(result.summary)
         if result.problems:
             self.fail(*result.problems)
@@ -180,6 +181,7 @@ class Run:
             else:
                 self.say(self.summary[-1])
 
+        self.say(f"The seeds apply to commit {self.commit[:8]}.")
         deadline = time.monotonic() + 60 * minutes
         while jobs and time.monotonic() < deadline:
             self.announce(f"{len(jobs)} tests with new seeds")

@@ -118,6 +118,7 @@ class Selection(unittest.TestCase):
         for changed in [], ["tcp/loss.c", "net/ip.c", "tests/lab/33.py"]:
             result, total = ci(changed), costs()
             self.assertCountEqual(result.fixed + result.covering + result.rotating + result.omitted, FULL)
+            self.assertLessEqual(set(keys(result.crowded_out)), set(keys(result.omitted)))
             for job in result.covering + result.rotating:
                 total.add(job)
             self.assertTrue(plan.SELECTED_BUDGET_S - 60 < total.total_s <= plan.SELECTED_BUDGET_S)
