@@ -18,6 +18,7 @@ CONFIGURE_S = 40  # meson setup, for the four builds
 HEADER_BYTES = 10_000  # the headers of a source file take as long to compile as this much code
 MIN_LOAD = 1 / 3  # a test that mostly waits still has bursts of work
 HEADROOM = 4 / 3  # real nodes miss their deadlines on saturated cores
+YARDSTICK = "compile:plain"  # its CPU time measures the speed of a machine
 IN_PROCESS_SUITES = {"unit", "sim", "nodesim", "race", "race-tsan", "fuzz"}
 
 
@@ -212,6 +213,14 @@ class Costs:
         self.build_s += build_s
         self.test_s += self.run_s(job)
         return True
+
+
+def normalised(durations: Durations, measured: Durations) -> dict[str, Duration]:
+    """Converts measurements to the speed of the machine that recorded the others. Waiting takes as long on both."""
+    if YARDSTICK not in durations or YARDSTICK not in measured:
+        return dict(measured)
+    factor = durations[YARDSTICK].cpu_s / measured[YARDSTICK].cpu_s
+    return {key: Duration(wall_s - min(wall_s, cpu_s) * (1 - factor), cpu_s * factor) for key, (wall_s, cpu_s) in measured.items()}
 
 
 def updated(durations: Durations, measured: Durations) -> dict[str, Duration]:

@@ -188,7 +188,7 @@ class Run:
             self.pool.run(map(seeded, random.sample(jobs, len(jobs))), count, deadline)
 
     def record(self, full_pass: bool) -> None:
-        durations = plan.updated(self.durations, self.measured)
+        durations = plan.updated(self.durations, plan.normalised(self.durations, self.measured))
         if full_pass:  # drops the rows of removed tests
             durations = {key: durations[key] for key in [*self.measured, *(job.key for job in self.skipped)]}
         commit = self.commit if full_pass else self.full_pass
@@ -202,6 +202,9 @@ def dispatch(run: Run, options: set[str], names: Sequence[str], extra_args: Sequ
         return plan.select(run.catalog("plain"), run.lists["quick"])
 
     omitted = quick() if "--after-quick" in options else []
+    if "--record" in options and not options & {"--full", "--after-quick"}:
+        run.measure_builds(run.build(run.named("plain:main/version")))  # for plan.YARDSTICK
+        run.measured.pop("link:plain", None)  # one program is no sample
     if "--soak" in options:
         run.soak(float(names[0]))
     elif "--plan" in options:

@@ -61,6 +61,14 @@ class Tiers(unittest.TestCase):
         self.assertEqual(keys(plan.fixed_part(full, lists)), ["script:check", "plain:quick", "plain:unit"])
 
 
+class Recording(unittest.TestCase):
+    def test_a_slower_machine_records_the_same_durations(self):
+        recorded = {plan.YARDSTICK: Duration(10, 10), "busy": Duration(4, 8), "waiting": Duration(60, 5)}
+        slower = {plan.YARDSTICK: Duration(20, 20), "busy": Duration(8, 16), "waiting": Duration(65, 10)}
+        self.assertEqual(plan.normalised(recorded, slower), recorded)
+        self.assertEqual(plan.normalised({}, slower), slower)
+
+
 class Scheduling(unittest.TestCase):
     def concurrent(self, durations, cores):
         return next(n for n in range(len(LABS)) if not plan.may_start(LABS[n], LABS[:n], durations, cores))
