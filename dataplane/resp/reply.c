@@ -241,9 +241,9 @@ static hot_noinline void bulk_any(struct reply *r, struct slice value)
 void reply_bulk(struct reply *r, struct slice value)
 {
     struct outbuf *out = r->out;
-    bool is_short =
-        value.len < REPLY_BULK_SHORT && outbuf_tail_room(out) >= HEADER_MAX + REPLY_BULK_SHORT;
-    if (likely_false(!is_short || r->muted)) {
+    /* A muted reply's buffer may have been freed with its stream. */
+    if (likely_false(r->muted || value.len >= REPLY_BULK_SHORT ||
+                     outbuf_tail_room(out) < HEADER_MAX + REPLY_BULK_SHORT)) {
         bulk_any(r, value);
         return;
     }

@@ -89,6 +89,8 @@ static void muted_replies_leave_nothing(void **state)
     reply_defer_end(&r, &d, '*', 1);
     assert_true(r.failed);
     expect("");
+    r.out = NULL; /* as when the connection has gone, and its buffer with it */
+    every_kind(&r);
 }
 
 static void errors_stay_on_one_line(void **state)
