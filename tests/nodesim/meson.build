@@ -16,7 +16,7 @@ nodesim_program = executable('nodesim',
 nodesim_tests = {
   'seeds': ['--seeds', '10', '--episodes', '2'],
   'standalone': ['--seeds', '6', '--episodes', '2', '--with', 'replicated,commands,lcores,stalls,ttls,scripts,aof'],
-  'site': ['--seeds', '6', '--episodes', '2', '--with', 'site,sync,aof,always', '--without', 'commands'],
+  'site': ['--seeds', '6', '--episodes', '2', '--with', 'site,sync,aof,always', '--without', 'commands,wild,allocations'],
 }
 foreach name, args : nodesim_tests
   test('nodesim/' + name, nodesim_program, args: args, suite: 'nodesim', depends: node_image, timeout: 300)

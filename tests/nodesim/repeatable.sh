@@ -5,9 +5,10 @@ nodesim=$1 output=$(mktemp -d)
 trap 'rm -r "$output"' EXIT
 pids=()
 for run in 1 2; do
-  "$nodesim" --seeds 4 --episodes 1 --with lcores,stalls,commands,scripts --list > "$output/$run" &
+  "$nodesim" --seeds 3 --episodes 1 --with lcores,stalls,commands,scripts --without large --list --keep-going > "$output/$run" &
   pids+=($!)
 done
-for pid in "${pids[@]}"; do wait "$pid" || { cat "$output"/*; exit 1; }; done
+# A failure must repeat too. Finding one is the job of the other tests.
+for pid in "${pids[@]}"; do wait "$pid" || [ $? = 1 ]; done
 diff <(grep '^seed' "$output/1") <(grep '^seed' "$output/2")
-[ "$(grep -o 'trace [0-9a-f]*' "$output/1" | sort -u | wc -l)" = 4 ]
+[ "$(grep -o 'trace [0-9a-f]*' "$output/1" | sort -u | wc -l)" = 3 ]
