@@ -14,8 +14,8 @@ struct server {
     struct process *process;
     unsigned domain;
     bool is_arbiter;
-    bool busy;     /* a fault owns it, and starts it again */
-    bool may_exit; /* its disk has failed since it started */
+    bool busy;                /* a fault owns it, and starts it again */
+    bool may_exit;            /* its disk has failed since it started */
     bool stopped_replicating; /* for a documented cause, and waits for the operator */
     bool tiny_slices;
     const char *env[3];
