@@ -63,6 +63,17 @@ static const char *node_problem(struct client *c, struct server *n)
     return NULL;
 }
 
+/* Primaries without data wait for an operator if no election can replace them. */
+static void data_abandon(const char *setting)
+{
+    struct client c = {0};
+    each_node (n) {
+        client_call(&c, n->host, "CONFIG SET empty-primary-restart %s", setting);
+    }
+    client_close(&c);
+    note("the operator sets empty-primary-restart %s", setting);
+}
+
 static void state_note(void)
 {
     struct client c = {0};
@@ -78,6 +89,7 @@ static void service_await(void)
 {
     struct client c = {0};
     uint64_t end_ns = now_ns + SERVICE_BOUND_NS;
+    bool may_abandon = is_clustered() && allowed_loss == LOSES_ANYTHING, abandoned = false;
     for (unsigned good = 0; good < 3; sleep_ns(200 * MS)) {
         const char *problem = NULL, *name = "a write";
         for (struct server *n = nodes; n < nodes + node_count && problem == NULL; n++)
@@ -86,6 +98,10 @@ static void service_await(void)
         if (problem == NULL)
             problem = lists_probe();
         good = problem == NULL ? good + 1 : 0;
+        if (may_abandon && !abandoned && now_ns > end_ns - SERVICE_BOUND_NS / 2) {
+            data_abandon("serve");
+            abandoned = true;
+        }
         if (problem != NULL && now_ns > end_ns) {
             problem = strdup(problem);
             state_note();
@@ -93,6 +109,8 @@ static void service_await(void)
         }
     }
     client_close(&c);
+    if (abandoned)
+        data_abandon("yield");
 }
 
 static void episode_run(unsigned number)
