@@ -576,7 +576,8 @@ static void files_ensure_durable(struct aof *a)
 bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE])
 {
     bool starts = purpose == AOF_TO_LOAD;
-    if (mkdir(a->folder, 0755) == 0 || errno == EEXIST)
+    /* Also if it exists: the process that created it may have died before it synced the parent. */
+    if ((mkdir(a->folder, 0755) == 0 || errno == EEXIST) && dir_sync_of(a->folder))
         a->folder_fd = open(a->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (a->folder_fd < 0) {
         snprintf(error, AOF_ERROR_SIZE, "cannot open the directory %.128s: %s", a->folder,

@@ -16,6 +16,7 @@ nodesim_program = executable('nodesim',
 nodesim_tests = {
   'seeds': ['--seeds', '10', '--episodes', '2'],
   'standalone': ['--seeds', '6', '--episodes', '2', '--with', 'replicated,commands,lcores,stalls,ttls,scripts,aof'],
+  'power': ['--seeds', '30', '--episodes', '2', '--with', 'single,aof,always,power', '--without', 'all'],
   'site': ['--seeds', '6', '--episodes', '2', '--with', 'site,sync,aof,always', '--without', 'commands,wild,allocations'],
 }
 foreach name, args : nodesim_tests
