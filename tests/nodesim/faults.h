@@ -1,4 +1,4 @@
-/* The faults of one episode. Each undoes itself, and tells loss_allow() what it may cost. */
+/* The faults of one episode. Each ends by itself, and passes its permitted loss to loss_allow(). */
 #pragma once
 #include "world.h"
 

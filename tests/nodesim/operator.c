@@ -5,7 +5,7 @@
 #include "keyhash.h"
 #include "lists.h"
 
-/* In a command, # stands for the slot of a tag, @ for the ID of a node, and $ for its address. */
+/* In a command, # is replaced by the slot of a tag, @ by a node ID, and $ by a node address. */
 #define ANYWHERE                                                                                \
     "BGSAVE|SAVE|BGSAVE CANCEL|BGREWRITEAOF|CLIENT KILL TYPE master|CLIENT KILL TYPE replica|"  \
     "CLIENT KILL TYPE normal|CLIENT PAUSE 30 WRITE|CLIENT PAUSE 10|CLIENT UNPAUSE|SCRUB START|" \

@@ -27,8 +27,7 @@ typedef size_t (*follower_read_fn)(struct stream *stream, uint8_t *to, size_t ma
  * peek() returns nothing. */
 void follower_take_file(struct primary_link *link, struct worker *w, struct stream *stream,
                         follower_read_fn read);
-/* Returns true if the session applies a file for follower_take_file(). Closing it fails the load.
- */
+/* Returns true if the session replays a file, whose load would fail if the session were closed. */
 bool follower_replays_file(const struct session *s);
 /* Once per loop, when w->follower is set. True: there is more to do at once. */
 bool follower_run(struct worker *w);

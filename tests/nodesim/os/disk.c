@@ -120,7 +120,7 @@ void disk_link(struct disk *disk, const char *path, struct inode *inode, const c
     text_append(&disk->journal, (char *)change, sizeof(change));
 }
 
-/* NULL stands for every directory. */
+/* Syncs all directories if `directory` is NULL. */
 void disk_sync_directory(struct disk *disk, const char *directory)
 {
     struct name *changes = (struct name *)disk->journal.data;
