@@ -102,7 +102,7 @@ bool node_stop(struct server *n)
 struct server *node_at(const char *address)
 {
     unsigned number = 0;
-    sscanf(address, "10.0.0.%u", &number);
+    sscanf(address, "10.77.0.%u", &number);
     return number >= 1 && number <= node_count ? &nodes[number - 1] : NULL;
 }
 

@@ -1,12 +1,12 @@
 /* TCP over IPv4, as byte streams. A cut link holds the bytes until a retransmission succeeds, and
  * loses resets. Sockets are never freed, so a peer can always be inspected. */
+#include <arpa/inet.h>
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <sys/socket.h>
 #include "kernel.h"
 
-#define FIRST_ADDRESS 0x0a000001
 #define RTO_MIN_NS (200 * MS)
 #define RTO_MAX_NS (1600 * MS)
 
@@ -252,11 +252,12 @@ int os_connect(int fd, const struct sockaddr_in *address, socklen_t len)
 {
     static uint16_t ports;
     struct socket *s = socket_get(fd);
-    uint32_t index = ntohl(address->sin_addr.s_addr) - FIRST_ADDRESS;
     CHECK(s->file.flags & O_NONBLOCK);
     s->state = CONNECTING;
     s->port = 32768 + ports++ % 28000;
-    s->peer_host = index < HOSTS_MAX ? &hosts[index] : NULL;
+    for (struct host *h = hosts; h < hosts + HOSTS_MAX; h++)
+        if (inet_addr(h->ip) == address->sin_addr.s_addr)
+            s->peer_host = h;
     s->peer_port = ntohs(address->sin_port);
     transmit(s);
     return refuse(EINPROGRESS);
@@ -266,7 +267,7 @@ static int address_store(const struct host *host, uint16_t port, struct sockaddr
                          socklen_t *len)
 {
     if (to != NULL) {
-        *to = (struct sockaddr_in){AF_INET, htons(port), {htonl(FIRST_ADDRESS + host->index)}, {0}};
+        *to = (struct sockaddr_in){AF_INET, htons(port), {inet_addr(host->ip)}, {0}};
         *len = sizeof(*to);
     }
     return 0;
