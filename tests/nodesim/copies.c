@@ -62,7 +62,7 @@ static bool database_describe(struct text *to, struct client *c, const struct ho
 }
 
 /* Returns one line for each key, or a line with the error. */
-static struct text describe(const struct host *host, bool with_offset)
+static struct text describe(const struct host *host)
 {
     struct text lines = {0};
     struct client c = {0};
@@ -72,11 +72,18 @@ static struct text describe(const struct host *host, bool with_offset)
         whole = database_describe(&lines, &c, host, database);
     if (!whole)
         text_printf(&lines, "%s: %s\n", host->ip, reply_summary(c.reply));
-    if (with_offset)
-        text_printf(&lines, "~ offset %lld\n",
-                    atoll(reply_field(client_call(&c, host, "INFO"), "master_repl_offset")));
     client_close(&c);
     return lines;
+}
+
+static struct text offset_describe(const struct host *host)
+{
+    struct text line = {0};
+    struct client c = {0};
+    const redisReply *info = client_call(&c, host, "INFO replication");
+    text_printf(&line, "offset %lld\n", atoll(reply_field(info, "master_repl_offset")));
+    client_close(&c);
+    return line;
 }
 
 static _Noreturn void difference_report(const char *kind, const char *const names[2], const char *a,
@@ -93,11 +100,10 @@ static _Noreturn void difference_report(const char *kind, const char *const name
 }
 
 static void compare(const char *kind, const struct server *n, const struct host *copy,
-                    const char *copy_name)
+                    const char *copy_name, struct text (*description)(const struct host *))
 {
     for (unsigned tries = 1;; tries++) {
-        struct text a = describe(n->host, copy != SPARE_HOST),
-                    b = describe(copy, copy != SPARE_HOST);
+        struct text a = description(n->host), b = description(copy);
         bool equal = strcmp(a.data, b.data) == 0;
         if (!equal && tries == TRIES)
             difference_report(kind, (const char *[]){n->name, copy_name}, a.data, b.data);
@@ -139,7 +145,7 @@ static void aof_check(const struct server *n)
         sleep_ns(10 * MS);
     }
     client_close(&c);
-    compare("the AOF differs", n, SPARE_HOST, "its AOF");
+    compare("the AOF differs", n, SPARE_HOST, "its AOF", describe);
     process_kill(replay);
 }
 
@@ -150,8 +156,10 @@ void copies_check(void)
         struct server *upstream = node_upstream(n);
         if (upstream == NULL)
             fail("no service", "%s does not answer INFO", n->name);
-        if (upstream != n)
-            compare("a replica differs", upstream, n->host, n->name);
+        if (upstream != n) {
+            compare("a replica differs", upstream, n->host, n->name, describe);
+            compare("a replica differs", upstream, n->host, n->name, offset_describe);
+        }
         if (has(aof) && !n->is_arbiter && (unsigned)(n - nodes) % 2 == turn % 2)
             aof_check(n);
     }

@@ -65,6 +65,8 @@ void plan_draw(const struct plan_request *request)
     plan.tuning.latency_ns = PICK(&rng, 20 * US, 200 * US, 2 * MS);
     plan.tuning.socket_buffer_bytes = PICK(&rng, 8192, 65536, 1 << 20);
     plan.tuning.splits_segments = rng_below(&rng, 2);
+    /* On slow CPUs, commands overlap more often, and keys expire while they run. */
+    plan.tuning.cpu_slowness = has(slow_cpus) ? (unsigned)PICK(&rng, 8, 40) : 1;
     plan.tuning.zeroes_torn_tails = has(zero_tails);
 }
 

@@ -10,7 +10,7 @@
     X(single) X(replicated) X(cluster) X(site) \
     /* The nodes. */ \
     X(sync) X(aof) X(always) X(rdb) X(lcores) X(directives) X(tiny_slices) X(maxmemory) \
-    X(databases) X(stalls) \
+    X(databases) X(stalls) X(slow_cpus) \
     /* The clients. Those of lists.h always run. */ \
     X(commands) X(large) X(scripts) X(transactions) X(ttls) X(disconnects) X(wild) \
     /* The faults. */ \

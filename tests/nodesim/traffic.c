@@ -8,9 +8,10 @@
 #include "random_command.h"
 
 #define CLIENTS 5
-#define GROUP_KEYS 4 /* the patterns of SORT turn the elements 1 to 4 into their names */
-#define PIPELINE_MAX 32
-#define DENSE_GROUPS 150 /* in an episode; the further ones follow slowly */
+#define SET_KEYS 4 /* the patterns of SORT turn the elements 1 to 4 into their names */
+#define SETS_MAX 12
+#define PIPELINE_MAX 128
+#define DENSE_SETS 300 /* in an episode; the further ones follow slowly */
 #define SMALL_ELEMENTS_MAX 30
 
 /* The arguments are commands separated by ';'. An empty command makes the script yield. The comment
@@ -20,16 +21,25 @@
     "words[#words + 1] = word elseif #words == 0 then for _ = 1, 20000 do end else " \
     "redis.pcall(unpack(words)) words = {} end end -- %u"
 
+/* What all clients work on. With one set of keys, they contend for it. With many, each key gets few
+ * requests, so that a later write rarely hides a difference between its copies. */
 static struct {
-    char prefix[24], keys[GROUP_KEYS][32];
+    unsigned first_set, sets;
     unsigned tag, database, requests_left;
     const struct command *like; /* most commands are of its group */
 } group;
+
+/* The keys of the request that is being drawn. */
+static struct {
+    unsigned number;
+    char prefix[24], keys[SET_KEYS][32];
+} set;
 
 struct pipeline {
     struct text bytes;
     unsigned count;
     int commands[PIPELINE_MAX]; /* the index in `commands`, or -1 */
+    unsigned sets[PIPELINE_MAX];
 };
 
 static const bool *active;
@@ -63,6 +73,7 @@ static void pipeline_add(struct pipeline *p, struct request *r, int command)
     CHECK(p->count < PIPELINE_MAX);
     request_note(r, "");
     request_finish(r, &p->bytes);
+    p->sets[p->count] = set.number;
     p->commands[p->count++] = command;
     outcome->requests++;
 }
@@ -83,22 +94,31 @@ static void pipeline_add_words(struct pipeline *p, char *words)
         pipeline_add_words(p, words_);                 \
     } while (0)
 
+static void set_select(unsigned index)
+{
+    set.number = group.first_set + index;
+    snprintf(set.prefix, sizeof(set.prefix), "{%c}%u:", 'a' + group.tag, set.number);
+    for (unsigned i = 0; i < SET_KEYS; i++)
+        snprintf(set.keys[i], sizeof(set.keys[i]), "%sk%u", set.prefix, i + 1);
+}
+
 static void keys_draw(void)
 {
     for (unsigned i = 0; i < RANDOM_KEYS; i++)
-        source.keys[i] = group.keys[below(GROUP_KEYS)];
+        source.keys[i] = set.keys[below(SET_KEYS)];
     source.now_ms = host_wall_ns(&hosts[HOSTS_MAX - 1]) / (int64_t)MS;
 }
 
 static int command_add(struct request *r)
 {
-    bool any = below(8) == 0, writes = below(4) > 0;
+    bool any = below(8) == 0, writes = below(4) > 0, timed = has(ttls) && below(5) == 0;
     for (;;) {
         int index = (int)below(command_total);
         const struct command *cmd = commands[index];
         bool suits =
             strcmp(cmd->group, group.like->group) == 0 || strcmp(cmd->group, "generic") == 0;
-        if ((any || suits) && (!writes || cmd->flags & CMD_WRITE)) {
+        bool about_time = strstr(cmd->name, "ttl") != NULL || strstr(cmd->name, "expire") != NULL;
+        if ((any || suits) && (timed ? about_time : !writes || cmd->flags & CMD_WRITE)) {
             random_command_add(r, &source, cmd);
             return index;
         }
@@ -134,8 +154,9 @@ static void request_draw(struct pipeline *p)
 {
     struct request r = {0};
     uint64_t kind = below(10);
+    set_select((unsigned)below(group.sets));
     keys_draw();
-    if (kind < 2 && has(ttls)) {
+    if (kind < 2 && has(ttls) && group.sets == 1) {
         pipeline_addf(p, "PEXPIRE %s %u", source.keys[0], 1 + (unsigned)below(4));
     } else if (kind >= 2 && kind < 4 && has(scripts)) {
         script_add(p);
@@ -162,7 +183,7 @@ static void request_draw(struct pipeline *p)
 /* Storing a large value costs as much as hundreds of commands. */
 static const struct test_value *value_draw(void)
 {
-    bool large = has(large) && below(3) == 0;
+    bool large = has(large) && below(3 * group.sets) == 0;
     for (;;) {
         const struct test_value *value = test_value_for(&source.rng, group.like);
         if (large || value->elements <= SMALL_ELEMENTS_MAX)
@@ -172,14 +193,33 @@ static const struct test_value *value_draw(void)
 
 static void group_begin(void)
 {
-    static unsigned number;
+    group.first_set += group.sets;
+    group.sets = below(2) ? 1 : 2 + (unsigned)below(SETS_MAX - 1);
     group.tag = (unsigned)below(TAGS);
     group.database = (unsigned)below(DATABASES);
     group.like = commands[below(command_total)];
     group.requests_left = 0;
-    snprintf(group.prefix, sizeof(group.prefix), "{%c}%u:", 'a' + group.tag, ++number);
-    for (unsigned i = 0; i < GROUP_KEYS; i++)
-        snprintf(group.keys[i], sizeof(group.keys[i]), "%sk%u", group.prefix, i + 1);
+    set_select(0);
+}
+
+/* The TTLs come last, so that the keys expire while the clients work on them. */
+static void group_store(struct pipeline *p)
+{
+    struct request r = {0};
+    uint64_t ttl_max_ms = has(ttls) && group.sets > 1 ? 1 + rng_magnitude(&source.rng, 20) : 0;
+    pipeline_addf(p, "SELECT %u", group.database);
+    for (unsigned i = 0; i < group.sets * SET_KEYS; i++) {
+        set_select(i / SET_KEYS);
+        test_value_add(&r, set.keys[i % SET_KEYS], value_draw(),
+                       has(ttls) ? 1 + (unsigned)below(20) : 3600000);
+        pipeline_add(p, &r, -1);
+    }
+    for (unsigned i = 0; i < group.sets * SET_KEYS && ttl_max_ms > 0; i++) {
+        set_select(i / SET_KEYS);
+        if (below(4) > 0)
+            pipeline_addf(p, "PEXPIRE %s %u", set.keys[i % SET_KEYS],
+                          1 + (unsigned)below(ttl_max_ms));
+    }
 }
 
 /* ---- clients ---- */
@@ -187,8 +227,6 @@ static void group_begin(void)
 static void pipeline_run(struct client *c, struct pipeline *p, uint64_t timeout_ns)
 {
     unsigned tag = group.tag;
-    char prefix[sizeof(group.prefix)];
-    strcpy(prefix, group.prefix);
     const struct server *n = &nodes[routes.node[tag]];
     bool leaves = has(disconnects) && below(20) == 0;
     if (!client_connect(c, n->host) ||
@@ -196,12 +234,12 @@ static void pipeline_run(struct client *c, struct pipeline *p, uint64_t timeout_
         routes_learn(&routes, tag, NULL);
     } else if (leaves) {
         sleep_ns(rng_magnitude(&source.rng, 4 * MS));
-        note_traffic("%s: the client of %s disconnects", n->name, prefix);
+        note_traffic("%s: the client of {%c}%u: disconnects", n->name, 'a' + tag, p->sets[0]);
         client_close(c);
     }
     for (unsigned i = 0; i < p->count && c->to != NULL; i++) {
         const redisReply *reply = client_receive(c, timeout_ns);
-        note_traffic("%s -> %s %s", n->name, prefix, reply_summary(reply));
+        note_traffic("%s -> {%c}%u: %s", n->name, 'a' + tag, p->sets[i], reply_summary(reply));
         if (reply != NULL && n == &nodes[routes.node[tag]])
             routes_learn(&routes, tag, reply);
         if (reply_is_good(reply) && p->commands[i] >= 0)
@@ -216,21 +254,16 @@ static void leader_run(void *arg)
 {
     struct client c = {0};
     struct pipeline p = {0};
-    struct request r = {0};
-    for (unsigned count = 0; *active; count++) {
+    for (unsigned count = 0; *active; count += group.sets) {
         group_begin();
-        sleep_ns(below(count < DENSE_GROUPS ? plan.group_pause_max_ns : SECONDS));
+        sleep_ns(below(count < DENSE_SETS ? plan.group_pause_max_ns : SECONDS));
         pipeline_addf(&p, "SELECT %u", group.database);
-        pipeline_addf(&p, "EXISTS %s", group.keys[0]);
+        pipeline_addf(&p, "EXISTS %s", set.keys[0]);
         pipeline_run(&c, &p, 200 * MS); /* finds the node */
-        pipeline_addf(&p, "SELECT %u", group.database);
-        for (unsigned i = 0; i < GROUP_KEYS; i++) {
-            test_value_add(&r, group.keys[i], value_draw(),
-                           has(ttls) ? 1 + (unsigned)below(20) : 3600000);
-            pipeline_add(&p, &r, -1);
-        }
+        group_store(&p);
         pipeline_run(&c, &p, SECONDS);
-        for (group.requests_left = 10 + (unsigned)below(60); group.requests_left > 0 && *active;)
+        group.requests_left = group.sets > 1 ? 5 * group.sets : 10 + (unsigned)below(60);
+        while (group.requests_left > 0 && *active)
             sleep_ns(2 * MS);
     }
     client_close(&c);
@@ -242,12 +275,13 @@ static void worker_run(void *arg)
     struct client c = {0};
     struct pipeline p = {0};
     while (*active) {
-        sleep_ns(group.requests_left == 0 ? 5 * MS : rng_magnitude(&source.rng, 3 * MS));
+        /* Idle workers wake together, so that their requests meet on the lcores. */
+        sleep_ns(group.requests_left == 0 ? MS - now_ns % MS : rng_magnitude(&source.rng, 3 * MS));
         if (group.requests_left == 0)
             continue;
         if (has(databases))
             pipeline_addf(&p, "SELECT %u", group.database);
-        for (uint64_t left = 1 + below(4); left > 0 && group.requests_left > 0; left--) {
+        for (uint64_t left = 1 + below(8); left > 0 && group.requests_left > 0; left--) {
             request_draw(&p);
             group.requests_left--;
         }
@@ -307,11 +341,12 @@ static void wild_run(void *arg)
 
 void traffic_start(const bool *is_active, unsigned *running_count)
 {
-    static const char payload[] = "\0\xc0\x07\x0a\0\0\0\0\0\0\0\0\0"; /* 7, without a checksum */
+    static const char payload[] =
+        "\0\xc0\x07\x0a\0\x74\xcd\x48\xa2\x83\xab\xce\x92"; /* DUMP of 7 */
     if (commands == NULL) {
         plan_rng(&source.rng, RNG_TRAFFIC);
         source.payload = slice_from(payload, sizeof(payload) - 1);
-        source.key_prefix = group.prefix;
+        source.key_prefix = set.prefix;
         for (commands = data_commands(); commands[command_total] != NULL;)
             command_total++;
     }

@@ -22,7 +22,7 @@ struct disk;
 
 /* The scenario sets the faults directly. */
 struct host {
-    unsigned index; /* the address is 10.0.0.(index + 1) */
+    unsigned index; /* the address is 10.77.0.(index + 1); the last host has 10.77.0.254 */
     char ip[16];
     bool off;
     int64_t wall_offset_ns;
@@ -38,6 +38,7 @@ extern struct host hosts[HOSTS_MAX];
 /* How this run's machines behave without a fault. */
 struct os_tuning {
     unsigned points_per_switch; /* the mean number of os_point() calls between preemptions */
+    unsigned cpu_slowness;      /* multiplies the time that all work takes */
     unsigned stall_one_in;      /* of the preemptions; 0: none */
     uint64_t stall_max_ns, latency_ns;
     size_t socket_buffer_bytes;

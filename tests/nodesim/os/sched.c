@@ -235,7 +235,7 @@ static inline void work(uint64_t ns, const void *site)
 {
     if (current == NULL || current->process->image == NULL)
         return;
-    current->work_ns += ns;
+    current->work_ns += ns * tuning.cpu_slowness;
     if (points_left-- == 0)
         preempt(site);
 }
@@ -253,7 +253,7 @@ void system_call(void)
 uint64_t os_cpu_counter(void)
 {
     work(CLOCK_READ_NS, __builtin_return_address(0));
-    if (current->work_ns > WORK_UNSEEN_MAX_NS)
+    if (current->work_ns > WORK_UNSEEN_MAX_NS * tuning.cpu_slowness)
         sleep_ns(0);
     return now_ns + 1000 * SECONDS;
 }
@@ -299,7 +299,7 @@ void os_run(uint64_t seed, const struct os_tuning *chosen, void (*scenario)(void
     site_salt = rng_next(&os_rng);
     for (unsigned i = 0; i < HOSTS_MAX; i++) {
         hosts[i] = (struct host){.index = i, .disk = disk_new(), .sync_ns = MS};
-        snprintf(hosts[i].ip, sizeof(hosts[i].ip), "10.0.0.%u", i + 1);
+        snprintf(hosts[i].ip, sizeof(hosts[i].ip), "10.77.0.%u", i + 1 < HOSTS_MAX ? i + 1 : 254);
     }
     scenario_process = process_new(&hosts[HOSTS_MAX - 1], "scenario");
     spawn(scenario, NULL);
