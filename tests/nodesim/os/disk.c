@@ -168,8 +168,8 @@ struct disk *disk_new(void)
     return disk;
 }
 
-static void file_put(struct host *host, struct disk *disk, const char *path, bool is_directory,
-                     const struct text *data)
+struct inode *disk_store(struct host *host, struct disk *disk, const char *path, bool is_directory,
+                         const struct text *data)
 {
     struct inode *inode = disk_find(disk, path);
     if (inode == NULL)
@@ -179,11 +179,12 @@ static void file_put(struct host *host, struct disk *disk, const char *path, boo
     inode_sync(inode, data->len);
     inode->modified_ns = inode->changed_ns = host_wall_ns(host);
     disk_sync_directory(disk, NULL);
+    return inode;
 }
 
 void disk_put(struct host *host, const char *path, const char *text)
 {
-    file_put(host, host->disk, path, false, &(struct text){(char *)text, .len = strlen(text)});
+    disk_store(host, host->disk, path, false, &(struct text){(char *)text, .len = strlen(text)});
 }
 
 void disk_copy(struct host *host, struct disk *to, const struct disk *from, const char *prefix)
@@ -191,7 +192,7 @@ void disk_copy(struct host *host, struct disk *to, const struct disk *from, cons
     for (const struct name *n = from->current.list; n < from->current.list + from->current.count;
          n++)
         if (strncmp(n->path, prefix, strlen(prefix)) == 0)
-            file_put(host, to, n->path, n->inode->is_directory, &n->inode->data);
+            disk_store(host, to, n->path, n->inode->is_directory, &n->inode->data);
 }
 
 void disk_remove(struct disk *disk, const char *prefix)

@@ -42,5 +42,8 @@ struct inode *disk_find(const struct disk *disk, const char *path);
 /* Gives `path` to the inode, or removes it, and removes `former` too unless that is NULL. */
 void disk_link(struct disk *disk, const char *path, struct inode *inode, const char *former);
 void disk_sync_directory(struct disk *disk, const char *directory);
+/* Creates or overwrites a file, durably. */
+struct inode *disk_store(struct host *host, struct disk *disk, const char *path, bool is_directory,
+                         const struct text *data);
 /* Returns true if the path is directly in that directory. */
 bool path_is_in(const char *path, const char *directory);

@@ -138,6 +138,8 @@ int os_openat(int directory, const char *name, int flags, ...)
         return refuse(EEXIST);
     if (inode == NULL)
         disk_link(host()->disk, path, inode = inode_new(host(), false), NULL);
+    if (flags & O_CREAT && inode->is_directory)
+        return refuse(EISDIR);
     if (flags & O_DIRECTORY && !inode->is_directory)
         return refuse(ENOTDIR);
     if ((flags & O_TMPFILE) == O_TMPFILE)
@@ -320,8 +322,9 @@ static int name_add(int from_directory, const char *from, int directory, const c
     char former[PATH_SIZE], path[PATH_SIZE];
     disk_access(0);
     struct inode *inode = resolve(from_directory, from, former);
-    if (resolve(directory, to, path) != NULL && !moves && inode != NULL)
-        return refuse(EEXIST);
+    const struct inode *replaced = resolve(directory, to, path);
+    if (replaced != NULL && inode != NULL && (!moves || replaced->is_directory))
+        return refuse(moves ? EISDIR : EEXIST);
     if (inode == NULL || !may_create(path))
         return refuse(ENOENT);
     CHECK(!inode->is_directory);
@@ -349,12 +352,13 @@ int os_unlinkat(int directory, const char *name, int flags)
 {
     char path[PATH_SIZE];
     disk_access(0);
-    if (resolve(directory, name, path) == NULL)
-        return -1;
+    const struct inode *inode = resolve(directory, name, path);
+    if (inode == NULL || inode->is_directory != !!(flags & AT_REMOVEDIR))
+        return refuse(inode == NULL ? ENOENT : inode->is_directory ? EISDIR : ENOTDIR);
     const struct names *names = &host()->disk->current;
     for (unsigned i = 0; i < names->count; i++)
         if (path_is_in(names->list[i].path, path))
-            return refuse(flags & AT_REMOVEDIR ? ENOTEMPTY : EISDIR);
+            return refuse(ENOTEMPTY);
     disk_link(host()->disk, path, NULL, NULL);
     return 0;
 }

@@ -64,8 +64,13 @@ void heap_free(struct heap *h)
 
 bool allocation_fails(void)
 {
+    struct allocation_schedule *s = &current->process->host->allocations;
     unsigned one_in = current->process->host->allocation_fails_one_in;
-    bool fails = one_in > 0 && os_below(one_in) == 0;
+    uint64_t since = ++s->calls - s->first;
+    bool scheduled = s->first > 0 && s->calls >= s->first &&
+                     (s->period > 0 ? since % s->period : since) < s->run;
+    bool fails = scheduled || (one_in > 0 && os_below(one_in) == 0);
+    s->failures += fails;
     if (fails)
         errno = ENOMEM;
     return fails;

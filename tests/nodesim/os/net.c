@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 #include "kernel.h"
 
+#define BUS_PORT 16379
 #define RTO_MIN_NS (200 * MS)
 #define RTO_MAX_NS (1600 * MS)
 
@@ -26,14 +27,20 @@ struct socket {
     bool fin_queued, fin_received, reset_queued, resets_on_close, closed;
 };
 
+uint64_t packets_dropped;
 static const struct file_ops socket_ops;
 static struct socket *sockets[HOSTS_MAX], *listeners[HOSTS_MAX];
 
 /* ---- the wire ---- */
 
-static bool reaches(const struct host *from, const struct host *to)
+static bool reaches(const struct socket *s, const struct host *from, const struct host *to)
 {
-    return to != NULL && !to->off && from->cut_to[to->index] == 0;
+    if (to == NULL || to->off)
+        return false;
+    bool on_bus = s->port == BUS_PORT || s->peer_port == BUS_PORT;
+    bool cut = from->cut_to[to->index] > 0 || (on_bus && from->bus_cut_to[to->index] > 0);
+    packets_dropped += cut;
+    return !cut;
 }
 
 static void transmit(struct socket *s)
@@ -108,8 +115,8 @@ static void data_arrives(struct socket *s)
 static void packet_arrives(struct timer *timer)
 {
     struct socket *s = container_from(timer, struct socket, timer), *peer = s->peer;
-    bool arrives = reaches(s->host, s->peer_host);
-    bool answered = arrives && reaches(s->peer_host, s->host);
+    bool arrives = reaches(s, s->host, s->peer_host);
+    bool answered = arrives && reaches(s, s->peer_host, s->host);
     if (s->reset_queued) {
         if (arrives && peer->state == OPEN)
             socket_die(peer, ECONNRESET);
@@ -316,6 +323,7 @@ int os_shutdown(int fd, int how)
     if (s->state != OPEN)
         return refuse(ENOTCONN);
     s->fin_queued = true;
+    s->fin_received |= how == SHUT_RDWR;
     transmit(s);
     return 0;
 }

@@ -20,20 +20,28 @@
 struct process;
 struct disk;
 
+/* The same layout as Control in tests/lib/failing_allocator.py, which describes it. */
+struct allocation_schedule {
+    uint64_t calls, failures, caller, first, run, period;
+};
+
 /* The scenario sets the faults directly. */
 struct host {
     unsigned index; /* the address is 10.77.0.(index + 1); the last host has 10.77.0.254 */
     char ip[16];
     bool off;
     int64_t wall_offset_ns;
-    unsigned cut_to[HOSTS_MAX]; /* nonzero: packets to that host are lost */
-    uint64_t extra_latency_ns;  /* for packets from this host */
+    unsigned cut_to[HOSTS_MAX];     /* nonzero: packets to that host are lost */
+    unsigned bus_cut_to[HOSTS_MAX]; /* the same for the cluster bus alone */
+    uint64_t extra_latency_ns;      /* for packets from this host */
     struct disk *disk;
     bool disk_full;
     uint64_t disk_hangs_until_ns, sync_ns;
     unsigned allocation_fails_one_in; /* 0: none */
+    struct allocation_schedule allocations;
 };
 extern struct host hosts[HOSTS_MAX];
+extern uint64_t packets_dropped; /* by cut links */
 
 /* How this run's machines behave without a fault. */
 struct os_tuning {
@@ -50,6 +58,10 @@ struct os_tuning {
 void os_load(const char *path);
 /* Runs the scenario as the first thread, on the last host, until it returns. */
 void os_run(uint64_t seed, const struct os_tuning *tuning, void (*scenario)(void *arg));
+/* These replace os_run() for a scenario that stays on the caller's stack, and so must not block.
+ * os_advance() returns at that time, or soon after one of the scenario's sockets has changed. */
+void os_begin(uint64_t seed, const struct os_tuning *tuning);
+void os_advance(uint64_t until_ns);
 
 /* ---- time and threads ---- */
 
@@ -80,6 +92,7 @@ int process_status(const struct process *p);
 void process_kill(struct process *p);
 void process_terminate(struct process *p); /* SIGTERM */
 void process_pause(struct process *p, uint64_t ns);
+void process_resume(struct process *p);
 /* Kills the host's processes without a packet to their peers, and loses unsynced writes. The host
  * stays off until the scenario clears `off`. */
 void host_power_cut(struct host *host);

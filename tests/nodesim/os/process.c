@@ -108,6 +108,14 @@ void process_pause(struct process *p, uint64_t ns)
     p->paused_until_ns = now_ns + ns;
 }
 
+void process_resume(struct process *p)
+{
+    for (struct thread *t = p->threads; t != NULL && p->paused_until_ns > now_ns; t = t->next)
+        if (t->timer.place != 0 && t->timer.due_ns >= p->paused_until_ns)
+            timer_arm(&t->timer, now_ns);
+    p->paused_until_ns = 0;
+}
+
 void host_power_cut(struct host *host)
 {
     host->off = true;

@@ -292,7 +292,16 @@ void spawn(void (*run)(void *arg), void *arg)
     thread_new(scenario_process, task_main, task);
 }
 
-void os_run(uint64_t seed, const struct os_tuning *chosen, void (*scenario)(void *arg))
+static void timer_fire_next(void)
+{
+    CHECK(timer_count > 0);
+    struct timer *timer = heap[1];
+    timer_cancel(timer);
+    now_ns = timer->due_ns;
+    timer->fire(timer);
+}
+
+static void machines_create(uint64_t seed, const struct os_tuning *chosen)
 {
     tuning = *chosen;
     rng_seed(&os_rng, seed);
@@ -302,12 +311,40 @@ void os_run(uint64_t seed, const struct os_tuning *chosen, void (*scenario)(void
         snprintf(hosts[i].ip, sizeof(hosts[i].ip), "10.77.0.%u", i + 1 < HOSTS_MAX ? i + 1 : 254);
     }
     scenario_process = process_new(&hosts[HOSTS_MAX - 1], "scenario");
+}
+
+void os_run(uint64_t seed, const struct os_tuning *chosen, void (*scenario)(void *arg))
+{
+    machines_create(seed, chosen);
     spawn(scenario, NULL);
-    for (const struct thread *first = scenario_process->threads; !first->ended;) {
-        CHECK(timer_count > 0);
-        struct timer *timer = heap[1];
-        timer_cancel(timer);
-        now_ns = timer->due_ns;
-        timer->fire(timer);
-    }
+    for (const struct thread *first = scenario_process->threads; !first->ended;)
+        timer_fire_next();
+}
+
+static struct thread caller;
+
+static void caller_resume(struct timer *timer)
+{
+    caller.awaited = NULL;
+    current = &caller;
+}
+
+static bool is_true(void *arg)
+{
+    return true;
+}
+
+void os_begin(uint64_t seed, const struct os_tuning *chosen)
+{
+    machines_create(seed, chosen);
+    caller = (struct thread){.timer.fire = caller_resume, .process = scenario_process};
+    current = scenario_process->threads = &caller;
+}
+
+void os_advance(uint64_t until_ns)
+{
+    caller.awaited = is_true;
+    timer_arm(&caller.timer, until_ns);
+    for (current = NULL; current == NULL;)
+        timer_fire_next();
 }
