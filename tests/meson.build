@@ -31,15 +31,11 @@ lab_tests = {
   'cluster_failover': [files('lab/cluster_failover.sh')],
   'cluster_publish': [files('lab/cluster_publish.sh')],
   'dead_process': [files('lab/dead_process.sh')],
-  'empty_primary': [files('lab/empty_primary.sh')],
-  'empty_survivor': [files('lab/empty_survivor.sh')],
   'arbiter': [files('lab/arbiter.sh')],
-  'last_copy': [files('lab/last_copy.sh')],
   'shutdown': [files('lab/shutdown.sh')],
   'nodes': [files('lab/nodes.sh')],
   'migrate': [files('lab/migrate.sh')],
   'migrate_confirm': [files('lab/migrate_confirm.sh')],
-  'sync_migration': [files('lab/sync_migration.sh')],
   'users': [files('lab/users.sh')],
   'tls_clients': [files('lab/tls_clients.sh')],
   'metrics': [files('lab/metrics.sh')],
@@ -48,9 +44,6 @@ lab_tests = {
   'follower': [files('lab/follower.sh')],
   'databases': [files('lab/databases.sh')],
   'defrag': [files('lab/defrag.sh')],
-  'last_writes': [files('lab/last_writes.sh')],
-  'last_script': [files('lab/last_script.sh')],
-  'data_sets': [files('lab/data_sets.sh')],
   'peers': [files('lab/peers.sh')],
   'installed': [files('lab/installed.sh')],
   'failure_domains': [files('lab/failure_domains.sh')],
@@ -65,7 +58,6 @@ lab_tests = {
   'orphan_connections': [files('lab/orphan_connections.sh')],
   'save': [files('lab/save.sh')],
   'bad_bus': [files('lab/bad_bus.sh')],
-  'bad_member': [files('lab/bad_member.sh')],
   'bad_nodes_conf': [files('lab/bad_nodes_conf.sh')],
   'bad_frames': [files('lab/bad_frames.sh')],
   'sentinel': [files('lab/sentinel.sh')],
@@ -82,8 +74,6 @@ lab_tests = {
   'path_mtu': [files('lab/path_mtu.sh')],
   'vlan': [files('lab/vlan.sh')],
   'networks': [files('lab/networks.py')],
-  'waitaof': [files('lab/waitaof.sh')],
-  'levels': [files('lab/levels.sh')],
   'later_replicas': [files('lab/later_replicas.sh')],
   'dual_channel': [files('lab/dual_channel.sh')],
   'nics': [files('lab/nics.sh')],
@@ -127,47 +117,24 @@ foreach name : ['later_primaries', 'atomic_migration']
   endforeach
 endforeach
 
-# The append-only file: what one node goes through, its files, other nodes.
-lab_aof = {
-  'life': ['switched', 'ended', 'killed', 'grown'],
-  'damaged': ['damaged'],
-  'hasty': ['hasty'],
-  'full': ['full'],
-  'reloaded': ['reloaded'],
-  'outdated': ['outdated'],
-  'peers': ['synchronised', 'lost', 'shared'],
+# Other parts of these scripts run on simulated nodes; see nodesim/meson.build.
+foreach name, command : {
+  'aof_peers': ['aof.sh', 'synchronised lost shared'],
+  'data_sets': ['data_sets.sh', 'scripts newer'],
+  'last_copy': ['last_copy.sh', 'redis'],
+  'scrub_peers': ['scrub.sh', 'peers'],
+  'slot_migration_valkey_cli': ['slot_migration.sh', 'valkey-cli'],
 }
-foreach name, stories : lab_aof
-  test('lab/aof_' + name, files('lab/aof.sh'), args: stories, suite: 'lab', env: tests_env,
-    timeout: 600, depends: slotwire, priority: 5)
+  test('lab/' + name, files('lab' / command[0]), args: command[1].split(), suite: 'lab', env: tests_env, timeout: 600,
+    depends: slotwire)
 endforeach
+test('lab/nemesis', files('lab/nemesis/run.py'), args: ['operator', '--directive', 'lcores 2'], suite: 'lab',
+  env: tests_env, timeout: 600, depends: slotwire)
 
 foreach part : ['profiles', 'faults']
   test('lab/mock_nic_' + part, files('lab/mock_nics.sh'), args: part, suite: 'lab', env: tests_env, timeout: 900,
     depends: [slotwire, slotwire_mock])
 endforeach
-test('lab/cluster_no_memory', files('lab/cluster_no_memory.sh'), args: failing_allocator, suite: 'lab',
-  env: tests_env, timeout: 300, depends: slotwire)
-
-# Real processes under seeded faults; the mixes are in lab/nemesis/mixes.py.
-foreach mix : ['planned', 'durable', 'wipe', 'moving', 'stranded', 'all', 'sync_memory', 'site_async']
-  test('lab/nemesis_' + mix, files('lab/nemesis/run.py'), args: mix, suite: 'lab', env: tests_env,
-    timeout: 300, depends: slotwire, priority: 5)
-endforeach
-foreach mix, lcores : {'sync': 'lcores 4', 'operator': 'lcores 2'}
-  test('lab/nemesis_' + mix, files('lab/nemesis/run.py'), args: [mix, '--directive', lcores], suite: 'lab',
-    env: tests_env, timeout: 600, depends: slotwire, priority: 5)
-endforeach
-foreach name, options : {'site_shards': '--shards 3',
-  'site': '--episodes 3 --alone isolate disaster --faults voters commands replace'}
-  test('lab/nemesis_' + name, files('lab/nemesis/run.py'), args: ['site'] + options.split(), suite: 'lab',
-    env: tests_env, timeout: 600, depends: slotwire, priority: 5)
-endforeach
-# This checks the test rather than the node, so the sanitizer run does not repeat it.
-if get_option('b_sanitize') == 'none'
-  test('lab/nemesis_sync_control', files('lab/nemesis/run.py'), suite: 'lab', env: tests_env, timeout: 300,
-    args: ['sync', '--control', '--faults', 'depose', '--overlap', '1', '--episodes', '3'], depends: slotwire)
-endif
 # Failed allocations: under a real data limit, and one at a time.
 foreach name, stories : {'alone': ['writes', 'large', 'copies', 'saves'], 'copies': ['primary', 'replica']}
   test('lab/out_of_memory_' + name, files('lab/out_of_memory.sh'), args: stories, suite: 'lab', env: tests_env,
@@ -175,9 +142,8 @@ foreach name, stories : {'alone': ['writes', 'large', 'copies', 'saves'], 'copie
 endforeach
 allocation_sweeps = {
   'types': ['standalone', 'strings', 'hashes', 'lists', 'sets', 'zsets', 'streams', 'keys'],
-  'node': ['standalone', 'scripts', 'admin', 'saving', 'sync', 'aof'],
+  'node': ['standalone', 'scripts', 'admin'],
   'sessions': ['lcores', 'sessions'],
-  'replica': ['standalone', 'replica'],
 }
 foreach name, parts : allocation_sweeps
   test('lab/allocation_sweep_' + name, files('lab/allocation_sweep.sh'), args: [failing_allocator] + parts, suite: 'lab',
@@ -200,26 +166,12 @@ foreach product : ['redis', 'valkey']
 endforeach
 test('lab/cluster_data_loss', files('lab/cluster_data_loss.sh'), suite: 'lab', env: tests_env, timeout: 600,
   depends: slotwire)
-foreach part : ['standalone', 'cluster', 'peers']
-  test('lab/scrub_' + part, files('lab/scrub.sh'), args: part, suite: 'lab', env: tests_env, timeout: 600, depends: slotwire)
-endforeach
-test('lab/sync_restart', files('lab/sync_restart.sh'), suite: 'lab', env: tests_env, timeout: 600,
-  depends: slotwire)
-test('lab/resync_by_slot', files('lab/resync_by_slot.sh'), suite: 'lab', env: tests_env, timeout: 600,
-  depends: slotwire)
-test('lab/slot_migration', files('lab/slot_migration.sh'), suite: 'lab', env: tests_env, timeout: 600,
-  depends: slotwire)
-test('lab/slot_migration_valkey_cli', files('lab/slot_migration.sh'), args: 'valkey-cli', suite: 'lab', env: tests_env,
-  timeout: 600, depends: slotwire)
 test('lab/congestion', files('lab/congestion.sh'), args: link_relay, suite: 'lab', env: tests_env,
   timeout: 300, depends: slotwire)
 test('lab/worst_link', files('lab/worst_link.sh'), args: link_relay, suite: 'lab', env: tests_env,
   timeout: 600, depends: slotwire)
 test('lab/subscribers_cluster', files('lab/subscribers.sh'), args: 'cluster', suite: 'lab', env: tests_env,
   timeout: 600, depends: slotwire)
-test('lab/empty_primary_aof', files('lab/empty_primary.sh'), args: 'aof', suite: 'lab', env: tests_env,
-  timeout: 600, depends: slotwire)
-
 test('lab/keepalived_replica', files('lab/keepalived.sh'), args: 'replica', suite: 'lab', env: tests_env,
   timeout: 600, depends: slotwire)
 
@@ -279,8 +231,6 @@ foreach name : ['sessions', 'valkey_clients']
 endforeach
 test('lab/log_options', files('lib/with_lab'), args: ['1', 'standalone', 'python3', files('lab/log_options.py')],
   suite: 'lab', env: tests_env, timeout: 300, depends: slotwire)
-test('lab/progress', files('lib/with_lab'), args: ['3', 'standalone', 'python3', files('lab/progress.py')],
-  suite: 'lab', env: tests_env, timeout: 400, depends: slotwire)
 test('conformance/functions', files('conformance/functions.sh'), suite: 'conformance', env: tests_env,
   timeout: 180, depends: slotwire)
 test('conformance/script_states', files('lib/with_lab'), args: ['1', 'standalone', 'python3',
@@ -360,8 +310,6 @@ foreach name : ['alerts', 'status_page']
     timeout: 400, is_parallel: false, depends: [slotwire, slotwire_mock])
 endforeach
 test('interop/lacp', files('interop/lacp.sh'), suite: 'interop', env: tests_env, timeout: 400, depends: slotwire)
-test('lab/slot_import_round', files('lab/slot_import.sh'), args: 'round', suite: 'lab', env: tests_env, timeout: 600,
-  depends: slotwire)
 foreach replicas : ['valkey', 'redis']
   test('interop/slot_import_' + replicas, files('lab/slot_import.sh'), args: replicas, suite: 'interop', env: tests_env,
     timeout: 600, depends: slotwire)

@@ -7,13 +7,12 @@ allocation_sweep.py MODULE PART...: a part is a family of CASES; `sync`, a full 
 in place of the replica (last); or `replica`, in which the replica's allocations fail (alone).
 """
 import os
-import subprocess
 import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import ROOT, Failed, end_with, expect, within  # noqa: E402
-from failing_allocator import FailingAllocator  # noqa: E402
+from cluster import Failed, Ours, end_with, expect, within  # noqa: E402
+from failing_allocator import allocator_of  # noqa: E402
 from resp import Client, Closed, Error, Push  # noqa: E402
 from stock import info_fields  # noqa: E402
 
@@ -99,11 +98,6 @@ def parse(text):
     return [[w for word in command.split() for w in WORDS.get(word, [word])] for command in text.split(";") if command]
 
 
-def lab(node, action, **variables):
-    subprocess.run([os.path.join(ROOT, "scripts", "lab"), "node", str(node), action], check=True,
-                   stdout=subprocess.DEVNULL, timeout=90, env=dict(os.environ, **variables))
-
-
 def connect(node):
     client = Client("10.77.0.%d" % node, timeout=30)
     client.call("PING")
@@ -141,11 +135,7 @@ def run(client, commands):
 
 class Sweep:
     def __init__(self, module, node):
-        self.allocator = FailingAllocator(module, os.environ["LAB_DIR"])
-        binary = os.environ.get("SLOTWIRE_BINARY") or os.path.join(
-            os.environ.get("SLOTWIRE_BUILD", os.path.join(ROOT, "build")), "main", "slotwire")
-        lab(node, "stop")
-        lab(node, "start", SLOTWIRE_BINARY=self.allocator.wrapper(binary))
+        self.allocator = allocator_of(Ours(node), module)
         self.clients = {}
         self.attempts = 0
         self.copy_agrees = self.replica_agrees
@@ -155,13 +145,12 @@ class Sweep:
         WORDS["DUMPED"] = [self.admin_call(1, "DUMP", "h")]
         self.admin_call(1, "HPEXPIREAT", "h", 4102444800000, "FIELDS", 1, WORDS["WIDE"][0])
         WORDS["DUMPEDTTL"] = [self.admin_call(1, "DUMP", "h")]
-        self.addresses = ["10.77.0.1", "fd77::1"]
         self.follow()
 
     def follow(self):
-        """Points the replica at the primary's other address, so it reconnects immediately and keeps its offset."""
-        self.addresses.reverse()
-        self.admin_call(2, "REPLICAOF", self.addresses[0], 6379)
+        """After a detour to another port, the replica reconnects immediately and keeps its offset."""
+        for port in 1, 6379:
+            self.admin_call(2, "REPLICAOF", "10.77.0.1", port)
 
     def admin_call(self, node, *command):
         """Runs a command on the admin connection. Retries once, because a late allocation failure may close it."""

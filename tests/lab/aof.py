@@ -2,7 +2,7 @@
 """What the append-only file goes through in a node's life: turned on and off, killed while it is written anew, a disk
 that is full, files that are damaged or gone, another data set by a full synchronisation.
 
-Runs inside a laboratory with one node that was started with appendonly no. With names of stories: only those."""
+Runs inside a laboratory with two nodes that were started with appendonly no. With names of stories: only those."""
 import os
 import shutil
 import signal
@@ -14,7 +14,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from aof_node import (FOLDER, HOST, LAB, NODE, check_folder, connect, lab, last_file, persistence, restart,  # noqa: E402
                       rewrite, rewritten)
-from cluster import Failed, expect, within  # noqa: E402
+from cluster import Failed, Ours, await_link, expect, within  # noqa: E402
 from resp import Client, Closed  # noqa: E402
 from stock import Stock, info  # noqa: E402
 
@@ -275,7 +275,8 @@ def damaged():
 
 
 def full():
-    """A disk that is full: with everysec writes are refused until there is room, with always the node ends."""
+    """A disk that is full: with everysec writes are refused until there is room, with always the node ends. Only a
+    simulated lab can fill its disk."""
     client = kept()
     turn(client, False)
     client.call("FLUSHALL")
@@ -283,32 +284,27 @@ def full():
     expect("SAVE", client.call("SAVE"), b"OK")
     lab("stop")
     shutil.rmtree(FOLDER)
-    os.mkdir(FOLDER)
-    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=2m", "none", FOLDER], check=True)
     client = start()
-    expect("keys from dump.rdb, which is on another disk", client.call("DBSIZE"), 10)
+    expect("keys from dump.rdb", client.call("DBSIZE"), 10)
+    rewritten(client)
+    lab("fill_disk")
     written = until_refused()
     within(10, "its lcore refuses, too", lambda: client.call("SET", "more", "1")[:14] == b"MISCONF Errors")
     expect("GET", client.call("GET", "full:0"), b"v" * 4000)
     expect("aof_last_write_status", persistence(client)["aof_last_write_status"], "err")
-    # The node accepts writes until its next periodic check, so a fast client leaves megabytes to be written.
-    room = written * 4100 + (4 << 20)
-    subprocess.run(["mount", "-o", "remount,size=%d" % room, FOLDER], check=True)
+    lab("free_disk")
     within(10, "writes are taken again", lambda: client.call("SET", "more", "1") == b"OK")
     flushed(client)
     client = restart()
     expect("keys", client.call("DBSIZE"), written + 11)
     expect("CONFIG SET", client.call("CONFIG", "SET", "appendfsync", "always"), b"OK")
+    threading.Timer(0.05, lab, ["fill_disk"]).start()
     acknowledged = until_refused(written)
     within(20, "the node ends", lambda: not node_pid())
-    subprocess.run(["mount", "-o", "remount,size=%d" % (room + (14 << 20)), FOLDER], check=True)
+    lab("free_disk")
     client = start()
     if client.call("DBSIZE") < acknowledged + 11:
         raise Failed("%d keys were acknowledged, %d are there" % (acknowledged + 11, client.call("DBSIZE")))
-    lab("stop")
-    subprocess.run(["umount", FOLDER], check=True)
-    os.unlink(os.path.join(NODE, "dump.rdb"))
-    start()
 
 
 def writes_on(name, ends, written):
@@ -340,31 +336,32 @@ def reloaded():
     for words in (["RPUSH", "queue", "1", "2"], ["LPOP", "queue", "2"], ["ZADD", "zset", "1", "a"], ["SELECT", "3"],
                   ["HSET", "hash", "a", "b"], ["SELECT", "0"], ["SET", "short", "1", "PX", "1"]):
         client.call(*words)
-    with Stock(HERE, 7408, "--replicaof", HOST, "6379") as replica:
-        within(30, "the replica follows", lambda: info(replica.client)["master_link_status"] == "up")
-        waiter, ends, written = Client(HOST, timeout=60), threading.Event(), []
-        waiter.send("BLPOP", "queue", "0")
-        before = digest(client)
-        expect("DEBUG LOADAOF", client.call("DEBUG", "LOADAOF"), b"OK")
-        expect("the digest", digest(client), before)
-        expect("FCALL", client.call("FCALL", "f", "0"), 7)
-        writer = threading.Thread(target=writes_on, args=("more", ends, written))
-        writer.start()
-        operator = connect()
-        for _ in range(5):
-            client.send("DEBUG", "LOADAOF")
-            for _ in range(200):
-                expect("the replay is no client to kill", operator.call("CLIENT", "KILL", "TYPE", "master"), 0)
-            expect("DEBUG LOADAOF", client.read(), b"OK")
-            so_far = len(written)
-            within(30, "more is written", lambda: len(written) > so_far + 10)
-        ends.set()
-        writer.join()
-        expect("keys", client.call("EXISTS", *["more:%d" % i for i in range(len(written))]), len(written))
-        within(30, "the replica has the same", lambda: digest(replica.client) == digest(client))
-        client.call("RPUSH", "queue", "3")
-        expect("BLPOP", waiter.read(), [b"queue", b"3"])
-        waiter.close()
+    replica = Ours(2)
+    expect("REPLICAOF", replica.call("REPLICAOF", HOST, 6379), b"OK")
+    await_link(replica)
+    waiter, ends, written = Client(HOST, timeout=60), threading.Event(), []
+    waiter.send("BLPOP", "queue", "0")
+    before = digest(client)
+    expect("DEBUG LOADAOF", client.call("DEBUG", "LOADAOF"), b"OK")
+    expect("the digest", digest(client), before)
+    expect("FCALL", client.call("FCALL", "f", "0"), 7)
+    writer = threading.Thread(target=writes_on, args=("more", ends, written))
+    writer.start()
+    operator = connect()
+    for _ in range(5):
+        client.send("DEBUG", "LOADAOF")
+        for _ in range(200):
+            expect("the replay is no client to kill", operator.call("CLIENT", "KILL", "TYPE", "master"), 0)
+        expect("DEBUG LOADAOF", client.read(), b"OK")
+        so_far = len(written)
+        within(30, "more is written", lambda: len(written) > so_far + 10)
+    ends.set()
+    writer.join()
+    expect("keys", client.call("EXISTS", *["more:%d" % i for i in range(len(written))]), len(written))
+    within(30, "the replica has the same", lambda: digest(replica) == digest(client))
+    client.call("RPUSH", "queue", "3")
+    expect("BLPOP", waiter.read(), [b"queue", b"3"])
+    waiter.close()
     before = digest(client)
     flushed(client)
     expect("the digest behind a restart", digest(restart()), before)
@@ -405,24 +402,25 @@ def outdated():
     client = kept()
     ours = digest(client)
     expect("aof_has_dataset", persistence(client)["aof_has_dataset"], "1")
-    with Stock(HERE, 7407, "--repl-diskless-sync-delay", "0") as primary:
-        fill(primary.client, "newer")
-        for repaired in False, True:
-            obstacle = os.path.join(FOLDER, "temp-%d.rdb" % int(node_pid()))
-            os.mkdir(obstacle)
-            expect("REPLICAOF", client.call("REPLICAOF", HERE, "7407"), b"OK")
-            within(30, "the rewrite fails", lambda: persistence(client)["aof_last_bgrewrite_status"] == "err")
-            expect("aof_has_dataset after the failure", persistence(client)["aof_has_dataset"], "0")
-            os.rmdir(obstacle)
-            if repaired:
-                within(30, "the retry succeeds", lambda: persistence(client)["aof_has_dataset"] == "1")
-            complete = persistence(client)["aof_has_dataset"] == "1"  # a slow machine may have reached the retry
-            warnings = log().count("The next start will load older data")
-            client = restart("stop")
-            warned = log().count("The next start will load older data") > warnings
-            expect("a warning although the AOF was complete", warned and complete, False)
-            if digest(client) != digest(primary.client):
-                expect("older data after a restart: digest, warning", (digest(client), warned), (ours, True))
+    primary = Ours(2)
+    primary.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+    fill(primary, "newer")
+    for repaired in False, True:
+        obstacle = os.path.join(FOLDER, "temp-%d.rdb" % int(node_pid()))
+        os.mkdir(obstacle)
+        expect("REPLICAOF", client.call("REPLICAOF", primary.host, primary.port), b"OK")
+        within(30, "the rewrite fails", lambda: persistence(client)["aof_last_bgrewrite_status"] == "err")
+        expect("aof_has_dataset after the failure", persistence(client)["aof_has_dataset"], "0")
+        os.rmdir(obstacle)
+        if repaired:
+            within(30, "the retry succeeds", lambda: persistence(client)["aof_has_dataset"] == "1")
+        complete = persistence(client)["aof_has_dataset"] == "1"  # a slow machine may have reached the retry
+        warnings = log().count("The next start will load older data")
+        client = restart("stop")
+        warned = log().count("The next start will load older data") > warnings
+        expect("a warning although the AOF was complete", warned and complete, False)
+        if digest(client) != digest(primary):
+            expect("older data after a restart: digest, warning", (digest(client), warned), (ours, True))
 
 
 def lost():

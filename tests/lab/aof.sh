@@ -3,4 +3,4 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 export SLOTWIRE_EXTRA="lcores 2;save \"\""
-exec "$here/../lib/with_lab" 1 standalone python3 "$here/aof.py" "$@"
+exec "$here/../lib/with_lab" 2 standalone python3 "$here/aof.py" "$@"

@@ -8,21 +8,12 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import Failed, Ours, all_ok, end_with, expect, key_slot, within  # noqa: E402
-from failing_allocator import FailingAllocator  # noqa: E402
+from failing_allocator import allocator_of  # noqa: E402
 from resp import Closed, Error  # noqa: E402
 
 PERIODS = (2, 3, 5, 7, 11, 17, 29)
 KEY = b"key"
 SPARE_SLOT = 1
-
-
-def restart_with_allocator(node):
-    binary = os.readlink("/proc/%d/exe" % node.pid())
-    allocator = FailingAllocator(sys.argv[1], os.environ["LAB_DIR"])
-    os.environ["SLOTWIRE_BINARY"] = allocator.wrapper(binary)
-    node.lab("stop")
-    node.start()
-    return allocator
 
 
 def commands(node, other_id):
@@ -75,7 +66,7 @@ def replicates(shard, value):
 
 def main():
     shard, other = [Ours(1), Ours(2)], Ours(3)
-    allocators = [restart_with_allocator(node) for node in shard]
+    allocators = [allocator_of(node, sys.argv[1]) for node in shard]
     form(shard, other)
     within(30, "the shard replicates", lambda: replicates(shard, "before"))
     succeeded = []

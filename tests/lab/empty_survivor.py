@@ -2,11 +2,10 @@
 """CLUSTER VOTERS ACCEPT-LOSS when the survivor is an asynchronous primary that has restarted empty, and is therefore
 silent on the bus. The command is refused on any node until the operator adds EMPTY."""
 import os
-import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import ROOT, Ours, all_ok, await_link, end_with, expect, within  # noqa: E402
+from cluster import Ours, all_ok, await_link, end_with, expect, within  # noqa: E402
 from cluster_cli import AT_RISK, await_run  # noqa: E402
 
 NODES = PRIMARY, REPLICA, SPARE = Ours(1), Ours(2), Ours(3)
@@ -39,10 +38,7 @@ def main():
 
     REPLICA.kill()
     PRIMARY.kill()
-    # This returns only when the node serves.
-    starter = subprocess.Popen([os.path.join(ROOT, "scripts", "lab"), "node", "1", "start"])
-    ping = ["timeout", "1", "redis-cli", "-h", PRIMARY.host, "ping"]
-    within(PATIENCE_S, "the primary answers", lambda: subprocess.run(ping, capture_output=True, check=False).stdout)
+    starter = PRIMARY.launch()
     await_reply(PRIMARY, b"LOADING", "DBSIZE")
     timeout_set(1000)
     within(PATIENCE_S, "both nodes suspect the others",

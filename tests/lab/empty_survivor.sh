@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs empty_survivor.py with three nodes on TAP ports.
+# Runs empty_survivor.py with three nodes.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)

@@ -508,7 +508,7 @@ def misbehave(node, args):
     print("misbehave: %d ways" % (len(ways) + len(THEN_STREAM)), flush=True)
 
 
-STORIES = [synchronise, cut, chain, relay, turmoil, modes, settings, emptied, misbehave, reloaded, restart]
+STORIES = [synchronise, cut, chain, relay, turmoil, modes, settings, emptied, reloaded, restart]
 
 
 def main():
@@ -517,7 +517,7 @@ def main():
     parser.add_argument("--seconds", type=float, default=test_size(1, 3))
     parser.add_argument("--seed", type=int, default=1)
     args = parser.parse_args()
-    for story in [*STORIES, boot]:
+    for story in [*STORIES, boot, misbehave]:
         if story.__name__ in args.stories or (not args.stories and story in STORIES):
             node = Client(*NODE)
             story(node, args)

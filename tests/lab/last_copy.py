@@ -1,15 +1,17 @@
 #!/usr/bin/env python3
-"""A primary restarts without its data while a replica holds the last copy: the primary must not serve, and the copy
+"""last_copy.py slotwire|redis [SCENARIO...]
+
+A primary restarts without its data while a replica holds the last copy: the primary must not serve, and the copy
 must survive. Runs in a lab with three nodes; each scenario restarts them with the directives that it needs."""
 import os
 import shutil
-import subprocess
 import sys
 import tempfile
+import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "lib"))
-from cluster import ROOT, STOCK_IP, Failed, Ours, Stock, end_stock, end_with, expect, within  # noqa: E402
+from cluster import STOCK_IP, Failed, Ours, Stock, end_stock, end_with, expect, within  # noqa: E402
 from resp import Closed  # noqa: E402
 from stock import ask, info  # noqa: E402
 
@@ -51,11 +53,7 @@ class Member(Ours):
                 os.remove(path)
 
     def start(self):
-        """Returns when the node answers, also with -LOADING, for which scripts/lab would wait."""
-        self.starter = subprocess.Popen([os.path.join(ROOT, "scripts", "lab"), "node", str(self.number), "start"],
-                                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        ping = ["timeout", "0.3", "redis-cli", "-h", self.host, "ping"]
-        within(60, "%r answers" % self, lambda: subprocess.run(ping, capture_output=True, check=False).stdout)
+        self.starter = self.launch()
 
     def kill(self):
         super().kill()
@@ -253,6 +251,36 @@ def no_copy(nodes, workdir):
     within(20, "the primary serves", lambda: call(primary, "SET", "{b}1", "new") == b"OK")
 
 
+def deleted_key(nodes, workdir):
+    """A file that records the deletion of the last key is no loss of data, but one that is older than the next key is."""
+    primary, replica, _ = nodes
+
+    def waits_for_operator():
+        primary.start()
+        time.sleep(3)
+        refuses(primary)
+        expect("keys of the replica", call(replica, "DBSIZE"), KEYS)
+
+    for persistence in ("save 3600 1",), AOF:
+        primary.fresh(CLUSTER, *persistence)
+        replica.fresh(CLUSTER, "cluster-replica-no-failover yes", *persistence)
+        shard(primary, [replica])
+        expect("DEL", primary.call("DEL", *("{b}%d" % i for i in range(KEYS))), KEYS)
+        within(30, "the replica is empty", lambda: call(replica, "DBSIZE") == 0)
+        primary.forget()
+        primary.lab("stop")
+        primary.start()
+        fill(primary, [replica])
+        primary.kill()
+        if persistence != AOF:
+            waits_for_operator()
+            primary.kill()
+        primary.remove("appendonlydir", "dump.rdb")
+        waits_for_operator()
+        expect("CONFIG SET", call(primary, "CONFIG", "SET", "empty-primary-restart", "serve"), b"OK")
+        within(20, "the primary serves", lambda: call(primary, "DBSIZE") == 0)
+
+
 def restart_empty(primary, replicas):
     """The replicas drop their keys and follow. The filler makes the old offset larger than the new one."""
     expect("SET", call(primary, "SET", "{b}0", "x" * 100000), b"OK")
@@ -382,15 +410,15 @@ def empty_file(nodes, workdir):
         end_stock([replica])
 
 
-SCENARIOS = (from_aof, from_rdb, stock_replica, failed_replica, two_copies, no_copy, cache, cache_cluster, hidden,
-             restarted_replica, expired_copy, empty_file)
+GROUPS = {"slotwire": (from_aof, from_rdb, two_copies, no_copy, deleted_key, cache, cache_cluster, hidden),
+          "redis": (stock_replica, failed_replica, restarted_replica, expired_copy, empty_file)}
 
 
 def main():
     nodes = [Member(i) for i in (1, 2, 3)]
     with tempfile.TemporaryDirectory() as workdir:
-        for scenario in SCENARIOS:
-            if scenario.__name__ in sys.argv[1:] or len(sys.argv) == 1:
+        for scenario in GROUPS[sys.argv[1]]:
+            if scenario.__name__ in sys.argv[2:] or len(sys.argv) == 2:
                 for node in nodes:
                     node.kill()
                 scenario(nodes, workdir)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A primary restarts without its data while a replica holds the last copy. Arguments: scenarios of last_copy.py.
+# A primary restarts without its data while a replica holds the last copy. See last_copy.py for the arguments.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)

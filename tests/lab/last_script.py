@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Shuts down a node while it runs a script that may never finish.
 
-Runs in a lab with one node."""
+Runs in a lab with two nodes."""
 import os
 import signal
 import subprocess
@@ -10,11 +10,11 @@ import threading
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..")
 sys.path[:0] = [os.path.join(ROOT, "lib")]
-from cluster import expect  # noqa: E402
+from cluster import Ours, expect  # noqa: E402
 from resp import Client, Closed, Error  # noqa: E402
-from stock import Stock, info, wait_for  # noqa: E402
+from stock import info, wait_for  # noqa: E402
 
-NODE, HERE = "10.77.0.1", "10.77.0.254"
+NODE = "10.77.0.1"
 LOG = os.path.join(os.environ["LAB_DIR"], "node-1", "slotwire.log")
 READS = ("EVAL", "redis.call('get', KEYS[1]) while true do end", "1", "k")
 WRITES = ("EVAL", "redis.call('set', KEYS[1], 'of the script') while true do end", "1", "k")
@@ -162,10 +162,10 @@ def script_restarts():
     node = node_begins(save="3600 1", busy_reply_threshold="1000000")
     script = "redis.call('incr', KEYS[1]) for i = 1, ARGV[1] do end return ARGV[1] == '1' or redis.call('incr', 'other')"
     expect("the script with only its declared key", node.call("EVAL", script, "1", "n", "1"), 1)
-    begins(("EVAL", script, "1", "n", "15e8"), busy=False)
+    begins(("EVAL", script, "1", "n", "1e8"), busy=False)
     terminate()
     Log.wait("Waiting for a script")
-    wait_for("the node's end", lambda: not lab("node", "1", "pid"), 300)  # the loop takes 5 s of CPU time
+    wait_for("the node's end", lambda: not lab("node", "1", "pid"))
     expect("it ends in order", "bye bye" in Log.text(), True)
     node = node_begins(save="")
     expect("MGET", node.call("MGET", "n", "other"), [b"1", None])
@@ -174,15 +174,15 @@ def script_restarts():
 def with_replica(replica, words, has_all):
     """The replica receives all acknowledged writes, and the shutdown does not wait for the script's."""
     node_begins(save="")
-    wait_for("the replica", lambda: info(replica.client)["master_link_status"] == "up")
+    wait_for("the replica", lambda: info(replica)["master_link_status"] == "up")
     begins(words)
     if not has_all:
-        replica.process.send_signal(signal.SIGSTOP)
+        replica.pause()
     ends("SHUTDOWN", "NOSAVE", *([] if has_all else ["NOW"]))
-    replica.process.send_signal(signal.SIGCONT)
+    replica.resume()
     if has_all:
         expect("it has everything", "1 of 1 replicas are in sync" in Log.text(), True)
-        expect("but for the script", replica.client.call("GET", "k"), b"v")
+        expect("but for the script", replica.call("GET", "k"), b"v")
 
 
 def counts(acknowledged):
@@ -198,7 +198,7 @@ def counts(acknowledged):
 def with_concurrent_writes(replica):
     """The script is known to use only its key, so other clients write until the shutdown and lose nothing."""
     node = node_begins(save="")
-    wait_for("the replica", lambda: info(replica.client)["master_link_status"] == "up")
+    wait_for("the replica", lambda: info(replica)["master_link_status"] == "up")
     expect("the script without end", node.call("EVAL", KEYED, "1", "k"), None)
     expect("SET", node.call("SET", "k", "v"), b"OK")
     begins(("EVAL", KEYED, "1", "k", "for ever"))
@@ -208,9 +208,9 @@ def with_concurrent_writes(replica):
     wait_for("writes", lambda: acknowledged[-1] > 20)
     ends("SHUTDOWN", "NOSAVE")
     others.join()
-    wait_for("the end of the stream", lambda: info(replica.client)["master_link_status"] == "down")
-    expect("all is there", int(replica.client.call("GET", "n")) >= acknowledged[-1], True)
-    expect("but for the script", replica.client.call("GET", "k"), b"v")
+    wait_for("the end of the stream", lambda: info(replica)["master_link_status"] == "down")
+    expect("all is there", int(replica.call("GET", "n")) >= acknowledged[-1], True)
+    expect("but for the script", replica.call("GET", "k"), b"v")
 
 
 def main():
@@ -222,11 +222,12 @@ def main():
         signalled(words, False)
     aborted()
     script_restarts()
-    with Stock(HERE, 7521, "--replicaof", NODE, "6379") as replica:
-        for words in (READS, WRITES):
-            with_replica(replica, words, True)
-        with_replica(replica, WRITES, False)
-        with_concurrent_writes(replica)
+    replica = Ours(2)
+    expect("REPLICAOF", replica.call("REPLICAOF", NODE, 6379), b"OK")
+    for words in (READS, WRITES):
+        with_replica(replica, words, True)
+    with_replica(replica, WRITES, False)
+    with_concurrent_writes(replica)
     node_begins()
     print("whatever script runs, the node can be ended")
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""A primary that is told to end, while its replica, a stock redis-server, lacks some of what was acknowledged.
+"""A primary that is told to end, while its replica lacks some of what was acknowledged.
 
-Runs inside a laboratory with one node."""
+Runs inside a laboratory with two nodes."""
 import os
 import signal
 import subprocess
@@ -11,11 +11,11 @@ import time
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..")
 sys.path[:0] = [os.path.join(ROOT, "lib")]
-from cluster import expect  # noqa: E402
+from cluster import Ours, expect  # noqa: E402
 from resp import Client, Closed  # noqa: E402
-from stock import Stock, info, wait_for  # noqa: E402
+from stock import info, wait_for  # noqa: E402
 
-NODE, HERE = "10.77.0.1", "10.77.0.254"
+NODE = "10.77.0.1"
 KEYS = 400
 STANDS_S = 1.0
 
@@ -37,14 +37,14 @@ def node_begins(*settings):
 def ends(order, replica, stands_s):
     """Seconds until the node has gone, after writes that the replica, which stands still, has not read yet. The replica
     resumes after stands_s; with None, only when the node has gone."""
-    wait_for("the replica", lambda: info(replica.client)["master_link_status"] == "up")
+    wait_for("the replica", lambda: info(replica)["master_link_status"] == "up")
     node = Client(NODE, timeout=30)
-    replica.process.send_signal(signal.SIGSTOP)
+    replica.pause()
     for reply in node.pipeline([("SET", "%s %d" % (order, i), "v" * 10000) for i in range(KEYS)]):
         expect("SET", reply, b"OK")
     begun = time.monotonic()
     if stands_s is not None:
-        threading.Timer(stands_s, replica.process.send_signal, (signal.SIGCONT,)).start()
+        threading.Timer(stands_s, replica.resume).start()
     if order == "SIGTERM":
         os.kill(int(lab("node", "1", "pid")), signal.SIGTERM)
     else:
@@ -56,34 +56,35 @@ def ends(order, replica, stands_s):
     try:
         wait_for("the node's end", lambda: not lab("node", "1", "pid"))
     finally:
-        replica.process.send_signal(signal.SIGCONT)
+        replica.resume()
     took = time.monotonic() - begun
-    wait_for("the end of the stream", lambda: info(replica.client)["master_link_status"] == "down")
+    wait_for("the end of the stream", lambda: info(replica)["master_link_status"] == "down")
     return took
 
 
 def has_all(replica, order):
-    return all(replica.client.pipeline([("EXISTS", "%s %d" % (order, i)) for i in range(KEYS)]))
+    return all(replica.pipeline([("EXISTS", "%s %d" % (order, i)) for i in range(KEYS)]))
 
 
 def main():
     node_begins(("save", ""))
-    with Stock(HERE, 7520, "--replicaof", NODE, "6379") as replica:
-        took = ends("SHUTDOWN NOSAVE", replica, STANDS_S)
-        expect("no write is lost", has_all(replica, "SHUTDOWN NOSAVE"), True)
-        expect("it has waited", took >= STANDS_S, True)
+    replica = Ours(2)
+    expect("REPLICAOF", replica.call("REPLICAOF", NODE, 6379), b"OK")
+    took = ends("SHUTDOWN NOSAVE", replica, STANDS_S)
+    expect("no write is lost", has_all(replica, "SHUTDOWN NOSAVE"), True)
+    expect("it has waited", took >= STANDS_S, True)
 
-        node_begins(("save", "3600 1"))
-        ends("SIGTERM", replica, STANDS_S)
-        expect("nor by a signal", has_all(replica, "SIGTERM"), True)
-        node = node_begins(("save", ""), ("shutdown-timeout", "600"))
-        wait_for("the replica", lambda: info(replica.client)["master_link_status"] == "up")
-        expect("the file has what replicas have", info(node, "stats")["sync_full"], "0")
+    node_begins(("save", "3600 1"))
+    ends("SIGTERM", replica, STANDS_S)
+    expect("nor by a signal", has_all(replica, "SIGTERM"), True)
+    node = node_begins(("save", ""), ("shutdown-timeout", "600"))
+    wait_for("the replica", lambda: info(replica)["master_link_status"] == "up")
+    expect("the file has what replicas have", info(node, "stats")["sync_full"], "0")
 
-        ends("SHUTDOWN NOW NOSAVE", replica, None)  # times out if the node waits for the replica
-        node_begins(("save", ""), ("shutdown-timeout", "1"))
-        took = ends("SHUTDOWN NOSAVE", replica, None)
-        expect("it waits for shutdown-timeout, not for the default of 10 s", 1 <= took < 10, True)
+    ends("SHUTDOWN NOW NOSAVE", replica, None)  # times out if the node waits for the replica
+    node_begins(("save", ""), ("shutdown-timeout", "1"))
+    took = ends("SHUTDOWN NOSAVE", replica, None)
+    expect("it waits for shutdown-timeout, not for the default of 10 s", 1 <= took < 10, True)
     node_begins()
     print("nothing that was acknowledged is lost")
 

@@ -3,4 +3,4 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 export SLOTWIRE_EXTRA="empty-primary-restart serve"
-exec "$here/../lib/with_lab" 1 standalone python3 "$here/last_writes.py"
+exec "$here/../lib/with_lab" 2 standalone python3 "$here/last_writes.py"

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests the progress lines of a full resync and of loading an AOF. Run it with with_lab, on three standalone nodes.
+"""Tests the progress lines of a full resync and of loading an AOF.
 
 Node 2 replicates from node 1 through a relay that stalls. Meanwhile node 3 loads an AOF slowly.
 """

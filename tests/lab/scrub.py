@@ -4,7 +4,6 @@
 RANDOM_ROUNDS sets the number of scrubs under random commands. The part "random" scrubs under a harsher load for
 RANDOM_SECONDS; with SLOTWIRE_LONG, "standalone" includes it."""
 import collections
-import concurrent.futures
 import contextlib
 import os
 import random
@@ -432,8 +431,8 @@ def rebuild(primary, emptied, sound):
 def standalone_nodes():
     nodes = Ours(1), Ours(2), Ours(3)
     directives = ["lcores 2"], ["lcores 2", "appendonly yes", "appendfsync no"], ["databases 100", *OTHER_ENCODINGS]
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        list(pool.map(restart_with, nodes, directives))
+    for node, lines in zip(nodes, directives):
+        restart_with(node, lines)
     return nodes
 
 

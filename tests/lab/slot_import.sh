@@ -13,10 +13,5 @@ case $1 in
   redis) SLOTWIRE_EXTRA="$common;cluster-databases 1" exec "$lib/with_peer" redis-7.4 "$lib/with_peer" redis-8.8 \
     "$lib/with_peer" valkey-9.1 "$lib/with_lab" 1 cluster python3 "$here/slot_import_valkey.py" "$@" ;;
 esac
-TLS_FOLDER=$(mktemp -d /tmp/slotwire-tls-XXXXXX)
-trap 'rm -rf "$TLS_FOLDER"' EXIT
-"$lib/certificates" "$TLS_FOLDER"
 export SLOTWIRE_APPLY_FORCE=1 # the targets and replicas apply even a few commands in parallel
-SLOTWIRE_EXTRA="lcores 2;tls-port 7000;tls-replication yes;tls-cluster yes;tls-cert-file $TLS_FOLDER/node.crt;\
-tls-key-file $TLS_FOLDER/node.key;tls-ca-cert-file $TLS_FOLDER/ca.crt;$common" \
-  "$lib/with_lab" 4 cluster python3 "$here/slot_import_round.py" "${@:2}"
+SLOTWIRE_EXTRA="lcores 2;$common" exec "$lib/with_lab" 4 cluster python3 "$here/slot_import_round.py" "${@:2}"

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """slot_import_round.py [SEED]: slots go back and forth between nodes 1 and 2, whose replicas are nodes 3 and 4.
 
-The nodes have two lcores, an AOF and several databases, and connect over TLS as a restricted user. A client writes
+The nodes have two lcores, an AOF and several databases, and connect as a restricted user. A client writes
 meanwhile. It sends the same commands to a slot that never moves, and so every reply and every key can be verified.
 Then migrations fail in mid-run, and must leave nothing behind."""
 import os
@@ -114,7 +114,7 @@ def form(nodes):
         node.call("ACL", "SETUSER", "mover", "on", ">secret", "+cluster|syncslots", "+psync", "+replconf", "+ping")
         node.call("CONFIG", "SET", "masteruser", "mover", "masterauth", "secret")
         for other in nodes[:node.number - 1]:
-            node.call("CLUSTER", "MEET", other.host, 7000)
+            node.call("CLUSTER", "MEET", other.host, other.port)
     all_ok(nodes, 60)
     for primary, replica in zip(nodes, nodes[2:]):
         follow(replica, primary)

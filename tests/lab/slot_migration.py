@@ -12,8 +12,9 @@ import sys
 import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Failed, Ours, all_ok, await_link, check_clean, end_with, expect, key_slot, promote, within  # noqa: E402
+from cluster import Failed, Ours, all_agree, all_ok, await_link, check_clean, end_with, expect, key_slot, promote, within  # noqa: E402
 from contents import pairs  # noqa: E402
+from partition import BUS, dropping  # noqa: E402
 from resp import Client, Error  # noqa: E402
 from slot_jobs import ATTEMPTS, Attempts, timed_out  # noqa: E402
 from stock import info  # noqa: E402
@@ -81,15 +82,14 @@ def has_record(node):
 
 def expect_settled(owner, other, keys=KEYS):
     """The owner and its replica have the keys, and nothing is left anywhere else."""
-    check_clean(owner.primary, 60)
-    all_ok(owner.nodes + other.nodes, 60)
+    all_agree(owner.nodes + other.nodes, 60)
     within(60, "the owner serves the slot", lambda: owner.primary.call("EXISTS", MOVING) == 0)
     expect("the values", owner.primary.call("MGET", *(MOVING + str(i) for i in range(KEYS))),
            [b"%d" % i if keys else None for i in range(KEYS)])
     for node in owner.nodes + other.nodes:
         within(60, "%r has the right keys" % node, lambda n=node: stored(n) == (keys if n in owner.nodes else 0))
         within(60, "%r has no handover record" % node, lambda n=node: not has_record(n))
-    check_clean(owner.primary, 60)
+    all_agree(owner.nodes + other.nodes, 60)
 
 
 @contextlib.contextmanager
@@ -109,14 +109,10 @@ def held_in_mid_run(source, target):
 @contextlib.contextmanager
 def held_in_handover(source, target):
     """With the bus between the shards cut, the target claims the slot, but the source does not hear of it."""
-    a, b = (", ".join(node.host for node in shard.nodes) for shard in (source, target))
-    rules = "".join("ip saddr { %s } ip daddr { %s } tcp %s 16379 drop\n" % (*ends, port)
-                    for ends in ((a, b), (b, a)) for port in ("sport", "dport"))
-    subprocess.run(["nft", "-f", "-"], text=True, check=True,
-                   input="table bridge bus {\nchain cut {\ntype filter hook forward priority 0\n%s}\n}\n" % rules)
-    migrate(source, target, "failover-granted")
-    yield
-    subprocess.run(["nft", "delete", "table", "bridge", "bus"], check=True)
+    a, b = ([node.number for node in shard.nodes] for shard in (source, target))
+    with dropping("bus", [(a, b), (b, a)], *BUS):
+        migrate(source, target, "failover-granted")
+        yield
 
 
 class Counter(threading.Thread):
@@ -234,8 +230,7 @@ def source_is_replaced(source, target):
     await_state(source.primary, "success")
     source.await_replica()
     # The target's cluster is down if it has heard of the demotion, and not yet of the promotion.
-    check_clean(target.primary, 60)
-    all_ok(source.nodes + target.nodes, 60)
+    all_agree(source.nodes + target.nodes, 60)
     expect("the new key", target.primary.call("GETDEL", MOVING + "new"), b"1")
     expect_settled(target, source)
 
@@ -290,7 +285,7 @@ def main():
     for shard in (a, b):
         expect("REPLICATE", shard.replica.call("CLUSTER", "REPLICATE", shard.primary.id()), b"OK")
         shard.await_replica()
-    check_clean(a.primary, 60)
+    all_agree(nodes, 60)
     fill(a)
     if sys.argv[1:] == ["valkey-cli"]:
         with_valkey_cli(a, b)

@@ -10,7 +10,8 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Failed, Ours, all_ok, end_with, expect, form, within  # noqa: E402
+from cluster import Failed, Ours, all_ok, end_with, expect, within  # noqa: E402
+from cluster_cli import run  # noqa: E402
 from resp import Closed, Error  # noqa: E402
 from scrape import get  # noqa: E402
 from stock import info_fields  # noqa: E402
@@ -116,7 +117,7 @@ def configure(node, directive, value):
 def switch_on():
     primary, replica = SHARD
     refused(primary, "at least 3 primaries", "CONFIG", "SET", "sync-replication", "yes")
-    form(NODES[:3])
+    run("create", *NODES[:3], "--replicas", 0, "--force", "--yes")
     for node in NODES[:3]:
         ok(replica, "CLUSTER", "MEET", node.host, node.port)
     all_ok(NODES, PATIENCE_S)

@@ -1,5 +1,6 @@
 """A cluster in the laboratory, for tests: stock nodes beside ours, redis-cli --cluster, and a map of the slots."""
 import binascii
+import contextlib
 import os
 import signal
 import subprocess
@@ -148,10 +149,11 @@ class Ours(Node):
         super().__init__("10.77.0.%d" % number)
         self.number = number
 
-    def lab(self, action):
+    def lab(self, action, **variables):
         timeout = int(os.environ.get("SLOTWIRE_START_SECONDS", 60))  # the lab's own limit
         done = subprocess.run([os.path.join(ROOT, "scripts", "lab"), "node", str(self.number), action],
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=timeout, check=False)
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=timeout, check=False,
+                              env=dict(os.environ, **variables))
         if done.returncode != 0:
             raise Failed("lab node %d %s: %s" % (self.number, action, done.stdout.decode()))
         return done.stdout
@@ -165,6 +167,17 @@ class Ours(Node):
     def kill(self):
         self.forget()
         self.lab("kill")
+
+    def launch(self):
+        """Unlike start(), returns while the node answers -LOADING. The returned process ends when it serves."""
+        def has_answered():
+            with contextlib.closing(Client(self.host, timeout=0.3)) as client:
+                return client.call("PING")
+
+        starter = subprocess.Popen([os.path.join(ROOT, "scripts", "lab"), "node", str(self.number), "start"],
+                                   stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        within(90, "%r answers" % self, has_answered)
+        return starter
 
     def await_exit(self, pid):
         """Waits until the process has exited by itself. A zombie has no command line."""
@@ -226,6 +239,17 @@ def check_clean(node, seconds=20):
         within(seconds, "check is clean", clean)
     except Failed as e:
         raise Failed("%s\n%s" % (e, last[0])) from None
+
+
+def all_agree(nodes, seconds=20):
+    """Every node is ok, has no open slot, and gives each slot the same owner."""
+    def agree():
+        owners = [slot_owners(node, nodes) for node in nodes]
+        return (all(others == owners[0] for others in owners) and None not in owners[0]
+                and not any(b"[" in node.call("CLUSTER", "NODES") for node in nodes))
+
+    all_ok(nodes, seconds)
+    within(seconds, "the nodes agree about the slots", agree)
 
 
 def all_ok(nodes, seconds=20):

@@ -1,8 +1,11 @@
 """Partitions between the nodes of a lab, made with nftables on its bridge. The clients still reach every node."""
+import re
 import subprocess
 from contextlib import contextmanager
 
 from cluster import Ours
+
+BUS = "tcp sport 16379", "tcp dport 16379"
 
 
 def nft(commands):
@@ -10,15 +13,17 @@ def nft(commands):
 
 
 @contextmanager
-def dropping(table, directions, match=""):
-    """Drops the packets for each pair of senders and receivers, which are lists of node numbers. `match` is a further
-    nftables condition. The rules match addresses, because a restarted node has a new TAP device that would lack any
-    setting of its bridge port."""
+def dropping(table, directions, *matches):
+    """Drops the packets for each pair of senders and receivers, which are lists of node numbers. `matches` are
+    nftables conditions, one of which must hold. Yields a function that tells whether a packet has been dropped.
+
+    The rules match addresses, because a restarted node has a new TAP device that would lack any setting of its bridge
+    port."""
     def hosts(numbers):
         return ", ".join(Ours(number).host for number in numbers)
 
     rules = ["ip saddr { %s } ip daddr { %s } %s counter drop\n" % (hosts(senders), hosts(receivers), match)
-             for senders, receivers in directions]
+             for senders, receivers in directions for match in matches or [""]]
     nft("table bridge %s {\nchain cut {\ntype filter hook forward priority 0\n%s}\n}\n" % (table, "".join(rules)))
-    yield
+    yield lambda: re.search(r"packets [1-9]", nft("list table bridge %s\n" % table))
     nft("delete table bridge %s\n" % table)

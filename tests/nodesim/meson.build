@@ -3,15 +3,21 @@ node_image = shared_module('node', slotwire_sources, 'image.c', name_prefix: '',
   link_args: ['-Wl,-Bsymbolic,-z,lazy,-z,norelro', '-Wl,--wrap=cpu_counter_is_invariant'],
   dependencies: [slotwire_deps, dpdk_link_dep])
 
+# The functions os_* have no callers: program.c finds them by name.
+nodesim_args = ['-Wno-missing-prototypes', '-Wno-format-truncation', '-DXXH_INLINE_ALL']
+simulated_os = static_library('simulated_os',
+  'os/disk.c', 'os/fd.c', 'os/files.c', 'os/heap.c', 'os/machine.c', 'os/net.c', 'os/process.c', 'os/program.c',
+  'os/sched.c', 'os/stdio.c', 'os/threads.c',
+  c_args: nodesim_args, include_directories: '../../dataplane/testing', dependencies: commands_dep)
+
 nodesim_program = executable('nodesim',
   'client.c', 'copies.c', 'faults.c', 'history.c', 'lists.c', 'main.c', 'operator.c', 'plan.c', 'scenario.c', 'traffic.c',
   'world.c', '../../dataplane/testing/random_command.c',
-  'os/disk.c', 'os/fd.c', 'os/files.c', 'os/heap.c', 'os/machine.c', 'os/net.c', 'os/process.c', 'os/program.c',
-  'os/sched.c', 'os/stdio.c', 'os/threads.c',
-  # The functions os_* have no callers: program.c finds them by name.
-  c_args: ['-Wno-missing-prototypes', '-Wno-format-truncation', '-DXXH_INLINE_ALL'], export_dynamic: true,
-  include_directories: ['os', '../../dataplane/testing'],
+  c_args: nodesim_args, export_dynamic: true, link_whole: simulated_os, include_directories: ['os', '../../dataplane/testing'],
   dependencies: [commands_dep, dependency('hiredis', include_type: 'system')])
+
+lab_library = shared_module('lab', 'lab/library.c', name_prefix: '', c_args: nodesim_args, link_whole: simulated_os,
+  include_directories: ['os', '../../dataplane/testing'], dependencies: commands_dep)
 
 nodesim_tests = {
   'seeds': ['--seeds', '10', '--episodes', '2'],
@@ -22,4 +28,51 @@ nodesim_tests = {
 foreach name, args : nodesim_tests
   test('nodesim/' + name, nodesim_program, args: args, suite: 'nodesim', depends: node_image, timeout: 300)
 endforeach
-test('nodesim/repeatable', files('repeatable.sh'), args: nodesim_program, suite: 'nodesim', depends: node_image, timeout: 300)
+test('nodesim/repeatable', files('repeatable.sh'), args: nodesim_program, suite: 'nodesim',
+  depends: [node_image, lab_library], timeout: 300)
+
+# Lab tests on simulated nodes (lab/main.py). Each has a script in tests/lab, and its arguments.
+simulated_labs = {
+  'aof_life': ['aof.sh', 'switched ended killed grown'],
+  'aof_damaged': ['aof.sh', 'damaged'],
+  'aof_full': ['aof.sh', 'full'],
+  'aof_hasty': ['aof.sh', 'hasty'],
+  'aof_outdated': ['aof.sh', 'outdated'],
+  'aof_reloaded': ['aof.sh', 'reloaded'],
+  'data_sets': ['data_sets.sh', 'one_file misnamed upgraded long_strings restored unread released'],
+  'waitaof': ['waitaof.sh', ''],
+  'last_script': ['last_script.sh', ''],
+  'last_writes': ['last_writes.sh', ''],
+
+  'follower_misled': ['follower.sh', 'misbehave'],
+  'levels': ['levels.sh', ''],
+  'progress': ['progress.sh', ''],
+  'resync_by_slot': ['resync_by_slot.sh', ''],
+  'scrub_standalone': ['scrub.sh', 'standalone'],
+  'scrub_cluster': ['scrub.sh', 'cluster'],
+  'allocation_sweep_copies': ['allocation_sweep.sh', 'none standalone saving sync aof'],
+  'allocation_sweep_replica': ['allocation_sweep.sh', 'none standalone replica'],
+
+  'bad_member': ['bad_member.sh', ''],
+  'cluster_no_memory': ['cluster_no_memory.sh', 'none'],
+  'empty_survivor': ['empty_survivor.sh', ''],
+  'last_copy': ['last_copy.sh', 'slotwire'],
+  'sync_migration': ['sync_migration.sh', ''],
+  'sync_restart': ['sync_restart.sh', ''],
+  'slot_import_round': ['slot_import.sh', 'round'],
+  'slot_migration': ['slot_migration.sh', ''],
+
+  'nemesis_sync': ['nemesis/run.py', 'sync', '--directive', 'lcores 4'],
+  'nemesis_operator': ['nemesis/run.py', 'operator', '--directive', 'lcores 2'],
+  'nemesis_site': ['nemesis/run.py', 'site --episodes 3 --alone isolate disaster --faults voters commands replace'],
+  'nemesis_site_shards': ['nemesis/run.py', 'site --shards 3'],
+  'nemesis_sync_control': ['nemesis/run.py', 'sync --control --faults depose --overlap 1 --episodes 3'],
+}
+foreach mix : ['planned', 'durable', 'wipe', 'moving', 'stranded', 'all', 'sync_memory', 'site_async']
+  simulated_labs += {'nemesis_' + mix: ['nemesis/run.py', mix]}
+endforeach
+foreach name, command : simulated_labs
+  test('nodesim/' + name, files('../lab' / command[0]), args: [command[1].split(), command.get(2, []), command.get(3, [])],
+    suite: 'nodesim', timeout: 600,
+    env: {'SLOTWIRE_NODESIM': meson.current_build_dir()}, depends: [node_image, lab_library])
+endforeach

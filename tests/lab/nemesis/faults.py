@@ -11,7 +11,7 @@ from contextlib import suppress
 
 import atomic
 from cluster import Failed, Ours, within
-from partition import dropping, nft
+from partition import dropping
 from reshard import complete_move, move_slot
 from shards import UNAVAILABLE, Refused, call, directory, eventually, expect_no_crash, require, view
 
@@ -147,14 +147,11 @@ class Partition(Fault):
         one_way = "" if len(self.directions) == 2 else " one way"
         return "partition %s from %s%s for %.1f s" % (senders, receivers, one_way, self.seconds)
 
-    def dropped(self):
-        return re.search(r"packets [1-9]", nft("list table bridge %s\n" % self.table))
-
     def inject(self):
-        with dropping(self.table, self.directions):
+        with dropping(self.table, self.directions) as dropped:
             time.sleep(self.seconds)
             if self.episode.has_one_fault():
-                eventually("the partition takes effect", lambda: require(self.dropped(), "no packet was dropped"))
+                eventually("the partition takes effect", lambda: require(dropped(), "no packet was dropped"))
 
 
 class Depose(Fault):

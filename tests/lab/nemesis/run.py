@@ -51,6 +51,8 @@ def parse_options():
     mix = MIXES[given.mix]
     slow = mix.slow if given.minutes or os.environ.get("SLOTWIRE_LONG") else ()
     faults = [name for name in mix.faults + slow if name != "atomic" or not mix.site or given.shards > 1]
+    if os.environ.get("SLOTWIRE_NODESIM"):
+        faults = [name for name in faults if name != "fix"]  # it runs redis-cli
     parser.set_defaults(faults=faults, overlap=mix.overlap, forbid=mix.forbid, replicas=mix.replicas, alone=mix.alone,
                         pause_ms=mix.pause_ms,
                         episodes=mix.episodes * (LONG_FACTOR if os.environ.get("SLOTWIRE_LONG") else 1))
@@ -77,7 +79,7 @@ def start_lab(options):
         environment.update(lab_settings(options.shards, environment.get("SLOTWIRE_LAB_KERNEL", "")))
     lab = [os.path.join(LIB, "with_lab"), str(nodes), "cluster"]
     code = subprocess.call([*lab, sys.executable, *command, "--in-lab"], env=environment)
-    if code != 0:
+    if code != 0 and not os.environ.get("SLOTWIRE_NODESIM"):
         print("FAIL with seed %d. The seed fixes the faults, not their timing. Repeat as root (SLOTWIRE_KEEP=1 keeps the "
               "nodes' files):\n  %s" % (options.seed, shlex.join(command)))
     return code

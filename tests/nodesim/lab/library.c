@@ -1,0 +1,108 @@
+/* The simulated operating system as a library for the Python modules in this directory, which also
+ * call the functions of os.h. Hosts are passed by their index. */
+#include <fcntl.h>
+#include <stdarg.h>
+#include <unistd.h>
+#include "disk.h"
+
+/* The same layout as Entry in library.py. */
+struct entry {
+    const char *path, *data;
+    uint64_t inode, len;
+    int64_t modified_ns, changed_ns;
+    bool is_directory;
+};
+
+void on_output(const char *name, const char *line)
+{
+    char path[4096];
+    snprintf(path, sizeof(path), "%s/%s/slotwire.log", getenv("LAB_DIR"), name);
+    int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
+    dprintf(fd, "%s\n", line);
+    close(fd);
+}
+
+void fail(const char *kind, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    dprintf(STDOUT_FILENO, "FAILED after %.6f s: %s: ", (double)now_ns / SECONDS, kind);
+    vdprintf(STDOUT_FILENO, format, args);
+    va_end(args);
+    dprintf(STDOUT_FILENO, "\n");
+    _exit(EXIT_FAILURE);
+}
+
+void lab_begin(uint64_t seed, unsigned cpu_slowness)
+{
+    os_begin(seed, &(struct os_tuning){.points_per_switch = 50,
+                                       .cpu_slowness = cpu_slowness,
+                                       .stall_one_in = 500,
+                                       .stall_max_ns = 2 * MS,
+                                       .latency_ns = 50 * US,
+                                       .socket_buffer_bytes = 1 << 18});
+}
+
+int64_t lab_wall_ns(void)
+{
+    return host_wall_ns(&hosts[HOSTS_MAX - 1]);
+}
+
+/* ---- processes and faults ---- */
+
+/* A negative index is the clients' host. */
+struct process *lab_start(int host, const char *name, const char *const *argv,
+                          const char *const *env)
+{
+    CHECK(host < HOSTS_MAX - 1);
+    return process_start(
+        &(struct process_options){&hosts[host < 0 ? HOSTS_MAX - 1 : host], name, argv, env, false});
+}
+
+int lab_pid(const struct process *p)
+{
+    return p->pid;
+}
+
+void lab_cut(unsigned from, unsigned to, bool only_bus, int by)
+{
+    (only_bus ? hosts[from].bus_cut_to : hosts[from].cut_to)[to] += (unsigned)by;
+}
+
+void lab_fill_disk(unsigned host, bool full)
+{
+    hosts[host].disk_full = full;
+}
+
+struct allocation_schedule *lab_allocations(unsigned host)
+{
+    return &hosts[host].allocations;
+}
+
+/* ---- files ---- */
+
+/* Returns false after the last. */
+bool lab_file_get(unsigned host, unsigned index, struct entry *to)
+{
+    const struct names *names = &hosts[host].disk->current;
+    if (index >= names->count)
+        return false;
+    const struct inode *i = names->list[index].inode;
+    *to = (struct entry){names->list[index].path, i->data.data,  i->number,      i->data.len,
+                         i->modified_ns,          i->changed_ns, i->is_directory};
+    return true;
+}
+
+/* Keeps the inode if the path exists. The change is durable. */
+void lab_file_put(unsigned host, const struct entry *e)
+{
+    struct text data = {(char *)e->data, .len = e->len};
+    disk_store(&hosts[host], hosts[host].disk, e->path, e->is_directory, &data)->modified_ns =
+        e->modified_ns;
+}
+
+void lab_file_remove(unsigned host, const char *path)
+{
+    disk_link(hosts[host].disk, path, NULL, NULL);
+    disk_sync_directory(hosts[host].disk, NULL);
+}

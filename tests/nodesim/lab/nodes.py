@@ -1,0 +1,117 @@
+"""Simulated processes, and what scripts/lab does with the nodes."""
+import contextlib
+import os
+import re
+import signal
+import time
+
+import files
+from cluster import ROOT
+from library import STATUS_RUNNING, c, strings
+from stock import ask
+
+START_SECONDS, STOP_SECONDS, PAUSE_NS = 60, 15, 10**17
+processes = {}  # by their ID
+
+
+class Process:
+    """Its output goes to LAB_DIR/NAME/slotwire.log."""
+
+    def __init__(self, host, name, arguments, environment):
+        files.store()
+        self.log = "%s/%s%s" % (files.LAB, name, files.LOG)
+        os.makedirs(os.path.dirname(self.log), exist_ok=True)
+        with open(self.log, "a") as log:
+            self.log_start = log.tell()
+        variables = ["%s=%s" % pair for pair in sorted(environment.items())
+                     if re.fullmatch("SLOTWIRE_(.*_FORCE|PASSWORD)|REDISCLI_AUTH", pair[0])]
+        self.handle = c.lab_start(host, name.encode(), strings(["slotwire", *arguments]), strings(variables))
+        self.pid = c.lab_pid(self.handle)
+        processes[self.pid] = self
+
+    def status(self):
+        return c.process_status(self.handle)
+
+    def runs(self):
+        return self.status() == STATUS_RUNNING
+
+    def output(self):
+        with open(self.log, "rb") as log:
+            log.seek(self.log_start)
+            return log.read()
+
+    def send(self, number):
+        if not self.runs():
+            raise ProcessLookupError(self.pid)
+        {signal.SIGKILL: c.process_kill, signal.SIGTERM: c.process_terminate, signal.SIGCONT: c.process_resume,
+         signal.SIGSTOP: lambda handle: c.process_pause(handle, PAUSE_NS)}[number](self.handle)
+
+    def await_exit(self, seconds):
+        end = time.monotonic() + seconds
+        while self.runs() and time.monotonic() < end:
+            time.sleep(0.01)
+        return not self.runs()
+
+
+def configuration(name):
+    with open(os.path.join(ROOT, "configs", "lab", name)) as file:
+        return re.sub(r"(?m)^include (.*)$", lambda match: configuration(match[1]), file.read())
+
+
+class Node:
+    """The methods are the actions of "scripts/lab node", and two for the disk. They return its output, or raise
+    ChildProcessError."""
+
+    def __init__(self, number, config):
+        self.number, self.directory, self.process = number, files.Mirror(number).root, None
+        extra = [os.environ.get(name, "") for name in ("SLOTWIRE_EXTRA", "SLOTWIRE_EXTRA_%d" % number)]
+        lines = ["lcores 1", "protected-mode no", "maxclients 1000", configuration(config + ".conf"), "nic kernel",
+                 "bind 0.0.0.0", *";".join(extra).split(";")]
+        with open(self.directory + "/slotwire.conf", "w") as file:
+            file.write("\n".join(lines) + "\n")
+
+    def start(self):
+        if self.process and not self.process.await_exit(10):
+            raise ChildProcessError("node %d is already running" % self.number)
+        process = self.process = Process(self.number - 1, "node-%d" % self.number, ["/slotwire.conf"], os.environ)
+        end = time.monotonic() + START_SECONDS
+        while process.runs() and time.monotonic() < end:
+            time.sleep(0.02)
+            if not (ask("10.77.0.%d" % self.number, "PING") or b"LOADING").startswith(b"LOADING"):
+                return
+        raise ChildProcessError("%snode %d did not start" % (process.output()[-2000:].decode("latin1"), self.number))
+
+    def stop(self):
+        with contextlib.suppress(ProcessLookupError):
+            self.resume()
+            self.process.send(signal.SIGTERM)
+        self.process.await_exit(STOP_SECONDS)
+        self.kill()
+
+    def kill(self):
+        c.process_kill(self.process.handle)
+
+    def pause(self):
+        self.process.send(signal.SIGSTOP)
+
+    def resume(self):
+        self.process.send(signal.SIGCONT)
+
+    def fill_disk(self):
+        c.lab_fill_disk(self.number - 1, True)
+
+    def free_disk(self):
+        c.lab_fill_disk(self.number - 1, False)
+
+    def pid(self):
+        return b"%d\n" % self.process.pid if self.process.runs() else b"\n"
+
+    def log(self):
+        with open(self.process.log, "rb") as log:
+            return log.read()
+
+    def dir(self):
+        return self.directory.encode() + b"\n"
+
+
+nodes = {}  # by their number
