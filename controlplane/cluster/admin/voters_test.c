@@ -1,5 +1,5 @@
 /* CLUSTER VOTERS and the arbiter. Node 0 is the only primary, node 1 its replica, node 2 an
- * arbiter, and node 3 has not joined. T = 1000 ms. tests/sim/sim_site.h has the random runs. */
+ * arbiter, and node 3 has not joined. T = 1000 ms. tests/nodesim has the random runs. */
 #include <stdlib.h>
 #include "cluster_messages.h"
 #include "cluster_quorum.h"
@@ -283,6 +283,42 @@ static void survivor_stops_until_the_loss_is_accepted(void **state)
     SHOWS(PRIMARY, "cluster_voters_state:forced", "info");
     site_set();
     SHOWS(PRIMARY, "cluster_voters_state:stable", "info");
+}
+
+/* The replica wins an election that the surviving primary never hears of. With synchronous
+ * replication, each of its restarts also wins a term. */
+static void survivor_outranks_unheard_epochs(void **state)
+{
+    site_set();
+    test_net_crash(net, PRIMARY);
+    for (unsigned i = 0; i < 3; i++) {
+        test_net_run(net, 4000);
+        assert_true(serves(REPLICA));
+        test_net_crash(net, REPLICA);
+        if (i < 2)
+            test_net_restart(net, REPLICA);
+    }
+    test_net_crash(net, ARBITER);
+    test_net_restart(net, PRIMARY);
+    test_net_run(net, 4000);
+    SHOWS(PRIMARY, "+OK", "voters accept-loss");
+    test_net_run(net, 1000);
+    assert_true(serves(PRIMARY));
+    test_net_restart(net, REPLICA);
+    test_net_restart(net, ARBITER);
+    for (unsigned ms = 0; ms < 5000; ms++) {
+        test_net_run(net, 1);
+        assert_true(cluster_is_primary(test_net_node(net, PRIMARY)));
+    }
+    assert_true(serves(PRIMARY));
+    assert_string_equal(cluster_primary_id(test_net_node(net, REPLICA)), id(PRIMARY));
+}
+
+static void survivor_outranks_unheard_terms(void **state)
+{
+    site_set();
+    sync_enable();
+    survivor_outranks_unheard_epochs(state);
 }
 
 /* After a power cut, a node cannot prove that its data is complete. */
@@ -614,6 +650,8 @@ int main(void)
         SITE(older_node_is_not_heard_afterwards),
         SITE(one_shard_fails_over),
         SITE(survivor_stops_until_the_loss_is_accepted),
+        SITE(survivor_outranks_unheard_epochs),
+        SITE(survivor_outranks_unheard_terms),
         SITE(survivor_outside_the_in_sync_set_resumes_once),
         SITE(empty_member_needs_consent),
         SITE(empty_asynchronous_replica_needs_consent),

@@ -452,6 +452,31 @@ static void promoted_replica_shows_the_old_owner_until_then(void **state)
     test_net_free(net);
 }
 
+static bool expect_primary(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
+{
+    if (from == 0)
+        assert_true(!m->header.replica_of && bus_slot_get(m->header.slots, 5));
+    return true;
+}
+
+/* A primary is demoted and takes over again before its lcores have seen the first change. */
+static void undone_demotion_is_not_announced(void **state)
+{
+    struct test_net *net = test_net_new(4, 16);
+    test_net_join(net);
+    test_net_spread(net, 3);
+    test_net_run(net, 1000);
+    test_net_views_late(net, 0, 300);
+    test_net_watch(net, expect_primary, NULL);
+    assert_string_equal(test_net_command(net, 3, "failover takeover"), "+OK\r\n");
+    test_net_run(net, 100);
+    assert_false(cluster_is_primary(test_net_node(net, 0)));
+    assert_string_equal(test_net_command(net, 0, "failover takeover"), "+OK\r\n");
+    test_net_run(net, 2000);
+    assert_owner(net, 4, 5, 0);
+    test_net_free(net);
+}
+
 /* The disk hangs just when the votes are in. */
 static bool hang_at_the_vote(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
 {
@@ -613,6 +638,7 @@ int main(void)
         cmocka_unit_test(imported_slot_is_never_nobodys),
         cmocka_unit_test(taken_slot_is_its_owners_until_it_is_ours),
         cmocka_unit_test(promoted_replica_shows_the_old_owner_until_then),
+        cmocka_unit_test(undone_demotion_is_not_announced),
         cmocka_unit_test(election_is_given_up_when_the_disk_hangs),
         cmocka_unit_test(restart_keeps_slots_and_epochs),
         cmocka_unit_test(replica_shows_its_primary),

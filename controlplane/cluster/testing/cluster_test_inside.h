@@ -65,6 +65,7 @@ struct box {
     uint64_t incarnation, progress, loaded_progress;
     bool wants_resync, files_touched, diverged;
     cluster_link_id inbound_next;
+    uint64_t views_late_us;
     struct disk disk;
     struct cluster_view *view;
     struct cluster_pong *pong;

@@ -21,7 +21,7 @@
  * until every lcore knows. */
 static void send_check(const struct box *box, const struct bus_message *m)
 {
-    bool settling = box->net->now_us - box->disk.replaced_us <= 2 * SETTLE_US;
+    bool settling = box->net->now_us - box->disk.replaced_us <= 2 * SETTLE_US + box->views_late_us;
     const struct nodes_conf *conf = box->disk.conf;
     CHECK(conf);
     const struct nodes_conf_node *self = &conf->nodes[conf->myself];
@@ -122,7 +122,7 @@ static void act(struct test_net *net, unsigned i, struct cluster_action *action)
         free(box->view);
         box->view = action->view;
         action->view = NULL;
-        test_later(net, i, WHAT_SETTLED, SETTLE_US, box->view->version);
+        test_later(net, i, WHAT_SETTLED, SETTLE_US + box->views_late_us, box->view->version);
         break;
     case CLUSTER_ACTION_PONG:
         free(box->pong);
@@ -685,6 +685,11 @@ void test_net_disk(struct test_net *net, unsigned i, uint64_t delay_ms, bool wor
 {
     net->boxes[i].disk.delay_us = delay_ms * MS;
     net->boxes[i].disk.works = works;
+}
+
+void test_net_views_late(struct test_net *net, unsigned i, uint64_t ms)
+{
+    net->boxes[i].views_late_us = ms * MS;
 }
 
 void test_net_watch(struct test_net *net,

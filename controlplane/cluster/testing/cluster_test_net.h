@@ -49,6 +49,8 @@ void test_net_partition(struct test_net *net, uint32_t side);
 /* Each frame, with this chance per thousand, is lost together with its link. */
 void test_net_loss(struct test_net *net, unsigned per_mille);
 void test_net_disk(struct test_net *net, unsigned i, uint64_t delay_ms, bool works);
+/* The node's lcores see each new view that much later. */
+void test_net_views_late(struct test_net *net, unsigned i, uint64_t ms);
 void test_net_keys(struct test_net *net, unsigned i, unsigned slot, uint64_t count);
 
 /* Asked for each frame before it is on its way; false: it is lost together with its link. */
