@@ -27,8 +27,6 @@ struct sim_node;
 struct sim_conn;
 struct sim_check;
 struct sim_data;
-struct sim_transfer;
-struct sim_sync;
 struct stock;
 
 enum sim_what {
@@ -48,8 +46,6 @@ enum sim_what {
     SIM_THAW,        /* a pause or stall ended */
     SIM_RESTART,
     SIM_CLIENT,
-    SIM_TRANSFER, /* the data path of a slot migration has work: sim_transfer.h */
-    SIM_STREAM,   /* replication has work for an lcore: sim_sync.h */
     SIM_HEAL, /* value: a fault that ends: sim_fault.h */
 };
 
@@ -78,18 +74,6 @@ struct sim_options {
     bool unchecked; /* for measurements */
     bool trace;     /* print what happens */
     unsigned mutant;
-    /* For slot migrations. */
-    unsigned spare_nodes;      /* the last nodes form a shard without slots */
-    uint32_t repl_timeout_s;   /* 0: the default */
-    bool empty_primaries_stay; /* cluster-allow-replica-migration no */
-    bool unfenced;             /* headers arrive without BUS_MFLAG_HANDOVER */
-    /* For synchronous replication. */
-    bool sync_replication;
-    unsigned min_sync_replicas;
-    unsigned drift_per_mille; /* each clock is slow by up to this */
-    /* For a site (sim_site.h). */
-    bool arbiter; /* the last node is one */
-    uint64_t arbiter_rtt_us;
 };
 
 struct sim_disk {
@@ -123,7 +107,6 @@ struct sim_replica {
     char last[BUS_NAME_SIZE + 1];      /* whose history the data is of */
     bool up, syncing, synced, has_data;
     uint64_t contact_us, offset, lag_us;
-    uint64_t offset_base; /* differs between histories; wraps */
     struct sim_write *head, *sync_head;
     uint32_t primary_life; /* when the link began */
     bool former_synced;    /* before the last promotion */
@@ -162,7 +145,6 @@ struct sim_node {
     uint32_t *keys;      /* by slot */
     uint64_t opposed_us; /* since when others within reach know a successor; 0: none does */
     int64_t wall_skew_ms;
-    unsigned slow_per_mille; /* of its monotonic clock */
     char *reply; /* the last to an admin request */
     uint64_t reply_id;
     uint64_t steps, frames_in, bytes_out, frames_out;
@@ -233,8 +215,6 @@ struct sim {
     struct nodes_conf *shared;     /* instead of files, in measurements */
     struct sim_check *check;
     struct sim_data *data;
-    struct sim_transfer *transfer; /* NULL: no slots migrate atomically */
-    struct sim_sync *sync;         /* NULL: the replication and the clients of sim_data.h */
     uint64_t hash;
     struct sim_note notes[SIM_NOTES];
     uint64_t note_count;
@@ -243,8 +223,6 @@ struct sim {
 
 /* ---- sim_world.c ---- */
 struct sim *sim_new(const struct sim_options *options);
-/* Takes sync. */
-struct sim *sim_new_with(const struct sim_options *options, struct sim_sync *sync);
 void sim_free(struct sim *sim);
 void sim_run(struct sim *sim, uint64_t us);
 /* True: done() became true within us. */
@@ -315,9 +293,6 @@ uint64_t sim_node_command(struct sim_node *node, const char *format, ...)
 /* NULL: not yet. */
 const char *sim_node_reply(const struct sim_node *node, uint64_t id);
 bool sim_node_awake(const struct sim_node *node);
-/* Convert the world's time to the node's monotonic clock, and back. */
-uint64_t sim_node_clock(const struct sim_node *node, uint64_t world_us);
-uint64_t sim_node_world_time(const struct sim_node *node, uint64_t clock_us);
 
 /* Looking at nodes of either kind. They must run. */
 bool sim_node_is_primary(const struct sim_node *node);

@@ -4,7 +4,6 @@
 #include <string.h>
 #include "check.h"
 #include "sim_judge.h"
-#include "sim_sync.h"
 #include "stock_model.h"
 
 #define REPORT_VALIDITY 2 /* node timeouts */
@@ -51,8 +50,6 @@ void sim_check_durable(struct sim_node *node)
     if (j->disk_generation == node->disk.generation)
         return;
     j->disk_generation = node->disk.generation;
-    if (sim->sync)
-        sim_sync_check_durable(node);
     const struct nodes_conf_node *self = &conf->nodes[conf->myself];
     if (node->id[0] && memcmp(self->id, node->id, BUS_NAME_SIZE) != 0)
         sim_fail(sim, "(11) the file of node %u has another id", node->index);
@@ -102,12 +99,6 @@ void sim_check_started(struct sim_node *node)
 
 void sim_check_stopped(struct sim_node *node)
 {
-}
-
-void sim_check_replaced(struct sim_node *node)
-{
-    free(judge_of(node)->votes);
-    memset(judge_of(node), 0, sizeof(struct judge_node));
 }
 
 /* ---- what is shown ---- */
@@ -244,16 +235,12 @@ static void check_fail(struct sim_node *node, const uint8_t *name)
     if (j->following == subject->index && judge_is_silent(node, subject->index))
         return;
     uint64_t valid_us = sim_timeout_us(sim) * REPORT_VALIDITY, now_us = node->event_us;
-    valid_us = valid_us * 1000 / (1000 - node->slow_per_mille);
     unsigned count = sim_node_is_primary(node);
-    uint32_t reporters = 0;
     for (unsigned by = 0; by < sim->count; by++) {
         uint64_t at_us = j->reported_us[subject->index][by];
-        bool valid = at_us != 0 && now_us <= at_us + valid_us;
-        count += valid;
-        reporters |= (uint32_t)valid << by;
+        count += at_us != 0 && now_us <= at_us + valid_us;
     }
-    if (judge_lacks_quorum(node, reporters, count))
+    if (count < judge_quorum(node))
         sim_fail(sim, "(7) node %u declares %u failed on the word of %u of %u", node->index,
                  subject->index, count, judge_quorum(node));
 }
@@ -272,8 +259,6 @@ void sim_check_sent(struct sim_node *node, cluster_link_id link, struct slice fr
         sim_fail(sim, "(11) node %u uses another name", node->index);
     check_shown(node, h);
     check_paused(node, h);
-    if (sim->sync)
-        sim_sync_check_sent(node, link, &m);
     if (!h->replica_of && h->current_epoch < h->config_epoch)
         sim_fail(sim, "(4) node %u shows epoch %llu below its own %llu", node->index,
                  (unsigned long long)h->current_epoch, (unsigned long long)h->config_epoch);
@@ -360,8 +345,7 @@ void sim_check_received(struct sim_node *node, cluster_link_id link, const struc
         const struct sim_node *subject = sim_node_by_id(sim, m->fail.name);
         if (subject)
             j->fail_told_us[subject->index] = sim->now_us;
-    } else if (bus_type_is_ping(m->header.type) &&
-               (!m->header.replica_of || sim->options.arbiter)) {
+    } else if (bus_type_is_ping(m->header.type) && !m->header.replica_of) {
         reports_take(sim, j, by, m);
     }
 }

@@ -9,8 +9,6 @@ void sim_check_free(struct sim_check *check);
 
 void sim_check_started(struct sim_node *node);
 void sim_check_stopped(struct sim_node *node);
-/* A new node takes the place of this one. */
-void sim_check_replaced(struct sim_node *node);
 void sim_check_thawed(struct sim_node *node);
 /* A frame leaves. */
 void sim_check_sent(struct sim_node *node, cluster_link_id link, struct slice frame);

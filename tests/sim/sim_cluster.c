@@ -30,13 +30,6 @@ static void line_fill(struct sim *sim, struct nodes_conf_node *line, unsigned i)
     /* In measurements nobody has anything to learn; elsewhere replicas learn their shard's. */
     if (sim->options.unchecked)
         memcpy(line->shard_id, line[-(int)(i - i % primaries)].id, sizeof(line->shard_id));
-    unsigned spare = sim->count - sim->options.spare_nodes;
-    if (i >= spare) {
-        line->flags = i == spare ? BUS_NODE_MASTER : BUS_NODE_SLAVE;
-        if (i > spare)
-            memcpy(line->primary, line[-(int)(i - spare)].id, sizeof(line->primary));
-        return;
-    }
     if (i >= primaries) {
         line->flags = BUS_NODE_SLAVE;
         memcpy(line->primary, line[-(int)(i - i % primaries)].id, sizeof(line->primary));
@@ -179,7 +172,6 @@ static const char *epoch_fault(struct sim *sim)
     for (unsigned i = 0; i < sim->count; i++)
         for (unsigned j = 0; j < i; j++)
             if (sim_node_is_primary(&sim->nodes[i]) && sim_node_is_primary(&sim->nodes[j]) &&
-                !sim->nodes[i].config.arbiter &&
                 sim_node_config_epoch(&sim->nodes[i]) == sim_node_config_epoch(&sim->nodes[j]))
                 return "two primaries have one epoch";
     return NULL;

@@ -5,7 +5,6 @@
 #include "sim_check.h"
 #include "sim_mutant.h"
 #include "sim_probe.h"
-#include "sim_sync.h"
 
 #define TICK_US (100 * MS)
 #define CLIENT_SHORTEST_US (10 * MS)
@@ -85,11 +84,10 @@ static bool is_prefix(const struct sim_write *a, const struct sim_write *b)
     return a == b;
 }
 
-void sim_data_head_set(struct sim_node *node, struct sim_write *head)
+static void head_set(struct sim_node *node, struct sim_write *head)
 {
     node->replica.head = head;
-    node->replica.offset =
-        node->replica.offset_base + SIM_OFFSET_FIRST + (uint64_t)depth(head) * SIM_WRITE_BYTES;
+    node->replica.offset = SIM_OFFSET_FIRST + (uint64_t)depth(head) * SIM_WRITE_BYTES;
 }
 
 /* ---- replication ---- */
@@ -138,10 +136,6 @@ void sim_data_follow(struct sim_node *node, const char *id)
     if (!id[0]) {
         r->former_synced = r->synced;
         r->former_contact_us = r->contact_us;
-    }
-    if (node->sim->sync) {
-        sim_stream_follow(node, id);
-        return;
     }
     if (strcmp(r->following, id) == 0)
         return;
@@ -196,7 +190,7 @@ static void synced(struct sim_node *node)
     r->syncing = false;
     if (!reaches(node, primary) || primary->life != r->primary_life)
         return;
-    sim_data_head_set(node, r->sync_head);
+    head_set(node, r->sync_head);
     r->up = r->synced = r->has_data = true;
     r->contact_us = node->sim->now_us;
     memcpy(r->last, r->following, sizeof(r->last));
@@ -216,7 +210,7 @@ static void replication_tick(struct sim_node *node)
         if (r->up) {
             r->contact_us = sim->now_us;
             if (is_prefix(r->head, primary->replica.head) && r->lag_us < TICK_US)
-                sim_data_head_set(node, primary->replica.head);
+                head_set(node, primary->replica.head);
             else if (!is_prefix(r->head, primary->replica.head))
                 link_lost(node);
         } else if (!r->syncing && primary->replica.has_data && !primary->replica.syncing) {
@@ -232,7 +226,7 @@ static void apply(struct sim_node *node, struct sim_write *write)
     struct sim_replica *r = &node->replica;
     if (!r->up || !reaches(node, primary_of(node)) || !is_prefix(r->head, write))
         return;
-    sim_data_head_set(node, write);
+    head_set(node, write);
     r->contact_us = node->sim->now_us;
     status_tell(node);
 }
@@ -252,17 +246,13 @@ void sim_data_item(struct sim_node *node, const struct sim_item *item)
 void sim_data_started(struct sim_node *node)
 {
     struct sim *sim = node->sim;
-    if (sim->sync) {
-        sim_stream_started(node);
-        return;
-    }
     if (sim->options.unchecked) {
         node->replica.has_data = node->replica.synced = true;
         node->replica.offset = SIM_OFFSET_FIRST;
     }
     if (node->life == 0) {
         node->replica.has_data = true;
-        sim_data_head_set(node, NULL);
+        head_set(node, NULL);
         const char *primary = sim_node_primary_id(node);
         node->replica.synced = !sim->options.blank;
         memcpy(node->replica.last, primary ? primary : node->id, sizeof(node->replica.last));
@@ -275,10 +265,6 @@ void sim_data_started(struct sim_node *node)
 void sim_data_stopped(struct sim_node *node, bool silent)
 {
     struct sim *sim = node->sim;
-    if (sim->sync) {
-        sim_stream_stopped(node, silent);
-        return;
-    }
     for (unsigned i = 0; i < sim->count && !silent; i++)
         if (strcmp(sim->nodes[i].replica.following, node->id) == 0)
             link_lost(&sim->nodes[i]);
@@ -288,21 +274,15 @@ void sim_data_stopped(struct sim_node *node, bool silent)
 
 void sim_data_delete(struct sim_node *node, unsigned slot)
 {
-    if (node->sim->sync)
-        sim_sync_check_delete(node, slot);
     if (node->keys)
         node->keys[slot] = 0;
 }
 
 void sim_data_flush(struct sim_node *node)
 {
-    if (node->sim->sync) {
-        sim_stream_flush(node);
-        return;
-    }
     for (unsigned slot = 0; node->keys && slot < SLOTS; slot++)
         node->keys[slot] = 0;
-    sim_data_head_set(node, NULL);
+    head_set(node, NULL);
 }
 
 /* ---- clients ---- */
@@ -326,7 +306,7 @@ static bool is_unopposed(struct sim_node *node, unsigned slot)
     return !opposed || sim->now_us - node->opposed_us <= sim_check_minority_us(node);
 }
 
-struct sim_write *sim_data_append(struct sim_node *node, unsigned slot)
+static void write_append(struct sim_node *node, unsigned slot)
 {
     struct sim *sim = node->sim;
     struct sim_data *data = sim->data;
@@ -336,20 +316,15 @@ struct sim_write *sim_data_append(struct sim_node *node, unsigned slot)
                                 .depth = depth(node->replica.head) + 1,
                                 .slot = (uint16_t)slot,
                                 .node = (uint16_t)node->index,
-                                .at_us = sim->now_us};
-    if (write->parent)
-        memcpy(write->ranges, write->parent->ranges, sizeof(write->ranges));
+                                .at_us = sim->now_us,
+                                .unopposed = is_unopposed(node, slot)};
     if (data->count == data->size) {
         data->size = data->size ? data->size * 2 : 256;
         data->writes = realloc(data->writes, data->size * sizeof(struct sim_write *));
         CHECK(data->writes);
     }
     data->writes[data->count++] = write;
-    sim_data_head_set(node, write);
-    if (sim->sync) {
-        sim_stream_logged(node);
-        return write;
-    }
+    head_set(node, write);
     if (node->is_stock)
         status_tell(node); /* one thread: it knows at once */
     for (unsigned i = 0; i < sim->count; i++) {
@@ -362,12 +337,6 @@ struct sim_write *sim_data_append(struct sim_node *node, unsigned slot)
                                                         .node = (uint16_t)i,
                                                         .what = SIM_APPLY});
     }
-    return write;
-}
-
-bool sim_data_has(const struct sim_node *node, const struct sim_write *write)
-{
-    return is_prefix(write, node->replica.head);
 }
 
 static struct sim_node *target(struct sim *sim, unsigned slot)
@@ -391,9 +360,8 @@ void sim_data_client(struct sim *sim)
     if (node && sim_shell_serves(node, lcore, slot)) {
         sim_note(sim, node, (struct sim_note){.kind = NOTE_WRITE, .a = slot});
         sim_check_write(node, slot);
-        bool unopposed = is_unopposed(node, slot);
         node->keys[slot]++;
-        sim_data_append(node, slot)->unopposed = unopposed;
+        write_append(node, slot);
     } else if (node && sim_node_awake(node) && sim_node_is_primary(node) && !sim_node_ok(node)) {
         sim_probe(sim, PROBE_MINORITY);
     }

@@ -11,21 +11,12 @@
 #define SIM_OFFSET_FIRST 1000
 #define SIM_WRITE_BYTES 64
 
-#define SIM_RANGES 2
-
-/* What a node has of a range that migrates atomically (sim_transfer.h). */
-struct sim_range {
-    const struct sim_keys *keys;
-    bool importing;
-};
-
 struct sim_write {
     struct sim_write *parent;
     uint32_t depth, held_by; /* by nodes, a bit each: at the end */
     uint16_t slot, node;
     uint64_t at_us;
     bool unopposed; /* nobody within reach knew of another owner for longer than a moment */
-    struct sim_range ranges[SIM_RANGES]; /* from this entry on */
 };
 
 struct sim_data *sim_data_new(struct sim *sim);
@@ -38,11 +29,6 @@ unsigned sim_shard_client_end(const struct sim *sim, unsigned shard);
 int sim_slot_shard(const struct sim *sim, unsigned slot);
 
 void sim_data_client(struct sim *sim);
-/* Logs a write to the slot, which leaves the ranges as they are. Returns the entry. */
-struct sim_write *sim_data_append(struct sim_node *node, unsigned slot);
-/* Replaces the node's log, and sets its offset. */
-void sim_data_head_set(struct sim_node *node, struct sim_write *head);
-bool sim_data_has(const struct sim_node *node, const struct sim_write *write);
 void sim_data_item(struct sim_node *node, const struct sim_item *item);
 /* Empty: nobody. */
 void sim_data_follow(struct sim_node *node, const char *id);

@@ -4,7 +4,6 @@
 #include <string.h>
 #include "check.h"
 #include "cluster_quorum.h"
-#include "sim_site.h"
 #include "stock_model.h"
 
 #define PROBE_LONGEST_US(sim) (sim_timeout_us(sim) / 2)
@@ -30,16 +29,6 @@ unsigned judge_quorum(const struct sim_node *node)
     for (unsigned i = 0; i < sim->count; i++)
         size += sim_node_peer_slots(node, &sim->nodes[i]) > 0;
     return size / 2 + 1;
-}
-
-bool judge_lacks_quorum(const struct sim_node *node, uint32_t nodes, unsigned primaries)
-{
-    static const struct voter_record implicit;
-    const struct voter_record *record = node->is_stock ? &implicit : cluster_voters(node->c);
-    nodes |= 1u << node->index;
-    return (voter_record_uses_implicit(record) && primaries < judge_quorum(node)) ||
-           (record->voters.count > 0 && !site_is_majority(node->sim, &record->voters, nodes)) ||
-           (record->former.count > 0 && !site_is_majority(node->sim, &record->former, nodes));
 }
 
 /* ---- claims ---- */
@@ -213,7 +202,7 @@ static uint32_t voters_of(const struct sim_node *node, uint64_t epoch)
 static void check_best(const struct sim_node *node, unsigned shard_primary)
 {
     const struct sim *sim = node->sim;
-    if (node->replica.synced || node->is_stock || sim->sync) /* there, (40) applies */
+    if (node->replica.synced || node->is_stock)
         return;
     for (unsigned i = 0; i < sim->count; i++) {
         const struct sim_node *other = &sim->nodes[i];
@@ -253,7 +242,7 @@ static void promoted(struct sim_node *node, const struct cluster_event *event)
         sim_probe(sim, PROBE_TAKEOVER);
         return;
     }
-    if (judge_lacks_quorum(node, voters, (unsigned)__builtin_popcount(voters)))
+    if ((unsigned)__builtin_popcount(voters) < quorum)
         sim_fail(sim, "(3) node %u is a primary in epoch %llu by %d votes of %u that are needed",
                  node->index, (unsigned long long)epoch, __builtin_popcount(voters), quorum);
     j->elected_epoch = epoch;
@@ -291,10 +280,6 @@ void sim_check_stepped(struct sim_node *node, const struct cluster_event *event)
     const struct sim_node *by = event->kind == CLUSTER_EVENT_FRAME
                                     ? sim_node_by_id(sim, event->frame.message->header.sender)
                                     : NULL;
-    if (!node->is_stock && cluster_voters(node->c)->stamp != j->voters_stamp) {
-        j->voters_stamp = cluster_voters(node->c)->stamp;
-        j->voters_changed_us = sim->now_us;
-    }
     if (by)
         j->known_us[by->index] = event->now_us;
     if (sim_node_is_primary(node) != j->primary || !j->known_role || !j->primary)
@@ -381,16 +366,13 @@ void sim_check_write(struct sim_node *node, unsigned slot)
         sim_fail(sim, "(8) node %u, which shows itself as a replica, executes a write to slot %u",
                  node->index, slot);
     unsigned heard = 0;
-    uint32_t nodes = 0;
     uint64_t longest_us = sim_check_minority_us(node);
     for (unsigned i = 0; i < sim->count; i++) {
         bool recent = i == node->index || sim->now_us - j->heard_us[i] <= longest_us ||
                       sim->now_us - j->vouched_us[i] <= longest_us;
-        nodes |= (uint32_t)recent << i;
         heard += recent && sim_node_peer_slots(node, &sim->nodes[i]) > 0;
     }
-    /* The lcores may act on the set from before a change. */
-    if (judge_lacks_quorum(node, nodes, heard) && sim->now_us - j->voters_changed_us > longest_us)
+    if (heard < judge_quorum(node))
         sim_fail(sim, "(13) node %u executes a write though it hears %u of %u primaries",
                  node->index, heard, judge_quorum(node));
 }

@@ -56,7 +56,6 @@ struct judge_node {
     bool primary, known_role;
     unsigned following; /* index of its primary; SIM_FAULTY_MAX: nobody */
     uint64_t epoch;     /* currentEpoch after the last step of this life */
-    uint64_t voters_stamp, voters_changed_us;
     bool paused;
     uint64_t paused_offset;
     int16_t owners[SIM_FAULTY_MAX]; /* of each shard, as its views have it; -1 */
@@ -90,6 +89,3 @@ void judge_suspects(struct sim_node *node, const struct bus_message *m);
 bool judge_is_silent(const struct sim_node *node, unsigned subject);
 /* Primaries with slots in the node's own table, half of them and one. */
 unsigned judge_quorum(const struct sim_node *node);
-/* Returns true if the node itself and these nodes, a bit for each, are no quorum by the node's set
- * of voters. `primaries` of them count for the implicit set. */
-bool judge_lacks_quorum(const struct sim_node *node, uint32_t nodes, unsigned primaries);

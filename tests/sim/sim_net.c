@@ -172,13 +172,6 @@ static void deliver_plan(struct sim *sim, struct sim_conn *conn, unsigned end)
     plan(sim, conn, end, SIM_DELIVER, at_us > sim->now_us ? at_us : sim->now_us);
 }
 
-/* Returns the additional delay, one way, of a connection with the arbiter. */
-static uint64_t distance_us(const struct sim_node *a, const struct sim_node *b)
-{
-    return a && b && (a->config.arbiter || b->config.arbiter) ? a->sim->options.arbiter_rtt_us / 2
-                                                              : 0;
-}
-
 /* Towards end. */
 static void segment_push(struct sim *sim, struct sim_conn *conn, unsigned end,
                          struct sim_segment part)
@@ -191,7 +184,6 @@ static void segment_push(struct sim *sim, struct sim_conn *conn, unsigned end,
     CHECK(segment);
     *segment = part;
     segment->at_us = sim->now_us + sim_net_delay(sim) + (end == 1 ? sim->carries_us : 0);
-    segment->at_us += distance_us(conn->node[0], conn->node[1]);
     if (sim->loss_per_mille > 0 && sim_chance(sim, sim->loss_per_mille)) {
         segment->at_us += RTO_US << rng_below(&sim->rng, 3);
         sim_probe(sim, PROBE_SEGMENT_LOST);
@@ -262,7 +254,7 @@ void sim_net_open(struct sim_node *node, cluster_link_id id, const char *ip, uin
         to && (to->running || to->is_stock) && !(to->freeze == SIM_PAUSED && !to->is_stock);
     bool way = to && !sim_net_blocked(sim, node->index, to->index) &&
                !sim_net_blocked(sim, to->index, node->index);
-    uint64_t delay_us = sim_net_delay(sim) + distance_us(node, to);
+    uint64_t delay_us = sim_net_delay(sim);
     if (!there || !way) {
         plan(sim, conn, 0, SIM_REFUSED, sim->now_us + CONNECT_US);
         return;

@@ -8,7 +8,6 @@
 #include "sim_data.h"
 #include "sim_mutant.h"
 #include "sim_probe.h"
-#include "sim_transfer.h"
 #include "stock_model.h"
 
 #define COMMAND_MAX 512
@@ -33,17 +32,6 @@ void sim_node_init(struct sim *sim, unsigned index)
     node->config.port = MACHINE_PORT;
     node->config.cport = MACHINE_PORT + BUS_PORT_OFFSET;
     node->config.spread = sim->options.spread;
-    node->config.allow_replica_migration = !sim->options.empty_primaries_stay;
-    if (sim->options.repl_timeout_s != 0)
-        node->config.repl_timeout_s = sim->options.repl_timeout_s;
-    node->config.sync_replication = sim->options.sync_replication && !node->is_stock;
-    node->config.arbiter = sim->options.arbiter && index == sim->count - 1;
-    node->config.min_sync_replicas = sim->options.min_sync_replicas;
-    /* A Redis replica of a slotwire primary must not stand, because it is never a member. */
-    node->config.replica_no_failover = sim->sync && node->is_stock &&
-                                       !sim->nodes[index % sim->options.primaries].is_stock;
-    if (sim->options.drift_per_mille != 0 && !node->is_stock)
-        node->slow_per_mille = sim->options.drift_per_mille * (unsigned)sim_random(sim, 0, 2) / 2;
     node_address(node);
     cluster_actions_init(&node->actions);
     node->disk.delay_us = sim_random(sim, 200, 2000);
@@ -106,7 +94,6 @@ void sim_node_start(struct sim_node *node)
     if (before[0] && memcmp(before, node->id, BUS_NAME_SIZE) != 0)
         sim_fail(sim, "node %u has a new id after its restart", node->index);
     sim_data_started(node);
-    sim_transfer_started(node);
 }
 
 void sim_node_crash(struct sim_node *node, enum sim_end how)
@@ -122,7 +109,6 @@ void sim_node_crash(struct sim_node *node, enum sim_end how)
     sim_note(sim, node, (struct sim_note){.kind = NOTE_CRASH, .a = how});
     sim_probe(sim, probes[how]);
     sim_data_stopped(node, how == SIM_END_SILENT);
-    sim_transfer_stopped(node, how == SIM_END_SILENT);
     sim_check_stopped(node);
     sim_net_crash(node, how);
     sim_disk_crash(node);
@@ -147,21 +133,6 @@ void sim_node_freeze(struct sim_node *node, enum sim_freeze freeze, uint64_t us)
 bool sim_node_awake(const struct sim_node *node)
 {
     return node->running && node->freeze == SIM_AWAKE;
-}
-
-uint64_t sim_node_clock(const struct sim_node *node, uint64_t world_us)
-{
-    if (node->slow_per_mille == 0 || world_us < SIM_START_US)
-        return world_us;
-    return SIM_START_US + (world_us - SIM_START_US) * (1000 - node->slow_per_mille) / 1000;
-}
-
-uint64_t sim_node_world_time(const struct sim_node *node, uint64_t clock_us)
-{
-    uint64_t rate = 1000 - node->slow_per_mille;
-    if (node->slow_per_mille == 0 || clock_us < SIM_START_US)
-        return clock_us;
-    return SIM_START_US + ((clock_us - SIM_START_US) * 1000 + rate - 1) / rate;
 }
 
 static struct slice ip_of(const struct sim_node *node)

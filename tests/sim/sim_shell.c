@@ -10,8 +10,6 @@
 #include "sim_data.h"
 #include "sim_mutant.h"
 #include "sim_probe.h"
-#include "sim_sync.h"
-#include "sim_transfer.h"
 #include "stock_model.h"
 
 #define SETTLE_US 50
@@ -78,8 +76,6 @@ static void do_view(struct sim_node *node, struct cluster_action *action)
         return;
     }
     sim_check_view(node, action->view);
-    if (sim->sync)
-        sim_gate_published(node, action->view);
     bool lost = sim_mutant(sim, MUTANT_VIEW_LOST) && !action->view->primary &&
                 node->lcores[0].view && node->lcores[0].view->view->primary;
     if (sim_mutant(sim, MUTANT_SETTLED_EARLY) || lost)
@@ -129,8 +125,6 @@ static void seen(struct sim_node *node, unsigned index, uint64_t version)
         node->settled = least;
         settled_later(node, least);
     }
-    if (node->sim->sync)
-        sim_gate_seen(node);
 }
 
 bool sim_shell_serves(const struct sim_node *node, unsigned lcore, unsigned slot)
@@ -210,7 +204,6 @@ static void do_pause(struct sim_node *node, bool on)
 
 static void act(struct sim_node *node, struct cluster_action *action)
 {
-    sim_transfer_action(node, action);
     switch (action->kind) {
     case CLUSTER_ACTION_SEND:
         do_send(node, action);
@@ -264,8 +257,7 @@ static void act(struct sim_node *node, struct cluster_action *action)
 
 static uint64_t tick_due_us(const struct sim_node *node)
 {
-    return node->is_stock ? stock_next_us(node->stock)
-                          : sim_node_world_time(node, cluster_next_us(node->c));
+    return node->is_stock ? stock_next_us(node->stock) : cluster_next_us(node->c);
 }
 
 static void tick_plan(struct sim_node *node)
@@ -314,19 +306,11 @@ static void step(struct sim_node *node, struct cluster_event *event)
     node->event_us = event->now_us;
     node->event_kind = event->kind;
     node->steps++;
-    struct bus_message unfenced;
-    if (sim->options.unfenced && event->kind == CLUSTER_EVENT_FRAME) {
-        unfenced = *event->frame.message;
-        unfenced.header.mflags &= (uint8_t)~BUS_MFLAG_HANDOVER;
-        event->frame.message = &unfenced;
-    }
     uint64_t start_ns = sim->options.unchecked ? cpu_ns() : 0;
-    event->now_us = sim_node_clock(node, node->event_us);
     if (node->is_stock)
         stock_step(node->stock, event, &actions);
     else
         cluster_step(node->c, event, &actions);
-    event->now_us = node->event_us;
     if (sim->options.unchecked) {
         uint64_t spent_ns = cpu_ns() - start_ns;
         node->steps_ns += spent_ns;
@@ -335,8 +319,6 @@ static void step(struct sim_node *node, struct cluster_event *event)
     for (size_t i = 0; sim->options.trace && i < actions.count; i++)
         if (actions.items[i].kind == CLUSTER_ACTION_LOG)
             sim_text(sim, node, "%s", actions.items[i].log.text);
-    if (sim->sync)
-        sim_gate_stepped(node);
     for (size_t i = 0; i < actions.count; i++)
         act(node, &actions.items[i]);
     cluster_actions_clear(&actions);
@@ -529,7 +511,7 @@ void sim_shell_item(struct sim_node *node, const struct sim_item *item)
 static uint64_t slot_key_count(void *ctx, unsigned slot)
 {
     const struct sim_node *node = ctx;
-    return sim_transfer_key_count(node, slot, node->keys ? node->keys[slot] : 0);
+    return node->keys ? node->keys[slot] : 0;
 }
 
 static uint64_t key_count(void *ctx)
@@ -547,9 +529,7 @@ void sim_shell_start(struct sim_node *node, const struct nodes_conf *saved)
     struct cluster_env env = {.ctx = node,
                               .slot_key_count = slot_key_count,
                               .key_count = key_count,
-                              .link_moved = sim_net_moved,
-                              .log_end = sim_gate_log_end,
-                              .sync_acknowledged = sim->sync ? sim_gate_acknowledged : NULL};
+                              .link_moved = sim_net_moved};
     uint64_t seed = sim->options.seed * 1000003 + node->index * 4099 + node->life + 1;
     const char *id;
     if (node->is_stock) {

@@ -6,8 +6,6 @@
 #include "sim_data.h"
 #include "sim_fault.h"
 #include "sim_probe.h"
-#include "sim_sync.h"
-#include "sim_transfer.h"
 
 #define FULL_CHECK_STEPS 1000
 #define SWEEP_ITEMS 16384
@@ -24,15 +22,9 @@ const char *sim_probe_text(enum sim_probe probe)
 
 struct sim *sim_new(const struct sim_options *options)
 {
-    return sim_new_with(options, NULL);
-}
-
-struct sim *sim_new_with(const struct sim_options *options, struct sim_sync *sync)
-{
     struct sim *sim = calloc(1, sizeof(*sim));
     CHECK(sim);
     sim->options = *options;
-    sim->sync = sync;
     rng_seed(&sim->rng, options->seed);
     sim->now_us = SIM_START_US;
     sim->count = options->nodes;
@@ -72,8 +64,6 @@ void sim_free(struct sim *sim)
     sim_heap_free(&sim->heap);
     sim_check_free(sim->check);
     sim_data_free(sim->data);
-    sim_transfer_free(sim->transfer);
-    sim_sync_free(sim->sync);
     free(sim->nodes);
     free(sim->probes);
     free(sim);
@@ -122,8 +112,6 @@ static void item_run(struct sim *sim, const struct sim_item *item)
 {
     if (item->what == SIM_HEAL)
         sim_fault_heal(sim, item);
-    else if (item->what == SIM_CLIENT && sim->sync)
-        sim_gate_client(sim);
     else if (item->what == SIM_CLIENT)
         sim_data_client(sim);
     else
@@ -177,8 +165,7 @@ static bool waits(const struct sim_node *node, unsigned what)
         return false;
     if (node->freeze == SIM_PAUSED)
         return true;
-    return !is_net(what) && what != SIM_SEEN && what != SIM_PARKED && what != SIM_APPLY &&
-           what != SIM_STREAM;
+    return !is_net(what) && what != SIM_SEEN && what != SIM_PARKED && what != SIM_APPLY;
 }
 
 static void node_dispatch(struct sim *sim, const struct sim_item *item)
@@ -196,14 +183,7 @@ static void node_dispatch(struct sim *sim, const struct sim_item *item)
     case SIM_REPLICATION:
     case SIM_APPLY:
     case SIM_SYNCED:
-    case SIM_STREAM:
-        if (sim->sync)
-            sim_stream_item(node, item);
-        else
-            sim_data_item(node, item);
-        break;
-    case SIM_TRANSFER:
-        sim_transfer_item(node, item);
+        sim_data_item(node, item);
         break;
     default:
         sim_shell_item(node, item);

@@ -1,5 +1,5 @@
 /* Atomic slot migration: replies, refusals and time limits. The test plays the data path of one
- * node. tests/sim/sim_migration.c runs both sides under faults. */
+ * node. tests/nodesim runs both sides under faults. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -357,11 +357,6 @@ bool cluster_successor_get(const struct cluster *c, struct cluster_peer *peer)
     return best != NULL;
 }
 
-uint32_t cluster_migration_count(const struct cluster *c)
-{
-    return c->jobs.active_count;
-}
-
 const struct cluster_counts *cluster_counts_get(const struct cluster *c)
 {
     return &c->counts;

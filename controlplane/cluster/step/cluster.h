@@ -69,9 +69,6 @@ bool cluster_successor_get(const struct cluster *c, struct cluster_peer *peer);
 /* Returns true if this node is a primary with slots. */
 bool cluster_self_has_slots(const struct cluster *c);
 
-/* Returns the number of atomic slot migrations that have not finished. */
-uint32_t cluster_migration_count(const struct cluster *c);
-
 const struct cluster_counts *cluster_counts_get(const struct cluster *c);
 /* Adds messages that the shell has sent or received without an event. Both are indexed by type. */
 void cluster_counts_add(struct cluster *c, const uint64_t *sent, const uint64_t *received);

@@ -1,5 +1,5 @@
 /* Moving slots with synchronous replication. Nodes 0, 1 and 2 are primaries with the replicas 3, 4
- * and 5, and node 0 has the mode on. The test plays the data path. `sim --sync` runs migrations
+ * and 5, and node 0 has the mode on. The test plays the data path. tests/nodesim runs migrations
  * under faults. */
 #include "cluster_test_election.h"
 #include "sync.h"

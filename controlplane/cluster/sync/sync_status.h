@@ -1,4 +1,4 @@
-/* What the shell, the admin commands and the simulator read of synchronous replication
+/* What the shell, the admin commands and the tests read of synchronous replication
  * (docs/internals/sync-replication.md). Thread: that of cluster_step(), between steps. */
 #pragma once
 #include "cluster_types.h"
