@@ -98,6 +98,7 @@ struct aof {
     _Atomic(uint64_t) began_us;           /* the last rewrite */
     _Atomic(int64_t) took_s;              /* the same; -1: there was none */
     struct aof_detached detached;
+    _Atomic(uint64_t) spoilt; /* 1 + repl_log_restarts() at the last aof_spoil(); 0: none */
 };
 
 /* Off. NULL: out of memory. */

@@ -168,6 +168,23 @@ void aof_rewrite_request(const struct worker *w)
                           memory_order_relaxed);
 }
 
+void aof_spoil(const struct node *node)
+{
+    atomic_store_explicit(&node->persistence->aof->spoilt, 1 + repl_log_restarts(node->repl_log),
+                          memory_order_relaxed);
+}
+
+void aof_promote(const struct node *node)
+{
+    struct aof *a = node->persistence->aof;
+    uint64_t spoilt = atomic_exchange_explicit(&a->spoilt, 0, memory_order_relaxed);
+    if (!aof_is_on(a) || spoilt != 1 + repl_log_restarts(node->repl_log))
+        return;
+    atomic_store_explicit(&a->whole, UINT64_MAX, memory_order_release);
+    /* A running rewrite may have an older snapshot, and sets `whole` when it ends. */
+    atomic_store_explicit(&a->scheduled, true, memory_order_relaxed);
+}
+
 /* ---- on and off ---- */
 
 static void turn_on(const struct worker *w, struct aof *a)

@@ -13,6 +13,12 @@ void aof_cron(struct worker *w);
 bool aof_is_rewritten(const struct worker *w, bool *waits);
 /* Any lcore: asks for a new base. With appendonly no, it is a detached one (aof_detached.h). */
 void aof_rewrite_request(const struct worker *w);
+/* Any lcore of a replica: the data has changes that the log lacks, such as half a transaction. The
+ * files stay as they are, because a full resync usually follows. */
+void aof_spoil(const struct node *node);
+/* In the write barrier of a promotion: rewrites the AOF if no full resync has followed aof_spoil().
+ * Until then, the AOF is not whole. */
+void aof_promote(const struct node *node);
 /* Any thread: the files have the data set, but for what waits. */
 bool aof_is_whole(const struct node *node);
 /* Any thread: they cannot be written, or the rewrite that was to give them the data set failed. It

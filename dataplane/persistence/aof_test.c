@@ -13,8 +13,10 @@
 #include <unistd.h>
 #include <cmocka.h>
 #include "aof_rewrite.h"
+#include "follower.h"
 #include "persistence_worker.h"
 #include "repl_log.h"
+#include "role.h"
 #include "test_node.h"
 #include "test_size.h"
 
@@ -228,6 +230,51 @@ static void test_bgrewriteaof_while_off(void **state)
         wait_ended();
     }
     assert_true(info_has("aof_rewrites_consecutive_failures:0\r\n"));
+}
+
+static void mail_ignore(struct mail *mail, void *arg)
+{
+}
+
+static void mail_free(struct mail *mail, void *arg)
+{
+    free(mail);
+}
+
+static void role_change(bool follows)
+{
+    role_order(test_worker(node, 0), follows, false, mail_free);
+    test_node_run(node);
+}
+
+/* The transaction fails after its SET, which the log therefore lacks. */
+static void test_promotion_after_half_a_transaction(void **state)
+{
+    static const char stream[] = "*1\r\n$5\r\nMULTI\r\n" SET_B
+                                 "*3\r\n$4\r\nSADD\r\n$1\r\nb\r\n$1\r\nc\r\n*1\r\n$4\r\nEXEC\r\n";
+    struct mailbox control;
+    struct test_stream *tcp = test_stream_new("10.0.0.1:6379");
+    turn_on();
+    role_change(true);
+    assert_true(mailbox_init(&control));
+    struct primary_link link = {.control = &control,
+                                .offset = repl_log_end(test_node_shared(node)->repl_log),
+                                .gone.run = mail_ignore,
+                                .released.run = mail_ignore};
+    follower_take(&link, test_worker(node, 0), &tcp->stream, slice_str(stream));
+    test_node_run(node);
+    assert_true(link.lost);
+    mail_post(&test_worker(node, 0)->mailbox, &link.end);
+    test_node_run(node);
+    (void)mailbox_run(&control, NULL, 64);
+    mailbox_fini(&control);
+    test_stream_free(tcp);
+    assert_true(info_has("aof_has_dataset:1\r\n"));
+    role_change(false);
+    SAYS("GET b", "$1\r\n2\r\n");
+    assert_true(info_has("aof_rewrite_in_progress:1\r\n"));
+    wait_info("aof_rewrite_in_progress:0\r\n");
+    assert_true(info_has("aof_has_dataset:1\r\n") && info_has("aof_rewrites:2\r\n"));
 }
 
 static void test_bgrewriteaof(void **state)
@@ -548,6 +595,7 @@ int main(void)
         TEST(test_leftovers_of_a_killed_node),
         TEST(test_rewrite_clears_the_unsynced_marker),
         TEST(test_bgrewriteaof_while_off),
+        TEST(test_promotion_after_half_a_transaction),
         TEST(test_bgrewriteaof),
         TEST(test_a_new_file_names_the_database),
         TEST(test_waitaof),

@@ -1,6 +1,6 @@
 #include "role.h"
 #include <stdlib.h>
-#include "aof.h"
+#include "aof_rewrite.h"
 #include "barrier.h"
 #include "check.h"
 #include "persistence_worker.h"
@@ -36,8 +36,10 @@ static void change(void *arg, uint64_t log_end)
     bool logs = c->logs || (aof_is_on(node->persistence->aof) && !c->follows);
     if (news->logged != logs)
         repl_log_switch(node->repl_log, logs);
-    if (promoted)
+    if (promoted) {
+        aof_promote(node);
         upcalls.promoted(c->worker);
+    }
     mail_post(node->control, &news->mail);
     free(c);
 }

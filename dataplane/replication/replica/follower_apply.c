@@ -1,5 +1,6 @@
 #include <stdlib.h>
 #include <string.h>
+#include "aof_rewrite.h"
 #include "burst.h"
 #include "check.h"
 #include "cluster_view.h"
@@ -137,6 +138,8 @@ static bool changes_data(const struct command *command)
 bool follower_tolerates(struct follower *f, const struct command *command, bool no_memory,
                         bool among_others)
 {
+    if ((no_memory || (among_others && !may_differ(f))) && !f->link->file && !f->link->payload)
+        aof_spoil(f->worker->node);
     if (no_memory) { /* a part of it may be done: it cannot come again */
         f->link->spoilt = true;
         follower_fail(f, FOLLOWER_LOST, "out of memory while applying the command '%s'",
