@@ -360,6 +360,18 @@ static bool directory_lock(struct aof *a)
 
 /* ---- moving the files aside to restore a backup ---- */
 
+/* Makes the names in a subdirectory durable, and then its own name. Sets errno on failure. */
+static bool subdirectory_sync(const struct aof *a, const char *label)
+{
+    int fd = dir_open(a->folder_fd, label);
+    bool synced = fd >= 0 && dir_sync(fd);
+    int error = errno;
+    if (fd >= 0)
+        close(fd);
+    errno = error;
+    return synced && aof_directory_sync(a);
+}
+
 struct aside {
     const struct aof *a;
     const char *label;
@@ -399,7 +411,8 @@ static bool files_set_aside(const struct aof *a, const char *label, char error[A
     each_name(a, aside_move_ours, &aside);
     aside_move(&aside, a->name); /* the base that Redis 7 makes of an older version's file */
     aside_move(&aside, manifest);
-    if (aside.error == 0 && !aof_directory_sync(a))
+    if (aside.error == 0 &&
+        !(aside.moved > 0 ? subdirectory_sync(a, label) : aof_directory_sync(a)))
         aside.error = errno;
     if (aside.error != 0)
         snprintf(error, AOF_ERROR_SIZE, "the files in %.128s cannot be moved to %.64s: %s",
@@ -471,7 +484,7 @@ static bool files_keep(const struct aof *a, char error[AOF_ERROR_SIZE])
     bool good = mkdirat(a->folder_fd, label, 0755) == 0;
     for (size_t i = 0; i < a->manifest.count && good; i++)
         good = link_into(a, label, a->manifest.files[i].name);
-    if (good && link_into(a, label, manifest)) {
+    if (good && link_into(a, label, manifest) && subdirectory_sync(a, label)) {
         log_notice("The previous append-only file is kept in %s/%s", a->folder, label);
         return true;
     }

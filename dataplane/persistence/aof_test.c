@@ -2,6 +2,7 @@
  * appendfsync always. The AOF thread is real, so the tests poll until it has done its work. */
 #include "aof.h"
 #include <fcntl.h>
+#include <glob.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -230,6 +231,39 @@ static void test_bgrewriteaof_while_off(void **state)
         wait_ended();
     }
     assert_true(info_has("aof_rewrites_consecutive_failures:0\r\n"));
+}
+
+/* The number of files in the subdirectory of the AOF that was last synced. */
+static _Atomic(size_t) subdirectory_files;
+
+int __real_fsync(int fd);
+int __wrap_fsync(int fd);
+int __wrap_fsync(int fd)
+{
+    char link[32], path[512] = "";
+    glob_t files;
+    snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
+    if (readlink(link, path, sizeof(path) - 3) > 0 && strstr(path, DIR) != NULL &&
+        glob(strcat(path, "/*"), 0, NULL, &files) == 0) {
+        subdirectory_files = files.gl_pathc;
+        globfree(&files);
+    }
+    return __real_fsync(fd);
+}
+
+static void test_kept_files_are_synced(void **state)
+{
+    char error[AOF_ERROR_SIZE];
+    SAYS("SET a 1", OK);
+    turn_on();
+    test_node_config(node, "appendonly", "no");
+    wait_ended();
+    subdirectory_files = 0;
+    SAYS("BGREWRITEAOF", "+Background append only file rewriting started\r\n");
+    wait_info("aof_rewrite_in_progress:0\r\n");
+    assert_int_equal(subdirectory_files, 3); /* the base, the increment and the manifest */
+    assert_true(aof_set_aside(config_get(), "aside", error));
+    assert_int_equal(subdirectory_files, 2);
 }
 
 static void mail_ignore(struct mail *mail, void *arg)
@@ -595,6 +629,7 @@ int main(void)
         TEST(test_leftovers_of_a_killed_node),
         TEST(test_rewrite_clears_the_unsynced_marker),
         TEST(test_bgrewriteaof_while_off),
+        TEST(test_kept_files_are_synced),
         TEST(test_promotion_after_half_a_transaction),
         TEST(test_bgrewriteaof),
         TEST(test_a_new_file_names_the_database),

@@ -18,6 +18,7 @@ node_test_options = {
   'exec/failed_allocation': ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'],
   'scrub/repair': ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'],
   'effects/propagate': ['-Wl,--wrap=malloc,--wrap=mallocx'],
+  'persistence/aof': ['-Wl,--wrap=fsync'],
   'gate/gate_limits': ['-Wl,--wrap=malloc,--wrap=calloc'],
   'effects/expiry_order': racing_lcore,
   'effects/replay_random': racing_lcore,
