@@ -201,6 +201,8 @@ static bool say_result(struct call *c, const struct bitop *b, const struct entry
     }
     if (!string_flat(e, &value, &owned))
         return false;
+    /* Deletes an expired destination. Its DEL would otherwise follow the SET in the log. */
+    (void)ks_find(c->ks, &c->keys[0], KS_READ_NO_STATS | KS_READ_NO_TOUCH);
     call_says(c, SAY("SET"), c->keys[0].name, value);
     free(owned);
     return true;

@@ -61,12 +61,14 @@ static void a_later_claim_does_not_stop_the_deletion(void **state)
         {"SET k 100", "SET k 1 NX", "DEL k\nSET k 1 NX\n"},
         {"SET k 100", "MULTI\r\nINCR k\r\nEXEC", "DEL k\nINCR k\n"},
         {"SET k 100", INCR_SCRIPT, "DEL k\nINCR k\n"},
+        {"SET k 100", "BITOP ONE k string", "DEL k\nSET k a\n"},
         {"SADD k a", "SADD k b", "DEL k\nSADD k b\n"},
         {"SADD k a", "LPUSH k b", "DEL k\nLPUSH k b\n"},
         {"SADD k a", "SUNIONSTORE dst k src", "DEL k\nSUNIONSTORE dst k src\n"},
     };
     SAYS(INCR_SCRIPT, ":1\r\n");
     SAYS("SADD src a", ":1\r\n");
+    SAYS("SET string a", "+OK\r\n");
     for (size_t i = 0; i < count_of(cases); i++) {
         expired_make(cases[i][0]);
         racing.claims_one_in = 1;
