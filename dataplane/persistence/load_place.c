@@ -11,6 +11,7 @@
 struct placing {
     struct worker *worker;
     struct load_result *result;
+    bool (*wanted)(void *arg); /* NULL: always */
     write_still_fn placed;
     void *arg;
     struct write_barrier *barrier;
@@ -62,7 +63,10 @@ static void place_in_barrier(void *arg, uint64_t log_end)
     struct placing *p = arg;
     struct worker *w = p->worker;
     p->log_end = log_end;
-    if (ks_lies_as(p->result->data, w->ks->shared)) {
+    if (p->wanted && !p->wanted(p->arg)) {
+        write_barrier_end(p->barrier);
+        free(p);
+    } else if (ks_lies_as(p->result->data, w->ks->shared)) {
         exchange(p);
         placing_end(p);
     } else {
@@ -73,8 +77,15 @@ static void place_in_barrier(void *arg, uint64_t log_end)
 
 void load_place(struct worker *w, struct load_result *result, write_still_fn placed, void *arg)
 {
+    load_place_if(w, result, NULL, placed, arg);
+}
+
+void load_place_if(struct worker *w, struct load_result *result, bool (*wanted)(void *arg),
+                   write_still_fn placed, void *arg)
+{
     struct placing *p = must_malloc(sizeof(*p));
-    *p = (struct placing){.worker = w, .result = result, .placed = placed, .arg = arg};
+    *p = (struct placing){
+        .worker = w, .result = result, .wanted = wanted, .placed = placed, .arg = arg};
     p->barrier = write_barrier_alone_begin(w, place_in_barrier, p);
 }
 

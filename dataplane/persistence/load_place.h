@@ -10,6 +10,10 @@
 
 /* Takes data and functions out of result, which must live until placed(). */
 void load_place(struct worker *w, struct load_result *result, write_still_fn placed, void *arg);
+/* The same, but calls wanted(arg) first, inside the barrier. If that returns false, nothing changes
+ * and placed() is not called. */
+void load_place_if(struct worker *w, struct load_result *result, bool (*wanted)(void *arg),
+                   write_still_fn placed, void *arg);
 /* The old data set goes, before one is loaded that has no room beside it: until that is complete
  * there is none. Look at the new one first (load_options.check_only). Clients wait meanwhile, and
  * go on when dropped() has returned. */

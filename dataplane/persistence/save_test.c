@@ -15,6 +15,7 @@
 #include "persistence_worker.h"
 #include "rdb_file_writer.h"
 #include "rdb_save.h"
+#include "role.h"
 #include "snapshot.h"
 #include "test_node.h"
 
@@ -217,6 +218,27 @@ static void test_writes_beside_a_reload(void **state)
         answered++;
     snprintf(text, sizeof(text), ":%u\r\n", answered);
     SAYS("LLEN l", text);
+}
+
+static void mail_free(struct mail *mail, void *arg)
+{
+    free(mail);
+}
+
+static void test_promotion_during_a_reload(void **state)
+{
+    struct test_client *other = test_connect(node, 1);
+    test_node_config(node, "enable-debug-command", "yes");
+    SAYS("SET a old", OK);
+    role_order(test_worker(node, 0), true, false, mail_free);
+    test_node_run(node);
+    TEST_SEND(client, "DEBUG RELOAD\r\n"); /* it loads only after the clock has advanced */
+    role_order(test_worker(node, 0), false, false, mail_free);
+    test_node_run(node);
+    TEST_SAYS(other, "SET a new\r\n", OK);
+    reloaded();
+    assert_non_null(strstr(test_replies(client, NULL), "-ERR Error trying to load"));
+    TEST_SAYS(other, "GET a\r\n", "$3\r\nnew\r\n");
 }
 
 /* Numbers lead where they led before, for those who watch and wait, too. */
@@ -730,6 +752,7 @@ int main(void)
         TEST(test_long_saves_delay_the_next_save_point),
         TEST(test_debug_reload),
         TEST(test_writes_beside_a_reload),
+        TEST(test_promotion_during_a_reload),
         TEST(test_reload_behind_swapdb),
         TEST(test_a_disk_that_fails),
         TEST(test_a_failed_save_command_does_not_stop_writes),

@@ -139,11 +139,23 @@ static void on_placed(void *arg, uint64_t log_end)
         reload_advance(r, RELOAD_DONE);
 }
 
+/* In the write barrier. A replica has paused no writes, and after a promotion no resync would bring
+ * back those that the file lacks. */
+static bool is_still_wanted(void *arg)
+{
+    struct reload *r = arg;
+    if (r->holds || atomic_load_explicit(&r->job.worker->node->follows, memory_order_relaxed))
+        return true;
+    log_warning("DEBUG RELOAD: the file is not loaded, because this replica has become a primary");
+    reload_advance(r, RELOAD_DONE);
+    return false;
+}
+
 static void on_loaded(void *arg, struct load *load)
 {
     struct reload *r = arg;
     if (load_result(load)->good) {
-        load_place(r->job.worker, load_result(load), on_placed, r);
+        load_place_if(r->job.worker, load_result(load), is_still_wanted, on_placed, r);
         return;
     }
     log_warning("DEBUG RELOAD: cannot load the RDB file: %s", load_result(load)->error);
