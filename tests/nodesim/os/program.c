@@ -35,7 +35,7 @@ static const char ignored[] =
     "sched_setaffinity sched_getscheduler setrlimit madvise posix_fadvise chmod fchmod fchown "
     "lchown geteuid getuid isatty prctl backtrace dl_iterate_phdr srand setmntent SSL_CTX_free "
     "SSL_free "
-    "ERR_clear_error rte_mempool_free";
+    "ERR_clear_error rte_mempool_free rte_eal_get_runtime_dir";
 
 struct chunk {
     char *at;
