@@ -161,7 +161,7 @@ static void word_add(struct draw *d, const struct command_arg *arg)
 static void argument_add(struct draw *d, const struct command_arg *arg)
 {
     unsigned children = 0;
-    if (arg->flags & ARG_OPTIONAL && below(d, 3) != 0)
+    if (arg->flags & ARG_OPTIONAL && (below(d, 3) == 0) == d->from->many_options)
         return;
     while (arg->children && arg->children[children].name)
         children++;

@@ -15,6 +15,7 @@ struct random_source {
     int64_t now_ms;                /* absolute times are drawn around it */
     const char *keys[RANDOM_KEYS]; /* a command takes its keys from here, in order */
     const char *key_prefix;        /* of the keys that SORT's patterns name; may be NULL */
+    bool many_options;             /* most optional arguments are present, instead of few */
     struct slice payload;          /* for RESTORE */
 };
 

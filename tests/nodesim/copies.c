@@ -11,9 +11,10 @@
 
 /* Everything that a copy must preserve. */
 static const char questions[] = "DEBUG DIGEST-VALUE %1$s\r\nPEXPIRETIME %1$s\r\n"
-                                "HPEXPIRETIME %1$s FIELDS 4 1 2 3 4\r\nXPENDING %1$s g\r\n"
-                                "XINFO GROUPS %1$s\r\n";
+                                "HPEXPIRETIME %1$s FIELDS 4 1 2 3 4\r\n"
+                                "XPENDING %1$s g - + 20\r\nXINFO GROUPS %1$s\r\n";
 #define QUESTIONS 5
+#define QUESTION_PENDING 3
 
 static int key_compare(const void *a, const void *b)
 {
@@ -47,6 +48,8 @@ static bool database_describe(struct text *to, struct client *c, const struct ho
         text_printf(to, "%s in database %u:", keys->element[i]->str, database);
         for (unsigned k = 0; k < QUESTIONS; k++) {
             const redisReply *reply = client_receive(c, REPLY_TIMEOUT_NS);
+            for (size_t j = 0; k == QUESTION_PENDING && reply != NULL && j < reply->elements; j++)
+                reply->element[j]->element[2]->integer = 0; /* the idle time */
             text_append(to, " ", 1);
             if (!reply_is_error(reply, "WRONGTYPE") && !reply_is_error(reply, "NOGROUP"))
                 reply_print(to, reply);

@@ -2,11 +2,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "lists.h"
 
 #define OVERLAP_MAX 3
 
 struct rng fault_rng;
-static unsigned faults_running;
+/* In this episode. */
+static unsigned faults_running, disturbances;
+static bool emptied;
 
 static uint64_t below(uint64_t limit)
 {
@@ -17,7 +20,15 @@ static uint64_t below(uint64_t limit)
 static uint64_t duration_draw(void)
 {
     uint64_t timeout_ns = plan.node_timeout_ms * MS;
-    return below(2) ? rng_magnitude(&fault_rng, timeout_ns) : below(4 * timeout_ns);
+    bool is_long = below(is_clustered() ? 2 : 6) == 0;
+    return is_long ? below(3 * timeout_ns) : rng_magnitude(&fault_rng, timeout_ns);
+}
+
+/* Prefers primaries. */
+static struct server *victim_draw(void)
+{
+    struct server *n = &nodes[below(node_count)];
+    return n->was_primary ? n : &nodes[below(node_count)];
 }
 
 static double seconds(uint64_t ns)
@@ -30,14 +41,22 @@ static void failover_allow(void)
 {
     if (is_clustered() && plan.replicas > 0)
         loss_allow(LOSES_RECENT);
+    if (++disturbances > 1 && emptied)
+        loss_allow(LOSES_ANYTHING);
 }
 
 /* A primary that returns with old data can make its replicas load that. */
-static void crash_allow(void)
+static void rollback_allow(const struct server *n)
+{
+    if (is_clustered() || n == nodes)
+        loss_allow(LOSES_ANYTHING);
+}
+
+static void crash_allow(const struct server *n)
 {
     failover_allow();
     if (!has(always))
-        loss_allow(LOSES_ANYTHING);
+        rollback_allow(n);
 }
 
 /* ---- processes ---- */
@@ -45,7 +64,7 @@ static void crash_allow(void)
 static void kill_node(struct server *n, uint64_t ns)
 {
     note("%s is killed for %.3f s", n->name, seconds(ns));
-    crash_allow();
+    crash_allow(n);
     process_kill(n->process);
     sleep_ns(ns);
     node_start(n);
@@ -60,8 +79,8 @@ static void power_cut(struct server *n, uint64_t ns)
         if (!other->busy && (extent == 0 || (extent == 1 && other->domain == n->domain)))
             hit[count++] = other;
     }
-    crash_allow();
     for (unsigned i = 0; i < count; i++) {
+        crash_allow(hit[i]);
         note("%s loses power for %.3f s", hit[i]->name, seconds(ns));
         hit[i]->busy = true;
         host_power_cut(hit[i]->host);
@@ -75,16 +94,44 @@ static void power_cut(struct server *n, uint64_t ns)
     }
 }
 
-static void restart(struct server *n, uint64_t ns)
+static void stop(struct server *n)
 {
-    note("%s is stopped for %.3f s", n->name, seconds(ns));
     failover_allow();
     if (!has(aof) && !has(rdb))
-        loss_allow(LOSES_ANYTHING);
+        rollback_allow(n);
     if (!node_stop(n))
         fail("no shutdown", "%s is still running after SIGTERM", n->name);
     if (process_status(n->process) != EXIT_SUCCESS)
         fail("unexpected exit", "%s, with status %d", n->name, process_status(n->process));
+}
+
+static void restart(struct server *n, uint64_t ns)
+{
+    note("%s is stopped for %.3f s", n->name, seconds(ns));
+    stop(n);
+    sleep_ns(ns);
+    node_start(n);
+}
+
+/* As containers do. Each node keeps its disk. */
+static void readdress(struct server *n, uint64_t ns)
+{
+    struct server *other = victim_draw();
+    struct host *host = n->host;
+    struct disk *disk = host->disk;
+    if (other->busy || !node_is_running(other) || (has(sync) && !has(always)))
+        return;
+    note("%s and %s are stopped, and swap their addresses", n->name, other->name);
+    other->busy = true;
+    stop(n);
+    stop(other);
+    host->disk = other->host->disk;
+    other->host->disk = disk;
+    n->host = other->host;
+    other->host = host;
+    sleep_ns(rng_magnitude(&fault_rng, SECONDS));
+    node_start(other);
+    other->busy = false;
     sleep_ns(ns);
     node_start(n);
 }
@@ -92,7 +139,10 @@ static void restart(struct server *n, uint64_t ns)
 static void wipe(struct server *n, uint64_t ns)
 {
     note("%s is killed for %.3f s, and loses its data files", n->name, seconds(ns));
-    loss_allow(LOSES_ANYTHING);
+    emptied = is_clustered() && plan.replicas > 0; /* an undisturbed replica takes over */
+    if (!emptied)
+        rollback_allow(n);
+    failover_allow();
     process_kill(n->process);
     disk_remove(n->host->disk, "/appendonlydir");
     disk_remove(n->host->disk, "/dump.rdb");
@@ -100,18 +150,25 @@ static void wipe(struct server *n, uint64_t ns)
     node_start(n);
 }
 
+/* Replaces the files, or overwrites only those that have data. */
 static void restore(struct server *n, uint64_t ns)
 {
+    bool overwrites = below(3) > 0;
     struct disk *backup = disk_new();
     const char *const prefixes[] = {"/appendonlydir", "/dump.rdb"};
     for (size_t i = 0; i < count_of(prefixes); i++)
         disk_copy(n->host, backup, n->host->disk, prefixes[i]);
     sleep_ns(2 * SECONDS); /* the manual does not promise to detect a younger copy */
-    note("%s is killed for %.3f s, and gets its data files of 2 s ago", n->name, seconds(ns));
-    loss_allow(LOSES_ANYTHING);
+    note("%s is killed for %.3f s, and its data files are %s those of 2 s ago", n->name,
+         seconds(ns), overwrites ? "overwritten with" : "replaced by");
+    failover_allow();
+    rollback_allow(n);
     process_kill(n->process);
+    if (overwrites)
+        disk_remove(backup, "/appendonlydir/appendonly.aof.incarnation");
     for (size_t i = 0; i < count_of(prefixes); i++) {
-        disk_remove(n->host->disk, prefixes[i]);
+        if (!overwrites)
+            disk_remove(n->host->disk, prefixes[i]);
         disk_copy(n->host, n->host->disk, backup, prefixes[i]);
     }
     sleep_ns(ns);
@@ -137,58 +194,79 @@ static void allocations_fail(struct server *n, uint64_t ns)
     note("%s: one in %u allocations fails for %.3f s", n->name, n->host->allocation_fails_one_in,
          seconds(ns));
     failover_allow();
-    sleep_ns(ns);
+    for (uint64_t end_ns = now_ns + ns; now_ns < end_ns; sleep_ns(20 * MS))
+        clients_rush(n);
     n->host->allocation_fails_one_in = 0;
 }
 
-/* ---- machines ---- */
+/* The first write that is acknowledged after the switch back makes the earlier ones durable. */
+static void fsync_relax(struct server *n, uint64_t ns)
+{
+    struct client c = {0};
+    if (has(sync) || !n->was_primary)
+        return;
+    note("%s has appendfsync everysec for %.3f s", n->name, seconds(ns + 100 * MS));
+    bool ok = reply_is_good(client_call(&c, n->host, "CONFIG SET appendfsync everysec"));
+    sleep_ns(ns + 100 * MS);
+    while (!reply_is_good(client_call(&c, n->host, "CONFIG SET appendfsync always")) &&
+           node_is_running(n))
+        sleep_ns(10 * MS), ok = false;
+    client_close(&c);
+    if (!ok || !lists_append_at(n))
+        loss_allow(LOSES_ANYTHING);
+}
+
+/* ---- machines, which a node may leave meanwhile ---- */
 
 static void clock_step(struct server *n, uint64_t ns)
 {
+    struct host *host = n->host;
     int64_t step_ns = (int64_t)rng_magnitude(&fault_rng, 4000) * (int64_t)MS * (below(2) ? 1 : -1);
     step_ns *= below(4) == 0 ? 1000 : 1;
     note("%s: the wall clock is off by %.3f s for %.3f s", n->name, (double)step_ns / SECONDS,
          seconds(ns));
-    n->host->wall_offset_ns += step_ns;
+    host->wall_offset_ns += step_ns;
     sleep_ns(ns);
-    n->host->wall_offset_ns -= step_ns;
+    host->wall_offset_ns -= step_ns;
 }
 
-static void links_change(const struct server *n, unsigned others, bool one_way, bool inward, int by)
+static void links_change(struct host *host, unsigned others, bool one_way, bool inward, int by)
 {
-    each_node (other) {
-        if (other == n || !(others >> (other - nodes) & 1))
+    for (unsigned i = 0; i < node_count; i++) {
+        if (i == host->index || !(others >> i & 1))
             continue;
         if (!one_way || !inward)
-            n->host->cut_to[other->host->index] += by;
+            host->cut_to[i] += by;
         if (!one_way || inward)
-            other->host->cut_to[n->host->index] += by;
+            hosts[i].cut_to[host->index] += by;
     }
 }
 
 static void partition(struct server *n, uint64_t ns)
 {
+    struct host *host = n->host;
     unsigned others = below(2) ? ~0u : (unsigned)below(1 << node_count);
     bool one_way = below(3) == 0, inward = below(2);
-    note("%s is cut %s the nodes in the mask %#x for %.3f s", n->name,
+    note("%s is cut %s the hosts in the mask %#x for %.3f s", n->name,
          !one_way ? "off from"
          : inward ? "off from packets of"
                   : "off from sending to",
          others & ((1u << node_count) - 1), seconds(ns));
     failover_allow();
-    links_change(n, others, one_way, inward, 1);
+    links_change(host, others, one_way, inward, 1);
     sleep_ns(ns);
-    links_change(n, others, one_way, inward, -1);
+    links_change(host, others, one_way, inward, -1);
 }
 
 static void slow_link(struct server *n, uint64_t ns)
 {
+    struct host *host = n->host;
     uint64_t latency_ns = rng_magnitude(&fault_rng, 600 * MS);
     note("%s: packets take %.3f s longer for %.3f s", n->name, seconds(latency_ns), seconds(ns));
     failover_allow();
-    n->host->extra_latency_ns += latency_ns;
+    host->extra_latency_ns += latency_ns;
     sleep_ns(ns);
-    n->host->extra_latency_ns -= latency_ns;
+    host->extra_latency_ns -= latency_ns;
 }
 
 static void disk_full(struct server *n, uint64_t ns)
@@ -203,19 +281,20 @@ static void disk_full(struct server *n, uint64_t ns)
 
 static void disk_slow(struct server *n, uint64_t ns)
 {
+    struct host *host = n->host;
     uint64_t extra_ns = below(2) ? rng_magnitude(&fault_rng, 500 * MS) : 0;
     note("%s: the disk %s for %.3f s", n->name, extra_ns > 0 ? "is slow" : "hangs", seconds(ns));
     failover_allow();
     if (extra_ns == 0)
-        n->host->disk_hangs_until_ns = now_ns + ns;
-    n->host->sync_ns += extra_ns;
+        host->disk_hangs_until_ns = now_ns + ns;
+    host->sync_ns += extra_ns;
     sleep_ns(ns);
-    n->host->sync_ns -= extra_ns;
+    host->sync_ns -= extra_ns;
 }
 
 static void commands(struct server *n, uint64_t ns)
 {
-    operator_commands();
+    operator_commands(n);
 }
 
 static void migration(struct server *n, uint64_t ns)
@@ -242,6 +321,8 @@ static const struct fault {
     {restart, F_restart, CRASHES},
     {wipe, F_wipe, DESTROYS},
     {restore, F_restore, DESTROYS},
+    {readdress, F_readdress, CRASHES},
+    {fsync_relax, F_always, OWNS},
     {pause_node, F_pause, OWNS},
     {allocations_fail, F_allocations, OWNS},
     {disk_full, F_disk_full, OWNS},
@@ -257,14 +338,17 @@ struct injection {
     const struct fault *fault;
     struct server *node;
     uint64_t ns;
+    bool ended;
 };
 
 static void injection_run(void *arg)
 {
     struct injection *i = arg;
+    clients_rush(i->node);
     i->fault->run(i->node, i->ns);
     if (i->fault->harm != HARMLESS)
         i->node->busy = false;
+    i->ended = true;
     faults_running--;
 }
 
@@ -275,24 +359,41 @@ static bool takes_copy(const struct fault *f)
     return has(sync) && (f->harm == DESTROYS || (f->harm == CRASHES && !has(always)));
 }
 
+/* Returns false if no fault is possible. With `again`, it is a crash of that node. */
+static bool injection_draw(struct injection *i, bool first, struct server *again)
+{
+    for (unsigned tries = 0; tries < 50; tries++) {
+        const struct fault *f = &faults[below(count_of(faults))];
+        struct server *n = again != NULL ? again : victim_draw();
+        *i = (struct injection){f, n, duration_draw(), false};
+        if (plan.features & BIT(f->feature) &&
+            (again == NULL || f->run == kill_node || f->run == power_cut) &&
+            (f->harm == HARMLESS || (!n->busy && node_is_running(n))) &&
+            (!takes_copy(f) || (first && plan.replicas > 0)))
+            return true;
+    }
+    return false;
+}
+
+/* A fault either overlaps the next, or is followed by a crash while its node recovers. */
 void faults_run(void)
 {
-    struct injection injections[OVERLAP_MAX];
-    for (uint64_t i = 0, count = 1 + below(OVERLAP_MAX), tries = 0; i < count && tries < 50;
-         tries++) {
-        struct injection draw = {&faults[below(count_of(faults))], NULL, 0};
-        draw.node = &nodes[below(node_count)];
-        draw.ns = duration_draw();
-        if (!(plan.features & BIT(draw.fault->feature)) ||
-            (draw.fault->harm != HARMLESS && (draw.node->busy || !node_is_running(draw.node))) ||
-            (takes_copy(draw.fault) && (i > 0 || plan.replicas == 0)))
-            continue;
-        draw.node->busy |= draw.fault->harm != HARMLESS;
+    struct injection injections[OVERLAP_MAX], *end = injections + 1 + below(OVERLAP_MAX);
+    struct server *again = NULL;
+    disturbances = emptied = 0;
+    for (struct injection *i = injections; i < end; i++) {
+        if (!injection_draw(i, i == injections, again) && !injection_draw(i, false, NULL))
+            break;
+        i->node->busy |= i->fault->harm != HARMLESS;
         faults_running++;
-        injections[i] = draw;
-        spawn(injection_run, &injections[i]);
-        sleep_ns(MS + duration_draw() / 2 + (draw.fault->run == restore ? 2 * SECONDS : 0));
-        i++;
+        spawn(injection_run, i);
+        again = below(2) || i + 1 == end ? i->node : NULL;
+        while (again != NULL && !i->ended)
+            sleep_ns(MS);
+        if (again != NULL)
+            sleep_ns(rng_magnitude(&fault_rng, 100 * MS));
+        else
+            sleep_ns(MS + duration_draw() / 2 + (i->fault->run == restore ? 2 * SECONDS : 0));
     }
     while (faults_running > 0)
         sleep_ns(10 * MS);
@@ -307,7 +408,7 @@ void nodes_supervise(void *arg)
             if (!n->may_exit)
                 fail("unexpected exit", "%s, with status %d", n->name, process_status(n->process));
             note("%s has exited after a disk error, and is started again", n->name);
-            crash_allow();
+            crash_allow(n);
             node_start(n);
         }
     }

@@ -12,8 +12,11 @@ void faults_run(void);
 /* Starts a node again that has exited because of a disk fault. Any other exit fails the run. */
 void nodes_supervise(void *arg);
 
+/* scenario.c: makes the clients busy for a moment, because the node is changing its state. */
+void clients_rush(const struct server *n);
+
 /* operator.c */
-void operator_commands(void);
+void operator_commands(const struct server *usual);
 void operator_migration(void);
 /* If "slotwire cluster check" passes, cuts the power of a failure domain and requires service. */
 void operator_lose_domain(void);

@@ -4,7 +4,9 @@
 #include <string.h>
 
 #define CLIENTS 3
-#define PAUSE_MAX_NS (200 * MS)
+#define PAUSE_MAX_NS (400 * MS)
+#define RUSH_REQUESTS 40
+#define RUSH_SERVED 3 /* of them, once the node answers */
 
 enum result { DONE, REFUSED, UNKNOWN };
 
@@ -21,13 +23,14 @@ struct operation {
 struct list_client {
     struct client connections[NODES_MAX];
     struct routes routes;
-    const bool *active;
-    unsigned *running;
 };
 
 static struct text histories[TAGS]; /* struct operation, in the order of their ends */
 static struct rng rng;
 static struct list_client prober;
+static const bool *active;
+static unsigned *running;
+static unsigned rush_left[NODES_MAX];
 
 static uint64_t hash_next(uint64_t hash, unsigned value)
 {
@@ -87,27 +90,58 @@ static const redisReply *operation_run(struct list_client *c, unsigned tag, bool
     return reply;
 }
 
-static void list_client_run(void *arg)
+static void list_client_end(struct list_client *c)
 {
-    struct list_client *c = arg;
-    while (*c->active) {
-        operation_run(c, (unsigned)rng_below(&rng, TAGS), rng_below(&rng, 3) > 0);
-        sleep_ns(rng_magnitude(&rng, PAUSE_MAX_NS) + MS);
-    }
     for (unsigned i = 0; i < NODES_MAX; i++)
         client_close(&c->connections[i]);
-    (*c->running)--;
-    free(c);
+    (*running)--;
 }
 
-void lists_start(const bool *active, unsigned *running)
+static void list_client_run(void *arg)
 {
-    for (unsigned i = 0; i < CLIENTS; i++) {
-        struct list_client *c = malloc(sizeof(*c));
-        *c = (struct list_client){.routes = prober.routes, .active = active, .running = running};
-        (*running)++;
-        spawn(list_client_run, c);
+    struct list_client c = {.routes = prober.routes};
+    while (*active) {
+        operation_run(&c, (unsigned)rng_below(&rng, TAGS), rng_below(&rng, 3) > 0);
+        sleep_ns(rng_magnitude(&rng, PAUSE_MAX_NS) + 5 * MS);
     }
+    list_client_end(&c);
+}
+
+void lists_start(const bool *is_active, unsigned *running_count)
+{
+    active = is_active;
+    running = running_count;
+    for (unsigned i = 0; i < CLIENTS; i++, (*running)++)
+        spawn(list_client_run, NULL);
+}
+
+/* Insists on one node, and prefers a list that it had. */
+static void rush_run(void *arg)
+{
+    unsigned *left = arg, node = (unsigned)(left - rush_left), tag = 0;
+    struct list_client c = {0};
+    for (unsigned i = 0; i < 10 && (i == 0 || prober.routes.node[tag] != node); i++)
+        tag = (unsigned)rng_below(&rng, TAGS);
+    for (; *left > 0; --*left) {
+        c.routes.node[tag] = node;
+        const redisReply *reply = operation_run(&c, tag, rng_below(&rng, 4) > 0);
+        if (reply != NULL && !reply_is_error(reply, "LOADING") && *left > RUSH_SERVED)
+            *left = RUSH_SERVED;
+        sleep_ns(rng_magnitude(&rng, reply != NULL ? 200 * US : 2 * MS));
+    }
+    list_client_end(&c);
+}
+
+void lists_rush(const struct server *n)
+{
+    unsigned *left = &rush_left[is_clustered() ? n - nodes : 0]; /* replicas serve stale reads */
+    if (active == NULL || !*active || n->is_arbiter)
+        return;
+    if (*left == 0) {
+        (*running)++;
+        spawn(rush_run, left);
+    }
+    *left = RUSH_REQUESTS;
 }
 
 static const redisReply *operation_follow(unsigned tag, bool appends)
@@ -118,6 +152,18 @@ static const redisReply *operation_follow(unsigned tag, bool appends)
     for (unsigned tries = 0; tries <= node_count && !reply_is_good(reply); tries++)
         reply = operation_run(&prober, tag, appends);
     return reply;
+}
+
+bool lists_append_at(const struct server *n)
+{
+    struct list_client c = {0};
+    bool done = false;
+    for (unsigned tag = 0; tag < TAGS && !done; tag++) {
+        c.routes.node[tag] = (unsigned)(n - nodes);
+        done = reply_is_good(operation_run(&c, tag, true));
+    }
+    client_close(&c.connections[n - nodes]);
+    return done;
 }
 
 const char *lists_probe(void)

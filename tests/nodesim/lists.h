@@ -9,3 +9,7 @@ void lists_start(const bool *active, unsigned *running);
 const char *lists_probe(void);
 /* Checks the history against the lists as they are now, within allowed_loss. No client may run. */
 void lists_check(void);
+/* Sends a few requests to the node, without the usual pauses. Any thread may call it. */
+void lists_rush(const struct server *n);
+/* Returns true if the node has acknowledged an append. */
+bool lists_append_at(const struct server *n);

@@ -5,7 +5,8 @@
 #include "keyhash.h"
 #include "lists.h"
 
-/* In a command, # is replaced by the slot of a tag, @ by a node ID, and $ by a node address. */
+/* In a command, # is replaced by the slot of a tag, @ by a node ID, ! by the ID of the receiver,
+ * and $ by a node address. Commands that are separated by ';' go to the same node. */
 #define ANYWHERE                                                                                \
     "BGSAVE|SAVE|BGSAVE CANCEL|BGREWRITEAOF|CLIENT KILL TYPE master|CLIENT KILL TYPE replica|"  \
     "CLIENT KILL TYPE normal|CLIENT PAUSE 30 WRITE|CLIENT PAUSE 10|CLIENT UNPAUSE|SCRUB START|" \
@@ -18,8 +19,10 @@
     "CLUSTER FAILOVER FORCE|CLUSTER FAILOVER TAKEOVER|CLUSTER BUMPEPOCH|CLUSTER FLUSHSLOTS|"   \
     "CLUSTER DELSLOTS #|CLUSTER ADDSLOTS #|CLUSTER SETSLOT # NODE @|CLUSTER SETSLOT # STABLE|" \
     "CLUSTER SETSLOT # IMPORTING @|CLUSTER SETSLOT # MIGRATING @|REPLICAOF NO ONE|"            \
+    "CLUSTER DELSLOTS #;CLUSTER ADDSLOTS #;CLUSTER BUMPEPOCH|"                                 \
+    "CLUSTER SETSLOT # IMPORTING @;CLUSTER SETSLOT # NODE !|"                                  \
     "CLUSTER CANCELSLOTMIGRATIONS FORCE|DEBUG LOADAOF|CONFIG SET replica-read-only no"
-#define WITH_DATABASES "SWAPDB 1 2|SELECT 1\r\nFLUSHDB|SELECT 2\r\nFLUSHDB ASYNC"
+#define WITH_DATABASES "SWAPDB 1 2|SELECT 1;FLUSHDB|SELECT 2;FLUSHDB ASYNC"
 
 static uint64_t below(uint64_t limit)
 {
@@ -32,9 +35,10 @@ static unsigned slot_draw(void)
     return key_slot(slice_from(&tag, 1));
 }
 
-static void command_draw(struct text *to)
+static void command_draw(struct text *to, const struct server *n)
 {
     struct text form = {0};
+    unsigned slot = slot_draw();
     uint64_t kind = below(8);
     if (kind < 2 && is_clustered())
         choice_append(&form, &fault_rng, IN_A_CLUSTER);
@@ -47,32 +51,33 @@ static void command_draw(struct text *to)
     else
         choice_append(&form, &fault_rng, ANYWHERE);
     for (const char *at = form.data; *at != '\0'; at++) {
-        const struct server *other = &nodes[below(node_count)];
+        const struct server *other = *at == '!' ? n : &nodes[below(node_count)];
         if (*at == '#')
-            text_printf(to, "%u", slot_draw());
-        else if (*at == '@' || *at == '$')
-            text_printf(to, "%s", *at == '@' ? other->id : other->host->ip);
+            text_printf(to, "%u", slot);
+        else if (strchr("@!$", *at) != NULL)
+            text_printf(to, "%s", *at == '$' ? other->host->ip : other->id);
         else
             text_append(to, at, 1);
     }
     free(form.data);
 }
 
-void operator_commands(void)
+void operator_commands(const struct server *usual)
 {
     for (uint64_t left = 1 + below(20); left > 0; left--) {
-        struct text command = {0};
+        struct text commands = {0};
         struct client c = {0};
-        const struct server *n = &nodes[below(node_count)];
-        command_draw(&command);
-        const redisReply *reply = client_call(&c, n->host, "%s", command.data);
-        char *second = strstr(command.data, "\r\n");
-        if (second != NULL)
-            reply = client_receive(&c, SECONDS), memcpy(second, "; ", 2);
-        note("%s: %s: %.100s", n->name, command.data, reply_summary(reply));
-        client_close(&c);
-        free(command.data);
+        const struct server *n = below(2) ? usual : &nodes[below(node_count)];
         sleep_ns(rng_magnitude(&fault_rng, 500 * MS));
+        command_draw(&commands, n);
+        for (char *rest = commands.data, *command; (command = strsep(&rest, ";")) != NULL;) {
+            const redisReply *reply = client_call(&c, n->host, "%s", command);
+            note("%s: %s: %.100s", n->name, command, reply_summary(reply));
+            if (reply == NULL || (!reply_is_good(reply) && strstr(command, "SELECT") != NULL))
+                break; /* the next command would run in database 0 */
+        }
+        client_close(&c);
+        free(commands.data);
     }
 }
 

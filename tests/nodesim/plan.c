@@ -26,16 +26,17 @@ void features_print(struct text *to, uint64_t features)
 
 static uint64_t features_draw(struct rng *rng, const struct plan_request *request)
 {
-    uint64_t topology = PICK(rng, F_single, F_replicated, F_replicated, F_replicated, F_cluster,
-                             F_cluster, F_cluster, F_site, F_site);
+    uint64_t topology = PICK(rng, F_single, F_replicated, F_replicated, F_replicated, F_replicated,
+                             F_cluster, F_cluster, F_site, F_site, F_site);
     uint64_t features = (rng_next(rng) & (BIT(F_zero_tails) - 1) & ~TOPOLOGIES) | request->with;
-    uint64_t common =
-        BIT(F_commands) | BIT(F_lcores) | BIT(F_stalls) | BIT(F_ttls) | BIT(F_scripts) | BIT(F_aof);
-    uint64_t rare = BIT(F_maxmemory) | BIT(F_allocations) | BIT(F_disk_full);
-    features |= common & rng_next(rng);
-    features &= ~(rare & rng_next(rng) & ~request->with);
+    uint64_t common = BIT(F_stalls) | BIT(F_ttls) | BIT(F_scripts) | BIT(F_aof) | BIT(F_always);
+    uint64_t rare = BIT(F_maxmemory) | BIT(F_disk_full), costly = BIT(F_commands) | BIT(F_lcores);
     if (!(features & TOPOLOGIES))
         features |= BIT(topology);
+    /* Two or three nodes test the commands as well as a cluster does, in less CPU time. */
+    *(features & (BIT(F_cluster) | BIT(F_site)) ? &rare : &common) |= costly;
+    features |= common & rng_next(rng);
+    features &= ~(rare & rng_next(rng) & ~request->with);
     return features & ~(request->without & ~TOPOLOGIES);
 }
 
@@ -46,7 +47,7 @@ void plan_draw(const struct plan_request *request)
     plan_rng(&rng, RNG_PLAN);
     plan.features = features_draw(&rng, request);
     if (!is_clustered())
-        plan.features &= ~(BIT(F_sync) | BIT(F_migration) | BIT(F_lose_domain));
+        plan.features &= ~(BIT(F_sync) | BIT(F_readdress) | BIT(F_migration) | BIT(F_lose_domain));
     if (!has(aof))
         plan.features &= ~BIT(F_always);
     uint64_t replicas = PICK(&rng, 0, 1, 1, 1, 2), site_shards = PICK(&rng, 1, 2);
@@ -58,15 +59,17 @@ void plan_draw(const struct plan_request *request)
         plan.replicas = request->replicas_plus_one - 1;
     plan.episodes = request->episodes;
     plan.node_timeout_ms = (unsigned)PICK(&rng, 1000, 1000, 2000);
-    plan.group_pause_max_ns = PICK(&rng, 5 * MS, 50 * MS, 400 * MS) * plan.shards;
+    plan.group_pause_max_ns = PICK(&rng, 2 * MS, 10 * MS, 50 * MS) * (is_clustered() ? 10 : 1);
     plan.tuning.points_per_switch = (unsigned)PICK(&rng, 3, 20, 100);
     plan.tuning.stall_one_in = (unsigned)PICK(&rng, 30, 200, 2000) * has(stalls);
     plan.tuning.stall_max_ns = PICK(&rng, 100 * US, 2 * MS, 2 * MS, 10 * MS) * has(stalls);
     plan.tuning.latency_ns = PICK(&rng, 20 * US, 200 * US, 2 * MS);
     plan.tuning.socket_buffer_bytes = PICK(&rng, 8192, 65536, 1 << 20);
     plan.tuning.splits_segments = rng_below(&rng, 2);
-    /* On slow CPUs, commands overlap more often, and keys expire while they run. */
-    plan.tuning.cpu_slowness = has(slow_cpus) ? (unsigned)PICK(&rng, 8, 40) : 1;
+    /* On slow CPUs, commands overlap more often, and keys expire while they run. A snapshot must
+     * still end well within repl-timeout. */
+    unsigned slowness = (unsigned)PICK(&rng, 8, 20) / (is_clustered() ? 4 : 1);
+    plan.tuning.cpu_slowness = has(slow_cpus) ? slowness : 1;
     plan.tuning.zeroes_torn_tails = has(zero_tails);
 }
 

@@ -14,8 +14,9 @@
     /* The clients. Those of lists.h always run. */ \
     X(commands) X(large) X(scripts) X(transactions) X(ttls) X(disconnects) X(wild) \
     /* The faults. */ \
-    X(kill) X(power) X(restart) X(wipe) X(restore) X(pause) X(clock) X(partition) X(slow_link) \
-    X(disk_full) X(disk_slow) X(allocations) X(operator) X(migration) X(lose_domain) \
+    X(kill) X(power) X(restart) X(wipe) X(restore) X(readdress) X(pause) X(clock) X(partition) \
+    X(slow_link) X(disk_full) X(disk_slow) X(allocations) X(operator) X(migration) \
+    X(lose_domain) \
     /* Only on request, because the node is known to fail. */ \
     X(zero_tails)
 // clang-format on

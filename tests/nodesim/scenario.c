@@ -7,12 +7,25 @@
 #include "lists.h"
 #include "traffic.h"
 
+void clients_rush(const struct server *n)
+{
+    lists_rush(n);
+    traffic_rush();
+}
+
 void on_output(const char *name, const char *line)
 {
     int skip = 0; /* the process ID and the date */
     sscanf(line, "%*d:%*c %*d %*s %*d %*s %n", &skip);
     line += skip;
     note_log("%s: %s", name, line);
+    struct server *n = nodes;
+    while (n < nodes + node_count && strcmp(n->name, name) != 0)
+        n++;
+    if (n == nodes + node_count)
+        return;
+    clients_rush(n); /* a log line marks a change of state */
+    n->refused_exit |= strstr(line, "does not contain the whole dataset, can't exit") != NULL;
     if (strstr(line, "differs on replica") != NULL)
         fail("a scrub has found a difference", "%s: %s", name, line);
     if (strstr(line, "Replication has stopped") == NULL)
@@ -21,9 +34,7 @@ void on_output(const char *name, const char *line)
                    (allowed_loss == LOSES_ANYTHING && strstr(line, "may have lost its data"));
     if (!excused)
         fail("replication has stopped", "%s: %s", name, line);
-    each_node (n) {
-        n->stopped_replicating |= strcmp(n->name, name) == 0;
-    }
+    n->stopped_replicating = true;
 }
 
 /* The remedy that the log line gives. */
@@ -48,6 +59,7 @@ static const char *node_problem(struct client *c, struct server *n)
     const redisReply *info = client_call(c, n->host, "INFO replication persistence");
     if (!reply_contains(info, "\nloading:0"))
         return "it does not answer, or is loading";
+    n->was_primary = reply_contains(info, "role:master") && !n->is_arbiter;
     if (reply_contains(info, "role:slave") && !reply_contains(info, "master_link_status:up"))
         return "the link to its primary is down";
     if (atoi(reply_field(info, "primary_commands_refused")) != 0)
@@ -90,7 +102,7 @@ static void service_await(void)
     struct client c = {0};
     uint64_t end_ns = now_ns + SERVICE_BOUND_NS;
     bool may_abandon = is_clustered() && allowed_loss == LOSES_ANYTHING, abandoned = false;
-    for (unsigned good = 0; good < 3; sleep_ns(200 * MS)) {
+    for (unsigned good = 0; good < (is_clustered() ? 3 : 1); sleep_ns(200 * MS)) {
         const char *problem = NULL, *name = "a write";
         for (struct server *n = nodes; n < nodes + node_count && problem == NULL; n++)
             if ((problem = node_problem(&c, n)) != NULL)
@@ -115,20 +127,21 @@ static void service_await(void)
 
 static void episode_run(unsigned number)
 {
-    bool active = true;
-    unsigned clients = 0;
+    static bool active;
+    static unsigned clients;
+    active = true;
     history_episode_begin();
     note("episode %u", number);
     allowed_loss = LOSES_NOTHING;
     lists_start(&active, &clients);
     traffic_start(&active, &clients);
-    sleep_ns(rng_below(&fault_rng, SECONDS));
+    sleep_ns(rng_below(&fault_rng, 300 * MS));
     if (has(lose_domain) && rng_below(&fault_rng, 4) == 0)
         operator_lose_domain();
     else
         faults_run();
     note("the faults have ended");
-    sleep_ns(rng_below(&fault_rng, 2 * SECONDS));
+    sleep_ns((has(commands) ? 500 : 50) * MS + rng_magnitude(&fault_rng, 2 * SECONDS));
     for (active = false; clients > 0;)
         sleep_ns(10 * MS);
     service_await();

@@ -10,9 +10,12 @@
 #define CLIENTS 5
 #define SET_KEYS 4 /* the patterns of SORT turn the elements 1 to 4 into their names */
 #define SETS_MAX 12
-#define PIPELINE_MAX 128
+#define PIPELINE_MAX 160
 #define DENSE_SETS 300 /* in an episode; the further ones follow slowly */
 #define SMALL_ELEMENTS_MAX 30
+#define FAVOURITES 3
+#define KINDS 8
+#define RUSH_NS (25 * MS)
 
 /* The arguments are commands separated by ';'. An empty command makes the script yield. The comment
  * makes it a new script, which may use keys that it has not declared. */
@@ -27,6 +30,8 @@ static struct {
     unsigned first_set, sets;
     unsigned tag, database, requests_left;
     const struct command *like; /* most commands are of its group */
+    int favourites[FAVOURITES]; /* half of the commands are these, so that sequences repeat */
+    uint64_t usual_kind;        /* of request */
 } group;
 
 /* The keys of the request that is being drawn. */
@@ -48,6 +53,7 @@ static struct random_source source;
 static struct routes routes;
 static const struct command *const *commands;
 static unsigned command_total;
+static uint64_t rush_until_ns;
 
 static uint64_t below(uint64_t limit)
 {
@@ -109,7 +115,7 @@ static void keys_draw(void)
     source.now_ms = host_wall_ns(&hosts[HOSTS_MAX - 1]) / (int64_t)MS;
 }
 
-static int command_add(struct request *r)
+static int command_draw(void)
 {
     bool any = below(8) == 0, writes = below(4) > 0, timed = has(ttls) && below(5) == 0;
     for (;;) {
@@ -118,11 +124,17 @@ static int command_add(struct request *r)
         bool suits =
             strcmp(cmd->group, group.like->group) == 0 || strcmp(cmd->group, "generic") == 0;
         bool about_time = strstr(cmd->name, "ttl") != NULL || strstr(cmd->name, "expire") != NULL;
-        if ((any || suits) && (timed ? about_time : !writes || cmd->flags & CMD_WRITE)) {
-            random_command_add(r, &source, cmd);
+        if ((any || suits) && (timed ? about_time : !writes || cmd->flags & CMD_WRITE))
             return index;
-        }
     }
+}
+
+static int command_add(struct request *r)
+{
+    int index = below(2) ? group.favourites[below(FAVOURITES)] : command_draw();
+    source.many_options = below(2);
+    random_command_add(r, &source, commands[index]);
+    return index;
 }
 
 /* An empty first call shows that the script stays within its keys, so the next starts under locks.
@@ -133,13 +145,14 @@ static void script_add(struct pipeline *p)
     char script[512];
     struct request r = {0};
     snprintf(script, sizeof(script), SCRIPT, version++);
-    for (uint64_t call = below(4) == 0; call < 2; call++) {
+    unsigned declared = below(4) > 0 ? RANDOM_KEYS : 0;
+    for (uint64_t call = below(4) == 0 || declared == 0; call < 2; call++) {
         request_add(&r, "EVAL");
         request_add(&r, script);
-        request_add(&r, "3");
-        for (unsigned i = 0; i < RANDOM_KEYS; i++)
+        request_add(&r, declared > 0 ? "3" : "0");
+        for (unsigned i = 0; i < declared; i++)
             request_add(&r, source.keys[i]);
-        for (uint64_t left = call * (1 + below(5)); left > 0; left--) {
+        for (uint64_t left = call * (1 + below(7)); left > 0; left--) {
             if (below(6) == 0)
                 keys_draw();
             if (below(6) > 0)
@@ -153,7 +166,7 @@ static void script_add(struct pipeline *p)
 static void request_draw(struct pipeline *p)
 {
     struct request r = {0};
-    uint64_t kind = below(10);
+    uint64_t kind = below(3) == 0 ? group.usual_kind : below(KINDS);
     set_select((unsigned)below(group.sets));
     keys_draw();
     if (kind < 2 && has(ttls) && group.sets == 1) {
@@ -169,7 +182,7 @@ static void request_draw(struct pipeline *p)
             pipeline_add(p, &r, -1);
         }
         pipeline_addf(p, "EXEC");
-    } else if (kind == 5 && has(databases) && below(2)) {
+    } else if (kind == 5 && has(databases)) {
         /* A message changes no key, but is replicated, also from a database that a replica lacks.
          */
         pipeline_addf(p, "SELECT %u", (unsigned)below(16));
@@ -191,13 +204,29 @@ static const struct test_value *value_draw(void)
     }
 }
 
+/* Groups with few commands get almost as many turns as those with many. */
+static const struct command *like_draw(void)
+{
+    for (;;) {
+        const struct command *like = commands[below(command_total)];
+        unsigned size = 0;
+        for (unsigned i = 0; i < command_total; i++)
+            size += strcmp(commands[i]->group, like->group) == 0;
+        if (below(size) < 8)
+            return like;
+    }
+}
+
 static void group_begin(void)
 {
     group.first_set += group.sets;
     group.sets = below(2) ? 1 : 2 + (unsigned)below(SETS_MAX - 1);
     group.tag = (unsigned)below(TAGS);
     group.database = (unsigned)below(DATABASES);
-    group.like = commands[below(command_total)];
+    group.like = like_draw();
+    for (unsigned i = 0; i < FAVOURITES; i++)
+        group.favourites[i] = command_draw();
+    group.usual_kind = below(KINDS);
     group.requests_left = 0;
     set_select(0);
 }
@@ -210,9 +239,15 @@ static void group_store(struct pipeline *p)
     pipeline_addf(p, "SELECT %u", group.database);
     for (unsigned i = 0; i < group.sets * SET_KEYS; i++) {
         set_select(i / SET_KEYS);
-        test_value_add(&r, set.keys[i % SET_KEYS], value_draw(),
-                       has(ttls) ? 1 + (unsigned)below(20) : 3600000);
+        const char *key = set.keys[i % SET_KEYS];
+        const struct test_value *value = value_draw();
+        if (below(4) == 0)
+            continue;
+        test_value_add(&r, key, value, has(ttls) ? 1 + (unsigned)below(20) : 3600000);
         pipeline_add(p, &r, -1);
+        /* Any client can damage a structure that is stored in a string. */
+        if (strcmp(value->kind, "hll") == 0 && below(4) == 0)
+            pipeline_addf(p, "SETRANGE %s %u 1", key, (unsigned)below(40));
     }
     for (unsigned i = 0; i < group.sets * SET_KEYS && ttl_max_ms > 0; i++) {
         set_select(i / SET_KEYS);
@@ -256,7 +291,9 @@ static void leader_run(void *arg)
     struct pipeline p = {0};
     for (unsigned count = 0; *active; count += group.sets) {
         group_begin();
-        sleep_ns(below(count < DENSE_SETS ? plan.group_pause_max_ns : SECONDS));
+        uint64_t end_ns = now_ns + below(count < DENSE_SETS ? plan.group_pause_max_ns : SECONDS);
+        while (now_ns < end_ns && (now_ns > rush_until_ns || count > 2 * DENSE_SETS) && *active)
+            sleep_ns(MS);
         pipeline_addf(&p, "SELECT %u", group.database);
         pipeline_addf(&p, "EXISTS %s", set.keys[0]);
         pipeline_run(&c, &p, 200 * MS); /* finds the node */
@@ -337,6 +374,11 @@ static void wild_run(void *arg)
         free(bytes.data);
     }
     (*running)--;
+}
+
+void traffic_rush(void)
+{
+    rush_until_ns = now_ns + RUSH_NS;
 }
 
 void traffic_start(const bool *is_active, unsigned *running_count)

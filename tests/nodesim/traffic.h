@@ -6,3 +6,5 @@
 
 /* Starts the clients. They run while *active is true, and count themselves in *running. */
 void traffic_start(const bool *active, unsigned *running);
+/* Cancels the pauses between groups for a moment. Any thread may call it. */
+void traffic_rush(void);

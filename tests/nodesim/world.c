@@ -39,7 +39,7 @@ static void node_configure(struct server *n, struct rng *rng)
     struct text t = {0}, drawn = {0};
     unsigned index = (unsigned)(n - nodes), lcores = 2 + (unsigned)rng_below(rng, 3);
     bool chained = rng_below(rng, 2), evicts = rng_below(rng, 2) && !has(sync);
-    bool few_databases = rng_below(rng, 2);
+    bool few_databases = rng_below(rng, 2) && index > 0;
     text_printf(&t,
                 "nic kernel\nbind 0.0.0.0\nprotected-mode no\nenable-debug-command yes\n"
                 "redis-compatibility 7.4\nmaxclients 200\nlcores %u\nshutdown-timeout 2\n"
@@ -95,15 +95,25 @@ static bool exit_await(const struct process *p, uint64_t timeout_ns)
 
 bool node_stop(struct server *n)
 {
-    process_terminate(n->process);
-    return exit_await(n->process, STOP_TIMEOUT_NS);
+    for (uint64_t end_ns = now_ns + STOP_TIMEOUT_NS, turn = 0; now_ns < end_ns; turn++) {
+        if (turn == 0 || n->refused_exit)
+            process_terminate(n->process);
+        n->refused_exit = false;
+        if (exit_await(n->process, SECONDS))
+            return true;
+    }
+    return false;
 }
 
 struct server *node_at(const char *address)
 {
     unsigned number = 0;
     sscanf(address, "10.77.0.%u", &number);
-    return number >= 1 && number <= node_count ? &nodes[number - 1] : NULL;
+    each_node (n) {
+        if (n->host->index + 1 == number)
+            return n;
+    }
+    return NULL;
 }
 
 struct server *node_upstream(struct server *n)

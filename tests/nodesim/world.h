@@ -1,4 +1,4 @@
-/* The nodes of a run, and what an operator would do with them. Node I runs on host I. */
+/* The nodes of a run, and what an operator would do with them. Node I starts on host I. */
 #pragma once
 #include "client.h"
 #include "history.h"
@@ -14,9 +14,11 @@ struct server {
     struct process *process;
     unsigned domain;
     bool is_arbiter;
+    bool was_primary;         /* when the episode began */
     bool busy;                /* a fault owns it, and starts it again */
     bool may_exit;            /* its disk has failed since it started */
     bool stopped_replicating; /* for a documented cause, and waits for the operator */
+    bool refused_exit;        /* because its AOF is incomplete */
     bool tiny_slices;
     const char *env[3];
 };
