@@ -153,8 +153,8 @@ class Sweep:
             self.admin_call(2, "REPLICAOF", "10.77.0.1", port)
 
     def admin_call(self, node, *command):
-        """Runs a command on the admin connection. Retries once, because a late allocation failure may close it."""
-        for last in (False, True):
+        """Runs a command on the admin connection. Each late allocation failure may close one connection."""
+        for last in [False] * max(RUNS) + [True]:
             try:
                 if node not in self.clients:
                     self.clients[node] = connect(node)
