@@ -39,7 +39,7 @@ void lab_begin(uint64_t seed, unsigned cpu_slowness)
                                        .cpu_slowness = cpu_slowness,
                                        .stall_one_in = 500,
                                        .stall_max_ns = 2 * MS,
-                                       .latency_ns = 50 * US,
+                                       .latency_ns = 400 * US,
                                        .socket_buffer_bytes = 1 << 18});
 }
 

@@ -58,6 +58,7 @@ def main():
     lab = os.environ["LAB_DIR"] = os.environ["TMPDIR"] = tempfile.mkdtemp(prefix="slotwire-simulated.")
     tempfile.tempdir = None
     if os.fork() == 0:  # the crash of a node ends this process
+        signal.signal(signal.SIGINT, signal.SIG_DFL)  # an exception could leave no thread running
         try:
             simulate(int(sys.argv[1]), sys.argv[2], sys.argv[4:], seed)
             os._exit(0)
