@@ -5,6 +5,7 @@
 #include "lists.h"
 
 #define OVERLAP_MAX 3
+#define WEIGHT_MAX 3
 
 struct rng fault_rng;
 /* In this episode. */
@@ -315,23 +316,24 @@ static const struct fault {
     void (*run)(struct server *n, uint64_t ns);
     enum feature feature;
     enum harm harm;
+    unsigned weight; /* up to WEIGHT_MAX; greater if the outcome depends on many draws */
 } faults[] = {
-    {kill_node, F_kill, CRASHES},
-    {power_cut, F_power, CRASHES},
-    {restart, F_restart, CRASHES},
-    {wipe, F_wipe, DESTROYS},
-    {restore, F_restore, DESTROYS},
-    {readdress, F_readdress, CRASHES},
-    {fsync_relax, F_always, OWNS},
-    {pause_node, F_pause, OWNS},
-    {allocations_fail, F_allocations, OWNS},
-    {disk_full, F_disk_full, OWNS},
-    {disk_slow, F_disk_slow, HARMLESS},
-    {clock_step, F_clock, HARMLESS},
-    {partition, F_partition, HARMLESS},
-    {slow_link, F_slow_link, HARMLESS},
-    {commands, F_operator, HARMLESS},
-    {migration, F_migration, HARMLESS},
+    {kill_node, F_kill, CRASHES, 1},
+    {power_cut, F_power, CRASHES, 1},
+    {restart, F_restart, CRASHES, 1},
+    {wipe, F_wipe, DESTROYS, 2},
+    {restore, F_restore, DESTROYS, 3},
+    {readdress, F_readdress, CRASHES, 3},
+    {fsync_relax, F_always, OWNS, 2},
+    {pause_node, F_pause, OWNS, 1},
+    {allocations_fail, F_allocations, OWNS, 2},
+    {disk_full, F_disk_full, OWNS, 1},
+    {disk_slow, F_disk_slow, HARMLESS, 1},
+    {clock_step, F_clock, HARMLESS, 1},
+    {partition, F_partition, HARMLESS, 2},
+    {slow_link, F_slow_link, HARMLESS, 1},
+    {commands, F_operator, HARMLESS, 3},
+    {migration, F_migration, HARMLESS, 2},
 };
 
 struct injection {
@@ -360,17 +362,21 @@ static bool takes_copy(const struct fault *f)
 }
 
 /* Returns false if no fault is possible. With `again`, it is a crash of that node. */
-static bool injection_draw(struct injection *i, bool first, struct server *again)
+static bool injection_start(struct injection *i, bool first, struct server *again)
 {
-    for (unsigned tries = 0; tries < 50; tries++) {
+    for (unsigned tries = 0; tries < 200; tries++) {
         const struct fault *f = &faults[below(count_of(faults))];
         struct server *n = again != NULL ? again : victim_draw();
         *i = (struct injection){f, n, duration_draw(), false};
-        if (plan.features & BIT(f->feature) &&
+        if (plan.features & BIT(f->feature) && below(WEIGHT_MAX) < f->weight &&
             (again == NULL || f->run == kill_node || f->run == power_cut) &&
             (f->harm == HARMLESS || (!n->busy && node_is_running(n))) &&
-            (!takes_copy(f) || (first && plan.replicas > 0)))
+            (!takes_copy(f) || (first && plan.replicas > 0))) {
+            n->busy |= f->harm != HARMLESS;
+            faults_running++;
+            spawn(injection_run, i);
             return true;
+        }
     }
     return false;
 }
@@ -378,22 +384,20 @@ static bool injection_draw(struct injection *i, bool first, struct server *again
 /* A fault either overlaps the next, or is followed by a crash while its node recovers. */
 void faults_run(void)
 {
-    struct injection injections[OVERLAP_MAX], *end = injections + 1 + below(OVERLAP_MAX);
-    struct server *again = NULL;
+    struct injection injections[2 * OVERLAP_MAX], *i = injections;
     disturbances = emptied = 0;
-    for (struct injection *i = injections; i < end; i++) {
-        if (!injection_draw(i, i == injections, again) && !injection_draw(i, false, NULL))
+    for (uint64_t left = 1 + below(OVERLAP_MAX); left > 0; left--, i++) {
+        if (!injection_start(i, i == injections, NULL))
             break;
-        i->node->busy |= i->fault->harm != HARMLESS;
-        faults_running++;
-        spawn(injection_run, i);
-        again = below(2) || i + 1 == end ? i->node : NULL;
-        while (again != NULL && !i->ended)
+        if (below(2)) {
+            uint64_t backup_ns = i->fault->run == restore ? 2 * SECONDS : 0;
+            sleep_ns(left > 1 ? MS + duration_draw() / 2 + backup_ns : 0);
+            continue;
+        }
+        while (!i->ended)
             sleep_ns(MS);
-        if (again != NULL)
-            sleep_ns(rng_magnitude(&fault_rng, 100 * MS));
-        else
-            sleep_ns(MS + duration_draw() / 2 + (i->fault->run == restore ? 2 * SECONDS : 0));
+        sleep_ns(rng_magnitude(&fault_rng, 100 * MS));
+        i += injection_start(i + 1, false, i->node);
     }
     while (faults_running > 0)
         sleep_ns(10 * MS);

@@ -50,7 +50,7 @@ void plan_draw(const struct plan_request *request)
         plan.features &= ~(BIT(F_sync) | BIT(F_readdress) | BIT(F_migration) | BIT(F_lose_domain));
     if (!has(aof))
         plan.features &= ~BIT(F_always);
-    uint64_t replicas = PICK(&rng, 0, 1, 1, 1, 2), site_shards = PICK(&rng, 1, 2);
+    uint64_t replicas = PICK(&rng, 0, 1, 1, 1, 2), site_shards = PICK(&rng, 1, 2, 2);
     plan.shards = has(cluster) ? 3 : has(site) ? (unsigned)site_shards : 1;
     plan.replicas = has(single) ? 0 : has(site) ? 1 : (unsigned)replicas;
     if (has(replicated) && plan.replicas == 0)

@@ -11,7 +11,7 @@
 #define SET_KEYS 4 /* the patterns of SORT turn the elements 1 to 4 into their names */
 #define SETS_MAX 12
 #define PIPELINE_MAX 160
-#define DENSE_SETS 300 /* in an episode; the further ones follow slowly */
+#define DENSE_SETS 200 /* in an episode; the further ones follow slowly */
 #define SMALL_ELEMENTS_MAX 30
 #define FAVOURITES 3
 #define KINDS 8
@@ -121,8 +121,8 @@ static int command_draw(void)
     for (;;) {
         int index = (int)below(command_total);
         const struct command *cmd = commands[index];
-        bool suits =
-            strcmp(cmd->group, group.like->group) == 0 || strcmp(cmd->group, "generic") == 0;
+        bool suits = strcmp(cmd->group, group.like->group) == 0 ||
+                     (strcmp(cmd->group, "generic") == 0 && (timed || below(3) == 0));
         bool about_time = strstr(cmd->name, "ttl") != NULL || strstr(cmd->name, "expire") != NULL;
         if ((any || suits) && (timed ? about_time : !writes || cmd->flags & CMD_WRITE))
             return index;
@@ -196,7 +196,7 @@ static void request_draw(struct pipeline *p)
 /* Storing a large value costs as much as hundreds of commands. */
 static const struct test_value *value_draw(void)
 {
-    bool large = has(large) && below(3 * group.sets) == 0;
+    bool large = has(large) && below(2 + group.sets) == 0;
     for (;;) {
         const struct test_value *value = test_value_for(&source.rng, group.like);
         if (large || value->elements <= SMALL_ELEMENTS_MAX)
@@ -235,7 +235,8 @@ static void group_begin(void)
 static void group_store(struct pipeline *p)
 {
     struct request r = {0};
-    uint64_t ttl_max_ms = has(ttls) && group.sets > 1 ? 1 + rng_magnitude(&source.rng, 20) : 0;
+    uint64_t ttl_max_ms =
+        has(ttls) && group.sets > 1 && below(2) ? 1 + rng_magnitude(&source.rng, 20) : 0;
     pipeline_addf(p, "SELECT %u", group.database);
     for (unsigned i = 0; i < group.sets * SET_KEYS; i++) {
         set_select(i / SET_KEYS);
@@ -247,7 +248,7 @@ static void group_store(struct pipeline *p)
         pipeline_add(p, &r, -1);
         /* Any client can damage a structure that is stored in a string. */
         if (strcmp(value->kind, "hll") == 0 && below(4) == 0)
-            pipeline_addf(p, "SETRANGE %s %u 1", key, (unsigned)below(40));
+            pipeline_addf(p, "SETRANGE %s %u 1111", key, (unsigned)below(40));
     }
     for (unsigned i = 0; i < group.sets * SET_KEYS && ttl_max_ms > 0; i++) {
         set_select(i / SET_KEYS);
@@ -299,7 +300,7 @@ static void leader_run(void *arg)
         pipeline_run(&c, &p, 200 * MS); /* finds the node */
         group_store(&p);
         pipeline_run(&c, &p, SECONDS);
-        group.requests_left = group.sets > 1 ? 5 * group.sets : 10 + (unsigned)below(60);
+        group.requests_left = group.sets > 1 ? 7 * group.sets : 10 + (unsigned)below(60);
         while (group.requests_left > 0 && *active)
             sleep_ns(2 * MS);
     }
