@@ -220,6 +220,21 @@ static void test_writes_beside_a_reload(void **state)
     SAYS("LLEN l", text);
 }
 
+static void test_reload_while_loading(void **state)
+{
+    static const char *const commands[] = {"DEBUG RELOAD\r\n", "DEBUG RELOAD NOSAVE\r\n"};
+    test_node_config(node, "enable-debug-command", "yes");
+    load_state_set(&test_node_shared(node)->load, LOAD_ALL);
+    for (size_t i = 0; i < count_of(commands); i++) {
+        test_send(client, commands[i], strlen(commands[i]));
+        test_node_advance(node, 10);
+        test_node_run(node);
+        assert_non_null(strstr(test_replies(client, NULL), "-LOADING"));
+    }
+    load_state_set(&test_node_shared(node)->load, LOAD_NONE);
+    SAYS("SET a 1", OK);
+}
+
 static void mail_free(struct mail *mail, void *arg)
 {
     free(mail);
@@ -752,6 +767,7 @@ int main(void)
         TEST(test_long_saves_delay_the_next_save_point),
         TEST(test_debug_reload),
         TEST(test_writes_beside_a_reload),
+        TEST(test_reload_while_loading),
         TEST(test_promotion_during_a_reload),
         TEST(test_reload_behind_swapdb),
         TEST(test_a_disk_that_fails),

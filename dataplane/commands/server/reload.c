@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include "admin_mail.h"
+#include "admit.h"
 #include "aof.h"
 #include "blocking.h"
 #include "check.h"
@@ -192,6 +193,12 @@ static bool reload_step(struct job *j)
     struct reload *r = container_from(j, struct reload, job);
     if (r->stage == RELOAD_HOLD)
         hold_begin(r);
+    /* A save waits for a load, which the paused writes would stop, and two loads must not mix. */
+    if (((r->stage == RELOAD_SAVE && r->holds) || r->stage == RELOAD_LOAD) &&
+        load_state_get(&j->worker->node->load) != LOAD_NONE) {
+        reply_error(j->reply, ADMIT_LOADING);
+        return true;
+    }
     if (r->stage == RELOAD_SAVE) {
         enum save_start start = rdb_save_start(j->worker, on_saved, r);
         if (start != SAVE_LATER)
