@@ -62,6 +62,13 @@ static void crash_allow(const struct server *n)
 
 /* ---- processes ---- */
 
+/* Until its AOF is rewritten, a node that has lost its log acknowledges writes that no file has,
+ * even with appendfsync always. A shard with synchronous replication rightly stops then. */
+static bool may_crash(const struct server *n)
+{
+    return !n->lost_log || !has(always) || (has(lost_log_crashes) && !has(sync));
+}
+
 static void kill_node(struct server *n, uint64_t ns)
 {
     note("%s is killed for %.3f s", n->name, seconds(ns));
@@ -77,7 +84,8 @@ static void power_cut(struct server *n, uint64_t ns)
     unsigned count = 1;
     uint64_t extent = has(sync) && !has(always) ? 3 : below(4);
     each_node (other) {
-        if (!other->busy && (extent == 0 || (extent == 1 && other->domain == n->domain)))
+        if (!other->busy && may_crash(other) &&
+            (extent == 0 || (extent == 1 && other->domain == n->domain)))
             hit[count++] = other;
     }
     for (unsigned i = 0; i < count; i++) {
@@ -370,6 +378,7 @@ static bool injection_start(struct injection *i, bool first, struct server *agai
         *i = (struct injection){f, n, duration_draw(), false};
         if (plan.features & BIT(f->feature) && below(WEIGHT_MAX) < f->weight &&
             (again == NULL || f->run == kill_node || f->run == power_cut) &&
+            (f->harm != CRASHES || may_crash(n)) &&
             (f->harm == HARMLESS || (!n->busy && node_is_running(n))) &&
             (!takes_copy(f) || (first && plan.replicas > 0))) {
             n->busy |= f->harm != HARMLESS;

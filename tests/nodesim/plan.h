@@ -18,7 +18,7 @@
     X(slow_link) X(disk_full) X(disk_slow) X(allocations) X(operator) X(migration) \
     X(lose_domain) \
     /* Only on request, because the node is known to fail. */ \
-    X(zero_tails)
+    X(zero_tails) X(lost_log_crashes)
 // clang-format on
 
 #define FEATURE_ENUM(name) F_##name,

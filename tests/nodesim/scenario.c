@@ -25,6 +25,7 @@ void on_output(const char *name, const char *line)
     if (n == nodes + node_count)
         return;
     clients_rush(n); /* a log line marks a change of state */
+    n->lost_log |= strstr(line, "Out of memory for the replication log") != NULL;
     n->refused_exit |= strstr(line, "does not contain the whole dataset, can't exit") != NULL;
     if (strstr(line, "differs on replica") != NULL)
         fail("a scrub has found a difference", "%s: %s", name, line);
@@ -59,6 +60,9 @@ static const char *node_problem(struct client *c, struct server *n)
     const redisReply *info = client_call(c, n->host, "INFO replication persistence");
     if (!reply_contains(info, "\nloading:0"))
         return "it does not answer, or is loading";
+    n->lost_log &= !reply_contains(info, "aof_has_dataset:1");
+    if (n->lost_log && has(aof) && !n->is_arbiter)
+        return "its AOF is incomplete";
     n->was_primary = reply_contains(info, "role:master") && !n->is_arbiter;
     if (reply_contains(info, "role:slave") && !reply_contains(info, "master_link_status:up"))
         return "the link to its primary is down";

@@ -19,6 +19,7 @@ struct server {
     bool may_exit;            /* its disk has failed since it started */
     bool stopped_replicating; /* for a documented cause, and waits for the operator */
     bool refused_exit;        /* because its AOF is incomplete */
+    bool lost_log;            /* for lack of memory, so its AOF lacks writes until a rewrite */
     bool tiny_slices;
     const char *env[3];
 };
