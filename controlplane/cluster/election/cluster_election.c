@@ -74,6 +74,9 @@ static const char *obstacle(const struct cluster *c)
         return "the primary has no slots";
     if (c->config.replica_no_failover)
         return "replica-no-failover is set";
+    /* Its final snapshot would not prove the data of a primary, which may be the only member. */
+    if (c->replication.shuts_down)
+        return "this replica is shutting down";
     /* A member has every answered write, however long it has been disconnected. */
     if (sync_defers(c))
         return "this replica's files may be copies, so it waits for the other in-sync members";

@@ -343,7 +343,7 @@ void cluster_shell_standing_tell(struct cluster_shell *s, uint64_t now_us)
     sync_shell_standing(s, &s->standing);
     if (s->standing.link_up == old.link_up && s->standing.synced == old.synced &&
         s->standing.loading == old.loading && s->standing.restored == old.restored &&
-        s->standing.incarnation == old.incarnation &&
+        s->standing.incarnation == old.incarnation && s->standing.shuts_down == old.shuts_down &&
         s->standing.wants_resync == old.wants_resync && now_us < s->standing_due_us)
         return;
     s->standing_due_us = now_us + (now_us < s->catches_up_until_us ? CATCH_UP_US : REPLICATION_US);

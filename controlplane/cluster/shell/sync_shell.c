@@ -34,6 +34,7 @@ void sync_shell_standing(const struct cluster_shell *s, struct cluster_replicati
     standing->loaded_progress = inc->loaded_position;
     standing->files_touched = inc->touched;
     standing->wants_resync = s->sync.resync_denied || s->sync.shuts_down;
+    standing->shuts_down = s->sync.shuts_down;
 }
 
 uint64_t sync_shell_log_end(void *shell)

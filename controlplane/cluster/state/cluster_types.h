@@ -164,6 +164,7 @@ struct cluster_replication {
      * The first is on the disk now. The second was loaded with an incarnation of an earlier run. */
     uint64_t progress, loaded_progress;
     bool files_touched; /* another program has changed or replaced the files of that incarnation */
+    bool shuts_down;    /* a replica then starts no election */
 };
 
 /* CLUSTER without that word: argv[0] is the subcommand. KEYSLOT, COUNTKEYSINSLOT, GETKEYSINSLOT and

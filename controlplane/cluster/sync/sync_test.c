@@ -326,6 +326,18 @@ static void resync_waits_for_the_removal(void **state)
     assert_false(status(3).may_drop_data);
 }
 
+static void member_is_not_elected_during_its_shutdown(void **state)
+{
+    (void)state;
+    begin_on(6, 0);
+    test_net_crash(net, 0);
+    test_net_shuts_down(net, 3, true);
+    test_net_run(net, 10000);
+    assert_false(serves(3));
+    test_net_shuts_down(net, 3, false);
+    AWAIT(10000, serves(3));
+}
+
 static bool no_sync_message_to_0(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
 {
     (void)ctx, (void)from;
@@ -592,6 +604,7 @@ int main(void)
         cmocka_unit_test_teardown(unsent_removal_is_forgotten, end),
         cmocka_unit_test_teardown(many_voters_are_not_all_witnesses, end),
         cmocka_unit_test_teardown(restarted_primary_takes_a_new_term, end),
+        cmocka_unit_test_teardown(member_is_not_elected_during_its_shutdown, end),
         cmocka_unit_test_teardown(resync_waits_for_the_removal, end),
         cmocka_unit_test_teardown(outdated_record_is_not_in_sync, end),
         cmocka_unit_test_teardown(manual_failover_does_not_wait_for_the_lease, end),

@@ -63,7 +63,7 @@ struct box {
     uint64_t life, tick_at_us, paused_until_us, offset, contact_us;
     bool writes_paused, replica_stopped, unsynced, restored, loading, stuck, yields;
     uint64_t incarnation, progress, loaded_progress;
-    bool wants_resync, files_touched, diverged;
+    bool wants_resync, files_touched, diverged, shuts_down;
     cluster_link_id inbound_next;
     uint64_t views_late_us;
     struct disk disk;

@@ -339,6 +339,7 @@ static void replication(struct test_net *net, const struct item *item)
                                                      .progress = box->progress,
                                                      .loaded_progress = box->loaded_progress,
                                                      .files_touched = box->files_touched,
+                                                     .shuts_down = box->shuts_down,
                                                      .wants_resync = box->wants_resync};
     if (box->config.sync_conflict)
         event.replication.incarnation = 0;
@@ -743,6 +744,11 @@ void test_net_stuck(struct test_net *net, unsigned i, bool stuck)
 void test_net_diverged(struct test_net *net, unsigned i, bool is)
 {
     net->boxes[i].diverged = is;
+}
+
+void test_net_shuts_down(struct test_net *net, unsigned i, bool does)
+{
+    net->boxes[i].shuts_down = does;
 }
 
 void test_net_wants_resync(struct test_net *net, unsigned i, bool wants)

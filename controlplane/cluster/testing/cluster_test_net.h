@@ -74,6 +74,7 @@ void test_net_loading(struct test_net *net, unsigned i, bool loading);
 void test_net_yields(struct test_net *net, unsigned i, bool yields);
 void test_net_stuck(struct test_net *net, unsigned i, bool stuck);
 void test_net_diverged(struct test_net *net, unsigned i, bool is);
+void test_net_shuts_down(struct test_net *net, unsigned i, bool does);
 void test_net_wants_resync(struct test_net *net, unsigned i, bool wants);
 /* Gives the node a new incarnation. It keeps the old one over a restart otherwise. */
 void test_net_data_lost(struct test_net *net, unsigned i);
