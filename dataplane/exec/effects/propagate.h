@@ -28,7 +28,8 @@ static inline void call_handle(struct call *c)
 }
 
 /* For handlers whose command is not what replicas are to do: it was random, depends on the time, or
- * has waited. After or right before the change.
+ * has waited. After the change, or right before it if the key has been looked up: the DEL of an
+ * expired key must come first.
  *
  * In a command that runs in pieces a long argument is copied in parts. Others run in between, as in
  * call_pace() (handler.h): an entry that the command has replaced or deleted is no good afterwards,
