@@ -13,6 +13,15 @@ void clients_rush(const struct server *n)
     traffic_rush();
 }
 
+/* A later resync would hide that a replica has served another shard's data. */
+static void resync_check(const struct server *n, const char *line)
+{
+    const char *start = strstr(line, "full resync of replica ");
+    const struct server *replica = start != NULL ? node_at(start + strcspn(start, "1")) : NULL;
+    if (replica != NULL && replica->shard != n->shard)
+        fail("a copy of another shard", "%s sends its data to %s", n->name, replica->name);
+}
+
 void on_output(const char *name, const char *line)
 {
     int skip = 0; /* the process ID and the date */
@@ -25,6 +34,7 @@ void on_output(const char *name, const char *line)
     if (n == nodes + node_count)
         return;
     clients_rush(n); /* a log line marks a change of state */
+    resync_check(n, line);
     n->lost_log |= strstr(line, "Out of memory for the replication log") != NULL;
     n->refused_exit |= strstr(line, "does not contain the whole dataset, can't exit") != NULL;
     if (strstr(line, "differs on replica") != NULL)
@@ -160,6 +170,8 @@ void scenario_run(void *arg)
     world_create();
     spawn(nodes_supervise, NULL);
     service_await();
+    for (struct server *n = nodes; n < nodes + node_count && is_clustered(); n++)
+        n->shard = node_upstream(n);
     for (unsigned i = 1; i <= plan.episodes; i++)
         episode_run(i);
     history_episode_begin();

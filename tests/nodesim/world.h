@@ -13,6 +13,7 @@ struct server {
     struct host *host;
     struct process *process;
     unsigned domain;
+    const struct server *shard; /* its first primary; NULL: not known yet, or no cluster */
     bool is_arbiter;
     bool was_primary;         /* when the episode began */
     bool busy;                /* a fault owns it, and starts it again */
