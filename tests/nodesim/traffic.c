@@ -163,6 +163,14 @@ static void script_add(struct pipeline *p)
     }
 }
 
+/* A message changes no key, but is replicated, also from a database that a replica lacks. */
+static void message_add(struct pipeline *p)
+{
+    pipeline_addf(p, "SELECT %u", (unsigned)below(16));
+    pipeline_addf(p, "PUBLISH %s message", set.keys[0]);
+    pipeline_addf(p, "SELECT %u", group.database);
+}
+
 static void request_draw(struct pipeline *p)
 {
     struct request r = {0};
@@ -183,11 +191,7 @@ static void request_draw(struct pipeline *p)
         }
         pipeline_addf(p, "EXEC");
     } else if (kind == 5 && has(databases)) {
-        /* A message changes no key, but is replicated, also from a database that a replica lacks.
-         */
-        pipeline_addf(p, "SELECT %u", (unsigned)below(16));
-        pipeline_addf(p, "PUBLISH %s message", source.keys[0]);
-        pipeline_addf(p, "SELECT %u", group.database);
+        message_add(p);
     } else {
         pipeline_add(p, &r, command_add(&r));
     }
@@ -315,8 +319,11 @@ static void worker_run(void *arg)
     while (*active) {
         /* Idle workers wake together, so that their requests meet on the lcores. */
         sleep_ns(group.requests_left == 0 ? MS - now_ns % MS : rng_magnitude(&source.rng, 3 * MS));
-        if (group.requests_left == 0)
+        bool idle = group.requests_left == 0;
+        if (idle && (!has(databases) || is_clustered() || below(8) > 0))
             continue;
+        if (idle)
+            message_add(&p);
         if (has(databases))
             pipeline_addf(&p, "SELECT %u", group.database);
         for (uint64_t left = 1 + below(8); left > 0 && group.requests_left > 0; left--) {
