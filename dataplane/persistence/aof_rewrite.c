@@ -246,6 +246,13 @@ uint64_t aof_behind(const struct node *node)
     return end > written ? end - written : 0;
 }
 
+/* After a gap in the log, no write is durable until a rewrite has ended. */
+static bool cannot_sync_always(const struct worker *w, const struct aof *a)
+{
+    return likely_false(!aof_is_whole(w->node)) && repl_log_was_lost(w->node->repl_log) &&
+           aof_is_on(a) && w->ks->master && config_appendfsync() == AOF_SYNC_ALWAYS;
+}
+
 void aof_cron(struct worker *w)
 {
     struct aof *a = w->node->persistence->aof;
@@ -256,6 +263,8 @@ void aof_cron(struct worker *w)
         switch_cron(w, a);
     bool on = aof_is_on(a);
     if (on && atomic_load_explicit(&a->failed, memory_order_relaxed) && w->ks->master)
+        limits |= WRITES_UNWRITTEN;
+    if (cannot_sync_always(w, a))
         limits |= WRITES_UNWRITTEN;
     if (aof_behind(w->node) > AOF_BEHIND_BYTES)
         limits |= WRITES_BEHIND;
@@ -322,4 +331,6 @@ void aof_wait(struct worker *w)
         sync_await(w, a);
     if (likely_false(is_vouched_wrongly(w->node, a)))
         withdrawal_await(w, a);
+    if (cannot_sync_always(w, a))
+        w->write_limits |= WRITES_UNWRITTEN;
 }

@@ -3,6 +3,7 @@
 that is full, files that are damaged or gone, another data set by a full synchronisation.
 
 Runs inside a laboratory with two nodes that were started with appendonly no. With names of stories: only those."""
+import contextlib
 import os
 import shutil
 import signal
@@ -12,6 +13,7 @@ import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import failing_allocator  # noqa: E402
 from aof_node import (FOLDER, HOST, LAB, NODE, check_folder, connect, lab, last_file, persistence, restart,  # noqa: E402
                       rewrite, rewritten)
 from cluster import Failed, Ours, await_link, expect, within  # noqa: E402
@@ -307,6 +309,28 @@ def full():
         raise Failed("%d keys were acknowledged, %d are there" % (acknowledged + 11, client.call("DBSIZE")))
 
 
+def gap():
+    """After the log was discarded for lack of memory, appendfsync always refuses writes until the AOF is rewritten."""
+    client = kept()
+    client.call("DEBUG", "POPULATE", "20000", "gap")
+    rewrite(client)
+    expect("CONFIG SET", client.call("CONFIG", "SET", "appendfsync", "always"), b"OK")
+    allocator = failing_allocator.allocator_of(Ours(1), None)
+    for nth in range(1, 100):
+        writer = connect()
+        allocator.fail(nth, run=3)
+        with contextlib.suppress(Closed, OSError):
+            writer.call("SET", "large", "v" * 300000)
+        allocator.stop()
+        if info(client, "slotwire")["replication_log_lost"] != "0":
+            break
+    expect("aof_has_dataset", persistence(client)["aof_has_dataset"], "0")
+    for _ in range(10):  # on both lcores
+        expect("SET", Client(HOST).call("SET", "later", "1")[:7], b"MISCONF")
+    within(30, "writes are accepted again", lambda: client.call("SET", "later", "2") == b"OK")
+    expect("the acknowledged write", restart().call("GET", "later"), b"2")
+
+
 def writes_on(name, ends, written):
     """One key after the other, also while they are refused."""
     client = Client(HOST, timeout=60)
@@ -467,7 +491,7 @@ def shared():
 
 
 def main():
-    stories = [switched, hasty, ended, killed, grown, damaged, reloaded, synchronised, outdated, lost, shared, full]
+    stories = [switched, hasty, ended, killed, grown, damaged, reloaded, synchronised, outdated, lost, shared, full, gap]
     for story in stories:
         if not sys.argv[1:] or story.__name__ in sys.argv[1:]:
             start = time.monotonic()

@@ -35,7 +35,7 @@ test('nodesim/repeatable', files('repeatable.sh'), args: nodesim_program, suite:
 simulated_labs = {
   'aof_life': ['aof.sh', 'switched ended killed grown'],
   'aof_damaged': ['aof.sh', 'damaged'],
-  'aof_full': ['aof.sh', 'full'],
+  'aof_full': ['aof.sh', 'full gap'],
   'aof_hasty': ['aof.sh', 'hasty'],
   'aof_outdated': ['aof.sh', 'outdated'],
   'aof_reloaded': ['aof.sh', 'reloaded'],

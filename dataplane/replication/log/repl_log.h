@@ -50,6 +50,7 @@ struct repl_log {
     _Atomic(uint64_t) epoch;      /* repl_log_epoch() */
     _Atomic(uint64_t) keep_bytes; /* w, r: any */
     _Atomic(uint64_t) restarts;   /* w: the sequencer */
+    _Atomic(uint64_t) lost;       /* 1 + restarts after the last gap; 0: none; the same */
 
     _Alignas(CACHE_LINE) _Atomic(uint64_t) fence; /* repl_log_fence() */
     _Atomic(uint64_t) allocated_bytes;            /* in parts with their own allocation */
@@ -100,6 +101,12 @@ void repl_log_restart(struct repl_log *l, uint64_t offset, uint16_t database);
 static inline uint64_t repl_log_restarts(const struct repl_log *l)
 {
     return atomic_load_explicit(&l->restarts, memory_order_acquire);
+}
+/* Returns true if the last restart was caused by a lack of memory. */
+static inline bool repl_log_was_lost(const struct repl_log *l)
+{
+    uint64_t restarts = repl_log_restarts(l); /* first: it publishes `lost` */
+    return atomic_load_explicit(&l->lost, memory_order_relaxed) == 1 + restarts;
 }
 /* Advances whenever the log may miss changes: at a restart or gap, and when it is switched on or
  * off. A replica that has acknowledged an offset of an earlier epoch may lack them. */

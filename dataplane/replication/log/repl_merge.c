@@ -175,6 +175,8 @@ static hot_noinline bool give_up(struct repl_log *l, const struct merge *m, uint
     struct byte_chain *chain = byte_chain_new(end + bytes, REPL_CHAIN_BLOCK_BYTES);
     if (!chain)
         return false;
+    uint64_t next_restart = repl_log_restarts(l) + 1;
+    atomic_store_explicit(&l->lost, 1 + next_restart, memory_order_relaxed);
     repl_log_chain_replace(l, chain, end + bytes);
     metric_inc(replication_log_lost);
     log_warning("Out of memory for the replication log: the backlog was discarded, and replicas "
