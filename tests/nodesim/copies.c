@@ -98,8 +98,13 @@ static _Noreturn void difference_report(const char *kind, const char *const name
     const char *first = *b == '\0' || (*a != '\0' && strcmp(a, b) < 0) ? a : b;
     snprintf(prefix, sizeof(prefix), "%.*s", (int)strcspn(first, ": ") + 1, first);
     failure_subject(first[0] == '{' ? prefix : "");
-    fail(kind, "\n  %s: %.*s\n  %s: %.*s", names[0], (int)strcspn(a, "\n"), a, names[1],
-         (int)strcspn(b, "\n"), b);
+    bool same_key = strncmp(a, b, strcspn(first, " ") + 1) == 0;
+    a = same_key || first == a ? a : "no such key";
+    b = same_key || first == b ? b : "no such key";
+    fail(kind,
+         "digest, expiry time, expiry times of fields, pending entries, groups\n  %s: %.*s\n  %s: "
+         "%.*s",
+         names[0], (int)strcspn(a, "\n"), a, names[1], (int)strcspn(b, "\n"), b);
 }
 
 static void compare(const char *kind, const struct server *n, const struct host *copy,

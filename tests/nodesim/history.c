@@ -1,8 +1,10 @@
 #include "history.h"
+#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 #include "check.h"
 
@@ -88,9 +90,14 @@ static void history_print(void)
 {
     struct line *all = (struct line *)lines.data;
     size_t count = lines.len / sizeof(*all), left[] = {count, LOG_LINES_SHOWN, TRAFFIC_LINES_SHOWN};
+    const char *later_log = "";
     for (size_t i = count; i-- > 0;) {
         bool related = all[i].kind != TRAFFIC ? i >= episode_start
                                               : subject[0] != '\0' && strstr(all[i].text, subject);
+        if (all[i].kind == LOG) {
+            related &= strcmp(all[i].text, later_log) != 0;
+            later_log = all[i].text;
+        }
         if (related && left[all[i].kind] > 0)
             left[all[i].kind]--;
         else
@@ -117,6 +124,8 @@ void fail(const char *kind, const char *format, ...)
         va_end(args);
         puts("");
     }
+    if (export_directory != NULL && mkdir(export_directory, 0755) != 0 && errno != EEXIST)
+        perror(export_directory);
     for (unsigned i = 0; export_directory != NULL && i < HOSTS_MAX; i++) {
         snprintf(path, sizeof(path), "%s/%s", export_directory, hosts[i].ip);
         disk_export(hosts[i].disk, path);

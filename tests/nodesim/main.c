@@ -37,7 +37,7 @@ static const char usage[] =
 static struct {
     struct plan_request request;
     uint64_t seeds, minutes;
-    int keeps_going, shrinks, traces, twice, lists, coverage;
+    int keeps_going, shrinks, traces, twice, lists, coverage, help;
 } options = {.request = {.seed = 1, .episodes = 4}, .seeds = 1};
 
 static struct outcome total;
@@ -161,8 +161,10 @@ static bool features_parse(char *list, uint64_t *features)
         unsigned i = 0;
         while (i < FEATURE_COUNT && strcmp(name, feature_names[i]) != 0)
             i++;
-        if (i == FEATURE_COUNT && strcmp(name, "all") != 0)
+        if (i == FEATURE_COUNT && strcmp(name, "all") != 0) {
+            fprintf(stderr, "Unknown feature '%s'.\n", name);
             return false;
+        }
         *features |= i < FEATURE_COUNT ? BIT(i) : BIT(FEATURE_COUNT) - 1;
     }
     return true;
@@ -220,6 +222,7 @@ static bool options_parse(int argc, char **argv)
         {"twice", no_argument, &options.twice, 1},
         {"list", no_argument, &options.lists, 1},
         {"coverage", no_argument, &options.coverage, 1},
+        {"help", no_argument, &options.help, 1},
         {0},
     };
     char *seed = getenv("SLOTWIRE_SEED");
@@ -229,16 +232,20 @@ static bool options_parse(int argc, char **argv)
         if (!option_parse(option, optarg))
             return false;
     options.request.without &= ~options.request.with;
+    if (__builtin_popcountll(options.request.with & (BIT(F_sync) - 1)) > 1) {
+        fprintf(stderr, "--with names several topologies.\n");
+        return false;
+    }
     return optind == argc;
 }
 
 int main(int argc, char **argv)
 {
     struct text text = {0};
-    if (!options_parse(argc, argv)) {
+    if (!options_parse(argc, argv) || options.help) {
         features_print(&text, BIT(FEATURE_COUNT) - 1);
-        fprintf(stderr, "%sFeatures: %s\n", usage, text.data);
-        return 2;
+        fprintf(options.help ? stdout : stderr, "%sFeatures: %s\n", usage, text.data);
+        return options.help ? 0 : 2;
     }
     outcome =
         mmap(NULL, sizeof(*outcome), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
