@@ -62,7 +62,7 @@ static void crash_allow(const struct server *n)
 
 /* ---- processes ---- */
 
-/* Until its AOF is rewritten, a node that has lost its log acknowledges writes that no file has,
+/* Until its AOF is rewritten, no file has the writes that a node was running when it lost its log,
  * even with appendfsync always. A shard with synchronous replication rightly stops then. */
 static bool may_crash(const struct server *n)
 {
@@ -239,6 +239,19 @@ static void clock_step(struct server *n, uint64_t ns)
     host->wall_offset_ns -= step_ns;
 }
 
+/* The leases of synchronous replication allow a difference of 5%. */
+static void clock_drift(struct server *n, uint64_t ns)
+{
+    static uint64_t busy_until_ns; /* two at once could exceed that */
+    struct host *host = n->host;
+    if (!has(sync) || now_ns < busy_until_ns)
+        return;
+    busy_until_ns = now_ns + 3 * ns;
+    note("%s: the monotonic clock is 4%% fast for %.3f s", n->name, seconds(3 * ns));
+    for (; now_ns < busy_until_ns; sleep_ns(5 * MS))
+        host->monotonic_offset_ns += 200 * US;
+}
+
 static void links_change(struct host *host, unsigned others, bool one_way, bool inward, int by)
 {
     for (unsigned i = 0; i < node_count; i++) {
@@ -338,6 +351,7 @@ static const struct fault {
     {disk_full, F_disk_full, OWNS, 1},
     {disk_slow, F_disk_slow, HARMLESS, 1},
     {clock_step, F_clock, HARMLESS, 1},
+    {clock_drift, F_clock, HARMLESS, 1},
     {partition, F_partition, HARMLESS, 2},
     {slow_link, F_slow_link, HARMLESS, 1},
     {commands, F_operator, HARMLESS, 3},

@@ -17,11 +17,13 @@
 #define KINDS 8
 #define RUSH_NS (25 * MS)
 
-/* The arguments are commands separated by ';'. An empty command makes the script yield. The comment
- * makes it a new script, which may use keys that it has not declared. */
-#define SCRIPT                                                                       \
-    "local words = {} for _, word in ipairs(ARGV) do if word ~= ';' then "           \
-    "words[#words + 1] = word elseif #words == 0 then for _ = 1, 20000 do end else " \
+/* The arguments are commands separated by ';'. An empty command takes a millisecond, in which the
+ * script yields and keys expire. The comment makes it a new script, which may use keys that it has
+ * not declared. */
+#define SCRIPT                                                                   \
+    "local words = {} for _, word in ipairs(ARGV) do if word ~= ';' then "       \
+    "words[#words + 1] = word elseif #words == 0 then local start = os.clock() " \
+    "repeat for _ = 1, 10 do end until os.clock() > start + 0.001 else "         \
     "redis.pcall(unpack(words)) words = {} end end -- %u"
 
 /* What all clients work on. With one set of keys, they contend for it. With many, each key gets few
@@ -155,7 +157,7 @@ static void script_add(struct pipeline *p)
         for (uint64_t left = call * (1 + below(7)); left > 0; left--) {
             if (below(6) == 0)
                 keys_draw();
-            if (below(6) > 0)
+            if (below(12) > 0)
                 command_add(&r);
             request_add(&r, ";");
         }
@@ -177,6 +179,8 @@ static void request_draw(struct pipeline *p)
     uint64_t kind = below(3) == 0 ? group.usual_kind : below(KINDS);
     set_select((unsigned)below(group.sets));
     keys_draw();
+    if (has(ttls) && below(4) == 0) /* so that it may expire while the request runs */
+        pipeline_addf(p, "PEXPIRE %s 1", source.keys[below(2)]);
     if (kind < 2 && has(ttls) && group.sets == 1) {
         pipeline_addf(p, "PEXPIRE %s %u", source.keys[0], 1 + (unsigned)below(4));
     } else if (kind >= 2 && kind < 4 && has(scripts)) {

@@ -210,7 +210,8 @@ void process_notify(struct process *p)
  */
 static uint64_t stall_draw(struct thread *t)
 {
-    uint64_t ns = rng_magnitude(&os_rng, tuning.stall_max_ns);
+    uint64_t ns = os_below(4) == 0 ? os_below(tuning.stall_max_ns)
+                                   : rng_magnitude(&os_rng, tuning.stall_max_ns);
     if (t->stalls_paid_ns > now_ns + 4 * tuning.stall_max_ns)
         return 0;
     t->stalls_paid_ns = (t->stalls_paid_ns > now_ns ? t->stalls_paid_ns : now_ns) + 2 * ns;
@@ -255,7 +256,7 @@ uint64_t os_cpu_counter(void)
     work(CLOCK_READ_NS, __builtin_return_address(0));
     if (current->work_ns > WORK_UNSEEN_MAX_NS * tuning.cpu_slowness)
         sleep_ns(0);
-    return now_ns + 1000 * SECONDS;
+    return now_ns + 1000 * SECONDS + current->process->host->monotonic_offset_ns;
 }
 
 void os_cpu_relax(void)
