@@ -27,6 +27,7 @@
 #include "snapshot.h"
 #include "tls_stream.h"
 #include "upcalls_register.h"
+#include "work.h"
 #include "worker_tables.h"
 
 #define LAST_MAIL_BURST 256
@@ -234,6 +235,8 @@ bool lcores_read_mail(struct lcore **all, unsigned count)
     for (unsigned i = 0; i < count; i++) {
         struct worker *w = &all[i]->worker;
         w->config = config_get(); /* the lcore's own may be gone since it left */
+        while (work_drop_waiting(w))
+            ran++;
         ran += jobs_any(w); /* they may write to an lcore that had its turn */
         jobs_finish(w);
         ran += mailbox_run(&w->mailbox, w, LAST_MAIL_BURST);

@@ -263,6 +263,22 @@ void work_follow_busy(struct worker *w)
     }
 }
 
+bool work_drop_waiting(struct worker *w)
+{
+    struct work *waiting;
+    LIST_FOREACH(waiting, &w->exec->waiting, waiting_link)
+    {
+        struct session *s = waiting->call.session;
+        if (ks_claim_cancel(waiting->call.ks, waiting->claim)) {
+            waiting_remove(waiting);
+            work_free(waiting);
+            session_unpark(s);
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Returns NULL if the keys cannot be claimed immediately, or memory is short. */
 static struct claim *claim_locked_keys(struct call *c, bool slots)
 {
