@@ -75,39 +75,33 @@ static void place_in_barrier(void *arg, uint64_t log_end)
     }
 }
 
-void load_place(struct worker *w, struct load_result *result, write_still_fn placed, void *arg)
+struct placing *load_place(struct worker *w, struct load_result *result, write_still_fn placed,
+                           void *arg)
 {
-    load_place_if(w, result, NULL, placed, arg);
+    return load_place_if(w, result, NULL, placed, arg);
 }
 
-void load_place_if(struct worker *w, struct load_result *result, bool (*wanted)(void *arg),
-                   write_still_fn placed, void *arg)
+struct placing *load_place_if(struct worker *w, struct load_result *result,
+                              bool (*wanted)(void *arg), write_still_fn placed, void *arg)
 {
     struct placing *p = must_malloc(sizeof(*p));
     *p = (struct placing){
         .worker = w, .result = result, .wanted = wanted, .placed = placed, .arg = arg};
     p->barrier = write_barrier_alone_begin(w, place_in_barrier, p);
+    return p;
 }
 
 /* ---- dropping the dataset before the new one is loaded ---- */
 
-struct dropping {
-    struct worker *worker;
-    write_still_fn dropped;
-    void *arg;
-    struct write_barrier *barrier;
-    uint64_t log_end;
-};
-
 static void drop_old(struct worker *w, void *arg)
 {
-    struct dropping *d = arg;
+    struct placing *d = arg;
     ks_flush_all(w->ks);
     tracking_flush(w);
     functions_replace(w->node->persistence, NULL);
     upcalls.scripts->replace(w->node, NULL);
     slot_moves_replace(&w->node->persistence->moves, NULL);
-    d->dropped(d->arg, d->log_end);
+    d->placed(d->arg, d->log_end);
     clients_hold_back(w->node, false);
     write_barrier_end(d->barrier);
     free(d);
@@ -117,15 +111,22 @@ static void drop_old(struct worker *w, void *arg)
  * keys as missing, so all clients are paused until dropped() has marked the dataset as gone. */
 static void drop_in_barrier(void *arg, uint64_t log_end)
 {
-    struct dropping *d = arg;
+    struct placing *d = arg;
     d->log_end = log_end;
     clients_hold_back(d->worker->node, true);
     workers_visit(d->worker, NULL, drop_old, d);
 }
 
-void load_drop_old(struct worker *w, write_still_fn dropped, void *arg)
+struct placing *load_drop_old(struct worker *w, write_still_fn dropped, void *arg)
 {
-    struct dropping *d = must_malloc(sizeof(*d));
-    *d = (struct dropping){.worker = w, .dropped = dropped, .arg = arg};
+    struct placing *d = must_malloc(sizeof(*d));
+    *d = (struct placing){.worker = w, .placed = dropped, .arg = arg};
     d->barrier = write_barrier_alone_begin(w, drop_in_barrier, d);
+    return d;
+}
+
+void placing_abandon(struct placing *p)
+{
+    write_barrier_drop(p->barrier);
+    free(p);
 }

@@ -66,6 +66,18 @@ def has_all(replica, order):
     return all(replica.pipeline([("EXISTS", "%s %d" % (order, i)) for i in range(KEYS)]))
 
 
+def resync_at_exit(replica):
+    """A full resync waits behind the final save until the node exits. A simulated lab would report its leak."""
+    replica.kill()
+    replica.start()
+    node_begins().pipeline([("FLUSHALL",), ("DEBUG", "POPULATE", 10), ("CONFIG", "SET", "repl-sync-by-slot", "no")])
+    replica.pipeline([("DEBUG", "POPULATE", 50000), ("CONFIG", "SET", "key-load-delay", 2000), ("REPLICAOF", NODE, 6379)])
+    time.sleep(0.01)  # the replica checks the payload
+    expect("CONFIG SET", replica.call("CONFIG", "SET", "save", "3600 1"), b"OK")
+    replica.lab("stop")
+    replica.start()
+
+
 def main():
     node_begins(("save", ""))
     replica = Ours(2)
@@ -85,7 +97,7 @@ def main():
     node_begins(("save", ""), ("shutdown-timeout", "1"))
     took = ends("SHUTDOWN NOSAVE", replica, None)
     expect("it waits for shutdown-timeout, not for the default of 10 s", 1 <= took < 10, True)
-    node_begins()
+    resync_at_exit(replica)
     print("nothing that was acknowledged is lost")
 
 

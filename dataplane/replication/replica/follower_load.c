@@ -41,6 +41,7 @@ struct follower_load {
     enum load_stage stage;
     struct load *thread;         /* NULL: it was not started, or has ended */
     struct payload_store *store; /* the same */
+    struct placing *placing;     /* NULL: none waits for its barrier */
     int file;                    /* -1: none */
     int from, to;                /* of the pipe; to -1: closed */
     bool refuses_clients;        /* a direct load has set LOAD_ALL */
@@ -124,6 +125,7 @@ static bool is_suspicious(const struct follower *f, const struct load_result *re
 static void on_placed(void *arg, uint64_t log_end)
 {
     struct follower *f = arg;
+    f->load->placing = NULL;
     int64_t database = load_result(f->load->thread)->info.repl_database;
     repl_log_restart(f->worker->node->repl_log, f->link->offset,
                      database >= 0 ? (uint16_t)database : 0);
@@ -174,6 +176,7 @@ static void lost(struct follower *f, const char *why)
 static void on_dropped(void *arg, uint64_t log_end)
 {
     struct follower *f = arg;
+    f->load->placing = NULL;
     load_state_set(&f->worker->node->load, LOAD_ALL);
     f->link->emptied = true;
     if (lseek(f->load->file, 0, SEEK_SET) != 0 || !load_start(f, f->load->file))
@@ -224,7 +227,7 @@ static void on_ended_alone(struct follower *f, struct load_result *result)
 {
     if (result->good) {
         f->load->stage = STAGE_LOADED;
-        load_place(f->worker, result, on_placed, f);
+        f->load->placing = load_place(f->worker, result, on_placed, f);
         return;
     }
     lost(f, result->error);
@@ -249,10 +252,10 @@ static void on_ended(void *arg, struct load *thread)
     } else if (l->stage == STAGE_CHECK) {
         thread_free(l);
         l->stage = STAGE_ALONE;
-        load_drop_old(f->worker, on_dropped, f);
+        l->placing = load_drop_old(f->worker, on_dropped, f);
     } else {
         l->stage = STAGE_LOADED;
-        load_place(f->worker, result, on_placed, f);
+        f->load->placing = load_place(f->worker, result, on_placed, f);
     }
 }
 
@@ -457,6 +460,8 @@ void follower_load_free(struct follower *f)
         thread_free(l);
     while (!barrier && !follower_load_end(f))
         (void)mailbox_run(&f->worker->mailbox, f->worker, MAIL_BURST);
+    if (f->load && f->load->placing)
+        placing_abandon(f->load->placing);
     if (f->load)
         load_drop(f); /* no barrier comes any more */
 }
