@@ -71,7 +71,7 @@ def resync_at_exit(replica):
     replica.kill()
     replica.start()
     node_begins().pipeline([("FLUSHALL",), ("DEBUG", "POPULATE", 10), ("CONFIG", "SET", "repl-sync-by-slot", "no")])
-    replica.pipeline([("DEBUG", "POPULATE", 50000), ("CONFIG", "SET", "key-load-delay", 2000), ("REPLICAOF", NODE, 6379)])
+    replica.pipeline([("DEBUG", "POPULATE", 150000), ("CONFIG", "SET", "key-load-delay", 2000), ("REPLICAOF", NODE, 6379)])
     time.sleep(0.01)  # the replica checks the payload
     expect("CONFIG SET", replica.call("CONFIG", "SET", "save", "3600 1"), b"OK")
     replica.lab("stop")
