@@ -12,13 +12,21 @@ void hash_slot_set_add(struct hash_slot_set *set, unsigned first, unsigned last)
         set->words[slot / 64] |= UINT64_C(1) << (slot % 64);
 }
 
+/* Returns the first slot from there on that is in the set, or that is not; otherwise SLOTS. */
+static unsigned slot_find(const struct hash_slot_set *set, unsigned slot, bool member)
+{
+    for (; slot < SLOTS; slot = (slot | 63) + 1) {
+        uint64_t bits = (member ? set->words[slot / 64] : ~set->words[slot / 64]) >> slot % 64;
+        if (bits != 0)
+            return slot + (unsigned)__builtin_ctzll(bits);
+    }
+    return SLOTS;
+}
+
 bool hash_slot_set_next_range(const struct hash_slot_set *set, unsigned *first, unsigned *last)
 {
-    while (*first < SLOTS && !hash_slot_set_has(set, *first))
-        ++*first;
-    *last = *first;
-    while (*last + 1 < SLOTS && hash_slot_set_has(set, *last + 1))
-        ++*last;
+    *first = slot_find(set, *first, true);
+    *last = slot_find(set, *first, false) - 1;
     return *first < SLOTS;
 }
 
