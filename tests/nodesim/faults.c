@@ -10,7 +10,7 @@
 struct rng fault_rng;
 /* In this episode. */
 static unsigned faults_running, disturbances;
-static bool emptied;
+static bool emptied, readdressed;
 
 static uint64_t below(uint64_t limit)
 {
@@ -128,8 +128,9 @@ static void readdress(struct server *n, uint64_t ns)
     struct server *other = victim_draw();
     struct host *host = n->host;
     struct disk *disk = host->disk;
-    if (other->busy || !node_is_running(other) || (has(sync) && !has(always)))
+    if (other->busy || !node_is_running(other) || (has(sync) && !has(always)) || readdressed)
         return;
+    readdressed = true; /* nodes lose contact if all addresses change together */
     note("%s and %s are stopped, and swap their addresses", n->name, other->name);
     other->busy = true;
     stop(n);
@@ -408,7 +409,7 @@ static bool injection_start(struct injection *i, bool first, struct server *agai
 void faults_run(void)
 {
     struct injection injections[2 * OVERLAP_MAX], *i = injections;
-    disturbances = emptied = 0;
+    disturbances = emptied = readdressed = 0;
     for (uint64_t left = 1 + below(OVERLAP_MAX); left > 0; left--, i++) {
         if (!injection_start(i, i == injections, NULL))
             break;
