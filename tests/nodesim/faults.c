@@ -226,6 +226,22 @@ static void fsync_relax(struct server *n, uint64_t ns)
         loss_allow(LOSES_ANYTHING);
 }
 
+/* A promotion gives the replica another history, so it needs a full resync to follow again. */
+static void resync(struct server *n, uint64_t ns)
+{
+    struct client c = {0};
+    const struct server *upstream = node_upstream(n);
+    if (is_clustered() || upstream == NULL || upstream == n)
+        return;
+    note("%s is promoted, and then follows %s again", n->name, upstream->name);
+    client_call(&c, n->host, "REPLICAOF NO ONE");
+    while (!reply_is_good(client_call(&c, n->host, "REPLICAOF %s 6379", upstream->host->ip)) &&
+           node_is_running(n))
+        sleep_ns(10 * MS);
+    client_close(&c);
+    sleep_ns(ns / 4);
+}
+
 /* ---- machines, which a node may leave meanwhile ---- */
 
 static void clock_step(struct server *n, uint64_t ns)
@@ -340,23 +356,15 @@ static const struct fault {
     enum harm harm;
     unsigned weight; /* up to WEIGHT_MAX; greater if the outcome depends on many draws */
 } faults[] = {
-    {kill_node, F_kill, CRASHES, 1},
-    {power_cut, F_power, CRASHES, 1},
-    {restart, F_restart, CRASHES, 1},
-    {wipe, F_wipe, DESTROYS, 2},
-    {restore, F_restore, DESTROYS, 3},
-    {readdress, F_readdress, CRASHES, 3},
-    {fsync_relax, F_always, OWNS, 2},
-    {pause_node, F_pause, OWNS, 1},
-    {allocations_fail, F_allocations, OWNS, 2},
-    {disk_full, F_disk_full, OWNS, 1},
-    {disk_slow, F_disk_slow, HARMLESS, 1},
-    {clock_step, F_clock, HARMLESS, 1},
-    {clock_drift, F_clock, HARMLESS, 1},
-    {partition, F_partition, HARMLESS, 2},
-    {slow_link, F_slow_link, HARMLESS, 1},
-    {commands, F_operator, HARMLESS, 3},
-    {migration, F_migration, HARMLESS, 2},
+    {kill_node, F_kill, CRASHES, 1},       {power_cut, F_power, CRASHES, 1},
+    {restart, F_restart, CRASHES, 1},      {wipe, F_wipe, DESTROYS, 2},
+    {restore, F_restore, DESTROYS, 3},     {readdress, F_readdress, CRASHES, 3},
+    {fsync_relax, F_always, OWNS, 2},      {resync, F_replicated, OWNS, 3},
+    {pause_node, F_pause, OWNS, 1},        {allocations_fail, F_allocations, OWNS, 2},
+    {disk_full, F_disk_full, OWNS, 1},     {disk_slow, F_disk_slow, HARMLESS, 1},
+    {clock_step, F_clock, HARMLESS, 1},    {clock_drift, F_clock, HARMLESS, 1},
+    {partition, F_partition, HARMLESS, 2}, {slow_link, F_slow_link, HARMLESS, 1},
+    {commands, F_operator, HARMLESS, 3},   {migration, F_migration, HARMLESS, 2},
 };
 
 struct injection {
