@@ -235,6 +235,8 @@ static void resync(struct server *n, uint64_t ns)
         return;
     note("%s is promoted, and then follows %s again", n->name, upstream->name);
     client_call(&c, n->host, "REPLICAOF NO ONE");
+    if (below(4) > 0) /* with on-empty-db, only an empty replica resyncs by slot */
+        client_call(&c, n->host, "FLUSHALL");
     while (!reply_is_good(client_call(&c, n->host, "REPLICAOF %s 6379", upstream->host->ip)) &&
            node_is_running(n))
         sleep_ns(10 * MS);
