@@ -261,7 +261,7 @@ static void clock_step(struct server *n, uint64_t ns)
 /* The leases of synchronous replication allow a difference of 5%. */
 static void clock_drift(struct server *n, uint64_t ns)
 {
-    static uint64_t busy_until_ns; /* two at once could exceed that */
+    static uint64_t busy_until_ns; /* two concurrent drifts could exceed that */
     struct host *host = n->host;
     if (!has(sync) || now_ns < busy_until_ns)
         return;

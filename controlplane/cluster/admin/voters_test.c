@@ -285,7 +285,7 @@ static void survivor_stops_until_the_loss_is_accepted(void **state)
     SHOWS(PRIMARY, "cluster_voters_state:stable", "info");
 }
 
-/* The replica wins an election that the surviving primary never hears of. With synchronous
+/* The replica wins an election that stays unknown to the surviving primary. With synchronous
  * replication, each of its restarts also wins a term. */
 static void survivor_outranks_unheard_epochs(void **state)
 {

@@ -1,6 +1,6 @@
 /* Failovers of a target's shard while several slots move, or while one slot moves repeatedly. The
- * test plays the targets' data paths. The sources have no job, and give up a slot when they hear
- * the claim. */
+ * test plays the targets' data paths. The sources have no job, and give up a slot when they
+ * receive the claim. */
 #include "cluster_state.h"
 #include "cluster_test_election.h"
 

@@ -34,8 +34,8 @@ void work_start(struct call *c);
 /* Returns the BUSY error if a script has exceeded busy-reply-threshold, otherwise NULL. Any
  * thread. */
 const char *work_busy(const struct node *node);
-/* At the exit: drops one command that waits for its claim, as behind the final save. Its client
- * gets no reply. Returns false if there is none. */
+/* At the exit: drops one command that waits for its claim, such as one that the final save blocks.
+ * Its client gets no reply. Returns false if there is none. */
 bool work_drop_waiting(struct worker *w);
 /* Called by the lcore's cron: while a script is busy, rejects the commands that wait for a
  * claim. */
