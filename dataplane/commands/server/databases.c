@@ -98,7 +98,8 @@ static bool occupied_slot_find(const struct call *c, uint32_t *slot)
 bool flushdb_needs_no_claim(struct call *c)
 {
     uint32_t slot = 0;
-    return is_only_writer(c) && !occupied_slot_find(c, &slot);
+    /* The database is empty for a moment while DEBUG RELOAD exchanges the data in its barrier. */
+    return is_only_writer(c) && !ks_all_is_claimed(c->ks) && !occupied_slot_find(c, &slot);
 }
 
 static void database_flush(struct call *c)

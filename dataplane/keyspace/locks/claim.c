@@ -498,6 +498,11 @@ bool ks_claims_ahead(struct ks *ks)
     return any;
 }
 
+bool ks_all_is_claimed(const struct ks *ks)
+{
+    return atomic_load_explicit(&ks->p->k->claims_all, memory_order_acquire) != 0;
+}
+
 void ks_claims_validate(struct keyspace *k)
 {
     slot_lock(&k->claims.lock);

@@ -113,5 +113,7 @@ bool ks_claim_awaits_push(struct ks *ks, uint32_t *cursor);
 /* Under a claim of the whole keyspace, after that or when all lcores were visited: somebody waits
  * who goes ahead, for a change that was made before it was granted. */
 bool ks_claims_ahead(struct ks *ks);
+/* Returns true if a claim of the whole keyspace, such as a write barrier, is granted. */
+bool ks_all_is_claimed(const struct ks *ks);
 /* Invariants of all queues, for tests. */
 void ks_claims_validate(struct keyspace *k);
