@@ -152,14 +152,14 @@ static void lcore_transmit(struct lcore *l)
     stage_end(l, cycles_tx);
 }
 
-/* Returns true if it has written to local clients, which may have made room for more. */
+/* Call aof_wait() first. Returns true if it has written to local clients, which may have made room
+ * for more. */
 static bool lcore_send(struct lcore *l, bool work)
 {
     uint64_t bytes_out = tcp_stats(l->tcp)->bytes_out;
     uint64_t frames = l->net->stats->tx_frames; /* tcp_flush() may transmit, too */
     if (likely_false(l->worker.lag.unprobed) && l->worker.now_us >= l->worker.lag.probe_due_us)
         lag_probe(&l->worker, clock_now_us());
-    aof_wait(&l->worker);
     if (likely_false(l->worker.tls_waits))
         tls_flush(l->worker.tls);
     tcp_flush(l->tcp);
@@ -381,8 +381,10 @@ bool lcore_round(struct lcore *l)
     tcp_deliver(l->tcp);
     if (l->bus != NULL) {
         work |= bus_links_run(l->bus);
-        if (bus_links_answered(l->bus))
+        if (bus_links_answered(l->bus)) {
+            aof_wait(&l->worker);
             work |= lcore_send(l, work);
+        }
     }
     bool served = lcore_commands(l);
     work |= served;
@@ -404,6 +406,7 @@ bool lcore_round(struct lcore *l)
     if (likely_false(replica_waits_any(&l->worker)))
         replica_waits_run(&l->worker);
     work |= gate_run(&l->worker);
+    aof_wait(&l->worker); /* while the last replies of closing clients can still be dropped */
     work |= session_reap(&l->worker);
     if (work)
         stage_end(l, cycles_commands);

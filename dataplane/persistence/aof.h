@@ -98,7 +98,8 @@ struct aof {
     _Atomic(uint64_t) began_us;           /* the last rewrite */
     _Atomic(int64_t) took_s;              /* the same; -1: there was none */
     struct aof_detached detached;
-    _Atomic(uint64_t) spoilt; /* 1 + repl_log_restarts() at the last aof_spoil(); 0: none */
+    _Atomic(uint64_t) on_since; /* repl_log_restarts() when it was turned on; w: in a barrier */
+    _Atomic(uint64_t) spoilt;   /* 1 + repl_log_restarts() at the last aof_spoil(); 0: none */
 };
 
 /* Off. NULL: out of memory. */

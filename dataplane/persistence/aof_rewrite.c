@@ -11,6 +11,7 @@
 #include "rdb_file_writer.h"
 #include "rdb_save.h"
 #include "repl_log.h"
+#include "session.h"
 #include "snapshot.h"
 
 #define WAIT_NS 20000
@@ -191,6 +192,7 @@ static void turn_on(const struct worker *w, struct aof *a)
 {
     struct node *node = w->node;
     log_notice("The append-only file is turned on");
+    atomic_store_explicit(&a->on_since, repl_log_restarts(node->repl_log), memory_order_relaxed);
     if (aof_begin(a, config_get()) && !repl_log_on(node->repl_log) &&
         !atomic_load_explicit(&node->follows, memory_order_relaxed))
         repl_log_switch(node->repl_log, true);
@@ -249,7 +251,9 @@ uint64_t aof_behind(const struct node *node)
 /* After a gap in the log, no write is durable until a rewrite has ended. */
 static bool cannot_sync_always(const struct worker *w, const struct aof *a)
 {
-    return likely_false(!aof_is_whole(w->node)) && repl_log_was_lost(w->node->repl_log) &&
+    const struct repl_log *l = w->node->repl_log;
+    return likely_false(!aof_is_whole(w->node)) && repl_log_was_lost(l) &&
+           atomic_load_explicit(&a->on_since, memory_order_relaxed) != repl_log_restarts(l) &&
            aof_is_on(a) && w->ks->master && config_appendfsync() == AOF_SYNC_ALWAYS;
 }
 
@@ -322,6 +326,16 @@ static void withdrawal_await(struct worker *w, const struct aof *a)
     w->config = config_get();
 }
 
+/* Any reply that this lcore has not sent yet may acknowledge a write that no file has. */
+static void gap_handle(struct worker *w)
+{
+    uint64_t restarts = repl_log_restarts(w->node->repl_log);
+    w->write_limits |= WRITES_UNWRITTEN;
+    if (w->persistence->aof_gap != restarts)
+        sessions_abort_unanswered(w);
+    w->persistence->aof_gap = restarts;
+}
+
 void aof_wait(struct worker *w)
 {
     if (likely_true(config_appendfsync() != AOF_SYNC_ALWAYS))
@@ -332,5 +346,5 @@ void aof_wait(struct worker *w)
     if (likely_false(is_vouched_wrongly(w->node, a)))
         withdrawal_await(w, a);
     if (cannot_sync_always(w, a))
-        w->write_limits |= WRITES_UNWRITTEN;
+        gap_handle(w);
 }

@@ -34,5 +34,6 @@ void aof_vouch(const struct node *node, bool vouched);
 /* Bytes of the log that wait for the disk. */
 uint64_t aof_behind(const struct node *node);
 /* Before bytes leave the node; no command is half done. With appendfsync always it returns when all
- * that has been changed until now, by any lcore, is synced: one sync for all who wait. */
+ * that has been changed until now, by any lcore, is synced: one sync for all who wait. If the log
+ * has lost changes instead, it disconnects the clients that await a reply. */
 void aof_wait(struct worker *w);

@@ -318,16 +318,26 @@ def gap():
     allocator = failing_allocator.allocator_of(Ours(1), None)
     for nth in range(1, 100):
         writer = connect()
-        allocator.fail(nth, run=3)
+        allocator.fail(nth, run=2)
+        reply = None
         with contextlib.suppress(Closed, OSError):
-            writer.call("SET", "large", "v" * 300000)
+            reply = writer.call("SET", "large", "v" * 300000)
         allocator.stop()
+        for _ in range(2):  # an idle lcore notices the gap with its next request, and drops that reply too
+            with contextlib.suppress(Closed, OSError):
+                Client(HOST).call("DBSIZE")
+        client = Client(HOST)
         if info(client, "slotwire")["replication_log_lost"] != "0":
             break
     expect("aof_has_dataset", persistence(client)["aof_has_dataset"], "0")
+    expect("the reply to the write that the log has lost", reply, None)
     for _ in range(10):  # on both lcores
         expect("SET", Client(HOST).call("SET", "later", "1")[:7], b"MISCONF")
     within(30, "writes are accepted again", lambda: client.call("SET", "later", "2") == b"OK")
+    turn_off(client)
+    turn(client, True)
+    while persistence(client).get("aof_has_dataset") != "1":
+        expect("SET while the AOF is switched on again", client.call("SET", "later", "2"), b"OK")
     expect("the acknowledged write", restart().call("GET", "later"), b"2")
 
 
@@ -390,6 +400,29 @@ def reloaded():
     flushed(client)
     expect("the digest behind a restart", digest(restart()), before)
     print("reloaded: %d keys were written meanwhile" % len(written), flush=True)
+
+
+def swapped():
+    """A FLUSHDB takes effect on a replica even if it arrives while DEBUG RELOAD exchanges the data."""
+    client, replica = connect(), Ours(2)
+    client.call("CONFIG", "SET", "repl-diskless-sync-delay", "0")
+    client.call("FLUSHALL")
+    client.call("SELECT", "15")  # the last to be filled again
+    replica.call("REPLICAOF", HOST, 6379)
+    seconds = 0
+    for step in range(100):
+        client.call("SET", "flushed", "1")
+        expect("WAIT", client.call("WAIT", "1", "0"), 1)
+        operator, start = Client(replica.host), time.monotonic()
+        operator.send("DEBUG", "RELOAD")
+        time.sleep(seconds * (0.5 + step / 200))
+        client.call("FLUSHDB")
+        expect("DEBUG RELOAD", operator.read(), b"OK")
+        seconds = seconds or time.monotonic() - start
+        within(30, "the replica is empty", lambda: b"db15" not in operator.call("INFO", "keyspace"))
+        await_link(replica)
+        operator.close()
+    replica.call("REPLICAOF", "NO", "ONE")
 
 
 def synchronised():
@@ -491,7 +524,8 @@ def shared():
 
 
 def main():
-    stories = [switched, hasty, ended, killed, grown, damaged, reloaded, synchronised, outdated, lost, shared, full, gap]
+    stories = [switched, hasty, ended, killed, grown, damaged, swapped, reloaded, synchronised, outdated, lost, shared, full,
+               gap]
     for story in stories:
         if not sys.argv[1:] or story.__name__ in sys.argv[1:]:
             start = time.monotonic()

@@ -38,7 +38,7 @@ simulated_labs = {
   'aof_full': ['aof.sh', 'full gap'],
   'aof_hasty': ['aof.sh', 'hasty'],
   'aof_outdated': ['aof.sh', 'outdated'],
-  'aof_reloaded': ['aof.sh', 'reloaded'],
+  'aof_reloaded': ['aof.sh', 'reloaded swapped'],
   'data_sets': ['data_sets.sh', 'one_file misnamed upgraded long_strings restored unread released'],
   'waitaof': ['waitaof.sh', ''],
   'last_script': ['last_script.sh', ''],
