@@ -63,10 +63,10 @@ static void crash_allow(const struct server *n)
 /* ---- processes ---- */
 
 /* Until its AOF is rewritten, no file has the writes that a node was running when it lost its log,
- * even with appendfsync always. A shard with synchronous replication rightly stops then. */
+ * so its files prove nothing. A shard with synchronous replication rightly stops then. */
 static bool may_crash(const struct server *n)
 {
-    return !n->lost_log || !has(always) || (has(lost_log_crashes) && !has(sync));
+    return !n->lost_log || !has(always) || !has(sync);
 }
 
 static void kill_node(struct server *n, uint64_t ns)

@@ -4,9 +4,11 @@
 #include <string.h>
 
 #define CLIENTS 3
+#define COMMAND_SIZE 128
 #define PAUSE_MAX_NS (400 * MS)
 #define RUSH_REQUESTS 40
 #define RUSH_SERVED 3 /* of them, once the node answers */
+#define DIGITS 6      /* of a value in a string */
 
 enum result { DONE, REFUSED, UNKNOWN };
 
@@ -37,8 +39,22 @@ static uint64_t hash_next(uint64_t hash, unsigned value)
     return (hash + value) * 0x9e3779b97f4a7c15u + (hash >> 31);
 }
 
+/* Every other list is stored as a string, whose readers take no lock. */
+static bool is_string(unsigned tag)
+{
+    return tag % 2 == 1;
+}
+
+static size_t length_of(const redisReply *list)
+{
+    return list->type == REDIS_REPLY_STRING ? list->len / DIGITS : list->elements;
+}
+
 static unsigned value_at(const redisReply *list, size_t i)
 {
+    char digits[DIGITS + 1] = "";
+    if (list->type == REDIS_REPLY_STRING)
+        return (unsigned)atoi(memcpy(digits, list->str + i * DIGITS, DIGITS));
     return list->element[i]->str != NULL ? (unsigned)atoi(list->element[i]->str) : 0;
 }
 
@@ -52,6 +68,21 @@ static enum result result_of(const redisReply *reply)
     return reply_is_good(reply) ? DONE : UNKNOWN;
 }
 
+static void command_print(char to[COMMAND_SIZE], unsigned tag, unsigned value)
+{
+    const char *append = is_string(tag) ? "APPEND" : "RPUSH";
+    int letter = 'a' + (int)tag;
+    if (value == 0)
+        snprintf(to, COMMAND_SIZE, is_string(tag) ? "GET {%c}list" : "LRANGE {%c}list 0 -1",
+                 letter);
+    else if (has(scripts) && rng_below(&rng, 4) == 0)
+        snprintf(to, COMMAND_SIZE,
+                 "EVAL \"return redis.pcall('%s', KEYS[1], ARGV[1])\" 1 {%c}list %0*u", append,
+                 letter, DIGITS, value);
+    else
+        snprintf(to, COMMAND_SIZE, "%s {%c}list %0*u", append, letter, DIGITS, value);
+}
+
 /* Returns the reply. */
 static const redisReply *operation_run(struct list_client *c, unsigned tag, bool appends)
 {
@@ -59,23 +90,17 @@ static const redisReply *operation_run(struct list_client *c, unsigned tag, bool
     struct server *n = &nodes[c->routes.node[tag]];
     struct client *connection = &c->connections[n - nodes];
     struct operation op = {.start_ns = now_ns, .value = appends ? ++last_value : 0};
-    char command[128];
-    int letter = 'a' + (int)tag;
-    if (!appends)
-        snprintf(command, sizeof(command), "LRANGE {%c}list 0 -1", letter);
-    else if (has(scripts) && rng_below(&rng, 4) == 0)
-        snprintf(command, sizeof(command),
-                 "EVAL \"return redis.pcall('RPUSH', KEYS[1], ARGV[1])\" 1 {%c}list %u", letter,
-                 op.value);
-    else
-        snprintf(command, sizeof(command), "RPUSH {%c}list %u", letter, op.value);
+    char command[COMMAND_SIZE];
+    command_print(command, tag, op.value);
     bool connected = client_connect(connection, n->host);
     const redisReply *reply = connected ? client_call(connection, n->host, "%s", command) : NULL;
     routes_learn(&c->routes, tag, reply);
     op.end_ns = now_ns;
+    op.forgiven = !appends && n->lost_log && has(always) && !has(sync); /* as the manual says */
     op.result = connected ? result_of(reply) : REFUSED;
     if (op.result == DONE) {
-        op.length = appends ? (size_t)reply->integer : reply->elements;
+        op.length =
+            appends ? (size_t)reply->integer / (is_string(tag) ? DIGITS : 1) : length_of(reply);
         for (size_t i = 0; !appends && i < op.length; i++)
             op.hash = hash_next(op.hash, value_at(reply, i));
     }
@@ -257,11 +282,11 @@ void lists_check(void)
         struct check k = {0};
         snprintf(k.key, sizeof(k.key), "{%c}list", 'a' + tag);
         if (!reply_is_good(final))
-            fail("no service", "LRANGE %s: %s", k.key, reply_summary(final));
+            fail("no service", "reading %s: %s", k.key, reply_summary(final));
         k.ops = (struct operation *)histories[tag].data;
         k.end = k.ops + histories[tag].len / sizeof(*k.ops);
-        k.values = calloc(final->elements + 1, sizeof(*k.values));
-        for (; k.count < final->elements; k.count++)
+        k.values = calloc(length_of(final) + 1, sizeof(*k.values));
+        for (; k.count < length_of(final); k.count++)
             k.values[k.count] = value_at(final, k.count);
         list_check(&k);
         free(k.values);

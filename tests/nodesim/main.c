@@ -16,6 +16,7 @@
 #include "table.h"
 
 #define EPISODE_CPU_MAX_S 10
+#define FEATURE_HELP(name, meaning) "  " #name ": " meaning "\n"
 
 static const char usage[] =
     "Usage: nodesim [option ...]\n"
@@ -32,7 +33,8 @@ static const char usage[] =
     "  --export DIR    Write the nodes' files there after a failure.\n"
     "  --twice         Run each seed twice, and fail if the traces differ.\n"
     "  --list          Print a line for each seed, with the hash of its trace.\n"
-    "  --coverage      Print the situations that were reached, and those that were not.\n";
+    "  --coverage      Print the situations that were reached, and those that were not.\n"
+    "Features:\n" FEATURES(FEATURE_HELP);
 
 static struct {
     struct plan_request request;
@@ -243,8 +245,7 @@ int main(int argc, char **argv)
 {
     struct text text = {0};
     if (!options_parse(argc, argv) || options.help) {
-        features_print(&text, BIT(FEATURE_COUNT) - 1);
-        fprintf(options.help ? stdout : stderr, "%sFeatures: %s\n", usage, text.data);
+        fputs(usage, options.help ? stdout : stderr);
         return options.help ? 0 : 2;
     }
     outcome =

@@ -2,7 +2,7 @@
 #include <string.h>
 #include "check.h"
 
-#define FEATURE_NAME(name) #name,
+#define FEATURE_NAME(name, meaning) #name,
 const char *const feature_names[FEATURE_COUNT] = {FEATURES(FEATURE_NAME)};
 
 #define TOPOLOGIES (BIT(F_single) | BIT(F_replicated) | BIT(F_cluster) | BIT(F_site))

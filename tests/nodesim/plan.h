@@ -7,21 +7,52 @@
 // clang-format off
 #define FEATURES(X) \
     /* Exactly one topology. */ \
-    X(single) X(replicated) X(cluster) X(site) \
+    X(single, "one standalone node") \
+    X(replicated, "a standalone primary with replicas, also chained") \
+    X(cluster, "three shards") \
+    X(site, "two servers and an arbiter") \
     /* The nodes. */ \
-    X(sync) X(aof) X(always) X(rdb) X(lcores) X(directives) X(tiny_slices) X(maxmemory) \
-    X(databases) X(stalls) X(slow_cpus) \
+    X(sync, "sync-replication yes") \
+    X(aof, "appendonly yes") \
+    X(always, "appendfsync always") \
+    X(rdb, "periodic snapshots") \
+    X(lcores, "two to four lcores") \
+    X(directives, "random values of other directives") \
+    X(tiny_slices, "nearly every command is time-sliced") \
+    X(maxmemory, "a limit of 3 MB, with or without eviction") \
+    X(databases, "three databases") \
+    X(stalls, "threads stall for up to 10 ms") \
+    X(slow_cpus, "work takes up to 20 times as long") \
     /* The clients. Those of lists.h always run. */ \
-    X(commands) X(large) X(scripts) X(transactions) X(ttls) X(disconnects) X(wild) \
+    X(commands, "the general workload") \
+    X(large, "large values in it") \
+    X(scripts, "scripts in it") \
+    X(transactions, "MULTI and WATCH in it") \
+    X(ttls, "TTLs of milliseconds in it") \
+    X(disconnects, "its clients disconnect at any byte") \
+    X(wild, "clients that send any other command, such as SUBSCRIBE") \
     /* The faults. */ \
-    X(kill) X(power) X(restart) X(wipe) X(restore) X(readdress) X(pause) X(clock) X(partition) \
-    X(slow_link) X(disk_full) X(disk_slow) X(allocations) X(operator) X(migration) \
-    X(lose_domain) \
+    X(kill, "SIGKILL") \
+    X(power, "power cuts of one or several hosts") \
+    X(restart, "clean restarts") \
+    X(wipe, "a node loses its data files") \
+    X(restore, "a node gets older data files") \
+    X(readdress, "two nodes swap their addresses") \
+    X(pause, "SIGSTOP") \
+    X(clock, "clock steps and drift") \
+    X(partition, "cut links, also in one direction") \
+    X(slow_link, "added latency") \
+    X(disk_full, "ENOSPC") \
+    X(disk_slow, "slow or hanging disks") \
+    X(allocations, "failed allocations") \
+    X(operator, "administrative commands") \
+    X(migration, "slot migrations") \
+    X(lose_domain, "the loss of a failure domain that cluster check has approved") \
     /* Only on request, because the node is known to fail. */ \
-    X(zero_tails) X(lost_log_crashes)
+    X(zero_tails, "a power cut leaves zeros in place of unsynced data")
 // clang-format on
 
-#define FEATURE_ENUM(name) F_##name,
+#define FEATURE_ENUM(name, meaning) F_##name,
 enum feature { FEATURES(FEATURE_ENUM) FEATURE_COUNT };
 #define BIT(feature) (1ull << (feature))
 extern const char *const feature_names[FEATURE_COUNT];

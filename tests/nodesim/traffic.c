@@ -1,5 +1,6 @@
 #include "traffic.h"
 #include <fnmatch.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,14 +18,24 @@
 #define KINDS 8
 #define RUSH_NS (25 * MS)
 
-/* The arguments are commands separated by ';'. An empty command takes a millisecond, in which the
- * script yields and keys expire. The comment makes it a new script, which may use keys that it has
- * not declared. */
-#define SCRIPT                                                                   \
-    "local words = {} for _, word in ipairs(ARGV) do if word ~= ';' then "       \
-    "words[#words + 1] = word elseif #words == 0 then local start = os.clock() " \
-    "repeat for _ = 1, 10 do end until os.clock() > start + 0.001 else "         \
-    "redis.pcall(unpack(words)) words = {} end end -- %u"
+/* The arguments are commands that end with ';', or with '?' for a read. An empty command takes a
+ * millisecond, in which the script yields and keys expire. A script is atomic, so its reads must
+ * give the same replies again before its next other command, and at its end. The comment makes it a
+ * new script, which may use keys that it has not declared. */
+#define SCRIPT                                                                             \
+    "local words, reads = {}, {} "                                                         \
+    "local function run(words) return cmsgpack.pack(redis.pcall(unpack(words))) end "      \
+    "local function reread() for _, read in ipairs(reads) do local again = run(read[1]) "  \
+    "  if again ~= read[2] and not (again .. read[2]):find('OOM') then "                   \
+    "    error('" UNREPEATABLE " ' .. table.concat(read[1], ' ')) end end reads = {} end " \
+    "for _, word in ipairs(ARGV) do "                                                      \
+    "  if word == '?' then reads[#reads + 1], words = {words, run(words)}, {} "            \
+    "  elseif word ~= ';' then words[#words + 1] = word "                                  \
+    "  elseif #words > 0 then reread() redis.pcall(unpack(words)) words = {} "             \
+    "  else local start = os.clock() "                                                     \
+    "    repeat for _ = 1, 10 do end until os.clock() > start + 0.001 end "                \
+    "end reread() -- %u"
+#define UNREPEATABLE "unrepeatable read"
 
 /* What all clients work on. With one set of keys, they contend for it. With many, each key gets few
  * requests, so that a later write rarely hides a difference between its copies. */
@@ -47,6 +58,7 @@ struct pipeline {
     unsigned count;
     int commands[PIPELINE_MAX]; /* the index in `commands`, or -1 */
     unsigned sets[PIPELINE_MAX];
+    uint64_t first; /* the number of its first request in the history */
 };
 
 static const bool *active;
@@ -72,18 +84,19 @@ static void request_note(const struct request *r, const char *end)
         text_printf(&t, " %.*s%s", len > 30 ? 12 : (int)len, at + 2, len > 30 ? "..." : "");
         at += len + 4;
     }
-    note_traffic("%s <-%s%s", nodes[routes.node[group.tag]].name, t.data, end);
+    note_traffic("%s <- #%" PRIu64 "%s%s", nodes[routes.node[group.tag]].name, outcome->requests++,
+                 t.data, end);
     free(t.data);
 }
 
 static void pipeline_add(struct pipeline *p, struct request *r, int command)
 {
     CHECK(p->count < PIPELINE_MAX);
+    p->first = outcome->requests - p->count;
     request_note(r, "");
     request_finish(r, &p->bytes);
     p->sets[p->count] = set.number;
     p->commands[p->count++] = command;
-    outcome->requests++;
 }
 
 /* The words are separated by spaces. */
@@ -139,12 +152,20 @@ static int command_add(struct request *r)
     return index;
 }
 
+/* Returns true if the reply depends only on the values and the time. Other reads are random, or
+ * show or change how a value is stored. */
+static bool is_repeatable(const struct command *cmd)
+{
+    return cmd->flags & CMD_READONLY && fnmatch("@(*rand*|object?*|memory?*|pfcount|sort_ro)",
+                                                cmd->full_name, FNM_EXTMATCH) != 0;
+}
+
 /* An empty first call shows that the script stays within its keys, so the next starts under locks.
  */
 static void script_add(struct pipeline *p)
 {
     static unsigned version;
-    char script[512];
+    char script[sizeof(SCRIPT) + 10];
     struct request r = {0};
     snprintf(script, sizeof(script), SCRIPT, version++);
     unsigned declared = below(4) > 0 ? RANDOM_KEYS : 0;
@@ -157,9 +178,7 @@ static void script_add(struct pipeline *p)
         for (uint64_t left = call * (1 + below(7)); left > 0; left--) {
             if (below(6) == 0)
                 keys_draw();
-            if (below(12) > 0)
-                command_add(&r);
-            request_add(&r, ";");
+            request_add(&r, below(12) > 0 && is_repeatable(commands[command_add(&r)]) ? "?" : ";");
         }
         pipeline_add(p, &r, -1);
     }
@@ -283,7 +302,14 @@ static void pipeline_run(struct client *c, struct pipeline *p, uint64_t timeout_
     }
     for (unsigned i = 0; i < p->count && c->to != NULL; i++) {
         const redisReply *reply = client_receive(c, timeout_ns);
-        note_traffic("%s -> {%c}%u: %s", n->name, 'a' + tag, p->sets[i], reply_summary(reply));
+        char prefix[24];
+        snprintf(prefix, sizeof(prefix), "{%c}%u:", 'a' + tag, p->sets[i]);
+        note_traffic("%s -> #%" PRIu64 " %s %s", n->name, p->first + i, prefix,
+                     reply_summary(reply));
+        if (reply_contains(reply, UNREPEATABLE)) {
+            failure_subject(prefix);
+            fail(UNREPEATABLE, "%s: %s", n->name, reply->str);
+        }
         if (reply != NULL && n == &nodes[routes.node[tag]])
             routes_learn(&routes, tag, reply);
         if (reply_is_good(reply) && p->commands[i] >= 0)
@@ -374,7 +400,6 @@ static void wild_run(void *arg)
             random_command_add(&r, &source, wild_command());
             request_note(&r, " (or another node)");
             request_finish(&r, &bytes);
-            outcome->requests++;
         }
         uint64_t until_ns = now_ns + 10 * MS + rng_magnitude(&source.rng, SECONDS);
         bool reads = below(4) > 0;
