@@ -160,6 +160,15 @@ static bool is_repeatable(const struct command *cmd)
                                                 cmd->full_name, FNM_EXTMATCH) != 0;
 }
 
+static void read_add(struct request *r)
+{
+    const struct command *cmd;
+    do
+        cmd = commands[command_draw()];
+    while (!is_repeatable(cmd));
+    random_command_add(r, &source, cmd);
+}
+
 /* An empty first call shows that the script stays within its keys, so the next starts under locks.
  */
 static void script_add(struct pipeline *p)
@@ -169,6 +178,7 @@ static void script_add(struct pipeline *p)
     struct request r = {0};
     snprintf(script, sizeof(script), SCRIPT, version++);
     unsigned declared = below(4) > 0 ? RANDOM_KEYS : 0;
+    bool only_reads = below(3) == 0;
     for (uint64_t call = below(4) == 0 || declared == 0; call < 2; call++) {
         request_add(&r, "EVAL");
         request_add(&r, script);
@@ -178,7 +188,10 @@ static void script_add(struct pipeline *p)
         for (uint64_t left = call * (1 + below(7)); left > 0; left--) {
             if (below(6) == 0)
                 keys_draw();
-            request_add(&r, below(12) > 0 && is_repeatable(commands[command_add(&r)]) ? "?" : ";");
+            if (only_reads)
+                read_add(&r);
+            bool reads = only_reads || (below(12) > 0 && is_repeatable(commands[command_add(&r)]));
+            request_add(&r, reads ? "?" : ";");
         }
         pipeline_add(p, &r, -1);
     }
@@ -264,6 +277,8 @@ static void group_store(struct pipeline *p)
     struct request r = {0};
     uint64_t ttl_max_ms =
         has(ttls) && group.sets > 1 && below(2) ? 1 + rng_magnitude(&source.rng, 20) : 0;
+    if (has(ttls) && ttl_max_ms == 0 && below(2))
+        ttl_max_ms = 1000000000; /* TTLs that outlast the run */
     pipeline_addf(p, "SELECT %u", group.database);
     for (unsigned i = 0; i < group.sets * SET_KEYS; i++) {
         set_select(i / SET_KEYS);
