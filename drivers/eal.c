@@ -281,6 +281,13 @@ uint64_t eal_buffers_used(const struct eal *eal)
     return used;
 }
 
+static bool skips_cleanup;
+
+void eal_cleanup_skip(void)
+{
+    skips_cleanup = true;
+}
+
 void eal_stop(struct eal *eal)
 {
     for (int i = 0; i < eal->lcore_count; i++)
@@ -291,7 +298,8 @@ void eal_stop(struct eal *eal)
     if (eal->capture_secondary)
         rte_pdump_uninit();
     dpdk_intr_halt();
-    rte_eal_cleanup();
+    if (!skips_cleanup)
+        rte_eal_cleanup();
     eal_folder_remove(folder);
     (void)eal_hugetlbfs_each(eal_pages_sweep, eal->file_prefix);
 }

@@ -63,6 +63,8 @@ int eal_lcores_check(const char *lcores, char err[EAL_ERROR_SIZE]);
 bool eal_prefix_check(const char *prefix, char err[EAL_ERROR_SIZE]);
 /* The process leaves while it starts, on another thread: removes EAL's folder, if it is there. */
 void eal_abandon(void);
+/* Makes eal_stop() leave the devices to the kernel, because one cannot be closed safely. */
+void eal_cleanup_skip(void);
 /* Runs run(arg) on lcore index, which must be idle. */
 void eal_lcore_launch(const struct eal *eal, int index, int (*run)(void *), void *arg);
 /* Waits until every lcore's function has returned. */

@@ -19,13 +19,17 @@ static bool set_up(struct ethdev_port *port, bool thorough)
     char err[PORT_ERROR_SIZE];
     dpdk_log_collect();
     int code = thorough ? rte_eth_dev_reset(port->port_id) : -ENOTSUP;
+    port->abandoned = code != 0 && code != -ENOTSUP && port->quirks.fatal_reset;
     if (code == -ENOTSUP)
         code = rte_eth_dev_stop(port->port_id);
     bool done = code == 0 && ethdev_start(port, err);
     if (code != 0)
         ethdev_fail_code(port, err, "cannot reset the device", code);
     dpdk_log_collected((char[8]){0}, 8);
-    if (!done && !port->reset_failed)
+    if (port->abandoned)
+        log_warning("%s. With this driver, the device cannot be reset again: restart the node",
+                    err);
+    else if (!done && !port->reset_failed)
         log_warning("%s; retrying", err);
     __atomic_store_n(&port->reset_failed, !done, __ATOMIC_RELAXED); /* link events read it */
     return done;
@@ -58,7 +62,8 @@ void ethdev_reset(struct ethdev_port *port, unsigned members, bool thorough)
 
 void ethdev_reset_run(struct ethdev_port *port)
 {
-    if (likely_true(!__atomic_exchange_n(&port->reset_asked, false, __ATOMIC_ACQUIRE)))
+    if (port->abandoned ||
+        likely_true(!__atomic_exchange_n(&port->reset_asked, false, __ATOMIC_ACQUIRE)))
         return;
     if (!port->reset_failed)
         log_warning("port %s: the device requested a reset", port->info.name);

@@ -10,5 +10,5 @@ void ethdev_reset_request(struct ethdev_port *port);
  * bond, it restarts the members in the mask instead. Monitor thread; blocks until the lcores have
  * left the driver and the device has started. After a failure, a reset request is pending. */
 void ethdev_reset(struct ethdev_port *port, unsigned members, bool thorough);
-/* Calls ethdev_reset() if a request is pending. */
+/* Calls ethdev_reset() if a request is pending, unless the port is abandoned. */
 void ethdev_reset_run(struct ethdev_port *port);

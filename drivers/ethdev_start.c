@@ -108,11 +108,24 @@ static uint16_t tx_segments(const struct ethdev_port *port, const struct rte_eth
     return reported != 0 && reported < most ? reported : most;
 }
 
-/* Some drivers (net_ena, net_gve) ignore the MTU of the configuration. The bonding driver sets its
- * members' MTU itself. */
-static void mtu_set(const struct ethdev_port *port)
+/* Returns the MTU of the kernel interface that shares the device, or 0 if there is none. */
+static int host_mtu(const struct rte_eth_dev_info *dev)
 {
-    if (port->kind->vdev != NULL || port->bond != NULL)
+    struct ifreq request = {.ifr_ifindex = (int)dev->if_index};
+    int fd = dev->if_index != 0 ? socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0) : -1;
+    if (fd < 0)
+        return 0;
+    bool known = ioctl(fd, SIOCGIFNAME, &request) == 0 && ioctl(fd, SIOCGIFMTU, &request) == 0;
+    close(fd);
+    return known ? request.ifr_mtu : 0;
+}
+
+/* Some drivers (net_ena, net_gve, mlx5) ignore the MTU of the configuration. The bonding driver
+ * sets its members' MTU itself. The MTU of the host's interface (mlx5) is only ever raised. */
+static void mtu_set(const struct ethdev_port *port, const struct rte_eth_dev_info *dev)
+{
+    if (port->kind->vdev != NULL || port->bond != NULL || port->quirks.unsafe_set_mtu ||
+        host_mtu(dev) >= port->info.mtu)
         return;
     int code = rte_eth_dev_set_mtu(port->port_id, port->info.mtu);
     if (code != 0 && code != -ENOTSUP)
@@ -174,7 +187,7 @@ static bool configure(struct ethdev_port *port, char *err)
     }
     if (code != 0)
         return ethdev_fail_code(port, err, "cannot configure the device", code);
-    mtu_set(port);
+    mtu_set(port, &dev);
     port->wakes = conf.intr_conf.rxq != 0;
     port->rx_offloads = conf.rxmode.offloads;
     port->tx_offloads = conf.txmode.offloads;

@@ -167,7 +167,8 @@ static void counters_follow(struct ethdev_port *port, struct ethdev_stall *stall
     struct ethdev_watchdog *w = &port->watchdog;
     struct rte_eth_stats stats;
     uint64_t taken = 0;
-    for (int i = 0; i < port->queue_count; i++)
+    int counted = port->quirks.counted_queues;
+    for (int i = 0; i < port->queue_count && (counted == 0 || i < counted); i++)
         taken += __atomic_load_n(&port->queue[i].tx_packets, __ATOMIC_RELAXED);
     if (now_us < w->sample_due_us || taken == w->taken)
         return;

@@ -1,34 +1,39 @@
 #include "nic_quirks.h"
-#include <string.h>
+#include <fnmatch.h>
 #include <rte_ethdev.h>
 #include "check.h"
 #include "offload.h"
 
 static const struct {
-    const char *driver; /* a prefix */
+    const char *driver; /* a glob pattern */
     struct nic_quirks quirks;
 } table[] = {
-    {"mlx5", {.fixed_rx_chains = true}},
+    {"mlx5*", {.fixed_rx_chains = true}},
     /* All queues of a BCM575xx share one interrupt, and the driver does not reveal the chip. */
-    {"net_bnxt", {.unreliable_interrupts = true}},
+    {"net_bnxt*", {.unreliable_interrupts = true, .counted_queues = RTE_ETHDEV_QUEUE_STAT_CNTRS}},
     /* One interrupt serves RX, link changes and everything else. */
-    {"net_e1000_em", {.unreliable_interrupts = true}},
+    {"net_e1000_em*", {.unreliable_interrupts = true}},
     /* It advertises an offload that the device has for either IP family. */
-    {"net_ena", {.refused = OFFLOAD_TSO6 | OFFLOAD_CHECKSUM6}},
+    {"net_ena*", {.refused = OFFLOAD_TSO6 | OFFLOAD_CHECKSUM6}},
     /* In the QPL format, a TSO packet that does not fit leaks FIFO space. In the RDA format, the
      * first mbuf of a chain is sent with the wrong length. The driver does not reveal its format.
      * Its TX ring keeps pointers to mbufs that it has refused or freed, and a stop frees them. */
-    {"net_gve",
+    {"net_gve*",
      {.broken_tx_offloads = RTE_ETH_TX_OFFLOAD_TCP_TSO | RTE_ETH_TX_OFFLOAD_MULTI_SEGS,
       .unsafe_stop = true}},
     /* Queues may share an interrupt, so disabling it for one disables it for all. While it is
      * disabled, the device may also hold back a frame until three more arrive. */
-    {"net_i40e", {.unreliable_interrupts = true}},
-    {"net_iavf", {.unreliable_interrupts = true}},
-    {"net_ice", {.unreliable_interrupts = true}},
-    {"net_ixgbe", {.interrupt_queues = 16}},
+    {"net_i40e*", {.unreliable_interrupts = true}},
+    {"net_iavf*", {.unreliable_interrupts = true}},
+    {"net_ice*", {.unreliable_interrupts = true}},
+    {"net_ixgbe*", {.interrupt_queues = 16}},
     /* A packet may span 32 pages. The driver needs one of them, and an mbuf may span two. */
-    {"net_netvsc", {.tx_segments = 15}},
+    {"net_netvsc*", {.tx_segments = 15, .unsafe_set_mtu = true}},
+    /* A reset closes the device and initializes it again. If that fails, the next close frees the
+     * same memory. Virtual functions are not listed: they must retry until their PF is back. */
+    {"net_i40e", {.fatal_reset = true}},
+    {"net_ice", {.fatal_reset = true}},
+    {"net_ixgbe", {.fatal_reset = true}},
 };
 
 static uint16_t stricter(uint16_t a, uint16_t b)
@@ -40,14 +45,17 @@ void nic_quirks_add(struct nic_quirks *quirks, const char *driver)
 {
     for (size_t i = 0; i < count_of(table); i++) {
         const struct nic_quirks *more = &table[i].quirks;
-        if (strncmp(driver, table[i].driver, strlen(table[i].driver)) != 0)
+        if (fnmatch(table[i].driver, driver, 0) != 0)
             continue;
         quirks->broken_tx_offloads |= more->broken_tx_offloads;
         quirks->refused |= more->refused;
         quirks->tx_segments = stricter(quirks->tx_segments, more->tx_segments);
         quirks->interrupt_queues = stricter(quirks->interrupt_queues, more->interrupt_queues);
+        quirks->counted_queues = stricter(quirks->counted_queues, more->counted_queues);
         quirks->unreliable_interrupts |= more->unreliable_interrupts;
         quirks->unsafe_stop |= more->unsafe_stop;
+        quirks->unsafe_set_mtu |= more->unsafe_set_mtu;
+        quirks->fatal_reset |= more->fatal_reset;
         quirks->fixed_rx_chains |= more->fixed_rx_chains;
     }
 }

@@ -9,8 +9,11 @@ struct nic_quirks {
     uint32_t refused;            /* enum offload_kind: enabled, but to be done in software */
     uint16_t tx_segments;        /* most mbufs per TX packet; 0: as reported */
     uint16_t interrupt_queues;   /* only so many queues can be armed; 0: all */
+    uint16_t counted_queues;     /* the statistics cover only so many queues; 0: all */
     bool unreliable_interrupts;
     bool unsafe_stop;     /* stopping the device corrupts the mbuf pool */
+    bool unsafe_set_mtu;  /* setting the MTU uses freed memory */
+    bool fatal_reset;     /* after a failed reset, any call may use freed memory */
     bool fixed_rx_chains; /* each RX packet reserves the descriptors of the largest one */
 };
 

@@ -518,7 +518,9 @@ void ethdev_close(struct ethdev_port *port)
         ethdev_tap_detach(port);
     if (port->bond != NULL)
         ethdev_bond_close(port);
-    if (port->plugged) {
+    if (port->abandoned) {
+        eal_cleanup_skip();
+    } else if (port->plugged) {
         struct rte_eth_dev_info info;
         bool known = rte_eth_dev_info_get(port->port_id, &info) == 0;
         alarms_run_out(port);

@@ -97,6 +97,7 @@ struct ethdev_port {
     uint64_t tx_offloads;
     bool reset_asked;  /* atomic; w: the driver's thread, r: monitor thread */
     bool reset_failed; /* the last time */
+    bool abandoned;    /* for good: the driver must not be called again (nic_quirks.h) */
     bool recovering;   /* the driver is resetting the device by itself; atomic */
     /* Interrupts of a device's queues share a register in some drivers (net_ixgbe). */
     pthread_mutex_t device_lock;

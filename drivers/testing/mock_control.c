@@ -25,6 +25,7 @@
             return __real_rte_eth_##name arguments;    \
         nic = mock_nic_find(id);                       \
         pthread_mutex_lock(&mock_lock);                \
+        freed_check("rte_eth_" #name);                 \
         if (can_block)                                 \
             mock_control_check(nic, "rte_eth_" #name); \
         int code = op_##name arguments;                \
@@ -34,6 +35,12 @@
     static int op_##name(__VA_ARGS__)
 
 static _Thread_local struct mock_nic *nic;
+
+static void freed_check(const char *call)
+{
+    MOCK_REQUIRE(nic, !nic->reset_failed || !nic->is.reset_frees_twice,
+                 "%s after a failed reset, which has freed the driver's state", call);
+}
 
 /* ---- setup ---- */
 
@@ -49,6 +56,8 @@ OPERATION(dev_info_get, true, (id, info), uint16_t id, struct rte_eth_dev_info *
     if (is->has_removal_event && !(*info->dev_flags & RTE_ETH_DEV_INTR_RMV))
         *(uint32_t *)(uintptr_t)info->dev_flags |= RTE_ETH_DEV_INTR_RMV; /* DPDK checks it too */
     info->driver_name = is->driver;
+    info->if_index = is->shares_mtu ? nic->wire_index : 0;
+    info->max_rx_queues = info->max_tx_queues = MOCK_QUEUES_MAX;
     info->rx_offload_capa = is->rx_offloads;
     info->tx_offload_capa = tx_offloads(is);
     info->flow_type_rss_offloads = is->key_size != 0 ? RSS_TYPES : 0;
@@ -90,15 +99,17 @@ OPERATION(dev_configure, true, (id, rx, tx, conf), uint16_t id, uint16_t rx, uin
         nic->mtu = (uint16_t)nic->conf.rxmode.mtu;
     nic->queue_count = rx;
     nic->configured = true;
-    return __real_rte_eth_dev_configure(nic->port_id, rx, tx, &plain);
+    uint16_t visible = rx < MOCK_RING_PORT_QUEUES ? rx : MOCK_RING_PORT_QUEUES;
+    return __real_rte_eth_dev_configure(nic->port_id, visible, visible, &plain);
 }
 
 OPERATION(dev_set_mtu, true, (id, mtu), uint16_t id, uint16_t mtu)
 {
+    MOCK_REQUIRE(nic, !nic->is.set_mtu_corrupts, "set_mtu, which uses freed memory");
     if (!nic->is.has_set_mtu)
         return -ENOTSUP;
     MOCK_REQUIRE(nic, nic->configured && !nic->started, "set_mtu before configure or after start");
-    if (mtu > nic->is.max_mtu)
+    if (mtu > nic->is.max_mtu || (nic->is.shares_mtu && !mock_wire_mtu_set(nic, mtu)))
         return -EINVAL;
     nic->conf.rxmode.mtu = nic->mtu = mtu;
     return 0;
@@ -132,6 +143,8 @@ OPERATION(rx_queue_setup, true, (id, queue, size, node, conf, pool), uint16_t id
     q->pool = pool;
     q->rx_size = size;
     q->rx_frames_max = nic->is.fixed_chains ? size / chain : size;
+    if (queue >= MOCK_RING_PORT_QUEUES)
+        return 0;
     return __real_rte_eth_rx_queue_setup(nic->port_id, queue, size, node, NULL, pool);
 }
 
@@ -139,6 +152,8 @@ OPERATION(tx_queue_setup, true, (id, queue, size, node, conf), uint16_t id, uint
           uint16_t size, unsigned node, const struct rte_eth_txconf *conf)
 {
     queue_to_set_up(queue, size)->tx_size = size;
+    if (queue >= MOCK_RING_PORT_QUEUES)
+        return 0;
     return __real_rte_eth_tx_queue_setup(nic->port_id, queue, size, node, NULL);
 }
 
@@ -207,7 +222,10 @@ OPERATION(dev_reset, true, (id), uint16_t id)
     nic->configured = nic->promiscuous = nic->all_multicast = false;
     nic->mtu = RTE_ETHER_MTU;
     memset(nic->vlan, 0, sizeof(nic->vlan));
-    return op_dev_stop(id);
+    int code = op_dev_stop(id);
+    nic->reset_failed = nic->is.failing_resets > 0;
+    nic->is.failing_resets -= nic->reset_failed;
+    return nic->reset_failed ? -EIO : code;
 }
 
 /* ---- RSS and filters ---- */
@@ -321,6 +339,7 @@ int mock_link_get(uint16_t port_id, struct rte_eth_link *link)
     if (nic == NULL)
         return __real_rte_eth_link_get_nowait(port_id, link);
     pthread_mutex_lock(&mock_lock);
+    freed_check("rte_eth_link_get_nowait");
     mock_control_check(nic, "rte_eth_link_get_nowait");
     firmware_await();
     memset(link, 0, sizeof(*link));

@@ -79,7 +79,7 @@ void mock_control_check(const struct mock_nic *nic, const char *call)
 
 /* ---- the wire ---- */
 
-static int wire_open(const char *args, uint16_t mtu)
+static int wire_open(const char *args, unsigned *index)
 {
     struct ifreq request = {.ifr_flags = IFF_TAP | IFF_NO_PI};
     const char *setting = strstr(args, "wire=");
@@ -88,14 +88,23 @@ static int wire_open(const char *args, uint16_t mtu)
     int fd = open("/dev/net/tun", O_RDWR | O_CLOEXEC);
     int control = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     bool opened = fd >= 0 && ioctl(fd, TUNSETIFF, &request) == 0;
-    request.ifr_mtu = mtu;
-    opened = opened && ioctl(control, SIOCSIFMTU, &request) == 0;
+    *index = if_nametoindex(request.ifr_name);
     request.ifr_qlen = WIRE_QUEUE_FRAMES;
     (void)ioctl(control, SIOCSIFTXQLEN, &request);
     close(control);
     if (!opened && fd >= 0)
         close(fd);
     return opened ? fd : -1;
+}
+
+bool mock_wire_mtu_set(const struct mock_nic *nic, uint16_t mtu)
+{
+    struct ifreq request = {.ifr_mtu = mtu};
+    int control = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    bool set = if_indextoname(nic->wire_index, request.ifr_name) != NULL &&
+               ioctl(control, SIOCSIFMTU, &request) == 0;
+    close(control);
+    return set;
 }
 
 static void event_raise(const struct mock_nic *nic, uint64_t event)
@@ -139,13 +148,14 @@ static bool is_mock(const struct port_spec *spec)
 static uint16_t ring_port_new(int number)
 {
     char name[16];
-    struct rte_ring *rings[MOCK_QUEUES_MAX];
+    struct rte_ring *rings[MOCK_RING_PORT_QUEUES];
     snprintf(name, sizeof(name), "mock%d", number);
     rings[0] = rte_ring_create(name, 2, SOCKET_ID_ANY, 0);
-    for (int i = 1; i < MOCK_QUEUES_MAX; i++)
+    for (int i = 1; i < MOCK_RING_PORT_QUEUES; i++)
         rings[i] = rings[0];
     CHECK(rings[0] != NULL);
-    int id = rte_eth_from_rings(name, rings, MOCK_QUEUES_MAX, rings, MOCK_QUEUES_MAX, 0);
+    int id =
+        rte_eth_from_rings(name, rings, MOCK_RING_PORT_QUEUES, rings, MOCK_RING_PORT_QUEUES, 0);
     CHECK(id >= 0);
     return (uint16_t)id;
 }
@@ -153,9 +163,10 @@ static uint16_t ring_port_new(int number)
 WRAP(bool, port_probe, const struct port_spec *spec, uint16_t mtu, char err[PROBE_ERROR_SIZE])
 {
     struct mock_profile is = {0};
+    unsigned wire_index = 0;
     if (!is_mock(spec))
         return __real_port_probe(spec, mtu, err);
-    int wire_fd = mock_profile_apply(&is, spec->args) ? wire_open(spec->args, mtu) : -1;
+    int wire_fd = mock_profile_apply(&is, spec->args) ? wire_open(spec->args, &wire_index) : -1;
     if (wire_fd < 0) {
         snprintf(err, PROBE_ERROR_SIZE, "mock NIC: bad settings, or no wire: %s", spec->args);
         return false;
@@ -165,7 +176,10 @@ WRAP(bool, port_probe, const struct port_spec *spec, uint16_t mtu, char err[PROB
         abort();
     nic->is = is;
     nic->wire_fd = wire_fd;
-    nic->mtu = RTE_ETHER_MTU;
+    nic->wire_index = wire_index;
+    uint16_t host_mtu = is.host_mtu != 0 ? (uint16_t)is.host_mtu : mtu;
+    CHECK(mock_wire_mtu_set(nic, host_mtu));
+    nic->mtu = is.shares_mtu ? host_mtu : RTE_ETHER_MTU;
     nic->port_id = ring_port_new(nic_count);
     snprintf(nic->address, sizeof(nic->address), "%s", spec->target);
     port_mac_derive(spec->target, nic->mac.addr_bytes);

@@ -20,7 +20,9 @@
 #include "port_spec.h"
 
 #define MOCK_CONTROL_TYPE 0x88b5 /* IEEE 802 local experimental */
-#define MOCK_QUEUES_MAX 16
+#define MOCK_QUEUES_MAX 64
+#define MOCK_RING_PORT_QUEUES 16 /* the limit of the ring port; DPDK does not see further queues \
+                                  */
 #define MOCK_RING_MAX 8192
 #define MOCK_RETA_MAX 2048
 #define MOCK_FRAME_MAX 16384
@@ -55,6 +57,8 @@ struct mock_nic {
     char address[PORT_SPEC_TARGET_SIZE];
     uint16_t port_id;
     int wire_fd;
+    unsigned wire_index;
+    bool reset_failed;
     struct rte_eth_conf conf;
     bool configured, started, promiscuous, all_multicast;
     uint16_t mtu; /* of the device, which may differ from the configured one */
@@ -86,6 +90,7 @@ struct mock_nic *mock_nic_find(uint16_t port_id);
 __attribute__((format(printf, 2, 3))) _Noreturn void mock_violation(const struct mock_nic *nic,
                                                                     const char *format, ...);
 #define MOCK_REQUIRE(nic, condition, ...) ((condition) ? (void)0 : mock_violation(nic, __VA_ARGS__))
+bool mock_wire_mtu_set(const struct mock_nic *nic, uint16_t mtu);
 bool mock_lcores_run(void);
 /* Requires a started device and, while the lcores run, the queue's own lcore. */
 void mock_queue_check(const struct mock_queue *q, const char *call);

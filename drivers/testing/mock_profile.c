@@ -27,12 +27,13 @@
 /* Offloads: bnxt_rxq.c:27, bnxt_txq.c:24, bnxt_ethdev.c:991. Rings, and no segment limit:
  * bnxt_ethdev.c:1021. MTU: bnxt.h:77, bnxt_ethdev.c:1198. 32 descriptors per packet:
  * bnxt_txr.c:173. Freeing: bnxt_txr.c:389,487. Vector RX keeps `next`: bnxt_rxtx_vec_common.h:42.
- */
+ * Statistics: bnxt_stats.c:584. */
 #define BNXT                                                                             \
     .driver = "net_bnxt", .rx_offloads = RX_ALL, .tx_offloads = TX_ALL, .fast_free = 1,  \
     .key_size = 40, .max_mtu = 9574, .ring_min = 16, .ring_max = 4096, .has_stats = 1,   \
     .has_filters = 1, .has_set_mtu = 1, .has_pause_counter = 1, .burst_descriptors = 32, \
-    .reclaim_at = 64, .recycles_raw = 1, .scatters_unasked = 1, .interrupt_queues = ALL_QUEUES
+    .counted_queues = 16, .reclaim_at = 64, .recycles_raw = 1, .scatters_unasked = 1,    \
+    .interrupt_queues = ALL_QUEUES
 
 static const struct mock_profile profiles[] = {
     /* BCM574xx. RETA: bnxt_ethdev.c:198. */
@@ -81,6 +82,7 @@ static const struct mock_profile profiles[] = {
     {.name = "i40e",
      .driver = "net_i40e",
      INTEL,
+     .reset_frees_twice = 1, /* eth_i40e_dev_init() clears adapter_closed before it can fail */
      .fast_free = 1,
      .key_size = 52,
      .reta_size = 512,
@@ -110,6 +112,7 @@ static const struct mock_profile profiles[] = {
     {.name = "ice",
      .driver = "net_ice",
      INTEL,
+     .reset_frees_twice = 1, /* ice_dev_reset() always runs ice_dev_close() */
      .fast_free = 1,
      .key_size = 52,
      .reta_size = 2048,
@@ -125,6 +128,7 @@ static const struct mock_profile profiles[] = {
     {.name = "ixgbe",
      .driver = "net_ixgbe",
      INTEL,
+     .reset_frees_twice = 1, /* ixgbe_fdir_filter_uninit() keeps the pointers that it frees */
      .key_size = 40,
      .reta_size = 128,
      .max_mtu = 15854,
@@ -148,6 +152,8 @@ static const struct mock_profile profiles[] = {
      .has_stats = 1,
      .has_filters = 1,
      .has_set_mtu = 1,
+     .needs_set_mtu = 1,
+     .shares_mtu = 1,                 /* mlx5_dev_set_mtu() */
      .has_removal_event = 1,          /* linux/mlx5_ethdev_os.c:791 */
      .burst_descriptors = 55,         /* mlx5_tx.h:1793,3547 */
      .reclaim_at = 32,                /* mlx5_tx.h:730 */
@@ -166,6 +172,7 @@ static const struct mock_profile profiles[] = {
      .seg_max = 40, /* that of its VF: hn_vf.c:355 */
      .mtu_seg_max = 40,
      .burst_descriptors = 16, /* chosen: 32 pages, if each mbuf spans two: hn_rxtx.c:1440 */
+     .set_mtu_corrupts = 1,   /* hn_dev_mtu_set() of DPDK 24.11 */
      .has_cleanup = 1,
      .has_stats = 1,
      .has_filters = 1,

@@ -36,6 +36,8 @@ enum mock_kind {
     X(has_set_mtu)                                                                               \
     X(has_removal_event) /* raised only if intr_conf.rmv is set */                               \
     X(has_pause_counter)                                                                         \
+    X(counted_queues)    /* opackets covers only this many queues */                             \
+    X(reset_frees_twice) /* after a failed reset, any call uses freed memory */                  \
     /* Transmit. */                                                                              \
     X(prepare_refuses)   /* enum mock_kind */                                                    \
     X(prepare_mss_min)   /* tx_prepare refuses TSO with a smaller MSS */                         \
@@ -51,6 +53,9 @@ enum mock_kind {
     X(mbps)              /* the rate at which descriptors complete */                            \
     /* Receive and setup. */                                                                     \
     X(needs_set_mtu)    /* the device keeps an MTU of 1500 until rte_eth_dev_set_mtu() */        \
+    X(shares_mtu)       /* with a kernel interface, for which the wire stands */                 \
+    X(host_mtu)         /* the initial MTU of the wire; 0: the node's */                         \
+    X(set_mtu_corrupts) /* rte_eth_dev_set_mtu() uses freed memory */                            \
     X(scatters_unasked) /* chains buffers even without the offload */                            \
     X(fixed_chains)     /* each frame reserves a power of two of descriptors for the MTU */      \
     X(interrupt_queues) /* the number of queues that can be armed */                             \
@@ -65,6 +70,7 @@ enum mock_kind {
     X(dead_queues) /* a mask of RX queues that lose all TCP segments */                          \
     X(burst)       /* received frames beyond this number in 10 ms count as missed */             \
     X(failing_starts) /* this many starts fail */                                                \
+    X(failing_resets) /* this many resets fail */                                                \
     X(link_down)                                                                                 \
     X(paused)      /* the switch sends pause frames */                                           \
     X(hung)        /* nothing is sent until the device has been stopped this many times */       \

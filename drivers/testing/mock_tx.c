@@ -195,7 +195,10 @@ void mock_tx_run(struct mock_queue *q)
             break;
         }
         chain_check(q, p->mbuf); /* again: the node must not touch a queued packet */
+        uint64_t counted = nic->stats.opackets;
         packet_send(nic, p->mbuf);
+        if (is->counted_queues != 0 && q->id >= is->counted_queues)
+            nic->stats.opackets = counted;
         nic->wire_free_us = RTE_MAX(nic->wire_free_us, now_us);
         nic->wire_free_us += is->mbps == 0 ? 0 : p->mbuf->pkt_len * 8ull / is->mbps;
         p->done_us = nic->wire_free_us;

@@ -3,6 +3,7 @@
 ethdev contract.
 
 profiles: each NIC family carries all traffic, and needs no fallback.
+queues:   no family needs a fallback with 62 lcores. No suite runs this part, which takes minutes.
 faults:   the node recovers from drivers that misbehave in ways that it does not know in advance.
 
 Further arguments select cases by name. Each node has its own subnet, so the cases run concurrently."""
@@ -42,7 +43,8 @@ def ip(command):
 class Node:
     """A context manager for a node on one mock NIC, or on a bond of two."""
 
-    def __init__(self, *nics, mtu=1500, lcores=1, buffers=4096):
+    def __init__(self, *nics, mtu=1500, lcores=1, buffers=4096, leaks=False):
+        self.environment = {**os.environ, "LSAN_OPTIONS": "detect_leaks=0"} if leaks else None
         number = next(NUMBERS)
         self.nics, self.mtu, self.lcores = nics, mtu, lcores
         self.hosts = "10.78.%d.1" % number, "fd78:%d::1" % number
@@ -62,7 +64,7 @@ class Node:
     def __enter__(self):
         (self.directory / "conf").write_text("".join("%s %s\n" % option for option in self.options.items()))
         with open(self.directory / "log", "w") as log:
-            self.process = subprocess.Popen([BINARY, self.directory / "conf"], stdout=log, stderr=log)
+            self.process = subprocess.Popen([BINARY, self.directory / "conf"], stdout=log, stderr=log, env=self.environment)
         with contextlib.ExitStack() as stack:
             stack.push(self)
             within(PATIENCE_S, "the start", lambda: self.process.poll() is not None or "Ready to accept" in self.log())
@@ -169,6 +171,30 @@ def bond_of_two_families():
         node.configure("link_down=1")
         within(PATIENCE_S, "the failover", lambda: "state=active" in node.info()["bond_member1"])
         traffic(node)
+        node.expect_fallbacks()
+
+
+def host_mtu(before, mtu):
+    with Node("mlx5,host_mtu=%d" % before, mtu=mtu, buffers=8192) as node, node.client() as client:
+        transfer(client)
+        link = subprocess.check_output(["ip", "link", "show", node.wires[0]], text=True)
+        expect("the host's MTU", int(re.search(r"mtu (\d+)", link)[1]), max(before, mtu))
+
+
+def last_queue(name, lcores):
+    """Only the last queue sends, for longer than the watchdog waits for the NIC's counters."""
+    def served_by_last():
+        with node.client() as client:
+            if not re.search(rb"lcore:%d\r" % (lcores - 1), client.call("INFO", "connection")):
+                return False
+            until = time.monotonic() + 2 * STALL_TIMEOUT_S + 4
+            while time.monotonic() < until:
+                expect("PING", client.call("PING"), b"PONG")
+                time.sleep(0.05)
+            return True
+
+    with Node(name + ",has_pause_counter=1", lcores=lcores, buffers=2048) as node:
+        within(PATIENCE_S, "a connection to the last lcore", served_by_last)
         node.expect_fallbacks()
 
 
@@ -318,6 +344,18 @@ def failed_restart(fault, **fallbacks):
         node.expect_fallbacks(port_resets=1, **fallbacks)
 
 
+def failed_reset(name, retried):
+    """The node exits without DPDK's cleanup if it has abandoned the device."""
+    with Node(name, leaks=not retried) as node:
+        node.configure("failing_resets=1,raise_event=%d" % EVENT_RESET)
+        logged = "reset complete" if retried else "cannot be reset again"
+        within(PATIENCE_S, logged, lambda: logged in node.log() or node.process.poll() is not None)
+        within(PATIENCE_S, "the link", lambda: node.process.poll() is not None or node.count("link_up") == retried)
+        node.configure("raise_event=%d" % EVENT_RESET)
+        Metrics(node.loopback)
+        time.sleep(0.5)  # lets the monitor thread see the second request
+
+
 def case(function, *args, **options):
     return lambda: function(*args, **options)
 
@@ -325,9 +363,13 @@ def case(function, *args, **options):
 CASES = {
     "profiles": {
         **{"%s-%d" % (name, mtu): case(profile, name, mtu, lcores) for name in PROFILES for mtu, lcores in ((1500, 2), (9000, 1))},
+        "host-mtu-kept": case(host_mtu, 9000, 1500),
+        "host-mtu-raised": case(host_mtu, 1500, 9000),
+        "uncounted-queue": case(last_queue, "bnxt", 17),
         "bond": bond_of_two_families,
         "lab": lab_node,
     },
+    "queues": {name: case(last_queue, name, 62) for name in PROFILES},
     "faults": {
         "member-stays-hung": member_that_stays_hung,
         "offload-hangs": offload_that_hangs,
@@ -352,6 +394,7 @@ CASES = {
         "blocked": blocked_driver,
         "removed": case(removal, "mlx5", logged="has been removed"),
         "member-removed": case(removal, "mlx5", "mlx5", logged="is out of service"),
+        **{"reset-fails-" + name: case(failed_reset, name, name == "iavf") for name in ("i40e", "iavf", "ice", "ixgbe")},
         "refused-start": refused_start,
         "restart-fails-briefly": case(failed_restart, "failing_starts=3"),
         "restart-refuses-offloads": case(failed_restart, "start_refuses_offloads=1", port_offload_fallbacks=4),
@@ -362,7 +405,7 @@ CASES = {
 def main():
     cases = CASES[sys.argv[1]]
     failed = []
-    with concurrent.futures.ThreadPoolExecutor(2 if sys.argv[1] == "profiles" else 6) as pool:
+    with concurrent.futures.ThreadPoolExecutor({"profiles": 2, "queues": 1, "faults": 6}[sys.argv[1]]) as pool:
         for name, result in [(name, pool.submit(cases[name])) for name in sys.argv[2:] or cases]:
             print("%s: %s" % (name, result.exception() or "ok"), flush=True)
             failed += [name] if result.exception() else []

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# mock_nics.sh profiles|faults [CASE...]: runs nodes on mock NICs; see mock_nics.py.
+# mock_nics.sh profiles|queues|faults [CASE...]: runs nodes on mock NICs; see mock_nics.py.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs TAP interfaces"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
