@@ -116,6 +116,9 @@ static void on_crash(int signal, siginfo_t *info, void *context)
     /* After this handler returns, a fault recurs by itself, and a signal that was sent is sent
      * again. The core dump then shows the original location. */
     handlers_restore();
+    /* The kernel would ignore the signal for PID 1. abort() deals with that itself, by a fault. */
+    if (info->si_code <= 0 && getpid() == 1 && info->si_pid != 1)
+        _exit(128 + signal);
     if (info->si_code <= 0)
         syscall(SYS_tgkill, getpid(), syscall(SYS_gettid), signal);
 }

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The image's entry point: the choice of the port, protected mode, and the password."""
 import os
+import signal
 import stat
 from pathlib import Path
 
@@ -25,6 +26,18 @@ def test_protected_mode(image):
     node = start(image, "--protected-mode", "no")
     expect("a remote client after the opt-out", Client(node.ip).call("GET", "key"), b"kept")
     stop(node)
+
+
+def test_root_and_abort(image):
+    """Root replaces the snapshot of another user. The kernel ignores the signals that PID 1 sends to itself."""
+    node = start(image, name="shared")
+    expect("SAVE", node.exec("redis-cli", "save").stdout, "OK\n")
+    stop(node)
+    os.chown(node.volume, 12345, 12345)
+    node = start(image, name="shared", user=0, capabilities="-all,+dac_override")
+    expect("SAVE as root", node.exec("redis-cli", "save").stdout, "OK\n")
+    os.kill(node.pid(), signal.SIGABRT)
+    expect("the exit code after SIGABRT", (node.wait(), "BUG REPORT END" in node.log()), (134, True))
 
 
 def test_password(image):
@@ -76,6 +89,7 @@ def test_ports(image):
 def main():
     with own_image() as image:
         test_protected_mode(image)
+        test_root_and_abort(image)
         test_password(image)
         test_ports(image)
 

@@ -5,6 +5,7 @@ namespace, runs without capabilities, and has an address 10.77.0.N on a bridge. 
 """
 import contextlib
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -18,6 +19,7 @@ sys.path.insert(0, str(ROOT / "tests/lib"))
 from cluster import Failed, expect, within
 
 PATIENCE = 180  # seconds
+VOLUME_MODE = int(re.search(r"chmod (\d+) /var/lib/slotwire", Path(ROOT, "Containerfile").read_text())[1], 8)
 CONFIG = (ROOT / "configs/slotwire.conf.in").read_text().replace("@data@", "/var/lib/slotwire").replace(
     "@log@", "/var/log/slotwire")
 # The leak checker needs ptrace, which a user may be denied.
@@ -65,7 +67,7 @@ class Container:
         self.netns = f"c{len(image.containers)}"
         self.volume, self.output = image.work / name, image.work / f"{self.netns}.log"
         self.volume.mkdir(exist_ok=True)
-        self.volume.chmod(0o1777)
+        self.volume.chmod(VOLUME_MODE)
         # The MAC address follows the IP address, so that the neighbours' ARP entries remain valid.
         shell("""ip netns add $1; ip link add $1 master pods up type veth peer name eth0 address $3 netns $1
                  printf 'link set lo up\nlink set eth0 up\naddr add %s/24 dev eth0\n' $2 | ip -n $1 -batch -""",
