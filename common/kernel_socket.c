@@ -3,6 +3,7 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -60,6 +61,27 @@ int kernel_socket_listen(const char *address, uint16_t port)
     return listens ? fd : socket_fail(fd, error);
 }
 
+static bool is_link_local(const uint8_t address[16])
+{
+    return memcmp(address, "\xfe\x80\0\0", 4) == 0;
+}
+
+void kernel_socket_scope_put(uint8_t address[16], uint32_t scope)
+{
+    if (is_link_local(address) && scope != 0)
+        memcpy(address + 4, &scope, sizeof(scope));
+}
+
+uint32_t kernel_socket_scope_take(uint8_t address[16])
+{
+    uint32_t scope = 0;
+    if (is_link_local(address)) {
+        memcpy(&scope, address + 4, sizeof(scope));
+        memset(address + 4, 0, sizeof(scope));
+    }
+    return scope;
+}
+
 static socklen_t address_from(const struct ip_addr *ip, uint16_t port, union address *to)
 {
     if (ip_addr_is4(ip)) {
@@ -69,7 +91,25 @@ static socklen_t address_from(const struct ip_addr *ip, uint16_t port, union add
     }
     to->ip6 = (struct sockaddr_in6){.sin6_family = AF_INET6, .sin6_port = htons(port)};
     memcpy(&to->ip6.sin6_addr, ip->b, sizeof(ip->b));
+    to->ip6.sin6_scope_id = kernel_socket_scope_take(to->ip6.sin6_addr.s6_addr);
     return sizeof(to->ip6);
+}
+
+static _Atomic(uint64_t) unavailable_files; /* relaxed: it is only reported */
+
+void kernel_socket_unavailable_set(uint64_t files)
+{
+    atomic_store_explicit(&unavailable_files, files, memory_order_relaxed);
+}
+
+int64_t kernel_socket_clients_max(int64_t maxclients)
+{
+    struct rlimit files;
+    uint64_t unavailable = atomic_load_explicit(&unavailable_files, memory_order_relaxed);
+    if (getrlimit(RLIMIT_NOFILE, &files) != 0 ||
+        files.rlim_cur >= (uint64_t)maxclients + unavailable)
+        return maxclients;
+    return files.rlim_cur > unavailable ? (int64_t)(files.rlim_cur - unavailable) : 0;
 }
 
 /* The kernel hands out the lowest free descriptor, so all below fd are in use. */

@@ -10,6 +10,17 @@
  * lookups. */
 #define KERNEL_SOCKET_FILES_RESERVED 32
 
+/* Publishes how many descriptors clients cannot have, because they are reserved or in other use. */
+void kernel_socket_unavailable_set(uint64_t files);
+/* Returns maxclients, or the lower number of clients that the open file limit allows. */
+int64_t kernel_socket_clients_max(int64_t maxclients);
+
+/* A link-local IPv6 address travels to kernel_socket_connect() with its interface index in bytes 4
+ * to 7, which are otherwise zero (RFC 4291, 2.5.6). The first function stores the index, and the
+ * second removes and returns it. Both leave other addresses unchanged. */
+void kernel_socket_scope_put(uint8_t address[16], uint32_t scope);
+uint32_t kernel_socket_scope_take(uint8_t address[16]);
+
 /* Listens on a numeric address. An IPv6 socket does not accept IPv4. Returns -1 with errno set on
  * failure. */
 int kernel_socket_listen(const char *address, uint16_t port);

@@ -43,6 +43,7 @@ static void address_add(struct name_answer *answer, const struct sockaddr *from)
         struct sockaddr_in6 in6;
         memcpy(&in6, from, sizeof(in6));
         memcpy(to, &in6.sin6_addr, 16);
+        answer->scopes[answer->count] = in6.sin6_scope_id;
     } else {
         return;
     }

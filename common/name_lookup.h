@@ -15,6 +15,7 @@
 struct name_answer {
     unsigned count;                            /* 0: resolution failed */
     uint8_t addresses[NAME_ADDRESSES_MAX][16]; /* IPv4 as ::ffff:a.b.c.d; preferred first */
+    uint32_t scopes[NAME_ADDRESSES_MAX];       /* the interface of a link-local address, or 0 */
     const char *why;                           /* if count is 0: the resolver's error text */
 };
 

@@ -33,6 +33,8 @@ bool machine_kernel_plan(struct machine *m, char err[MACHINE_ERROR_SIZE])
     bool pinned = strpbrk(lcores, ",-") != NULL;
     if (pinned)
         (void)resources_claim_cpus(lcores, "");
+    else
+        resources_check_quota(eal->lcore_count);
     eal->given_cpus = eal_spare_cpus(&host, cpus, 0);
     eal->spare_cpus = eal_spare_cpus(&host, cpus, pinned ? eal->lcore_count : 0);
     for (int i = 0; i < eal->lcore_count; i++)

@@ -9,7 +9,7 @@
 #include "log.h"
 #include "port_privileges.h"
 
-static void quota_check(int lcores)
+void resources_check_quota(int lcores)
 {
     uint64_t milli_cpus = cgroup_limits_read("").milli_cpus;
     if (milli_cpus < (uint64_t)lcores * 1000)
@@ -40,7 +40,7 @@ const char *resources_claim_cpus(const char *lcores, const char *nic)
     eal_machine_look(&machine, nic);
     int count = eal_lcores_parse(lcores, &machine, cpus, (char[EAL_ERROR_SIZE]){0});
     int claims = cpu_claims_open();
-    quota_check(count);
+    resources_check_quota(count);
     if (count > 0 && count <= machine.cpu_count && strpbrk(lcores, ",-") == NULL) {
         shared = free_cpus_choose(claims, &machine, cpus, count);
         for (int i = 0, len = 0; i < count; i++)

@@ -9,6 +9,8 @@
  * give to EAL: for a count, a list of CPUs that other nodes do not use, as far as there are any.
  * Warns if the cgroup's CPU quota is too low. Call it once. */
 const char *resources_claim_cpus(const char *lcores, const char *nic);
+/* Gives only that warning, for lcores that are not pinned. */
+void resources_check_quota(int lcores);
 /* Removes the CPUs that any node of the host has claimed, including this one. Returns false if none
  * is left. */
 bool resources_drop_claimed_cpus(cpu_set_t *cpus);

@@ -26,6 +26,8 @@ struct local_client {
     struct local_client *next, *prev;
 };
 
+static int client_files; /* of all acceptors */
+
 struct acceptor {
     struct control_source source; /* first: the listener's */
     int fd;
@@ -59,6 +61,7 @@ static void client_free(struct local_client *c)
     if (c->next)
         c->next->prev = c->prev;
     p->open_count--;
+    client_files -= p->service != LOCAL_BUS;
     if (p->service == LOCAL_BUS) {
         static char unread[65536]; /* MSG_TRUNC discards the bytes instead of copying them */
         /* Unread input would also cause an RST. The FIN precedes one for later input. */
@@ -103,6 +106,7 @@ static bool client_new(struct acceptor *p, int fd)
         p->clients->prev = c;
     p->clients = c;
     p->open_count++;
+    client_files += p->service != LOCAL_BUS;
     if (p->tcp)
         tcp_prepare(&c->socket);
     else
@@ -162,14 +166,27 @@ static rlim_t files_reserved(const struct acceptor *p, rlim_t limit)
            (of_bus < LOCAL_FILES_OF_BUS_MAX ? of_bus : LOCAL_FILES_OF_BUS_MAX);
 }
 
+/* Returns true if the new connection has taken a reserved descriptor. The kernel hands out the
+ * lowest free one, so all below fd are in use. That also gives a lower bound for the descriptors
+ * that are not clients'. It replaces a higher estimate only without clients, or at the limit. */
+static bool files_are_exhausted(const struct acceptor *p, int fd, rlim_t limit)
+{
+    static int other_files;
+    bool exhausted = (rlim_t)fd + files_reserved(p, limit) >= limit;
+    if (p->service == LOCAL_BUS)
+        return exhausted;
+    if (exhausted || client_files == 0 || fd - client_files > other_files)
+        other_files = fd > client_files ? fd - client_files : 0;
+    kernel_socket_unavailable_set(files_reserved(p, limit) + (rlim_t)other_files);
+    return exhausted;
+}
+
 static void client_accept(struct acceptor *p, int fd)
 {
     char why[100];
     struct rlimit files;
     long long maxclients = config_get()->maxclients;
-    /* The kernel hands out the lowest free descriptor, so all below fd are in use. */
-    if (getrlimit(RLIMIT_NOFILE, &files) == 0 &&
-        (rlim_t)fd + files_reserved(p, files.rlim_cur) >= files.rlim_cur)
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files_are_exhausted(p, fd, files.rlim_cur))
         snprintf(why, sizeof(why), "the open file limit (%llu) is reached; raise 'ulimit -n'",
                  (unsigned long long)files.rlim_cur);
     else if (p->service != LOCAL_BUS && p->open_count >= maxclients + LOCAL_CLIENTS_EXTRA)

@@ -536,11 +536,12 @@ struct stream *local_streams_connect(struct local_streams *set, const struct ip_
 {
     const struct config *config = set->worker->config;
     struct local_socket *socket = calloc(1, sizeof(*socket));
-    struct ip_addr source;
+    struct ip_addr source, shown = *address;
     char host[IP_ADDR_TEXT_SIZE];
     if (socket == NULL)
         return NULL;
-    ip_addr_format(address, host);
+    (void)kernel_socket_scope_take(shown.b);
+    ip_addr_format(&shown, host);
     snprintf(socket->peer, sizeof(socket->peer), ip_addr_is4(address) ? "%s:%u" : "[%s]:%u", host,
              port);
     bool has_source = ip_addr_parse(config->bind_source_addr, &source, NULL);

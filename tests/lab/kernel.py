@@ -177,6 +177,8 @@ def test_descriptors(host):
             clients.append(client)
             assert len(clients) < 128
         within(60, "the refusal is logged", lambda: node.has_logged("the open file limit (128) is reached"))
+        # A connection that has just closed may still have held a descriptor.
+        expect("INFO has the real limit", abs(int(info(admin, "clients")["maxclients"]) - len(clients) - 1) <= 1, True)
         ok(admin, "SAVE")
         ok(admin, "REPLICAOF", "10.77.0.1", "6379")
         within(60, "it replicates", lambda: info(admin)["master_link_status"] == "up")
@@ -195,6 +197,23 @@ def test_descriptors(host):
         within(60, "the clients have left", lambda: info(admin, "clients")["connected_clients"] == "1")
         run(*as_node, "--nofile=128:")
         expect("a client that has waited", waiting.call("PING"), b"PONG")
+
+
+def test_scope_and_quota(host):
+    """A link-local peer needs its interface. Unpinned lcores are subject to a CPU quota too."""
+    quota = """mount -t tmpfs none /sys/fs/cgroup
+               for name in $(cut -d: -f2 /proc/self/cgroup) .; do
+                 mkdir -p /sys/fs/cgroup/$name; echo 50000 100000 > /sys/fs/cgroup/$name/cpu.max
+               done; exec "$@" """
+    with host.inside():
+        run("ip", "addr", "add", "fe80::77/64", "dev", "eth0", "nodad")
+    with Kernel(host, *OPEN) as primary, \
+            Kernel(host, *OPEN, port=6380, prefix=["unshare", "-m", "sh", "-ec", quota, "sh"]) as node:
+        ok(node, "SET", "k", "v")
+        expect("the quota's warning, and MIGRATE", (node.has_logged("(cpu.max) is 0.50 CPUs"),
+               node.call("MIGRATE", "fe80::77%eth0", primary.port, "k", 0, 60000)), (True, b"OK"))
+        ok(node, "REPLICAOF", "fe80::77%eth0", primary.port)
+        within(60, "it replicates", lambda: node.call("GET", "k") == b"v")
 
 
 def test_quick_start(host):
@@ -222,6 +241,7 @@ def test_listeners():
     host = Host(2)
     test_quick_start(host)
     test_bind(host)
+    test_scope_and_quota(host)
     test_descriptors(host)
 
 

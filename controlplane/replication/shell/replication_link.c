@@ -7,6 +7,7 @@
 #include "clock.h"
 #include "config.h"
 #include "links.h"
+#include "kernel_socket.h"
 #include "log.h"
 #include "metrics.h"
 #include "name_lookup.h"
@@ -207,7 +208,8 @@ static void channel_open(struct repl_shell *s, struct stream **channel)
     repl_replica_step(s, &event);
 }
 
-static void link_open_to(struct repl_shell *s, const uint8_t address[LINK_ADDRESS_SIZE])
+static void link_open_to(struct repl_shell *s, const uint8_t address[LINK_ADDRESS_SIZE],
+                         uint32_t scope)
 {
     struct repl_following *f = &s->following;
     struct link_target to = {.lcore = link_lcore(f),
@@ -217,6 +219,8 @@ static void link_open_to(struct repl_shell *s, const uint8_t address[LINK_ADDRES
                              .traffic = TRAFFIC_REPLICATION};
     char text[LINK_ADDRESS_TEXT_SIZE];
     memcpy(to.address, address, sizeof(to.address));
+    if (config_get()->kernel_sockets)
+        kernel_socket_scope_put(to.address, scope);
     link_address_print(address, text);
     const char *network = config_get()->replication_network;
     bool named = strcmp(text, f->host) != 0;
@@ -245,7 +249,7 @@ static void link_open_now(struct repl_shell *s)
     if (links_lcore_count(f->links) == 0)
         return;
     if (link_address_parse(f->host, address)) {
-        link_open_to(s, address);
+        link_open_to(s, address, 0);
         return;
     }
     f->lookup =
@@ -264,7 +268,8 @@ void repl_link_round(struct repl_shell *s)
     struct name_lookup *lookup = f->lookup;
     f->lookup = NULL;
     if (answer->count > 0)
-        link_open_to(s, answer->addresses[f->way % answer->count]);
+        link_open_to(s, answer->addresses[f->way % answer->count],
+                     answer->scopes[f->way % answer->count]);
     else
         lookup_failed(s, answer->why);
     name_lookup_end(lookup);

@@ -1,6 +1,7 @@
 #include "migrate_names.h"
 #include <stdlib.h>
 #include <string.h>
+#include "kernel_socket.h"
 #include "keys_worker.h"
 #include "name_lookup.h"
 
@@ -75,6 +76,8 @@ enum migrate_name migrate_name_find(struct worker *w, struct slice host, uint8_t
     if (answer->count == 0)
         return MIGRATE_NAME_NONE;
     memcpy(address, answer->addresses[0], 16);
+    if (w->config->kernel_sockets)
+        kernel_socket_scope_put(address, answer->scopes[0]);
     return MIGRATE_NAME_HAS;
 }
 

@@ -13,6 +13,7 @@
 #include "defrag_status.h"
 #include "functions.h"
 #include "info.h"
+#include "kernel_socket.h"
 #include "migrate_link.h"
 #include "config_lease.h"
 #include "park.h"
@@ -155,6 +156,9 @@ void info_clients(const struct worker *w, struct text *t)
     uint32_t replicas = repl_replicas_count(&w->node->repl); /* are told apart, as in Redis */
     struct session_totals sessions = session_totals(node);
     struct ks_interest keys = ks_interest(w->ks->shared);
+    int64_t maxclients = w->config->maxclients;
+    if (w->config->kernel_sockets)
+        maxclients = kernel_socket_clients_max(maxclients);
     text_printf(t,
                 "connected_clients:%u\r\n"
                 "cluster_connections:%u\r\n"
@@ -170,7 +174,7 @@ void info_clients(const struct worker *w, struct text *t)
                 "total_blocking_keys:%u\r\n"
                 "total_blocking_keys_on_nokey:%u\r\n",
                 clients - (replicas < clients ? replicas : clients), cluster_connections(node),
-                (long long)w->config->maxclients,
+                (long long)maxclients,
                 blocking_clients(node) + session_postponed_count(node) +
                     atomic_load_explicit(&node->repl.waiting_clients, memory_order_relaxed),
                 (unsigned long long)tracking_totals(node).clients, sessions.subscribers,
