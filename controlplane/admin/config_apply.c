@@ -12,6 +12,7 @@
 #include "check.h"
 #include "cluster_settings.h"
 #include "cluster_shell.h"
+#include "config_clamp.h"
 #include "config_log.h"
 #include "log.h"
 #include "redis_directives.h"
@@ -223,6 +224,10 @@ static void set_log(const struct config *next, const struct config *before,
     for (uint32_t i = 0; i < word_count; i += 2) {
         if (config_option_find(words[i]) < 0)
             continue; /* of Redis, without effect here */
+        char warning[CONFIG_ERROR_SIZE];
+        (void)config_clamp(words[i], words[i + 1], warning);
+        if (warning[0] != '\0')
+            log_warning("%s", warning);
         bool secret = (config_option_flags(config_option_find(words[i])) & SECRET) != 0;
         log_verbose("CONFIG SET %s %s", LOG_BYTES(words[i]),
                     secret ? "(not logged)" : log_user_data(LOG_BYTES(words[i + 1])));
@@ -307,8 +312,10 @@ bool config_apply_set(const struct slice *words, uint32_t word_count, bool local
         return false;
     struct config *next = config_copy(before);
     for (uint32_t i = 0; i < word_count; i += 2) {
+        const struct slice value =
+            config_clamp(words[i], words[i + 1], (char[CONFIG_ERROR_SIZE]){0});
         if (config_option_find(words[i]) >= 0 &&
-            !config_set(next, words[i], &words[i + 1], 1, false, reason)) {
+            !config_set(next, words[i], &value, 1, false, reason)) {
             config_free(next);
             return refuse_set(err, words[i], reason);
         }

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
+#include "config_clamp.h"
 #include "redis_directives.h"
 #include "reserve.h"
 
@@ -89,6 +90,23 @@ static void note_accepted(const struct loading *loading, struct slice name)
     config_trace_note(loading->trace, text);
 }
 
+/* Sets a directive that has one argument. Without a shell, as in a container's argument list, the
+ * quotes of --save "" are part of that argument. */
+static bool value_set(const struct loading *loading, struct slice name, struct slice value,
+                      char reason[CONFIG_ERROR_SIZE])
+{
+    char warning[CONFIG_ERROR_SIZE];
+    struct slice *words = NULL;
+    int count = redis_directive_is_list(name) ? config_line_split(value, &words) : 0;
+    value = config_clamp(name, value, warning);
+    if (warning[0] != '\0')
+        config_trace_note(loading->trace, warning);
+    bool set = count > 0 ? config_set(loading->config, name, words, count, true, reason)
+                         : config_set(loading->config, name, &value, 1, true, reason);
+    free(words);
+    return set;
+}
+
 /* words: its name first. */
 static bool directive_set(const struct loading *loading, const struct slice *words, int count,
                           char reason[CONFIG_ERROR_SIZE])
@@ -106,7 +124,8 @@ static bool directive_set(const struct loading *loading, const struct slice *wor
     case REDIS_DIRECTIVE_NOT:
         break;
     }
-    if (!config_set(loading->config, words[0], words + 1, count - 1, true, reason))
+    if (count == 2 ? !value_set(loading, words[0], words[1], reason)
+                   : !config_set(loading->config, words[0], words + 1, count - 1, true, reason))
         return false;
     note_accepted(loading, words[0]);
     return true;

@@ -15,6 +15,9 @@ enum redis_directive {
  * ("accepted, without effect: io-threads: use lcores to set …") or refused. */
 enum redis_directive redis_directive_judge(struct slice name, const struct slice *words,
                                            int word_count, char text[CONFIG_ERROR_SIZE]);
+/* Returns true if Redis splits a single argument of this directive again, and removes its quotes.
+ */
+bool redis_directive_is_list(struct slice name);
 unsigned redis_directive_count(void);
 /* Its words are passwords, or hold them: never shown. */
 bool redis_directive_is_secret(struct slice name);

@@ -4,11 +4,13 @@ Every directive in a server's CONFIG GET * is known to the node. The node starts
 followed by a file that the server's CONFIG REWRITE wrote. Valkey's aliases share their values and their secrecy.
 """
 import os
+import re
 import subprocess
 import tempfile
 
 from aof_node import NODE, connect, lab
 from cluster import expect, within
+from kernel_node import BINARY
 from resp import Client, Error
 from stock import Stock
 
@@ -77,6 +79,37 @@ def check_server(program, own):
     print("%s: %d directives, %d implemented" % (program, len(defaults), len(defaults.keys() & implemented.keys())))
 
 
+def check_ranges(program):
+    """The node accepts each shared directive at both ends of the server's range, and with each of its keywords."""
+    def complaint(name, value):
+        """The unknown directive keeps the server from starting."""
+        return subprocess.run([program, "-"], input=b"%s %s\nunknown 1\n" % (name, value), capture_output=True).stderr
+
+    with Stock("127.0.0.1", 7404, program=program) as server:
+        defaults = settings(server.client) | {b"key-load-delay": b"0"}
+    lines = []
+    for name in sorted((defaults.keys() & settings(connect()).keys()) - LOCAL | {b"key-load-delay"}):
+        values = set()
+        if re.fullmatch(rb"-?\d+", defaults[name]):
+            for value in b"%d" % -2**63, b"%d" % (2**63 - 1), b"0":
+                text = complaint(name, value)
+                ends = re.search(rb"between (\S+) and (\S+) inclusive", text)
+                values.update(ends.groups() if ends else [value] if b"'unknown 1'" in text else [])
+        elif words := re.search(rb"one of the following: (.*)", complaint(name, b"none-such")):
+            values.update(words[1].split(b", "))
+        lines += [b"%s %s\n" % (name, value) for value in [*sorted(values), defaults[name]] if values]
+    assert len(lines) > 200, lines
+    done = subprocess.run([BINARY, "--test-config", "-", "--nic", "kernel", "--save", '""'], input=b"".join(lines),
+                          capture_output=True)
+    expect("--test-config: %r" % done.stderr, done.returncode, 0)
+    expect("the warning", b"WARNING: hz 2147483647 is outside the supported range: using 500" in done.stdout, True)
+    node = connect()
+    expect("CONFIG SET", node.call("CONFIG", "SET", "hz", 0, "list-max-ziplist-size", -6), b"OK")
+    expect("the values", settings(node, "hz") | settings(node, "list-max-listpack-size"),
+           {b"hz": b"1", b"list-max-listpack-size": b"-5"})
+    expect("a value that the server refuses", isinstance(node.call("CONFIG", "SET", "hz", -1), Error), True)
+
+
 def check_aliases(own):
     node = start_with([b"primaryauth hush-1", b"primaryuser hush-2", b"loglevel verbose", b"slowlog-log-slower-than 0"], own)
     expect("the file's aliases", settings(node, "master*"), {b"masterauth": b"hush-1", b"masteruser": b"hush-2"})
@@ -97,6 +130,7 @@ def check_aliases(own):
 
 def main():
     own = read(CONF)
+    check_ranges("redis-7.4-server")
     for program in "redis-7.4-server", "redis-8.8-server", "valkey-9.1-server":
         check_server(program, own)
     check_aliases(own)
