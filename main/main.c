@@ -40,6 +40,7 @@
 #include "persistence_worker.h"
 #include "process.h"
 #include "qsbr.h"
+#include "rdb_file_writer.h"
 #include "rdb_save.h"
 #include "reload_aof.h"
 #include "replication_host.h"
@@ -376,6 +377,7 @@ static enum boot_load_begun data_load(struct run *run)
                                    .failed = on_not_loaded,
                                    .arg = run,
                                    .base_fd = -1};
+    rdb_writer_leftovers_remove(config_get()->db_filename);
     if (!boot_restore(config_get(), supervisor_busy))
         return BOOT_LOAD_FAILED;
     aof_warn_unread(config_get());

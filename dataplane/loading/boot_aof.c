@@ -12,6 +12,7 @@
 #include "config.h"
 #include "follower.h"
 #include "log.h"
+#include "numbers.h"
 #include "persistence_worker.h"
 #include "rdb_save.h"
 #include "repl_log.h"
@@ -62,11 +63,10 @@ static void progress_log(struct boot_aof *b)
     if (now_us < b->progress_due_us)
         return;
     b->progress_due_us = now_us + PROGRESS_INTERVAL_US;
-    off_t at = lseek(b->fd, 0, SEEK_CUR);
-    if (at >= 0 && b->size > 0)
+    if (b->size > 0)
         log_notice("Loading %s, file %zu of %zu: %llu MB, %u %%", file_at(b, b->next)->name,
-                   b->next + 1, aof_of(b)->manifest.count, (unsigned long long)at >> 20,
-                   (unsigned)(100 * (uint64_t)at / b->size));
+                   b->next + 1, aof_of(b)->manifest.count, (unsigned long long)b->read_at >> 20,
+                   (unsigned)(100 * b->read_at / b->size));
 }
 
 /* The file is read and not mapped, so that a bad sector is an error and not a signal. */
@@ -77,10 +77,13 @@ static size_t file_read(struct stream *s, uint8_t *to, size_t max)
     if (b->error != 0)
         return 0;
     progress_log(b);
+    if (max > b->zeros_at - b->read_at)
+        max = b->zeros_at - b->read_at;
     do {
         len = read(b->fd, to, max);
     } while (len < 0 && errno == EINTR);
     b->error = len < 0 ? errno : 0;
+    b->read_at += len < 0 ? 0 : (uint64_t)len;
     return len < 0 ? 0 : (size_t)len;
 }
 
@@ -164,45 +167,91 @@ static void on_gone(struct mail *mail, void *control)
     mail_post(b->link.lcore, &b->link.end);
 }
 
-/* Truncates an incomplete last command. Returns false, after reporting the failure, if that is not
- * allowed or fails. */
+/* Fails with the offset up to which the file was applied, and with the remedy. */
+static void fail_at(struct boot_aof *b, const struct aof_file *file, const char *why,
+                    const char *remedy)
+{
+    char text[sizeof(b->link.why) + 256];
+    snprintf(text, sizeof(text), "%s, after offset %llu. %s", why,
+             (unsigned long long)(b->from + b->link.applied), remedy);
+    fail(b, file->name, text);
+}
+
+/* Returns the offset up to which the incomplete tail, which starts at `at`, cannot hide the end of
+ * a command. That includes trailing zeros only as far as they lie within an argument. */
+static uint64_t torn_end(const struct boot_aof *b, uint64_t at)
+{
+    while (at < b->zeros_at && b->zeros_at < b->size) {
+        char line[32] = "";
+        uint64_t len;
+        const char *end =
+            pread(b->fd, line, sizeof(line) - 1, (off_t)at) > 0 ? strchr(line, '\n') : NULL;
+        if (!end || end - line < 3 ||
+            !parse_u64(slice_from(line + 1, (size_t)(end - line) - 2), &len))
+            break;
+        at += (uint64_t)(end - line) + 1;
+        if (line[0] != '$')
+            continue;
+        if (len >= b->size - at)
+            return b->size;
+        if (at + len >= b->zeros_at)
+            return at + len;
+        at += len + 2;
+    }
+    return b->zeros_at;
+}
+
+/* Truncates an incomplete last command and trailing zeros. Returns false, after reporting the
+ * failure, if that is not allowed or fails. */
 static bool cut_off(struct boot_aof *b, const struct aof_file *file)
 {
-    const char *why = NULL;
+    const char *remedy = NULL;
     char text[160];
     uint64_t end = b->from + b->link.applied;
+    aof_of(b)->torn_bytes = torn_end(b, end) - end;
     if (!aof_is_empty(aof_of(b), b->next))
-        why = "the file ends in the middle of a command and is not the last file of the AOF";
+        remedy = "It is not the last file of the AOF: restore a backup";
     else if (!config_get()->aof_load_truncated)
-        why = "the file ends in the middle of a command, and aof-load-truncated is no";
+        remedy = "To discard the rest, set aof-load-truncated yes";
     else if (!aof_truncate(aof_of(b), file->name, end)) {
-        snprintf(text, sizeof(text),
-                 "the file ends in the middle of a command and cannot be truncated: %s",
-                 strerror(errno));
-        why = text;
+        snprintf(text, sizeof(text), "It cannot be truncated: %s", strerror(errno));
+        remedy = text;
     }
-    if (why) {
-        fail(b, file->name, why);
+    if (remedy) {
+        fail_at(b, file,
+                b->zeros_at < b->size ? "the file ends in zeros"
+                                      : "the file ends in the middle of a command",
+                remedy);
         return false;
     }
     log_warning("!!! Warning: short read while loading the AOF file %s !!! AOF loaded anyway "
-                "because aof-load-truncated is enabled: %llu bytes were truncated",
-                file->name, (unsigned long long)(b->size - end));
+                "because aof-load-truncated is enabled: %llu bytes were truncated%s",
+                file->name, (unsigned long long)(b->size - end),
+                b->zeros_at < b->size ? ", which ended in zeros" : "");
     return true;
+}
+
+/* Returns false, after reporting the failure, unless all complete commands were applied. */
+static bool file_finish(struct boot_aof *b, const struct aof_file *file)
+{
+    if (b->error != 0)
+        fail_at(b, file, strerror(b->error), "Check the disk, or restore a backup");
+    else if (!b->link.finished)
+        fail_at(b, file, b->link.why,
+                "If the file is damaged, restore a backup, or run redis-check-aof --fix on a copy, "
+                "which discards all later writes");
+    else
+        return b->from + b->link.applied == b->size || cut_off(b, file);
+    return false;
 }
 
 static void on_released(struct mail *mail, void *control)
 {
     struct boot_aof *b = container_from(mail, struct boot_aof, link.released);
     const struct aof_file *file = file_at(b, b->next++);
+    bool applied = !b->stopping && file_finish(b, file);
     close(b->fd);
-    if (b->stopping)
-        return;
-    if (b->error != 0) {
-        fail(b, file->name, strerror(b->error));
-    } else if (!b->link.finished) {
-        fail(b, file->name, b->link.why);
-    } else if (b->from + b->link.applied == b->size || cut_off(b, file)) {
+    if (applied) {
         b->from = 0;
         b->applied += b->link.applied;
         file_next(b);
@@ -217,6 +266,22 @@ static void take_run(struct mail *mail, void *worker)
     follower_take_file(&b->link, worker, &b->stream, file_read);
 }
 
+/* Returns the offset of the zeros that end the file, or its size. A command ends in a line feed, so
+ * they belong to no complete one. After a read error, the rest is left for the loader to report. */
+static uint64_t zeros_find(const struct boot_aof *b)
+{
+    uint8_t chunk[16384];
+    uint64_t end = b->size;
+    for (size_t len = 0; len == 0 && end > b->from;) {
+        len = end - b->from < sizeof(chunk) ? end - b->from : sizeof(chunk);
+        if (pread(b->fd, chunk, len, (off_t)(end - len)) != (ssize_t)len)
+            break;
+        for (; len > 0 && chunk[len - 1] == 0; len--)
+            end--;
+    }
+    return end;
+}
+
 static bool file_open(struct boot_aof *b, const struct aof_file *file)
 {
     struct stat stat;
@@ -226,6 +291,8 @@ static bool file_open(struct boot_aof *b, const struct aof_file *file)
     bool good = fstat(b->fd, &stat) == 0 && lseek(b->fd, (off_t)b->from, SEEK_SET) >= 0;
     b->error = good ? 0 : errno;
     b->size = good ? (size_t)stat.st_size : 0;
+    b->read_at = b->from;
+    b->zeros_at = zeros_find(b);
     (void)posix_fadvise(b->fd, 0, 0, POSIX_FADV_SEQUENTIAL);
     return true;
 }

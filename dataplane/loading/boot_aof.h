@@ -3,9 +3,9 @@
  * replication stream (replication/replica/follower.h). Clients get -LOADING until everything is
  * loaded, the AOF is open for appending, and loaded() has reset the load state.
  *
- * A crash can leave an incomplete last command or transaction. It is truncated from the file,
- * unless aof-load-truncated is no. Any other error makes the node exit and leaves the files
- * unchanged. Control thread. */
+ * A crash can leave an incomplete last command or transaction, and a power cut can leave zeros in
+ * place of unsynced data. Both are truncated from the file, unless aof-load-truncated is no. Any
+ * other error makes the node exit and leaves the files unchanged. Control thread. */
 #pragma once
 #include <stdbool.h>
 #include "aof.h"
@@ -28,6 +28,8 @@ struct boot_aof {
     struct stream stream; /* reads the file that is being applied */
     int fd;
     size_t size;
+    uint64_t read_at, zeros_at; /* file offsets of the next read and of the trailing zeros */
+
     int error;     /* errno of a failed read; 0: none */
     size_t next;   /* index into the manifest's files */
     uint64_t from; /* file offset of the first command, after any RDB part */

@@ -13,6 +13,7 @@
 #include "clock.h"
 #include "config.h"
 #include "log.h"
+#include "persistence_worker.h"
 #include "repl_log.h"
 
 #define SYNC_US 1000000
@@ -64,7 +65,24 @@ bool aof_error(struct aof *a, const char *what)
 {
     if (config_appendfsync() == AOF_SYNC_ALWAYS)
         aof_fatal(a, what);
+    atomic_store_explicit(&a->error, errno, memory_order_relaxed);
     return trouble_goes_on(a, what, strerror(errno));
+}
+
+const char *aof_refusal(const struct node *node, bool script)
+{
+    static _Thread_local char text[320];
+    int error = atomic_load_explicit(&node->persistence->aof->error, memory_order_relaxed);
+    const char *start = !script ? "MISCONF Errors writing to the AOF file"
+                                : "MISCONF Redis is configured to persist data to AOF, but it's "
+                                  "currently unable to persist to disk. Writable scripts are "
+                                  "blocked. Use 'no-writes' flag for read only scripts";
+    if (error != 0)
+        snprintf(text, sizeof(text), "%s%s: %s", start, script ? ". AOF error" : "",
+                 strerror(error));
+    else
+        snprintf(text, sizeof(text), "%s. Please check the Redis logs for details.", start);
+    return text;
 }
 
 void aof_error_clear(struct aof *a)
@@ -73,6 +91,7 @@ void aof_error_clear(struct aof *a)
         return;
     log_notice("The append-only file can be written again");
     a->told_us = 0;
+    atomic_store_explicit(&a->error, 0, memory_order_relaxed);
     atomic_store_explicit(&a->failed, false, memory_order_relaxed);
 }
 
@@ -147,6 +166,7 @@ static void sync_if_due(struct aof *a)
 static void open_now(struct aof *a)
 {
     char error[AOF_ERROR_SIZE] = "out of memory";
+    atomic_store_explicit(&a->error, 0, memory_order_relaxed);
     while (!aof_files_open(a, AOF_TO_ENABLE, error)) {
         (void)trouble_goes_on(a, "opened", error);
         if (has_to_stop(a))

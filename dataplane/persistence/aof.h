@@ -58,7 +58,7 @@ struct aof {
     bool disjoint;           /* the files do not go on with each other until there is a new base */
     bool unsynced;
     uint64_t synced_size; /* of the last increment */
-    uint64_t torn_bytes;  /* that aof_truncate() has removed */
+    uint64_t torn_bytes;  /* of the incomplete command that the loader has truncated */
     struct outbuf tail;   /* what stands behind that; nothing unless appendfsync is everysec */
     uint64_t synced_us, told_us;
     struct mailbox orders;
@@ -75,6 +75,7 @@ struct aof {
     _Atomic(uint64_t) size;    /* of all files; the same */
     _Atomic(uint64_t) base_size, base_seq;
     _Atomic(bool) failed;  /* the last write */
+    _Atomic(int) error;    /* its errno, or 0; w: the thread, relaxed */
     _Atomic(bool) vouched; /* aof_vouch(); w: the control thread */
     /* The last increment's number and size in one value that grows; 0: unknown. The first is on the
      * disk. The second was there at aof_start(), including an incomplete last command, because a
@@ -110,6 +111,9 @@ static inline bool aof_is_on(const struct aof *a)
 {
     return a && atomic_load_explicit(&a->on, memory_order_relaxed);
 }
+/* Returns the MISCONF error for a command or for a script with flags, with the system's error if
+ * there is one. The text is valid until the thread's next call. */
+const char *aof_refusal(const struct node *node, bool script);
 
 /* ---- control thread, at the start, and when the data set is loaded anew ---- */
 /* Says in the log which append-only files in dir the configuration leaves aside. */

@@ -658,10 +658,7 @@ bool aof_incr_last(struct aof *a)
 
 bool aof_truncate(struct aof *a, const char *name, uint64_t size)
 {
-    struct stat stat;
     int fd = openat(a->folder_fd, name, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
-    if (fd >= 0 && fstat(fd, &stat) == 0 && (uint64_t)stat.st_size > size)
-        a->torn_bytes = (uint64_t)stat.st_size - size;
     bool good = fd >= 0 && ftruncate(fd, (off_t)size) == 0 && fsync(fd) == 0;
     if (fd >= 0)
         close(fd);

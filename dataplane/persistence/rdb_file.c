@@ -138,6 +138,53 @@ static enum rdb_result read_frequency(struct rdb_file *f, struct rdb_reader *r)
     return result;
 }
 
+/* A module's metadata is its ID and a list of typed fields, of which the first is unsigned. */
+enum module_field {
+    MODULE_END,
+    MODULE_SIGNED,
+    MODULE_UNSIGNED,
+    MODULE_FLOAT,
+    MODULE_DOUBLE,
+    MODULE_STRING
+};
+
+static enum rdb_result read_module_head(struct rdb_file *f, struct rdb_reader *r)
+{
+    uint64_t type;
+    enum rdb_result result = rdb_read_length(r, &f->module_id);
+    if (result == RDB_DONE)
+        result = rdb_read_length(r, &type);
+    if (result == RDB_DONE)
+        result = type == MODULE_UNSIGNED ? skip_lengths(r, 1) : RDB_INVALID;
+    if (result == RDB_DONE)
+        f->begun = RDB_ITEM_MODULE;
+    return result;
+}
+
+static enum rdb_result skip_module_fields(struct rdb_file *f, struct rdb_reader *r)
+{
+    enum rdb_result result = RDB_DONE;
+    while (result == RDB_DONE) {
+        struct slice before = r->in, text;
+        uint8_t number[8];
+        uint64_t type = MODULE_STRING;
+        if (!f->in_module_string)
+            result = rdb_read_length(r, &type);
+        if (result != RDB_DONE || type == MODULE_END)
+            break;
+        if (type == MODULE_STRING)
+            result = rdb_read_string(r, &f->second, &text);
+        else if (type == MODULE_FLOAT || type == MODULE_DOUBLE)
+            result = rdb_read_raw(r, number, type == MODULE_FLOAT ? 4 : 8);
+        else
+            result = type <= MODULE_UNSIGNED ? skip_lengths(r, 1) : RDB_INVALID;
+        f->in_module_string = type == MODULE_STRING && result != RDB_DONE;
+        if (result == RDB_MORE && !f->in_module_string)
+            r->in = before;
+    }
+    return result;
+}
+
 static enum rdb_result refuse_code(struct rdb_file *f, uint8_t code)
 {
     return wrong(f, RDB_UNSUPPORTED,
@@ -166,8 +213,7 @@ static enum rdb_result read_code(struct rdb_file *f, struct rdb_reader *r, uint8
     case RDB_OP_FREQUENCY:
         return read_frequency(f, r);
     case RDB_OP_MODULE:
-        return wrong(f, RDB_UNSUPPORTED,
-                     "the file contains module data, and modules are not supported");
+        return read_module_head(f, r);
     case RDB_OP_FUNCTION_EARLY:
         return wrong(f, RDB_UNSUPPORTED,
                      "the file contains functions in a format older than Redis 7.0.0");
@@ -225,6 +271,8 @@ static enum rdb_result read_rest(struct rdb_file *f, struct rdb_reader *r)
     enum rdb_result result = RDB_DONE;
     if (f->begun == RDB_ITEM_END)
         return read_end(f, r);
+    if (f->begun == RDB_ITEM_MODULE)
+        return skip_module_fields(f, r);
     if (f->begun == RDB_ITEM_FUNCTION)
         return rdb_read_string(r, &f->second, &f->text);
     if (!f->has_name)
@@ -270,6 +318,7 @@ enum rdb_result rdb_file_next(struct rdb_file *f, struct rdb_reader *r)
     enum rdb_result result = next(f, r);
     if (result == RDB_DONE) {
         f->item = f->begun;
+        f->modules += f->item == RDB_ITEM_MODULE;
         f->begun = RDB_ITEM_NONE;
         f->has_name = false;
     } else if (result == RDB_INVALID && f->error == NULL) {

@@ -20,6 +20,7 @@ enum rdb_item {
     RDB_ITEM_FUNCTION, /* text: the code of a library of functions */
     RDB_ITEM_SLOTS, /* some were on their way to the writer, and not all of their keys are here */
     RDB_ITEM_SLOT_RANGE, /* first_slot, last_slot: a range of the preceding RDB_ITEM_SLOTS */
+    RDB_ITEM_MODULE,     /* module_id: metadata that belongs to no key, and has been skipped */
     RDB_ITEM_END, /* and the checksum, if there is one, is right; bytes behind it are others' */
 };
 
@@ -28,6 +29,7 @@ struct rdb_file {
     struct slice name, text; /* until the next item */
     uint64_t database;
     uint64_t first_slot, last_slot;
+    uint64_t module_id, modules; /* the last RDB_ITEM_MODULE, and their number */
     unsigned type;     /* enum rdb_type, or something unknown */
     int64_t expiry_ms; /* -1: none */
     int64_t idle_s;    /* -1: not given */
@@ -36,7 +38,7 @@ struct rdb_file {
     const char *error; /* after RDB_INVALID and RDB_UNSUPPORTED: what is wrong */
     /* For rdb_file.c. */
     enum rdb_item begun; /* an item of which strings are still to come */
-    bool has_name, ended;
+    bool has_name, ended, in_module_string;
     uint64_t ranges; /* slot ranges that come next */
     struct rdb_string first, second;
     const uint8_t *summed_to; /* in the window */

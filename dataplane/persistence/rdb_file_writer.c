@@ -1,9 +1,12 @@
 #include "rdb_file_writer.h"
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -12,6 +15,7 @@
 #include "config.h"
 #include "dir_sync.h"
 #include "file_write.h"
+#include "log.h"
 #include "persistence_worker.h"
 #include "rdb_save.h"
 
@@ -68,6 +72,35 @@ static void file_open(struct rdb_writer_thread *t)
         t->fd = openat(t->folder_fd, t->temporary, flags, 0644);
     if (t->fd < 0)
         fail(t, "can't create the temporary file");
+    else
+        (void)flock(t->fd, LOCK_EX | LOCK_NB); /* for leftover_remove() */
+}
+
+/* Several servers may share the directory. The lock shows a writer in any PID namespace, and the
+ * PID shows Redis and earlier versions, which take no lock. */
+static void leftover_remove(const char *name)
+{
+    int pid, end = 0;
+    if (sscanf(name, "temp-%9d.rdb%n", &pid, &end) != 1 || name[end] != '\0' || pid <= 0 ||
+        (pid != getpid() && (kill(pid, 0) == 0 || errno != ESRCH)))
+        return;
+    int fd = open(name, O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    if (flock(fd, LOCK_EX | LOCK_NB) == 0 && unlink(name) == 0)
+        log_notice("Removed %s, which an interrupted save had left", name);
+    close(fd);
+}
+
+void rdb_writer_leftovers_remove(const char *db_filename)
+{
+    DIR *directory = opendir(".");
+    if (!directory)
+        return;
+    for (const struct dirent *entry; (entry = readdir(directory)) != NULL;)
+        if (strcmp(entry->d_name, db_filename) != 0)
+            leftover_remove(entry->d_name);
+    closedir(directory);
 }
 
 /* Fails the file if it was cancelled. With `commit`, a later cancellation is impossible. */

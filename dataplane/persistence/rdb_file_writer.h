@@ -46,3 +46,5 @@ void rdb_writer_thread_end(struct rdb_writer_thread *t, uint64_t end);
 /* When no lcore runs any more: waits for all of them. What is not complete is given up, and leaves
  * no file behind. Each has posted the mail that calls written(), and no new one can be created. */
 void rdb_writer_threads_stop(struct node *node);
+/* Deletes the files temp-PID.rdb in dir whose writers have died. Call it before the first save. */
+void rdb_writer_leftovers_remove(const char *db_filename);

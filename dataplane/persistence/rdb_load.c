@@ -2,10 +2,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "bigstr.h"
+#include "log.h"
 #include "numbers.h"
 #include "rdb_format.h"
 #include "rdb_span.h"
 #include "repl_log.h"
+
+#define MODULE_WARNINGS_MAX 16 /* per file */
 
 struct function_library *function_library_new(struct slice code)
 {
@@ -222,6 +225,15 @@ static void module_name(uint64_t id, char name[10])
     name[9] = '\0';
 }
 
+static void module_warn(const struct rdb_load *l)
+{
+    char name[10];
+    module_name(l->file.module_id, name);
+    if (l->file.modules <= MODULE_WARNINGS_MAX)
+        log_warning("Skipping module metadata (%s) in the RDB data: modules are not supported",
+                    name);
+}
+
 static enum rdb_result module_refused(struct rdb_load *l)
 {
     uint64_t id;
@@ -342,6 +354,9 @@ static enum rdb_result item_read(struct rdb_load *l)
     case RDB_ITEM_SLOT_RANGE:
         hash_slot_set_add(&l->info.moves->slots, (unsigned)l->file.first_slot,
                           (unsigned)l->file.last_slot);
+        return RDB_DONE;
+    case RDB_ITEM_MODULE:
+        module_warn(l);
         return RDB_DONE;
     case RDB_ITEM_KEY:
         return key_read(l);

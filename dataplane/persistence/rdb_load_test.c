@@ -305,7 +305,8 @@ static void test_refused(void **state)
         CASE("VALKEY099", "\xf2\x01", "unknown RDB opcode"),
         CASE("REDIS0010", KEY("a") KEY("b") KEY("a"), "duplicate key"),
         CASE("REDIS0010", "\xfe\x10" KEY("a"), "in a database that this node does not have"),
-        CASE("REDIS0010", "\xf7\x01", "module data"),
+        CASE("REDIS0010", "\xf7\x01\x01\x01\x00", "invalid RDB data"),
+        CASE("REDIS0010", "\xf7\x01\x02\x01\x06\x00", "invalid RDB data"),
         CASE("REDIS0010", "\xf6\x01", "older than Redis 7.0.0"),
         CASE("REDIS0010",
              "\x07\x01"
@@ -329,6 +330,20 @@ static void test_refused(void **state)
         check_parts(&t, cases[i].head, cases[i].parts, cases[i].len, false, cases[i].want);
         test_load_end(&t);
     }
+}
+
+/* One field of each type: two integers, a float, a double, a string and an encoded string. */
+#define MODULE_AUX                                                     \
+    "\xf7\x81\x45\xe2\x52\x38\xdf\x91\x2c\x03\x02\x01\x01\x00\x02\x40" \
+    "\x80\x03wxyz\x04stuvwxyz\x05\x28stuvwxyzstuvwxyzstuvwxyzstuvwxyz" \
+    "stuvwxyz\x05\xc0\x00\x00"
+
+static void test_module_metadata_is_skipped(void **state)
+{
+    struct test_load t;
+    PARTS(&t, "REDIS0010", MODULE_AUX KEY("a") MODULE_AUX KEY("b") MODULE_AUX, false, NULL);
+    assert_int_equal(ks_count(t.keyspace), 2);
+    test_load_end(&t);
 }
 
 /* The stream behind a full synchronisation brings the rest, a file has none. */
@@ -444,6 +459,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_empty_values),
         cmocka_unit_test(test_refused),
         cmocka_unit_test(test_slots_that_move),
+        cmocka_unit_test(test_module_metadata_is_skipped),
         cmocka_unit_test(test_allocates_what_came),
         cmocka_unit_test(test_truncated),
         cmocka_unit_test(test_every_bit),

@@ -1,5 +1,6 @@
 #include "script_admit.h"
 #include "admit.h"
+#include "aof.h"
 #include "config.h"
 #include "eval.h"
 #include "functions.h"
@@ -72,9 +73,7 @@ static const char *refusal_to_write(const struct call *c, bool read_only)
                "persist to disk. Writable scripts are blocked. Use 'no-writes' flag for read only "
                "scripts.";
     if (limits & WRITES_UNWRITTEN)
-        return "MISCONF Redis is configured to persist data to AOF, but it's currently unable to "
-               "persist to disk. Writable scripts are blocked. Use 'no-writes' flag for read only "
-               "scripts. Please check the Redis logs for details.";
+        return aof_refusal(c->worker->node, true);
     if (read_only)
         return "ERR Can not execute a script with write flag using *_ro command.";
     return admit_has_replicas(c) ? NULL : "NOREPLICAS Not enough good replicas to write.";

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include "acl_log.h"
 #include "admit_checks.h"
+#include "aof.h"
 #include "apply_readers.h"
 #include "check.h"
 #include "cluster_view.h"
@@ -40,9 +41,6 @@
     "configured to report errors during writes if RDB snapshotting fails "                         \
     "(stop-writes-on-bgsave-error option). Please check the Redis logs for details about the RDB " \
     "error."
-
-#define REPLY_MISCONF_AOF \
-    "MISCONF Errors writing to the AOF file. Please check the Redis logs for details."
 
 #define REPLY_NOREPLICAS "NOREPLICAS Not enough good replicas to write."
 
@@ -356,7 +354,7 @@ static enum admit_result check_memory(struct call *c)
         return refuse_write(c, REPLY_MISCONF);
     if (likely_false(limits & WRITES_UNWRITTEN) &&
         (flags & CMD_WRITE || c->command->role == ROLE_PING))
-        return refuse_write(c, REPLY_MISCONF_AOF);
+        return refuse_write(c, aof_refusal(c->worker->node, false));
     if (may_write(c, flags) && (limits & WRITES_HELD || ks_crowded(c->ks)))
         return hold(c);
     if (likely_false(limits & WRITES_BEHIND) && may_log(c, flags))
@@ -419,7 +417,7 @@ const char *admit_within(const struct call *c, bool allows_oom)
     if (!admit_may_write(c))
         return admit_write_refusal(c);
     if (limits & (WRITES_REFUSED | WRITES_UNWRITTEN))
-        return limits & WRITES_REFUSED ? REPLY_MISCONF : REPLY_MISCONF_AOF;
+        return limits & WRITES_REFUSED ? REPLY_MISCONF : aof_refusal(c->worker->node, false);
     if (!admit_has_replicas(c))
         return REPLY_NOREPLICAS;
     const char *refusal = c->worker->node->cluster ? gate_write_refusal(c->worker) : NULL;

@@ -104,10 +104,21 @@ int os_mincore(void *pages, size_t bytes, unsigned char *resident)
     return refuse(ENOSYS);
 }
 
+/* Each node is alone on its host. */
+int os_kill(pid_t pid, int signal)
+{
+    return refuse(signal == 0 ? ESRCH : EPERM);
+}
+
+/* The only names are node_I.test, for the nodes of a simulated lab. */
 int os_getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
                    struct addrinfo **found)
 {
     struct addrinfo numeric = *hints;
+    char address[] = "10.77.0.I";
+    int end = 0;
+    if (name && sscanf(name, "node_%1[1-9].test%n", &address[8], &end) == 1 && name[end] == '\0')
+        name = address;
     numeric.ai_flags = (numeric.ai_flags | AI_NUMERICHOST | AI_NUMERICSERV) & ~AI_ADDRCONFIG;
     return getaddrinfo(name, service, &numeric, found);
 }
