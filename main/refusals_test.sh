@@ -56,7 +56,8 @@ placed "file-prefix: at most 60 characters, no slash" "file-prefix a/b"
 placed "can't change to dir '/no/such/folder'" "dir /no/such/folder"
 placed "can't open logfile" "logfile /no/such/folder/log"
 placed "can't open logfile '/': Is a directory" "logfile /"
-placed "cluster-announce-ip is not a valid node address" "cluster-announce-ip redis-1\ncluster-enabled yes"
+placed "cluster-announce-ip is not a valid node address, or a host name of up to 45 characters" \
+  "cluster-announce-ip 10.0.0.256\ncluster-enabled yes"
 placed "cluster-config-file: no/nodes.conf: can't open the directory" \
   "cluster-config-file no/nodes.conf\ncluster-enabled yes"
 printf "nic tap:sw0\nip 10.77.0.1/24\nunixsocket /no/such/folder/s\n" > a.conf

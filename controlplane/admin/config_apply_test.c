@@ -143,9 +143,9 @@ static void test_what_the_cluster_can_not_be_told(void **state)
         words, FAILED("cluster-announce-hostname", "Hostnames must be less than 256 characters"));
     words[strlen(words) - 1] = '\0';
     assert_true(set(words, false, err));
-    expect_refused(
-        "cluster-announce-ip|nosuch",
-        FAILED("cluster-announce-ip", "cluster-announce-ip is not a valid node address"));
+    expect_refused("cluster-announce-ip|no such",
+                   FAILED("cluster-announce-ip", "cluster-announce-ip is not a valid node address, "
+                                                 "or a host name of up to 45 characters"));
     expect_refused("cluster-bus-allow|10.0.0.0/33",
                    FAILED("cluster-bus-allow", "cluster-bus-allow: expected networks, for example "
                                                "10.0.0.0/8 fd00::/8"));
@@ -391,8 +391,9 @@ static void expect_unfit(const char *name, const char *value, const char *want)
 static void test_what_the_start_would_refuse(void **state)
 {
     static const char damaged[] = "not a line of a cluster\n";
-    expect_unfit("cluster-announce-ip", "redis-1",
-                 "cluster-announce-ip is not a valid node address");
+    expect_unfit(
+        "cluster-announce-ip", "10.0.0.256",
+        "cluster-announce-ip is not a valid node address, or a host name of up to 45 characters");
     expect_unfit("port", "60000",
                  "cluster-port: port + 10000 is above 65535; choose a lower port, or set "
                  "cluster-port");

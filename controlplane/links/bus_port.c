@@ -6,10 +6,12 @@
 #include "config.h"
 #include "log.h"
 #include "metrics.h"
+#include "peer_names.h"
 #include "reserve.h"
 
 #define TABLE_SIZE 1024 /* chains of links by id */
 #define LOST_LOG_US 10000000
+#define NAMES_POLL_US 20000
 #define RESETS_MAX 64
 #define RESET_RECENT_US 3000000 /* longer than the backoff before the next connection */
 
@@ -31,6 +33,7 @@ struct bus_conn {
     struct bus_conn *next; /* of its chain */
     struct bus_port *port;
     struct bus_link *link;
+    struct peer_name *name; /* NULL unless it was opened to a host name */
     cluster_link_id id;
     enum conn_state state;
     uint64_t died_us; /* see down() in bus_port.h */
@@ -66,6 +69,7 @@ struct bus_port {
         uint64_t at_us;
     } resets[RESETS_MAX]; /* a ring of the peers that last reset a link of ours */
     unsigned reset_next;
+    uint64_t names_due_us;
     struct bus_conn *table[TABLE_SIZE];
 };
 
@@ -126,6 +130,8 @@ static void conn_free(struct bus_conn *c)
     struct bus_conn **at = (struct bus_conn **)(uintptr_t)conn_find(c->port, c->id);
     CHECK(*at == c);
     *at = c->next;
+    if (c->name != NULL)
+        peer_name_put(c->name, c->link != NULL && !c->was_up);
     free(c->link);
     free(c);
 }
@@ -308,12 +314,28 @@ static void stall_forgive(struct bus_port *p, uint64_t late_us)
     }
 }
 
+/* Cuts each connection attempt whose name has moved, so that it does not wait for its timeout. */
+static void names_follow(struct bus_port *p)
+{
+    if (p->now_us < p->names_due_us || !peer_names_tick(p->now_us))
+        return;
+    p->names_due_us = p->now_us + NAMES_POLL_US;
+    for (unsigned i = 0; i < TABLE_SIZE; i++) {
+        for (struct bus_conn *c = p->table[i]; c != NULL; c = c->next) {
+            if (c->name && c->state == CONN_OPENING &&
+                !peer_name_confirm(c->name, c->link->address))
+                conn_cut(c);
+        }
+    }
+}
+
 void bus_port_tick(struct bus_port *p, uint64_t now_us)
 {
     uint64_t late_us = now_us - p->now_us;
     p->now_us = now_us;
     stall_forgive(p, late_us);
     lost_tell(p);
+    names_follow(p);
     while (p->cut_count > 0 && !p->stopped) {
         struct bus_conn *c = find_cut(p);
         cluster_link_id id = c->id;
@@ -344,6 +366,7 @@ void bus_port_free(struct bus_port *p)
         while (p->table[i] != NULL)
             conn_free(p->table[i]);
     }
+    peer_names_free();
     free(p);
 }
 
@@ -351,9 +374,10 @@ void bus_port_open(struct bus_port *p, cluster_link_id id, const char *ip, uint1
 {
     uint8_t address[BUS_ADDRESS_SIZE];
     struct bus_link *link = NULL;
-    if (p->lcore_count > 0 && bus_address_parse(slice_from(ip, strlen(ip)), address))
+    if (p->lcore_count > 0 && peer_names_address(ip, address))
         link = bus_link_new(&p->paths[p->lcore_next++ % p->lcore_count], false);
     struct bus_conn *c = conn_new(p, id, link);
+    c->name = peer_name_get(ip);
     if (link == NULL) {
         conn_cut(c);
         return;

@@ -6,10 +6,12 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <cmocka.h>
 #include "check.h"
 #include "config.h"
 #include "metrics.h"
+#include "test_resolver.h"
 
 #define LINK 7
 #define LIMIT 100000
@@ -21,7 +23,7 @@ static struct mailbox control, lcore;
 static struct bus_port *port;
 static struct bus_link *link;
 static struct bus_send *sends[SENDS_MAX]; /* held by the lcore */
-static bool lcore_stalled;
+static bool lcore_stalled, peer_is_silent;
 static unsigned send_count, down_count, death_count;
 
 /* ---- the lcore ---- */
@@ -41,7 +43,8 @@ static void on_link(struct bus_link *l, struct bus_link_mail *mail, void *end)
 {
     if (mail == &l->open) {
         link = l;
-        bus_link_post_control(&l->connected);
+        if (!peer_is_silent)
+            bus_link_post_control(&l->connected);
         return;
     }
     give_back(send_count, true);
@@ -77,7 +80,12 @@ static void on_down(void *arg, cluster_link_id id, uint64_t died_us)
     assert_true(died_us == 0 || died_us == START_US);
 }
 
-static const struct bus_port_user user = {.up = on_up, .down = on_down};
+static void on_failed(void *arg, cluster_link_id id)
+{
+    link = NULL;
+}
+
+static const struct bus_port_user user = {.up = on_up, .failed = on_failed, .down = on_down};
 
 static void send_some(unsigned count, unsigned type)
 {
@@ -95,7 +103,7 @@ static void send_some(unsigned count, unsigned type)
 static int setup(void **state)
 {
     send_count = down_count = death_count = 0;
-    lcore_stalled = false;
+    lcore_stalled = peer_is_silent = false;
     struct config *config = config_new();
     config->cluster_link_sendbuf_limit_bytes = LIMIT;
     config_publish(config);
@@ -226,6 +234,25 @@ static void test_a_link_ends_with_its_process(void **state)
     assert_int_equal(death_count, 1);
 }
 
+/* The attempt at the old address never ends by itself. */
+static void test_a_name_moves(void **state)
+{
+    uint64_t now_us = START_US;
+    cluster_link_id id = LINK;
+    peer_is_silent = true;
+    link = NULL;
+    for (uint8_t last_byte = 7; last_byte <= 8; last_byte++) {
+        for (unsigned i = 0; link == NULL || link->address[15] != last_byte; i++) {
+            assert_true(i < 20000);
+            if (link == NULL)
+                bus_port_open(port, ++id, "db.test", 17000);
+            run(now_us += 100000);
+            nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+        }
+        atomic_store(&test_resolver.moved, 1);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -235,6 +262,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_full_of_messages, setup, teardown),
         cmocka_unit_test_setup_teardown(test_full_of_frames, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_link_ends_with_its_process, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_name_moves, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
 inc_links = include_directories('.')
 
-links_lib = static_library('links', 'acceptor.c', 'bind_list.c', 'bus_port.c', 'links.c', 'unix_listen.c',
+links_lib = static_library('links', 'acceptor.c', 'bind_list.c', 'bus_port.c', 'links.c', 'peer_names.c', 'unix_listen.c',
   include_directories: inc_links,
   dependencies: cluster_dep)
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "bus_host.h"
 #include "text.h"
 #include "tool_create.h"
 
@@ -50,11 +51,26 @@ static bool slots_add(struct creation *c, uint32_t index, struct tool_client *cl
                  c->last_slots[index]);
 }
 
+/* CLUSTER MEET takes only an IP address. If the first node announces a name that the tool cannot
+ * reach, this gives the address by which the tool knows the node. */
+static void first_name_resolve(const struct survey *s, char ip[NODE_HOST_SIZE])
+{
+    struct tool_client probe = {.options = s->options, .tls = s->tls};
+    client_address_set(&probe, s->list.nodes[0].ip, s->list.nodes[0].port);
+    client_peer_ip(order(&probe, "PING") ? &probe : &s->members[0].client, ip);
+    client_close(&probe);
+}
+
 static bool first_meet(struct creation *c, uint32_t index, struct tool_client *client)
 {
     const struct listed_node *first = &c->survey->list.nodes[0];
-    return index == 0 ||
-           order(client, "CLUSTER MEET %s %u %u", first->ip, first->port, first->bus_port);
+    char ip[NODE_HOST_SIZE];
+    if (index == 0)
+        return true;
+    memcpy(ip, first->ip, sizeof(ip));
+    if (bus_host_is_name(slice_str(ip)))
+        first_name_resolve(c->survey, ip);
+    return order(client, "CLUSTER MEET %s %u %u", ip, first->port, first->bus_port);
 }
 
 /* Succeeds if the node knows all others, and with `roles` also their planned roles. */

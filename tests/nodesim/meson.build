@@ -40,6 +40,7 @@ simulated_labs = {
   'aof_outdated': ['aof.sh', 'outdated'],
   'aof_reloaded': ['aof.sh', 'reloaded swapped'],
   'data_sets': ['data_sets.sh', 'one_file misnamed upgraded long_strings restored unread released'],
+  'crash_files': ['crash_files.sh', ''],
   'waitaof': ['waitaof.sh', ''],
   'last_script': ['last_script.sh', ''],
   'last_writes': ['last_writes.sh', ''],
@@ -53,6 +54,7 @@ simulated_labs = {
   'allocation_sweep_copies': ['allocation_sweep.sh', 'none standalone saving sync aof'],
   'allocation_sweep_replica': ['allocation_sweep.sh', 'none standalone replica'],
 
+  'announced_names': ['announced_names.sh', ''],
   'bad_member': ['bad_member.sh', ''],
   'cluster_no_memory': ['cluster_no_memory.sh', 'none'],
   'empty_survivor': ['empty_survivor.sh', ''],

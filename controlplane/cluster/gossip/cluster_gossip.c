@@ -40,10 +40,9 @@ static void gossip_pong_time(struct cluster *c, struct cluster_node *n,
         n->pong_received_us = c->now_us - ago_us;
 }
 
-static bool gossip_address_valid(const struct bus_gossip *entry)
+static bool gossip_address_valid(const struct cluster *c, const struct bus_gossip *entry)
 {
-    uint8_t address[BUS_ADDRESS_SIZE];
-    return entry->port != 0 && entry->cport != 0 && bus_address_parse(entry->ip, address);
+    return entry->port != 0 && entry->cport != 0 && cluster_address_valid(c, entry->ip);
 }
 
 static void address_take(struct cluster_node *n, const struct bus_gossip *entry)
@@ -67,7 +66,7 @@ static void gossip_address(struct cluster *c, struct cluster_node *n,
         slice_equal(slice_str(n->ip), entry->ip))
         return;
     char ip[BUS_IP_SIZE] = {0};
-    if (!gossip_address_valid(entry)) {
+    if (!gossip_address_valid(c, entry)) {
         c->counts.gossip_refused++;
         return;
     }
@@ -92,7 +91,7 @@ static void gossip_new_node(struct cluster *c, const struct bus_gossip *entry)
         return;
     char ip[BUS_IP_SIZE] = {0};
     memcpy(ip, entry->ip.data, entry->ip.len);
-    if (!gossip_address_valid(entry) || !cluster_address_allowed(c, ip)) {
+    if (!gossip_address_valid(c, entry) || !cluster_address_allowed(c, ip)) {
         c->counts.gossip_refused++;
         return;
     }

@@ -42,6 +42,9 @@ bool cluster_origin_allowed(struct cluster *c, const struct cluster_node *n,
 void cluster_address_follow(struct cluster *c, struct cluster_node *n,
                             const struct cluster_link *link, const struct bus_message *m);
 bool cluster_address_allowed(const struct cluster *c, const char *ip);
+/* Returns true for an IP address that a node can have. A host name is valid too, except with
+ * cluster-bus-allow, against which it cannot be checked. */
+bool cluster_address_valid(const struct cluster *c, struct slice ip);
 void cluster_extensions_take(struct cluster *c, struct cluster_node *sender,
                              const struct bus_message *m);
 /* Our own addresses, hostname and flags from the configuration. */

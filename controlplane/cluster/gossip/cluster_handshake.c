@@ -5,18 +5,24 @@
  * assertion. */
 #include <stdio.h>
 #include <string.h>
+#include "bus_host.h"
 #include "cluster_election.h"
 #include "cluster_gossip.h"
 #include "sync_ownership.h"
 
 #define HANDSHAKE_SHORTEST_US SECOND
 
-/* The form that we compare addresses in. */
-static bool ip_copy(char to[BUS_IP_SIZE], struct slice ip)
+bool cluster_address_valid(const struct cluster *c, struct slice ip)
 {
     uint8_t address[BUS_ADDRESS_SIZE];
+    return bus_address_parse(ip, address) || (c->config.allow_count == 0 && bus_host_is_name(ip));
+}
+
+/* The form that we compare addresses in. */
+static bool ip_copy(const struct cluster *c, char to[BUS_IP_SIZE], struct slice ip)
+{
     memset(to, 0, BUS_IP_SIZE);
-    if (ip.len >= BUS_IP_SIZE || !bus_address_parse(ip, address))
+    if (ip.len >= BUS_IP_SIZE || !cluster_address_valid(c, ip))
         return false;
     memcpy(to, ip.data, ip.len);
     return true;
@@ -26,7 +32,7 @@ enum cluster_meet cluster_meet_start(struct cluster *c, struct slice ip, uint16_
                                      uint16_t cport, bool meet)
 {
     char text[BUS_IP_SIZE], id[BUS_NAME_SIZE + 1];
-    if (!ip_copy(text, ip) || port == 0 || cport == 0)
+    if (!ip_copy(c, text, ip) || port == 0 || cport == 0)
         return CLUSTER_MEET_BAD;
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
@@ -47,18 +53,18 @@ enum cluster_meet cluster_meet_start(struct cluster *c, struct slice ip, uint16_
 }
 
 /* Where a peer is: as it announces, else where its link comes from. */
-static bool sender_ip(const struct cluster_link *link, const struct bus_message *m,
-                      char ip[BUS_IP_SIZE])
+static bool sender_ip(const struct cluster *c, const struct cluster_link *link,
+                      const struct bus_message *m, char ip[BUS_IP_SIZE])
 {
     if (m->header.ip.len > 0)
-        return ip_copy(ip, m->header.ip);
-    return ip_copy(ip, slice_str(link->peer_ip));
+        return ip_copy(c, ip, m->header.ip);
+    return ip_copy(c, ip, slice_str(link->peer_ip));
 }
 
 void cluster_meet_take(struct cluster *c, struct cluster_link *link, const struct bus_message *m)
 {
     char ip[BUS_IP_SIZE];
-    if (!sender_ip(link, m, ip) || !cluster_address_allowed(c, ip) ||
+    if (!sender_ip(c, link, m, ip) || !cluster_address_allowed(c, ip) ||
         c->handshake_count >= CLUSTER_HANDSHAKES_MAX / 2) {
         c->counts.frames_refused++;
         return;
@@ -103,7 +109,8 @@ bool cluster_origin_allowed(struct cluster *c, const struct cluster_node *n,
     char said[BUS_IP_SIZE];
     if (c->config.allow_count == 0)
         return true;
-    const char *places[] = {link->peer_ip, !m->light && ip_copy(said, m->header.ip) ? said : n->ip};
+    const char *places[] = {link->peer_ip,
+                            !m->light && ip_copy(c, said, m->header.ip) ? said : n->ip};
     for (unsigned i = 0; i < count_of(places); i++)
         if (strcmp(places[i], n->ip) != 0 && !cluster_address_allowed(c, places[i])) {
             address_refuse(c, n, places[i]);
@@ -149,7 +156,7 @@ void cluster_address_follow(struct cluster *c, struct cluster_node *n,
 {
     char ip[BUS_IP_SIZE];
     const struct bus_header *h = &m->header;
-    if (link == n->link || !sender_ip(link, m, ip) || h->port == 0 || h->cport == 0)
+    if (link == n->link || !sender_ip(c, link, m, ip) || h->port == 0 || h->cport == 0)
         return;
     if (n->port == h->port && n->cport == h->cport && strcmp(n->ip, ip) == 0) {
         other_port_learn(c, n, h->pport);
@@ -272,7 +279,7 @@ void cluster_own_ip_learn(struct cluster *c, const struct cluster_link *link, bo
     own_ip_choose(c, link, meet);
     if (c->config.announce_ip[0] || c->config.ip[0] || !(link->id & CLUSTER_LINK_INBOUND))
         return;
-    if (strcmp(link->local_ip, c->self->ip) == 0 || !ip_copy(ip, slice_str(link->local_ip)))
+    if (strcmp(link->local_ip, c->self->ip) == 0 || !ip_copy(c, ip, slice_str(link->local_ip)))
         return;
     if (!meet && c->self->ip[0] && peers_connect_to(c, c->self->ip))
         return;

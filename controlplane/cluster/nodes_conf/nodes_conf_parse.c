@@ -96,7 +96,7 @@ static bool ip_allowed(struct slice ip)
     for (size_t i = 0; i < ip.len; i++) {
         uint8_t c = ip.data[i];
         bool alnum = (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-        if (!alnum && c != '.' && c != ':' && c != '-' && c != '%')
+        if (!alnum && c != '.' && c != ':' && c != '-' && c != '_' && c != '%')
             return false;
     }
     return true;

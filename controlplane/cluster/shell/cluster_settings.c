@@ -1,6 +1,7 @@
 #include "cluster_settings.h"
 #include <stdio.h>
 #include <string.h>
+#include "bus_host.h"
 #include "compat.h"
 #include "config_lease.h"
 #include "networks.h"
@@ -68,15 +69,19 @@ static bool names_from(const struct config *c, struct cluster_config *s, char *e
     copy_address(s->ip, sizeof(s->ip), c->ip[0] != '\0' ? config_ip(c, leased) : c->ip6);
     if (c->ip[0] != '\0')
         copy_address(s->ip6, sizeof(s->ip6), c->ip6);
-    if (ip[0] != '\0' && (!bus_address_parse(slice_from(ip, strlen(ip)), address) ||
+    bool named = bus_host_is_name(slice_str(ip));
+    if (ip[0] != '\0' && (!(named || bus_address_parse(slice_str(ip), address)) ||
                           !copy_text(s->announce_ip, sizeof(s->announce_ip), ip)))
-        return refuse(err, "cluster-announce-ip is not a valid node address");
+        return refuse(err, "cluster-announce-ip is not a valid node address, or a host name of up "
+                           "to 45 characters");
     if (!copy_text(s->announce_hostname, sizeof(s->announce_hostname), hostname))
         return refuse(err, "Hostnames must be less than 256 characters");
     if (!bus_hostname_valid(slice_from(hostname, strlen(hostname))))
         return refuse(err, "Hostnames may only contain alphanumeric characters, hyphens or dots");
     if (!cluster_config_allow(s, slice_from(c->cluster_bus_allow, strlen(c->cluster_bus_allow))))
         return refuse(err, "cluster-bus-allow: expected networks, for example 10.0.0.0/8 fd00::/8");
+    if (named && s->allow_count > 0)
+        return refuse(err, "cluster-announce-ip needs an IP address if cluster-bus-allow is set");
     return true;
 }
 

@@ -6,6 +6,7 @@
 #include "metrics.h"
 #include "nodes_conf.h"
 #include "nodes_file.h"
+#include "peer_names.h"
 #include "rng.h"
 
 static uint64_t env_slot_key_count(void *ctx, unsigned slot)
@@ -51,7 +52,12 @@ static bool env_yields(void *ctx)
 static bool env_diverged(void *ctx, const char *ip, unsigned port)
 {
     const struct cluster_shell *s = ctx;
-    return s->host.diverged != NULL && s->host.diverged(s->host.arg, ip, port);
+    uint8_t address[LINK_ADDRESS_SIZE];
+    char resolved[LINK_ADDRESS_TEXT_SIZE];
+    if (s->host.diverged == NULL || !peer_names_address(ip, address))
+        return false;
+    link_address_print(address, resolved);
+    return s->host.diverged(s->host.arg, ip, port) || s->host.diverged(s->host.arg, resolved, port);
 }
 
 /* NULL with *ok: there is no file yet. */

@@ -7,6 +7,7 @@
 #include "export_mail.h"
 #include "import_mail.h"
 #include "links.h"
+#include "peer_names.h"
 #include "reserve.h"
 
 #define REQUEST_WORDS 8 /* of ESTABLISH, before its ranges */
@@ -93,7 +94,7 @@ static void export_connect(struct cluster_shell *s, const struct migration_order
 {
     struct migration_link *link = link_add(s, order->id);
     uint8_t address[LINK_ADDRESS_SIZE];
-    if (!link_address_parse(order->text, address)) {
+    if (!peer_names_address(order->text, address)) {
         link_fail(link, "Unable to connect to target node: it has no valid address");
         return;
     }

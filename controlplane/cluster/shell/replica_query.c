@@ -4,6 +4,7 @@
 #include <string.h>
 #include "config.h"
 #include "numbers.h"
+#include "peer_names.h"
 #include "request.h"
 
 #define TIMEOUT_US 3000000
@@ -125,7 +126,7 @@ bool replica_query_start(struct replica_query *q, struct links *links, const cha
                              .tls = config_get()->tls_replication,
                              .traffic = TRAFFIC_REPLICATION};
     *q = (struct replica_query){.done = q->done, .arg = q->arg, .command = command};
-    if (link_address_parse(ip, to.address))
+    if (peer_names_address(ip, to.address))
         q->stream = link_open(links, &to, &user_ops, q);
     return q->stream != NULL;
 }
