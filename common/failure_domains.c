@@ -71,7 +71,7 @@ static bool majority_survives(const struct domain_map *map, enum domain_voter se
     for (uint32_t i = 0; i < map->count; i++) {
         const struct domain_node *n = &map->nodes[i];
         all += (n->voter & set) != 0;
-        left += n->voter & set && survives(n, lost);
+        left += n->voter & set && survives(n, lost) && (!n->abstains || lost == DOMAIN_NONE);
     }
     return left > all / 2 || (all == 0 && set == DOMAIN_VOTER_JOINT);
 }
@@ -98,23 +98,31 @@ enum shard_fate domain_shard_fate(const struct domain_map *map, uint32_t primary
     if (!head->has_slots)
         return SHARD_SERVES;
     bool has_primary = survives(head, lost), set_changes = !has_primary;
-    uint32_t copies = has_primary;
+    bool rejects_writes = has_primary && head->rejects_writes;
+    uint32_t copies = has_primary, min_replicas = head->min_replicas;
     for (uint32_t i = head->next_member; i != DOMAIN_NONE; i = map->nodes[i].next_member) {
         const struct domain_node *n = &map->nodes[i];
         if (head->synchronous && !n->in_sync)
             continue;
-        has_primary |= survives(n, lost) && n->electable;
+        /* Any electable replica may win, so the most demanding one counts. */
+        if (!survives(head, lost) && survives(n, lost) && n->electable) {
+            has_primary = true;
+            rejects_writes |= n->rejects_writes;
+            min_replicas = n->min_replicas > min_replicas ? n->min_replicas : min_replicas;
+        }
         set_changes |= !survives(n, lost);
         copies += survives(n, lost);
     }
     if (!has_primary)
         return SHARD_NO_PRIMARY;
     if (!head->synchronous)
-        return SHARD_SERVES;
+        return rejects_writes || copies <= min_replicas ? SHARD_NO_WRITES : SHARD_SERVES;
     /* The witnesses are usually the voters, whose loss is reported only once. */
     if (set_changes && !witnesses_survive(map, head, lost) && domain_quorum_survives(map, lost))
         return SHARD_NO_WITNESSES;
-    return copies > head->min_replicas ? SHARD_SERVES : SHARD_FEW_REPLICAS;
+    if (copies <= min_replicas)
+        return SHARD_FEW_REPLICAS;
+    return rejects_writes ? SHARD_NO_WRITES : SHARD_SERVES;
 }
 
 /* ---- the damage that a loss adds ---- */
@@ -140,6 +148,7 @@ const char *shard_fate_text(enum shard_fate fate)
 {
     static const char *const texts[] = {
         [SHARD_SERVES] = "",
+        [SHARD_NO_WRITES] = "no primary that accepts writes",
         [SHARD_FEW_REPLICAS] = "too few in-sync replicas for min-sync-replicas, so writes fail",
         [SHARD_NO_WITNESSES] = "no majority of its witnesses",
         [SHARD_NO_PRIMARY] = "no replica that can be elected",

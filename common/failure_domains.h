@@ -20,10 +20,12 @@ struct domain_node {
     bool has_slots, works;
     bool electable; /* a replica that has the data and may fail over automatically */
     bool in_sync;   /* a member of its shard's in-sync set */
+    bool abstains;  /* a voter that could not give its vote */
+    bool rejects_writes;   /* as a primary */
+    uint32_t min_replicas; /* that it needs for writes as a primary */
 
     /* Of a primary whose shard replicates synchronously. */
     bool synchronous;
-    uint32_t min_replicas;
     uint32_t witness_count;                   /* 0 if the witnesses are not known */
     uint32_t witnesses[DOMAIN_WITNESSES_MAX]; /* indexes; DOMAIN_NONE for an unknown node */
 
@@ -43,7 +45,8 @@ struct domain_map {
 /* In the order of severity. */
 enum shard_fate {
     SHARD_SERVES,
-    SHARD_FEW_REPLICAS, /* it rejects writes */
+    SHARD_NO_WRITES,    /* because of its primary's files, memory or min-replicas-to-write */
+    SHARD_FEW_REPLICAS, /* it rejects writes too */
     SHARD_NO_WITNESSES,
     SHARD_NO_PRIMARY,
 };

@@ -6,6 +6,7 @@
 #include "import_mail.h"
 #include "log.h"
 #include "persistence_worker.h"
+#include "rdb_save.h"
 #include "repl_log.h"
 #include "scrub.h"
 #include "slot_drop.h"
@@ -88,6 +89,23 @@ static void vouch(void *arg, bool vouched, int position_fd)
     aof_vouch(node, vouched);
 }
 
+static const char *write_obstacle(void *arg)
+{
+    const struct machine *machine = ((const struct cluster_seat *)arg)->machine;
+    const struct config *config = config_get();
+    if (machine->node.persistence == NULL)
+        return NULL;
+    const struct aof *aof = machine->node.persistence->aof;
+    if (aof_is_on(aof) && atomic_load_explicit(&aof->failed, memory_order_relaxed))
+        return "its AOF cannot be written";
+    if (rdb_save_stops_writes(&machine->node, config))
+        return "its last snapshot has failed, and stop-writes-on-bgsave-error is set";
+    if (config->maxmemory_bytes > 0 && config->maxmemory_policy == POLICY_NOEVICTION &&
+        ks_used_bytes(machine->keyspace) > config->maxmemory_bytes)
+        return "its data exceeds its maxmemory";
+    return NULL;
+}
+
 static bool diverged(void *arg, const char *ip, unsigned port)
 {
     return scrub_is_diverged(&((const struct cluster_seat *)arg)->machine->node, ip, port);
@@ -109,6 +127,7 @@ struct cluster_host cluster_host_make(struct cluster_seat *seat)
                                  .refuse = refuse,
                                  .files = files,
                                  .aof_vouch = vouch,
+                                 .write_obstacle = write_obstacle,
                                  .diverged = diverged};
 }
 

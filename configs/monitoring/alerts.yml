@@ -149,6 +149,14 @@ groups:
           summary: "{{ $labels.instance }} reports that the loss of {{ $labels.domain }} would stop a shard or the quorum."
           runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirefailuredomaincritical
 
+      - alert: SlotwireFailoverBlocked
+        expr: slotwire_cluster_failover_blocked == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} could not vote, be elected or accept writes in a failover."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirefailoverblocked
+
       - alert: SlotwireRestarted
         expr: resets(slotwire_uptime_seconds[10m]) > 0
         labels: {severity: warning}

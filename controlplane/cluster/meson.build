@@ -11,7 +11,7 @@ cluster_layers = {
   'migration': ['absent_replicas', 'open_slots', 'slot_export', 'slot_handover', 'slot_handover_bus', 'slot_import',
     'slot_jobs'],
   'election': ['cluster_concurrent', 'cluster_diverged', 'cluster_election', 'cluster_manual', 'cluster_migration',
-    'cluster_domains', 'cluster_vote'],
+    'cluster_domains', 'cluster_eligibility', 'cluster_vote'],
   'gossip': ['cluster_claim', 'cluster_failure', 'cluster_forget', 'cluster_gossip', 'cluster_handshake',
     'cluster_ping', 'voters_change'],
   'print': ['cluster_fingerprint', 'cluster_print', 'cluster_reply', 'cluster_save', 'voters_status'],

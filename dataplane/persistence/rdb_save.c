@@ -225,10 +225,15 @@ static bool is_resting(const struct worker *w)
            w->now_us < began_us + (last_us - began_us) * 100 / percent;
 }
 
+bool rdb_save_stops_writes(const struct node *node, const struct config *config)
+{
+    return atomic_load_explicit(&node->persistence->rdb_saves->failed, memory_order_acquire) &&
+           config->stop_writes_on_bgsave_error && config->save[0];
+}
+
 static void limits_follow(struct worker *w)
 {
-    bool refused = atomic_load_explicit(&saves_of(w)->failed, memory_order_acquire) &&
-                   w->config->stop_writes_on_bgsave_error && w->config->save[0] && w->ks->master;
+    bool refused = rdb_save_stops_writes(w->node, w->config) && w->ks->master;
     if (w->write_limits & WRITES_NO_MEMORY)
         refused = false; /* only deletions pass anyway, and the next save may depend on them */
     w->write_limits =

@@ -56,6 +56,8 @@ int64_t rdb_last_save_ms(const struct node *node);
 /* Marks the dataset as saved, because it has just been loaded from the file. */
 void rdb_saves_loaded(struct worker *w);
 uint64_t rdb_changes_unsaved(const struct node *node);
+/* Returns true if a primary refuses writes because the last save has failed. Any thread. */
+bool rdb_save_stops_writes(const struct node *node, const struct config *config);
 /* Called several times per second on every lcore. Updates whether writes are refused
  * (stop-writes-on-bgsave-error); the first lcore also starts scheduled saves and those due by save
  * points. */

@@ -18,9 +18,9 @@ static bool directives_read(struct creation *c, uint32_t index)
 {
     struct tool_client *client = &c->survey->members[index].client;
     struct domain_node *n = &c->map.nodes[index];
-    const redisReply *values =
-        client_call(client, REDIS_REPLY_ARRAY,
-                    "CONFIG GET sync-replication min-sync-replicas requirepass masterauth");
+    const redisReply *values = client_call(client, REDIS_REPLY_ARRAY,
+                                           "CONFIG GET sync-replication min-sync-replicas "
+                                           "min-replicas-to-write requirepass masterauth");
     /* rename-command may have removed CONFIG, which no option of this tool can remedy. */
     if (!values && !(client->refused && strstr(client->error, "unknown command")))
         return TOOL_FAIL("%s", client->error);
@@ -28,7 +28,10 @@ static bool directives_read(struct creation *c, uint32_t index)
         tool_print("Warning: %s has no CONFIG command, so the plan assumes sync-replication no.",
                    client->name);
     n->synchronous = strcmp(reply_text(values, "sync-replication"), "yes") == 0;
-    n->min_replicas = (uint32_t)strtoul(reply_text(values, "min-sync-replicas"), NULL, 10);
+    uint32_t in_sync = (uint32_t)strtoul(reply_text(values, "min-sync-replicas"), NULL, 10);
+    n->min_replicas = (uint32_t)strtoul(reply_text(values, "min-replicas-to-write"), NULL, 10);
+    if (n->synchronous && in_sync > n->min_replicas)
+        n->min_replicas = in_sync;
     if (c->survey->options->replicas > 0 && reply_text(values, "requirepass")[0] &&
         !reply_text(values, "masterauth")[0])
         return TOOL_FAIL("%s has requirepass but no masterauth, so it could not replicate",
@@ -254,6 +257,8 @@ static void remedies_print(const struct creation *c)
     if (worst == SHARD_NO_PRIMARY)
         tool_error("Each shard needs data nodes in two domains, without "
                    "cluster-replica-no-failover. Add nodes, or raise --replicas");
+    if (worst == SHARD_NO_WRITES)
+        tool_error("Lower min-replicas-to-write on the data nodes, or add replicas");
     if (few_replicas)
         tool_error("Lower min-sync-replicas on the data nodes, or add replicas in another domain");
     tool_error("To create it anyway, pass --force");

@@ -438,6 +438,8 @@ def cluster_faults(alerts):
     alerts.await_quiet(*CLUSTER)
     alerts.cause(OWNER, "FailureDomainCritical", lambda: ok(OTHER_OWNER, "CONFIG", "SET", "availability-zone", "rack-1"))
     ok(OTHER_OWNER, "CONFIG", "SET", "availability-zone", "")
+    alerts.cause(BUSY, "FailoverBlocked", lambda: ok(BUSY, "CONFIG", "SET", "min-replicas-to-write", 1))
+    ok(BUSY, "CONFIG", "SET", "min-replicas-to-write", 0)
     stopped_shard(alerts)
     lost_voter(alerts)
     forced_voters(alerts)

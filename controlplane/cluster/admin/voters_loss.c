@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include "cluster_admin.h"
+#include "cluster_eligibility.h"
 #include "numbers.h"
 #include "sync.h"
 #include "voters_change.h"
@@ -19,7 +20,7 @@
 
 static bool yields(const struct cluster *c)
 {
-    return c->env.yields && c->env.yields(c->env.ctx);
+    return lead_verdict(c, LEAD_BY_FORCE) == LEAD_EMPTY;
 }
 
 static enum voters_copy own_copy(const struct cluster *c)
@@ -31,8 +32,7 @@ static enum voters_copy own_copy(const struct cluster *c)
         return COPY_SILENT;
     if (c->env.loading && c->env.loading(c->env.ctx))
         return COPY_SERVES; /* it has files; outsider_resumes() applies once they are loaded */
-    if (cluster_sync_on(c) ? sync_self_is_member(c)
-                           : primary || c->replication.synced || c->replication.restored)
+    if (lead_verdict(c, LEAD_BY_FORCE) == LEAD_ALLOWED)
         return primary || !c->config.replica_no_failover ? COPY_SERVES : COPY_HELD;
     return c->env.key_count(c->env.ctx) > 0 && !c->replication.loading ? COPY_HELD : COPY_EMPTY;
 }

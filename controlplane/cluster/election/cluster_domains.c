@@ -1,6 +1,7 @@
 #include "cluster_domains.h"
 #include <stdlib.h>
 #include <string.h>
+#include "cluster_eligibility.h"
 #include "sync.h"
 #include "text.h"
 
@@ -56,6 +57,15 @@ static void record_take(const struct cluster *c, const struct cluster_node *n,
         out->witnesses[i] = index_of(c, record->witnesses.ids[i]);
 }
 
+static void readiness_take(const struct cluster *c, struct domain_node *self)
+{
+    const struct readiness r = cluster_readiness(c);
+    self->abstains = r.vote_obstacle != NULL;
+    self->electable &= r.lead_obstacle == NULL;
+    self->rejects_writes = r.write_obstacle != NULL;
+    self->min_replicas = r.write_replicas;
+}
+
 /* Marks the nodes of a list, which is the implicit set if it is empty. Returns the number of voters
  * that this node does not know. */
 static uint32_t voters_mark(const struct cluster *c, struct domain_map *map,
@@ -88,6 +98,7 @@ bool cluster_domains_map(const struct cluster *c, struct domain_map *map)
             .electable = is_electable(c, n)};
         record_take(c, n, &map->nodes[i]);
     }
+    readiness_take(c, &map->nodes[index_of(c, c->self->id)]);
     const struct voter_record *record = cluster_voters(c);
     map->unknown_voters = voters_mark(c, map, &record->voters, DOMAIN_VOTER);
     if (record->kind == VOTERS_JOINT)

@@ -10,6 +10,7 @@
  * votes of Redis or Valkey nodes, they take turns instead, in the order of their primaries' ids. */
 #include <string.h>
 #include "cluster_election.h"
+#include "cluster_eligibility.h"
 #include "sync.h"
 
 #define OFFSETS_WAIT_US (500 * MS)
@@ -53,45 +54,13 @@ uint64_t election_saved_epoch(const struct cluster *c)
 
 /* ---- whether, and when ---- */
 
-/* How long ago the data was up to date, less the time that a failure takes to be seen. */
-static bool data_is_old(const struct cluster *c)
-{
-    const struct cluster_config *config = &c->config;
-    uint64_t timeout_us = cluster_timeout_us(c);
-    uint64_t contact_us = c->replication.contact_us;
-    uint64_t age_us = c->now_us > contact_us ? c->now_us - contact_us : 0;
-    uint64_t most_us =
-        config->repl_ping_period_s * SECOND + timeout_us * config->replica_validity_factor;
-    return config->replica_validity_factor != 0 && age_us > timeout_us &&
-           age_us - timeout_us > most_us;
-}
-
 /* Why this node cannot be elected in its primary's place; NULL: it can. */
 static const char *obstacle(const struct cluster *c)
 {
     const struct cluster_node *primary = c->self->primary;
     if (primary->slot_count == 0 && !handover_needs_primary(c))
         return "the primary has no slots";
-    if (c->config.replica_no_failover)
-        return "replica-no-failover is set";
-    /* Its final snapshot would not prove the data of a primary, which may be the only member. */
-    if (c->replication.shuts_down)
-        return "this replica is shutting down";
-    /* A member has every answered write, however long it has been disconnected. */
-    if (sync_defers(c))
-        return "this replica's files may be copies, so it waits for the other in-sync members";
-    if (cluster_sync_on(c))
-        return sync_candidate_obstacle(c);
-    /* The operator has accepted the loss, perhaps long after the failure or after a restart. */
-    bool any_age = node_is_survivor(c, c->self) || c->config.replica_validity_factor == 0;
-    if (any_age && (c->replication.synced || c->replication.restored))
-        return NULL;
-    if (!c->replication.synced)
-        return "this replica has never completed a synchronization with its primary";
-    if (data_is_old(c))
-        return "this replica was disconnected from its primary for longer than "
-               "cluster-replica-validity-factor allows";
-    return NULL;
+    return lead_verdict_text(lead_verdict(c, LEAD_BY_ELECTION));
 }
 
 static bool stands(struct cluster *c)
@@ -217,7 +186,7 @@ static void ask(struct cluster *c, const struct cluster_node *n, struct cluster_
 
 static bool can_ask(const struct cluster *c, const struct cluster_node *n)
 {
-    if (n == c->self || !n->link || !n->link->up || node_has(n, BUS_NODE_HANDSHAKE))
+    if (n == c->self || !election_reaches(n))
         return false;
     return c->election.forced || n != c->self->primary;
 }

@@ -8,6 +8,7 @@
  * 10 s at most. One that was failed over resumes its clients when every lcore knows the new owner.
  */
 #include "cluster_election.h"
+#include "cluster_eligibility.h"
 #include "sync.h"
 
 #define MANUAL_US (5 * SECOND)
@@ -15,8 +16,6 @@
 #define PAUSE_PING_US (100 * MS)
 
 /* ---- the replica ---- */
-
-enum failover { FAILOVER_USUAL, FAILOVER_FORCE, FAILOVER_TAKEOVER };
 
 static void mfstart_send(struct cluster *c)
 {
@@ -59,34 +58,34 @@ static void manual_end(struct cluster *c)
         election_abandon(c);
 }
 
-static bool failover_mode(const struct cluster_admin *admin, enum failover *mode)
+static bool failover_mode(const struct cluster_admin *admin, enum lead_way *mode)
 {
-    *mode = FAILOVER_USUAL;
+    *mode = LEAD_BY_FAILOVER;
     if (admin->argc < 2)
         return true;
     if (slice_equal_word(admin->argv[1], "force"))
-        *mode = FAILOVER_FORCE;
+        *mode = LEAD_BY_FORCE;
     else if (slice_equal_word(admin->argv[1], "takeover"))
-        *mode = FAILOVER_TAKEOVER;
-    return *mode != FAILOVER_USUAL;
+        *mode = LEAD_BY_TAKEOVER;
+    return *mode != LEAD_BY_FAILOVER;
 }
 
 /* Why not; NULL: it can begin. */
-static const char *failover_obstacle(const struct cluster *c, enum failover mode)
+static const char *failover_obstacle(const struct cluster *c, enum lead_way mode)
 {
     const struct cluster_node *primary = c->self->primary;
     if (node_is_primary(c->self))
         return "You should send CLUSTER FAILOVER to a replica";
     if (!primary)
         return "I'm a replica but my master is unknown to me";
-    if (sync_candidate_obstacle(c))
+    enum lead_verdict verdict = lead_verdict(c, mode);
+    if (verdict == LEAD_OUTSIDER)
         return "This replica is not in the in-sync set, so it may lack acknowledged writes. If no "
                "member has its data any more, use CLUSTER SYNC ACCEPT-LOSS";
-    if (mode == FAILOVER_USUAL &&
+    if (mode == LEAD_BY_FAILOVER &&
         (node_has(primary, BUS_NODE_FAIL) || !primary->link || !primary->link->up))
         return "Master is down or failed, please use CLUSTER FAILOVER FORCE";
-    bool has_data = c->replication.synced || (mode == FAILOVER_FORCE && c->replication.restored);
-    if (mode != FAILOVER_TAKEOVER && !has_data && !sync_self_is_member(c))
+    if (verdict != LEAD_ALLOWED)
         return "This replica has no data from its master yet, please use CLUSTER FAILOVER TAKEOVER";
     return NULL;
 }
@@ -100,7 +99,7 @@ static void takeover(struct cluster *c)
 
 void election_admin_failover(struct cluster *c, const struct cluster_admin *admin)
 {
-    enum failover mode;
+    enum lead_way mode;
     if (!failover_mode(admin, &mode)) {
         cluster_admin_error(c, admin, "syntax error");
         return;
@@ -111,12 +110,12 @@ void election_admin_failover(struct cluster *c, const struct cluster_admin *admi
         return;
     }
     manual_end(c);
-    if (mode == FAILOVER_TAKEOVER) {
+    if (mode == LEAD_BY_TAKEOVER) {
         takeover(c);
         cluster_admin_ok_settled(c, admin);
         return;
     }
-    if (mode == FAILOVER_FORCE) {
+    if (mode == LEAD_BY_FORCE) {
         cluster_log(c, LOG_LEVEL_WARNING, "Forced failover user request accepted.");
         manual_force(c);
     } else {

@@ -10,6 +10,7 @@
  */
 #include <string.h>
 #include "cluster_election.h"
+#include "cluster_eligibility.h"
 #include "numbers.h"
 #include "sync.h"
 
@@ -71,7 +72,7 @@ static bool voted_for_sibling(const struct cluster *c, const struct cluster_node
 bool election_votes_for_self(const struct cluster *c)
 {
     return (c->election.forced || !voted_for_sibling(c, c->self)) &&
-           (cluster_sync_on(c) || !c->self->handover.absent.marked || node_is_survivor(c, c->self));
+           (cluster_sync_on(c) || !election_bars_absent(c, c->self));
 }
 
 /* Why not; NULL: it gets the vote. */
@@ -105,7 +106,7 @@ static const char *vote_obstacle(const struct cluster *c, const struct cluster_n
     bool member;
     if (sync_governs(c, sender, &member))
         return member ? NULL : "it is not in the in-sync set of its shard";
-    if (sender->handover.absent.marked && !node_is_survivor(c, sender))
+    if (election_bars_absent(c, sender))
         return "it has missed a slot migration of its shard and has not caught up";
     if (h->offset == 0 && !forced && sibling_has_data(c, sender))
         return "it has no data, but another replica of its master does";
@@ -201,7 +202,7 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
     election_rival_note(c, sender, h);
     manual_on_auth_request(c, sender); /* the paused primary need not be a voter */
     bool votes = node_is_listed(c, c->self) || (node_votes(c, c->self) && c->shown.primary);
-    if (!votes || !sender->link || !sender->link->up)
+    if (!votes || !election_reaches(sender))
         return;
     sync_record_tell(c, sender, sender); /* it must not be promoted without knowing the record */
     if (vote_repeat(c, sender, h))

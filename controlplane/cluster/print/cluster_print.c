@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "cluster_domains.h"
+#include "cluster_eligibility.h"
 #include "cluster_election.h"
 #include "reserve.h"
 #include "slot_jobs.h"
@@ -203,4 +204,5 @@ void cluster_print_info(const struct cluster *c, struct text *text)
     slot_jobs_print_info(c, text);
     cluster_domains_print_info(c, text);
     voters_print_info(c, text);
+    cluster_readiness_print(c, text);
 }

@@ -161,6 +161,8 @@ bool cluster_settings_from(const struct config *c, struct cluster_config *s, cha
         s->node_timeout_ms = NODE_TIMEOUT_SHORTEST_MS;
     s->endpoint = (enum cluster_endpoint)c->cluster_preferred_endpoint_type;
     s->require_full_coverage = c->cluster_require_full_coverage;
+    s->min_replicas_to_write =
+        c->min_replicas_max_lag_s > 0 ? (uint32_t)c->min_replicas_to_write : 0;
     s->limits_lag = c->replica_max_lag_ms > 0;
     s->replica_no_failover = c->cluster_replica_no_failover;
     s->allow_replica_migration = c->cluster_allow_replica_migration;

@@ -40,6 +40,7 @@ struct cluster_host {
      * of the AOF updates the position file (incarnation_file.h), unless position_fd is -1. */
     void (*aof_vouch)(void *arg, bool vouched, int position_fd);
     /* As in struct cluster_env. May be NULL. */
+    const char *(*write_obstacle)(void *arg);
     bool (*diverged)(void *arg, const char *ip, unsigned port);
 };
 

@@ -49,6 +49,12 @@ static bool env_yields(void *ctx)
     return cluster_shell_yields(ctx);
 }
 
+static const char *env_write_obstacle(void *ctx)
+{
+    const struct cluster_shell *s = ctx;
+    return s->host.write_obstacle != NULL ? s->host.write_obstacle(s->host.arg) : NULL;
+}
+
 static bool env_diverged(void *ctx, const char *ip, unsigned port)
 {
     const struct cluster_shell *s = ctx;
@@ -116,6 +122,7 @@ static bool state_build(struct cluster_shell *s, char err[CLUSTER_SHELL_ERROR_SI
                                     .links_overrun = env_overrun,
                                     .loading = env_loading,
                                     .yields = env_yields,
+                                    .write_obstacle = env_write_obstacle,
                                     .diverged = env_diverged,
                                     .log_end = sync_shell_log_end,
                                     .sync_acknowledged = sync_shell_acknowledged,

@@ -52,6 +52,7 @@ struct cluster_config {
     bool shards_by_id, short_meet_errors;
     enum cluster_endpoint endpoint; /* cluster-preferred-endpoint-type */
     bool require_full_coverage, replica_no_failover, allow_replica_migration;
+    uint32_t min_replicas_to_write;
     bool limits_lag; /* replica-max-lag-ms is set, so reads depend on news from the primary */
     uint32_t migration_barrier, replica_validity_factor;
     uint32_t repl_ping_period_s, repl_timeout_s;
@@ -90,6 +91,9 @@ struct cluster_env {
     bool (*loading)(void *ctx);
     /* Returns true while this primary has lost its data and waits for a replica. NULL: false. */
     bool (*yields)(void *ctx);
+    /* Returns why this node's files or memory would make a primary reject writes, as a static
+     * clause, or NULL. May be NULL. */
+    const char *(*write_obstacle)(void *ctx);
     /* Returns true if a scrub has found other data on the replica at this address. NULL: false. */
     bool (*diverged)(void *ctx, const char *ip, unsigned port);
     /* Reads the counters of an export that has not been closed. May be NULL. */

@@ -17,6 +17,7 @@ void cluster_self_persisted(struct cluster *c, const struct cluster_event_persis
         c->ticket_durable = event->ticket;
         if (c->durable.generation != c->in_flight.generation || !c->identity_durable)
             c->view_want = CLUSTER_WANT_NOW;
+        c->persist_retry_us = 0;
         if (!c->in_flight_void)
             c->durable = c->in_flight;
         cluster_slots_before_end(c, NULL);

@@ -63,8 +63,6 @@ bool sync_may_be_member(const struct cluster *c, const char *shard);
 bool sync_primary_leads(const struct cluster *c);
 
 /* ---- sync_election.c: the link to failover ---- */
-/* Returns why this replica cannot be elected, or NULL. */
-const char *sync_candidate_obstacle(const struct cluster *c);
 /* Returns true if this replica needs no term, or has won one. */
 bool sync_may_promote(const struct cluster *c);
 /* Returns true if the mode is on in the replica's shard. Then *member tells whether it is listed.

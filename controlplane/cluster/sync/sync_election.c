@@ -8,13 +8,6 @@
 #define RANK_US (500 * MS) /* per member with a better claim */
 #define RETURN_TIMEOUTS 2  /* node timeouts for a former primary to remove a moved replica */
 
-const char *sync_candidate_obstacle(const struct cluster *c)
-{
-    if (sync_own_record(c) && !sync_self_is_member(c))
-        return "this replica is not in the in-sync set, so it may lack acknowledged writes";
-    return NULL;
-}
-
 bool sync_may_promote(const struct cluster *c)
 {
     return !sync_own_record(c) || c->sync.phase == SYNC_WON;
