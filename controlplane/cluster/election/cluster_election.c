@@ -367,11 +367,20 @@ static bool role_is_shown(const struct cluster *c)
            memcmp(c->shown.primary_id, c->self->primary->id, BUS_NAME_SIZE) == 0;
 }
 
+/* FAIL outlasts a primary's return by up to two node timeouts. A candidate renews no lease, so an
+ * election that no voter would support only interrupts the shard. */
+static bool failure_is_stale(const struct cluster *c)
+{
+    const struct cluster_node *primary = c->self->primary;
+    return sync_primary_leads(c) && c->sync.follow.heard_us > primary->fail_us &&
+           primary->report_count == 0;
+}
+
 static void waiting_advance(struct cluster *c)
 {
     struct election *e = &c->election;
     struct rank rank;
-    if (!stands(c)) {
+    if (!stands(c) || failure_is_stale(c)) {
         e->start_us = 0;
         return;
     }

@@ -107,6 +107,29 @@ void cluster_fail_learnt(struct cluster *c, struct cluster_node *n, const struct
     election_on_failed(c, n);
 }
 
+static void fail_end(struct cluster *c, struct cluster_node *n)
+{
+    n->flags &= (uint16_t)~BUS_NODE_FAIL;
+    c->health_want = true;
+    c->view_want = CLUSTER_WANT_NOW;
+    c->pong_want = CLUSTER_WANT_NOW;
+    cluster_persist_soon(c);
+}
+
+/* With many implicit voters, reports expire although their senders still suspect the node. */
+void cluster_failure_refute(struct cluster *c, struct cluster_node *n)
+{
+    if (!node_has(n, BUS_NODE_FAIL) || !cluster_voters_explicit(c) || n->ping_sent_us == 0 ||
+        c->now_us - n->fail_us <= cluster_timeout_us(c) * FAIL_UNDO || quorum_suspects(c, n))
+        return;
+    cluster_log(c, LOG_LEVEL_NOTICE,
+                "Clear FAIL state for node " NODE_FORMAT ": this node cannot reach it, but no "
+                "majority of the voters suspects it any more.",
+                NODE_ARGS(n));
+    fail_end(c, n);
+    cluster_pfail_set(c, n, true);
+}
+
 void cluster_failure_clear(struct cluster *c, struct cluster_node *n)
 {
     if (node_has(n, BUS_NODE_PFAIL))
@@ -125,9 +148,5 @@ void cluster_failure_clear(struct cluster *c, struct cluster_node *n)
                     NODE_ARGS(n));
     else
         return;
-    n->flags &= (uint16_t)~BUS_NODE_FAIL;
-    c->health_want = true;
-    c->view_want = CLUSTER_WANT_NOW;
-    c->pong_want = CLUSTER_WANT_NOW;
-    cluster_persist_soon(c);
+    fail_end(c, n);
 }

@@ -71,6 +71,9 @@ void cluster_fail_if_majority(struct cluster *c, struct cluster_node *n);
 void cluster_fail_learnt(struct cluster *c, struct cluster_node *n, const struct cluster_node *by);
 /* A PONG came: PFAIL goes, FAIL when it may. */
 void cluster_failure_clear(struct cluster *c, struct cluster_node *n);
+/* Another node has a PONG from n. Turns an old FAIL into PFAIL unless a quorum still suspects n,
+ * because no PONG can clear the flag across a cut link. */
+void cluster_failure_refute(struct cluster *c, struct cluster_node *n);
 
 /* ---- cluster_claim.c ---- */
 /* What a primary's header or an UPDATE says of its slots. */
