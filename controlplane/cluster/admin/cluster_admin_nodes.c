@@ -153,6 +153,22 @@ static void reset(struct cluster *c, bool hard)
     c->identity_durable = false;
 }
 
+static bool is_running(const struct cluster *c, const struct cluster_node *n, const void *except)
+{
+    return n != except && node_is_reachable(c, n, NULL) && n->died_us == 0;
+}
+
+/* Returns true if another node of a shard runs, and would lose its quorum without this voter. */
+static bool quorum_needs_self(const struct cluster *c)
+{
+    bool others_serve = false;
+    for (uint32_t i = 0; i < c->node_count; i++)
+        others_serve |=
+            node_has_slots(cluster_shard_of(c->nodes[i])) && is_running(c, c->nodes[i], c->self);
+    return others_serve && node_is_listed(c, c->self) && cluster_is_quorum(c, is_running, NULL) &&
+           !cluster_is_quorum(c, is_running, c->self);
+}
+
 void admin_reset(struct cluster *c, const struct cluster_admin *admin)
 {
     bool hard = false;
@@ -170,10 +186,15 @@ void admin_reset(struct cluster *c, const struct cluster_admin *admin)
     }
     if (admin_sync_refuses_drop(c, admin, NULL))
         return;
+    if (quorum_needs_self(c)) {
+        cluster_admin_error(c, admin,
+                            "This node is a voter, and the cluster would stop without it. Start "
+                            "the other voters, or remove it with CLUSTER VOTERS SET first");
+        return;
+    }
     if (!hard && node_is_listed(c, c->self)) {
         cluster_admin_error(c, admin,
-                            "This node is a voter. Remove it with CLUSTER VOTERS SET first, or use "
-                            "CLUSTER RESET HARD");
+                            "This node is a voter. Remove it with CLUSTER VOTERS SET first");
         return;
     }
     /* A node with an old set may still count this ID, which must not forget the newer set. */
