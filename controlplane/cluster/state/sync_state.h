@@ -32,6 +32,7 @@ struct sync_replica {
     uint64_t admitted_us;
     uint64_t view_version; /* the first view with it */
     uint64_t lease_until_us, answered_us;
+    uint64_t granted_us;  /* when the newest LEASE that it has granted was sent */
     uint64_t standing_us; /* since when it runs for election; 0: it does not */
     uint64_t acknowledged;
     uint64_t progress;      /* as in struct sync_member */
@@ -47,6 +48,7 @@ struct sync_lead {
     uint64_t since_us;
     uint64_t proposal_ticket; /* the proposal is sent once this save is durable */
     uint64_t proposed_us;
+    uint64_t shrunk_us; /* when a record without a former member was last stored */
     bool overdue; /* the witnesses have not stored the proposal within the node timeout */
     struct sync_replica replicas[SYNC_REPLICAS_MAX];
     uint32_t replica_count;

@@ -79,6 +79,8 @@ static void promise_note(struct cluster *c, struct sync_replica *r, const struct
     uint64_t until_us = m->sequence + m->lease_us - m->lease_us / DRIFT_PART;
     if (until_us > r->lease_until_us)
         r->lease_until_us = until_us;
+    if (m->sequence > r->granted_us)
+        r->granted_us = m->sequence;
     r->answered_us = c->now_us;
     r->standing_us = 0;
     r->progress = m->version;
@@ -209,6 +211,10 @@ static uint32_t promise_give(struct cluster *c, struct sync_entry *e, const stru
         f->term = m->term;
         f->ticket = sync_entry_ticket(c, e);
     }
+    /* A replica of the wait set that the record lacks may be leaving: see removal_is_known(). */
+    if (cluster_voters_explicit(c) && sync_self_is_member(c) &&
+        m->wait_count >= m->record.member_count)
+        f->ticket = sync_entry_ticket(c, e);
     bool listed = wait_set_has(m, s->incarnation);
     f->sequence = m->sequence;
     f->unlisted = m->flags & SYNC_ESTABLISHED && !listed;

@@ -150,6 +150,19 @@ static void replica_review(struct cluster *c, struct sync_replica *r)
     }
 }
 
+/* After CLUSTER VOTERS ACCEPT-LOSS, a single member's record may decide who leads. So a member must
+ * have saved the removal of another before it has an answered write that the other lacks. */
+static bool removal_is_known(const struct cluster *c)
+{
+    const struct sync_lead *lead = &c->sync.lead;
+    for (uint32_t i = 0; cluster_voters_explicit(c) && i < lead->replica_count; i++) {
+        const struct sync_replica *r = &lead->replicas[i];
+        if (is_stored(lead, r) && r->granted_us < lead->shrunk_us)
+            return false;
+    }
+    return true;
+}
+
 void sync_replicas_review(struct cluster *c)
 {
     struct sync_lead *lead = &c->sync.lead;
@@ -164,7 +177,7 @@ void sync_replicas_review(struct cluster *c)
         if (!r->leaving)
             replica_review(c, r);
     }
-    if (c->view_settled < lead->fence_version)
+    if (c->view_settled < lead->fence_version || !removal_is_known(c))
         return;
     uint32_t kept = 0;
     for (uint32_t i = 0; i < lead->replica_count; i++)

@@ -165,6 +165,8 @@ static void proposal_stored(struct cluster *c)
         s->counts.terms_won++;
         s->counts.replicas_joined += lead->proposal.member_count - 1;
     }
+    if (members_missing(&lead->stored, &lead->proposal) > 0)
+        lead->shrunk_us = c->now_us;
     sync_entry_learn(c, sync_entry_find(c, s->shard), &lead->proposal);
     if (news)
         sync_ownership_stored(c);
