@@ -189,11 +189,23 @@ static struct cluster_admin command_end(struct cluster *c)
         return;                                            \
     } while (0)
 
+/* Returns true if an earlier command has left a shard with its lost primary. */
+static bool is_unfinished(const struct cluster *c)
+{
+    for (uint32_t i = 0; cluster_voters_forced(c) && i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (node_has_slots(n) && !node_is_listed(c, n) && node_has(n, BUS_NODE_FAIL))
+            return true;
+    }
+    return false;
+}
+
 static void loss_decide(struct cluster *c)
 {
     struct voters_loss *loss = &c->voters.loss;
     c->self->voters.copy = own_copy(c);
-    if (!cluster_voters_explicit(c) || cluster_is_quorum(c, is_survivor, NULL))
+    if (!cluster_voters_explicit(c) ||
+        (cluster_is_quorum(c, is_survivor, NULL) && !is_unfinished(c)))
         REFUSE(HAS_QUORUM);
     for (uint32_t i = 0; i < c->node_count; i++)
         if (heads_shard(c->nodes[i]) && shard_appoint(c, c->nodes[i]))
@@ -216,7 +228,7 @@ static void loss_decide(struct cluster *c)
     survivors_list(c, &survivors);
     if (!voters_force(c, &survivors))
         REFUSE("The set of voters cannot change any more: its ballots are used up");
-    c->voters.appointed = c->self->voters.appointed;
+    c->voters.appointed |= c->self->voters.appointed;
     loss->stamp = cluster_voters(c)->stamp;
     loss->send_us = 0;
 }
@@ -309,7 +321,7 @@ static const char *loss_obstacle(const struct cluster *c)
         return "An arbiter has no data. Run the command on a node of the surviving server";
     if (c->voters.loss.until_us != 0)
         return "CLUSTER VOTERS ACCEPT-LOSS is already in progress on this node";
-    return cluster_is_quorum(c, node_is_reachable, NULL) ? HAS_QUORUM : NULL;
+    return cluster_is_quorum(c, node_is_reachable, NULL) && !is_unfinished(c) ? HAS_QUORUM : NULL;
 }
 
 void voters_loss_begin(struct cluster *c, const struct cluster_admin *admin, bool empty)

@@ -100,7 +100,9 @@ static void record_take(struct cluster *c, const struct voter_record *record)
     c->voters.ticket = cluster_persist_now(c);
     c->pong_want = CLUSTER_WANT_NOW;
     c->health_want = true;
-    c->voters.survivor = c->voters.appointed = false;
+    c->voters.survivor = false;
+    /* A concurrent CLUSTER VOTERS ACCEPT-LOSS relies on the appointment, and makes none. */
+    c->voters.appointed &= node_is_survivor(c, c->self);
     if (node_is_survivor(c, c->self))
         survivor_prevail(c);
     ballot_postpone(c);
