@@ -133,7 +133,7 @@ static const struct admin_command {
     {"getslotmigrations", 1, 1, admin_getslotmigrations, false},
     {"info", 1, 1, admin_info, false},
     {"links", 1, 1, admin_links, false},
-    {"meet", 3, 4, admin_meet, false},
+    {"meet", 3, 5, admin_meet, false},
     {"migrateslots", 3, UINT32_MAX, admin_migrateslots, false},
     {"myid", 1, 1, admin_myid, false},
     {"myshardid", 1, 1, admin_myshardid, false},

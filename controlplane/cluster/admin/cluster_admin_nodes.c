@@ -22,6 +22,7 @@ void admin_meet(struct cluster *c, const struct cluster_admin *admin)
 {
     struct slice ip = admin->argv[1], text = admin->argv[2];
     const char *tcp = c->config.short_meet_errors ? "" : "TCP ";
+    bool merges = admin->argc > 3 && slice_equal_word(admin->argv[admin->argc - 1], "force");
     int64_t port, cport;
     if (!parse_i64(text, &port)) {
         cluster_admin_error(c, admin, "Invalid %sbase port specified: %.*s", tcp,
@@ -29,7 +30,7 @@ void admin_meet(struct cluster *c, const struct cluster_admin *admin)
         return;
     }
     cport = port <= 65535 ? port + BUS_PORT_OFFSET : 0;
-    if (admin->argc == 4 && !parse_i64(admin->argv[3], &cport)) {
+    if (admin->argc - merges == 4 && !parse_i64(admin->argv[3], &cport)) {
         struct slice bus = admin->argv[3];
         cluster_admin_error(c, admin, "Invalid %sbus port specified: %.*s", tcp,
                             (int)(bus.len < 64 ? bus.len : 64), (const char *)bus.data);
@@ -40,6 +41,10 @@ void admin_meet(struct cluster *c, const struct cluster_admin *admin)
     if (port > 0 && port <= 65535 && cport > 0 && cport <= 65535)
         result = cluster_meet_start(c, address_normalize(ip, normal), (uint16_t)port,
                                     (uint16_t)cport, true);
+    if (merges && result != CLUSTER_MEET_BAD) {
+        c->merges_until_us = c->now_us + cluster_handshake_us(c);
+        c->pong_want = CLUSTER_WANT_NOW;
+    }
     if (result == CLUSTER_MEET_BAD)
         cluster_admin_error(c, admin, "Invalid node address specified: %.*s:%.*s",
                             (int)(ip.len < 128 ? ip.len : 128), (const char *)ip.data,

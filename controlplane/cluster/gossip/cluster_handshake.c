@@ -61,6 +61,37 @@ static bool sender_ip(const struct cluster *c, const struct cluster_link *link,
     return ip_copy(c, ip, slice_str(link->peer_ip));
 }
 
+/* Returns true if a stranger's cluster and this one have both assigned some slot, and its message
+ * names other nodes, but none that this node knows. Merging them would discard one side's data. */
+static bool is_other_cluster(const struct cluster *c, const struct bus_message *m)
+{
+    const struct bus_header *h = &m->header;
+    struct bus_gossip_iter i;
+    struct bus_gossip entry;
+    bool has_peers = false, overlaps = h->known_slots + c->assigned_count > SLOTS;
+    if (h->known_slots == 0 || cluster_known_slots(c) == 0)
+        return false;
+    for (bus_gossip_first(m, &i); bus_gossip_next(&i, &entry); has_peers = true)
+        if (cluster_node_find(c, entry.name))
+            return false;
+    for (unsigned slot = 0; !overlaps && (slot = bus_slot_next(h->slots, slot, true)) < SLOTS;
+         slot++)
+        overlaps = c->slots[slot] != 0;
+    return has_peers && overlaps;
+}
+
+static void merge_refuse(struct cluster *c, const struct bus_message *m, const char *ip)
+{
+    c->counts.frames_refused++;
+    if (c->refused_us != 0 && c->now_us - c->refused_us < SECOND)
+        return;
+    c->refused_us = c->now_us;
+    cluster_alarm(c,
+                  "Not meeting node %.40s at %s: it is in another cluster with the same slots. To "
+                  "merge them, and lose one side's data, append FORCE to CLUSTER MEET",
+                  (const char *)m->header.sender, ip);
+}
+
 void cluster_meet_take(struct cluster *c, struct cluster_link *link, const struct bus_message *m)
 {
     char ip[BUS_IP_SIZE];
@@ -69,8 +100,10 @@ void cluster_meet_take(struct cluster *c, struct cluster_link *link, const struc
         c->counts.frames_refused++;
         return;
     }
-    if (cluster_meet_start(c, slice_str(ip), m->header.port, m->header.cport, false) ==
-        CLUSTER_MEET_FULL)
+    if (is_other_cluster(c, m))
+        merge_refuse(c, m, ip);
+    else if (cluster_meet_start(c, slice_str(ip), m->header.port, m->header.cport, false) ==
+             CLUSTER_MEET_FULL)
         c->counts.frames_refused++;
 }
 
@@ -205,6 +238,11 @@ bool cluster_handshake_take(struct cluster *c, struct cluster_link *link,
             /* We know it already: by this it may only have told us that it moved. */
             if (sender != c->self)
                 cluster_address_follow(c, sender, link, m);
+            cluster_node_remove(c, n);
+            return false;
+        }
+        if (is_other_cluster(c, m)) {
+            merge_refuse(c, m, n->ip);
             cluster_node_remove(c, n);
             return false;
         }

@@ -144,6 +144,7 @@ struct cluster {
     struct cluster_forgotten *forgotten;
     uint32_t forgotten_count;
     uint32_t handshake_count, pfail_count;
+    uint64_t merges_until_us; /* after CLUSTER MEET ... FORCE */
 
     /* Slots: owner's handle; the other end of a move; owners whose header leaves the slot out. */
     uint16_t slots[SLOTS];
@@ -229,6 +230,14 @@ struct cluster {
 static inline uint64_t cluster_timeout_us(const struct cluster *c)
 {
     return c->config.node_timeout_ms * MS;
+}
+
+/* Returns the number of assigned slots, or 0 if this node may join any cluster. A node without
+ * peers may, because it takes the slots of a backup that it restores. */
+static inline uint16_t cluster_known_slots(const struct cluster *c)
+{
+    bool merges = c->now_us < c->merges_until_us || c->node_count == 1 + c->handshake_count;
+    return merges ? 0 : (uint16_t)c->assigned_count;
 }
 
 /* Converts a past time to the wall clock; 0 stays 0. */

@@ -41,6 +41,9 @@ bool cluster_arguments_fit(struct call *c)
         const char *name;
         uint32_t argc_max;
     } subs[] = {{"meet", 5}, {"failover", 3}, {"reset", 3}, {"flushslot", 4}};
+    if (c->argc == 6 && strcmp(c->command->name, "meet") == 0 &&
+        slice_equal_word(c->argv[5], "force"))
+        return true;
     for (size_t i = 0; i < count_of(subs); i++) {
         if (c->argc <= subs[i].argc_max || strcmp(c->command->name, subs[i].name) != 0)
             continue;
