@@ -40,6 +40,7 @@ static void header_fill(struct cluster *c, unsigned type, unsigned mflags, struc
                           BUS_MFLAG_VOTERS | (c->paused_shown ? BUS_MFLAG_PAUSED : 0));
     h->voters_stamp = cluster_voters(c)->stamp;
     h->arbiter = self->arbiter;
+    h->succeeds = true;
     h->known_slots = cluster_known_slots(c);
     h->state = c->ok ? 0 : 1;
     h->current_epoch = c->current_epoch;

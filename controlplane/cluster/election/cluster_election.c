@@ -488,6 +488,7 @@ uint64_t election_next_us(const struct cluster *c)
 void election_on_header(struct cluster *c, struct cluster_node *sender, const struct bus_message *m)
 {
     const struct election *e = &c->election;
+    sender->election.succeeds = m->header.succeeds;
     sender->election.epoch = m->header.current_epoch;
     sender->election.concurrent = m->header.mflags & BUS_MFLAG_CONCURRENT;
     manual_on_header(c, sender, &m->header);

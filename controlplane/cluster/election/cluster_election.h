@@ -59,6 +59,11 @@ void election_votes_forget(struct cluster *c);
 
 /* link: where it came from; the PING that answers it leaves there. */
 void election_on_mfstart(struct cluster *c, struct cluster_node *sender, cluster_link_id link);
+/* Returns this primary's best replica for a manual failover, or NULL. */
+const struct cluster_node *election_successor(const struct cluster *c);
+/* Asks that replica to start one. */
+void election_step_down(struct cluster *c);
+cluster_message_handler manual_succeed_take;
 /* Writes have stopped by our PAUSE. */
 void election_on_paused(struct cluster *c, uint64_t offset);
 /* CLUSTER FAILOVER [FORCE|TAKEOVER]: answers by cluster_admin_*(). */

@@ -126,6 +126,23 @@ void election_admin_failover(struct cluster *c, const struct cluster_admin *admi
     cluster_admin_ok(c, admin);
 }
 
+void manual_succeed_take(struct cluster *c, struct cluster_node *sender,
+                         const struct bus_message *m)
+{
+    if (sender != c->self->primary || c->election.manual != MANUAL_NONE)
+        return;
+    const char *obstacle = c->replication.shuts_down ? lead_verdict_text(LEAD_SHUTS_DOWN)
+                                                     : failover_obstacle(c, LEAD_BY_FAILOVER);
+    if (obstacle) {
+        cluster_log(c, LOG_LEVEL_WARNING, "Cannot take over before the primary shuts down: %s",
+                    obstacle);
+        return;
+    }
+    cluster_log(c, LOG_LEVEL_WARNING, "Starting a manual failover: the primary is shutting down");
+    manual_begin(c, MANUAL_STOPPING);
+    pause_request(c);
+}
+
 void manual_on_header(struct cluster *c, const struct cluster_node *sender,
                       const struct bus_header *h)
 {
@@ -162,6 +179,28 @@ void manual_on_linked(struct cluster *c, const struct cluster_node *node)
 }
 
 /* ---- the primary ---- */
+
+const struct cluster_node *election_successor(const struct cluster *c)
+{
+    const struct cluster_node *n, *best = NULL;
+    uint32_t i = 0;
+    while (node_has_slots(c->self) && (n = cluster_replica_next(c, c->self, &i))) {
+        bool works = n->link && n->link->up && !node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL);
+        works &= !cluster_sync_on(c) || sync_is_member(c, n);
+        int damage = best ? node_has_diverged(c, best) - node_has_diverged(c, n) : 1;
+        bool better = damage != 0 ? damage > 0 : n->offset > best->offset;
+        if (works && !node_has(n, BUS_NODE_NOFAILOVER) && better)
+            best = n;
+    }
+    return best;
+}
+
+void election_step_down(struct cluster *c)
+{
+    const struct cluster_node *successor = election_successor(c);
+    if (successor)
+        cluster_message_send(c, successor, ELECTION_SUCCEED, slice_str(""));
+}
 
 /* On the link that MFSTART came on, or on our own when that is gone. */
 static void pause_ping(struct cluster *c)

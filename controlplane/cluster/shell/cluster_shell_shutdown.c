@@ -27,9 +27,10 @@ void cluster_shell_step_down(struct cluster_shell *s, bool begin)
         s->sync.leaves_until_us = clock_now_us() + LEAVE_US;
     }
     cluster_step_down_end(&s->step_down);
-    if (begin && !s->loading && !s->handover.yield.on)
+    if (begin && !s->loading && !s->handover.yield.on &&
         cluster_step_down_begin(&s->step_down, s->cluster, repl_shell_links(s->replication),
-                                clock_now_us());
+                                clock_now_us()))
+        cluster_shell_step(s, &(struct cluster_event){.kind = CLUSTER_EVENT_STEP_DOWN});
 }
 
 bool cluster_shell_steps_down(struct cluster_shell *s, uint64_t now_us)

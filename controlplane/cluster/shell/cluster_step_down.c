@@ -19,26 +19,28 @@ static void on_reply(void *arg)
     d->until_us = 0;
 }
 
-void cluster_step_down_begin(struct cluster_step_down *d, const struct cluster *cluster,
+bool cluster_step_down_begin(struct cluster_step_down *d, const struct cluster *cluster,
                              struct links *links, uint64_t now_us)
 {
     const struct config *config = config_get();
     struct cluster_peer replica;
     if (!cluster_self_has_slots(cluster))
-        return;
+        return false;
     if (!cluster_successor_get(cluster, &replica)) {
         log_warning("No failover before the shutdown: no reachable replica may take over");
-        return;
+        return false;
     }
     bool other_port = config->tls_replication != config->tls_cluster && replica.pport != 0;
     uint16_t port = other_port ? replica.pport : replica.port;
     log_notice("Asking replica %s:%u to take over before the shutdown", replica.ip, port);
     d->query.done = on_reply;
     d->query.arg = d;
-    if (replica_query_start(&d->query, links, replica.ip, port, REPLICA_QUERY_FAILOVER))
+    if (replica.succeeds ||
+        replica_query_start(&d->query, links, replica.ip, port, REPLICA_QUERY_FAILOVER))
         d->until_us = now_us + WAIT_US;
     else
         log_warning("No failover before the shutdown: cannot open a connection to the replica");
+    return replica.succeeds;
 }
 
 bool cluster_step_down_waits(struct cluster_step_down *d, bool follows, uint64_t now_us)

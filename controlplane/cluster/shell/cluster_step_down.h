@@ -1,6 +1,6 @@
 /* SHUTDOWN FAILOVER: a primary asks its best replica for a manual failover, and waits for the
- * result. The request is an ordinary CLUSTER FAILOVER on the replica's client port, which every
- * Redis and Valkey version understands, and which loses no write.
+ * result. The request is a bus message, which needs no permission. Redis, Valkey and older
+ * slotwire replicas get CLUSTER FAILOVER on their client port instead. Neither loses a write.
  *
  * Owner: the control thread. */
 #pragma once
@@ -14,8 +14,9 @@ struct cluster_step_down {
     bool replaced;     /* until_us is the end of the short wait after the failover */
 };
 
-/* Starts the failover. Logs why, if it cannot. */
-void cluster_step_down_begin(struct cluster_step_down *d, const struct cluster *cluster,
+/* Starts the failover. Logs why, if it cannot. Returns true if the caller must deliver
+ * CLUSTER_EVENT_STEP_DOWN. */
+bool cluster_step_down_begin(struct cluster_step_down *d, const struct cluster *cluster,
                              struct links *links, uint64_t now_us);
 /* Returns true while the failover is in progress. follows: this node has become a replica. */
 bool cluster_step_down_waits(struct cluster_step_down *d, bool follows, uint64_t now_us);

@@ -123,6 +123,7 @@ enum cluster_event_kind {
     CLUSTER_EVENT_CONFIG,  /* directives changed */
     CLUSTER_EVENT_LOADED,  /* the data set was loaded from disk: slots with keys are looked at */
     CLUSTER_EVENT_MIGRATION,
+    CLUSTER_EVENT_STEP_DOWN, /* asks the replica of cluster_successor_get() to take over */
 };
 
 struct cluster_event_link {

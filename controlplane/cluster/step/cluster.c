@@ -197,6 +197,9 @@ static void event_take(struct cluster *c, const struct cluster_event *event)
     case CLUSTER_EVENT_REPLICATION:
         replication_take(c, &event->replication);
         break;
+    case CLUSTER_EVENT_STEP_DOWN:
+        election_step_down(c);
+        break;
     case CLUSTER_EVENT_PAUSED:
         election_on_paused(c, event->paused_offset);
         break;
@@ -325,6 +328,7 @@ static void peer_fill(const struct cluster *c, const struct cluster_node *n,
     peer->port = n->port;
     peer->pport = n->pport;
     peer->cport = n->cport;
+    peer->succeeds = n->election.succeeds;
 }
 
 bool cluster_peer_get(const struct cluster *c, const char *id, struct cluster_peer *peer)
@@ -342,16 +346,7 @@ bool cluster_self_has_slots(const struct cluster *c)
 
 bool cluster_successor_get(const struct cluster *c, struct cluster_peer *peer)
 {
-    const struct cluster_node *n, *best = NULL;
-    uint32_t i = 0;
-    while (node_has_slots(c->self) && (n = cluster_replica_next(c, c->self, &i))) {
-        bool works = n->link && n->link->up && !node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL);
-        works &= !cluster_sync_on(c) || sync_is_member(c, n);
-        int damage = best ? node_has_diverged(c, best) - node_has_diverged(c, n) : 1;
-        bool better = damage != 0 ? damage > 0 : n->offset > best->offset;
-        if (works && !node_has(n, BUS_NODE_NOFAILOVER) && better)
-            best = n;
-    }
+    const struct cluster_node *best = election_successor(c);
     if (best)
         peer_fill(c, best, peer);
     return best != NULL;

@@ -56,6 +56,7 @@ struct cluster_peer {
     uint64_t config_epoch;
     uint32_t slot_count;
     uint32_t report_count; /* failure reports that count now */
+    bool succeeds;         /* it takes part in CLUSTER_EVENT_STEP_DOWN */
     bool linked;           /* our own link to it is up */
     char ip[BUS_IP_SIZE];
     uint16_t port, pport, cport;
