@@ -287,44 +287,23 @@ const FAILED_FLAGS = {
 function alarms(m, nodes) {
   const daysLeft = sample => (sample.value - m.value("server_time_seconds")) / 86400;
   return [
-      ...m.all("check_ok")
-          .filter(check => !check.value)
-          .map(({check}) => ["bad", FAILED_CHECKS[check] ?? `The check ${check} fails.`]),
-      ...Object.entries(FAILED_FLAGS)
-          .filter(([ name ]) => m.value(name) === 0)
-          .map(([, text ]) => ["bad", text]),
-      ...(m.value("cluster_voters_quorum") === 0
-              ? [ [ "bad", "A majority of the voters is unreachable." ] ]
-              : []),
-      ...(m.value("bond_degraded") ? [ [ "warn", "The bond has lost a member." ] ] : []),
-      ...(m.value("duplicate_addresses")
-              ? [ [ "bad", "Another host uses an IP address of this node; see the log." ] ]
-              : []),
-      ...nodes.filter(node => node.flags.has("fail"))
-          .map(node => ["warn", `Node ${hostPort(node.ip, node.port)} has failed.`]),
-      ...Object
-          .entries({vote : "vote", lead : "lead its shard", write : "accept writes as a primary"})
-          .map(([ part, task ]) => [task, m.text(`cluster_${part}_obstacle`)])
-          .filter(([, cause ]) => cause)
-          .map(([ task, cause ]) => ["warn", `This node cannot ${task}: ${cause}.`]),
-      ...m.all("cluster_domain_stops_quorum")
-          .map(({domain, value}) => ["warn", `The loss of ${domain} would stop ${
-                                                 value ? "the cluster" : "a shard"}.`]),
-      ...["cluster", "replication"]
-          .map(kind => [kind, m.value(kind + "_alarms_total")])
-          .filter(([, total ]) => total)
-          .map(([
-                   kind, total
-               ]) => ["warn",
-                      `${total} ${kind} alarm(s) since startup or CONFIG RESETSTAT; see the log.`]),
-      ...m.all("tls_certificate_expiry_timestamp_seconds")
-          .filter(sample => daysLeft(sample) < 14)
-          .map(
-              sample =>
-                  ["warn",
-                   `The ${
-                       sample
-                           .certificate} certificate has less than 14 days left, or has expired.`]),
+    ...m.all("check_ok").filter(check => !check.value)
+      .map(({check}) => ["bad", FAILED_CHECKS[check] ?? `The check ${check} fails.`]),
+    ...Object.entries(FAILED_FLAGS).filter(([name]) => m.value(name) === 0).map(([, text]) => ["bad", text]),
+    ...(m.value("cluster_voters_quorum") === 0 ? [["bad", "A majority of the voters is unreachable."]] : []),
+    ...(m.value("bond_degraded") ? [["warn", "The bond has lost a member."]] : []),
+    ...(m.value("duplicate_addresses") ? [["bad", "Another host uses an IP address of this node; see the log."]] : []),
+    ...nodes.filter(node => node.flags.has("fail"))
+      .map(node => ["warn", `Node ${hostPort(node.ip, node.port)} has failed.`]),
+    ...Object.entries({vote: "vote", lead: "lead its shard", write: "accept writes as a primary"})
+      .map(([part, task]) => [task, m.text(`cluster_${part}_obstacle`)]).filter(([, cause]) => cause)
+      .map(([task, cause]) => ["warn", `This node cannot ${task}: ${cause}.`]),
+    ...m.all("cluster_domain_stops_quorum").map(({domain, value}) =>
+      ["warn", `The loss of ${domain} would stop ${value ? "the cluster" : "a shard"}.`]),
+    ...["cluster", "replication"].map(kind => [kind, m.value(kind + "_alarms_total")]).filter(([, total]) => total)
+      .map(([kind, total]) => ["warn", `${total} ${kind} alarm(s) since startup or CONFIG RESETSTAT; see the log.`]),
+    ...m.all("tls_certificate_expiry_timestamp_seconds").filter(sample => daysLeft(sample) < 14)
+      .map(sample => ["warn", `The ${sample.certificate} certificate has less than 14 days left, or has expired.`]),
   ];
 }
 
