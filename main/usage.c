@@ -12,7 +12,7 @@ static const char introduction[] =
     "Usage: slotwire [FILE] [--directive value ...]\n"
     "       slotwire --test-config [FILE] [--directive value ...]\n"
     "       slotwire doctor [FILE] [--directive value ...]\n"
-    "       slotwire cluster create|check|rebalance|reshard HOST[:PORT] ...\n"
+    "       slotwire cluster create|check|diagnose|drain|rebalance|reshard HOST ...\n"
     "       slotwire [doctor|cluster] --help\n"
     "       slotwire --version\n"
     "\n"

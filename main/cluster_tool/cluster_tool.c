@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include "tool_check.h"
 #include "tool_create.h"
+#include "tool_diagnose.h"
+#include "tool_drain.h"
 #include "tool_migrate.h"
 #include "tool_plan.h"
 #include "tool_terminal.h"
@@ -51,6 +53,10 @@ static enum tool_outcome tool_run(struct tool *t, int argc, char **argv)
         return TOOL_MISUSED;
     if (t->options.command == COMMAND_CHECK)
         return tool_check(&t->survey);
+    if (t->options.command == COMMAND_DIAGNOSE)
+        return tool_diagnose(&t->survey);
+    if (t->options.command == COMMAND_DRAIN)
+        return tool_drain(&t->survey);
     if (t->options.command == COMMAND_CREATE)
         return tool_create(&t->survey);
     if (!survey_discover(&t->survey) || !survey_measure(&t->survey))

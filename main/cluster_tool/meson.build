@@ -3,6 +3,7 @@ inc_cluster_tool = include_directories('.')
 cluster_tool_lib = static_library('cluster_tool',
   'cluster_tool.c', 'node_list.c', 'slot_plan.c', 'tool_client.c', 'tool_migrate.c', 'tool_options.c', 'tool_plan.c',
   'tool_survey.c', 'tool_terminal.c', 'create_plan.c', 'tool_check.c', 'tool_create.c', 'tool_join.c',
+  'tool_diagnose.c', 'tool_drain.c', 'tool_inspect.c',
   dependencies: [common_dep, ssl, crypto, dependency('hiredis', include_type: 'system')])
 
 cluster_tool_dep = declare_dependency(include_directories: inc_cluster_tool, link_with: cluster_tool_lib,

@@ -4,7 +4,14 @@
 #include <string.h>
 #include "numbers.h"
 
-enum field { FIELD_ID, FIELD_ADDRESS, FIELD_FLAGS, FIELD_PRIMARY, FIELDS_BEFORE_SLOTS = 8 };
+enum field {
+    FIELD_ID,
+    FIELD_ADDRESS,
+    FIELD_FLAGS,
+    FIELD_PRIMARY,
+    FIELD_LINK = 7,
+    FIELDS_BEFORE_SLOTS
+};
 
 static bool number_parse(const char *text, size_t len, unsigned max, unsigned *value)
 {
@@ -98,6 +105,7 @@ static bool line_parse(struct node_list *list, char *line)
     memcpy(node->id, fields[FIELD_ID], NODE_ID_SIZE);
     snprintf(node->primary_id, sizeof(node->primary_id), "%s", fields[FIELD_PRIMARY]);
     flags_parse(node, fields[FIELD_FLAGS]);
+    node->connected = strcmp(fields[FIELD_LINK], "connected") == 0;
     if (node->myself)
         list->myself = list->count;
     while (line)

@@ -1,18 +1,16 @@
 /* "slotwire cluster check": the failure domains of a running cluster of slotwire, Redis or Valkey
  * nodes. It only reads. */
 #pragma once
-#include "failure_domains.h"
-#include "tool_survey.h"
-#include "tool_terminal.h"
+#include "tool_inspect.h"
 
 enum tool_outcome tool_check(struct survey *s);
+/* Prints what the loss of the domain would stop, and returns true if there is anything. */
+bool risks_print(const struct survey *s, const struct domain_map *map, uint32_t domain);
+/* Prints the obstacles to a failover that the nodes have reported. */
+void obstacles_print(const struct survey *s);
 
 /* ---- also for a planned cluster, whose nodes are in the survey too ---- */
 
-/* Sets the members' zones that --zone names. Returns false after printing an error. */
-bool zones_from_options(struct survey *s);
-/* Sets a member's zone from the text of its INFO, unless it has one. */
-void zone_from_info(struct member *m, const char *info);
 /* Prints the domains, and what has stopped or would stop. The map has the indexes of the survey.
  * Returns true if the cluster survives the loss of any one domain. */
 bool domains_print(const struct survey *s, const struct domain_map *map);

@@ -20,21 +20,30 @@ const char *const tool_metric_names[TOOL_METRICS] = {"slots", "keys", "memory", 
 const char tool_usage[] =
     "Usage: slotwire cluster create HOST[:PORT] ... [option ...]\n"
     "       slotwire cluster check HOST[:PORT] ... [option ...]\n"
+    "       slotwire cluster diagnose HOST[:PORT] ... [option ...]\n"
+    "       slotwire cluster drain HOST[:PORT] ... --node NODE | --domain ZONE\n"
     "       slotwire cluster rebalance HOST[:PORT] [option ...]\n"
     "       slotwire cluster reshard HOST[:PORT] --to NODE [option ...]\n"
     "\n"
-    "create needs every node, arbiters included. Otherwise HOST is any member; check\n"
-    "uses the first that answers. NODE is a node's IP:PORT, its ID, or the beginning\n"
-    "of its ID. After an interruption, run the same command again.\n"
+    "create needs every node, arbiters included. Otherwise HOST is any member; of\n"
+    "several, the first that answers. NODE is a node's IP:PORT, its ID, or the\n"
+    "beginning of its ID. After an interruption, run the same command again.\n"
     "\n"
     "create joins empty nodes, spreading shards and voters over the failure domains:\n"
     "  --replicas COUNT      Replicas per shard (default 1).\n"
     "  --force               Accept a cluster that the loss of one domain would stop.\n"
     "\n"
     "check names each failure domain whose loss would stop a shard or the quorum,\n"
-    "also in a Redis or Valkey cluster. For create and check:\n"
+    "also in a Redis or Valkey cluster. For these and the next two:\n"
     "  --zone NODE=ZONE      The node's domain (default: its availability-zone, or\n"
     "                        else its IP address). Repeatable.\n"
+    "\n"
+    "diagnose names the cause, the copies and the next step for each stopped shard.\n"
+    "\n"
+    "drain moves the primaries elsewhere, and exits 0 when the nodes can be stopped:\n"
+    "  --node NODE           This node. Repeatable.\n"
+    "  --domain ZONE         All nodes of this failure domain.\n"
+    "  --wait SECONDS        How long to wait for replicas to catch up (default 60).\n"
     "\n"
     "rebalance and reshard move slots between slotwire or Valkey 9 primaries, with\n"
     "atomic slot migrations:\n"
@@ -60,7 +69,7 @@ const char tool_usage[] =
     "  --dry-run             Print the plan and exit.\n"
     "  -y, --yes             Do not ask for confirmation.\n"
     "  --timeout SECONDS     Limit for connecting, for a reply, and for the nodes\n"
-    "                        to agree (default 30; 4 for check).\n"
+    "                        to agree (default 30; 4 for check, diagnose, drain).\n"
     "  --user NAME           The ACL user.\n"
     "  --pass-file FILE      Read the password from the first line of FILE.\n"
     "  --askpass             Prompt for the password.\n"
@@ -88,7 +97,10 @@ enum option_id {
     OPT_BATCH,    /* those two */
     OPT_REPLICAS, /* create only */
     OPT_FORCE,
-    OPT_ZONE,    /* create and check */
+    OPT_ZONE, /* those that know failure domains */
+    OPT_NODE, /* drain only */
+    OPT_DOMAIN,
+    OPT_WAIT,
     OPT_DRY_RUN, /* all */
     OPT_TIMEOUT,
     OPT_USER,
@@ -116,6 +128,9 @@ static const struct option table[] = {
     {"replicas", required_argument, NULL, OPT_REPLICAS},
     {"force", no_argument, NULL, OPT_FORCE},
     {"zone", required_argument, NULL, OPT_ZONE},
+    {"node", required_argument, NULL, OPT_NODE},
+    {"domain", required_argument, NULL, OPT_DOMAIN},
+    {"wait", required_argument, NULL, OPT_WAIT},
     {"dry-run", no_argument, NULL, OPT_DRY_RUN},
     {"batch", required_argument, NULL, OPT_BATCH},
     {"timeout", required_argument, NULL, OPT_TIMEOUT},
@@ -214,24 +229,26 @@ static void plain_take(struct tool_options *o, int id)
     } strings[] = {{OPT_TO, &o->to},         {OPT_USER, &o->user},
                    {'a', &o->password},      {OPT_PASS_FILE, &o->password_file},
                    {OPT_CACERT, &o->cacert}, {OPT_CERT, &o->cert},
-                   {OPT_KEY, &o->key},       {OPT_SNI, &o->sni}};
+                   {OPT_KEY, &o->key},       {OPT_SNI, &o->sni},
+                   {OPT_DOMAIN, &o->domain}};
     for (size_t i = 0; i < sizeof(strings) / sizeof(*strings); i++)
         if (strings[i].id == id)
             *strings[i].value = optarg;
 }
 
-static const char *const command_names[] = {[COMMAND_REBALANCE] = "rebalance",
-                                            [COMMAND_RESHARD] = "reshard",
-                                            [COMMAND_CHECK] = "check",
-                                            [COMMAND_CREATE] = "create"};
+static const char *const command_names[] = {
+    [COMMAND_REBALANCE] = "rebalance", [COMMAND_RESHARD] = "reshard", [COMMAND_CHECK] = "check",
+    [COMMAND_DIAGNOSE] = "diagnose",   [COMMAND_DRAIN] = "drain",     [COMMAND_CREATE] = "create"};
 
 /* Returns the commands that have the option, or NULL if all do. */
 static const char *commands_of(int id)
 {
     if (id < OPT_BY || id >= OPT_DRY_RUN)
         return NULL;
+    if (id >= OPT_NODE)
+        return "drain";
     if (id >= OPT_REPLICAS)
-        return id == OPT_ZONE ? "create and check" : "create";
+        return id == OPT_ZONE ? "create and check, and of diagnose and drain" : "create";
     return id == OPT_BATCH ? "rebalance and reshard" : id >= OPT_TO ? "reshard" : "rebalance";
 }
 
@@ -250,6 +267,11 @@ static bool option_take(struct tool_options *o, int id, const char *name)
     case OPT_DRAIN:
     case OPT_FROM:
         return node_take(o, 0);
+    case OPT_NODE:
+        o->names_node = true;
+        return node_take(o, 0);
+    case OPT_WAIT:
+        return number_take(name, 0, 86400, &o->wait_s);
     case OPT_WEIGHT:
         return weight_take(o);
     case OPT_SLOTS:
@@ -322,6 +344,8 @@ static bool combination_check(const struct tool_options *o)
         return TOOL_FAIL("reshard needs --slots, --total or --from");
     if (o->has_slots && o->total > 0)
         return TOOL_FAIL("Give only one of --slots and --total");
+    if (o->command == COMMAND_DRAIN && !o->names_node && !o->domain)
+        return TOOL_FAIL("drain needs --node NODE or --domain ZONE");
     if (o->key && !o->cert)
         return TOOL_FAIL("--key needs --cert");
     return true;
@@ -332,7 +356,8 @@ static bool command_take(struct tool_options *o, const char *name)
     for (o->command = 0; o->command <= COMMAND_CREATE; o->command++)
         if (strcmp(name, command_names[o->command]) == 0)
             return true;
-    return TOOL_FAIL("Expected rebalance, reshard, create or check; see 'slotwire cluster --help'");
+    return TOOL_FAIL("Expected rebalance, reshard, create, check, diagnose or drain; see 'slotwire "
+                     "cluster --help'");
 }
 
 static bool addresses_take(struct tool_options *o, int count, char **words)
@@ -343,7 +368,7 @@ static bool addresses_take(struct tool_options *o, int count, char **words)
         return TOOL_FAIL(
             "create needs the addresses of 1 to %d nodes; see 'slotwire cluster --help'",
             CREATE_NODES_MAX);
-    bool takes_several = o->command == COMMAND_CREATE || o->command == COMMAND_CHECK;
+    bool takes_several = o->command >= COMMAND_CHECK;
     if (count < 1 || (count > 1 && !takes_several))
         return TOOL_FAIL("%s needs the address of one node; see 'slotwire cluster --help'",
                          command_names[o->command]);
@@ -362,12 +387,13 @@ bool tool_options_parse(struct tool_options *o, int argc, char **argv)
     o->batch_slots = 512;
     o->replicas = 1;
     o->sample_s = 10;
+    o->wait_s = 60;
     o->threshold_percent = UNSET;
     o->help = strcmp(command, "--help") == 0 || strcmp(command, "-h") == 0;
     if (!o->help && !command_take(o, command))
         return false;
-    /* check is run while machines are down. Its limit leaves time for three SYNs. */
-    o->timeout_s = o->command == COMMAND_CHECK ? 4 : 30;
+    /* Some are run while machines are down. Their limit leaves time for three SYNs. */
+    o->timeout_s = o->command >= COMMAND_CHECK && o->command != COMMAND_CREATE ? 4 : 30;
     /* getopt_long() starts its own error messages with the first word. */
     argc--;
     argv++;

@@ -5,12 +5,19 @@
 #define TOOL_NODE_OPTIONS_MAX 1000
 #define TOOL_PASSWORD_SIZE 4096
 
-enum tool_command { COMMAND_REBALANCE, COMMAND_RESHARD, COMMAND_CHECK, COMMAND_CREATE };
+enum tool_command {
+    COMMAND_REBALANCE,
+    COMMAND_RESHARD,
+    COMMAND_CHECK,
+    COMMAND_DIAGNOSE,
+    COMMAND_DRAIN,
+    COMMAND_CREATE
+};
 
 enum tool_metric { BY_SLOTS, BY_KEYS, BY_MEMORY, BY_LOAD, TOOL_METRICS };
 extern const char *const tool_metric_names[TOOL_METRICS];
 
-/* --weight, --drain (weight 0), --from or --zone. */
+/* --weight, --drain (weight 0), --from, --node or --zone. */
 struct node_option {
     const char *name;
     double weight;
@@ -20,7 +27,7 @@ struct node_option {
 struct tool_options {
     enum tool_command command;
     bool help;
-    char **addresses; /* at least one, all valid; several only for create and check */
+    char **addresses; /* at least one, all valid; only one for rebalance and reshard */
     unsigned address_count;
     bool dry_run, yes;
     unsigned batch_slots, timeout_s;
@@ -40,6 +47,11 @@ struct tool_options {
     /* create */
     unsigned replicas;
     bool force;
+
+    /* drain */
+    const char *domain;
+    bool names_node;
+    unsigned wait_s;
 
     /* connections */
     const char *user, *password, *password_file;

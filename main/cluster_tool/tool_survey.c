@@ -29,8 +29,10 @@ bool job_is_finished(const redisReply *job)
 
 void survey_free(struct survey *s)
 {
-    for (unsigned i = 0; s->members && i < s->list.count; i++)
+    for (unsigned i = 0; s->members && i < s->list.count; i++) {
         client_close(&s->members[i].client);
+        free(s->members[i].report.data);
+    }
     free(s->members);
     s->members = NULL;
     node_list_free(&s->list);

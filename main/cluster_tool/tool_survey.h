@@ -1,6 +1,7 @@
 /* Discovers the cluster, checks that slots can be moved in it, and measures the slots. The
  * functions that return false have printed the reason. */
 #pragma once
+#include "text.h"
 #include "tool_client.h"
 
 #define ZONE_SIZE 256
@@ -14,6 +15,8 @@ struct member {
     unsigned replicas;
     char zone[ZONE_SIZE];            /* for check and create; empty if unknown */
     const char *unseen_by;           /* for check: a member that suspects or lacks it, or NULL */
+    bool linked;        /* for check: some member has a link to it, and does not suspect it */
+    struct text report; /* for member_field(); empty if it has not answered */
     uint64_t used_memory, maxmemory; /* the use that counts against the limit; 0 if unknown */
 };
 

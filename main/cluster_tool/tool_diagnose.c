@@ -1,0 +1,313 @@
+#include "tool_diagnose.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include "tool_check.h"
+
+#define LOSES_NEWER "the writes that only the other copies have; those copies are overwritten"
+#define SPLIT_WARNING \
+    "Make sure that the unreachable nodes are off. Otherwise both sides may accept writes."
+
+struct shard {
+    const struct survey *survey;
+    const struct domain_map *map;
+    uint32_t head;
+    const struct member *primary; /* NULL if it does not answer */
+    const struct member *best;    /* the best copy that answers, or NULL */
+    unsigned missing;             /* nodes that do not answer */
+};
+
+#define each_copy(i, shard) \
+    for (uint32_t i = (shard)->head; i != DOMAIN_NONE; i = (shard)->map->nodes[i].next_member)
+
+/* ---- the copies ---- */
+
+static uint64_t key_count(const struct member *m)
+{
+    uint64_t keys = 0;
+    for (size_t at = 0; at < m->report.len; at += strlen(m->report.data + at) + 1) {
+        uint64_t count;
+        if (sscanf(m->report.data + at, " db%*u:keys=%" SCNu64, &count) == 1)
+            keys += count;
+    }
+    return keys;
+}
+
+/* An empty primary reports that it is loading while it waits for a replica. */
+static bool is_empty_primary(const struct member *m)
+{
+    return strstr(member_field(m, "cluster_lead_override"), "empty-primary-restart") != NULL;
+}
+
+/* Offsets compare only within one replication history, which a restart may end. */
+static bool is_better(const struct shard *shard, const struct member *a, const struct member *b)
+{
+    bool comparable = member_shows(a, "master_replid", member_field(b, "master_replid"));
+    uint64_t ranks[2][5];
+    for (unsigned side = 0; side < 2; side++) {
+        const struct member *m = side ? b : a;
+        ranks[side][0] = member_number(m, "sync_replication_member");
+        ranks[side][1] = !member_has(m, "cluster_lead_obstacle");
+        ranks[side][2] =
+            key_count(m) > 0 ? 1u + shard->map->nodes[m - shard->survey->members].in_sync : 0;
+        ranks[side][3] = comparable ? member_number(m, "master_repl_offset") : 0;
+        ranks[side][4] = key_count(m);
+    }
+    for (size_t i = 0; i < sizeof(ranks[0]) / sizeof(ranks[0][0]); i++)
+        if (ranks[0][i] != ranks[1][i])
+            return ranks[0][i] > ranks[1][i];
+    return false;
+}
+
+/* The list of nodes may come from one that has missed a failover. */
+static struct shard shard_of(const struct survey *s, const struct domain_map *map, uint32_t head)
+{
+    struct shard shard = {.survey = s, .map = map, .head = head};
+    each_copy (i, &shard) {
+        const struct member *m = &s->members[i];
+        shard.missing += m->report.len == 0;
+        if (member_shows(m, "role", "master"))
+            shard.primary = m;
+        if (m->report.len > 0 && (!shard.best || is_better(&shard, m, shard.best)))
+            shard.best = m;
+    }
+    return shard;
+}
+
+static const char *name_of(const struct survey *s, uint32_t index)
+{
+    return s->members[index].client.host[0] ? s->members[index].client.name
+                                            : s->list.nodes[index].id;
+}
+
+static void copies_print(const struct shard *shard)
+{
+    each_copy (i, shard) {
+        const struct member *m = &shard->survey->members[i];
+        const char *role = i == shard->head ? "primary" : "replica";
+        const char *obstacle = member_field(m, "cluster_lead_obstacle");
+        if (m->report.len == 0)
+            tool_print("  Copy:  %s, %s, unreachable%s", name_of(shard->survey, i), role,
+                       shard->map->nodes[i].in_sync ? ", last listed as in sync" : "");
+        else
+            tool_print("  Copy:  %s, %s, %" PRIu64 " keys, offset %s of history %.8s%s%s%s",
+                       m->client.name, role, key_count(m), member_field(m, "master_repl_offset"),
+                       member_field(m, "master_replid"),
+                       member_number(m, "sync_replication_member") ? ", last listed as in sync"
+                                                                   : "",
+                       obstacle[0] ? ": " : "", obstacle);
+    }
+}
+
+/* ---- advice ---- */
+
+static void command_print(bool alternative, const struct member *m, const char *command,
+                          const char *loss)
+{
+    tool_print("  %s redis-cli -h %s -p %u %s", alternative ? "Else: " : "Next: ", m->client.host,
+               m->client.port, command);
+    tool_print("  Loses: %s.", loss);
+}
+
+static void starts_print(const struct shard *shard)
+{
+    each_copy (i, shard) {
+        if (shard->survey->members[i].report.len == 0)
+            tool_print("  Next:  start %s with its files, which loses nothing more.",
+                       name_of(shard->survey, i));
+    }
+}
+
+static void replacement_advise(const struct shard *shard)
+{
+    tool_print("  Cause: none of its nodes answers.");
+    starts_print(shard);
+    tool_print("  Else:  restore a backup on a new node, and CLUSTER MEET it. Then, with "
+               "sync-replication, run CLUSTER SYNC ACCEPT-LOSS %s on it. Without, CLUSTER FORGET "
+               "that ID everywhere, and give the new node the slots with CLUSTER ADDSLOTSRANGE.",
+               shard->survey->list.nodes[shard->head].id);
+    tool_print("  Loses: all writes since the backup.");
+}
+
+static void quorum_advise(const struct shard *shard)
+{
+    const struct survey *s = shard->survey;
+    const struct member *best = shard->best;
+    bool empty = key_count(best) == 0;
+    tool_print("  Cause: no majority of the voters is running.");
+    for (uint32_t i = 0; i < shard->map->count; i++)
+        if (shard->map->nodes[i].voter && !shard->map->nodes[i].works)
+            tool_print("  Next:  start the voter %s with its files, which loses nothing more.",
+                       name_of(s, i));
+    if (s->explicit_voters)
+        command_print(true, best,
+                      empty ? "CLUSTER VOTERS ACCEPT-LOSS EMPTY" : "CLUSTER VOTERS ACCEPT-LOSS",
+                      empty ? "ALL DATA of this shard, because no reachable copy has keys"
+                            : "in every shard, the writes that only the unreachable nodes have");
+    else if (best != shard->primary)
+        command_print(true, best,
+                      shard->map->nodes[shard->head].synchronous ? "CLUSTER SYNC ACCEPT-LOSS"
+                                                                 : "CLUSTER FAILOVER TAKEOVER",
+                      LOSES_NEWER);
+    else
+        return;
+    tool_print("         " SPLIT_WARNING);
+}
+
+static void leader_advise(const struct shard *shard)
+{
+    const struct member *best = shard->best;
+    const char *command = member_field(best, "cluster_lead_override");
+    tool_print("  Cause: its primary %s, and no replica has been elected.",
+               shard->primary ? "may not serve its data" : "does not answer");
+    if (!command[0]) {
+        tool_print("  Next:  remove any obstacle that is listed below, and wait for the election "
+                   "of %s, which starts after cluster-node-timeout. If it fails, see its log.",
+                   best->client.name);
+    } else if (member_number(best, "sync_replication_member")) {
+        command_print(false, best, command, "nothing, because only an in-sync copy can win");
+    } else {
+        starts_print(shard);
+        command_print(shard->missing > 0, best, command,
+                      key_count(best) == 0
+                          ? "ALL DATA of this shard, because this copy has no keys"
+                          : "the writes that this copy lacks; the other copies are overwritten");
+        if (shard->missing > 0)
+            tool_print("         " SPLIT_WARNING);
+    }
+}
+
+static bool lacks_good_replicas(const struct member *m)
+{
+    return member_has(m, "min_slaves_good_slaves") &&
+           member_number(m, "min_slaves_good_slaves") < member_number(m, "cluster_write_replicas");
+}
+
+static void replicas_advise(const struct shard *shard, const char *directive, const char *field)
+{
+    char command[96];
+    snprintf(command, sizeof(command), "CONFIG SET %s %" PRIu64, directive,
+             member_number(shard->primary, field));
+    tool_print("  Cause: it has fewer replicas than %s requires, so writes fail.", directive);
+    starts_print(shard);
+    if (shard->missing == 0)
+        tool_print("  Next:  wait for its replicas to catch up, or add one.");
+    command_print(true, shard->primary, command, "nothing now, but new writes have fewer copies");
+}
+
+/* The primary runs, and may lead. */
+static void primary_advise(const struct shard *shard)
+{
+    const struct member *m = shard->primary;
+    if (member_has(m, "cluster_write_obstacle")) {
+        tool_print("  Cause: the primary rejects writes: %s.",
+                   member_field(m, "cluster_write_obstacle"));
+        tool_print(
+            "  Next:  free disk space or memory there, or raise the limit, which loses nothing.");
+    } else if (member_shows(m, "sync_replication_state", "few-replicas")) {
+        replicas_advise(shard, "min-sync-replicas", "sync_replication_replicas");
+    } else if (lacks_good_replicas(m)) {
+        replicas_advise(shard, "min-replicas-to-write", "min_slaves_good_slaves");
+    } else if (member_number(m, "sync_replication_rejects_writes")) {
+        tool_print("  Cause: %s.", member_field(m, "sync_replication_reason"));
+        tool_print("  Next:  wait a few seconds. If it lasts, repair the links to its witnesses, "
+                   "which CLUSTER SYNC STATUS lists.");
+        if (domain_shard_fate(shard->map, shard->head, DOMAIN_NONE) == SHARD_NO_WITNESSES)
+            command_print(true, m, "CLUSTER SYNC ACCEPT-LOSS", LOSES_NEWER);
+    } else if (member_number(m, "cluster_slots_fail") > 0 ||
+               member_number(m, "cluster_slots_assigned") < SLOTS) {
+        tool_print("  Cause: its primary sees other slots as down, and has "
+                   "cluster-require-full-coverage yes.");
+        tool_print("  Next:  recover those slots. This shard then resumes by itself.");
+    } else {
+        tool_print("  Cause: its primary has just started, or does not reach a majority of the "
+                   "voters, although they are running.");
+        tool_print(
+            "  Next:  wait a few seconds. If it lasts, repair the links between the bus ports.");
+    }
+}
+
+static void shard_advise(const struct shard *shard)
+{
+    each_copy (i, shard) {
+        const struct member *m = &shard->survey->members[i];
+        if (member_number(m, "loading") && !is_empty_primary(m)) {
+            tool_print("  Cause: %s is loading its data.\n  Next:  wait.", m->client.name);
+            return;
+        }
+    }
+    if (!shard->best)
+        replacement_advise(shard);
+    else if (!domain_quorum_survives(shard->map, DOMAIN_NONE))
+        quorum_advise(shard);
+    else if (!shard->primary || member_has(shard->primary, "cluster_lead_obstacle"))
+        leader_advise(shard);
+    else
+        primary_advise(shard);
+}
+
+/* ---- the cluster ---- */
+
+static bool serves(const struct member *m)
+{
+    return m && member_shows(m, "cluster_state", "ok") && !member_number(m, "loading") &&
+           !member_has(m, "cluster_lead_obstacle") && !member_has(m, "cluster_write_obstacle") &&
+           !member_number(m, "sync_replication_rejects_writes") && !lacks_good_replicas(m);
+}
+
+/* Returns true if the shard does not serve all its slots. */
+static bool shard_report(const struct shard *shard)
+{
+    const char *name = name_of(shard->survey, shard->head);
+    if (!serves(shard->primary) || !domain_quorum_survives(shard->map, DOMAIN_NONE)) {
+        tool_print("The shard of %s (%u slots) has stopped.", name,
+                   shard->survey->list.nodes[shard->head].slots);
+        copies_print(shard);
+        shard_advise(shard);
+        return true;
+    }
+    const char *reason = member_field(shard->primary, "sync_replication_reason");
+    uint64_t in_doubt = member_number(shard->primary, "cluster_slots_in_doubt");
+    if (reason[0])
+        tool_print("The shard of %s is impaired: %s.", name, reason);
+    if (in_doubt > 0)
+        tool_print("The shard of %s has %" PRIu64 " slots whose migration is in doubt. Recover the "
+                   "target's shard, which CLUSTER GETSLOTMIGRATIONS names.",
+                   name, in_doubt);
+    return reason[0] || in_doubt > 0;
+}
+
+static enum tool_outcome cluster_report(const struct survey *s, const struct domain_map *map)
+{
+    unsigned stopped = 0, unowned = SLOTS;
+    for (uint32_t i = 0; i < map->count; i++) {
+        if (!map->nodes[i].has_slots)
+            continue;
+        const struct shard shard = shard_of(s, map, i);
+        stopped += shard_report(&shard);
+        unowned -= s->list.nodes[i].slots;
+    }
+    if (unowned > 0)
+        tool_print("%u slots have no owner that %s knows. If that node is new or has lost its "
+                   "cluster-config-file, ask another. Otherwise assign them with CLUSTER "
+                   "ADDSLOTSRANGE.",
+                   unowned, name_of(s, s->list.myself));
+    if (stopped + unowned == 0) {
+        tool_print(
+            "Every shard serves. To see whether the cluster survives a further loss, run check.");
+        return TOOL_DONE;
+    }
+    obstacles_print(s);
+    tool_print("Take one step, and then run diagnose again.");
+    return TOOL_AT_RISK;
+}
+
+enum tool_outcome tool_diagnose(struct survey *s)
+{
+    struct domain_map map;
+    enum tool_outcome outcome = tool_inspect(s, &map);
+    if (outcome == TOOL_DONE)
+        outcome = cluster_report(s, &map);
+    domain_map_free(&map);
+    return outcome;
+}

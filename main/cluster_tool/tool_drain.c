@@ -1,0 +1,175 @@
+#include "tool_drain.h"
+#include "tool_check.h"
+
+#define POLL_MS 300
+#define FAILOVER_MS 6000 /* a replica gives up a manual failover after 5 s */
+#define DRAINED "the drained nodes"
+
+struct drain {
+    struct survey *survey;
+    struct domain_map map;
+    uint32_t domain; /* in the map, of the nodes to be stopped */
+    uint64_t until_ms;
+    char asked_for[NODE_ID_SIZE]; /* the primary of the last failover */
+    uint64_t asked_ms;
+};
+
+/* Makes the named nodes one failure domain. Returns false after printing an error. */
+static bool nodes_select(struct drain *d)
+{
+    const struct tool_options *o = d->survey->options;
+    uint32_t last = DOMAIN_NONE;
+    for (uint32_t i = 0; o->domain && i < d->map.count; i++)
+        if (strcmp(d->map.nodes[i].domain_name, o->domain) == 0)
+            d->map.nodes[last = i].domain_name = DRAINED;
+    if (o->domain && last == DOMAIN_NONE)
+        return TOOL_FAIL("No node is in the domain '%s'; check lists the domains", o->domain);
+    for (unsigned i = 0; i < o->node_count; i++) /* tool_inspect() has checked the names */
+        if (!o->nodes[i].zone)
+            d->map.nodes[last = survey_find(d->survey, o->nodes[i].name)].domain_name = DRAINED;
+    domain_map_index(&d->map);
+    d->domain = d->map.nodes[last].domain;
+    return true;
+}
+
+static bool stays(const struct drain *d, uint32_t index)
+{
+    return d->map.nodes[index].domain != d->domain && d->map.nodes[index].works;
+}
+
+/* Returns the remaining replica with the greatest offset, or NULL. */
+static struct member *successor_find(const struct drain *d, uint32_t primary)
+{
+    const struct domain_node *nodes = d->map.nodes;
+    struct member *best = NULL;
+    for (uint32_t i = nodes[primary].next_member; i != DOMAIN_NONE; i = nodes[i].next_member) {
+        struct member *m = &d->survey->members[i];
+        if (stays(d, i) && nodes[i].electable &&
+            (nodes[i].in_sync || !nodes[primary].synchronous) &&
+            member_shows(m, "master_link_status", "up") &&
+            (!best ||
+             member_number(m, "master_repl_offset") > member_number(best, "master_repl_offset")))
+            best = m;
+    }
+    return best;
+}
+
+/* Returns false if the replica will never accept the command from this user. */
+static bool failover_request(struct drain *d, uint32_t primary, struct member *successor)
+{
+    const char *id = d->survey->list.nodes[primary].id;
+    if (strcmp(id, d->asked_for) == 0 && tool_now_ms() < d->asked_ms + FAILOVER_MS)
+        return true;
+    memcpy(d->asked_for, id, NODE_ID_SIZE);
+    d->asked_ms = tool_now_ms();
+    tool_print("Failing over from %s to %s.", d->survey->members[primary].client.name,
+               successor->client.name);
+    if (client_call(&successor->client, REDIS_REPLY_STATUS, "CLUSTER FAILOVER"))
+        return true;
+    tool_error("%s", successor->client.error);
+    return !strstr(successor->client.error, ": NOPERM");
+}
+
+/* Returns why this node keeps the drained ones from being stopped, or NULL. */
+static const char *node_obstacle(const struct drain *d, uint32_t index)
+{
+    const struct member *m = &d->survey->members[index];
+    const struct domain_node *n = &d->map.nodes[index];
+    if (domain_shard_fate(&d->map, index, DOMAIN_NONE) != SHARD_SERVES ||
+        (n->has_slots && !n->works))
+        return "has a shard that is down; run diagnose";
+    if (m->report.len > 0 && member_shows(m, "role", "slave") != (n->primary != DOMAIN_NONE))
+        return "is changing its role";
+    if (n->has_slots && (!member_shows(m, "cluster_state", "ok") ||
+                         member_shows(m, "sync_replication_rejects_writes", "1")))
+        return "does not serve; run diagnose";
+    if (stays(d, index) && m->unseen_by)
+        return "is cut off from another node; run check";
+    return n->has_slots && !stays(d, index) && !successor_find(d, index)
+               ? "has no connected replica that could take over"
+               : NULL;
+}
+
+/* Moves the implicit votes as the failovers will. Returns true if the cluster then survives. */
+static bool is_safe(struct drain *d, bool explains)
+{
+    bool safe = true;
+    for (uint32_t i = 0; i < d->map.count; i++) {
+        struct domain_node *n = &d->map.nodes[i];
+        const char *obstacle = node_obstacle(d, i);
+        safe &= !obstacle;
+        if (obstacle && explains)
+            tool_print("%s %s.", d->survey->members[i].client.name, obstacle);
+        if (obstacle || !n->has_slots || stays(d, i) || d->survey->explicit_voters)
+            continue;
+        d->map.nodes[successor_find(d, i) - d->survey->members].voter = n->voter;
+        n->voter = 0;
+        /* The witnesses follow the voters. The last pass, which moves no vote, checks them. */
+        for (uint32_t other = 0; other < d->map.count; other++)
+            d->map.nodes[other].witness_count = 0;
+    }
+    if (explains)
+        risks_print(d->survey, &d->map, d->domain);
+    return safe && !domain_is_critical(domain_risk(&d->map, d->domain));
+}
+
+/* Starts at most one failover. Returns TOOL_AT_RISK while the nodes cannot be stopped. */
+static enum tool_outcome drain_step(struct drain *d, bool last)
+{
+    bool dry_run = d->survey->options->dry_run;
+    if (!nodes_select(d))
+        return TOOL_MISUSED;
+    if (!is_safe(d, last))
+        return TOOL_AT_RISK;
+    for (uint32_t i = 0; i < d->map.count; i++) {
+        const char *name = d->survey->members[i].client.name;
+        if (!d->map.nodes[i].has_slots || stays(d, i))
+            continue;
+        struct member *successor = successor_find(d, i);
+        if (dry_run) {
+            tool_print("%s would take over from %s.", successor->client.name, name);
+        } else if (last && strcmp(d->asked_for, d->survey->list.nodes[i].id) == 0) {
+            tool_print("%s has not taken over from %s; see its log.", successor->client.name, name);
+            return TOOL_AT_RISK;
+        } else {
+            return failover_request(d, i, successor) ? TOOL_AT_RISK : TOOL_FAILED;
+        }
+    }
+    for (uint32_t i = 0; !dry_run && i < d->map.count; i++)
+        if (d->map.nodes[i].domain == d->domain)
+            tool_print("%s can be stopped.", d->survey->members[i].client.name);
+    return TOOL_DONE;
+}
+
+/* A failover that has started gets its time, even after --wait. */
+static bool time_is_up(const struct drain *d)
+{
+    uint64_t now_ms = tool_now_ms();
+    return d->survey->options->dry_run ||
+           (now_ms >= d->until_ms &&
+            (!d->asked_for[0] || now_ms >= d->asked_ms + FAILOVER_MS - POLL_MS));
+}
+
+enum tool_outcome tool_drain(struct survey *s)
+{
+    struct drain d = {.survey = s, .until_ms = tool_now_ms() + s->options->wait_s * UINT64_C(1000)};
+    for (unsigned pass = 0;; pass++) {
+        enum tool_outcome outcome = tool_inspect(s, &d.map);
+        bool last = time_is_up(&d);
+        if (outcome == TOOL_DONE)
+            outcome = drain_step(&d, last);
+        domain_map_free(&d.map);
+        if (outcome != TOOL_AT_RISK)
+            return outcome;
+        if (last && time_is_up(&d))
+            break;
+        if (pass == 0 && !d.asked_for[0])
+            tool_print("Waiting up to %u s until the cluster can do without these nodes.",
+                       s->options->wait_s);
+        survey_free(s);
+        tool_sleep_ms(POLL_MS);
+    }
+    obstacles_print(s);
+    tool_print("Do not stop these nodes yet.");
+    return TOOL_AT_RISK;
+}

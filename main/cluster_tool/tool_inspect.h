@@ -1,0 +1,29 @@
+/* Asks every member of a cluster for its state, for check, diagnose and drain. It only reads. */
+#pragma once
+#include <string.h>
+#include "failure_domains.h"
+#include "tool_survey.h"
+#include "tool_terminal.h"
+
+/* Fills an empty survey, and a map with the same indexes, which the caller frees in any case. It
+ * has printed the reason unless it returns TOOL_DONE. */
+enum tool_outcome tool_inspect(struct survey *s, struct domain_map *map);
+
+/* Returns a field of the member's INFO or CLUSTER INFO, or "" if it has not reported one. */
+const char *member_field(const struct member *m, const char *name);
+uint64_t member_number(const struct member *m, const char *name);
+
+static inline bool member_has(const struct member *m, const char *name)
+{
+    return member_field(m, name)[0] != '\0';
+}
+
+static inline bool member_shows(const struct member *m, const char *name, const char *value)
+{
+    return strcmp(member_field(m, name), value) == 0;
+}
+
+/* Sets the members' zones that --zone names. Returns false after printing an error. */
+bool zones_from_options(struct survey *s);
+/* Sets a member's zone from the text of its INFO, unless it has one. */
+void zone_from_info(struct member *m, const char *info);
