@@ -20,12 +20,6 @@ await 1 OK SET greeting hello
 lab node 2 kill
 await 1 OK SET greeting "hello again"
 await 1 "10.77.0.2:6379@16379 slave,fail " CLUSTER NODES
-# before: CLUSTER REPLICATE
-await_listed 4 1 master
-# before: VOTERS SET
-await_link 4
-await_listed 1 4 slave
-await 4 cluster_voters_reachable:2 CLUSTER INFO
 # before: VOTERS ACCEPT-LOSS
 lab node 3 kill
 lab node 1 kill
