@@ -54,6 +54,8 @@ void bus_write_begin(struct bus_writer *w, uint8_t *buf, size_t size, const stru
     at[BUS_AT_ARBITER] = h->arbiter;
     at[BUS_AT_SUCCEEDS] = h->succeeds;
     bus_store16(at + BUS_AT_KNOWN_SLOTS, h->known_slots);
+    for (size_t i = 0; i < count_of(h->peers); i++)
+        bus_store32(at + BUS_AT_PEERS + 4 * i, h->peers[i]);
     bus_store64(at + BUS_AT_CURRENT_EPOCH, h->current_epoch);
     bus_store64(at + BUS_AT_CONFIG_EPOCH, h->config_epoch);
     bus_store64(at + BUS_AT_OFFSET, h->offset);

@@ -31,12 +31,13 @@ enum bus_header_offset {
     BUS_AT_REPLICA_OF = 2128, /* zeros: the sender is a primary */
     BUS_AT_IP = 2168,
     BUS_AT_EXTENSIONS = 2214, /* how many */
-    /* The next four need BUS_MFLAG_VOTERS. */
+    /* The next five need BUS_MFLAG_VOTERS. */
     BUS_AT_VOTERS_STAMP = 2216, /* u64: which set of voters the sender has (voter_record.h) */
     BUS_AT_ARBITER = 2224,      /* u8, 1: the sender is an arbiter */
     BUS_AT_SUCCEEDS = 2225,     /* u8, 1: the sender knows the message ELECTION_SUCCEED */
     BUS_AT_KNOWN_SLOTS = 2226,  /* u16: the assigned slots in its cluster; 0: it may merge */
-    BUS_AT_UNUSED = 2228,       /* 18 bytes */
+    BUS_AT_PEERS = 2228,        /* 4 x u32: digests of the IDs of some of its peers; 0: none */
+    BUS_AT_UNUSED = 2244,       /* 2 bytes */
     BUS_AT_PPORT = 2246,        /* the plain port, when port is TLS's */
     BUS_AT_CPORT = 2248,        /* of the bus */
     BUS_AT_FLAGS = 2250,        /* of the sender: enum bus_node_flags */

@@ -2,7 +2,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include "tool_check.h"
 
 #define LOSES_NEWER "the writes that only the other copies have; those copies are overwritten"
 #define SPLIT_WARNING \
@@ -161,7 +160,7 @@ static void leader_advise(const struct shard *shard)
     tool_print("  Cause: its primary %s, and no replica has been elected.",
                shard->primary ? "may not serve its data" : "does not answer");
     if (!command[0]) {
-        tool_print("  Next:  remove any obstacle that is listed below, and wait for the election "
+        tool_print("  Next:  remove any obstacle that is listed here, and wait for the election "
                    "of %s, which starts after cluster-node-timeout. If it fails, see its log.",
                    best->client.name);
     } else if (member_number(best, "sync_replication_member")) {
@@ -297,7 +296,10 @@ static enum tool_outcome cluster_report(const struct survey *s, const struct dom
             "Every shard serves. To see whether the cluster survives a further loss, run check.");
         return TOOL_DONE;
     }
-    obstacles_print(s);
+    for (const struct member *m = s->members; m < s->members + s->list.count; m++)
+        if (member_has(m, "cluster_vote_obstacle"))
+            tool_print("%s cannot vote: %s.", m->client.name,
+                       member_field(m, "cluster_vote_obstacle"));
     tool_print("Take one step, and then run diagnose again.");
     return TOOL_AT_RISK;
 }

@@ -23,6 +23,20 @@ static const uint8_t *primary_slots(struct cluster *c, const struct cluster_node
     return c->primary_slots.bits;
 }
 
+/* Lets a stranger tell whether it is in the same cluster. Owners of slots are the best known. */
+static void peers_fill(const struct cluster *c, struct bus_header *h)
+{
+    size_t count = 0;
+    h->known_slots = cluster_known_slots(c);
+    for (int owners = 1; owners >= 0; owners--) {
+        for (uint32_t i = 0; i < c->node_count && count < count_of(h->peers); i++) {
+            const struct cluster_node *n = c->nodes[i];
+            if (n != c->self && !node_has(n, BUS_NODE_HANDSHAKE) && node_has_slots(n) == owners)
+                h->peers[count++] = node_digest(n);
+        }
+    }
+}
+
 static void header_fill(struct cluster *c, unsigned type, unsigned mflags, struct bus_header *h)
 {
     static const uint8_t no_slots[BUS_SLOTS_SIZE];
@@ -41,7 +55,8 @@ static void header_fill(struct cluster *c, unsigned type, unsigned mflags, struc
     h->voters_stamp = cluster_voters(c)->stamp;
     h->arbiter = self->arbiter;
     h->succeeds = true;
-    h->known_slots = cluster_known_slots(c);
+    if (type == BUS_MEET || type == BUS_PONG)
+        peers_fill(c, h);
     h->state = c->ok ? 0 : 1;
     h->current_epoch = c->current_epoch;
     h->offset = cluster_offset_told(c);

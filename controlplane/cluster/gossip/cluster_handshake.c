@@ -61,23 +61,22 @@ static bool sender_ip(const struct cluster *c, const struct cluster_link *link,
     return ip_copy(c, ip, slice_str(link->peer_ip));
 }
 
-/* Returns true if a stranger's cluster and this one have both assigned some slot, and its message
- * names other nodes, but none that this node knows. Merging them would discard one side's data. */
+/* Returns true if a stranger's cluster and this one have both assigned some slot, and its header
+ * names no peer that this node knows. Merging them would discard one side's data. */
 static bool is_other_cluster(const struct cluster *c, const struct bus_message *m)
 {
     const struct bus_header *h = &m->header;
-    struct bus_gossip_iter i;
-    struct bus_gossip entry;
-    bool has_peers = false, overlaps = h->known_slots + c->assigned_count > SLOTS;
+    bool overlaps = h->known_slots + c->assigned_count > SLOTS;
     if (h->known_slots == 0 || cluster_known_slots(c) == 0)
         return false;
-    for (bus_gossip_first(m, &i); bus_gossip_next(&i, &entry); has_peers = true)
-        if (cluster_node_find(c, entry.name))
-            return false;
+    for (uint32_t i = 0; i < c->node_count; i++)
+        for (size_t k = 0; k < count_of(h->peers); k++)
+            if (h->peers[k] == node_digest(c->nodes[i]))
+                return false;
     for (unsigned slot = 0; !overlaps && (slot = bus_slot_next(h->slots, slot, true)) < SLOTS;
          slot++)
         overlaps = c->slots[slot] != 0;
-    return has_peers && overlaps;
+    return overlaps;
 }
 
 static void merge_refuse(struct cluster *c, const struct bus_message *m, const char *ip)

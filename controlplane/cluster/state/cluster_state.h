@@ -240,6 +240,15 @@ static inline uint16_t cluster_known_slots(const struct cluster *c)
     return merges ? 0 : (uint16_t)c->assigned_count;
 }
 
+/* For the peers in a bus header. It is on the wire, and never 0. */
+static inline uint32_t node_digest(const struct cluster_node *n)
+{
+    uint32_t digest = 0;
+    for (unsigned i = 0; i < BUS_NAME_SIZE; i += 4)
+        digest = digest * 0x9e3779b1u + bus_load32((const uint8_t *)n->id + i);
+    return digest | 1u << 31;
+}
+
 /* Converts a past time to the wall clock; 0 stays 0. */
 static inline uint64_t cluster_wall_ms(const struct cluster *c, uint64_t at_us)
 {
