@@ -53,7 +53,7 @@ static const char *risks(const char *cluster)
         for (uint32_t i = 0; i < count; i++) {
             enum shard_fate fate = domain_shard_risk(&map, i, d);
             if (fate != SHARD_SERVES)
-                at += sprintf(at, "%u%c", i, "-fwp"[fate]);
+                at += sprintf(at, "%u%c", i, "-rfwp"[fate]);
             risk.stops_shards -= fate != SHARD_SERVES;
         }
         assert_int_equal(risk.stops_shards, 0);
