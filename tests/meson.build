@@ -20,7 +20,6 @@ lab_tests = {
   'user_lab': [files('lab/user_lab.sh')],
   'capture': [files('lab/capture.sh')],
   'guests': [files('lab/guests.sh')],
-  'hardening': [files('lab/hardening.sh')],
   'local_clients': [files('lab/local_clients.sh')],
   'local_streams': [files('lab/local_streams.sh')],
   'cluster': [files('lab/cluster.sh')],
@@ -30,23 +29,17 @@ lab_tests = {
   'cluster_tools': [files('lab/cluster_tools.sh')],
   'cluster_failover': [files('lab/cluster_failover.sh')],
   'cluster_publish': [files('lab/cluster_publish.sh')],
-  'dead_process': [files('lab/dead_process.sh')],
-  'arbiter': [files('lab/arbiter.sh')],
   'shutdown': [files('lab/shutdown.sh')],
   'nodes': [files('lab/nodes.sh')],
   'migrate': [files('lab/migrate.sh')],
-  'migrate_confirm': [files('lab/migrate_confirm.sh')],
-  'users': [files('lab/users.sh')],
   'tls_clients': [files('lab/tls_clients.sh')],
   'metrics': [files('lab/metrics.sh')],
   'ports': [files('lab/ports.sh')],
   'host_names': [files('lab/host_names.sh')],
   'follower': [files('lab/follower.sh')],
-  'databases': [files('lab/databases.sh')],
   'defrag': [files('lab/defrag.sh')],
   'peers': [files('lab/peers.sh')],
   'installed': [files('lab/installed.sh')],
-  'failure_domains': [files('lab/failure_domains.sh')],
   'floating_primary': [files('lab/floating_primary.sh')],
   'container_entrypoint': [files('container/entrypoint.py')],
   'container_pods': [files('container/pods.py')],
@@ -56,9 +49,7 @@ lab_tests = {
   'responder': [files('lab/responder.sh')],
   'reopen': [files('lab/reopen.sh')],
   'orphan_connections': [files('lab/orphan_connections.sh')],
-  'save': [files('lab/save.sh')],
   'bad_bus': [files('lab/bad_bus.sh')],
-  'bad_nodes_conf': [files('lab/bad_nodes_conf.sh')],
   'bad_frames': [files('lab/bad_frames.sh')],
   'sentinel': [files('lab/sentinel.sh')],
   'subscribers': [files('lab/subscribers.sh')],
@@ -66,7 +57,6 @@ lab_tests = {
   'pipelines': [files('lab/pipelines.sh')],
   'large_values': [files('lab/large_values.sh')],
   'sync_replication': [files('lab/sync_replication.sh')],
-  'sync_kill': [files('lab/sync_kill.sh')],
   'bad_resp': [files('lab/bad_resp.sh')],
   'bytes': [files('lab/bytes.sh')],
   'veth': [files('lab/veth.sh')],
@@ -80,8 +70,8 @@ lab_tests = {
   'pci_links': [files('lab/pci_links.sh')],
   'bond': [files('lab/bond.sh')],
 }
-lab_long = ['bytes', 'cluster', 'cluster_failover', 'cluster_publish', 'cluster_tools', 'databases',
-  'dead_process', 'floating', 'follower', 'responder', 'peers', 'save', 'sentinel', 'sync_kill']
+lab_long = ['bytes', 'cluster', 'cluster_failover', 'cluster_publish', 'cluster_tools',
+  'floating', 'follower', 'responder', 'peers', 'sentinel']
 # What one node shows of its port: a virtual machine has one that the node can take.
 lab_one_port = ['admin', 'capture', 'bad_frames', 'bad_resp', 'bytes', 'nics', 'pci_links', 'reopen']
 # Priorities of the tests that run first. Packets pile up in front of qemu's idle multi-queue NICs, and after such a
@@ -120,7 +110,6 @@ endforeach
 # Other parts of these scripts run on simulated nodes; see nodesim/meson.build.
 foreach name, command : {
   'aof_peers': ['aof.sh', 'synchronised lost shared'],
-  'data_sets': ['data_sets.sh', 'scripts newer'],
   'last_copy': ['last_copy.sh', 'redis'],
   'scrub_peers': ['scrub.sh', 'peers'],
   'slot_migration_valkey_cli': ['slot_migration.sh', 'valkey-cli'],
@@ -140,15 +129,8 @@ foreach name, stories : {'alone': ['writes', 'large', 'copies', 'saves'], 'copie
   test('lab/out_of_memory_' + name, files('lab/out_of_memory.sh'), args: stories, suite: 'lab', env: tests_env,
     timeout: 600, depends: slotwire)
 endforeach
-allocation_sweeps = {
-  'types': ['standalone', 'strings', 'hashes', 'lists', 'sets', 'zsets', 'streams', 'keys'],
-  'node': ['standalone', 'scripts', 'admin'],
-  'sessions': ['lcores', 'sessions'],
-}
-foreach name, parts : allocation_sweeps
-  test('lab/allocation_sweep_' + name, files('lab/allocation_sweep.sh'), args: [failing_allocator] + parts, suite: 'lab',
-    env: tests_env, timeout: 600, depends: slotwire)
-endforeach
+test('lab/allocation_sweep_sessions', files('lab/allocation_sweep.sh'), args: [failing_allocator, 'lcores', 'sessions'],
+  suite: 'lab', env: tests_env, timeout: 600, depends: slotwire)
 test('nemesis_checker', files('lab/nemesis/checker_test.py'), suite: 'unit')
 
 odd_kernel = shared_module('odd_kernel', 'lab/odd_kernel.c', name_prefix: '', build_by_default: false,
@@ -229,8 +211,6 @@ foreach name : ['sessions', 'valkey_clients']
   test('conformance/' + name, files('conformance/' + name + '.sh'), suite: 'conformance', env: tests_env,
     timeout: 400, depends: slotwire)
 endforeach
-test('lab/log_options', files('lib/with_lab'), args: ['1', 'standalone', 'python3', files('lab/log_options.py')],
-  suite: 'lab', env: tests_env, timeout: 300, depends: slotwire)
 test('conformance/functions', files('conformance/functions.sh'), suite: 'conformance', env: tests_env,
   timeout: 180, depends: slotwire)
 test('conformance/script_states', files('lib/with_lab'), args: ['1', 'standalone', 'python3',
@@ -266,7 +246,7 @@ foreach name, args : at_7_4
   test('conformance/7.4_' + name, files('conformance/at_7.4'), args: args, suite: 'conformance', env: tests_env,
     timeout: 900, depends: slotwire)
 endforeach
-foreach name : ['commandlog', 'detached_aof', 'directives', 'tls_users', 'usage']
+foreach name : ['commandlog', 'directives', 'tls_users', 'usage']
   test('conformance/' + name, files('conformance/admin.sh'), args: name, suite: 'conformance', env: tests_env,
     timeout: 900, depends: slotwire)
 endforeach

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# admin.sh directives|commandlog|detached_aof|tls_users|usage: runs NAME.py with a node that has two lcores, and with
+# admin.sh directives|commandlog|tls_users|usage: runs NAME.py with a node that has two lcores, and with
 # Redis 7.4, Redis 8.8 and Valkey 9.1 in PATH.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)

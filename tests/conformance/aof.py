@@ -3,6 +3,7 @@
 redis-check-aof accepts ours, also one that was written anew under load. With appendfsync always kill -9 at any moment
 loses nothing that was acknowledged; a last command that is cut off is tolerated as aof-load-truncated says."""
 import argparse
+import hashlib
 import os
 import random
 import shutil
@@ -181,6 +182,39 @@ def unknown_subcommand():
     expect("the digest without the unknown subcommand", connect().call("DEBUG", "DIGEST"), digest)
 
 
+# Redis up to 6.2 may write scripts to the AOF verbatim.
+COUNT = "for i = 1, ARGV[1] do redis.call('RPUSH', KEYS[1], i) end return redis.call('LLEN', KEYS[1])"
+SCRIPTS = [("SELECT", "0"), ("SCRIPT", "LOAD", COUNT), ("EVALSHA", hashlib.sha1(COUNT.encode()).hexdigest(), "1", "list", "5"),
+           ("EVAL", "return redis.call('SET', 'undeclared', ARGV[1])", "0", "value"),
+           ("MULTI",), ("EVAL", COUNT, "1", "list", "30000"), ("INCR", "counter"), ("EXEC",),
+           ("EVAL", "redis.call('SELECT', 1) redis.call('SET', KEYS[1], 1)", "1", "elsewhere"),
+           ("SET", "here", "1"), ("SCRIPT", "FLUSH"), ("SET", "last", "1")]
+# Redis 7.0.15 crashes when it loads a script that fails.
+FAILING = [("EVAL", "redis.call('SET', KEYS[1], 'text') redis.call('INCR', KEYS[1]) redis.call('DEL', KEYS[1])", "1", "half"),
+           ("EVALSHA", "0" * 40, "0")]
+
+
+def scripts():
+    """An AOF with scripts must produce the same data as in redis-server 7.0."""
+    lab("stop")
+    shutil.rmtree(FOLDER)
+    with open(os.path.join(NODE, "appendonly.aof"), "wb") as f:
+        f.write(b"".join(map(encode, FAILING + SCRIPTS)))
+    lab("start")
+    ours = connect()
+    expect("the last", ours.call("GET", "last"), b"1")
+    expect("LLEN", ours.call("LLEN", "list"), 30005)
+    expect("what failed half-way", ours.call("GET", "half"), b"text")
+    digest = ours.call("DEBUG", "DIGEST")
+    stock = stock_node()
+    with open(os.path.join(stock.folder.name, "appendonly.aof"), "wb") as f:
+        f.write(b"".join(map(encode, [("SET", "half", "text"), *SCRIPTS])))
+    with stock:
+        within(60, "redis-server has loaded it", lambda: stock.client.call("GET", "last") == b"1")
+        expect("DEBUG DIGEST", digest, stock.client.call("DEBUG", "DIGEST"))
+    expect("DEBUG DIGEST after a restart", restart().call("DEBUG", "DIGEST"), digest)
+
+
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--rounds", type=int, default=2)
@@ -192,6 +226,7 @@ def main():
         kill_at_any_moment(args.kills)
         cut_off()
         unknown_subcommand()
+        scripts()
     except Failed as failure:
         sys.exit("aof: %s" % failure)
 

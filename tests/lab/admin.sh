@@ -75,8 +75,23 @@ for part in "crashed by signal 11 (SIGSEGV)" "control_run" "enable-debug-command
 done
 ! grep -q hush "$log" || fail "a password is in the log"
 
-echo "a killed node's socket is replaced"
+echo "with loglevel nothing, a crash and a start log nothing, but standard error explains a failed start"
 lab node 1 start
+expect OK cli config set loglevel nothing
+expect OK cli config rewrite
+cp "$log" "$log.before"
+pid=$(lab node 1 pid)
+kill -ABRT "$pid"
+while grep -qs . "/proc/$pid/cmdline"; do sleep 0.05; done
+echo "not an RDB file" > "$dir/dump.rdb"
+! lab node 1 start 2> /dev/null || fail "the node starts with a damaged RDB file"
+grep -qF "loglevel other than 'nothing'" "$dir/start.log" || fail "no explanation: $(cat "$dir/start.log")"
+rm "$dir/dump.rdb"
+lab node 1 start
+diff "$log.before" "$log" || fail "the log has changed"
+echo "loglevel notice" >> "$dir/slotwire.conf"
+
+echo "a killed node's socket is replaced"
 lab node 1 kill
 [ -e "$sock" ] || fail "nothing left behind: nothing tested"
 lab node 1 start

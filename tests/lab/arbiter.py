@@ -1,32 +1,17 @@
-#!/usr/bin/env python3
-"""One synchronous shard with an arbiter on `nic kernel`: what clients and Redis see, a failover, and the survivor."""
-import os
+"""One synchronous shard with an arbiter: what clients see, a failover, and the survivor. floating_primary.py tests a site
+with real processes, Redis and redis-cli."""
 import pathlib
 import re
-import shutil
-import sys
-import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import sync  # noqa: E402
-from cluster import (ROOT, Failed, Ours, all_ok, await_link, check_clean, end_stock, end_with, expect,  # noqa: E402
-                     stock_nodes, tool_ok, within)
-from cluster_cli import AT_RISK, await_risks, await_run  # noqa: E402
-from kernel_node import NOBODY, Host, Kernel, run as execute  # noqa: E402
-from partition import dropping  # noqa: E402
-from resp import Client, Error  # noqa: E402
+import sync
+from cluster import ROOT, Ours, all_ok, await_link, end_with, expect, ok, within
+from cluster_cli import AT_RISK, await_risks, await_run
+from partition import dropping
+from resp import Client, Error
 
-LAB = pathlib.Path(os.environ["LAB_DIR"])
-FIRST, SECOND = Ours(1), Ours(2)
-ARBITER = Kernel(Host(33), "cluster-enabled yes", "cluster-arbiter yes", "cluster-node-timeout 20000", "protected-mode no",
-                 "availability-zone third-site")
-NODES = [FIRST, SECOND, ARBITER]
+NODES = FIRST, SECOND, ARBITER = Ours(1), Ours(2), Ours(3)
 PATIENCE_S = 90
 MONITOR = "--user", "monitor", "--pass", "secret"
-
-
-def ok(node, *command):
-    expect("%r: %r" % (node, command), node.call(*command), b"OK")
 
 
 def await_error(node, text, *command):
@@ -50,26 +35,8 @@ def form():
     await_link(SECOND)
 
 
-def redis_is_no_member(redis, voters):
-    ok(FIRST, "CLUSTER", "MEET", redis.host, redis.port)
-    all_ok([*NODES, redis], PATIENCE_S)
-    await_error(FIRST, b"does not support explicit voters", "CLUSTER", "VOTERS", "SET", *voters)
-    ok(FIRST, "CLUSTER", "FORGET", redis.id())
-    ok(redis, "CLUSTER", "RESET", "HARD")
-    all_ok(NODES, PATIENCE_S)
-    await_ok(FIRST, "CLUSTER", "VOTERS", "SET", *voters)
-    ok(redis, "CLUSTER", "MEET", FIRST.host, FIRST.port)
-    rejection = "Rejecting node %s" % redis.id()
-    within(PATIENCE_S, "Redis is rejected", lambda: ok(redis, "CLUSTER", "MEET", FIRST.host, FIRST.port) or
-           rejection in (LAB / "node-1" / "slotwire.log").read_text())
-    if FIRST.id().encode() in redis.call("CLUSTER", "NODES") or redis.id().encode() in FIRST.call("CLUSTER", "NODES"):
-        raise Failed("Redis has joined")
-
-
 def clients_avoid_the_arbiter():
-    check_clean(FIRST, PATIENCE_S)
-    check_clean(ARBITER, PATIENCE_S)
-    for listing in tool_ok("check", FIRST), repr(FIRST.call("CLUSTER", "SLOTS")), repr(FIRST.call("CLUSTER", "SHARDS")):
+    for listing in repr(FIRST.call("CLUSTER", "SLOTS")), repr(FIRST.call("CLUSTER", "SHARDS")):
         expect("the arbiter in " + listing, ARBITER.id() in listing, False)
     await_error(ARBITER, b"MOVED 12539 %s:" % FIRST.host.encode(), "SET", "key", 0)
     await_error(ARBITER, b"arbiter", "SUBSCRIBE", "channel")
@@ -91,7 +58,7 @@ def monitor_can_only_check():
 def check_with_a_cut_link():
     """Only the replica and the arbiter suspect each other, but the loss of the primary would now stop the site."""
     unseen = "%r does not see %s:" % (SECOND, ARBITER.host)
-    with dropping("cut", [([2], [33]), ([33], [2])]):
+    with dropping("cut", [([2], [3]), ([3], [2])]):
         ok(SECOND, "CONFIG", "SET", "cluster-node-timeout", 2000)
         for seed in FIRST, SECOND:
             output = await_run("check", seed, "--timeout", 120, *MONITOR, code=AT_RISK, shows=[unseen])
@@ -102,29 +69,26 @@ def check_with_a_cut_link():
 
 def check_without_the_arbiter():
     """The first node has failed, and the arbiter's link goes down before any node suspects it."""
-    execute("ip", "link", "set", "sw33", "down")
-    output = await_run("check", SECOND, *MONITOR, code=AT_RISK, shows=["no quorum now"])
+    with dropping("cut", [([3], [1, 2, 254]), ([1, 2, 254], [3])]):
+        output = await_run("check", SECOND, *MONITOR, code=AT_RISK, shows=["no quorum now"])
     expect("the arbiter's domain", bool(re.search(r"^third-site .*it is down", output, re.M)), True)
-    execute("ip", "link", "set", "sw33", "up")
 
 
 def data_node_is_no_arbiter():
     ARBITER.stop()
-    shutil.copy(LAB / "node-2" / "nodes.conf", os.path.join(ARBITER.directory, "other.conf"))
-    os.chown(os.path.join(ARBITER.directory, "other.conf"), NOBODY, NOBODY)
-    expect("the exit status", ARBITER.launch("--cluster-config-file", "other.conf").process.wait(120), 1)
-    expect("the reason", ARBITER.has_logged("gives this node slots, a primary or replicas"), True)
+    file = ARBITER.file("nodes.conf")
+    own = file.read_bytes()
+    file.write_bytes(SECOND.file("nodes.conf").read_bytes())
+    output = ARBITER.refusal()
+    assert "gives this node slots, a primary or replicas" in output and "(status 1)" in output, output
+    file.write_bytes(own)
+    ARBITER.start()
 
 
 def site_run():
     form()
     voters = [node.id() for node in NODES]
-    with tempfile.TemporaryDirectory() as temporary:
-        redis = stock_nodes([7001], temporary)
-        try:
-            redis_is_no_member(redis[0], voters)
-        finally:
-            end_stock(redis)
+    await_ok(FIRST, "CLUSTER", "VOTERS", "SET", *voters)
     clients_avoid_the_arbiter()
 
     sync.switch(FIRST, True, 1)
@@ -153,9 +117,8 @@ def site_run():
 
 
 def main():
-    with ARBITER:
-        site_run()
-        data_node_is_no_arbiter()
+    site_run()
+    data_node_is_no_arbiter()
 
 
 end_with(main)

@@ -111,7 +111,10 @@ for n in 1 2 3; do within 30 "node $n says that the cluster is ok" is_ok $n; don
 
 echo "a node dies: found out by all, and back again"
 id=$(cli 3 cluster myid)
+death_is_logged() { grep -q "The process of node $2 has died" "/tmp/slotwire-$SLOTWIRE_LAB/node-$1/slotwire.log"; }
+within 30 "all five are linked" known_by_all 5
 lab node 3 kill
+for n in 1 2; do within 30 "the guard process has notified node $n" death_is_logged $n "$id"; done
 within 20 "nodes, stock ones too, call it failed" all_know "*,fail *"
 within 30 "without its slots the cluster is down" is_down 1
 [[ $(cli 1 get key1) == "CLUSTERDOWN The cluster is down" || $(cli 1 get key2) == "CLUSTERDOWN The cluster is down" ]] ||
@@ -122,12 +125,18 @@ within 30 "it is back" all_know "*master - *connected*"
 for n in 1 2 3; do within 30 "node $n says that the cluster is ok" is_ok $n; done
 
 echo "an orderly restart; a damaged nodes.conf"
+id=$(cli 2 cluster myid)
 lab node 2 stop
 ! grep "check failed" "/tmp/slotwire-$SLOTWIRE_LAB/node-2/start.log" || fail "it ends as one that has crashed"
-lab node 2 start
-within 30 "node 2 is back" is_ok 2
-lab node 2 stop
+# Scripts for pods edit the node's own address.
 conf=/tmp/slotwire-$SLOTWIRE_LAB/node-2/nodes.conf
+sed -i '/myself/ s/10\.77\.0\.2/10.99.123.45/' "$conf"
+grep -qF 10.99.123.45 "$conf" || fail "nothing was edited"
+lab node 2 start
+[[ $(cli 2 cluster nodes | grep myself) == "$id 10.77.0.2:6379@"* ]] || fail "node 2 has another ID, or the file's address"
+within 30 "node 2 is back" is_ok 2
+for n in 1 3; do ! death_is_logged $n "$id" || fail "node $n reports an orderly shutdown as a crash"; done
+lab node 2 stop
 sed -i 's/ 5461-/ 5462-/' "$conf"
 cp "$conf" "$work/damaged"
 ! lab node 2 start > "$work/start" 2>&1 || fail "a damaged nodes.conf was taken"

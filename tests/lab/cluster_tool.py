@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""cluster_tool.py [valkey]: "slotwire cluster" fills, balances and drains primaries while a client writes."""
+"""cluster_tool.py [valkey|balance]: "slotwire cluster" fills, balances and drains primaries while a client writes."""
 import os
 import pty
 import re
@@ -11,6 +11,7 @@ import tempfile
 import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import failure_domains
 import tls
 from cluster import (ROOT, SLOTS, STOCK_IP, Failed, Ours, Stock, all_ok, await_link, end_stock, end_with, expect, slot_owners, slot_tags,
                      stock_nodes, within)
@@ -347,8 +348,23 @@ def full_target(a, b, nodes):
     expect("the slots have stayed", slot_owners(a, nodes) == owners, True)
 
 
+def balancing():
+    """Runs the scenarios that need no terminal, signal or other server, and so suit a simulated lab."""
+    a, b, c = nodes = [Ours(number) for number in (1, 2, 3)]
+    tool("create", *nodes, "--replicas", 0, "--force", "--yes")
+    writer = Writer(a)
+    writer.verify()  # a full node refuses the writer too
+    by_memory(nodes)
+    by_keys(nodes)
+    full_target(a, b, nodes)
+    by_load(nodes)
+    too_few_witnesses(a, b, c)
+    Writer(a, writer.counts).verify()
+
+
 def with_slotwire(directory):
     a, b, c = nodes = [Ours(number) for number in (1, 2, 3)]
+    failure_domains.on_redis_servers()
     dead_target()
     tool("rebalance", a, "--help", shows="Usage: slotwire cluster")
     a.call("CLUSTER", "ADDSLOTSRANGE", 0, SLOTS - 2)
@@ -358,14 +374,6 @@ def with_slotwire(directory):
     writer = Writer(a)
     refusals(a, b)
     interruptions(a, b, c)
-    writer.verify()  # a full node refuses the writer too
-    by_memory(nodes)
-    by_keys(nodes)
-    full_target(a, b, nodes)
-    by_load(nodes)
-    too_few_witnesses(a, b, c)
-
-    writer = Writer(a, writer.counts)
     drain = ["rebalance", c, "--drain", c.id()[:12], "--weight", "%r=3" % b, "--yes", "--batch", 4096]
     tool(*drain, shows="gives up its last slot")
     expect("slots", counts(nodes), [4096, 12288, 0])
@@ -428,4 +436,4 @@ def main():
 
 
 if __name__ == "__main__":
-    end_with(main)
+    end_with(balancing if sys.argv[1:] == ["balance"] else main)

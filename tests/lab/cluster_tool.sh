@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# cluster_tool.sh [valkey]: "slotwire cluster" with three nodes, or with one node and two Valkey servers over TLS.
+# cluster_tool.sh [valkey|balance]: "slotwire cluster" with three nodes, or with one node and two Valkey servers over TLS.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
 lib=$here/../lib
 export SLOTWIRE_EXTRA="cluster-node-timeout 60000;${SLOTWIRE_EXTRA:-}"
-[ "${1:-}" = valkey ] || exec "$lib/with_lab" 3 cluster python3 "$here/cluster_tool.py"
+[ "${1:-}" = valkey ] || exec "$lib/with_lab" 3 cluster python3 "$here/cluster_tool.py" "$@"
 TLS_FOLDER=$(mktemp -d /tmp/slotwire-tls-XXXXXX)
 export TLS_FOLDER
 trap 'rm -rf "$TLS_FOLDER"' EXIT

@@ -12,7 +12,7 @@ import tempfile
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Failed, Ours, Stock, all_ok, check_clean, end_stock, end_with, expect, form,  # noqa: E402
+from cluster import (Ours, Stock, all_ok, check_clean, end_stock, end_with, expect, form,  # noqa: E402
                      key_slot, on_owners, slot_owners, slot_tags, stock_nodes, tool, tool_ok, within)
 from resp import Client, Error  # noqa: E402
 from size import test_size  # noqa: E402
@@ -242,7 +242,11 @@ def open_slots(source, target, nodes, keys, what):
         importing(slot)
         migrating(slot)
     half = source.call("CLUSTER", "GETKEYSINSLOT", slots[3], 1000)[::2]
+    errors = target.call("INFO", "errorstats")
     expect("MIGRATE", source.call("MIGRATE", target.host, target.port, "", 0, 5000, "KEYS", *half), b"OK")
+    expect("errors on the target", target.call("INFO", "errorstats"), errors)
+    expect("the moved keys on each side", [len(set(half) & set(node.call("CLUSTER", "GETKEYSINSLOT", slots[3], 1000)))
+                                           for node in (source, target)], [0, len(half)])
     fix(nodes, keys, "open at both, " + what)
 
 

@@ -3,15 +3,15 @@
 (tests/released). The data must be complete after startup, after an AOF rewrite and after another restart.
 
 Runs in a lab with one node. Arguments select scenarios."""
-import hashlib
 import os
+import re
 import shutil
 import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from aof_node import FOLDER, HOST, NODE, connect, lab, restart, rewrite, stock_node  # noqa: E402
-from cluster import Failed, expect, within  # noqa: E402
+from aof_node import FOLDER, NODE, connect, lab, restart, rewrite  # noqa: E402
+from cluster import Failed, expect  # noqa: E402
 from resp import encode  # noqa: E402
 
 RELEASED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "released")
@@ -118,32 +118,17 @@ def upgraded():
                             "appendonlydir/appendonly.aof.1.incr.aof": commands(1010, 1020)}, "appendonly yes"), 1020)
 
 
-# Redis up to 6.2 may write scripts to the AOF verbatim.
-COUNT = "for i = 1, ARGV[1] do redis.call('RPUSH', KEYS[1], i) end return redis.call('LLEN', KEYS[1])"
-SCRIPTS = [("SELECT", "0"), ("SCRIPT", "LOAD", COUNT), ("EVALSHA", hashlib.sha1(COUNT.encode()).hexdigest(), "1", "list", "5"),
-           ("EVAL", "return redis.call('SET', 'undeclared', ARGV[1])", "0", "value"),
-           ("MULTI",), ("EVAL", COUNT, "1", "list", "30000"), ("INCR", "counter"), ("EXEC",),
-           ("EVAL", "redis.call('SELECT', 1) redis.call('SET', KEYS[1], 1)", "1", "elsewhere"),
-           ("SET", "here", "1"), ("SCRIPT", "FLUSH"), ("SET", "last", "1")]
-# Redis 7.0.15 crashes when it loads a script that fails.
-FAILING = [("EVAL", "redis.call('SET', KEYS[1], 'text') redis.call('INCR', KEYS[1]) redis.call('DEL', KEYS[1])", "1", "half"),
-           ("EVALSHA", "0" * 40, "0")]
-
-
-def scripts():
-    """An AOF with scripts must produce the same data as in redis-server 7.0."""
-    ours = start_with({"appendonly.aof": b"".join(map(encode, FAILING + SCRIPTS))}, "appendonly yes")
-    expect("the last", ours.call("GET", "last"), b"1")
-    expect("LLEN", ours.call("LLEN", "list"), 30005)
-    expect("what failed half-way", ours.call("GET", "half"), b"text")
-    digest = ours.call("DEBUG", "DIGEST")
-    stock = stock_node()
-    with open(os.path.join(stock.folder.name, "appendonly.aof"), "wb") as f:
-        f.write(b"".join(map(encode, [("SET", "half", "text"), *SCRIPTS])))
-    with stock:
-        within(60, "redis-server has loaded it", lambda: stock.client.call("GET", "last") == b"1")
-        expect("DEBUG DIGEST", digest, stock.client.call("DEBUG", "DIGEST"))
-    expect("DEBUG DIGEST after a restart", restart().call("DEBUG", "DIGEST"), digest)
+def functions_rdb():
+    """Returns the file that "redis-cli --functions-rdb" would store."""
+    client = connect()
+    expect("REPLCONF", client.call("REPLCONF", "capa", "eof", "rdb-only", 1, "rdb-filter-only", "functions"), b"OK")
+    client.send("SYNC")
+    data = b""
+    while not (payload := re.fullmatch(rb"\n*\$EOF:(.{40})\r\n(.*)\1", data, re.S)):
+        received = client.sock.recv(4096)
+        assert received, data
+        data += received
+    return payload[2]
 
 
 def newer():
@@ -158,11 +143,7 @@ def newer():
         stays_whole(start_with({"appendonlydir/appendonly.aof.1.base.rdb": data,
                                 "appendonlydir/appendonly.aof.manifest": manifest,
                                 "appendonlydir/appendonly.aof.1.incr.aof": tail}, "appendonly yes"), 20)
-        functions = os.path.join(NODE, "functions.rdb")
-        subprocess.run(["redis-cli", "-h", HOST, "--functions-rdb", functions], check=True, stdout=subprocess.DEVNULL,
-                       stderr=subprocess.DEVNULL, timeout=30)
-        with open(functions, "rb") as f:
-            expect("--functions-rdb", LIBRARY in f.read(), True)
+        expect("the library in an RDB of functions", LIBRARY in functions_rdb(), True)
 
 
 def long_strings():
@@ -224,7 +205,7 @@ def released():
     start_with({})  # leaves cluster mode, so the node contacts no peers
 
 
-SCENARIOS = [one_file, misnamed, upgraded, scripts, newer, long_strings, restored, unread, released]
+SCENARIOS = [one_file, misnamed, upgraded, newer, long_strings, restored, unread, released]
 for scenario in SCENARIOS:
     if len(sys.argv) == 1 or scenario.__name__ in sys.argv[1:]:
         scenario()

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs databases.py in a lab of two nodes. RDB checksums are off because the test edits a file.
+# Runs databases.py in a simulated lab.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-SLOTWIRE_EXTRA="rdbchecksum no" exec "$here/../lib/with_lab" 2 standalone python3 "$here/databases.py" "$@"
+export SLOTWIRE_EXTRA="rdbchecksum no;repl-diskless-sync-delay 0;repl-backlog-size 200mb"
+exec "$here/../lib/with_lab" 4 standalone python3 "$here/databases.py" "$@"

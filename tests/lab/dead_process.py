@@ -7,7 +7,8 @@ import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Ours, all_ok, await_link, end_with, expect, form, tool_ok, within  # noqa: E402
+from cluster import Ours, all_ok, await_link, end_with, expect, ok, within  # noqa: E402
+from cluster_cli import run  # noqa: E402
 from shard_writer import tag_in  # noqa: E402
 
 TIMEOUT_MS = 100000  # for the last case: a dead process has 10 s to restart
@@ -55,13 +56,14 @@ def restart_without_failover(primary, replica, nodes):
 def main():
     nodes = [Ours(i) for i in (1, 2, 3, 4)]
     primary, replica = nodes[0], nodes[3]
-    form(nodes[:3])
-    tool_ok("add-node", replica, primary, "--cluster-slave", "--cluster-master-id", primary.id())
+    run("create", *nodes[:3], "--replicas", 0, "--force", "--yes")
+    for node in nodes[:3]:
+        ok(replica, "CLUSTER", "MEET", node.host, node.port)
     all_ok(nodes)
+    ok(replica, "CLUSTER", "REPLICATE", primary.id())
     write_replicated(primary)
 
-    primary.forget()
-    primary.lab("stop")
+    primary.stop()
     restart_without_failover(primary, replica, nodes)
     expect("deaths after an end by command", [deaths_logged(n) for n in nodes[1:]], [0, 0, 0])
     print("ok   stopped, and back", flush=True)

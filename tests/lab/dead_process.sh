@@ -5,6 +5,4 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 # A dead process has a tenth of the node timeout to restart; a minute is enough on any machine.
 export SLOTWIRE_EXTRA="cluster-node-timeout 600000;repl-diskless-sync-delay 0;appendonly yes;appendfsync always"
-# A node abandons a failover if saving nodes.conf takes over 2.5 s, as it may on a busy disk.
-export SLOTWIRE_LAB_TMPFS=yes
 exec "$here/../lib/with_lab" 4 cluster python3 "$here/dead_process.py"

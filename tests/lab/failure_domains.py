@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Tests "slotwire cluster create" and "check" on Redis servers and on slotwire nodes, and the nodes' own reports."""
+"""Tests "slotwire cluster create" and "check" on Redis servers and on slotwire nodes, and the nodes' own reports.
+cluster_tool.py runs the part with Redis."""
 import os
 import sys
 
@@ -85,7 +86,7 @@ def with_slotwire(nodes):
     await_reports(c, x=(0, 1), y=(0, 1), **{b.host: (0, 1)})
 
 
-def main():
+def on_redis_servers():
     servers = []
     try:
         for port in range(7001, 7007):
@@ -94,7 +95,7 @@ def main():
         with_redis(servers)
     finally:
         end_stock(servers)
-    with_slotwire([Ours(number) for number in (1, 2, 3)])
 
 
-end_with(main)
+if __name__ == "__main__":
+    end_with(lambda: with_slotwire([Ours(number) for number in (1, 2, 3)]))

@@ -6,7 +6,8 @@ import re
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Failed, Node, Ours, all_ok, end_with, expect, promote, within  # noqa: E402
+from cluster import (Failed, Node, Ours, all_ok, check_clean, end_stock, end_with, expect, ok, promote,  # noqa: E402
+                     stock_nodes, tool_ok, within)
 from cluster_cli import AT_RISK, await_risks, run  # noqa: E402
 from partition import dropping  # noqa: E402
 from resp import Client, Closed, Error  # noqa: E402
@@ -67,13 +68,32 @@ def configure(nodes, *words):
         within(PATIENCE_S, "CONFIG SET %r" % (words,), lambda n=node: n.call("CONFIG", "SET", *words) == b"OK")
 
 
-def site_create():
+def redis_prevents_voters(redis):
+    ok(A, "CLUSTER", "MEET", redis.host, redis.port)
+    all_ok([*SITE, redis], PATIENCE_S)
+    within(PATIENCE_S, "the voters are refused",
+           lambda: b"does not support explicit voters" in A.call("CLUSTER", "VOTERS", "SET", *map(Ours.id, SITE)))
+    ok(A, "CLUSTER", "FORGET", redis.id())
+    ok(redis, "CLUSTER", "RESET", "HARD")
+    all_ok(SITE, PATIENCE_S)
+
+
+def redis_is_rejected(redis):
+    rejection = "Rejecting node " + redis.id()
+    within(PATIENCE_S, "Redis is rejected",
+           lambda: ok(redis, "CLUSTER", "MEET", A.host, A.port) or rejection in A.file("slotwire.log").read_text())
+    if A.id().encode() in redis.call("CLUSTER", "NODES") or redis.id().encode() in A.call("CLUSTER", "NODES"):
+        raise Failed("Redis has joined")
+
+
+def site_create(redis):
     """The third node becomes the arbiter, and the shard keeps its data."""
     THIRD.forget()
     THIRD.lab("stop")
     with open(os.path.join(os.environ["LAB_DIR"], "node-3", "slotwire.conf"), "a") as file:
         file.write("cluster-arbiter yes\navailability-zone a\n")
     THIRD.start()
+    redis_prevents_voters(redis)
     configure([A], "availability-zone", "a")
     configure([B], "availability-zone", "b")
     run("create", *SITE, "--yes", code=AT_RISK, shows=["The loss of a would stop the quorum", "three domains"])
@@ -105,8 +125,10 @@ def site_check():
     expect("the voters and arbiters of /nodes", set(re.findall(r"^(?:voter|arbiter) .*", get(A.host, "/nodes")[1], re.M)),
            {"arbiter " + THIRD.id()} | {"voter " + node.id() for node in SITE})
     for seed in A, THIRD:
+        check_clean(seed, PATIENCE_S)
         run("rebalance", seed, "--fill-empty", "--yes", shows=["Nothing to move."])
         run("reshard", seed, "--to", THIRD, "--total", 1, "--yes", code=2, shows=["is an arbiter"])
+    expect("redis-cli lists the arbiter", THIRD.id() in tool_ok("check", A), False)
 
 
 def unconfirmed_delivery():
@@ -179,7 +201,12 @@ def main():
     await_holder(A, B, THIRD)
     several_slots()
     no_atomic_migration()
-    site_create()
+    redis, = stock_nodes([7001], os.environ["TMPDIR"])
+    try:
+        site_create(redis)
+        redis_is_rejected(redis)
+    finally:
+        end_stock([redis])
     site_check()
     unconfirmed_delivery()
     cut_off_primary()

@@ -196,31 +196,74 @@ class Plain(Load):
                            [b"APPEND", b"s" + key, value], [b"SETRANGE", b"b" + key, b"%d" % rng.randrange(70000), value]))
 
 
+class Everywhere(Load):
+    """Random commands of all families in all databases, plus SELECT, MOVE, COPY, SWAPDB and FLUSHDB."""
+
+    def command(self, generator):
+        rng, key = generator.rng, generator.key
+        def database():
+            return b"%d" % rng.randrange(16)
+        if rng.random() < 0.7:
+            return super().command(generator)
+        return rng.choice((
+            [b"SELECT", database()], [b"SELECT", database()], [b"SELECT", database()], [b"MOVE", key(), database()],
+            [b"COPY", key(), key(), b"DB", database(), b"REPLACE"], [b"SWAPDB", database(), database()],
+            [b"FLUSHDB"] if rng.random() < 0.2 else [b"DBSIZE"]))
+
+
+def wait_until_synced(source, replicas):
+    """Checks the replication ID too: the link of a chained replica may still be up from its primary's earlier history."""
+    def synced(replica):
+        state = info(replica)
+        return state["master_link_status"] == "up" and state["master_replid"] == info(source)["master_replid"]
+    for replica in replicas:
+        wait_for("a replica with the primary's history", lambda r=replica: synced(r), 60)
+
+
+def disconnect_replicas(clients, replicas, args):
+    """Disconnects replicas at random times; each must recover by partial resync. Returns the number of disconnects."""
+    rng, cuts = random.Random(args.seed), 0
+    before = [counters(c)[0] for c in clients]
+    until = time.monotonic() + 3 * args.seconds
+    while time.monotonic() < until:
+        time.sleep(rng.random() * 0.3)
+        cuts += rng.choice(clients).call("CLIENT", "KILL", "TYPE", "replica")
+        for replica in replicas:
+            up(replica)
+    expect("full synchronisations after links were cut", [counters(c)[0] for c in clients], before)
+    return cuts
+
+
 def relay(node, args):
-    """Stock, two of ours, stock: the same bytes all the way, also when the links between are cut."""
+    """A chain of Redis, slotwire, slotwire and Redis replicates all databases while its links are disconnected. Then the
+    first slotwire node is promoted in mid-stream."""
     second = Client(*SECOND)
-    rng = random.Random(args.seed)
-    with Stock(HERE, 7505, "--repl-diskless-sync-delay", "0") as first, \
+    with Stock(HERE, 7505, "--repl-diskless-sync-delay", "0", "--repl-backlog-size", "200mb") as first, \
             Stock(HERE, 7506, "--replicaof", SECOND[0], str(SECOND[1])) as last:
         for c in (node, second):
-            c.call("CONFIG", "SET", "repl-diskless-sync-delay", "0")
-        with Load((HERE, 7505), args.seed + 5):
+            c.call("CONFIG", "SET", "repl-diskless-sync-delay", "0", "repl-backlog-size", "200mb")
+        replicas = [node, second, last.client]
+        with Everywhere((HERE, 7505), args.seed + 5):
             follow(node, first)
             expect("REPLICAOF", second.call("REPLICAOF", *NODE), b"OK")
-            everyone = [node, second, last.client]
-            for c in everyone:
-                up(c)
-            until = time.monotonic() + args.seconds
-            while time.monotonic() < until:
-                time.sleep(rng.random() * 0.5)
-                rng.choice((first.client, node, second)).call("CLIENT", "KILL", "TYPE", "replica")
-                for c in everyone:
-                    up(c)
-        for what, c in zip(("node", "second", "last"), everyone):
-            offset = same(first.client, c, "relay: " + what)
-        print("relay: offset %d" % offset, flush=True)
+            wait_until_synced(first.client, replicas)
+            cuts = disconnect_replicas([first.client, node, second], replicas, args)
+        for what, c in zip(("node", "second", "last"), replicas):
+            same(first.client, c, "relay: " + what)
+        first.client.pipeline([["SELECT", "7"], ["SET", "last", "word"], ["SELECT", "0"]])
+        same(first.client, node, "relay: before the promotion")
+        full = counters(node)[0]
+        alone(node)
+        with Everywhere(NODE, args.seed + 1):
+            wait_until_synced(node, replicas[1:])
+            cuts += disconnect_replicas([node, second], replicas[1:], args)
+        same(node, second, "relay: promoted, second")
+        offset = same(node, last.client, "relay: promoted, last")
+        expect("relay: full resyncs after the promotion", counters(node)[0], full)
+        print("relay: %d disconnects, offset %d" % (cuts, offset), flush=True)
     for c in (second, node):
         alone(c)
+        c.call("CONFIG", "SET", "repl-backlog-size", "1mb")
     second.close()
 
 

@@ -2,13 +2,16 @@
 """later_replicas.py [SEED]: Redis 7.4, Redis 8.8 and Valkey 9.1 receive hash field TTLs from node 1: by MIGRATE, as its
 replicas, and as replicas of node 2, which follows node 1. Node 3 follows the Valkey replica."""
 import contextlib
+import glob
 import os
 import random
 import signal
+import shutil
 import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import aof_node
 from cluster import STOCK_IP, Failed, end_with, expect, within
 from contents import contents, expect_equal
 from documented_writes import DocumentedWrites
@@ -137,9 +140,33 @@ def replicate(nodes, servers, chained, rng):
         expect("failed commands on " + server.program, info(server.client, "stats")["unexpected_error_replies"], "0")
 
 
+def loaded_by(program, directory):
+    server = Stock("127.0.0.1", 7404, "--appendonly", "yes", program=program)
+    shutil.copytree(directory, os.path.join(server.folder.name, "appendonlydir"))
+    with server:
+        within(30, "the server has loaded", lambda: server.client.call("PING") == b"PONG")
+        return server.client.call("GET", "k")
+
+
+def detached_aof():
+    """The servers load the files of BGREWRITEAOF with appendonly no, and the AOF that those have replaced."""
+    node = aof_node.connect()
+    expect("CONFIG SET", node.call("CONFIG", "SET", "appendonly", "yes", "appendfsync", "always"), b"OK")
+    aof_node.rewritten(node)
+    expect("SET", node.call("SET", "k", "appended"), b"OK")
+    node = aof_node.restart("stop")
+    expect("SET", node.call("SET", "k", "rewritten"), b"OK")
+    aof_node.rewrite(node)
+    [replaced] = glob.glob(os.path.join(aof_node.FOLDER, "before-rewrite-*"))
+    for program in PROGRAMS:
+        expect(program, [loaded_by(program, files) for files in (aof_node.FOLDER, replaced)], [b"rewritten", b"appended"])
+    expect("DEL", node.call("DEL", "k"), 1)
+
+
 def main():
     seed = int(sys.argv[1]) if len(sys.argv) > 1 else default_seed()
     print("seed %d" % seed, flush=True)
+    detached_aof()
     nodes = [Client(host) for host in NODES]
     with contextlib.ExitStack() as stack:
         servers = [stack.enter_context(Stock(STOCK_IP, 7500 + i, "--repl-diskless-sync-delay", "0", program=program))

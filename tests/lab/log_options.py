@@ -1,12 +1,10 @@
 #!/usr/bin/env python3
-"""Tests hide-user-data-from-log and "loglevel nothing". Run it with with_lab, on one standalone node."""
+"""Tests hide-user-data-from-log and "loglevel nothing". admin.sh covers a crash and a failed start at that level."""
 import os
-import signal
-import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from aof_node import HOST, LAB, NODE, connect, lab  # noqa: E402
+from aof_node import HOST, NODE, connect  # noqa: E402
 from resp import Client, Closed  # noqa: E402
 from stock import wait_for  # noqa: E402
 
@@ -60,24 +58,6 @@ def silence(admin):
     assert len(log.splitlines()) == 1, log
 
 
-def silent_exits(admin):
-    """Neither a crash nor a failed start writes to the log, but standard error explains the failed start."""
-    assert admin.call("CONFIG", "SET", "loglevel", "nothing") == b"OK"
-    assert admin.call("CONFIG", "REWRITE") == b"OK"
-    before, pid = read("slotwire.log"), int(read("slotwire.pid"))
-    os.kill(pid, signal.SIGABRT)
-    admin.close()
-    wait_for("the node has crashed", lambda: not subprocess.run([LAB, "node", "1", "pid"], capture_output=True).stdout.strip())
-    with open(os.path.join(NODE, "dump.rdb"), "w") as damaged:
-        damaged.write("not an RDB file")
-    assert subprocess.run([LAB, "node", "1", "start"], capture_output=True).returncode != 0
-    assert "loglevel other than 'nothing'" in read("start.log"), read("start.log")
-    os.remove(damaged.name)
-    lab("start")
-    connect().close()
-    assert read("slotwire.log") == before, read("slotwire.log")[len(before):]
-
-
 def main():
     admin = connect()
     admin.call("ACL", "SETUSER", "private-user", "on", "nopass", "~*", "+@all")
@@ -85,7 +65,6 @@ def main():
     admin.call("CONFIG", "SET", "client-output-buffer-limit", "normal 1mb 0 0")
     hidden_data(admin)
     silence(admin)
-    silent_exits(admin)
 
 
 main()

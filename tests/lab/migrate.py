@@ -73,9 +73,12 @@ def around(clients, addresses):
     """From node to node to Redis to node, and back the other way."""
     for c in clients:
         c.call("FLUSHALL")
+        c.call("ACL", "SETUSER", "mover", "on", ">secret", "~*", "+restore", "+select")
     keys = fill(clients[0], random.Random(5))
     for a, b in ((0, 1), (1, 2), (2, 0), (0, 2), (2, 1), (1, 0)):
         move(clients[a], clients[b], addresses[b], keys)
+    for a, b in (0, 2), (2, 0):
+        move(clients[a], clients[b], addresses[b], ["small"], "AUTH2", "mover", "secret")
     move(clients[0], clients[1], addresses[1], keys, "COPY")
     reply = clients[0].call("MIGRATE", *addresses[1], "small", 0, 10000)
     expect("without REPLACE", reply,

@@ -3,10 +3,9 @@
 Finally, node 3 is promoted while a slot moves back."""
 import os
 import sys
-import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import SLOTS, Ours, all_ok, await_link, end_stock, end_with, expect, key_slot, slot_owners, stock_nodes, within
+from cluster import SLOTS, Ours, all_ok, await_link, end_with, expect, key_slot, slot_owners, within
 
 KEY_COUNT = 100
 LOGIN = ("AUTH2", "mover", "secret")
@@ -68,37 +67,26 @@ def with_failover(first, second, replica):
 
 def main():
     source, target, replica = nodes = [Ours(number) for number in (1, 2, 3)]
-    with tempfile.TemporaryDirectory() as directory:
-        redis, = stock_nodes([7500], directory, 60000)
-        try:
-            source.call("CLUSTER", "ADDSLOTSRANGE", 0, SLOTS - 1)
-            everyone = nodes + [redis]
-            for number, node in enumerate(everyone):
-                # A collision of epochs that is resolved late could outbid SETSLOT NODE or the takeover.
-                expect("SET-CONFIG-EPOCH", node.call("CLUSTER", "SET-CONFIG-EPOCH", number + 1), b"OK")
-                for other in everyone[:number]:
-                    node.call("CLUSTER", "MEET", other.host, other.port)
-            all_ok(everyone, 60)
-            target.call("ACL", "SETUSER", "mover", "on", ">secret", "~*", "+select", "+restore-asking")
+    source.call("CLUSTER", "ADDSLOTSRANGE", 0, SLOTS - 1)
+    for number, node in enumerate(nodes):
+        # A collision of epochs that is resolved late could outbid SETSLOT NODE or the takeover.
+        expect("SET-CONFIG-EPOCH", node.call("CLUSTER", "SET-CONFIG-EPOCH", number + 1), b"OK")
+        for other in nodes[:number]:
+            node.call("CLUSTER", "MEET", other.host, other.port)
+    all_ok(nodes, 60)
+    target.call("ACL", "SETUSER", "mover", "on", ">secret", "~*", "+select", "+restore-asking")
 
-            keys = open_slot(source, target, "{alone}")
-            expect("MIGRATE without replicas", migrate(source, target, keys, *LOGIN), b"OK")
-            expect("keys without replicas", counts(keys, source, target), [0, KEY_COUNT])
+    keys = open_slot(source, target, "{alone}")
+    expect("MIGRATE without replicas", migrate(source, target, keys, *LOGIN), b"OK")
+    expect("keys without replicas", counts(keys, source, target), [0, KEY_COUNT])
 
-            expect("REPLICATE", replica.call("CLUSTER", "REPLICATE", target.id()), b"OK")
-            await_link(replica)
-            within(60, "the target knows its replica", lambda: target.call("CLUSTER", "REPLICAS", target.id()))
-            with_stalled_replica(source, target, replica)
-            expect("ACL LOG", target.call("ACL", "LOG"), [])
+    expect("REPLICATE", replica.call("CLUSTER", "REPLICATE", target.id()), b"OK")
+    await_link(replica)
+    within(60, "the target knows its replica", lambda: target.call("CLUSTER", "REPLICAS", target.id()))
+    with_stalled_replica(source, target, replica)
+    expect("ACL LOG", target.call("ACL", "LOG"), [])
 
-            keys = open_slot(source, redis, "{redis}")
-            expect("MIGRATE to Redis", migrate(source, redis, keys), b"OK")
-            expect("keys on Redis", counts(keys, source, redis), [0, KEY_COUNT])
-            expect("errors on Redis", b"errorstat_" in redis.call("INFO", "errorstats"), False)
-
-            with_failover(source, target, replica)
-        finally:
-            end_stock([redis])
+    with_failover(source, target, replica)
 
 
 end_with(main)

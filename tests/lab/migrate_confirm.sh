@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# MIGRATE of a moving slot's keys to a primary with a replica, and to a Redis primary.
+# MIGRATE of a moving slot's keys to a primary with a replica.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)

@@ -114,11 +114,12 @@ def counters(node):
 # ---- stories ----
 def follow(node, args):
     """A full synchronisation while clients write, then the stream. The first replica loads the payload as it comes."""
+    node.call("ACL", "SETUSER", "copy", "on", ">secret", "+psync", "+replconf", "+ping")
     for diskless, load_by in (("yes", "swapdb"), ("no", "disabled")):
         node.call("CONFIG", "SET", "repl-diskless-sync", diskless)
         with Load(args.seed) as load:
             time.sleep(1)
-            with replica(7500, "--repl-diskless-load", load_by) as r:
+            with replica(7500, "--repl-diskless-load", load_by, "--masteruser", "copy", "--masterauth", "secret") as r:
                 synced(r)
                 time.sleep(args.seconds)
                 load.__exit__()

@@ -3,7 +3,7 @@
 
 usage: sync_kill.py [--kills N] [--keys N] [--seed N]
 
-Node 1 is the primary of node 2 and of a stock redis-server, under writes; it saves its data at random moments and comes
+Node 1 is the primary of nodes 2 and 3, under writes; it saves its data at random moments and comes
 back from the last file. In the end all three have the same data, no value is one that was never written, and the file is
 whole."""
 import argparse
@@ -17,9 +17,11 @@ import time
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..")
 sys.path[:0] = [os.path.join(ROOT, "lib")]
 from resp import Client, Closed, Error  # noqa: E402
-from stock import Stock, info, wait_for  # noqa: E402
+from seed import default_seed  # noqa: E402
+from size import test_size  # noqa: E402
+from stock import info, standing, wait_for  # noqa: E402
 
-PRIMARY, REPLICA, HERE = "10.77.0.1", "10.77.0.2", "10.77.0.254"
+PRIMARY, REPLICAS = "10.77.0.1", ("10.77.0.2", "10.77.0.3")
 
 
 def node(i, action):
@@ -54,19 +56,6 @@ class Writer(threading.Thread):
                 time.sleep(0.02)
 
 
-class Stocks:
-    """A stock replica that is killed, and begins anew without data."""
-
-    def __init__(self):
-        self.server = Stock(HERE, 7500, "--replicaof", PRIMARY, "6379").start()
-
-    def kill(self):
-        self.server.end()
-
-    def start(self):
-        self.server.start()
-
-
 def lead():
     """The primary's client, once it serves."""
     def serves():
@@ -78,14 +67,14 @@ def lead():
     return wait_for("the primary", serves)
 
 
-def follow():
-    client = Client(REPLICA)
+def follow(host):
+    client = Client(host)
     if client.call("REPLICAOF", PRIMARY, 6379) != b"OK":
         raise SystemExit("REPLICAOF is refused")
     client.close()
 
 
-def kill_one(rng, stock, saved):
+def kill_one(rng, saved):
     """True: it was the primary."""
     who = rng.randrange(3)
     if who == 0:
@@ -94,13 +83,10 @@ def kill_one(rng, stock, saved):
             time.sleep(rng.random() * 0.2)
         node(1, "kill")
         node(1, "start")
-    elif who == 1:
-        node(2, "kill")
-        node(2, "start")
-        follow()
     else:
-        stock.kill()
-        stock.start()
+        node(who + 1, "kill")
+        node(who + 1, "start")
+        follow(REPLICAS[who - 1])
     return who == 0
 
 
@@ -127,39 +113,36 @@ def whole(client, keys):
 
 def main():
     parser = argparse.ArgumentParser()
-    parser.add_argument("--kills", type=int, default=10)
+    parser.add_argument("--kills", type=int, default=test_size(6, 200))
     parser.add_argument("--keys", type=int, default=50000)
-    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seed", type=int, default=default_seed())
     args = parser.parse_args()
     rng = random.Random(args.seed)
     primary = lead()
     for first in range(0, args.keys, 1000):
         primary.pipeline([[b"SET", b"k:%d" % k, value(k, 0)] for k in range(first, first + 1000)])
     primary.call("SAVE")
-    writer, stock, primaries = Writer(args.keys, args.seed), Stocks(), 0
+    writer, primaries, resyncs = Writer(args.keys, args.seed), 0, 0
     writer.start()
-    follow()
+    for host in REPLICAS:
+        follow(host)
     for _ in range(args.kills):
         primary = lead()
         primary.call("CONFIG", "SET", "repl-diskless-sync-delay", 0, "repl-diskless-sync", rng.choice(("yes", "no")))
         time.sleep(rng.random() * 0.6)
-        primaries += kill_one(rng, stock, primary)
+        resyncs += any(standing(host).get("master_sync_in_progress") == "1" for host in REPLICAS)
+        primaries += kill_one(rng, primary)
     writer.stop.set()
     writer.join(10)
-    primary, replica = lead(), Client(REPLICA)
+    primary, replicas = lead(), [Client(host) for host in REPLICAS]
     primary.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
-    same(primary, replica, "node 2")
-    same(primary, stock.server.client, "redis-server")
-    for client in (primary, replica):
+    for host, replica in zip(REPLICAS, replicas):
+        same(primary, replica, host)
+    for client in (primary, *replicas):
         whole(client, args.keys)
     path = os.path.join(os.environ["LAB_DIR"], "node-1", "dump.rdb")
     subprocess.run(["redis-check-rdb", path], check=True, timeout=60, stdout=subprocess.DEVNULL)
-    stock.kill()
-    replica.call("REPLICAOF", "NO", "ONE")
-    # A replica that was killed while it took nothing more is still there until then.
-    primary.call("CONFIG", "SET", "repl-timeout", 2)
-    print("killed %d times, the primary %d times; %d writes; all have the same data" % (args.kills, primaries,
-                                                                                         writer.written), flush=True)
+    print("%d kills, %d of the primary, %d during a full resync; %d writes" % (args.kills, primaries, resyncs, writer.written))
 
 
 if __name__ == "__main__":

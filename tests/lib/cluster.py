@@ -2,6 +2,7 @@
 import binascii
 import contextlib
 import os
+import pathlib
 import signal
 import subprocess
 import sys
@@ -31,6 +32,10 @@ def end_with(main):
 def expect(what, got, want):
     if got != want:
         raise Failed("%s: %.500r, not %.500r" % (what, got, want))
+
+
+def ok(node, *command):
+    expect("%r: %r" % (node, command), node.call(*command), b"OK")
 
 
 def within(seconds, what, done):
@@ -167,6 +172,25 @@ class Ours(Node):
     def kill(self):
         self.forget()
         self.lab("kill")
+
+    def stop(self):
+        self.forget()
+        self.lab("stop")
+
+    def refusal(self, action="start"):
+        """Returns the output of a start that must fail."""
+        try:
+            self.lab(action)
+        except Failed as error:
+            return str(error)
+        raise Failed("%r has started" % self)
+
+    def file(self, name):
+        return pathlib.Path(os.environ["LAB_DIR"], "node-%d" % self.number, name)
+
+    def append(self, name, *lines):
+        with open(self.file(name), "a", encoding="utf-8") as file:
+            file.writelines(line + "\n" for line in lines)
 
     def launch(self):
         """Unlike start(), returns while the node answers -LOADING. The returned process ends when it serves."""

@@ -72,6 +72,11 @@ class Popen(contextlib.AbstractContextManager):
         pass
 
 
+def host_of(number):
+    """Returns the index of the host 10.77.0.NUMBER."""
+    return -1 if number == 254 else number - 1
+
+
 @contextlib.contextmanager
 def dropping(table, directions, *matches):
     assert matches in ((), partition.BUS)
@@ -79,7 +84,7 @@ def dropping(table, directions, *matches):
     def change(by):
         for senders, receivers in directions:
             for sender, receiver in itertools.product(senders, receivers):
-                c.lab_cut(sender - 1, receiver - 1, bool(matches), by)
+                c.lab_cut(host_of(sender), host_of(receiver), bool(matches), by)
 
     before = packets_dropped.value
     change(1)

@@ -51,12 +51,16 @@ int64_t lab_wall_ns(void)
 /* ---- processes and faults ---- */
 
 /* A negative index is the clients' host. */
+static struct host *host_at(int index)
+{
+    CHECK(index < HOSTS_MAX - 1);
+    return &hosts[index < 0 ? HOSTS_MAX - 1 : index];
+}
+
 struct process *lab_start(int host, const char *name, const char *const *argv,
                           const char *const *env)
 {
-    CHECK(host < HOSTS_MAX - 1);
-    return process_start(
-        &(struct process_options){&hosts[host < 0 ? HOSTS_MAX - 1 : host], name, argv, env, false});
+    return process_start(&(struct process_options){host_at(host), name, argv, env, false});
 }
 
 int lab_pid(const struct process *p)
@@ -64,9 +68,10 @@ int lab_pid(const struct process *p)
     return p->pid;
 }
 
-void lab_cut(unsigned from, unsigned to, bool only_bus, int by)
+void lab_cut(int from, int to, bool only_bus, int by)
 {
-    (only_bus ? hosts[from].bus_cut_to : hosts[from].cut_to)[to] += (unsigned)by;
+    struct host *sender = host_at(from);
+    (only_bus ? sender->bus_cut_to : sender->cut_to)[host_at(to)->index] += (unsigned)by;
 }
 
 void lab_fill_disk(unsigned host, bool full)

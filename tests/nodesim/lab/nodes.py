@@ -59,8 +59,8 @@ def configuration(name):
 
 
 class Node:
-    """The methods are the actions of "scripts/lab node", and two for the disk. They return its output, or raise
-    ChildProcessError."""
+    """The methods are the actions of "scripts/lab node", and three that only a simulated lab has. They return its output,
+    or raise ChildProcessError."""
 
     def __init__(self, number, config):
         self.number, self.directory, self.process = number, files.Mirror(number).root, None
@@ -79,7 +79,8 @@ class Node:
             time.sleep(0.02)
             if not (ask("10.77.0.%d" % self.number, "PING") or b"LOADING").startswith(b"LOADING"):
                 return
-        raise ChildProcessError("%snode %d did not start" % (process.output()[-2000:].decode("latin1"), self.number))
+        raise ChildProcessError("%snode %d did not start (status %d)" % (process.output()[-2000:].decode("latin1"), self.number,
+                                                                         process.status()))
 
     def stop(self):
         with contextlib.suppress(ProcessLookupError):
@@ -96,6 +97,12 @@ class Node:
 
     def resume(self):
         self.process.send(signal.SIGCONT)
+
+    def start_second(self):
+        """Starts another process with the files of the running one."""
+        second = Process(self.number - 1, "second-%d" % self.number, ["/slotwire.conf", "--port", "6380"], os.environ)
+        if second.await_exit(START_SECONDS) and second.status() != 0:
+            raise ChildProcessError(second.output().decode("latin1"))
 
     def fill_disk(self):
         c.lab_fill_disk(self.number - 1, True)

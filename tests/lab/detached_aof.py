@@ -1,13 +1,12 @@
-"""BGREWRITEAOF with appendonly no: Redis loads the files, and a later start with appendonly yes never prefers them to a
-newer RDB file, nor the reverse. Run it with admin.sh."""
+"""BGREWRITEAOF with appendonly no: a later start with appendonly yes never prefers its files to a newer RDB file, nor the
+reverse. later_replicas.py has Redis and Valkey load such files."""
 import glob
 import os
 import shutil
-import subprocess
 
-from aof_node import FOLDER, LAB, NODE, check_folder, connect, lab, persistence, rewritten
-from cluster import expect, within
-from stock import Stock, info
+from aof_node import FOLDER, NODE, check_folder, connect, lab, persistence, rewritten
+from cluster import Ours, expect, within
+from stock import info
 
 RDB = os.path.join(NODE, "dump.rdb")
 
@@ -39,10 +38,9 @@ def contents():
 def start_is_refused():
     kill_and_configure("yes")
     before = contents()
-    run = subprocess.run([LAB, "node", "1", "start"], check=False, capture_output=True, timeout=90)
-    expect("the node starts", run.returncode == 0, False)
+    output = Ours(1).refusal()
     expect("the files are unchanged", contents() == before, True)
-    expect("the log offers a choice", b"rename it to dump.rdb.restore. To load the AOF" in run.stderr, True)
+    expect("the log offers a choice", "rename it to dump.rdb.restore. To load the AOF" in output, True)
 
 
 def store(client, value, how):
@@ -52,14 +50,6 @@ def store(client, value, how):
     else:
         expect(how, client.call(how), b"Background append only file rewriting started")
         rewritten(client)
-
-
-def loaded_by(program, folder):
-    server = Stock("127.0.0.1", 7404, "--appendonly", "yes", program=program)
-    shutil.copytree(folder, os.path.join(server.folder.name, "appendonlydir"))
-    with server:
-        within(30, "the server has loaded", lambda: server.client.call("PING") == b"PONG")
-        return server.client.call("GET", "k")
 
 
 def failure_is_reported(client):
@@ -113,8 +103,6 @@ def main():
     expect("the files", sorted(name for name in os.listdir(FOLDER) if not name.endswith(".lock")),
            ["appendonly.aof.2.base.rdb", "appendonly.aof.manifest"])
     check_folder()
-    for program in "redis-7.4-server", "valkey-9.1-server":
-        expect(program, loaded_by(program, FOLDER), b"rewritten 2")
     client = restart("yes")
     expect("the AOF is newer", client.call("GET", "k"), b"rewritten 2")
 
@@ -127,7 +115,7 @@ def main():
     client = restart("no")
     store(client, "rewritten 3", "BGREWRITEAOF")
     [kept] = glob.glob(os.path.join(FOLDER, "before-rewrite-*"))
-    expect("the replaced AOF", loaded_by("redis-7.4-server", kept), b"appended")
+    replaced = shutil.copytree(kept, os.path.join(os.environ["TMPDIR"], "replaced"))
     store(client, "saved 3", "SAVE")  # the same size as the previous file
     start_is_refused()
     os.rename(RDB, RDB + ".restore")
@@ -138,6 +126,10 @@ def main():
     check_folder()
     older_rdb_file_is_not_loaded(restart("no"))
     damaged_rdb_file_costs_nothing(restart("no"))
+    lab("kill")
+    shutil.rmtree(FOLDER)
+    shutil.copytree(replaced, FOLDER)
+    expect("the replaced AOF", start().call("GET", "k"), b"appended")
 
 
 if __name__ == "__main__":
