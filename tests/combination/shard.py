@@ -46,8 +46,7 @@ class Server(Ours):
                                 SLOTWIRE_APPLY_FORCE="1"))
 
     def stop(self):
-        self.forget()
-        self.lab("stop")
+        super().stop()
         self.check_log()
 
     def check_log(self):

@@ -124,7 +124,7 @@ def reshard(source, target, count, nodes, keys, what):
 
 
 def all_agree(nodes):
-    within(20, "all see the same owners", lambda: len({tuple(map(repr, slot_owners(n, nodes))) for n in nodes}) == 1)
+    within(20, "all see the same owners", lambda: len({tuple(slot_owners(n, nodes)) for n in nodes}) == 1)
 
 
 def tools_alone(nodes):

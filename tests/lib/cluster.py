@@ -66,7 +66,7 @@ def slot_tags():
     tags, n = {}, 0
     while len(tags) < SLOTS:
         tag = b"%x" % n
-        tags.setdefault(key_slot(tag), tag)
+        tags.setdefault(binascii.crc_hqx(tag, 0) % SLOTS, tag)
         n += 1
     return tags
 
@@ -322,8 +322,7 @@ def slot_owners(node, nodes):
     known = {(n.host, n.port): n for n in nodes}
     owners = [None] * SLOTS
     for first, last, primary, *_ in node.call("CLUSTER", "SLOTS"):
-        for slot in range(first, last + 1):
-            owners[slot] = known[primary[0].decode(), primary[1]]
+        owners[first:last + 1] = [known[primary[0].decode(), primary[1]]] * (last + 1 - first)
     return owners
 
 
