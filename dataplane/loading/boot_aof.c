@@ -401,7 +401,8 @@ enum boot_load_begun boot_aof_begin(struct boot_aof *b)
         return BOOT_LOAD_FAILED;
     }
     load_state_set(&node->load, LOAD_ALL);
-    ks_follow(b->node->workers[0]->ks->shared, true); /* keys expire when their last command has been seen */
+    /* Keys expire only after their last command has been applied. */
+    ks_follow(b->node->workers[0]->ks->shared, true);
     b->begun = files_begin(b);
     return b->begun ? BOOT_LOAD_BEGUN : BOOT_LOAD_FAILED;
 }

@@ -21,8 +21,7 @@
 
 #define MOCK_CONTROL_TYPE 0x88b5 /* IEEE 802 local experimental */
 #define MOCK_QUEUES_MAX 64
-#define MOCK_RING_PORT_QUEUES 16 /* the limit of the ring port; DPDK does not see further queues \
-                                  */
+#define MOCK_RING_PORT_QUEUES 16 /* DPDK sees only these */
 #define MOCK_RING_MAX 8192
 #define MOCK_RETA_MAX 2048
 #define MOCK_FRAME_MAX 16384
