@@ -75,6 +75,8 @@ simulated_labs = {
   'cluster_no_memory': ['cluster_no_memory.sh', 'none'],
   'empty_survivor': ['empty_survivor.sh', ''],
   'last_copy': ['last_copy.sh', 'slotwire'],
+  'site_safety': ['sites.sh', 'site_safety'],
+  'site_recovery': ['sites.sh', 'site_recovery'],
   'sync_migration': ['sync_migration.sh', ''],
   'sync_restart': ['sync_restart.sh', ''],
   'slot_import_round': ['slot_import.sh', 'round'],

@@ -79,12 +79,12 @@ def host_of(number):
 
 @contextlib.contextmanager
 def dropping(table, directions, *matches):
-    assert matches in ((), partition.BUS)
+    kind = [(), partition.BUS, partition.BUS[1:]].index(matches)
 
     def change(by):
         for senders, receivers in directions:
             for sender, receiver in itertools.product(senders, receivers):
-                c.lab_cut(host_of(sender), host_of(receiver), bool(matches), by)
+                c.lab_cut(host_of(sender), host_of(receiver), kind, by)
 
     before = packets_dropped.value
     change(1)

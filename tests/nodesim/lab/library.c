@@ -68,10 +68,11 @@ int lab_pid(const struct process *p)
     return p->pid;
 }
 
-void lab_cut(int from, int to, bool only_bus, int by)
+void lab_cut(int from, int to, unsigned kind, int by)
 {
     struct host *sender = host_at(from);
-    (only_bus ? sender->bus_cut_to : sender->cut_to)[host_at(to)->index] += (unsigned)by;
+    unsigned *cuts[] = {sender->cut_to, sender->bus_cut_to, sender->bus_port_cut_to};
+    cuts[kind][host_at(to)->index] += (unsigned)by;
 }
 
 void lab_fill_disk(unsigned host, bool full)

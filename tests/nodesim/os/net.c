@@ -39,6 +39,8 @@ static bool reaches(const struct socket *s, const struct host *from, const struc
         return false;
     bool on_bus = s->port == BUS_PORT || s->peer_port == BUS_PORT;
     bool cut = from->cut_to[to->index] > 0 || (on_bus && from->bus_cut_to[to->index] > 0);
+    cut |= (to == s->host ? s->port : s->peer_port) == BUS_PORT &&
+           from->bus_port_cut_to[to->index] > 0;
     packets_dropped += cut;
     return !cut;
 }
