@@ -48,7 +48,6 @@
     X(operator, "administrative commands") \
     X(migration, "slot migrations") \
     X(lose_domain, "the loss of a failure domain that cluster check has approved") \
-    /* Only on request, because the node is known to fail. */ \
     X(zero_tails, "a power cut leaves zeros in place of unsynced data")
 // clang-format on
 

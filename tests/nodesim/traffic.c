@@ -20,13 +20,16 @@
 
 /* The arguments are commands that end with ';', or with '?' for a read. An empty command takes a
  * millisecond, in which the script yields and keys expire. A script is atomic, so its reads must
- * give the same replies again before its next other command, and at its end. The comment makes it a
- * new script, which may use keys that it has not declared. */
+ * give the same replies again before its next other command, and at its end. Only without declared
+ * keys can a cluster refuse some of them. The comment makes it a new script, which may use keys
+ * that it has not declared. */
 #define SCRIPT                                                                             \
     "local words, reads = {}, {} "                                                         \
     "local function run(words) return cmsgpack.pack(redis.pcall(unpack(words))) end "      \
     "local function reread() for _, read in ipairs(reads) do local again = run(read[1]) "  \
-    "  if again ~= read[2] and not (again .. read[2]):find('OOM') then "                   \
+    "  local both = again .. read[2] "                                                     \
+    "  local refused = both:find('OOM') or #KEYS == 0 and both:find('Script attempted') "  \
+    "  if again ~= read[2] and not refused then "                                          \
     "    error('" UNREPEATABLE " ' .. table.concat(read[1], ' ')) end end reads = {} end " \
     "for _, word in ipairs(ARGV) do "                                                      \
     "  if word == '?' then reads[#reads + 1], words = {words, run(words)}, {} "            \
