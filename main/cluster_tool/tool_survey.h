@@ -13,10 +13,10 @@ struct member {
     bool can_witness; /* it supports synchronous replication */
     bool synchronous; /* its shard has that mode on */
     unsigned replicas;
-    char zone[ZONE_SIZE];            /* for check and create; empty if unknown */
-    const char *unseen_by;           /* for check: a member that suspects or lacks it, or NULL */
-    bool linked;        /* for check: some member has a link to it, and does not suspect it */
-    struct text report; /* for member_field(); empty if it has not answered */
+    char zone[ZONE_SIZE];  /* for check and create; empty if unknown */
+    const char *unseen_by; /* for check: a member that suspects or lacks it, or NULL */
+    bool linked;           /* for check: some member has a link to it, and does not suspect it */
+    struct text report;    /* for member_field(); empty if it has not answered */
     uint64_t used_memory, maxmemory; /* the use that counts against the limit; 0 if unknown */
 };
 
