@@ -372,7 +372,8 @@ static void test_a_gap_delays_replies_while_the_file_is_vouched_for(void **state
     SAYS("SET a 1", OK);
     repl_log_submit_gap(shared->repl_log, repl_log_take(shared->repl_log), 10);
     assert_int_equal(pthread_create(&control, NULL, vouch_withdraw, shared), 0);
-    SAYS("SET b 2", OK);
+    TEST_SAYS(other, "SET b 2\r\n", ""); /* no file has this write */
+    assert_true(test_is_closed(other));
     bool waited = atomic_load_explicit(&withdrawn, memory_order_relaxed);
     assert_int_equal(pthread_join(control, NULL), 0);
     assert_true(waited);
