@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define LOSES_NEWER "the writes that only the other copies have; those copies are overwritten"
+#define LOSES_NEWER "the writes that this copy lacks; the other copies are overwritten"
 #define SPLIT_WARNING \
     "Make sure that the unreachable nodes are off. Otherwise both sides may accept writes."
 
@@ -46,7 +46,9 @@ static bool is_better(const struct shard *shard, const struct member *a, const s
     for (unsigned side = 0; side < 2; side++) {
         const struct member *m = side ? b : a;
         ranks[side][0] = member_number(m, "sync_replication_member");
-        ranks[side][1] = !member_has(m, "cluster_lead_obstacle");
+        ranks[side][1] = !member_has(m, "cluster_lead_obstacle")
+                             ? 2
+                             : ranks[side][0] && member_has(m, "cluster_lead_override");
         ranks[side][2] =
             key_count(m) > 0 ? 1u + shard->map->nodes[m - shard->survey->members].in_sync : 0;
         ranks[side][3] = comparable ? member_number(m, "master_repl_offset") : 0;
@@ -70,6 +72,8 @@ static struct shard shard_of(const struct survey *s, const struct domain_map *ma
         if (m->report.len > 0 && (!shard.best || is_better(&shard, m, shard.best)))
             shard.best = m;
     }
+    if (shard.primary && !member_has(shard.primary, "cluster_lead_obstacle"))
+        shard.best = shard.primary;
     return shard;
 }
 
@@ -108,72 +112,106 @@ static void command_print(bool alternative, const struct member *m, const char *
     tool_print("  Loses: %s.", loss);
 }
 
+/* Returns true if an asynchronous replica was following its primary until that was lost. It is then
+ * likely to be newer than the primary's files. */
+static bool has_current_replica(const struct shard *shard)
+{
+    const struct member *best = shard->best;
+    return !shard->map->nodes[shard->head].synchronous && best && best != shard->primary &&
+           key_count(best) > 0 && !member_shows(best, "master_link_down_since_seconds", "-1");
+}
+
+static void start_print(const struct shard *shard, uint32_t index)
+{
+    const struct domain_node *n = &shard->map->nodes[index];
+    const struct shard own = shard_of(shard->survey, shard->map, index);
+    const char *name = name_of(shard->survey, index);
+    if (shard->survey->members[index].report.len > 0)
+        return;
+    if (!n->has_slots || n->synchronous || !own.best)
+        tool_print("  Next:  start %s with its files, which loses nothing more.", name);
+    else
+        tool_print("  %s start %s with its files.\n  Loses: the writes that those files lack, if "
+                   "it overwrites its replicas.",
+                   has_current_replica(&own) ? "Else: " : "Next: ", name);
+}
+
 static void starts_print(const struct shard *shard)
 {
     each_copy (i, shard) {
-        if (shard->survey->members[i].report.len == 0)
-            tool_print("  Next:  start %s with its files, which loses nothing more.",
-                       name_of(shard->survey, i));
+        start_print(shard, i);
     }
 }
 
 static void replacement_advise(const struct shard *shard)
 {
+    const char *id = shard->survey->list.nodes[shard->head].id;
     tool_print("  Cause: none of its nodes answers.");
     starts_print(shard);
-    tool_print("  Else:  restore a backup on a new node, and CLUSTER MEET it. Then, with "
-               "sync-replication, run CLUSTER SYNC ACCEPT-LOSS %s on it. Without, CLUSTER FORGET "
-               "that ID everywhere, and give the new node the slots with CLUSTER ADDSLOTSRANGE.",
-               shard->survey->list.nodes[shard->head].id);
-    tool_print("  Loses: all writes since the backup.");
-}
-
-static void quorum_advise(const struct shard *shard)
-{
-    const struct survey *s = shard->survey;
-    const struct member *best = shard->best;
-    bool empty = key_count(best) == 0;
-    tool_print("  Cause: no majority of the voters is running.");
-    for (uint32_t i = 0; i < shard->map->count; i++)
-        if (shard->map->nodes[i].voter && !shard->map->nodes[i].works)
-            tool_print("  Next:  start the voter %s with its files, which loses nothing more.",
-                       name_of(s, i));
-    if (s->explicit_voters)
-        command_print(true, best,
-                      empty ? "CLUSTER VOTERS ACCEPT-LOSS EMPTY" : "CLUSTER VOTERS ACCEPT-LOSS",
-                      empty ? "ALL DATA of this shard, because no reachable copy has keys"
-                            : "in every shard, the writes that only the unreachable nodes have");
-    else if (best != shard->primary)
-        command_print(true, best,
-                      shard->map->nodes[shard->head].synchronous ? "CLUSTER SYNC ACCEPT-LOSS"
-                                                                 : "CLUSTER FAILOVER TAKEOVER",
-                      LOSES_NEWER);
-    else
-        return;
-    tool_print("         " SPLIT_WARNING);
+    tool_print("  Else:  restore a backup on a new node, and CLUSTER MEET it. Then:\n"
+               "         with sync-replication, run CLUSTER SYNC ACCEPT-LOSS %s on it;\n"
+               "         without, run CLUSTER FORGET %s, and CLUSTER ADDSLOTSRANGE on it.\n"
+               "  Loses: all writes since the backup.",
+               id, id);
 }
 
 static void leader_advise(const struct shard *shard)
 {
     const struct member *best = shard->best;
     const char *command = member_field(best, "cluster_lead_override");
+    bool current = has_current_replica(shard);
     tool_print("  Cause: its primary %s, and no replica has been elected.",
                shard->primary ? "may not serve its data" : "does not answer");
     if (!command[0]) {
         tool_print("  Next:  remove any obstacle that is listed here, and wait for the election "
                    "of %s, which starts after cluster-node-timeout. If it fails, see its log.",
                    best->client.name);
-    } else if (member_number(best, "sync_replication_member")) {
-        command_print(false, best, command, "nothing, because only an in-sync copy can win");
-    } else {
-        starts_print(shard);
-        command_print(shard->missing > 0, best, command,
-                      key_count(best) == 0
-                          ? "ALL DATA of this shard, because this copy has no keys"
-                          : "the writes that this copy lacks; the other copies are overwritten");
-        if (shard->missing > 0)
-            tool_print("         " SPLIT_WARNING);
+        return;
     }
+    if (member_number(best, "sync_replication_member")) {
+        command_print(false, best, command, "nothing, because only an in-sync copy can win");
+        return;
+    }
+    if (!current)
+        starts_print(shard);
+    if (!current && shard->primary && key_count(shard->primary) == 0)
+        tool_print("  Note:  if the primary's files still exist, restart it with them first.");
+    command_print(shard->missing > 0 && !current, best, command,
+                  key_count(best) == 0 ? "ALL DATA of this shard, because this copy has no keys"
+                                       : LOSES_NEWER);
+    if (shard->missing > 0)
+        tool_print("         " SPLIT_WARNING);
+    if (current)
+        start_print(shard, shard->head);
+}
+
+static void quorum_advise(const struct shard *shard)
+{
+    const struct member *best = shard->best;
+    bool empty = key_count(best) == 0, synchronous = shard->map->nodes[shard->head].synchronous;
+    bool takes_over = !shard->survey->explicit_voters && best != shard->primary;
+    bool first = takes_over && has_current_replica(shard);
+    tool_print("  Cause: no majority of the voters is running and able to vote.");
+    if (first)
+        command_print(false, best, "CLUSTER FAILOVER TAKEOVER", LOSES_NEWER);
+    else if (!takes_over && !shard->survey->explicit_voters)
+        tool_print("  Next:  recover the other shards. This one then resumes by itself.");
+    for (uint32_t i = 0; i < shard->map->count; i++)
+        if (shard->map->nodes[i].voter && (shard->survey->explicit_voters || i == shard->head))
+            start_print(shard, i);
+    if (shard->survey->explicit_voters)
+        command_print(
+            true, best, empty ? "CLUSTER VOTERS ACCEPT-LOSS EMPTY" : "CLUSTER VOTERS ACCEPT-LOSS",
+            empty ? "ALL DATA of this shard, because no reachable copy has keys"
+                  : "the writes that only the unreachable nodes have. Run it once for all shards");
+    else if (takes_over && !first)
+        command_print(true, best,
+                      synchronous ? "CLUSTER SYNC ACCEPT-LOSS" : "CLUSTER FAILOVER TAKEOVER",
+                      LOSES_NEWER);
+    if (takes_over || shard->survey->explicit_voters)
+        tool_print("         " SPLIT_WARNING);
+    if (synchronous && shard->missing > 0)
+        tool_print("  Note:  a copy that was down or cut off may not know that it is out of sync.");
 }
 
 static bool lacks_good_replicas(const struct member *m)
@@ -237,7 +275,8 @@ static void shard_advise(const struct shard *shard)
     }
     if (!shard->best)
         replacement_advise(shard);
-    else if (!domain_quorum_survives(shard->map, DOMAIN_NONE))
+    else if (!domain_quorum_survives(shard->map, DOMAIN_NONE) &&
+             (shard->survey->explicit_voters || !is_empty_primary(shard->best)))
         quorum_advise(shard);
     else if (!shard->primary || member_has(shard->primary, "cluster_lead_obstacle"))
         leader_advise(shard);
@@ -276,9 +315,30 @@ static bool shard_report(const struct shard *shard)
     return reason[0] || in_doubt > 0;
 }
 
-static enum tool_outcome cluster_report(const struct survey *s, const struct domain_map *map)
+/* Returns the number of primaries that serve the same slot as another one. */
+static unsigned rivals_report(const struct survey *s)
 {
-    unsigned stopped = 0, unowned = SLOTS;
+    unsigned count = 0;
+    for (const struct member *a = s->members; a < s->members + s->list.count; a++) {
+        for (const struct member *b = s->members; a->claim_end != 0 && b < a; b++) {
+            if (a->claim_end != b->claim_end || !serves(a) || !serves(b))
+                continue;
+            tool_print("SPLIT BRAIN: %s and %s both serve slot %u.\n"
+                       "  Next:  stop the clients, back up both nodes, and then repair the links "
+                       "between them.\n"
+                       "  Loses: the recent writes of the node that then becomes a replica.",
+                       a->client.name, b->client.name, a->claim_end - 1);
+            count++;
+        }
+    }
+    return count;
+}
+
+static enum tool_outcome cluster_report(const struct survey *s, struct domain_map *map)
+{
+    unsigned stopped = rivals_report(s), unowned = SLOTS;
+    for (uint32_t i = 0; i < map->count; i++) /* such a node is silent on the bus */
+        map->nodes[i].works &= !is_empty_primary(&s->members[i]);
     for (uint32_t i = 0; i < map->count; i++) {
         if (!map->nodes[i].has_slots)
             continue;
@@ -288,7 +348,7 @@ static enum tool_outcome cluster_report(const struct survey *s, const struct dom
     }
     if (unowned > 0)
         tool_print("%u slots have no owner that %s knows. If that node is new or has lost its "
-                   "cluster-config-file, ask another. Otherwise assign them with CLUSTER "
+                   "cluster-config-file, ask another. Otherwise run create, or CLUSTER "
                    "ADDSLOTSRANGE.",
                    unowned, name_of(s, s->list.myself));
     if (stopped + unowned == 0) {

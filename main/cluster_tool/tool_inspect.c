@@ -177,6 +177,9 @@ static void view_read(struct survey *s, uint32_t index)
         else if (view.nodes[seen].connected)
             s->members[i].linked = true;
     }
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (view.owners[slot] == view.myself)
+            s->members[index].claim_end = slot + 1;
     node_list_free(&view);
 }
 

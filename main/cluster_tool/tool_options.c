@@ -257,6 +257,8 @@ static bool option_take(struct tool_options *o, int id, const char *name)
     const char *commands = commands_of(id);
     if (commands && !strstr(commands, command_names[o->command]))
         return TOOL_FAIL("--%s is an option of %s", name, commands);
+    if (id == OPT_DOMAIN && o->domain)
+        return TOOL_FAIL("Give only one --domain; --node adds further nodes");
     switch (id) {
     case OPT_ZONE:
         return zone_take(o);

@@ -6,6 +6,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import partition  # noqa: E402
 from cluster import Node, expect, ok  # noqa: E402
 from cluster_cli import AT_RISK, await_run, run  # noqa: E402
 from sites import DURABLE, NODES, SYNC, await_reply, boot, is_primary, run_cases, site  # noqa: E402
@@ -32,7 +33,7 @@ def no_quorum():
     a, b, arbiter = filled(*DURABLE)
     a.kill()
     arbiter.kill()
-    recover(b, "no majority of the voters", "start the voter %r" % arbiter, "VOTERS ACCEPT-LOSS\n")
+    recover(b, "no majority of the voters", "Next:  start %r" % arbiter, "VOTERS ACCEPT-LOSS\n")
 
 
 def no_member():
@@ -71,10 +72,50 @@ def empty_primary():
     starter.wait()
 
 
+def lost_majority(restarts=False):
+    """Asynchronous primaries that return with older files would overwrite their replicas."""
+    nodes = NODES[:6]
+    for node in nodes:
+        boot(node)
+    run("create", *nodes, "--yes")
+    first, *lost = filter(is_primary, nodes)
+    for node, key in zip(lost, "ca"):
+        ok(node, "SET", key, "kept")
+        expect("WAIT", node.call("WAIT", 1, 0), 1)
+    time.sleep(2)
+    for node in lost:
+        node.kill()
+    starters = [node.launch() for node in lost if restarts]
+    time.sleep(8)
+    output = run("diagnose", first, code=AT_RISK, timeout=())
+    expect("a start is the safest step", "Next:  start" in output, False)
+    heirs = [Node(host) for host in re.findall(r"Next:  redis-cli -h (\S+) -p 6379 CLUSTER FAILOVER TAKEOVER", output)]
+    for heir in heirs:
+        ok(heir, "CLUSTER", "FAILOVER", "TAKEOVER")
+    await_run("diagnose", first, shows=["Every shard serves"])
+    expect("the keys", [heir.call("DBSIZE") for heir in heirs], [1, 1])
+    for starter in starters:
+        starter.wait()
+
+
+def empty_majority():
+    lost_majority(restarts=True)
+
+
+def split_brain():
+    a, b, _ = filled(*DURABLE)
+    with partition.dropping("cut", [([1], [2, 3]), ([2, 3], [1])]):
+        await_reply(b, b"kept", "GET", "key")
+        await_reply(a, b"OK", "CLUSTER", "VOTERS", "ACCEPT-LOSS")
+        for node in a, b:
+            await_run("diagnose", node, code=AT_RISK, shows=["SPLIT BRAIN"])
+
+
 def drained_server():
     nodes = site(*DURABLE, shards=3)
     a, b, arbiter = nodes[0:6:2], nodes[1:6:2], nodes[6]
     run("drain", a[0], code=2, shows=["needs --node"])
+    run("drain", a[0], "--domain", "a", "--domain", "b", code=2, shows=["only one --domain"])
     run("drain", a[0], "--domain", "c", code=2, shows=["No node is in the domain"])
     run("drain", a[0], "--domain", "a", "--node", arbiter, "--wait", 1, code=AT_RISK, shows=["would stop the quorum"])
     run("drain", a[0], "--domain", "a", "--dry-run", shows=["would take over"])
@@ -112,5 +153,5 @@ def restricted_handover():
     await_reply(b, b"kept", "GET", "key")
 
 
-run_cases(no_quorum, no_member, last_member_down, no_candidate, few_replicas, empty_primary, drained_server,
-          drained_voters, restricted_handover)
+run_cases(no_quorum, no_member, last_member_down, no_candidate, few_replicas, empty_primary, lost_majority,
+          empty_majority, split_brain, drained_server, drained_voters, restricted_handover)

@@ -26,7 +26,7 @@ enum lead_verdict lead_verdict(const struct cluster *c, enum lead_way way)
     /* Its final snapshot would not prove the data of a primary, which may be the only member. */
     if (automatic && c->replication.shuts_down)
         return LEAD_SHUTS_DOWN;
-    if (automatic && sync_defers(c))
+    if (way == LEAD_BY_ELECTION && sync_defers(c))
         return LEAD_DEFERS;
     if (primary && c->env.yields && c->env.yields(c->env.ctx))
         return LEAD_EMPTY;
@@ -50,7 +50,7 @@ const char *lead_verdict_text(enum lead_verdict verdict)
         [LEAD_FORBIDDEN] = "replica-no-failover is set",
         [LEAD_SHUTS_DOWN] = "this replica is shutting down",
         [LEAD_DEFERS] =
-            "this replica's files may be copies, so it waits for the other in-sync members",
+            "this node's files may be copies, so it waits for the other in-sync members",
         [LEAD_OUTSIDER] = "this node is not in the in-sync set, so it may lack acknowledged writes",
         [LEAD_EMPTY] = "this primary has restarted without its data, and waits for a replica",
         [LEAD_NEVER_SYNCED] = "this replica has never completed a synchronization with its primary",

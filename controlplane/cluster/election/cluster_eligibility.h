@@ -18,7 +18,7 @@ enum lead_verdict {
     LEAD_TOO_OLD,
 };
 
-/* For a primary, which already has the role, the way makes no difference. */
+/* For a primary, LEAD_BY_ELECTION asks whether it may serve without an operator. */
 enum lead_verdict lead_verdict(const struct cluster *c, enum lead_way way);
 /* Returns a static clause, or NULL for LEAD_ALLOWED. */
 const char *lead_verdict_text(enum lead_verdict verdict);
