@@ -71,7 +71,8 @@ static bool run(const struct plan_request *request, enum verbosity level)
     if (child < 0 || waitpid(child, &status, 0) < 0)
         status = -1;
     if (status != 0 && outcome->failure[0] == '\0')
-        snprintf(outcome->failure, sizeof(outcome->failure), "wait status %#x", status);
+        snprintf(outcome->failure, sizeof(outcome->failure), "%s",
+                 WIFSIGNALED(status) ? strsignal(WTERMSIG(status)) : "the simulator has failed");
     return status == 0;
 }
 
