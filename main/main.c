@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include "aof_resume.h"
 #include "aof_rewrite.h"
 #include "barrier_hold.h"
 #include "boot_aof.h"
@@ -207,8 +208,16 @@ static void warn_of_new_lockout(struct run *run)
     run->locks_out = locks_out;
 }
 
+/* A replica does not log its clients' writes, but an AOF rewrite stores them. */
+static void writable_replica_check(const struct run *run)
+{
+    if (!config_get()->replica_read_only)
+        aof_resume_forbid(&run->machine->node);
+}
+
 static void on_configured(void *arg)
 {
+    writable_replica_check(arg);
     warn_of_new_lockout(arg);
     resources_check_maxmemory(config_get()->maxmemory_bytes);
     machine_addresses_follow(((struct run *)arg)->machine);
@@ -381,6 +390,7 @@ static enum boot_load_begun data_load(struct run *run)
     if (!boot_restore(config_get(), supervisor_busy))
         return BOOT_LOAD_FAILED;
     aof_warn_unread(config_get());
+    writable_replica_check(run);
     if (!config_get()->appendonly)
         return boot_load_begin(&run->boot);
     run->aof = (struct boot_aof){.node = &run->machine->node,
@@ -428,6 +438,7 @@ static int machine_run(struct machine *m, struct control *control, struct run *r
     if (on_stopped(run)) {
         machine_halt(m, control);
         control_halted(control);
+        aof_resume_prepare(&m->node, control_resume_id(control));
         return EXIT_SUCCESS;
     }
     /* Nothing may be freed under a thread that still runs. */

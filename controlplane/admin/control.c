@@ -22,6 +22,7 @@
 #include "log.h"
 #include "metrics.h"
 #include "qsbr.h"
+#include "replication_cluster.h"
 #include "replication_shell.h"
 #include "reserve.h"
 #include "tls_reload.h"
@@ -285,6 +286,11 @@ void control_halted(struct control *c)
 {
     if (c->server.cluster != NULL)
         cluster_shell_halted(c->server.cluster);
+}
+
+const char *control_resume_id(const struct control *c)
+{
+    return c->server.replication != NULL ? repl_shell_resume_id(c->server.replication) : NULL;
 }
 
 void control_free(struct control *c)

@@ -92,6 +92,8 @@ void control_lcores_joined(struct control *c);
 void control_read_mail(struct control *c);
 /* After that, in an orderly shutdown, while the node's data still exists. */
 void control_halted(struct control *c);
+/* At the same point: returns the replication ID for a partial resync after a restart, or NULL. */
+const char *control_resume_id(const struct control *c);
 /* Before control_run(): the data set that the node was last saved with is being loaded. */
 void control_loading(struct control *c);
 /* Instead of that, before the lcores run: there is no file that could be loaded. */

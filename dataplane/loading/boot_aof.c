@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include "aof_resume.h"
 #include "barrier.h"
 #include "check.h"
 #include "clock.h"
@@ -116,7 +117,7 @@ static const struct stream_ops file_ops = {
 static void on_started(struct mail *mail, void *control)
 {
     struct boot_aof *b = container_from(mail, struct boot_aof, mail);
-    const struct rdb_load_info info = {.repl_offset = -1, .repl_database = -1};
+    struct rdb_load_info info = {.repl_offset = -1, .repl_database = -1};
     if (!b->ok) {
         fail(b, aof_of(b)->name,
              "cannot open the file for appending or start the AOF writer thread");
@@ -124,12 +125,16 @@ static void on_started(struct mail *mail, void *control)
     }
     log_notice("DB loaded from append only file: %.3f seconds",
                (double)(clock_now_us() - b->start_us) / 1e6);
+    if (b->resume.replid[0] != '\0') {
+        memcpy(info.repl_id, b->resume.replid, sizeof(info.repl_id));
+        info.repl_offset = (int64_t)b->resume.offset;
+    }
     b->ended = true;
     b->loaded(b->arg, &info);
 }
 
-/* Nothing changes meanwhile. The file may be behind what a replica has seen, so offsets begin anew.
- */
+/* Starts the replication log and the AOF thread, while no write runs. Without a resume point, the
+ * files may lack writes that a replica has seen, so a new history begins at offset 0. */
 static bool go_on(struct boot_aof *b)
 {
     struct node *node = b->node;
@@ -137,7 +142,7 @@ static bool go_on(struct boot_aof *b)
         atomic_store_explicit(&node->follows, false, memory_order_relaxed);
     bool follows = atomic_load_explicit(&node->follows, memory_order_relaxed);
     ks_follow(b->node->workers[0]->ks->shared, follows);
-    repl_log_restart(node->repl_log, 0, 0);
+    repl_log_restart(node->repl_log, b->resume.offset, b->resume.database);
     repl_log_switch(node->repl_log, !follows);
     return aof_start(node->persistence->aof, node);
 }
@@ -301,6 +306,7 @@ static bool file_open(struct boot_aof *b, const struct aof_file *file)
 static void file_next(struct boot_aof *b)
 {
     if (b->next == aof_of(b)->manifest.count) {
+        b->resume = b->again ? (struct aof_resume){0} : aof_resume_take(aof_of(b));
         b->mail.run = start_run;
         mail_post(lcore_mail(b), &b->mail);
         return;

@@ -36,6 +36,7 @@ struct boot_aof {
     uint64_t start_us, progress_due_us;
     uint64_t base_offset, applied; /* the base's replication offset; bytes of commands after it */
     bool only_seed;                /* the AOF is only its first base, a copy of dbfilename */
+    struct aof_resume resume;
     bool begun, ended, ok;
     bool stopping; /* shutting down: ignore results still in flight */
 };

@@ -7,6 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 #include "aof_files.h"
+#include "aof_resume.h"
 #include "aof_thread.h"
 #include "beside.h"
 #include "check.h"
@@ -209,6 +210,7 @@ static void *thread_main(void *arg)
             thread_rest(a, some);
     }
     aof_sync_now(a);
+    aof_resume_write(a);
     if (a->log.block)
         chain_reader_close(&a->log);
     aof_files_close(a);

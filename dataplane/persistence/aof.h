@@ -40,6 +40,13 @@ struct aof_detached {
     uint64_t fingerprint; /* of dbfilename; the writer's thread owns it */
 };
 
+/* See aof_resume.h. */
+struct aof_resume {
+    char replid[REPL_ID_SIZE + 1]; /* empty: none */
+    uint64_t offset;
+    uint16_t database; /* that the replication stream has selected at that offset */
+};
+
 /* One for the node's life; what is not named otherwise is only good while it is on. */
 struct aof {
     /* Who begins writes them. */
@@ -85,6 +92,8 @@ struct aof {
      * order, after each sync and before `synced`. -1: none. w: the control thread, which closes it
      * only after aof_free() */
     _Atomic(int) position_fd;
+    struct aof_resume resume;       /* w: the control thread, before `stop`; r: the thread, after */
+    _Atomic(bool) resume_forbidden; /* w: any */
 
     /* ---- aof_rewrite.c ---- */
     _Atomic(bool) on;          /* w: in a barrier */

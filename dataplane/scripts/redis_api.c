@@ -2,6 +2,7 @@
 #include <lauxlib.h>
 #include <stdio.h>
 #include <string.h>
+#include "aof_resume.h"
 #include "clock.h"
 #include "compat.h"
 #include "gate.h"
@@ -120,6 +121,8 @@ static int api_set_repl(lua_State *L)
         return raise(L, "redis.set_repl() must include the replicas while sync-replication is on.");
     bool file = run->call->worker->config->appendonly;
     run->muted = !(flags & (file ? REPL_AOF | REPL_REPLICA : REPL_REPLICA));
+    if (run->muted)
+        aof_resume_forbid(run->call->worker->node);
     return 0;
 }
 

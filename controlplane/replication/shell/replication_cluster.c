@@ -135,6 +135,13 @@ const char *repl_shell_history(const struct repl_shell *s)
     return known && !s->following.changes && !s->sync.resyncs ? s->ids.replid : NULL;
 }
 
+const char *repl_shell_resume_id(const struct repl_shell *s)
+{
+    if (s->following.loading || repl_shell_history(s) == NULL)
+        return NULL;
+    return repl_ids_name(&s->ids, (int64_t)s->host.log(s->host.arg).end + 1);
+}
+
 /* ---- how old our copy is ---- */
 
 /* Without the cluster's bus nobody tells how long the primary's log is: what has come counts. */

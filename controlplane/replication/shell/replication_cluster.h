@@ -51,6 +51,8 @@ void repl_shell_keep_log(struct repl_shell *s, bool keeps);
 void repl_shell_refuse_replicas(struct repl_shell *s, bool refuses);
 /* Returns the replication ID, or NULL if the ID and the log's end do not identify the data. */
 const char *repl_shell_history(const struct repl_shell *s);
+/* The same, but returns the previous ID if the current one is still unused. */
+const char *repl_shell_resume_id(const struct repl_shell *s);
 
 /* Stops writes; held(arg, offset) once nothing changes any more, unless the release comes first. */
 void repl_shell_hold(struct repl_shell *s, void (*held)(void *arg, uint64_t offset), void *arg);

@@ -6,6 +6,7 @@
 #include <string.h>
 #include "admin_ask.h"
 #include "aggregate.h"
+#include "aof_resume.h"
 #include "blocking.h"
 #include "check.h"
 #include "claim.h"
@@ -205,6 +206,7 @@ static void debug_populate(struct call *c)
     if (!populate_number(c, 2, INT64_MAX, &count) ||
         (c->argc > 4 && !populate_number(c, 4, c->worker->config->proto_max_bulk_len, &size)))
         return;
+    aof_resume_forbid(c->worker->node);
     struct populate_job *p = must_calloc(1, sizeof(*p));
     p->database = c->database;
     p->count = count;

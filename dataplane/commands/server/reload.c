@@ -7,7 +7,7 @@
 #include <unistd.h>
 #include "admin_mail.h"
 #include "admit.h"
-#include "aof.h"
+#include "aof_resume.h"
 #include "blocking.h"
 #include "check.h"
 #include "cluster_view.h"
@@ -129,6 +129,7 @@ static void on_placed(void *arg, uint64_t log_end)
     struct reload *r = arg;
     struct node *node = r->job.worker->node;
     rdb_saves_loaded(r->job.worker);
+    aof_resume_forbid(node);
     struct aof *aof = node->persistence->aof;
     if (aof_is_on(aof)) /* rewrite the AOF: its commands may not produce the loaded data set */
         atomic_store_explicit(&aof->scheduled, true, memory_order_relaxed);

@@ -1,5 +1,6 @@
 #include <stdlib.h>
 #include <string.h>
+#include "aof_resume.h"
 #include "aof_rewrite.h"
 #include "burst.h"
 #include "check.h"
@@ -138,6 +139,8 @@ static bool changes_data(const struct command *command)
 bool follower_tolerates(struct follower *f, const struct command *command, bool no_memory,
                         bool among_others)
 {
+    if (!f->link->payload)
+        aof_resume_forbid(f->worker->node);
     if ((no_memory || (among_others && !may_differ(f))) && !f->link->file && !f->link->payload)
         aof_spoil(f->worker->node);
     if (no_memory) { /* a part of it may be done: it cannot come again */
