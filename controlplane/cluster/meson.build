@@ -5,7 +5,7 @@ cluster_layers = {
   'state': ['cluster_types'],
   'core': ['cluster_actions', 'cluster_build', 'cluster_death', 'cluster_epoch', 'cluster_handovers', 'cluster_health', 'cluster_links',
     'cluster_nodes', 'cluster_pending', 'cluster_probe', 'cluster_quorum', 'cluster_self', 'cluster_slots'],
-  'sync': ['sync', 'sync_bus', 'sync_election', 'sync_lease', 'sync_members', 'sync_message', 'sync_ownership',
+  'sync': ['sync', 'sync_bus', 'sync_compare', 'sync_election', 'sync_lease', 'sync_members', 'sync_message', 'sync_ownership',
     'sync_propose', 'sync_quorum', 'sync_registers', 'sync_restart', 'sync_slots', 'sync_spread', 'sync_status',
     'sync_term', 'sync_witness'],
   'migration': ['absent_replicas', 'open_slots', 'slot_export', 'slot_handover', 'slot_handover_bus', 'slot_import',

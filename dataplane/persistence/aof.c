@@ -206,6 +206,7 @@ static void *thread_main(void *arg)
         (void)mailbox_run(&a->orders, a, ORDERS_MAX);
         uint64_t some = aof_copy(a, stop ? UINT64_MAX : ROUND_BYTES);
         sync_if_due(a);
+        aof_anchor_write(a);
         if (!stop)
             thread_rest(a, some);
     }

@@ -92,6 +92,7 @@ struct aof {
      * order, after each sync and before `synced`. -1: none. w: the control thread, which closes it
      * only after aof_free() */
     _Atomic(int) position_fd;
+    uint64_t anchor_distance;       /* that file's anchor minus its offset; the thread's */
     struct aof_resume resume;       /* w: the control thread, before `stop`; r: the thread, after */
     _Atomic(bool) resume_forbidden; /* w: any */
 

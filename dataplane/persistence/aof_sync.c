@@ -7,11 +7,11 @@
 #include <fcntl.h>
 #include <unistd.h>
 #include "aof_files.h"
+#include "aof_position.h"
 #include "aof_thread.h"
 #include "clock.h"
 
 #define CHUNK_BYTES 16384
-#define POSITION_SIZE_BITS 40
 
 static bool is_kept(struct aof *a)
 {
@@ -105,8 +105,9 @@ static bool sync_all(struct aof *a)
 uint64_t aof_position_update(struct aof *a)
 {
     uint64_t seq = aof_manifest_seq(&a->manifest, AOF_INCR);
-    bool fits = seq >> (63 - POSITION_SIZE_BITS) == 0 && a->fd_size >> POSITION_SIZE_BITS == 0;
-    uint64_t position = fits ? seq << POSITION_SIZE_BITS | a->fd_size : 0;
+    bool fits =
+        seq >> (63 - AOF_POSITION_SIZE_BITS) == 0 && a->fd_size >> AOF_POSITION_SIZE_BITS == 0;
+    uint64_t position = fits ? seq << AOF_POSITION_SIZE_BITS | a->fd_size : 0;
     atomic_store_explicit(&a->position, position, memory_order_relaxed);
     return position;
 }
@@ -120,6 +121,21 @@ static void position_write(struct aof *a)
         (void)!pwrite(fd, &bytes, sizeof(bytes), 0);
 }
 
+/* While the log is empty, the data is still that of the previous run, and so is the anchor. */
+void aof_anchor_write(struct aof *a)
+{
+    int fd = atomic_load_explicit(&a->position_fd, memory_order_acquire);
+    if (fd < 0 || !atomic_load_explicit(&a->vouched, memory_order_relaxed) || a->unsynced ||
+        a->disjoint || !a->log.block || a->log.offset == 0)
+        return;
+    uint64_t position = aof_position_update(a);
+    const uint64_t words[2] = {htole64(position), htole64(a->log.offset)};
+    if (position != 0 && position - a->log.offset != a->anchor_distance &&
+        pwrite(fd, words, sizeof(words), AOF_ANCHOR_WORD * sizeof(*words)) == sizeof(words) &&
+        fdatasync(fd) == 0)
+        a->anchor_distance = position - a->log.offset;
+}
+
 void aof_sync_now(struct aof *a)
 {
     bool synced = !a->unsynced || sync_all(a);
@@ -127,8 +143,10 @@ void aof_sync_now(struct aof *a)
     a->unsynced = false;
     a->synced_size = a->fd_size;
     a->synced_us = clock_now_us();
-    if (synced && !a->disjoint)
+    if (synced && !a->disjoint) {
         position_write(a);
+        aof_anchor_write(a);
+    }
     if (synced)
         atomic_store_explicit(&a->synced, a->log.offset, memory_order_release);
 }

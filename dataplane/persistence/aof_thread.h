@@ -28,6 +28,8 @@ bool aof_append_text(struct aof *a, struct slice text);
 void aof_sync_now(struct aof *a);
 /* Sets and returns a->position. The last increment must be on the disk. */
 uint64_t aof_position_update(struct aof *a);
+/* Updates the anchor (aof_position.h) if it is outdated. The next call retries after a failure. */
+void aof_anchor_write(struct aof *a);
 
 /* ---- aof_notes.c ---- */
 /* Returns false if out of memory. */

@@ -82,6 +82,7 @@ simulated_labs = {
   'site_recovery': ['sites.sh', 'site_recovery'],
   'sync_migration': ['sync_migration.sh', ''],
   'sync_restart': ['sync_restart.sh', ''],
+  'sync_rollback': ['sync_rollback.sh', ''],
   'slot_import_round': ['slot_import.sh', 'round'],
   'slot_migration': ['slot_migration.sh', ''],
 

@@ -50,7 +50,7 @@ const char *lead_verdict_text(enum lead_verdict verdict)
         [LEAD_FORBIDDEN] = "replica-no-failover is set",
         [LEAD_SHUTS_DOWN] = "this replica is shutting down",
         [LEAD_DEFERS] =
-            "this node's files may be copies, so it waits for the other in-sync members",
+            "this node's files may be outdated, so it waits for the other in-sync members",
         [LEAD_OUTSIDER] = "this node is not in the in-sync set, so it may lack acknowledged writes",
         [LEAD_EMPTY] = "this primary has restarted without its data, and waits for a replica",
         [LEAD_NEVER_SYNCED] = "this replica has never completed a synchronization with its primary",

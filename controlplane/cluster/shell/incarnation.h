@@ -38,6 +38,9 @@ struct incarnation {
     /* Of a value that an earlier run has left; otherwise 0. */
     uint64_t loaded_position;
     bool touched;
+    /* Valid with loaded_position; as in struct cluster_replication. */
+    uint64_t loaded_offset;
+    bool graceful;
     bool aof_proven;    /* aof is on disk and names value */
     uint64_t sync_goal; /* the log's end when appendfsync was first seen as always, plus 1 */
     bool dir_changed;   /* the AOF may be elsewhere now, so nothing is proven any more */
@@ -52,7 +55,7 @@ struct incarnation_data {
     const char *node_id;
     bool aof, aof_always;
     uint64_t aof_position, aof_loaded_position; /* as in struct data_files */
-    const char *replid;                         /* of the RDB file; "": none */
+    const char *replid;                         /* of the RDB file or resume point; "": none */
     int64_t offset;
 };
 

@@ -7,8 +7,7 @@
  * files beside it may be older too. A file that was overwritten in place looks the same as one
  * whose owner or times were changed; both are reported as touched.
  *
- * The position file has two little-endian 64-bit numbers: a position that the AOF has reached on
- * the disk (struct aof), and the incarnation at that time. It is not synced, so it may be older.
+ * aof_position.h describes the position file.
  *
  * All functions wait for the disk. They are called only when the incarnation or its files change.
  */
@@ -31,5 +30,7 @@ bool incarnation_file_remove(const char *path);
 
 /* Returns the position, or 0 if the file has none for this incarnation. May set *touched. */
 uint64_t position_file_read(const char *path, uint64_t incarnation, bool *touched);
+/* Returns the replication offset at this position of the AOF, or 0 if it is unknown. */
+uint64_t position_file_offset(const char *path, uint64_t position);
 /* Opens the file if *fd is -1, and leaves it open. Returns false and sets errno on failure. */
 bool position_file_write(const char *path, int *fd, uint64_t incarnation, uint64_t position);

@@ -32,6 +32,9 @@ void sync_shell_standing(const struct cluster_shell *s, struct cluster_replicati
     standing->incarnation = inc->value;
     standing->progress = inc->aof_proven ? s->host.files(s->host.arg).aof_position : 0;
     standing->loaded_progress = inc->loaded_position;
+    standing->loaded_offset = inc->loaded_offset;
+    standing->started = s->sync.started;
+    standing->graceful = inc->graceful;
     standing->files_touched = inc->touched;
     standing->wants_resync = s->sync.resync_denied || s->sync.shuts_down;
     standing->shuts_down = s->sync.shuts_down;

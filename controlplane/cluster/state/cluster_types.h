@@ -168,6 +168,10 @@ struct cluster_replication {
     /* Positions in the AOF, which only grow within an incarnation and are below 2^63; 0: unknown.
      * The first is on the disk now. The second was loaded with an incarnation of an earlier run. */
     uint64_t progress, loaded_progress;
+    /* The replication offset that corresponds to loaded_progress; 0: unknown. */
+    uint64_t loaded_offset;
+    bool started;       /* the load at startup has ended */
+    bool graceful;      /* the loaded AOF is unchanged since a graceful shutdown */
     bool files_touched; /* another program has changed or replaced the files of that incarnation */
     bool shuts_down;    /* a replica then starts no election */
 };

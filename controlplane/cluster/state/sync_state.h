@@ -49,7 +49,7 @@ struct sync_lead {
     uint64_t proposal_ticket; /* the proposal is sent once this save is durable */
     uint64_t proposed_us;
     uint64_t shrunk_us; /* when a record without a former member was last stored */
-    bool overdue; /* the witnesses have not stored the proposal within the node timeout */
+    bool overdue;       /* the witnesses have not stored the proposal within the node timeout */
     struct sync_replica replicas[SYNC_REPLICAS_MAX];
     uint32_t replica_count;
     uint64_t view_version;  /* the first view of the term */
@@ -77,6 +77,9 @@ struct sync_restart {
     bool reported;                      /* a record may have a progress of this process */
     uint64_t revoked;                   /* an incarnation whose files have gone back in time */
     uint64_t defers_until_us;           /* its files may be copies; 0: they are untouched */
+    uint64_t loaded_offset;             /* these three as in struct cluster_replication */
+    bool started, graceful;
+    uint64_t query_us; /* when to query the other members' offsets again */
 };
 
 struct sync_ownership {
@@ -143,4 +146,8 @@ struct sync_peer {
     uint64_t voted_us;      /* a primary: when this node last voted, even by force, to replace it */
     uint64_t join_us;       /* a replica: it may not join before */
     uint64_t mark, mark_us; /* a replica: the offset that shows that it has caught up */
+    /* A member, for sync_compare.c. */
+    bool has_offset;
+    uint64_t offset;
+    uint64_t compared_us; /* the time of its last answer, or else of the first query */
 };

@@ -76,6 +76,7 @@ void sync_advance(struct cluster *c, bool timed)
     if (s->entry_count == 0 && !c->config.sync_replication && s->state == SYNC_STATE_OFF)
         return;
     sync_restart_check(c);
+    sync_compare_advance(c);
     sync_outsider_advance(c);
     sync_term_advance(c);
     if (s->phase == SYNC_LEADING)

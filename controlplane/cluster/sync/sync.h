@@ -25,6 +25,8 @@ enum sync_flag {
     SYNC_STANDING = 1 << 6,    /* LEASE_ACK: the replica runs for election */
     SYNC_LISTED = 1 << 7,      /* LEASE_ACK: the wait set had the replica */
     SYNC_ORPHANED = 1 << 8,    /* SPREAD: the sender knows no working node of the shard */
+    SYNC_OFFSET = 1 << 9,      /* SPREAD_ACK: the version is a member's offset, or 0 */
+    SYNC_LOADING = 1 << 10,    /* SPREAD_ACK: the sender has yet to load its files */
 };
 
 /* ---- sync.c: events ---- */
@@ -113,7 +115,8 @@ static inline bool sync_same_id(const char *a, const char *b)
 }
 
 /* ---- sync_restart.c ---- */
-/* Returns true while this member leaves the lead to the others, because its files may be copies. */
+/* Returns true while this member leaves the lead to the others, because its files may be copies or
+ * another member is ahead. */
 bool sync_defers(const struct cluster *c);
 
 /* ---- sync_spread.c ---- */

@@ -96,7 +96,7 @@ static void replacement_advance(struct cluster *c, const struct sync_record *rec
 {
     struct sync_follow *f = &c->sync.follow;
     if (!follows_outsider(c) || !sync_self_is_member(c) || c->config.replica_no_failover ||
-        c->election.manual != MANUAL_NONE) {
+        c->election.manual != MANUAL_NONE || sync_compare_is_behind(c)) {
         f->replace_us = 0;
         return;
     }

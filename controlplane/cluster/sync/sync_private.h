@@ -134,6 +134,19 @@ void sync_restart_check_term(struct cluster *c, const struct sync_entry *e,
 /* Returns this node's progress, for a record. */
 uint64_t sync_progress_report(struct cluster *c);
 
+/* ---- sync_compare.c ---- */
+#define SYNC_OFFSET_QUERY UINT64_MAX /* the sequence of a SPREAD that requests an offset */
+/* Queries the other members' offsets after a restart. */
+void sync_compare_advance(struct cluster *c);
+/* Adds this node's offset to the answer to such a query. */
+void sync_compare_answer(const struct cluster *c, struct sync_message *answer);
+void sync_compare_take(struct cluster *c, struct cluster_node *sender,
+                       const struct sync_message *m);
+/* Returns true while a member that may be reachable has not reported its offset. */
+bool sync_compare_waits(const struct cluster *c);
+/* Returns true while a reachable member with a greater offset must lead instead of this node. */
+bool sync_compare_is_behind(const struct cluster *c);
+
 /* ---- sync_election.c ---- */
 /* Makes a member replace a primary that is not one. */
 void sync_outsider_advance(struct cluster *c);

@@ -3,7 +3,8 @@
  * them if it has a later term of this node, or a greater progress of its AOF.
  *
  * The progress in the record lags by about a second. A member whose files show signs of copying
- * therefore also gives the other members time to take the lead. */
+ * therefore also gives the other members time to take the lead. sync_compare.c detects a young
+ * snapshot, which shows no such signs. */
 #include "sync_private.h"
 
 #define DEFER_SHORTEST_US (3 * SECOND)
@@ -29,6 +30,9 @@ void sync_restart_take(struct cluster *c, const struct cluster_replication *repl
     c->sync.incarnation = replication->incarnation == r->revoked ? 0 : replication->incarnation;
     r->progress = replication->progress;
     r->loaded_progress = replication->loaded_progress;
+    r->loaded_offset = replication->loaded_offset;
+    r->started = replication->started;
+    r->graceful = replication->graceful;
     if (replication->files_touched && c->sync.incarnation != 0 && r->defers_until_us == 0) {
         uint64_t us = cluster_timeout_us(c);
         r->defers_until_us = c->now_us + (us > DEFER_SHORTEST_US ? us : DEFER_SHORTEST_US);
@@ -67,6 +71,8 @@ uint64_t sync_progress_report(struct cluster *c)
 
 bool sync_defers(const struct cluster *c)
 {
+    if (sync_compare_is_behind(c))
+        return true;
     return c->now_us < c->sync.restart.defers_until_us && sync_self_is_member(c) &&
            sync_own_record(c)->member_count > 1 && !sync_accepts_loss(c);
 }

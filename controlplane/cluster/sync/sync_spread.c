@@ -68,6 +68,8 @@ void sync_spread_take(struct cluster *c, struct cluster_node *sender, const stru
         sync_lease_show(c, sender);
     if (m->sequence != 0) {
         struct sync_message answer = sync_answer_to(m, SYNC_SPREAD_ACK);
+        if (m->sequence == SYNC_OFFSET_QUERY)
+            sync_compare_answer(c, &answer);
         sync_send(c, sender, &answer, 0);
     }
 }
@@ -218,5 +220,8 @@ void sync_spread_advance(struct cluster *c)
 void sync_spread_ack_take(struct cluster *c, struct cluster_node *sender,
                           const struct sync_message *m)
 {
-    sender->sync.spread_generation = m->sequence;
+    if (m->sequence == SYNC_OFFSET_QUERY)
+        sync_compare_take(c, sender, m);
+    else
+        sender->sync.spread_generation = m->sequence;
 }

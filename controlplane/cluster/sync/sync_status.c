@@ -156,6 +156,9 @@ static const char *no_term_reason(const struct cluster *c)
     const struct sync *s = &c->sync;
     if (s->incarnation == 0)
         return "this node is loading its data";
+    if (sync_compare_waits(c))
+        return "this primary has restarted, and waits for the replication offsets of the other "
+               "members of the in-sync set";
     if (c->election.pause == PAUSE_STOPPED)
         return "a manual failover is in progress";
     if (s->phase == SYNC_LEADING && s->lead.established)
@@ -175,6 +178,10 @@ const char *sync_state_reason(const struct cluster *c, enum sync_state state)
     case SYNC_STATE_NO_TERM:
         return no_term_reason(c);
     case SYNC_STATE_NOT_MEMBER:
+        if (sync_compare_is_behind(c))
+            return "another member of the in-sync set is ahead of this primary's files and must "
+                   "take over. If it has cluster-replica-no-failover, run CLUSTER FAILOVER FORCE "
+                   "there";
         if (sync_defers(c))
             return "this primary's files may be copies, so it waits up to cluster-node-timeout for "
                    "another member of the in-sync set to take over";

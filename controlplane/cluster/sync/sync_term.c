@@ -70,7 +70,8 @@ static bool needs_term(const struct cluster *c, bool on)
 static bool is_eligible(const struct cluster *c, bool on)
 {
     return c->sync.incarnation != 0 && (!on || sync_self_is_member(c) || sync_accepts_loss(c)) &&
-           !(node_is_primary(c->self) && sync_defers(c));
+           !(node_is_primary(c->self) && sync_defers(c)) && !sync_compare_waits(c) &&
+           !sync_compare_is_behind(c);
 }
 
 /* Earlier versions could leave two shards with one ID, and they would share a record. Returns true
