@@ -18,9 +18,9 @@ struct domain_node {
     uint32_t primary;        /* the index of a replica's primary; otherwise DOMAIN_NONE */
     uint8_t voter;           /* enum domain_voter */
     bool has_slots, works;
-    bool electable; /* a replica that has the data and may fail over automatically */
-    bool in_sync;   /* a member of its shard's in-sync set */
-    bool abstains;  /* a voter that could not give its vote */
+    bool electable;        /* a replica that has the data and may fail over automatically */
+    bool in_sync;          /* a member of its shard's in-sync set */
+    bool abstains;         /* a voter that could not give its vote */
     bool rejects_writes;   /* as a primary */
     uint32_t min_replicas; /* that it needs for writes as a primary */
 

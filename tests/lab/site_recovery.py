@@ -76,8 +76,8 @@ def lost_majority(restarts=False):
     """Asynchronous primaries that return with older files would overwrite their replicas."""
     nodes = NODES[:6]
     for node in nodes:
-        boot(node)
-    run("create", *nodes, "--yes")
+        boot(node, "cluster-replica-no-failover yes")  # an empty primary's own request sometimes wins
+    run("create", *nodes, "--yes", "--force")
     first, *lost = filter(is_primary, nodes)
     for node, key in zip(lost, "ca"):
         ok(node, "SET", key, "kept")

@@ -31,11 +31,11 @@ struct host {
     char ip[16];
     bool off;
     int64_t wall_offset_ns;
-    uint64_t monotonic_offset_ns;   /* must never decrease */
-    unsigned cut_to[HOSTS_MAX];     /* nonzero: packets to that host are lost */
-    unsigned bus_cut_to[HOSTS_MAX]; /* the same for the cluster bus alone */
+    uint64_t monotonic_offset_ns;        /* must never decrease */
+    unsigned cut_to[HOSTS_MAX];          /* nonzero: packets to that host are lost */
+    unsigned bus_cut_to[HOSTS_MAX];      /* the same for the cluster bus alone */
     unsigned bus_port_cut_to[HOSTS_MAX]; /* the same for the links that this host opens */
-    uint64_t extra_latency_ns;      /* for packets from this host */
+    uint64_t extra_latency_ns;           /* for packets from this host */
     struct disk *disk;
     bool disk_full;
     uint64_t disk_hangs_until_ns, sync_ns;
