@@ -127,8 +127,10 @@ def open_move():
     ok(source, "CLUSTER", "SETSLOT", slot, "MIGRATING", target.id())
     switch("yes", b"serving")
     expect("SET through ASK", target.pipeline([["ASKING"], ["SET", "key", "answered"]]), [b"OK", b"OK"])
-    for node in source, target:
-        refused(node, b"could hide answered writes", "CLUSTER", "SETSLOT", slot, "STABLE")
+    for node, state, peer in (source, "MIGRATING", target), (target, "IMPORTING", source):
+        for words in ["STABLE"], [state, node.id()], ["NODE", source.id()]:
+            refused(node, b"could hide answered writes", "CLUSTER", "SETSLOT", slot, *words)
+        refused(node, b"could hide answered writes", "CLUSTER", "FORGET", peer.id())
     switch("no", b"off")
     for node in target, source:
         await_reply(node, b"OK", "CLUSTER", "SETSLOT", slot, "NODE", target.id())

@@ -29,6 +29,10 @@ bool admin_sync_refuses_drop(struct cluster *c, const struct cluster_admin *admi
                              const struct cluster_node *next_primary);
 bool admin_sync_refuses_forget(struct cluster *c, const struct cluster_admin *admin,
                                const struct cluster_node *n);
+/* A key-by-key move that was open when the mode was switched on may have answered keys on its
+ * target. with: only a move with this node counts; NULL: any. */
+bool admin_sync_refuses_close(struct cluster *c, const struct cluster_admin *admin, unsigned slot,
+                              const struct cluster_node *with);
 
 /* ---- sync_loss.c: CLUSTER SYNC ACCEPT-LOSS. Each returns NULL, or the reason for a refusal. ----
  */

@@ -186,24 +186,6 @@ static bool setslot_importing(struct cluster *c, const struct cluster_admin *adm
     return true;
 }
 
-/* A move that was open when synchronous replication began may have answered keys on its target. */
-static bool setslot_stable(struct cluster *c, const struct cluster_admin *admin, unsigned slot)
-{
-    const struct cluster_node *peer = cluster_slot_migrating(c, slot);
-    if (!peer)
-        peer = cluster_slot_importing(c, slot);
-    if (peer && sync_slots_by_key_obstacle(c, peer)) {
-        cluster_admin_error(c, admin,
-                            "Closing the move of slot %u could hide answered writes. Set "
-                            "sync-replication no on both primaries, and finish the move",
-                            slot);
-        return false;
-    }
-    cluster_slot_set_migrating(c, slot, NULL);
-    cluster_slot_set_importing(c, slot, NULL);
-    return true;
-}
-
 static bool setslot_assign(struct cluster *c, const struct cluster_admin *admin, unsigned slot)
 {
     struct cluster_node *n = setslot_node(c, admin, "Unknown"), *self = c->self;
@@ -258,12 +240,16 @@ void admin_setslot(struct cluster *c, const struct cluster_admin *admin)
         cluster_admin_error(c, admin, "%s", obstacle);
         return;
     }
+    if (admin_sync_refuses_close(c, admin, slot, NULL))
+        return;
     if (admin->argc == 4 && slice_equal_word(admin->argv[2], "migrating")) {
         done = setslot_migrating(c, admin, slot);
     } else if (admin->argc == 4 && slice_equal_word(admin->argv[2], "importing")) {
         done = setslot_importing(c, admin, slot);
     } else if (admin->argc == 3 && slice_equal_word(admin->argv[2], "stable")) {
-        done = setslot_stable(c, admin, slot);
+        cluster_slot_set_migrating(c, slot, NULL);
+        cluster_slot_set_importing(c, slot, NULL);
+        done = true;
     } else if (admin->argc == 4 && slice_equal_word(admin->argv[2], "node")) {
         done = setslot_assign(c, admin, slot);
         assigns = true;

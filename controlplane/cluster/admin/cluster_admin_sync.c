@@ -7,6 +7,7 @@
 #include "cluster_reply.h"
 #include "sync.h"
 #include "sync_ownership.h"
+#include "sync_slots.h"
 
 static const char *const state_names[] = {
     [SYNC_STATE_OFF] = "off",
@@ -186,6 +187,22 @@ bool admin_sync_refuses_drop(struct cluster *c, const struct cluster_admin *admi
     return true;
 }
 
+bool admin_sync_refuses_close(struct cluster *c, const struct cluster_admin *admin, unsigned slot,
+                              const struct cluster_node *with)
+{
+    const struct cluster_node *peer = cluster_slot_migrating(c, slot);
+    if (!peer)
+        peer = cluster_slot_importing(c, slot);
+    if (!peer || (with && with != peer) || !sync_slots_by_key_obstacle(c, peer))
+        return false;
+    cluster_admin_error(
+        c, admin,
+        "With synchronous replication, closing the move of slot %u could hide answered writes. Set "
+        "sync-replication no on both primaries, and finish the move",
+        slot);
+    return true;
+}
+
 static bool may_be_last_member(const struct cluster *c, const struct cluster_node *n)
 {
     const struct sync_record *record = record_in_force(c, cluster_shard_of(n)->shard_id);
@@ -202,6 +219,9 @@ static bool may_be_last_member(const struct cluster *c, const struct cluster_nod
 bool admin_sync_refuses_forget(struct cluster *c, const struct cluster_admin *admin,
                                const struct cluster_node *n)
 {
+    for (unsigned slot = 0; c->moving_count > 0 && slot < SLOTS; slot++)
+        if (admin_sync_refuses_close(c, admin, slot, n))
+            return true;
     if (may_be_last_member(c, n))
         cluster_admin_error(c, admin,
                             "Node %s may be the last member of its shard's in-sync set. Move the "
