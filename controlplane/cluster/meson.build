@@ -7,7 +7,7 @@ cluster_layers = {
     'cluster_nodes', 'cluster_pending', 'cluster_probe', 'cluster_quorum', 'cluster_self', 'cluster_slots'],
   'sync': ['sync', 'sync_bus', 'sync_compare', 'sync_election', 'sync_lease', 'sync_members', 'sync_message', 'sync_ownership',
     'sync_propose', 'sync_quorum', 'sync_registers', 'sync_restart', 'sync_slots', 'sync_spread', 'sync_status',
-    'sync_term', 'sync_witness'],
+    'sync_term', 'sync_witness', 'lead_verdict'],
   'migration': ['absent_replicas', 'open_slots', 'slot_export', 'slot_handover', 'slot_handover_bus', 'slot_import',
     'slot_jobs'],
   'election': ['cluster_concurrent', 'cluster_diverged', 'cluster_election', 'cluster_manual', 'cluster_migration',

@@ -7,6 +7,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import end_with, expect, promote, within  # noqa: E402
+from cluster_cli import AT_RISK, run  # noqa: E402
 from server_pair import ARBITER, SERVERS, SYNCHRONOUS, await_roles, create, data_dir, field  # noqa: E402
 
 
@@ -71,6 +72,7 @@ def no_failover(primary, replica):
     primary.start()
     time.sleep(20)
     expect("the primary's state", field(primary, "sync_replication_state"), "not-member")
+    run("diagnose", primary, code=AT_RISK, shows=["Next:  redis-cli -h %s -p 6379 CLUSTER FAILOVER FORCE" % replica.host])
     promote(replica, "FORCE")
     replica.call("CONFIG", "SET", "cluster-replica-no-failover", "no")
     expect_leader(replica, value)

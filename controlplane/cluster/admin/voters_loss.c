@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include "cluster_admin.h"
-#include "cluster_eligibility.h"
+#include "lead_verdict.h"
 #include "numbers.h"
 #include "sync.h"
 #include "voters_change.h"
@@ -20,7 +20,7 @@
 
 static bool yields(const struct cluster *c)
 {
-    return lead_verdict(c, LEAD_BY_FORCE) == LEAD_EMPTY;
+    return c->env.yields && c->env.yields(c->env.ctx);
 }
 
 static enum voters_copy own_copy(const struct cluster *c)

@@ -8,7 +8,7 @@
  * 10 s at most. One that was failed over resumes its clients when every lcore knows the new owner.
  */
 #include "cluster_election.h"
-#include "cluster_eligibility.h"
+#include "lead_verdict.h"
 #include "sync.h"
 
 #define MANUAL_US (5 * SECOND)

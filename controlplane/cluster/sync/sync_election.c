@@ -95,7 +95,8 @@ static uint32_t members_ahead(const struct cluster *c, const struct sync_record 
 static void replacement_advance(struct cluster *c, const struct sync_record *record)
 {
     struct sync_follow *f = &c->sync.follow;
-    if (!follows_outsider(c) || !sync_self_is_member(c) || c->config.replica_no_failover ||
+    enum lead_verdict verdict = lead_verdict(c, LEAD_BY_ELECTION);
+    if (!follows_outsider(c) || (verdict != LEAD_ALLOWED && verdict != LEAD_DEFERS) ||
         c->election.manual != MANUAL_NONE || sync_compare_is_behind(c)) {
         f->replace_us = 0;
         return;

@@ -1,6 +1,7 @@
 /* What the files of synchronous replication (sync.h) call in each other. */
 #pragma once
 #include <string.h>
+#include "lead_verdict.h"
 #include "sync.h"
 #include "sync_ownership.h"
 

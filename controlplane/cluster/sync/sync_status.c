@@ -147,7 +147,7 @@ enum sync_state sync_state_of(const struct cluster *c)
     if (!cluster_sync_on(c))
         return s->few_voters && !sync_voters_suffice(c) ? SYNC_STATE_FEW_VOTERS
                                                         : SYNC_STATE_NO_TERM;
-    bool eligible = (sync_self_is_member(c) && !sync_defers(c)) || sync_accepts_loss(c);
+    bool eligible = lead_verdict(c, LEAD_BY_ELECTION) == LEAD_ALLOWED || sync_accepts_loss(c);
     return eligible ? SYNC_STATE_NO_TERM : SYNC_STATE_NOT_MEMBER;
 }
 

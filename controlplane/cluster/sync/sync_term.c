@@ -67,10 +67,13 @@ static bool needs_term(const struct cluster *c, bool on)
     return on && c->election.state == ELECTION_ASKING;
 }
 
-static bool is_eligible(const struct cluster *c, bool on)
+/* A replica needs a term only once its election, whether automatic or not, has begun. */
+static bool is_eligible(const struct cluster *c)
 {
-    return c->sync.incarnation != 0 && (!on || sync_self_is_member(c) || sync_accepts_loss(c)) &&
-           !(node_is_primary(c->self) && sync_defers(c)) && !sync_compare_waits(c) &&
+    enum lead_verdict verdict =
+        lead_verdict(c, node_is_primary(c->self) ? LEAD_BY_ELECTION : LEAD_BY_FORCE);
+    return c->sync.incarnation != 0 && verdict != LEAD_DEFERS &&
+           (verdict != LEAD_OUTSIDER || sync_accepts_loss(c)) && !sync_compare_waits(c) &&
            !sync_compare_is_behind(c);
 }
 
@@ -200,7 +203,7 @@ static void term_check(struct cluster *c, const struct sync_record *record)
     else if (sync_term_compare(sync_entry_term(e), &s->term) > 0)
         sync_term_superseded(c, sync_entry_term(e), SYNC_DEFER_US);
     else if (s->phase == SYNC_PREPARING &&
-             (on != s->prepared_on || !is_eligible(c, on) || new_witnesses_are_outdated(c)))
+             (on != s->prepared_on || !is_eligible(c) || new_witnesses_are_outdated(c)))
         sync_term_end(c, 0);
 }
 
@@ -212,7 +215,7 @@ void sync_term_advance(struct cluster *c)
         s->accept_loss_until_us = 0;
     if (s->phase != SYNC_IDLE)
         term_check(c, record);
-    if (s->phase == SYNC_IDLE && needs_term(c, record != NULL) && is_eligible(c, record != NULL))
+    if (s->phase == SYNC_IDLE && needs_term(c, record != NULL) && is_eligible(c))
         prepare_begin(c, record);
     if (s->phase == SYNC_PREPARING)
         prepare_advance(c, record);
