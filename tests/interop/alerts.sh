@@ -7,6 +7,6 @@ for program in dnsmasq prometheus promtool nft; do
   command -v $program > /dev/null || { echo "needs $program"; exit 77; }
 done
 here=$(cd "$(dirname "$0")" && pwd)
-# Only the test starts failovers.
-export SLOTWIRE_EXTRA="metrics-port 9121;cluster-node-timeout 2000;cluster-replica-no-failover yes;maxmemory 100mb"
+# Only the test starts failovers, because one of two primaries is no majority.
+export SLOTWIRE_EXTRA="metrics-port 9121;cluster-node-timeout 2000;maxmemory 100mb"
 exec "$here/../lib/with_lab" 7 cluster python3 "$here/alerts.py"
