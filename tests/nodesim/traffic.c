@@ -28,7 +28,8 @@
     "local function run(words) return cmsgpack.pack(redis.pcall(unpack(words))) end "      \
     "local function reread() for _, read in ipairs(reads) do local again = run(read[1]) "  \
     "  local both = again .. read[2] "                                                     \
-    "  local refused = both:find('OOM') or #KEYS == 0 and both:find('Script attempted') "  \
+    "  local refused = both:find('OOM') or both:find('Insufficient memory') "              \
+    "    or #KEYS == 0 and both:find('Script attempted') "                                 \
     "  if again ~= read[2] and not refused then "                                          \
     "    error('" UNREPEATABLE " ' .. table.concat(read[1], ' ')) end end reads = {} end " \
     "for _, word in ipairs(ARGV) do "                                                      \
