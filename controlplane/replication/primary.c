@@ -3,6 +3,8 @@
 #include "check.h"
 
 #define RETRY_US 5000000 /* after a snapshot that failed */
+/* After one that could not start, usually because a save or an AOF rewrite was running. */
+#define START_RETRY_US 1000000
 
 static struct primary_action *act(struct primary_actions *actions, enum primary_action_kind kind)
 {
@@ -124,9 +126,10 @@ static void on_end(struct primary *p, const struct primary_event *e,
     bool failed = e->kind == PRIMARY_EVENT_FAILED;
     /* The replicas of a failed resync by slot ask for a snapshot instead, which need not wait. */
     bool falls_back = p->snapshot == PRIMARY_SNAPSHOT_RUNS && p->snapshot_format == PRIMARY_BY_SLOT;
-    p->snapshot = PRIMARY_SNAPSHOT_NONE;
     if (failed && !falls_back)
-        p->retry_us = e->now_us + RETRY_US;
+        p->retry_us =
+            e->now_us + (p->snapshot == PRIMARY_SNAPSHOT_RUNS ? RETRY_US : START_RETRY_US);
+    p->snapshot = PRIMARY_SNAPSHOT_NONE;
     for (unsigned i = 0; i < REPL_REPLICAS_MAX; i++) {
         if (p->places[i].phase != PRIMARY_ATTACHED)
             continue;

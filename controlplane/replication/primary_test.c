@@ -141,6 +141,8 @@ static void test_by_slot(void **state)
     assert_string_equal(step(&t, 0, by_slot), "snapshot");
     assert_int_equal(t.actions.list[0].format, PRIMARY_BY_SLOT);
     assert_string_equal(step(&t, 1, failure), "");
+    assert_string_equal(step(&t, 2, tick), "snapshot"); /* it had not started, so it cost nothing */
+    assert_string_equal(step(&t, 2, failure), "");
     assert_string_equal(step(&t, 7, sync_of(1, "", -1, true)), "snapshot");
     assert_string_equal(step(&t, 7, cut(0)), "full 0@0");
     assert_string_equal(step(&t, 8, failure), "drop 0, snapshot");
