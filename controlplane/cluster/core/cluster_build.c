@@ -23,7 +23,7 @@ static const uint8_t *primary_slots(struct cluster *c, const struct cluster_node
     return c->primary_slots.bits;
 }
 
-/* Lets a stranger tell whether it is in the same cluster. Owners of slots are the best known. */
+/* Lets the receiver of a handshake detect another cluster. Slot owners are the best known. */
 static void peers_fill(const struct cluster *c, struct bus_header *h)
 {
     size_t count = 0;
