@@ -80,6 +80,18 @@ void lab_fill_disk(unsigned host, bool full)
     hosts[host].disk_full = full;
 }
 
+void lab_hang_disk(unsigned host, bool syncs, bool changes)
+{
+    hosts[host].syncs_hang = syncs;
+    hosts[host].changes_hang = changes;
+}
+
+void lab_power_cut(unsigned host)
+{
+    host_power_cut(&hosts[host]);
+    hosts[host].off = false;
+}
+
 struct allocation_schedule *lab_allocations(unsigned host)
 {
     return &hosts[host].allocations;

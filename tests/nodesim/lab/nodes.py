@@ -59,7 +59,7 @@ def configuration(name):
 
 
 class Node:
-    """The methods are the actions of "scripts/lab node", and three that only a simulated lab has. They return its output,
+    """The methods are the actions of "scripts/lab node", and some that only a simulated lab has. They return its output,
     or raise ChildProcessError."""
 
     def __init__(self, number, config):
@@ -108,7 +108,18 @@ class Node:
         c.lab_fill_disk(self.number - 1, True)
 
     def free_disk(self):
+        """Ends fill_disk, hang_syncs and hang_disk."""
         c.lab_fill_disk(self.number - 1, False)
+        c.lab_hang_disk(self.number - 1, False, False)
+
+    def hang_syncs(self):
+        c.lab_hang_disk(self.number - 1, True, False)
+
+    def hang_disk(self):
+        c.lab_hang_disk(self.number - 1, True, True)
+
+    def power_cut(self):
+        c.lab_power_cut(self.number - 1)
 
     def pid(self):
         return b"%d\n" % self.process.pid if self.process.runs() else b"\n"

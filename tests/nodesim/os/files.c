@@ -34,6 +34,8 @@ static void disk_access(uint64_t ns)
         sleep_ns(ns);
     while (host()->disk_hangs_until_ns > now_ns)
         sleep_ns(host()->disk_hangs_until_ns - now_ns);
+    while (host()->changes_hang)
+        sleep_ns(5 * MS);
 }
 
 /* Stores the absolute path, and returns its inode. Returns NULL and sets errno if there is none. */
@@ -196,8 +198,8 @@ int os_ftruncate(int fd, off_t len)
 int os_fallocate(int fd, int mode, off_t at, off_t len)
 {
     struct text *data = &open_file_get(fd)->inode->data;
-    CHECK(mode & FALLOC_FL_PUNCH_HOLE);
-    if ((size_t)at < data->len)
+    CHECK(mode & FALLOC_FL_KEEP_SIZE);
+    if (mode & FALLOC_FL_PUNCH_HOLE && (size_t)at < data->len)
         memset(data->data + at, 0, smaller((size_t)len, data->len - (size_t)at));
     return 0;
 }
@@ -210,6 +212,8 @@ int os_fsync(int fd)
         return -1;
     size_t len = f->inode->data.len;
     disk_access(host()->sync_ns / 2 + os_below(host()->sync_ns));
+    while (host()->syncs_hang)
+        sleep_ns(5 * MS);
     if (f->inode->is_directory)
         disk_sync_directory(host()->disk, f->path);
     else

@@ -39,6 +39,7 @@ struct host {
     struct disk *disk;
     bool disk_full;
     uint64_t disk_hangs_until_ns, sync_ns;
+    bool syncs_hang, changes_hang;    /* until they are cleared */
     unsigned allocation_fails_one_in; /* 0: none */
     struct allocation_schedule allocations;
 };
