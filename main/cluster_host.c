@@ -1,4 +1,5 @@
 #include "cluster_host.h"
+#include "aof_commit.h"
 #include "aof_rewrite.h"
 #include "control.h"
 #include "export.h"
@@ -79,6 +80,8 @@ static struct data_files files(void *arg)
     files.aof_synced = aof_stored(node);
     files.aof_position = atomic_load_explicit(&aof->position, memory_order_relaxed);
     files.aof_loaded_position = atomic_load_explicit(&aof->loaded_position, memory_order_relaxed);
+    files.aof_durable = aof_durable(node);
+    files.aof_stalled_us = aof_stalled_us(node);
     return files;
 }
 
@@ -98,6 +101,8 @@ static const char *write_obstacle(void *arg)
     const struct aof *aof = machine->node.persistence->aof;
     if (aof_is_on(aof) && atomic_load_explicit(&aof->failed, memory_order_relaxed))
         return "its AOF cannot be written";
+    if (aof_stalled_us(&machine->node) != 0)
+        return "the disk of its AOF is stalled";
     if (rdb_save_stops_writes(&machine->node, config))
         return "its last snapshot has failed, and stop-writes-on-bgsave-error is set";
     if (config->maxmemory_bytes > 0 && config->maxmemory_policy == POLICY_NOEVICTION &&

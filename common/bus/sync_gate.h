@@ -33,6 +33,8 @@ struct sync_policy {
     uint32_t replica_count;
     uint64_t
         replicas[SYNC_REPLICAS_MAX]; /* incarnations: the members, and those that are joining */
+    /* A bit for each of them that gets the log before the primary has synced it. */
+    uint32_t sends_early;
     /* A replica: acknowledges each batch that it has applied, under this incarnation. 0: only as
      * Redis does. */
     uint64_t acknowledge_as;

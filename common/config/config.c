@@ -182,6 +182,7 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
 
 static _Atomic(struct config *) published;
 static _Atomic(int) published_appendfsync;
+_Atomic(int) config_published_aof_hold;
 _Atomic(int) compat_published_level;
 
 static struct retirement retirement; /* w: the control thread */
@@ -199,6 +200,16 @@ static bool logs_short_commands(const struct config *config)
            (uint64_t)config->commandlog_reply_bytes < CONFIG_SHORT_COMMAND_BYTES;
 }
 
+static enum aof_hold aof_hold_of(const struct config *config)
+{
+    enum { APPENDFSYNC_ALWAYS };
+    if (!config->appendonly)
+        return AOF_HOLD_NONE;
+    if (config->appendfsync == APPENDFSYNC_ALWAYS)
+        return AOF_HOLD_SYNCED;
+    return config->aof_write_before_reply ? AOF_HOLD_WRITTEN : AOF_HOLD_NONE;
+}
+
 void config_publish(struct config *config)
 {
     static uint64_t versions;
@@ -206,6 +217,8 @@ void config_publish(struct config *config)
         config->version = ++versions;
         config->logs_short_commands = logs_short_commands(config);
         atomic_store_explicit(&published_appendfsync, config->appendfsync, memory_order_release);
+        atomic_store_explicit(&config_published_aof_hold, (int)aof_hold_of(config),
+                              memory_order_release);
         atomic_store_explicit(&compat_published_level, config->redis_compatibility,
                               memory_order_relaxed);
     }

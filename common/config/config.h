@@ -2,6 +2,7 @@
  * writer; any registered reader calls config_get() and may use it until its next quiescent state.
  * The table of directives is options.def. */
 #pragma once
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include "slice.h"
@@ -177,5 +178,13 @@ void config_publish(struct config *config);
 const struct config *config_get(void);
 /* The published value of appendfsync. Any thread may call this, also one that holds no snapshot. */
 int config_appendfsync(void);
+/* What must have happened to a write's AOF record before the write is acknowledged. */
+enum aof_hold { AOF_HOLD_NONE, AOF_HOLD_WRITTEN, AOF_HOLD_SYNCED };
+extern _Atomic(int) config_published_aof_hold;
+/* Follows from the published directives. Any thread, like config_appendfsync(). */
+static inline enum aof_hold config_aof_hold(void)
+{
+    return (enum aof_hold)atomic_load_explicit(&config_published_aof_hold, memory_order_relaxed);
+}
 /* When no reader is left: frees what is published and retired. */
 void config_unpublish(void);

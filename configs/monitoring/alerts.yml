@@ -238,7 +238,7 @@ groups:
           runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwiresavefailed
 
       - alert: SlotwireAofWriteFailed
-        expr: slotwire_aof_last_write_ok == 0
+        expr: slotwire_aof_last_write_ok == 0 or slotwire_aof_stalled == 1
         for: 1m
         labels: {severity: critical}
         annotations:

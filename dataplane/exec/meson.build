@@ -1,11 +1,11 @@
 # From the lowest layer to the highest: each is compiled with its own include path and those before it.
 exec_layers = {
   'call': files('call/command_errors.c', 'call/fiber.c', 'call/handler.c', 'call/keys.c', 'call/lookup.c', 'call/text_reply.c'),
+  'gate': files('gate/gate_admit.c', 'gate/gate_commit.c', 'gate/gate_expiry.c', 'gate/gate_messages.c', 'gate/gate_policy.c',
+    'gate/gate_release.c', 'gate/gate_settle.c'),
   'statistics': files('statistics/account.c', 'statistics/hotkeys.c', 'statistics/key_costs.c', 'statistics/key_sketch.c',
     'statistics/latency.c', 'statistics/latency_events.c', 'statistics/monitor_line.c', 'statistics/redact.c',
     'statistics/slot_stats.c', 'statistics/slowlog.c', 'statistics/stats.c'),
-  'gate': files('gate/gate_admit.c', 'gate/gate_commit.c', 'gate/gate_expiry.c', 'gate/gate_messages.c', 'gate/gate_policy.c',
-    'gate/gate_release.c', 'gate/gate_settle.c'),
   'effects': files('effects/call_tracking.c', 'effects/deferred_messages.c', 'effects/keep.c', 'effects/local_expiry.c',
     'effects/notify.c', 'effects/propagate.c'),
   'jobs': files('jobs/call_gather.c', 'jobs/each_lcore.c', 'jobs/job.c', 'jobs/slot_drop.c'),

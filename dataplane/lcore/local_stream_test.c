@@ -374,7 +374,7 @@ static void test_an_iteration_is_bounded_and_fair(void **state)
 
 /* ---- output ---- */
 
-/* appendfsync always depends on this. */
+/* The reply gate depends on this. */
 static void test_replies_leave_only_in_the_send_stage(void **state)
 {
     struct client *c = client_new(), *closed = client_new();

@@ -152,8 +152,7 @@ static void lcore_transmit(struct lcore *l)
     stage_end(l, cycles_tx);
 }
 
-/* Call aof_wait() first. Returns true if it has written to local clients, which may have made room
- * for more. */
+/* Returns true if it has written to local clients, which may have made room for more. */
 static bool lcore_send(struct lcore *l, bool work)
 {
     uint64_t bytes_out = tcp_stats(l->tcp)->bytes_out;
@@ -205,6 +204,10 @@ static bool lcore_expire(struct lcore *l)
     uint64_t now_us = l->worker.now_us;
     if (likely_true(now_us < l->expire_due_us))
         return false;
+    if (gate_events_are_behind(&l->worker)) {
+        l->expire_due_us = UINT64_MAX;
+        return false;
+    }
     uint64_t start = clock_tsc();
     uint32_t deleted = ks_expire_cycle(l->worker.ks, EXPIRE_BUDGET);
     deleted += field_expiry_cycle(&l->worker, EXPIRE_BUDGET);
@@ -294,7 +297,6 @@ static bool lcore_jobs(struct lcore *l, uint64_t start)
     } while (more && us_since(start) < end_us);
     if (!more)
         return false;
-    aof_wait(&l->worker);
     stage_end(l, cycles_commands);
     return true;
 }
@@ -381,10 +383,8 @@ bool lcore_round(struct lcore *l)
     tcp_deliver(l->tcp);
     if (l->bus != NULL) {
         work |= bus_links_run(l->bus);
-        if (bus_links_answered(l->bus)) {
-            aof_wait(&l->worker);
+        if (bus_links_answered(l->bus))
             work |= lcore_send(l, work);
-        }
     }
     bool served = lcore_commands(l);
     work |= served;
@@ -406,7 +406,6 @@ bool lcore_round(struct lcore *l)
     if (likely_false(replica_waits_any(&l->worker)))
         replica_waits_run(&l->worker);
     work |= gate_run(&l->worker);
-    aof_wait(&l->worker); /* while the last replies of closing clients can still be dropped */
     work |= session_reap(&l->worker);
     if (work)
         stage_end(l, cycles_commands);
@@ -489,7 +488,8 @@ static void lcore_wind_down(struct lcore *l)
 {
     floating_leave(l->net);
     listeners_end(l);
-    gate_stop(&l->worker);
+    if (gate_replicates(&l->worker)) /* the links to the replicas close now */
+        gate_stop(&l->worker);
     session_each(&l->worker, lcore_end_session, NULL);
     exports_stop(&l->worker);
     link_streams_end(l);
@@ -501,6 +501,7 @@ static void lcore_wind_down(struct lcore *l)
     } while (clock_now_us() < until_us &&
              (follower_stop(&l->worker) || tcp_stats(l->tcp)->conns_open > 0 ||
               l->local.count > 0 || apply_pending(&l->worker) != 0));
+    gate_stop(&l->worker);
     lcore_reset_rest(l);
     scrub_tasks_finish(&l->worker);
     script_log_stop(&l->worker);

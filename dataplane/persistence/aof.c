@@ -1,11 +1,13 @@
 #include "aof.h"
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
+#include "aof_commit.h"
 #include "aof_files.h"
 #include "aof_resume.h"
 #include "aof_thread.h"
@@ -17,7 +19,6 @@
 #include "persistence_worker.h"
 #include "repl_log.h"
 
-#define SYNC_US 1000000
 #define TELL_US 30000000
 #define RETRY_US 100000
 #define REST_US 2000 /* behind a write, so that the next one is larger */
@@ -25,7 +26,7 @@
 #define LOG_FLUSH_US 300000
 #define ROUND_BYTES ((uint64_t)4 << 20)
 #define ORDERS_MAX 16
-#define TAIL_BYTES ((size_t)64 << 20) /* that are kept for the case that a sync fails */
+#define ALLOCATE_BYTES (1 << 20)
 
 static bool has_to_stop(const struct aof *a)
 {
@@ -64,8 +65,6 @@ static bool trouble_goes_on(struct aof *a, const char *what, const char *why)
 
 bool aof_error(struct aof *a, const char *what)
 {
-    if (config_appendfsync() == AOF_SYNC_ALWAYS)
-        aof_fatal(a, what);
     atomic_store_explicit(&a->error, errno, memory_order_relaxed);
     return trouble_goes_on(a, what, strerror(errno));
 }
@@ -98,8 +97,19 @@ void aof_error_clear(struct aof *a)
 
 /* ---- bytes ---- */
 
+/* A sync is shorter if it allocates no blocks. The file's size does not change, and a failure only
+ * loses that advantage. */
+static void preallocate(struct aof *a)
+{
+    if (a->fd_size < a->allocated_size || config_appendfsync() != AOF_SYNC_ALWAYS)
+        return;
+    (void)fallocate(a->fd, FALLOC_FL_KEEP_SIZE, (off_t)a->fd_size, ALLOCATE_BYTES);
+    a->allocated_size = a->fd_size + ALLOCATE_BYTES;
+}
+
 bool aof_append(struct aof *a, struct slice part)
 {
+    preallocate(a);
     uint64_t before = a->fd_size;
     size_t len = part.len;
     while (part.len > 0) {
@@ -116,7 +126,6 @@ bool aof_append(struct aof *a, struct slice part)
     }
     aof_error_clear(a);
     a->fd_size += len;
-    a->unsynced = true;
     atomic_fetch_add_explicit(&a->size, len, memory_order_relaxed);
     return true;
 }
@@ -150,16 +159,10 @@ uint64_t aof_copy(struct aof *a, uint64_t max)
         aof_unsynced_log(a, part.len);
         left -= part.len;
     }
-    atomic_store_explicit(&a->written, a->log.offset, memory_order_relaxed);
+    atomic_store_explicit(&a->written, a->log.offset, memory_order_release);
+    if (left < max && config_aof_hold() == AOF_HOLD_WRITTEN)
+        aof_listeners_wake(a);
     return max - left;
-}
-
-static void sync_if_due(struct aof *a)
-{
-    enum aof_sync sync = (enum aof_sync)config_appendfsync();
-    bool due = a->tail.len >= TAIL_BYTES || clock_now_us() - a->synced_us >= SYNC_US;
-    if (a->unsynced && (sync == AOF_SYNC_ALWAYS || (sync == AOF_SYNC_EVERYSEC && due)))
-        aof_sync_now(a);
 }
 
 /* ---- the thread ---- */
@@ -178,7 +181,8 @@ static void open_now(struct aof *a)
 
 static bool has_nothing_new(struct aof *a)
 {
-    return !has_to_stop(a) && (!a->log.block || chain_reader_peek(&a->log).len == 0);
+    return !has_to_stop(a) && !aof_sync_has_work(a) &&
+           (!a->log.block || chain_reader_peek(&a->log).len == 0);
 }
 
 /* some: bytes that were there just now. */
@@ -191,7 +195,7 @@ static void thread_rest(struct aof *a, uint64_t some)
                 (void)poll(&woken, 1, SLEEP_MS);
             mailbox_sleep_end(&a->orders);
         }
-    } else if (some < ROUND_BYTES && config_appendfsync() != AOF_SYNC_ALWAYS) {
+    } else if (some < ROUND_BYTES && config_aof_hold() == AOF_HOLD_NONE) {
         rest(REST_US);
     }
 }
@@ -205,12 +209,13 @@ static void *thread_main(void *arg)
         stop = has_to_stop(a);
         (void)mailbox_run(&a->orders, a, ORDERS_MAX);
         uint64_t some = aof_copy(a, stop ? UINT64_MAX : ROUND_BYTES);
-        sync_if_due(a);
+        aof_sync_run(a);
         aof_anchor_write(a);
         if (!stop)
             thread_rest(a, some);
     }
     aof_sync_now(a);
+    aof_syncer_stop(&a->syncer);
     aof_resume_write(a);
     if (a->log.block)
         chain_reader_close(&a->log);
@@ -303,6 +308,7 @@ struct aof *aof_new(void)
         return NULL;
     }
     a->fd = a->folder_fd = a->lock_fd = -1;
+    pthread_mutex_init(&a->listeners.lock, NULL);
     outbuf_init(&a->tail);
     atomic_init(&a->cut_at, UINT64_MAX);
     atomic_init(&a->position_fd, -1);
@@ -323,5 +329,6 @@ void aof_free(struct aof *a)
     aof_files_close(a);
     aof_notes_free(a);
     mailbox_fini(&a->orders);
+    pthread_mutex_destroy(&a->listeners.lock);
     free(a);
 }

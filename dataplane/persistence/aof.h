@@ -10,14 +10,14 @@
  *
  * What cannot be written is tried again, and writes are refused meanwhile; so they are while more
  * than AOF_BEHIND_BYTES wait for the disk, but these come again by themselves. When a sync fails
- * nobody knows any more what the disk has: the process ends, and with appendfsync always also when
- * a write fails (docs/internals/cluster-rules.md, 21). Only a full disk, with everysec, is waited
- * for: what it may have lost is written again. */
+ * the state of the disk is unknown, and the process exits (ADR 10). The exception is a full disk,
+ * unless appendfsync is no: the bytes that it may have lost are written again. */
 #pragma once
 #include <pthread.h>
 #include <stdatomic.h>
 #include "aof_manifest.h"
 #include "aof_switch.h"
+#include "aof_syncer.h"
 #include "byte_chain.h"
 #include "outbuf.h"
 #include "worker.h"
@@ -47,6 +47,24 @@ struct aof_resume {
     uint16_t database; /* that the replication stream has selected at that offset */
 };
 
+/* See aof_commit.h for both. */
+struct aof_listeners {
+    _Alignas(CACHE_LINE) _Atomic(uint64_t) lcores; /* a bit for each that is to be woken */
+    _Atomic(const struct node *) node;             /* stored before a bit is set */
+    pthread_mutex_t lock;                          /* keeps those workers from being freed */
+};
+
+struct aof_stall {
+    uint64_t awaited; /* 1 + the offset at the last check; 0: the file had the whole log */
+    uint64_t checked_us, waited_us;
+    _Atomic(uint64_t) published_us; /* w: the first lcore, which owns the rest; r: any, relaxed */
+};
+
+/* A place in the last increment, and the log offset that corresponds to it. */
+struct aof_point {
+    uint64_t size, offset;
+};
+
 /* One for the node's life; what is not named otherwise is only good while it is on. */
 struct aof {
     /* Who begins writes them. */
@@ -63,11 +81,13 @@ struct aof {
     struct chain_reader log; /* the next byte to write */
     uint64_t rewrite_seq;    /* the increment that follows the base under way */
     bool disjoint;           /* the files do not go on with each other until there is a new base */
-    bool unsynced;
     uint64_t synced_size; /* of the last increment */
     uint64_t torn_bytes;  /* of the incomplete command that the loader has truncated */
-    struct outbuf tail;   /* what stands behind that; nothing unless appendfsync is everysec */
+    struct outbuf tail;   /* the unsynced bytes; empty with appendfsync no */
     uint64_t synced_us, told_us;
+    uint64_t allocated_size; /* of the last increment, by fallocate() */
+    struct aof_syncer syncer;
+    struct aof_point syncing; /* where the syncer's sync ends */
     struct mailbox orders;
     struct aof_note *note_taken; /* the thread's */
     struct aof_note *note_last;  /* the follower's */
@@ -111,6 +131,8 @@ struct aof {
     struct aof_detached detached;
     _Atomic(uint64_t) on_since; /* repl_log_restarts() when it was turned on; w: in a barrier */
     _Atomic(uint64_t) spoilt;   /* 1 + repl_log_restarts() at the last aof_spoil(); 0: none */
+    struct aof_stall stall;
+    struct aof_listeners listeners;
 };
 
 /* Off. NULL: out of memory. */

@@ -635,7 +635,7 @@ static bool incr_open(struct aof *a, const char *name, int flags)
     if (a->fd >= 0)
         close(a->fd);
     a->fd = fd;
-    a->fd_size = a->synced_size = (uint64_t)stat.st_size;
+    a->fd_size = a->synced_size = a->allocated_size = (uint64_t)stat.st_size;
     return true;
 }
 

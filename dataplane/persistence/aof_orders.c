@@ -1,11 +1,15 @@
 /* Orders of the lcore that rewrites (aof_rewrite.h): a new increment from the cut on, then the base
  * that it stands behind. The manifest names what is a data set, at any moment. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
+#include "aof_commit.h"
 #include "aof_files.h"
 #include "aof_thread.h"
+#include "beside.h"
 #include "check.h"
 #include "clock.h"
 #include "log.h"
@@ -96,12 +100,32 @@ static void cut_run(struct mail *mail, void *receiver)
         a->rewrite_seq = aof_manifest_seq(&a->manifest, AOF_INCR);
         select_write(a, cut->database);
         aof_sync_now(a);
+        atomic_store_explicit(&a->written, a->log.offset, memory_order_relaxed);
         atomic_store_explicit(&a->follows, cut->restarts, memory_order_release);
     } else {
         chain_reader_close(&cut->log);
     }
     atomic_store_explicit(&a->cut_at, UINT64_MAX, memory_order_relaxed);
     free(cut);
+}
+
+static void *descriptor_close(void *fd)
+{
+    close((int)(intptr_t)fd);
+    return NULL;
+}
+
+/* Freeing the blocks of a large file can take seconds, during which replies would wait for this
+ * thread. That happens at the last close(), which is therefore left to a helper. */
+static void file_remove(const struct aof *a, const char *name)
+{
+    enum { LARGE_BYTES = 16 << 20 };
+    struct stat file;
+    bool large = fstatat(a->folder_fd, name, &file, 0) == 0 && file.st_size >= LARGE_BYTES;
+    int fd = large ? openat(a->folder_fd, name, O_RDONLY | O_CLOEXEC) : -1;
+    (void)unlinkat(a->folder_fd, name, 0);
+    if (fd >= 0 && !beside_start(NULL, descriptor_close, (void *)(intptr_t)fd))
+        close(fd);
 }
 
 /* What the new base makes superfluous goes, once the manifest does not name it any more. */
@@ -124,13 +148,14 @@ static bool base_take(struct aof *a)
     }
     for (size_t i = 0; i < old.count; i++) {
         if (old.files[i].type == AOF_BASE || old.files[i].seq < a->rewrite_seq)
-            (void)unlinkat(a->folder_fd, old.files[i].name, 0);
+            file_remove(a, old.files[i].name);
     }
     aof_manifest_free(&old);
     aof_doubt_end(a);
     a->disjoint = false;
     atomic_store_explicit(&a->whole, atomic_load_explicit(&a->follows, memory_order_relaxed),
                           memory_order_release);
+    aof_listeners_wake(a);
     aof_sizes_read(a);
     return true;
 }

@@ -1,20 +1,18 @@
 #include "aof_rewrite.h"
 #include <stdlib.h>
-#include <time.h>
+#include "aof_commit.h"
 #include "aof_detached.h"
 #include "barrier.h"
 #include "check.h"
 #include "config.h"
 #include "log.h"
+#include "park.h"
 #include "persistence_worker.h"
-#include "qsbr.h"
 #include "rdb_file_writer.h"
 #include "rdb_save.h"
 #include "repl_log.h"
 #include "session.h"
 #include "snapshot.h"
-
-#define WAIT_NS 20000
 
 /* One rewrite; freed when its writer has ended. */
 struct rewrite {
@@ -248,19 +246,12 @@ uint64_t aof_behind(const struct node *node)
     return end > written ? end - written : 0;
 }
 
-/* After a gap in the log, no write is durable until a rewrite has ended. */
-static bool cannot_sync_always(const struct worker *w, const struct aof *a)
-{
-    const struct repl_log *l = w->node->repl_log;
-    return likely_false(!aof_is_whole(w->node)) && repl_log_was_lost(l) &&
-           atomic_load_explicit(&a->on_since, memory_order_relaxed) != repl_log_restarts(l) &&
-           aof_is_on(a) && w->ks->master && config_appendfsync() == AOF_SYNC_ALWAYS;
-}
-
 void aof_cron(struct worker *w)
 {
     struct aof *a = w->node->persistence->aof;
     uint8_t limits = 0;
+    if (w->id == 0)
+        aof_stall_watch(w);
     if (load_state_get(&w->node->load) != LOAD_NONE)
         return;
     if (w->id == 0)
@@ -268,83 +259,15 @@ void aof_cron(struct worker *w)
     bool on = aof_is_on(a);
     if (on && atomic_load_explicit(&a->failed, memory_order_relaxed) && w->ks->master)
         limits |= WRITES_UNWRITTEN;
-    if (cannot_sync_always(w, a))
+    if (aof_has_gap(w->node))
         limits |= WRITES_UNWRITTEN;
     if (aof_behind(w->node) > AOF_BEHIND_BYTES)
         limits |= WRITES_BEHIND;
-    w->write_limits = (uint8_t)((w->write_limits & ~(WRITES_UNWRITTEN | WRITES_BEHIND)) | limits);
-}
-
-/* ---- appendfsync always ---- */
-
-static bool is_waited_for(const struct node *node, const struct aof *a)
-{
-    return config_appendfsync() == AOF_SYNC_ALWAYS && follows_log(node, a);
-}
-
-/* Until it was so: a node that begins to follow a primary must not wait for its old log. */
-static void wait_for(const struct node *node, const struct aof *a, uint64_t end)
-{
-    while (atomic_load_explicit(&a->synced, memory_order_acquire) < end && is_waited_for(node, a))
-        nanosleep(&(struct timespec){.tv_nsec = WAIT_NS}, NULL);
-}
-
-static void sync_await(struct worker *w, struct aof *a)
-{
-    struct repl_log *l = w->node->repl_log;
-    uint64_t taken = repl_log_taken(l);
-    if (taken == w->persistence->aof_seq)
-        return;
-    w->persistence->aof_seq = taken;
-    qsbr_offline();
-    while (repl_log_merged(l) < taken)
-        (void)repl_log_merge(l);
-    mailbox_wake(&a->orders); /* it may have written all, and not synced it */
-    wait_for(w->node, a, repl_log_end(l));
-    qsbr_online();
-    w->config = config_get(); /* the old one may be gone */
-}
-
-void aof_vouch(const struct node *node, bool vouched)
-{
-    atomic_store_explicit(&node->persistence->aof->vouched, vouched, memory_order_seq_cst);
-}
-
-static bool is_vouched_wrongly(const struct node *node, const struct aof *a)
-{
-    return !aof_is_whole(node) && atomic_load_explicit(&a->vouched, memory_order_seq_cst);
-}
-
-/* After a gap in the log, replies no longer wait for the disk. A crash must not find the file that
- * says they did. The control thread removes it within a tick, and needs no lcore for that. */
-static void withdrawal_await(struct worker *w, const struct aof *a)
-{
-    qsbr_offline();
-    while (is_vouched_wrongly(w->node, a))
-        nanosleep(&(struct timespec){.tv_nsec = WAIT_NS}, NULL);
-    qsbr_online();
-    w->config = config_get();
-}
-
-/* Any reply that this lcore has not sent yet may acknowledge a write that no file has. */
-static void gap_handle(struct worker *w)
-{
-    uint64_t restarts = repl_log_restarts(w->node->repl_log);
-    w->write_limits |= WRITES_UNWRITTEN;
-    if (w->persistence->aof_gap != restarts)
-        sessions_abort_unanswered(w);
-    w->persistence->aof_gap = restarts;
-}
-
-void aof_wait(struct worker *w)
-{
-    if (likely_true(config_appendfsync() != AOF_SYNC_ALWAYS))
-        return;
-    struct aof *a = w->node->persistence->aof;
-    if (follows_log(w->node, a))
-        sync_await(w, a);
-    if (likely_false(is_vouched_wrongly(w->node, a)))
-        withdrawal_await(w, a);
-    if (cannot_sync_always(w, a))
-        gap_handle(w);
+    if (aof_stalled_us(w->node) != 0)
+        limits |= WRITES_STALLED;
+    /* Also while it lasts: after a failover, the postponed writes are redirected. */
+    if (w->write_limits & WRITES_STALLED)
+        sessions_readmit_paused(w);
+    const unsigned own = WRITES_UNWRITTEN | WRITES_BEHIND | WRITES_STALLED;
+    w->write_limits = (uint8_t)((w->write_limits & ~own) | limits);
 }

@@ -1,8 +1,7 @@
 /* What lcores do for the append-only file (aof.h): turning it on and off; a new base from a
  * snapshot, without a fork, when BGREWRITEAOF or auto-aof-rewrite-* say so, when it was turned on,
- * or when the log has begun anew behind a full synchronisation; refusing writes that could not be
- * stored; and, with appendfsync always, holding what a burst of commands has to say until they are
- * on the disk. */
+ * or when the log has begun anew behind a full synchronisation; and refusing writes that could not
+ * be stored. */
 #pragma once
 #include "aof.h"
 
@@ -27,13 +26,5 @@ bool aof_fails(const struct node *node);
 /* Any thread: the offset of the log whose state the disk has, with all that was there before it; 0:
  * it is off, or does not have that yet. */
 uint64_t aof_stored(const struct node *node);
-/* Control thread. Set vouched while an incarnation file may state that the AOF has all answered
- * writes. If the AOF becomes incomplete, aof_wait() waits until the flag is cleared. Set it, and
- * check aof_is_whole() afterwards, before writing such a file. */
-void aof_vouch(const struct node *node, bool vouched);
 /* Bytes of the log that wait for the disk. */
 uint64_t aof_behind(const struct node *node);
-/* Before bytes leave the node; no command is half done. With appendfsync always it returns when all
- * that has been changed until now, by any lcore, is synced: one sync for all who wait. If the log
- * has lost changes instead, it disconnects the clients that await a reply. */
-void aof_wait(struct worker *w);

@@ -1,21 +1,27 @@
 /* Syncing the AOF. A full disk may be reported only by the sync (NFS, quotas), and the kernel may
- * then have dropped the unwritten pages or marked them clean. With appendfsync everysec, unsynced
+ * then have dropped the unwritten pages or marked them clean. Unless appendfsync is no, unsynced
  * bytes are therefore kept by reference until a sync succeeds, and written again after such a
  * failure. */
 #include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
+#include "aof_commit.h"
 #include "aof_files.h"
 #include "aof_position.h"
 #include "aof_thread.h"
 #include "clock.h"
 
 #define CHUNK_BYTES 16384
+#define SYNC_US 1000000
+/* So many kept bytes start a sync. At twice as many, writing waits for the running sync. */
+#define TAIL_BYTES ((size_t)64 << 20)
+/* With appendfsync always, writing less than this is faster than waking the syncer and back. */
+#define PIPELINE_BYTES ((uint64_t)128 << 10)
 
 static bool is_kept(struct aof *a)
 {
-    bool kept = config_appendfsync() == AOF_SYNC_EVERYSEC;
+    bool kept = config_appendfsync() != AOF_SYNC_NO;
     if (!kept)
         outbuf_clear(&a->tail);
     return kept;
@@ -83,12 +89,12 @@ static bool wait_for_disk_space(struct aof *a)
 }
 
 /* Returns false if some data may not be on disk. The marker file records that, and the AOF needs a
- * rewrite before it can be used again. */
-static bool sync_all(struct aof *a)
+ * rewrite before it can be used again. error: the errno of a sync that has already failed, or 0. */
+static bool sync_all(struct aof *a, int error)
 {
     bool in_doubt = false;
-    while (fdatasync(a->fd) != 0) {
-        int why = errno;
+    for (; error != 0 || fdatasync(a->fd) != 0; error = 0) {
+        int why = error != 0 ? error : errno;
         in_doubt |= aof_doubt_note(a);
         errno = why;
         if (!wait_for_disk_space(a)) {
@@ -106,8 +112,8 @@ uint64_t aof_position_update(struct aof *a)
 {
     uint64_t seq = aof_manifest_seq(&a->manifest, AOF_INCR);
     bool fits =
-        seq >> (63 - AOF_POSITION_SIZE_BITS) == 0 && a->fd_size >> AOF_POSITION_SIZE_BITS == 0;
-    uint64_t position = fits ? seq << AOF_POSITION_SIZE_BITS | a->fd_size : 0;
+        seq >> (63 - AOF_POSITION_SIZE_BITS) == 0 && a->synced_size >> AOF_POSITION_SIZE_BITS == 0;
+    uint64_t position = fits ? seq << AOF_POSITION_SIZE_BITS | a->synced_size : 0;
     atomic_store_explicit(&a->position, position, memory_order_relaxed);
     return position;
 }
@@ -122,31 +128,89 @@ static void position_write(struct aof *a)
 }
 
 /* While the log is empty, the data is still that of the previous run, and so is the anchor. */
-void aof_anchor_write(struct aof *a)
+static void anchor_write(struct aof *a, uint64_t offset)
 {
     int fd = atomic_load_explicit(&a->position_fd, memory_order_acquire);
-    if (fd < 0 || !atomic_load_explicit(&a->vouched, memory_order_relaxed) || a->unsynced ||
-        a->disjoint || !a->log.block || a->log.offset == 0)
+    if (fd < 0 || !atomic_load_explicit(&a->vouched, memory_order_relaxed) || a->disjoint ||
+        !a->log.block || offset == 0)
         return;
     uint64_t position = aof_position_update(a);
-    const uint64_t words[2] = {htole64(position), htole64(a->log.offset)};
-    if (position != 0 && position - a->log.offset != a->anchor_distance &&
+    const uint64_t words[2] = {htole64(position), htole64(offset)};
+    if (position != 0 && position - offset != a->anchor_distance &&
         pwrite(fd, words, sizeof(words), AOF_ANCHOR_WORD * sizeof(*words)) == sizeof(words) &&
         fdatasync(fd) == 0)
-        a->anchor_distance = position - a->log.offset;
+        a->anchor_distance = position - offset;
+}
+
+void aof_anchor_write(struct aof *a)
+{
+    if (a->synced_size == a->fd_size)
+        anchor_write(a, a->log.offset);
+}
+
+/* ---- when to sync ---- */
+
+static void sync_end(struct aof *a, struct aof_point point, bool synced)
+{
+    uint64_t unsynced = a->fd_size - point.size;
+    if (unsynced == 0)
+        outbuf_clear(&a->tail);
+    else if (a->tail.len > unsynced)
+        outbuf_drop(&a->tail, a->tail.len - (size_t)unsynced);
+    a->synced_size = point.size;
+    if (!synced)
+        return;
+    if (!a->disjoint) {
+        position_write(a);
+        anchor_write(a, point.offset);
+    }
+    atomic_store_explicit(&a->synced, point.offset, memory_order_release);
+    aof_listeners_wake(a);
+}
+
+static void sync_here(struct aof *a, int error)
+{
+    a->synced_us = clock_now_us();
+    bool synced = a->synced_size == a->fd_size || sync_all(a, error);
+    sync_end(a, (struct aof_point){a->fd_size, a->log.offset}, synced);
+}
+
+static void syncer_collect(struct aof *a)
+{
+    int error = aof_syncer_wait(&a->syncer);
+    if (error == 0)
+        sync_end(a, a->syncing, true);
+    else
+        sync_here(a, error);
 }
 
 void aof_sync_now(struct aof *a)
 {
-    bool synced = !a->unsynced || sync_all(a);
-    outbuf_clear(&a->tail);
-    a->unsynced = false;
-    a->synced_size = a->fd_size;
-    a->synced_us = clock_now_us();
-    if (synced && !a->disjoint) {
-        position_write(a);
-        aof_anchor_write(a);
-    }
-    if (synced)
-        atomic_store_explicit(&a->synced, a->log.offset, memory_order_release);
+    sync_here(a, a->syncer.busy ? aof_syncer_wait(&a->syncer) : 0);
+}
+
+bool aof_sync_has_work(const struct aof *a)
+{
+    enum aof_sync sync = (enum aof_sync)config_appendfsync();
+    if (a->syncer.busy)
+        return aof_syncer_has_finished(&a->syncer) || a->tail.len >= 2 * TAIL_BYTES;
+    if (a->synced_size == a->fd_size || sync == AOF_SYNC_NO)
+        return false;
+    return sync == AOF_SYNC_ALWAYS || a->tail.len >= TAIL_BYTES ||
+           clock_now_us() - a->synced_us >= SYNC_US;
+}
+
+void aof_sync_run(struct aof *a)
+{
+    if (a->syncer.busy && aof_sync_has_work(a))
+        syncer_collect(a);
+    if (a->syncer.busy || !aof_sync_has_work(a))
+        return;
+    bool pipelines =
+        config_appendfsync() != AOF_SYNC_ALWAYS || a->fd_size - a->synced_size >= PIPELINE_BYTES;
+    a->syncing = (struct aof_point){a->fd_size, a->log.offset};
+    if (pipelines && aof_syncer_begin(&a->syncer, a->fd, &a->orders))
+        a->synced_us = clock_now_us();
+    else
+        sync_here(a, 0);
 }

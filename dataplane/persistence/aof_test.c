@@ -3,6 +3,7 @@
 #include "aof.h"
 #include <fcntl.h>
 #include <glob.h>
+#include <poll.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -13,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include <cmocka.h>
+#include "aof_commit.h"
 #include "aof_rewrite.h"
 #include "follower.h"
 #include "persistence_worker.h"
@@ -338,6 +340,17 @@ static void test_a_new_file_names_the_database(void **state)
     assert_string_equal(content(DIR "appendonly.aof.3.incr.aof"), SELECT("3") SET_B);
 }
 
+/* Waits for a reply and asserts that it equals `want`. */
+static void await_reply(struct test_client *c, const char *want)
+{
+    const char *got = test_replies(c, NULL);
+    for (int i = 0; i < POLLS_MAX && !*got; i++) {
+        some_time();
+        got = test_replies(c, NULL);
+    }
+    assert_string_equal(got, want);
+}
+
 static void test_always_replies_after_the_write(void **state)
 {
     test_node_config(node, "appendfsync", "always");
@@ -346,50 +359,57 @@ static void test_always_replies_after_the_write(void **state)
         char text[64], want[64];
         struct test_client *c = i % 2 ? client : other;
         test_send(c, text, (size_t)snprintf(text, sizeof(text), "SET k %d\r\n", i + 10));
-        assert_string_equal(test_replies(c, NULL), OK);
+        await_reply(c, OK);
         snprintf(want, sizeof(want), "$1\r\nk\r\n$2\r\n%d\r\n", i + 10);
         assert_non_null(strstr(content(DIR "appendonly.aof.2.incr.aof"), want));
     }
 }
 
-static _Atomic(bool) withdrawn;
-
-static void *vouch_withdraw(void *shared)
+/* The lcore sleeps without a timeout here, so a lost wake-up fails the test. Every other write is
+ * large enough for the syncer's thread. */
+static void test_a_sync_wakes_the_lcore(void **state)
 {
-    usleep(50000); /* time for a reply that does not wait to fail the test */
-    atomic_store_explicit(&withdrawn, true, memory_order_relaxed);
-    aof_vouch(shared, false);
-    return NULL;
-}
-
-static void test_a_gap_delays_replies_while_the_file_is_vouched_for(void **state)
-{
-    struct node *shared = test_node_shared(node);
-    pthread_t control;
+    static uint8_t record[200000];
+    struct worker *w = test_worker(node, 1);
     test_node_config(node, "appendfsync", "always");
     turn_on();
-    aof_vouch(shared, true);
-    SAYS("SET a 1", OK);
-    repl_log_submit_gap(shared->repl_log, repl_log_take(shared->repl_log), 10);
-    assert_int_equal(pthread_create(&control, NULL, vouch_withdraw, shared), 0);
-    TEST_SAYS(other, "SET b 2\r\n", ""); /* no file has this write */
-    assert_true(test_is_closed(other));
-    bool waited = atomic_load_explicit(&withdrawn, memory_order_relaxed);
-    assert_int_equal(pthread_join(control, NULL), 0);
-    assert_true(waited);
-    wait_info("aof_has_dataset:1\r\n"); /* the gap has started a rewrite */
+    for (int i = 0; i < 40; i++) {
+        struct slice bytes = slice_from(record, i % 2 ? 1 : sizeof(record));
+        repl_log_append(w->node->repl_log, bytes, REPL_SAME_DATABASE);
+        uint64_t end = repl_log_end(w->node->repl_log);
+        usleep((useconds_t)i * 20);
+        for (bool synced = false; !synced; mailbox_sleep_end(&w->mailbox)) {
+            struct pollfd woken = {.fd = w->mailbox.event_fd, .events = POLLIN};
+            assert_true(mailbox_sleep_begin(&w->mailbox));
+            synced = aof_durable_await(w, end) == end;
+            assert_true(synced || poll(&woken, 1, 60000) == 1);
+        }
+    }
+}
+
+static void test_a_gap_delays_replies_until_the_rewrite(void **state)
+{
+    struct node *shared = test_node_shared(node);
+    test_node_config(node, "appendfsync", "always");
+    turn_on();
+    uint64_t lost = repl_log_take(shared->repl_log);
+    test_stream_push(other->stream, SET_B, strlen(SET_B));
+    some_rounds(4);
+    repl_log_submit_gap(shared->repl_log, lost, 10);
+    await_reply(other, OK);
+    assert_true(aof_is_whole(shared));
     wait_info("aof_rewrite_in_progress:0\r\n");
 }
 
-/* Waits for a reply and asserts that it equals `want`. */
-static void await_reply(const char *want)
+static void test_an_incomplete_file_commits_nothing_while_it_is_vouched_for(void **state)
 {
-    const char *got = test_replies(client, NULL);
-    for (int i = 0; i < POLLS_MAX && !*got; i++) {
-        some_time();
-        got = test_replies(client, NULL);
-    }
-    assert_string_equal(got, want);
+    struct node *shared = test_node_shared(node);
+    turn_on();
+    aof_vouch(shared, true);
+    repl_log_restart(shared->repl_log, 1000, 0);
+    assert_int_equal(aof_committed(shared, AOF_HOLD_SYNCED), 0);
+    aof_vouch(shared, false);
+    assert_int_equal(aof_committed(shared, AOF_HOLD_SYNCED), UINT64_MAX);
 }
 
 static void test_waitaof(void **state)
@@ -397,21 +417,22 @@ static void test_waitaof(void **state)
     SAYS("SET a 1", OK);
     test_node_config(node, "appendonly", "yes");
     SAYS("WAITAOF 1 0 0", ""); /* waits for the base, which contains the write */
-    await_reply("*2\r\n:1\r\n:0\r\n");
+    await_reply(client, "*2\r\n:1\r\n:0\r\n");
     wait_info("aof_rewrite_in_progress:0\r\n");
     /* The periodic sync follows the real clock, so it is off until the client waits. */
     test_node_config(node, "appendfsync", "no");
     SAYS("SET b 2", OK);
     SAYS("WAITAOF 1 0 0", "");
     test_node_config(node, "appendfsync", "everysec");
-    await_reply("*2\r\n:1\r\n:0\r\n");
+    await_reply(client, "*2\r\n:1\r\n:0\r\n");
     assert_non_null(strstr(content(DIR "appendonly.aof.2.incr.aof"), SET_B));
     test_node_config(node, "appendfsync", "no");
     SAYS("SET b 3\r\nWAITAOF 1 0 20", OK);
-    await_reply("*2\r\n:0\r\n:0\r\n");
+    await_reply(client, "*2\r\n:0\r\n:0\r\n");
     SAYS("WAITAOF 1 0 0", "");
     test_node_config(node, "appendonly", "no");
-    await_reply("-ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.\r\n");
+    await_reply(client,
+                "-ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.\r\n");
 }
 
 /* After the AOF is turned on again, INFO reports a pending rewrite and not the old failure. */
@@ -636,7 +657,9 @@ int main(void)
         TEST(test_a_new_file_names_the_database),
         TEST(test_waitaof),
         TEST(test_always_replies_after_the_write),
-        TEST(test_a_gap_delays_replies_while_the_file_is_vouched_for),
+        TEST(test_a_sync_wakes_the_lcore),
+        TEST(test_a_gap_delays_replies_until_the_rewrite),
+        TEST(test_an_incomplete_file_commits_nothing_while_it_is_vouched_for),
         TEST(test_turning_off_clears_a_failure),
         TEST(test_a_write_that_fails),
         TEST(test_damaged_manifest),

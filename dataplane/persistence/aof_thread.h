@@ -6,9 +6,8 @@
 /* Logs the error in errno and exits the process, because the state of the disk is unknown. `what`
  * is the failed operation, e.g. "written". */
 void aof_fatal(const struct aof *a, const char *what);
-/* Handles the error in errno. With appendfsync always, calls aof_fatal(); otherwise write commands
- * are refused until aof_error_clear(). Returns true to retry, false if the AOF is being stopped or
- * turned off. */
+/* Handles the error in errno: write commands are refused until aof_error_clear(). Returns true to
+ * retry, false if the AOF is being stopped or turned off. */
 bool aof_error(struct aof *a, const char *what);
 void aof_error_clear(struct aof *a);
 /* Appends to the last incremental file, retrying on errors. Returns false, after truncating a
@@ -23,10 +22,14 @@ uint64_t aof_copy(struct aof *a, uint64_t max);
 void aof_unsynced_log(struct aof *a, size_t len);
 /* Appends text that is not in the replication log. */
 bool aof_append_text(struct aof *a, struct slice text);
-/* Syncs all appended data. A failure exits the process, except that a full disk is waited for with
- * appendfsync everysec until the sync succeeds or the AOF is turned off. */
+/* Syncs all appended data. A failure exits the process, except that a full disk is waited for
+ * until the sync succeeds or the AOF is turned off, unless appendfsync is no. */
 void aof_sync_now(struct aof *a);
-/* Sets and returns a->position. The last increment must be on the disk. */
+/* Publishes a finished sync, and starts the next one if it is due. */
+void aof_sync_run(struct aof *a);
+/* Returns true if aof_sync_run() has something to do. */
+bool aof_sync_has_work(const struct aof *a);
+/* Sets and returns a->position, for the synced part of the last increment. */
 uint64_t aof_position_update(struct aof *a);
 /* Updates the anchor (aof_position.h) if it is outdated. The next call retries after a failure. */
 void aof_anchor_write(struct aof *a);

@@ -1,6 +1,6 @@
 #include "persistence_worker.h"
 #include <stdlib.h>
-#include "aof.h"
+#include "aof_commit.h"
 #include "rdb_load.h"
 #include "rdb_save.h"
 
@@ -36,5 +36,7 @@ bool persistence_worker_new(struct worker *w)
 
 void persistence_worker_free(struct worker *w)
 {
+    if (w->persistence)
+        aof_listener_remove(w);
     free(w->persistence);
 }

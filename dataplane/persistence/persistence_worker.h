@@ -20,8 +20,6 @@ struct snapshot_part;
 struct persistence_worker {
     struct rdb_incompressible incompressible; /* rdb_record.h */
     struct snapshot_part *snapshot;           /* snapshot.h: this lcore's part; NULL: none */
-    uint64_t aof_seq;                         /* aof_rewrite.h: synced up to this bundle */
-    uint64_t aof_gap;                         /* repl_log_restarts() at the last gap it handled */
     struct import *imports;                   /* migration/import/import.h: a list */
 };
 

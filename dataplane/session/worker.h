@@ -102,12 +102,13 @@ enum node_holds {
 };
 
 enum write_limits {
-    WRITES_REFUSED = 1,   /* saving fails: persistence/rdb_save.h */
-    WRITES_HELD = 2,      /* a snapshot's readers are far behind: persistence/snapshot.h */
-    WRITES_UNWRITTEN = 4, /* the append-only file cannot be written: persistence/aof_rewrite.h */
-    WRITES_BEHIND = 8,    /* it is far behind */
+    WRITES_REFUSED = 1,    /* saving fails: persistence/rdb_save.h */
+    WRITES_HELD = 2,       /* a snapshot's readers are far behind: persistence/snapshot.h */
+    WRITES_UNWRITTEN = 4,  /* the append-only file cannot be written: persistence/aof_rewrite.h */
+    WRITES_BEHIND = 8,     /* it is far behind */
     WRITES_NO_MEMORY = 16, /* the kernel refuses more memory: lcore/low_memory.h */
     WRITES_SLOTS_PAUSED = 32, /* only those to paused_slots: exec/admit/slot_pause.h */
+    WRITES_STALLED = 64,      /* replies wait for a disk that fails: persistence/aof_commit.h */
 };
 
 struct worker {

@@ -299,7 +299,6 @@ static bool lcore_loop(struct test_node *n, struct test_lcore *l)
     busy |= session_reap(w);
     session_validate(w);
     ks_reclaim(w->ks, true, 1000);
-    aof_wait(w);
     return busy || session_queue_count(&l->ready) > 0;
 }
 

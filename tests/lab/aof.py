@@ -14,6 +14,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import failing_allocator  # noqa: E402
+import held  # noqa: E402
 from aof_node import (FOLDER, HOST, LAB, NODE, check_folder, connect, lab, last_file, persistence, restart,  # noqa: E402
                       rewrite, rewritten)
 from cluster import Failed, Ours, await_link, expect, within  # noqa: E402
@@ -277,7 +278,7 @@ def damaged():
 
 
 def full():
-    """A disk that is full: with everysec writes are refused until there is room, with always the node ends. Only a
+    """A disk that is full: writes are refused until there is space, and with always none is lost meanwhile. Only a
     simulated lab can fill its disk."""
     client = kept()
     turn(client, False)
@@ -302,7 +303,8 @@ def full():
     expect("CONFIG SET", client.call("CONFIG", "SET", "appendfsync", "always"), b"OK")
     threading.Timer(0.05, lab, ["fill_disk"]).start()
     acknowledged = until_refused(written)
-    within(20, "the node ends", lambda: not node_pid())
+    expect("GET", client.call("GET", "more"), b"1")
+    lab("power_cut")
     lab("free_disk")
     client = start()
     if client.call("DBSIZE") < acknowledged + 11:
@@ -319,21 +321,25 @@ def gap():
     for nth in range(1, 100):
         writer = connect()
         allocator.fail(nth, run=2)
-        reply = None
-        with contextlib.suppress(Closed, OSError):
-            reply = writer.call("SET", "large", "v" * 300000)
+        with contextlib.suppress(OSError):
+            writer.send("SET", "large", "v" * 300000)
+        reply = held.reply(writer, 0.03)
         allocator.stop()
-        for _ in range(2):  # an idle lcore notices the gap with its next request, and drops that reply too
-            with contextlib.suppress(Closed, OSError):
-                Client(HOST).call("DBSIZE")
         client = Client(HOST)
         if info(client, "slotwire")["replication_log_lost"] != "0":
             break
+    lab("hang_syncs")
+    time.sleep(0.2)
     expect("aof_has_dataset", persistence(client)["aof_has_dataset"], "0")
-    expect("the reply to the write that the log has lost", reply, None)
+    expect("the reply to the write that the log has lost", reply, held.HELD)
+    waiting = {"SET": writer, "STRLEN": held.send(Ours(1), "STRLEN large")}
+    held.all_held(waiting)
+    expect("a read in another slot", client.call("GET", "gap:1"), b"value:1")
     for _ in range(10):  # on both lcores
         expect("SET", Client(HOST).call("SET", "later", "1")[:7], b"MISCONF")
+    lab("free_disk")
     within(30, "writes are accepted again", lambda: client.call("SET", "later", "2") == b"OK")
+    held.all_answered(waiting)
     turn_off(client)
     turn(client, True)
     while persistence(client).get("aof_has_dataset") != "1":

@@ -72,7 +72,10 @@ static bool may_crash(const struct server *n)
 static void kill_node(struct server *n, uint64_t ns)
 {
     note("%s is killed for %.3f s", n->name, seconds(ns));
-    crash_allow(n);
+    if (has(aof) && has(written))
+        failover_allow();
+    else
+        crash_allow(n);
     process_kill(n->process);
     sleep_ns(ns);
     node_start(n);

@@ -96,7 +96,6 @@ static const redisReply *operation_run(struct list_client *c, unsigned tag, bool
     const redisReply *reply = connected ? client_call(connection, n->host, "%s", command) : NULL;
     routes_learn(&c->routes, tag, reply);
     op.end_ns = now_ns;
-    op.forgiven = !appends && n->lost_log && has(always) && !has(sync); /* as the manual says */
     op.result = connected ? result_of(reply) : REFUSED;
     if (op.result == DONE) {
         op.length =

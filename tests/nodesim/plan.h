@@ -48,7 +48,8 @@
     X(operator, "administrative commands") \
     X(migration, "slot migrations") \
     X(lose_domain, "the loss of a failure domain that cluster check has approved") \
-    X(zero_tails, "a power cut leaves zeros in place of unsynced data")
+    X(zero_tails, "a power cut leaves zeros in place of unsynced data") \
+    X(written, "aof-write-before-reply yes, so that a kill excuses no loss")
 // clang-format on
 
 #define FEATURE_ENUM(name, meaning) F_##name,

@@ -54,6 +54,8 @@ static void node_configure(struct server *n, struct rng *rng)
     text_printf(&t, "save %s\n", has(rdb) && !n->is_arbiter ? "2 100" : "\"\"");
     if (has(aof) && !n->is_arbiter)
         text_printf(&t, "appendonly yes\nappendfsync %s\n", has(always) ? "always" : "everysec");
+    if (has(written))
+        text_printf(&t, "aof-write-before-reply yes\n");
     if (has(maxmemory))
         text_printf(&t, "maxmemory 3mb\nmaxmemory-policy %s\n",
                     evicts ? "volatile-lru" : "noeviction");

@@ -23,6 +23,7 @@ struct data_files {
     bool aof_whole;   /* the AOF is on, and its files lead up to this log */
     uint64_t log_end, aof_written, aof_synced;
     uint64_t aof_position, aof_loaded_position; /* as in struct aof */
+    uint64_t aof_durable, aof_stalled_us;       /* as in aof_commit.h */
 };
 
 struct incarnation_proof {

@@ -1,8 +1,10 @@
 #include "migrate.h"
 #include <arpa/inet.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include "aggregate.h"
+#include "aof_commit.h"
 #include "check.h"
 #include "cluster_view.h"
 #include "exec_worker.h"
@@ -90,6 +92,26 @@ static enum migrate_step settle(struct migrate *m)
     return MIGRATE_NEXT;
 }
 
+/* The target's clients must not read a value that a power cut here could undo. */
+static enum migrate_step sync_await(struct migrate *m)
+{
+    struct worker *w = m->job.worker;
+    const struct repl_log *log = w->repl->log;
+    if (m->sync_until_us == 0) {
+        m->sync_seq = repl_newest_bundle(log);
+        m->sync_until_us = w->now_us + m->timeout_us;
+    }
+    uint64_t end = repl_bundle_end(log, m->sync_seq), durable = aof_durable(w->node);
+    if (durable >= end || (end != UINT64_MAX && durable >= repl_log_end(log)))
+        return MIGRATE_NEXT;
+    m->deadline_us = w->now_us + GRACE_POLL_US;
+    if (w->now_us < m->sync_until_us)
+        return MIGRATE_WAIT;
+    snprintf(m->error, sizeof(m->error), "IOERR timeout syncing the AOF of the source instance");
+    m->phase = MIGRATE_FORGET; /* skips to the reply */
+    return MIGRATE_NEXT;
+}
+
 static enum migrate_step probe(struct migrate *m)
 {
     enum migrate_step step = migrate_replicas_await(m);
@@ -108,6 +130,7 @@ static enum migrate_step forget_some(struct migrate *m)
         return MIGRATE_AGAIN;
     }
     uint32_t end = m->key_count - m->next < KEYS_PER_STEP ? m->key_count : m->next + KEYS_PER_STEP;
+    uint32_t first = m->next;
     struct slice gone[1 + KEYS_PER_STEP] = {SAY("DEL")};
     uint32_t gone_count = 1;
     for (; m->next < end; m->next++) {
@@ -122,8 +145,8 @@ static enum migrate_step forget_some(struct migrate *m)
     struct worker *w = m->job.worker;
     if (gone_count > 1)
         repl_record(w, m->from_database, gone, gone_count);
-    if (gone_count > 1 && w->repl->gated) /* in a cluster, all keys are in one slot */
-        repl_pending_stamp(w, m->keys[0].key.slot, repl_log_taken(w->repl->log));
+    for (uint32_t i = first; i < end && gone_count > 1 && w->repl->gated; i++)
+        repl_pending_stamp(w, m->keys[i].key.slot, repl_log_taken(w->repl->log));
     if (m->next < m->key_count)
         return MIGRATE_AGAIN;
     if (m->deleted && !m->known && !m->wait.begun && settle(m) != MIGRATE_NEXT)
@@ -165,6 +188,7 @@ static enum migrate_step say(struct migrate *m)
 static enum migrate_step (*const phases[])(struct migrate *m) = {
     [MIGRATE_LOOK] = look,
     [MIGRATE_SETTLE] = settle,
+    [MIGRATE_SYNC] = sync_await,
     [MIGRATE_PROBE] = probe,
     [MIGRATE_CONNECT] = migrate_connect,
     [MIGRATE_TRANSFER] = migrate_transfer,

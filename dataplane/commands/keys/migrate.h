@@ -46,6 +46,7 @@ struct migrate_key {
 enum migrate_phase {
     MIGRATE_LOOK,     /* which keys are there */
     MIGRATE_SETTLE,   /* a grace period */
+    MIGRATE_SYNC,     /* with appendfsync always: until the values are on the disk */
     MIGRATE_PROBE,    /* this node's replicas respond */
     MIGRATE_CONNECT,  /* a link, and its handshake */
     MIGRATE_TRANSFER, /* sending and reading */
@@ -85,6 +86,7 @@ struct migrate {
     uint32_t next;  /* key to look at, send or delete */
     uint32_t found; /* keys that are there */
     struct qsbr_grace *grace;
+    uint64_t sync_seq, sync_until_us; /* the bundle and the deadline of MIGRATE_SYNC */
     struct migrate_link *link;
     struct migrate_share share; /* joined while there is a link */
     uint64_t deadline_us;

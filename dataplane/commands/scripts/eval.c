@@ -199,7 +199,7 @@ void cmd_script_flush(struct call *c)
     else if (atomic_load_explicit(&w->node->follows, memory_order_relaxed))
         script_store_drop(store, c, SCRIPT_CACHED, SCRIPT_PINNED); /* keeps the primary's */
     else
-        script_store_flush_logged(store, c, gate_holds(w));
+        script_store_flush_logged(store, c, gate_replicates(w));
     script_log_await(w);
     reply_ok(c->reply);
 }

@@ -13,7 +13,7 @@
 void script_log_await(struct worker *w)
 {
     struct script_log *l = w->script_log;
-    if (l->awaited || !script_store_has_change(w->node->scripts, gate_holds(w)))
+    if (l->awaited || !script_store_has_change(w->node->scripts, gate_replicates(w)))
         return;
     repl_unplaced_add(w, &l->change);
     l->awaited = true;
@@ -62,7 +62,7 @@ static void changes_log(struct worker *w)
     bool follows = atomic_load_explicit(&w->node->follows, memory_order_relaxed);
     struct script *script;
     for (size_t bytes = 0; bytes < BYTES_PER_RUN; bytes += RECORD_BYTES) {
-        if (!script_store_take_change(w->node->scripts, gate_holds(w) && !follows, &script))
+        if (!script_store_take_change(w->node->scripts, gate_replicates(w) && !follows, &script))
             return;
         if (script) {
             const struct slice load[] = {SAY("SCRIPT"), SAY("LOAD"),
@@ -80,7 +80,8 @@ bool script_log_run_slow(struct worker *w)
 {
     struct script_log *l = w->script_log;
     const struct script_store *store = w->node->scripts;
-    bool loads = gate_holds(w) && !atomic_load_explicit(&w->node->follows, memory_order_relaxed);
+    bool loads =
+        gate_replicates(w) && !atomic_load_explicit(&w->node->follows, memory_order_relaxed);
     bool due = (l->awaited || w->id == 0) && script_store_has_change(store, loads);
     if (due && !l->claim && pause_now(w) == PAUSE_NONE)
         claim_request(w);

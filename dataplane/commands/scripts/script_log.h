@@ -30,7 +30,7 @@ bool script_log_run_slow(struct worker *w);
 static inline bool script_log_run(struct worker *w)
 {
     const struct script_log *l = w->script_log;
-    return likely_false(l->awaited || l->claim || gate_holds(w)) && script_log_run_slow(w);
+    return likely_false(l->awaited || l->claim || gate_replicates(w)) && script_log_run_slow(w);
 }
 /* Gives up the claim, when the loop has ended. */
 void script_log_stop(struct worker *w);

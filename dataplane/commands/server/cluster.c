@@ -7,6 +7,7 @@
 #include "cluster_cmd.h"
 #include "cluster_view.h"
 #include "families.h"
+#include "gate.h"
 #include "hash_slots.h"
 #include "import.h"
 #include "keyhash.h"
@@ -168,6 +169,7 @@ void cmd_cluster_getkeysinslot(struct call *c)
         reply_error(c->reply, "ERR Invalid slot or number of keys");
         return;
     }
+    gate_reveals_keys(c->worker);
     struct ks_hash_slot_scan scan = {c->database, (uint16_t)slot, 0};
     struct ks_database in = c->ks->databases[c->database];
     uint64_t stored = visible_keys(c, scan.hash_slot);
@@ -224,8 +226,9 @@ void cmd_cluster_help(struct call *c)
         "    Return the hash slot of <key>.",
         "LINKS",
         "    Return the cluster bus connections of this node.",
-        "MEET <ip> <port> [<bus-port>]",
-        "    Connect to another node so that both belong to one cluster.",
+        "MEET <ip> <port> [<bus-port>] [FORCE]",
+        "    Connect to another node so that both belong to one cluster. FORCE also merges",
+        "    clusters that serve the same slots.",
         "MIGRATESLOTS SLOTSRANGE <start slot> <end slot> [...] NODE <node-id> [SLOTSRANGE ...]",
         "    Start to move the slots and their keys atomically to another primary.",
         "MYID",

@@ -5,6 +5,7 @@
 #include <sys/resource.h>
 #include <sys/utsname.h>
 #include <unistd.h>
+#include "aof_commit.h"
 #include "blocking.h"
 #include "channels.h"
 #include "clock.h"
@@ -399,10 +400,12 @@ static void aof_lines(const struct worker *w, struct text *t)
                     "aof_current_size:%llu\r\n"
                     "aof_base_size:%llu\r\n"
                     "aof_buffer_length:%llu\r\n"
-                    "aof_has_dataset:%d\r\n",
+                    "aof_has_dataset:%d\r\n"
+                    "aof_stalled:%d\r\n",
                     (unsigned long long)atomic_load_explicit(&a->size, memory_order_relaxed),
                     (unsigned long long)atomic_load_explicit(&a->base_size, memory_order_relaxed),
-                    (unsigned long long)aof_behind(w->node), aof_is_whole(w->node));
+                    (unsigned long long)aof_behind(w->node), aof_is_whole(w->node),
+                    aof_stalled_us(w->node) != 0);
 }
 
 void info_persistence(const struct worker *w, struct text *t)

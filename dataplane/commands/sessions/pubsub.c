@@ -168,10 +168,10 @@ static bool publish_later(struct call *c, const struct publication *pub)
 {
     if (call_defers_publish(c, pub))
         return true;
-    if (!gate_holds(c->worker))
+    if (!gate_holds_reads(c->worker))
         return false;
     if (!call_is_nested(c))
-        return gate_queues_publish(c->worker, pub);
+        return gate_queues_publish(c->session, pub);
     gate_hold_publish(c->worker, pub);
     return true;
 }

@@ -323,7 +323,7 @@ struct xstream_consumer *stream_consumer_get(struct call *c, struct aggregate *a
     if (consumer) {
         /* With synchronous replication, an active consumer must not look idle after a failover.
          * One record per second is enough for that. */
-        if (gate_holds(c->worker) && consumer->seen_ms / 1000 != c->ks->now_ms / 1000)
+        if (gate_replicates(c->worker) && consumer->seen_ms / 1000 != c->ks->now_ms / 1000)
             stream_says_seen(c, a->key, g, consumer);
         xstream_consumer_touch(a->object, g, consumer);
         consumer->seen_ms = c->ks->now_ms;

@@ -6,6 +6,7 @@
 #include "aof.h"
 #include "apply_readers.h"
 #include "check.h"
+#include "client_names.h"
 #include "cluster_view.h"
 #include "compat.h"
 #include "eviction_policy.h"
@@ -249,7 +250,7 @@ static enum admit_result hold(struct call *c)
     return retry_soon(c);
 }
 
-/* Synchronous replication. It comes after the slot's check, so its view is not an older one. */
+/* The reply gate. It comes after the slot's check, so its view is not an older one. */
 static hot_noinline enum admit_result check_gate(struct call *c)
 {
     const char *error;
@@ -341,6 +342,22 @@ static bool retired_memory_refuses(const struct call *c)
     return stuck;
 }
 
+static hot_noinline enum admit_result refuse_unwritten(struct call *c)
+{
+    gate_reveals_nothing(c->worker);
+    return refuse_write(c, aof_refusal(c->worker->node, false));
+}
+
+/* Writes wait before they run, so that the reads of their slots continue. Sentinel replaces a
+ * primary only if PING fails, and names its connections "sentinel-ID-cmd". */
+static hot_noinline enum admit_result check_stalled(struct call *c, uint32_t flags)
+{
+    if (c->command->role == ROLE_PING &&
+        strncmp(client_attr(c->session, CLIENT_NAME), "sentinel-", 9) == 0)
+        return refuse_unwritten(c);
+    return flags & CMD_WRITE && repl_is_on(c->worker) ? retry_after_pause(c) : ADMIT_RUN;
+}
+
 static enum admit_result check_memory(struct call *c)
 {
     uint32_t flags = effective_flags(c);
@@ -354,7 +371,9 @@ static enum admit_result check_memory(struct call *c)
         return refuse_write(c, REPLY_MISCONF);
     if (likely_false(limits & WRITES_UNWRITTEN) &&
         (flags & CMD_WRITE || c->command->role == ROLE_PING))
-        return refuse_write(c, aof_refusal(c->worker->node, false));
+        return refuse_unwritten(c);
+    if (likely_false(limits & WRITES_STALLED) && check_stalled(c, flags) != ADMIT_RUN)
+        return ADMIT_DONE;
     if (may_write(c, flags) && (limits & WRITES_HELD || ks_crowded(c->ks)))
         return hold(c);
     if (likely_false(limits & WRITES_BEHIND) && may_log(c, flags))
@@ -503,7 +522,7 @@ static enum admit_result check_pause(struct call *c)
                  (kind == PAUSE_WRITES &&
                   (effective_flags(c) & (CMD_WRITE | CMD_MAY_REPLICATE) || may_publish(c)));
     /* Held replies need the replicas' acknowledgements. */
-    if (!waits || (c->session->flags & SESSION_REPLICA && gate_holds(c->worker)))
+    if (!waits || (c->session->flags & SESSION_REPLICA && gate_replicates(c->worker)))
         return ADMIT_RUN;
     if (atomic_load_explicit(&c->worker->node->holds, memory_order_relaxed) & HOLD_ALL)
         return retry_soon(c); /* it lasts for some microseconds */
@@ -562,6 +581,7 @@ static enum admit_result admit_primary(struct call *c)
     if (session_imports(s) && !upcalls.import->admit(c))
         return ADMIT_DONE;
     bool held = c->worker->write_limits & (WRITES_HELD | WRITES_BEHIND) ||
+                (!session_imports(s) && gate_events_are_behind(c->worker)) ||
                 (c->ks->crowded && (ks_crowded(c->ks) || ks_retired_is_stuck(c->ks)));
     if (likely_false(held) && effective_flags(c) & CMD_WRITE)
         return hold(c);
@@ -697,6 +717,8 @@ enum admit_result admit(struct call *c)
             TRY(check_redirect(c));
         if (likely_false(gate_applies(w, cluster_view_get(w->node->cluster))))
             TRY(check_gate(c));
+    } else if (gate_holds(w)) {
+        TRY(check_gate(c));
     }
     if (admit_applies(w, ADMIT_CHECK_MEMORY))
         TRY(check_memory(c));

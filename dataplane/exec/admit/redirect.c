@@ -4,6 +4,7 @@
 #include <string.h>
 #include "check.h"
 #include "cluster_view.h"
+#include "gate.h"
 #include "hash_slots.h"
 #include "session.h"
 #include "slot_drop.h"
@@ -254,6 +255,8 @@ static bool route_moving(const struct route *r, char text[REDIRECT_TEXT_SIZE], b
     if (r->entry & CLUSTER_VIEW_MIGRATING) {
         if (r->missing == 0)
             return false;
+        /* A key whose deletion is undone would hide the client's next write on the target. */
+        gate_reveals_keys(r->call->worker);
         *ours = r->existing > 0
                     ? try_again(text)
                     : point_to(r, "ASK", cluster_view_move_peer(r->view, r->slot), text);

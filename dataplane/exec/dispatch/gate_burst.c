@@ -114,7 +114,7 @@ hot_flatten uint32_t gate_serves(struct command_hint *hint, uint32_t count, size
     struct session *s = hint->session;
     const struct worker *w = s->worker;
     struct gate *g = w->exec->gate;
-    if (!may_run(g, s) || likely_false(!g->policy.holds || sync_refuses_reads(g->policy.refusal)))
+    if (!may_run(g, s) || likely_false(!w->repl->gated || sync_refuses_reads(g->policy.refusal)))
         return 0;
     if (!hint->is_get)
         return sets_serve(g, hint, count, stride);
@@ -123,7 +123,8 @@ hot_flatten uint32_t gate_serves(struct command_hint *hint, uint32_t count, size
     if (likely_false(gets == 0))
         return 0;
     /* While other lcores write, the log's counter is contended and would not help. */
-    if (likely_true(!g->lags && repl_depends_on_log(w->repl->log) < g->pending_from))
+    if (!w->repl->gated_reads ||
+        likely_true(!g->lags && repl_depends_on_log(w->repl->log) < g->pending_from))
         run_enter(g, s, from);
     else
         gets_note(g, hint, gets, stride, from);
@@ -136,7 +137,7 @@ static hot_noinline void parked_note(struct worker *w, struct session *s,
                                      const struct reply_source *source)
 {
     gate_settle(w);
-    if (!w->exec->gate->policy.holds && !session_is_gated(s))
+    if (!gate_holds(w) && !session_is_gated(s))
         return;
     struct held_replies *h = session_is_gated(s) ? held_replies_of(s) : held_replies_begin(s, 0);
     h->parked = *source;
@@ -162,7 +163,10 @@ void gate_execute(struct command_hint *hint)
         return;
     bool parked = s->flags & SESSION_PARKED;
     size_t len = s->reply.out->len;
-    run_note(g, s, from, parked && from == len ? 0 : gate_dependency(s, &source));
+    if (likely_true(!parked))
+        run_note(g, s, from, gate_dependency_ended(s));
+    else
+        run_note(g, s, from, from == len ? 0 : gate_dependency(s, &source));
     if (likely_false(parked))
         parked_note(s->worker, s, &source);
     else if (likely_false(len - g->runs[g->run_count - 1].from >= reply_limit(s)))

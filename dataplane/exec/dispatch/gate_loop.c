@@ -1,4 +1,5 @@
 #include "gate_loop.h"
+#include "aof_commit.h"
 #include "field_expiry.h"
 #include "gate_private.h"
 #include "park.h"
@@ -6,6 +7,7 @@
 
 /* Neither a new lease nor a new policy wakes an lcore. */
 #define POLL_US 1000
+#define STALLED_POLL_US 100000
 #define DELETIONS_MAX 32 /* per loop iteration */
 
 /* Deletes keys and fields that readers have seen as expired. Returns true if it did. */
@@ -66,6 +68,19 @@ static void listen_end(struct worker *w)
     atomic_fetch_and(&w->node->replicas->gate_lcores, ~(UINT64_C(1) << w->id));
 }
 
+/* A primary that was replaced during a stall must not acknowledge the writes that only it has. */
+static void role_follow(struct worker *w)
+{
+    struct gate *g = w->exec->gate;
+    /* The view changes first, because replication starts only when nodes.conf is saved. */
+    const struct cluster_view *view = w->node->cluster ? cluster_view_get(w->node->cluster) : NULL;
+    bool follows =
+        view ? !view->primary : atomic_load_explicit(&w->node->follows, memory_order_relaxed);
+    if (likely_false(follows && !g->follows) && aof_stalled_us(w->node) != 0)
+        held_replies_each(w, gate_abandon_replied);
+    g->follows = follows;
+}
+
 bool gate_run_slow(struct worker *w)
 {
     struct gate *g = w->exec->gate;
@@ -74,17 +89,20 @@ bool gate_run_slow(struct worker *w)
         g->resumes = false;
         sessions_readmit_paused(w);
     }
-    if (!g->policy.holds && !g->messages_first && !g->listens)
+    if (!gate_holds(w) && !g->messages_first && !g->listens)
         return false;
     struct held_table *t = held_table_of(w);
     bool work = expired_delete(w);
     work |= gate_written_seal(t);
-    bool again = g->policy.holds && gate_commit_update(w);
+    role_follow(w);
+    if (g->aof != AOF_HOLD_NONE && is_waiting(w))
+        aof_listen(w);
+    bool again = gate_holds(w) && gate_commit_update(w);
     work |= gate_messages_run(w);
     work |= gate_replies_release(w, t);
     bool waits = is_waiting(w);
     work |= waits && again;
-    if (waits && !work && w->node->lcore_count > 1 &&
+    if (waits && !work && g->policy.holds && w->node->lcore_count > 1 &&
         atomic_load_explicit(&w->mailbox.sleeping, memory_order_relaxed))
         return listen_begin(w);
     if (g->listens)
@@ -94,11 +112,12 @@ bool gate_run_slow(struct worker *w)
 
 uint64_t gate_next_us(const struct worker *w)
 {
-    if (!w->node->cluster)
+    if (!w->repl->gate_used)
         return UINT64_MAX;
     if (gate_holds(w) && !LIST_EMPTY(&held_table_of(w)->written))
         return 0; /* a job has ended after gate_run() */
-    return is_waiting(w) ? w->now_us + POLL_US : UINT64_MAX;
+    uint64_t poll_us = w->write_limits & WRITES_STALLED ? STALLED_POLL_US : POLL_US;
+    return is_waiting(w) ? w->now_us + poll_us : UINT64_MAX;
 }
 
 void gate_stop(struct worker *w)

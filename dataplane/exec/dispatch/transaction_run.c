@@ -7,6 +7,7 @@
 #include "claim.h"
 #include "dispatch.h"
 #include "field_expiry.h"
+#include "gate.h"
 #include "in_place.h"
 #include "object.h"
 #include "permit.h"
@@ -172,6 +173,7 @@ static void exec_held(struct call *c, struct transaction *t)
         call_unwatch(c);
         exec_queue(c, t);
     } else {
+        gate_reveals_keys(c->worker);
         reply_null_array(c->reply);
     }
 }

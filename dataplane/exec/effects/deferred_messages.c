@@ -31,7 +31,7 @@ void deferred_messages_add(struct deferred_messages *h, const struct publication
 
 static void message_publish(struct worker *w, const struct deferred_message *m)
 {
-    if (gate_holds(w)) {
+    if (gate_holds_reads(w)) {
         (m->own ? gate_hold_event : gate_hold_publish)(w, &m->pub);
         return;
     }

@@ -32,7 +32,7 @@ static void publish_event(struct worker *w, const char *class, unsigned database
     const struct publication pub = {.channel = slice_from(channel, len), .message = message};
     if (w->exec->deferred)
         deferred_messages_add(w->exec->deferred, &pub, true);
-    else if (gate_holds(w))
+    else if (gate_holds_reads(w))
         gate_hold_event(w, &pub);
     else
         publish_own(w, &pub);
@@ -113,10 +113,11 @@ static void on_change(void *arg, uint16_t slot)
 }
 
 /* Expiry and eviction stop while writes are paused, because the pause waits for replicas to catch
- * up. */
+ * up. While the disk is stalled, each deletion would make the reads of its slot wait. */
 static bool is_paused(void *arg)
 {
-    return pause_stops_writes(arg);
+    const struct worker *w = arg;
+    return pause_stops_writes(arg) || (w->write_limits & WRITES_STALLED && gate_holds_reads(w));
 }
 
 void notify_init(struct worker *w)

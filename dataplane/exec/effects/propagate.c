@@ -65,8 +65,7 @@ static void gate_tell(const struct call *c)
             if (c->keys[i].slot != c->keys[0].slot)
                 repl_pending_unit(c->worker, c->keys[i].slot);
     }
-    if (c->nested && c->key_count == 0)
-        gate_ran_nested(c);
+    gate_ran(c);
 }
 
 /* Returns true if all that the call reveals is in the slots of its keys, or in those of the calls

@@ -1,14 +1,15 @@
-/* The reply gate: the primary's data plane of synchronous replication
+/* The reply gate: the data plane of synchronous replication and of appendfsync always
  * (docs/internals/reply-gate.md).
  *
- * Commands run immediately. A reply that reveals data is sent when all replicas of the policy
- * (sync_gate.h) have acknowledged the bundle that it depends on, and the lease is valid at some
- * time after the command ran. A client's replies keep their order.
+ * Commands run immediately. A reply that reveals data is sent when the bundle that it depends on is
+ * committed: the AOF has it (aof_commit.h), and so have all replicas of the policy (sync_gate.h).
+ * With such a policy, the lease must also be valid at some time after the command ran. A client's
+ * replies keep their order.
  *
  * A command writes its reply to the send queue as usual. At the end of the burst, before any
  * transport has seen those bytes, the gate takes back the ones that must wait (held_replies.h).
  *
- * Owner: the lcore. A node outside a cluster pays one test for each inline function below. */
+ * Owner: the lcore. A node that uses neither pays only for the inline functions below. */
 #pragma once
 #include "cluster_view.h"
 #include "command.h"
@@ -30,6 +31,18 @@ static inline bool gate_holds(const struct worker *w)
     return likely_false(w->repl->gated);
 }
 
+/* Returns true if that includes reads and events, unlike with aof-write-before-reply alone. */
+static inline bool gate_holds_reads(const struct worker *w)
+{
+    return likely_false(w->repl->gated_reads);
+}
+
+/* Returns true if the replies wait for in-sync replicas. */
+static inline bool gate_replicates(const struct worker *w)
+{
+    return likely_false(w->repl->gated_sync);
+}
+
 /* ---- the lcore's loop ---- */
 
 void gate_follow_slow(struct worker *w);
@@ -38,7 +51,7 @@ void gate_follow_slow(struct worker *w);
  */
 static inline void gate_follow(struct worker *w)
 {
-    if (w->node->cluster)
+    if (w->node->cluster || gate_holds(w) || config_aof_hold() != AOF_HOLD_NONE)
         gate_follow_slow(w);
 }
 
@@ -67,24 +80,38 @@ enum gate_verdict {
 /* Notes what the command reveals. flags are its own, or those of its transaction. For GATE_REFUSE,
  * *error is the reply. */
 enum gate_verdict gate_admit(const struct call *c, uint32_t flags, const char **error);
+/* The running command reveals which keys exist, although it is refused or has no such flag. */
+void gate_reveals_keys(struct worker *w);
+/* The admitted command is refused after all, so its reply need not wait. */
+void gate_reveals_nothing(struct worker *w);
+bool gate_messages_are_behind(const struct worker *w);
+
+/* Returns true if so many events are held that nothing should cause further ones. */
+static inline bool gate_events_are_behind(const struct worker *w)
+{
+    return gate_holds_reads(w) && gate_messages_are_behind(w);
+}
+
 /* For a script's first write in a cluster: returns the error, or NULL if writes are allowed. */
 const char *gate_write_refusal(const struct worker *w);
 
-/* ---- side effects of commands, if gate_holds() ---- */
+/* ---- side effects of commands, if gate_holds_reads() ---- */
 
 /* Publishes a keyspace event when the running command's changes are committed. */
 void gate_hold_event(struct worker *w, const struct publication *pub);
 /* The same for PUBLISH in a script or transaction, whose message also goes to the cluster. */
 void gate_hold_publish(struct worker *w, const struct publication *pub);
-/* For any other PUBLISH. Returns true if it was queued behind such messages, which it must not
- * overtake. */
-bool gate_queues_publish(struct worker *w, const struct publication *pub);
+/* For any other PUBLISH. Returns true if it was queued behind such messages, or behind the client's
+ * unsynced writes, which it must not overtake. */
+bool gate_queues_publish(const struct session *s, const struct publication *pub);
+/* Returns true if these lines for MONITOR were queued until the AOF has their commands. */
+bool gate_queues_monitor(struct worker *w, struct slice lines);
 /* [locked] The running command reads this hash. If it has expired fields, the reply waits for their
  * deletion. */
 void gate_reads_hash(struct worker *w, const struct key *key, const struct hash *h);
-/* Call it after a command of a script or transaction. If that has scanned the keyspace, the reply
- * also waits for the time-sliced writes in progress. */
-void gate_ran_nested(const struct call *c);
+/* If gate_holds(), call it after each handler, also in a script or transaction. It notes what the
+ * handler has read. */
+void gate_ran(const struct call *c);
 
 /* ---- INFO; any lcore ---- */
 

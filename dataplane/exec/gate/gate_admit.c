@@ -64,7 +64,9 @@ static enum reply_scope scope_of(const struct command *command)
 struct reply_source gate_source_of(const struct worker *w, const struct command *command)
 {
     const struct gate *g = w->exec->gate;
-    if (!command)
+    /* Only synchronous replication logs the script cache. */
+    if (!command || (command->acl & ACL_SCRIPTING && !g->policy.holds && !g->policy.refusal &&
+                     shows_scripts(command)))
         return (struct reply_source){0};
     return (struct reply_source){.scope = (uint8_t)scope_of(command),
                                  .refusal = (uint8_t)g->policy.refusal,
@@ -73,10 +75,50 @@ struct reply_source gate_source_of(const struct worker *w, const struct command 
                                  .hidden_lost = g->hidden_lost};
 }
 
-void gate_ran_nested(const struct call *c)
+void gate_reveals_keys(struct worker *w)
 {
-    if (scope_of(c->command) == SCOPE_UNPLACED)
-        c->worker->exec->gate->hidden++;
+    struct gate *g = w->exec->gate;
+    if (g->aof == AOF_HOLD_NONE || sync_refuses_reads(g->policy.refusal))
+        return;
+    g->hidden++; /* for a script or transaction, which may be parked */
+    if (g->source.scope == SCOPE_NOTHING)
+        g->source = (struct reply_source){
+            .scope = SCOPE_UNPLACED, .writes = true, .hidden_lost = g->hidden_lost};
+}
+
+void gate_reveals_nothing(struct worker *w)
+{
+    w->exec->gate->source.scope = SCOPE_NOTHING;
+}
+
+static void touch(struct gate *g, uint64_t dependency)
+{
+    if (dependency > g->touched)
+        g->touched = dependency;
+}
+
+/* Scripts and transactions count by the commands that they run. */
+static bool uses_other_keys(const struct call *c)
+{
+    const struct command *command = c->command;
+    if (command->flags & CMD_EXEC || (command->acl & ACL_SCRIPTING && command->keys[0].begin != 0))
+        return false;
+    return command->flags & CMD_LOCK_ALL || command->any_key || command->other_database ||
+           (c->key_count == 0 && scope_of(command) != SCOPE_NOTHING);
+}
+
+void gate_ran(const struct call *c)
+{
+    struct gate *g = c->worker->exec->gate;
+    const struct repl_log *l = c->worker->repl->log;
+    if (c->nested && c->key_count == 0 && scope_of(c->command) == SCOPE_UNPLACED)
+        g->hidden++;
+    if (g->source.scope != SCOPE_LOG || g->policy.holds)
+        return;
+    if (uses_other_keys(c))
+        touch(g, repl_depends_on_log(l));
+    for (uint32_t i = 0; i < c->key_count; i++)
+        touch(g, repl_depends_on_slot(l, c->keys[i].slot));
 }
 
 static bool stays_in_slot(const struct call *c)
@@ -90,16 +132,35 @@ uint64_t gate_dependency(const struct session *s, const struct reply_source *sou
 {
     const struct gate *g = s->worker->exec->gate;
     const struct repl_log *l = s->worker->repl->log;
+    if (!gate_holds_reads(s->worker) && (!source->writes || !repl_log_on(l)))
+        return source->writes ? repl_client_seq(s) : 0;
     if (likely_false(source->hidden_lost != g->hidden_lost))
         return DEPENDENCY_LOST;
     if (likely_false(source->scope == SCOPE_UNPLACED || source->hidden != g->hidden))
         return repl_depends_on_all(l);
     if (source->scope == SCOPE_LOG)
         return repl_depends_on_log(l);
-    uint64_t dependency = repl_depends_on_slot(l, source->slot);
+    /* Only now, because SWAPDB may have run while the command was parked. */
+    uint16_t slot = ks_slot_in(s->worker->ks->databases[s->database], source->slot);
+    uint64_t dependency = repl_depends_on_slot(l, slot);
     /* A command can log something without a change that the keyspace reports. */
     uint64_t own = source->writes ? repl_client_seq(s) : 0;
     return own > dependency ? own : dependency;
+}
+
+/* With synchronous replication, a script also reveals the script cache, which has no stamp. Without
+ * the log, gate_ran() is not called. */
+uint64_t gate_dependency_ended(const struct session *s)
+{
+    const struct worker *w = s->worker;
+    struct gate *g = w->exec->gate;
+    const struct reply_source *source = &g->source;
+    if (source->scope != SCOPE_LOG || g->policy.holds || source->hidden != g->hidden ||
+        !repl_is_on(w) || (!source->writes && !gate_holds_reads(w)))
+        return gate_dependency(s, source);
+    touch(g, repl_depends_on_no_slot(w->repl->log));
+    touch(g, source->writes ? repl_client_seq(s) : 0);
+    return g->touched;
 }
 
 /* ---- admission ---- */
@@ -117,16 +178,23 @@ static bool may_publish(const struct command *command, uint32_t flags)
            (command->acl & ACL_SCRIPTING && command->keys[0].begin != 0);
 }
 
+static bool waits_for_messages(const struct call *c, uint32_t flags,
+                               const struct reply_source *source)
+{
+    return may_publish(c->command, flags) ||
+           (source->scope != SCOPE_NOTHING && gate_messages_are_full(c->worker));
+}
+
 enum gate_verdict gate_admit(const struct call *c, uint32_t flags, const char **error)
 {
     struct worker *w = c->worker;
     struct gate *g = w->exec->gate;
     struct reply_source source = gate_source_of(w, c->command);
-    if (may_publish(c->command, flags) && likely_false(gate_messages_are_behind(w)))
+    if (likely_false(gate_messages_are_behind(w)) && waits_for_messages(c, flags, &source))
         return GATE_LATER;
     if (source.scope == SCOPE_NOTHING)
         return GATE_RUN;
-    if (likely_false(!gate_is_current(w, cluster_view_get(w->node->cluster))))
+    if (w->node->cluster && likely_false(!gate_is_current(w, cluster_view_get(w->node->cluster))))
         return GATE_LATER;
     enum sync_refusal refusal = g->policy.refusal;
     if (likely_false(refusal) && g->policy.postpones &&
@@ -137,12 +205,13 @@ enum gate_verdict gate_admit(const struct call *c, uint32_t flags, const char **
         *error = refusal_text(refusal);
         return GATE_REFUSE;
     }
-    if (is_queued(c) || !g->policy.holds)
+    if (is_queued(c) || !gate_holds(w))
         return GATE_RUN;
     if (stays_in_slot(c)) {
         source.scope = SCOPE_SLOT;
-        source.slot = ks_slot_in(c->ks->databases[c->database], key_hash_slot(c->first_key));
+        source.slot = key_hash_slot(c->first_key);
     }
     g->source = source;
+    g->touched = repl_is_on(w) ? 0 : repl_depends_on_log(w->repl->log);
     return GATE_RUN;
 }

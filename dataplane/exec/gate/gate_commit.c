@@ -1,4 +1,5 @@
 /* Turns the commit offset into a bundle of the log: the newest one that ends at or before it. */
+#include "aof_commit.h"
 #include "gate_private.h"
 
 void gate_commit_reset(struct worker *w)
@@ -41,6 +42,8 @@ static void commit_advance(struct gate *g, const struct repl_log *l, uint64_t me
     if (pending_from > g->mark_seq || g->mark_seq == 0) {
         g->mark_seq = merged;
         g->mark_offset = repl_bundle_end(l, merged);
+        if (g->mark_offset > repl_log_end(l)) /* the log has restarted since that bundle */
+            g->mark_offset = repl_log_end(l);
     }
     if (pending_from > g->floor)
         g->pending_from = pending_from;
@@ -54,18 +57,26 @@ static bool may_commit(const struct worker *w, const struct sync_policy *policy)
            (policy->replica_count == 0 || repl_log_on(w->repl->log));
 }
 
+/* Acknowledgements of replicas are void in a new epoch, whereas the disk keeps what it has. */
+static void epoch_follow(struct worker *w, uint64_t epoch)
+{
+    struct gate *g = w->exec->gate;
+    g->log_epoch = epoch;
+    g->mark_seq = 0;
+    if (w->node->cluster)
+        sync_acks_follow_log(&w->node->cluster->sync_acks, epoch);
+    if (g->policy.holds)
+        gate_commit_reset(w);
+}
+
 bool gate_commit_update(struct worker *w)
 {
     struct gate *g = w->exec->gate;
     const struct repl_log *l = w->repl->log;
-    struct sync_acks *acks = &w->node->cluster->sync_acks;
-    uint64_t epoch = repl_log_epoch(l), offset;
-    if (likely_false(epoch != g->log_epoch)) {
-        g->log_epoch = epoch;
-        sync_acks_follow_log(acks, epoch);
-        gate_commit_reset(w);
-    }
-    if (likely_false(!may_commit(w, &g->policy))) {
+    uint64_t epoch = repl_log_epoch(l), offset = UINT64_MAX;
+    if (likely_false(epoch != g->log_epoch))
+        epoch_follow(w, epoch);
+    if (g->policy.holds && likely_false(!may_commit(w, &g->policy))) {
         gate_commit_reset(w);
         return false;
     }
@@ -73,10 +84,17 @@ bool gate_commit_update(struct worker *w)
     g->lags = taken >= g->pending_from;
     if (!g->lags)
         return false;
-    uint64_t merged = repl_log_merged(l);
-    enum sync_commit result = sync_acks_commit(acks, &g->policy, epoch, &offset);
+    uint64_t merged = repl_log_merged(l), end = repl_log_end(l);
+    enum sync_commit result =
+        g->policy.holds ? sync_acks_commit(&w->node->cluster->sync_acks, &g->policy, epoch, &offset)
+                        : SYNC_COMMIT_KNOWN;
     if (result != SYNC_COMMIT_KNOWN)
         return result == SYNC_COMMIT_BUSY;
+    /* After `merged`, so that it accounts for a gap in those bundles. If the file has the whole
+     * log, it also covers the bundles from before a restart, whose offsets mean nothing now. */
+    uint64_t stored = aof_committed(w->node, g->aof);
+    if (stored < end && stored < offset)
+        offset = stored;
     if (offset != g->seen_offset || merged != g->seen_merged)
         commit_advance(g, l, merged, offset);
     g->seen_offset = offset;

@@ -47,7 +47,8 @@ void gate_on_hidden(void *worker, const struct key *key)
 
 void gate_reads_hash(struct worker *w, const struct key *key, const struct hash *h)
 {
-    if (hash_has_times(h) && hash_time_first(h) < w->ks->now_ms && !w->ks->applying)
+    if (gate_replicates(w) && hash_has_times(h) && hash_time_first(h) < w->ks->now_ms &&
+        !w->ks->applying)
         gate_on_hidden(w, key);
 }
 

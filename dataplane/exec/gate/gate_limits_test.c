@@ -133,22 +133,21 @@ static void test_messages_postpone_publishers(void **state)
     }
 }
 
-/* Reads are never postponed, so their events are dropped. */
-static void test_events_of_reads_are_dropped(void **state)
+static void test_events_of_reads_postpone_reads(void **state)
 {
     struct test_client *subscriber = subscribe("SUBSCRIBE __keyevent@0__:keymiss\r\n");
     uint64_t dropped = metric_sum(METRIC_sync_messages_dropped);
-    const unsigned count = 65 * MB / NAME_BYTES;
+    unsigned count = 0;
     test_node_config(node, "notify-keyspace-events", "Em");
     TEST_SAYS(client, "SET a 1\r\n", "");
-    for (unsigned i = 0; i < count; i++) {
+    do
         send_long(other, "GET {b}", 0, "");
-        REPLIES(other, NIL);
-    }
-    dropped = metric_sum(METRIC_sync_messages_dropped) - dropped;
-    assert_in_range(dropped * NAME_BYTES, MB - NAME_BYTES, 2 * MB);
+    while (++count < 66 * MB / NAME_BYTES && *test_replies(other, NULL));
+    assert_in_range(count * NAME_BYTES, 63 * MB, 65 * MB);
     commit_and_drain();
-    assert_int_equal(messages_received(subscriber), count - dropped);
+    REPLIES(other, NIL);
+    assert_int_equal(messages_received(subscriber), count);
+    assert_int_equal(metric_sum(METRIC_sync_messages_dropped), dropped);
 }
 
 /* ---- expired keys ---- */
@@ -208,7 +207,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         GATED_TEST(test_events_postpone_writes),
         GATED_TEST(test_messages_postpone_publishers),
-        GATED_TEST(test_events_of_reads_are_dropped),
+        GATED_TEST(test_events_of_reads_postpone_reads),
         GATED_TEST(test_reader_of_too_many_expired_keys_is_disconnected),
         GATED_TEST(test_each_allocation_fails),
     };

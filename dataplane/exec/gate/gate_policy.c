@@ -1,8 +1,10 @@
 /* Follows the published policy, and decides what a change means for the replies that are held. */
 #include <stdlib.h>
+#include "aof.h"
 #include "gate_private.h"
 #include "hot.h"
 #include "park.h"
+#include "persistence_worker.h"
 
 struct gate *gate_new(void)
 {
@@ -40,7 +42,7 @@ void gate_abandon_held(struct held_replies *h)
 
 /* A parked command that has not replied yet is judged by the policy at its end (gate_seal()), so
  * that blocked clients survive a change of the in-sync set. */
-static void abandon_if_replied(struct held_replies *h)
+void gate_abandon_replied(struct held_replies *h)
 {
     if (h->first || h->open.len > 0)
         gate_abandon(h->session);
@@ -80,18 +82,44 @@ static void holds_begin(struct worker *w)
 {
     w->exec->gate->on_change = w->ks->on_change;
     w->ks->on_change = on_change;
-    w->ks->on_hidden = gate_on_hidden;
-    w->repl->gated = true;
+    w->repl->gated = w->repl->gate_used = true;
     session_each(w, parked_adopt, NULL);
 }
 
 static void holds_end(struct worker *w)
 {
     w->ks->on_change = w->exec->gate->on_change;
-    w->ks->on_hidden = NULL;
     w->repl->gated = false;
-    gate_expiry_drop(w);
     held_replies_each(w, gate_release_all);
+}
+
+/* Applies g->policy and g->aof. The AOF needs no on_hidden, because it has the absolute TTLs. */
+static void holds_update(struct worker *w)
+{
+    struct gate *g = w->exec->gate;
+    bool holds = g->policy.holds || g->aof != AOF_HOLD_NONE;
+    g->must_pass = true;
+    w->exec->burst.gated = holds || g->policy.refusal;
+    w->repl->gated_sync = g->policy.holds;
+    w->repl->gated_reads = g->policy.holds || g->aof == AOF_HOLD_SYNCED;
+    w->ks->on_hidden = g->policy.holds ? gate_on_hidden : NULL;
+    if (!g->policy.holds)
+        gate_expiry_drop(w);
+    if (holds && !gate_holds(w))
+        holds_begin(w);
+    else if (!holds && gate_holds(w))
+        holds_end(w);
+}
+
+static hot_noinline void aof_hold_change(struct worker *w, enum aof_hold hold)
+{
+    struct gate *g = w->exec->gate;
+    if (hold > g->aof) {
+        gate_commit_reset(w);
+        mailbox_wake(&w->node->persistence->aof->orders); /* it may have unsynced bytes */
+    }
+    g->aof = hold;
+    holds_update(w);
 }
 
 /* A running script may write from now on, so a refusal that returns must apply to it. */
@@ -110,20 +138,15 @@ static hot_noinline void policy_change(struct worker *w, const struct sync_polic
     bool relaxes = policy->refusal < g->policy.refusal;
     g->resumes |= g->policy.postpones;
     g->policy = *policy;
-    g->must_pass = true;
-    w->exec->burst.gated = policy->holds || policy->refusal;
     if (held && breaks) {
         gate_runs_abandon(w);
-        held_replies_each(w, policy->holds ? abandon_if_replied : gate_abandon_held);
+        held_replies_each(w, policy->holds ? gate_abandon_replied : gate_abandon_held);
     }
     if (held && relaxes)
         held_replies_each(w, parked_readmit);
-    if (breaks || !held)
+    if (policy->holds && (breaks || !held))
         gate_commit_reset(w);
-    if (policy->holds && !held)
-        holds_begin(w);
-    else if (!policy->holds && held)
-        holds_end(w);
+    holds_update(w);
 }
 
 static const struct sync_policy *policy_of(const struct cluster_view *view)
@@ -142,8 +165,11 @@ bool gate_is_current(const struct worker *w, const struct cluster_view *view)
 void gate_follow_slow(struct worker *w)
 {
     struct gate *g = w->exec->gate;
-    const struct cluster_view *view = cluster_view_get(w->node->cluster);
+    const struct cluster_view *view = w->node->cluster ? cluster_view_get(w->node->cluster) : NULL;
     const struct sync_policy *policy = policy_of(view);
+    enum aof_hold hold = config_aof_hold();
+    if (likely_false(hold != g->aof))
+        aof_hold_change(w, hold);
     if (likely_false(!gate_is_current(w, view)))
         policy_change(w, policy);
     else if (policy->holds)
@@ -155,9 +181,13 @@ void gate_follow_slow(struct worker *w)
 bool gate_lease_check(struct worker *w, uint64_t *now_us)
 {
     const struct gate *g = w->exec->gate;
-    *now_us = g->now_us ? g->now_us() : w->now_us;
+    *now_us = w->now_us;
+    if (!w->node->cluster)
+        return true;
+    if (g->now_us)
+        *now_us = g->now_us();
     uint64_t until_us =
         atomic_load_explicit(&w->node->cluster->sync_lease_until_us, memory_order_acquire);
     gate_follow_slow(w);
-    return *now_us < until_us;
+    return *now_us < until_us || !g->policy.holds;
 }

@@ -26,6 +26,8 @@ struct gate_run {
 
 struct gate {
     struct sync_policy policy;
+    enum aof_hold aof;
+    bool follows; /* the node was a replica at the last gate_run() */
     uint64_t (*now_us)(void);
     bool resumes; /* a policy that postponed commands has ended */
     /* gate_commit.c */
@@ -37,6 +39,7 @@ struct gate {
     bool lags;                         /* a bundle was uncommitted at the last update */
     /* gate_burst.c and gate_settle.c */
     struct reply_source source; /* of the command that gate_admit() has admitted last */
+    uint64_t touched;           /* the dependency of the keys that it has used so far */
     bool may_hold;              /* false: no run waits, and none has a client with held replies */
     uint32_t run_count;
     const struct session *run_session; /* of the last run; NULL: there is none */
@@ -66,16 +69,20 @@ bool gate_commit_update(struct worker *w);
 
 /* ---- gate_policy.c ---- */
 /* Reads the clock and the lease, and then adopts the published policy. Returns true if the lease is
- * valid. */
+ * valid, or none is needed. */
 bool gate_lease_check(struct worker *w, uint64_t *now_us);
 /* Closes the client without its held replies. */
 void gate_abandon(struct session *s);
 void gate_abandon_held(struct held_replies *h);
+/* The same, unless the client only has a parked command that has not replied yet. */
+void gate_abandon_replied(struct held_replies *h);
 
 /* ---- gate_admit.c ---- */
 struct reply_source gate_source_of(const struct worker *w, const struct command *command);
 /* After the command has run: returns the dependency of its reply. */
 uint64_t gate_dependency(const struct session *s, const struct reply_source *source);
+/* The same for g->source, if that command has ended without being parked. */
+uint64_t gate_dependency_ended(const struct session *s);
 
 /* ---- gate_settle.c ---- */
 /* Abandons the clients of the current burst that have replies which reveal data. */
@@ -100,8 +107,8 @@ void gate_expiry_remove_first(struct worker *w);
 void gate_expiry_drop(struct worker *w);
 
 /* ---- gate_messages.c ---- */
-/* Returns true if commands that may publish must wait. */
-bool gate_messages_are_behind(const struct worker *w);
+/* Returns true if even reads must wait, because they can cause events. */
+bool gate_messages_are_full(const struct worker *w);
 /* Returns the dependency of the first held message, or UINT64_MAX if there is none. */
 uint64_t gate_messages_dependency(const struct gate *g);
 /* Publishes committed messages. Returns true if it did. */

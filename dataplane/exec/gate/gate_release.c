@@ -8,8 +8,8 @@
  * then not be acknowledged, because the in-sync set may be too small. */
 static bool is_refused_since(const struct sync_policy *policy, const struct reply_source *source)
 {
-    return sync_refuses_reads(policy->refusal) ||
-           (source->writes && policy->refusal > source->refusal);
+    return policy->holds && (sync_refuses_reads(policy->refusal) ||
+                             (source->writes && policy->refusal > source->refusal));
 }
 
 void gate_seal(struct held_replies *h)

@@ -51,7 +51,7 @@ void gate_settle(struct worker *w)
     if (g->run_count == 0)
         return;
     bool leased = gate_lease_check(w, &now_us);
-    if (likely_true(g->policy.holds)) {
+    if (likely_true(w->repl->gated)) {
         (void)gate_commit_update(w);
         bool serves = leased && g->pending_from > 0;
         uint32_t count = !serves || g->may_hold ? g->run_count : 0;

@@ -1,6 +1,7 @@
 #include "monitor_line.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include "gate.h"
 #include "monitor.h"
 #include "redact.h"
 #include "reserve.h"
@@ -72,8 +73,9 @@ void monitor_line_defer(const struct call *c, struct text *kept)
 
 void monitor_lines_publish(struct worker *w, struct text *kept)
 {
-    if (kept->len > 0)
-        monitor_tell(w, slice_from(kept->data, kept->len));
+    struct slice lines = slice_from(kept->data, kept->len);
+    if (lines.len > 0 && !gate_queues_monitor(w, lines))
+        monitor_tell(w, lines);
     free(kept->data);
     *kept = (struct text){0};
 }

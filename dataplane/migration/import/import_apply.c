@@ -2,6 +2,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 #include "aof.h"
+#include "aof_commit.h"
 #include "aof_rewrite.h"
 #include "hash_slots.h"
 #include "import_private.h"
@@ -99,6 +100,8 @@ static bool log_has_commands(struct import *job)
         return false;
     if (job->log_offset == 0)
         job->log_offset = repl_log_end(log);
+    if (aof_durable(w->node) < job->log_offset)
+        return false;
     if (!aof_is_on(aof) || !aof_is_whole(w->node))
         return true;
     return atomic_load_explicit(&aof->written, memory_order_relaxed) >= job->log_offset;

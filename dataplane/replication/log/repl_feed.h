@@ -72,7 +72,10 @@ struct repl_feed {
      */
     _Atomic(uint64_t) may_end;
     /* For repl_pending.h. */
-    bool gated; /* synchronous replication holds this lcore's replies */
+    bool gated;       /* the reply gate holds this lcore's replies */
+    bool gated_reads; /* also those of reads, and events */
+    bool gated_sync;  /* they wait for in-sync replicas */
+    bool gate_used;   /* the gate may have work, even outside a cluster; never cleared */
     struct repl_unplaced *unplaced, *last_unplaced;
     _Alignas(CACHE_LINE) _Atomic(uint64_t) oldest_unplaced; /* 0: none; w: the lcore, r: any */
 };

@@ -56,6 +56,7 @@ struct repl_log {
     _Atomic(uint64_t) allocated_bytes;            /* in parts with their own allocation */
     /* For repl_pending.h. */
     _Atomic(uint64_t) everything_seq;  /* of the last change of several slots */
+    _Atomic(uint64_t) promised_seq;    /* repl_pending_applied(); w: the follower */
     _Atomic(uint32_t) everything_open; /* units in repl_pending_everything() */
     _Alignas(CACHE_LINE) _Atomic(uint64_t) unplaced_count;
 
@@ -102,11 +103,11 @@ static inline uint64_t repl_log_restarts(const struct repl_log *l)
 {
     return atomic_load_explicit(&l->restarts, memory_order_acquire);
 }
-/* Returns true if the last restart was caused by a lack of memory. */
+/* Returns true if the last restart, or one in progress, was caused by a lack of memory. */
 static inline bool repl_log_was_lost(const struct repl_log *l)
 {
     uint64_t restarts = repl_log_restarts(l); /* first: it publishes `lost` */
-    return atomic_load_explicit(&l->lost, memory_order_relaxed) == 1 + restarts;
+    return atomic_load_explicit(&l->lost, memory_order_relaxed) >= 1 + restarts;
 }
 /* Advances whenever the log may miss changes: at a restart or gap, and when it is switched on or
  * off. A replica that has acknowledged an offset of an earlier epoch may lack them. */

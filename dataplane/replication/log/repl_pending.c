@@ -54,7 +54,27 @@ uint64_t repl_dependency_resolve(const struct node *node, uint64_t dependency)
         if (oldest != 0 && oldest <= dependency - REPL_UNPLACED)
             return dependency;
     }
-    return repl_log_taken(node->repl_log);
+    return repl_newest_bundle(node->repl_log);
+}
+
+/* ---- a replica ---- */
+
+/* Two, because earlier commands are logged while a batch or a time-sliced command runs. */
+void repl_pending_applied(struct worker *w, const struct key *key)
+{
+    struct repl_log *l = w->repl->log;
+    uint64_t seq = repl_log_taken(l) + 2;
+    repl_seq_raise(&l->promised_seq, seq);
+    if (key)
+        repl_pending_stamp(w, key->slot, seq);
+    else
+        repl_seq_raise(&l->everything_seq, seq);
+}
+
+void repl_pending_logged(struct repl_log *l)
+{
+    while (repl_log_taken(l) < repl_newest_bundle(l))
+        repl_log_submit_gap(l, repl_log_take(l), 0);
 }
 
 /* ---- units ---- */

@@ -1,4 +1,4 @@
-/* For synchronous replication: the bundle that a reply depends on (exec/gate/gate.h).
+/* The bundle that a reply depends on (exec/gate/gate.h).
  *
  * Each slot's stamp is the bundle of its last change. Some changes can be seen before they are in a
  * bundle, and are *unplaced* until then: those of a late unit (repl_feed.h), and the
@@ -41,7 +41,22 @@ void repl_pending_end(struct worker *w, uint64_t seq);
 void repl_unplaced_add(struct worker *w, struct repl_unplaced *change);
 void repl_unplaced_remove(struct worker *w, struct repl_unplaced *change);
 
+/* ---- a replica, which logs its primary's commands after it has applied them ---- */
+/* The key, or any key if it is NULL, is about to change. The change must be in one of the next two
+ * bundles, which are *promised*: a reply may depend on them before they exist. */
+void repl_pending_applied(struct worker *w, const struct key *key);
+/* Call it when all applied changes are logged. Submits the unused promised bundles, empty. */
+void repl_pending_logged(struct repl_log *l);
+
 /* ---- readers: called after the read ---- */
+/* Returns the newest bundle that is taken or promised. */
+static inline uint64_t repl_newest_bundle(const struct repl_log *l)
+{
+    uint64_t promised = atomic_load_explicit(&l->promised_seq, memory_order_relaxed);
+    uint64_t taken = repl_log_taken(l);
+    return taken > promised ? taken : promised;
+}
+
 /* Returns the dependency on all changes so far, including the unplaced ones. */
 static inline uint64_t repl_depends_on_all(const struct repl_log *l)
 {
@@ -57,15 +72,21 @@ static inline bool repl_is_changing_everything(const struct repl_log *l)
 static inline uint64_t repl_depends_on_log(const struct repl_log *l)
 {
     return likely_false(repl_is_changing_everything(l)) ? repl_depends_on_all(l)
-                                                        : repl_log_taken(l);
+                                                        : repl_newest_bundle(l);
+}
+
+/* The same for a command that has read no key, but perhaps a function. */
+static inline uint64_t repl_depends_on_no_slot(const struct repl_log *l)
+{
+    return likely_false(repl_is_changing_everything(l))
+               ? repl_depends_on_all(l)
+               : atomic_load_explicit(&l->everything_seq, memory_order_relaxed);
 }
 
 /* The same for keys in one slot of the keyspace. */
 static inline uint64_t repl_depends_on_slot(const struct repl_log *l, uint16_t slot)
 {
-    if (likely_false(repl_is_changing_everything(l)))
-        return repl_depends_on_all(l);
-    uint64_t all = atomic_load_explicit(&l->everything_seq, memory_order_relaxed);
+    uint64_t all = repl_depends_on_no_slot(l);
     uint64_t own = atomic_load_explicit(ks_stamp(l->keyspace, slot), memory_order_relaxed);
     return all > own ? all : own;
 }

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include "aof.h"
+#include "aof_commit.h"
 #include "check.h"
 #include "cluster_view.h"
 #include "due.h"
@@ -149,6 +149,17 @@ static bool send_from(struct replica_link *link, struct chain_reader *r, uint64_
     return true;
 }
 
+/* An in-sync replica syncs concurrently with its primary (ADR 42). */
+static bool gets_unsynced_log(const struct replica_link *link)
+{
+    struct cluster_shared *cluster = link->session->worker->node->cluster;
+    const struct cluster_view *view = link->sync.incarnation ? cluster_view_get(cluster) : NULL;
+    for (uint32_t i = 0; view && i < view->sync.replica_count; i++)
+        if (view->sync.replicas[i] == link->sync.incarnation)
+            return view->sync.sends_early >> i & 1;
+    return false;
+}
+
 /* Queues the next part of the log, with a PING in place of each CLUSTER SYNCSLOTS that the replica
  * has not announced. Returns true if it has made progress. */
 static bool log_send(struct replica_link *link)
@@ -160,10 +171,13 @@ static bool log_send(struct replica_link *link)
     /* The chain shows a merge's bytes before the log's end does. A replica must not get them yet,
      * because its lag and its acknowledgements are measured against that end. */
     uint64_t end = repl_log_end(node->repl_log);
+    uint64_t limit = gets_unsynced_log(link) ? end : aof_durable_await(link->session->worker, end);
+    if (limit < end && limit <= log->offset)
+        return false;
     if (likely_true(!atomic_load_explicit(&node->replicas->has_syncslots, memory_order_relaxed)) ||
         link->version >= VALKEY_WITH_SYNCSLOTS) {
         mask->clean_end = end;
-        return send_from(link, log, end);
+        return send_from(link, log, limit);
     }
     if (log->offset >= mask->clean_end && log->offset < end && stream) {
         size_t masked = syncslots_mask_advance(mask, log, end, &stream->out);
@@ -175,7 +189,8 @@ static bool log_send(struct replica_link *link)
         if (link->log_spill && log->offset >= mask->clean_end)
             spill_extend(link->log_spill);
     }
-    return log->offset < mask->clean_end && send_from(link, log, mask->clean_end);
+    return log->offset < mask->clean_end &&
+           send_from(link, log, mask->clean_end < limit ? mask->clean_end : limit);
 }
 
 /* Everything was queued. A payload by way of a file has a length, so the stream may follow at once.
@@ -210,15 +225,19 @@ static void keyless_send(struct replica_link *link)
 static bool payload_run(struct replica_link *link)
 {
     struct replica_seat *seat = link->seat;
+    /* The payload may have unsynced writes, but a replica cannot use it without its end. */
+    bool ends = link->complete && aof_durable_await(link->session->worker, link->payload_log_end) ==
+                                      link->payload_log_end;
     if (link->no_keys) {
-        if (link->complete) {
+        if (ends) {
             keyless_send(link);
             payload_end(link);
         }
-        return link->complete;
+        return ends;
     }
-    bool sent = send_from(link, &seat->payload, link->complete ? seat->payload_end : UINT64_MAX);
-    if (link->complete && seat->payload.offset == seat->payload_end)
+    uint64_t end = link->complete ? seat->payload_end - (seat->file && !ends) : UINT64_MAX;
+    bool sent = send_from(link, &seat->payload, end);
+    if (ends && seat->payload.offset == seat->payload_end)
         payload_end(link);
     return sent;
 }
@@ -411,6 +430,7 @@ static void on_complete(struct replica_link *link)
     struct replica_seat *seat = link->seat;
     char text[32];
     link->complete = true;
+    link->payload_log_end = repl_log_end(link->session->worker->node->repl_log);
     payload_leave(link);
     if (seat->later_log.block) {
         seat->log = seat->later_log;

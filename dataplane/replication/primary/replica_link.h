@@ -68,6 +68,7 @@ struct replica_link {
     bool psync;                /* it takes +FULLRESYNC, and acknowledges each second */
     struct replica_seat *seat; /* NULL: none */
     bool complete;             /* seat->payload_end is known */
+    uint64_t payload_log_end;  /* then: the payload has no change after this log offset */
     struct outbuf keyless;     /* then, with no_keys: what it gets instead */
     struct syncslots_mask mask;
     char mark[REPL_ID_SIZE + 1];

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "aof_commit.h"
 #include "aof_rewrite.h"
 #include "check.h"
 #include "cluster_view.h"
@@ -10,6 +11,7 @@
 #include "numbers.h"
 #include "park.h"
 #include "persistence_worker.h"
+#include "repl_pending.h"
 #include "reserve.h"
 
 #define ACK_US 1000000
@@ -40,11 +42,10 @@ static bool syncs_always(const struct follower *f)
     return f->worker->config->appendonly && config_appendfsync() == AOF_SYNC_ALWAYS;
 }
 
-static bool is_kept(const struct follower *f, uint64_t offset)
+static bool may_vouch(const struct follower *f)
 {
     const struct node *node = f->worker->node;
-    return !syncs_always(f) ||
-           (aof_is_on(node->persistence->aof) && aof_is_whole(node) && aof_stored(node) >= offset);
+    return !syncs_always(f) || (aof_is_on(node->persistence->aof) && aof_is_whole(node));
 }
 
 static void reply_option(struct reply *r, const char *name, uint64_t value)
@@ -54,10 +55,13 @@ static void reply_option(struct reply *r, const char *name, uint64_t value)
     reply_bulk(r, slice_from(digits, format_u64(digits, value)));
 }
 
-void follower_acknowledge(struct follower *f)
+static void ack_send(struct follower *f)
 {
-    uint64_t applied = f->offset + f->applied, stored = aof_stored(f->worker->node);
-    uint64_t incarnation = is_kept(f, applied) ? sync_incarnation(f) : 0;
+    /* In this order: an AOF that is whole both before and after has that offset. */
+    bool vouches = may_vouch(f);
+    uint64_t applied = f->ack_sent = aof_durable_await(f->worker, f->offset + f->applied);
+    uint64_t incarnation = vouches && may_vouch(f) ? sync_incarnation(f) : 0;
+    uint64_t stored = aof_stored(f->worker->node);
     f->told_us = f->worker->now_us;
     if (!f->tcp)
         return;
@@ -75,22 +79,28 @@ void follower_acknowledge(struct follower *f)
     f->tcp->ops->kick(f->tcp);
 }
 
+void follower_acknowledge(struct follower *f)
+{
+    f->ack_wanted = f->offset + f->applied;
+    ack_send(f);
+}
+
 static bool owes_sync_ack(const struct follower *f)
 {
     uint64_t incarnation = f->phase == FOLLOWER_APPLIES ? sync_incarnation(f) : 0;
     return incarnation != 0 && (incarnation != f->acked_as || f->offset > f->acked_offset);
 }
 
-/* f->offset never lies inside a transaction. The lcore would wait for the disk anyway before it
- * transmits. */
+/* With appendfsync always, the acknowledgements follow the syncs while the lcore keeps applying. */
 static void batch_acknowledge(struct follower *f)
 {
-    if (!owes_sync_ack(f))
+    bool owes = owes_sync_ack(f) && may_vouch(f);
+    if (!owes && f->ack_sent >= f->ack_wanted)
         return;
-    if (syncs_always(f))
-        aof_wait(f->worker);
-    if (is_kept(f, f->offset + f->applied))
-        follower_acknowledge(f);
+    uint64_t durable = aof_durable_await(f->worker, f->offset + f->applied);
+    if (owes ? durable > f->acked_offset || sync_incarnation(f) != f->acked_as
+             : durable >= f->ack_wanted)
+        ack_send(f);
 }
 
 /* ---- the connection ---- */
@@ -248,6 +258,7 @@ static bool end_go_on(struct follower *f)
         session_close(f->session, false); /* once its command has ended */
         return !session_is_kept(f->session);
     }
+    repl_pending_logged(log);
     (void)repl_log_merge(log);
     if (!repl_log_settled(log))
         return true; /* another lcore is merging: the end is to be final */
@@ -335,6 +346,8 @@ bool follower_run(struct worker *w)
     if (f->phase == FOLLOWER_ENDS)
         return end_go_on(f);
     bool more = f->phase == FOLLOWER_LOADS ? follower_load(f) : follower_apply(f);
+    if (f->applied == 0 && f->running_end == 0 && !f->function.argv && !follower_batch_is_active(f))
+        repl_pending_logged(w->node->repl_log);
     batch_acknowledge(f);
     if (f->phase != FOLLOWER_ENDS && !more)
         patience(f);
@@ -349,7 +362,7 @@ uint64_t follower_next_us(const struct worker *w)
     if (!f || f->phase == FOLLOWER_ENDS)
         return UINT64_MAX;
     uint64_t load_us = follower_load_next_us(f), ack_us = f->told_us + ACK_US;
-    if (owes_sync_ack(f))
+    if (owes_sync_ack(f) && !may_vouch(f))
         ack_us = w->now_us + AOF_POLL_US;
     return load_us < ack_us ? load_us : ack_us;
 }

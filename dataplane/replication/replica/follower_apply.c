@@ -14,7 +14,9 @@
 #include "park.h"
 #include "pause.h"
 #include "persistence_worker.h"
+#include "propagate.h"
 #include "rdb_read.h"
+#include "repl_pending.h"
 
 #define BURST_COMMANDS 32
 #define BURST_SLICES 512
@@ -221,6 +223,20 @@ static bool has_memory_for(struct follower *f, const struct command *command)
     return false;
 }
 
+void follower_will_change(struct follower *f, const struct command_hint *hint)
+{
+    if (likely_true(config_aof_hold() != AOF_HOLD_SYNCED) || f->link->file || f->link->payload)
+        return;
+    /* A SELECT may have run since the prefetch. */
+    if (hint && command_hint_has_key(hint) && !hint->command->other_database) {
+        struct key key = hint->first.key;
+        key_move(&key, f->worker->ks->databases[f->session->database]);
+        repl_pending_applied(f->worker, &key);
+    } else if (!hint || (hint->command->role != ROLE_SELECT && !command_publishes(hint->command))) {
+        repl_pending_applied(f->worker, NULL);
+    }
+}
+
 /* False: the burst ends here. */
 static bool execute(struct follower *f, const struct follower_command *item)
 {
@@ -242,6 +258,7 @@ static bool execute(struct follower *f, const struct follower_command *item)
     if (item->end - f->next > LONG_BYTES)
         s->flags |= SESSION_QUERY_LONG;
     follower_ttl_look(f, item);
+    follower_will_change(f, &item->hint);
     s->reply.failed = s->reply.failed_within = false;
     f->worker->ks->applying = true;
     command_execute(s, item->hint.argv, item->hint.argc, &item->hint);
@@ -360,6 +377,15 @@ static uint32_t sets_execute(struct follower *f, const struct follower_command *
     if (!items->hint.first.seen || f->foreign || f->session->flags & SESSION_MULTI ||
         w->ks->crowded || pause_may_be(w->node))
         return 0;
+    if (config_aof_hold() == AOF_HOLD_SYNCED) {
+        uint32_t sets = 0;
+        while (sets < count && items[sets].hint.first.seen &&
+               items[sets].hint.command->role == ROLE_SET && (sets == 0 || items->hint.argc == 3))
+            follower_will_change(f, &items[sets++].hint);
+        if (sets == 0)
+            return 0;
+        count = sets;
+    }
     uint32_t done = burst_applies_sets(&items->hint, count, sizeof(*items));
     for (uint32_t i = 0; w->node->cluster && i < done; i++)
         foreign_count(f, &items[i].hint);

@@ -227,6 +227,7 @@ static bool next_prepare(struct follower *f)
         next_drop(f);
         return false;
     }
+    follower_will_change(f, NULL);
     apply_batch_start(apply, slice_from(f->bytes, all->next->span.len));
     follower_batch_log(f);
     buffers_swap(f);

@@ -187,8 +187,10 @@ static enum inspected others_inspect(struct follower *f, const struct follower_c
             follower_acknowledge(f);
         return INSPECTED_DONE;
     }
-    if (slice_equal_word(argv[0], "function"))
+    if (slice_equal_word(argv[0], "function")) {
+        follower_will_change(f, NULL);
         return function_wait(f, c);
+    }
     if (keeps_scripts(c))
         return INSPECTED_RUN; /* EVALSHA may follow */
     if (c->hint.command && c->hint.command->subcommands && c->hint.argc > 1)

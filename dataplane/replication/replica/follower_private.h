@@ -32,6 +32,7 @@ struct follower {
     bool gone_due; /* link->gone is posted when the running batch has finished */
     uint64_t heard_us, told_us;
     uint64_t acked_as, acked_offset; /* the last acknowledgement for synchronous replication */
+    uint64_t ack_sent, ack_wanted;   /* offsets; the first is less until the AOF is synced */
     uint64_t refused_us;             /* when the log was told last of a command that failed */
 
     struct follower_load *load;       /* NULL: no payload is being loaded */
@@ -73,6 +74,9 @@ __attribute__((format(printf, 3, 4))) void follower_fail(struct follower *f, enu
 /* What has come and was not taken yet; empty: nothing. */
 struct slice follower_peek(const struct follower *f);
 void follower_consume(struct follower *f, size_t len);
+/* Call it before a command changes data, so that replies which reveal the change wait for the AOF.
+ * hint: NULL if any key may change. */
+void follower_will_change(struct follower *f, const struct command_hint *hint);
 /* Tells the primary how far we are. */
 void follower_acknowledge(struct follower *f);
 

@@ -1,5 +1,5 @@
-/* Replies that may not be sent yet, for synchronous replication. exec/gate/gate.h decides what is
- * held and when it is released; this file only stores it.
+/* Replies that may not be sent yet. exec/gate/gate.h decides what is held and when it is released;
+ * this file only stores it.
  *
  * While a client has a struct held_replies, all its output goes to that struct instead of its send
  * queue, so no transport and no way of closing the connection can send it. Output is first *open*,
@@ -20,7 +20,7 @@ struct reply_source {
     uint8_t scope;
     uint8_t refusal; /* of the policy that admitted the command */
     bool writes;
-    uint16_t slot;
+    uint16_t slot;                /* a hash slot in the client's database */
     uint32_t hidden, hidden_lost; /* the gate's counters before the command */
 };
 

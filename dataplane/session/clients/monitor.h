@@ -20,5 +20,5 @@ void monitors_free(struct monitors *m);
 void monitor_add(struct session *s);
 /* If it is one: RESET, the session's end. */
 void monitor_remove(struct session *s);
-/* To all that watch, wherever they are, as one line. */
+/* To all that watch, wherever they are, as one line. An empty one disconnects them. */
 void monitor_tell(struct worker *w, struct slice line);

@@ -209,20 +209,6 @@ void session_close(struct session *s, bool after_reply)
     s->worker->sessions->closing = s;
 }
 
-void sessions_abort_unanswered(struct worker *w)
-{
-    for (struct session *s = w->sessions->first; s; s = s->next) {
-        struct stream *stream = s->stream;
-        if (!stream || s->flags & (SESSION_REPLICA | SESSION_PRIMARY))
-            continue;
-        if (stream_unsent_bytes(stream) > 0 || session_is_suspended(s) || session_is_gated(s)) {
-            on_ended(stream, STREAM_END_ABORTED); /* session_reap() may keep the session longer */
-            stream->user = NULL;
-            stream->ops->abort(stream);
-        }
-    }
-}
-
 /* ---- reply modes and totals ---- */
 
 void session_reply_mode_apply(struct session *s)

@@ -136,9 +136,6 @@ struct session *session_new_primary(struct worker *w, struct stream *stream);
 /* Ends it: after what is queued was sent (after_reply) or at once. Any time, also on itself:
  * nothing more is executed or replied, the stream itself is closed or aborted by session_reap(). */
 void session_close(struct session *s, bool after_reply);
-/* Disconnects every client that has unsent replies or an unfinished command, without sending it
- * another byte. Replication links stay. Call it between bursts. */
-void sessions_abort_unanswered(struct worker *w);
 /* Lets go on who was held in this round. Frees sessions that are closing, but for those in the
  * lcore's parse list (SESSION_READABLE), and those with many subscriptions, which come later; once
  * per loop, after the burst. True: there is more to free. */
