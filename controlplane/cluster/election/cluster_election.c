@@ -24,6 +24,7 @@
 #define OVERTAKEN_US SECOND /* for the vote of a node that has moved on to a later epoch */
 #define TIMEOUT_SHORTEST_US (2 * SECOND)
 #define TIMEOUTS 2 /* node timeouts to get the votes in */
+#define RESIGN_REPEAT_US SECOND
 #define RETRY_SPREAD_US (500 * MS)
 
 /* ---- the epoch of the next election ---- */
@@ -372,6 +373,9 @@ static bool role_is_shown(const struct cluster *c)
 static bool failure_is_stale(const struct cluster *c)
 {
     const struct cluster_node *primary = c->self->primary;
+    if (primary->election.resigned_us != 0 &&
+        c->now_us - primary->election.resigned_us < 2 * RESIGN_REPEAT_US)
+        return false;
     return sync_primary_leads(c) && c->sync.follow.heard_us > primary->fail_us &&
            primary->report_count == 0;
 }
@@ -464,6 +468,27 @@ void election_fini(struct cluster *c)
         cluster_frame_put(e->request);
     election_votes_forget(c);
     memset(e, 0, sizeof(*e));
+}
+
+/* A primary whose disk fails declares itself FAIL, which Redis and Valkey nodes accept too. A
+ * manual failover would need the unsynced writes on the replica. Without a successor, FAIL would
+ * only take the cluster down. */
+static void resign(struct cluster *c)
+{
+    uint64_t *resigned_us = &c->self->election.resigned_us;
+    if (!c->replication.disk_fails)
+        *resigned_us = 0;
+    if (!c->replication.disk_fails || c->now_us - *resigned_us < RESIGN_REPEAT_US ||
+        !election_successor(c))
+        return;
+    if (*resigned_us == 0)
+        cluster_log(c, LOG_LEVEL_WARNING,
+                    "Asking the cluster to replace this primary: the disk of its append-only file "
+                    "is full or stalled");
+    *resigned_us = c->now_us;
+    struct cluster_frame *fail = cluster_build_fail(c, c->self);
+    cluster_broadcast(c, fail);
+    cluster_frame_put(fail);
 }
 
 void election_tick(struct cluster *c)
@@ -619,6 +644,7 @@ void election_on_persisted(struct cluster *c, uint64_t ticket, bool ok)
 
 void election_on_replication(struct cluster *c)
 {
+    resign(c);
     if (c->election.manual == MANUAL_CATCHING)
         election_advance(c);
 }

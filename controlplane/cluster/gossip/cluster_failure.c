@@ -98,6 +98,8 @@ void cluster_fail_if_majority(struct cluster *c, struct cluster_node *n)
 
 void cluster_fail_learnt(struct cluster *c, struct cluster_node *n, const struct cluster_node *by)
 {
+    if (by == n)
+        n->election.resigned_us = c->now_us;
     if (node_has(n, BUS_NODE_FAIL | BUS_NODE_MYSELF | BUS_NODE_HANDSHAKE))
         return;
     cluster_log(c, LOG_LEVEL_NOTICE,

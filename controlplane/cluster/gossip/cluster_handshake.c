@@ -388,7 +388,7 @@ void cluster_announce(struct cluster *c)
     self->cport = config->announce_cport ? config->announce_cport : config->cport;
     self->arbiter = config->arbiter;
     self->flags &= (uint16_t)~BUS_NODE_NOFAILOVER;
-    if (config->replica_no_failover)
+    if (config->replica_no_failover || c->replication.disk_fails)
         self->flags |= BUS_NODE_NOFAILOVER;
     cluster_node_set_hostname(c, self, slice_str(config->announce_hostname));
     cluster_node_set_announced(c, self, &config->announced);

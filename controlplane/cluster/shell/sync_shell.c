@@ -26,11 +26,25 @@ void sync_shell_settings(const struct cluster_shell *s, struct cluster_config *s
     settings->sync_switch_off = s->sync.switch_off;
 }
 
+/* The election must end before that of a silent primary would. Unlike that one, this primary renews
+ * its lease meanwhile, which the successor then waits out. */
+static uint64_t stall_limit_us(const struct cluster_shell *s)
+{
+    uint64_t timeout_us = (uint64_t)s->settings.node_timeout_ms * 1000;
+    uint64_t margin_us = cluster_sync_on(s->cluster) ? 1400000 : 400000;
+    return timeout_us > margin_us ? timeout_us - margin_us : 0;
+}
+
 void sync_shell_standing(const struct cluster_shell *s, struct cluster_replication *standing)
 {
     const struct incarnation *inc = &s->sync.incarnation;
+    const struct data_files files = s->host.files(s->host.arg);
     standing->incarnation = inc->value;
-    standing->progress = inc->aof_proven ? s->host.files(s->host.arg).aof_position : 0;
+    standing->progress = inc->aof_proven ? files.aof_position : 0;
+    /* A manual failover must not promote a replica before it has synced the primary's writes. */
+    if (!cluster_is_primary(s->cluster) && files.aof_whole && files.aof_durable < standing->offset)
+        standing->offset = files.aof_durable;
+    standing->disk_fails = files.aof_stalled_us > stall_limit_us(s);
     standing->loaded_progress = inc->loaded_position;
     standing->loaded_offset = inc->loaded_offset;
     standing->started = s->sync.started;

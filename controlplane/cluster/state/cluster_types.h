@@ -174,6 +174,7 @@ struct cluster_replication {
     bool graceful;      /* the loaded AOF is unchanged since a graceful shutdown */
     bool files_touched; /* another program has changed or replaced the files of that incarnation */
     bool shuts_down;    /* a replica then starts no election */
+    bool disk_fails;    /* writes wait for an AOF that is full or hangs */
 };
 
 /* CLUSTER without that word: argv[0] is the subcommand. KEYSLOT, COUNTKEYSINSLOT, GETKEYSINSLOT and

@@ -77,6 +77,7 @@ struct election {
 
 /* What is kept of each other node. */
 struct election_node {
+    uint64_t resigned_us; /* when it last declared itself FAIL; 0: never */
     bool succeeds;        /* it knows ELECTION_SUCCEED */
     uint64_t voted_us;    /* of a failed primary: when we last voted for one of its replicas */
     uint64_t voted_epoch; /* of that vote */

@@ -132,7 +132,10 @@ static void publish_out(struct cluster *c, const struct cluster_publish *publish
 static void replication_take(struct cluster *c, const struct cluster_replication *replication)
 {
     bool had_data = cluster_offset_told(c) > 0;
+    bool disk_failed = c->replication.disk_fails;
     c->replication = *replication;
+    if (replication->disk_fails != disk_failed)
+        cluster_announce(c);
     sync_on_replication(c, replication);
     /* Until the shell was told to follow our primary, it speaks of the one before: the offset of
      * another history says nothing. */

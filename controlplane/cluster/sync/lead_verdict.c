@@ -21,6 +21,8 @@ enum lead_verdict lead_verdict(const struct cluster *c, enum lead_way way)
     /* Its final snapshot would not prove the data of a primary, which may be the only member. */
     if (automatic && c->replication.shuts_down)
         return LEAD_SHUTS_DOWN;
+    if (automatic && c->replication.disk_fails)
+        return LEAD_DISK_FAILS;
     if (way == LEAD_BY_ELECTION && sync_defers(c))
         return LEAD_DEFERS;
     /* A member has every answered write, however long it has been disconnected. */
@@ -44,6 +46,7 @@ const char *lead_verdict_text(enum lead_verdict verdict)
     static const char *const texts[] = {
         [LEAD_FORBIDDEN] = "replica-no-failover is set",
         [LEAD_SHUTS_DOWN] = "this replica is shutting down",
+        [LEAD_DISK_FAILS] = "the disk of this replica's AOF is full or stalled",
         [LEAD_DEFERS] =
             "this node's files may be outdated, so it waits for the other in-sync members",
         [LEAD_OUTSIDER] = "this node is not in the in-sync set, so it may lack acknowledged writes",

@@ -10,6 +10,7 @@ enum lead_verdict {
     LEAD_ALLOWED,
     LEAD_FORBIDDEN, /* by cluster-replica-no-failover */
     LEAD_SHUTS_DOWN,
+    LEAD_DISK_FAILS,
     LEAD_DEFERS,
     LEAD_OUTSIDER, /* it is not in the in-sync set */
     LEAD_EMPTY,    /* a primary that has lost its data */

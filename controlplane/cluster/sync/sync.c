@@ -37,8 +37,13 @@ static void policy_update(struct cluster *c, enum sync_state state)
     if (state == SYNC_STATE_FEW_VOTERS && may_be_replaced(c))
         policy.refusal = SYNC_REFUSAL_NO_TERM;
     policy.holds = s->phase == SYNC_LEADING;
-    for (uint32_t i = 0; policy.holds && i < s->lead.replica_count; i++)
+    for (uint32_t i = 0; policy.holds && i < s->lead.replica_count; i++) {
+        const struct cluster_node *n = cluster_node_find(c, s->lead.replicas[i].id);
+        /* After a power cut, a primary waits for a member that is ahead to replace it. */
+        if (n && !node_has(n, BUS_NODE_NOFAILOVER))
+            policy.sends_early |= 1u << i;
         policy.replicas[policy.replica_count++] = s->lead.replicas[i].incarnation;
+    }
     if (state != SYNC_STATE_OFF && c->self->primary && c->self->primary->sync.able)
         policy.acknowledge_as = s->incarnation;
     if (state == SYNC_STATE_NO_TERM) {
