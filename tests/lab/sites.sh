@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# sites.sh SCRIPT [CASE...]: runs site_safety.py or site_recovery.py with seven nodes, which each case sets up again.
+# sites.sh SCRIPT [CASE...]: runs a script such as site_safety.py with seven nodes, which each case sets up again.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 export SLOTWIRE_EXTRA="cluster-node-timeout 2000;save \"\""

@@ -30,6 +30,8 @@ foreach name, args : nodesim_tests
 endforeach
 test('nodesim/repeatable', files('repeatable.sh'), args: nodesim_program, suite: 'nodesim',
   depends: [node_image, lab_library], timeout: 300)
+test('nodesim/mutants', files('mutants.py'), args: meson.project_build_root(), suite: 'nodesim',
+  depends: [node_image, lab_library], timeout: 900)
 
 # Lab tests on simulated nodes (lab/main.py). Each has a script in tests/lab, and its arguments.
 simulated_labs = {
@@ -42,6 +44,8 @@ simulated_labs = {
   'aof_resume_standalone': ['aof_resume.sh', 'standalone'],
   'aof_resume_site': ['aof_resume.sh', 'site'],
   'aof_resume_site_async': ['aof_resume.sh', 'site_async'],
+  'durable': ['sites.sh', 'durable'],
+  'durable_cluster': ['sites.sh', 'durable_cluster'],
   'crash_files': ['crash_files.sh', ''],
   'data_sets': ['data_sets.sh', ''],
   'waitaof': ['waitaof.sh', ''],

@@ -1,0 +1,65 @@
+#!/usr/bin/env python3
+"""mutants.py BUILD_DIR: builds nodes that release something before the AOF has it. Each must fail a simulated lab test
+that the real node passes."""
+import json
+import os
+import pathlib
+import shlex
+import subprocess
+import sys
+import tempfile
+
+BUILD = pathlib.Path(sys.argv[1]).resolve()
+SITES = pathlib.Path(__file__).resolve().parents[1] / "lab" / "sites.sh"
+IMAGE = "tests/nodesim/node.so"
+
+# The test, the source file, a text in it, and its replacement.
+MUTANTS = (
+    ("durable power_cuts", "aof_commit.c", "? &a->synced :", "? &a->written :"),
+    ("durable power_cuts", "aof_sync.c", "sync_end(a, a->syncing,", "sync_end(a, (struct aof_point){a->fd_size, a->log.offset},"),
+    ("durable power_cuts", "gate_burst.c", "!w->repl->gated_reads ||", "true ||"),
+    ("durable power_cuts", "gate_messages.c", "!gate_holds_reads(w) ||", "m->kind == MESSAGE_EVENT ||"),
+    ("durable power_cuts", "gate_messages.c", "aof != AOF_HOLD_SYNCED", "aof == AOF_HOLD_SYNCED"),
+    ("durable write_before_reply", "gate_policy.c", "|| g->aof != AOF_HOLD_NONE", "|| g->aof == AOF_HOLD_SYNCED"),
+    ("durable observers", "gate_admit.c", "i < c->key_count; i++", "i < c->key_count; i += 2"),
+    ("durable observers", "replica_link.c", "gets_unsynced_log(link) ?", "!gets_unsynced_log(link) ?"),
+    ("durable full_resync", "replica_link.c", "link->payload_log_end = repl", "link->payload_log_end = 0 * repl"),
+    ("durable kinds_of_writes", "follower_apply.c", "repl_pending_applied(f->worker, NULL);", "return;"),
+    ("durable_cluster overlap", "follower.c", "aof_durable_await(f->worker,", "("),
+    ("durable_cluster moving_slot", "redirect.c", "gate_reveals_keys(r->call->worker);", ""),
+)
+
+
+def run(command, **options):
+    return subprocess.run(command, cwd=BUILD, check=True, **options)
+
+
+def build(directory, name, text, replacement):
+    """The mutated object precedes the libraries, so the linker ignores the original."""
+    entry, = (e for e in json.loads((BUILD / "compile_commands.json").read_text())
+              if e["file"].endswith("/" + name) and e["output"].startswith("dataplane/"))
+    source = (BUILD / entry["file"]).read_text()
+    assert text in source, "%s no longer contains %r" % (name, text)
+    (directory / name).write_text(source.replace(text, replacement))
+    compiler = shlex.split(entry["command"])
+    run([*compiler[:compiler.index("-MD")], "-w", "-c", directory / name, "-o", directory / "mutant.o"])
+    linker = shlex.split(run(["ninja", "-t", "commands", "-s", IMAGE], capture_output=True, text=True).stdout)
+    at = linker.index(IMAGE)
+    run([*linker[:at], directory / "node.so", directory / "mutant.o", *linker[at + 1:]])
+
+
+def main():
+    survivors = 0
+    for test, *mutant in MUTANTS:
+        with tempfile.TemporaryDirectory() as directory:
+            build(pathlib.Path(directory), *mutant)
+            os.symlink(BUILD / "tests/nodesim/lab.so", directory + "/lab.so")
+            done = subprocess.run([SITES, *test.split()], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                                  env={"SLOTWIRE_SEED": "1", **os.environ, "SLOTWIRE_NODESIM": directory})
+        failures = [line for line in done.stdout.splitlines() if line.startswith("cluster.Failed: ")]
+        print("%s: %s\n    %s" % (mutant[0], mutant[2], failures[0] if failures else "SURVIVED"), flush=True)
+        survivors += not failures
+    sys.exit(survivors)
+
+
+main()
