@@ -99,6 +99,7 @@ const char *config_option_more(int index)
         {"routes", "list all routes on one line"},
         {"unixsocket", "only one value is supported"},
         {"tls-ca-cert-file", "put all CA certificates in one file"},
+        {"tls-expected-peer-name", "list all names on one line"},
     };
     for (size_t i = 0; i < count_of(rows); i++) {
         if (strcmp(option_resolve(index)->name, rows[i].name) == 0)

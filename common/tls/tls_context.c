@@ -229,6 +229,15 @@ static bool contexts_fill(const struct config *config, X509_STORE *ca_store,
     return made->client != NULL;
 }
 
+static bool names_require(const struct tls_contexts *made, const char *names,
+                          char err[CONFIG_ERROR_SIZE])
+{
+    if (tls_names_require(made->bus, names) && tls_names_require(made->client, names))
+        return true;
+    snprintf(err, CONFIG_ERROR_SIZE, "tls-expected-peer-name: expected names separated by spaces");
+    return false;
+}
+
 bool tls_contexts_make(const struct config *config, struct tls_contexts *made,
                        char err[CONFIG_ERROR_SIZE])
 {
@@ -243,7 +252,8 @@ bool tls_contexts_make(const struct config *config, struct tls_contexts *made,
     }
     made->files_stamp = tls_files_stamp(config);
     X509_STORE *ca_store = tls_ca_load(config, err);
-    bool done = ca_store != NULL && contexts_fill(config, ca_store, made, err);
+    bool done = ca_store != NULL && contexts_fill(config, ca_store, made, err) &&
+                names_require(made, config->tls_expected_peer_name, err);
     X509_STORE_free(ca_store);
     if (!done)
         tls_contexts_free(made);

@@ -15,7 +15,7 @@
  *
  * The server context is for clients, and requests certificates according to tls-auth-clients. The
  * bus context is for incoming cluster bus links, the client context for outgoing connections. Both
- * require a peer certificate signed by a trusted CA, and do not check its name. */
+ * require a peer certificate signed by a trusted CA, with tls-expected-peer-name if that is set. */
 SSL_CTX *tls_context_server(void);
 SSL_CTX *tls_context_bus(void);
 SSL_CTX *tls_context_client(void);

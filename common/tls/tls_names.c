@@ -64,3 +64,26 @@ void tls_names_free(struct tls_names *names)
         free((void *)(uintptr_t)names->names[i].data);
     free(names);
 }
+
+bool tls_names_require(SSL_CTX *ctx, const char *names)
+{
+    static const unsigned char session_context[] = "slotwire peers";
+    X509_VERIFY_PARAM *param = SSL_CTX_get0_param(ctx);
+    if (names[0] == '\0')
+        return true;
+    if (strpbrk(names, "\t\r\n,") != NULL)
+        return false;
+    while (*(names += strspn(names, " ")) != '\0') {
+        size_t len = strcspn(names, " ");
+        if (X509_VERIFY_PARAM_add1_host(param, names, len) != 1)
+            return false;
+        names += len;
+    }
+    X509_VERIFY_PARAM_set_hostflags(param, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+    /* Resumption skips the verification, so issue no sessions, and accept none of a client's. */
+    SSL_CTX_set_num_tickets(ctx, 0);
+    SSL_CTX_set_options(ctx, SSL_OP_NO_TICKET);
+    SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
+    SSL_CTX_set_session_id_context(ctx, session_context, sizeof(session_context) - 1);
+    return X509_VERIFY_PARAM_get0_host(param, 0) != NULL;
+}

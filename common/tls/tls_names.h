@@ -1,4 +1,5 @@
-/* The names in a peer's certificate, for tls-auth-clients-user. Any thread. */
+/* The names in a peer's certificate, for tls-auth-clients-user and tls-expected-peer-name. Any
+ * thread. */
 #pragma once
 #include <openssl/types.h>
 #include <stdbool.h>
@@ -22,3 +23,7 @@ struct tls_names {
  * in this handshake or in the one that it resumes. Returns NULL when out of memory. */
 struct tls_names *tls_names_new(const SSL *ssl, enum tls_name_field field);
 void tls_names_free(struct tls_names *names);
+
+/* Makes the context require one of these space-separated DNS names in the peer's certificate. An
+ * empty list changes nothing. Returns false if the list is invalid, or if there is no memory. */
+bool tls_names_require(SSL_CTX *ctx, const char *names);
