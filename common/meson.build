@@ -30,6 +30,7 @@ common_lib = static_library('common',
   'rdb/rdb_crc.c', 'rdb/rdb_lzf.c', 'rdb/rdb_read.c', 'rdb/rdb_write.c',
   'tls/tls_bio.c', 'tls/tls_context.c', 'tls/tls_expiry.c', 'tls/tls_files.c', 'tls/tls_handshake.c', 'tls/tls_helpers.c', 'tls/tls_records.c', 'tls/tls_seal.c',
   'tls/tls_names.c', 'tls/tls_reload.c', 'tls/tls_sealed.c', 'tls/tls_stream.c',
+  'tls/cluster_secret.c', 'tls/secret_file.c',
   'users/categories.c', 'users/passwords.c', 'users/pattern_shape.c', 'users/rules.c', 'users/rules_allow.c', 'users/rules_commands.c',
   'users/rules_print.c', 'users/rules_set.c', 'users/users.c', 'users/users_change.c', 'users/users_file.c',
   include_directories: inc_common,
@@ -51,7 +52,7 @@ test_stream_lib = static_library('test_stream', 'testing/test_stream.c',
   build_by_default: false)
 
 # Certificates, and a peer that speaks TLS.
-test_tls_lib = static_library('test_tls', 'tls/testing/test_certificate.c', 'tls/testing/test_tls.c',
+test_tls_lib = static_library('test_tls', 'tls/testing/test_certificate.c', 'tls/testing/test_psk.c', 'tls/testing/test_tls.c',
   include_directories: inc_common,
   dependencies: [common_needs, test_helpers],
   build_by_default: false)
@@ -100,6 +101,12 @@ test('common/tls_fuzz',
   executable('tls_fuzz_test', fuzz_random, tls_fuzz_sources, link_with: [test_tls_lib, test_stream_lib], dependencies: [common_dep, test_helpers]),
   args: '300', suite: 'unit', timeout: 120)
 
+secret_seeds = 'tls/testing/cluster_secret_fuzz_seeds'
+test('common/cluster_secret_seeds',
+  executable('cluster_secret_replay', fuzz_replay, 'tls/testing/cluster_secret_fuzz.c',
+    link_with: [test_tls_lib, test_stream_lib], dependencies: [common_dep, test_helpers]),
+  args: files(secret_seeds / 'file', secret_seeds / 'identity', secret_seeds / 'names'), suite: 'unit')
+
 users_seeds = {
   'rules': ['accepted', 'refused'],
   'users_file': ['every_rule.acl', 'faults.acl'],
@@ -119,6 +126,8 @@ if get_option('fuzz')
     fuzzers += executable(fs.name(name) + '_fuzz', fs.parent(name) / 'testing' / fs.name(name) + '_fuzz.c',
       link_with: common_test_lib, dependencies: [common_dep, libfuzzer])
   endforeach
+  fuzzers += executable('cluster_secret_fuzz', 'tls/testing/cluster_secret_fuzz.c',
+    link_with: [test_tls_lib, test_stream_lib], dependencies: [common_dep, libfuzzer])
   fuzzers += executable('tls_fuzz', tls_fuzz_sources,
     link_with: [test_tls_lib, test_stream_lib], dependencies: [common_dep, libfuzzer])
 endif

@@ -64,6 +64,7 @@ struct tls_stream {
     struct tls_stream *flush_next;
     struct mail mail; /* goes to a helper and back, or to the owner to report EOF or failure */
     uint64_t since_us;
+    uint64_t secret_id; /* cluster_secret.h; a helper sets that of an accepted stream */
 
     /* The record being read (tls_bio.c); one OpenSSL call never receives more than one record. With
      * seal, header instead reassembles a KeyUpdate, which has the same length. */
@@ -78,6 +79,7 @@ struct tls_stream {
 
     uint8_t state;         /* enum tls_state */
     uint8_t why;           /* with TLS_FAILED: enum stream_end */
+    uint8_t secret_use;    /* enum secret_use; 0: the stream uses certificates */
     uint8_t busy;          /* nesting depth of tls_enter() */
     uint8_t empty_records; /* records without data in a row, see TLS_EMPTY_RECORDS_MAX */
     uint8_t answers;       /* replies to such records since below last drained */

@@ -163,7 +163,9 @@ void tls_fail_because(struct tls_stream *s, const char *what, const char *why)
     }
     if (t->logged++ < TLS_LOG_LINES_MAX) {
         s->below->ops->name_peer(s->below, peer);
-        log_notice("TLS %s with %s failed: %s", what, peer, why);
+        log_notice("TLS %s with %s failed: %s%s", what, peer, why,
+                   s->secret_use && s->handshake ? ". Compare cluster-secret-file on both sides"
+                                                 : "");
     }
     tls_fail(s, STREAM_END_ABORTED);
 }

@@ -10,6 +10,7 @@
 #include <unistd.h>
 #include "bind_list.h"
 #include "check.h"
+#include "cluster_secret.h"
 #include "cluster_settings.h"
 #include "cluster_shell.h"
 #include "config_clamp.h"
@@ -112,7 +113,9 @@ static bool tls_fits(const struct config *config, char err[CONFIG_APPLY_ERROR_SI
 {
     char why[CONFIG_ERROR_SIZE];
     struct tls_contexts tls;
-    bool fits = tls_contexts_make(config, &tls, why);
+    struct secret_list secrets;
+    bool fits = tls_contexts_make(config, &tls, why) && cluster_secret_load(config, &secrets, why);
+    OPENSSL_cleanse(&secrets, sizeof(secrets));
     tls_contexts_free(&tls);
     return fits || refuse(err, "%s", why);
 }
@@ -132,6 +135,23 @@ bool config_apply_test_pidfile(const struct config *config, char err[CONFIG_APPL
     return file_fits("can't write pidfile", config->pidfile, err);
 }
 
+/* Reads cluster-secret-file and publishes its secrets. Changes nothing if it fails. */
+static bool secrets_apply(const struct config *config, char reason[CONFIG_ERROR_SIZE])
+{
+    struct secret_list list;
+    if (!cluster_secret_load(config, &list, reason)) {
+        OPENSSL_cleanse(&list, sizeof(list));
+        return false;
+    }
+    unsigned count = list.count;
+    cluster_secret_publish(&list);
+    if (config->cluster_secret_file[0] != '\0')
+        log_notice("Read %u line%s from cluster-secret-file. Bus links without a secret are %s",
+                   count, count == 1 ? "" : "s",
+                   cluster_secret_accepts(SECRET_NONE) ? "still accepted" : "rejected");
+    return true;
+}
+
 bool config_apply_boot(struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
 {
     char reason[CONFIG_ERROR_SIZE];
@@ -145,7 +165,7 @@ bool config_apply_boot(struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
     if (!config_log_open(config))
         return refuse(err, "can't open logfile '%.256s': %s", config->logfile, strerror(errno));
     struct tls_contexts tls;
-    if (!tls_contexts_make(config, &tls, reason))
+    if (!secrets_apply(config, reason) || !tls_contexts_make(config, &tls, reason))
         return refuse(err, "%s", reason);
     tls_contexts_publish(&tls);
     struct cluster_config settings;
@@ -276,6 +296,16 @@ static bool set_tls(const struct config *next, struct slice name, struct tls_con
     return refuse_set(err, name, reason);
 }
 
+static bool set_secrets(const struct config *next, const struct slice *words, uint32_t word_count,
+                        char *err)
+{
+    char reason[CONFIG_ERROR_SIZE];
+    for (uint32_t i = 0; i < word_count; i += 2)
+        if (slice_equal_word(words[i], "cluster-secret-file"))
+            return secrets_apply(next, reason) || refuse_set(err, words[i], reason);
+    return true;
+}
+
 static bool set_dir(struct config *next, char *err)
 {
     if (chdir(next->dir) != 0)
@@ -284,18 +314,25 @@ static bool set_dir(struct config *next, char *err)
            refuse_set(err, slice_str("dir"), "can't get the absolute path of the directory");
 }
 
-/* What can fail outside: last, so that a failure leaves nothing half done. Files of TLS may be
- * named from the new dir on. tls: of the directive at tls_name, or NULL. */
+/* Does what can fail outside of the configuration, either all of it or none. Relative paths start
+ * at the new dir. The secrets come last, because they are published as soon as they are read. */
 static bool set_take_effect(struct config *next, const struct config *before,
-                            const struct slice *tls_name, struct tls_contexts *tls, char *err)
+                            const struct slice *words, uint32_t word_count, char *err)
 {
+    struct tls_contexts tls = {0};
+    uint32_t tls_at = set_find_tls(words, word_count);
     bool moves = strcmp(next->dir, before->dir) != 0;
-    if ((moves && !set_dir(next, err)) || (tls_name && !set_tls(next, *tls_name, tls, err))) {
+    if ((moves && !set_dir(next, err)) ||
+        (tls_at < word_count && !set_tls(next, words[tls_at], &tls, err)) ||
+        !set_secrets(next, words, word_count, err)) {
+        tls_contexts_free(&tls);
         if (moves && chdir(before->dir) != 0)
             log_warning("Cannot change back to dir %s after the failed CONFIG SET: %s", before->dir,
                         strerror(errno));
         return false;
     }
+    if (tls_at < word_count)
+        tls_contexts_publish(&tls);
     config_log_follow(next);
     return true;
 }
@@ -326,15 +363,10 @@ bool config_apply_set(const struct slice *words, uint32_t word_count, bool local
         config_free(next);
         return refuse_set(err, culprit ? slice_str(culprit) : words[0], reason);
     }
-    struct tls_contexts tls = {0};
-    uint32_t tls_at = set_find_tls(words, word_count);
-    if (!set_take_effect(next, before, tls_at < word_count ? &words[tls_at] : NULL, &tls, err)) {
-        tls_contexts_free(&tls);
+    if (!set_take_effect(next, before, words, word_count, err)) {
         config_free(next);
         return false;
     }
-    if (tls_at < word_count)
-        tls_contexts_publish(&tls);
     set_log(next, before, words, word_count);
     config_publish(next);
     return true;

@@ -1,6 +1,6 @@
 inc_bus = include_directories('.')
 
-bus_lib = static_library('bus', 'bus_link.c', 'bus_read.c', 'bus_shard.c', 'bus_write.c',
+bus_lib = static_library('bus', 'bus_auth.c', 'bus_link.c', 'bus_read.c', 'bus_shard.c', 'bus_write.c',
   include_directories: inc_bus,
   dependencies: session_dep)
 
@@ -24,6 +24,10 @@ if cmocka.found()
                  dependencies: [bus_dep, cmocka]),
       suite: 'unit')
   endforeach
+  test('bus/bus_auth',
+    executable('bus_auth_test', 'bus_auth_test.c', 'testing/bus_bench.c', link_with: [test_tls_lib, test_stream_lib],
+               dependencies: [bus_dep, cmocka]),
+    suite: ['unit', 'race-tsan'])
   test('bus/bus_race',
     executable('bus_race_test', 'bus_race_test.c', dependencies: [bus_peers_dep, cmocka]),
     suite: ['unit', 'race-tsan'], timeout: 120)

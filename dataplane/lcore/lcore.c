@@ -6,7 +6,7 @@
 #include <rte_ring.h>
 #include "addresses.h"
 #include "batch.h"
-#include "bus_link.h"
+#include "bus_auth.h"
 #include "clock.h"
 #include "check.h"
 #include "export.h"
@@ -147,11 +147,11 @@ static bool lcore_build_bus(struct lcore *l)
                                    .ctx = l};
     c->node->shard_publish = shard_publish;
     l->bus = bus_links_new(&bus);
-    if (l->bus == NULL)
+    if (l->bus == NULL || (l->bus_auth = bus_auth_new(&l->worker, l->bus)) == NULL)
         return false;
     c->bus_path->lcore = &l->worker.mailbox;
     bus_links_path(l->bus, c->bus_path);
-    if (!tcp_listen(l->tcp, c->bus_port, node_stream_accept_bus, l))
+    if (!tcp_listen(l->tcp, c->bus_port, bus_auth_accept, l->bus_auth))
         return false;
     tcp_listen_classify(l->tcp, c->bus_port, TRAFFIC_BUS);
     return true;
@@ -266,6 +266,7 @@ void lcore_free(struct lcore *l)
         continue;
     exports_free(&l->worker);
     link_streams_free(l);
+    bus_auth_free(l->bus_auth);
     local_streams_fini(&l->local);
     if (l->bus != NULL)
         bus_links_free(l->bus);

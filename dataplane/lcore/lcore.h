@@ -58,6 +58,7 @@ struct lcore {
     struct session_queue ready;       /* sessions with bytes to parse */
     LIST_HEAD(link_stream_list, link_stream) link_streams; /* link_stream.h: all of this lcore */
     struct bus_links *bus;            /* bus/bus_link.h; NULL: no cluster */
+    struct bus_auth *bus_auth;        /* bus/bus_auth.h; NULL: no cluster */
     uint16_t port, tls_port;          /* where clients come (listeners.h); 0: nowhere */
     bool refuses;                     /* nowhere any more */
     bool no_port;                     /* config.queue is from no_port.h */

@@ -1,7 +1,8 @@
 #include "listeners.h"
+#include "bus_auth.h"
 #include "check.h"
 #include "log.h"
-#include "node_stream.h"
+#include "member_client.h"
 #include "session.h"
 #include "protected_mode.h"
 #include "tls_client.h"
@@ -13,7 +14,10 @@ static bool accept_plain(void *arg, struct stream *stream)
         protected_mode_refuse(&l->worker, stream);
         return false;
     }
-    return session_new(&l->worker, stream) != NULL;
+    struct session *s = session_new(&l->worker, stream);
+    if (s != NULL)
+        member_client_watch(s);
+    return s != NULL;
 }
 
 /* The session is created before the handshake. Output for it is queued until the handshake ends. */
@@ -30,7 +34,7 @@ static bool accept_tls(void *arg, struct stream *below)
 static bool accept_bus(void *arg, struct stream *stream)
 {
     (void)stream_classify(stream, TRAFFIC_BUS);
-    return node_stream_accept_bus(arg, stream);
+    return bus_auth_accept(((struct lcore *)arg)->bus_auth, stream);
 }
 
 void listeners_accept_socket(struct mail *open, void *worker)

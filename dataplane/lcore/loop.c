@@ -3,7 +3,7 @@
 #include "apply_run.h"
 #include "batch.h"
 #include "blocking.h"
-#include "bus_link.h"
+#include "bus_auth.h"
 #include "clock.h"
 #include "export.h"
 #include "field_expiry.h"
@@ -243,6 +243,8 @@ static bool lcore_cron(struct lcore *l)
     l->cron_goes_on = !paused && session_cron(&l->worker, SESSION_CRON_BUDGET);
     tls_tick(l->worker.tls);
     local_streams_cron(&l->local);
+    if (l->bus != NULL)
+        bus_auth_tick(l->bus_auth);
     migrate_links_cron(&l->worker);
     rdb_save_cron(&l->worker);
     aof_cron(&l->worker);
@@ -493,8 +495,10 @@ static void lcore_wind_down(struct lcore *l)
     session_each(&l->worker, lcore_end_session, NULL);
     exports_stop(&l->worker);
     link_streams_end(l);
-    if (l->bus != NULL)
+    if (l->bus != NULL) {
+        bus_auth_end(l->bus_auth);
         bus_links_end(l->bus);
+    }
     uint64_t until_us = clock_now_us() + CLOSE_WAIT_US;
     do {
         (void)lcore_round(l);

@@ -1,6 +1,6 @@
 #include "node_stream.h"
 #include <string.h>
-#include "bus_link.h"
+#include "cluster_secret.h"
 #include "tls_context.h"
 #include "tls_stream.h"
 
@@ -20,39 +20,40 @@ static struct stream *transport_open(struct lcore *l, const struct node_target *
     return s;
 }
 
-struct stream *node_stream_open(struct lcore *l, const struct node_target *target,
-                                const struct stream_user_ops *user_ops, void *user)
+/* Both functions abort below and return NULL if they fail. */
+static struct stream *certificate_layer_add(struct lcore *l, struct stream *below)
 {
-    if (!target->tls)
-        return transport_open(l, target, user_ops, user);
     SSL_CTX *ctx = tls_context_client();
-    struct stream *s = ctx != NULL ? transport_open(l, target, NULL, NULL) : NULL;
-    if (s == NULL) {
-        SSL_CTX_free(ctx);
-        return NULL;
-    }
-    struct stream *below = s;
-    s = tls_connect(l->worker.tls, below, ctx, NULL);
-    if (s == NULL) {
+    struct stream *s = ctx != NULL ? tls_connect(l->worker.tls, below, ctx, NULL) : NULL;
+    if (s == NULL)
         below->ops->abort(below);
-        return NULL;
-    }
-    s->user_ops = user_ops;
-    s->user = user;
     return s;
 }
 
-bool node_stream_accept_bus(void *lcore, struct stream *s)
+static struct stream *secret_layer_add(struct lcore *l, struct stream *below,
+                                       enum traffic_class traffic)
 {
-    struct lcore *l = lcore;
-    if (!l->worker.config->tls_cluster)
-        return bus_links_accept(l->bus, s);
-    SSL_CTX *ctx = tls_context_bus();
-    if (ctx == NULL || (s = tls_accept(l->worker.tls, s, ctx)) == NULL)
-        return false;
-    tls_prioritize(s);
-    if (bus_links_accept(l->bus, s))
-        return true;
-    s->ops->abort(s);
-    return false;
+    uint64_t id = cluster_secret_outgoing();
+    if (id == SECRET_NONE)
+        return below;
+    enum secret_use use = traffic == TRAFFIC_BUS ? SECRET_FOR_BUS : SECRET_FOR_REPLICATION;
+    struct stream *s = cluster_secret_connect(l->worker.tls, below, use, id);
+    if (s == NULL)
+        below->ops->abort(below);
+    return s;
+}
+
+struct stream *node_stream_open(struct lcore *l, const struct node_target *target,
+                                const struct stream_user_ops *user_ops, void *user)
+{
+    struct stream *s = transport_open(l, target, user_ops, user);
+    if (s != NULL && target->tls)
+        s = certificate_layer_add(l, s);
+    if (s != NULL && target->traffic != TRAFFIC_CLIENTS)
+        s = secret_layer_add(l, s, target->traffic);
+    if (s != NULL) {
+        s->user_ops = user_ops;
+        s->user = user;
+    }
+    return s;
 }

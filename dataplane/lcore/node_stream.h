@@ -1,5 +1,6 @@
-/* TCP connections to and from other nodes, optionally with TLS: tls-cluster covers the cluster bus
- * and MIGRATE, and tls-replication the link to the primary.
+/* TCP connections to other nodes, optionally with TLS: tls-cluster covers the cluster bus and
+ * MIGRATE, and tls-replication the link to the primary. Bus and replication traffic also uses the
+ * cluster secret, so a connection that sends masterauth must be opened as TRAFFIC_REPLICATION.
  *
  * Owner: the lcore. */
 #pragma once
@@ -12,8 +13,6 @@ struct node_target {
     enum traffic_class traffic;
 };
 
-/* As tcp_connect_to(). With tls, connected() is called after the TLS handshake. */
+/* As tcp_connect_to(). connected() is called when the peer has passed all configured checks. */
 struct stream *node_stream_open(struct lcore *l, const struct node_target *target,
                                 const struct stream_user_ops *user_ops, void *user);
-/* The tcp_accept_fn of the cluster bus port. lcore is a struct lcore. */
-bool node_stream_accept_bus(void *lcore, struct stream *s);

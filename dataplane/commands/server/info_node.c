@@ -9,6 +9,7 @@
 #include "blocking.h"
 #include "channels.h"
 #include "clock.h"
+#include "cluster_secret.h"
 #include "cluster_view.h"
 #include "compat.h"
 #include "defrag_status.h"
@@ -583,6 +584,9 @@ void info_modules(const struct worker *w, struct text *t)
 void info_cluster(const struct worker *w, struct text *t)
 {
     text_printf(t, "cluster_enabled:%d\r\n", w->node->cluster != NULL);
+    if (w->node->cluster != NULL)
+        text_printf(t, "cluster_secret_required:%d\r\ncluster_bus_exposed:%d\r\n",
+                    !cluster_secret_accepts(SECRET_NONE), cluster_bus_is_exposed(w->config));
 }
 
 void info_keyspace(const struct worker *w, struct text *t)

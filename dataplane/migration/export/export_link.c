@@ -16,7 +16,7 @@ static const char *end_text(const struct export *x, enum stream_end why)
                        : "The connection to the target has timed out";
     default:
         return opening ? "The connection to the target ended during the handshake. Check "
-                         "tls-replication and the certificates"
+                         "tls-replication and the certificates, and cluster-secret-file"
                        : "The target has closed the connection; see its log for the reason";
     }
 }
