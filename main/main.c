@@ -13,6 +13,7 @@
 #include "boot_restore.h"
 #include "clock.h"
 #include "cluster_host.h"
+#include "cluster_secret.h"
 #include "cluster_tool.h"
 #include "commit.h"
 #include "config.h"
@@ -70,6 +71,7 @@ struct run {
     bool serves;         /* all data is there */
     bool saves_last;     /* before the end */
     bool locks_out;      /* lockout_warning has been logged and still applies */
+    bool bus_exposed;    /* the same for the warning about the cluster bus */
 };
 
 static int fail(const char *text)
@@ -208,6 +210,16 @@ static void warn_of_new_lockout(struct run *run)
     run->locks_out = locks_out;
 }
 
+static void warn_of_exposed_bus(struct run *run)
+{
+    bool exposed = cluster_bus_is_exposed(config_get());
+    if (exposed && !run->bus_exposed)
+        log_warning("WARNING: this node has a password, but its cluster bus is open. A host that "
+                    "can connect to the bus can take over slots and learn masterauth. Set "
+                    "cluster-secret-file, or tls-cluster with tls-expected-peer-name");
+    run->bus_exposed = exposed;
+}
+
 /* A replica does not log its clients' writes, but an AOF rewrite stores them. */
 static void writable_replica_check(const struct run *run)
 {
@@ -271,6 +283,7 @@ static void on_tick(void *arg, uint64_t now_us)
     resync_progress_tick(&run->resyncs, &run->machine->node.repl, now_us);
     crash_report_configuration(config_get());
     warn_of_new_lockout(run);
+    warn_of_exposed_bus(run);
     if (!is_hung(run, now_us))
         supervisor_alive(now_us);
     if (!run->serves || run->saves_last)
@@ -409,6 +422,7 @@ static int machine_run(struct machine *m, struct control *control, struct run *r
     control_lcores_set(control, run->lcore_mail, m->lcore_count);
     run->control = control;
     run->locks_out = lockout_is_active(); /* already logged with the configuration's notes */
+    warn_of_exposed_bus(run);
     run->reload = (struct reload_aof){.node = &m->node,
                                       .control = control_mailbox(control),
                                       .files = &run->aof,

@@ -92,6 +92,15 @@ void obstacles_print(const struct survey *s)
                            member_field(m, parts[i][0]));
 }
 
+static void exposure_print(const struct survey *s)
+{
+    for (const struct member *m = s->members; m < s->members + s->list.count; m++)
+        if (member_shows(m, "cluster_bus_exposed", "1"))
+            tool_print("Warning: %s has a password, but its cluster bus is open. Set "
+                       "cluster-secret-file, or tls-cluster with tls-expected-peer-name.",
+                       m->client.name);
+}
+
 static enum tool_outcome map_report(const struct survey *s, const struct domain_map *map)
 {
     unsigned unowned = 0;
@@ -99,6 +108,7 @@ static enum tool_outcome map_report(const struct survey *s, const struct domain_
         unowned += s->list.owners[slot] == NODE_NONE;
     bool survives = domains_print(s, map);
     obstacles_print(s);
+    exposure_print(s);
     for (uint32_t i = 0; i < map->count; i++) {
         const struct member *m = &s->members[i];
         if (!map->nodes[i].works || !m->unseen_by)

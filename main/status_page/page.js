@@ -293,6 +293,8 @@ function alarms(m, nodes) {
     ...(m.value("cluster_voters_quorum") === 0 ? [["bad", "A majority of the voters is unreachable."]] : []),
     ...(m.value("bond_degraded") ? [["warn", "The bond has lost a member."]] : []),
     ...(m.value("duplicate_addresses") ? [["bad", "Another host uses an IP address of this node; see the log."]] : []),
+    ...(m.value("cluster_bus_exposed")
+      ? [["warn", "This node has a password, but its cluster bus is open. Set cluster-secret-file."]] : []),
     ...nodes.filter(node => node.flags.has("fail"))
       .map(node => ["warn", `Node ${hostPort(node.ip, node.port)} has failed.`]),
     ...Object.entries({vote: "vote", lead: "lead its shard", write: "accept writes as a primary"})
