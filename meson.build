@@ -112,8 +112,9 @@ if cmocka.found()
   cmocka = declare_dependency(dependencies: [cmocka, test_program])
 endif
 jemalloc = sanitize or nodesim ? declare_dependency() : dependency('jemalloc', version: '>=5.3')
-crypto = dependency('libcrypto')
-ssl = dependency('libssl')
+# Each simulated process needs its own copy of OpenSSL.
+crypto = dependency('libcrypto', static: nodesim)
+ssl = dependency('libssl', static: nodesim)
 
 # Headers only: libraries that touch mbufs and rings. System includes, so that -Wconversion is ours; without
 # Debian's -march=corei7, which would undo ours.

@@ -33,6 +33,7 @@ lab_tests = {
   'nodes': [files('lab/nodes.sh')],
   'migrate': [files('lab/migrate.sh')],
   'tls_clients': [files('lab/tls_clients.sh')],
+  'cluster_secret': [files('lab/cluster_secret.sh')],
   'metrics': [files('lab/metrics.sh')],
   'ports': [files('lab/ports.sh')],
   'host_names': [files('lab/host_names.sh')],

@@ -1,18 +1,19 @@
 # The whole-node simulator (ADR 41). This directory is configured only with -Dnodesim=true.
 node_image = shared_module('node', slotwire_sources, 'image.c', name_prefix: '', include_directories: '../../main',
-  link_args: ['-Wl,-Bsymbolic,-z,lazy,-z,norelro', '-Wl,--wrap=cpu_counter_is_invariant'],
+  link_args: ['-Wl,-Bsymbolic,-z,lazy,-z,norelro', '-Wl,--wrap=cpu_counter_is_invariant',
+              '-Wl,--wrap=RAND_bytes,--wrap=RAND_bytes_ex,--wrap=RAND_priv_bytes,--wrap=RAND_priv_bytes_ex'],
   dependencies: [slotwire_deps, dpdk_link_dep])
 
 # The functions os_* have no callers: program.c finds them by name.
 nodesim_args = ['-Wno-missing-prototypes', '-Wno-format-truncation', '-DXXH_INLINE_ALL']
 simulated_os = static_library('simulated_os',
   'os/disk.c', 'os/fd.c', 'os/files.c', 'os/heap.c', 'os/machine.c', 'os/net.c', 'os/process.c', 'os/program.c',
-  'os/sched.c', 'os/stdio.c', 'os/threads.c',
+  'os/openssl.c', 'os/sched.c', 'os/stdio.c', 'os/threads.c',
   c_args: nodesim_args, include_directories: '../../dataplane/testing', dependencies: commands_dep)
 
 nodesim_program = executable('nodesim',
   'client.c', 'copies.c', 'faults.c', 'history.c', 'lists.c', 'main.c', 'operator.c', 'plan.c', 'scenario.c', 'traffic.c',
-  'world.c', '../../dataplane/testing/random_command.c',
+  'secrets.c', 'world.c', '../../dataplane/testing/random_command.c',
   c_args: nodesim_args, export_dynamic: true, link_whole: simulated_os, include_directories: ['os', '../../dataplane/testing'],
   dependencies: [commands_dep, dependency('hiredis', include_type: 'system')])
 
@@ -23,6 +24,7 @@ nodesim_tests = {
   'seeds': ['--seeds', '10', '--episodes', '2'],
   'standalone': ['--seeds', '6', '--episodes', '2', '--with', 'replicated,commands,lcores,stalls,ttls,scripts,aof'],
   'power': ['--seeds', '30', '--episodes', '2', '--with', 'single,aof,always,power', '--without', 'all'],
+  'secret': ['--seeds', '4', '--episodes', '2', '--with', 'site,secret,kill,partition', '--without', 'commands,wild'],
   'site': ['--seeds', '6', '--episodes', '2', '--with', 'site,sync,aof,always', '--without', 'commands,wild,allocations'],
 }
 foreach name, args : nodesim_tests
@@ -75,6 +77,7 @@ simulated_labs = {
   'arbiter': ['arbiter.sh', ''],
   'bad_member': ['bad_member.sh', ''],
   'bad_nodes_conf': ['bad_nodes_conf.sh', ''],
+  'cluster_secret': ['cluster_secret.sh', 'rotation'],
   'dead_process': ['dead_process.sh', ''],
   'failure_domains': ['failure_domains.sh', ''],
   'migrate_confirm': ['migrate_confirm.sh', ''],

@@ -30,7 +30,8 @@ static uint64_t features_draw(struct rng *rng, const struct plan_request *reques
                              F_cluster, F_cluster, F_site, F_site, F_site);
     uint64_t features = (rng_next(rng) & (BIT(FEATURE_COUNT) - 1) & ~TOPOLOGIES) | request->with;
     uint64_t common = BIT(F_stalls) | BIT(F_ttls) | BIT(F_scripts) | BIT(F_aof) | BIT(F_always);
-    uint64_t rare = BIT(F_maxmemory) | BIT(F_disk_full), costly = BIT(F_commands) | BIT(F_lcores);
+    uint64_t rare = BIT(F_maxmemory) | BIT(F_disk_full) | BIT(F_secret);
+    uint64_t costly = BIT(F_commands) | BIT(F_lcores);
     if (!(features & TOPOLOGIES))
         features |= BIT(topology);
     /* Two or three nodes test the commands as well as a cluster does, in less CPU time. */

@@ -49,7 +49,8 @@
     X(migration, "slot migrations") \
     X(lose_domain, "the loss of a failure domain that cluster check has approved") \
     X(zero_tails, "a power cut leaves zeros in place of unsynced data") \
-    X(written, "aof-write-before-reply yes, so that a kill excuses no loss")
+    X(written, "aof-write-before-reply yes, so that a kill excuses no loss") \
+    X(secret, "the cluster secret is switched on, rotated and switched off")
 // clang-format on
 
 #define FEATURE_ENUM(name, meaning) F_##name,
@@ -81,7 +82,7 @@ extern struct plan plan;
 void plan_draw(const struct plan_request *request);
 /* Seeds a generator for one purpose, so that its numbers do not depend on other draws. */
 void plan_rng(struct rng *rng, unsigned purpose);
-enum { RNG_PLAN, RNG_DIRECTIVES, RNG_FAULTS, RNG_TRAFFIC, RNG_LISTS };
+enum { RNG_PLAN, RNG_DIRECTIVES, RNG_FAULTS, RNG_TRAFFIC, RNG_LISTS, RNG_SECRETS };
 /* Appends the names of the features, separated by commas. */
 void features_print(struct text *to, uint64_t features);
 /* Appends the directives that one node draws for itself. */

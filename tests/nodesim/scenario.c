@@ -5,6 +5,7 @@
 #include "copies.h"
 #include "faults.h"
 #include "lists.h"
+#include "secrets.h"
 #include "traffic.h"
 
 void clients_rush(const struct server *n)
@@ -172,6 +173,8 @@ void scenario_run(void *arg)
     service_await();
     for (struct server *n = nodes; n < nodes + node_count && is_clustered(); n++)
         n->shard = node_upstream(n);
+    if (has(secret))
+        spawn(secrets_rotate, NULL);
     for (unsigned i = 1; i <= plan.episodes; i++)
         episode_run(i);
     history_episode_begin();

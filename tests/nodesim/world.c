@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "secrets.h"
 
 #define STOP_TIMEOUT_NS (30 * SECONDS)
 #define TOOL_TIMEOUT_NS (200 * SECONDS)
@@ -59,6 +60,10 @@ static void node_configure(struct server *n, struct rng *rng)
     if (has(maxmemory))
         text_printf(&t, "maxmemory 3mb\nmaxmemory-policy %s\n",
                     evicts ? "volatile-lru" : "noeviction");
+    if (has(secret)) {
+        secret_install(n);
+        text_printf(&t, "cluster-secret-file " SECRET_PATH "\n");
+    }
     directives_draw(&drawn, rng);
     if (has(directives))
         text_append(&t, drawn.data, drawn.len);

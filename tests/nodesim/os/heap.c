@@ -288,8 +288,13 @@ void heap_check_leaks(struct process *p)
     struct heap *h = p->heap;
     struct block *pending = NULL, **blocks = (struct block **)h->blocks.data;
     struct text place = {0};
-    if (p->threads->next != NULL)
-        return; /* another thread's stack may have pointers */
+    for (const struct thread *t = p->threads; t != NULL; t = t->next) {
+        if (t == current)
+            continue;
+        if (strncmp(t->name, "tls-", 4) != 0) /* those threads never end */
+            return;                           /* its work may be unfinished */
+        reach(h, t->stack_pointer, (char *)t->stack + STACK_BYTES, &pending);
+    }
     reach(h, p->image->data, p->image->data_end, &pending);
     for (struct block *b; (b = pending) != NULL;) {
         pending = b->next;

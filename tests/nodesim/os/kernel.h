@@ -10,6 +10,7 @@
 #include "os.h"
 
 #define FILES_MAX 2048
+#define STACK_BYTES (1 << 20)
 #define THREAD_LOCALS_MAX 4096
 #define PROCESSES_MAX 16 /* at one time */
 

@@ -25,8 +25,10 @@ int os_clock_gettime(clockid_t id, struct timespec *now)
 
 time_t os_time(time_t *result)
 {
-    CHECK(result == NULL);
-    return clock_ns(CLOCK_REALTIME) / (int64_t)SECONDS;
+    time_t now = clock_ns(CLOCK_REALTIME) / (int64_t)SECONDS;
+    if (result != NULL)
+        *result = now;
+    return now;
 }
 
 struct tm *os_localtime_r(const time_t *seconds, struct tm *parts)

@@ -25,17 +25,17 @@ static const char pure[] =
     "program_invocation_name sigaddset sigemptyset sigfillset getpagesize gai_strerror "
     "freeaddrinfo getnameinfo open_memstream fopencookie fclose fflush feof ferror fgets fputc "
     "fputs fread fwrite getc putc ungetc setvbuf a[cst]*[ns] atan2 cbrtf cos* sin* tan* exp floor "
-    "fm[aio]* frexp ldexp llround log log10 modf pow sqrt _ZSt8to_chars* crc64_* lzf_* SHA* "
-    "OPENSSL_cleanse OpenSSL_version redisReader* freeReplyObject per_lcore_* rte_eth_fp_ops "
+    "fm[aio]* frexp ldexp llround log log10 modf pow sqrt _ZSt8to_chars* crc64_* lzf_* __mem*_chk "
+    "__xpg_strerror_r __isoc*_strto* fseek ftell redisReader* freeReplyObject per_lcore_* "
+    "rte_eth_fp_ops "
     "rte_mempool_ops_table rte_ring_init rte_ring_get_memsize* rte_net_crc_* rte_log_register*";
 
 /* Calls that have no effect on what is simulated, and report success. */
 static const char ignored[] =
     "sigaction signal sigprocmask pthread_sigmask pthread_*attr_* pthread_*_destroy sem_destroy "
     "sched_setaffinity sched_getscheduler setrlimit madvise posix_fadvise chmod fchmod fchown "
-    "lchown geteuid getuid isatty prctl backtrace dl_iterate_phdr srand setmntent SSL_CTX_free "
-    "SSL_free "
-    "ERR_clear_error rte_mempool_free rte_eal_get_runtime_dir";
+    "lchown geteuid getuid isatty prctl backtrace dl_iterate_phdr srand setmntent __cxa_atexit "
+    "pthread_key_delete rte_mempool_free rte_eal_get_runtime_dir";
 
 struct chunk {
     char *at;

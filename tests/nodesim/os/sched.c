@@ -5,7 +5,6 @@
 #include "stack_switch.h"
 
 #define TIMERS_MAX 8192
-#define STACK_BYTES (1 << 20)
 #define POINT_NS 30
 #define CLOCK_READ_NS 200
 #define SYSTEM_CALL_NS 1500
