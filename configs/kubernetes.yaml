@@ -1,5 +1,6 @@
 # Three Redis Cluster nodes, each on an SR-IOV virtual function that is bound to vfio-pci. See docs/guide/containers.md.
 # Replace the image, the resource name, the addresses and the Secret "slotwire", whose key "password" must exist.
+# The key "secret" of the Secret "slotwire-bus" is the cluster secret.
 apiVersion: v1
 kind: Service
 metadata:
@@ -47,6 +48,7 @@ spec:
               unixsocket /var/lib/slotwire/slotwire.sock
               appendonly yes
               cluster-enabled yes
+              cluster-secret-file /etc/slotwire-bus/secret
               requirepass "$REDISCLI_AUTH"
               masterauth "$REDISCLI_AUTH"
               END
@@ -85,6 +87,9 @@ spec:
             timeoutSeconds: 5
           volumeMounts:
             - {name: data, mountPath: /var/lib/slotwire}
+            - {name: bus, mountPath: /etc/slotwire-bus, readOnly: true}
+      volumes:
+        - {name: bus, secret: {secretName: slotwire-bus}}
   volumeClaimTemplates:
     - metadata:
         name: data

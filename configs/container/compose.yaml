@@ -1,6 +1,6 @@
 # A cluster of three primaries and three replicas, on the ports 7001 to 7006 of this machine:
 #
-#   export SLOTWIRE_PASSWORD=a-long-random-text
+#   export SLOTWIRE_PASSWORD=a-long-random-text SLOTWIRE_CLUSTER_SECRET=$(openssl rand -hex 32)
 #   docker compose up -d
 #   REDISCLI_AUTH=$SLOTWIRE_PASSWORD redis-cli -c -p 7001
 #
@@ -16,6 +16,7 @@ x-container: &container
   stop_grace_period: 2m
   environment:
     SLOTWIRE_PASSWORD: ${SLOTWIRE_PASSWORD:?choose a password}
+    SLOTWIRE_CLUSTER_SECRET: ${SLOTWIRE_CLUSTER_SECRET:?choose a cluster secret}
 
 services:
   node1:

@@ -1,7 +1,8 @@
 # A cluster of three primaries and three replicas on the pod network. Clients connect to slotwire:6379.
-# Replace the image in both places, and create the password first. See docs/guide/containers.md.
+# Replace the image in both places, and create the password and the cluster secret first. See docs/guide/containers.md.
 #
 #   kubectl create secret generic slotwire --from-file=password=FILE
+#   openssl rand -hex 32 | kubectl create secret generic slotwire-bus --from-file=secret=/dev/stdin
 #
 # FILE must not end with a newline, which would become part of the password.
 apiVersion: v1
@@ -57,6 +58,7 @@ spec:
           image: registry.example.org/slotwire:0.3.0
           # Clients are redirected to host names, which remain valid when the addresses change.
           args: [--cluster-enabled, "yes",
+                 --cluster-secret-file, /etc/slotwire-bus/secret,
                  --cluster-announce-ip, $(POD_IP),
                  --cluster-announce-hostname, $(POD_NAME).slotwire.$(NAMESPACE).svc,
                  --cluster-preferred-endpoint-type, hostname,
@@ -98,6 +100,9 @@ spec:
             timeoutSeconds: 5
           volumeMounts:
             - {name: data, mountPath: /var/lib/slotwire}
+            - {name: bus, mountPath: /etc/slotwire-bus, readOnly: true}
+      volumes:
+        - {name: bus, secret: {secretName: slotwire-bus}}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -159,7 +164,7 @@ spec:
     matchLabels:
       app: slotwire
 ---
-# The cluster bus has no password, so only the nodes may connect to it.
+# Only the nodes need to reach the cluster bus.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

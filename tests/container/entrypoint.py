@@ -61,6 +61,12 @@ def test_password(image):
         expect(message, (node.wait(), message in node.log()), (1, True))
 
 
+def test_cluster_secret(image):
+    node = start(image, "--cluster-enabled", "yes", name="secret", environment={"SLOTWIRE_CLUSTER_SECRET": "0123abcd" * 4})
+    expect("the secret is required", "cluster_secret_required:1" in node.exec("redis-cli", "info", "cluster").stdout, True)
+    stop(node)
+
+
 def expect_settings(image, arguments, nic, ip, bind, **options):
     node = start(image, *arguments, name="ports", **options)
     words = node.exec("redis-cli", "config", "get", "nic", "ip", "bind").stdout.split("\n")
@@ -91,6 +97,7 @@ def main():
         test_protected_mode(image)
         test_root_and_abort(image)
         test_password(image)
+        test_cluster_secret(image)
         test_ports(image)
 
 

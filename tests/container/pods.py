@@ -30,6 +30,11 @@ def pod_start(image, spec, name, number):
     for variable in container["env"]:
         source = variable["valueFrom"]
         environment[variable["name"]] = PASSWORD if "secretKeyRef" in source else fields[source["fieldRef"]["fieldPath"]]
+    secrets = {volume["name"] for volume in spec.get("volumes", []) if "secret" in volume}
+    for path in (mount["mountPath"] for mount in container.get("volumeMounts", []) if mount["name"] in secrets):
+        if not (image.root / path[1:]).exists():
+            (image.root / path[1:]).mkdir()
+            image.write(path + "/secret", "0123456789abcdef" * 4)
     arguments = [re.sub(r"\$\((\w+)\)", lambda match: environment[match[1]], word) for word in container["args"]]
     return Container(image, name, number, arguments, environment, spec["securityContext"]["runAsUser"])
 

@@ -40,7 +40,7 @@ class Image:
         self.work, self.root, self.containers = work, work / "root", []
         shell("""
             mount -t tmpfs -o mode=755 none "$1"; mount -t tmpfs none /run; cd "$1"
-            mkdir -p root/image root/etc/slotwire root/var/lib/slotwire root/dev/net root/proc root/sys root/tmp; cd root
+            mkdir -p root/image root/etc/slotwire root/var/lib/slotwire root/dev/net root/dev/shm root/proc root/sys root/tmp; cd root
             for d in usr bin sbin lib lib64; do
               if [ -L /$d ]; then cp -P /$d .; elif [ -d /$d ]; then mkdir $d; mount -o bind,ro /$d $d; fi
             done
@@ -73,6 +73,7 @@ class Container:
                  printf 'link set lo up\nlink set eth0 up\naddr add %s/24 dev eth0\n' $2 | ip -n $1 -batch -""",
               self.netns, self.ip, f"02:00:00:00:00:{number:02x}")
         enter = """mount --rbind "$1" "$1"; mount -o remount,bind,ro "$1"; mount --bind "$2" "$1/var/lib/slotwire"
+                   mount -t tmpfs none "$1/dev/shm"
                    mount -t proc none "$1/proc"; mount --rbind /sys "$1/sys"; root=$1; shift 2; exec chroot "$root" "$@" """
         with self.output.open("w") as output:
             self.process = subprocess.Popen(

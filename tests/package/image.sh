@@ -108,6 +108,7 @@ cluster_is_complete() {
 test_compose() {
   say "== the Compose file, before and after a change of all addresses"
   export SLOTWIRE_PASSWORD=a-long-random-text REDISCLI_AUTH=a-long-random-text
+  export SLOTWIRE_CLUSTER_SECRET=0123456789abcdef0123456789abcdef
   local key
   compose up -d
   eventually cluster_is_complete
