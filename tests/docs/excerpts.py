@@ -12,7 +12,7 @@ LOCAL_FILES = {
     "dir": ".", "logfile": "log", "pidfile": "pid", "unixsocket": "socket", "cluster-config-file": "nodes.conf",
     "aclfile": "empty", "include": "empty", "tls-ca-cert-dir": ".", "tls-ca-cert-file": "ca.crt",
     "tls-cert-file": "node.crt", "tls-key-file": "node.key",
-    "tls-client-cert-file": "client.crt", "tls-client-key-file": "client.key",
+    "tls-client-cert-file": "client.crt", "tls-client-key-file": "client.key", "cluster-secret-file": "secret",
 }
 REQUIRED = ["nic tap:sw0", "ip 192.0.2.10/24"]
 REQUIRED_FOR_TLS = ["tls-cert-file node.crt", "tls-key-file node.key", "tls-ca-cert-file ca.crt"]
@@ -37,6 +37,7 @@ def rejection(lines, binary, directory):
             subprocess.run([ROOT / "tests/lib/certificates", directory], check=True)
     complete = lines + [line for line in required if line.split()[0] not in names]
     (directory / "empty").touch()
+    (directory / "secret").write_text("0123456789abcdef" * 4)
     (directory / "excerpt.conf").write_text("".join(localize(line, directory) + "\n" for line in complete))
     result = subprocess.run([binary, "--test-config", "excerpt.conf"], cwd=directory, text=True,
                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT)

@@ -54,7 +54,8 @@ start_deployed() {
     grep -v '@' "$root/configs/slotwire.conf.in"
     # shellcheck disable=SC2016 # the backticks are Markdown's
     sed -n '/^```conf/,/^```$/{/^```/!p}' "$root/docs/operations/deploying.md"
-  } | grep -vE '^(nic|ip|gateway|lcores|hugepages) ' > "$config"
+  } | grep -vE '^(nic|ip|gateway|lcores|hugepages) ' | sed "s|/etc/slotwire/cluster-secret|$TMPDIR/cluster-secret|" > "$config"
+  openssl rand -hex 32 > "$TMPDIR/cluster-secret"
   printf '%s\n' 'packet-buffers 8192' 'repl-diskless-sync-delay 0' "${@:2}" >> "$config"
   REDISCLI_AUTH=$(sed -n 's/^requirepass //p' "$config")
   export REDISCLI_AUTH

@@ -9,7 +9,7 @@ on 3
 systemctl stop slotwire
 rm -r "$machine"/{nodes.conf*,appendonlydir}
 { excerpt 2; grep -E '^(dir|logfile|pidfile) ' "$machine/slotwire.conf"; } > "$TMPDIR/arbiter.conf"
-cp "$TMPDIR/arbiter.conf" "$machine/slotwire.conf"
+sed "s|/etc/slotwire/|$TMPDIR/|" "$TMPDIR/arbiter.conf" > "$machine/slotwire.conf"
 systemctl start slotwire
 # before: cluster check
 await_survival() { lab wait "The cluster survives" slotwire cluster check "10.77.0.$1"; }
