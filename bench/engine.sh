@@ -6,6 +6,7 @@ while [ $# != 0 ]; do
   case $1 in
     --callgrind) how=count ;;
     --goals) how=goals rounds=${ROUNDS:-20} ;;
+    --serial) how=serial rounds=${ROUNDS:-15} ;;
     --quick) quick=-quick ;;
     --tls) tls=$(mktemp -d /tmp/slotwire-engine.XXXXXX) ;;
     --stages) bench=stages options=(--requests 2500 "${options[@]}") ;; # short samples are rarely preempted
@@ -47,6 +48,7 @@ Workloads whose replies are verified (16 connections per lcore, pipeline depth 3
 Measurement:
   --goals [ROW...]       compare two lcores with one, and with two separate nodes, in cluster mode with the log and
                          maxmemory; ROW selects rows of that table, or is "all" to add hot keys and Pub/Sub
+  --serial [ROW...]      time the serial stages of a write: the log's sequencer, the sender and the AOF writer
   --against DIRECTORY    compare with another checkout or build directory; a ratio above 1 means this one is slower
   --callgrind            count instructions instead of cycles: exact, takes minutes, separate build (-Dmarch=x86-64-v3)
   --stages               also report cycles by stage (receive, tcp, parse, ...), including the simulated clients
@@ -115,9 +117,9 @@ elif [ -n "$other" ]; then
   engine_build "$root/build-against" "$root/build-against/$build_name"
   binaries+=("$binary")
 fi
-if [ $how = goals ]; then
+if [ $how = goals ] || [ $how = serial ]; then
   warn_if_busy
-  python3 -B "$root/bench/engine/goals.py" "$rounds" "${binaries[0]}" "${options[@]}"
+  python3 -B "$root/bench/engine/$how.py" "$rounds" "${binaries[0]}" "${options[@]}"
   exit
 fi
 if [ $how = time ]; then

@@ -32,7 +32,7 @@ class Sample(NamedTuple):
     port: float  # cycles per request of the port, not included in cycles
     hertz: float
     stages: dict[str, float]  # cycles per request, if they were counted
-    serial: float  # cycles of the log's sequencer per logged command; 0 if there was none
+    log: dict[str, float]  # per logged command: its bytes, and the cycles of each serial stage
 
 
 class Size(NamedTuple):
@@ -60,9 +60,14 @@ def sample_read(line: str) -> Sample:
         raise SystemExit("scripts/bench engine --help lists the options")
     port = float(words[5])
     stages = {name: float(cycles) for name, _, cycles in (word.partition("=") for word in words[7:])}
-    serial = stages.pop("serial", 0)
+    log = {name.removeprefix("log_"): stages.pop(name) for name in list(stages) if name.startswith("log_")}
     return Sample(f"{words[1]}_p{words[2]}", int(words[3]), float(words[4]) - port, port, float(words[6]) * 1e6, stages,
-                  serial)
+                  log)
+
+
+def serial_ns(samples: list[Sample], stage: str) -> float:
+    """Returns the median nanoseconds of a serial stage per logged command, or 0 if nothing was logged."""
+    return statistics.median(sample.log.get(stage, 0) / sample.hertz * 1e9 for sample in samples)
 
 
 def sizes_take(options: list[str]) -> tuple[list[Size], list[str]]:

@@ -99,6 +99,13 @@ static void config_begin(const struct engine_options *o)
         limit_set(config, o->maxmemory, o->policy);
     if (o->busy)
         setting(config, "idle", "busy");
+    if (o->replica)
+        setting(config, "repl-timeout", "86400"); /* it sends no REPLCONF ACK */
+    if (o->aof != NULL) {
+        setting(config, "appendonly", "yes");
+        setting(config, "appendfsync", "no");
+        setting(config, "auto-aof-rewrite-percentage", "0");
+    }
     config_publish(config);
 }
 

@@ -93,6 +93,13 @@ static bool option_take(int c, struct engine_options *o, enum request_kind *scri
     case 'g':
         o->log = true;
         return true;
+    case 'R':
+        o->replica = o->log = true;
+        return true;
+    case 'A':
+        o->aof = optarg;
+        o->log = true;
+        return true;
     case 'w':
         o->workload.name = optarg;
         return true;
@@ -112,14 +119,29 @@ static bool option_take(int c, struct engine_options *o, enum request_kind *scri
 
 bool engine_options_parse(int argc, char **argv, struct engine_options *o)
 {
-    static const struct option longs[] = {
-        {"lcores", 1, 0, 'L'},      {"keys", 1, 0, 'k'},      {"value-bytes", 1, 0, 'v'},
-        {"connections", 1, 0, 'c'}, {"mix", 1, 0, 'm'},       {"order", 1, 0, 'o'},
-        {"pipeline", 1, 0, 'p'},    {"rounds", 1, 0, 'r'},    {"requests", 1, 0, 'n'},
-        {"script", 0, 0, 'e'},      {"limiter", 0, 0, 'l'},   {"tls", 1, 0, 't'},
-        {"user", 1, 0, 'u'},        {"cluster", 0, 0, 'C'},   {"sync", 0, 0, 'Y'},
-        {"log", 0, 0, 'g'},         {"step", 0, 0, 's'},      {"workload", 1, 0, 'w'},
-        {"policy", 1, 0, 'P'},      {"maxmemory", 1, 0, 'M'}, {0, 0, 0, 0}};
+    static const struct option longs[] = {{"lcores", 1, 0, 'L'},
+                                          {"keys", 1, 0, 'k'},
+                                          {"value-bytes", 1, 0, 'v'},
+                                          {"connections", 1, 0, 'c'},
+                                          {"mix", 1, 0, 'm'},
+                                          {"order", 1, 0, 'o'},
+                                          {"pipeline", 1, 0, 'p'},
+                                          {"rounds", 1, 0, 'r'},
+                                          {"requests", 1, 0, 'n'},
+                                          {"script", 0, 0, 'e'},
+                                          {"limiter", 0, 0, 'l'},
+                                          {"tls", 1, 0, 't'},
+                                          {"user", 1, 0, 'u'},
+                                          {"cluster", 0, 0, 'C'},
+                                          {"sync", 0, 0, 'Y'},
+                                          {"log", 0, 0, 'g'},
+                                          {"step", 0, 0, 's'},
+                                          {"workload", 1, 0, 'w'},
+                                          {"policy", 1, 0, 'P'},
+                                          {"maxmemory", 1, 0, 'M'},
+                                          {"replica", 0, 0, 'R'},
+                                          {"aof", 1, 0, 'A'},
+                                          {0, 0, 0, 0}};
     enum request_kind script = REQUEST_GET;
     *o = (struct engine_options){
         .lcores = 1,

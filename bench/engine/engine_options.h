@@ -13,6 +13,8 @@ struct engine_options {
     bool cluster;               /* cluster mode, with all slots */
     bool sync;                  /* also with the reply gate, and no replica to wait for */
     bool log;                   /* enable the replication log */
+    bool replica;               /* also send it to a simulated replica (engine_replica.h) */
+    const char *aof;            /* also write it to an AOF in this directory; NULL for none */
     bool busy;                  /* idle lcores poll instead of sleeping */
     bool step;
     struct workload_options workload; /* replaces the mixes unless its name is NULL */

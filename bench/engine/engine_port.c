@@ -132,6 +132,11 @@ struct port_queue *engine_port_queue(struct engine_port *p)
     return &p->queue;
 }
 
+const struct engine_port_options *engine_port_options(const struct engine_port *p)
+{
+    return &p->options;
+}
+
 struct clients *engine_port_clients(struct engine_port *p)
 {
     return p->clients;

@@ -24,6 +24,7 @@ struct engine_port;
 /* Returns NULL if out of memory, or if a value does not fit in a segment. */
 struct engine_port *engine_port_new(const struct engine_port_options *options);
 struct port_queue *engine_port_queue(struct engine_port *p);
+const struct engine_port_options *engine_port_options(const struct engine_port *p);
 struct clients *engine_port_clients(struct engine_port *p);
 /* Disconnects the clients. on_idle is not called again. */
 void engine_port_disconnect(struct engine_port *p);

@@ -24,6 +24,14 @@ for workload in sessions 'mget --cluster' 'cache-aside --log' ycsb-a 'sessions -
   out=$(timeout 60 "$engine" --rounds 1 --requests 1000 --keys 2000 --workload $workload) || out="status $?"
   [[ $out = "engine ${workload%% *} 32 "* ]] || { echo "FAIL: --workload $workload: $out"; failed=1; }
 done
+# Each serial stage takes time, and the AOF has the writes.
+dir=$(mktemp -d)
+trap 'rm -r "$dir"' EXIT
+out=$(timeout 60 "$engine" --rounds 3 --requests 5000 --keys 2000 --workload set --lcores 2 --replica --aof "$dir") || out="status $?"
+for field in bytes sequencer sender writer; do
+  [[ $out =~ log_$field=[0.]*[1-9] ]] || { echo "FAIL: --replica --aof reports no log_$field: $out"; failed=1; }
+done
+grep -qrw SET "$dir" || { echo "FAIL: --aof has written no SET"; failed=1; }
 # --apart starts one node per lcore, even if the nodes have to share a CPU.
 apart=$(cd "$root/bench/engine" &&
   taskset --cpu-list "$(taskset -cp $$ | sed 's/.*: \([0-9]*\).*/\1/')" \

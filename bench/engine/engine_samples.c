@@ -4,16 +4,17 @@
 #include <time.h>
 #include "check.h"
 #include "clock.h"
+#include "engine_replica.h"
 #include "qsbr.h"
 #include "repl_log.h"
 
 #define SETTLE_REQUESTS 4000
 #define TRAIL_REQUESTS 500
 
-static uint64_t thread_cpu_ns(void)
+static uint64_t cpu_ns(clockid_t clock)
 {
     struct timespec t;
-    CHECK(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t) == 0);
+    CHECK(clock_gettime(clock, &t) == 0);
     return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
 }
 
@@ -27,7 +28,7 @@ __attribute__((noinline)) void engine_mark(void)
 static struct engine_cost cost_now(const struct engine_lcore *s)
 {
     struct engine_cost cost = {.requests = clients_answered(engine_port_clients(s->port)),
-                               .cpu_ns = thread_cpu_ns(),
+                               .cpu_ns = cpu_ns(CLOCK_THREAD_CPUTIME_ID),
                                .port_cycles = engine_port_cycles(s->port)};
     engine_stages_now(cost.stages);
     return cost;
@@ -72,16 +73,43 @@ static bool all_are_idle(struct engine_lcore *s)
 
 /* ---- lcore 0, while the others wait ---- */
 
+/* Returns true once the replica has the whole log. Until then the lcore must stay in its loop. */
+static bool replica_is_served(struct engine_lcore *s)
+{
+    if (s->sends_since_ns == 0)
+        s->sends_since_ns = cpu_ns(CLOCK_THREAD_CPUTIME_ID);
+    if (!engine_replica_catch_up())
+        return false;
+    s->all->sender_ns += cpu_ns(CLOCK_THREAD_CPUTIME_ID) - s->sends_since_ns;
+    s->sends_since_ns = 0;
+    return true;
+}
+
+static struct engine_serial serial_now(const struct engine_samples *p)
+{
+    struct engine_serial now = {.bytes = repl_log_end(p->log),
+                                .sender_ns = p->sender_ns,
+                                .writer_ns = p->options->aof ? cpu_ns(p->writer_clock) : 0};
+#if __has_include("repl_bundle.h") /* --against also builds this file in older trees */
+    struct repl_sequencer_stats stats = repl_log_sequencer_stats(p->log);
+    now.commands = stats.commands;
+    now.sequencer_cycles = stats.cycles;
+#endif
+    return now;
+}
+
 static void serial_print(struct engine_samples *p)
 {
-#if __has_include("repl_bundle.h") /* --against also builds this file in older trees */
-    struct repl_sequencer_stats now = repl_log_sequencer_stats(p->log);
-    if (now.commands > p->serial_commands)
-        printf(" serial=%.1f", (double)(now.cycles - p->serial_cycles) /
-                                   (double)(now.commands - p->serial_commands));
-    p->serial_cycles = now.cycles;
-    p->serial_commands = now.commands;
-#endif
+    struct engine_serial before = p->serial, now = p->serial = serial_now(p);
+    double commands = (double)(now.commands - before.commands), ghz = (double)clock_tsc_hz() / 1e9;
+    if (commands == 0)
+        return;
+    printf(" log_bytes=%.1f log_sequencer=%.1f", (double)(now.bytes - before.bytes) / commands,
+           (double)(now.sequencer_cycles - before.sequencer_cycles) / commands);
+    if (p->options->replica)
+        printf(" log_sender=%.1f", (double)(now.sender_ns - before.sender_ns) * ghz / commands);
+    if (p->options->aof != NULL)
+        printf(" log_writer=%.1f", (double)(now.writer_ns - before.writer_ns) * ghz / commands);
 }
 
 static void sample_print(struct engine_samples *p, unsigned sample)
@@ -125,6 +153,8 @@ static void between_samples(struct engine_samples *p, unsigned sample)
     const struct engine_options *o = p->options;
     if (sample > 0)
         sample_print(p, sample - 1);
+    else
+        p->serial = serial_now(p);
     p->ended = sample == request_kinds_count(&o->kinds) * o->rounds || (o->step && !line_wait());
 }
 
@@ -174,7 +204,9 @@ static void plan_sample(const struct engine_lcore *s, uint64_t requests)
 /* Starts the warm-up of the next sample, or disconnects the clients after the last one. */
 static void next_sample(struct engine_lcore *s)
 {
-    if (!all_are_idle(s))
+    if (s->sends_since_ns == 0 && !all_are_idle(s))
+        return;
+    if (s->lcore == 0 && s->all->options->replica && !replica_is_served(s))
         return;
     barrier_wait(s);
     if (s->lcore == 0)

@@ -2,12 +2,13 @@
  * lcore that has finished its sample keeps sending until all have, so every measurement runs under
  * the load of the other lcores. Prints one line per sample:
  *
- *   engine MIX PIPELINE REQUESTS CYCLES PORT_CYCLES TSC_MHZ [serial=CYCLES] [STAGE=CYCLES...]
+ *   engine MIX PIPELINE REQUESTS CYCLES PORT_CYCLES TSC_MHZ [log_NAME=VALUE...] [STAGE=CYCLES...]
  *
  * CYCLES is the lcores' CPU time per request in TSC cycles, and PORT_CYCLES the part of it spent in
  * the ports. MIX ends in _zipf for the Zipf distribution. Only a build that counts stages
- * (engine_stages.h) prints them; "receive" and "transmit" include the port's cycles. "serial" is
- * the time of the log's sequencer for each logged command.
+ * (engine_stages.h) prints them; "receive" and "transmit" include the port's cycles. The log_
+ * fields are per logged command: log_bytes, and the cycles of the serial stages log_sequencer,
+ * log_sender (with --replica) and log_writer (with --aof).
  *
  * Owner: each struct engine_lcore belongs to its lcore; the barrier and the counters are shared. */
 #pragma once
@@ -34,6 +35,11 @@ struct engine_cost {
     uint64_t stages[ENGINE_STAGES];
 };
 
+/* Totals of the replication log and its serial stages. */
+struct engine_serial {
+    uint64_t commands, bytes, sequencer_cycles, sender_ns, writer_ns;
+};
+
 struct engine_lcore {
     struct engine_samples *all;
     unsigned lcore;
@@ -42,6 +48,7 @@ struct engine_lcore {
     unsigned sample;   /* request_kinds_count() of them make a round */
     unsigned meetings; /* barriers that this lcore has announced in `arrived` */
     bool waits;        /* for the other lcores to reach that barrier */
+    uint64_t sends_since_ns; /* CPU time when the replica began to catch up; 0: it is paused */
     struct engine_cost cost;
 } __attribute__((aligned(128)));
 
@@ -49,7 +56,9 @@ struct engine_samples {
     const struct engine_options *options;
     struct engine_lcore *lcores;
     const struct repl_log *log;              /* set by the caller */
-    uint64_t serial_cycles, serial_commands; /* its totals when the last sample was printed */
+    clockid_t writer_clock;                  /* the same, with --aof */
+    uint64_t sender_ns;                      /* lcore 0's CPU time while the replica caught up */
+    struct engine_serial serial;             /* at the end of the last sample */
     pthread_barrier_t barrier;
     _Atomic(unsigned) measured; /* finished samples, summed over the lcores */
     _Atomic(unsigned) arrived;  /* meetings, summed over the lcores */

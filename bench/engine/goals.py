@@ -41,7 +41,7 @@ def measure(rounds: int, binary: str, row: str) -> dict[str, float]:
             "two_to_one": engine.ratio_of(two, TWO, one, ONE),
             "control_to_one": engine.ratio_of(apart, APART, one, ONE),
             "two_to_control": engine.ratio_of(two, TWO, apart, APART),
-            "sequencer": statistics.median(sample.serial / sample.hertz * 1e9 for sample in two)}
+            "sequencer": engine.serial_ns(two, "sequencer")}
 
 
 def main() -> None:
