@@ -27,15 +27,18 @@ struct chain_block {
 };
 
 struct byte_chain {
-    struct chain_shared *shared;
-    uint32_t block_bytes;
+    /* The fields up to `head` share a cache line, because the log's writer often changes cores. */
+    _Alignas(CACHE_LINE) uint32_t block_bytes;
     struct chain_block *tail; /* has the end; w: writer */
     struct chain_block *last; /* has the end of the reserved bytes; w: writer */
+    uint64_t last_offset;     /* last->offset, without a miss on that block; w: writer */
     uint64_t reserved_end;    /* w: writer */
     _Atomic(uint64_t) end;    /* w: writer (release), r: any (acquire) */
     _Atomic(uint64_t) start;  /* w: writer, under lock; r: any */
     struct chain_block *head; /* under lock; holds the chain's reference */
     atomic_flag lock;
+    struct chain_shared *shared;
+    struct chain_block *spare; /* memory for the next block, or NULL; w: writer */
 };
 
 static void chain_lock(struct byte_chain *c)
@@ -49,11 +52,12 @@ static void chain_unlock(struct byte_chain *c)
     atomic_flag_clear_explicit(&c->lock, memory_order_release);
 }
 
-static struct chain_block *block_new(const struct byte_chain *c, uint64_t offset)
+static struct chain_block *block_new(struct byte_chain *c, uint64_t offset)
 {
-    struct chain_block *b = malloc(sizeof(*b) + c->block_bytes);
+    struct chain_block *b = c->spare ? c->spare : malloc(sizeof(*b) + c->block_bytes);
     if (b == NULL)
         return NULL;
+    c->spare = NULL;
     b->shared = c->shared;
     atomic_fetch_add_explicit(&b->shared->alive, 1, memory_order_relaxed);
     atomic_init(&b->refs, 1);
@@ -97,9 +101,10 @@ static void block_put(struct chain_block *b)
 
 struct byte_chain *byte_chain_new(uint64_t offset, uint32_t block_bytes)
 {
-    struct byte_chain *c = calloc(1, sizeof(*c));
+    struct byte_chain *c = aligned_alloc(_Alignof(struct byte_chain), sizeof(*c));
     if (c == NULL)
         return NULL;
+    memset(c, 0, sizeof(*c));
     c->block_bytes = block_bytes;
     c->shared = calloc(1, sizeof(*c->shared));
     if (c->shared != NULL) {
@@ -115,7 +120,7 @@ struct byte_chain *byte_chain_new(uint64_t offset, uint32_t block_bytes)
     }
     atomic_init(&c->start, offset);
     atomic_init(&c->end, offset);
-    c->reserved_end = offset;
+    c->reserved_end = c->last_offset = offset;
     atomic_flag_clear(&c->lock);
     return c;
 }
@@ -126,6 +131,7 @@ void byte_chain_free(struct byte_chain *c)
         return;
     block_put(c->head);
     alive_drop(c->shared);
+    free(c->spare);
     free(c);
 }
 
@@ -150,7 +156,7 @@ uint64_t byte_chain_end(const struct byte_chain *c)
 }
 
 /* A row of blocks for len bytes behind the tail's room; NULL: out of memory. */
-static struct chain_block *blocks_for(const struct byte_chain *c, size_t len, uint64_t offset)
+static struct chain_block *blocks_for(struct byte_chain *c, size_t len, uint64_t offset)
 {
     struct chain_block *first = NULL, *last = NULL;
     for (size_t done = 0; done < len; done += c->block_bytes) {
@@ -170,7 +176,7 @@ static struct chain_block *blocks_for(const struct byte_chain *c, size_t len, ui
 
 bool byte_chain_reserve(struct byte_chain *c, size_t len, struct chain_space *space)
 {
-    uint32_t used = (uint32_t)(c->reserved_end - c->last->offset);
+    uint32_t used = (uint32_t)(c->reserved_end - c->last_offset);
     size_t room = c->block_bytes - used;
     *space = (struct chain_space){.block = c->last, .at = used};
     if (len > room) {
@@ -180,6 +186,7 @@ bool byte_chain_reserve(struct byte_chain *c, size_t len, struct chain_space *sp
         atomic_store_explicit(&c->last->next, more, memory_order_release);
         for (; more != NULL; more = atomic_load_explicit(&more->next, memory_order_relaxed))
             c->last = more;
+        c->last_offset = c->last->offset;
     }
     c->reserved_end += len;
     return true;
@@ -247,20 +254,46 @@ bool byte_chain_append(struct byte_chain *c, const void *data, size_t len)
     return true;
 }
 
-void byte_chain_trim(struct byte_chain *c, uint64_t offset)
+/* Takes a block that the chain has just forgotten as its spare. Returns false if a reader or a
+ * queue still uses it. Acquire: their last accesses come before its reuse. `refs` is loaded first,
+ * because only a reader can add a hold. */
+static bool spare_take(struct byte_chain *c, struct chain_block *b)
 {
-    for (;;) {
+    if (c->spare != NULL || atomic_load_explicit(&b->refs, memory_order_acquire) > 1 ||
+        atomic_load_explicit(&b->holds, memory_order_acquire) > 1)
+        return false;
+    block_put(atomic_load_explicit(&b->next, memory_order_relaxed));
+    alive_drop(c->shared);
+    c->spare = b;
+    return true;
+}
+
+static void trim(struct byte_chain *c, uint64_t offset, bool recycle)
+{
+    while (atomic_load_explicit(&c->start, memory_order_relaxed) + c->block_bytes <= offset &&
+           c->head != c->tail) {
         struct chain_block *b = c->head;
         struct chain_block *next = atomic_load_explicit(&b->next, memory_order_relaxed);
-        if (b == c->tail || next->offset > offset)
-            return;
         chain_lock(c);
         block_get(next);
         c->head = next;
         atomic_store_explicit(&c->start, next->offset, memory_order_release);
         chain_unlock(c);
-        block_put(b);
+        if (!recycle || !spare_take(c, b))
+            block_put(b);
     }
+}
+
+void byte_chain_trim(struct byte_chain *c, uint64_t offset)
+{
+    trim(c, offset, false);
+    free(c->spare);
+    c->spare = NULL;
+}
+
+void byte_chain_recycle(struct byte_chain *c, uint64_t offset)
+{
+    trim(c, offset, true);
 }
 
 /* ---- readers ---- */

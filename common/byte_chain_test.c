@@ -98,6 +98,39 @@ static void test_trimmed_bytes_live_while_they_are_read(void **state)
     byte_chain_free(c);
 }
 
+static void test_only_unused_blocks_are_recycled(void **state)
+{
+    struct byte_chain *c = byte_chain_new(0, BLOCK);
+    struct chain_reader r;
+    struct outbuf out;
+    struct outbuf_cursor cursor;
+    uint8_t queued[BLOCK];
+    outbuf_init(&out);
+    assert_true(chain_reader_open(&r, c, 0));
+    append(c, 2 * BLOCK);
+    assert_int_equal(chain_reader_queue(&r, &out, BLOCK), BLOCK);
+    assert_int_equal(chain_reader_peek(&r).len, BLOCK);
+    /* The queue uses the first block, and the reader the second. */
+    for (int i = 0; i < 3; i++) {
+        byte_chain_recycle(c, byte_chain_end(c));
+        append(c, BLOCK);
+    }
+    assert_int_equal(read_all(&r), 4 * BLOCK);
+    outbuf_cursor_reset(&out, &cursor);
+    outbuf_copy(&out, &cursor, queued, BLOCK);
+    for (size_t i = 0; i < BLOCK; i++)
+        assert_int_equal(queued[i], byte_at(i));
+    outbuf_clear(&out);
+    for (int i = 0; i < 3; i++) {
+        append(c, BLOCK);
+        assert_int_equal(read_all(&r), BLOCK);
+        byte_chain_recycle(c, byte_chain_end(c));
+        assert_int_equal(byte_chain_held(c), BLOCK);
+    }
+    chain_reader_close(&r);
+    byte_chain_free(c);
+}
+
 static void test_a_copy_goes_its_own_way(void **state)
 {
     struct byte_chain *c = byte_chain_new(0, BLOCK);
@@ -184,7 +217,8 @@ static void test_readers_beside_a_writer(void **state)
     for (size_t len = 0; byte_chain_end(race.chain) < RACE_BYTES; len = (len + 5) % (3 * BLOCK)) {
         append(race.chain, len);
         uint64_t end = byte_chain_end(race.chain);
-        byte_chain_trim(race.chain, end > 10 * BLOCK ? end - 10 * BLOCK : 0);
+        (len % 4 ? byte_chain_recycle : byte_chain_trim)(race.chain,
+                                                         end > 10 * BLOCK ? end - 10 * BLOCK : 0);
     }
     atomic_store(&race.ended, true);
     for (int i = 0; i < 2; i++)
@@ -199,6 +233,7 @@ int main(void)
         cmocka_unit_test(test_queued_bytes_keep_only_their_block),
         cmocka_unit_test(test_readers_follow_from_any_offset),
         cmocka_unit_test(test_trimmed_bytes_live_while_they_are_read),
+        cmocka_unit_test(test_only_unused_blocks_are_recycled),
         cmocka_unit_test(test_a_copy_goes_its_own_way),
         cmocka_unit_test(test_queued_bytes_outlive_chain_and_reader),
         cmocka_unit_test(test_readers_beside_a_writer),

@@ -263,6 +263,18 @@ static void read_blocks(void)
     chain_reader_close(&reader);
 }
 
+static void setup_two_blocks(void)
+{
+    setup_chain();
+    CHECK(byte_chain_append(chain, "abcd", 4));
+}
+
+static void recycle_and_append(void)
+{
+    byte_chain_recycle(chain, 2);
+    CHECK(byte_chain_append(chain, "e", 1));
+}
+
 const struct model_scenario log_scenarios[] = {
     {"submit", setup, .threads = {first_writes, merge}, .finish = merge_and_check,
      .mutants = {"repl_log_submit rmw", "bundle_remove load"}},
@@ -286,5 +298,7 @@ const struct model_scenario log_scenarios[] = {
      .finish = both_are_merged, .mutants = {"repl_log_submit rmw", "bundle_remove load"}},
     {"chain_blocks", setup_chain, .threads = {append_and_trim, read_blocks},
      .mutants = {"byte_chain_publish store len", "block_put rmw"}},
+    {"chain_recycle", setup_two_blocks, .threads = {recycle_and_append, read_blocks},
+     .mutants = {"spare_take load refs"}},
     {NULL},
 };

@@ -47,6 +47,10 @@ static bool turn_begin(struct repl_log *l)
     if (atomic_fetch_add_explicit(&l->requests, 1, memory_order_acq_rel) != 0)
         return false;
     l->turn_tsc = cpu_counter();
+    /* Another core has usually had the last turn. These transfers then overlap. */
+    cpu_prefetch_to_write(repl_cell_of(l, l->placed + 1));
+    cpu_prefetch_to_write(l->chain);
+    cpu_prefetch_to_write(&l->spans[l->spans_placed % REPL_SPANS]);
     return true;
 }
 
@@ -115,6 +119,8 @@ static struct repl_span *span_add(struct repl_log *l, struct repl_part *to_free)
 
 static void span_copy(struct repl_span *span, struct copy *copies, unsigned count)
 {
+    if (count > 0)
+        cpu_prefetch_to_write(copies[0].to.block); /* publishing stores its length */
     for (unsigned i = 0; i < count; i++)
         chain_space_fill(&copies[i].to, copies[i].from, copies[i].len);
     atomic_store_explicit(&span->copied, true, memory_order_release);
@@ -126,7 +132,7 @@ static void end_advance(struct repl_log *l, const struct repl_span *span)
     byte_chain_publish(l->chain, span->end);
     atomic_store_explicit(&l->end, span->end, memory_order_release);
     if (span->end > keep)
-        byte_chain_trim(l->chain, span->end - keep);
+        byte_chain_recycle(l->chain, span->end - keep);
     atomic_store_explicit(&l->start, byte_chain_start(l->chain), memory_order_release);
     atomic_store_explicit(&l->merged, span->seq, memory_order_release);
 }
@@ -300,8 +306,10 @@ bool repl_log_merge(struct repl_log *l)
         bool published = spans_publish(l, &to_free);
         struct repl_span *span = span_place(l, &m, &result);
         bool requested = turn_end(l);
-        if (span)
+        if (span) {
+            cpu_prefetch_to_write(&l->merged); /* for the next turn */
             span_copy(span, m.copies, m.copy_count);
+        }
         if (published && l->appended)
             l->appended(l->appended_arg);
         parts_free(l, to_free);
