@@ -1,5 +1,7 @@
 #include "outbuf.h"
 #include <stdlib.h>
+#include "cpu.h"
+#include "hot.h"
 #include "reserve.h"
 
 #define BLOCK_FIRST_SIZE 512
@@ -294,6 +296,18 @@ static struct outbuf_cursor cursor_resolve(const struct outbuf *out,
     return place;
 }
 
+/* TCP copies a long block one segment at a time, and the CPU's prefetcher stops at each page
+ * boundary. The blocks of the replication log were also written by other cores. */
+static hot_inline void next_page_prefetch(const struct outbuf_block *block, size_t offset,
+                                          size_t len)
+{
+    enum { PAGE_BYTES = 4096 };
+    if (likely_true(offset + PAGE_BYTES + len > block->len) || len > PAGE_BYTES)
+        return;
+    for (size_t at = 0; at < len; at += CACHE_LINE)
+        cpu_prefetch_l2(block->data + offset + PAGE_BYTES + at);
+}
+
 void outbuf_copy(const struct outbuf *out, struct outbuf_cursor *cursor, uint8_t *dst, size_t len)
 {
     *cursor = cursor_resolve(out, cursor);
@@ -308,6 +322,7 @@ void outbuf_copy(const struct outbuf *out, struct outbuf_cursor *cursor, uint8_t
         }
         if (piece > len)
             piece = len;
+        next_page_prefetch(block, cursor->block_offset, piece);
         memcpy(dst, block->data + cursor->block_offset, piece);
         cursor->block_offset += (uint32_t)piece;
         dst += piece;
