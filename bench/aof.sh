@@ -1,51 +1,38 @@
 #!/usr/bin/env bash
-# SET throughput with each appendfsync policy: slotwire on TAP, Redis on veth, with the same client, disk and core
+# Cost of durable writes: throughput and latency by appendfsync and by the duration of a sync, for slotwire and Valkey
+#
+# ADDED_MS lists the times that are added to every sync; 0 is the real disk. Each of ROUNDS rounds measures every load for
+# DURATION seconds. DEEP is the pipeline depth that keeps enough requests in flight to cover a sync. The files are in /tmp.
+# The plot is written to aof.svg in the build directory. SLOTWIRE_BUILD selects an existing build directory.
 . "$root/bench/lib.sh"
 
-requests=${REQUESTS:-100000}
-export SLOTWIRE_LAB=bench-aof
+rounds=${ROUNDS:-3} duration=${DURATION:-1} added_ms=${ADDED_MS:-0 1 2 5} deep=${DEEP:-256} valkey=${VALKEY:-}
+export SLOTWIRE_LAB=bench-aof SLOTWIRE_LAB_DIR=$work/lab SLOTWIRE_LAB_TMPFS=''
+export SLOTWIRE_EXTRA="cluster-enabled yes;cluster-allow-replica-migration no;repl-diskless-sync-delay 0;\
+auto-aof-rewrite-percentage 0" SLOTWIRE_EXTRA_5="cluster-enabled no"
 lab() { "$root/scripts/lab" "$@"; }
+
+[ "$(stat -f -c %T "$work")" != tmpfs ] || die "/tmp is a tmpfs, but this benchmark needs a disk there"
+find_valkey
+client=$(dirname "$valkey")/valkey-benchmark
+[[ $("$client" --help 2>&1) == *--duration* ]] || die "needs valkey-benchmark 9 or later next to valkey-server"
+module=$(realpath -e "$build_dir/bench/slow_sync.so")
+truncate -s 4096 "$work/disk"
+slowed=(env "LD_PRELOAD=$module" "SLOW_SYNC=$work/disk")
+"${slowed[@]}" "$root/scripts/lab" up 5 bench
 trap 'lab down; bench_end' EXIT
-modes=(off no everysec always)
 
-# Both are told by CONFIG SET; the file is there when nothing is written anew any more.
-turn() { # mode prefix...
-  local mode=$1; shift
-  if [ "$mode" = off ]; then "$@" config set appendonly no > /dev/null; return; fi
-  "$@" config set appendfsync "$mode" appendonly yes > /dev/null
-  until "$@" info persistence | grep -q '^aof_rewrite_in_progress:0'; do sleep 0.1; done
-}
-measure() { # array host prefix...
-  local -n out=$1; local host=$2; shift 2
-  for mode in "${modes[@]}"; do
-    turn "$mode" "$@" redis-cli -h "$host"
-    for p in 1 16; do
-      out[$mode$p]=$(redis_bench "$@" taskset -c 1 redis-benchmark -h "$host" -t set -c 50 -r 100000 -d 32 -P $p \
-        -n $((requests * (p == 1 ? 1 : 6))))
-      say "  appendfsync $mode, -P $p: ${out[$mode$p]}"
-    done
-  done
-}
+# Valkey is on the same bridge. Like slotwire, it serves on CPU 0 and has its background threads on CPU 1.
+ip netns add swbench-aof; namespaces+=(swbench-aof)
+ip link add eth0 netns swbench-aof type veth peer name valkey netns "slotwire-$SLOTWIRE_LAB"
+ip -n swbench-aof addr add 10.77.0.11/24 dev eth0
+ip -n swbench-aof link set eth0 up
+lab exec ip link set valkey master br0 up
+start "$work/valkey.log" ip netns exec swbench-aof "${slowed[@]}" "$valkey" --bind 10.77.0.11 --protected-mode no \
+  --save "" --auto-aof-rewrite-percentage 0 --server-cpulist 0 --bio-cpulist 1 --dir "$work"
+wait_ping 10.77.0.11 6379 lab exec
 
-say "Measuring slotwire on TAP ..."
-declare -A node redis
-SLOTWIRE_EXTRA="save \"\"" lab up 1 bench
-measure node 10.77.0.1 lab exec
-lab down
-
-say "Measuring Redis on a veth pair ..."
-redis_behind_veth
-measure redis 10.78.0.1 ip netns exec swbench-b
-
-printf '\n%-22s %14s %14s %8s\n' "SET/s by appendfsync" "slotwire" "Redis" "ratio"
-for mode in "${modes[@]}"; do
-  for p in 1 16; do
-    k=$mode$p
-    printf '%-22s %14.0f %14.0f %8s\n' "$mode, pipeline $p" "${node[$k]}" "${redis[$k]}" \
-      "$(ratio "${node[$k]}" "${redis[$k]}")"
-  done
-done
-say
-for mode in "${modes[@]}"; do
-  for p in 1 16; do figure "ratio_$mode$p" "$(ratio "${node[$mode$p]}" "${redis[$mode$p]}")" x; done
-done
+# shellcheck disable=SC2086  # a list
+lab exec taskset -c 1 python3 -B "$root/bench/aof.py" "$client" "$work/disk" "$rounds" "$duration" "$deep" $added_ms \
+  > "$work/results"
+python3 -B "$root/bench/aof_report.py" "$build_dir/aof.svg" < "$work/results"

@@ -9,6 +9,7 @@ import statistics
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
 
@@ -59,8 +60,9 @@ class Meter:
     client: str
     seconds: float
 
-    def rate(self, node: Node, command: str, *loads: Load) -> float:
-        """Returns the calls of `command` per second, as the server counts them while the loads run."""
+    def rate(self, node: Node, command: str, *loads: Load, meanwhile: Callable[[float], None] = time.sleep) -> float:
+        """Returns the calls of `command` per second, as the server counts them while the loads run. `meanwhile` spends
+        the seconds of the measurement."""
         node.call("CONFIG", "RESETSTAT")
         with ExitStack() as stack:
             clients = []
@@ -74,7 +76,7 @@ class Meter:
             within(30, "the clients of %r run" % node, lambda: calls(node, command)[0] > 0)
             time.sleep(WARM_UP_SECONDS)
             first, start = calls(node, command)
-            time.sleep(self.seconds)
+            meanwhile(self.seconds)
             last, end = calls(node, command)
             expect("the exit codes of the clients", {client.poll() for client in clients}, {None})
         if last == first:
