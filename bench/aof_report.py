@@ -33,7 +33,7 @@ def figures_of(values: dict[str, list[float]]) -> Figures:
     def ratio(top: str, bottom: str, goal: str) -> Figure:
         return Figure(median(a / b for a, b in zip(values[top], values[bottom])), "x", goal)
 
-    f = {}
+    f: Figures = {}
     for name, found in values.items():
         if name.endswith("_get"):
             f |= {f"{name}_p{p}": Figure(sorted(found)[len(found) * p // 100], "us") for p in (50, 99)}

@@ -45,9 +45,9 @@ struct engine_lcore {
     unsigned lcore;
     struct engine_port *port;
     enum engine_stage stage;
-    unsigned sample;   /* request_kinds_count() of them make a round */
-    unsigned meetings; /* barriers that this lcore has announced in `arrived` */
-    bool waits;        /* for the other lcores to reach that barrier */
+    unsigned sample;         /* request_kinds_count() of them make a round */
+    unsigned meetings;       /* barriers that this lcore has announced in `arrived` */
+    bool waits;              /* for the other lcores to reach that barrier */
     uint64_t sends_since_ns; /* CPU time when the replica began to catch up; 0: it is paused */
     struct engine_cost cost;
 } __attribute__((aligned(128)));
@@ -55,10 +55,10 @@ struct engine_lcore {
 struct engine_samples {
     const struct engine_options *options;
     struct engine_lcore *lcores;
-    const struct repl_log *log;              /* set by the caller */
-    clockid_t writer_clock;                  /* the same, with --aof */
-    uint64_t sender_ns;                      /* lcore 0's CPU time while the replica caught up */
-    struct engine_serial serial;             /* at the end of the last sample */
+    const struct repl_log *log;  /* set by the caller */
+    clockid_t writer_clock;      /* the same, with --aof */
+    uint64_t sender_ns;          /* lcore 0's CPU time while the replica caught up */
+    struct engine_serial serial; /* at the end of the last sample */
     pthread_barrier_t barrier;
     _Atomic(unsigned) measured; /* finished samples, summed over the lcores */
     _Atomic(unsigned) arrived;  /* meetings, summed over the lcores */
