@@ -111,6 +111,7 @@ endforeach
 # Other parts of these scripts run on simulated nodes; see nodesim/meson.build.
 foreach name, command : {
   'aof_peers': ['aof.sh', 'synchronised lost shared'],
+  'durable_peers': ['durable_peers.sh', ''],
   'last_copy': ['last_copy.sh', 'redis'],
   'scrub_peers': ['scrub.sh', 'peers'],
   'slot_migration_valkey_cli': ['slot_migration.sh', 'valkey-cli'],

@@ -1,6 +1,7 @@
 #include "reload_aof.h"
 #include <stdio.h>
 #include <time.h>
+#include "aof_commit.h"
 #include "aof_rewrite.h"
 #include "barrier.h"
 #include "clock.h"
@@ -64,7 +65,8 @@ static bool is_complete(const struct reload_aof *r, uint64_t log_end)
         atomic_load_explicit(&a->rewriting, memory_order_acquire))
         return false;
     for (unsigned i = 0; i < POLLS_MAX; i++) {
-        if (atomic_load_explicit(&a->written, memory_order_relaxed) >= log_end)
+        if (atomic_load_explicit(&a->written, memory_order_relaxed) >= log_end &&
+            aof_durable(node) >= log_end)
             return true;
         nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
     }

@@ -117,7 +117,7 @@ def stalled():
 
 def operator():
     """Weakening the setting releases the replies, a rewrite does not, and a shutdown sends those that are synced in time."""
-    for command in "CONFIG SET appendfsync everysec", "CONFIG SET appendonly no", "BGREWRITEAOF", "SHUTDOWN":
+    for command in "CONFIG SET appendfsync everysec", "CONFIG SET appendonly no", "BGREWRITEAOF", "DEBUG LOADAOF", "SHUTDOWN":
         boot(NODE, *ALWAYS)
         with disk(NODE, "hang_syncs"):
             writer = send(NODE, "SET k 1")
@@ -127,6 +127,53 @@ def operator():
         if "CONFIG" not in command:
             expect(command, reply(writer, 1), b"OK")
         admin.close()
+
+
+def muted():
+    boot(NODE, *ALWAYS)
+    with disk(NODE, "hang_syncs"):
+        held = {"OFF": send(NODE, "CLIENT REPLY OFF", "SET a 1"), "SKIP": send(NODE, "CLIENT REPLY SKIP", "SET b 1"),
+                "time-sliced": send(NODE, "CLIENT REPLY OFF", ("SADD", "c", *range(3000)))}
+        time.sleep(0.1)
+        for client in held.values():
+            client.send("CLIENT", "REPLY", "ON")
+        all_held(held)
+    all_answered(held)
+
+
+def migrated():
+    boot(NODE, *ALWAYS)
+    boot(OTHER, *PLAIN)
+    ok(NODE, "MSET", "a", 1, "b", 2)
+    held = {"the event": prepared(NODE, "SUBSCRIBE __keyevent@0__:del")}
+    with disk(NODE, "hang_syncs"):
+        held["MIGRATE"] = send(NODE, ("MIGRATE", OTHER.host, 6379, "", 0, 5000, "KEYS", "a", "b"))
+        time.sleep(0.1)
+        held["GET"] = send(NODE, "GET b")
+        all_held(held)
+    all_answered(held)
+
+
+def demoted():
+    """A full resync replaces the write before the disk counts as stalled."""
+    boot(NODE, *ALWAYS, "repl-diskless-load swapdb")
+    boot(OTHER, *PLAIN)
+    subscriber = prepared(NODE, "SUBSCRIBE __keyevent@0__:set")
+    with disk(NODE, "hang_syncs"):
+        writer = send(NODE, "SET k 1")
+        time.sleep(0.01)
+        ok(NODE, "REPLICAOF", OTHER.host, 6379)
+        expect("SET", reply(writer, 2), CLOSED)
+    expect("its event", reply(subscriber, 1), HELD)
+
+
+def endless_script():
+    boot(NODE, *ALWAYS, "busy-reply-threshold 20", "hz 100")
+    script = send(NODE, ("EVAL", "redis.call('FLUSHALL'); while true do end", 0))
+    time.sleep(0.005)
+    expect("a write during the script", reply(send(NODE, "SET k 1"), 0.3)[:4], b"BUSY")
+    NODE.kill()
+    script.close()
 
 
 def greatest(client):
@@ -183,4 +230,5 @@ def write_before_reply():
     all_answered(held)
 
 
-run_cases(observers, kinds_of_writes, full_resync, stalled, operator, power_cuts, write_before_reply)
+run_cases(observers, kinds_of_writes, full_resync, stalled, operator, muted, migrated, demoted, endless_script, power_cuts,
+          write_before_reply)

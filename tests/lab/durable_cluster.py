@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """appendfsync always in a cluster, on simulated disks: overlapping syncs, handovers, and slots that move."""
+import shutil
 import time
 
 from cluster import expect, key_slot, ok, within
@@ -86,6 +87,21 @@ def no_successor():
     within(10, "the replica can be elected again", lambda: b"nofailover" not in primary.call("CLUSTER", "NODES"))
 
 
+def empty_successor():
+    """Nor does one that has yet to finish its first resync."""
+    primary, replica = pair(*ALWAYS)
+    replica.kill()
+    shutil.rmtree(replica.file("appendonlydir"))
+    ok(primary, "CONFIG", "SET", "repl-diskless-sync-delay", 60)
+    replica.start()
+    time.sleep(NODE_TIMEOUT)
+    with disk(primary, "fill_disk"):
+        writer = send(primary, "SET k new")
+        expect("SET", reply(writer, NODE_TIMEOUT), HELD)
+        expect("the primary is flagged", b"master,fail" in replica.call("CLUSTER", "NODES"), False)
+    expect("SET", reply(writer, 2), b"OK")
+
+
 def moving_slot():
     """ASK reveals that the source has deleted the key."""
     primaries = [node for node in site(*ALWAYS, shards=2)[:-1] if is_primary(node)]
@@ -100,4 +116,4 @@ def moving_slot():
     all_answered(held)
 
 
-run_cases(overlap, replica_is_ahead, handover, no_successor, moving_slot)
+run_cases(overlap, replica_is_ahead, handover, no_successor, empty_successor, moving_slot)

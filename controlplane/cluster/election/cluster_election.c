@@ -478,8 +478,10 @@ static void resign(struct cluster *c)
     uint64_t *resigned_us = &c->self->election.resigned_us;
     if (!c->replication.disk_fails)
         *resigned_us = 0;
-    if (!c->replication.disk_fails || c->now_us - *resigned_us < RESIGN_REPEAT_US ||
-        !election_successor(c))
+    if (!c->replication.disk_fails || c->now_us - *resigned_us < RESIGN_REPEAT_US)
+        return;
+    const struct cluster_node *successor = election_successor(c);
+    if (!successor || (successor->offset == 0 && !cluster_sync_on(c)))
         return;
     if (*resigned_us == 0)
         cluster_log(c, LOG_LEVEL_WARNING,

@@ -130,23 +130,27 @@ static enum migrate_step forget_some(struct migrate *m)
         return MIGRATE_AGAIN;
     }
     uint32_t end = m->key_count - m->next < KEYS_PER_STEP ? m->key_count : m->next + KEYS_PER_STEP;
-    uint32_t first = m->next;
+    const struct key *deleted[KEYS_PER_STEP];
     struct slice gone[1 + KEYS_PER_STEP] = {SAY("DEL")};
     uint32_t gone_count = 1;
     for (; m->next < end; m->next++) {
         struct migrate_key *k = &m->keys[m->next];
         if (k->state != MIGRATE_KEY_TAKEN || !ks_delete(ks, &k->key))
             continue;
+        deleted[gone_count - 1] = &k->key;
         gone[gone_count++] = k->key.name;
         m->deleted = true;
-        if (m->job.worker->config->notify_events & NOTIFY_GENERIC)
-            notify_tell(m->job.worker, "del", &k->key);
     }
     struct worker *w = m->job.worker;
     if (gone_count > 1)
         repl_record(w, m->from_database, gone, gone_count);
-    for (uint32_t i = first; i < end && gone_count > 1 && w->repl->gated; i++)
-        repl_pending_stamp(w, m->keys[i].key.slot, repl_log_taken(w->repl->log));
+    /* After the record, for which readers and events must wait. */
+    for (uint32_t i = 0; i + 1 < gone_count; i++) {
+        if (w->repl->gated)
+            repl_pending_stamp(w, deleted[i]->slot, repl_log_taken(w->repl->log));
+        if (w->config->notify_events & NOTIFY_GENERIC)
+            notify_tell(w, "del", deleted[i]);
+    }
     if (m->next < m->key_count)
         return MIGRATE_AGAIN;
     if (m->deleted && !m->known && !m->wait.begun && settle(m) != MIGRATE_NEXT)

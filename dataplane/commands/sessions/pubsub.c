@@ -181,7 +181,8 @@ static void publish_as(struct call *c, bool sharded)
     struct publication pub = {.channel = c->argv[1], .message = c->argv[2], .sharded = sharded};
     struct audience a;
     if (!c->worker->node->cluster) {
-        call_says_always(c);
+        if (repl_is_on(c->worker)) /* not call_says_always(), for which all readers would wait */
+            repl_on_change(c->worker, 0);
     } else if (!bus_publish_fits(pub.channel, pub.message)) {
         reply_error(c->reply, "ERR Publish message is too large for the cluster bus");
         return;

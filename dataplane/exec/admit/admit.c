@@ -344,7 +344,7 @@ static bool retired_memory_refuses(const struct call *c)
 
 static hot_noinline enum admit_result refuse_unwritten(struct call *c)
 {
-    gate_reveals_nothing(c->worker);
+    gate_reveals_nothing(c->session);
     return refuse_write(c, aof_refusal(c->worker->node, false));
 }
 

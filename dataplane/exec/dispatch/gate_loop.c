@@ -68,19 +68,6 @@ static void listen_end(struct worker *w)
     atomic_fetch_and(&w->node->replicas->gate_lcores, ~(UINT64_C(1) << w->id));
 }
 
-/* A primary that was replaced during a stall must not acknowledge the writes that only it has. */
-static void role_follow(struct worker *w)
-{
-    struct gate *g = w->exec->gate;
-    /* The view changes first, because replication starts only when nodes.conf is saved. */
-    const struct cluster_view *view = w->node->cluster ? cluster_view_get(w->node->cluster) : NULL;
-    bool follows =
-        view ? !view->primary : atomic_load_explicit(&w->node->follows, memory_order_relaxed);
-    if (likely_false(follows && !g->follows) && aof_stalled_us(w->node) != 0)
-        held_replies_each(w, gate_abandon_replied);
-    g->follows = follows;
-}
-
 bool gate_run_slow(struct worker *w)
 {
     struct gate *g = w->exec->gate;
@@ -94,7 +81,6 @@ bool gate_run_slow(struct worker *w)
     struct held_table *t = held_table_of(w);
     bool work = expired_delete(w);
     work |= gate_written_seal(t);
-    role_follow(w);
     if (g->aof != AOF_HOLD_NONE && is_waiting(w))
         aof_listen(w);
     bool again = gate_holds(w) && gate_commit_update(w);

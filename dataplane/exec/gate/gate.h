@@ -83,7 +83,7 @@ enum gate_verdict gate_admit(const struct call *c, uint32_t flags, const char **
 /* The running command reveals which keys exist, although it is refused or has no such flag. */
 void gate_reveals_keys(struct worker *w);
 /* The admitted command is refused after all, so its reply need not wait. */
-void gate_reveals_nothing(struct worker *w);
+void gate_reveals_nothing(const struct session *s);
 bool gate_messages_are_behind(const struct worker *w);
 
 /* Returns true if so many events are held that nothing should cause further ones. */

@@ -2,6 +2,7 @@
 #include <string.h>
 #include "gate_private.h"
 #include "hash_slots.h"
+#include "park.h"
 
 static const char *refusal_text(enum sync_refusal refusal)
 {
@@ -80,15 +81,18 @@ void gate_reveals_keys(struct worker *w)
     struct gate *g = w->exec->gate;
     if (g->aof == AOF_HOLD_NONE || sync_refuses_reads(g->policy.refusal))
         return;
-    g->hidden++; /* for a script or transaction, which may be parked */
+    g->touched = repl_depends_on_log(w->repl->log);
     if (g->source.scope == SCOPE_NOTHING)
         g->source = (struct reply_source){
-            .scope = SCOPE_UNPLACED, .writes = true, .hidden_lost = g->hidden_lost};
+            .scope = SCOPE_LOG, .writes = true, .hidden = g->hidden, .hidden_lost = g->hidden_lost};
 }
 
-void gate_reveals_nothing(struct worker *w)
+void gate_reveals_nothing(const struct session *s)
 {
-    w->exec->gate->source.scope = SCOPE_NOTHING;
+    if (!session_is_suspended(s))
+        s->worker->exec->gate->source.scope = SCOPE_NOTHING;
+    else if (session_is_gated(s))
+        held_replies_of(s)->parked.scope = SCOPE_NOTHING;
 }
 
 static void touch(struct gate *g, uint64_t dependency)
@@ -111,7 +115,8 @@ void gate_ran(const struct call *c)
 {
     struct gate *g = c->worker->exec->gate;
     const struct repl_log *l = c->worker->repl->log;
-    if (c->nested && c->key_count == 0 && scope_of(c->command) == SCOPE_UNPLACED)
+    if (c->nested && c->key_count == 0 && gate_holds_reads(c->worker) &&
+        scope_of(c->command) == SCOPE_UNPLACED)
         g->hidden++;
     if (g->source.scope != SCOPE_LOG || g->policy.holds)
         return;

@@ -1,6 +1,8 @@
 /* Turns the commit offset into a bundle of the log: the newest one that ends at or before it. */
 #include "aof_commit.h"
+#include "aof_rewrite.h"
 #include "gate_private.h"
+#include "persistence_worker.h"
 
 void gate_commit_reset(struct worker *w)
 {
@@ -69,6 +71,35 @@ static void epoch_follow(struct worker *w, uint64_t epoch)
         gate_commit_reset(w);
 }
 
+/* The view changes first, because replication starts only when nodes.conf is saved. */
+static bool is_primary(const struct node *node)
+{
+    const struct cluster_view *view = node->cluster ? cluster_view_get(node->cluster) : NULL;
+    return (!view || view->primary) && !atomic_load_explicit(&node->follows, memory_order_relaxed);
+}
+
+/* DEBUG LOADAOF switches the AOF off when it has everything. */
+static bool aof_misses_writes(const struct node *node)
+{
+    return aof_stalled_us(node) != 0 || (!aof_is_whole(node) && aof_is_on(node->persistence->aof));
+}
+
+/* A former primary still acknowledges its last writes if its disk takes them promptly. Otherwise
+ * only its memory has them, which the successor's data replaces. */
+static void demotion_follow(struct worker *w, uint64_t taken)
+{
+    struct gate *g = w->exec->gate;
+    if (likely_true(is_primary(w->node))) {
+        g->primary_seq = taken;
+    } else if (g->primary_seq < g->pending_from) {
+        g->primary_seq = 0;
+    } else if (g->primary_seq != 0 && aof_misses_writes(w->node)) {
+        g->primary_seq = 0;
+        held_replies_each(w, gate_abandon_replied);
+        gate_messages_abandon(g);
+    }
+}
+
 bool gate_commit_update(struct worker *w)
 {
     struct gate *g = w->exec->gate;
@@ -93,6 +124,8 @@ bool gate_commit_update(struct worker *w)
     /* After `merged`, so that it accounts for a gap in those bundles. If the file has the whole
      * log, it also covers the bundles from before a restart, whose offsets mean nothing now. */
     uint64_t stored = aof_committed(w->node, g->aof);
+    if (g->aof != AOF_HOLD_NONE)
+        demotion_follow(w, taken);
     if (stored < end && stored < offset)
         offset = stored;
     if (offset != g->seen_offset || merged != g->seen_merged)

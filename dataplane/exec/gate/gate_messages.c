@@ -30,6 +30,7 @@ struct held_message {
     enum message_kind kind;
     uint64_t dependency, tenure;
     bool replicated;    /* it is dropped if that tenure ends */
+    bool abandoned;
     uint64_t publisher; /* as in struct worker */
     uint8_t bytes[];
 };
@@ -167,7 +168,7 @@ static void first_free(struct gate *g)
 /* The policy was read after the message's mail, so it is not older than the sender's. */
 static bool is_void(const struct gate *g, const struct held_message *m)
 {
-    return m->replicated && m->tenure != g->policy.tenure;
+    return m->abandoned || (m->replicated && m->tenure != g->policy.tenure);
 }
 
 static bool is_committed(const struct worker *w, struct held_message *m)
@@ -203,6 +204,12 @@ bool gate_messages_run(struct worker *w)
         first_free(g);
     }
     return done > 0;
+}
+
+void gate_messages_abandon(struct gate *g)
+{
+    for (struct held_message *m = g->messages_first; m; m = m->next)
+        m->abandoned = m->kind != MESSAGE_QUEUED;
 }
 
 void gate_messages_free(struct gate *g)

@@ -27,13 +27,13 @@ struct gate_run {
 struct gate {
     struct sync_policy policy;
     enum aof_hold aof;
-    bool follows; /* the node was a replica at the last gate_run() */
     uint64_t (*now_us)(void);
     bool resumes; /* a policy that postponed commands has ended */
     /* gate_commit.c */
     uint64_t pending_from; /* dependencies below it are committed; 0: none is */
     uint64_t floor;        /* changes up to this bundle may not be recorded by slot */
     uint64_t log_epoch;
+    uint64_t primary_seq; /* the newest bundle of this node as a primary; 0: none is held */
     uint64_t seen_offset, seen_merged; /* the inputs of the last search */
     uint64_t mark_seq, mark_offset;    /* a bundle and its end, for replicas that lag far */
     bool lags;                         /* a bundle was uncommitted at the last update */
@@ -113,4 +113,6 @@ bool gate_messages_are_full(const struct worker *w);
 uint64_t gate_messages_dependency(const struct gate *g);
 /* Publishes committed messages. Returns true if it did. */
 bool gate_messages_run(struct worker *w);
+/* Drops the queued messages that announce changes. */
+void gate_messages_abandon(struct gate *g);
 void gate_messages_free(struct gate *g);

@@ -16,11 +16,14 @@ void gate_seal(struct held_replies *h)
 {
     struct session *s = h->session;
     struct gate *g = s->worker->exec->gate;
-    bool reveals = h->parked.scope && (h->open.len > 0 || h->open.failed);
+    bool ended = g->aof != AOF_HOLD_NONE && !session_is_suspended(s); /* its reply may be muted */
+    bool reveals = h->parked.scope && (h->open.len > 0 || h->open.failed || ended);
     uint64_t dependency = reveals ? gate_dependency(s, &h->parked) : 0;
     if (reveals && (dependency == DEPENDENCY_LOST || is_refused_since(&g->policy, &h->parked)))
         gate_abandon(s);
-    else if (reveals || h->first)
+    else if (reveals)
+        held_replies_barrier(h, dependency);
+    else if (h->first)
         held_replies_seal(h, dependency);
     g->must_pass |= reveals;
     if (!session_is_suspended(s))

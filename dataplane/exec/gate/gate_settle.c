@@ -34,13 +34,15 @@ static void run_hold(struct worker *w, const struct gate_run *run, bool serves)
     if (dependency != DEPENDENCY_LOST)
         dependency = repl_dependency_resolve(w->node, dependency);
     size_t from = serves ? run->waits_from : run->from;
-    if (!session_is_gated(s) &&
+    /* After CLIENT REPLY OFF, the client's next reply confirms its writes. */
+    bool barrier = g->aof != AOF_HOLD_NONE && dependency != 0 && dependency >= g->pending_from;
+    if (!session_is_gated(s) && !barrier &&
         ((serves && dependency < g->pending_from) || from == s->stream->out.len))
         return;
     struct held_replies *h = run_take_back(run, from);
     if (likely_false(dependency == DEPENDENCY_LOST))
         gate_abandon(s);
-    held_replies_seal(h, dependency);
+    (barrier ? held_replies_barrier : held_replies_seal)(h, dependency);
     g->must_pass |= dependency < g->pending_from || dependency >= REPL_UNPLACED;
 }
 

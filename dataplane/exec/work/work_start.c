@@ -7,6 +7,7 @@
 #include "claim.h"
 #include "clock.h"
 #include "exec_worker.h"
+#include "gate.h"
 #include "metrics.h"
 #include "park.h"
 #include "propagate.h"
@@ -240,6 +241,7 @@ static void refuse_busy(struct work *w, const char *text)
         !ks_claim_cancel(c->ks, w->claim))
         return;
     waiting_remove(w);
+    gate_reveals_nothing(s);
     c->reply = &s->reply;
     if (c->command->flags & CMD_EXEC) {
         transaction_discard(s);

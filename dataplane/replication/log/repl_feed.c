@@ -506,7 +506,7 @@ void repl_abandon(struct worker *w)
 void repl_always(struct worker *w)
 {
     unit_changes(w);
-    if (w->repl->gated && !w->repl->unit.keyless)
+    if (w->repl->gated)
         repl_pending_everything(w);
 }
 

@@ -74,7 +74,13 @@ static bool segment_add(struct held_replies *h, uint64_t dependency)
 
 void held_replies_seal(struct held_replies *h, uint64_t dependency)
 {
-    if (h->discards || (h->open.len == 0 && !h->open.failed))
+    if (h->open.len > 0 || h->open.failed)
+        held_replies_barrier(h, dependency);
+}
+
+void held_replies_barrier(struct held_replies *h, uint64_t dependency)
+{
+    if (h->discards)
         return;
     bool joins = h->first && dependency <= h->last->dependency;
     if (h->open.failed || (!joins && !segment_add(h, dependency))) {

@@ -85,6 +85,8 @@ static inline size_t session_held_bytes(const struct session *s)
 struct held_replies *held_replies_begin(struct session *s, size_t len);
 /* Seals the open output. It joins the last segment if that has no lesser dependency. */
 void held_replies_seal(struct held_replies *h, uint64_t dependency);
+/* The same even without output, so that all later output waits. */
+void held_replies_barrier(struct held_replies *h, uint64_t dependency);
 /* Moves the first segment to the send queue. Call held_replies_flush() after the last one. */
 void held_replies_release(struct held_replies *h);
 /* Sends what was released. If neither a segment nor a parked command is left, it also sends the
