@@ -1,5 +1,6 @@
 #include "ip_addr.h"
 #include <arpa/inet.h>
+#include "numbers.h"
 
 bool ip_addr_prefix_equal(const struct ip_addr *a, const struct ip_addr *b, unsigned bits)
 {
@@ -49,4 +50,20 @@ bool ip_addr_parse(const char *text, struct ip_addr *a, unsigned *prefix)
         return true;
     *prefix = max;
     return slash == NULL || parse_prefix(slash + 1, max, prefix);
+}
+
+bool ip_endpoint_parse(const char *text, struct ip_addr *a, uint16_t *port)
+{
+    char host[IP_ADDR_TEXT_SIZE];
+    const char *colon = strrchr(text, ':');
+    bool bracketed = text[0] == '[';
+    size_t len = strcspn(text + bracketed, bracketed ? "%]" : ":");
+    uint64_t number;
+    if (len >= sizeof(host) || colon == NULL || !parse_u64(slice_str(colon + 1), &number) ||
+        number > UINT16_MAX)
+        return false;
+    memcpy(host, text + bracketed, len);
+    host[len] = '\0';
+    *port = (uint16_t)number;
+    return ip_addr_parse(host, a, NULL);
 }

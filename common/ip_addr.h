@@ -35,3 +35,5 @@ void ip_addr_format(const struct ip_addr *a, char *buf);
 bool ip_addr_prefix_equal(const struct ip_addr *a, const struct ip_addr *b, unsigned bits);
 /* "10.0.0.1", "fd00::1", with "/24" when prefix is not NULL (default 32 or 128). */
 bool ip_addr_parse(const char *text, struct ip_addr *a, unsigned *prefix);
+/* Parses the name of a stream's end: "10.0.0.1:4711" or "[fd00::1]:80". A zone is ignored. */
+bool ip_endpoint_parse(const char *text, struct ip_addr *a, uint16_t *port);

@@ -10,6 +10,7 @@
 #include "config_tcp.h"
 #include "name_lookup.h"
 #include "networks.h"
+#include "priority_subnets.h"
 #include "numbers.h"
 #include "reserve.h"
 #include "retired.h"
@@ -177,6 +178,7 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
     else if (config->tcp_memory_bytes != 0 && config->tcp_memory_bytes < CONFIG_TCP_MEMORY_MIN)
         snprintf(err, CONFIG_ERROR_SIZE, "tcp-memory must be at least 1mb, or 0 for the default");
     return err[0] == '\0' && networks_parse(config, &networks, err) &&
+           priority_subnets_validate(config->priority_subnets, err) &&
            floating_ip_fits(config, &networks, err);
 }
 

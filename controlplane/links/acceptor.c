@@ -15,6 +15,7 @@
 #include "kernel_socket.h"
 #include "log.h"
 #include "metrics.h"
+#include "priority_subnets.h"
 #include "reserve.h"
 
 #define ACCEPT_BURST 16
@@ -169,16 +170,30 @@ static rlim_t files_reserved(const struct acceptor *p, rlim_t limit)
 /* Returns true if the new connection has taken a reserved descriptor. The kernel hands out the
  * lowest free one, so all below fd are in use. That also gives a lower bound for the descriptors
  * that are not clients'. It replaces a higher estimate only without clients, or at the limit. */
-static bool files_are_exhausted(const struct acceptor *p, int fd, rlim_t limit)
+static bool files_are_exhausted(const struct acceptor *p, int fd, rlim_t limit, bool priority)
 {
     static int other_files;
     bool exhausted = (rlim_t)fd + files_reserved(p, limit) >= limit;
     if (p->service == LOCAL_BUS)
         return exhausted;
+    /* Priority clients may use any descriptor, and only they use the highest ones. */
+    if (!priority)
+        exhausted =
+            (rlim_t)(fd + priority_reserved(config_get())) + files_reserved(p, limit) >= limit;
     if (exhausted || client_files == 0 || fd - client_files > other_files)
         other_files = fd > client_files ? fd - client_files : 0;
     kernel_socket_unavailable_set(files_reserved(p, limit) + (rlim_t)other_files);
     return exhausted;
+}
+
+static bool has_priority(const struct acceptor *p, int fd)
+{
+    char peer[LOCAL_NAME_SIZE];
+    const char *subnets = config_get()->priority_subnets;
+    if (p->service == LOCAL_BUS || subnets[0] == '\0' ||
+        (p->tcp && !kernel_socket_name_peer(fd, peer, sizeof(peer))))
+        return false;
+    return priority_subnets_include(subnets, p->tcp ? peer : NULL);
 }
 
 static void client_accept(struct acceptor *p, int fd)
@@ -186,15 +201,19 @@ static void client_accept(struct acceptor *p, int fd)
     char why[100];
     struct rlimit files;
     long long maxclients = config_get()->maxclients;
-    if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files_are_exhausted(p, fd, files.rlim_cur))
+    bool priority = has_priority(p, fd);
+    int64_t extra = LOCAL_CLIENTS_EXTRA + (priority ? priority_reserved(config_get()) : 0);
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0 &&
+        files_are_exhausted(p, fd, files.rlim_cur, priority))
         snprintf(why, sizeof(why), "the open file limit (%llu) is reached; raise 'ulimit -n'",
                  (unsigned long long)files.rlim_cur);
-    else if (p->service != LOCAL_BUS && p->open_count >= maxclients + LOCAL_CLIENTS_EXTRA)
+    else if (p->service != LOCAL_BUS && p->open_count >= maxclients + extra)
         snprintf(why, sizeof(why), "maxclients (%lld) is reached", maxclients);
     else if (!client_new(p, fd))
         snprintf(why, sizeof(why), "out of memory");
     else
         return;
+    metric_add(connections_rejected_priority, priority);
     client_refuse(p, fd, why);
 }
 

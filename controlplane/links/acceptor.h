@@ -5,6 +5,7 @@
  * with the same error, if it has LOCAL_CLIENTS_EXTRA more than maxclients or if fewer than
  * LOCAL_FILES_RESERVED file descriptors would remain. With `nic kernel` in a cluster, clients leave
  * a further eighth of the descriptors, at most LOCAL_FILES_OF_BUS_MAX, to the links between nodes.
+ * Under both limits, priority-subnets have maxclients-reserved more connections than other peers.
  *
  * The kernel resets a bus connection if the process dies, and only then (bus_port.h). */
 #pragma once

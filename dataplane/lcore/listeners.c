@@ -3,13 +3,27 @@
 #include "check.h"
 #include "log.h"
 #include "member_client.h"
+#include "metrics.h"
+#include "priority_subnets.h"
 #include "session.h"
 #include "protected_mode.h"
 #include "tls_client.h"
 
-static bool accept_plain(void *arg, struct stream *stream)
+/* A refused or closed connection stays in the TCP table until its peer closes it too, and a full
+ * table drops every SYN. With reserved connections, ordinary clients therefore leave a quarter of
+ * the table. Returns false if the new connection must be reset. */
+static bool table_admits(struct lcore *l, const struct stream *stream)
 {
-    struct lcore *l = arg;
+    if (stream->kind != STREAM_TCP || priority_reserved(l->worker.config) == 0 ||
+        tcp_stats(l->tcp)->conns_open <= l->config.tcp.conns_max / 4 * 3 ||
+        stream_has_priority(stream, l->worker.config))
+        return true;
+    metric_inc(connections_rejected);
+    return false;
+}
+
+static bool session_start(struct lcore *l, struct stream *stream)
+{
     if (protected_mode_denies(&l->worker, &l->net->config, stream)) {
         protected_mode_refuse(&l->worker, stream);
         return false;
@@ -20,14 +34,19 @@ static bool accept_plain(void *arg, struct stream *stream)
     return s != NULL;
 }
 
+static bool accept_plain(void *arg, struct stream *stream)
+{
+    return table_admits(arg, stream) && session_start(arg, stream);
+}
+
 /* The session is created before the handshake. Output for it is queued until the handshake ends. */
 static bool accept_tls(void *arg, struct stream *below)
 {
     struct lcore *l = arg;
-    struct stream *stream = tls_client_accept(&l->worker, below);
+    struct stream *stream = table_admits(l, below) ? tls_client_accept(&l->worker, below) : NULL;
     if (stream == NULL)
         return false;
-    (void)accept_plain(l, stream);
+    (void)session_start(l, stream);
     return true;
 }
 

@@ -54,6 +54,7 @@ struct node {
     struct mailbox *control;            /* the control thread */
     _Atomic(uint64_t) next_client_id;
     _Atomic(uint32_t) client_count;   /* all lcores: maxclients */
+    _Atomic(uint32_t) priority_count; /* those of them with SESSION_PRIORITY */
     _Atomic(uint64_t) pause_until_us; /* CLIENT PAUSE, monotonic; 0: none */
     _Atomic(bool) pause_all;          /* else writes only */
     _Atomic(uint8_t) holds;           /* enum node_holds: clients' commands that wait */

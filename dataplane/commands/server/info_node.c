@@ -181,6 +181,8 @@ void info_clients(const struct worker *w, struct text *t)
                     atomic_load_explicit(&node->repl.waiting_clients, memory_order_relaxed),
                 (unsigned long long)tracking_totals(node).clients, sessions.subscribers,
                 sessions.watchers, keys.watched, keys.waited, keys.waited_also_gone);
+    text_printf(t, "connected_priority_clients:%u\r\n",
+                atomic_load_explicit(&node->priority_count, memory_order_relaxed));
 }
 
 static unsigned long long links_bytes(const struct worker *w)
@@ -462,6 +464,8 @@ static void traffic_lines(struct text *t)
                 sum(METRIC_net_repl_output_bytes), kb_per_second(RATE_INPUT_BYTES),
                 kb_per_second(RATE_OUTPUT_BYTES), kb_per_second(RATE_REPL_INPUT_BYTES),
                 kb_per_second(RATE_REPL_OUTPUT_BYTES), sum(METRIC_connections_rejected));
+    text_printf(t, "rejected_priority_connections:%llu\r\n",
+                sum(METRIC_connections_rejected_priority));
 }
 
 static void defrag_lines(struct text *t)

@@ -60,7 +60,7 @@ static inline __attribute__((always_inline)) bool admit_applies(const struct wor
 #define ADMIT_PLAIN_SESSION                                                               \
     (SESSION_AUTHENTICATED | SESSION_REPLY_OFF | SESSION_NO_EVICT | SESSION_READABLE |    \
      SESSION_UNIX | SESSION_EOF | SESSION_QUERY_KEPT | SESSION_READONLY | SESSION_WROTE | \
-     SESSION_REPLCONF | SESSION_HEARS_MOVES | SESSION_REDIRECTS)
+     SESSION_REPLCONF | SESSION_HEARS_MOVES | SESSION_REDIRECTS | SESSION_PRIORITY)
 
 #define ADMIT_BIT(name) (1u << ADMIT_CHECK_##name)
 

@@ -9,6 +9,7 @@
 #include "import_session.h"
 #include "log.h"
 #include "monitor.h"
+#include "priority_subnets.h"
 #include "reserve.h"
 #include "session_private.h"
 #include "subscribe.h"
@@ -126,12 +127,37 @@ static const struct stream_user_ops session_stream_ops = {
 
 /* ---- life ---- */
 
-static bool client_admit(struct worker *w)
+bool stream_has_priority(const struct stream *stream, const struct config *config)
 {
-    uint32_t before = atomic_fetch_add_explicit(&w->node->client_count, 1, memory_order_relaxed);
-    if (before < (uint64_t)w->config->maxclients)
+    char peer[STREAM_NAME_SIZE];
+    if (config->priority_subnets[0] == '\0')
+        return false;
+    stream->ops->name_peer(stream, peer);
+    return priority_subnets_include(config->priority_subnets,
+                                    stream->kind == STREAM_UNIX ? NULL : peer);
+}
+
+static void client_uncount(struct node *node, bool priority)
+{
+    if (priority)
+        atomic_fetch_sub_explicit(&node->priority_count, 1, memory_order_relaxed);
+    atomic_fetch_sub_explicit(&node->client_count, 1, memory_order_relaxed);
+}
+
+/* The two counters are not read together, so the limit for ordinary clients can be off by the
+ * priority clients that connect concurrently. A reserved connection depends only on priority_count:
+ * it is available even if ordinary clients were above their limit when it was configured. */
+static bool client_admit(struct worker *w, bool priority)
+{
+    struct node *node = w->node;
+    int64_t max = w->config->maxclients, reserved = priority_reserved(w->config);
+    int64_t all = atomic_fetch_add_explicit(&node->client_count, 1, memory_order_relaxed);
+    int64_t prioritized =
+        atomic_fetch_add_explicit(&node->priority_count, priority, memory_order_relaxed);
+    if (priority ? all < max || prioritized < reserved
+                 : all < max && all - prioritized < max - reserved)
         return true;
-    atomic_fetch_sub_explicit(&w->node->client_count, 1, memory_order_relaxed);
+    client_uncount(node, priority);
     return false;
 }
 
@@ -144,8 +170,9 @@ static void client_refuse(struct worker *w, struct stream *stream)
     if (w->now_us >= w->sessions->refusal_log_due_us) {
         w->sessions->refusal_log_due_us = w->now_us + REFUSAL_LOG_INTERVAL_US;
         log_warning("Refusing clients: maxclients (%lld) is reached. rejected_connections in INFO "
-                    "counts them",
-                    (long long)w->config->maxclients);
+                    "counts them%s",
+                    (long long)w->config->maxclients,
+                    priority_reserved(w->config) > 0 ? ". maxclients-reserved counts as used" : "");
     }
     stream->user = NULL;
     outbuf_append(&stream->out, text, sizeof(text) - 1);
@@ -176,10 +203,14 @@ static struct session *session_make(struct worker *w, struct stream *stream)
 
 struct session *session_new(struct worker *w, struct stream *stream)
 {
-    if (client_admit(w)) {
+    bool priority = stream_has_priority(stream, w->config);
+    if (client_admit(w, priority)) {
         stream->out.may_fail = true; /* session_flush() closes the client then */
-        return session_make(w, stream);
+        struct session *s = session_make(w, stream);
+        s->flags |= priority ? SESSION_PRIORITY : 0;
+        return s;
     }
+    metric_add(connections_rejected_priority, priority);
     client_refuse(w, stream);
     return NULL;
 }
@@ -292,7 +323,7 @@ static void session_end(struct session *s)
     if (session_is_gated(s))
         held_replies_free(s);
     list_remove(l, s);
-    atomic_fetch_sub_explicit(&s->worker->node->client_count, 1, memory_order_relaxed);
+    client_uncount(s->worker->node, s->flags & SESSION_PRIORITY);
     if (s->stream) {
         s->stream->user = NULL;
         if (!(s->flags & SESSION_CLOSE_AFTER_REPLY))

@@ -34,6 +34,7 @@ enum session_flags {
     SESSION_UNIX = 1 << 13,
     SESSION_EOF = 1 << 14,
     SESSION_NO_TOUCH = 1 << 15,
+    SESSION_PRIORITY = 1 << 16,   /* was in priority-subnets when it connected */
     SESSION_QUERY_KEPT = 1 << 19, /* kept_args has the query buffer, till session_input_done() */
     SESSION_ASKING = 1 << 17,     /* ASKING was the last command, or came before MULTI */
     SESSION_QUERY_LONG = 1 << 20, /* the query buffer is larger than QUERY_LONG_BYTES */
@@ -126,6 +127,8 @@ struct session_list *session_list_new(void);
 /* The transport is gone: frees what is left of the sessions without touching their streams. */
 void session_list_free(struct session_list *l);
 
+/* Returns true if the peer of an accepted stream is in priority-subnets. */
+bool stream_has_priority(const struct stream *stream, const struct config *config);
 /* For an accepted stream: sets its user and user_ops. When bytes arrive, or a wait ends with bytes
  * unparsed, upcalls.session_wake() is called. NULL: maxclients is reached
  * ("-ERR max number of clients reached" was queued and the stream closed). */
