@@ -201,18 +201,21 @@ static void step_run(struct mail *mail, void *receiver)
 
 /* ---- on the owning lcore ---- */
 
-static void fail(struct tls_stream *s, const char *why)
+void tls_handshake_fail(struct tls_stream *s, const char *why)
 {
     metric_inc(tls_handshakes_failed);
     tls_fail_because(s, "handshake", why);
 }
 
-static void step_begin(struct tls_stream *s)
+void tls_step_begin(struct tls_stream *s)
 {
     if (s->handshake->steps++ == TLS_STEPS_MAX) {
-        fail(s, "the peer split the handshake into too many parts");
+        tls_handshake_fail(s, "the peer split the handshake into too many parts");
         return;
     }
+    if (s == s->tls->lists[TLS_ANSWERED].first)
+        s->tls->oldest_replied_us = tls_now_us(s->tls);
+    s->tls->client_steps += !s->prioritized;
     tls_state_set(s, TLS_HELPED);
     s->mail_out = true;
     s->mail.run = step_run;
@@ -228,16 +231,15 @@ static void answered(struct tls_stream *s)
     if (all->count > TLS_ANSWERED_MAX) {
         struct tls_stream *oldest = all->first;
         tls_enter(oldest);
-        fail(oldest, "too many unfinished handshakes, and this one is the oldest");
+        tls_handshake_fail(oldest, "too many unfinished handshakes, and this one is the oldest");
         tls_leave(oldest);
     }
     if (s->state == TLS_ANSWERED)
         tls_handshake_continue(s);
 }
 
-static void step_back(struct mail *mail, void *receiver)
+static void step_finish(struct tls_stream *s)
 {
-    struct tls_stream *s = container_from(mail, struct tls_stream, mail);
     struct tls_handshake *h = s->handshake;
     tls_enter(s);
     s->mail_out = false;
@@ -250,14 +252,23 @@ static void step_back(struct mail *mail, void *receiver)
     s->wrote = false;
     s->below->ops->kick(s->below);
     if (s->below->out.failed)
-        fail(s, "out of memory");
+        tls_handshake_fail(s, "out of memory");
     else if (h->step == STEP_DONE)
         tls_opened(s);
     else if (h->step == STEP_MORE)
         answered(s);
     else
-        fail(s, h->why);
+        tls_handshake_fail(s, h->why);
     tls_leave(s);
+}
+
+static void step_back(struct mail *mail, void *receiver)
+{
+    struct tls_stream *s = container_from(mail, struct tls_stream, mail);
+    struct tls *t = s->tls;
+    t->client_steps -= !s->prioritized;
+    step_finish(s);
+    tls_admission_run(t);
 }
 
 /* Returns false if there is no memory. */
@@ -302,7 +313,7 @@ static bool first_bytes_check(struct tls_stream *s)
     if (s->is_server && (isprint(h->in[0]) || isspace(h->in[0])))
         refuse_plain(s);
     else
-        fail(s, "the peer sent data that is not a TLS handshake");
+        tls_handshake_fail(s, "the peer sent data that is not a TLS handshake");
     return false;
 }
 
@@ -316,7 +327,7 @@ static bool records_measure(struct tls_stream *s)
         size_t len = (size_t)(header[3] << 8 | header[4]);
         if (len > TLS_CIPHERED_MAX) {
             metric_inc(tls_records_refused);
-            fail(s, "a record exceeds the maximum length");
+            tls_handshake_fail(s, "a record exceeds the maximum length");
             return false;
         }
         if (h->in_len - h->in_whole < TLS_HEADER_BYTES + len)
@@ -331,24 +342,27 @@ void tls_handshake_continue(struct tls_stream *s)
     struct tls_handshake *h = s->handshake;
     struct slice chunk;
     if (s->state == TLS_CONNECTING) {
-        step_begin(s);
+        tls_step_begin(s);
         return;
     }
     /* Any amount of application data may follow the handshake, so bound the buffer. */
     while (h->in_len - h->in_at < TLS_HELLO_BYTES &&
            (chunk = s->below->ops->peek(s->below)).len > 0) {
         if (!collect(h, chunk)) {
-            fail(s, "out of memory");
+            tls_handshake_fail(s, "out of memory");
             return;
         }
         s->below->ops->consume(s->below, chunk.len);
     }
     if ((h->steps == 0 && !first_bytes_check(s)) || !records_measure(s))
         return;
-    if (h->in_whole > h->in_at)
-        step_begin(s);
+    bool has_record = h->in_whole > h->in_at;
+    if (has_record && (h->steps > 0 || s->prioritized))
+        tls_step_begin(s);
+    else if (has_record && !s->below_eof)
+        tls_admission_request(s);
     else if (s->below_eof && h->steps == 0 && h->in_len == 0)
         tls_fail(s, STREAM_END_CLOSED); /* only a port probe, so not logged */
     else if (s->below_eof)
-        fail(s, "the peer closed the connection");
+        tls_handshake_fail(s, "the peer closed the connection");
 }

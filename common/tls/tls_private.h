@@ -16,8 +16,12 @@
 enum tls_state {
     TLS_CONNECTING, /* the underlying stream is connecting */
     TLS_HELLO,      /* waiting for the first complete record */
-    TLS_HELPED,     /* a helper thread owns ssl and handshake */
-    TLS_ANSWERED,   /* waiting for the peer's next flight */
+    /* These three have that record, and wait for admission in this order. */
+    TLS_WAITING_PREFERRED,
+    TLS_WAITING,
+    TLS_WAITING_REFUSED, /* closed by the user */
+    TLS_HELPED,          /* a helper thread owns ssl and handshake */
+    TLS_ANSWERED,        /* waiting for the peer's next flight */
     TLS_OPEN,
     TLS_CLOSING, /* closed by the user, with data still to send */
     TLS_FAILED,  /* the user will be notified by mail */
@@ -85,6 +89,7 @@ struct tls_stream {
     uint8_t answers;       /* replies to such records since below last drained */
     bool is_server, in_flush, mail_out;
     bool prioritized; /* tls_prioritize() */
+    bool preferred;   /* tls_prefer() */
     bool user_left;
     bool below_eof;
     bool eof, eof_notified;
@@ -107,6 +112,9 @@ struct tls {
     uint32_t key_records; /* TLS_KEY_RECORDS; tests lower it */
     uint64_t logged_us;   /* start of the one-second log rate limit window */
     uint32_t logged;
+    uint32_t client_steps;      /* streams in TLS_HELPED that are not prioritized */
+    uint32_t overload_turns;    /* handshakes admitted during overload, wrapping around */
+    uint64_t oldest_replied_us; /* when the first stream of TLS_ANSWERED last got a flight */
     _Atomic(uint32_t) helped; /* streams held by helpers; w: owner and helpers */
     uint8_t gathered[TLS_PLAIN_MAX];
 };
@@ -114,6 +122,11 @@ struct tls {
 static inline struct tls_stream *tls_of(struct stream *s)
 {
     return (struct tls_stream *)s;
+}
+
+static inline bool tls_is_waiting(const struct tls_stream *s)
+{
+    return s->state >= TLS_WAITING_PREFERRED && s->state <= TLS_WAITING_REFUSED;
 }
 
 static inline uint64_t tls_now_us(const struct tls *t)
@@ -151,6 +164,16 @@ void tls_handshake_free(struct tls_stream *s);
 void tls_handshake_trim(struct tls_stream *s);
 /* Advances the handshake after below has connected, received data or reached EOF. */
 void tls_handshake_continue(struct tls_stream *s);
+/* Hands the buffered records to a helper. */
+void tls_step_begin(struct tls_stream *s);
+/* Counts and logs the failure. The user is notified by mail. */
+void tls_handshake_fail(struct tls_stream *s, const char *why);
+
+/* ---- tls_admission.c: neither function calls a stream's user ---- */
+/* Starts or queues a client's handshake, whose first record has arrived. */
+void tls_admission_request(struct tls_stream *s);
+/* Starts as many waiting handshakes as the limits allow. */
+void tls_admission_run(struct tls *t);
 
 /* ---- tls_bio.c ---- */
 /* Attaches the BIO to s->ssl. Any thread. Returns false if out of memory. */

@@ -215,7 +215,7 @@ static void below_readable(struct stream *below)
             s->stream.user_ops->readable(&s->stream);
     } else if (s->state == TLS_HELLO || s->state == TLS_ANSWERED) {
         tls_handshake_continue(s);
-    } else if (s->state != TLS_HELPED) {
+    } else if (s->state != TLS_HELPED && !tls_is_waiting(s)) {
         below_drop(s);
     }
     tls_leave(s);
@@ -236,6 +236,8 @@ static void below_eof(struct stream *below)
     s->below_eof = true;
     if (s->state == TLS_HELLO || s->state == TLS_ANSWERED) {
         tls_handshake_continue(s);
+    } else if (tls_is_waiting(s)) {
+        tls_handshake_fail(s, "the peer closed the connection while other handshakes ran");
     } else if (s->state == TLS_OPEN) {
         (void)tls_receive(s);
         if (s->state == TLS_OPEN && !s->eof_notified) {
@@ -433,6 +435,11 @@ void tls_prioritize(struct stream *s)
     tls_of(s)->prioritized = true;
 }
 
+void tls_prefer(struct stream *s)
+{
+    tls_of(s)->preferred = true;
+}
+
 void tls_identify(struct stream *s, enum tls_name_field field,
                   void (*identified)(struct stream *s, const struct tls_names *names))
 {
@@ -489,8 +496,7 @@ static void expire(struct tls *t, enum tls_state state, uint64_t limit_us, const
             return;
         tls_enter(s);
         if (what) {
-            metric_inc(tls_handshakes_failed);
-            tls_fail_because(s, "handshake", what);
+            tls_handshake_fail(s, what);
         } else {
             below_end(s, false);
             gone(s);
@@ -505,4 +511,6 @@ void tls_tick(struct tls *t)
     expire(t, TLS_ANSWERED, TLS_HANDSHAKE_US,
            "timed out waiting for the peer's next handshake message");
     expire(t, TLS_CLOSING, TLS_CLOSING_US, NULL);
+    expire(t, TLS_WAITING_REFUSED, TLS_HANDSHAKE_US, NULL);
+    tls_admission_run(t);
 }

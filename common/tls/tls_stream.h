@@ -6,6 +6,10 @@
  * millisecond, so it runs on a helper thread (tls_helpers.h), which owns the stream until it
  * returns it by mail. Data that the user queues during the handshake is sent afterwards.
  *
+ * Admission: a client's handshake starts only while the helpers have fewer than TLS_HELPED_MAX
+ * steps of this lcore's clients. Later steps do not wait, so started handshakes finish first, and
+ * new ones start at the rate at which others complete (ADR 45).
+ *
  * Backpressure: a stream encrypts at most TLS_AHEAD_BYTES ahead of what below has sent, and all
  * streams together about TLS_FLUSH_BYTES per loop iteration. Encrypted data that the peer has not
  * acknowledged has left the user's queue and its limits, so it is bounded by TLS_IN_FLIGHT_BYTES,
@@ -32,8 +36,18 @@
 /* Timeout for each of the peer's handshake flights. */
 #define TLS_HANDSHAKE_US 10000000
 #define TLS_CLOSING_US 30000000
-/* Answered but unfinished handshakes per lcore. Above this limit the oldest is closed. */
-#define TLS_ANSWERED_MAX 1024
+/* Enough steps to keep all helpers busy during one loop iteration. */
+#define TLS_HELPED_MAX 16
+/* Started but unfinished handshakes per lcore at which ordinary clients wait, unless they can
+ * replace one whose peer has stalled for TLS_STALLED_US. */
+#define TLS_STARTED_MAX 1024
+#define TLS_STALLED_US 1000000
+/* The same including those with priority. Above this limit the oldest is closed. */
+#define TLS_ANSWERED_MAX (TLS_STARTED_MAX + 256)
+/* While a handshake has waited this long, most turns go to the newest one. */
+#define TLS_OVERLOAD_US 250000
+/* Waiting handshakes per lcore that would only deliver an error, such as that of maxclients. */
+#define TLS_REFUSED_MAX 256
 /* Maximum number of helper steps per handshake. */
 #define TLS_STEPS_MAX 16
 /* Limit on consecutive records without data (KeyUpdate, refused renegotiation). Data in either
@@ -78,6 +92,9 @@ struct stream *tls_connect(struct tls *t, struct stream *below, SSL_CTX *ctx, co
 /* Gives the handshake priority over those of clients, as tls_connect() does, so that the node's own
  * links do not wait when thousands of clients reconnect. Call immediately after tls_accept(). */
 void tls_prioritize(struct stream *s);
+/* Admits a client's handshake before those of other clients. It does not use the helper of the
+ * node's own links. Call immediately after tls_accept(). */
+void tls_prefer(struct stream *s);
 
 /* Requests the names in the client's certificate. `identified` is called when the handshake has
  * completed, before any data is readable, unless the user has closed the stream. It must not

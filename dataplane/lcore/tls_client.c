@@ -29,5 +29,7 @@ struct stream *tls_client_accept(struct worker *w, struct stream *below)
     enum tls_name_field field = (enum tls_name_field)w->config->tls_auth_clients_user;
     if (stream != NULL && field != TLS_NAME_OFF)
         tls_identify(stream, field, on_identified);
+    if (stream != NULL && stream_has_priority(below, w->config))
+        tls_prefer(stream);
     return stream;
 }
