@@ -92,6 +92,7 @@ const char *config_option_more(int index)
         {"bind", "list all addresses on one line"},
         {"cluster-bus-allow", "list all addresses on one line"},
         {"priority-subnets", "list all subnets on one line"},
+        {"tls-ticket-peers", "list all names on one line"},
         {"gateway", "only one value is supported"},
         {"gateway6", "only one value is supported"},
         {"nic", "only one NIC port is supported"},

@@ -7,6 +7,8 @@
 #include "check.h"
 #include "tls_files.h"
 #include "tls_stream.h"
+#include "tls_tickets.h"
+#include "tls_trust.h"
 
 /* ---- published contexts ---- */
 
@@ -56,8 +58,15 @@ uint64_t tls_contexts_files_stamp(void)
     return stamp;
 }
 
+void tls_contexts_tick(uint64_t now_us)
+{
+    if (published.tickets != NULL) /* only this thread writes it */
+        tls_tickets_tick(published.tickets, now_us);
+}
+
 void tls_contexts_free(struct tls_contexts *contexts)
 {
+    tls_tickets_retire(contexts->tickets);
     SSL_CTX_free(contexts->server);
     SSL_CTX_free(contexts->bus);
     SSL_CTX_free(contexts->client);
@@ -238,6 +247,24 @@ static bool names_require(const struct tls_contexts *made, const char *names,
     return false;
 }
 
+static bool tickets_make(const struct config *config, struct tls_contexts *made,
+                         char err[CONFIG_ERROR_SIZE])
+{
+    uint8_t trust[TICKET_TRUST_BYTES] = {0};
+    if (!config->tls_session_caching)
+        return true;
+    /* The digest must describe the files that the contexts have loaded. */
+    if (config->tls_ticket_peers[0] != '\0' &&
+        (!tls_trust_digest(config, trust) || tls_files_stamp(config) != made->files_stamp))
+        snprintf(err, CONFIG_ERROR_SIZE,
+                 "tls-ticket-peers: a CA file is unreadable, or a file changed while it was read");
+    else if (!(made->tickets = tls_tickets_attach(made->server, made->client, config, trust)))
+        snprintf(err, CONFIG_ERROR_SIZE,
+                 "cannot create session ticket keys: out of memory, or no random bytes");
+    ERR_clear_error();
+    return made->tickets != NULL;
+}
+
 bool tls_contexts_make(const struct config *config, struct tls_contexts *made,
                        char err[CONFIG_ERROR_SIZE])
 {
@@ -255,6 +282,7 @@ bool tls_contexts_make(const struct config *config, struct tls_contexts *made,
     bool done = ca_store != NULL && contexts_fill(config, ca_store, made, err) &&
                 names_require(made, config->tls_expected_peer_name, err);
     X509_STORE_free(ca_store);
+    done = done && tickets_make(config, made, err);
     if (!done)
         tls_contexts_free(made);
     return done;

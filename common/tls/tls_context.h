@@ -23,6 +23,7 @@ SSL_CTX *tls_context_client(void);
 struct tls_contexts {
     SSL_CTX *server, *bus, *client; /* all NULL if TLS is not in use */
     uint64_t files_stamp;           /* tls_files_stamp() before the files were read */
+    struct tls_tickets *tickets;    /* owned by the contexts; NULL without session caching */
 };
 
 /* Returns true if any part of the node uses TLS. Otherwise the other tls-* directives are not
@@ -37,3 +38,5 @@ void tls_contexts_free(struct tls_contexts *contexts);
 void tls_contexts_publish(struct tls_contexts *contexts);
 /* Returns files_stamp of the published contexts. */
 uint64_t tls_contexts_files_stamp(void);
+/* Rotates their session ticket keys. Control thread, several times per second. */
+void tls_contexts_tick(uint64_t now_us);

@@ -170,6 +170,8 @@ static void step(struct tls_stream *s)
     int done = SSL_do_handshake(s->ssl);
     if (done == 1) {
         h->step = STEP_DONE;
+        h->resumed = SSL_session_reused(s->ssl);
+        s->tickets = tls_tickets_for_peer(s->ssl);
         names_read(s);
     } else if (SSL_get_error(s->ssl, done) == SSL_ERROR_WANT_READ) {
         h->step = STEP_MORE;

@@ -4,6 +4,7 @@
 #include "check.h"
 #include "tls_seal.h"
 #include "tls_stream.h"
+#include "tls_tickets.h"
 
 #define TLS_HEADER_BYTES 5
 #define TLS_PLAIN_MAX 16384
@@ -44,6 +45,7 @@ struct tls_handshake {
     struct tls_names *names;
     void (*identified)(struct stream *s, const struct tls_names *names);
     uint32_t steps;
+    bool resumed;
     enum { STEP_MORE, STEP_DONE, STEP_FAILED } step;
     char why[160];
 };
@@ -66,6 +68,7 @@ struct tls_stream {
     struct tls_plain *plain;         /* decrypted record, or NULL */
     struct tls_stream *next, *prev;  /* in the list of its state */
     struct tls_stream *flush_next;
+    struct tls_tickets *tickets; /* tls_peer_tickets(); the last step sets it */
     struct mail mail; /* goes to a helper and back, or to the owner to report EOF or failure */
     uint64_t since_us;
     uint64_t secret_id; /* cluster_secret.h; a helper sets that of an accepted stream */

@@ -42,6 +42,7 @@ static void parts_free(struct tls_stream *s)
         tls_plain_release(s->tls, s->part);
     outbuf_clear(&s->stream.out);
     tls_seal_free(s->seal);
+    tls_tickets_release(s->tickets);
 }
 
 static void stream_free(struct tls_stream *s)
@@ -381,6 +382,7 @@ static const struct stream_ops tls_stream_ops = {
 void tls_opened(struct tls_stream *s)
 {
     metric_inc(tls_handshakes);
+    metric_add(tls_handshakes_resumed, s->handshake->resumed);
     if (s->handshake->identified && !s->user_left)
         s->handshake->identified(&s->stream, s->handshake->names);
     tls_handshake_trim(s);
@@ -445,6 +447,11 @@ void tls_identify(struct stream *s, enum tls_name_field field,
 {
     tls_of(s)->handshake->name_field = field;
     tls_of(s)->handshake->identified = identified;
+}
+
+struct tls_tickets *tls_peer_tickets(struct stream *s)
+{
+    return s->ops == &tls_stream_ops && tls_of(s)->state == TLS_OPEN ? tls_of(s)->tickets : NULL;
 }
 
 static void turn_run(struct mail *mail, void *receiver)

@@ -102,6 +102,10 @@ void tls_prefer(struct stream *s);
 void tls_identify(struct stream *s, enum tls_name_field field,
                   void (*identified)(struct stream *s, const struct tls_names *names));
 
+/* Returns the session ticket keys if the peer may share them (tls_tickets.h), or else NULL. s may
+ * be any stream. The result lives as long as the stream. */
+struct tls_tickets *tls_peer_tickets(struct stream *s);
+
 /* Encrypts the output of kicked streams. Call in each loop iteration, before below transmits. */
 void tls_flush(struct tls *t);
 /* Times out stalled handshakes and closing streams. Call several times per second. */

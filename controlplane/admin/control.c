@@ -25,6 +25,7 @@
 #include "replication_cluster.h"
 #include "replication_shell.h"
 #include "reserve.h"
+#include "tls_context.h"
 #include "tls_reload.h"
 
 #define MAIL_BURST 256
@@ -353,6 +354,7 @@ static void control_tick(struct control *c, uint64_t now_us)
     log_follow();
     local_listeners_tick(&c->ways, now_us);
     tls_reload_tick(&c->tls_reload, config_get(), now_us);
+    tls_contexts_tick(now_us);
     links_tick(c->server.links, now_us);
     if (!c->server.ending)
         capture_desk_tick(&c->server.capture);

@@ -265,6 +265,7 @@ void lcore_free(struct lcore *l)
     while (session_reap(&l->worker))
         continue;
     exports_free(&l->worker);
+    ticket_fetch_cancel(&l->ticket_fetch);
     link_streams_free(l);
     bus_auth_free(l->bus_auth);
     local_streams_fini(&l->local);

@@ -15,6 +15,7 @@
 #include "netif.h"
 #include "tcp.h"
 #include "session_queue.h"
+#include "ticket_fetch.h"
 #include "worker.h"
 
 struct rte_ring;
@@ -78,6 +79,7 @@ struct lcore {
     uint32_t left_told;     /* of config.left, each LEFT_TIMES times */
     void (*autoconf_received)(struct mail *mail, void *control); /* autoconf_mail.h */
     struct mail probes_done; /* posted once, when the floating IPs have been probed */
+    struct ticket_fetch ticket_fetch;
 
     _Alignas(CACHE_LINE) _Atomic(bool) stop; /* w: control */
     _Atomic(bool) stopped;                   /* w: lcore: left its loop, mail is read no more */

@@ -242,6 +242,7 @@ static bool lcore_cron(struct lcore *l)
     bool paused = atomic_load_explicit(&l->worker.node->cron_paused, memory_order_relaxed);
     l->cron_goes_on = !paused && session_cron(&l->worker, SESSION_CRON_BUDGET);
     tls_tick(l->worker.tls);
+    ticket_fetch_cron(&l->ticket_fetch, &l->worker);
     local_streams_cron(&l->local);
     if (l->bus != NULL)
         bus_auth_tick(l->bus_auth);

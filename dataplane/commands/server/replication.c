@@ -6,10 +6,13 @@
 #include "check.h"
 #include "cluster_view.h"
 #include "families.h"
+#include "metrics.h"
 #include "numbers.h"
 #include "replica_link.h"
 #include "scrub.h"
 #include "session.h"
+#include "tls_stream.h"
+#include "tls_tickets.h"
 
 /* ---- REPLCONF ---- */
 
@@ -166,6 +169,24 @@ static enum conf conf_one(struct call *c, struct replica_link *link, struct slic
     return CONF_SET;
 }
 
+/* TICKET-KEYS 1, where 1 is the version of the reply (ticket_keys.h). Permission for REPLCONF is
+ * not enough: the default user has it, and the keys can forge the session of any user. */
+static void conf_ticket_keys(struct call *c)
+{
+    char text[TICKET_TEXT_MAX + 1];
+    struct tls_tickets *tickets = c->session->stream ? tls_peer_tickets(c->session->stream) : NULL;
+    if (!slice_equal_word(c->argv[2], "1")) {
+        reply_error(c->reply, "ERR unsupported version of REPLCONF TICKET-KEYS");
+    } else if (tickets && tls_tickets_export(tickets, text)) {
+        reply_status(c->reply, text);
+        OPENSSL_cleanse(text, sizeof(text));
+    } else {
+        metric_inc(tls_ticket_requests_refused);
+        reply_error(c->reply, "ERR ticket keys require a new TLS session with a client certificate "
+                              "that tls-ticket-peers names");
+    }
+}
+
 /* False: an error was replied. */
 static struct replica_link *link_of(struct call *c)
 {
@@ -179,6 +200,10 @@ void cmd_replconf(struct call *c)
 {
     if (c->argc % 2 == 0) {
         reply_error(c->reply, REPLY_SYNTAX);
+        return;
+    }
+    if (c->argc == 3 && slice_equal_word(c->argv[1], "ticket-keys")) {
+        conf_ticket_keys(c);
         return;
     }
     struct replica_link *link = link_of(c);

@@ -311,6 +311,15 @@ void follower_take_file(struct primary_link *link, struct worker *w, struct stre
     w->follower->eof = true; /* nothing will be added */
 }
 
+bool follower_name_primary(const struct worker *w, char name[STREAM_NAME_SIZE])
+{
+    const struct stream *link = w->follower ? w->follower->tcp : NULL;
+    if (link == NULL || !link->tls)
+        return false;
+    link->ops->name_peer(link, name);
+    return true;
+}
+
 bool follower_replays_file(const struct session *s)
 {
     const struct follower *f = s->worker->follower;

@@ -29,6 +29,8 @@ void follower_take_file(struct primary_link *link, struct worker *w, struct stre
                         follower_read_fn read);
 /* Returns true if the session replays a file, whose load would fail if the session were closed. */
 bool follower_replays_file(const struct session *s);
+/* Writes the primary's address and port. Returns false unless this lcore has a TLS link to it. */
+bool follower_name_primary(const struct worker *w, char name[STREAM_NAME_SIZE]);
 /* Once per loop, when w->follower is set. True: there is more to do at once. */
 bool follower_run(struct worker *w);
 /* When the next acknowledgement or the end of patience is due. */
