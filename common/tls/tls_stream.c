@@ -451,7 +451,12 @@ void tls_identify(struct stream *s, enum tls_name_field field,
 
 struct tls_tickets *tls_peer_tickets(struct stream *s)
 {
-    return s->ops == &tls_stream_ops && tls_of(s)->state == TLS_OPEN ? tls_of(s)->tickets : NULL;
+    /* With nested TLS, the certificates can belong to a lower layer. */
+    for (; s->ops == &tls_stream_ops && tls_of(s)->state == TLS_OPEN; s = tls_of(s)->below) {
+        if (tls_of(s)->tickets != NULL)
+            return tls_of(s)->tickets;
+    }
+    return NULL;
 }
 
 static void turn_run(struct mail *mail, void *receiver)
