@@ -66,7 +66,7 @@ test_folder_lib = static_library('test_folder', 'testing/test_folder.c',
 common_tests = {
   'unit': ['allocator', 'beside', 'chain_table', 'check', 'clock', 'dir_sync', 'double_shortest', 'ip_addr', 'keyhash', 'numbers', 'outbuf', 'replication_shared', 'request', 'rng', 'scratch',
            'bus/bus_codec', 'bus/bus_frame', 'bus/bus_wire', 'config/networks', 'cpu/cpu', 'doctor/doctor_arguments', 'rdb/rdb', 'rdb/rdb_lzf', 'users/pattern_shape', 'users/rules', 'users/users_file',
-           'failure_domains', 'log_format'],
+           'config/priority_subnets', 'failure_domains', 'log_format'],
   # With threads: again under ThreadSanitizer.
   'unit race-tsan': ['byte_chain', 'log', 'metrics', 'name_lookup', 'qsbr', 'bus/cluster_view', 'bus/sync_acks', 'config/config', 'config/config_floating', 'mail/mailbox', 'tls/tls_context',
                        'users/users'],
@@ -82,7 +82,7 @@ if cmocka.found()
 endif
 
 if cmocka.found()
-  foreach name : ['tls_stream', 'tls_bad_input', 'tls_seal', 'tls_peers']
+  foreach name : ['tls_admission', 'tls_stream', 'tls_bad_input', 'tls_seal', 'tls_peers']
     test('common/' + name,
       executable(name + '_test', 'tls' / name + '_test.c', link_with: [test_tls_lib, test_stream_lib, test_folder_lib], dependencies: [common_dep, cmocka]),
       suite: ['unit', 'race-tsan'], timeout: 300)
@@ -107,6 +107,16 @@ test('common/cluster_secret_seeds',
   executable('cluster_secret_replay', fuzz_replay, 'tls/testing/cluster_secret_fuzz.c',
     link_with: [test_tls_lib, test_stream_lib], dependencies: [common_dep, test_helpers]),
   args: files(secret_seeds / 'file', secret_seeds / 'identity', secret_seeds / 'names'), suite: 'unit')
+
+foreach name : ['config/priority_subnets', 'tls/ticket_keys']
+  source = fs.parent(name) / 'testing' / fs.name(name) + '_fuzz.c'
+  test('common/' + fs.name(name) + '_fuzz',
+    executable(fs.name(name) + '_fuzz_test', fuzz_random, source, dependencies: [common_dep, test_helpers]),
+    args: '2000', suite: 'unit')
+  if get_option('fuzz')
+    fuzzers += executable(fs.name(name) + '_fuzz', source, dependencies: [common_dep, libfuzzer])
+  endif
+endforeach
 
 users_seeds = {
   'rules': ['accepted', 'refused'],

@@ -140,7 +140,7 @@ odd_kernel = shared_module('odd_kernel', 'lab/odd_kernel.c', name_prefix: '', bu
 test('lab/odd_kernel', files('lab/odd_kernel.sh'), args: odd_kernel, suite: 'lab', env: tests_env,
   timeout: 120, depends: slotwire)
 
-foreach story : ['cluster', 'replication']
+foreach story : ['cluster', 'replication', 'tickets', 'reserved']
   test('lab/tls_' + story, files('lab/tls.sh'), args: story, suite: 'lab', env: tests_env, timeout: 600,
     depends: slotwire)
 endforeach

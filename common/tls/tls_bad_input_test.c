@@ -98,44 +98,6 @@ static void test_handshake_times_out(void **state)
     }
 }
 
-/* Many clients send a ClientHello and stall: the oldest handshakes are closed to keep the bound. */
-static void test_unfinished_handshakes_are_bounded(void **state)
-{
-    struct test_tls t;
-    struct test_stream *others[TLS_ANSWERED_MAX + 10];
-    uint8_t hello[4096];
-    size_t len = 0, closed = 0;
-    begin(&t, 0);
-    SSL_do_handshake(t.peer);
-    assert_true(BIO_read_ex(t.peer_out, hello, sizeof(hello), &len));
-    for (size_t i = 0; i < count_of(others); i++) {
-        others[i] = test_stream_new("10.0.0.9:4712");
-        struct stream *s =
-            tls_accept(t.tls, &others[i]->stream, test_server_context(SSL_VERIFY_NONE, 0));
-        s->user = &t;
-        s->user_ops = t.stream->user_ops;
-        t.below->peer[0] = '\0';
-        snprintf(t.below->peer, sizeof(t.below->peer), "10.0.0.9:4712");
-        test_stream_push(others[i], hello, len);
-    }
-    struct stream *ours = t.stream;
-    for (int i = 0; i < 100000 && closed < 10; i++) {
-        mailbox_run(&t.home, NULL, 100);
-        usleep(100);
-        closed = 0;
-        for (size_t j = 0; j < count_of(others); j++)
-            closed += others[j]->closed;
-    }
-    assert_int_equal(closed, 10);
-    t.stream = ours;
-    for (size_t j = 0; j < count_of(others); j++)
-        test_stream_reset(others[j]);
-    mailbox_run(&t.home, NULL, 10000);
-    test_tls_end(&t);
-    for (size_t j = 0; j < count_of(others); j++)
-        test_stream_free(others[j]);
-}
-
 static _Atomic(bool) helpers_resume;
 static _Atomic(unsigned) helpers_held;
 
@@ -492,7 +454,6 @@ int main(void)
         cmocka_unit_test(test_plain_text_gets_an_error),
         cmocka_unit_test(test_garbage_is_refused),
         cmocka_unit_test(test_handshake_times_out),
-        cmocka_unit_test(test_unfinished_handshakes_are_bounded),
         cmocka_unit_test(test_abandoned_handshake_is_skipped),
         cmocka_unit_test(test_node_links_have_priority),
         cmocka_unit_test(test_clients_must_be_trusted),

@@ -14,13 +14,14 @@
 #include "test_folder.h"
 #include "test_tls.h"
 #include "tls_context.h"
+#include "tls_tickets.h"
 
 #define DAY_S 86400L
 
 static const int versions[] = {TLS1_2_VERSION, TLS1_3_VERSION};
 static struct test_folder dir;
 static struct config *config;
-static struct tls_contexts node;
+static struct tls_contexts node, primary;
 /* ca signs good, bad and the intermediate CA, which signs below; other_ca signs other. */
 static struct test_certificate ca, good, bad, intermediate, below, other_ca, other;
 
@@ -74,6 +75,7 @@ static int tear_down(void **state)
     struct test_certificate *all[] = {&ca, &good, &bad, &intermediate, &below, &other_ca, &other};
     for (size_t i = 0; i < count_of(all); i++)
         test_certificate_free(all[i]);
+    tls_contexts_free(&primary);
     tls_contexts_free(&node);
     config_free(config);
     test_folder_remove(&dir);
@@ -81,7 +83,7 @@ static int tear_down(void **state)
 }
 
 struct outcome {
-    bool accepted, resumed;
+    bool accepted, resumed, gets_keys;
     long verify_result;   /* the node's */
     SSL_SESSION *session; /* the peer's */
 };
@@ -110,6 +112,9 @@ static struct outcome handshake(SSL_CTX *ctx, const struct test_certificate *cer
             break;
     }
     outcome.resumed = SSL_session_reused(ours);
+    struct tls_tickets *tickets = outcome.accepted ? tls_tickets_for_peer(ours) : NULL;
+    outcome.gets_keys = tickets != NULL;
+    tls_tickets_release(tickets);
     outcome.verify_result = SSL_get_verify_result(ours);
     outcome.session = SSL_get1_session(peer);
     SSL_set_shutdown(ours, SSL_SENT_SHUTDOWN); /* or OpenSSL discards the session */
@@ -212,6 +217,125 @@ static void test_a_crl_excuses_no_other_fault(void **state)
     test_certificate_free(&impostor);
 }
 
+/* Makes primary and node two nodes with the current configuration. */
+static void pair_load(void)
+{
+    set("tls-ticket-peers", "spiffe://lab/node good");
+    tls_contexts_free(&primary);
+    assert_true(tls_contexts_make(config, &primary, (char[CONFIG_ERROR_SIZE]){0}));
+    reload();
+}
+
+static bool keys_fetch(void)
+{
+    char text[TICKET_TEXT_MAX + 1];
+    assert_true(tls_tickets_export(primary.tickets, text));
+    return tls_tickets_import(node.tickets, slice_str(text)) == NULL;
+}
+
+static bool resumes(SSL_CTX *ctx, const SSL_SESSION *session)
+{
+    SSL_SESSION *copy = SSL_SESSION_dup(session);
+    struct outcome outcome = handshake(ctx, &good, SSL_SESSION_get_protocol_version(copy), copy);
+    assert_true(outcome.accepted);
+    assert_false(outcome.resumed && outcome.gets_keys);
+    SSL_SESSION_free(outcome.session);
+    SSL_SESSION_free(copy);
+    return outcome.resumed;
+}
+
+static void clocks_set(uint64_t seconds)
+{
+    tls_tickets_tick(primary.tickets, 1 + seconds * 1000000);
+    tls_tickets_tick(node.tickets, 1 + seconds * 1000000);
+}
+
+static void test_shared_keys_rotate_and_expire(void **state)
+{
+    for (size_t i = 0; i < count_of(versions); i++) {
+        SSL_SESSION *of_period[3];
+        pair_load();
+        assert_true(keys_fetch());
+        for (unsigned period = 0; period < 3; period++) {
+            clocks_set(period * 300);
+            of_period[period] = handshake(primary.server, &good, versions[i], NULL).session;
+            assert_int_equal(resumes(node.server, of_period[period]), period < 2);
+            clocks_set(period * 300 + 299);
+            assert_int_equal(resumes(primary.server, of_period[0]), period < 2);
+            assert_int_equal(resumes(node.server, of_period[0]), period < 2);
+        }
+        assert_true(keys_fetch());
+        assert_true(resumes(node.server, of_period[2]));
+        assert_false(resumes(node.bus, of_period[2]));
+        for (unsigned period = 0; period < 3; period++)
+            SSL_SESSION_free(of_period[period]);
+    }
+}
+
+static bool gets_keys(SSL_CTX *ctx, const struct test_certificate *certificate, int version)
+{
+    struct outcome outcome = handshake(ctx, certificate, version, NULL);
+    assert_true(outcome.accepted);
+    SSL_SESSION_free(outcome.session);
+    return outcome.gets_keys;
+}
+
+static void test_only_named_peers_share_keys(void **state)
+{
+    struct test_certificate uri_as_cn = test_certificate_new("spiffe://lab/node", &ca, -60, DAY_S);
+    assert_false(gets_keys(node.server, &good, 0));
+    set("tls-auth-clients", "optional");
+    pair_load();
+    for (size_t i = 0; i < 4; i++) {
+        assert_true(gets_keys(i & 2 ? node.client : node.server, &good, versions[i % 2]));
+        assert_false(gets_keys(i & 2 ? node.client : node.server, &bad, versions[i % 2]));
+    }
+    assert_false(gets_keys(node.server, NULL, 0));
+    assert_false(gets_keys(node.server, &uri_as_cn, 0));
+    test_certificate_free(&uri_as_cn);
+}
+
+static void test_keys_need_equal_trust(void **state)
+{
+    set("tls-ca-cert-dir", dir.path);
+    for (int change = 0; change < 4; change++) {
+        pair_load();
+        SSL_SESSION *session = handshake(primary.server, &good, 0, NULL).session;
+        assert_true(keys_fetch() && resumes(node.server, session));
+        if (change < 2)
+            test_crl_append(path(change == 0 ? "ca.pem" : "0123abcd.r0"), &ca, &bad, DAY_S);
+        else if (change == 2)
+            set("tls-auth-clients", "optional");
+        else
+            set("tls-ticket-peers", "good");
+        reload();
+        assert_false(keys_fetch() || resumes(node.server, session));
+        SSL_SESSION_free(session);
+    }
+}
+
+static void test_a_handshake_outlasts_its_keys(void **state)
+{
+    tls_tickets_retire(node.tickets);
+    for (size_t i = 0; i < count_of(versions); i++) {
+        SSL_SESSION *session = handshake(node.server, &good, versions[i], NULL).session;
+        assert_true(SSL_SESSION_has_ticket(session));
+        assert_false(resumes(node.server, session));
+        SSL_SESSION_free(session);
+    }
+}
+
+static void test_a_session_ends_with_its_certificate(void **state)
+{
+    struct test_certificate expired = test_certificate_new("expired", &ca, -DAY_S, -60);
+    X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(node.server), X509_V_FLAG_NO_CHECK_TIME);
+    struct outcome first = handshake(node.server, &expired, 0, NULL);
+    assert_true(first.accepted && SSL_SESSION_has_ticket(first.session));
+    assert_false(resumes(node.server, first.session));
+    SSL_SESSION_free(first.session);
+    test_certificate_free(&expired);
+}
+
 static void test_a_session_does_not_survive_revocation(void **state)
 {
     struct outcome first[4];
@@ -237,6 +361,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_session_caching_decides_on_resumption),
+        TEST(test_shared_keys_rotate_and_expire),
+        TEST(test_only_named_peers_share_keys),
+        TEST(test_keys_need_equal_trust),
+        TEST(test_a_handshake_outlasts_its_keys),
+        TEST(test_a_session_ends_with_its_certificate),
         TEST(test_a_crl_revokes_what_it_lists),
         TEST(test_a_revoked_ca_takes_its_certificates_along),
         TEST(test_a_crl_in_the_directory_counts),

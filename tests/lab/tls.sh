@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# tls.sh cluster|replication: TLS between slotwire and Redis nodes.
+# tls.sh cluster|replication|tickets|reserved: tests with several nodes that use TLS.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
@@ -13,4 +13,9 @@ case $1 in
   cluster) SLOTWIRE_EXTRA="$SLOTWIRE_EXTRA;tls-cluster yes;cluster-allow-replica-migration no" \
     "$here/../lib/with_lab" 3 cluster python3 "$here/tls_cluster.py" ;;
   replication) "$here/../lib/with_lab" 2 standalone python3 "$here/tls_replication.py" ;;
+  tickets) SLOTWIRE_LAB_KERNEL=2 SLOTWIRE_EXTRA="$SLOTWIRE_EXTRA;tls-ticket-peers node;tls-auth-clients-user CN" \
+    "$here/../lib/with_lab" 2 standalone python3 "$here/tls_tickets.py" ;;
+  reserved) SLOTWIRE_LAB_KERNEL=2 SLOTWIRE_EXTRA="$SLOTWIRE_EXTRA;maxclients 8" \
+    SLOTWIRE_EXTRA_1="unixsocket $TLS_FOLDER/1" SLOTWIRE_EXTRA_2="unixsocket $TLS_FOLDER/2;lcores 2" \
+    "$here/../lib/with_lab" 2 standalone python3 "$here/reserved_clients.py" ;;
 esac
