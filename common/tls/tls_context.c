@@ -130,7 +130,8 @@ static SSL_CTX *context_new(const SSL_METHOD *method, const struct config *confi
     uint64_t off;
     if (!protocols_parse(config->tls_protocols, &off, err))
         return NULL;
-    SSL_CTX *ctx = SSL_CTX_new(method);
+    /* Not the thread's default library context, which key_decoding.h changes. */
+    SSL_CTX *ctx = SSL_CTX_new_ex(OSSL_LIB_CTX_get0_global_default(), NULL, method);
     if (ctx == NULL) {
         snprintf(err, CONFIG_ERROR_SIZE, "OpenSSL cannot create a context: out of memory");
         ERR_clear_error();
@@ -163,6 +164,16 @@ static void sessions_set(SSL_CTX *ctx, const struct config *config)
     SSL_CTX_set_timeout(ctx, config->tls_session_cache_timeout_s);
 }
 
+/* If the file has no intermediate certificates, OpenSSL builds and verifies the chain from the CAs
+ * in every handshake. This builds the same chain once; after a failure, OpenSSL still does. */
+static void chain_prepare(SSL_CTX *ctx)
+{
+    STACK_OF(X509) *chain = NULL;
+    if (SSL_CTX_get0_chain_certs(ctx, &chain) == 1 && chain == NULL)
+        (void)SSL_CTX_build_cert_chain(ctx, 0);
+    ERR_clear_error();
+}
+
 static SSL_CTX *server_new(const struct config *config, const struct tls_identity *identity,
                            X509_STORE *ca_store, int verify, char err[CONFIG_ERROR_SIZE])
 {
@@ -171,6 +182,7 @@ static SSL_CTX *server_new(const struct config *config, const struct tls_identit
         return NULL;
     SSL_CTX_set_verify(ctx, verify, NULL);
     sessions_set(ctx, config);
+    chain_prepare(ctx);
     tls_server_prepare(ctx);
     if (config->tls_prefer_server_ciphers)
         SSL_CTX_set_options(ctx, SSL_OP_CIPHER_SERVER_PREFERENCE);

@@ -4,6 +4,7 @@
 #include <ctype.h>
 #include <openssl/err.h>
 #include <stdlib.h>
+#include "key_decoding.h"
 #include "metrics.h"
 #include "tls_helpers.h"
 #include "tls_private.h"
@@ -168,6 +169,7 @@ static void step(struct tls_stream *s)
         return;
     }
     int done = SSL_do_handshake(s->ssl);
+    key_decoding_resume(); /* after a fatal error within a ticket */
     if (done == 1) {
         h->step = STEP_DONE;
         h->resumed = SSL_session_reused(s->ssl);

@@ -314,6 +314,19 @@ static void test_keys_need_equal_trust(void **state)
     }
 }
 
+static void test_a_damaged_ticket_gets_a_full_handshake(void **state)
+{
+    for (size_t i = 0; i < 6; i++) {
+        const unsigned char *ticket;
+        size_t len;
+        SSL_SESSION *session = handshake(node.server, &good, versions[i % 2], NULL).session;
+        SSL_SESSION_get0_ticket(session, &ticket, &len);
+        ((uint8_t *)(uintptr_t)ticket)[i / 2 * (len - 1) / 2] ^= 1; /* name, contents or MAC */
+        assert_false(resumes(node.server, session));
+        SSL_SESSION_free(session);
+    }
+}
+
 static void test_a_handshake_outlasts_its_keys(void **state)
 {
     tls_tickets_retire(node.tickets);
@@ -364,6 +377,7 @@ int main(void)
         TEST(test_shared_keys_rotate_and_expire),
         TEST(test_only_named_peers_share_keys),
         TEST(test_keys_need_equal_trust),
+        TEST(test_a_damaged_ticket_gets_a_full_handshake),
         TEST(test_a_handshake_outlasts_its_keys),
         TEST(test_a_session_ends_with_its_certificate),
         TEST(test_a_crl_revokes_what_it_lists),

@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include "key_decoding.h"
 #include "tls_names.h"
 
 #define DEFAULT_LIFETIME_S 7200 /* OpenSSL's, for a timeout of 0 */
@@ -15,6 +16,7 @@ struct tls_tickets {
     uint32_t references;
     bool retired;
     struct ticket_keys keys;
+    struct key_decoding decoding;
     uint64_t ticked_us; /* 0: never; only the ticking thread uses it */
     char peers[];       /* tls-ticket-peers; immutable */
 };
@@ -47,6 +49,7 @@ void tls_tickets_release(struct tls_tickets *t)
     pthread_mutex_unlock(&t->lock);
     if (!last)
         return;
+    key_decoding_fini(&t->decoding);
     pthread_mutex_destroy(&t->lock);
     OPENSSL_cleanse(&t->keys, sizeof(t->keys));
     free(t);
@@ -84,6 +87,16 @@ static int secret_copy(struct tls_tickets *t, const uint8_t *name, struct ticket
     return at;
 }
 
+/* OpenSSL parses a new ticket between this callback and on_ticket_key(), and a received one between
+ * that and on_ticket_read(). Only a fatal error omits the second callback. */
+static int on_ticket_write(SSL *ssl, void *arg)
+{
+    /* openssl.cnf can select stateful tickets, which have no key. */
+    if (!(SSL_get_options(ssl) & SSL_OP_NO_TICKET))
+        key_decoding_suspend(&tickets_of(ssl)->decoding);
+    return 1;
+}
+
 /* Uses the algorithms of OpenSSL's own tickets: AES-256-CBC and HMAC-SHA-256. */
 static int on_ticket_key(SSL *ssl, unsigned char *name, unsigned char *iv, EVP_CIPHER_CTX *cipher,
                          EVP_MAC_CTX *mac, int encrypts)
@@ -91,6 +104,7 @@ static int on_ticket_key(SSL *ssl, unsigned char *name, unsigned char *iv, EVP_C
     enum { FAILED = -1, UNKNOWN, USE, USE_AND_RENEW };
     struct ticket_secret secret;
     char digest[] = "SHA256";
+    key_decoding_resume();
     int at = secret_copy(tickets_of(ssl), encrypts ? NULL : name, &secret);
     if (at < 0 && !encrypts)
         return UNKNOWN;
@@ -110,6 +124,8 @@ static int on_ticket_key(SSL *ssl, unsigned char *name, unsigned char *iv, EVP_C
     OPENSSL_cleanse(&secret, sizeof(secret));
     if (!ready)
         return FAILED;
+    if (!encrypts)
+        key_decoding_suspend(&tickets_of(ssl)->decoding);
     /* Many TLS 1.3 clients use a ticket only once. */
     bool renews = !encrypts && (at != TICKET_CURRENT || SSL_version(ssl) >= TLS1_3_VERSION);
     return renews ? USE_AND_RENEW : USE;
@@ -119,6 +135,7 @@ static int on_ticket_key(SSL *ssl, unsigned char *name, unsigned char *iv, EVP_C
 static SSL_TICKET_RETURN on_ticket_read(SSL *ssl, SSL_SESSION *session, const unsigned char *name,
                                         size_t name_len, SSL_TICKET_STATUS status, void *arg)
 {
+    key_decoding_resume();
     if (status != SSL_TICKET_SUCCESS && status != SSL_TICKET_SUCCESS_RENEW)
         return SSL_TICKET_RETURN_IGNORE_RENEW;
     const X509 *cert = SSL_SESSION_get0_peer(session);
@@ -172,13 +189,15 @@ struct tls_tickets *tls_tickets_attach(SSL_CTX *server, SSL_CTX *client,
     if (t == NULL)
         return NULL;
     pthread_mutex_init(&t->lock, NULL);
+    key_decoding_init(&t->decoding);
     t->references = 1;
     t->keys.period_s = period_of(config->tls_session_cache_timeout_s);
     memcpy(t->keys.trust, trust, sizeof(t->keys.trust));
     memcpy(t->peers, config->tls_ticket_peers, peers_size);
-    bool attached = time_pass(t, 0) && context_refer(server, t) && context_refer(client, t) &&
-                    SSL_CTX_set_tlsext_ticket_key_evp_cb(server, on_ticket_key) == 1 &&
-                    SSL_CTX_set_session_ticket_cb(server, NULL, on_ticket_read, NULL) == 1;
+    bool attached =
+        time_pass(t, 0) && context_refer(server, t) && context_refer(client, t) &&
+        SSL_CTX_set_tlsext_ticket_key_evp_cb(server, on_ticket_key) == 1 &&
+        SSL_CTX_set_session_ticket_cb(server, on_ticket_write, on_ticket_read, NULL) == 1;
     if (!attached) {
         tls_tickets_release(t);
         return NULL;
