@@ -18,6 +18,7 @@ executable('slotwire-ping-probe', 'ping_probe.c', dependencies: common_dep,
   link_with: histogram)
 executable('slotwire-tls-load', 'tls_load.c', dependencies: common_dep)
 shared_module('slow_sync', 'slow_sync.c', name_prefix: '', override_options: 'b_sanitize=none')
+executable('slotwire-tls-storm', 'tls_storm.c', dependencies: common_dep)
 executable('copy-bench', 'copy_bench.c', dependencies: common_dep)
 executable('view-bench', 'view_bench.c', link_args: lto_link_args, dependencies: common_dep)
 # Most of the node is in these, so in the optimised build each takes about as long to link as the node.
