@@ -1,5 +1,6 @@
 #include "member_client.h"
 #include "cluster_secret.h"
+#include "tls_stream.h"
 
 /* A session has first_ops only until its first input, so later requests cost nothing extra. */
 static _Thread_local const struct stream_user_ops *session_ops;
@@ -12,6 +13,8 @@ static void encrypt_session(struct session *s)
         session_close(s, false);
         return;
     }
+    if (s->flags & SESSION_PRIORITY)
+        tls_prefer(layer);
     layer->user = s;
     layer->user_ops = session_ops;
     layer->out.may_fail = true;

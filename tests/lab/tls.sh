@@ -13,7 +13,11 @@ case $1 in
   cluster) SLOTWIRE_EXTRA="$SLOTWIRE_EXTRA;tls-cluster yes;cluster-allow-replica-migration no" \
     "$here/../lib/with_lab" 3 cluster python3 "$here/tls_cluster.py" ;;
   replication) "$here/../lib/with_lab" 2 standalone python3 "$here/tls_replication.py" ;;
-  tickets) SLOTWIRE_LAB_KERNEL=2 SLOTWIRE_EXTRA="$SLOTWIRE_EXTRA;tls-ticket-peers node;tls-auth-clients-user CN" \
+  tickets) # Only the links that node 1 opens use the cluster secret, as a second TLS layer.
+    secret=$(openssl rand -hex 32)
+    (umask 077; printf '%s\n' "$secret" none > "$TLS_FOLDER/1"; printf '%s\n' none "$secret" > "$TLS_FOLDER/2")
+    export SLOTWIRE_EXTRA_1="cluster-secret-file $TLS_FOLDER/1" SLOTWIRE_EXTRA_2="cluster-secret-file $TLS_FOLDER/2"
+    SLOTWIRE_LAB_KERNEL=2 SLOTWIRE_EXTRA="$SLOTWIRE_EXTRA;tls-ticket-peers node;tls-auth-clients-user CN" \
     "$here/../lib/with_lab" 2 standalone python3 "$here/tls_tickets.py" ;;
   reserved) SLOTWIRE_LAB_KERNEL=2 SLOTWIRE_EXTRA="$SLOTWIRE_EXTRA;maxclients 8" \
     SLOTWIRE_EXTRA_1="unixsocket $TLS_FOLDER/1" SLOTWIRE_EXTRA_2="unixsocket $TLS_FOLDER/2;lcores 2" \
