@@ -172,7 +172,7 @@ static void step(struct tls_stream *s)
     key_decoding_resume(); /* after a fatal error within a ticket */
     if (done == 1) {
         h->step = STEP_DONE;
-        h->resumed = SSL_session_reused(s->ssl);
+        h->resumed = SSL_session_reused(s->ssl) && !s->secret_use; /* a PSK counts as reuse */
         s->tickets = tls_tickets_for_peer(s->ssl);
         names_read(s);
     } else if (SSL_get_error(s->ssl, done) == SSL_ERROR_WANT_READ) {
