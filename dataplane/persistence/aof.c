@@ -22,7 +22,8 @@
 #define TELL_US 30000000
 #define RETRY_US 100000
 #define REST_US 2000 /* behind a write, so that the next one is larger */
-#define SLEEP_MS 100 /* at most, while the log stands still; it wakes the thread */
+#define SYNCING_REST_US 150 /* the same while replies wait for a sync anyway */
+#define SLEEP_US 100000     /* at most, while the log stands still; it wakes the thread */
 #define LOG_FLUSH_US 300000
 #define ROUND_BYTES ((uint64_t)4 << 20)
 #define ORDERS_MAX 16
@@ -109,6 +110,9 @@ static void preallocate(struct aof *a)
 
 bool aof_append(struct aof *a, struct slice part)
 {
+    if (a->syncers.opened == 0 && a->synced_size == a->fd_size && a->manifest.count > 0)
+        aof_syncers_open(&a->syncers, a->folder_fd, a->manifest.files[a->manifest.count - 1].name,
+                         a->fd);
     preallocate(a);
     uint64_t before = a->fd_size;
     size_t len = part.len;
@@ -179,25 +183,29 @@ static void open_now(struct aof *a)
     aof_error_clear(a);
 }
 
-static bool has_nothing_new(struct aof *a)
+static void thread_sleep(struct aof *a)
 {
-    return !has_to_stop(a) && !aof_sync_has_work(a) &&
-           (!a->log.block || chain_reader_peek(&a->log).len == 0);
+    struct pollfd woken = {.fd = a->orders.event_fd, .events = POLLIN};
+    if (!mailbox_sleep_begin(&a->orders))
+        return;
+    uint64_t now_us = clock_now_us(), due_us = aof_sync_due_us(a);
+    uint64_t us = due_us - now_us < SLEEP_US ? due_us - now_us : SLEEP_US;
+    if (now_us < due_us && !has_to_stop(a) &&
+        (!a->log.block || chain_reader_peek(&a->log).len == 0))
+        (void)ppoll(&woken, 1, &(struct timespec){.tv_nsec = (long)us * 1000}, NULL);
+    mailbox_sleep_end(&a->orders);
 }
 
 /* some: bytes that were there just now. */
 static void thread_rest(struct aof *a, uint64_t some)
 {
-    if (some == 0) {
-        struct pollfd woken = {.fd = a->orders.event_fd, .events = POLLIN};
-        if (mailbox_sleep_begin(&a->orders)) {
-            if (has_nothing_new(a))
-                (void)poll(&woken, 1, SLEEP_MS);
-            mailbox_sleep_end(&a->orders);
-        }
-    } else if (some < ROUND_BYTES && config_aof_hold() == AOF_HOLD_NONE) {
+    enum aof_hold hold = config_aof_hold();
+    if (some == 0)
+        thread_sleep(a);
+    else if (some < ROUND_BYTES && hold == AOF_HOLD_NONE)
         rest(REST_US);
-    }
+    else if (some < ROUND_BYTES && hold == AOF_HOLD_SYNCED && a->syncers.busy > 0)
+        rest(SYNCING_REST_US);
 }
 
 static void *thread_main(void *arg)
@@ -215,7 +223,7 @@ static void *thread_main(void *arg)
             thread_rest(a, some);
     }
     aof_sync_now(a);
-    aof_syncer_stop(&a->syncer);
+    aof_syncers_stop(&a->syncers);
     aof_resume_write(a);
     if (a->log.block)
         chain_reader_close(&a->log);

@@ -60,11 +60,6 @@ struct aof_stall {
     _Atomic(uint64_t) published_us; /* w: the first lcore, which owns the rest; r: any, relaxed */
 };
 
-/* A place in the last increment, and the log offset that corresponds to it. */
-struct aof_point {
-    uint64_t size, offset;
-};
-
 /* One for the node's life; what is not named otherwise is only good while it is on. */
 struct aof {
     /* Who begins writes them. */
@@ -86,8 +81,9 @@ struct aof {
     struct outbuf tail;   /* the unsynced bytes; empty with appendfsync no */
     uint64_t synced_us, told_us;
     uint64_t allocated_size; /* of the last increment, by fallocate() */
-    struct aof_syncer syncer;
-    struct aof_point syncing; /* where the syncer's sync ends */
+    struct aof_syncers syncers;
+    uint64_t syncing_size; /* where the newest of their syncs ends */
+    uint64_t sync_took_us; /* a moving average */
     struct mailbox orders;
     struct aof_note *note_taken; /* the thread's */
     struct aof_note *note_last;  /* the follower's */

@@ -18,6 +18,8 @@
 #define TAIL_BYTES ((size_t)64 << 20)
 /* With appendfsync always, writing less than this is faster than waking the syncer and back. */
 #define PIPELINE_BYTES ((uint64_t)128 << 10)
+/* Syncs that take longer overlap. Shorter ones would only cost more CPU time. */
+#define SLOW_US 2000
 
 static bool is_kept(struct aof *a)
 {
@@ -95,6 +97,7 @@ static bool sync_all(struct aof *a, int error)
     bool in_doubt = false;
     for (; error != 0 || fdatasync(a->fd) != 0; error = 0) {
         int why = error != 0 ? error : errno;
+        aof_syncers_close(&a->syncers); /* each would report this error again */
         in_doubt |= aof_doubt_note(a);
         errno = why;
         if (!wait_for_disk_space(a)) {
@@ -168,49 +171,78 @@ static void sync_end(struct aof *a, struct aof_point point, bool synced)
     aof_listeners_wake(a);
 }
 
+/* The bound keeps one stall from counting for long. */
+static void duration_note(struct aof *a, uint64_t took_us)
+{
+    uint64_t most_us = 2 * a->sync_took_us + SLOW_US;
+    a->sync_took_us = (7 * a->sync_took_us + (took_us < most_us ? took_us : most_us)) / 8;
+}
+
+/* Syncs on this thread, after all running syncs. error: as for sync_all(). */
 static void sync_here(struct aof *a, int error)
 {
+    while (a->syncers.busy > 0) {
+        int other = aof_syncers_take(&a->syncers)->error;
+        if (other != 0 && (error == 0 || error == ENOSPC || error == EDQUOT))
+            error = other;
+    }
     a->synced_us = clock_now_us();
     bool synced = a->synced_size == a->fd_size || sync_all(a, error);
     sync_end(a, (struct aof_point){a->fd_size, a->log.offset}, synced);
 }
 
-static void syncer_collect(struct aof *a)
-{
-    int error = aof_syncer_wait(&a->syncer);
-    if (error == 0)
-        sync_end(a, a->syncing, true);
-    else
-        sync_here(a, error);
-}
-
 void aof_sync_now(struct aof *a)
 {
-    sync_here(a, a->syncer.busy ? aof_syncer_wait(&a->syncer) : 0);
+    sync_here(a, 0);
+    aof_syncers_close(&a->syncers); /* the next write may go to another file */
 }
 
-bool aof_sync_has_work(const struct aof *a)
+static bool must_take_result(const struct aof *a)
+{
+    return aof_syncers_have_result(&a->syncers) ||
+           (a->syncers.busy > 0 && a->tail.len >= 2 * TAIL_BYTES);
+}
+
+/* Overlapping syncs start at even intervals. */
+static uint64_t next_sync_us(const struct aof *a)
 {
     enum aof_sync sync = (enum aof_sync)config_appendfsync();
-    if (a->syncer.busy)
-        return aof_syncer_has_finished(&a->syncer) || a->tail.len >= 2 * TAIL_BYTES;
-    if (a->synced_size == a->fd_size || sync == AOF_SYNC_NO)
-        return false;
-    return sync == AOF_SYNC_ALWAYS || a->tail.len >= TAIL_BYTES ||
-           clock_now_us() - a->synced_us >= SYNC_US;
+    const struct aof_syncers *all = &a->syncers;
+    if (sync == AOF_SYNC_NO || a->fd_size == (all->busy > 0 ? a->syncing_size : a->synced_size))
+        return UINT64_MAX;
+    if (all->busy == 0)
+        return sync == AOF_SYNC_ALWAYS || a->tail.len >= TAIL_BYTES ? 0 : a->synced_us + SYNC_US;
+    bool overlaps =
+        sync == AOF_SYNC_ALWAYS && all->busy < all->opened && a->sync_took_us >= SLOW_US;
+    return overlaps ? a->synced_us + a->sync_took_us / AOF_SYNCERS : UINT64_MAX;
+}
+
+uint64_t aof_sync_due_us(const struct aof *a)
+{
+    return must_take_result(a) ? 0 : next_sync_us(a);
 }
 
 void aof_sync_run(struct aof *a)
 {
-    if (a->syncer.busy && aof_sync_has_work(a))
-        syncer_collect(a);
-    if (a->syncer.busy || !aof_sync_has_work(a))
+    while (must_take_result(a)) {
+        const struct aof_syncer *s = aof_syncers_take(&a->syncers);
+        duration_note(a, s->took_us);
+        if (s->error == 0)
+            sync_end(a, s->point, true);
+        else
+            sync_here(a, s->error);
+    }
+    uint64_t now_us = clock_now_us();
+    if (now_us < next_sync_us(a))
         return;
-    bool pipelines =
-        config_appendfsync() != AOF_SYNC_ALWAYS || a->fd_size - a->synced_size >= PIPELINE_BYTES;
-    a->syncing = (struct aof_point){a->fd_size, a->log.offset};
-    if (pipelines && aof_syncer_begin(&a->syncer, a->fd, &a->orders))
-        a->synced_us = clock_now_us();
-    else
+    bool pipelines = config_appendfsync() != AOF_SYNC_ALWAYS || a->sync_took_us >= SLOW_US ||
+                     a->fd_size - a->synced_size >= PIPELINE_BYTES;
+    const struct aof_point end = {a->fd_size, a->log.offset};
+    if (pipelines && aof_syncers_begin(&a->syncers, end, &a->orders)) {
+        a->syncing_size = end.size;
+        a->synced_us = now_us;
+    } else {
         sync_here(a, 0);
+        duration_note(a, clock_now_us() - now_us);
+    }
 }

@@ -1,7 +1,10 @@
 #include "aof_syncer.h"
 #include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 #include "beside.h"
+#include "clock.h"
 
 static void semaphore_take(sem_t *semaphore)
 {
@@ -12,8 +15,10 @@ static void semaphore_take(sem_t *semaphore)
 static void *thread_main(void *arg)
 {
     struct aof_syncer *s = arg;
-    for (semaphore_take(&s->ordered); s->fd >= 0; semaphore_take(&s->ordered)) {
+    for (semaphore_take(&s->ordered); !s->stops; semaphore_take(&s->ordered)) {
+        uint64_t start_us = clock_now_us();
         s->error = fdatasync(s->fd) == 0 ? 0 : errno;
+        s->took_us = clock_now_us() - start_us;
         atomic_store_explicit(&s->finished, true, memory_order_relaxed);
         sem_post(&s->done);
         mailbox_wake(s->owner);
@@ -21,8 +26,45 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
-bool aof_syncer_begin(struct aof_syncer *s, int fd, struct mailbox *owner)
+void aof_syncers_open(struct aof_syncers *all, int directory, const char *name, int fd)
 {
+    struct stat wanted, found;
+    while (all->opened < AOF_SYNCERS && fstat(fd, &wanted) == 0) {
+        int own = openat(directory, name, O_WRONLY | O_APPEND | O_NOFOLLOW | O_CLOEXEC);
+        if (own < 0)
+            return;
+        if (fstat(own, &found) != 0 || found.st_ino != wanted.st_ino) {
+            close(own);
+            return;
+        }
+        all->ring[all->opened++].fd = own;
+    }
+}
+
+void aof_syncers_close(struct aof_syncers *all)
+{
+    while (all->opened > 0)
+        close(all->ring[--all->opened].fd);
+}
+
+void aof_syncers_stop(struct aof_syncers *all)
+{
+    aof_syncers_close(all);
+    for (struct aof_syncer *s = all->ring; s < all->ring + AOF_SYNCERS && s->started; s++) {
+        s->stops = true;
+        sem_post(&s->ordered);
+        pthread_join(s->thread, NULL);
+        sem_destroy(&s->ordered);
+        sem_destroy(&s->done);
+        s->started = s->stops = false;
+    }
+}
+
+bool aof_syncers_begin(struct aof_syncers *all, struct aof_point point, struct mailbox *owner)
+{
+    if (all->busy == all->opened)
+        return false;
+    struct aof_syncer *s = &all->ring[(all->first + all->busy) % all->opened];
     if (!s->started) {
         s->owner = owner;
         s->started = sem_init(&s->ordered, 0, 0) == 0 && sem_init(&s->done, 0, 0) == 0 &&
@@ -30,28 +72,18 @@ bool aof_syncer_begin(struct aof_syncer *s, int fd, struct mailbox *owner)
     }
     if (!s->started)
         return false;
-    s->fd = fd;
-    s->busy = true;
+    s->point = point;
+    all->busy++;
     sem_post(&s->ordered);
     return true;
 }
 
-int aof_syncer_wait(struct aof_syncer *s)
+const struct aof_syncer *aof_syncers_take(struct aof_syncers *all)
 {
+    struct aof_syncer *s = &all->ring[all->first];
     semaphore_take(&s->done);
     atomic_store_explicit(&s->finished, false, memory_order_relaxed);
-    s->busy = false;
-    return s->error;
-}
-
-void aof_syncer_stop(struct aof_syncer *s)
-{
-    if (!s->started)
-        return;
-    s->fd = -1;
-    sem_post(&s->ordered);
-    pthread_join(s->thread, NULL);
-    sem_destroy(&s->ordered);
-    sem_destroy(&s->done);
-    s->started = false;
+    /* Syncs that do not overlap all use the first thread. */
+    all->first = --all->busy > 0 ? (all->first + 1) % all->opened : 0;
+    return s;
 }

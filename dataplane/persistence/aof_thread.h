@@ -27,8 +27,8 @@ bool aof_append_text(struct aof *a, struct slice text);
 void aof_sync_now(struct aof *a);
 /* Publishes a finished sync, and starts the next one if it is due. */
 void aof_sync_run(struct aof *a);
-/* Returns true if aof_sync_run() has something to do. */
-bool aof_sync_has_work(const struct aof *a);
+/* Returns when aof_sync_run() is due, by clock_now_us(), unless a sync finishes earlier. */
+uint64_t aof_sync_due_us(const struct aof *a);
 /* Sets and returns a->position, for the synced part of the last increment. */
 uint64_t aof_position_update(struct aof *a);
 /* Updates the anchor (aof_position.h) if it is outdated. The next call retries after a failure. */

@@ -186,12 +186,14 @@ def greatest(client):
     return found
 
 
-def crashes(action, directives, observes):
+def crashes(action, directives, observes, warm_up=0):
     """Crashes at every 100 us of the life of three writes. One is large enough for a sync on the second thread."""
     boot(NODE, *directives)
     outcomes = set()
     for step in range(60):
         first = int(NODE.call("GET", "n") or 0) + 1
+        for _ in range(warm_up):
+            ok(NODE, "SET", "warm", 1)
         # MONITOR switches the GET fast path off.
         listeners = [prepared(NODE, "MONITOR" if step % 2 else "SUBSCRIBE __keyevent@0__:sadd")] * observes
         writer, reader = prepared(NODE, "PING"), prepared(NODE, "PING")
@@ -217,6 +219,12 @@ def power_cuts():
     crashes("power_cut", ALWAYS, True)
 
 
+def overlapping_syncs():
+    """They overlap once the node has measured some, and may finish in any order."""
+    with disk(NODE, "slow_syncs"):
+        crashes("power_cut", ALWAYS, True, warm_up=16)
+
+
 def write_before_reply():
     crashes("kill", (*PLAIN, "appendonly yes", "aof-write-before-reply yes"), False)
     with disk(NODE, "hang_syncs"):
@@ -231,4 +239,4 @@ def write_before_reply():
 
 
 run_cases(observers, kinds_of_writes, full_resync, stalled, operator, muted, migrated, demoted, endless_script, power_cuts,
-          write_before_reply)
+          overlapping_syncs, write_before_reply)

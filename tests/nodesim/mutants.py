@@ -16,7 +16,8 @@ IMAGE = "tests/nodesim/node.so"
 # The test, the source file, a text in it, and its replacement.
 MUTANTS = (
     ("durable power_cuts", "aof_commit.c", "? &a->synced :", "? &a->written :"),
-    ("durable power_cuts", "aof_sync.c", "sync_end(a, a->syncing,", "sync_end(a, (struct aof_point){a->fd_size, a->log.offset},"),
+    ("durable power_cuts", "aof_sync.c", "sync_end(a, s->point,", "sync_end(a, (struct aof_point){a->fd_size, a->log.offset},"),
+    ("durable overlapping_syncs", "aof_syncer.c", "s->point = point;", "s->point = all->ring[all->first].point = point;"),
     ("durable power_cuts", "gate_burst.c", "!w->repl->gated_reads ||", "true ||"),
     ("durable power_cuts", "gate_messages.c", "!gate_holds_reads(w) ||", "m->kind == MESSAGE_EVENT ||"),
     ("durable power_cuts", "gate_messages.c", "aof != AOF_HOLD_SYNCED", "aof == AOF_HOLD_SYNCED"),

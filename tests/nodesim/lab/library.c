@@ -86,6 +86,11 @@ void lab_hang_disk(unsigned host, bool syncs, bool changes)
     hosts[host].changes_hang = changes;
 }
 
+void lab_sync_time(unsigned host, unsigned ms)
+{
+    hosts[host].sync_ns = ms * MS;
+}
+
 void lab_power_cut(unsigned host)
 {
     host_power_cut(&hosts[host]);

@@ -108,9 +108,13 @@ class Node:
         c.lab_fill_disk(self.number - 1, True)
 
     def free_disk(self):
-        """Ends fill_disk, hang_syncs and hang_disk."""
+        """Ends fill_disk, slow_syncs, hang_syncs and hang_disk."""
+        c.lab_sync_time(self.number - 1, 1)
         c.lab_fill_disk(self.number - 1, False)
         c.lab_hang_disk(self.number - 1, False, False)
+
+    def slow_syncs(self):
+        c.lab_sync_time(self.number - 1, 3)
 
     def hang_syncs(self):
         c.lab_hang_disk(self.number - 1, True, False)
