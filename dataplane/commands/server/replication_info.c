@@ -231,7 +231,7 @@ void info_replication(const struct worker *w, struct text *t)
         info_of_replica(w, t, view);
     info_replicas(w, t);
     info_history(w, t, view);
-    if (w->node->cluster || gate_holds(w))
+    if (w->node->cluster || config_aof_hold() != AOF_HOLD_NONE)
         info_gate(w, t);
     info_in_sync_set(w, t);
     scrub_info(w, t);
