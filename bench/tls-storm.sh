@@ -2,8 +2,7 @@
 # Thousands of TLS clients reconnect at once after a failover, with and without tickets: slotwire and Valkey
 #
 # Each server is a cluster of a primary and a replica. All of its threads run on CPU 0, and the clients on CPU 1.
-# SERVERS can also have "kernel", for nic kernel, and "split", whose lcore shares no CPU with the handshake threads,
-# but preempts the clients on CPU 1. VALKEY is the path of valkey-server.
+# SERVERS can also have "kernel", for nic kernel. VALKEY is the path of valkey-server.
 # shellcheck disable=SC2154,SC1091  # scripts/bench sources this file
 . "$root/bench/lib.sh"
 
@@ -35,9 +34,7 @@ handshakes_ns() {
 
 # storm HOST COUNT [SESSION_FILE]: leaves the clients running, and their output on descriptor 3.
 storm() {
-  local policy=--other
-  [ "$server" != split ] || policy=--idle
-  exec 3< <(exec "${inside[@]}" taskset -c 1 chrt "$policy" 0 "$build_dir/bench/slotwire-tls-storm" "$1" 7000 "$work/tls" "${@:2}")
+  exec 3< <(exec "${inside[@]}" taskset -c 1 "$build_dir/bench/slotwire-tls-storm" "$1" 7000 "$work/tls" "${@:2}")
   started+=($!)
   read -r -u 3
 }
@@ -57,6 +54,7 @@ measure() { # CASE [SESSION_FILE]
   wait "${probes[@]}"
   stop_last
   ((failed == 0)) || die "$server has served $served clients and disconnected $failed"
+  cli "$second" client kill type normal > /dev/null # a TAP queue can drop some of the resets
   await $'connected_clients:1\r' "$second" info clients
   seconds[$server-$1]=$wall
   row "$server" "$1" "$resumed" "$wall" "$cpu" "$(ratio "$wall" "$cpu")" "$process" "$client_cpu" \
@@ -67,7 +65,7 @@ row() { printf '%-8s %-10s %8s %8s %14s %6s %11s %11s %12s %11s\n' "$@"; }
 slotwire_start() {
   SLOTWIRE_LAB_KERNEL=$([ "$server" != kernel ] || echo all) lab up 2 bench > /dev/null
   inside=("$root/scripts/lab" exec) first=10.77.0.1 second=10.77.0.2 pid=$(lab node 2 pid)
-  [ "$server" = split ] || taskset -apc 0 "$pid" > /dev/null
+  taskset -apc 0 "$pid" > /dev/null
 }
 
 valkey_start() {
