@@ -33,6 +33,7 @@ common_lib = static_library('common',
   'tls/tls_names.c', 'tls/tls_reload.c', 'tls/tls_sealed.c', 'tls/tls_stream.c',
   'tls/cluster_secret.c', 'tls/secret_file.c',
   'users/categories.c', 'users/passwords.c', 'users/pattern_shape.c', 'users/rules.c', 'users/rules_allow.c', 'users/rules_commands.c',
+  'users/rules_databases.c',
   'users/rules_print.c', 'users/rules_set.c', 'users/users.c', 'users/users_change.c', 'users/users_file.c',
   include_directories: inc_common,
   dependencies: common_needs)

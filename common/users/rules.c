@@ -85,6 +85,7 @@ static void selector_drop(struct rules_selector *selector)
     selector_drop_keys(selector);
     selector_drop_channels(selector);
     selector_drop_first_args(selector);
+    free(selector->databases.at);
     free(selector->given);
 }
 
@@ -93,6 +94,7 @@ static struct rules_selector selector_copy(const struct rules_selector *from)
     struct rules_selector copy = *from;
     patterns_copy(&copy.keys, &from->keys);
     patterns_copy(&copy.channels, &from->channels);
+    copy.databases = rules_databases_copy(&from->databases);
     copy.given = from->given ? must_strdup(from->given) : NULL;
     copy.first_args = NULL;
     copy.first_arg_count = 0;
@@ -200,11 +202,11 @@ void rules_compile(struct rules *rules)
     rules->everything = false;
     for (uint32_t i = 0; i < rules->selector_count; i++) {
         const struct rules_selector *selector = &rules->selectors[i];
-        rules->everything |=
-            selector->all_keys && selector->all_channels && selector_has_all_commands(selector);
+        rules->everything |= selector->all_keys && selector->all_channels &&
+                             !selector->databases.restricted && selector_has_all_commands(selector);
     }
     rules->fast = (struct rules_fast){0};
-    if (!rules->everything)
+    if (!rules->everything && !rules->selectors[0].databases.restricted)
         rules->fast = fast_of(&rules->selectors[0]);
     free(rules->text);
     free(rules->text_7_4);

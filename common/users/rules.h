@@ -6,7 +6,7 @@
  *
  * A user has passwords, stored as SHA-256 hashes, and selectors. The first (root) selector consists
  * of the rules outside parentheses. A command may run if a single selector allows the command, all
- * of its keys and all of its channels. */
+ * of its keys, channels and databases. The database rules are those of Valkey 9.1. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -52,11 +52,18 @@ struct rules_first_arg {
     char *text;
 };
 
+struct rules_databases {
+    bool restricted; /* false: all databases are allowed, and the list is empty */
+    uint32_t count;
+    uint32_t *at; /* ascending, without duplicates; may name databases that do not exist */
+};
+
 struct rules_selector {
     uint64_t commands[RULES_COMMANDS_MAX / 64]; /* bitmap of allowed commands */
     bool later_commands; /* also allows commands added by future versions; set by +@all */
     bool all_keys, all_channels;
     struct rules_patterns keys, channels; /* empty when all are allowed */
+    struct rules_databases databases;
     struct rules_first_arg *first_args;
     uint32_t first_arg_count;
     /* The command rules since the last +@all or -@all, each after a space and in lower case. NULL
@@ -65,7 +72,8 @@ struct rules_selector {
 };
 
 /* A copy of the root selector's data for the single-key fast path. It is empty for an unrestricted
- * user, so that the slow path detects that case once instead of checking each command. */
+ * user, so that the slow path detects that case once instead of checking each command. It is also
+ * empty if the selector restricts databases, so that other users do not pay for that check. */
 struct rules_fast {
     uint64_t commands[RULES_COMMANDS_MAX / 64];
     bool all_keys;
@@ -110,7 +118,7 @@ enum rules_error {
     RULES_BAD_HASH,
     RULES_SUB_ARGUMENT, /* a first argument of a subcommand */
     RULES_UNMATCHED,    /* "(" */
-    RULES_DATABASES,    /* a rule of Valkey that restricts databases */
+    RULES_DATABASE_RANGE,
 };
 /* Returns Redis's error text. */
 const char *rules_error_text(enum rules_error fault);
@@ -136,6 +144,8 @@ char *rules_print_commands(const struct rules_selector *selector);
 char *rules_print_given(const struct rules_selector *selector);
 char *rules_print_keys(const struct rules_selector *selector);
 char *rules_print_channels(const struct rules_selector *selector);
+/* "alldbs", "db=0,2", or "" if no database is allowed. */
+char *rules_print_databases(const struct rules_selector *selector);
 
 /* ---- permission checks ---- */
 
@@ -171,6 +181,9 @@ bool selector_allows_key(const struct rules_selector *selector, struct slice key
 /* is_pattern: channel is a PSUBSCRIBE pattern, which must equal an allowed pattern literally. */
 bool selector_allows_channel(const struct rules_selector *selector, struct slice channel,
                              bool is_pattern, enum rules_match match);
+bool selector_allows_database(const struct rules_selector *selector, uint32_t database);
+/* Returns true if the databases 0 to count - 1 are all allowed. count is at least 1. */
+bool selector_allows_all_databases(const struct rules_selector *selector, uint32_t count);
 /* Returns true if any selector allows the channel. */
 bool rules_allow_channel(const struct rules *rules, struct slice channel, bool is_pattern);
 /* Returns true if every key may be read, as the BY and GET options of SORT require. */

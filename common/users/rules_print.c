@@ -53,6 +53,11 @@ static void add_selector(struct text *text, const struct rules_selector *selecto
     if (!selector->all_channels)
         text_printf(text, "resetchannels ");
     add_part(text, rules_print_channels(selector));
+    /* Unlike Valkey, omit alldbs, which Redis cannot read. */
+    if (selector->databases.count > 0)
+        add_part(text, rules_print_databases(selector));
+    else if (selector->databases.restricted)
+        text_printf(text, "resetdbs ");
     char *commands = as_given ? rules_print_given(selector) : rules_print_commands(selector);
     text_printf(text, "%s", commands);
     free(commands);

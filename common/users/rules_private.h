@@ -38,3 +38,10 @@ bool selector_grants_command(const struct rules_selector *selector, unsigned com
 /* Applies a command rule without its sign: "get", "@read", "config|get", "select|0". */
 enum rules_error selector_set_commands(struct rules_selector *selector, struct slice what,
                                        bool allowed);
+
+/* ---- rules_databases.c ---- */
+/* Allows all databases, or none. */
+void selector_set_all_databases(struct rules_selector *selector, bool allowed);
+/* Replaces the allowed databases with a list such as "0,2". */
+enum rules_error selector_set_databases(struct rules_selector *selector, struct slice list);
+struct rules_databases rules_databases_copy(const struct rules_databases *from);

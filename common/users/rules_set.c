@@ -24,8 +24,7 @@ const char *rules_error_text(enum rules_error fault)
                            "lowercase hexadecimal characters",
         [RULES_SUB_ARGUMENT] = "Allowing first-arg of a subcommand is not supported",
         [RULES_UNMATCHED] = "Unmatched parenthesis in acl selector",
-        [RULES_DATABASES] = "Restricting a user to some databases is not supported. Use 'alldbs', "
-                            "and separate the users by key patterns",
+        [RULES_DATABASE_RANGE] = "The provided database ID is out of range",
     };
     return texts[fault];
 }
@@ -110,10 +109,11 @@ static enum rules_error selector_set(struct rules_selector *selector, struct sli
     else if (slice_equal_word(word, "nocommands") || slice_equal_word(word, "-@all"))
         selector_set_all_commands(selector, false);
     else if (slice_equal_word(word, "alldbs"))
-        return RULES_OK; /* Valkey 9.1 saves this rule, which holds for every user here */
-    else if (slice_equal_word(word, "resetdbs") ||
-             (word.len >= 3 && slice_equal_word(slice_from(word.data, 3), "db=")))
-        return RULES_DATABASES;
+        selector_set_all_databases(selector, true);
+    else if (slice_equal_word(word, "resetdbs"))
+        selector_set_all_databases(selector, false);
+    else if (word.len >= 3 && slice_equal_word(slice_from(word.data, 3), "db="))
+        return selector_set_databases(selector, rest(word, 3));
     else if (word.data[0] == '~' || word.data[0] == '%')
         return add_keys(selector, word);
     else if (word.data[0] == '&')
@@ -188,6 +188,7 @@ static void reset(struct rules *rules)
     set_keys(&rules->selectors[0], false);
     set_channels(&rules->selectors[0], rules->open_channels);
     selector_set_all_commands(&rules->selectors[0], false);
+    selector_set_all_databases(&rules->selectors[0], true);
 }
 
 static enum rules_error word_set(struct rules *rules, struct slice word)

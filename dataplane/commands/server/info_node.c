@@ -511,11 +511,12 @@ static void refusal_lines(struct text *t)
                 "acl_access_denied_cmd:%llu\r\n"
                 "acl_access_denied_key:%llu\r\n"
                 "acl_access_denied_channel:%llu\r\n"
-                "acl_access_denied_tls_cert:%llu\r\n",
+                "acl_access_denied_tls_cert:%llu\r\n"
+                "acl_access_denied_db:%llu\r\n",
                 sum(METRIC_clients_query_limit), sum(METRIC_clients_output_limit),
                 sum(METRIC_acl_access_denied_auth), sum(METRIC_acl_access_denied_cmd),
                 sum(METRIC_acl_access_denied_key), sum(METRIC_acl_access_denied_channel),
-                sum(METRIC_acl_access_denied_tls_cert));
+                sum(METRIC_acl_access_denied_tls_cert), sum(METRIC_acl_access_denied_db));
 }
 
 void info_stats(const struct worker *w, struct text *t)

@@ -115,13 +115,25 @@ static void reply_text(struct reply *r, const char *name, char *text)
     free(text);
 }
 
-static void reply_selector(struct reply *r, const struct rules_selector *selector)
+static bool restricts_databases(const struct rules *rules)
+{
+    for (uint32_t i = 0; i < rules->selector_count; i++) {
+        if (rules->selectors[i].databases.restricted)
+            return true;
+    }
+    return false;
+}
+
+static void reply_selector(struct reply *r, const struct rules_selector *selector,
+                           bool with_databases)
 {
     reply_text(r, "commands",
                compat(COMPAT_ACL_RULES) ? rules_print_given(selector)
                                         : rules_print_commands(selector));
     reply_text(r, "keys", rules_print_keys(selector));
     reply_text(r, "channels", rules_print_channels(selector));
+    if (with_databases)
+        reply_text(r, "databases", rules_print_databases(selector));
 }
 
 static void reply_flags(struct reply *r, const struct rules *rules)
@@ -146,7 +158,9 @@ void cmd_acl_getuser(struct call *c)
         return;
     }
     const struct rules *rules = row->rules;
-    reply_map(c->reply, 6);
+    /* A user that Redis could have gets exactly the fields of Redis. */
+    bool with_databases = restricts_databases(rules);
+    reply_map(c->reply, 6ull + with_databases);
     reply_flags(c->reply, rules);
     reply_bulk_str(c->reply, "passwords");
     reply_array(c->reply, rules->password_count);
@@ -155,12 +169,12 @@ void cmd_acl_getuser(struct call *c)
         password_hash_print(&rules->passwords[i], digits);
         reply_bulk(c->reply, slice_from(digits, sizeof(digits)));
     }
-    reply_selector(c->reply, &rules->selectors[0]);
+    reply_selector(c->reply, &rules->selectors[0], with_databases);
     reply_bulk_str(c->reply, "selectors");
     reply_array(c->reply, rules->selector_count - 1);
     for (uint32_t i = 1; i < rules->selector_count; i++) {
-        reply_map(c->reply, 3);
-        reply_selector(c->reply, &rules->selectors[i]);
+        reply_map(c->reply, 3ull + with_databases);
+        reply_selector(c->reply, &rules->selectors[i], with_databases);
     }
 }
 
@@ -204,11 +218,14 @@ static void reply_permit(struct call *c, enum permit permit, const struct comman
                          struct slice refused)
 {
     char text[PERMIT_USER_SIZE + 384], user[PERMIT_USER_SIZE] = "This user";
-    if (compat(COMPAT_ACL_ERRORS))
+    if (compat(COMPAT_ACL_ERRORS) || permit == PERMIT_NO_DATABASE)
         permit_user_text(c->argv[2], user);
     int len = refused.len < 256 ? (int)refused.len : 256;
     if (permit == PERMIT_GIVEN)
         reply_ok(c->reply);
+    else if (permit == PERMIT_NO_DATABASE)
+        snprintf(text, sizeof(text), "%s has no permissions to access database %.*s", user, len,
+                 (const char *)refused.data);
     else if (permit == PERMIT_NO_COMMAND)
         snprintf(text, sizeof(text), "%s has no permissions to run the '%s' command", user,
                  cmd->full_name);
@@ -237,7 +254,8 @@ void cmd_acl_dryrun(struct call *c)
     else if (!command_arity_fits(cmd, argc))
         reply_errorf(c->reply, "ERR wrong number of arguments for '%s' command", cmd->full_name);
     else {
-        enum permit permit = rules_permit(row->rules, cmd, argv, argc, &at);
+        struct permit_request request = {cmd, argv, argc, c->database, c->ks};
+        enum permit permit = rules_permit(row->rules, &request, &at);
         reply_permit(c, permit, cmd, argv[at]);
     }
 }

@@ -12,7 +12,14 @@
 #define OBJECT_BYTES_MAX 512 /* longer names are truncated */
 #define TRIM_MAX 16          /* most entries dropped per insertion */
 
-enum reason { REASON_COMMAND, REASON_KEY, REASON_CHANNEL, REASON_AUTH, REASON_CERTIFICATE };
+enum reason {
+    REASON_COMMAND,
+    REASON_KEY,
+    REASON_CHANNEL,
+    REASON_AUTH,
+    REASON_CERTIFICATE,
+    REASON_DATABASE
+};
 
 struct acl_entry {
     struct acl_entry *older, *newer;
@@ -154,13 +161,18 @@ static void entry_add(struct worker *w, struct acl_entry *e)
 
 void acl_log_refused(const struct call *c, enum permit why, uint32_t at, enum acl_context context)
 {
+    static const uint8_t reasons[] = {
+        [PERMIT_NO_DATABASE] = REASON_DATABASE,
+        [PERMIT_NO_COMMAND] = REASON_COMMAND,
+        [PERMIT_NO_KEY] = REASON_KEY,
+        [PERMIT_NO_CHANNEL] = REASON_CHANNEL,
+    };
     struct slice object = why == PERMIT_NO_COMMAND ? slice_str(c->command->full_name) : c->argv[at];
     struct acl_entry *e = entry_new(c->session, object, session_user_name(c->session));
-    e->reason = why == PERMIT_NO_COMMAND ? REASON_COMMAND
-                : why == PERMIT_NO_KEY   ? REASON_KEY
-                                         : REASON_CHANNEL;
+    e->reason = reasons[why];
     e->context = (uint8_t)context;
     metric_add(acl_access_denied_cmd, why == PERMIT_NO_COMMAND);
+    metric_add(acl_access_denied_db, why == PERMIT_NO_DATABASE);
     metric_add(acl_access_denied_key, why == PERMIT_NO_KEY);
     metric_add(acl_access_denied_channel, why == PERMIT_NO_CHANNEL);
     entry_add(c->worker, e);
@@ -188,7 +200,8 @@ void acl_log_unknown_certificate(const struct session *s, struct slice name)
 
 static void entry_reply(struct reply *r, const struct acl_entry *e, int64_t now_ms)
 {
-    static const char *const reasons[] = {"command", "key", "channel", "auth", "tls-cert"};
+    static const char *const reasons[] = {"command", "key",      "channel",
+                                          "auth",    "tls-cert", "database"};
     static const char *const contexts[] = {"toplevel", "multi", "lua"};
     reply_map(r, 10);
     reply_bulk_str(r, "count");

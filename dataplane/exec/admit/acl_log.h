@@ -14,7 +14,7 @@ void acl_log_free(struct acl_log *log);
 
 enum acl_context { ACL_IN_NOTHING, ACL_IN_MULTI, ACL_IN_SCRIPT };
 
-/* Logs a denied call. at is the index of the denied key or channel in argv. */
+/* Logs a denied call. at is the index of the denied key, channel or database in argv. */
 void acl_log_refused(const struct call *c, enum permit why, uint32_t at, enum acl_context context);
 /* Logs a failed login as user. */
 void acl_log_wrong_password(const struct call *c, struct slice user);

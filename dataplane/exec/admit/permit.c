@@ -3,13 +3,18 @@
 #include <stdlib.h>
 #include "compat.h"
 #include "handler.h"
+#include "hot.h"
+#include "numbers.h"
 #include "reserve.h"
+#include "transaction.h"
 
 /* A command being checked. Its keys are extracted when the first selector needs them. */
 struct permit_query {
     const struct command *command;
     const struct slice *argv;
     uint32_t argc;
+    uint16_t database;
+    const struct ks *ks;
     struct call *paced; /* yields between keys; NULL: never yields */
     bool keys_later;    /* skip the keys; they are checked later */
     bool has_keys;      /* the keys have been extracted */
@@ -17,6 +22,27 @@ struct permit_query {
     uint32_t inline_at[COMMAND_KEYS_INLINE], *at;
     uint16_t inline_flags[COMMAND_KEYS_INLINE], *flags;
 };
+
+/* Leaves the tables of keys uninitialised, because most checks do not use them. */
+static void permit_query_init(struct permit_query *a, struct permit_request request)
+{
+    a->command = request.command;
+    a->argv = request.argv;
+    a->argc = request.argc;
+    a->database = request.database;
+    a->ks = request.ks;
+    a->paced = NULL;
+    a->keys_later = a->has_keys = false;
+    a->key_count = 0;
+}
+
+static struct permit_request request_of(const struct call *c)
+{
+    const struct session *s = c->session;
+    bool queues = s->flags & SESSION_MULTI && !c->nested;
+    return (struct permit_request){c->command, c->argv, c->argc,
+                                   queues ? s->transaction->database : c->database, c->ks};
+}
 
 static void find_keys(struct permit_query *a)
 {
@@ -84,11 +110,80 @@ static bool allows_channels(const struct rules_selector *selector, const struct 
     return true;
 }
 
+/* Returns the database that an argument names, or -1 if the handler will reject the argument.
+ * redis.acl_check_cmd() may omit arguments. */
+static int64_t database_at(const struct permit_query *a, uint32_t at)
+{
+    int64_t number;
+    bool valid = at < a->argc && parse_i64(a->argv[at], &number) && number >= 0 &&
+                 number < ks_databases(a->ks->shared);
+    return valid ? number : -1;
+}
+
+static bool allows_database_at(const struct rules_selector *selector, const struct permit_query *a,
+                               uint32_t at)
+{
+    int64_t database = database_at(a, at);
+    return database < 0 || selector_allows_database(selector, (uint32_t)database);
+}
+
+/* As in Valkey, the error for an invalid argument takes precedence over a denial. */
+static bool allows_database_arguments(const struct rules_selector *selector,
+                                      const struct permit_query *a, uint32_t *at)
+{
+    uint32_t denied = 0;
+    for (uint32_t i = 1; i < a->argc; i++) {
+        if (database_at(a, i) < 0)
+            return true;
+        if (denied == 0 && !allows_database_at(selector, a, i))
+            denied = i;
+    }
+    *at = denied;
+    return denied == 0;
+}
+
+static bool accesses_keyspace(const struct command *cmd)
+{
+    return cmd->acl & (ACL_KEYSPACE | ACL_READ | ACL_WRITE) ||
+           (cmd->keys[0].begin != 0 && !(cmd->keys[0].flags & KEY_NOT_KEY));
+}
+
+static hot_noinline bool allows_databases(const struct rules_selector *selector,
+                                          const struct permit_query *a, uint32_t *at)
+{
+    switch ((enum command_databases)a->command->databases) {
+    case DATABASES_DEFAULT:
+        if (!accesses_keyspace(a->command))
+            return true;
+        break;
+    case DATABASES_SELECTED:
+        break;
+    case DATABASES_ARGUMENTS:
+        return allows_database_arguments(selector, a, at);
+    case DATABASES_SECOND:
+        if (allows_database_at(selector, a, 2))
+            break;
+        *at = 2;
+        return false;
+    case DATABASES_OPTION:
+        for (uint32_t i = 3; i < a->argc; i++) {
+            if (slice_equal_word(a->argv[i], "db") && !allows_database_at(selector, a, i + 1))
+                return false;
+        }
+        break;
+    case DATABASES_ALL:
+        return selector_allows_all_databases(selector, ks_databases(a->ks->shared));
+    }
+    return selector_allows_database(selector, a->database);
+}
+
 static enum permit selector_permit(const struct rules_selector *selector, struct permit_query *a,
                                    uint32_t *at)
 {
     const struct command *cmd = a->command;
     *at = 0;
+    if (likely_false(selector->databases.restricted) && !allows_databases(selector, a, at))
+        return PERMIT_NO_DATABASE;
     /* Only administrative commands can have a prerequisite that the bitmap does not show. */
     bool is_allowed = selector_has_command(selector, cmd->id) && !(cmd->flags & CMD_ADMIN);
     if (!is_allowed && !(cmd->flags & CMD_NO_AUTH) &&
@@ -113,7 +208,7 @@ static const struct rules_selector *selector_find(const struct rules *rules, str
         enum permit permit = selector_permit(&rules->selectors[i], a, &here);
         if (permit == PERMIT_GIVEN)
             return &rules->selectors[i];
-        if (permit > *why || (permit == *why && here > *at)) {
+        if (i == 0 || permit > *why || (permit == *why && here > *at)) {
             *why = permit;
             *at = here;
         }
@@ -121,27 +216,30 @@ static const struct rules_selector *selector_find(const struct rules *rules, str
     return NULL;
 }
 
-enum permit rules_permit(const struct rules *rules, const struct command *cmd,
-                         const struct slice *argv, uint32_t argc, uint32_t *at)
+enum permit rules_permit(const struct rules *rules, const struct permit_request *request,
+                         uint32_t *at)
 {
     struct permit_query a;
     enum permit why;
-    a.command = cmd;
-    a.argv = argv;
-    a.argc = argc;
-    a.paced = NULL;
-    a.keys_later = a.has_keys = false;
-    a.key_count = 0;
+    permit_query_init(&a, *request);
     bool given = selector_find(rules, &a, &why, at) != NULL;
     permit_query_free(&a);
     return given ? PERMIT_GIVEN : why;
+}
+
+enum permit rules_permit_call(const struct rules *rules, const struct call *c, uint32_t *at)
+{
+    struct permit_request request = request_of(c);
+    return rules_permit(rules, &request, at);
 }
 
 /* Checks a copy of the rules, because published rules may be freed when the fiber yields. */
 static enum permit check_time_sliced(struct call *c, const struct rules *rules, uint32_t *at)
 {
     struct rules *copy = rules_edit(rules, false);
-    struct permit_query a = {.command = c->command, .argv = c->argv, .argc = c->argc, .paced = c};
+    struct permit_query a;
+    permit_query_init(&a, request_of(c));
+    a.paced = c;
     enum permit why;
     bool given = selector_find(copy, &a, &why, at) != NULL;
     permit_query_free(&a);
@@ -175,15 +273,16 @@ static enum permit check_rules(struct call *c, const struct rules *rules, uint32
         return PERMIT_GIVEN;
     if (likely_true(c->argc <= WORK_ARGS_MAX || c->command->keys[0].begin == 0 ||
                     c->command->flags & (CMD_ONE_KEY | CMD_PARKS)))
-        return rules_permit(rules, c->command, c->argv, c->argc, at);
+        return rules_permit_call(rules, c, at);
     if (c->paced)
         return check_time_sliced(c, rules, at);
     /* A denial must abort the transaction. During EXEC, the other commands would still run. */
     if (c->nested || c->session->flags & SESSION_MULTI)
-        return rules_permit(rules, c->command, c->argv, c->argc, at);
+        return rules_permit_call(rules, c, at);
     enum permit why;
-    struct permit_query a = {
-        .command = c->command, .argv = c->argv, .argc = c->argc, .keys_later = true};
+    struct permit_query a;
+    permit_query_init(&a, request_of(c));
+    a.keys_later = true;
     return selector_find(rules, &a, &why, at) ? PERMIT_GIVEN : why;
 }
 
@@ -218,6 +317,8 @@ static const char *unified_text(const char *prefix, enum permit permit, const st
     if (permit == PERMIT_NO_COMMAND)
         snprintf(text, PERMIT_TEXT_SIZE, "%.32s %s has no permissions to run the '%.48s' command",
                  prefix, user, c->command->full_name);
+    else if (permit == PERMIT_NO_DATABASE)
+        snprintf(text, PERMIT_TEXT_SIZE, "%s No permissions to access database", prefix);
     else
         snprintf(text, PERMIT_TEXT_SIZE, "%s No permissions to access a %s", prefix,
                  permit == PERMIT_NO_KEY ? "key" : "channel");
@@ -236,14 +337,15 @@ const char *permit_script_text(enum permit permit, const struct call *c)
     };
     /* A buffer on the caller's stack would add a stack canary to every redis.call(). */
     static _Thread_local char text[PERMIT_TEXT_SIZE];
-    return compat(COMPAT_ACL_ERRORS) ? unified_text("ERR ACL failure in script:", permit, c, text)
-                                     : texts[permit];
+    return compat(COMPAT_ACL_ERRORS) || permit == PERMIT_NO_DATABASE
+               ? unified_text("ERR ACL failure in script:", permit, c, text)
+               : texts[permit];
 }
 
 const char *permit_text(enum permit permit, const struct call *c, char text[PERMIT_TEXT_SIZE])
 {
     const struct command *cmd = c->command;
-    if (compat(COMPAT_ACL_ERRORS))
+    if (compat(COMPAT_ACL_ERRORS) || permit == PERMIT_NO_DATABASE)
         return unified_text("NOPERM", permit, c, text);
     if (permit == PERMIT_NO_COMMAND)
         snprintf(text, PERMIT_TEXT_SIZE,
@@ -258,7 +360,8 @@ const char *permit_text(enum permit permit, const struct call *c, char text[PERM
 bool call_may_read_all(const struct call *c)
 {
     const struct users_row *row = session_user(c->session);
-    struct permit_query a = {.command = c->command, .argv = c->argv, .argc = c->argc};
+    struct permit_query a;
+    permit_query_init(&a, request_of(c));
     bool may = session_is_unrestricted(c->session) || (row && row->rules->everything);
     for (uint32_t i = 0; row && i < row->rules->selector_count && !may; i++) {
         const struct rules_selector *selector = &row->rules->selectors[i];

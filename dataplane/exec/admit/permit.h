@@ -13,15 +13,27 @@
 /* If several selectors deny a command for different reasons, the highest value is reported. */
 enum permit {
     PERMIT_GIVEN,
+    PERMIT_NO_DATABASE,
     PERMIT_NO_COMMAND,
     PERMIT_NO_KEY,
     PERMIT_NO_CHANNEL,
 };
 
+struct permit_request {
+    const struct command *command;
+    const struct slice *argv;
+    uint32_t argc;
+    uint16_t database;   /* that is selected when the command runs */
+    const struct ks *ks; /* for the number of databases */
+};
+
 /* Checks a command against rules, without a session. *at is set to the index of the denied
- * argument. */
-enum permit rules_permit(const struct rules *rules, const struct command *cmd,
-                         const struct slice *argv, uint32_t argc, uint32_t *at);
+ * argument, or to 0 if the denial concerns no argument. */
+enum permit rules_permit(const struct rules *rules, const struct permit_request *request,
+                         uint32_t *at);
+/* The same for a call. A command that is being queued is checked in the database that the
+ * transaction will have selected. */
+enum permit rules_permit_call(const struct rules *rules, const struct call *c, uint32_t *at);
 
 /* The slow path of call_permit(). Outside a transaction, the keys of a command with many arguments
  * are not checked until the function is called again from the time-sliced execution (work.c). */

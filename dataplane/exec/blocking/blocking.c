@@ -348,7 +348,7 @@ void blocking_follow_user(struct session *s)
     char text[PERMIT_TEXT_SIZE];
     uint32_t at;
     const struct call call = block_call(s->parked);
-    enum permit permit = rules_permit(row->rules, call.command, call.argv, call.argc, &at);
+    enum permit permit = rules_permit_call(row->rules, &call, &at);
     if (permit == PERMIT_GIVEN)
         return;
     acl_log_refused(&call, permit, at, ACL_IN_NOTHING);

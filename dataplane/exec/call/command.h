@@ -203,6 +203,16 @@ enum command_channels {
     CHANNELS_PATTERNS, /* all, and they are patterns */
 };
 
+/* Which databases a user must be allowed. */
+enum command_databases {
+    DATABASES_DEFAULT,   /* the selected one, if it has keys or is in @keyspace, @read or @write */
+    DATABASES_SELECTED,  /* the selected one */
+    DATABASES_ARGUMENTS, /* those that its arguments name, but not the selected one */
+    DATABASES_SECOND,    /* the selected one, and the second argument */
+    DATABASES_OPTION,    /* the selected one, and the value of each DB option after two keys */
+    DATABASES_ALL,
+};
+
 /* When a script may roll back a command's changes to a large aggregate from an undo log
  * (types/undo_log.h), instead of copying the value first. The command must change the value in
  * place, element by element, and may delete the key only by removing its last element. */
@@ -224,6 +234,7 @@ struct command {
     uint32_t acl;
     uint8_t role;     /* enum command_role */
     uint8_t channels; /* enum command_channels */
+    uint8_t databases; /* enum command_databases */
     uint8_t undo_log; /* enum command_undo_log */
     struct key_spec keys[KEY_SPECS_MAX];
     /* As command_keys(), where the specifications cannot describe it; NULL: they can. All keys are

@@ -227,17 +227,22 @@ void burst_log_end(struct session *s, bool wrote)
 
 const struct session burst_each_time;
 
-bool burst_permits(const struct command_hint *hint)
+static hot_noinline bool any_selector_permits(const struct command_hint *hint)
 {
     const struct session *s = hint->session;
-    const struct users_row *row;
+    const struct users_row *row = s->flags & SESSION_AUTHENTICATED ? session_user(s) : NULL;
+    struct permit_request request = {hint->command, hint->argv, hint->argc, s->database,
+                                     s->worker->ks};
     uint32_t at;
-    if (likely_true(permit_key_fast(s, hint->command, hint->first.key.name)))
-        return true;
     /* An unrestricted user must go through permit_check_slow() once, which caches that fact. */
-    row = s->flags & SESSION_AUTHENTICATED ? session_user(s) : NULL;
     return row && !row->rules->everything &&
-           rules_permit(row->rules, hint->command, hint->argv, hint->argc, &at) == PERMIT_GIVEN;
+           rules_permit(row->rules, &request, &at) == PERMIT_GIVEN;
+}
+
+bool burst_permits(const struct command_hint *hint)
+{
+    return likely_true(permit_key_fast(hint->session, hint->command, hint->first.key.name)) ||
+           any_selector_permits(hint);
 }
 
 uint32_t burst_permitted_gets(const struct command_hint *hint, uint32_t count, size_t stride)

@@ -131,6 +131,7 @@ static void reply_follow_session(struct call *c)
 static bool may_run(struct call *c)
 {
     static const char *const reasons[] = {
+        [PERMIT_NO_DATABASE] = "no permission",
         [PERMIT_NO_COMMAND] = "no permission to execute the command or subcommand",
         [PERMIT_NO_KEY] = "no permission to touch the specified keys",
         [PERMIT_NO_CHANNEL] = "no permission to access one of the channels used as arguments",
