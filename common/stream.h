@@ -65,6 +65,9 @@ struct stream_ops {
      * returns their number. Returns 0 while peek has bytes. The end of file and errors are reported
      * later, as usual. NULL: the transport has no such source. */
     size_t (*read_into)(struct stream *s, uint8_t *to, size_t max);
+    /* Reports whether the user reads slowly on purpose. The stream's unread input must then leave
+     * memory for other streams. NULL: streams share no memory for input. */
+    void (*throttle)(struct stream *s, bool throttled);
     /* Marks all further packets as that class. Returns false, and changes nothing, if the class is
      * confined to a network other than the stream's. NULL: the transport has no classes. */
     bool (*classify)(struct stream *s, enum traffic_class traffic);
@@ -93,12 +96,19 @@ struct stream {
     struct outbuf out;
     uint8_t kind; /* enum stream_kind */
     bool tls;     /* over that */
+    bool throttled; /* for the transport's throttle() */
     uint32_t own; /* the transport's, where padding would be */
 };
 
 static inline bool stream_classify(struct stream *s, enum traffic_class traffic)
 {
     return s->ops->classify == NULL || s->ops->classify(s, traffic);
+}
+
+static inline void stream_throttle(struct stream *s, bool throttled)
+{
+    if (s->ops->throttle)
+        s->ops->throttle(s, throttled);
 }
 
 static inline size_t stream_unsent_bytes(const struct stream *s)

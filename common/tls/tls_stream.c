@@ -343,6 +343,11 @@ static bool on_classify(struct stream *stream, enum traffic_class traffic)
     return stream_classify(((struct tls_stream *)stream)->below, traffic);
 }
 
+static void on_throttle(struct stream *stream, bool throttled)
+{
+    stream_throttle(((struct tls_stream *)stream)->below, throttled);
+}
+
 static size_t on_unsent(const struct stream *stream)
 {
     return stream->out.len;
@@ -374,6 +379,7 @@ static const struct stream_ops tls_stream_ops = {
     .unsent = on_unsent,
     .send_position = on_send_position,
     .held_bytes = on_held_bytes,
+    .throttle = on_throttle,
     .classify = on_classify,
 };
 

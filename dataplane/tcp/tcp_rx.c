@@ -3,6 +3,10 @@
 
 /* Below this much advertised window consume() asks whether an update is due. */
 #define WINDOW_COMFORT 65536u
+/* Throttled streams must not exhaust rx_memory_bytes. Once a quarter of it is in use, their windows
+ * are limited to this size. A window that was offered earlier cannot be withdrawn, so from half of
+ * it on, their data is dropped unless their queue is empty. */
+#define WINDOW_THROTTLED 32768u
 
 struct rte_mbuf *tcp_rx_trim_front(struct rte_mbuf *m, uint32_t len)
 {
@@ -84,8 +88,16 @@ struct tcp_block tcp_rx_dsack(const struct tcp *t, const struct tcp_conn *c)
     return t->dsacks[i % TCP_DSACKS].block;
 }
 
+static uint64_t rx_memory_used(const struct tcp *t)
+{
+    return t->rx_bytes > t->copies.bytes ? t->rx_bytes : t->copies.bytes;
+}
+
 static bool rx_fits(const struct tcp *t, const struct tcp_conn *c, uint32_t len, uint32_t mbufs)
 {
+    if (likely_false(c->stream.throttled) && c->rx_head &&
+        rx_memory_used(t) > t->config.rx_memory_bytes / 2)
+        return false;
     return t->rx_bytes + len <= t->config.rx_memory_bytes &&
            tcp_rx_port_mbufs(t) + mbufs <= t->rx_mbufs_max &&
            c->rx_mbufs + mbufs <= TCP_RX_MBUFS_MAX;
@@ -298,7 +310,9 @@ uint32_t tcp_rx_edge(struct tcp *t, struct tcp_conn *c)
         return c->rcv_edge;
     if (c->flags & TCPF_SCALE)
         limit = tcp_window_bytes(t, c);
-    uint64_t used = t->rx_bytes > t->copies.bytes ? t->rx_bytes : t->copies.bytes;
+    uint64_t used = rx_memory_used(t);
+    if (likely_false(c->stream.throttled) && used > t->config.rx_memory_bytes / 4)
+        limit = WINDOW_THROTTLED;
     uint64_t left = t->config.rx_memory_bytes > used ? t->config.rx_memory_bytes - used : 0;
     uint64_t room = limit > c->rx_bytes ? limit - c->rx_bytes : 0;
     if (room > left / TCP_RX_WINDOW_SHARE)

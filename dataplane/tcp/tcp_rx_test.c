@@ -190,6 +190,23 @@ static void test_window_is_a_share_of_what_memory_is_left(void **state)
     EXPECT(.flags = SYN | ACK, .ack = 1, .mss = 1460, .window = 2000);
 }
 
+static void test_a_throttled_stream_leaves_half_of_the_memory(void **state)
+{
+    T.user.hold = true;
+    tcp_test_start(0);
+    OPEN();
+    stream_throttle(T.user.stream, true);
+    T.tcp->config.rx_memory_bytes = 9000;
+    for (uint32_t i = 0; i < 6; i++)
+        SEND(.seq = 1 + i * 1000, .ack = 1, .len = 1000);
+    assert_int_equal(INFO().rx_queued_bytes, 5000);
+    assert_int_equal(STAT(rx_memory_drops), 1);
+    stream_throttle(T.user.stream, false);
+    SEND(.seq = 5001, .ack = 1, .len = 1000);
+    assert_int_equal(INFO().rx_queued_bytes, 6000);
+    test_port_drop_sent(&T.net.port);
+}
+
 static void test_total_memory_bounds_unread_data(void **state)
 {
     T.user.hold = true;
@@ -430,6 +447,7 @@ int main(void)
         TCP_TEST(test_row20_unread_one_byte_segments_share_mbufs),
         TCP_TEST(test_row20_total_memory_bounds_out_of_order_data),
         TCP_TEST(test_window_is_a_share_of_what_memory_is_left),
+        TCP_TEST(test_a_throttled_stream_leaves_half_of_the_memory),
         TCP_TEST(test_total_memory_bounds_unread_data),
         TCP_TEST(test_row21_fin_before_data_is_held),
         TCP_TEST(test_row21_fin_of_an_out_of_order_segment_is_held),

@@ -91,6 +91,11 @@ static uint32_t stream_send_position(const struct stream *s)
     return ((const struct tcp_conn *)s)->snd_max;
 }
 
+static void stream_throttle_tcp(struct stream *s, bool throttled)
+{
+    s->throttled = throttled;
+}
+
 const struct stream_ops tcp_stream_ops = {
     .kick = stream_kick,
     .peek = stream_peek,
@@ -100,6 +105,7 @@ const struct stream_ops tcp_stream_ops = {
     .name_peer = stream_name_peer,
     .name_local = stream_name_local,
     .unsent = stream_unsent,
+    .throttle = stream_throttle_tcp,
     .classify = stream_classify_tcp,
     .send_position = stream_send_position,
 };
