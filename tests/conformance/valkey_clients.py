@@ -169,12 +169,11 @@ def acl_file(node, valkey):
     for words in ("GET a1", "GET b1", "SET a1 v", "SET b1 v", "KEYS *"):
         ours, theirs = (server.call("ACL", "DRYRUN", "bob", *words.split()) == b"OK" for server in (node, valkey))
         assert ours == theirs, words
-    users = node.call("ACL", "LIST")
     for rules in (["db=0,1"], ["resetdbs"], ["alldbs", "(+get db=2)"]):
         assert valkey.call("ACL", "SETUSER", "cid", *rules) == b"OK"
-        for reply in (load(""), node.call("ACL", "SETUSER", "cid", *rules)):
-            assert b"some databases is not supported" in reply, reply
-        assert node.call("ACL", "LIST") == users
+        user = valkey.call("ACL", "GETUSER", "cid")
+        assert load("") == node.call("ACL", "SAVE") == valkey.call("ACL", "LOAD") == b"OK"
+        assert node.call("ACL", "GETUSER", "cid") == valkey.call("ACL", "GETUSER", "cid") == user
 
 
 def main():

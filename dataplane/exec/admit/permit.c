@@ -39,7 +39,9 @@ static void permit_query_init(struct permit_query *a, struct permit_request requ
 static struct permit_request request_of(const struct call *c)
 {
     const struct session *s = c->session;
-    bool queues = s->flags & SESSION_MULTI && !c->nested;
+    /* As in Valkey, a transaction that can only abort forgets its SELECTs. */
+    bool queues =
+        (s->flags & (SESSION_MULTI | SESSION_MULTI_FAILED)) == SESSION_MULTI && !c->nested;
     return (struct permit_request){c->command, c->argv, c->argc,
                                    queues ? s->transaction->database : c->database, c->ks};
 }
