@@ -33,7 +33,7 @@ common_lib = static_library('common',
   'tls/tls_names.c', 'tls/tls_reload.c', 'tls/tls_sealed.c', 'tls/tls_stream.c',
   'tls/cluster_secret.c', 'tls/secret_file.c',
   'users/categories.c', 'users/passwords.c', 'users/pattern_shape.c', 'users/rules.c', 'users/rules_allow.c', 'users/rules_commands.c',
-  'users/rules_databases.c',
+  'users/quota.c', 'users/rules_databases.c', 'users/rules_limits.c',
   'users/rules_print.c', 'users/rules_set.c', 'users/users.c', 'users/users_change.c', 'users/users_file.c',
   include_directories: inc_common,
   dependencies: common_needs)
@@ -70,7 +70,7 @@ common_tests = {
            'config/priority_subnets', 'failure_domains', 'log_format'],
   # With threads: again under ThreadSanitizer.
   'unit race-tsan': ['byte_chain', 'log', 'metrics', 'name_lookup', 'qsbr', 'bus/cluster_view', 'bus/sync_acks', 'config/config', 'config/config_floating', 'mail/mailbox', 'tls/tls_context',
-                       'users/users'],
+                       'users/quota', 'users/users'],
 }
 if cmocka.found()
   foreach suites, names : common_tests

@@ -55,6 +55,7 @@ lab_tests = {
   'sentinel': [files('lab/sentinel.sh')],
   'subscribers': [files('lab/subscribers.sh')],
   'many_requests': [files('lab/many_requests.sh')],
+  'user_flood': [files('lab/user_flood.sh')],
   'pipelines': [files('lab/pipelines.sh')],
   'large_values': [files('lab/large_values.sh')],
   'sync_replication': [files('lab/sync_replication.sh')],
@@ -209,7 +210,7 @@ test('conformance/counters', files('conformance/counters.sh'), suite: 'conforman
   timeout: 120, depends: slotwire)
 test('conformance/users', files('conformance/users.sh'), args: '150', suite: 'conformance', env: tests_env,
   timeout: 600, depends: slotwire)
-foreach name : ['sessions', 'valkey_clients']
+foreach name : ['sessions', 'valkey_clients', 'valkey_users']
   test('conformance/' + name, files('conformance/' + name + '.sh'), suite: 'conformance', env: tests_env,
     timeout: 400, depends: slotwire)
 endforeach

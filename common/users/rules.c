@@ -130,6 +130,7 @@ struct rules *rules_edit(const struct rules *from, bool open_channels)
     rules->fast = (struct rules_fast){0};
     rules->passwords = NULL;
     rules->selectors = NULL;
+    rules->quota = NULL;
     rules->text = rules->text_7_4 = NULL;
     rules->password_count = rules->selector_count = 0;
     for (uint32_t i = 0; from && i < from->password_count; i++)
@@ -146,6 +147,7 @@ void rules_free(struct rules *rules)
     if (!rules)
         return;
     rules_drop_selectors(rules, 0);
+    quota_put(rules->quota);
     free(rules->selectors);
     free(rules->passwords);
     free(rules->text);

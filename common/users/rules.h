@@ -12,6 +12,7 @@
 #include <stdint.h>
 #include "passwords.h"
 #include "pattern_shape.h"
+#include "quota.h"
 #include "slice.h"
 
 /* ---- the command table ---- */
@@ -96,6 +97,8 @@ struct rules {
     /* As in ACL LIST after the name; applied to a new user, each gives the same permissions. Both
      * are kept because CONFIG SET can change redis-compatibility. */
     char *text, *text_7_4;
+    struct quota_limits limits;
+    struct quota *quota; /* a reference, set by users_set(); NULL if there are no limits */
 };
 
 /* Returns the text for the current level of redis-compatibility. */
@@ -119,6 +122,7 @@ enum rules_error {
     RULES_SUB_ARGUMENT, /* a first argument of a subcommand */
     RULES_UNMATCHED,    /* "(" */
     RULES_DATABASE_RANGE,
+    RULES_BAD_LIMIT,
 };
 /* Returns Redis's error text. */
 const char *rules_error_text(enum rules_error fault);
@@ -146,6 +150,8 @@ char *rules_print_keys(const struct rules_selector *selector);
 char *rules_print_channels(const struct rules_selector *selector);
 /* "alldbs", "db=0,2", or "" if no database is allowed. */
 char *rules_print_databases(const struct rules_selector *selector);
+/* The rules that set the limits, or "" if there are none. */
+char *rules_print_limits(const struct rules *rules);
 
 /* ---- permission checks ---- */
 

@@ -77,6 +77,7 @@ char *rules_print(const struct rules *rules, enum compat_level level)
         password_hash_print(&rules->passwords[i], digits);
         text_printf(&text, "#%.*s ", PASSWORD_HASH_DIGITS, digits);
     }
+    add_part(&text, rules_print_limits(rules));
     add_selector(&text, &rules->selectors[0], is_7_4);
     for (uint32_t i = 1; i < rules->selector_count; i++) {
         text_printf(&text, " (");

@@ -45,3 +45,7 @@ void selector_set_all_databases(struct rules_selector *selector, bool allowed);
 /* Replaces the allowed databases with a list such as "0,2". */
 enum rules_error selector_set_databases(struct rules_selector *selector, struct slice list);
 struct rules_databases rules_databases_copy(const struct rules_databases *from);
+
+/* ---- rules_limits.c ---- */
+/* Applies a rule such as "max-connections=100". */
+enum rules_error rules_set_limit(struct rules *rules, struct slice word);

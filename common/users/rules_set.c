@@ -25,6 +25,7 @@ const char *rules_error_text(enum rules_error fault)
         [RULES_SUB_ARGUMENT] = "Allowing first-arg of a subcommand is not supported",
         [RULES_UNMATCHED] = "Unmatched parenthesis in acl selector",
         [RULES_DATABASE_RANGE] = "The provided database ID is out of range",
+        [RULES_BAD_LIMIT] = "The limit must be an integer from 0 (unlimited) to 2^40",
     };
     return texts[fault];
 }
@@ -183,6 +184,7 @@ static void reset(struct rules *rules)
 {
     set_any_password(rules, false);
     rules->enabled = false;
+    rules->limits = (struct quota_limits){0};
     set_sanitizing(rules, true);
     rules_drop_selectors(rules, 1);
     set_keys(&rules->selectors[0], false);
@@ -211,6 +213,10 @@ static enum rules_error word_set(struct rules *rules, struct slice word)
         return selector_add(rules, word);
     else if (slice_equal_word(word, "clearselectors"))
         rules_drop_selectors(rules, 1);
+    else if (word.len >= 4 && slice_equal_word(slice_from(word.data, 4), "max-"))
+        return rules_set_limit(rules, word);
+    else if (slice_equal_word(word, "resetlimits"))
+        rules->limits = (struct quota_limits){0};
     else if (slice_equal_word(word, "reset"))
         reset(rules);
     else

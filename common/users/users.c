@@ -196,6 +196,7 @@ bool users_set(struct users **draft, struct slice name, struct rules *rules)
         struct users_row *row = &(*draft)->rows[(*draft)->by_name[place]];
         const struct users *now = users_get();
         uint32_t index = users_row_index(*draft, row);
+        rules->quota = quota_for(&rules->limits, row->rules->quota);
         if (index >= now->row_count || now->rows[index].rules != row->rules)
             rules_free((struct rules *)(uintptr_t)row->rules); /* never published */
         row->rules = rules;
@@ -207,6 +208,7 @@ bool users_set(struct users **draft, struct slice name, struct rules *rules)
         return false;
     }
     struct users *users = *draft;
+    rules->quota = quota_for(&rules->limits, NULL);
     char *copy = text_copy(name.data, name.len);
     users->rows[index] = (struct users_row){
         .name = slice_from(copy, name.len), .since = index ? last_version + 1 : 0, .rules = rules};

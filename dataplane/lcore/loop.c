@@ -20,6 +20,7 @@
 #include "listeners.h"
 #include "local_expiry.h"
 #include "log.h"
+#include "meter.h"
 #include "metrics.h"
 #include "migrate_link.h"
 #include "qsbr.h"
@@ -454,6 +455,8 @@ uint64_t lcore_deadline_us(const struct lcore *l)
     wait = scrub_tasks_next_us(&l->worker);
     deadline = wait < deadline ? wait : deadline;
     wait = blocking_next_us(&l->worker);
+    deadline = wait < deadline ? wait : deadline;
+    wait = meters_next_us(&l->worker);
     deadline = wait < deadline ? wait : deadline;
     wait = replica_waits_next_us(&l->worker);
     deadline = wait < deadline ? wait : deadline;

@@ -1,5 +1,6 @@
 #include "tls_client.h"
 #include "acl_log.h"
+#include "meter.h"
 #include "session.h"
 #include "tls_context.h"
 #include "tls_stream.h"
@@ -15,7 +16,10 @@ static void on_identified(struct stream *stream, const struct tls_names *names)
     for (uint32_t i = 0; i < names->count; i++) {
         const struct users_row *row = users_find(users, names->names[i]);
         if (row && row->rules->enabled) {
-            session_log_in(s, users, row);
+            if (!session_log_in(s, users, row)) {
+                reply_error(&s->reply, REPLY_USER_FULL);
+                session_close(s, true);
+            }
             return;
         }
     }

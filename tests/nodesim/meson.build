@@ -71,6 +71,7 @@ simulated_labs = {
 
   'hardening': ['hardening.sh', ''],
   'log_options': ['log_options.sh', ''],
+  'user_limits': ['user_limits.sh', ''],
   'users': ['users.sh', ''],
 
   'announced_names': ['announced_names.sh', ''],

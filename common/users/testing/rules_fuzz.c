@@ -23,6 +23,17 @@ static uint32_t words_split(const uint8_t *data, size_t size, char separator,
     return 0;
 }
 
+static void databases_check(const struct rules_selector *one, const struct rules_selector *other)
+{
+    bool all = true;
+    for (uint32_t database = 0; database < 16; database++) {
+        bool allowed = selector_allows_database(one, database);
+        all &= allowed;
+        CHECK(allowed == selector_allows_database(other, database));
+        CHECK(all == selector_allows_all_databases(one, database + 1));
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct slice words[FUZZ_WORDS_MAX * 8];
@@ -39,6 +50,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             CHECK(rules_set(again, words, count, &place) == RULES_OK);
             CHECK(strcmp(text, again->text) == 0);
             CHECK(rules->everything == again->everything);
+            CHECK(memcmp(&rules->limits, &again->limits, sizeof(rules->limits)) == 0);
+            CHECK(rules->selector_count == again->selector_count);
+            for (uint32_t i = 0; i < rules->selector_count; i++)
+                databases_check(&rules->selectors[i], &again->selectors[i]);
         }
         rules_free(again);
     } else {

@@ -34,6 +34,7 @@ static const struct info_section {
     {"latencystats", "Latencystats", NULL, info_latencystats, INFO_ALL},
     {"cluster", "Cluster", info_cluster, NULL, INFO_DEFAULT | INFO_ALL},
     {"keyspace", "Keyspace", info_keyspace, NULL, INFO_DEFAULT | INFO_ALL},
+    {"userstats", "Userstats", NULL, info_userstats, INFO_ALL},
     {"slotwire", "Slotwire", NULL, info_slotwire, INFO_DEFAULT | INFO_ALL},
     {"connection", "Connection", info_connection, NULL, 0},
 };

@@ -37,6 +37,8 @@ void info_place_free(struct info_place *at);
 bool info_commandstats(const struct worker *w, struct text *t, struct info_place *at);
 bool info_errorstats(const struct worker *w, struct text *t, struct info_place *at);
 bool info_latencystats(const struct worker *w, struct text *t, struct info_place *at);
+/* A line for each ACL user that has limits. */
+bool info_userstats(const struct worker *w, struct text *t, struct info_place *at);
 /* Of our own: cycles per stage and what each lcore did. */
 bool info_slotwire(const struct worker *w, struct text *t, struct info_place *at);
 

@@ -160,7 +160,7 @@ void cmd_acl_getuser(struct call *c)
     const struct rules *rules = row->rules;
     /* A user that Redis could have gets exactly the fields of Redis. */
     bool with_databases = restricts_databases(rules);
-    reply_map(c->reply, 6ull + with_databases);
+    reply_map(c->reply, 6ull + with_databases + (rules->quota != NULL));
     reply_flags(c->reply, rules);
     reply_bulk_str(c->reply, "passwords");
     reply_array(c->reply, rules->password_count);
@@ -176,6 +176,8 @@ void cmd_acl_getuser(struct call *c)
         reply_map(c->reply, 3ull + with_databases);
         reply_selector(c->reply, &rules->selectors[i], with_databases);
     }
+    if (rules->quota)
+        reply_text(c->reply, "limits", rules_print_limits(rules));
 }
 
 /* ---- permissions ---- */

@@ -5,6 +5,7 @@
 #include "client_attr.h"
 #include "compat.h"
 #include "monitor.h"
+#include "meter.h"
 #include "numbers.h"
 #include "session.h"
 #include "subscribe.h"
@@ -86,6 +87,17 @@ static const struct users_row *login_check(struct call *c, const struct users *u
     return row;
 }
 
+/* Returns false after an error reply if the user has reached its connection limit. The client is
+ * then closed, because it would otherwise still count against maxclients. */
+static bool log_in(struct call *c, const struct users *users, const struct users_row *row)
+{
+    if (session_log_in(c->session, users, row))
+        return true;
+    reply_error(c->reply, REPLY_USER_FULL);
+    session_close(c->session, true);
+    return false;
+}
+
 void cmd_auth(struct call *c)
 {
     struct slice user = slice_str(USERS_DEFAULT);
@@ -102,10 +114,8 @@ void cmd_auth(struct call *c)
         user = c->argv[1];
     const struct users *users = users_get();
     const struct users_row *row = login_check(c, users, user, c->argv[c->argc - 1]);
-    if (!row)
-        return;
-    session_log_in(c->session, users, row);
-    reply_ok(c->reply);
+    if (row && log_in(c, users, row))
+        reply_ok(c->reply);
 }
 
 /* ---- HELLO ---- */
@@ -152,9 +162,7 @@ static bool hello_apply(struct call *c, struct hello_options options)
         return false;
     if (options.name && !client_attr_accept(c, CLIENT_NAME, CLIENT_NAMES, *options.name))
         return false;
-    if (row)
-        session_log_in(c->session, users, row);
-    return true;
+    return !row || log_in(c, users, row);
 }
 
 /* Redis 7.0 applies each option as it parses it, so the options before an error take effect. */

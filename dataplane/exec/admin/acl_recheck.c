@@ -4,6 +4,7 @@
 #include "check.h"
 #include "gather.h"
 #include "import_session.h"
+#include "meter.h"
 #include "reserve.h"
 #include "subscribe.h"
 #include "users.h"
@@ -19,6 +20,8 @@ static void recheck_client(struct gather *g, struct session *s)
     /* An import link is exempt from its user's rules, but does not outlive the user. */
     if (session_imports(s) ? row != NULL : (s->flags & SESSION_PRIMARY) != 0)
         return;
+    if (row)
+        meter_follow_user(s, row->rules->quota);
     if (!row || (!row->rules->everything && !subscriptions_fit(s, channel_allowed, row->rules)))
         session_close(s, true);
     else

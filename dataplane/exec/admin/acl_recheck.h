@@ -3,7 +3,8 @@
  * changed:
  * - clients of a deleted user are closed;
  * - clients subscribed to a channel that is now forbidden are closed;
- * - clients blocked on a key that is now forbidden get an error.
+ * - clients blocked on a key that is now forbidden get an error;
+ * - changed limits take effect (session/clients/meter.h).
  *
  * Any lcore may start the check. It runs incrementally on all lcores (session/clients/gather.h). */
 #pragma once

@@ -16,6 +16,7 @@
 #include "import_session.h"
 #include "local_expiry.h"
 #include "log.h"
+#include "meter.h"
 #include "metrics.h"
 #include "numbers.h"
 #include "park.h"
@@ -28,6 +29,7 @@
 #include "reservation.h"
 #include "reserve.h"
 #include "slot_pause.h"
+#include "slowlog.h"
 #include "stats.h"
 #include "subscribe.h"
 #include "call_tracking.h"
@@ -67,8 +69,24 @@ static enum admit_result refuse(struct call *c, const char *text)
     return ADMIT_DONE;
 }
 
+/* Applies the limits of the client's user. Invalid commands count too. */
+static hot_noinline enum admit_result check_limits(struct call *c)
+{
+    if (!(c->session->flags & SESSION_METERED))
+        return ADMIT_RUN;
+    bool logs_in = c->command && c->command->flags & CMD_NO_AUTH;
+    enum meter_verdict verdict = meter_admit(c->session, slowlog_request_bytes(c, false), logs_in);
+    if (verdict == METER_FULL) {
+        (void)refuse(c, REPLY_USER_FULL);
+        session_close(c->session, true);
+    }
+    return verdict == METER_RUN ? ADMIT_RUN : ADMIT_DONE;
+}
+
 static enum admit_result refuse_unknown(struct call *c)
 {
+    if (check_limits(c) != ADMIT_RUN)
+        return ADMIT_DONE;
     char text[COMMAND_UNKNOWN_SIZE];
     command_unknown_text(c, text);
     c->command = NULL;
@@ -103,6 +121,8 @@ static enum admit_result retry_after_pause(struct call *c)
 
 static enum admit_result refuse_arity(struct call *c)
 {
+    if (check_limits(c) != ADMIT_RUN)
+        return ADMIT_DONE;
     char text[128];
     snprintf(text, sizeof(text), "ERR wrong number of arguments for '%s' command",
              c->command->full_name);
@@ -703,8 +723,11 @@ enum admit_result admit(struct call *c)
     s->last_command = c->command->id;
     if (likely_false(!command_arity_fits(c->command, c->argc)))
         return refuse_arity(c);
-    if (likely_false(s->flags & SESSION_PRIMARY))
-        return admit_primary(c);
+    if (likely_false(s->flags & (SESSION_PRIMARY | SESSION_METERED))) {
+        if (s->flags & SESSION_PRIMARY)
+            return admit_primary(c);
+        TRY(check_limits(c));
+    }
     if (likely_false(c->command->flags & CMD_PROTECTED))
         TRY(check_protected(c));
     if (likely_false(s->flags & SESSION_MULTI) && !allowed_in_multi(c))

@@ -10,6 +10,7 @@
 #include "hot.h"
 #include "hot_read.h"
 #include "import_session.h"
+#include "meter.h"
 #include "monitor_line.h"
 #include "park.h"
 #include "propagate.h"
@@ -291,9 +292,12 @@ void command_execute(struct session *s, const struct slice *argv, uint32_t argc,
         burst_flush_stats(w);
         work_start(&c);
     }
-    if (likely_false(s->flags & (SESSION_ASKING | SESSION_CACHING | SESSION_NO_TOUCH))) {
+    if (likely_false(s->flags &
+                     (SESSION_ASKING | SESSION_CACHING | SESSION_NO_TOUCH | SESSION_METERED))) {
         w->ks->keeps_clocks = false;
         asking_end(&c);
+        if (s->flags & SESSION_METERED && !session_is_postponed(s))
+            meter_command_end(s);
         if (session_imports(s))
             upcalls.import->executed(&c);
     }

@@ -64,6 +64,8 @@ void session_unpark(struct session *s)
     CHECK(s->flags & SESSION_PARKED);
     bool replied = session_is_suspended(s);
     park_clear(s);
+    if (replied && s->flags & SESSION_METERED)
+        meter_command_end(s);
     if (replied && s->flags & SESSION_TRACKS)
         tracking_catch_up(s);
     if (replied && s->flags & (SESSION_REPLY_SKIP | SESSION_REPLY_SKIP_NEXT))

@@ -220,6 +220,7 @@ struct session *session_new_primary(struct worker *w, struct stream *stream)
     atomic_fetch_add_explicit(&w->node->client_count, 1, memory_order_relaxed);
     struct session *s = session_make(w, stream);
     s->flags |= SESSION_PRIMARY | SESSION_AUTHENTICATED | SESSION_REPLY_OFF;
+    meter_drop(s);
     s->reply.muted = true;
     return s;
 }
@@ -312,6 +313,7 @@ static void session_end(struct session *s)
      * a cancelled write in its offset. */
     if (unfinished)
         session_park(s, &for_ever, NULL);
+    meter_drop(s);
     transaction_discard(s);
     subscriptions_drop(s);
     tracking_end(s);
@@ -347,6 +349,8 @@ bool session_reap(struct worker *w)
         transaction_trash_free(w->sessions, TRASH_PIECE);
     if (likely_false(w->sessions->held != NULL))
         sessions_readmit_held(w->sessions); /* before closing ones among them are freed */
+    if (likely_false(w->sessions->meters.parked > 0))
+        meters_resume(w);
     if (likely_false(w->sessions->orphans_evicted))
         client_memory_sweep(w);
     while (likely_false(*place != NULL)) {
@@ -391,6 +395,8 @@ static void cron_one(struct session *s)
     if (s->output_watch)
         session_check_output(s);
     client_stats_cron(s);
+    if (s->flags & SESSION_METERED)
+        meter_cron(s);
     int64_t timeout_s = w->config->timeout_s;
     if (timeout_s > 0 && !session_is_gated(s) &&
         !(s->flags & (SESSION_PUBSUB | SESSION_MONITOR | SESSION_REPLICA | SESSION_PRIMARY |
@@ -408,7 +414,7 @@ static uint32_t cron_budget(const struct worker *w, uint32_t budget)
 {
     const struct session_list *l = w->sessions;
     uint32_t share = l->by_id.count / (uint32_t)w->config->hz, most = CRON_SESSIONS_MAX;
-    if (l->postponed && pause_now(w) == PAUSE_NONE)
+    if (l->postponed > l->meters.parked && pause_now(w) == PAUSE_NONE)
         share = most = CRON_PAUSE_OVER_MAX;
     if (budget < share)
         budget = share < most ? share : most;

@@ -39,14 +39,16 @@ enum session_flags {
     SESSION_ASKING = 1 << 17,     /* ASKING was the last command, or came before MULTI */
     SESSION_QUERY_LONG = 1 << 20, /* the query buffer is larger than QUERY_LONG_BYTES */
     SESSION_READONLY = 1 << 18,   /* READONLY: reads of our primary's slots are served here */
+    SESSION_METERED = 1 << 21,    /* its user's limits apply to each command: meter.h */
     SESSION_MONITOR = 1 << 22,
-    SESSION_WROTE = 1 << 23,      /* something for the replication log */
-    SESSION_REPLCONF = 1 << 24,   /* has a replica_link (replication/primary/replica_link.h) */
-    SESSION_REPLICA = 1 << 25,    /* said PSYNC or SYNC: gets the log's bytes, and no reply */
-    SESSION_PRIMARY = 1 << 26,    /* what our primary sends is executed in its name, unanswered */
-    SESSION_HEARS_MOVES = 1 << 28, /* CLIENT MAINT_NOTIFICATIONS ON: sessions/maint_notifications.c */
-    SESSION_TRACKS = 1 << 29,      /* CLIENT TRACKING ON: tracking.h */
-    SESSION_CACHING = 1 << 30,     /* CLIENT CACHING came before this command, or MULTI */
+    SESSION_WROTE = 1 << 23,    /* something for the replication log */
+    SESSION_REPLCONF = 1 << 24, /* has a replica_link (replication/primary/replica_link.h) */
+    SESSION_REPLICA = 1 << 25,  /* said PSYNC or SYNC: gets the log's bytes, and no reply */
+    SESSION_PRIMARY = 1 << 26,  /* what our primary sends is executed in its name, unanswered */
+    SESSION_HEARS_MOVES =
+        1 << 28,               /* CLIENT MAINT_NOTIFICATIONS ON: sessions/maint_notifications.c */
+    SESSION_TRACKS = 1 << 29,  /* CLIENT TRACKING ON: tracking.h */
+    SESSION_CACHING = 1 << 30, /* CLIENT CACHING came before this command, or MULTI */
 };
 
 /* CLIENT CAPA REDIRECT. It is a session flag too, but does not fit into an enum. */
@@ -197,9 +199,10 @@ struct users_row;
 const struct users_row *session_user(const struct session *s);
 /* His name, "default" for one who is gone. */
 struct slice session_user_name(const struct session *s);
-/* It has said name and password of row, which is in users: a table of users_get(), where another may
- * have taken its place meanwhile. */
-void session_log_in(struct session *s, const struct users *users, const struct users_row *row);
+/* Makes row the client's user. users is the table that contains row, which may have been replaced
+ * since. Returns false if the user has reached its connection limit; the caller then replies with
+ * REPLY_USER_FULL (meter.h) and closes the client. */
+bool session_log_in(struct session *s, const struct users *users, const struct users_row *row);
 /* As a new client: the default user, who may have to say a password. */
 void session_log_out(struct session *s);
 /* Clients that have not said who they are may go on as the default user. */

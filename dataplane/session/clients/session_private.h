@@ -1,6 +1,7 @@
 /* What the files of session/ share. */
 #pragma once
 #include "held_replies.h"
+#include "meter.h"
 #include "park.h"
 
 struct session_list {
@@ -28,6 +29,7 @@ struct session_list {
     _Atomic(uint32_t) subscribers, watchers;
     struct chain_table stats; /* client_stats.h */
     struct held_table held_replies;
+    struct meter_table meters;
 };
 
 /* Changes a counter of the calling lcore's list. */

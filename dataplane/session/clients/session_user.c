@@ -1,4 +1,5 @@
 #include "session.h"
+#include "meter.h"
 #include "users.h"
 
 const struct users_row *session_user(const struct session *s)
@@ -12,17 +13,28 @@ struct slice session_user_name(const struct session *s)
     return row ? row->name : slice_str(USERS_DEFAULT);
 }
 
-void session_log_in(struct session *s, const struct users *users, const struct users_row *row)
+static void user_set(struct session *s, const struct users *users, const struct users_row *row)
 {
     s->user = users_row_index(users, row);
     s->users_version = users->version | USERS_LIMITED;
     s->flags |= SESSION_AUTHENTICATED;
 }
 
+bool session_log_in(struct session *s, const struct users *users, const struct users_row *row)
+{
+    if (!meter_log_in(s, row->rules->quota))
+        return false;
+    user_set(s, users, row);
+    return true;
+}
+
 void session_log_out(struct session *s)
 {
     const struct users *users = users_get();
-    session_log_in(s, users, &users->rows[0]);
+    meter_drop(s);
+    user_set(s, users, &users->rows[0]);
+    if (users->rows[0].rules->quota)
+        s->flags |= SESSION_METERED;
     if (!users_are_open(users))
         s->flags &= ~(uint32_t)SESSION_AUTHENTICATED;
 }
