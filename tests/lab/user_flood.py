@@ -26,7 +26,7 @@ def main():
     other = Client(NODE.host)
     for _ in range(20):
         ok(other, "SET", "other", "x" * 100000)
-    assert int(other.call("GET", KEY)) <= CLIENTS
+    assert int(other.call("GET", KEY) or 0) <= CLIENTS
     ok(NODE, "ACL", "SETUSER", "app", "max-bytes-per-second=20mb")
     expect("replies", sorted(c.read() for c in clients for _ in range(COMMANDS)), list(range(1, CLIENTS * COMMANDS + 1)))
 
