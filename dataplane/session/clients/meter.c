@@ -6,7 +6,10 @@
 #include "session_private.h"
 #include "users.h"
 
+#define RESUME_TICK_US 100
 #define SESSION_LINK ((uint32_t)(SESSION_PRIMARY | SESSION_REPLICA))
+
+TAILQ_HEAD(meter_queue, meter);
 
 /* One user's state on this lcore. */
 struct meter_share {
@@ -16,7 +19,7 @@ struct meter_share {
     uint32_t meter_count;
     /* A client was parked since the last one resumed, so new requests queue behind it. */
     bool queues;
-    TAILQ_HEAD(, meter) parked;
+    struct meter_queue parked;
     LIST_ENTRY(meter_share) throttled_link;
 };
 
@@ -139,12 +142,28 @@ static void parked_remove(struct session *s)
 
 static const struct park_reason for_credit = {.postpones = true, .cancel = parked_remove};
 
+/* Returns the time at which the next client may resume: when the rates have earned the spent part
+ * of the credits. Resuming clients for a whole credit together would delay other users. */
+static uint64_t resume_us(const struct meter_share *share)
+{
+    uint64_t latest_us = 0;
+    for (unsigned kind = 0; kind < QUOTA_RATES; kind++) {
+        const struct quota_credit *credit = &share->credits[kind];
+        uint64_t rate = share->quota->limits.max[kind];
+        if (rate == 0)
+            continue;
+        uint64_t earned_us = credit->ready_us + QUOTA_CREDIT_US - credit->left * 1000000 / rate;
+        latest_us = earned_us > latest_us ? earned_us : latest_us;
+    }
+    return latest_us;
+}
+
 /* Waits end on a common tick, so that many throttled users cost one wake-up and one scan. */
 static void resume_schedule(struct meter_table *t, struct meter_share *share, uint64_t now_us)
 {
-    uint64_t due_us = share_bottleneck(share)->ready_us;
+    uint64_t due_us = resume_us(share);
     if (due_us > now_us)
-        due_us = (due_us + QUOTA_CREDIT_US - 1) / QUOTA_CREDIT_US * QUOTA_CREDIT_US;
+        due_us = (due_us + RESUME_TICK_US - 1) / RESUME_TICK_US * RESUME_TICK_US;
     if (due_us < t->due_us)
         t->due_us = due_us;
 }
@@ -183,7 +202,7 @@ void meters_resume(struct worker *w)
     t->due_us = UINT64_MAX;
     for (struct meter_share *share = LIST_FIRST(&t->throttled), *next; share; share = next) {
         next = LIST_NEXT(share, throttled_link);
-        if (share_bottleneck(share)->ready_us <= w->now_us) {
+        if (resume_us(share) <= w->now_us) {
             struct meter *m = TAILQ_FIRST(&share->parked);
             share->queues = false;
             request_charge(m);

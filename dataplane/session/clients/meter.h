@@ -17,13 +17,14 @@
 #define REPLY_USER_FULL "ERR max number of clients reached for this user"
 
 struct quota;
+LIST_HEAD(meter_shares, meter_share);
 
 struct meter_table {
-    struct chain_table meters;          /* by session ID */
-    struct chain_table shares;          /* by quota */
-    LIST_HEAD(, meter_share) throttled; /* the shares with parked clients */
-    uint32_t parked;                    /* the number of those clients */
-    uint64_t due_us;                    /* none of them can resume earlier */
+    struct chain_table meters;     /* by session ID */
+    struct chain_table shares;     /* by quota */
+    struct meter_shares throttled; /* the shares with parked clients */
+    uint32_t parked;               /* the number of those clients */
+    uint64_t due_us;               /* none of them can resume earlier */
 };
 
 /* Moves the client to the quota of the user that it logs in as, which may be NULL. Returns false,
