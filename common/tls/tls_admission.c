@@ -20,6 +20,16 @@ static bool stalled_close(struct tls *t)
     return true;
 }
 
+/* After a pause, a client host continues with its oldest handshakes. If the node closed them faster
+ * than that, the host would never reach a live one. */
+static bool stalled_close_paced(struct tls *t)
+{
+    if (tls_now_us(t) < t->next_close_us || !stalled_close(t))
+        return false;
+    t->next_close_us = tls_now_us(t) + TLS_STALLED_GAP_US;
+    return true;
+}
+
 /* If the queue is longer than the clients' timeout, its oldest client is always about to give up,
  * and in FIFO order no handshake would complete. The newest has the most time left. */
 static struct tls_stream *ordinary_next(struct tls *t)
@@ -37,7 +47,7 @@ static struct tls_stream *admitted_next(struct tls *t)
     if (preferred)
         return started < TLS_ANSWERED_MAX || stalled_close(t) ? preferred : NULL;
     if (t->lists[TLS_WAITING].first)
-        return started < TLS_STARTED_MAX || stalled_close(t) ? ordinary_next(t) : NULL;
+        return started < TLS_STARTED_MAX || stalled_close_paced(t) ? ordinary_next(t) : NULL;
     return started < TLS_STARTED_MAX ? t->lists[TLS_WAITING_REFUSED].first : NULL;
 }
 

@@ -184,6 +184,10 @@ static void test_unfinished_handshakes_are_bounded(void **state)
     settle_after(TLS_STALLED_US - 1);
     assert_int_equal(closed_count(), 0);
     settle_after(1);
+    for (unsigned closed = 1; closed < 10; closed++) {
+        assert_int_equal(closed_count(), closed);
+        settle_after(TLS_STALLED_GAP_US);
+    }
     assert_int_equal(closed_count(), 10);
     assert_int_equal(count_in(TLS_WAITING), 0);
     assert_false(preferred->closed);

@@ -6,6 +6,7 @@
 #include "tls_stream.h"
 #include "tls_tickets.h"
 
+#define TLS_STALLED_GAP_US 20000
 #define TLS_HEADER_BYTES 5
 #define TLS_PLAIN_MAX 16384
 #define TLS_CIPHERED_MAX (TLS_PLAIN_MAX + 2048) /* RFC 5246, 6.2.3; TLS 1.3 allows less */
@@ -118,6 +119,7 @@ struct tls {
     uint32_t client_steps;      /* streams in TLS_HELPED that are not prioritized */
     uint32_t overload_turns;    /* handshakes admitted during overload, wrapping around */
     uint64_t oldest_replied_us; /* when the first stream of TLS_ANSWERED last got a flight */
+    uint64_t next_close_us;     /* when the next stalled handshake may be replaced */
     _Atomic(uint32_t) helped; /* streams held by helpers; w: owner and helpers */
     uint8_t gathered[TLS_PLAIN_MAX];
 };
