@@ -64,6 +64,8 @@ const char *secret_list_parse(struct slice text, struct secret_list *list)
     *list = (struct secret_list){0};
     if (text.len > SECRET_FILE_MAX)
         return "the file is larger than 4096 bytes";
+    if (text.len >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0) /* a byte order mark */
+        text = slice_from(text.data + 3, text.len - 3);
     while (text.len > 0) {
         struct slice line = line_take(&text);
         if (line.len == 0)
