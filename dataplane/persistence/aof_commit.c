@@ -128,7 +128,10 @@ void aof_stall_watch(const struct worker *w)
     s->waited_us = stands ? s->waited_us + (passed_us < most_us ? passed_us : most_us) : 0;
     s->awaited = offset < end ? offset + 1 : 0;
     s->checked_us = w->now_us;
-    if (offset < end && atomic_load_explicit(&a->failed, memory_order_relaxed))
+    /* After a full resync, a replica may fail before it has a file for the new log. */
+    bool replica = config_aof_hold() != AOF_HOLD_NONE && aof_is_on(a) &&
+                   atomic_load_explicit(&w->node->follows, memory_order_relaxed);
+    if ((offset < end || replica) && atomic_load_explicit(&a->failed, memory_order_relaxed))
         stall_publish(s, UINT64_MAX);
     else
         stall_publish(s, s->waited_us >= AOF_STALL_US ? s->waited_us : 0);

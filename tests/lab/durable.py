@@ -115,6 +115,18 @@ def stalled():
         expect("the later write", reply(later, 0.5), b"OK" if fault == "hang_disk" else HELD)
 
 
+def impatient_clients():
+    """Readers and writers that time out and reconnect leave connections for others."""
+    boot(NODE, *ALWAYS, "maxclients 20")
+    with disk(NODE, "hang_disk"):
+        writer = send(NODE, "SET k 1")
+        for command in ("GET k", "SET k 2") * 30:
+            client = send(NODE, command)
+            expect(command, reply(client, 0.2), HELD)
+            client.close()
+    expect("the patient client", reply(writer, 1), b"OK")
+
+
 def operator():
     """Weakening the setting releases the replies, a rewrite does not, and a shutdown sends those that are synced in time."""
     for command in "CONFIG SET appendfsync everysec", "CONFIG SET appendonly no", "BGREWRITEAOF", "DEBUG LOADAOF", "SHUTDOWN":
@@ -165,6 +177,19 @@ def demoted():
         ok(NODE, "REPLICAOF", OTHER.host, 6379)
         expect("SET", reply(writer, 2), CLOSED)
     expect("its event", reply(subscriber, 1), HELD)
+
+
+def full_replica():
+    """The replica reports its disk even though a full resync has replaced the log that it could not write."""
+    boot(NODE, *ALWAYS, "repl-diskless-load swapdb")
+    boot(OTHER, *PLAIN)
+    with disk(NODE, "fill_disk"):
+        all_held({"SET": send(NODE, "SET k 1")})
+        ok(NODE, "REPLICAOF", OTHER.host, 6379)
+        within(5, "the resync ends", lambda: field(NODE, "replication", "master_link_status") == "up")
+        time.sleep(1)
+        expect("aof_stalled", field(NODE, "persistence", "aof_stalled"), "1")
+    within(10, "the stall ends", lambda: field(NODE, "persistence", "aof_stalled") == "0")
 
 
 def endless_script():
@@ -238,5 +263,5 @@ def write_before_reply():
     all_answered(held)
 
 
-run_cases(observers, kinds_of_writes, full_resync, stalled, operator, muted, migrated, demoted, endless_script, power_cuts,
-          overlapping_syncs, write_before_reply)
+run_cases(observers, kinds_of_writes, full_resync, stalled, impatient_clients, operator, muted, migrated, demoted,
+          full_replica, endless_script, power_cuts, overlapping_syncs, write_before_reply)

@@ -23,7 +23,7 @@ static uint64_t first; /* the value of the first run */
 static const struct incarnation_data always = {.node_id = "node", .aof = true, .aof_always = true};
 static const struct incarnation_data everysec = {.node_id = "node", .aof = true};
 static const struct incarnation_data rdb = {.node_id = "node", .replid = "history", .offset = 90};
-static const struct data_files synced = {true, true, 90, 90, 90, 500, 0};
+static const struct data_files synced = {true, true, 90, 90, 90, 500, 0, 0, 0};
 static const struct data_files no_aof = {.log_settled = true, .log_end = 90};
 
 static int setup(void **state)
@@ -100,7 +100,7 @@ static void test_incomplete_shutdown_proves_nothing(void **state)
 {
     shut_down("history", &(struct data_files){.log_end = 90});
     assert_false(restart(&rdb));
-    shut_down(NULL, &(struct data_files){true, true, 90, 89, 89, 0, 0});
+    shut_down(NULL, &(struct data_files){true, true, 90, 89, 89, 0, 0, 0, 0});
     assert_false(restart(&everysec));
 }
 
@@ -120,10 +120,10 @@ static void test_aof_proof_waits_for_earlier_writes(void **state)
 {
     for (unsigned i = 0; i < 3; i++)
         incarnation_aof_follow(&inc, "node", true,
-                               &(struct data_files){true, true, 90, 90, 89, 0, 0});
+                               &(struct data_files){true, true, 90, 90, 89, 0, 0, 0, 0});
     assert_false(inc.aof_proven);
     incarnation_aof_follow(&inc, "node", true,
-                           &(struct data_files){true, true, 200, 200, 90, 0, 0});
+                           &(struct data_files){true, true, 200, 200, 90, 0, 0, 0, 0});
     assert_true(restart(&always));
 }
 

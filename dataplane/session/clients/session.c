@@ -385,9 +385,21 @@ void session_list_free(struct session_list *l)
 
 /* ---- from time to time ---- */
 
+/* A client that has timed out looks like one that has half-closed and awaits its replies. While the
+ * disk is stalled, such clients would take every connection. */
+static bool has_given_up(const struct session *s)
+{
+    const struct worker *w = s->worker;
+    int64_t clients = atomic_load_explicit(&w->node->client_count, memory_order_relaxed);
+    return s->flags & SESSION_EOF && (session_is_gated(s) || session_is_postponed(s)) &&
+           2 * clients >= w->config->maxclients - w->config->maxclients_reserved;
+}
+
 static void cron_one(struct session *s)
 {
     struct worker *w = s->worker;
+    if (likely_false(w->write_limits & WRITES_STALLED) && has_given_up(s))
+        session_close_dropping_held(s);
     if (s->flags & SESSION_CLOSING)
         return;
     if (s->flags & SESSION_PARKED && pause_now(w) < s->park_reason->pause)
