@@ -74,7 +74,7 @@ static void test_file_format(void **state)
     struct secret_list list;
     for (size_t i = 0; i < count_of(invalid); i++)
         assert_non_null(secret_list_parse(slice_str(invalid[i]), &list));
-    assert_null(secret_list_parse(slice_str("\nnone\r\n\t" OLD " \r\n" NEW), &list));
+    assert_null(secret_list_parse(slice_str("\xef\xbb\xbf\nnone\r\n\t" OLD " \r\n" NEW), &list));
     assert_int_equal(list.count, 3);
     assert_int_equal(list.secrets[0].id, SECRET_NONE);
     /* Computed with Python's hmac. Other values would split a cluster of mixed versions. */

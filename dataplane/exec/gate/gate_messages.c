@@ -29,7 +29,7 @@ struct held_message {
     struct publication pub; /* points into bytes */
     enum message_kind kind;
     uint64_t dependency, tenure;
-    bool replicated;    /* it is dropped if that tenure ends */
+    bool replicated; /* it is dropped if that tenure ends */
     bool abandoned;
     uint64_t publisher; /* as in struct worker */
     uint8_t bytes[];
