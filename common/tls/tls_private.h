@@ -120,7 +120,7 @@ struct tls {
     uint32_t overload_turns;    /* handshakes admitted during overload, wrapping around */
     uint64_t oldest_replied_us; /* when the first stream of TLS_ANSWERED last got a flight */
     uint64_t next_close_us;     /* when the next stalled handshake may be replaced */
-    _Atomic(uint32_t) helped; /* streams held by helpers; w: owner and helpers */
+    _Atomic(uint32_t) helped;   /* streams held by helpers; w: owner and helpers */
     uint8_t gathered[TLS_PLAIN_MAX];
 };
 

@@ -76,9 +76,9 @@ struct aof {
     struct chain_reader log; /* the next byte to write */
     uint64_t rewrite_seq;    /* the increment that follows the base under way */
     bool disjoint;           /* the files do not go on with each other until there is a new base */
-    uint64_t synced_size; /* of the last increment */
-    uint64_t torn_bytes;  /* of the incomplete command that the loader has truncated */
-    struct outbuf tail;   /* the unsynced bytes; empty with appendfsync no */
+    uint64_t synced_size;    /* of the last increment */
+    uint64_t torn_bytes;     /* of the incomplete command that the loader has truncated */
+    struct outbuf tail;      /* the unsynced bytes; empty with appendfsync no */
     uint64_t synced_us, told_us;
     uint64_t allocated_size; /* of the last increment, by fallocate() */
     struct aof_syncers syncers;

@@ -232,10 +232,10 @@ struct command {
     int16_t arity;      /* as Redis counts: the name included, negative: at least */
     uint32_t flags;
     uint32_t acl;
-    uint8_t role;     /* enum command_role */
-    uint8_t channels; /* enum command_channels */
+    uint8_t role;      /* enum command_role */
+    uint8_t channels;  /* enum command_channels */
     uint8_t databases; /* enum command_databases */
-    uint8_t undo_log; /* enum command_undo_log */
+    uint8_t undo_log;  /* enum command_undo_log */
     struct key_spec keys[KEY_SPECS_MAX];
     /* As command_keys(), where the specifications cannot describe it; NULL: they can. All keys are
      * then written. */
