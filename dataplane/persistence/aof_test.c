@@ -410,6 +410,8 @@ static void test_an_incomplete_file_commits_nothing_while_it_is_vouched_for(void
     assert_int_equal(aof_committed(shared, AOF_HOLD_SYNCED), 0);
     aof_vouch(shared, false);
     assert_int_equal(aof_committed(shared, AOF_HOLD_SYNCED), UINT64_MAX);
+    wait_info("aof_has_dataset:1\r\n"); /* the restart has caused a rewrite */
+    wait_info("aof_rewrite_in_progress:0\r\n");
 }
 
 static void test_waitaof(void **state)

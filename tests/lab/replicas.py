@@ -247,6 +247,15 @@ SPENDS = "redis.call('SET', KEYS[1], 'spent') local t = {} while true do t[#t + 
 TWICE = "redis.call('INCR', KEYS[1]) for i = 1, 1e8 do end return redis.call('INCR', KEYS[2])"
 
 
+def has_written(node, runs):
+    """The probe kills a script that has yet to reach its first write, which then starts again."""
+    answer = node.call("SCRIPT", "KILL")
+    if answer == b"OK":
+        runs.read()
+        runs.send("EVAL", TWICE, 2, "first", "second")
+    return answer[:10] == b"UNKILLABLE"
+
+
 def scripts(node, args):
     """Scripts that are ended by force, and a FAILOVER in the middle of one: both sides have all that it did. Libraries of
     functions go where the data goes."""
@@ -263,7 +272,7 @@ def scripts(node, args):
         full = counters(node)[0]
         for count in range(1, 4):
             runs.send("EVAL", TWICE, 2, "first", "second")
-            wait_for("a script that has written", lambda: node.call("SCRIPT", "KILL")[:10] == b"UNKILLABLE")
+            wait_for("a script that has written", lambda: has_written(node, runs))
             expect("FAILOVER", node.call("FAILOVER", "TO", HERE, 7525), b"OK")
             expect("the script's reply", runs.read(), count)
             wait_for("the replica's new role", lambda: info(r.client)["role"] == "master")
