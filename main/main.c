@@ -214,9 +214,10 @@ static void warn_of_exposed_bus(struct run *run)
 {
     bool exposed = cluster_bus_is_exposed(config_get());
     if (exposed && !run->bus_exposed)
-        log_warning("WARNING: this node has a password, but its cluster bus is open. A host that "
-                    "can connect to the bus can take over slots and learn masterauth. Set "
-                    "cluster-secret-file, or tls-cluster with tls-expected-peer-name");
+        log_warning(
+            "WARNING: this node has a password, but its cluster bus is open. A host that "
+            "can connect to the bus can take over slots and learn masterauth. Set "
+            "cluster-secret-file, or tls-cluster and tls-replication with tls-expected-peer-name");
     run->bus_exposed = exposed;
 }
 

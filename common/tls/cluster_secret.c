@@ -60,7 +60,8 @@ bool cluster_secret_accepts(uint64_t id)
 
 bool cluster_bus_is_exposed(const struct config *config)
 {
-    bool checks_names = config->tls_cluster && config->tls_expected_peer_name[0] != '\0';
+    bool checks_names =
+        config->tls_cluster && config->tls_replication && config->tls_expected_peer_name[0] != '\0';
     return config->cluster_enabled && !checks_names &&
            (config->masterauth.len > 0 || !users_are_open(users_get())) &&
            cluster_secret_accepts(SECRET_NONE);

@@ -97,7 +97,8 @@ static void exposure_print(const struct survey *s)
     for (const struct member *m = s->members; m < s->members + s->list.count; m++)
         if (member_shows(m, "cluster_bus_exposed", "1"))
             tool_print("Warning: %s has a password, but its cluster bus is open. Set "
-                       "cluster-secret-file, or tls-cluster with tls-expected-peer-name.",
+                       "cluster-secret-file, or tls-cluster and tls-replication with "
+                       "tls-expected-peer-name.",
                        m->client.name);
 }
 

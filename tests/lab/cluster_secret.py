@@ -192,7 +192,9 @@ def certificates():
     for node in members:
         ok(node, "CONFIG", "SET", "tls-expected-peer-name", "other.lab node-1.lab")
     expect("with names", (bus_answers(primary, "app"), bus_answers(primary, "node")), (False, True))
-    expect("exposed", number(primary, "cluster_bus_exposed"), 0)
+    for replication, exposed in ("no", 1), ("yes", 0):
+        ok(primary, "CONFIG", "SET", "tls-replication", replication)
+        expect("exposed", number(primary, "cluster_bus_exposed"), exposed)
     ok(primary, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     ok(replica, "CLUSTER", "MEET", primary.host, 6380, 16379)
     all_ok(members)
