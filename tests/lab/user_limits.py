@@ -5,6 +5,7 @@ import time
 
 from cluster import Ours, all_ok, await_link, end_with, expect, ok, promote, within
 from cluster_cli import run
+from held import disk
 from resp import Client, Closed, encode
 from scrape import Metrics
 from stock import info
@@ -139,6 +140,35 @@ def byte_rate():
     assert stat("bytes_delays") > 0 and int(info(NODE, "slotwire")["acl_limit_bytes_delays"]) > 0
 
 
+def held_replies():
+    """A subscriber's messages are free, but not the replies that the gate releases between its commands."""
+    limit("max-bytes-per-second=100k")
+    ok(NODE, "SET", KEY, "x" * 10000)
+    ok(NODE, "CONFIG", "SET", "appendfsync", "always")
+    client = login()
+    client.pipeline([["HELLO", 3], ["SUBSCRIBE", "news"]])
+    with disk(NODE, "hang_syncs"):
+        client.send("SET", "{b}other", 1)
+        time.sleep(0.01)
+        client.send_raw(encode(["GET", KEY]) * 21)
+        time.sleep(0.1)
+        expect("throttled clients", info(NODE, "clients")["blocked_clients"], "1")
+    expect("the replies", [len(client.read()) for _ in range(22)], [2] + [10000] * 21)
+    ok(NODE, "CONFIG", "SET", "appendfsync", "everysec")
+
+
+def impatient_clients():
+    for rules, maxclients in (["max-connections=4"], 1000), ([], 10):
+        ok(NODE, "CONFIG", "SET", "maxclients", maxclients)
+        limit("max-bytes-per-second=1", *rules)
+        for _ in range(15):
+            client = login()
+            client.send_raw(encode(["PING"]) * 2)
+            client.close()
+            time.sleep(0.3)
+    ok(NODE, "CONFIG", "SET", "maxclients", 1000)
+
+
 def messages_are_free():
     limit("max-bytes-per-second=1000")
     client = login()
@@ -239,8 +269,8 @@ def main():
     for node in NODE, REPLICA:
         ok(node, "ACL", "SETUSER", "admin", "on", "nopass", "~*", "&*", "+@all")
         ok(node, "AUTH", "admin", "any")
-    for scenario in (default_user, connections, requests, byte_rate, messages_are_free, operator, cluster_databases,
-                     replication, restart):
+    for scenario in (default_user, connections, requests, byte_rate, held_replies, impatient_clients, messages_are_free,
+                     operator, cluster_databases, replication, restart):
         scenario()
         NODE.pipeline([["ACL", "DELUSER", "app"], ["DEL", KEY]])
 

@@ -89,6 +89,7 @@ void held_replies_barrier(struct held_replies *h, uint64_t dependency)
         return;
     }
     bytes_add(h, (int64_t)h->open.mem_bytes);
+    h->sealed_len += h->open.len;
     outbuf_splice(&h->last->out, &h->open);
 }
 
@@ -97,6 +98,7 @@ static void segment_remove(struct held_replies *h, struct outbuf *to)
 {
     struct held_segment *segment = h->first;
     bytes_add(h, -(int64_t)(sizeof(*segment) + segment->out.mem_bytes));
+    h->sealed_len -= segment->out.len;
     if (to)
         outbuf_splice(to, &segment->out);
     outbuf_clear(&segment->out);

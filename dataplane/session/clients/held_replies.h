@@ -38,6 +38,7 @@ struct held_replies {
     struct outbuf open;
     struct held_segment *first, *last;
     size_t sealed_bytes;        /* memory of the segments */
+    size_t sealed_len;          /* length of their replies */
     struct reply_source parked; /* of the command whose reply is still to come */
     bool written;               /* is in the table's list of that name */
     bool discards;              /* nothing is ever released; the session is closing */

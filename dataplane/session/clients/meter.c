@@ -94,9 +94,8 @@ static void request_charge(struct meter *m)
     m->paid = true;
 }
 
-/* Returns the bytes added to the send queue since the last call. Sampling the queue keeps a counter
- * out of the reply path of all other clients. The queue shrinks when the reply gate takes replies
- * back; they are not counted again when they return. */
+/* Returns the bytes added to the send queue and to the held replies since the last call. Sampling
+ * keeps a counter out of the reply path of all other clients. */
 static uint64_t output_sample(struct meter *m)
 {
     const struct stream *stream = m->session->stream;
@@ -104,6 +103,10 @@ static uint64_t output_sample(struct meter *m)
         return 0;
     uint32_t sent = stream->ops->send_position(stream) - m->position;
     uint64_t total = sent + stream_unsent_bytes(stream);
+    if (session_is_gated(m->session)) {
+        const struct held_replies *h = held_replies_of(m->session);
+        total += h->sealed_len + h->open.len;
+    }
     uint64_t added = total > m->unsent_bytes ? total - m->unsent_bytes : 0;
     m->position += sent;
     m->unsent_bytes = m->unsent_bytes + added - sent;
@@ -322,6 +325,13 @@ void meter_command_end(struct session *s)
     output_charge(m);
 }
 
+static bool user_is_full(const struct quota *quota)
+{
+    uint64_t max = quota->limits.max[QUOTA_CONNECTIONS];
+    return max > 0 && atomic_load_explicit(&quota->usage->used[QUOTA_CONNECTIONS],
+                                           memory_order_relaxed) >= max;
+}
+
 void meter_cron(struct session *s)
 {
     struct meter *m = meter_find(s);
@@ -330,4 +340,8 @@ void meter_cron(struct session *s)
     output_charge_between_commands(m);
     for (unsigned kind = 0; kind < QUOTA_RATES; kind++)
         quota_credit_report(&m->share->credits[kind]);
+    /* An application that times out and reconnects would otherwise take every connection. */
+    if (s->park_reason == &for_credit &&
+        (sessions_are_scarce(s->worker) || user_is_full(m->share->quota)) && session_probe_eof(s))
+        session_close(s, true);
 }

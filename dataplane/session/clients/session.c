@@ -385,14 +385,18 @@ void session_list_free(struct session_list *l)
 
 /* ---- from time to time ---- */
 
+bool sessions_are_scarce(const struct worker *w)
+{
+    int64_t clients = atomic_load_explicit(&w->node->client_count, memory_order_relaxed);
+    return 2 * clients >= w->config->maxclients - w->config->maxclients_reserved;
+}
+
 /* A client that has timed out looks like one that has half-closed and awaits its replies. While the
  * disk is stalled, such clients would take every connection. */
-static bool has_given_up(const struct session *s)
+static bool has_given_up(struct session *s)
 {
-    const struct worker *w = s->worker;
-    int64_t clients = atomic_load_explicit(&w->node->client_count, memory_order_relaxed);
-    return s->flags & SESSION_EOF && (session_is_gated(s) || session_is_postponed(s)) &&
-           2 * clients >= w->config->maxclients - w->config->maxclients_reserved;
+    return (session_is_gated(s) || session_is_postponed(s)) && sessions_are_scarce(s->worker) &&
+           session_probe_eof(s);
 }
 
 static void cron_one(struct session *s)

@@ -406,6 +406,27 @@ static bool ahead_fill(struct session *s)
     return false;
 }
 
+static void ahead_check(struct session *s)
+{
+    if (s->input->shared || s->flags & SESSION_CLOSING)
+        return;
+    if (ahead_of(s)->failed)
+        close_for_memory(s, ahead_of(s)->len);
+    else if (query_within_limit(s))
+        client_memory_update(s);
+}
+
+bool session_probe_eof(struct session *s)
+{
+    const struct outbuf *ahead = session_input_ahead(s);
+    if (session_is_postponed(s) && s->stream && (!ahead || ahead->len < INPUT_BURST_BYTES) &&
+        !(s->flags & (SESSION_EOF | SESSION_CLOSING | SESSION_PRIMARY))) {
+        (void)ahead_fill(s);
+        ahead_check(s);
+    }
+    return s->flags & SESSION_EOF;
+}
+
 void session_read_ahead(struct session *s)
 {
     if (!session_reads_ahead(s))
@@ -413,12 +434,7 @@ void session_read_ahead(struct session *s)
     if (s->flags & SESSION_EOF && !(s->flags & SESSION_CLOSING))
         session_close(s, true);
     bool more = !(s->flags & SESSION_CLOSING) && ahead_fill(s);
-    if (!s->input->shared && !(s->flags & SESSION_CLOSING)) {
-        if (ahead_of(s)->failed)
-            close_for_memory(s, ahead_of(s)->len);
-        else if (query_within_limit(s))
-            client_memory_update(s);
-    }
+    ahead_check(s);
     if (s->flags & SESSION_CLOSING)
         session_blocking_cancel(s);
     else if (more)

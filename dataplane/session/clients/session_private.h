@@ -63,3 +63,9 @@ const struct outbuf *session_input_ahead(const struct session *s);
 void session_input_free(struct session *s);
 /* transaction.c: frees pieces of what transaction_discard() has left, at most budget of them. */
 void transaction_trash_free(struct session_list *l, uint32_t budget);
+
+/* Returns true if half of the connections for ordinary clients are in use. */
+bool sessions_are_scarce(const struct worker *w);
+/* Returns true if the client has closed its side. A stream reports that only after its input, so
+ * this reads a bounded amount ahead for a postponed client, and a later call finds the end. */
+bool session_probe_eof(struct session *s);
