@@ -124,8 +124,8 @@ void aof_stall_watch(const struct worker *w)
     uint64_t offset = file_offset(a, config_aof_hold(), repl_log_restarts(log));
     /* A pause of the whole process is not the disk's fault. */
     uint64_t passed_us = w->now_us - s->checked_us, most_us = 2000000 / (uint64_t)w->config->hz;
-    bool stands = offset < end && offset + 1 == s->awaited;
-    s->waited_us = stands ? s->waited_us + (passed_us < most_us ? passed_us : most_us) : 0;
+    bool unchanged = offset < end && offset + 1 == s->awaited;
+    s->waited_us = unchanged ? s->waited_us + (passed_us < most_us ? passed_us : most_us) : 0;
     s->awaited = offset < end ? offset + 1 : 0;
     s->checked_us = w->now_us;
     /* After a full resync, a replica may fail before it has a file for the new log. */

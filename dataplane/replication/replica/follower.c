@@ -15,7 +15,7 @@
 #include "reserve.h"
 
 #define ACK_US 1000000
-#define AOF_POLL_US 5000 /* while an acknowledgement waits for an AOF rewrite, which wakes no lcore */
+#define AOF_POLL_US 5000 /* while an acknowledgement waits for an AOF rewrite */
 
 /* ---- what the primary hears ---- */
 

@@ -282,9 +282,9 @@ void session_reset(struct session *s)
     session_log_out(s);
     s->reply.protocol = 2;
     s->database = 0;
-    s->flags &= ~(uint32_t)(SESSION_REPLY_OFF | SESSION_REPLY_SKIP_NEXT | SESSION_NO_EVICT |
-                            SESSION_ASKING | SESSION_READONLY | SESSION_NO_TOUCH |
-                            SESSION_HEARS_MOVES);
+    s->flags &=
+        ~(uint32_t)(SESSION_REPLY_OFF | SESSION_REPLY_SKIP_NEXT | SESSION_NO_EVICT |
+                    SESSION_ASKING | SESSION_READONLY | SESSION_NO_TOUCH | SESSION_HEARS_MOVES);
 }
 
 void stream_discard_input(struct stream *stream)
