@@ -21,9 +21,9 @@
 
 #define TELL_US 30000000
 #define RETRY_US 100000
-#define REST_US 2000 /* behind a write, so that the next one is larger */
+#define REST_US 2000        /* after a write, so that the next one is larger */
 #define SYNCING_REST_US 150 /* the same while replies wait for a sync anyway */
-#define SLEEP_US 100000     /* at most, while the log stands still; it wakes the thread */
+#define SLEEP_US 100000     /* at most; new bytes in the log wake the thread */
 #define LOG_FLUSH_US 300000
 #define ROUND_BYTES ((uint64_t)4 << 20)
 #define ORDERS_MAX 16

@@ -1,6 +1,6 @@
 /* What lcores do for the append-only file (aof.h): turning it on and off; a new base from a
  * snapshot, without a fork, when BGREWRITEAOF or auto-aof-rewrite-* say so, when it was turned on,
- * or when the log has begun anew behind a full synchronisation; and refusing writes that could not
+ * or when the log has restarted after a full resync; and refusing writes that could not
  * be stored. */
 #pragma once
 #include "aof.h"
