@@ -1,5 +1,5 @@
 /* The framing of RDB files and full syncs of any version: all that stands around the values. Values
- * are read by types/rdb_value.h, with the same reader; whether those can be is not looked at here.
+ * are read by rdb_value.h, with the same reader; whether those can be is not looked at here.
  *
  * A file comes as windows, as common/rdb/rdb_read.h says: rdb_file_enter() before the first call
  * with a new window, rdb_file_leave() after the last. Nothing is trusted, and nothing is allocated

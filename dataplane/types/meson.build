@@ -1,14 +1,19 @@
-inc_types = include_directories('.')
+# The subdirectories depend on each other: they are one library and one layer.
+inc_types = include_directories('.', 'encodings', 'rdb', 'string', 'list', 'set', 'zset', 'hash', 'stream')
 
 types_needs = [common_dep, keyspace_dep, crypto, cc.find_library('m')]
 types_lib = static_library('types',
-  'bits.c', 'dict.c', 'digest.c', 'dump_payload.c', 'geo.c', 'hash.c', 'hash_ttl.c', 'hll.c', 'intset.c', 'list.c', 'listpack.c', 'listpack_pairs.c', 'object.c', 'quicklist.c',
-  'rdb_decode.c', 'rdb_encode.c', 'rdb_hash.c', 'rdb_walk.c', 'set.c',
-  'ordered_map.c', 'rdb_stream.c', 'rdb_stream_encode.c', 'xstream.c', 'xstream_group.c', 'xstream_idmp.c', 'xstream_node.c',
-  'frozen.c', 'frozen_groups.c', 'frozen_list.c', 'frozen_stream.c', 'frozen_table.c',
-  'command_sink.c', 'object_types.c', 'hash_type.c', 'list_type.c', 'set_type.c', 'zset_type.c',
-  'xstream_type.c', 'xstream_commands.c', 'xstream_defrag.c',
-  'skiplist.c', 'undo_log.c', 'zset.c', 'zset_compact.c', 'zset_range.c',
+  'command_sink.c', 'digest.c', 'frozen.c', 'frozen_table.c', 'object.c', 'object_types.c', 'undo_log.c',
+  'encodings/dict.c', 'encodings/listpack.c', 'encodings/listpack_pairs.c', 'encodings/ordered_map.c',
+  'rdb/dump_payload.c', 'rdb/rdb_decode.c', 'rdb/rdb_encode.c', 'rdb/rdb_walk.c',
+  'string/bits.c', 'string/hll.c',
+  'list/frozen_list.c', 'list/list.c', 'list/list_type.c', 'list/quicklist.c',
+  'set/intset.c', 'set/set.c', 'set/set_type.c',
+  'zset/geo.c', 'zset/skiplist.c', 'zset/zset.c', 'zset/zset_compact.c', 'zset/zset_range.c', 'zset/zset_type.c',
+  'hash/hash.c', 'hash/hash_ttl.c', 'hash/hash_type.c', 'hash/rdb_hash.c',
+  'stream/frozen_groups.c', 'stream/frozen_stream.c', 'stream/rdb_stream.c', 'stream/rdb_stream_encode.c',
+  'stream/xstream.c', 'stream/xstream_commands.c', 'stream/xstream_defrag.c', 'stream/xstream_group.c',
+  'stream/xstream_idmp.c', 'stream/xstream_node.c', 'stream/xstream_type.c',
   include_directories: inc_types,
   dependencies: types_needs)
 
@@ -18,10 +23,12 @@ types_dep = declare_dependency(
   dependencies: types_needs)
 
 if cmocka.found()
-  foreach name : ['bits', 'dict', 'digest', 'geo', 'hash', 'hll', 'intset', 'listpack', 'object', 'ordered_map', 'quicklist', 'rdb_hash', 'rdb_stream', 'rdb_value', 'rdb_zset',
-                  'set', 'xstream', 'zset']
+  foreach path : ['string/bits', 'encodings/dict', 'digest', 'zset/geo', 'hash/hash', 'string/hll', 'set/intset',
+                  'encodings/listpack', 'object', 'encodings/ordered_map', 'list/quicklist', 'hash/rdb_hash',
+                  'stream/rdb_stream', 'rdb/rdb_value', 'zset/rdb_zset', 'set/set', 'stream/xstream', 'zset/zset']
+    name = fs.name(path)
     test('types/' + name,
-      executable('types_' + name + '_test', name + '_test.c', dependencies: [types_dep, cmocka]),
+      executable('types_' + name + '_test', path + '_test.c', dependencies: [types_dep, cmocka]),
       suite: 'unit')
   endforeach
   rdb_seeds = []
@@ -51,7 +58,7 @@ if cmocka.found()
            meson.current_source_dir() / 'testing/xstream_fuzz_seeds' / 'groups'], suite: 'unit')
   if not sanitize
     test('types/xstream_alloc',
-      executable('types_xstream_alloc_test', 'xstream_alloc_test.c',
+      executable('types_xstream_alloc_test', 'stream/xstream_alloc_test.c',
                  dependencies: [types_dep, cmocka]),
       suite: 'unit')
     test('types/alloc_failure',
@@ -59,7 +66,7 @@ if cmocka.found()
                  dependencies: [types_dep, cmocka]),
       suite: 'unit')
     test('types/rdb_alloc',
-      executable('types_rdb_alloc_test', 'rdb_alloc_test.c', dependencies: [types_dep, test_helpers]),
+      executable('types_rdb_alloc_test', 'rdb/rdb_alloc_test.c', dependencies: [types_dep, test_helpers]),
       args: rdb_seeds, suite: 'unit')
   endif
 endif

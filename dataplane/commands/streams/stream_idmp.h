@@ -1,4 +1,4 @@
-/* Idempotent XADD (IDMP and IDMPAUTO); types/xstream_idmp.h has the state.
+/* Idempotent XADD (IDMP and IDMPAUTO); types/stream/xstream_idmp.h has the state.
  *
  * A stream takes its settings from the directives when it first uses the feature. Replicas get them
  * as XCFGSET, and each record as XIDMPRECORD after a plain XADD, so no replica decides by its own
