@@ -1,11 +1,12 @@
 """Builds a new cluster from the lab's nodes for each case of a test."""
+import itertools
 import shutil
 import sys
 
 from cluster import Ours, end_with, within
 from cluster_cli import run
 
-NODES = [Ours(number) for number in range(1, 8)]
+NODES = list(itertools.takewhile(lambda node: node.file("slotwire.conf").exists(), map(Ours, itertools.count(1))))
 SYNC = "sync-replication yes", "min-sync-replicas 0"
 DURABLE = *SYNC, "appendonly yes", "appendfsync always"
 BASE = {node: node.file("slotwire.conf").read_text() for node in NODES}

@@ -75,6 +75,16 @@ void lab_cut(int from, int to, unsigned kind, int by)
     cuts[kind][host_at(to)->index] += (unsigned)by;
 }
 
+void lab_delay(int from, int to, unsigned ms)
+{
+    host_at(from)->latency_to_ns[host_at(to)->index] = ms * MS;
+}
+
+void lab_step_clock(unsigned host, int ms)
+{
+    hosts[host].wall_offset_ns += ms * (int64_t)MS;
+}
+
 void lab_fill_disk(unsigned host, bool full)
 {
     hosts[host].disk_full = full;

@@ -48,6 +48,8 @@ static bool reaches(const struct socket *s, const struct host *from, const struc
 static void transmit(struct socket *s)
 {
     uint64_t latency_ns = tuning.latency_ns + s->host->extra_latency_ns;
+    if (s->peer_host != NULL)
+        latency_ns += s->host->latency_to_ns[s->peer_host->index];
     if (s->timer.place == 0)
         timer_arm(&s->timer, now_ns + latency_ns / 2 + os_below(latency_ns));
 }

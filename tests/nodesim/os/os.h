@@ -36,6 +36,7 @@ struct host {
     unsigned bus_cut_to[HOSTS_MAX];      /* the same for the cluster bus alone */
     unsigned bus_port_cut_to[HOSTS_MAX]; /* the same for the links that this host opens */
     uint64_t extra_latency_ns;           /* for packets from this host */
+    uint64_t latency_to_ns[HOSTS_MAX];   /* the same for those to one host */
     struct disk *disk;
     bool disk_full;
     uint64_t disk_hangs_until_ns, sync_ns;
