@@ -210,6 +210,11 @@ void kernel_socket_dscp(int fd, unsigned dscp)
     option_set(fd, IPPROTO_IPV6, IPV6_TCLASS, (int)dscp << 2);
 }
 
+bool kernel_socket_congestion(int fd, const char *name)
+{
+    return setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, name, (socklen_t)strlen(name)) == 0;
+}
+
 void kernel_socket_limit_unsent(int fd, int bytes)
 {
     option_set(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, bytes);

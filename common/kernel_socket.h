@@ -42,6 +42,8 @@ bool kernel_socket_peer_is_loopback(int fd);
  */
 void kernel_socket_keepalive(int fd, unsigned idle_s);
 void kernel_socket_dscp(int fd, unsigned dscp);
+/* Selects the congestion control. Returns false with errno set if the kernel refuses it. */
+bool kernel_socket_congestion(int fd, const char *name);
 /* The kernel stops taking bytes while it holds this many that it has not sent yet. */
 void kernel_socket_limit_unsent(int fd, int bytes);
 /* While this is on, closing the socket sends an RST instead of a FIN, also if the process dies. */

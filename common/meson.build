@@ -6,6 +6,8 @@ fuzz_random = files('testing/fuzz_random.c')
 # The RDB format: compression and checksum.
 lzf = dependency('liblzf')
 isal = dependency('libisal')
+# The link to a standby site.
+lz4 = dependency('liblz4')
 
 # For std::to_chars() in double_shortest.c. The versioned name needs no development package.
 stdcxx = declare_dependency(link_args: '-l:libstdc++.so.6')
@@ -13,10 +15,10 @@ if not cc.has_function('_ZSt8to_charsPcS_dSt12chars_format', dependencies: stdcx
   error('libstdc++.so.6 of GCC 11 or later is required')
 endif
 
-common_needs = [urcu, xxhash, threads, jemalloc, lzf, isal, crypto, ssl, stdcxx]
+common_needs = [urcu, xxhash, threads, jemalloc, lzf, lz4, isal, crypto, ssl, stdcxx]
 common_lib = static_library('common',
   'allocator.c', 'beside.c', 'byte_chain.c', 'chain_table.c', 'check.c', 'clock.c', 'dir_sync.c', 'double_shortest.c', 'file_line.c', 'glob.c', 'ip_addr.c', 'kernel_socket.c', 'keyhash.c',
-  'log.c', 'log_format.c', 'log_ring.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'startup_retry.c', 'qsbr.c',
+  'log.c', 'log_format.c', 'log_ring.c', 'lz4_stream.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'startup_retry.c', 'qsbr.c',
   'rates.c', 'replication_shared.c', 'request.c', 'reserve.c', 'retired.c', 'rng.c', 'scratch.c', 'slice.c', 'system_log.c', 'text.c', 'version.c', 'words.c',
   'failure_domains.c',
   'config/priority_subnets.c', 'tls/tls_admission.c', 'tls/ticket_keys.c', 'tls/tls_tickets.c', 'tls/tls_trust.c', 'tls/key_decoding.c',
@@ -118,6 +120,15 @@ foreach name : ['config/priority_subnets', 'tls/ticket_keys']
     fuzzers += executable(fs.name(name) + '_fuzz', source, dependencies: [common_dep, libfuzzer])
   endif
 endforeach
+
+test('common/lz4_stream_fuzz',
+  executable('lz4_stream_fuzz_test', fuzz_random, 'testing/lz4_stream_fuzz.c', link_with: test_stream_lib,
+    dependencies: [common_dep, test_helpers]),
+  args: '100', suite: 'unit')
+if get_option('fuzz')
+  fuzzers += executable('lz4_stream_fuzz', 'testing/lz4_stream_fuzz.c', link_with: test_stream_lib,
+    dependencies: [common_dep, libfuzzer])
+endif
 
 users_seeds = {
   'rules': ['accepted', 'refused'],

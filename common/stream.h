@@ -34,6 +34,9 @@ enum stream_end {
  * stream starts as TRAFFIC_CLIENTS. */
 enum traffic_class { TRAFFIC_CLIENTS, TRAFFIC_BUS, TRAFFIC_REPLICATION, TRAFFIC_CLASSES };
 
+/* In the order of the values of site-congestion-control. */
+enum congestion_control { CONGESTION_CUBIC, CONGESTION_NEWRENO, CONGESTION_BBR };
+
 /* What the transport does for the user. */
 struct stream_ops {
     /* Bytes were added to stream->out: send them at the end of this loop. Cheap, may be repeated.
@@ -71,6 +74,9 @@ struct stream_ops {
     /* Marks all further packets as that class. Returns false, and changes nothing, if the class is
      * confined to a network other than the stream's. NULL: the transport has no classes. */
     bool (*classify)(struct stream *s, enum traffic_class traffic);
+    /* Selects the congestion control for what this end of an open connection sends. If the kernel
+     * refuses it, a warning is logged once. NULL: the transport has none. */
+    void (*set_congestion)(struct stream *s, enum congestion_control algorithm);
 };
 #define STREAM_NAME_SIZE 128
 
@@ -103,6 +109,12 @@ struct stream {
 static inline bool stream_classify(struct stream *s, enum traffic_class traffic)
 {
     return s->ops->classify == NULL || s->ops->classify(s, traffic);
+}
+
+static inline void stream_set_congestion(struct stream *s, enum congestion_control algorithm)
+{
+    if (s->ops->set_congestion)
+        s->ops->set_congestion(s, algorithm);
 }
 
 static inline void stream_throttle(struct stream *s, bool throttled)

@@ -59,6 +59,7 @@ struct link {
     uint16_t port;
     enum traffic_class traffic; /* with open, not for an offer */
     bool tls;     /* with open, not for an offer */
+    bool site;    /* with open: to another site; traffic and tls are ignored */
     bool paced;   /* with out: it returns only when the peer has acknowledged everything */
     bool aborted; /* with end: reset it; else what was sent goes out first */
     /* With end: the lcore keeps the stream, whose user take() becomes, behind the bytes that

@@ -40,6 +40,11 @@ SSL_CTX *tls_context_client(void)
     return context_share(&published.client);
 }
 
+SSL_CTX *tls_context_site(void)
+{
+    return context_share(&published.site);
+}
+
 void tls_contexts_publish(struct tls_contexts *contexts)
 {
     pthread_mutex_lock(&lock);
@@ -70,6 +75,7 @@ void tls_contexts_free(struct tls_contexts *contexts)
     SSL_CTX_free(contexts->server);
     SSL_CTX_free(contexts->bus);
     SSL_CTX_free(contexts->client);
+    SSL_CTX_free(contexts->site);
     *contexts = (struct tls_contexts){0};
 }
 
@@ -211,7 +217,8 @@ static SSL_CTX *client_new(const struct config *config, const struct tls_identit
 
 bool tls_is_used(const struct config *config)
 {
-    return config->tls_port != 0 || config->tls_replication || config->tls_cluster;
+    return config->tls_port != 0 || config->tls_replication || config->tls_cluster ||
+           config->site_tls;
 }
 
 static const char *missing(const struct config *config)
@@ -225,6 +232,9 @@ static const char *missing(const struct config *config)
     if (verifies && config->tls_ca_cert_file[0] == '\0' && config->tls_ca_cert_dir[0] == '\0')
         return "tls-ca-cert-file or tls-ca-cert-dir is required to verify peers, unless "
                "tls-auth-clients, tls-cluster and tls-replication are all set to no";
+    if (config->site_tls && config->tls_ca_cert_file[0] == '\0' &&
+        config->tls_ca_cert_dir[0] == '\0')
+        return "site-tls requires tls-ca-cert-file or tls-ca-cert-dir";
     return NULL;
 }
 
@@ -247,7 +257,14 @@ static bool contexts_fill(const struct config *config, X509_STORE *ca_store,
     made->bus = server_new(config, &identity, ca_store, verify[TLS_AUTH_YES], err);
     if (made->bus != NULL)
         made->client = client_new(config, &identity, ca_store, err);
-    return made->client != NULL;
+    if (made->client == NULL || !config->site_tls)
+        return made->client != NULL;
+    if ((made->site = client_new(config, &identity, ca_store, err)) == NULL)
+        return false;
+    if (tls_names_require(made->site, config->site_tls_name))
+        return true;
+    snprintf(err, CONFIG_ERROR_SIZE, "site-tls-name: expected names separated by spaces");
+    return false;
 }
 
 static bool names_require(const struct tls_contexts *made, const char *names,

@@ -19,11 +19,14 @@
 SSL_CTX *tls_context_server(void);
 SSL_CTX *tls_context_bus(void);
 SSL_CTX *tls_context_client(void);
+/* The same for connections to another site, with site-tls-name. NULL without site-tls. */
+SSL_CTX *tls_context_site(void);
 
 struct tls_contexts {
     SSL_CTX *server, *bus, *client; /* all NULL if TLS is not in use */
     uint64_t files_stamp;           /* tls_files_stamp() before the files were read */
     struct tls_tickets *tickets;    /* owned by the contexts; NULL without session caching */
+    SSL_CTX *site;                  /* NULL without site-tls */
 };
 
 /* Returns true if any part of the node uses TLS. Otherwise the other tls-* directives are not

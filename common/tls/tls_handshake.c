@@ -73,6 +73,10 @@ static bool ssl_make(struct tls_stream *s)
         return true;
     }
     SSL_set_connect_state(s->ssl);
+    X509_VERIFY_PARAM *param = SSL_get0_param(s->ssl);
+    if (h->address[0] != '\0' && X509_VERIFY_PARAM_get0_host(param, 0) == NULL &&
+        X509_VERIFY_PARAM_set1_ip_asc(param, h->address) != 1)
+        return false;
     return !h->host || SSL_set_tlsext_host_name(s->ssl, h->host) == 1;
 }
 

@@ -49,6 +49,7 @@ struct tls_handshake {
     bool resumed;
     enum { STEP_MORE, STEP_DONE, STEP_FAILED } step;
     char why[160];
+    char address[IP_ADDR_TEXT_SIZE]; /* see tls_expect_address(); empty: none */
 };
 
 /* One decrypted record, until its bytes are consumed. */

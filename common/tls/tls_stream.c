@@ -343,6 +343,11 @@ static bool on_classify(struct stream *stream, enum traffic_class traffic)
     return stream_classify(((struct tls_stream *)stream)->below, traffic);
 }
 
+static void on_set_congestion(struct stream *stream, enum congestion_control algorithm)
+{
+    stream_set_congestion(tls_of(stream)->below, algorithm);
+}
+
 static void on_throttle(struct stream *stream, bool throttled)
 {
     stream_throttle(((struct tls_stream *)stream)->below, throttled);
@@ -381,6 +386,7 @@ static const struct stream_ops tls_stream_ops = {
     .held_bytes = on_held_bytes,
     .throttle = on_throttle,
     .classify = on_classify,
+    .set_congestion = on_set_congestion,
 };
 
 /* ---- opening ---- */
@@ -436,6 +442,11 @@ struct stream *tls_accept(struct tls *t, struct stream *below, SSL_CTX *ctx)
 struct stream *tls_connect(struct tls *t, struct stream *below, SSL_CTX *ctx, const char *host)
 {
     return stream_new(t, below, ctx, host, false);
+}
+
+void tls_expect_address(struct stream *s, const struct ip_addr *address)
+{
+    ip_addr_format(address, tls_of(s)->handshake->address);
 }
 
 void tls_prioritize(struct stream *s)

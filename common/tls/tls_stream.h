@@ -24,6 +24,7 @@
 #include <openssl/ssl.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include "ip_addr.h"
 #include "mailbox.h"
 #include "stream.h"
 #include "tls_names.h"
@@ -88,6 +89,9 @@ struct stream *tls_accept(struct tls *t, struct stream *below, SSL_CTX *ctx);
 /* connected() is called when the handshake completes. host is sent as SNI, unless it is NULL or an
  * IP address. The certificate is verified against the CAs of ctx, but not against host. */
 struct stream *tls_connect(struct tls *t, struct stream *below, SSL_CTX *ctx, const char *host);
+/* Requires this IP address in the server's certificate, unless the context requires names. Call
+ * immediately after tls_connect(). */
+void tls_expect_address(struct stream *s, const struct ip_addr *address);
 
 /* Gives the handshake priority over those of clients, as tls_connect() does, so that the node's own
  * links do not wait when thousands of clients reconnect. Call immediately after tls_accept(). */

@@ -273,14 +273,18 @@ static bool set_is_sound(const struct config *next, const char **culprit,
            (!next->cluster_enabled || cluster_settings_from(next, &settings, reason));
 }
 
+static bool name_begins(struct slice name, const char *prefix)
+{
+    size_t len = strlen(prefix);
+    return name.len >= len && strncasecmp((const char *)name.data, prefix, len) == 0;
+}
+
 /* The first directive of TLS; word_count: there is none. */
 static uint32_t set_find_tls(const struct slice *words, uint32_t word_count)
 {
-    static const char prefix[] = "tls-";
-    size_t len = sizeof(prefix) - 1;
     uint32_t at = 0;
-    while (at < word_count &&
-           (words[at].len < len || strncasecmp((const char *)words[at].data, prefix, len) != 0))
+    while (at < word_count && !name_begins(words[at], "tls-") &&
+           !name_begins(words[at], "site-tls"))
         at += 2;
     return at;
 }

@@ -78,6 +78,7 @@ static struct control_link *control_link_new(struct links *l, const struct link_
     memcpy(link->address, to->address, sizeof(link->address));
     link->port = to->port;
     link->tls = to->tls;
+    link->site = to->site;
     link->traffic = to->traffic;
     link->control = l->control;
     link->lcore = l->lcores[to->lcore];

@@ -33,6 +33,7 @@ struct link_target {
     uint64_t timeout_us;
     bool tls;
     enum traffic_class traffic;
+    bool site; /* the peer is at another site: site-tls applies instead of tls and traffic */
 };
 
 /* lcore_run: struct link's. control: this thread's mailbox. */

@@ -179,6 +179,7 @@ static bool lcore_build_worker(struct lcore *l)
     struct worker *w = &l->worker;
     w->connect = lcore_connect;
     w->connect_replication = lcore_connect_replication;
+    w->connect_site = node_stream_open_site;
     w->id = l->config.id;
     w->node = l->config.node;
     w->config = config_get();

@@ -164,7 +164,9 @@ static bool stream_start(struct link_stream *ls)
         return offer_find(l, link->port) || tcp_listen(l->tcp, link->port, on_accept, l);
     ls->connecting = true;
     struct node_target to = {link->address, link->port, link->tls, link->traffic};
-    ls->stream = node_stream_open(l, &to, &link_user_ops, ls);
+    ls->stream = link->site
+                     ? node_stream_open_site(&l->worker, to.address, to.port, &link_user_ops, ls)
+                     : node_stream_open(l, &to, &link_user_ops, ls);
     return ls->stream != NULL;
 }
 

@@ -436,6 +436,21 @@ static bool on_classify(struct stream *s, enum traffic_class traffic)
     return true;
 }
 
+static void on_set_congestion(struct stream *s, enum congestion_control algorithm)
+{
+    static const char *const names[] = {
+        [CONGESTION_CUBIC] = "cubic", [CONGESTION_NEWRENO] = "reno", [CONGESTION_BBR] = "bbr"};
+    static _Thread_local bool warned;
+    if (s->kind == STREAM_UNIX ||
+        kernel_socket_congestion(local_of(s)->socket->fd, names[algorithm]) || warned)
+        return;
+    warned = true;
+    log_warning("Cannot use the congestion control %s for a standby: %s. Using the kernel's "
+                "default. Load its module and add it to net.ipv4.tcp_allowed_congestion_control, "
+                "or change site-congestion-control",
+                names[algorithm], strerror(errno));
+}
+
 static const struct stream_ops local_stream_ops = {
     .kick = on_kick,
     .peek = on_peek,
@@ -447,6 +462,7 @@ static const struct stream_ops local_stream_ops = {
     .send_position = on_send_position,
     .read_into = on_read_into,
     .classify = on_classify,
+    .set_congestion = on_set_congestion,
 };
 
 /* ---- the set ---- */

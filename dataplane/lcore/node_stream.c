@@ -57,3 +57,31 @@ struct stream *node_stream_open(struct lcore *l, const struct node_target *targe
     }
     return s;
 }
+
+struct stream *node_stream_open_site(struct worker *w, const uint8_t address[16], uint16_t port,
+                                     const struct stream_user_ops *user_ops, void *user)
+{
+    /* replication-network need not reach the other site, so it does not select the route. */
+    struct node_target target = {address, port, false, TRAFFIC_CLIENTS};
+    struct stream *below =
+        transport_open(container_from(w, struct lcore, worker), &target, user_ops, user);
+    if (below == NULL)
+        return NULL;
+    (void)stream_classify(below, TRAFFIC_REPLICATION);
+    if (!w->config->site_tls)
+        return below;
+    const char *name = w->config->site_tls_name;
+    bool is_one_host = name[0] != '\0' && name[0] != '.' && strchr(name, ' ') == NULL;
+    SSL_CTX *ctx = tls_context_site();
+    struct stream *s = ctx ? tls_connect(w->tls, below, ctx, is_one_host ? name : NULL) : NULL;
+    if (s == NULL) {
+        below->ops->abort(below);
+        return NULL;
+    }
+    struct ip_addr peer;
+    memcpy(peer.b, address, sizeof(peer.b));
+    tls_expect_address(s, &peer);
+    s->user_ops = user_ops;
+    s->user = user;
+    return s;
+}

@@ -16,3 +16,7 @@ struct node_target {
 /* As tcp_connect_to(). connected() is called when the peer has passed all configured checks. */
 struct stream *node_stream_open(struct lcore *l, const struct node_target *target,
                                 const struct stream_user_ops *user_ops, void *user);
+/* The same for a node of another site, at its address for clients. Uses site-tls with its name
+ * check, and never the cluster secret, which the other site does not have. */
+struct stream *node_stream_open_site(struct worker *w, const uint8_t address[16], uint16_t port,
+                                     const struct stream_user_ops *user_ops, void *user);

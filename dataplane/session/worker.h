@@ -165,6 +165,9 @@ struct worker {
     struct backlog backlog;
     uint64_t publisher;     /* the ID of the client whose command may publish now; 0: none */
     bool new_subscriptions; /* subscriptions_catch_up() has something to do */
+    /* Like connect, to a node of another site: with site-tls, and without the cluster secret. */
+    struct stream *(*connect_site)(struct worker *w, const uint8_t address[16], uint16_t port,
+                                   const struct stream_user_ops *user_ops, void *user);
     /* Like connect, but tls-replication decides about TLS. */
     struct stream *(*connect_replication)(struct worker *w, const uint8_t address[16],
                                           uint16_t port, const struct stream_user_ops *user_ops,

@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include "tcp_engine.h"
 #include "tcp_ooo.h"
+#include "tcp_pace.h"
+#include "tcp_scoreboard.h"
 
 static void stream_kick(struct stream *s)
 {
@@ -86,6 +88,28 @@ static bool stream_classify_tcp(struct stream *s, enum traffic_class traffic)
     return true;
 }
 
+static void stream_set_congestion_tcp(struct stream *s, enum congestion_control algorithm)
+{
+    static const uint8_t kinds[] = {[CONGESTION_CUBIC] = TCP_CC_CUBIC,
+                                    [CONGESTION_NEWRENO] = TCP_CC_NEWRENO,
+                                    [CONGESTION_BBR] = TCP_CC_BBR};
+    struct tcp_conn *c = tcp_conn_of(s);
+    if (c->state != TCP_ESTABLISHED || c->cc_kind == kinds[algorithm])
+        return;
+    if (c->cc_kind == TCP_CC_BBR)
+        tcp_pace_free(tcp_of(c), c);
+    c->flags &= ~(uint32_t)TCPF_PACED;
+    c->cc_kind = kinds[algorithm];
+    if (c->cc_kind == TCP_CC_BBR)
+        c->ecn_capable = false;                     /* as in tcp_conn_established() */
+    uint32_t ssthresh_bytes = c->cc.ssthresh_bytes; /* a recovery in progress ends at it */
+    tcp_cc_init(&c->cc, c->cc.cwnd_bytes);
+    c->cc.ssthresh_bytes = ssthresh_bytes;
+    if (c->board)
+        c->board->before = c->cc; /* an undo must not restore the other algorithm's state */
+    tcp_conn_flush_later(tcp_of(c), c);
+}
+
 static uint32_t stream_send_position(const struct stream *s)
 {
     return ((const struct tcp_conn *)s)->snd_max;
@@ -107,6 +131,7 @@ const struct stream_ops tcp_stream_ops = {
     .unsent = stream_unsent,
     .throttle = stream_throttle_tcp,
     .classify = stream_classify_tcp,
+    .set_congestion = stream_set_congestion_tcp,
     .send_position = stream_send_position,
 };
 
