@@ -26,9 +26,12 @@ enum acl_category {
     ACL_CONNECTION = 1 << 18,
     ACL_TRANSACTION = 1 << 19,
     ACL_SCRIPTING = 1 << 20,
+    ACL_BLOOM = 1 << 21,
+    ACL_JSON = 1 << 22,
 };
 
-#define ACL_CATEGORIES 21
+#define ACL_CATEGORIES 23
+#define ACL_CORE_CATEGORIES 21 /* those that Redis has without modules */
 /* Indexed by bit number. */
 extern const char *const acl_category_names[ACL_CATEGORIES];
 /* Returns the bit of the named category, ignoring case, or 0 if it is unknown. */

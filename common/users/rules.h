@@ -17,7 +17,7 @@
 
 /* ---- the command table ---- */
 
-#define RULES_COMMANDS_MAX 512
+#define RULES_COMMANDS_MAX 576
 
 /* Indexed by command id; subcommands directly follow their container. */
 struct rules_command {

@@ -13,7 +13,8 @@
 
 static const struct rules_command *rows;
 static unsigned row_count;
-/* Command bitmaps per category. category_own has the category's members. category_whole has the
+/* Command bitmaps per category. category_own has the category's members, except Bloom and JSON
+ * commands, so that rules are printed as by Redis without modules. category_whole has the
  * commands that a +@ or -@ rule affects, which include the subcommands of member containers. */
 static uint64_t category_own[ACL_CATEGORIES][WORDS], category_whole[ACL_CATEGORIES][WORDS];
 /* For a subcommand of COMMANDLOG, the id of the same subcommand of SLOWLOG; otherwise 0. */
@@ -50,15 +51,14 @@ void rules_commands_set(const struct rules_command *commands, unsigned count)
     row_count = count;
     prerequisites_set();
     memset(category_own, 0, sizeof(category_own));
+    memset(category_whole, 0, sizeof(category_whole));
     for (unsigned i = 0; i < count; i++) {
-        for (unsigned c = 0; c < ACL_CATEGORIES; c++)
-            category_own[c][i / 64] |= (uint64_t)(commands[i].categories >> c & 1) << (i % 64);
-    }
-    memcpy(category_whole, category_own, sizeof(category_own));
-    for (unsigned i = 0; i < count; i++) {
-        uint32_t parent = commands[commands[i].parent].categories;
-        for (unsigned c = 0; c < ACL_CATEGORIES; c++)
-            category_whole[c][i / 64] |= (uint64_t)(parent >> c & 1) << (i % 64);
+        uint32_t own = commands[i].categories >> ACL_CORE_CATEGORIES ? 0 : commands[i].categories;
+        uint32_t whole = commands[i].categories | commands[commands[i].parent].categories;
+        for (unsigned c = 0; c < ACL_CATEGORIES; c++) {
+            category_own[c][i / 64] |= (uint64_t)(own >> c & 1) << (i % 64);
+            category_whole[c][i / 64] |= (uint64_t)(whole >> c & 1) << (i % 64);
+        }
     }
 }
 
@@ -291,6 +291,24 @@ static void print_categories(struct description *d)
     }
 }
 
+/* Prints @bloom or @json only if that replaces rules for single commands. Other servers and older
+ * versions cannot load a file that names them. */
+static void print_module_category(struct description *d, const struct rules_selector *selector,
+                                  unsigned category)
+{
+    int allowed = 0, denied = 0, wrong = 0;
+    for (unsigned w = 0; w < WORDS; w++) {
+        uint64_t members = category_whole[category][w];
+        allowed += __builtin_popcountll(members & selector->commands[w]);
+        denied += __builtin_popcountll(members & ~selector->commands[w]);
+        wrong += __builtin_popcountll(members & (selector->commands[w] ^ d->printed.commands[w]));
+    }
+    if (wrong <= allowed && wrong <= denied)
+        return;
+    text_printf(&d->text, " %s@%s", allowed > denied ? "+" : "-", acl_category_names[category]);
+    category_set(&d->printed, category, allowed > denied);
+}
+
 static void print_first_args(struct description *d, const struct rules_selector *selector,
                              unsigned command)
 {
@@ -314,6 +332,8 @@ char *rules_print_commands(const struct rules_selector *selector)
     selector_set_all_commands(&d.printed, !d.adds);
     text_printf(&d.text, d.adds ? "-@all" : "+@all");
     print_categories(&d);
+    for (unsigned c = ACL_CORE_CATEGORIES; c < ACL_CATEGORIES; c++)
+        print_module_category(&d, selector, c);
     for (unsigned i = 0; i < row_count; i++) {
         bool allowed = selector_has_command(selector, i);
         if (allowed != selector_has_command(&d.printed, i))

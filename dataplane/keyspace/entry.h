@@ -19,6 +19,8 @@ enum obj_type {
     OBJ_HASH,
     OBJ_MODULE,
     OBJ_STREAM,
+    OBJ_BLOOM = 12, /* Redis has these two as OBJ_MODULE */
+    OBJ_JSON,
     OBJ_TYPES = 16
 };
 

@@ -2,6 +2,7 @@
 #include "keyhash.h"
 #include "rdb_crc.h"
 #include "rdb_format.h"
+#include "rdb_module.h"
 
 #define VERSION_WITH_CHECKSUM 5
 #define HEAD_BYTES 9
@@ -139,15 +140,6 @@ static enum rdb_result read_frequency(struct rdb_file *f, struct rdb_reader *r)
 }
 
 /* A module's metadata is its ID and a list of typed fields, of which the first is unsigned. */
-enum module_field {
-    MODULE_END,
-    MODULE_SIGNED,
-    MODULE_UNSIGNED,
-    MODULE_FLOAT,
-    MODULE_DOUBLE,
-    MODULE_STRING
-};
-
 static enum rdb_result read_module_head(struct rdb_file *f, struct rdb_reader *r)
 {
     uint64_t type;
@@ -155,7 +147,7 @@ static enum rdb_result read_module_head(struct rdb_file *f, struct rdb_reader *r
     if (result == RDB_DONE)
         result = rdb_read_length(r, &type);
     if (result == RDB_DONE)
-        result = type == MODULE_UNSIGNED ? skip_lengths(r, 1) : RDB_INVALID;
+        result = type == RDB_FIELD_UNSIGNED ? skip_lengths(r, 1) : RDB_INVALID;
     if (result == RDB_DONE)
         f->begun = RDB_ITEM_MODULE;
     return result;
@@ -167,18 +159,18 @@ static enum rdb_result skip_module_fields(struct rdb_file *f, struct rdb_reader 
     while (result == RDB_DONE) {
         struct slice before = r->in, text;
         uint8_t number[8];
-        uint64_t type = MODULE_STRING;
+        uint64_t type = RDB_FIELD_STRING;
         if (!f->in_module_string)
             result = rdb_read_length(r, &type);
-        if (result != RDB_DONE || type == MODULE_END)
+        if (result != RDB_DONE || type == RDB_FIELD_END)
             break;
-        if (type == MODULE_STRING)
+        if (type == RDB_FIELD_STRING)
             result = rdb_read_string(r, &f->second, &text);
-        else if (type == MODULE_FLOAT || type == MODULE_DOUBLE)
-            result = rdb_read_raw(r, number, type == MODULE_FLOAT ? 4 : 8);
+        else if (type == RDB_FIELD_FLOAT || type == RDB_FIELD_DOUBLE)
+            result = rdb_read_raw(r, number, type == RDB_FIELD_FLOAT ? 4 : 8);
         else
-            result = type <= MODULE_UNSIGNED ? skip_lengths(r, 1) : RDB_INVALID;
-        f->in_module_string = type == MODULE_STRING && result != RDB_DONE;
+            result = type <= RDB_FIELD_UNSIGNED ? skip_lengths(r, 1) : RDB_INVALID;
+        f->in_module_string = type == RDB_FIELD_STRING && result != RDB_DONE;
         if (result == RDB_MORE && !f->in_module_string)
             r->in = before;
     }

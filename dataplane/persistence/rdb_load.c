@@ -214,43 +214,17 @@ static enum rdb_result key_take(struct rdb_load *l, struct rdb_value *v)
     return l->burst_len == RDB_LOAD_BURST ? burst_store(l) : RDB_DONE;
 }
 
-/* "ReJSON-RL": nine letters of six bits, and a version. */
-static void module_name(uint64_t id, char name[10])
-{
-    static const char letters[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    id >>= 10;
-    for (unsigned i = 9; i-- > 0; id >>= 6)
-        name[i] = letters[id & 63];
-    name[9] = '\0';
-}
-
 static void module_warn(const struct rdb_load *l)
 {
-    char name[10];
-    module_name(l->file.module_id, name);
+    char name[RDB_MODULE_NAME_SIZE];
+    rdb_module_name(l->file.module_id, name);
     if (l->file.modules <= MODULE_WARNINGS_MAX)
         log_warning("Skipping module metadata (%s) in the RDB data: modules are not supported",
                     name);
 }
 
-static enum rdb_result module_refused(struct rdb_load *l)
-{
-    uint64_t id;
-    char name[10];
-    enum rdb_result result = rdb_read_length(&l->reader, &id);
-    if (result != RDB_DONE)
-        return result;
-    module_name(id, name);
-    snprintf(l->unreadable, sizeof(l->unreadable),
-             "the file contains a module value (%s), and modules are not supported", name);
-    return wrong(l, RDB_UNSUPPORTED, l->unreadable);
-}
-
 static enum rdb_result type_refused(struct rdb_load *l)
 {
-    if (l->file.type == RDB_MODULE_2)
-        return module_refused(l);
     if (rdb_type_is_known(l->file.type))
         snprintf(l->unreadable, sizeof(l->unreadable),
                  "the file contains %s, which this node cannot load",
@@ -295,8 +269,6 @@ static enum rdb_result value_read(struct rdb_load *l)
         result = key_take(l, &value);
     } else {
         result = value_failed(l, result);
-        if (result == RDB_MORE)
-            return result; /* its type's name is still to come */
     }
     decoder_end(l);
     return result;

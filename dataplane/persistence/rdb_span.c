@@ -67,12 +67,29 @@ static hot_inline void string_skip(struct cursor *c)
     }
 }
 
+static void module_skip(struct cursor *c)
+{
+    length_take(c);
+    for (uint64_t field; (field = length_take(c)) != RDB_FIELD_END;) {
+        if (field == RDB_FIELD_STRING)
+            string_skip(c);
+        else if (field == RDB_FIELD_FLOAT || field == RDB_FIELD_DOUBLE)
+            skip(c, field == RDB_FIELD_FLOAT ? 4 : 8);
+        else if (field <= RDB_FIELD_UNSIGNED)
+            length_take(c);
+        else
+            fail(c, false);
+    }
+}
+
 static void part_skip(struct cursor *c, char part)
 {
     if (part == 's') {
         string_skip(c);
     } else if (part == 'n') {
         length_take(c);
+    } else if (part == 'm') {
+        module_skip(c);
     } else if (part == 'd') {
         uint8_t len = byte_take(c);
         skip(c, len <= DOUBLE_TEXT_MAX ? len : 0);

@@ -240,7 +240,8 @@ enum script_kept script_undo_keep(struct script_run *run, const struct call *cal
         return SCRIPT_KEPT;
     }
     size_t bytes = object_mem_bytes(entry_type(e), entry_object(e));
-    if (bytes <= COPY_BYTES_MAX || is_compact(e))
+    if (bytes <= COPY_BYTES_MAX || is_compact(e) ||
+        object_type(entry_type(e))->flags & OBJECT_SHARES_PARTS)
         return keep_copy(run, key, e);
     if (can_log(e, call)) {
         keep_log(run, key, e);

@@ -5,7 +5,7 @@ types_needs = [common_dep, keyspace_dep, crypto, cc.find_library('m')]
 types_lib = static_library('types',
   'command_sink.c', 'digest.c', 'frozen.c', 'frozen_table.c', 'object.c', 'object_types.c', 'undo_log.c',
   'encodings/dict.c', 'encodings/listpack.c', 'encodings/listpack_pairs.c', 'encodings/ordered_map.c',
-  'rdb/dump_payload.c', 'rdb/rdb_decode.c', 'rdb/rdb_encode.c', 'rdb/rdb_walk.c',
+  'rdb/dump_payload.c', 'rdb/rdb_decode.c', 'rdb/rdb_encode.c', 'rdb/rdb_module.c', 'rdb/rdb_walk.c',
   'string/bits.c', 'string/hll.c',
   'list/frozen_list.c', 'list/list.c', 'list/list_type.c', 'list/quicklist.c',
   'set/intset.c', 'set/set.c', 'set/set_type.c',

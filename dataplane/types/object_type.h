@@ -30,6 +30,9 @@ struct rdb_kind {
 enum object_flags {
     OBJECT_KEEPS_EMPTY = 1 << 0,     /* the key survives the removal of its last element */
     OBJECT_WAKES_WHEN_GONE = 1 << 1, /* deleting the key may wake a blocked client */
+    /* copy() takes constant time, because copies share reference-counted parts until one of them is
+     * changed. Any thread may read and free its copy. Such a type needs no view or undo log. */
+    OBJECT_SHARES_PARTS = 1 << 2,
 };
 
 struct object_type {

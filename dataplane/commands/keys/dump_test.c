@@ -334,7 +334,7 @@ static void test_values_that_are_wrong(void **state)
     SEALED_SAYS("\x00\xc3\x03\x81\x00\x00\x00\x01\x00\x00\x00\x00"
                 "abc",
                 BAD);
-    SEALED_SAYS("\x07\x01\x01",
+    SEALED_SAYS("\x06\x01\x01",
                 "-ERR Bad data format: this node does not support a module's value\r\n");
     SAYS("GET k", "$3\r\nold\r\n");
 }

@@ -1,4 +1,5 @@
 #include "rdb_loader.h"
+#include <stdio.h>
 #include <stdlib.h>
 
 /* ---- objects ---- */
@@ -176,6 +177,51 @@ enum rdb_result rdb_read_compact(struct rdb_decoder *d, struct rdb_reader *r)
     return result == RDB_DONE && d->walk.count == 0 ? invalid_empty(d) : result;
 }
 
+/* ---- module values ---- */
+
+/* Reads the module ID, and selects the type that has it. */
+static enum rdb_result module_select(struct rdb_decoder *d, struct rdb_reader *r)
+{
+    char name[RDB_MODULE_NAME_SIZE];
+    enum rdb_result result = rdb_read_length(r, &d->module.id);
+    if (result != RDB_DONE)
+        return result;
+    rdb_module_name(d->module.id, name);
+    unsigned version = d->module.version = d->module.id & ((1u << RDB_MODULE_VERSION_BITS) - 1);
+    for (enum obj_type type = 0; type < OBJ_TYPES; type++) {
+        const struct rdb_loader *l = object_ops[type] ? object_type(type)->rdb_loader : NULL;
+        if (l && l->module && strcmp(l->module, name) == 0 && version >= l->version_min &&
+            version <= l->version_max) {
+            d->type = type;
+            d->loader = l;
+            return RDB_DONE;
+        }
+    }
+    return RDB_UNSUPPORTED;
+}
+
+static enum rdb_result read_module(struct rdb_decoder *d, struct rdb_reader *r)
+{
+    enum rdb_result result = d->loader->module ? RDB_DONE : module_select(d, r);
+    if (result == RDB_DONE && !d->module.fields_read)
+        result = d->loader->rows->read(d, r);
+    d->module.fields_read = result == RDB_DONE;
+    return result == RDB_DONE ? rdb_module_read_field(r, RDB_FIELD_END) : result;
+}
+
+static const char *module_what(const struct rdb_decoder *d)
+{
+    static _Thread_local char text[80];
+    char name[RDB_MODULE_NAME_SIZE];
+    if (d->loader->module)
+        return d->loader->rows->what;
+    rdb_module_name(d->module.id, name);
+    if (strcmp(name, "bloomfltr") == 0)
+        return "a valkey-bloom filter (bloomfltr) with its own hash function";
+    snprintf(text, sizeof(text), "a module value (%s, version %u)", name, d->module.version);
+    return text;
+}
+
 /* ---- formats by type byte ---- */
 
 static enum rdb_result read_unsupported(struct rdb_decoder *d, struct rdb_reader *r)
@@ -192,7 +238,7 @@ static enum rdb_result read_unknown(struct rdb_decoder *d, struct rdb_reader *r)
 static const struct rdb_row other_rows[] = {
     {RDB_STRING, "a string", NULL, read_string, 0},
     {RDB_MODULE, "a module's value", NULL, read_unsupported, 0},
-    {RDB_MODULE_2, "a module's value", NULL, read_unsupported, 0},
+    {RDB_MODULE_2, "a module's value", "m", read_module, 0},
     {RDB_ARRAY, "an array of Redis 8.8", NULL, read_unsupported, 0},
     {RDB_VALKEY_PATH_HASH, "a path hash of Valkey 9.2", NULL, read_unsupported, 0},
     {RDB_VALKEY_SET_TTL, "a set whose members expire", NULL, read_unsupported, 0},
@@ -219,7 +265,7 @@ __attribute__((constructor)) static void formats_index(void)
 {
     formats_add(OBJ_STRING, &other_loader);
     for (enum obj_type type = 0; type < OBJ_TYPES; type++)
-        if (object_ops[type])
+        if (object_ops[type] && !object_type(type)->rdb_loader->module)
             formats_add(type, object_type(type)->rdb_loader);
 }
 
@@ -262,6 +308,9 @@ void rdb_decoder_fini(struct rdb_decoder *d)
     rdb_string_fini(&d->first);
     rdb_string_fini(&d->second);
     blob_free(d);
+    if (d->module.state)
+        d->loader->state_free(d->module.state);
+    d->module.state = NULL;
     if (d->big)
         bigstr_put(d->big);
     if (d->object)
@@ -272,5 +321,5 @@ void rdb_decoder_fini(struct rdb_decoder *d)
 
 const char *rdb_decoder_what(const struct rdb_decoder *d)
 {
-    return d->row->what;
+    return d->module.id != 0 ? module_what(d) : d->row->what;
 }

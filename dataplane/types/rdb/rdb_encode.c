@@ -68,6 +68,8 @@ static struct slice text_peek(const void *source, size_t offset)
     const struct rdb_text *t = source;
     if (t->big)
         return bigstr_peek(t->big, offset);
+    if (t->peek)
+        return t->peek(t->body.data, offset);
     if (t->framed)
         return framed_peek(t, offset);
     return slice_from(t->body.data + offset, t->body.len - offset);
@@ -77,7 +79,7 @@ static void text_write_short(struct rdb_writer *w, const struct rdb_text *t)
 {
     uint8_t room[RDB_LZF_PIECE];
     size_t len = text_len(t);
-    if (!t->big && !t->framed) {
+    if (!t->big && !t->framed && !t->peek) {
         rdb_write_string(w, t->body);
         return;
     }

@@ -17,7 +17,7 @@ struct rdb_row {
     const char *what;
     /* The parts of the value, which let a loader thread skip it: s is a string, n a length, 8 that
      * many bytes and d a double as text. After * comes a count, and the remaining parts repeat that
-     * often. NULL if only the decoder can find its end. */
+     * often. m is a whole module value. NULL if only the decoder can find its end. */
     const char *layout;
     rdb_read_fn read;
     enum rdb_walk_kind walk; /* of its compact container */
@@ -25,6 +25,11 @@ struct rdb_row {
 
 struct rdb_loader {
     const struct rdb_row *rows; /* ends with an empty row */
+
+    /* For a type in the module encoding: the name in its ID, and the versions that it reads. */
+    const char *module;
+    unsigned version_min, version_max;
+    void (*state_free)(void *state); /* frees d->module.state, if that is set */
 
     /* The rest is for the shared readers. b is set only for pairs. */
     enum rdb_result (*add)(struct rdb_decoder *d, struct slice a, struct slice b);

@@ -12,6 +12,7 @@
 #include "object_type.h"
 #include "quicklist.h"
 #include "rdb_format.h"
+#include "rdb_module.h"
 #include "rdb_read.h"
 #include "rdb_stream.h"
 #include "rdb_walk.h"
@@ -49,6 +50,7 @@ void rdb_value_write(struct rdb_writer *w, const struct rdb_value *v);
 struct rdb_text {
     struct slice body;
     const struct bigstr *big;
+    struct slice (*peek)(const void *source, size_t offset); /* if set, body.data is the source */
     struct listpack_frame frame;
     bool framed;
 };
@@ -79,6 +81,13 @@ static inline struct rdb_text *rdb_encoder_push(struct rdb_encoder *e, struct sl
     e->texts[e->text_count] = (struct rdb_text){.body = body};
     return &e->texts[e->text_count++];
 }
+/* Queues a string that is not contiguous. peek() is as in struct rdb_long_string. */
+static inline void rdb_encoder_push_source(struct rdb_encoder *e,
+                                           struct slice (*peek)(const void *source, size_t offset),
+                                           const void *source, size_t len)
+{
+    rdb_encoder_push(e, slice_from(source, len))->peek = peek;
+}
 /* Writes the number of items, and starts to read them. */
 void rdb_encoder_items_begin(struct rdb_encoder *e, struct rdb_writer *w);
 /* Reads the next item into e->item. Returns false at the end. e->has_item is also false if a view
@@ -104,6 +113,15 @@ struct rdb_timed {
     bool has_base, has_time, has_value;
 };
 
+/* A value in the module encoding (rdb_module.h). */
+struct rdb_module_decoder {
+    uint64_t id;
+    unsigned version;
+    unsigned step; /* this and state belong to the type's reader, and are zero at first */
+    void *state;
+    bool fields_read;
+};
+
 struct rdb_decoder {
     const struct rdb_row *row; /* how its type is read */
     const struct rdb_loader *loader;
@@ -123,6 +141,7 @@ struct rdb_decoder {
     struct rdb_walk walk;
     struct rdb_stream_decoder stream;
     struct rdb_timed timed;
+    struct rdb_module_decoder module;
     bool counted, has_field, has_container, is_long, adopt;
     bool has_negative_zero; /* among the scores */
     bool empty; /* after RDB_INVALID: nothing is wrong but that it has no elements */
@@ -142,5 +161,6 @@ enum rdb_result rdb_decoder_step(struct rdb_decoder *d, struct rdb_reader *r);
 void rdb_decoder_take(struct rdb_decoder *d, struct rdb_value *v);
 /* Frees all that was not taken. */
 void rdb_decoder_fini(struct rdb_decoder *d);
-/* What the type stands for: "a list as a ziplist", "a stream" …; for messages. */
+/* What the type stands for: "a list as a ziplist", "a stream" …; for messages. The text is valid
+ * until the thread's next call. */
 const char *rdb_decoder_what(const struct rdb_decoder *d);
