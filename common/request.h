@@ -5,6 +5,10 @@
 #include "slice.h"
 #include "text.h"
 
+/* For REPLCONF version: the Valkey release whose RDB data this node reads. Without it, Valkey sends
+ * the format of 7.2, or refuses if that cannot hold its data. */
+#define VALKEY_VERSION "9.0.0"
+
 /* ---- AUTH ---- */
 
 struct auth_request {

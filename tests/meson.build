@@ -304,6 +304,10 @@ foreach server : ['redis-8.8', 'valkey-9.1']
   test('interop/sync_with_' + server.split('-')[0], files('lab/sync_replication.sh'), args: server, suite: 'interop',
     env: tests_env, timeout: 600, depends: slotwire)
 endforeach
+foreach server : ['redis-7.0', 'redis-8.8', 'valkey-9.1']
+  test('interop/standby_of_' + server, files('lab/redis_source.sh'), args: server, suite: 'interop', env: tests_env,
+    timeout: 600, depends: slotwire)
+endforeach
 test('interop/rtpengine', files('interop/rtpengine.sh'), suite: 'interop', env: tests_env,
   timeout: 150, depends: slotwire)
 test('interop/npm_apps', files('interop/npm_apps.sh'), args: ['1'], suite: 'interop', env: tests_env,

@@ -9,9 +9,6 @@
 #include "reserve.h"
 
 #define FAILURES_MAX 2
-/* Whose data sets this node reads. Valkey sends what 7.2 knows to those that do not tell, and none
- * where that cannot hold its data. */
-#define VALKEY_VERSION "9.0.0"
 
 /* Replies that are awaited, in the order of the requests. */
 enum replica_phase {

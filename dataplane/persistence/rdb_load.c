@@ -198,6 +198,10 @@ static bool is_expired(const struct rdb_load *l)
 /* Takes the value over. */
 static enum rdb_result key_take(struct rdb_load *l, struct rdb_value *v)
 {
+    if (l->options.key) {
+        enum rdb_result result = l->options.key(l->options.arg, &l->file, v);
+        return result == RDB_DONE ? result : wrong(l, result, "interrupted");
+    }
     if (!l->options.ks || is_expired(l)) {
         l->info.keys += !l->options.ks;
         l->info.expired += l->options.ks != NULL;

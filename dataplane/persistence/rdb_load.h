@@ -39,6 +39,8 @@ struct rdb_load_options {
     /* Executes the text of a field RDB_COMMANDS_AUX. Returns NULL, or the cause of a failure.
      * NULL: such a file is refused. */
     const char *(*commands)(void *arg, struct slice text);
+    /* Without ks: takes over each value, and returns RDB_DONE to continue. May be NULL. */
+    enum rdb_result (*key)(void *arg, const struct rdb_file *file, struct rdb_value *value);
     void *arg;
 };
 

@@ -3,6 +3,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include "tool_backup.h"
 #include "tool_check.h"
 #include "tool_create.h"
 #include "tool_diagnose.h"
@@ -51,6 +52,10 @@ static enum tool_outcome tool_run(struct tool *t, int argc, char **argv)
     t->survey.options = &t->options;
     if (t->options.tls && !(t->survey.tls = client_tls_new(&t->options)))
         return TOOL_MISUSED;
+    if (t->options.command == COMMAND_BACKUP)
+        return tool_backup(&t->survey);
+    if (t->options.command == COMMAND_RESTORE)
+        return tool_restore(&t->survey);
     if (t->options.command == COMMAND_CHECK)
         return tool_check(&t->survey);
     if (t->options.command == COMMAND_DIAGNOSE)

@@ -4,7 +4,8 @@ cluster_tool_lib = static_library('cluster_tool',
   'cluster_tool.c', 'node_list.c', 'slot_plan.c', 'tool_client.c', 'tool_migrate.c', 'tool_options.c', 'tool_plan.c',
   'tool_survey.c', 'tool_terminal.c', 'create_plan.c', 'tool_check.c', 'tool_create.c', 'tool_join.c',
   'tool_diagnose.c', 'tool_drain.c', 'tool_inspect.c',
-  dependencies: [common_dep, ssl, crypto, dependency('hiredis', include_type: 'system')])
+  'backup_files.c', 'tool_backup.c', 'tool_restore.c',
+  dependencies: [common_dep, repl_primary_dep, ssl, crypto, dependency('hiredis', include_type: 'system')])
 
 cluster_tool_dep = declare_dependency(include_directories: inc_cluster_tool, link_with: cluster_tool_lib,
   dependencies: common_dep)
@@ -21,6 +22,12 @@ test('cluster_tool/node_list_seeds',
   executable('node_list_replay', fuzz_replay, 'testing/node_list_fuzz.c', dependencies: [cluster_tool_dep, test_program]),
   args: files('testing/node_list_fuzz_seeds/three_nodes'), suite: 'unit')
 
+test('cluster_tool/manifest_seeds',
+  executable('manifest_replay', fuzz_replay, 'testing/manifest_fuzz.c',
+    dependencies: [cluster_tool_dep, persistence_dep, test_program]),
+  args: files('testing/manifest_fuzz_seeds/two_files'), suite: 'unit')
+
 if get_option('fuzz')
+  fuzzers += executable('manifest_fuzz', 'testing/manifest_fuzz.c', dependencies: [cluster_tool_dep, persistence_dep, libfuzzer])
   fuzzers += executable('node_list_fuzz', 'testing/node_list_fuzz.c', dependencies: [cluster_tool_dep, libfuzzer])
 endif

@@ -186,18 +186,27 @@ static bool bytes_send(struct tool_client *c, const char *data, int len)
     return true;
 }
 
+size_t client_read(struct tool_client *c, char *buffer, int size)
+{
+    for (;;) {
+        int got = c->ssl ? SSL_read(c->ssl, buffer, size) : (int)read(c->fd, buffer, (size_t)size);
+        if (got > 0)
+            return (size_t)got;
+        const char *cause = io_wait(c, got, POLLIN);
+        if (cause)
+            return failed(c, "No reply from", cause);
+    }
+}
+
 static bool reply_receive(struct tool_client *c)
 {
     char buffer[16384];
     void *reply = NULL;
     while (redisReaderGetReply(c->reader, &reply) == REDIS_OK && !reply) {
-        int got = c->ssl ? SSL_read(c->ssl, buffer, sizeof(buffer))
-                         : (int)read(c->fd, buffer, sizeof(buffer));
-        const char *cause = got > 0 ? NULL : io_wait(c, got, POLLIN);
-        if (cause)
-            return failed(c, "No reply from", cause);
-        if (got > 0)
-            (void)redisReaderFeed(c->reader, buffer, (size_t)got); /* the reader keeps an error */
+        size_t got = client_read(c, buffer, sizeof(buffer));
+        if (got == 0)
+            return false;
+        (void)redisReaderFeed(c->reader, buffer, got); /* the reader keeps an error */
     }
     c->reply = reply;
     return reply || failed(c, "Invalid reply from", c->reader->errstr);
@@ -276,6 +285,19 @@ static bool client_open(struct tool_client *c)
     if (!c->reader)
         return failed(c, "Cannot connect to", strerror(ENOMEM));
     return tcp_open(c) && (!c->tls || tls_open(c)) && authenticate(c);
+}
+
+bool client_send(struct tool_client *c, struct slice bytes)
+{
+    return client_open(c) && bytes_send(c, (const char *)bytes.data, (int)bytes.len);
+}
+
+bool client_receive(struct tool_client *c)
+{
+    freeReplyObject(c->reply);
+    c->reply = NULL;
+    return reply_receive(c) &&
+           (c->reply->type != REDIS_REPLY_ERROR || failed(c, "A command failed on", c->reply->str));
 }
 
 void client_connect_start(struct tool_client *c)

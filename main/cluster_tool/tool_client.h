@@ -37,6 +37,12 @@ void client_connect_start(struct tool_client *c);
 /* Sends a command, whose words are separated by single spaces. Returns the reply, which is valid
  * until the next call, or NULL unless it has the given REDIS_REPLY_ type. */
 const redisReply *client_call(struct tool_client *c, int type, const char *command);
+/* For pipelines: send encoded commands, and receive one reply, which must not be an error. After a
+ * failure, only client_close() may follow. */
+bool client_send(struct tool_client *c, struct slice bytes);
+bool client_receive(struct tool_client *c);
+/* Reads bytes without parsing them. Returns their number, or 0 after a failure. */
+size_t client_read(struct tool_client *c, char *buffer, int size);
 /* Writes the numeric address of the connected node, or else its host. */
 void client_peer_ip(const struct tool_client *c, char ip[NODE_HOST_SIZE]);
 void client_close(struct tool_client *c);

@@ -24,6 +24,20 @@ static void report_add(struct member *m, const redisReply *info)
         *at++ = '\0';
 }
 
+bool member_refresh(struct member *m)
+{
+    m->report.len = 0;
+    if (!client_call(&m->client, REDIS_REPLY_STRING, "INFO"))
+        return false;
+    report_add(m, m->client.reply);
+    if (!member_shows(m, "cluster_enabled", "1"))
+        return true;
+    if (!client_call(&m->client, REDIS_REPLY_STRING, "CLUSTER INFO"))
+        return false;
+    report_add(m, m->client.reply);
+    return true;
+}
+
 const char *member_field(const struct member *m, const char *name)
 {
     char start[64];

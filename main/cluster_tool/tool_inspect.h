@@ -9,6 +9,8 @@
  * has printed the reason unless it returns TOOL_DONE. */
 enum tool_outcome tool_inspect(struct survey *s, struct domain_map *map);
 
+/* Reads the member's INFO and CLUSTER INFO again. Returns false with the client's error set. */
+bool member_refresh(struct member *m);
 /* Returns a field of the member's INFO or CLUSTER INFO, or "" if it has not reported one. */
 const char *member_field(const struct member *m, const char *name);
 uint64_t member_number(const struct member *m, const char *name);

@@ -24,6 +24,8 @@ const char tool_usage[] =
     "       slotwire cluster drain HOST[:PORT] ... --node NODE | --domain ZONE\n"
     "       slotwire cluster rebalance HOST[:PORT] [option ...]\n"
     "       slotwire cluster reshard HOST[:PORT] --to NODE [option ...]\n"
+    "       slotwire cluster backup HOST[:PORT] ... DIRECTORY [option ...]\n"
+    "       slotwire cluster restore HOST[:PORT] DIRECTORY | FILE ... [option ...]\n"
     "\n"
     "create needs every node, arbiters included. Otherwise HOST is any member; of\n"
     "several, the first that answers. NODE is a node's IP:PORT, its ID, or the\n"
@@ -65,6 +67,12 @@ const char tool_usage[] =
     "  --from NODE           Take slots only from this primary; all of them without\n"
     "                        --slots or --total. Repeatable.\n"
     "\n"
+    "backup saves a slotwire, Redis or Valkey cluster in a new directory. restore\n"
+    "loads that, or RDB files, into an empty cluster of any shape:\n"
+    "  --replace             Accept existing keys; overwrite those of the same name.\n"
+    "  --flush               Delete all keys and functions first.\n"
+    "  --slots RANGES        Restore and flush only these slots, and no functions.\n"
+    "\n"
     "Common options:\n"
     "  --dry-run             Print the plan and exit.\n"
     "  -y, --yes             Do not ask for confirmation.\n"
@@ -94,7 +102,9 @@ enum option_id {
     OPT_SLOTS,
     OPT_TOTAL,
     OPT_FROM,
-    OPT_BATCH,    /* those two */
+    OPT_REPLACE, /* restore */
+    OPT_FLUSH,
+    OPT_BATCH,    /* rebalance and reshard */
     OPT_REPLICAS, /* create only */
     OPT_FORCE,
     OPT_ZONE, /* those that know failure domains */
@@ -125,6 +135,8 @@ static const struct option table[] = {
     {"slots", required_argument, NULL, OPT_SLOTS},
     {"total", required_argument, NULL, OPT_TOTAL},
     {"from", required_argument, NULL, OPT_FROM},
+    {"replace", no_argument, NULL, OPT_REPLACE},
+    {"flush", no_argument, NULL, OPT_FLUSH},
     {"replicas", required_argument, NULL, OPT_REPLICAS},
     {"force", no_argument, NULL, OPT_FORCE},
     {"zone", required_argument, NULL, OPT_ZONE},
@@ -219,6 +231,8 @@ static void plain_take(struct tool_options *o, int id)
     o->yes |= id == 'y';
     o->dry_run |= id == OPT_DRY_RUN;
     o->force |= id == OPT_FORCE;
+    o->replace |= id == OPT_REPLACE;
+    o->flush |= id == OPT_FLUSH;
     o->fill_empty |= id == OPT_FILL_EMPTY;
     o->ask_password |= id == OPT_ASKPASS;
     o->any_name |= id == OPT_ANY_NAME;
@@ -238,13 +252,18 @@ static void plain_take(struct tool_options *o, int id)
 
 static const char *const command_names[] = {
     [COMMAND_REBALANCE] = "rebalance", [COMMAND_RESHARD] = "reshard", [COMMAND_CHECK] = "check",
-    [COMMAND_DIAGNOSE] = "diagnose",   [COMMAND_DRAIN] = "drain",     [COMMAND_CREATE] = "create"};
+    [COMMAND_DIAGNOSE] = "diagnose",   [COMMAND_DRAIN] = "drain",     [COMMAND_CREATE] = "create",
+    [COMMAND_BACKUP] = "backup",       [COMMAND_RESTORE] = "restore"};
 
 /* Returns the commands that have the option, or NULL if all do. */
 static const char *commands_of(int id)
 {
     if (id < OPT_BY || id >= OPT_DRY_RUN)
         return NULL;
+    if (id == OPT_SLOTS)
+        return "reshard and restore";
+    if (id == OPT_REPLACE || id == OPT_FLUSH)
+        return "restore";
     if (id >= OPT_NODE)
         return "drain";
     if (id >= OPT_REPLICAS)
@@ -358,8 +377,8 @@ static bool command_take(struct tool_options *o, const char *name)
     for (o->command = 0; o->command <= COMMAND_CREATE; o->command++)
         if (strcmp(name, command_names[o->command]) == 0)
             return true;
-    return TOOL_FAIL("Expected rebalance, reshard, create, check, diagnose or drain; see 'slotwire "
-                     "cluster --help'");
+    return TOOL_FAIL("Expected rebalance, reshard, create, check, diagnose, drain, backup or "
+                     "restore; see 'slotwire cluster --help'");
 }
 
 static bool addresses_take(struct tool_options *o, int count, char **words)
@@ -370,7 +389,15 @@ static bool addresses_take(struct tool_options *o, int count, char **words)
         return TOOL_FAIL(
             "create needs the addresses of 1 to %d nodes; see 'slotwire cluster --help'",
             CREATE_NODES_MAX);
-    bool takes_several = o->command >= COMMAND_CHECK;
+    if (o->command == COMMAND_BACKUP || o->command == COMMAND_RESTORE) {
+        if (count < 2)
+            return TOOL_FAIL("%s needs an address and a path; see 'slotwire cluster --help'",
+                             command_names[o->command]);
+        o->path_count = o->command == COMMAND_BACKUP ? 1 : (unsigned)count - 1;
+        count -= (int)o->path_count;
+        o->paths = words + count;
+    }
+    bool takes_several = o->command > COMMAND_RESHARD;
     if (count < 1 || (count > 1 && !takes_several))
         return TOOL_FAIL("%s needs the address of one node; see 'slotwire cluster --help'",
                          command_names[o->command]);

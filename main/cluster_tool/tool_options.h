@@ -8,6 +8,8 @@
 enum tool_command {
     COMMAND_REBALANCE,
     COMMAND_RESHARD,
+    COMMAND_BACKUP,
+    COMMAND_RESTORE,
     COMMAND_CHECK,
     COMMAND_DIAGNOSE,
     COMMAND_DRAIN,
@@ -43,6 +45,11 @@ struct tool_options {
     const char *to;
     unsigned total; /* 0 without --total */
     bool has_slots, slots[SLOTS];
+
+    /* backup and restore */
+    char **paths;
+    unsigned path_count;
+    bool replace, flush;
 
     /* create */
     unsigned replicas;

@@ -82,6 +82,7 @@ simulated_labs = {
   'dead_process': ['dead_process.sh', ''],
   'failure_domains': ['failure_domains.sh', ''],
   'migrate_confirm': ['migrate_confirm.sh', ''],
+  'cluster_backup': ['standby.sh', 'cluster_backup'],
   'cluster_tool': ['cluster_tool.sh', 'balance'],
   'cluster_no_memory': ['cluster_no_memory.sh', 'none'],
   'empty_survivor': ['empty_survivor.sh', ''],

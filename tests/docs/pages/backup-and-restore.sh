@@ -12,7 +12,7 @@ await 1 aof_rewrite_in_progress:0 INFO persistence
 # before: systemctl stop
 redis-check-aof appendonlydir/appendonly.aof.manifest
 node 1 FLUSHALL
-# before: mkdir backup
+# before: cluster backup
 test "$(node 1 GET greeting)" = mistake
 lab down
 start_deployed 4
@@ -21,16 +21,7 @@ await_cluster 1 2 3
 add_replica 4 1
 for key in a b c; do node 1 -c SET $key original; done
 await_agreement 1
-# before: dump.rdb.restore
+# before: cluster restore
 for key in a b c; do node 1 -c SET $key mistake; done
-lab node 4 stop
 # at the end
-for primary in 2 3; do
-  on $primary
-  cp backup/redis-node-10.77.0.$primary-*.rdb "$machine/dump.rdb.restore"
-  systemctl restart slotwire
-done
-await_cluster 1 2 3
-lab node 4 start
-await_link 4
 for key in a b c; do test "$(node 1 -c GET $key)" = original; done

@@ -1,0 +1,141 @@
+#include "backup_files.h"
+#include <errno.h>
+#include <limits.h>
+#include <openssl/evp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include "config.h"
+#include "node_list.h"
+
+#define MANIFEST_MAX_BYTES ((size_t)8 << 20)
+
+struct backup_file *backup_file_add(struct backup_file **list, const char *directory,
+                                    const char *name)
+{
+    while (*list)
+        list = &(*list)->next;
+    size_t size = (directory ? strlen(directory) : 0) + strlen(name) + 2;
+    if ((*list = calloc(1, sizeof(**list) + size)))
+        snprintf((*list)->path, size, "%s%s%s", directory ?: "", directory ? "/" : "", name);
+    return *list;
+}
+
+void backup_files_free(struct backup_file *list)
+{
+    for (struct backup_file *next; list; list = next) {
+        next = list->next;
+        free(list);
+    }
+}
+
+/* ---- RDB files ---- */
+
+static const char *records_read(FILE *file, struct rdb_load *load, EVP_MD_CTX *hash)
+{
+    uint8_t buffer[65536];
+    struct slice rest = {buffer, 0};
+    enum rdb_load_result result = RDB_LOAD_MORE;
+    while (result == RDB_LOAD_MORE) {
+        memmove(buffer, rest.data, rest.len);
+        size_t got = fread(buffer + rest.len, 1, sizeof(buffer) - rest.len, file);
+        if (ferror(file))
+            return strerror(errno);
+        EVP_DigestUpdate(hash, buffer + rest.len, got);
+        rest = slice_from(buffer, rest.len + got);
+        result = rdb_load_step(load, &rest, got == 0);
+    }
+    if (result == RDB_LOAD_FAILED)
+        return load->error;
+    return rest.len > 0 || getc(file) != EOF ? "other data follows the RDB data, as in an AOF"
+                                             : NULL;
+}
+
+static const char *digest_check(struct backup_file *f, EVP_MD_CTX *hash)
+{
+    uint8_t bytes[BACKUP_DIGEST_SIZE / 2];
+    char digest[BACKUP_DIGEST_SIZE];
+    EVP_DigestFinal_ex(hash, bytes, NULL);
+    for (size_t i = 0; i < sizeof(bytes); i++)
+        snprintf(digest + 2 * i, 3, "%02x", bytes[i]);
+    if (f->digest[0] && strcmp(f->digest, digest) != 0)
+        return "its SHA-256 digest has changed, so the file was damaged or replaced";
+    memcpy(f->digest, digest, sizeof(digest));
+    return NULL;
+}
+
+const char *backup_file_read(struct backup_file *f, struct rdb_commands *c)
+{
+    struct config *defaults = config_new();
+    rdb_commands_init(c, defaults, UINT16_MAX);
+    config_free(defaults);
+    FILE *file = fopen(f->path, "r");
+    if (!file)
+        return strerror(errno);
+    EVP_MD_CTX *hash = EVP_MD_CTX_new();
+    const char *cause = hash && EVP_DigestInit_ex(hash, EVP_sha256(), NULL)
+                            ? records_read(file, &c->load, hash)
+                            : strerror(ENOMEM);
+    if (!cause)
+        cause = digest_check(f, hash);
+    EVP_MD_CTX_free(hash);
+    fclose(file);
+    return cause;
+}
+
+/* ---- the manifest ---- */
+
+void backup_manifest_print(struct text *manifest, const struct backup_file *f)
+{
+    text_printf(manifest, "%s %s", f->digest, strrchr(f->path, '/') + 1);
+    for (unsigned first = 0, last; hash_slot_set_next_range(&f->slots, &first, &last);
+         first = last + 1)
+        text_printf(manifest, " %u-%u", first, last);
+    text_printf(manifest, "\n");
+}
+
+const char *backup_manifest_parse(char *text, const char *directory, struct backup_file **list)
+{
+    bool covered[SLOTS] = {0};
+    if (strncmp(text, BACKUP_MANIFEST_HEAD, strlen(BACKUP_MANIFEST_HEAD)) != 0)
+        return "unknown format or version";
+    for (text += strlen(BACKUP_MANIFEST_HEAD); text;) {
+        char *line = strsep(&text, "\n");
+        if (line[0] == '#' || line[0] == '\0')
+            continue;
+        const char *digest = strsep(&line, " "), *name = strsep(&line, " ");
+        if (!line || strlen(digest) != BACKUP_DIGEST_SIZE - 1 || strchr(name, '/'))
+            return "a line lacks a digest, a file name or slots";
+        struct backup_file *f = backup_file_add(list, directory, name);
+        if (!f)
+            return strerror(ENOMEM);
+        f->listed = true;
+        memcpy(f->digest, digest, BACKUP_DIGEST_SIZE);
+        for (unsigned first, last; line;) {
+            if (!slot_range_parse(strsep(&line, " "), &first, &last) ||
+                memchr(covered + first, 1, last - first + 1))
+                return "a slot range is invalid or listed twice";
+            memset(covered + first, true, last - first + 1);
+            hash_slot_set_add(&f->slots, first, last);
+        }
+    }
+    return memchr(covered, 0, SLOTS) ? "it does not cover all slots" : NULL;
+}
+
+const char *backup_manifest_read(const char *directory, struct backup_file **list)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof(path), "%s/" BACKUP_MANIFEST, directory);
+    FILE *file = fopen(path, "r");
+    if (!file)
+        return errno == ENOENT ? "it is missing, so this is not a complete backup. To restore "
+                                 "other RDB files, name each file"
+                               : strerror(errno);
+    char *text = malloc(MANIFEST_MAX_BYTES + 1);
+    if (text)
+        text[fread(text, 1, MANIFEST_MAX_BYTES, file)] = '\0';
+    const char *cause =
+        !text || ferror(file) ? strerror(errno) : backup_manifest_parse(text, directory, list);
+    free(text);
+    fclose(file);
+    return cause;
+}

@@ -1,0 +1,229 @@
+#include "tool_backup.h"
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+#include "backup_files.h"
+#include "dir_sync.h"
+#include "payload.h"
+#include "request.h"
+
+#define RETRIES 10 /* spread over --timeout, which leaves time for a failover */
+
+struct backup {
+    struct survey *survey;
+    const char *directory;
+    struct backup_file *files, *file; /* all that were created, and the current one */
+    struct rdb_commands reader;
+    struct text manifest;
+    bool saved[SLOTS];
+    bool disk_failed;
+    unsigned file_count;
+    uint64_t keys, file_keys;
+};
+
+/* ---- the directory ---- */
+
+static bool directory_make(const char *path)
+{
+    DIR *directory = mkdir(path, 0700) == 0 || errno == EEXIST ? opendir(path) : NULL;
+    if (!directory)
+        return TOOL_FAIL("Cannot create %s: %s", path, strerror(errno));
+    bool empty = true;
+    for (const struct dirent *e; (e = readdir(directory));)
+        empty &= strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0;
+    closedir(directory);
+    return empty || TOOL_FAIL("%s is not empty. Give each backup a new directory", path);
+}
+
+static bool disk_check(struct backup *b, bool ok)
+{
+    b->disk_failed |= !ok;
+    return ok || TOOL_FAIL("Cannot write to %s: %s", b->directory, strerror(errno));
+}
+
+/* Returns a descriptor, or -1. */
+static int file_create(struct backup *b, const char *name)
+{
+    b->file = backup_file_add(&b->files, b->directory, name);
+    int fd = b->file ? open(b->file->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;
+    if (!disk_check(b, fd >= 0) && b->file)
+        b->file->path[0] = '\0'; /* it may be a concurrent run's file, which must not be deleted */
+    return fd;
+}
+
+static bool file_write(struct backup *b, int fd, struct slice bytes)
+{
+    ssize_t done = 0;
+    for (size_t at = 0; at < bytes.len && done >= 0; at += (size_t)done)
+        done = write(fd, bytes.data + at, bytes.len - at);
+    return disk_check(b, done >= 0);
+}
+
+static bool file_close(struct backup *b, int fd, bool ok)
+{
+    ok = ok && disk_check(b, fsync(fd) == 0 && dir_sync_of(b->file->path));
+    close(fd);
+    return ok;
+}
+
+/* A torn manifest does not cover all slots, so it needs no temporary name. */
+static bool manifest_write(struct backup *b)
+{
+    int fd = file_create(b, BACKUP_MANIFEST);
+    return fd >= 0 && file_close(b, fd, file_write(b, fd, slice_str(b->manifest.data))) &&
+           disk_check(b, dir_sync_of(b->directory));
+}
+
+/* ---- one shard ---- */
+
+static bool snapshot_fetch(struct backup *b, struct tool_client *c, int fd)
+{
+    struct payload payload = {0};
+    enum payload_result result = PAYLOAD_MORE;
+    char buffer[65536];
+    (void)client_call(c, REDIS_REPLY_STATUS, "REPLCONF version " VALKEY_VERSION);
+    if (!client_call(c, REDIS_REPLY_STATUS, "REPLCONF capa eof capa field-ttl rdb-only 1") ||
+        !client_send(c, slice_str("*1\r\n$4\r\nSYNC\r\n")))
+        return TOOL_FAIL("%s", c->error);
+    for (struct slice in = {0}, parts[2]; result == PAYLOAD_MORE;) {
+        if (in.len == 0)
+            in = slice_from(buffer, client_read(c, buffer, sizeof(buffer)));
+        if (in.len == 0)
+            return TOOL_FAIL("%s", c->error);
+        result = payload_take(&payload, &in, parts);
+        if (tool_interrupted() || !file_write(b, fd, parts[0]) || !file_write(b, fd, parts[1]))
+            return false;
+    }
+    return result == PAYLOAD_DONE ||
+           TOOL_FAIL("SYNC failed on %s: %.*s", c->name, (int)payload.head_len, payload.head);
+}
+
+/* Removes the slots that the node does not own now from the set. A slot that has left and returned
+ * shows in the node's epoch, so `era` gets that and the ID of the process. */
+static bool ownership_read(struct member *m, struct hash_slot_set *slots, char era[128])
+{
+    struct node_list view;
+    if (!member_refresh(m) || !survey_view(&m->client, &view))
+        return TOOL_FAIL("%s", m->client.error);
+    snprintf(era, 128, "%s %s", member_field(m, "run_id"), member_field(m, "cluster_my_epoch"));
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (view.owners[slot] != view.myself)
+            slots->words[slot / 64] &= ~(UINT64_C(1) << slot % 64);
+    bool serves = view.open_slot == SLOTS && member_shows(m, "cluster_state", "ok");
+    node_list_free(&view);
+    return (serves && hash_slot_set_ranges(slots) > 0) ||
+           TOOL_FAIL("%s is migrating keys or no longer serves its slots", m->client.name);
+}
+
+static struct outbuf *key_count(struct rdb_commands *c, unsigned slot, uint16_t database)
+{
+    struct backup *b = container_from(c, struct backup, reader);
+    b->file_keys += hash_slot_set_has(&b->file->slots, slot);
+    return NULL;
+}
+
+static bool may_continue(struct rdb_commands *c, unsigned written)
+{
+    return !tool_interrupted();
+}
+
+/* Reads the current file back, and adds it to the manifest. */
+static bool file_accept(struct backup *b, const char *node, time_t requested_s)
+{
+    char when[32];
+    b->file_keys = 0;
+    const char *cause = backup_file_read(b->file, &b->reader);
+    time_t taken_s = b->reader.load.info.written_s;
+    rdb_load_fini(&b->reader.load);
+    /* A primary can reuse a snapshot that it has started for a replica. */
+    if (!cause && taken_s + 1 < requested_s)
+        cause = "it is older than the request";
+    if (cause)
+        return TOOL_FAIL("Cannot use the snapshot of %s: %s", node, cause);
+    strftime(when, sizeof(when), "%FT%TZ", gmtime_r(&requested_s, &(struct tm){0}));
+    text_printf(&b->manifest, "# %" PRIu64 " keys from %s at %s\n", b->file_keys, node, when);
+    backup_manifest_print(&b->manifest, b->file);
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        b->saved[slot] |= hash_slot_set_has(&b->file->slots, slot);
+    b->keys += b->file_keys;
+    tool_print("%s: %" PRIu64 " keys from %s", b->file->path, b->file_keys, node);
+    return true;
+}
+
+static void shard_save(struct backup *b, unsigned index)
+{
+    struct member *m = &b->survey->members[index];
+    struct hash_slot_set slots = {0};
+    char name[32], before[128], after[128];
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (!b->saved[slot] && b->survey->list.owners[slot] == index)
+            hash_slot_set_add(&slots, slot, slot);
+    client_close(&m->client); /* the node may have closed the idle connection */
+    if (hash_slot_set_ranges(&slots) == 0 || !ownership_read(m, &slots, before))
+        return;
+    time_t requested_s = (time_t)(member_number(m, "server_time_usec") / 1000000);
+    snprintf(name, sizeof(name), "shard-%u.rdb", ++b->file_count);
+    int fd = file_create(b, name);
+    if (fd < 0)
+        return;
+    b->file->slots = slots;
+    bool ok = file_close(b, fd, snapshot_fetch(b, &m->client, fd));
+    client_close(&m->client);
+    ok = ok && ownership_read(m, &b->file->slots, after);
+    if (ok && strcmp(before, after) != 0)
+        ok = TOOL_FAIL("%s restarted or gained slots during its snapshot", m->client.name);
+    if (!ok || !file_accept(b, m->client.name, requested_s))
+        unlink(b->file->path);
+}
+
+/* ---- the cluster ---- */
+
+static bool shards_save(struct backup *b)
+{
+    struct survey *s = b->survey;
+    for (unsigned retries = 0;; retries++) {
+        bool listed = retries == 0 || survey_discover(s);
+        for (unsigned i = 0; listed && i < s->list.count; i++)
+            if (!b->disk_failed && !tool_interrupted())
+                shard_save(b, i);
+        if (!memchr(b->saved, 0, SLOTS))
+            return true;
+        if (b->disk_failed || tool_interrupted() || retries == RETRIES)
+            return false;
+        tool_print("Some slots are not saved yet. Trying them again.");
+        tool_sleep_ms(s->options->timeout_s * 1000 / RETRIES);
+    }
+}
+
+enum tool_outcome tool_backup(struct survey *s)
+{
+    struct backup b = {.survey = s,
+                       .directory = s->options->paths[0],
+                       .reader = {.route = key_count, .pause = may_continue}};
+    if (!survey_discover(s))
+        return TOOL_FAILED;
+    if (s->options->dry_run) {
+        tool_print("The cluster is ready for a backup.");
+        return TOOL_DONE;
+    }
+    if (!directory_make(b.directory))
+        return TOOL_FAILED;
+    tool_catch_signals();
+    text_printf(&b.manifest, BACKUP_MANIFEST_HEAD);
+    bool ok = shards_save(&b) && manifest_write(&b);
+    for (const struct backup_file *f = b.files; f && !ok; f = f->next)
+        unlink(f->path);
+    if (ok)
+        tool_print("The backup in %s is complete: %" PRIu64 " keys.", b.directory, b.keys);
+    else
+        tool_error("The backup has failed, and its files were deleted");
+    backup_files_free(b.files);
+    free(b.manifest.data);
+    return ok ? TOOL_DONE : tool_interrupted() ? TOOL_STOPPED : TOOL_FAILED;
+}

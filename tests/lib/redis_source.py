@@ -1,0 +1,93 @@
+"""Redis and Valkey clusters as the source of a migration, with data of every kind."""
+import contextlib
+import random
+import tempfile
+
+from cluster import Failed, Stock, end_stock, ok, within
+from contents import contents
+from resp import Error
+from standby import Cluster
+
+LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 7 end)"
+FAR_MS = 4102444800000
+
+
+class RedisCluster(Cluster):
+    """Its nodes share one address."""
+
+    def ranges(self):
+        return [(first, last, node) for node, reply in self.each("CLUSTER", "SLOTS").items()
+                for first, last, owner, *_ in ([(0, 16383, (0, node.port))] if isinstance(reply, Error) else reply)
+                if owner[1] == node.port]
+
+
+@contextlib.contextmanager
+def servers(count, *options):
+    with tempfile.TemporaryDirectory() as directory:
+        nodes = []
+        try:
+            nodes.extend(Stock(7000 + i, directory, "--repl-diskless-sync-delay", "0", "--repl-backlog-size", "64mb",
+                               "--repl-ping-replica-period", "1", *options) for i in range(count))
+            yield RedisCluster(nodes)
+        finally:
+            end_stock(nodes)
+
+
+def fill_varied(cluster, field_ttls=True, databases=1):
+    """Writes small and large values of each type, with and without TTLs, and a function library."""
+    cluster.fill(700)
+    for count in 3, 6000:
+        words = [b"%030d" % n for n in range(count)]
+        pairs = [word for n, name in enumerate(words) for word in (n / 4, name)]
+        keys = text, items, members, scores, fields, stream = ["%s:%d" % (name, count) for name in "tlszhx"]
+        cluster.load([("SET", text, random.Random(1).randbytes(50 * count) + bytes(count)), ("RPUSH", items, *words),
+                      ("SADD", members, *words), ("ZADD", scores, *pairs), ("HSET", fields, *pairs),
+                      *(("XADD", stream, n + 1, "f", words[n] * 20) for n in range(min(count, 400))),
+                      *(("PEXPIREAT", key, FAR_MS + count) for key in keys[::2])])
+        ok(cluster.owner(stream), "XGROUP", "CREATE", stream, "group", 0)
+        cluster.owner(stream).call("XREADGROUP", "GROUP", "group", "reader", "COUNT", 2, "STREAMS", stream, ">")
+        cluster.load([("XDEL", stream, 1)] + [("HPEXPIREAT", fields, FAR_MS, "FIELDS", 2, 0.25, 0.5)] * field_ttls)
+    cluster.load([("SET", "", ""), ("SET", b"\r\n\0", bytes(40000)), ("SADD", "integers", 1, 2)])
+    for database in range(1, databases):
+        for key in "abc":
+            assert cluster.owner(key).pipeline([("SELECT", database), ("SET", key, database), ("SELECT", 0)]) == [b"OK"] * 3
+    for node in cluster.primaries():
+        assert node.call("FUNCTION", "LOAD", LIBRARY % ("first", "first")) == b"first"
+
+
+class WithFieldTtls:
+    """Answers HPEXPIRETIME in place of a server that lacks it."""
+
+    def __init__(self, node):
+        self.node, self.pipeline = node, node.pipeline
+
+    def call(self, *words):
+        reply = self.node.call(*words)
+        return [-1] * words[3] if words[0] == "HPEXPIRETIME" and isinstance(reply, Error) else reply
+
+
+def values(cluster):
+    """Returns the contents of all primaries. Differing function libraries are kept apart."""
+    found = {}
+    for node in cluster.primaries():
+        own = contents(WithFieldTtls(node))
+        found["functions", *own.pop("functions")] = True
+        found.update({key: "on two primaries" if key in found else value for key, value in own.items()})
+    return found
+
+
+def await_values(cluster, want, seconds=30):
+    differences = []
+
+    def is_equal():
+        try:
+            got = values(cluster)
+        except (TypeError, KeyError, ValueError) as error:  # an error reply, from a slot that is being copied
+            got = {"unreadable": error}
+        differences[:] = [(key, want.get(key), got.get(key)) for key in want | got if want.get(key) != got.get(key)]
+        return not differences
+
+    try:
+        within(seconds, "equal values", is_equal)
+    except Failed:
+        raise Failed("%d keys differ; %r must be %.300r, not %.300r" % (len(differences), *differences[0])) from None
