@@ -3,14 +3,13 @@
  * the data, waits until the batches have finished. Clients do not see the keys, so the batches are
  * not isolated. */
 #include <stdlib.h>
-#include <string.h>
-#include "apply_batch.h"
+#include "apply_pipe.h"
 #include "apply_run.h"
 #include "handler.h"
 #include "import_private.h"
-#include "numbers.h"
 #include "park.h"
 #include "repl_feed.h"
+#include "request.h"
 
 /* After so many writes without an idle loop iteration, the link is the bottleneck. Only then are
  * batches worth the copy. */
@@ -20,27 +19,21 @@
 #define REST_FACTOR 32
 /* The batches may take this multiple of their size in the keyspace without reaching maxmemory. */
 #define GROWTH_FACTOR 16
-#define HEADER_BYTES 10 /* at most, of an array or a bulk string with its CRLF */
-
-struct import_batch {
-    struct apply_batch *apply;
-    uint8_t *bytes; /* [apply_bytes_max()] */
-    size_t len;
-};
 
 struct import_batches {
-    struct import_batch both[2];
-    struct import_batch *last, *next; /* last->len is 0 unless it runs */
-    bool due;                         /* the link waits for the next batch */
-    bool prepares;
+    struct apply_pipe pipe;
+    uint8_t *last, *next; /* the bytes of the two batches: [apply_bytes_max()] */
+    size_t last_len, next_len;
+    bool due; /* the link waits for the next batch */
 };
 
 void import_batches_free(struct import *job)
 {
-    for (unsigned i = 0; job->batches && i < count_of(job->batches->both); i++) {
-        apply_batch_free(job->batches->both[i].apply);
-        free(job->batches->both[i].bytes);
-    }
+    if (!job->batches)
+        return;
+    apply_pipe_fini(&job->batches->pipe);
+    free(job->batches->last);
+    free(job->batches->next);
     free(job->batches);
     job->batches = NULL;
 }
@@ -49,22 +42,16 @@ void import_batches_free(struct import *job)
 static bool batches_make(struct import *job)
 {
     struct import_batches *all = job->batches = calloc(1, sizeof(*all));
-    for (unsigned i = 0; all && i < count_of(all->both); i++) {
-        all->both[i].apply = apply_batch_new(job->worker);
-        all->both[i].bytes = malloc(apply_bytes_max(job->worker->node));
-        if (!all->both[i].apply || !all->both[i].bytes) {
-            import_batches_free(job);
-            return false;
-        }
-        all->last = &all->both[0];
-        all->next = &all->both[1];
-    }
-    return all != NULL;
+    size_t size = apply_bytes_max(job->worker->node);
+    if (all && !(apply_pipe_init(&all->pipe, job->worker, false) && (all->last = malloc(size)) &&
+                 (all->next = malloc(size))))
+        import_batches_free(job);
+    return job->batches != NULL;
 }
 
 bool import_batches_are_active(const struct import *job)
 {
-    return job->batches && job->batches->last->len + job->batches->next->len > 0;
+    return job->batches && (job->batches->pipe.runs || job->batches->next_len > 0);
 }
 
 bool import_batches_await(struct import *job, struct session *s)
@@ -77,24 +64,6 @@ bool import_batches_await(struct import *job, struct session *s)
 }
 
 /* ---- collecting ---- */
-
-static uint8_t *header_write(uint8_t *to, uint8_t sign, size_t number)
-{
-    char digits[NUMBER_TEXT_SIZE];
-    size_t len = format_u64(digits, number);
-    *to = sign;
-    return mempcpy(mempcpy(to + 1, digits, len), "\r\n", 2);
-}
-
-static void command_write(struct import_batch *b, const struct call *c)
-{
-    uint8_t *to = header_write(b->bytes + b->len, '*', c->argc);
-    for (uint32_t i = 0; i < c->argc; i++) {
-        to = header_write(to, '$', c->argv[i].len);
-        to = mempcpy(mempcpy(to, c->argv[i].data, c->argv[i].len), "\r\n", 2);
-    }
-    b->len = (size_t)(to - b->bytes);
-}
 
 /* Near maxmemory, each command needs its own eviction (import_memory.c). */
 static bool node_allows_batch(const struct import *job)
@@ -115,19 +84,16 @@ static bool link_is_busy(struct import *job)
 
 bool import_batch_take(struct import *job, const struct call *c)
 {
-    size_t bytes = job->running_bytes + c->argv[0].len + HEADER_BYTES * ((size_t)c->argc + 1);
-    uint64_t partitions = 0;
-    if (link_is_busy(job) && bytes <= APPLY_COMMAND_BYTES_MAX &&
-        c->argc <= APPLY_COMMAND_ARGS_MAX && node_allows_batch(job))
-        partitions = apply_partitions_of(c->command, c->argv, c->argc);
-    if (partitions == 0 || partitions & (partitions - 1) || (!job->batches && !batches_make(job)))
+    size_t bytes = request_size_max(c->argv, c->argc);
+    if (!link_is_busy(job) || bytes > APPLY_COMMAND_BYTES_MAX || c->argc > APPLY_COMMAND_ARGS_MAX ||
+        !node_allows_batch(job) || (!job->batches && !batches_make(job)))
         return import_batches_await(job, c->session);
-    struct import_batch *b = job->batches->next;
-    if (b->len + bytes > apply_bytes_max(job->worker->node) ||
-        !apply_batch_add(b->apply, (unsigned)__builtin_ctzll(partitions),
-                         apply_item_of(b->len, c->database, false)))
+    struct import_batches *all = job->batches;
+    if (all->next_len + bytes > apply_bytes_max(job->worker->node) ||
+        apply_pipe_route(&all->pipe, c->command, c->argv, c->argc,
+                         apply_item_of(all->next_len, c->database, false)) != APPLY_ROUTED)
         return import_batches_await(job, c->session);
-    command_write(b, c);
+    all->next_len += request_print((char *)all->next + all->next_len, c->argv, c->argc);
     if (c->argc > WORK_CHANGES_MAX) /* it runs in time slices, so its growth is not measured */
         job->stored_bytes += (int64_t)job->running_bytes;
     return true;
@@ -135,22 +101,19 @@ bool import_batch_take(struct import *job, const struct call *c)
 
 /* ---- running ---- */
 
-static void batch_clear(struct import_batch *b)
+/* Returns false while the last batch runs. */
+static bool last_finish(struct import *job)
 {
-    apply_batch_truncate(b->apply, 0);
-    b->len = 0;
-}
-
-static void last_finish(struct import *job)
-{
-    struct import_batch *b = job->batches->last;
-    job->stored_bytes += atomic_load_explicit(&b->apply->grown_bytes, memory_order_relaxed);
-    if (atomic_load_explicit(&b->apply->failures, memory_order_relaxed) > 0)
-        import_command_failed(job, atomic_load_explicit(&b->apply->failed, memory_order_relaxed),
-                              atomic_load_explicit(&b->apply->no_memory, memory_order_relaxed));
-    if (job->batches->due && !apply_batch_is_worthwhile(b->apply, b->len))
-        job->streak = -(int64_t)(REST_FACTOR * apply_batch_count(b->apply));
-    batch_clear(b);
+    struct import_batches *all = job->batches;
+    struct apply_result result;
+    if (!apply_pipe_finish(&all->pipe, &result))
+        return false;
+    job->stored_bytes += result.grown_bytes;
+    if (result.failures > 0)
+        import_command_failed(job, result.failed, result.no_memory);
+    if (all->due && !apply_batch_is_worthwhile(all->pipe.last, all->last_len))
+        job->streak = -(int64_t)(REST_FACTOR * apply_batch_count(all->pipe.last));
+    return true;
 }
 
 static bool is_receiving(const struct import *job)
@@ -162,22 +125,23 @@ static bool is_receiving(const struct import *job)
 static void next_start(struct import *job)
 {
     struct import_batches *all = job->batches;
-    struct import_batch *b = all->next;
+    uint8_t *bytes = all->next;
     struct worker *w = job->worker;
-    all->prepares = apply_batch_prepare(b->apply) == APPLY_WAITS;
-    if (all->prepares)
+    if (apply_pipe_prepare(&all->pipe) == APPLY_WAITS)
         return;
     if (is_receiving(job) && import_is_sound(job) && w->write_limits & WRITES_NO_MEMORY)
         import_break(job, IMPORT_NO_MEMORY);
     if (!is_receiving(job) || !apply_admits_writes(w) || (repl_is_on(w) && repl_feed_holds(w))) {
-        apply_batch_cancel(b->apply);
+        apply_pipe_cancel(&all->pipe);
         if (!is_receiving(job))
-            batch_clear(b);
+            all->next_len = 0; /* no further batch follows */
         return;
     }
-    apply_batch_start(b->apply, slice_from(b->bytes, b->len));
+    apply_pipe_start(&all->pipe, slice_from(bytes, all->next_len));
     all->next = all->last;
-    all->last = b;
+    all->last = bytes;
+    all->last_len = all->next_len;
+    all->next_len = 0;
     all->due = false;
 }
 
@@ -190,14 +154,12 @@ bool import_batches_run(struct import *job)
         job->streak = 0;
     if (!import_batches_are_active(job))
         return false;
-    if (all->last->len > 0 && !apply_batch_finish(all->last->apply)) {
+    if (all->pipe.runs && !last_finish(job)) {
         if (wrote && !all->due)
             apply_skip_turn(job->worker);
         return wrote;
     }
-    if (all->last->len > 0)
-        last_finish(job);
-    if (all->next->len > 0 && (all->due || all->prepares || !wrote))
+    if (all->next_len > 0 && (all->due || all->pipe.prepares || !wrote))
         next_start(job);
     all->due &= import_batches_are_active(job);
     return true;

@@ -23,11 +23,11 @@
 enum last_state { LAST_LOGGED, LAST_RUNS, LAST_FINISHED };
 
 struct follower_batches {
+    struct apply_pipe pipe;
     struct follower_batch both[2];
     struct follower_batch *last; /* has started; its bytes are no longer in the follower's buffer */
     struct follower_batch *next; /* covers the start of the follower's buffer */
     enum last_state state;
-    bool prepares;         /* the next batch is about to start */
     uint64_t retry_offset; /* no batch is tried before the stream has passed it */
     uint64_t retry_us;     /* nor before this time */
     uint64_t turn_us;      /* of the last stall_follow() */
@@ -39,10 +39,11 @@ struct follower_batches {
 
 static void batches_free(struct follower_batches *all)
 {
-    for (unsigned i = 0; all && i < count_of(all->both); i++) {
-        apply_batch_free(all->both[i].apply);
-        free(all->both[i].buffer);
-    }
+    if (!all)
+        return;
+    apply_pipe_fini(&all->pipe);
+    free(all->both[0].buffer);
+    free(all->both[1].buffer);
     free(all);
 }
 
@@ -50,17 +51,13 @@ static void batches_free(struct follower_batches *all)
 static struct follower_batches *batches_new(struct worker *w)
 {
     struct follower_batches *all = calloc(1, sizeof(*all));
-    if (!all)
+    if (!all || !apply_pipe_init(&all->pipe, w, true)) {
+        batches_free(all);
         return NULL;
-    for (unsigned i = 0; i < count_of(all->both); i++) {
-        struct apply_batch *apply = all->both[i].apply = apply_batch_new(w);
-        if (!apply) {
-            batches_free(all);
-            return NULL;
-        }
-        apply->isolated = true;
-        apply->on_key = w->node->cluster ? follower_count_foreign : NULL;
     }
+    if (w->node->cluster)
+        all->pipe.last->on_key = all->pipe.next->on_key = follower_count_foreign;
+    all->both[0].pipe = all->both[1].pipe = &all->pipe;
     all->last = &all->both[0];
     all->next = &all->both[1];
     return all;
@@ -124,18 +121,15 @@ static bool last_finish(struct follower *f)
 {
     struct follower_batches *all = f->batches;
     const struct follower_batch *b = all->last;
+    struct apply_result result;
     if (all->state != LAST_RUNS)
         return true;
-    if (!apply_batch_finish(b->apply))
+    if (!apply_pipe_finish(&all->pipe, &result))
         return false;
     follower_frame_count(f->worker, b);
-    uint32_t failures = atomic_load_explicit(&b->apply->failures, memory_order_relaxed);
-    metric_add(primary_commands_refused, failures);
+    metric_add(primary_commands_refused, result.failures);
     /* The link is still marked as running a batch, so that this reason replaces an earlier one. */
-    if (failures > 0 &&
-        !follower_tolerates(f, atomic_load_explicit(&b->apply->failed, memory_order_relaxed),
-                            atomic_load_explicit(&b->apply->no_memory, memory_order_relaxed),
-                            true)) {
+    if (result.failures > 0 && !follower_tolerates(f, result.failed, result.no_memory, true)) {
         all->state = LAST_LOGGED;
         return true;
     }
@@ -148,16 +142,14 @@ static bool last_finish(struct follower *f)
 
 bool follower_batch_is_active(const struct follower *f)
 {
-    return f->batches && (f->batches->prepares || f->batches->state == LAST_RUNS);
+    return f->batches && (f->batches->pipe.prepares || f->batches->state == LAST_RUNS);
 }
 
 bool follower_batch_end(struct follower *f)
 {
     if (!f->batches)
         return true;
-    if (f->batches->prepares)
-        apply_batch_cancel(f->batches->next->apply);
-    f->batches->prepares = false;
+    apply_pipe_cancel(&f->batches->pipe);
     if (!last_finish(f))
         return false;
     follower_batch_log(f);
@@ -204,8 +196,7 @@ static bool backlog_frame(struct follower *f)
 static void next_drop(struct follower *f)
 {
     struct follower_batches *all = f->batches;
-    apply_batch_cancel(all->next->apply);
-    all->prepares = false;
+    apply_pipe_cancel(&all->pipe);
     follower_batch_log(f);
     all->retry_offset = f->offset + all->next->span.len + all->next->closed;
     f->whole = f->len > 0;
@@ -215,20 +206,18 @@ static void next_drop(struct follower *f)
 static bool next_prepare(struct follower *f)
 {
     struct follower_batches *all = f->batches;
-    struct apply_batch *apply = all->next->apply;
     enum apply_readiness readiness = APPLY_REFUSED;
-    if (all->prepares || (f->worker->now_us >= all->retry_us &&
-                          apply_batch_is_worthwhile(apply, all->next->span.len)))
-        readiness = apply_batch_prepare(apply);
-    all->prepares = readiness == APPLY_WAITS;
-    if (all->prepares)
+    if (all->pipe.prepares || (f->worker->now_us >= all->retry_us &&
+                               apply_batch_is_worthwhile(all->pipe.next, all->next->span.len)))
+        readiness = apply_pipe_prepare(&all->pipe);
+    if (all->pipe.prepares)
         return true;
     if (readiness == APPLY_REFUSED || !next_may_start(f) || !spare_reserve(f)) {
         next_drop(f);
         return false;
     }
     follower_will_change(f, NULL);
-    apply_batch_start(apply, slice_from(f->bytes, all->next->span.len));
+    apply_pipe_start(&all->pipe, slice_from(f->bytes, all->next->span.len));
     follower_batch_log(f);
     buffers_swap(f);
     all->state = LAST_RUNS;
@@ -285,13 +274,13 @@ static enum follower_turn turn_run(struct follower *f)
         bool ran = f->batches->state == LAST_FINISHED;
         stall_follow(f, false); /* next_prepare() needs retry_us */
         bool continues = next_prepare(f);
-        stall_follow(f, f->batches->prepares);
+        stall_follow(f, f->batches->pipe.prepares);
         if (!continues)
             return ran ? FOLLOWER_TURN_BETWEEN : FOLLOWER_TURN_SERIAL;
-        if (f->batches->prepares)
+        if (f->batches->pipe.prepares)
             return FOLLOWER_TURN_WORKED;
     } else {
-        stall_follow(f, !apply_batch_has_untaken(f->batches->last->apply));
+        stall_follow(f, !apply_batch_has_untaken(f->batches->pipe.last));
     }
     return next_fill(f) || !active ? FOLLOWER_TURN_WORKED : FOLLOWER_TURN_WAITS;
 }
@@ -302,7 +291,7 @@ enum follower_turn follower_batch_turn(struct follower *f)
         return FOLLOWER_TURN_SERIAL;
     uint64_t start = clock_tsc();
     enum follower_turn turn = turn_run(f);
-    if (turn == FOLLOWER_TURN_WORKED && !f->batches->prepares)
+    if (turn == FOLLOWER_TURN_WORKED && !f->batches->pipe.prepares)
         metric_add(apply_serial_cycles, clock_tsc() - start);
     return turn;
 }

@@ -4,7 +4,7 @@
  *
  * Owner: the link's lcore. Memory: two batches, of apply_bytes_max() each. */
 #pragma once
-#include "apply_batch.h"
+#include "apply_pipe.h"
 #include "follower_private.h"
 
 /* Commands that have no effect beyond framing. They count in the statistics nevertheless. */
@@ -25,7 +25,7 @@ struct follower_span {
 };
 
 struct follower_batch {
-    struct apply_batch *apply;
+    struct apply_pipe *pipe; /* its commands are framed into pipe->next */
     struct follower_span span;
     size_t seen;     /* bytes of input at the last follower_frame() */
     bool closed;     /* it is full, or the next command must run alone */

@@ -23,7 +23,7 @@ struct framer {
 
 void follower_frame_begin(const struct follower *f, struct follower_batch *b, uint16_t database)
 {
-    apply_batch_truncate(b->apply, 0);
+    apply_batch_truncate(b->pipe->next, 0);
     b->span = (struct follower_span){.database = database};
     b->seen = 0;
     b->closed = false;
@@ -78,22 +78,16 @@ static bool frame_keyless(struct framer *fr, const struct command *command,
 static bool frame_any(struct framer *fr, const struct command *command, const struct slice *argv,
                       uint32_t argc)
 {
-    uint64_t partitions = apply_partitions_of(command, argv, argc);
-    bool split = (partitions & (partitions - 1)) != 0;
-    if (partitions == 0)
+    enum apply_route route =
+        apply_pipe_route(fr->batch->pipe, command, argv, argc,
+                         apply_item_of(fr->span.len, fr->span.database, false));
+    if (route == APPLY_ALONE)
         return frame_keyless(fr, command, argv, argc);
-    if (split && !apply_may_split(command, argc))
-        return false;
     if (command->flags & CMD_ONE_KEY && command->keys[0].begin == 1 && !command->any_key) {
         fr->simple = command;
         fr->simple_argc = argc;
     }
-    for (; partitions != 0; partitions &= partitions - 1) {
-        if (!apply_batch_add(fr->batch->apply, (unsigned)__builtin_ctzll(partitions),
-                             apply_item_of(fr->span.len, fr->span.database, split)))
-            return false;
-    }
-    return true;
+    return route == APPLY_ROUTED;
 }
 
 static inline bool frame_command(struct framer *fr, const struct command *command,
@@ -103,7 +97,7 @@ static inline bool frame_command(struct framer *fr, const struct command *comman
         return false;
     if (likely_false(command != fr->simple || argc != fr->simple_argc))
         return frame_any(fr, command, argv, argc);
-    return apply_batch_add(fr->batch->apply, apply_partition(key_slot(argv[1])),
+    return apply_batch_add(fr->batch->pipe->next, apply_partition(key_slot(argv[1])),
                            apply_item_of(fr->span.len, fr->span.database, false));
 }
 
@@ -147,7 +141,7 @@ static uint32_t triples_find(const struct short_head *cached, struct slice input
 /* Frames repetitions of fr->simple. input ends where the batch is full. */
 static void frame_triples(struct framer *fr, const struct short_head *head, struct slice input)
 {
-    struct apply_batch *apply = fr->batch->apply;
+    struct apply_batch *apply = fr->batch->pipe->next;
     const uint16_t database = fr->span.database;
     uint32_t starts[GROUP + 1], added;
     uint16_t slots[GROUP];
@@ -213,7 +207,7 @@ void follower_frame(const struct follower *f, struct follower_batch *b, struct s
     if (!fr.in_transaction)
         b->span = fr.span;
     if (fr.in_transaction || b->closed)
-        apply_batch_truncate(b->apply, b->span.len);
+        apply_batch_truncate(b->pipe->next, b->span.len);
 }
 
 void follower_frame_count(struct worker *w, const struct follower_batch *b)
