@@ -18,7 +18,7 @@ exec_layers = {
   'admin': files('admin/acl_recheck.c', 'admin/admin_ask.c'),
   'dispatch': files('dispatch/burst.c', 'dispatch/command_prefetch.c', 'dispatch/dispatch.c', 'dispatch/gate_burst.c',
     'dispatch/gate_loop.c', 'dispatch/hot_read.c', 'dispatch/transaction_run.c'),
-  'apply': files('apply/apply_batch.c', 'apply/apply_pipe.c', 'apply/apply_run.c'),
+  'apply': files('apply/apply_batch.c', 'apply/apply_pipe.c', 'apply/apply_run.c', 'apply/site_record_log.c'),
 }
 inc_exec = []
 exec_libs = []

@@ -21,6 +21,8 @@ struct placing {
 static void exchange(struct placing *p)
 {
     struct load_result *result = p->result;
+    struct site_slots *site = &p->worker->node->persistence->site;
+    site_slots_load(site, slice_str("")); /* readers are not stopped */
     (void)ks_lock_many(p->worker->ks, NULL, 0, true);
     ks_replace_all(p->worker->ks, result->data);
     tracking_flush(p->worker);
@@ -35,6 +37,8 @@ static void exchange(struct placing *p)
     else
         slot_move_list_free(result->info.moves); /* a standalone node serves all slots */
     result->info.moves = NULL;
+    if (result->info.site && p->worker->node->cluster)
+        site_slots_load(site, slice_str(result->info.site));
 }
 
 static void placing_end(struct placing *p)
@@ -101,6 +105,7 @@ static void drop_old(struct worker *w, void *arg)
     functions_replace(w->node->persistence, NULL);
     upcalls.scripts->replace(w->node, NULL);
     slot_moves_replace(&w->node->persistence->moves, NULL);
+    site_slots_load(&w->node->persistence->site, slice_str(""));
     d->placed(d->arg, d->log_end);
     clients_hold_back(w->node, false);
     write_barrier_end(d->barrier);

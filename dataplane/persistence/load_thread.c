@@ -356,6 +356,7 @@ static void load_end(struct load *l)
     l->load.info.functions = NULL;
     l->load.info.scripts = NULL;
     l->load.info.moves = NULL;
+    l->load.info.site = NULL;
     rdb_load_fini(&l->load);
     for (unsigned i = 0; i < l->threads; i++) {
         if (l->loaders[i])
@@ -425,6 +426,7 @@ void load_free(struct load *l)
     function_libraries_free(l->result.info.functions);
     saved_scripts_free(l->result.info.scripts);
     slot_move_list_free(l->result.info.moves);
+    free(l->result.info.site);
     keyspace_free(l->result.data);
     pthread_mutex_destroy(&l->lock);
     free(l->loaders[0]);

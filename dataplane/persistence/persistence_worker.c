@@ -10,6 +10,7 @@ bool persistence_node_new(struct node *node)
     if (!node->persistence)
         return false;
     pthread_mutex_init(&node->persistence->functions_lock, NULL);
+    site_slots_init(&node->persistence->site);
     slot_moves_init(&node->persistence->moves);
     node->persistence->rdb_saves = rdb_saves_new();
     node->persistence->aof = aof_new();
@@ -24,6 +25,8 @@ void persistence_node_free(struct node *node)
     function_libraries_free(node->persistence->functions);
     rdb_saves_free(node->persistence->rdb_saves);
     pthread_mutex_destroy(&node->persistence->functions_lock);
+    site_slots_fini(&node->persistence->site);
+    free(atomic_load_explicit(&node->persistence->feed_watch, memory_order_relaxed));
     slot_moves_fini(&node->persistence->moves);
     free(node->persistence);
 }

@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include "rdb_write.h"
+#include "site_slots.h"
 #include "slot_moves.h"
 #include "worker.h"
 
@@ -33,6 +34,9 @@ struct persistence_node {
     pthread_mutex_t functions_lock;
     _Atomic(uint64_t) functions_generation; /* incremented by each change */
     struct slot_moves moves;
+    struct site_slots site;
+    /* migration/feed/feed_watch.c: one allocation; w: the first lcore (release), r: any lcore. */
+    _Atomic(struct feed_watch *) feed_watch;
 };
 
 /* Returns false if out of memory; persistence_node_free() then frees the partial state. */

@@ -6,6 +6,7 @@
 #include "numbers.h"
 #include "rdb_format.h"
 #include "rdb_span.h"
+#include "site_slots.h"
 #include "repl_log.h"
 
 #define MODULE_WARNINGS_MAX 16 /* per file */
@@ -84,6 +85,7 @@ void rdb_load_fini(struct rdb_load *l)
     function_libraries_free(l->info.functions);
     saved_scripts_free(l->info.scripts);
     slot_move_list_free(l->info.moves);
+    free(l->info.site);
 }
 
 static enum rdb_result wrong(struct rdb_load *l, enum rdb_result result, const char *error)
@@ -128,6 +130,12 @@ static void aux_take(struct rdb_load *l)
 
 static enum rdb_result aux_move_take(struct rdb_load *l)
 {
+    if (slice_equal(l->file.name, slice_str(SITE_SLOTS_AUX)) && l->file.text.len > 0) {
+        free(l->info.site);
+        if (!(l->info.site = calloc(1, l->file.text.len + 1)))
+            return RDB_NO_MEMORY;
+        memcpy(l->info.site, l->file.text.data, l->file.text.len);
+    }
     if (slice_equal(l->file.name, slice_str(SLOT_MOVE_AUX)))
         return slot_move_list_aux(&l->info.moves, l->file.text) ? RDB_DONE : RDB_NO_MEMORY;
     if (!l->options.followed || !slice_equal(l->file.name, slice_str("cluster-asm-task")))
@@ -191,7 +199,8 @@ static void age_set(const struct rdb_load *l, struct entry *e)
 static bool is_expired(const struct rdb_load *l)
 {
     int64_t expiry_ms = l->file.expiry_ms;
-    bool keep = !l->options.ks || l->options.keep_expired || l->info.repl_offset >= 0;
+    bool keep =
+        !l->options.ks || l->options.keep_expired || l->info.repl_offset >= 0 || l->info.site;
     return !keep && expiry_ms != EXPIRY_NONE && expiry_ms < l->options.ks->now_ms;
 }
 
@@ -380,7 +389,7 @@ static bool span_take(struct rdb_load *l, const struct slice *in, bool last)
                               .offset = l->offset + (uint64_t)(rest->data - in->data),
                               .database = l->file.database,
                               .version = l->file.version,
-                              .positioned = l->info.repl_offset >= 0};
+                              .positioned = l->info.repl_offset >= 0 || l->info.site};
     l->has_keys |= scan.len > 0;
     l->file.database = scan.database;
     *rest = slice_from(rest->data + scan.len, rest->len - scan.len);

@@ -84,6 +84,7 @@ struct rdb_load_info {
     struct function_library *functions; /* in their order */
     struct saved_script *scripts;
     struct slot_move *moves; /* with options.followed: the primary's atomic slot migrations */
+    char *site;              /* the lines of site_slots_save(); NULL: none */
 };
 
 /* Whole key records in the input of a step. */
@@ -91,7 +92,7 @@ struct rdb_span {
     struct slice bytes;
     uint64_t offset, database; /* of the first byte */
     unsigned version;
-    bool positioned; /* the file has a replication offset */
+    bool positioned; /* the file has a replication offset or the positions of a standby */
 };
 
 #define RDB_SPANS_MAX 1024

@@ -70,6 +70,18 @@ static void import_write_for_valkey(void *arg, const struct slot_move *move)
     }
 }
 
+static void site_write(struct rdb_writer *out, struct site_slots *site)
+{
+    struct text lines = {0};
+    site_slots_save(site, &lines);
+    if (lines.len > 0) {
+        rdb_write_byte(out, RDB_OP_AUX);
+        rdb_write_string(out, slice_str(SITE_SLOTS_AUX));
+        text_write(out, slice_from(lines.data, lines.len));
+    }
+    free(lines.data);
+}
+
 void rdb_record_head(struct worker *w, struct rdb_writer *out, unsigned version)
 {
     char magic[24];
@@ -94,6 +106,7 @@ void rdb_record_state(struct worker *w, struct rdb_writer *out, const char *repl
         aux_number(out, "repl-offset", log_end);
     }
     aux_number(out, "aof-base", 0);
+    site_write(out, &node->persistence->site);
     slot_moves_each_import(&node->persistence->moves,
                            valkey ? import_write_for_valkey : import_write, out);
     (void)upcalls.scripts->each(node, script_write, out);

@@ -152,20 +152,19 @@ static void exec_queue(struct call *c, const struct transaction *t)
 {
     struct worker *w = c->worker;
     uint64_t start_tsc = w->tsc;
-    bool failed = false;
+    c->reply->failed_within = false;
     reply_array(c->reply, t->count);
     for (const struct queued_command *q = t->first; q; q = exec_next(c, q)) {
         struct call nested = call_within(c, q->command, q->argv, q->argc, q->database);
         if (may_run(&nested))
             command_call_nested(&nested);
         c->tracks = nested.tracks; /* CLIENT TRACKING and CACHING hold for those behind them */
-        failed |= c->reply->failed && q->command->flags & CMD_WRITE;
+        c->reply->failed_within |= c->reply->failed && q->command->flags & CMD_WRITE;
         reply_follow_session(c);
     }
     /* EXEC's own duration is that of the whole; its commands' errors are theirs. */
     w->tsc = start_tsc;
     c->reply->failed = false;
-    c->reply->failed_within = failed;
 }
 
 static void exec_held(struct call *c, struct transaction *t)

@@ -7,6 +7,7 @@
 #include "job.h"
 #include "keyhash.h"
 #include "keyspace.h"
+#include "persistence_worker.h"
 #include "repl_feed.h"
 #include "reserve.h"
 #include "tracking.h"
@@ -116,6 +117,7 @@ static bool drop_all(struct slot_drop *d, struct ks *ks)
         if (!ks_claim(ks, d->claim, drop_granted, d))
             return true;
     }
+    site_slots_load(&d->worker->node->persistence->site, slice_str(""));
     ks_flush_all(ks);
     tracking_flush(d->worker);
     ks_claim_release(ks, d->claim);

@@ -11,6 +11,7 @@
 #include "numbers.h"
 #include "park.h"
 #include "persistence_worker.h"
+#include "qsbr.h"
 #include "repl_pending.h"
 #include "reserve.h"
 
@@ -237,6 +238,8 @@ static void follower_drop(struct follower *f)
     f->worker->settle = NULL;
     resp_parser_free(&f->parser);
     kept_args_free(&f->function);
+    if (f->hiding)
+        qsbr_grace_free(f->hiding);
     follower_batch_free(f);
     free(f->dropped > 0 ? f->bytes - f->dropped : f->bytes);
     free(f->early);

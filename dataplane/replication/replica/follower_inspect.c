@@ -10,7 +10,9 @@
 #include "log.h"
 #include "numbers.h"
 #include "persistence_worker.h"
+#include "qsbr.h"
 #include "repl_log.h"
+#include "site_record_log.h"
 
 /* ---- function libraries, which change only in a write barrier ---- */
 
@@ -176,12 +178,38 @@ static enum inspected subcommand_inspect(struct follower *f, const struct follow
     return INSPECTED_STOP;
 }
 
+/* PING with an argument may be a record of a standby's slot table, or the mark of a scrub. */
+static enum inspected ping_inspect(struct follower *f, const struct follower_command *c)
+{
+    struct site_position position;
+    struct hash_slot_set slots;
+    if (!f->worker->node->cluster || !site_record_parse(c->hint.argv[1], &position, slots.words))
+        return follower_scrub_inspect(f, c);
+    if (f->session->flags & SESSION_MULTI) {
+        if (site_record_queue(f->session, c->hint.argv[1]))
+            return INSPECTED_DONE;
+        follower_fail(f, FOLLOWER_GOES_ON, "no memory to apply a transaction");
+        return INSPECTED_STOP;
+    }
+    site_slots_put(&f->worker->node->persistence->site, &position, slots.words);
+    if (position.state != SITE_SLOT_NONE || f->link->file)
+        return INSPECTED_DONE;
+    /* Reads that were admitted before must end before the slots change. */
+    if (!f->hiding)
+        f->hiding = qsbr_grace_begin();
+    if (!qsbr_grace_passed(f->hiding))
+        return INSPECTED_WAIT;
+    qsbr_grace_free(f->hiding);
+    f->hiding = NULL;
+    return INSPECTED_DONE;
+}
+
 /* Classifies a command that is neither a write nor SELECT. */
 static enum inspected others_inspect(struct follower *f, const struct follower_command *c)
 {
     const struct slice *argv = c->hint.argv;
     if (slice_equal_word(argv[0], "ping"))
-        return c->hint.argc == 2 ? follower_scrub_inspect(f, c) : INSPECTED_DONE;
+        return c->hint.argc == 2 ? ping_inspect(f, c) : INSPECTED_DONE;
     if (slice_equal_word(argv[0], "replconf")) {
         if (c->hint.argc > 1 && slice_equal_word(argv[1], "getack"))
             follower_acknowledge(f);

@@ -57,6 +57,7 @@ struct follower {
     /* FUNCTION, which waits for a write barrier; argv NULL: none does. */
     struct kept_args function;
     uint32_t function_argc;
+    struct qsbr_grace *hiding; /* for the readers of slots that a standby has hidden; NULL: none */
 };
 
 /* Something has come. */

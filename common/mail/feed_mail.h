@@ -1,0 +1,52 @@
+/* One incoming feed of a standby primary: a connection to one source node, for some hash slots
+ * (docs/internals/standby.md). An lcore owns the connection and applies the data
+ * (dataplane/migration/feed/feed.h). The slots' progress is in site_slots.h.
+ *
+ * The control thread allocates a zeroed job and passes it to feed_start(). The lcore posts `ended`
+ * exactly once, after a failure or after feed_stop(), and does not touch the job afterwards. It
+ * never reconnects. Jobs that have not ended must have disjoint slots.
+ *
+ * Memory ordering: the two mails cover all fields but the atomic ones, which are relaxed. */
+#pragma once
+#include <stdatomic.h>
+#include "keyhash.h"
+#include "mailbox.h"
+#include "stream.h"
+
+#define FEED_TEXT_SIZE 256
+
+struct worker;
+
+struct feed_job {
+    /* Set by the control thread before feed_start(). */
+    uint8_t address[16]; /* IPv4 as ::ffff:a.b.c.d */
+    uint16_t port;
+    uint64_t slots[SLOTS / 64]; /* those that are moving at either site are left out meanwhile */
+    bool functions;             /* this feed supplies the node's function libraries */
+    /* NULL for a slotwire source. Otherwise it runs on the lcore and returns a stream that speaks
+     * feed_wire.h from its `connected` call on, or NULL. It may set `error` before the stream ends.
+     */
+    struct stream *(*open)(struct feed_job *job, struct worker *w,
+                           const struct stream_user_ops *user_ops, void *user);
+    void *open_arg;
+    struct mailbox *control;
+    struct mail ended; /* the control thread sets `run` */
+
+    char error[FEED_TEXT_SIZE]; /* valid with `ended`; "" after feed_stop() */
+
+    /* w: the lcore, r: any. */
+    _Atomic(bool) up;                    /* a mark has been applied */
+    _Atomic(uint64_t) bytes, wire_bytes; /* in both directions, before and after compression */
+    _Atomic(uint64_t) reconciled_slots;  /* including first copies */
+    _Atomic(uint64_t) copied_commands;   /* received for slots that were being reconciled */
+
+    /* Private. */
+    _Atomic(bool) stop;
+    struct mail start;
+};
+
+/* Control thread. The lcore notices it within a millisecond. */
+static inline void feed_stop(struct feed_job *job)
+{
+    atomic_store_explicit(&job->stop, true, memory_order_relaxed);
+}

@@ -1,0 +1,59 @@
+#include "site_record_log.h"
+#include <stdlib.h>
+#include "claim.h"
+#include "pause.h"
+#include "propagate.h"
+#include "transaction.h"
+
+static void record_run(struct call *c)
+{
+    struct site_position position;
+    struct hash_slot_set slots;
+    struct text text = {0};
+    reply_ok(c->reply);
+    if (!site_record_parse(c->argv[1], &position, slots.words))
+        return;
+    if (c->reply->failed_within)
+        position.state = SITE_SLOT_NONE;
+    site_slots_put(&c->worker->node->persistence->site, &position, slots.words);
+    site_record_print(&text, &position, slots.words);
+    call_says(c, SAY("PING"), slice_from(text.data, text.len));
+    free(text.data);
+}
+
+bool site_record_queue(struct session *s, struct slice record)
+{
+    /* It has the statistics of PING, but no client can call it. */
+    static _Thread_local struct command command;
+    struct slice argv[] = {SAY("PING"), record}, name = argv[0];
+    const struct command *ping = command_lookup(name);
+    command = *(ping ? ping : command_lookup_renamed(&name, true));
+    command.handler = record_run;
+    return transaction_queue(s, &command, command.flags, argv, count_of(argv));
+}
+
+void site_record_log(struct worker *w, const struct site_position *position,
+                     const struct hash_slot_set *slots)
+{
+    struct text text = {0};
+    site_slots_put(&w->node->persistence->site, position, slots->words);
+    site_record_print(&text, position, slots->words);
+    const struct slice argv[] = {SAY("PING"), slice_from(text.data, text.len)};
+    repl_record(w, 0, argv, count_of(argv));
+    free(text.data);
+}
+
+/* It behaves like a write to a key. The role changes in a write barrier, and only the primary's
+ * stream may enter the log of a replica. */
+bool site_record_try(struct worker *w, const struct site_position *position,
+                     const struct hash_slot_set *slots)
+{
+    const struct key key = key_of(SAY(SITE_SLOTS_AUX));
+    bool allowed = (!ks_lock(w->ks, key.slot) || ks_claim_allows(w->ks, &key, true)) &&
+                   !atomic_load_explicit(&w->node->follows, memory_order_relaxed) &&
+                   pause_now(w) == PAUSE_NONE;
+    if (allowed)
+        site_record_log(w, position, slots);
+    ks_unlock(w->ks, key.slot);
+    return allowed;
+}
