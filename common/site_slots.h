@@ -18,6 +18,8 @@
 
 #define SITE_RECORD_PREFIX "slotwire-site "
 #define SITE_SLOTS_AUX "slotwire-site"
+/* What an outgoing feed adds to node->exports. Unlike other exports, it tolerates any write. */
+#define SITE_FEED_EXPORT 65536u
 
 /* A place between two transactions of a replication stream. */
 struct site_offset {
@@ -49,6 +51,7 @@ struct site_slots {
     _Atomic(struct site_slot *) slots; /* [SLOTS]; NULL: there has been no record */
     _Atomic(uint64_t) epoch, sealing;
     _Atomic(uint64_t) loads; /* calls of site_slots_load() */
+    _Atomic(uint32_t) senders; /* outgoing feeds; relaxed */
 };
 
 void site_slots_init(struct site_slots *t);

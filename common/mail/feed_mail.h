@@ -32,11 +32,12 @@ struct feed_job {
     struct mailbox *control;
     struct mail ended; /* the control thread sets `run` */
 
-    char error[FEED_TEXT_SIZE]; /* valid with `ended`; "" after feed_stop() */
+    char error[FEED_TEXT_SIZE]; /* valid with `ended`; "": stopped, or it needs a new connection */
 
     /* w: the lcore, r: any. */
     _Atomic(bool) up;                    /* a mark has been applied */
-    _Atomic(uint64_t) bytes, wire_bytes; /* in both directions, before and after compression */
+    _Atomic(uint64_t) bytes, wire_bytes; /* received, after and before decompression */
+    _Atomic(uint64_t) output_bytes;
     _Atomic(uint64_t) reconciled_slots;  /* including first copies */
     _Atomic(uint64_t) copied_commands;   /* received for slots that were being reconciled */
 

@@ -51,16 +51,16 @@ foreach room, sources : command_rooms
   inc_commands += include_directories(room)
   commands_sources += sources
   command_libs += static_library('commands_' + room, sources, families_h,
-    include_directories: inc_commands, dependencies: [repl_replica_dep, import_dep, scripts_dep])
+    include_directories: inc_commands, dependencies: [repl_replica_dep, import_dep, feed_dep, scripts_dep])
 endforeach
 commands_lib = static_library('commands', 'replayer.c', 'table.c', 'upcalls_register.c', 'worker_tables.c', families_h,
-  include_directories: inc_commands, dependencies: [repl_replica_dep, import_dep, scripts_dep])
+  include_directories: inc_commands, dependencies: [repl_replica_dep, import_dep, feed_dep, scripts_dep])
 
 commands_dep = declare_dependency(
   include_directories: inc_commands,
   sources: families_h,
   link_with: [commands_lib, command_libs],
-  dependencies: [repl_replica_dep, import_dep, scripts_dep])
+  dependencies: [repl_replica_dep, import_dep, feed_dep, scripts_dep])
 
 command_tests = {
   'strings': ['bitmap', 'hyperloglog', 'in_place', 'lcs', 'string', 'string_conditional'],

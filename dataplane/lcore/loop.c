@@ -7,6 +7,7 @@
 #include "clock.h"
 #include "export.h"
 #include "field_expiry.h"
+#include "feed.h"
 #include "follow_view.h"
 #include "follower.h"
 #include "gate.h"
@@ -229,6 +230,7 @@ void lcore_follow_view(struct worker *w)
     tracking_follow_view(w);
     pubsub_follow_view(w);
     blocking_follow_view(w);
+    feeds_watch(w);
 }
 
 static bool lcore_cron(struct lcore *l)

@@ -7,6 +7,7 @@
 #include "cluster_cmd.h"
 #include "cluster_view.h"
 #include "families.h"
+#include "feed.h"
 #include "gate.h"
 #include "hash_slots.h"
 #include "import.h"
@@ -114,6 +115,12 @@ void cmd_cluster_keyslot(struct call *c)
 {
     if (cluster_is_enabled(c))
         reply_i64(c->reply, key_slot(c->argv[2]));
+}
+
+void cmd_cluster_sitefeed(struct call *c)
+{
+    if (cluster_is_enabled(c))
+        feed_command(c);
 }
 
 void cmd_cluster_syncslots(struct call *c)
@@ -263,6 +270,8 @@ void cmd_cluster_help(struct call *c)
         "    STATUS returns the state of synchronous replication in this node's shard. ACCEPT-LOSS",
         "    restarts a shard that has lost its in-sync set with this node's data. With an ID,",
         "    this node replaces the lost shard of that node.",
+        "SITEFEED <version> <compression>",
+        "    Internal: a standby cluster reads keys and their changes with it.",
         "SYNCSLOTS <message> [<argument> ...]",
         "    Internal: the source of an atomic slot migration sends it to the target.",
         "VOTERS [SET <node-id> [<node-id> ...]|IMPLICIT|ACCEPT-LOSS [EMPTY]]",

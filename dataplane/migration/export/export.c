@@ -110,6 +110,7 @@ static bool claim_await(struct export *x, struct claim *claim)
 bool export_claim(struct export *x, struct claim *claim)
 {
     struct ks *ks = x->worker->ks;
+    x->claims = true;
     if (!claim)
         export_fail(x, "Out of memory on the source");
     if (x->failed || !(ks_claim(ks, claim, on_granted, x) || claim_await(x, claim))) {
@@ -129,6 +130,7 @@ bool export_claim(struct export *x, struct claim *claim)
 
 void export_release(struct export *x, struct claim *claim)
 {
+    x->claims = false;
     ks_claim_release(x->worker->ks, claim);
     claim_free(claim);
 }

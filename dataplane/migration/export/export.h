@@ -1,5 +1,5 @@
 /* Sends keys slot after slot, together with every change to the keys that have been sent
- * (docs/internals/slot-migration.md). An export is one of two kinds:
+ * (docs/internals/slot-migration.md). Besides the ends of a feed (feed.h), there are two kinds:
  *
  *  - The source's data path of an atomic slot migration. It sends some hash slots to the target as
  *    commands, and the control thread directs it by mail (common/mail/export_mail.h).

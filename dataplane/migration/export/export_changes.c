@@ -16,6 +16,7 @@
 #include "hash_slots.h"
 #include "numbers.h"
 #include "repl_log.h"
+#include "site_slots.h"
 #include "xstream_type.h"
 
 #define ARGS_INLINE 64
@@ -42,10 +43,15 @@ static void open_in_barrier(void *arg, uint64_t log_end)
         export_fail(x, "Cannot read the replication log of the source");
 }
 
+static uint32_t count_unit(const struct export *x)
+{
+    return x->kind->change ? SITE_FEED_EXPORT : 1;
+}
+
 void export_changes_open(struct export *x)
 {
     /* Counted before the barrier, so that one that switches the log off sees it or comes first. */
-    atomic_fetch_add_explicit(&x->worker->node->exports, 1, memory_order_seq_cst);
+    atomic_fetch_add_explicit(&x->worker->node->exports, count_unit(x), memory_order_seq_cst);
     x->changes.counted = true;
     write_barrier(x->worker, open_in_barrier, x);
     export_await(x);
@@ -59,7 +65,7 @@ void export_changes_close(struct export *x)
     if (c->reader.block)
         chain_reader_close(&c->reader);
     if (c->counted)
-        atomic_fetch_sub_explicit(&x->worker->node->exports, 1, memory_order_relaxed);
+        atomic_fetch_sub_explicit(&x->worker->node->exports, count_unit(x), memory_order_relaxed);
     resp_parser_free(&c->parser);
     free(c->copy);
     *c = (struct export_changes){0};
@@ -145,8 +151,7 @@ static void mixed_process(struct export *x, const struct call *c, uint32_t sent)
         written_keys_invalidate(x, c);
 }
 
-/* Returns true if the target has all keys of the command. */
-static bool keys_are_sent(struct export *x, const struct command *command,
+bool export_keys_are_sent(struct export *x, const struct command *command,
                           const struct resp_command *r)
 {
     struct key room[COMMAND_KEYS_INLINE], *allocated;
@@ -161,10 +166,12 @@ static bool keys_are_sent(struct export *x, const struct command *command,
     for (uint32_t i = 0; i < c.key_count; i++)
         sent += key_is_sent(x, &c.keys[i]);
     bool all = sent == c.key_count && !(command->any_key && command->any_key(r->argv, r->argc));
-    if (!all && sent > 0)
+    if (x->compares)
+        written_keys_invalidate(x, &c);
+    else if (!all && sent > 0)
         mixed_process(x, &c, sent);
     free(allocated);
-    return all;
+    return all && !x->compares;
 }
 
 /* Expiry and eviction continue during the pause. The target expires its own copy, and may keep an
@@ -201,10 +208,10 @@ static bool whole_is_due(struct export *x, const struct command *command,
         if (slot > x->slot || (slot < x->slot && !x->pending.first))
             return slot < x->slot;
     }
-    return keys_are_sent(x, command, r);
+    return export_keys_are_sent(x, command, r);
 }
 
-static const struct command *command_find(const struct resp_command *r)
+const struct command *export_command_find(const struct resp_command *r)
 {
     struct slice name = r->argv[0];
     const struct command *command = command_lookup(name);
@@ -220,7 +227,7 @@ static const struct command *command_find(const struct resp_command *r)
 static bool command_is_due(struct export *x, const struct resp_command *r)
 {
     static const char *const extended[] = {"xidmprecord", "xcfgset", "xnack", NULL};
-    const struct command *command = command_find(r);
+    const struct command *command = export_command_find(r);
     int64_t database;
     uint32_t at;
     if (command && command->role == ROLE_SELECT && parse_i64(r->argv[1], &database))
@@ -238,7 +245,7 @@ static bool command_is_due(struct export *x, const struct resp_command *r)
         return whole_is_due(x, command, r, r->argv[at]);
     unsigned slot = key_slot(r->argv[at]);
     if (!export_has_slot(x, slot) || slot > x->slot ||
-        (slot == x->slot && !keys_are_sent(x, command, r)))
+        (slot == x->slot && !export_keys_are_sent(x, command, r)))
         return false;
     if (x->paused)
         paused_check(x, command);
@@ -250,7 +257,7 @@ static bool command_is_due(struct export *x, const struct resp_command *r)
 static void command_process(struct export *x, const struct resp_command *r, const uint8_t *bytes)
 {
     if (!command_is_due(x, r) ||
-        (x->deferred.active && export_defer(x, command_find(r), r->argv, r->argc)))
+        (x->deferred.active && export_defer(x, export_command_find(r), r->argv, r->argc)))
         return;
     export_select(x, x->changes.database);
     export_write(x, slice_from(bytes, r->consumed));
@@ -319,7 +326,7 @@ static bool piece_process(struct export *x, struct slice piece)
         return false;
     }
     if (result == RESP_COMMAND)
-        command_process(x, &r, data.data);
+        (x->kind->change ? x->kind->change : command_process)(x, &r, data.data);
     chain_reader_skip(&c->reader, r.consumed - before);
     if (resp_parser_lends(&c->parser))
         resp_parser_trim(&c->parser);
@@ -332,16 +339,24 @@ void export_changes_drain_to(struct export *x, uint64_t end)
     struct chain_reader *reader = &x->changes.reader;
     for (unsigned count = 1; !x->failed && reader->offset < end; count++) {
         struct slice piece = chain_reader_peek(reader);
-        if (piece.len == 0) /* the log was restarted, which the next time slice reports */
+        if (piece.len == 0) { /* the log was restarted, which the next time slice reports */
             export_yield(x, true);
-        else if (!piece_process(x, piece) || count % PACE_COMMANDS == 0)
+            continue;
+        }
+        bool pauses = !piece_process(x, piece) || count % PACE_COMMANDS == 0;
+        if (x->kind->between_changes)
+            x->kind->between_changes(x, pauses);
+        if (pauses)
             export_pace(x);
     }
+    if (x->kind->between_changes && !x->failed)
+        x->kind->between_changes(x, true);
 }
 
 void export_changes_drain(struct export *x)
 {
-    export_changes_drain_to(x, repl_log_end(x->worker->node->repl_log));
+    if (x->changes.reader.block)
+        export_changes_drain_to(x, repl_log_end(x->worker->node->repl_log));
 }
 
 void export_changes_sync(struct export *x)

@@ -73,6 +73,17 @@ static void claimed_send(struct export *x, struct claim *claim, uint32_t count)
     export_defer_end(x);
 }
 
+/* Leaves the first pending key to export_stale_send(), unless the receiver has it already. */
+static void claimed_compare(struct export *x, struct claim *claim)
+{
+    const struct pending_key *k = x->pending.first;
+    if (!x->kind->key_matches(x, claimed_entry(x->worker->ks, claim, &k->key), k->database) &&
+        !pending_add(&x->pending, &k->key, k->database, true))
+        export_fail(x, "Out of memory on the source");
+    pending_drop_first(&x->pending);
+    export_release(x, claim);
+}
+
 /* Sends the first count pending keys. */
 static void pending_send(struct export *x, uint32_t count)
 {
@@ -80,8 +91,24 @@ static void pending_send(struct export *x, uint32_t count)
     const struct pending_key *k = x->pending.first;
     for (uint32_t i = 0; claim && i < count; i++, k = k->next)
         claim_add_key(claim, &k->key, false);
-    if (export_claim(x, claim))
+    if (!export_claim(x, claim))
+        return;
+    if (x->compares)
+        claimed_compare(x, claim);
+    else
         claimed_send(x, claim, count);
+}
+
+/* Holds all pending keys of the hash slot at one instant, so that none can become stale again. Its
+ * writers do not wait while the keys are sent. */
+static void pending_send_slot(struct export *x)
+{
+    const struct ks *ks = x->worker->ks;
+    struct claim *claim = claim_new(ks_databases(ks->shared));
+    for (unsigned i = 0; claim && i < ks_databases(ks->shared); i++)
+        claim_add_slot(claim, ks_slot_in(ks->databases[i], (uint16_t)x->slot), false);
+    if (export_claim(x, claim))
+        claimed_send(x, claim, x->pending.table.count);
 }
 
 static uint32_t batch_keys(const struct export *x)
@@ -90,15 +117,18 @@ static uint32_t batch_keys(const struct export *x)
 }
 
 /* Writes may invalidate keys as fast as they are sent again. They have to wait once as many keys
- * have been sent as were stale at first. */
-static void stale_send(struct export *x)
+ * have been sent as were stale at first. Only a migration may make them wait for its receiver. */
+void export_stale_send(struct export *x)
 {
     for (int64_t budget = x->pending.table.count; x->pending.first && !x->failed;) {
         uint32_t count = batch_keys(x);
         x->contended = budget <= 0;
         budget -= count;
         window_await(x);
-        pending_send(x, count);
+        if (x->contended && !x->job)
+            pending_send_slot(x);
+        else
+            pending_send(x, count);
     }
     x->contended = false;
 }
@@ -155,7 +185,7 @@ static void walk_step(struct export *x)
     export_release(x, claim);
 }
 
-static void slot_send(struct export *x)
+void export_slot_walk(struct export *x)
 {
     x->walk_database = 0;
     while (x->walk_database < ks_databases(x->worker->ks->shared) && !x->failed) {
@@ -169,7 +199,6 @@ static void slot_send(struct export *x)
         window_await(x);
         pending_send(x, 1);
     }
-    stale_send(x);
 }
 
 /* ---- all keys ---- */
@@ -220,7 +249,8 @@ void export_keys(struct export *x)
     for (x->slot = 0; x->slot < SLOTS && !x->failed; x->slot++) {
         if (!export_has_slot(x, x->slot))
             continue;
-        slot_send(x);
+        export_slot_walk(x);
+        export_stale_send(x);
         atomic_fetch_add_explicit(&x->job->slots_done, 1, memory_order_relaxed);
     }
 }

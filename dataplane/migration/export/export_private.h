@@ -65,13 +65,19 @@ struct export_deferred {
 
 struct export;
 
-/* What differs between a migration and a resync. */
+/* What differs between a migration, a resync and the ends of a feed. */
 struct export_kind {
     /* It sends all keys. The walk then follows the keyspace's slots instead of hash slots, a
      * command may have keys in several of them, and FLUSHALL and FLUSHDB are forwarded. */
     bool whole;
     /* Sends the key without yielding, or returns false if it is too large for that. */
     bool (*key_send)(struct export *x, const struct entry *e, unsigned database);
+    /* [fiber] With `compares`: returns true if the receiver has this claimed entry, or NULL. */
+    bool (*key_matches)(struct export *x, const struct entry *e, unsigned database);
+    /* [fiber] Set for a feed, which decides by itself what to forward. The second is called after
+     * each command of the log and at its end; `pauses` is set now and then, and at the end. */
+    void (*change)(struct export *x, const struct resp_command *r, const uint8_t *bytes);
+    void (*between_changes)(struct export *x, bool pauses);
     /* Returns true if the walk should wait for the receiver. */
     bool (*is_ahead)(const struct export *x);
     /* Returns true if a large value or command should wait too. */
@@ -89,7 +95,7 @@ struct export
     struct export *next; /* of the lcore */
     const struct export_kind *kind;
     struct worker *worker;
-    struct export_job *job; /* NULL: a resync */
+    struct export_job *job; /* NULL: not a migration */
     bool extended;          /* the receiver is slotwire, which holds every kind of value */
     bool failed, ending;
 
@@ -112,12 +118,15 @@ struct export
     uint64_t clients_until_us;
     struct mail granted;
     bool answered; /* the claim, visit or barrier that the fiber waits for is there */
+    bool claims;   /* it has a claim, or waits for one */
     struct export_deferred deferred;
 
     /* The walk has passed all lower hash slots, and in this one the lower databases and hashes.
      * With kind->whole, slot is one of the keyspace, and determines the database. */
     uint32_t slot, walk_database;
     uint64_t walk_hash;
+    /* The receiver may still have outdated keys in this slot, so no change to it is forwarded. */
+    bool compares;
     struct pending_keys pending;
     struct export_changes changes;
 
@@ -205,6 +214,12 @@ void export_changes_drain(struct export *x);
 void export_changes_drain_to(struct export *x, uint64_t end);
 /* [fiber] The same for all changes that are in a bundle of the log. */
 void export_changes_sync(struct export *x);
+/* Returns the command or subcommand of a logged request, or NULL if it is unknown. */
+const struct command *export_command_find(const struct resp_command *r);
+/* [fiber] For a write to the current slot: returns true if the receiver has all of its keys.
+ * Otherwise it forwards a part of the command, or makes the changed keys pending. */
+bool export_keys_are_sent(struct export *x, const struct command *command,
+                          const struct resp_command *r);
 /* Returns the bytes of the log that wait, without those of the command that is being read. */
 uint64_t export_changes_lag(const struct export *x);
 
@@ -228,6 +243,9 @@ void pending_drop_first(struct pending_keys *p);
 /* ---- export_keys.c ---- */
 /* [fiber] Sends all keys. */
 void export_keys(struct export *x);
+/* [fiber] Its two steps for the hash slot x->slot: all keys, and those that have become stale. */
+void export_slot_walk(struct export *x);
+void export_stale_send(struct export *x);
 
 /* ---- export_value.c; to send, the caller has selected the database ---- */
 /* Sends the key without yielding, or returns false if it is too large for that. */

@@ -233,6 +233,8 @@ bool import_admit(struct call *c)
 {
     const struct command *command = c->command;
     struct import *job = import_find(c->worker, c->session->id);
+    if (c->session->flags & SESSION_MULTI)
+        return true; /* the EXEC of a feed (receiver.h); an import link ignores MULTI */
     if (!job || job->phase != PHASE_RECEIVING || !result_check(job) || !node_can_import(job))
         return false;
     if ((command->flags & (CMD_WRITE | CMD_BLOCKING | CMD_PARKS)) != CMD_WRITE ||

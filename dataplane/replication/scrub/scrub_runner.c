@@ -7,6 +7,7 @@
 #include "scrub_private.h"
 #include "scrub_read.h"
 #include "scrub_repair.h"
+#include "site_slots.h"
 
 /* A slot with more work is compared key by key, so that its writers wait for about 1 ms at most. */
 #define SLOT_COST_MAX (8 * SCRUB_STEP_COST)
@@ -64,7 +65,8 @@ static bool may_append(const struct runner *r)
     const struct repl_view *view = repl_view_get(&w->node->repl);
     bool repairs = r->round.step.kind >= SCRUB_STEP_REPAIR_KEYS;
     return pause_now(w) == PAUSE_NONE && (!view || view->failover == REPL_FAILOVER_NONE) &&
-           !(repairs && atomic_load_explicit(&w->node->exports, memory_order_relaxed) > 0);
+           !(repairs &&
+             atomic_load_explicit(&w->node->exports, memory_order_relaxed) % SITE_FEED_EXPORT > 0);
 }
 
 /* Sets the view to the step's slot, and for a digest to as many more as make one step. */

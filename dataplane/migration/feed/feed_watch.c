@@ -1,0 +1,143 @@
+/* What a node does for feeds even while it has none: it follows the slots that leave its shard, and
+ * seals its slots for a switchover. */
+#include "barrier.h"
+#include "cluster_view.h"
+#include "feed_link.h"
+#include "pause.h"
+#include "repl_log.h"
+#include "reserve.h"
+#include "site_record_log.h"
+
+struct feed_watch {
+    uint64_t view_version, log_restarts;
+    struct hash_slot_set here;
+    bool seals; /* a write barrier has been requested */
+    /* Other lcores read these, under the mutex of the slot table, which also covers `here`. */
+    struct hash_slot_set left; /* slots that have left since the log began */
+    uint64_t returned_offset;  /* of the log, when the last of them returned */
+};
+
+static struct feed_watch *watch_of(const struct node *node)
+{
+    return atomic_load_explicit(&node->persistence->feed_watch, memory_order_acquire);
+}
+
+/* ---- slots that leave ---- */
+
+bool feed_slot_stayed(const struct node *node, unsigned slot, uint64_t offset)
+{
+    const struct feed_watch *watch = watch_of(node);
+    pthread_mutex_lock(&node->persistence->site.lock);
+    bool stayed = !watch || !hash_slot_set_has(&watch->left, slot) ||
+                  (hash_slot_set_has(&watch->here, slot) && offset >= watch->returned_offset);
+    pthread_mutex_unlock(&node->persistence->site.lock);
+    return stayed;
+}
+
+static void view_follow(struct worker *w, struct feed_watch *watch, const struct cluster_view *view)
+{
+    uint64_t restarts = repl_log_restarts(w->node->repl_log);
+    if (view->version == watch->view_version && restarts == watch->log_restarts)
+        return;
+    struct hash_slot_set here = slots_at_rest(view), gone = watch->here, returned = here;
+    slots_remove(&gone, &here);
+    slots_remove(&returned, &watch->here);
+    slots_keep(&returned, &watch->left);
+    pthread_mutex_lock(&feed_table(w)->lock);
+    if (restarts != watch->log_restarts)
+        watch->left = (struct hash_slot_set){0};
+    slots_add(&watch->left, &gone);
+    if (slots_any(&returned))
+        watch->returned_offset = repl_log_end(w->node->repl_log);
+    watch->here = here;
+    pthread_mutex_unlock(&feed_table(w)->lock);
+    watch->view_version = view->version;
+    watch->log_restarts = restarts;
+}
+
+/* A slot that returns has other data than its position describes. */
+static void foreign_forget(struct worker *w, const struct feed_watch *watch)
+{
+    struct hash_slot_set foreign = {0};
+    struct site_position position;
+    for (unsigned first = 0, last; first < SLOTS; first = last + 1) {
+        last = site_slots_get(feed_table(w), first, &position);
+        if (position.state != SITE_SLOT_NONE)
+            hash_slot_set_add(&foreign, first, last);
+    }
+    slots_remove(&foreign, &watch->here);
+    if (slots_any(&foreign))
+        (void)site_record_try(w, &(struct site_position){.state = SITE_SLOT_NONE}, &foreign);
+}
+
+/* ---- sealing ---- */
+
+uint64_t feed_seal_of(struct site_slots *table, const struct hash_slot_set *slots,
+                      uint64_t generation)
+{
+    struct site_position p;
+    uint64_t seal = 0;
+    SLOTS_EACH (slot, slots) {
+        slot = site_slots_get(table, slot, &p);
+        if (p.state != SITE_SLOT_SEALED || p.final_generation != generation ||
+            (seal != 0 && p.seal != seal))
+            return 0;
+        seal = p.seal;
+    }
+    return seal;
+}
+
+/* Returns the generation for which the slots must be sealed, or 0. A promoted replica may not know
+ * yet that its shard already follows the other site. */
+static uint64_t seal_due(const struct worker *w, const struct hash_slot_set *slots)
+{
+    struct site_slots *table = feed_table(w);
+    struct site_position p;
+    uint64_t generation = atomic_load_explicit(&table->sealing, memory_order_acquire);
+    if (generation == 0 || !feed_node_leads(w) || pause_now(w) != PAUSE_NONE || !slots_any(slots))
+        return 0;
+    SLOTS_EACH (slot, slots) {
+        slot = site_slots_get(table, slot, &p);
+        if (p.state == SITE_SLOT_FOLLOWS || p.state == SITE_SLOT_STALE)
+            return 0;
+    }
+    return feed_seal_of(table, slots, generation) == 0 ? generation : 0;
+}
+
+static void seal_in_barrier(void *worker, uint64_t log_end)
+{
+    struct worker *w = worker;
+    struct feed_watch *watch = watch_of(w->node);
+    struct site_position p = {.state = SITE_SLOT_SEALED,
+                              .epoch =
+                                  atomic_load_explicit(&feed_table(w)->epoch, memory_order_relaxed),
+                              .time_ms = w->now_ms,
+                              .final_generation = seal_due(w, &watch->here),
+                              .seal = rng_next(&w->rng) >> 1 | 1};
+    watch->seals = false;
+    /* With a claim ahead, a blocked client has yet to take its element. */
+    if (p.epoch != 0 && p.final_generation != 0 && !ks_claims_ahead(w->ks))
+        site_record_log(w, &p, &watch->here);
+}
+
+void feeds_watch(struct worker *w)
+{
+    const struct cluster_view *view = w->node->cluster ? cluster_view_get(w->node->cluster) : NULL;
+    if (!view || w->id != 0)
+        return;
+    struct feed_watch *watch = watch_of(w->node);
+    if (!watch) {
+        watch = must_calloc(1, sizeof(*watch));
+        watch->view_version = view->version - 1;
+        atomic_store_explicit(&w->node->persistence->feed_watch, watch, memory_order_release);
+    }
+    view_follow(w, watch, view);
+    if (atomic_load_explicit(&feed_table(w)->epoch, memory_order_relaxed) == 0 || !view->primary ||
+        !feed_node_leads(w))
+        return;
+    foreign_forget(w, watch);
+    if (!watch->seals && seal_due(w, &watch->here) != 0) {
+        watch->seals = true;
+        write_barrier(w, seal_in_barrier, w);
+    }
+}

@@ -1,0 +1,58 @@
+/* The standby's end of a feed. It queues a unit's commands and the record of its mark in the
+ * transaction of an internal session. EXEC then makes them atomic for readers, snapshots, replicas
+ * and the AOF. */
+#pragma once
+#include "feed_link.h"
+
+struct receiver {
+    struct feed_link link;
+    struct feed_job *job;
+    struct outbuf no_output; /* export.out; messages go straight to the connection */
+    uint64_t epoch, loads;   /* of the slot table, at the start */
+    uint64_t copy_rate;
+    bool decompresses;
+
+    struct hash_slot_set owned; /* the job's slots that have been at rest on this node throughout */
+    struct hash_slot_set live, hidden;
+    struct hash_slot_set requested, needed; /* NEED since the last mark, and before it */
+    uint64_t view_version;
+    unsigned groups_ahead; /* of digests, which the source has not started */
+
+    uint64_t database;
+    bool wrote;                    /* the unit has a command of the source */
+    bool executes;                 /* the fiber waits for receiver_execute() */
+    struct site_position position; /* of the last mark */
+};
+
+static inline struct receiver *receiver_of(const struct export *x)
+{
+    return container_from(x, struct receiver, link.export);
+}
+
+/* ---- receiver.c ---- */
+/* [fiber] Transmits what has been queued since the connection's queue had that length. */
+void receiver_sent(struct receiver *r, size_t len_before);
+
+/* ---- receiver_unit.c ---- */
+/* Adds a command of the source to the unit, if it concerns the feed's slots. */
+void receiver_command(struct receiver *r, const struct resp_command *m);
+/* Adds a command to the unit. */
+void receiver_queue(struct receiver *r, const struct command *command, const struct slice *argv,
+                    uint32_t argc, uint64_t database);
+/* [fiber] Applies the unit, and gives the live slots the position unless that is NULL. */
+void receiver_commit(struct receiver *r, const struct site_position *position);
+/* [fiber] Records that those of the slots that are readable are stale or unreadable. */
+void receiver_invalidate(struct receiver *r, const struct hash_slot_set *slots,
+                         enum site_slot_state state);
+/* Returns the time of the oldest readable one of the slots, or 0 if there is none. */
+int64_t receiver_oldest_ms(const struct receiver *r, const struct hash_slot_set *slots);
+/* Outside the fiber: starts the unit's EXEC. */
+void receiver_execute(struct receiver *r);
+
+/* ---- receiver_keys.c ---- */
+/* [fiber] Sends the digests of the next group of needed slots. */
+void receiver_digests_send(struct receiver *r);
+/* [fiber] Deletes the keys of a hidden slot in one database, or with -1 in all. Unless `only` is
+ * NULL, they must have one of its digests. */
+void receiver_keys_delete(struct receiver *r, unsigned slot, int64_t database,
+                          struct digest_set *only);

@@ -1,0 +1,292 @@
+/* Collects the commands of a unit, and applies them as one transaction. */
+#include <stdlib.h>
+#include "burst.h"
+#include "cluster_view.h"
+#include "dispatch.h"
+#include "log.h"
+#include "numbers.h"
+#include "park.h"
+#include "receiver.h"
+#include "repl_feed.h"
+#include "site_record_log.h"
+#include "transaction.h"
+
+/* ---- collecting ---- */
+
+void receiver_queue(struct receiver *r, const struct command *command, const struct slice *argv,
+                    uint32_t argc, uint64_t database)
+{
+    struct export *x = &r->link.export;
+    struct session *s = r->link.session;
+    if (database >= ks_databases(x->worker->ks->shared))
+        export_fail(x,
+                    "The source has keys in database %llu, which this node does not have: increase "
+                    "'cluster-databases'",
+                    (unsigned long long)database);
+    if (x->failed)
+        return;
+    if (!(s->flags & SESSION_MULTI))
+        transaction_begin(s);
+    transaction_select(s, (uint16_t)database);
+    /* The EXEC is a write even with only PFCOUNT, so that it cannot run on a replica. */
+    if (!transaction_queue(s, command, command->flags | CMD_WRITE, argv, argc))
+        feed_out_of_memory(&r->link);
+}
+
+static void write_take(struct receiver *r, const struct command *command, const struct slice *argv,
+                       uint32_t argc, unsigned slot)
+{
+    if (hash_slot_set_has(&r->hidden, slot))
+        atomic_fetch_add_explicit(&r->job->copied_commands, 1, memory_order_relaxed);
+    else if (!hash_slot_set_has(&r->live, slot))
+        return;
+    r->wrote = true;
+    receiver_queue(r, command, argv, argc, r->database);
+}
+
+static void several_take(struct receiver *r, const struct command *command,
+                         const struct resp_command *m, struct command_slots *slots)
+{
+    struct hash_slot_set accepted = r->live;
+    uint32_t step = feed_command_step(command, m->argc);
+    slots_add(&accepted, &r->hidden);
+    slots_remove(&slots->all, &accepted);
+    slots_keep(&slots->written, &accepted);
+    if (!slots_any(&slots->written))
+        return;
+    if (!slots_any(&slots->all)) {
+        write_take(r, command, m->argv, m->argc, slots_next(&slots->written, 0));
+        return;
+    }
+    if (step == 0)
+        export_fail(&r->link.export,
+                    "The source runs '%s' on keys of several slots, which needs a standby of one "
+                    "shard",
+                    command->full_name);
+    for (uint32_t i = 1; step > 0 && i < m->argc; i += step) {
+        const struct slice argv[] = {step == 2 ? slice_str("MSET") : m->argv[0], m->argv[i],
+                                     m->argv[i + step - 1]};
+        const struct resp_command part = {.argv = argv, .argc = 1 + step};
+        write_take(r, export_command_find(&part), argv, part.argc, key_slot(argv[1]));
+    }
+}
+
+void receiver_command(struct receiver *r, const struct resp_command *m)
+{
+    struct export *x = &r->link.export;
+    struct command_slots several;
+    const struct command *command = export_command_find(m);
+    if (!command || !command_arity_fits(command, m->argc) ||
+        (command->role == ROLE_SELECT && !parse_u64(m->argv[1], &r->database))) {
+        export_fail(x, "The source has sent the unknown or malformed command '%.100s'",
+                    LOG_BYTES(m->argv[0]));
+        return;
+    }
+    bool script = command->acl & ACL_SCRIPTING && command->flags & CMD_MAY_REPLICATE &&
+                  command->keys[0].begin != 0;
+    if (!feed_command_writes(command) && !script)
+        return;
+    unsigned slot = script || command->flags & CMD_PARKS
+                        ? FEED_NO_KEYS
+                        : feed_command_slot(&r->link, command, m->argv, m->argc, &several);
+    if (slot < SLOTS) {
+        write_take(r, command, m->argv, m->argc, slot);
+    } else if (slot == FEED_SEVERAL_SLOTS) {
+        several_take(r, command, m, &several);
+    } else if (!slice_equal_word(m->argv[0], "function")) {
+        export_fail(x, "The source has sent '%s', which is not allowed in a feed",
+                    command->full_name);
+    } else if (r->job->functions) {
+        r->wrote = true;
+        receiver_queue(r, command, m->argv, m->argc, 0);
+    }
+}
+
+/* ---- records without data ---- */
+
+int64_t receiver_oldest_ms(const struct receiver *r, const struct hash_slot_set *slots)
+{
+    int64_t oldest_ms = 0;
+    SLOTS_EACH (slot, slots) {
+        int64_t time_ms = site_slot_time_ms(feed_table(r->link.export.worker), slot);
+        if (time_ms != 0 && (oldest_ms == 0 || time_ms < oldest_ms))
+            oldest_ms = time_ms;
+    }
+    return oldest_ms;
+}
+
+static void record_log(struct receiver *r, const struct site_position *position,
+                       const struct hash_slot_set *slots)
+{
+    struct export *x = &r->link.export;
+    while (!x->failed && !site_record_try(x->worker, position, slots))
+        export_yield(x, false);
+}
+
+void receiver_invalidate(struct receiver *r, const struct hash_slot_set *slots,
+                         enum site_slot_state state)
+{
+    const struct site_position position = {
+        .state = state, .epoch = r->epoch, .time_ms = receiver_oldest_ms(r, slots)};
+    struct hash_slot_set readable = {0};
+    if (position.time_ms == 0)
+        return;
+    SLOTS_EACH (slot, slots)
+        if (site_slot_time_ms(feed_table(r->link.export.worker), slot) != 0)
+            hash_slot_set_add(&readable, slot, slot);
+    record_log(r, &position, &readable);
+    export_visit(&r->link.export); /* reads that were admitted before have ended then */
+}
+
+/* ---- slot migrations at the standby ---- */
+
+/* Removes the unit's record, and its commands for slots that have left. */
+static void unit_filter(struct receiver *r)
+{
+    struct transaction *t = r->link.export.failed ? NULL : r->link.session->transaction;
+    struct command_slots several;
+    if (!t)
+        return;
+    t->end = &t->first;
+    for (struct queued_command *q; (q = *t->end) != NULL;) {
+        unsigned slot = feed_command_slot(&r->link, q->command, q->argv, q->argc, &several);
+        if (slot == FEED_SEVERAL_SLOTS) {
+            slots_remove(&several.all, &r->owned);
+            if (slots_any(&several.all))
+                export_fail(&r->link.export, "A slot has left this node");
+        }
+        if (q->command->role != ROLE_PING &&
+            (slot >= SLOTS || hash_slot_set_has(&r->owned, slot))) {
+            t->end = &q->next;
+            continue;
+        }
+        *t->end = q->next;
+        t->count--;
+        kept_args_free(&q->args);
+        free(q);
+    }
+    if (!t->first)
+        transaction_discard(r->link.session);
+}
+
+/* [fiber] Returns true if the view has not changed. A slot that returns needs a new connection. */
+static bool view_follow(struct receiver *r)
+{
+    struct export *x = &r->link.export;
+    const struct cluster_view *view = cluster_view_get(x->worker->node->cluster);
+    if (view->version == r->view_version)
+        return true;
+    struct hash_slot_set here = slots_at_rest(view), gone = r->owned, returned;
+    r->view_version = view->version;
+    memcpy(returned.words, r->job->slots, sizeof(returned.words));
+    slots_keep(&returned, &here);
+    slots_remove(&returned, &r->owned);
+    slots_remove(&gone, &here);
+    slots_keep(&r->owned, &here);
+    slots_keep(&r->live, &here);
+    slots_keep(&r->hidden, &here);
+    if (view->primary && slots_any(&gone)) {
+        unit_filter(r);
+        record_log(r, &(struct site_position){.state = SITE_SLOT_NONE}, &gone);
+    } else if (!view->primary) {
+        export_fail(x, "This node is no longer a primary");
+    }
+    if (slots_any(&returned))
+        export_fail(x, "%s", "");
+    return false;
+}
+
+static bool writes_wait(const struct receiver *r)
+{
+    struct worker *w = r->link.export.worker;
+    for (unsigned i = 0; w->write_limits & WRITES_SLOTS_PAUSED && i < SLOTS / 64; i++)
+        if (w->paused_slots[i] & r->owned.words[i])
+            return true;
+    return repl_is_on(w) && repl_feed_holds(w);
+}
+
+/* ---- applying ---- */
+
+/* A standby must not evict, because the source's next command may need the key. */
+static void memory_check(struct receiver *r)
+{
+    struct export *x = &r->link.export;
+    const struct worker *w = x->worker;
+    uint64_t max = (uint64_t)w->config->maxmemory_bytes;
+    if (!(r->link.session->transaction->command_flags & CMD_DENYOOM))
+        return;
+    if (w->write_limits & WRITES_NO_MEMORY)
+        feed_out_of_memory(&r->link);
+    else if (max != 0 && ks_used_bytes(w->ks->shared) > max)
+        export_fail(x,
+                    "This node has reached its maxmemory of %llu bytes, and a standby does not "
+                    "evict. Increase maxmemory, or add a shard",
+                    (unsigned long long)max);
+}
+
+void receiver_execute(struct receiver *r)
+{
+    struct worker *w = r->link.export.worker;
+    struct session *s = r->link.session;
+    struct slice name = slice_str("EXEC");
+    struct command_hint hint = {.session = s, .argv = &name, .argc = 1};
+    r->executes = false;
+    s->reply.failed = s->reply.failed_within = false;
+    command_prefetch(&hint, 1, sizeof(hint));
+    command_burst_begin(w);
+    w->ks->applying = true;
+    command_execute(s, hint.argv, hint.argc, &hint);
+    w->ks->applying = false;
+    command_burst_end(w);
+}
+
+/* [fiber] Returns false if the transaction was postponed. */
+static bool transaction_apply(struct receiver *r, const struct site_position *position)
+{
+    struct feed_link *l = &r->link;
+    struct export *x = &l->export;
+    struct text record = {0};
+    if (position) {
+        site_record_print(&record, position, r->live.words);
+        if (!site_record_queue(l->session, slice_from(record.data, record.len)))
+            feed_out_of_memory(l);
+        free(record.data);
+    }
+    memory_check(r);
+    if (l->session->flags & SESSION_CLOSING)
+        export_fail(x, "The feed's client was closed");
+    r->executes = !x->failed;
+    export_yield(x, true);
+    /* Another feed may take over the slots as soon as this one has ended. */
+    while (l->session && l->session->flags & SESSION_PARKED &&
+           (!x->failed || session_is_suspended(l->session)))
+        export_yield(x, false);
+    if (x->failed)
+        return true;
+    if (l->session->reply.failed_within)
+        export_fail(x, "A command of the source has failed here, so the slots will be reconciled");
+    else if (l->session->reply.failed)
+        export_fail(x, "This node has refused a transaction of the feed");
+    bool postponed = l->session->flags & SESSION_MULTI;
+    unit_filter(r);
+    return !postponed;
+}
+
+void receiver_commit(struct receiver *r, const struct site_position *position)
+{
+    struct export *x = &r->link.export;
+    while (!x->failed) {
+        if (!view_follow(r))
+            continue;
+        if (!slots_any(&r->live))
+            position = NULL;
+        if (!(r->link.session->flags & SESSION_MULTI)) {
+            if (!position || site_record_try(x->worker, position, &r->live))
+                break;
+        } else if (!writes_wait(r) && transaction_apply(r, position)) {
+            break;
+        }
+        export_yield(x, false);
+    }
+    r->link.heard_us = x->worker->now_us; /* the time spent here is not the source's silence */
+}

@@ -1,0 +1,199 @@
+/* Forwards the logged changes to a feed's slots, and ends units with marks. A change that cannot be
+ * forwarded makes its slots stale, so that they are reconciled. */
+#include <inttypes.h>
+#include "cluster_view.h"
+#include "numbers.h"
+#include "repl_log.h"
+#include "sender.h"
+
+#define MARK_US 5000
+#define IDLE_MARK_US 100000
+
+/* ---- marks ---- */
+
+void sender_mark(struct sender *s)
+{
+    struct export *x = &s->link.export;
+    const struct worker *w = x->worker;
+    const struct repl_view *view = repl_view_get(&w->node->repl);
+    uint64_t before = sender_bytes(s), end = repl_log_end(w->node->repl_log);
+    sender_view_follow(s); /* the mark's time does not hold for a slot that has left */
+    if (x->changes.reader.offset >= s->probe_offset) {
+        s->time_ms = x->changes.reader.offset == end ? w->now_ms : s->probe_ms;
+        s->probe_offset = end;
+        s->probe_ms = w->now_ms;
+    }
+    if (atomic_load_explicit(&feed_table(w)->sealing, memory_order_acquire) != s->final_generation)
+        s->seal = 0;
+    feed_message_put(&s->staged, NULL, 0, "MARK %s %" PRIu64 " %u %" PRId64 " %" PRIu64 " %" PRIu64,
+                     view->replid, s->offset, x->changes.database, s->time_ms,
+                     s->seal != 0 ? s->final_generation : 0, s->seal);
+    s->marked_offset = s->offset;
+    s->marked_bytes = sender_bytes(s);
+    s->marked_us = w->now_us;
+    s->change_bytes += s->marked_bytes - before;
+}
+
+void sender_between_changes(struct export *x, bool pauses)
+{
+    struct sender *s = sender_of(x);
+    if (s->advances)
+        s->offset = x->changes.reader.offset;
+    s->advances = false;
+    uint64_t unit_bytes = sender_bytes(s) - s->marked_bytes;
+    if (!pauses && unit_bytes < FEED_UNIT_BYTES)
+        return;
+    bool idle = unit_bytes == 0 && s->offset == s->marked_offset;
+    if (!s->in_transaction && (unit_bytes >= FEED_UNIT_BYTES ||
+                               x->worker->now_us - s->marked_us >= (idle ? IDLE_MARK_US : MARK_US)))
+        sender_mark(s);
+    while (sender_is_stalled(s))
+        export_yield(x, false);
+}
+
+void sender_catch_up(struct sender *s)
+{
+    struct export *x = &s->link.export;
+    export_changes_drain(x);
+    while (s->in_transaction && !x->failed) {
+        export_yield(x, true);
+        if (x->changes.reader.offset < repl_log_end(x->worker->node->repl_log))
+            export_changes_drain(x);
+    }
+    sender_view_follow(s);
+}
+
+/* ---- slots that stop being live ---- */
+
+/* Inside a transaction, the standby may already have a part of it. */
+static void slots_lose(struct sender *s, struct hash_slot_set slots)
+{
+    unsigned current = s->link.export.slot;
+    s->spoilt |= current < SLOTS && hash_slot_set_has(&slots, current);
+    slots_keep(&slots, &s->live);
+    slots_remove(&s->live, &slots);
+    if (slots_any(&slots))
+        feed_message_put(&s->staged, &slots, 0, "%s", s->in_transaction ? "HIDE" : "STALE");
+}
+
+/* A slot's keys are deleted only after the view has shown that it leaves, so a check after reading
+ * a command keeps those deletions from the standby. After a failover the positions stay valid. */
+void sender_view_follow(struct sender *s)
+{
+    struct export *x = &s->link.export;
+    const struct cluster_view *view = cluster_view_get(x->worker->node->cluster);
+    if (likely_true(view->version == s->view_version))
+        return;
+    struct hash_slot_set others = s->wanted;
+    s->view_version = view->version;
+    s->owned = slots_at_rest(view);
+    if (!view->primary || !slots_any(&s->owned))
+        export_fail(x, "The source is no longer a primary with slots");
+    slots_keep(&s->owned, &s->wanted);
+    slots_remove(&others, &s->owned);
+    slots_lose(s, others);
+    s->seal = 0;
+}
+
+/* ---- commands ---- */
+
+/* bytes: the encoded command, or NULL. */
+static void forward(struct sender *s, const struct resp_command *r, const uint8_t *bytes)
+{
+    struct export *x = &s->link.export;
+    s->change_bytes += r->consumed;
+    export_select(x, x->changes.database);
+    if (!bytes) {
+        export_command(x, r->argv, r->argc);
+        return;
+    }
+    export_write(x, slice_from(bytes, r->consumed));
+    export_write_end(x);
+}
+
+static bool is_due(struct sender *s, const struct command *command, const struct resp_command *r,
+                   unsigned slot)
+{
+    struct export *x = &s->link.export;
+    if (likely_true(slot != x->slot))
+        return hash_slot_set_has(&s->live, slot);
+    return !s->spoilt && export_keys_are_sent(x, command, r) &&
+           !(x->deferred.active && export_defer(x, command, r->argv, r->argc));
+}
+
+/* With cluster-allow-cross-slot. Returns true if the command can be forwarded as it is. */
+static bool several_are_due(struct sender *s, const struct command *command,
+                            const struct resp_command *r, struct command_slots *slots)
+{
+    uint32_t step = feed_command_step(command, r->argc);
+    slots_remove(&slots->all, &s->live);
+    if (!slots_any(&slots->all))
+        return true;
+    if (step == 0)
+        slots_lose(s, slots->written);
+    for (uint32_t i = 1; step > 0 && i < r->argc; i += step) {
+        const struct slice argv[] = {step == 2 ? slice_str("MSET") : r->argv[0], r->argv[i],
+                                     r->argv[i + step - 1]};
+        const struct resp_command part = {.argv = argv, .argc = 1 + step};
+        if (is_due(s, command, &part, key_slot(argv[1])))
+            forward(s, &part, NULL);
+    }
+    return false;
+}
+
+/* FLUSHALL, for example. The functions are compared instead of being forwarded. */
+static void keyless_take(struct sender *s, const struct command *command,
+                         const struct resp_command *r)
+{
+    struct hash_slot_set slots = {0};
+    unsigned slot;
+    if (strcmp(command->name, "flushslot") == 0 && slot_number_parse(r->argv[2], &slot))
+        hash_slot_set_add(&slots, slot, slot);
+    else if (!(command->acl & ACL_SCRIPTING))
+        slots = s->wanted;
+    slots_lose(s, slots);
+}
+
+static void other_take(struct sender *s, const struct command *command,
+                       const struct resp_command *r)
+{
+    struct export *x = &s->link.export;
+    struct site_position position;
+    struct hash_slot_set slots;
+    uint64_t database;
+    if (command->role == ROLE_SELECT) {
+        if (parse_u64(r->argv[1], &database) && database < ks_databases(x->worker->ks->shared))
+            x->changes.database = (uint16_t)database;
+    } else if (command->acl & ACL_TRANSACTION) {
+        s->in_transaction = !(command->flags & CMD_EXEC);
+    } else if (command->role == ROLE_PING && r->argc == 2) {
+        /* This node has been a standby, and the log continues with a reconciliation. */
+        if (site_record_parse(r->argv[1], &position, slots.words) &&
+            position.state == SITE_SLOT_NONE)
+            slots_lose(s, slots);
+    } else if (strcmp(command->name, "replconf") == 0) {
+        s->advances = false; /* or each GETACK would cause a mark, and that the next GETACK */
+    }
+}
+
+void sender_change(struct export *x, const struct resp_command *r, const uint8_t *bytes)
+{
+    struct sender *s = sender_of(x);
+    struct command_slots several;
+    const struct command *command = export_command_find(r);
+    s->advances = true;
+    if (!s->in_transaction)
+        sender_view_follow(s);
+    if (!command || !command_arity_fits(command, r->argc))
+        return;
+    if (!(command->flags & CMD_WRITE) && !feed_command_writes(command)) {
+        other_take(s, command, r);
+        return;
+    }
+    s->seal = 0;
+    unsigned slot = feed_command_slot(&s->link, command, r->argv, r->argc, &several);
+    if (slot == FEED_NO_KEYS)
+        keyless_take(s, command, r);
+    else if (slot < SLOTS ? is_due(s, command, r, slot) : several_are_due(s, command, r, &several))
+        forward(s, r, bytes);
+}
