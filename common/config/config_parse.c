@@ -171,6 +171,17 @@ static bool set_str(struct config *config, const struct option *option, const st
     return true;
 }
 
+static bool set_error_rate(struct config *config, const struct option *option, struct slice word,
+                           char *err)
+{
+    double rate;
+    if (!parse_double(word, &rate) || rate <= 0 || rate >= 1)
+        return refuse(err, "argument must be a number between 0 and 1, exclusive");
+    if (rate > 0.25)
+        word = slice_str("0.25");
+    return set_str(config, option, &word, 1, err);
+}
+
 static bool set_bytes(struct config *config, const struct option *option, struct slice word,
                       char *err)
 {
@@ -211,6 +222,8 @@ static bool set_option(struct config *config, int index, const struct slice *wor
             return save_points_set(config, words, word_count, booting, err);
         if (option->flags & ENDS)
             return end_words_set(option_field(config, option), words, word_count, err);
+        if (option_field(config, option) == &config->bf_error_rate)
+            return set_error_rate(config, option, words[0], err);
         if (option->flags & FLOATING)
             return floating_ip_set(config, words, word_count, booting, err);
         return set_str(config, option, words, word_count, err);

@@ -37,6 +37,30 @@ static enum redis_directive refuse(const struct row *row, char text[CONFIG_ERROR
     return REDIS_DIRECTIVE_REFUSED;
 }
 
+/* Returns true if the file name is that of RedisJSON or RedisBloom. */
+static bool module_is_built_in(struct slice path)
+{
+    static const char *const names[] = {"rejson", "redisjson", "rebloom", "redisbloom"};
+    size_t start = path.len;
+    while (start > 0 && path.data[start - 1] != '/')
+        start--;
+    for (size_t i = 0; i < count_of(names) && start < path.len; i++)
+        if (memmem(path.data + start, path.len - start, names[i], strlen(names[i])))
+            return true;
+    return false;
+}
+
+/* A module's arguments set the defaults of new filters, so they are unsafe to ignore. */
+static enum redis_directive module_judge(int word_count, char text[CONFIG_ERROR_SIZE])
+{
+    snprintf(text, CONFIG_ERROR_SIZE, "%s",
+             word_count > 1 ? "loadmodule takes no module arguments: use bf-error-rate and "
+                              "bf-initial-size"
+                            : "accepted, without effect: loadmodule: JSON.* and BF.* are built "
+                              "in, but RedisBloom's other types are not supported");
+    return word_count > 1 ? REDIS_DIRECTIVE_REFUSED : REDIS_DIRECTIVE_ACCEPTED;
+}
+
 enum redis_directive redis_directive_judge(struct slice name, const struct slice *words,
                                            int word_count, char text[CONFIG_ERROR_SIZE])
 {
@@ -48,6 +72,8 @@ enum redis_directive redis_directive_judge(struct slice name, const struct slice
         snprintf(text, CONFIG_ERROR_SIZE, "wrong number of arguments");
         return REDIS_DIRECTIVE_REFUSED;
     }
+    if (slice_equal_word(name, "loadmodule") && module_is_built_in(words[0]))
+        return module_judge(word_count, text);
     if (row->kind == ROW_NEVER ||
         (row->kind == ROW_ONLY && !(word_count == 1 && slice_equal_word(words[0], row->value))))
         return refuse(row, text);

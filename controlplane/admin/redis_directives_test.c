@@ -64,6 +64,10 @@ static void test_what_has_no_meaning_is_accepted(void **state)
              "repl-disable-tcp-nodelay: writes are always sent to replicas without delay");
     accepted("oom-score-adj-values 0 200 800",
              "oom-score-adj-values: the node does not change its OOM score");
+    const char *built_in =
+        "loadmodule: JSON.* and BF.* are built in, but RedisBloom's other types are not supported";
+    accepted("loadmodule /opt/redis-stack/lib/rejson.so", built_in);
+    accepted("loadmodule redisbloom.so", built_in);
     /* What guides and charts set. */
     accepted("oom-score-adj yes", "oom-score-adj: the node does not change its OOM score");
     accepted("active-defrag-max-scan-fields 500",
@@ -83,7 +87,10 @@ static void test_what_somebody_relies_on_is_refused(void **state)
             "is accepted");
     refused("rdma-port 6379",
             "rdma-port is not available: RDMA is not supported; only 0 is accepted");
-    refused("loadmodule /x.so", "loadmodule is not available: modules are not supported");
+    refused("loadmodule /rejson/x.so", "loadmodule is not available: modules are not supported; "
+                                       "only lines for rejson.so and redisbloom.so are accepted");
+    refused("loadmodule redisbloom.so ERROR_RATE 0.1",
+            "loadmodule takes no module arguments: use bf-error-rate and bf-initial-size");
     refused("io-threads", "wrong number of arguments");
 }
 

@@ -4,6 +4,7 @@ command_rows = files(
   'strings/string.def', 'strings/bitmap.def', 'strings/hyperloglog.def',
   'keys/generic.def', 'keys/dump.def', 'keys/migrate.def', 'keys/sort.def',
   'hashes/hash.def', 'hashes/field_ttl.def', 'lists/list.def', 'sets/set.def', 'streams/stream.def', 'zsets/zset.def', 'zsets/geo.def',
+  'bloom/bloom.def',
   'server/hotkeys.def', 'server/module.def', 'server/scrub.def', 'server/server.def', 'server/capture.def', 'server/cluster.def', 'server/replication.def',
   'scripts/eval.def', 'scripts/function.def', 'sessions/acl.def', 'sessions/connection.def', 'sessions/pubsub.def', 'sessions/transactions.def')
 
@@ -30,6 +31,7 @@ command_rooms = {
     'streams/stream_idmp.c', 'streams/stream_release.c', 'streams/stream_trim.c'),
   'zsets': files('zsets/geo.c', 'zsets/geo_parse.c', 'zsets/geo_search.c', 'zsets/zset.c', 'zsets/zset_algebra.c',
     'zsets/zset_args.c', 'zsets/zset_block.c', 'zsets/zset_pop.c', 'zsets/zset_range_cmd.c'),
+  'bloom': files('bloom/bloom_args.c', 'bloom/bloom_read.c', 'bloom/bloom_write.c'),
   'server': files('server/capture.c', 'server/cluster.c', 'server/clusterscan.c', 'server/command_docs.c', 'server/command_getkeys.c',
     'server/command_history.c', 'server/command_revisions.c',
     'server/config_cmd.c', 'server/databases.c', 'server/debug.c', 'server/debug_tests.c',

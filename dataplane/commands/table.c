@@ -66,6 +66,7 @@ static struct command commands[] = {
 #include "server/module.def"
 #include "hotkeys.def"
 #include "scrub.def"
+#include "bloom.def"
 };
 
 void commands_init(void)

@@ -102,6 +102,10 @@ static const struct {
     {"xpending", NULL, "end", NULL, "+"},
     {"pfdebug", NULL, "subcommand", NULL, "GETREG TODENSE DECODE"},
     {"zrangestore", NULL, NULL, "string", "0 1 3 -1"},
+    {"bf.loadchunk", NULL, "iterator", NULL, "4 7 8 4090"},
+    {NULL, "bf", NULL, "double", "0.01 0.3 0.00001"},
+    {NULL, "bf", "capacity", NULL, "1 2 150 9000"},
+    {NULL, "bf", "expansion", NULL, "0 1 2"},
     {NULL, "stream", "group", NULL, "g g g other"},
     {NULL, "stream", "groupname", NULL, "g g g other"},
     {NULL, "stream", "min-idle-time", NULL, "0 0 2"},
@@ -225,6 +229,10 @@ const struct test_value test_values[] = {
     {"stream", "stream", 8, 0},
     {"stream", "stream", 200, 30},
     {"stream", "stream", 700, 60},
+    {"bf", "absent", 0, 0},
+    {"bf", "bloom", 3, 0}, /* element_bytes multiplies the capacity */
+    {"bf", "bloom", 40, 0},
+    {"bf", "bloom", 4, 40000},
 };
 const unsigned test_value_count = count_of(test_values);
 
@@ -249,6 +257,7 @@ static const char store_script[] =
     "  elseif kind == 'zset' then call('ZADD', key, i, e) "
     "  elseif kind == 'geo' then call('GEOADD', key, i % 9, i % 7, e) "
     "  elseif kind == 'stream' then call('XADD', key, i .. '-1', 'f', e) "
+    "  elseif kind == 'bloom' then call('BF.INSERT', key, 'CAPACITY', 3 + 3 * bytes, 'ITEMS', i) "
     "  else call('HSET', key, e, e) end "
     "end "
     "if kind == 'string' and count == 1 then call('SET', key, 1) end "

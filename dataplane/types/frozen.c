@@ -57,10 +57,20 @@ static void bytes_set(struct frozen *f, size_t bytes)
         atomic_fetch_add_explicit(f->account, delta, memory_order_relaxed);
 }
 
+/* The memory that a sharing copy keeps is unknown, and usually a few pages. Counting all of a large
+ * one would make writers wait for the snapshot as soon as they have touched two such values. */
+static size_t copy_bytes(const struct frozen *f)
+{
+    enum { SHARED_BYTES_MAX = 1 << 20 };
+    const struct object_type *t = object_type(f->info.type);
+    size_t bytes = t->keyspace.mem_bytes(f->info.copy);
+    return t->flags & OBJECT_SHARES_PARTS && bytes > SHARED_BYTES_MAX ? SHARED_BYTES_MAX : bytes;
+}
+
 static void bytes_update(struct frozen *f)
 {
     bytes_set(f, sizeof(*f) + f->kept_bytes + (f->notes ? dict_mem_bytes(f->notes) : 0) +
-                     (f->info.copy ? object_mem_bytes(f->info.type, f->info.copy) : 0));
+                     (f->info.copy ? copy_bytes(f) : 0));
 }
 
 uint64_t frozen_bytes(const struct frozen *f)

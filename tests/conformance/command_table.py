@@ -161,7 +161,7 @@ def compare(node, redis):
     for row in table:
         name = row[0]
         theirs = redis.call("COMMAND", "INFO", name)[0]
-        if name in OWN and theirs is None:
+        if (name in OWN or name.startswith(("bf.", "json."))) and theirs is None:
             found += compare_own(name, docs[name])
             continue
         if theirs is None:

@@ -68,7 +68,7 @@ def user_commands(host, port):
     client = Client(host, port)
     client.call("CONFIG", "SET", "slowlog-log-slower-than", 0, "slowlog-max-len", 3)
     client.pipeline([("ACL", "SETUSER", "ann", ">secret"), ("ACL", "GETUSER", "ann"), ("ACL", "DELUSER", "ann", "bob")])
-    return [entry[3] for entry in client.call("SLOWLOG", "GET")], client.call("MODULE", "LIST")
+    return [entry[3] for entry in client.call("SLOWLOG", "GET")]
 
 
 def permitted(client):

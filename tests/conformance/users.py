@@ -105,7 +105,9 @@ class Test:
         self.admin.call("AUTH", "admin", "x")
         self.ours_alone = set()
         self.arity = self.common_commands()
-        categories = [c.decode() for c in self.admin.call("ACL", "CAT")]
+        ours, theirs = self.admin.both("ACL", "CAT")
+        assert ours == theirs + [b"bloom", b"json"], (ours, theirs)
+        categories = [c.decode() for c in theirs]
         self.rules = Rules(self.rng, sorted(self.arity), categories)
         self.clients = {}
 

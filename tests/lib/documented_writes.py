@@ -77,7 +77,7 @@ class DocumentedWrites:
         """without: names of commands and tokens that are left out. tags: key prefixes; a command uses only one of them."""
         self.client, self.rng, self.without, self.tags = client, rng, NOT_GENERATED.union(without), tags
         self.commands = {name: c for name, c in sorted(write_commands(client).items())
-                         if name not in self.without and c.group not in ("array", "module")}
+                         if name not in self.without and c.group not in ("array", "module", "bf", "json")}
         self.unused = {(name, token) for name, c in self.commands.items() for token in tokens_of(c.arguments) | {""}
                        if token not in self.without}
         self.values = dict(VALUES)

@@ -582,10 +582,6 @@ void info_cpu(const struct worker *w, struct text *t)
     cpu_lines(t, RUSAGE_CHILDREN, "_children");
 }
 
-void info_modules(const struct worker *w, struct text *t)
-{
-}
-
 void info_cluster(const struct worker *w, struct text *t)
 {
     text_printf(t, "cluster_enabled:%d\r\n", w->node->cluster != NULL);

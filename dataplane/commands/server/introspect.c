@@ -7,6 +7,7 @@
 #include "check.h"
 #include "command_revisions.h"
 #include "families.h"
+#include "modules.h"
 
 struct flag_name {
     uint32_t flag;
@@ -366,7 +367,8 @@ static bool list_parse(const struct call *c, struct list_filter *f)
         f->kind = f->category ? LIST_CATEGORY : LIST_NONE;
         return true;
     }
-    f->kind = LIST_NONE; /* there are no modules */
+    f->category = module_category(c->argv[4]);
+    f->kind = f->category ? LIST_CATEGORY : LIST_NONE;
     return slice_equal_word(c->argv[3], "module");
 }
 

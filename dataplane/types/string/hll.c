@@ -2,6 +2,7 @@
 #include <math.h>
 #include <string.h>
 #include "check.h"
+#include "murmur.h"
 
 #define ENCODING_OFFSET 4
 #define DENSE 0
@@ -58,34 +59,9 @@ void hll_cache_invalidate(struct hll *h)
 
 /* ---- elements ---- */
 
-static uint64_t load_le(const uint8_t *at, size_t len)
-{
-    uint64_t word = 0;
-    for (size_t i = len; i-- > 0;)
-        word = word << 8 | at[i];
-    return word;
-}
-
-/* MurmurHash64A (Appleby, public domain). */
-static uint64_t murmur(struct slice bytes)
-{
-    const uint64_t mix = 0xc6a4a7935bd1e995;
-    uint64_t hash = HASH_SEED ^ bytes.len * mix;
-    size_t at = 0;
-    for (; bytes.len - at >= 8; at += 8) {
-        uint64_t word = load_le(bytes.data + at, 8) * mix;
-        word = (word ^ word >> 47) * mix;
-        hash = (hash ^ word) * mix;
-    }
-    if (at < bytes.len)
-        hash = (hash ^ load_le(bytes.data + at, bytes.len - at)) * mix;
-    hash = (hash ^ hash >> 47) * mix;
-    return hash ^ hash >> 47;
-}
-
 struct hll_element hll_element(struct slice bytes)
 {
-    uint64_t hash = murmur(bytes);
+    uint64_t hash = murmur64(bytes, HASH_SEED, NULL);
     uint64_t rest = hash / HLL_REGISTERS | (uint64_t)1 << HASH_BITS;
     return (struct hll_element){(uint32_t)(hash % HLL_REGISTERS),
                                 (uint8_t)(__builtin_ctzll(rest) + 1)};
