@@ -92,6 +92,7 @@ static void add_capabilities(struct replica *r, const struct replica_settings *s
     snprintf(primary, sizeof(primary), "primary-id=%s", s->primary_id ? s->primary_id : "");
     const char *const names[] = {"eof",
                                  "psync2",
+                                 "json-bloom",
                                  "field-ttl",
                                  r->direct ? "slotwire-stream" : NULL,
                                  r->dual_offered ? "dual-channel" : NULL,

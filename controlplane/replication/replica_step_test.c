@@ -139,9 +139,9 @@ static int teardown(void **state)
     return 0;
 }
 
-#define GREETING                                       \
-    "> REPLCONF listening-port 6379\n"                 \
-    "> REPLCONF capa eof capa psync2 capa field-ttl\n" \
+#define GREETING                                                       \
+    "> REPLCONF listening-port 6379\n"                                 \
+    "> REPLCONF capa eof capa psync2 capa json-bloom capa field-ttl\n" \
     "> REPLCONF version 9.0.0\n"
 /* What Redis says to that. */
 #define AGREES "+PONG\r\n+OK\r\n+OK\r\n-ERR Unrecognized REPLCONF option: version\r\n"
@@ -207,7 +207,7 @@ static void test_password_and_address(void **state)
           "> AUTH copy pass word\n"
           "> REPLCONF listening-port 6379\n"
           "> REPLCONF ip-address 10.0.0.9\n"
-          "> REPLCONF capa eof capa psync2 capa field-ttl\n"
+          "> REPLCONF capa eof capa psync2 capa json-bloom capa field-ttl\n"
           "> REPLCONF version 9.0.0\n"
           "# (Non critical) The primary does not understand REPLCONF ip-address: -ERR what\n"
           "> PSYNC ? -1\n");

@@ -21,7 +21,7 @@ keyspace_sources = files('key.c',
   'scan/sample.c', 'scan/scan.c', 'scan/slot_walk.c',
   'segments/segment.c', 'segments/stock.c',
   'state/claim_queue.c', 'state/hash_slots.c', 'state/ownership.c', 'state/recycle.c', 'state/reservation.c',
-  'state/retire.c', 'state/slot_lock.c', 'state/slot_pick.c', 'state/totals.c')
+  'state/module_keys.c', 'state/retire.c', 'state/slot_lock.c', 'state/slot_pick.c', 'state/totals.c')
 keyspace_lib = static_library('keyspace', keyspace_sources,
   include_directories: inc_keyspace,
   dependencies: common_dep)

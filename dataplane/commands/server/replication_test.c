@@ -155,6 +155,53 @@ static void test_the_log_remembers_fields_that_expired(void **state)
     assert_string_equal(seat->id, REPLID); /* it supports the rest of the log */
 }
 
+static void test_replicas_that_support_module_types(void **state)
+{
+    TEST_SAYS(client, "BF.ADD f a\r\n", ":1\r\n");
+    assert_true(is_admitted("capa json-bloom capa field-ttl"));
+    assert_true(is_admitted("rdb-only 1"));
+    assert_false(is_admitted("capa rdb-channel-repl"));
+    assert_false(is_admitted("version 9.0.0"));
+    test_node_config(node, "repl-assume-modules", "yes");
+    test_node_advance(node, 1000);
+    run();
+    assert_true(is_admitted("capa rdb-channel-repl"));
+    assert_false(is_admitted("capa field-ttl")); /* an older slotwire */
+}
+
+static void test_replicas_return_when_module_keys_are_gone(void **state)
+{
+    static const char *const removals[] = {"DEL f\r\n", "SET f v\r\nDEL f\r\n", "FLUSHDB\r\n",
+                                           "RENAME f g\r\nDEL g\r\n", "FLUSHALL\r\n"};
+    for (size_t i = 0; i < count_of(removals); i++) {
+        TEST_SAYS(client, "BF.ADD f a\r\nEXPIRE f 100\r\n", ":1\r\n:1\r\n");
+        assert_false(is_admitted("capa field-ttl"));
+        test_send(client, removals[i], strlen(removals[i]));
+        test_replies(client, NULL);
+        for (unsigned loops = 0; loops < 1000; loops++) /* FLUSHALL visits the slots afterwards */
+            test_lcore_run(node, client->lcore);
+        assert_true(is_admitted("capa field-ttl"));
+    }
+}
+
+static void test_the_log_remembers_module_keys(void **state)
+{
+    uint64_t before = repl_log_end(log_of());
+    ask("REPLCONF capa eof capa psync2\r\nPSYNC " REPLID " 1\r\n");
+    answer(REPLICA_CONTINUE, before);
+    test_replies(replica, NULL);
+    TEST_SEND(client, "MULTI\r\nBF.ADD f a\r\nDEL f\r\nEXEC\r\n");
+    run();
+    assert_string_equal(test_replies(replica, NULL), "");
+    assert_true(test_is_closed(replica));
+
+    replica = test_connect(node, 0);
+    ask("REPLCONF capa eof capa psync2\r\nPSYNC " REPLID " 1\r\n");
+    assert_string_equal(seat->id, REPL_ID_NONE);
+    answer(REPLICA_FULL, before); /* a snapshot that is already running */
+    assert_true(test_is_closed(replica));
+}
+
 /* A replica receives only the replication stream, whatever commands it sends. */
 static void test_no_replies(void **state)
 {
@@ -229,6 +276,9 @@ int main(void)
         TEST(test_fields_that_expire_need_a_replica_that_knows_them),
         TEST(test_replicas_that_support_field_ttls),
         TEST(test_the_log_remembers_fields_that_expired),
+        TEST(test_replicas_that_support_module_types),
+        TEST(test_replicas_return_when_module_keys_are_gone),
+        TEST(test_the_log_remembers_module_keys),
         TEST(test_no_replies),
         TEST(test_psync_ends_other_client_modes),
         TEST(test_refused),

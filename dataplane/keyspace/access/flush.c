@@ -1,5 +1,6 @@
 #include "hot.h"
 #include "ks_access.h"
+#include "module_keys.h"
 
 /* stale: FLUSHALL has counted its keys as gone. */
 static void index_detach(struct ks *ks, uint16_t slot, uint64_t root, bool stale)
@@ -21,6 +22,7 @@ static void index_detach(struct ks *ks, uint16_t slot, uint64_t root, bool stale
                                   memory_order_relaxed);
     if (k->cold[slot].timed)
         slot_timed_add(ks, slot, -(int)k->cold[slot].timed);
+    module_keys_add(k, slot, -(int)k->cold[slot].module_keys);
     write->buckets = 0;
     slot_lock(&k->flush_lock);
     k->stale_parts++;

@@ -1,5 +1,6 @@
 #include "database_order.h"
 #include "expire.h"
+#include "module_keys.h"
 #include "s3fifo.h"
 
 #define FILL_BURST 32
@@ -92,6 +93,7 @@ static void slot_take(struct ks *ks, struct keyspace *from, uint16_t slot)
     slot_expiring_add(ks, slot, (int)atomic_load_explicit(&source->expiring, memory_order_relaxed));
     if (from->cold[slot].timed)
         slot_timed_add(ks, slot, (int)from->cold[slot].timed);
+    module_keys_add(k, slot, (int)from->cold[slot].module_keys);
     slot_root_set(k, slot, root);
     slot_root_set(from, slot, 0);
     due_take_slot(ks, from, slot);
@@ -121,6 +123,7 @@ void ks_replace_all(struct ks *ks, struct keyspace *from)
     ks_flush_all(ks);
     for (uint32_t slot = 0; slot < from->slots; slot++)
         slot_take(ks, from, (uint16_t)slot);
+    module_keys_inherit(ks->shared, from);
     databases_take(ks->shared, from);
     s3fifo_rescan(ks->shared->s3fifo);
     int64_t bytes = sum_take(from, offsetof(struct ks_share, used_bytes));

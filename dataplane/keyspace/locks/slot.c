@@ -1,6 +1,7 @@
 #include "slot.h"
 #include "cpu.h"
 #include "hot.h"
+#include "module_keys.h"
 #include "one_lcore.h"
 #include "section.h"
 
@@ -377,8 +378,11 @@ void slot_counted_change(struct ks *ks, uint16_t slot, uint32_t was, uint32_t is
 {
     int expiring = !!(is & HEAD_EXPIRY) - !!(was & HEAD_EXPIRY);
     int timed = head_has_times(is) - head_has_times(was);
+    int modules = type_needs_module(head_type(is)) - type_needs_module(head_type(was));
     if (expiring)
         slot_expiring_add(ks, slot, expiring);
     if (timed)
         slot_timed_add(ks, slot, timed);
+    if (modules)
+        module_keys_add(ks->shared, slot, modules);
 }

@@ -60,6 +60,7 @@ _Static_assert(sizeof(struct slot_write) == CACHE_LINE, "a writer touches one li
 struct slot_cold {
     _Atomic(uint32_t) expire_at; /* top of the hash prefix where active expiry continues; a hint */
     uint32_t timed;              /* hashes that have fields with a TTL; lock holder */
+    uint32_t module_keys;        /* module_keys.h; lock holder */
 };
 
 /* The lock. Acquire on taking, release on giving up. Bounded spinning, then yields, then a futex:

@@ -251,6 +251,8 @@ static bool command_is_due(struct export *x, const struct resp_command *r)
         paused_check(x, command);
     else if (command->acl & ACL_STREAM && !x->extended && is_one_of(command, extended))
         export_fail_unsupported(x, OBJ_STREAM, r->argv[at], XSTREAM_EXTENDED_FEATURES);
+    else if (command->acl & (ACL_BLOOM | ACL_JSON))
+        return !export_refuses_type(x, command->acl & ACL_JSON ? OBJ_JSON : OBJ_BLOOM, r->argv[at]);
     return !x->paused;
 }
 

@@ -97,6 +97,7 @@ struct export
     struct worker *worker;
     struct export_job *job; /* NULL: not a migration */
     bool extended;          /* the receiver is slotwire, which holds every kind of value */
+    bool lacks_modules;     /* but an older one, or Valkey, may lack the types of module_keys.h */
     bool failed, ending;
 
     struct stream *stream; /* NULL: closed */
@@ -273,6 +274,8 @@ void export_value_free(struct export *x, struct held_value *v);
 /* Fails because the target lacks features that the key's value uses. */
 void export_fail_unsupported(struct export *x, enum obj_type type, struct slice name,
                              const char *features);
+/* Fails the export and returns true if the receiver lacks the type of this key. */
+bool export_refuses_type(struct export *x, enum obj_type type, struct slice name);
 
 /* ---- export_pause.c ---- */
 /* Pauses or resumes the admission of writes, as overfull, contended and pausing require. */

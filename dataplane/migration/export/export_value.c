@@ -7,6 +7,7 @@
 #include "dump_payload.h"
 #include "export_private.h"
 #include "log.h"
+#include "module_keys.h"
 #include "rdb_crc.h"
 #include "retire_steps.h"
 
@@ -20,6 +21,17 @@ void export_fail_unsupported(struct export *x, enum obj_type type, struct slice 
 {
     export_fail(x, "The %s '%.100s' uses %s, which the target does not support",
                 object_type_name(type), log_user_data(LOG_BYTES(name)), features);
+}
+
+bool export_refuses_type(struct export *x, enum obj_type type, struct slice name)
+{
+    if (!x->lacks_modules || !type_needs_module(type))
+        return false;
+    export_fail(x, "The key '%.100s' is a %s. %s", log_user_data(LOG_BYTES(name)),
+                type == OBJ_JSON ? "JSON document" : "Bloom filter",
+                x->extended ? "The target runs a version of slotwire without that type"
+                            : "If the target has a module for it, set repl-assume-modules yes");
+    return true;
 }
 
 /* ---- small values ---- */
@@ -81,6 +93,8 @@ static void restore_put(struct outbuf *out, struct slice name, struct rdb_value 
 static bool is_restorable(const struct export *x, const struct entry *e, size_t max_bytes)
 {
     struct rdb_value value = {.type = entry_type(e), .object = entry_object(e)};
+    if (x->lacks_modules && type_needs_module(value.type))
+        return false; /* aggregate_send() reports it */
     if (rdb_value_version(&value) > RDB_VERSION_WRITTEN &&
         (!x->extended || rdb_value_is_lossy(&value)))
         return false;
@@ -196,6 +210,8 @@ static void aggregate_send(struct export *x, const struct held_value *v)
     struct export_sink s = {
         .sink = {.write = sink_write, .pause = sink_pause, .key = v->name, .extended = x->extended},
         .export = x};
+    if (export_refuses_type(x, value.type, v->name))
+        return;
     if (!object_type(value.type)->commands(&value, &s.sink))
         restore_send(x, v);
     else if (s.sink.unsupported)

@@ -130,7 +130,7 @@ static bool keys_are_deleted(struct import *job)
 
 /* ---- phases ---- */
 
-/* Replies +OK, the last reply on this connection. */
+/* Replies +OK, the last reply on this connection. A slotwire source accepts any text after it. */
 static void link_open(struct import *job)
 {
     struct session *s = job->session;
@@ -139,7 +139,7 @@ static void link_open(struct import *job)
     shield_set(job, true);
     if (!s)
         return;
-    reply_ok(&s->reply);
+    reply_status(&s->reply, job->ours ? "OK json-bloom" : "OK");
     s->flags &= ~(uint32_t)(SESSION_ASKING | SESSION_READONLY);
     s->flags |= SESSION_IMPORT | SESSION_REPLY_OFF;
     s->reply.failed = false;

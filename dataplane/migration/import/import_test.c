@@ -160,7 +160,7 @@ static void an_import_is_hidden_until_it_succeeds(void **state)
     assert_string_equal(last.name, NAME);
     assert_int_equal(last.slots[SLOT_B / 64], UINT64_C(3) << (SLOT_B % 64));
     order(IMPORT_ACCEPT, NULL);
-    assert_string_equal(test_replies(source, NULL), "+OK\r\n");
+    assert_string_equal(test_replies(source, NULL), "+OK json-bloom\r\n");
     SENDS(SS "ACK\r\nMULTI\r\nSET {b}1 x\r\nRPUSH {b}2 y\r\nEXEC\r\nPING\r\n" SS "paused");
     expect_events("establish;ready;message ACK;message PAUSED;");
     assert_int_equal(last.log_offset, repl_log_end(test_node_shared(node)->repl_log));

@@ -9,6 +9,7 @@
 #include "functions.h"
 #include "log.h"
 #include "metrics.h"
+#include "module_keys.h"
 #include "monitor.h"
 #include "replica_limits.h"
 #include "repl_log.h"
@@ -160,6 +161,36 @@ static bool gets_unsynced_log(const struct replica_link *link)
     return false;
 }
 
+static bool supports_modules(const struct replica_link *link)
+{
+    return link->json_bloom || replica_link_is_tool(link) ||
+           (!link->is_slotwire && link->session->worker->config->repl_assume_modules);
+}
+
+/* Disconnects a replica without JSON and Bloom filters if there has been such a key since it asked.
+ * Returns true if it did. */
+static bool cut_without_modules(struct replica_link *link)
+{
+    if (likely_true(supports_modules(link)))
+        return false;
+    struct module_keys keys = ks_module_keys(link->session->worker->ks->shared);
+    if (keys.slots == 0 && keys.arrivals == link->module_arrivals)
+        return false;
+    if (link->is_slotwire)
+        link_cut(link, "the dataset has JSON documents or Bloom filters, and the replica runs a "
+                       "version of slotwire without them. Upgrade it");
+    else
+        link_cut(link, "the dataset has JSON documents or Bloom filters. If the replica has the "
+                       "modules for them, set repl-assume-modules yes");
+    return true;
+}
+
+/* Returns true if data from before the replica asked may contain keys that it does not support. */
+static bool history_needs_modules(const struct replica_link *link)
+{
+    return link->module_arrivals != 0 && !supports_modules(link);
+}
+
 /* Queues the next part of the log, with a PING in place of each CLUSTER SYNCSLOTS that the replica
  * has not announced. Returns true if it has made progress. */
 static bool log_send(struct replica_link *link)
@@ -171,6 +202,8 @@ static bool log_send(struct replica_link *link)
     /* The chain shows a merge's bytes before the log's end does. A replica must not get them yet,
      * because its lag and its acknowledgements are measured against that end. */
     uint64_t end = repl_log_end(node->repl_log);
+    if (log->offset < end && cut_without_modules(link)) /* after end was read: module_keys.h */
+        return false;
     uint64_t limit = gets_unsynced_log(link) ? end : aof_durable_await(link->session->worker, end);
     if (limit < end && limit <= log->offset)
         return false;
@@ -268,6 +301,8 @@ static bool meets_times(const struct replica_link *link)
  * log. */
 static bool cut_ignorant(struct replica_link *link)
 {
+    if (cut_without_modules(link))
+        return true;
     if (likely_true(supports_field_ttl(link) || !meets_times(link)))
         return false;
     if (ks_has_had_extended_streams()) {
@@ -421,6 +456,9 @@ static void on_answer(struct replica_link *link)
         answer_without_data(link);
     else if (link->seat->answered == REPLICA_CONTINUE)
         answer_continue(link);
+    else if (history_needs_modules(link) && !link->seat->by_slot &&
+             link->seat->from < link->asked_log_end)
+        link_cut(link, "the running snapshot may contain JSON documents or Bloom filters");
     else
         answer_full(link);
 }
@@ -495,7 +533,8 @@ static void card_fill(const struct replica_link *link, struct replica_seat *seat
 static bool log_is_strange(const struct replica_link *link, int64_t offset)
 {
     const struct repl_log *log = link->session->worker->node->repl_log;
-    return !supports_field_ttl(link) && offset <= (int64_t)repl_log_times_end(log);
+    return history_needs_modules(link) ||
+           (!supports_field_ttl(link) && offset <= (int64_t)repl_log_times_end(log));
 }
 
 /* The log of a replica is not written under the slot locks, which a resync by slot relies on. */
@@ -511,7 +550,7 @@ static bool may_sync_by_slot(const struct replica_link *link)
 static bool may_sync_dual(const struct replica_link *link)
 {
     return link->dual_capable && link->session->worker->config->dual_channel_replication &&
-           !replica_link_is_tool(link) && !link->takeover;
+           !replica_link_is_tool(link) && !link->takeover && !history_needs_modules(link);
 }
 
 void replica_link_ask(struct replica_link *link, const char *id, int64_t offset)
@@ -519,6 +558,8 @@ void replica_link_ask(struct replica_link *link, const char *id, int64_t offset)
     struct session *s = link->session;
     link->payload_only |= link->rdb_channel;
     link->awaits_snapshot = false;
+    link->module_arrivals = ks_module_keys(s->worker->ks->shared).arrivals;
+    link->asked_log_end = repl_log_end(s->worker->node->repl_log);
     if (cut_single_database(link) || cut_ignorant(link))
         return;
     if (id[0] != '\0' && log_is_strange(link, offset))

@@ -9,7 +9,8 @@
  * One that does not know fields of hashes that expire (Redis 7.0) could not load the payload, nor
  * do what the stream says: while there may be such fields it is cut, and later it gets all data
  * rather than a part of the log that has some. The handshake of Redis 7.4, which supports them,
- * equals that of 7.0, so it needs repl-assume-field-ttl. Tools are exempt.
+ * equals that of 7.0, so it needs repl-assume-field-ttl. Tools are exempt. The same holds for JSON
+ * documents and Bloom filters, for which any Redis or Valkey needs repl-assume-modules.
  *
  * A dual-channel sync has two links. The RDB channel gets only the payload. The main channel gets
  * the stream meanwhile, as after a partial resync, but is not online until it acknowledges.
@@ -52,6 +53,8 @@ struct replica_link {
     uint16_t port;
     bool eof, psync2;  /* capa */
     bool field_ttl;    /* the same: it knows fields of hashes that expire */
+    bool is_slotwire;  /* the same: only slotwire announces field-ttl */
+    bool json_bloom;   /* the same: it has the types of module_keys.h */
     bool by_slot;      /* the same: it can take a resync by slot */
     bool capa_singly;  /* psync2 came in a REPLCONF of its own, after eof */
     uint32_t version;  /* Valkey's major version (REPLCONF version); 0: not announced */
@@ -70,6 +73,8 @@ struct replica_link {
     bool complete;             /* seat->payload_end is known */
     uint64_t payload_log_end;  /* then: the payload has no change after this log offset */
     struct outbuf keyless;     /* then, with no_keys: what it gets instead */
+    uint32_t module_arrivals;  /* of ks_module_keys(), when it asked */
+    uint64_t asked_log_end;    /* at the same time */
     struct syncslots_mask mask;
     char mark[REPL_ID_SIZE + 1];
     uint64_t newline_due_us;

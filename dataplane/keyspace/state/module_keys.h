@@ -1,0 +1,25 @@
+/* Tracks the keys that Redis and Valkey can load only with a module, and older nodes not at all:
+ * Bloom filters and JSON documents. Replication refuses replicas that lack these types.
+ *
+ * Memory ordering. A key is counted under its slot's lock, before its write is in the replication
+ * log. A thread that has acquired an end of the log thus sees the arrival of all keys before it. */
+#pragma once
+#include "keyspace.h"
+
+struct module_keys {
+    uint32_t slots;    /* that have such keys; FLUSHALL reduces it incrementally */
+    uint32_t arrivals; /* how often slots has increased; 0: there never was such a key */
+};
+
+static inline bool type_needs_module(unsigned type)
+{
+    return type == OBJ_BLOOM || type == OBJ_JSON;
+}
+
+/* Any thread. */
+struct module_keys ks_module_keys(const struct keyspace *k);
+
+/* For the keyspace. [locked] */
+void module_keys_add(struct keyspace *k, uint16_t slot, int delta);
+/* Keeps the history of a keyspace that replaces k's data, because its log may be continued. */
+void module_keys_inherit(struct keyspace *k, const struct keyspace *from);
