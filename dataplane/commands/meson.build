@@ -68,6 +68,7 @@ command_tests = {
   'strings': ['bitmap', 'hyperloglog', 'in_place', 'lcs', 'string', 'string_conditional'],
   'keys': ['dump', 'expire_time', 'generic', 'migrate', 'migrate_budget', 'migrate_cluster', 'migrate_link', 'migrate_replicas', 'sort'],
   'hashes': ['field_ttl', 'hash'], 'lists': ['list'], 'sets': ['set'], 'streams': ['stream', 'stream_delete', 'stream_later', 'stream_reclaim'], 'zsets': ['geo', 'zset'],
+  'bloom': ['bloom'],
   'server': ['capture', 'databases', 'defrag', 'replica_role', 'replica_wait', 'replication', 'restore_confirm', 'server', 'slot_stats', 'swapdb'],
   'scripts': ['bad_script', 'eval', 'function', 'script_eviction', 'script_isolation', 'script_level',
     'script_memory', 'script_rollback', 'script_slot', 'script_time', 'script_undo', 'short_script'],

@@ -24,7 +24,7 @@ types_dep = declare_dependency(
   dependencies: types_needs)
 
 if cmocka.found()
-  foreach path : ['string/bits', 'encodings/dict', 'digest', 'zset/geo', 'hash/hash', 'string/hll', 'set/intset',
+  foreach path : ['bloom/bloom', 'string/bits', 'encodings/dict', 'digest', 'zset/geo', 'hash/hash', 'string/hll', 'set/intset',
                   'encodings/listpack', 'object', 'encodings/ordered_map', 'list/quicklist', 'hash/rdb_hash',
                   'stream/rdb_stream', 'rdb/rdb_value', 'zset/rdb_zset', 'set/set', 'stream/xstream', 'zset/zset']
     name = fs.name(path)
@@ -34,7 +34,7 @@ if cmocka.found()
   endforeach
   rdb_seeds = []
   foreach name : [
-    'hash', 'hash_listpack', 'hash_listpack_large', 'hash_listpack_ttl', 'hash_ttl', 'hash_ziplist', 'integer', 'intset', 'intset64',
+    'bloom', 'hash', 'hash_listpack', 'hash_listpack_large', 'hash_listpack_ttl', 'hash_ttl', 'hash_ziplist', 'integer', 'intset', 'intset64',
     'intset_large', 'list', 'list_ziplist', 'lzf', 'plain_node', 'quicklist', 'quicklist2',
     'quicklist2_nodes', 'set', 'set_listpack', 'stream', 'stream_5', 'stream_7_2', 'stream_empty', 'string',
     'zipmap', 'zset', 'zset_listpack', 'zset_text', 'zset_ziplist']
@@ -46,6 +46,9 @@ if cmocka.found()
     executable('types_rdb_value_replay', fuzz_replay, 'testing/rdb_value_fuzz.c',
                dependencies: types_dep),
     args: rdb_seeds + valkey_seed, suite: 'unit')
+  test('types/bloom_seeds',
+    executable('types_bloom_replay', fuzz_replay, 'testing/bloom_fuzz.c', dependencies: types_dep),
+    args: files('testing/bloom_fuzz_seeds/header'), suite: 'unit')
   object_seeds = []
   foreach name : ['hash', 'list', 'set', 'zset']
     object_seeds += meson.current_source_dir() / 'testing/objects_fuzz_seeds' / name
@@ -72,10 +75,11 @@ if cmocka.found()
   endif
 endif
 
+node_race_tests += {'types/page_tree_race': files('bloom/page_tree_race_test.c')}
 node_race_tests += {'types/frozen': files('frozen_test.c')}
 
 if get_option('fuzz')
-  foreach name : ['hll', 'listpack', 'objects', 'rdb_value', 'xstream']
+  foreach name : ['bloom', 'hll', 'listpack', 'objects', 'rdb_value', 'xstream']
     fuzzers += executable('types_' + name + '_fuzz', 'testing' / name + '_fuzz.c', dependencies: [types_dep, libfuzzer])
   endforeach
 endif

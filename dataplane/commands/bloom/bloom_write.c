@@ -222,7 +222,8 @@ void cmd_bf_loadchunk(struct call *c)
         return;
     if (!a.object && iterator == 1) {
         struct bloom *b = bloom_new();
-        if (!filter_store(c, b, b ? bloom_header_read(b, c->argv[3]) : BLOOM_NO_MEMORY, BAD_DATA))
+        enum bloom_result result = b ? bloom_header_read(b, c->argv[3]) : BLOOM_NO_MEMORY;
+        if (!filter_store(c, b, result == BLOOM_TOO_LARGE ? BLOOM_INVALID : result, BAD_DATA))
             return;
     } else if ((error = chunk_load(c, &a, iterator))) {
         reply_error(c->reply, error);

@@ -210,7 +210,7 @@ static void expect_no_field_twice(const char *all)
         line += *line == '\n';
         char name[128] = "\n";
         size_t len = strcspn(line, ":\r\n");
-        if (line[len] != ':' || len > 100)
+        if (line[len] != ':' || len > 100 || strncmp(line, "module:", 7) == 0) /* as in Redis */
             continue;
         memcpy(name + 1, line, len + 1);
         name[len + 2] = '\0';

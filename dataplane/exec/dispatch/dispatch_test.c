@@ -74,7 +74,7 @@ static void module_can_be_renamed(void **state)
                         "Target command name already exists");
     assert_null(command_rename(slice_str("MODULE"), slice_str("secret")));
     assert_string_equal(command_rename(slice_str("MODULE"), slice_str("")), unknown);
-    TEST_SAYS(client, "secret LIST\r\n", "*0\r\n");
+    TEST_SAYS(client, "secret UNLOAD bf\r\n", "-ERR Error unloading module: it is built in\r\n");
     assert_null(command_rename(slice_str("SECRET"), slice_str("")));
     assert_string_equal(command_rename(slice_str(""), slice_str("")), unknown);
     commands_init();

@@ -516,11 +516,9 @@ static void test_whose_type_a_byte_is(void **state)
 /* Who adds a type adds its encodings: DUMP, MIGRATE and full syncs take whatever is there. */
 static void test_every_type_has_encodings(void **state)
 {
-    static const bool known[OBJ_TYPES] = {[OBJ_LIST] = true,
-                                          [OBJ_SET] = true,
-                                          [OBJ_HASH] = true,
-                                          [OBJ_ZSET] = true,
-                                          [OBJ_STREAM] = true};
+    static const bool known[OBJ_TYPES] = {
+        [OBJ_LIST] = true,   [OBJ_SET] = true,   [OBJ_HASH] = true, [OBJ_ZSET] = true,
+        [OBJ_STREAM] = true, [OBJ_BLOOM] = true, [OBJ_JSON] = true};
     for (unsigned type = 0; type < OBJ_TYPES; type++)
         assert_true(known[type] || !object_ops[type]);
 }
