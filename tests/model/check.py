@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the Promela models of synchronous replication, the voter set and ACCEPT-LOSS with spin.
+"""Checks the Promela models of synchronous replication, the voter set, ACCEPT-LOSS and the switchover with spin.
 
 Each configuration must be searched completely without a violation, each REACHED state must occur in one of them, and
 each mutant must violate the property that its rule protects.
@@ -99,6 +99,13 @@ CONFIGURATIONS = {
         "concurrent_majorities": voters(LIST_SIZE=3, LIST_SHIFT=2, BALLOTS=2, PROPOSERS=0b10001),
         "survivor_of_three": voters(LIST_SIZE=3, BALLOTS=2, LOSSES=2, FORCES=1),
     }),
+    # FAULTY is a set of sites: 1 is the old site, 2 the new one.
+    "switchover": ({
+        "old_site_fails": {"FAULTS": 2, "FAULTY": 1, "ABORTS": 0},
+        "new_site_fails": {"FAULTS": 2, "FAULTY": 2, "ABORTS": 1},
+    }, {
+        "both_sites_fail": {"FAULTS": 3, "FAULTY": 3, "ABORTS": 1},
+    }),
     "accept_loss": ({
         "sync_site": site(SYNCHRONOUS=1, RESTARTS=2, RESTORES=1),
         "sync_lost_voter": site(SYNCHRONOUS=1, VOTERS=0b1000, RESTARTS=2, RESTORES=1),
@@ -190,6 +197,19 @@ MUTANTS = {
     "late_outsider_may_be_empty": ("sync_site", "no_lost_write"),
     "outsider_ignores_siblings": ("sync_lost_voter", "no_lost_write"),
     "loss_accepted_again": ("sync_site", "no_lost_write"),
+
+    "report_before_fence": ("old_site_fails", "one_complete_writer"),
+    "settle_without_quorum": ("new_site_fails", "one_complete_writer"),
+    "settle_on_quorum_alone": ("old_site_fails", "one_complete_writer"),
+    "promote_without_final_mark": ("new_site_fails", "one_complete_writer"),
+    "promote_without_replicas": ("new_site_fails", "one_complete_writer"),
+    "serve_unconfirmed": ("old_site_fails", "one_complete_writer"),
+    "abort_hides_promotion": ("new_site_fails", "one_complete_writer"),
+    "late_abort_without_failed_node": ("new_site_fails", "one_complete_writer"),
+    "promote_in_one_step": ("new_site_fails", "one_complete_writer"),
+    "resume_before_abort_settles": ("new_site_fails", "one_complete_writer"),
+    "resume_on_timeout": ("old_site_fails", "one_complete_writer"),
+    "seal_before_settled": ("old_site_fails", "one_complete_writer"),
 }
 
 
