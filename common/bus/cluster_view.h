@@ -104,6 +104,12 @@ struct cluster_pong {
     bool exclusive; /* only senders with BUS_MFLAG_VOTERS are answered, so no others can join */
 };
 
+/* What the lcores show of a cluster that has or is a standby site. One allocation. */
+struct site_view {
+    char active[96]; /* "host:port" of a node of the active site, for MOVED; empty: unknown */
+    char info[];     /* the fields of INFO site */
+};
+
 #define CLUSTER_SHARD_DIRECT (UINT64_C(1) << 63)
 
 /* One per process, in the control thread's hands. */
@@ -124,6 +130,9 @@ struct cluster_shared {
     struct sync_acks sync_acks; /* w: lcores, r: any */
     /* The INFO fields about the in-sync set, as text. Published like the view; NULL: none. */
     _Atomic(char *) sync_info;
+    _Atomic(struct site_view *) site; /* the same */
+    /* This site is not the active one. w: an lcore, in a write barrier, which orders it; relaxed. */
+    _Atomic(bool) site_read_only;
     /* For SPUBLISH: a bit for each lcore that has a link to another node of this shard, and
      * CLUSTER_SHARD_DIRECT if no such link is missing. Without that flag, messages go through the
      * control thread. w: control (release), after the version; r: lcores (acquire). */
@@ -145,6 +154,12 @@ static inline const struct cluster_pong *cluster_pong_get(struct cluster_shared 
 static inline bool cluster_lease_holds(struct cluster_shared *shared, uint64_t now_us)
 {
     return now_us < atomic_load_explicit(&shared->lease_until_us, memory_order_relaxed);
+}
+
+/* shared is NULL outside a cluster. */
+static inline bool site_is_read_only(struct cluster_shared *shared)
+{
+    return shared && atomic_load_explicit(&shared->site_read_only, memory_order_relaxed);
 }
 
 static inline unsigned cluster_view_entry(const struct cluster_view *view, unsigned slot)

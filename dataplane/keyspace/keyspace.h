@@ -79,6 +79,8 @@ struct object_ops {
 /* The data is a copy of a primary's (follows), or our own. Of a copy no key is deleted or evicted
  * but by the primary; expired ones are hidden. In a write barrier. */
 void ks_follow(struct keyspace *k, bool follows);
+/* The same for a copy of another site's data. The data is our own if neither is set. */
+void ks_follow_site(struct keyspace *k, bool follows);
 /* The data is our own: a command that finds a time to have passed deletes the key. */
 bool ks_is_own(const struct ks *ks);
 /* The same, and keys whose time has come are deleted now, whoever meets them. */

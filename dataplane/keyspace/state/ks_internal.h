@@ -63,7 +63,7 @@ struct keyspace {
     /* Claims of the whole keyspace, queued or granted; w: under claims.lock, r: all, a hint. */
     _Atomic(uint32_t) claims_all;
     _Atomic(uint32_t) tells;      /* TELL_CHANGES, and TELL_KEYS for each that asked; r: all */
-    _Atomic(bool) follows;        /* ks_follow(); relaxed */
+    _Atomic(uint8_t) follows;     /* bits of ownership.c; relaxed */
     _Atomic(uint8_t) s3fifo_mode; /* s3fifo.h */
     _Atomic(uint32_t) lcores;     /* one above the highest index in use */
     uint64_t retired_cap_bytes;   /* set at start */
