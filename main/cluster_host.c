@@ -11,6 +11,7 @@
 #include "repl_log.h"
 #include "scrub.h"
 #include "slot_drop.h"
+#include "standby_host.h"
 
 /* The keys of an unfinished atomic import do not count: the data plane deletes them itself. */
 static uint64_t slot_key_count(void *arg, unsigned slot)
@@ -133,7 +134,8 @@ struct cluster_host cluster_host_make(struct cluster_seat *seat)
                                  .files = files,
                                  .aof_vouch = vouch,
                                  .write_obstacle = write_obstacle,
-                                 .diverged = diverged};
+                                 .diverged = diverged,
+                                 .standby = standby_host_make(seat)};
 }
 
 void cluster_seat_connect(struct cluster_seat *seat, struct control *control)

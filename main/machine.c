@@ -7,6 +7,7 @@
 #include "bus_codec.h"
 #include "capturer.h"
 #include "clock.h"
+#include "cluster_view.h"
 #include "command.h"
 #include "config_lease.h"
 #include "config_tcp.h"
@@ -441,6 +442,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
     uint16_t primary_port;
     if (config_primary(c, &primary, &primary_port) || m->begins_as_replica)
         role_begin_as_replica(&m->node, m->keyspace);
+    ks_follow_site(m->keyspace, site_is_read_only(m->node.cluster));
     if (!machine_build_lcores(m, err))
         return false;
     if (m->port == NULL)

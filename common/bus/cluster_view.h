@@ -106,7 +106,8 @@ struct cluster_pong {
 
 /* What the lcores show of a cluster that has or is a standby site. One allocation. */
 struct site_view {
-    char active[96]; /* "host:port" of a node of the active site, for MOVED; empty: unknown */
+    bool own_data;   /* every slot is readable, with or without a position */
+    char active[272]; /* "host:port" of a node of the active site, for MOVED; empty: unknown */
     char info[];     /* the fields of INFO site */
 };
 

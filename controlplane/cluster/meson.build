@@ -1,7 +1,7 @@
 # From the bottom up, as in docs/internals/architecture.md. A layer sees the headers of those before it.
 cluster_layers = {
   'nodes_conf': ['handover_record', 'nodes_conf_parse', 'nodes_conf_print', 'nodes_file', 'nodes_writer',
-    'sync_record', 'voter_record'],
+    'site_record', 'sync_record', 'voter_record'],
   'state': ['cluster_types'],
   'core': ['cluster_actions', 'cluster_build', 'cluster_death', 'cluster_epoch', 'cluster_handovers', 'cluster_health', 'cluster_links',
     'cluster_nodes', 'cluster_pending', 'cluster_probe', 'cluster_quorum', 'cluster_self', 'cluster_slots'],
@@ -13,7 +13,7 @@ cluster_layers = {
   'election': ['cluster_concurrent', 'cluster_diverged', 'cluster_election', 'cluster_manual', 'cluster_migration',
     'cluster_domains', 'cluster_eligibility', 'cluster_vote'],
   'gossip': ['cluster_claim', 'cluster_failure', 'cluster_forget', 'cluster_gossip', 'cluster_handshake',
-    'cluster_ping', 'voters_change'],
+    'cluster_ping', 'site_spread', 'voters_change'],
   'print': ['cluster_fingerprint', 'cluster_print', 'cluster_reply', 'cluster_save', 'voters_status'],
   'admin': ['cluster_admin', 'cluster_admin_jobs', 'cluster_admin_nodes', 'cluster_admin_slots', 'cluster_admin_sync',
     'cluster_admin_voters', 'sync_loss', 'voters_loss'],

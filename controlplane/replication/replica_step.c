@@ -268,7 +268,8 @@ static void dual_fail(struct replica *r, struct replica_actions *a)
 static void reply_ping(struct replica *r, const struct replica_event *e, struct replica_actions *a)
 {
     if (r->line[0] != '+' && !line_begins(r, "-NOAUTH") && !line_begins(r, "-NOPERM") &&
-        !line_begins(r, "-ERR operation not permitted")) {
+        !line_begins(r, "-ERR operation not permitted") &&
+        !line_begins(r, "-MASTERDOWN This site is a standby")) {
         tell(a, true, "Error reply to PING from the primary: '%s'", r->line);
         give_up(r, a);
         return;

@@ -11,7 +11,7 @@ exec_layers = {
   'jobs': files('jobs/call_gather.c', 'jobs/each_lcore.c', 'jobs/job.c', 'jobs/slot_drop.c'),
   'values': files('values/aggregate.c', 'values/aggregate_event.c', 'values/entry_copy.c', 'values/field_expiry.c'),
   'admit': files('admit/acl_log.c', 'admit/admit.c', 'admit/apply_readers.c', 'admit/permit.c', 'admit/primary_redirect.c',
-    'admit/redirect.c', 'admit/slot_pause.c'),
+    'admit/redirect.c', 'admit/site_admit.c', 'admit/slot_pause.c'),
   'blocking': files('blocking/block_any.c', 'blocking/blocking.c', 'blocking/blocking_deadline.c', 'blocking/blocking_ready.c',
     'blocking/blocking_serve.c'),
   'work': files('work/work.c', 'work/work_claim.c', 'work/work_start.c'),

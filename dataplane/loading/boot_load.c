@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include "clock.h"
+#include "cluster_view.h"
 #include "config.h"
 #include "load_place.h"
 #include "log.h"
@@ -126,7 +127,9 @@ static bool file_load(struct boot_load *b)
     struct load_options options = {.fd = b->fd,
                                    .size = b->size,
                                    .threads = b->node->lcore_count,
-                                   .keep_expired = b->base_fd >= 0, /* until the rest is there */
+                                   /* The rest of the AOF, or a feed, may extend a TTL. */
+                                   .keep_expired =
+                                       b->base_fd >= 0 || site_is_read_only(b->node->cluster),
                                    .progress = &b->node->load,
                                    .mailbox = b->control,
                                    .ended = on_ended,

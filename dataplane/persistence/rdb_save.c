@@ -31,6 +31,7 @@ struct save {
     struct rdb_writer_thread *writer;
     uint64_t changes; /* at the cut */
     bool given_up;
+    bool copy; /* to another file than dbfilename */
     void (*done)(void *arg, bool ok);
     void *arg;
 };
@@ -69,15 +70,17 @@ static void on_written(void *arg, const char *error)
     uint64_t began_us = atomic_load_explicit(&s->began_us, memory_order_relaxed);
     atomic_store_explicit(&s->took_s, (int64_t)((w->now_us - began_us) / 1000000),
                           memory_order_relaxed);
-    if (!error)
+    if (!error && save->copy)
+        log_notice("Background saving of a copy terminated with success");
+    else if (!error)
         succeed(s, save);
     else if (cancelled)
         log_notice("Background saving was cancelled");
     else
         log_warning("Background saving error: %s", error);
-    if (given_up && !cancelled)
+    if (given_up && !cancelled && !save->copy)
         atomic_store_explicit(&s->scheduled, true, memory_order_relaxed);
-    else if (!error || (!cancelled && !save->done))
+    else if (error ? !cancelled && !save->done : !save->copy)
         atomic_store_explicit(&s->failed, error != NULL, memory_order_release);
     atomic_store_explicit(&s->running, false, memory_order_release);
     if (save->done)
@@ -122,8 +125,8 @@ static bool save_must_wait(const struct worker *w, bool last)
     return !has_data_set(w) || snapshot_runs(w->node) || (!last && rdb_last_save_runs(w->node));
 }
 
-static enum save_start save_start(struct worker *w, bool last, void (*done)(void *arg, bool ok),
-                                  void *arg)
+static enum save_start save_start(struct worker *w, bool last, const char *copy,
+                                  void (*done)(void *arg, bool ok), void *arg)
 {
     struct rdb_saves *s = saves_of(w);
     if (save_must_wait(w, last) ||
@@ -131,11 +134,11 @@ static enum save_start save_start(struct worker *w, bool last, void (*done)(void
         return SAVE_LATER;
     struct save *save = calloc(1, sizeof(*save));
     if (save) {
-        *save = (struct save){.worker = w, .done = done, .arg = arg};
+        *save = (struct save){.worker = w, .copy = copy != NULL, .done = done, .arg = arg};
         const struct snapshot_options options = {
             .on_cut = on_cut, .on_end = on_end, .arg = save, .writers_stand = last};
         const struct rdb_place place = {.folder_fd = AT_FDCWD,
-                                        .name = w->config->db_filename,
+                                        .name = copy ? copy : w->config->db_filename,
                                         .cancellation = &s->cancellation};
         save->writer = rdb_writer_thread_new(w, &place, on_written, save);
         if (save->writer)
@@ -161,7 +164,13 @@ static enum save_start save_start(struct worker *w, bool last, void (*done)(void
 
 enum save_start rdb_save_start(struct worker *w, void (*done)(void *arg, bool ok), void *arg)
 {
-    return save_start(w, false, done, arg);
+    return save_start(w, false, NULL, done, arg);
+}
+
+enum save_start rdb_save_copy_start(struct worker *w, const char *name,
+                                    void (*done)(void *arg, bool ok), void *arg)
+{
+    return save_start(w, false, name, done, arg);
 }
 
 /* The writer discards the bytes of a cancelled save; this stops the lcores from encoding them. */
@@ -310,7 +319,7 @@ static void last_try(struct mail *mail, void *receiver)
 {
     struct last_save *last = container_from(mail, struct last_save, mail);
     struct worker *w = receiver;
-    if (save_start(w, true, on_last_saved, last) == SAVE_STARTED)
+    if (save_start(w, true, NULL, on_last_saved, last) == SAVE_STARTED)
         return;
     if (!snapshot_runs(w->node) &&
         !atomic_load_explicit(&saves_of(w)->running, memory_order_acquire)) {

@@ -46,6 +46,9 @@ enum save_start {
     SAVE_FAILED, /* no memory or no thread: logged, and counted as a failed save */
 };
 enum save_start rdb_save_start(struct worker *w, void (*done)(void *arg, bool ok), void *arg);
+/* The same for another file in dir. It does not count as a save of the dataset. */
+enum save_start rdb_save_copy_start(struct worker *w, const char *name,
+                                    void (*done)(void *arg, bool ok), void *arg);
 /* Cancels the running save, unless it was started with a `done` function or is already replacing
  * the file. Returns true if the file will stay as it is. The save ends shortly afterwards, and does
  * not count as failed. Any lcore. */

@@ -226,6 +226,8 @@ static const char *redirect_refusal(lua_State *L, const struct call *call, const
         {"CLUSTERDOWN The cluster is down and", "ERR Script attempted to execute a write command "
                                                 "while the cluster is down and readonly"},
     };
+    if (site_is_read_only(call->worker->node->cluster) && strstr(redirect, "standby"))
+        return lua_pushfstring(L, "%s", redirect);
     for (size_t i = 0; i < count_of(precise) && compat(COMPAT_CLUSTER_SCRIPT_ERRORS); i++)
         if (strncmp(redirect, precise[i].prefix, strlen(precise[i].prefix)) == 0)
             return lua_pushfstring(L, precise[i].format, call->command->full_name);

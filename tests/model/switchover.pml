@@ -42,7 +42,7 @@ bit acknowledged, new_site_wrote;
      (((stored[n] | BIT(n) | DOWN(n)) & 3) == 3 || MUTANT(settle_on_quorum_alone)))
 #define READY(n) (has_final[n] || MUTANT(promote_without_final_mark))
 #define ALL_READY(n) \
-    (READY(n) && (((ready[n] | BIT(n) | DOWN(n)) & 3) == 3 || MUTANT(promote_without_replicas)))
+    (in_sync[n] && READY(n) && (((ready[n] | BIT(n) | DOWN(n)) & 3) == 3 || MUTANT(promote_without_replicas)))
 #define WRITABLE(n) (!down[n] && !fenced[n] && confirmed[n])
 #define OLD primary[0]
 #define NEW primary[1]
@@ -65,7 +65,7 @@ inline receive(n, from)
     if
     :: HAS_DATA(n) && record[from] == record[n] && APPLIED(from) ->
         stored[n] = stored[n] | BIT(from);
-        ready[n] = ready[n] | (SITE(n) == 1 && READY(from) -> BIT(from) : 0)
+        ready[n] = ready[n] | (SITE(n) == 1 && in_sync[from] && READY(from) -> BIT(from) : 0)
     :: else
     fi
 }
@@ -96,10 +96,11 @@ end:
         ready[n] = 0;
         confirmed[n] = MUTANT(serve_unconfirmed)
     }
-    :: d_step { down[n] -> down[n] = 0 }
+    :: d_step { down[n] && FAULTY >> SITE(n) & 1 -> down[n] = 0 }
     :: d_step {
         !down[n] && in_sync[n] && down[primary[SITE(n)]] ->
         in_sync[SIBLING(n)] = 0;
+        ready[n] = 0;
         primary[SITE(n)] = n
     }
     :: d_step {

@@ -6,6 +6,7 @@
 #include "numbers.h"
 #include "slot_handover.h"
 #include "sync.h"
+#include "site_spread.h"
 #include "voters_change.h"
 
 /* Returns the address in the form in which links report it, or an empty text if it is invalid. */
@@ -134,6 +135,7 @@ static void reset(struct cluster *c, bool hard)
     election_reset(c);
     sync_reset(c, hard);
     voters_reset(c);
+    site_reset(c);
     handover_clear(c);
     cluster_slots_close_moves(c, NULL);
     for (unsigned slot = 0; slot < SLOTS; slot++)

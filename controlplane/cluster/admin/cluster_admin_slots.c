@@ -236,6 +236,9 @@ void admin_setslot(struct cluster *c, const struct cluster_admin *admin)
     if (!slot_parse(c, admin, 1, &slot))
         return;
     const char *obstacle = slot_jobs_setslot_obstacle(c, slot);
+    if (!site_role_writes(c->site.decided.role) && admin->argc == 4 &&
+        !slice_equal_word(admin->argv[2], "node"))
+        obstacle = "A standby site moves slots only with CLUSTER MIGRATESLOTS";
     if (obstacle) {
         cluster_admin_error(c, admin, "%s", obstacle);
         return;

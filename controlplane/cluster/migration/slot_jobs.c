@@ -151,6 +151,8 @@ const char *slot_jobs_obstacle(const struct cluster *c)
         return "Slot migration can only be used on primary nodes.";
     if (c->self->arbiter)
         return "An arbiter cannot have slots";
+    if (c->site.decided.role == SITE_DEMOTED || c->site.decided.role == SITE_PROMOTING)
+        return "A switchover between sites is in progress";
     for (unsigned slot = 0; c->moving_count > 0 && slot < SLOTS; slot++)
         if (cluster_slot_importing(c, slot))
             return "Slots are being manually imported";

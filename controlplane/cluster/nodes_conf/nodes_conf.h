@@ -23,6 +23,9 @@
  * word "vars", so that Redis, Valkey and earlier versions refuse the file instead of counting the
  * primaries with slots.
  *
+ * The line "vars site <record>" (site_record.h) lacks that word too unless the site is active,
+ * because those servers would accept writes.
+ *
  * Strict where stock nodes are not: what they would ignore or round may be a damaged file, and a
  * node that starts with less than it had promised breaks its votes. Nothing is repaired.
  *
@@ -33,6 +36,7 @@
 #include <stdint.h>
 #include "bus_wire.h"
 #include "handover_record.h"
+#include "site_record.h"
 #include "slice.h"
 #include "sync_record.h"
 #include "text.h"
@@ -78,6 +82,7 @@ struct nodes_conf {
     struct sync_register *registers; /* each shard once */
     uint32_t register_count;
     struct voter_register voters;
+    struct site_record site;
     bool has_checksum;
     bool has_aux; /* shard ids and names were in the lines, as 7.2 writes them */
 };
@@ -104,6 +109,7 @@ void nodes_conf_print_register(struct text *out, const struct sync_register *sto
 void nodes_conf_print_absent(struct text *out, const char *id);
 /* Prints nothing for the initial state. */
 void nodes_conf_print_voters(struct text *out, const struct voter_register *stored);
+void nodes_conf_print_site(struct text *out, const struct site_record *record);
 /* The last line; out holds the whole file before it. */
 void nodes_conf_print_vars(struct text *out, uint64_t current_epoch, uint64_t last_vote_epoch,
                            bool checksum);

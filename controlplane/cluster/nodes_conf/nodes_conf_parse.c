@@ -515,6 +515,14 @@ static bool read_voters(struct reader *r, struct slice value)
            refuse(r, "invalid voters entry");
 }
 
+static bool read_site(struct reader *r, struct slice value)
+{
+    if (r->conf->site.role != SITE_NONE)
+        return refuse(r, "duplicate site entry");
+    return (site_record_decode(value, &r->conf->site) && r->conf->site.role != SITE_NONE) ||
+           refuse(r, "invalid site entry");
+}
+
 static bool read_var(struct reader *r, struct slice name, struct slice value, struct vars *seen)
 {
     if (seen->checksum)
@@ -539,6 +547,8 @@ static bool read_var(struct reader *r, struct slice name, struct slice value, st
         return read_arbiter(r, value);
     if (word_is(name, "voters"))
         return read_voters(r, value);
+    if (word_is(name, "site"))
+        return read_site(r, value);
     size_t prefix = strlen(NODES_CONF_SHARD_VAR);
     if (starts_with(name, NODES_CONF_SHARD_VAR))
         return read_shard(r, slice_from(name.data + prefix, name.len - prefix), value);
@@ -580,6 +590,10 @@ static bool read_line(struct reader *r, struct slice line)
     if (starts_with(line, "voters ")) {
         (void)handover_field_take(&line, ' ');
         return read_voters(r, line);
+    }
+    if (starts_with(line, "site ")) {
+        (void)handover_field_take(&line, ' ');
+        return read_site(r, line);
     }
     return starts_with(line, "vars ") ? read_vars(r, line) : read_node(r, line);
 }

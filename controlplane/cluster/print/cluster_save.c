@@ -96,6 +96,7 @@ bool cluster_load(struct cluster *c, const struct nodes_conf *saved)
     handover_restore(c, saved);
     sync_load(c, saved);
     c->voters.stored = saved->voters;
+    c->site.decided = c->site.summary.record = saved->site;
     c->current_epoch = saved->current_epoch;
     c->last_vote_epoch = saved->last_vote_epoch;
     uint64_t max = cluster_epoch_max(c);

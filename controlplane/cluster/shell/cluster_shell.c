@@ -435,7 +435,7 @@ static void on_saved(void *arg, uint64_t ticket, bool ok, const char *error)
 
 enum admin_outcome cluster_shell_serve(struct cluster_shell *s, struct admin_request *request)
 {
-    if (reply_cache_serve(s, request))
+    if (reply_cache_serve(s, request) || (s->standby && standby_serve(s->standby, request)))
         return ADMIN_LATER;
     request->server_id = ++s->request_id;
     request->next = s->waiting;
@@ -557,6 +557,8 @@ void cluster_shell_round(struct cluster_shell *s, uint64_t now_us)
         take_over(s);
     if (now_us >= s->tick_due_us)
         tick(s, now_us);
+    if (s->standby)
+        standby_round(s->standby, now_us);
     reply_cache_round(s, now_us); /* last, so that it delays nothing that is due */
 }
 
@@ -592,6 +594,8 @@ uint64_t cluster_shell_next_us(struct cluster_shell *s)
     uint64_t next_us = cluster_next_us(s->cluster);
     if (reply_cache_next_us(&s->reply_cache) < next_us)
         next_us = reply_cache_next_us(&s->reply_cache);
+    if (s->standby && standby_next_us(s->standby) < next_us)
+        next_us = standby_next_us(s->standby);
     if (s->messages != NULL && !bus_port_is_behind(s->port))
         return 0;
     if (s->catches_up_until_us > s->standing_due_us && s->standing_due_us < next_us)
@@ -633,11 +637,38 @@ struct cluster_shell *cluster_shell_new(const struct cluster_host *host, struct 
     return NULL;
 }
 
+static void site_step(void *arg, const struct site_event *site)
+{
+    cluster_shell_step(arg, &(struct cluster_event){.kind = CLUSTER_EVENT_SITE, .site = *site});
+}
+
+static bool has_data(void *arg)
+{
+    const struct cluster_shell *s = arg;
+    return !s->loading && !s->handover.yield.on &&
+           (cluster_is_primary(s->cluster) || s->standing.link_up);
+}
+
+static void standby_connect(struct cluster_shell *s)
+{
+    const struct standby_cluster cluster = {.arg = s,
+                                            .step = site_step,
+                                            .has_data = has_data,
+                                            .summary = cluster_site(s->cluster),
+                                            .shared = s->host.shared,
+                                            .retired = &s->retired,
+                                            .control = s->control,
+                                            .links = repl_shell_links(s->replication)};
+    s->standby = standby_new(&s->host.standby, &cluster);
+}
+
 void cluster_shell_connect(struct cluster_shell *s, struct repl_shell *replication)
 {
     s->replication = replication;
     if (replication != NULL)
         sync_shell_connect(s);
+    if (replication != NULL && s->host.standby.arg != NULL)
+        standby_connect(s);
     if (cluster_shell_is_replica(s))
         repl_shell_begin_as_replica(replication);
 }
@@ -681,6 +712,8 @@ void cluster_shell_stop(struct cluster_shell *s)
 {
     bus_port_stop(s->port);
     migration_shell_stop(s);
+    if (s->standby)
+        standby_stop(s->standby);
     replica_query_cancel(&s->handover.query);
     cluster_step_down_end(&s->step_down);
     while (s->messages != NULL)
@@ -715,6 +748,8 @@ void cluster_shell_free(struct cluster_shell *s)
     sync_shell_free(s);
     free(s->owed);
     migration_shell_free(s);
+    if (s->standby)
+        standby_free(s->standby);
     bool ended = s->writer == NULL || writer_ended(s);
     bus_port_free(s->port);
     cluster_view_ack_free(s->seen);

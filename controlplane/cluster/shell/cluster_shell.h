@@ -14,6 +14,7 @@
 #include "config.h"
 #include "incarnation.h"
 #include "mailbox.h"
+#include "standby.h"
 
 struct cluster_shell;
 struct export_job;
@@ -42,6 +43,7 @@ struct cluster_host {
     /* As in struct cluster_env. May be NULL. */
     const char *(*write_obstacle)(void *arg);
     bool (*diverged)(void *arg, const char *ip, unsigned port);
+    struct standby_host standby; /* all zero in tests without a data plane */
 };
 
 #define CLUSTER_SHELL_ERROR_SIZE 768

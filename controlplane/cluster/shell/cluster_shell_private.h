@@ -43,6 +43,7 @@ struct cluster_shell {
     struct cluster_step_down step_down;
     struct migration_shell migration;
     struct sync_shell sync;
+    struct standby *standby;        /* NULL: none, in tests */
     struct cluster_pong *held_pong; /* while it yields: not published; NULL: none */
     cluster_link_id *owed;          /* links, both ways, with a PING or PONG that was held back */
     size_t owed_count;

@@ -5,10 +5,10 @@ cluster_shell_lib = static_library('cluster_shell', 'cluster_handover.c', 'clust
   'cluster_yield.c', 'migration_shell.c', 'replica_query.c', 'cluster_shell_state.c',
   'incarnation.c', 'incarnation_file.c', 'reply_cache.c', 'role_reply.c', 'sync_shell.c',
   include_directories: inc_cluster_shell,
-  dependencies: replication_shell_dep)
+  dependencies: standby_dep)
 
 cluster_shell_dep = declare_dependency(include_directories: inc_cluster_shell, link_with: cluster_shell_lib,
-  dependencies: replication_shell_dep)
+  dependencies: standby_dep)
 
 if cmocka.found()
   foreach name : ['cluster_settings', 'cluster_view_ack', 'cluster_yield']

@@ -72,6 +72,7 @@ struct cluster_node {
     struct open_slots_peer open;
     struct sync_peer sync;
     struct voters_peer voters;
+    struct site_peer site;
     bool arbiter;
     struct bus_announced *announced; /* NULL: nothing; see node_announced() */
     /* The last change of its address: when, a hash of the address before it, and how many
@@ -225,6 +226,7 @@ struct cluster {
     struct open_slots open;
     struct sync sync;
     struct voters voters;
+    struct site_state site;
 };
 
 static inline uint64_t cluster_timeout_us(const struct cluster *c)

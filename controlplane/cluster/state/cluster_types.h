@@ -7,6 +7,7 @@
 #include "cluster_view.h"
 #include "log.h"
 #include "slice.h"
+#include "site_state.h"
 #include "slot_migration.h"
 
 struct cluster;
@@ -124,6 +125,7 @@ enum cluster_event_kind {
     CLUSTER_EVENT_LOADED,  /* the data set was loaded from disk: slots with keys are looked at */
     CLUSTER_EVENT_MIGRATION,
     CLUSTER_EVENT_STEP_DOWN, /* asks the replica of cluster_successor_get() to take over */
+    CLUSTER_EVENT_SITE,
 };
 
 struct cluster_event_link {
@@ -207,6 +209,7 @@ struct cluster_event {
         struct cluster_publish publish;
         const struct cluster_config *config;
         struct migration_event migration;
+        struct site_event site;
     };
 };
 

@@ -11,6 +11,7 @@
 #include "slot_jobs.h"
 #include "sync.h"
 #include "sync_ownership.h"
+#include "site_spread.h"
 #include "voters_change.h"
 #include "voters_loss.h"
 
@@ -220,6 +221,9 @@ static void event_take(struct cluster *c, const struct cluster_event *event)
     case CLUSTER_EVENT_LOADED:
         cluster_slots_loaded(c);
         break;
+    case CLUSTER_EVENT_SITE:
+        site_event_take(c, &event->site);
+        break;
     case CLUSTER_EVENT_MIGRATION:
         slot_jobs_event(c, &event->migration);
         break;
@@ -249,6 +253,7 @@ void cluster_step(struct cluster *c, const struct cluster_event *event,
     sync_advance(c, event->kind != CLUSTER_EVENT_FRAME && event->kind != CLUSTER_EVENT_PUBLISH);
     if (c->health_want)
         cluster_health_update(c);
+    site_advance(c, event->kind == CLUSTER_EVENT_TICK);
     cluster_self_flush(c, first);
     open_slots_send(c);
     c->out = NULL;
@@ -285,6 +290,11 @@ bool cluster_is_primary(const struct cluster *c)
 bool cluster_is_appointed(const struct cluster *c)
 {
     return c->voters.appointed;
+}
+
+const struct site_summary *cluster_site(const struct cluster *c)
+{
+    return &c->site.summary;
 }
 
 bool cluster_state_ok(const struct cluster *c)

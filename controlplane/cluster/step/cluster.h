@@ -42,6 +42,8 @@ const char *cluster_self_shard_id(const struct cluster *c);
 bool cluster_is_primary(const struct cluster *c);
 /* Returns true while CLUSTER VOTERS ACCEPT-LOSS wants this node to serve whatever data it has. */
 bool cluster_is_appointed(const struct cluster *c);
+/* The result stays valid, and each step updates it. */
+const struct site_summary *cluster_site(const struct cluster *c);
 bool cluster_state_ok(const struct cluster *c);
 uint64_t cluster_current_epoch(const struct cluster *c);
 uint64_t cluster_config_epoch(const struct cluster *c); /* our own; a replica: its primary's */

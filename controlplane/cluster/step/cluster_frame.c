@@ -7,6 +7,7 @@
 #include "open_slots.h"
 #include "slot_handover.h"
 #include "sync.h"
+#include "site_spread.h"
 #include "voters_change.h"
 #include "voters_loss.h"
 

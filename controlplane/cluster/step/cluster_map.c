@@ -194,7 +194,7 @@ struct cluster_view *cluster_map_build(struct cluster *c)
     CHECK(next == map.view->node_count);
     struct cluster_view *view = map.view;
     view->version = c->view_version;
-    view->ok = c->ok;
+    view->ok = c->ok && !c->site.withholds;
     view->quorum_lost = c->voters.quorum_lost;
     view->primary = node_is_primary(c->self) && cluster_image_sure(c)->primary;
     const struct cluster_node *primary = primary_shown(c);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "clock.h"
+#include "cluster_view.h"
 #include "families.h"
 #include "job.h"
 #include "reserve.h"
@@ -13,6 +14,17 @@ enum info_set { INFO_DEFAULT = 1, INFO_ALL = 2 };
 static void info_connection(const struct worker *w, struct text *t)
 {
     text_printf(t, "connection_lcore:%u\r\n", (unsigned)w->id);
+}
+
+static const struct site_view *site_view_get(const struct node *node)
+{
+    return node->cluster ? atomic_load_explicit(&node->cluster->site, memory_order_acquire) : NULL;
+}
+
+static void info_site(const struct worker *w, struct text *t)
+{
+    const struct site_view *site = site_view_get(w->node);
+    text_printf(t, "%s", site ? site->info : "");
 }
 
 static const struct info_section {
@@ -33,6 +45,7 @@ static const struct info_section {
     {"errorstats", "Errorstats", NULL, info_errorstats, INFO_DEFAULT | INFO_ALL},
     {"latencystats", "Latencystats", NULL, info_latencystats, INFO_ALL},
     {"cluster", "Cluster", info_cluster, NULL, INFO_DEFAULT | INFO_ALL},
+    {"site", "Site", info_site, NULL, INFO_DEFAULT | INFO_ALL},
     {"keyspace", "Keyspace", info_keyspace, NULL, INFO_DEFAULT | INFO_ALL},
     {"userstats", "Userstats", NULL, info_userstats, INFO_ALL},
     {"slotwire", "Slotwire", NULL, info_slotwire, INFO_DEFAULT | INFO_ALL},
@@ -67,6 +80,8 @@ static bool section_wanted(const struct call *c, const struct info_section *s)
 static bool section_write(struct info_job *i, const struct info_section *s)
 {
     struct text *t = &i->text;
+    if (s->write == info_site && !site_view_get(i->job.worker->node))
+        return true;
     if (!i->begun)
         text_printf(t, "%s# %s\r\n", t->len > 0 ? "\r\n" : "", s->title);
     i->begun = true;

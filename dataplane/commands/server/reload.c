@@ -167,7 +167,8 @@ static void on_loaded(void *arg, struct load *load)
 static void load_begin(struct reload *r)
 {
     struct stat stat;
-    bool follows = atomic_load_explicit(&r->job.worker->node->follows, memory_order_relaxed);
+    bool follows = atomic_load_explicit(&r->job.worker->node->follows, memory_order_relaxed) ||
+                   site_is_read_only(r->job.worker->node->cluster);
     const char *name = r->job.worker->config->db_filename;
     r->fd = open(name, O_RDONLY | O_CLOEXEC);
     if (r->fd >= 0 && fstat(r->fd, &stat) == 0) {

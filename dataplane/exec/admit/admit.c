@@ -28,6 +28,7 @@
 #include "repl_feed.h"
 #include "reservation.h"
 #include "reserve.h"
+#include "site_admit.h"
 #include "slot_pause.h"
 #include "slowlog.h"
 #include "stats.h"
@@ -186,7 +187,7 @@ static inline bool is_in_own_slot(const struct call *c)
     const struct cluster_view *view = cluster_view_get(shared);
     return c->first_key && view && view->ok && c->worker->config->fast_paths &&
            cluster_view_entry(view, c->first_key->slot) == CLUSTER_VIEW_SELF &&
-           cluster_lease_holds(shared, c->worker->now_us);
+           cluster_lease_holds(shared, c->worker->now_us) && !site_is_read_only(shared);
 }
 
 /* Unlike other refusals this one leaves no EXECABORT behind: EXEC itself is redirected. */
@@ -219,6 +220,14 @@ static uint32_t effective_flags(const struct call *c)
         flags |= s->transaction->command_flags &
                  (CMD_WRITE | CMD_READONLY | CMD_DENYOOM | CMD_MAY_REPLICATE);
     return flags;
+}
+
+static enum admit_result check_site(struct call *c)
+{
+    if (likely_true(!site_is_read_only(c->worker->node->cluster)))
+        return ADMIT_RUN;
+    const char *error = site_refusal(c, effective_flags(c));
+    return error ? refuse(c, error) : ADMIT_RUN;
 }
 
 static hot_noinline enum admit_result check_primary_redirect(struct call *c)
@@ -629,8 +638,16 @@ bool admit_reloads(struct node *node)
            view->role == REPL_ROLE_PRIMARY;
 }
 
+static bool is_standby_client(const struct call *c)
+{
+    return likely_false(site_is_read_only(c->worker->node->cluster)) &&
+           !(c->session->flags & SESSION_PRIMARY);
+}
+
 bool admit_only_reads(const struct call *c)
 {
+    if (is_standby_client(c))
+        return true;
     if (likely_true(!atomic_load_explicit(&c->worker->node->follows, memory_order_relaxed)))
         return false;
     if (session_imports(c->session))
@@ -641,11 +658,15 @@ bool admit_only_reads(const struct call *c)
 
 const char *admit_write_refusal(const struct call *c)
 {
+    if (is_standby_client(c))
+        return SITE_READONLY;
     return admit_reloads(c->worker->node) ? ADMIT_LOADING : ADMIT_READONLY;
 }
 
 bool admit_may_write(const struct call *c)
 {
+    if (is_standby_client(c))
+        return !(effective_flags(c) & CMD_WRITE);
     if (likely_true(!atomic_load_explicit(&c->worker->node->follows, memory_order_relaxed)))
         return true;
     if (admit_only_reads(c))
@@ -736,8 +757,10 @@ enum admit_result admit(struct call *c)
         TRY(check_user(c));
     /* Each check of the node's state needs an enum admit_check, or the fast paths would skip it. */
     if (admit_applies(w, ADMIT_CHECK_CLUSTER)) {
-        if (!is_in_own_slot(c))
+        if (!is_in_own_slot(c)) {
             TRY(check_redirect(c));
+            TRY(check_site(c));
+        }
         if (likely_false(gate_applies(w, cluster_view_get(w->node->cluster))))
             TRY(check_gate(c));
     } else if (gate_holds(w)) {

@@ -7,6 +7,7 @@
 #include "gate.h"
 #include "hash_slots.h"
 #include "session.h"
+#include "site_admit.h"
 #include "slot_drop.h"
 #include "transaction.h"
 #include "handler.h"
@@ -334,6 +335,12 @@ static bool route_waits(const struct route *r)
            (r->entry & CLUSTER_VIEW_IMPORTING && slot_drop_pending(r->call->worker->node, r->slot));
 }
 
+static bool site_allows(const struct route *r, char text[REDIRECT_TEXT_SIZE])
+{
+    return likely_true(!site_is_read_only(r->call->worker->node->cluster)) || r->sharded ||
+           site_admit_slot(r->call, r->slot, is_write(r->call), text);
+}
+
 bool redirect_admit(struct call *c, char text[REDIRECT_TEXT_SIZE], bool *waits)
 {
     struct cluster_shared *shared = c->worker->node->cluster;
@@ -353,7 +360,7 @@ bool redirect_admit(struct call *c, char text[REDIRECT_TEXT_SIZE], bool *waits)
     if (likely_false(slot_moves(r.entry)))
         route_presence(&r, shared);
     bool down = !r.view->ok || !cluster_lease_holds(shared, c->worker->now_us);
-    bool pass = route_decide(&r, down, text);
+    bool pass = route_decide(&r, down, text) && site_allows(&r, text);
     /* MIGRATE waits for its keys by itself, and a script has its own already. */
     if (likely_false(pass && r.met) && c->work == NULL && !(c->command->flags & CMD_PARKS) &&
         !c->nested)
@@ -383,7 +390,9 @@ static bool waiting_key_stays(struct call *c, const struct cluster_view *view,
     bool stays = cluster_entry_is_ours(r.entry) || r.entry & CLUSTER_VIEW_IMPORTING;
     bool may_read = c->session->flags & SESSION_READONLY && !is_write(c) && !view->primary &&
                     view->self_primary == (r.entry & CLUSTER_VIEW_OWNER);
-    return stays || may_read || point_to(&r, "MOVED", cluster_view_owner(view, r.entry), text);
+    if (stays || may_read)
+        return site_allows(&r, text);
+    return point_to(&r, "MOVED", cluster_view_owner(view, r.entry), text);
 }
 
 bool redirect_check_waiting(struct call *c, char text[REDIRECT_TEXT_SIZE])
@@ -409,7 +418,8 @@ bool redirect_check_slot(struct call *c, uint16_t slot, char text[REDIRECT_TEXT_
     }
     r.entry = cluster_view_entry(r.view, slot);
     bool down = !r.view->ok || !cluster_lease_holds(shared, c->worker->now_us);
-    return route_decide(&r, down, text) && (!slot_moves(r.entry) || try_again(text));
+    return route_decide(&r, down, text) && site_allows(&r, text) &&
+           (!slot_moves(r.entry) || try_again(text));
 }
 
 bool redirect_owns(const struct call *c, const struct key *key, bool settled)

@@ -4,6 +4,7 @@
 #include "block_wait.h"
 #include "blocking.h"
 #include "clock.h"
+#include "cluster_view.h"
 #include "exec_worker.h"
 #include "handler.h"
 #include "propagate.h"
@@ -175,6 +176,8 @@ static bool worth_it(struct ks *ks, const struct ready_key *r, const struct bloc
 /* It would write to what is the primary's: it will be told so (blocking_follow_view()). */
 static bool may_not_write(const struct worker *w, const struct block_wait *wait)
 {
+    if (likely_false(site_is_read_only(w->node->cluster)))
+        return wait->call.command->flags & CMD_WRITE;
     return likely_false(atomic_load_explicit(&w->node->follows, memory_order_relaxed)) &&
            (w->config->replica_read_only || admit_reloads(w->node)) &&
            wait->call.command->flags & CMD_WRITE;

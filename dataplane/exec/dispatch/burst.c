@@ -37,12 +37,14 @@ void command_burst_end(struct worker *w)
 /* ---- GETs and SETs ---- */
 
 /* Returns the cluster view, or NULL if there is none, the cluster is down, the lease has
- * expired, or the view's policy for synchronous replication is newer than the burst. */
+ * expired, the site is a standby, or the view's policy for synchronous replication is newer than
+ * the burst. */
 static const struct cluster_view *serving_view(const struct worker *w)
 {
     struct cluster_shared *shared = w->node->cluster;
     const struct cluster_view *view = shared ? cluster_view_get(shared) : NULL;
-    bool serves = view && view->ok && cluster_lease_holds(shared, w->now_us);
+    bool serves = view && view->ok && cluster_lease_holds(shared, w->now_us) &&
+                  !site_is_read_only(shared);
     return serves && (!gate_applies(w, view) || gate_is_current(w, view)) ? view : NULL;
 }
 

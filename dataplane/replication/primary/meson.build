@@ -1,7 +1,7 @@
 inc_repl_primary = include_directories('.')
 
 repl_primary_lib = static_library('repl_primary',
-  'payload.c', 'payload_store.c', 'replica_limits.c', 'replica_link.c', 'replica_snapshot.c', 'replica_spool.c', 'replicas_worker.c', 'role.c', 'shard_ack.c',
+  'payload.c', 'payload_store.c', 'replica_limits.c', 'replica_link.c', 'replica_snapshot.c', 'replica_spool.c', 'replicas_worker.c', 'site_task.c', 'role.c', 'shard_ack.c',
   'spill.c', 'syncslots_mask.c', 'temp_file.c',
   include_directories: inc_repl_primary,
   dependencies: persistence_dep)

@@ -1,0 +1,15 @@
+/* Spreads the site record and each node's report over the cluster bus, and sums them up
+ * (site_state.h). The decisions are in controlplane/standby, and tests/model/switchover.pml models
+ * both.
+ *
+ * A node starts a new *round* whenever its saved record or its flags change, and asks each node
+ * until that has answered the round. A cluster without a record sends nothing. */
+#pragma once
+#include "cluster_core.h"
+
+cluster_message_handler site_message_take;
+void site_event_take(struct cluster *c, const struct site_event *event);
+/* Called in each step, after the cluster's health has been updated. */
+void site_advance(struct cluster *c, bool tick);
+/* CLUSTER RESET: drops the record. */
+void site_reset(struct cluster *c);

@@ -1,0 +1,61 @@
+/* The data with which the nodes of a cluster agree on its site record (site_spread.h). */
+#pragma once
+#include "site_record.h"
+
+/* What a node reports about itself, for the record that it has saved. They are on the wire. */
+enum site_flags {
+    SITE_APPLIED = 1,  /* its lcores admit or refuse writes as the role demands */
+    SITE_HAS_KEYS = 2,
+    SITE_COMPLETE = 4, /* it has a complete copy of each slot of its shard */
+    SITE_CURRENT = 8,  /* those copies follow the source closely */
+    SITE_READY = 16,   /* it has all final marks; with SITE_SAVING, it has saved its data */
+    SITE_MOVING = 32,  /* it takes part in a slot migration */
+};
+
+struct site_report {
+    unsigned flags;   /* enum site_flags */
+    uint64_t data_ms; /* its complete copies have the writes up to this time; 0: it has none */
+};
+
+struct site_peer {
+    struct site_report report;
+    uint64_t round;       /* its latest */
+    uint64_t answered;    /* the latest round of ours that it has seen; 0: none */
+    uint64_t asked_round; /* of our last SITE_ASK */
+    uint64_t asked_us, first_asked_us;
+    bool agrees; /* it has saved the same record as this node */
+};
+
+/* What this node knows about its whole site. A *server* is a node other than an arbiter. */
+struct site_summary {
+    struct site_record record; /* the saved one */
+    bool stored;    /* a quorum has it, by answers since this node's start, election or isolation */
+    bool settled;   /* also, every server that is not flagged FAIL has applied it */
+    bool unanimous; /* also, those that are flagged have it */
+    bool fresh;     /* the unflagged servers have answered the last refresh */
+    bool serves;    /* cluster_state is ok */
+    unsigned all, any;  /* the flags that all or any of the unflagged servers have */
+    unsigned primaries; /* those of all slots' owners; 0 if a slot has no working owner */
+    uint64_t data_ms;   /* the least of those owners; 0: none has one */
+    char awaited[BUS_NAME_SIZE + 1]; /* a server that prevents settled or fresh; may be empty */
+};
+
+struct site_event {
+    const struct site_report *report;   /* NULL: unchanged */
+    const struct site_record *proposal; /* NULL: none. Empty IDs are replaced by a new one. */
+    bool refresh;                       /* asks every node again */
+};
+
+struct site_state {
+    struct site_summary summary;
+    struct site_record decided; /* at least as new as summary.record */
+    uint64_t ticket;            /* that saves it; 0: it is saved */
+    struct site_report report;
+    uint64_t round; /* 0: this node has nothing to ask */
+    uint64_t refresh_round, confirm_round;
+    uint64_t minority_us; /* of the cluster's state, at confirm_round */
+    bool primary;         /* the same */
+    bool confirmed;       /* a record has been stored and applied since then */
+    bool withholds;       /* this primary may have missed a demotion, and does not serve */
+    bool changed;         /* the summary must be computed again */
+};

@@ -1,0 +1,151 @@
+#include "site_remote.h"
+#include <stdio.h>
+#include "bus_codec.h"
+#include "handover_record.h"
+#include "numbers.h"
+
+#define PEERS_PER_SITE 6
+
+struct remote_reply {
+    bool error;
+    struct slice text;
+};
+
+static enum site_parsed reply_take(struct slice *rest, struct remote_reply *reply)
+{
+    uint64_t len;
+    if (rest->len == 0)
+        return SITE_INCOMPLETE;
+    uint8_t type = rest->data[0];
+    if (type != '+' && type != '-' && type != '$')
+        return SITE_REFUSED;
+    struct slice line = handover_field_take(rest, '\n');
+    if (!rest->data)
+        return SITE_INCOMPLETE;
+    if (line.len < 2)
+        return SITE_REFUSED;
+    *reply = (struct remote_reply){type == '-', slice_from(line.data + 1, line.len - 2)};
+    if (type != '$')
+        return SITE_PARSED;
+    if (!parse_u64(reply->text, &len) || len > SITE_REPLIES_MAX)
+        return SITE_REFUSED;
+    if (rest->len < len + 2)
+        return SITE_INCOMPLETE;
+    reply->text = slice_from(rest->data, len);
+    *rest = slice_from(rest->data + len + 2, rest->len - len - 2);
+    return SITE_PARSED;
+}
+
+static bool contains(struct slice text, const char *part)
+{
+    return memmem(text.data, text.len, part, strlen(part)) != NULL;
+}
+
+static bool field_take(struct site_remote *r, struct slice name, struct slice value)
+{
+    uint64_t number = 0;
+    (void)parse_u64(value, &number);
+    if (slice_equal_word(name, "record"))
+        return site_record_decode(value, &r->record);
+    if (slice_equal_word(name, "stored"))
+        r->stored = number;
+    else if (slice_equal_word(name, "settled"))
+        r->settled = number;
+    else if (slice_equal_word(name, "current"))
+        r->current = number;
+    else if (slice_equal_word(name, "loading"))
+        r->loading |= number != 0;
+    else if (slice_equal_word(name, "master_link_status"))
+        r->loading |= !slice_equal_word(value, "up");
+    else if (slice_equal_word(name, "repl_backlog_size"))
+        r->backlog_bytes = number;
+    else if (slice_equal_word(name, "second_repl_offset"))
+        r->replid2_end = number;
+    else if (slice_equal_word(name, "master_replid"))
+        return node_id_parse(value, r->replid);
+    else if (slice_equal_word(name, "master_replid2"))
+        return node_id_parse(value, r->replid2);
+    else if (slice_equal_word(handover_field_take(&value, '='), "keys") && value.data &&
+             parse_u64(handover_field_take(&value, ','), &number))
+        r->keys += number;
+    return true;
+}
+
+static bool fields_take(struct site_remote *r, struct slice text)
+{
+    while (text.len > 0) {
+        struct slice value = handover_field_take(&text, '\n');
+        struct slice name = handover_field_take(&value, ':');
+        if (value.data && !field_take(r, name, handover_field_take(&value, '\r')))
+            return false;
+    }
+    return true;
+}
+
+static enum site_parsed refuse(struct slice text, char error[SITE_ERROR_SIZE])
+{
+    size_t len = text.len < 160 ? text.len : 160;
+    for (size_t i = 0; i < len; i++)
+        error[i] = text.data[i] >= ' ' && text.data[i] <= '~' ? (char)text.data[i] : '?';
+    error[len] = '\0';
+    return SITE_REFUSED;
+}
+
+enum site_parsed site_remote_parse(struct site_remote *r, struct slice replies, unsigned requests,
+                                   char error[SITE_ERROR_SIZE])
+{
+    enum { AUTH, SITE, NODES, INFO, REPLIES };
+    const struct slice invalid = slice_str("invalid reply (check the port and site-tls)");
+    struct remote_reply got[REPLIES] = {0};
+    unsigned last = requests & SITE_WITH_INFO ? INFO : NODES;
+    for (unsigned i = requests & SITE_WITH_AUTH ? AUTH : SITE; i <= last; i++) {
+        enum site_parsed parsed = reply_take(&replies, &got[i]);
+        if (parsed != SITE_PARSED)
+            return parsed == SITE_REFUSED ? refuse(invalid, error) : parsed;
+        bool lacks = (i == SITE && contains(got[i].text, "nknown subcommand")) ||
+                     contains(got[i].text, "cluster support disabled");
+        if (got[i].error && !lacks)
+            return refuse(got[i].text, error);
+    }
+    node_list_free(&r->list);
+    *r = (struct site_remote){.address = r->address};
+    r->kind = got[NODES].error ? SITE_REDIS : got[SITE].error ? SITE_REDIS_CLUSTER : SITE_SLOTWIRE;
+    bool valid = replies.len == 0 && fields_take(r, got[SITE].text) &&
+                 fields_take(r, got[INFO].text) &&
+                 (r->kind == SITE_REDIS || node_list_parse(&r->list, (const char *)got[NODES].text.data,
+                                                           got[NODES].text.len));
+    for (unsigned i = 0; valid && i < r->list.count; i++)
+        valid = bus_name_valid((const uint8_t *)r->list.nodes[i].id);
+    return valid ? SITE_PARSED : refuse(invalid, error);
+}
+
+struct site_address site_remote_address(const struct site_remote *r, unsigned node)
+{
+    struct site_address address = r->address;
+    const struct listed_node *n = r->kind == SITE_REDIS ? NULL : &r->list.nodes[node];
+    /* A cluster of one node does not know its own address. */
+    if (n && (n->ip[0] || !n->myself)) {
+        memcpy(address.host, n->ip, sizeof(address.host));
+        address.port = n->port;
+    }
+    return address;
+}
+
+void site_remote_peers(const struct site_remote *r, char peers[SITE_PEERS_SIZE])
+{
+    unsigned added = site_peers_add(peers, &r->address);
+    for (unsigned i = 0; i < r->list.count && added < PEERS_PER_SITE; i++) {
+        const struct listed_node *n = &r->list.nodes[i];
+        struct site_address address = site_remote_address(r, i);
+        if (!n->failing && !n->handshake && !n->arbiter && !site_peers_has(peers, &address))
+            added += site_peers_add(peers, &address);
+    }
+}
+
+bool site_remote_is_isolated(const struct site_remote *r)
+{
+    unsigned suspected = 0;
+    for (unsigned i = 0; i < r->list.count; i++)
+        suspected += r->list.nodes[i].suspected;
+    return r->kind == SITE_SLOTWIRE ? !r->stored : 2 * suspected > r->list.count;
+}

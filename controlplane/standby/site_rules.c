@@ -1,0 +1,306 @@
+#include "site_rules.h"
+
+/* A forced promotion must outrank the switchovers that its site has missed. */
+#define FORCED_STEP 1000
+#define PEERS_LEAST 3
+
+#define IN_SWITCHOVER \
+    "ERR A switchover is in progress. Wait for it, or run CLUSTER SITE ABORT at the standby"
+
+static bool same(const char *a, const char *b)
+{
+    return strcmp(a, b) == 0;
+}
+
+static uint64_t greater(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static bool in_group(const struct site_record *own, const struct site_remote *remote)
+{
+    return own->role != SITE_NONE && remote->kind == SITE_SLOTWIRE &&
+           same(own->group, remote->record.group);
+}
+
+bool site_is_other(const struct site_record *own, const struct site_remote *remote)
+{
+    if (own->kind != remote->kind)
+        return false;
+    if (own->kind == SITE_REDIS)
+        return site_peers_has(own->peers, &remote->address);
+    if (own->kind == SITE_REDIS_CLUSTER)
+        return node_list_find(&remote->list, own->other) != NODE_NONE;
+    return in_group(own, remote) && same(own->other, remote->record.id);
+}
+
+const char *site_source_obstacle(const struct site_record *own, const struct site_remote *remote)
+{
+    const struct site_record *its = &remote->record;
+    if (!site_is_other(own, remote))
+        return "it belongs to another cluster than the source. If the source was created again, "
+               "promote this site, or follow it with REPLACE";
+    if (site_remote_is_isolated(remote))
+        return "it has no contact with a majority of its cluster";
+    if (remote->kind != SITE_SLOTWIRE)
+        return NULL;
+    if (its->role != SITE_ACTIVE && its->role != SITE_DEMOTED)
+        return "its site is not active";
+    return its->forced_ms != own->forced_ms ? "its site has been promoted by force" : NULL;
+}
+
+bool site_is_promotable(const struct site_summary *own)
+{
+    return own->stored && !site_role_writes(own->record.role) && own->primaries & SITE_COMPLETE;
+}
+
+bool site_is_current(const struct site_summary *own)
+{
+    return own->settled && own->record.role == SITE_STANDBY &&
+           own->all & own->primaries & SITE_CURRENT;
+}
+
+static void other_set(struct site_record *next, const struct site_order *order,
+                      const struct site_remote *remote)
+{
+    const struct node_list *list = &remote->list;
+    next->kind = remote->kind;
+    memcpy(next->other,
+           remote->kind == SITE_REDIS_CLUSTER ? list->nodes[list->myself].id : remote->record.id,
+           sizeof(next->other));
+    memcpy(next->peers, order->peers, sizeof(next->peers));
+    site_remote_peers(remote, next->peers);
+}
+
+/* ---- commands ---- */
+
+static const char *follow(const struct site_summary *own, const struct site_order *order,
+                          const struct site_remote *remote, struct site_record *next)
+{
+    const struct site_record *now = &own->record, *its = &remote->record;
+    bool writes = site_role_writes(now->role);
+    bool related = in_group(now, remote) || (!writes && site_is_other(now, remote));
+    bool risks = own->any & SITE_HAS_KEYS && !order->consents;
+    if (remote->kind == SITE_SLOTWIRE && its->role != SITE_ACTIVE)
+        return "ERR The source is not an active site";
+    if (!related && (now->role == SITE_DEMOTED || now->role == SITE_PROMOTING))
+        return IN_SWITCHOVER;
+    if (!(own->primaries & SITE_APPLIED) || (writes && own->any & SITE_MOVING))
+        return "TRYAGAIN A slot of this site is migrating or has no working primary";
+    if (risks && !related)
+        return "ERR This cluster has keys that are not from that source. Add REPLACE to overwrite "
+               "them";
+    if (risks && its->forced_ms < now->forced_ms)
+        return "ERR This cluster has replaced that source by a forced promotion, so the source "
+               "should follow this cluster. Add REPLACE to overwrite this cluster's data";
+    bool diverged = writes || its->forced_ms != now->forced_ms || now->role == SITE_FENCED ||
+                    now->role == SITE_HALTED || now->role == SITE_SAVING;
+    next->era++;
+    next->role = risks && diverged ? SITE_SAVING : SITE_STANDBY;
+    next->generation = related ? greater(now->generation, its->generation) : its->generation;
+    if (writes || !related || (order->consents && diverged))
+        next->epoch = greater(now->epoch + 1, order->wall_ms);
+    next->forced_ms = its->forced_ms;
+    next->data_ms = 0;
+    /* The data of a Redis source starts a new group. */
+    if (!related)
+        memcpy(next->group, its->group, sizeof(next->group));
+    other_set(next, order, remote);
+    return NULL;
+}
+
+static const char *demote(const struct site_summary *own, const struct site_order *order,
+                          const struct site_remote *remote, struct site_record *next)
+{
+    const struct site_record *now = &own->record, *its = &remote->record;
+    if (now->role == SITE_DEMOTED)
+        return site_is_other(now, remote) ? NULL : IN_SWITCHOVER;
+    if (!site_role_writes(now->role))
+        return "ERR This site is not active";
+    if (!in_group(now, remote) || !same(its->other, now->id) || its->role == SITE_ACTIVE)
+        return "ERR That node does not belong to a standby of this site";
+    if (!remote->current || its->generation < now->generation)
+        return "TRYAGAIN The standby is not current: see CLUSTER SITE STATUS on its nodes";
+    if (own->any & SITE_MOVING || !(own->primaries & SITE_APPLIED))
+        return "TRYAGAIN A slot of this site is migrating or has no working primary";
+    next->role = SITE_DEMOTED;
+    next->generation = its->generation + 1;
+    next->epoch = greater(now->epoch + 1, order->wall_ms);
+    next->data_ms = 0;
+    other_set(next, order, remote);
+    return NULL;
+}
+
+static const char *watch(const struct site_remote *remote, struct site_record *next)
+{
+    if (next->role != SITE_ACTIVE)
+        return "ERR This is not an active site with a standby";
+    if (remote && !in_group(next, remote))
+        return "ERR That node does not belong to a standby of this site";
+    if (remote && !site_peers_add(next->peers, &remote->address))
+        return "ERR Too many addresses. CLUSTER SITE WATCH without an address removes them all";
+    if (remote)
+        site_remote_peers(remote, next->peers);
+    else
+        next->peers[0] = '\0';
+    next->version++;
+    return NULL;
+}
+
+/* A standby is promoted only to a generation above its own, so taking that one is a promise. */
+static const char *abort_switchover(struct site_record *next)
+{
+    if (next->role == SITE_PROMOTING || next->role == SITE_ABORTING)
+        next->role = SITE_ABORTING;
+    else if (next->role == SITE_STANDBY || next->role == SITE_HALTED)
+        next->generation++;
+    else
+        return "ERR This site is not a standby";
+    return NULL;
+}
+
+static const char *force(const struct site_summary *own, const struct site_order *order,
+                         struct site_record *next)
+{
+    if (site_role_writes(next->role))
+        return next->role == SITE_ACTIVE ? NULL : "ERR This site is not a standby";
+    if (!site_is_promotable(own) && !order->consents)
+        return "ERR Some slots have no complete copy or no working primary: see CLUSTER SITE "
+               "STATUS. Add ACCEPT-LOSS to promote this site without their keys";
+    next->era++;
+    next->role = SITE_ACTIVE;
+    next->generation += FORCED_STEP;
+    next->forced_ms = greater(next->forced_ms + 1, order->wall_ms);
+    next->data_ms = own->data_ms;
+    if (next->kind != SITE_SLOTWIRE)
+        next->peers[0] = '\0';
+    next->kind = SITE_SLOTWIRE;
+    return NULL;
+}
+
+const char *site_rule_command(const struct site_summary *own, const struct site_order *order,
+                              const struct site_remote *remote, struct site_record *next)
+{
+    *next = own->record;
+    switch (order->verb) {
+    case SITE_FOLLOW:
+        return follow(own, order, remote, next);
+    case SITE_DEMOTE:
+        return demote(own, order, remote, next);
+    case SITE_WATCH:
+        return watch(remote, next);
+    case SITE_ABORT:
+        return abort_switchover(next);
+    default:
+        return force(own, order, next);
+    }
+}
+
+/* ---- without a command ---- */
+
+static bool all_ready(const struct site_summary *own)
+{
+    return own->settled && own->all & own->primaries & SITE_READY;
+}
+
+/* its: the settled record of the successor. No timeout ends a demotion. */
+static void demoted_observe(const struct site_record *its, struct site_record *next)
+{
+    bool waits = its->role == SITE_STANDBY || its->role == SITE_HALTED;
+    if (its->generation < next->generation)
+        return;
+    if (waits && same(its->other, next->id))
+        next->role = SITE_ACTIVE;
+    else if (waits || its->role == SITE_ACTIVE)
+        next->role = SITE_STANDBY;
+}
+
+/* its: the settled record of the source. */
+static void standby_observe(const struct site_summary *own, const struct site_record *its,
+                            struct site_record *next)
+{
+    bool names_us = same(its->other, next->id);
+    if (its->role == SITE_ACTIVE && its->forced_ms > next->forced_ms) {
+        next->era++;
+        next->role = SITE_SAVING;
+        next->forced_ms = its->forced_ms;
+        next->generation = greater(next->generation, its->generation);
+    } else if (next->role != SITE_STANDBY) {
+        /* The source has resumed after an abort that had settled before a node contested it. */
+        if (its->role == SITE_ACTIVE && its->generation >= next->generation) {
+            next->era++;
+            next->role = SITE_STANDBY;
+        }
+    } else if (its->role == SITE_ACTIVE) {
+        next->generation = greater(next->generation, its->generation);
+    } else if (its->role == SITE_DEMOTED) {
+        if (names_us && its->generation == next->generation + 1 && all_ready(own)) {
+            next->role = SITE_PROMOTING;
+            next->generation++;
+        }
+    } else if (its->role == SITE_STANDBY && its->kind == SITE_SLOTWIRE && !names_us) {
+        /* The source has handed over to a third site. */
+        next->version++;
+        memcpy(next->other, its->other, sizeof(next->other));
+        memcpy(next->peers, its->peers, sizeof(next->peers));
+    }
+}
+
+/* Keeps enough addresses for a restart while the source's nodes are replaced. */
+static void peers_renew(const struct site_remote *remote, struct site_record *next)
+{
+    char peers[SITE_PEERS_SIZE] = "";
+    struct site_address first;
+    unsigned listed = 0, renewed = 0;
+    if (site_peers_get(next->peers, 0, &first))
+        (void)site_peers_add(peers, &first); /* the operator's, which may be a name */
+    site_remote_peers(remote, peers);
+    for (unsigned i = 0; i < remote->list.count; i++) {
+        struct site_address address = site_remote_address(remote, i);
+        listed += site_peers_has(next->peers, &address);
+        renewed += site_peers_has(peers, &address);
+    }
+    if (listed >= PEERS_LEAST || renewed <= listed)
+        return;
+    memcpy(next->peers, peers, sizeof(peers));
+    next->version++;
+}
+
+bool site_rule_observe(const struct site_summary *own, const struct site_remote *remote,
+                       struct site_record *next)
+{
+    const struct site_record *now = &own->record, *its = &remote->record;
+    *next = *now;
+    if (!own->stored)
+        return false;
+    if ((now->role == SITE_ACTIVE || now->role == SITE_DEMOTED) && in_group(now, remote) &&
+        its->forced_ms > now->forced_ms) {
+        next->era++;
+        next->role = SITE_FENCED;
+        next->epoch++;
+        return true;
+    }
+    if (!site_is_other(now, remote))
+        return false;
+    if (remote->settled && now->role == SITE_DEMOTED)
+        demoted_observe(its, next);
+    else if (remote->settled && site_role_follows(now->role))
+        standby_observe(own, its, next);
+    if (now->role == SITE_STANDBY && site_record_compare(next, now) == 0)
+        peers_renew(remote, next);
+    return site_record_compare(next, now) != 0;
+}
+
+bool site_rule_advance(const struct site_summary *own, struct site_record *next)
+{
+    *next = own->record;
+    if (next->role == SITE_PROMOTING && all_ready(own)) {
+        next->role = SITE_ACTIVE;
+    } else if (next->role == SITE_SAVING && own->settled && own->primaries & SITE_READY) {
+        next->role = SITE_STANDBY;
+    } else if (next->role == SITE_ABORTING && own->unanimous) {
+        next->era++;
+        next->role = SITE_STANDBY;
+    }
+    return next->role != own->record.role;
+}

@@ -1,0 +1,308 @@
+/* The feeds of a standby primary. Before each start, a query checks that the node at that address
+ * belongs to the source and has not lost its data. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include "check.h"
+#include "config.h"
+#include "log.h"
+#include "site_plan.h"
+#include "standby_private.h"
+
+#define RETRY_US 200000
+#define REDIS_RETRY_US 1000000 /* each start may cost Redis a fork */
+#define REDIS_DOUBLINGS 6
+#define RATE_PERIOD_US 5000000
+#define RESUME_MS 5000 /* after a node timeout: the election, and finding the new primary */
+#define BACKLOG_WARNING_US 600000000
+
+struct standby_feed {
+    struct standby_feed *next;
+    struct standby *owner;
+    struct site_address to;
+    uint64_t slots[SLOTS / 64];
+    struct site_query probe;
+    struct feed_job job;
+    bool runs;     /* an lcore has the job */
+    bool obsolete; /* freed once the job has ended */
+    unsigned attempts, failed_jobs;
+    uint64_t due_us;
+    uint64_t empty_since_us; /* when the node was found without its data; 0: it was not */
+    uint64_t backlog_bytes, needed_bytes, rate_us;
+    struct site_offset rate_from;
+};
+
+static unsigned slots_first(const uint64_t *slots)
+{
+    for (unsigned i = 0; i < SLOTS / 64; i++)
+        if (slots[i])
+            return i * 64 + (unsigned)__builtin_ctzll(slots[i]);
+    return SLOTS;
+}
+
+static void slots_remove(uint64_t *slots, const uint64_t *removed)
+{
+    for (unsigned i = 0; i < SLOTS / 64; i++)
+        slots[i] &= ~removed[i];
+}
+
+static void counts_add(struct standby_counts *sum, const struct feed_job *job)
+{
+#define ADD(field) sum->field += atomic_load_explicit(&job->field, memory_order_relaxed)
+    ADD(bytes);
+    ADD(wire_bytes);
+    ADD(reconciled_slots);
+    ADD(copied_commands);
+}
+
+static bool is_up(const struct standby_feed *f)
+{
+    return f->runs && !f->obsolete && atomic_load_explicit(&f->job.up, memory_order_relaxed);
+}
+
+/* ---- one feed ---- */
+
+static void retry_later(struct standby_feed *f, const char *problem)
+{
+    struct standby *s = f->owner;
+    if (problem[0])
+        standby_complain(s, &f->to, problem);
+    f->attempts++;
+    f->due_us = s->now_us + (s->record.kind == SITE_SLOTWIRE ? RETRY_US : REDIS_RETRY_US);
+}
+
+static void on_ended(struct mail *mail, void *control)
+{
+    struct standby_feed *f = container_from(mail, struct standby_feed, job.ended);
+    struct standby *s = f->owner;
+    struct site_position at;
+    (void)site_slots_get(s->host.positions(s->host.arg), slots_first(f->slots), &at);
+    if (is_up(f) && at.state == SITE_SLOT_FOLLOWS)
+        f->attempts = f->failed_jobs = 0;
+    f->runs = false;
+    s->due_us = 0;
+    counts_add(&s->ended, &f->job);
+    retry_later(f, f->job.error);
+    if (s->record.kind != SITE_SLOTWIRE)
+        f->due_us = s->now_us + ((uint64_t)REDIS_RETRY_US << f->failed_jobs);
+    f->failed_jobs += f->failed_jobs < REDIS_DOUBLINGS;
+}
+
+static uint64_t unrelated_keys(const struct standby_feed *f)
+{
+    const struct standby_host *host = &f->owner->host;
+    uint64_t keys = 0;
+    for (unsigned first = 0, last; first < SLOTS; first = last + 1) {
+        struct site_position at;
+        last = site_slots_get(host->positions(host->arg), first, &at);
+        if (at.state == SITE_SLOT_NONE ||
+            site_plan_continues(&f->probe.remote, at.source.id, at.source.offset))
+            continue;
+        for (unsigned slot = first; slot <= last; slot++)
+            keys += slots_have(f->slots, slot) ? host->slot_key_count(host->arg, slot) : 0;
+    }
+    return keys;
+}
+
+/* New writes do not clear the suspicion, but a failover to a replica with the data does. If none
+ * comes in time, the record preserves it. */
+static bool has_lost_data(struct standby_feed *f)
+{
+    struct standby *s = f->owner;
+    uint64_t keys = unrelated_keys(f);
+    uint64_t grace_us = ((uint64_t)config_get()->cluster_node_timeout_ms + RESUME_MS) * 1000;
+    if (keys == 0)
+        f->empty_since_us = 0;
+    else if (!f->empty_since_us && site_plan_would_wipe(&f->probe.remote, keys))
+        f->empty_since_us = s->now_us;
+    if (f->empty_since_us && s->now_us >= f->empty_since_us + grace_us &&
+        s->record.role == SITE_STANDBY) {
+        struct site_record next = s->record;
+        next.role = SITE_HALTED;
+        standby_propose(s, &next);
+    }
+    return f->empty_since_us != 0;
+}
+
+static const char *probe_obstacle(struct standby_feed *f)
+{
+    const struct site_remote *node = &f->probe.remote;
+    const char *obstacle = site_source_obstacle(&f->owner->record, node);
+    uint64_t its[SLOTS / 64];
+    if (obstacle)
+        return obstacle;
+    if (node->loading)
+        return "it is loading its data, or has no link to its primary";
+    struct site_address self = site_remote_address(node, node->list.myself);
+    (void)site_plan_slots(node, site_plan_shard_at(node, &self), f->slots, its);
+    if (memcmp(its, f->slots, sizeof(its)) != 0)
+        return "its slots have changed";
+    return has_lost_data(f) ? "it has lost its data, so this site keeps its copy" : NULL;
+}
+
+static void job_start(struct standby_feed *f)
+{
+    struct standby *s = f->owner;
+    f->job = (struct feed_job){.port = (uint16_t)f->to.port,
+                               .functions = slots_first(f->slots) == slots_first(s->slots),
+                               .control = s->cluster.control,
+                               .ended.run = on_ended};
+    memcpy(f->job.address, f->probe.address, sizeof(f->job.address));
+    memcpy(f->job.slots, f->slots, sizeof(f->slots));
+    f->runs = true;
+    s->host.feed_start(s->host.arg, &f->job, s->record.kind);
+}
+
+/* The backlog must hold the writes of a failover, or the feed has to reconcile afterwards. */
+static void backlog_check(struct standby_feed *f)
+{
+    struct standby *s = f->owner;
+    struct site_position at;
+    (void)site_slots_get(s->host.positions(s->host.arg), slots_first(f->slots), &at);
+    uint64_t outage_ms = (uint64_t)config_get()->cluster_node_timeout_ms + RESUME_MS;
+    uint64_t needed = 0;
+    if (strcmp(at.source.id, f->rate_from.id) == 0 && at.source.offset > f->rate_from.offset)
+        needed = (at.source.offset - f->rate_from.offset) * outage_ms /
+                 ((s->now_us - f->rate_us) / 1000);
+    f->rate_from = at.source;
+    f->rate_us = s->now_us;
+    if (needed <= f->backlog_bytes || s->now_us < s->small_backlog_us)
+        return;
+    f->needed_bytes = needed;
+    site_query_start(&f->probe, &f->to, SITE_WITH_INFO, s->now_us); /* it may have been raised */
+}
+
+static void backlog_warn(struct standby_feed *f)
+{
+    if (f->needed_bytes <= f->backlog_bytes)
+        return;
+    f->owner->small_backlog_us = f->owner->now_us + BACKLOG_WARNING_US;
+    log_warning("repl-backlog-size of %s:%u is too small to resume after a failover: set it to at "
+                "least %" PRIu64 "mb on all nodes of both sites",
+                f->to.host, f->to.port, (f->needed_bytes >> 20) + 1);
+}
+
+static void feed_round(struct standby_feed *f)
+{
+    struct standby *s = f->owner;
+    if (f->probe.state == QUERY_IDLE && f->runs && s->now_us >= f->rate_us + RATE_PERIOD_US)
+        backlog_check(f);
+    if (f->probe.state == QUERY_IDLE && !f->runs && s->now_us >= f->due_us) {
+        unsigned primary = site_plan_shard_at(&s->source, &f->to);
+        if (primary != NODE_NONE)
+            f->to = site_plan_supplier(&s->source, primary, f->attempts);
+        site_query_start(&f->probe, &f->to, SITE_WITH_INFO, s->now_us);
+    }
+    enum site_query_state state = site_query_poll(&f->probe, s->cluster.links, s->now_us);
+    if (state == QUERY_FAILED && !f->runs)
+        retry_later(f, f->probe.error);
+    if (state != QUERY_ANSWERED)
+        return;
+    f->backlog_bytes = f->probe.remote.backlog_bytes;
+    /* Without a quorum, this node may have missed its site's promotion. */
+    const char *obstacle = f->runs ? NULL : s->site->stored ? probe_obstacle(f) : "";
+    if (obstacle) {
+        retry_later(f, obstacle);
+        return;
+    }
+    if (f->runs)
+        backlog_warn(f);
+    else
+        job_start(f);
+    site_query_close(&f->probe);
+}
+
+/* ---- all feeds ---- */
+
+static void plan(struct standby *s)
+{
+    uint64_t open[SLOTS / 64], slots[SLOTS / 64];
+    bool ending = false;
+    bool unstable =
+        s->record.kind != SITE_SLOTWIRE && s->now_us < s->source_since_us + REDIS_RETRY_US;
+    memcpy(open, s->slots, sizeof(open));
+    for (struct standby_feed *f = s->feeds; f; f = f->next) {
+        unsigned primary = site_plan_shard_at(&s->source, &f->to);
+        bool any = site_plan_slots(&s->source, primary, open, slots);
+        if (any && unstable && f->runs)
+            return;
+        f->obsolete |= memcmp(slots, f->slots, sizeof(slots)) != 0;
+        ending |= f->obsolete;
+        slots_remove(open, slots);
+    }
+    s->replan = ending; /* jobs must not overlap */
+    for (unsigned slot = slots_first(open); !ending && slot < SLOTS; slot++) {
+        unsigned primary = site_plan_owner(&s->source, slot);
+        if (!slots_have(open, slot) || primary == NODE_NONE)
+            continue;
+        struct standby_feed *f = calloc(1, sizeof(*f));
+        if (!f)
+            return; /* the next poll tries again */
+        f->owner = s;
+        f->to = site_plan_supplier(&s->source, primary, 0);
+        (void)site_plan_slots(&s->source, primary, open, f->slots);
+        slots_remove(open, f->slots);
+        f->next = s->feeds;
+        s->feeds = f;
+    }
+}
+
+static void obsolete_remove(struct standby *s, bool all)
+{
+    for (struct standby_feed **at = &s->feeds, *f; (f = *at) != NULL;) {
+        f->obsolete |= all;
+        if (f->obsolete) {
+            site_query_close(&f->probe);
+            feed_stop(&f->job);
+            s->replan = true;
+        }
+        if (f->obsolete && !f->runs) {
+            *at = f->next;
+            free(f);
+        } else {
+            at = &f->next;
+        }
+    }
+}
+
+void standby_feeds_round(struct standby *s, bool wanted)
+{
+    wanted &= s->has_source;
+    obsolete_remove(s, !wanted);
+    /* The second pass replaces the feeds that the first one has removed. */
+    for (unsigned pass = 0; pass < 2 && wanted && s->replan; pass++) {
+        plan(s);
+        obsolete_remove(s, false);
+    }
+    for (struct standby_feed *f = s->feeds; f; f = f->next)
+        if (!f->obsolete)
+            feed_round(f);
+}
+
+unsigned standby_feeds_count(const struct standby *s, struct standby_counts *counts)
+{
+    unsigned count = 0;
+    *counts = s->ended;
+    for (const struct standby_feed *f = s->feeds; f; f = f->next) {
+        count += is_up(f);
+        if (f->runs)
+            counts_add(counts, &f->job);
+    }
+    return count;
+}
+
+bool standby_feeds_are_up(const struct standby *s)
+{
+    uint64_t open[SLOTS / 64];
+    memcpy(open, s->slots, sizeof(open));
+    for (const struct standby_feed *f = s->feeds; f; f = f->next)
+        if (is_up(f))
+            slots_remove(open, f->slots);
+    return slots_first(open) == SLOTS;
+}
+
+void standby_feeds_free(struct standby *s)
+{
+    for (struct standby_feed *f = s->feeds; f; f = f->next)
+        f->runs = false;
+    obsolete_remove(s, true);
+}

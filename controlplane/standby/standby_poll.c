@@ -1,0 +1,103 @@
+/* Polls one node of the other site at a time. Replicas do too, so that they can start their feeds
+ * as soon as they are elected. */
+#include "standby_private.h"
+
+#define POLL_US 500000
+#define HURRIED_POLL_US 20000
+#define SEARCH_POLL_US 100000 /* while a feed is down */
+#define PEER_TURN_US 2000000
+
+void standby_poll_reset(struct standby *s)
+{
+    site_query_close(&s->poll);
+    node_list_free(&s->source.list);
+    s->has_source = s->poll_failed = false;
+    s->peer = 0;
+}
+
+static void peer_next(struct standby *s)
+{
+    s->peer++;
+    s->peer_since_us = s->now_us;
+}
+
+/* A Redis cluster has no ID, so the record names one of its nodes. If that one has been removed,
+ * any other that was known replaces it. */
+static void redis_identity_follow(struct standby *s, const struct site_remote *remote)
+{
+    struct site_record next = s->record;
+    if (!s->has_source || !s->site->stored || remote->kind != SITE_REDIS_CLUSTER ||
+        site_is_other(&next, remote) || remote->list.owners[0] == NODE_NONE)
+        return;
+    memcpy(next.other, remote->list.nodes[remote->list.myself].id, sizeof(next.other));
+    next.version++;
+    if (site_is_other(&next, &s->source))
+        standby_propose(s, &next);
+}
+
+static void source_take(struct standby *s, struct site_remote *remote)
+{
+    if (memcmp(s->source.list.owners, remote->list.owners, sizeof(remote->list.owners)) != 0)
+        s->source_since_us = s->now_us;
+    node_list_free(&s->source.list);
+    s->source = *remote;
+    remote->list.nodes = NULL;
+    s->has_source = s->replan = true;
+}
+
+/* Returns what is wrong with the answer, or NULL. */
+static const char *answer_take(struct standby *s, struct site_remote *remote)
+{
+    struct site_record next;
+    if (site_rule_observe(s->site, remote, &next)) {
+        standby_propose(s, &next);
+        return NULL;
+    }
+    if (s->record.role == SITE_DEMOTED && !site_is_other(&s->record, remote))
+        return "it does not belong to the successor";
+    if (!site_role_follows(s->record.role))
+        return NULL;
+    redis_identity_follow(s, remote);
+    const char *obstacle = site_source_obstacle(&s->record, remote);
+    if (!obstacle)
+        source_take(s, remote);
+    return obstacle;
+}
+
+void standby_poll_round(struct standby *s)
+{
+    enum site_role role = s->record.role;
+    unsigned count = site_peers_count(s->record.peers);
+    bool follows = site_role_follows(role);
+    if (count == 0 || !(follows || role == SITE_DEMOTED || (role == SITE_ACTIVE && s->primary))) {
+        standby_poll_reset(s);
+        return;
+    }
+    bool searches = follows && s->primary && !standby_feeds_are_up(s);
+    bool hurries = standby_hurries(s) && !s->poll_failed;
+    uint64_t pause_us = hurries ? HURRIED_POLL_US : searches ? SEARCH_POLL_US : POLL_US;
+    if (s->poll.state == QUERY_IDLE && s->now_us >= s->polled_us + pause_us) {
+        struct site_address address;
+        /* A node that answers may still be the wrong one to ask. */
+        if ((follows && !searches && !hurries) || s->polled_us == 0)
+            s->peer_since_us = s->now_us;
+        else if (s->now_us >= s->peer_since_us + PEER_TURN_US)
+            peer_next(s);
+        if (site_peers_get(s->record.peers, s->peer % count, &address))
+            site_query_start(&s->poll, &address, 0, s->now_us);
+    }
+    enum site_query_state state = site_query_poll(&s->poll, s->cluster.links, s->now_us);
+    if (state != QUERY_ANSWERED && state != QUERY_FAILED)
+        return;
+    const char *problem = state == QUERY_FAILED ? s->poll.error : answer_take(s, &s->poll.remote);
+    /* A node is briefly without a quorum for each new record, so its first such answer is no error.
+     */
+    if (problem && (state == QUERY_FAILED || s->poll_failed)) {
+        standby_complain(s, &s->poll.remote.address, problem);
+        peer_next(s);
+    } else if (!follows) {
+        s->error[0] = '\0';
+    }
+    s->poll_failed = problem != NULL;
+    s->polled_us = s->now_us;
+}

@@ -1,0 +1,109 @@
+/* INFO site, CLUSTER SITE STATUS and CLUSTER SITEINFO. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include "log.h"
+#include "standby_private.h"
+
+#define LOG_PAUSE_US 10000000
+#define HALTED                                                                                   \
+    "the source has lost its data. Promote this site, or follow the source with REPLACE to drop " \
+    "this copy"
+
+void standby_complain(struct standby *s, const struct site_address *about, const char *problem)
+{
+    bool first = s->error[0] == '\0';
+    snprintf(s->error, sizeof(s->error), "%.100s:%u: %.260s", about->host, about->port, problem);
+    for (char *at = s->error; *at; at++)
+        if ((unsigned char)*at < ' ')
+            *at = ' ';
+    if (s->now_us < s->error_logged_us + (first ? LOG_PAUSE_US / 10 : LOG_PAUSE_US))
+        return;
+    s->error_logged_us = s->now_us;
+    log_warning("Cannot use the other site's node %s", s->error);
+}
+
+static void copy_print(const struct standby *s, struct text *out)
+{
+    const struct standby_progress *p = &s->progress;
+    bool up = s->primary ? standby_feeds_are_up(s) : s->site->primaries & SITE_CURRENT;
+    text_printf(out, "site_source_kind:%s\r\nsite_source_id:%s\r\nsite_link_up:%d\r\n",
+                site_kind_names[s->record.kind], s->record.other, up);
+    text_printf(out, "site_lag_ms:%" PRId64 "\r\nsite_data_time_ms:%" PRIu64 "\r\n",
+                standby_lag_ms(s), p->data_ms);
+    text_printf(out, "site_promotable:%d\r\nsite_current:%d\r\n", site_is_promotable(s->site),
+                site_is_current(s->site));
+    text_printf(out, "site_slots_following:%u\r\nsite_slots_reconciling:%u\r\n", p->following,
+                p->slots - p->following - p->missing);
+    text_printf(out, "site_slots_missing:%u\r\nsite_backlog_too_small:%d\r\n", p->missing,
+                s->now_us < s->small_backlog_us);
+}
+
+static void info_print(const struct standby *s, struct text *out)
+{
+    const struct site_record *r = &s->record;
+    struct standby_counts counts;
+    text_printf(out, "site_role:%s\r\n", site_role_names[r->role]);
+    if (r->role == SITE_NONE)
+        return;
+    text_printf(out, "site_id:%s\r\nsite_group:%s\r\nsite_generation:%" PRIu64 "\r\n", r->id,
+                r->group, r->generation);
+    text_printf(out, "site_settled:%d\r\nsite_awaited_node:%s\r\nsite_peers:%s\r\n",
+                s->site->settled, s->site->awaited, r->peers);
+    if (r->role != SITE_ACTIVE)
+        copy_print(s, out);
+    else if (r->data_ms)
+        text_printf(out, "site_data_time_ms:%" PRIu64 "\r\n", r->data_ms);
+    text_printf(out, "site_feeds:%u\r\n", standby_feeds_count(s, &counts));
+    text_printf(out, "site_bytes:%" PRIu64 "\r\nsite_wire_bytes:%" PRIu64 "\r\n", counts.bytes,
+                counts.wire_bytes);
+    text_printf(out, "site_reconciled_slots:%" PRIu64 "\r\nsite_copied_commands:%" PRIu64 "\r\n",
+                counts.reconciled_slots, counts.copied_commands);
+    text_printf(out, "site_error:%s\r\n", r->role == SITE_HALTED ? HALTED : s->error);
+}
+
+void standby_status_publish(struct standby *s)
+{
+    struct site_view *view = NULL;
+    struct text text = {0};
+    info_print(s, &text);
+    if (s->record.role != SITE_NONE && (view = calloc(1, sizeof(*view) + text.len + 1))) {
+        memcpy(view->info, text.data, text.len);
+        view->own_data = s->record.role == SITE_DEMOTED || s->record.role == SITE_ACTIVE;
+        /* While neither site is active, a redirect would only lead back. */
+        if (s->has_source && !standby_hurries(s) && s->source.record.role != SITE_DEMOTED)
+            snprintf(view->active, sizeof(view->active), "%s:%u", s->source.address.host,
+                     s->source.address.port);
+    }
+    free(text.data);
+    if (view || s->record.role == SITE_NONE)
+        view = atomic_exchange_explicit(&s->cluster.shared->site, view, memory_order_release);
+    if (view)
+        retire_nowait(s->cluster.retired, view);
+}
+
+void standby_status_print(const struct standby *s, struct text *out)
+{
+    static const char *const states[] = {"missing", "stale", "following", "sealed"};
+    unsigned count = 0;
+    info_print(s, out);
+    for (unsigned first = 0; first < SLOTS && s->fenced; first++) {
+        struct site_position at;
+        if (!slots_have(s->slots, first))
+            continue;
+        unsigned last = first, end = site_slots_get(s->host.positions(s->host.arg), first, &at);
+        while (last < end && slots_have(s->slots, last + 1))
+            last++;
+        text_try_printf(out, "site_range%u:first=%u,last=%u,state=%s,replid=%s,offset=%" PRIu64 "\r\n",
+                        count++, first, last, states[at.state], at.source.id, at.source.offset);
+        first = last;
+    }
+}
+
+void standby_siteinfo_print(const struct standby *s, struct text *out)
+{
+    text_printf(out, "record:");
+    site_record_encode(out, &s->site->record);
+    text_printf(out, "\r\nstored:%d\r\nsettled:%d\r\ncurrent:%d\r\n", s->site->stored,
+                s->site->settled, site_is_current(s->site));
+}

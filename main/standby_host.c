@@ -1,0 +1,50 @@
+#include "standby_host.h"
+#include "aof_commit.h"
+#include "aof_rewrite.h"
+#include "feed.h"
+#include "hash_slots.h"
+#include "persistence_worker.h"
+#include "repl_log.h"
+#include "site_task.h"
+
+static struct machine *machine_of(void *seat)
+{
+    return ((struct cluster_seat *)seat)->machine;
+}
+
+static struct site_slots *positions(void *arg)
+{
+    return &machine_of(arg)->node.persistence->site;
+}
+
+static uint64_t slot_key_count(void *arg, unsigned slot)
+{
+    return ks_hash_slot_total(machine_of(arg)->keyspace, (uint16_t)slot);
+}
+
+static void task_start(void *arg, struct site_task *task)
+{
+    site_task_start(&machine_of(arg)->lcores[0]->worker, task);
+}
+
+/* The lcores take turns, as for migrations. */
+static void feed_assign(void *arg, struct feed_job *job, enum site_kind kind)
+{
+    struct cluster_seat *seat = arg;
+    feed_start(&seat->machine->lcores[seat->exports++ % seat->machine->lcore_count]->worker, job);
+}
+
+static uint64_t log_end(void *arg, uint64_t *written)
+{
+    const struct node *node = &machine_of(arg)->node;
+    const struct aof *aof = node->persistence->aof;
+    *written = UINT64_MAX;
+    if (aof_is_on(aof))
+        *written = aof_is_whole(node) ? atomic_load_explicit(&aof->written, memory_order_relaxed) : 0;
+    return repl_log_end(node->repl_log);
+}
+
+struct standby_host standby_host_make(struct cluster_seat *seat)
+{
+    return (struct standby_host){seat, positions, slot_key_count, task_start, feed_assign, log_end};
+}
