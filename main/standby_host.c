@@ -1,7 +1,6 @@
 #include "standby_host.h"
 #include "aof_commit.h"
 #include "aof_rewrite.h"
-#include "feed.h"
 #include "hash_slots.h"
 #include "persistence_worker.h"
 #include "repl_log.h"
@@ -30,8 +29,8 @@ static void task_start(void *arg, struct site_task *task)
 /* The lcores take turns, as for migrations. */
 static void feed_assign(void *arg, struct feed_job *job, enum site_kind kind)
 {
-    struct cluster_seat *seat = arg;
-    feed_start(&seat->machine->lcores[seat->exports++ % seat->machine->lcore_count]->worker, job);
+    strcpy(job->error, "this build has no receiver for feeds");
+    mail_post(job->control, &job->ended);
 }
 
 static uint64_t log_end(void *arg, uint64_t *written)
@@ -40,7 +39,8 @@ static uint64_t log_end(void *arg, uint64_t *written)
     const struct aof *aof = node->persistence->aof;
     *written = UINT64_MAX;
     if (aof_is_on(aof))
-        *written = aof_is_whole(node) ? atomic_load_explicit(&aof->written, memory_order_relaxed) : 0;
+        *written =
+            aof_is_whole(node) ? atomic_load_explicit(&aof->written, memory_order_relaxed) : 0;
     return repl_log_end(node->repl_log);
 }
 

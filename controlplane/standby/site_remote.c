@@ -110,10 +110,10 @@ enum site_parsed site_remote_parse(struct site_remote *r, struct slice replies, 
     node_list_free(&r->list);
     *r = (struct site_remote){.address = r->address};
     r->kind = got[NODES].error ? SITE_REDIS : got[SITE].error ? SITE_REDIS_CLUSTER : SITE_SLOTWIRE;
-    bool valid = replies.len == 0 && fields_take(r, got[SITE].text) &&
-                 fields_take(r, got[INFO].text) &&
-                 (r->kind == SITE_REDIS || node_list_parse(&r->list, (const char *)got[NODES].text.data,
-                                                           got[NODES].text.len));
+    bool valid =
+        replies.len == 0 && fields_take(r, got[SITE].text) && fields_take(r, got[INFO].text) &&
+        (r->kind == SITE_REDIS ||
+         node_list_parse(&r->list, (const char *)got[NODES].text.data, got[NODES].text.len));
     for (unsigned i = 0; valid && i < r->list.count; i++)
         valid = bus_name_valid((const uint8_t *)r->list.nodes[i].id);
     return valid ? SITE_PARSED : refuse(invalid, error);

@@ -97,7 +97,8 @@ static void task_done(struct mail *mail, void *control)
         s->saved_era = s->task_era;
         s->error[0] = '\0';
         log_warning("Saved this shard's data, including the writes that the active site lacks, "
-                    "to %s", s->task.file);
+                    "to %s",
+                    s->task.file);
     } else {
         s->save_due_us = s->now_us + SAVE_RETRY_US;
         snprintf(s->error, sizeof(s->error), "cannot save %s yet: see the log", s->task.file);

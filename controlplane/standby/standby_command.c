@@ -172,13 +172,18 @@ static bool await_site(struct standby *s, struct standby_command *c)
         return false;
     const char *effect = c->phase == SETTLES ? "The change is pending" : "Nothing has changed";
     if (agreed)
-        reply(c->request, "-TRYAGAIN %s: a failed node may have completed the promotion. Restart "
-              "it, or remove it with CLUSTER FORGET", effect);
+        reply(c->request,
+              "-TRYAGAIN %s: a failed node may have completed the promotion. Restart "
+              "it, or remove it with CLUSTER FORGET",
+              effect);
     else if (site->awaited[0])
-        reply(c->request, "-TRYAGAIN %s: node %s is unreachable, or is Redis, Valkey or an earlier "
-              "slotwire", effect, site->awaited);
+        reply(c->request,
+              "-TRYAGAIN %s: node %s is unreachable, or is Redis, Valkey or an earlier "
+              "slotwire",
+              effect, site->awaited);
     else
-        reply(c->request, "-TRYAGAIN %s: no majority of this cluster's voters has answered", effect);
+        reply(c->request, "-TRYAGAIN %s: no majority of this cluster's voters has answered",
+              effect);
     return true;
 }
 
@@ -208,10 +213,12 @@ static bool order_parse(const struct slice *words, uint32_t count, struct site_o
     while (verb < count_of(forms) && !slice_equal_word(words[0], forms[verb].name))
         verb++;
     if (verb == count_of(forms) ||
-        (forms[verb].required && (count < 2 || !slice_equal_word(words[at++], forms[verb].required))))
+        (forms[verb].required &&
+         (count < 2 || !slice_equal_word(words[at++], forms[verb].required))))
         return false;
     order->verb = verb;
-    order->consents = forms[verb].consent && slice_equal_word(words[count - 1], forms[verb].consent);
+    order->consents =
+        forms[verb].consent && slice_equal_word(words[count - 1], forms[verb].consent);
     count -= order->consents;
     uint32_t addresses = (count - at) / 2;
     if (addresses < forms[verb].addresses_min || addresses > forms[verb].addresses_max)

@@ -50,6 +50,7 @@ static void counts_add(struct standby_counts *sum, const struct feed_job *job)
 #define ADD(field) sum->field += atomic_load_explicit(&job->field, memory_order_relaxed)
     ADD(bytes);
     ADD(wire_bytes);
+    ADD(output_bytes);
     ADD(reconciled_slots);
     ADD(copied_commands);
 }
@@ -82,7 +83,9 @@ static void on_ended(struct mail *mail, void *control)
     s->due_us = 0;
     counts_add(&s->ended, &f->job);
     retry_later(f, f->job.error);
-    if (s->record.kind != SITE_SLOTWIRE)
+    if (!f->job.error[0])
+        f->due_us = 0;
+    else if (s->record.kind != SITE_SLOTWIRE)
         f->due_us = s->now_us + ((uint64_t)REDIS_RETRY_US << f->failed_jobs);
     f->failed_jobs += f->failed_jobs < REDIS_DOUBLINGS;
 }

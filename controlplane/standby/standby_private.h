@@ -15,7 +15,7 @@ struct standby_progress {
 };
 
 struct standby_counts {
-    uint64_t bytes, wire_bytes, reconciled_slots, copied_commands;
+    uint64_t bytes, wire_bytes, output_bytes, reconciled_slots, copied_commands;
 };
 
 struct standby {

@@ -6,7 +6,7 @@
 #include "standby_private.h"
 
 #define LOG_PAUSE_US 10000000
-#define HALTED                                                                                   \
+#define HALTED                                                                                    \
     "the source has lost its data. Promote this site, or follow the source with REPLACE to drop " \
     "this copy"
 
@@ -55,10 +55,14 @@ static void info_print(const struct standby *s, struct text *out)
     else if (r->data_ms)
         text_printf(out, "site_data_time_ms:%" PRIu64 "\r\n", r->data_ms);
     text_printf(out, "site_feeds:%u\r\n", standby_feeds_count(s, &counts));
-    text_printf(out, "site_bytes:%" PRIu64 "\r\nsite_wire_bytes:%" PRIu64 "\r\n", counts.bytes,
-                counts.wire_bytes);
-    text_printf(out, "site_reconciled_slots:%" PRIu64 "\r\nsite_copied_commands:%" PRIu64 "\r\n",
+    text_printf(out, "site_input_bytes:%" PRIu64 "\r\nsite_input_wire_bytes:%" PRIu64 "\r\n",
+                counts.bytes, counts.wire_bytes);
+    text_printf(out, "site_reconciled_slots:%" PRIu64 "\r\nsite_keys_copied:%" PRIu64 "\r\n",
                 counts.reconciled_slots, counts.copied_commands);
+    text_printf(out, "site_output_bytes:%" PRIu64 "\r\nsite_outgoing_feeds:%u\r\n",
+                counts.output_bytes,
+                (unsigned)atomic_load_explicit(&s->host.positions(s->host.arg)->senders,
+                                               memory_order_relaxed));
     text_printf(out, "site_error:%s\r\n", r->role == SITE_HALTED ? HALTED : s->error);
 }
 
@@ -94,7 +98,8 @@ void standby_status_print(const struct standby *s, struct text *out)
         unsigned last = first, end = site_slots_get(s->host.positions(s->host.arg), first, &at);
         while (last < end && slots_have(s->slots, last + 1))
             last++;
-        text_try_printf(out, "site_range%u:first=%u,last=%u,state=%s,replid=%s,offset=%" PRIu64 "\r\n",
+        text_try_printf(out,
+                        "site_range%u:first=%u,last=%u,state=%s,replid=%s,offset=%" PRIu64 "\r\n",
                         count++, first, last, states[at.state], at.source.id, at.source.offset);
         first = last;
     }

@@ -33,9 +33,9 @@ struct site_record {
     enum site_role role;
     uint64_t version;
 
-    uint64_t epoch;     /* of the slots' positions (site_slots.h) */
-    uint64_t forced_ms; /* the last forced promotion in the data's history; 0: none */
-    uint64_t data_ms;   /* that promotion had the writes up to this time; 0: unknown */
+    uint64_t epoch;                /* of the slots' positions (site_slots.h) */
+    uint64_t forced_ms;            /* the last forced promotion in the data's history; 0: none */
+    uint64_t data_ms;              /* that promotion had the writes up to this time; 0: unknown */
     enum site_kind kind;           /* of the source */
     char id[BUS_NAME_SIZE + 1];    /* of this cluster */
     char group[BUS_NAME_SIZE + 1]; /* common to all sites with this dataset */

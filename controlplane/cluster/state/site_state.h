@@ -4,7 +4,7 @@
 
 /* What a node reports about itself, for the record that it has saved. They are on the wire. */
 enum site_flags {
-    SITE_APPLIED = 1,  /* its lcores admit or refuse writes as the role demands */
+    SITE_APPLIED = 1, /* its lcores admit or refuse writes as the role demands */
     SITE_HAS_KEYS = 2,
     SITE_COMPLETE = 4, /* it has a complete copy of each slot of its shard */
     SITE_CURRENT = 8,  /* those copies follow the source closely */

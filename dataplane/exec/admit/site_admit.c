@@ -19,8 +19,7 @@ static const char *read_refusal(const struct worker *w, unsigned slot)
     return NULL;
 }
 
-bool site_admit_slot(const struct call *c, unsigned slot, bool writes,
-                     char text[REDIRECT_TEXT_SIZE])
+bool site_admit_slot(const struct call *c, unsigned slot, bool writes, char text[SITE_TEXT_SIZE])
 {
     const struct worker *w = c->worker;
     const struct site_view *site =
@@ -28,7 +27,7 @@ bool site_admit_slot(const struct call *c, unsigned slot, bool writes,
     const char *error;
     if (w->config->site_standby_clients == CLIENTS_REDIRECT) {
         if (site && site->active[0] &&
-            snprintf(text, REDIRECT_TEXT_SIZE, "MOVED %u %s", slot, site->active) < REDIRECT_TEXT_SIZE)
+            snprintf(text, SITE_TEXT_SIZE, "MOVED %u %s", slot, site->active) < SITE_TEXT_SIZE)
             return false;
         error = "TRYAGAIN No site is known to be active";
     } else if (w->config->site_standby_clients == CLIENTS_REFUSE) {
@@ -37,7 +36,7 @@ bool site_admit_slot(const struct call *c, unsigned slot, bool writes,
         error = writes ? SITE_READONLY : site && site->own_data ? NULL : read_refusal(w, slot);
     }
     if (error)
-        snprintf(text, REDIRECT_TEXT_SIZE, "%s", error);
+        snprintf(text, SITE_TEXT_SIZE, "%s", error);
     return !error;
 }
 

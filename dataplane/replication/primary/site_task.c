@@ -12,7 +12,8 @@ static void answer(void *arg, bool ok)
     mail_post(task->control, &task->mail);
 }
 
-/* No script or transaction is half done here. Those that wait for the barrier are admitted again. */
+/* No script or transaction is half done here. Those that wait for the barrier are admitted again.
+ */
 static void in_barrier(void *arg, uint64_t log_end)
 {
     struct site_task *task = arg;
