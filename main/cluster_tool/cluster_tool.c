@@ -10,6 +10,7 @@
 #include "tool_drain.h"
 #include "tool_migrate.h"
 #include "tool_plan.h"
+#include "tool_site.h"
 #include "tool_terminal.h"
 
 struct tool {
@@ -56,6 +57,8 @@ static enum tool_outcome tool_run(struct tool *t, int argc, char **argv)
         return tool_backup(&t->survey);
     if (t->options.command == COMMAND_RESTORE)
         return tool_restore(&t->survey);
+    if (t->options.command >= COMMAND_FOLLOW && t->options.command <= COMMAND_SITE_STATUS)
+        return tool_site(&t->survey);
     if (t->options.command == COMMAND_CHECK)
         return tool_check(&t->survey);
     if (t->options.command == COMMAND_DIAGNOSE)

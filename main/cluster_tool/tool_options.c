@@ -26,6 +26,10 @@ const char tool_usage[] =
     "       slotwire cluster reshard HOST[:PORT] --to NODE [option ...]\n"
     "       slotwire cluster backup HOST[:PORT] ... DIRECTORY [option ...]\n"
     "       slotwire cluster restore HOST[:PORT] DIRECTORY | FILE ... [option ...]\n"
+    "       slotwire cluster follow HOST[:PORT] ... --source HOST[:PORT]\n"
+    "       slotwire cluster switchover HOST[:PORT] ... [option ...]\n"
+    "       slotwire cluster promote HOST[:PORT] ... --force [option ...]\n"
+    "       slotwire cluster site-status HOST[:PORT] ... [option ...]\n"
     "\n"
     "create needs every node, arbiters included. Otherwise HOST is any member; of\n"
     "several, the first that answers. NODE is a node's IP:PORT, its ID, or the\n"
@@ -73,6 +77,19 @@ const char tool_usage[] =
     "  --flush               Delete all keys and functions first.\n"
     "  --slots RANGES        Restore and flush only these slots, and no functions.\n"
     "\n"
+    "follow makes the cluster a standby of another, and site-status shows its state:\n"
+    "  --source HOST[:PORT]  A node of the active cluster, or of Redis or Valkey.\n"
+    "  --replace             Overwrite unrelated keys, and save no diverged writes.\n"
+    "  --wait SECONDS        How long to wait for the copy (default 60).\n"
+    "\n"
+    "switchover makes this standby active and reverses the direction, without loss:\n"
+    "  --wait SECONDS        Abort if it takes longer (default 60).\n"
+    "  --abort               Cancel a switchover that has not completed.\n"
+    "\n"
+    "promote makes this standby active after the loss of its source:\n"
+    "  --force               Required: the latest writes are lost.\n"
+    "  --accept-loss         Also if some slots have no complete copy.\n"
+    "\n"
     "Common options:\n"
     "  --dry-run             Print the plan and exit.\n"
     "  -y, --yes             Do not ask for confirmation.\n"
@@ -111,6 +128,9 @@ enum option_id {
     OPT_NODE, /* drain only */
     OPT_DOMAIN,
     OPT_WAIT,
+    OPT_SOURCE, /* sites */
+    OPT_ABORT,
+    OPT_ACCEPT_LOSS,
     OPT_DRY_RUN, /* all */
     OPT_TIMEOUT,
     OPT_USER,
@@ -143,6 +163,9 @@ static const struct option table[] = {
     {"node", required_argument, NULL, OPT_NODE},
     {"domain", required_argument, NULL, OPT_DOMAIN},
     {"wait", required_argument, NULL, OPT_WAIT},
+    {"source", required_argument, NULL, OPT_SOURCE},
+    {"abort", no_argument, NULL, OPT_ABORT},
+    {"accept-loss", no_argument, NULL, OPT_ACCEPT_LOSS},
     {"dry-run", no_argument, NULL, OPT_DRY_RUN},
     {"batch", required_argument, NULL, OPT_BATCH},
     {"timeout", required_argument, NULL, OPT_TIMEOUT},
@@ -233,6 +256,8 @@ static void plain_take(struct tool_options *o, int id)
     o->force |= id == OPT_FORCE;
     o->replace |= id == OPT_REPLACE;
     o->flush |= id == OPT_FLUSH;
+    o->abort |= id == OPT_ABORT;
+    o->accept_loss |= id == OPT_ACCEPT_LOSS;
     o->fill_empty |= id == OPT_FILL_EMPTY;
     o->ask_password |= id == OPT_ASKPASS;
     o->any_name |= id == OPT_ANY_NAME;
@@ -244,7 +269,7 @@ static void plain_take(struct tool_options *o, int id)
                    {'a', &o->password},      {OPT_PASS_FILE, &o->password_file},
                    {OPT_CACERT, &o->cacert}, {OPT_CERT, &o->cert},
                    {OPT_KEY, &o->key},       {OPT_SNI, &o->sni},
-                   {OPT_DOMAIN, &o->domain}};
+                   {OPT_DOMAIN, &o->domain}, {OPT_SOURCE, &o->source}};
     for (size_t i = 0; i < sizeof(strings) / sizeof(*strings); i++)
         if (strings[i].id == id)
             *strings[i].value = optarg;
@@ -253,7 +278,9 @@ static void plain_take(struct tool_options *o, int id)
 static const char *const command_names[] = {
     [COMMAND_REBALANCE] = "rebalance", [COMMAND_RESHARD] = "reshard", [COMMAND_CHECK] = "check",
     [COMMAND_DIAGNOSE] = "diagnose",   [COMMAND_DRAIN] = "drain",     [COMMAND_CREATE] = "create",
-    [COMMAND_BACKUP] = "backup",       [COMMAND_RESTORE] = "restore"};
+    [COMMAND_BACKUP] = "backup",       [COMMAND_RESTORE] = "restore", [COMMAND_FOLLOW] = "follow",
+    [COMMAND_SWITCHOVER] = "switchover", [COMMAND_PROMOTE] = "promote",
+    [COMMAND_SITE_STATUS] = "site-status"};
 
 /* Returns the commands that have the option, or NULL if all do. */
 static const char *commands_of(int id)
@@ -263,7 +290,11 @@ static const char *commands_of(int id)
     if (id == OPT_SLOTS)
         return "reshard and restore";
     if (id == OPT_REPLACE || id == OPT_FLUSH)
-        return "restore";
+        return id == OPT_FLUSH ? "restore" : "restore and follow";
+    if (id >= OPT_SOURCE)
+        return id == OPT_SOURCE ? "follow" : id == OPT_ABORT ? "switchover" : "promote";
+    if (id == OPT_WAIT || id == OPT_FORCE)
+        return id == OPT_WAIT ? "drain, follow, switchover and promote" : "create and promote";
     if (id >= OPT_NODE)
         return "drain";
     if (id >= OPT_REPLICAS)
@@ -367,6 +398,11 @@ static bool combination_check(const struct tool_options *o)
         return TOOL_FAIL("Give only one of --slots and --total");
     if (o->command == COMMAND_DRAIN && !o->names_node && !o->domain)
         return TOOL_FAIL("drain needs --node NODE or --domain ZONE");
+    if (o->command == COMMAND_FOLLOW && !o->source)
+        return TOOL_FAIL("follow needs --source HOST[:PORT]");
+    if (o->command == COMMAND_PROMOTE && !o->force)
+        return TOOL_FAIL("promote loses the latest writes, and needs --force. While the source is "
+                         "running, use switchover");
     if (o->key && !o->cert)
         return TOOL_FAIL("--key needs --cert");
     return true;
@@ -377,8 +413,8 @@ static bool command_take(struct tool_options *o, const char *name)
     for (o->command = 0; o->command <= COMMAND_CREATE; o->command++)
         if (strcmp(name, command_names[o->command]) == 0)
             return true;
-    return TOOL_FAIL("Expected rebalance, reshard, create, check, diagnose, drain, backup or "
-                     "restore; see 'slotwire cluster --help'");
+    return TOOL_FAIL("Expected rebalance, reshard, create, check, diagnose, drain, backup, restore, "
+                     "follow, switchover, promote or site-status; see 'slotwire cluster --help'");
 }
 
 static bool addresses_take(struct tool_options *o, int count, char **words)

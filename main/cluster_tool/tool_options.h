@@ -10,6 +10,10 @@ enum tool_command {
     COMMAND_RESHARD,
     COMMAND_BACKUP,
     COMMAND_RESTORE,
+    COMMAND_FOLLOW,
+    COMMAND_SWITCHOVER,
+    COMMAND_PROMOTE,
+    COMMAND_SITE_STATUS,
     COMMAND_CHECK,
     COMMAND_DIAGNOSE,
     COMMAND_DRAIN,
@@ -50,6 +54,10 @@ struct tool_options {
     char **paths;
     unsigned path_count;
     bool replace, flush;
+
+    /* follow, switchover and promote */
+    const char *source;
+    bool abort, accept_loss;
 
     /* create */
     unsigned replicas;

@@ -179,6 +179,18 @@ def await_equal(active, standby, seconds=30):
         pause = min(2 * pause, 2)
 
 
+def site_field(node, name):
+    return info(node, "site").get("site_" + name)
+
+
+def await_site(cluster, name, value):
+    """Waits until every node shows this value in a field of INFO site."""
+    try:
+        within(60, "site_%s is %s" % (name, value), lambda: all(site_field(node, name) == str(value) for node in cluster.nodes))
+    except Failed as error:
+        raise Failed("%s: %r" % (error, cluster.each("CLUSTER", "SITE", "STATUS"))) from None
+
+
 def link_down(one, other):
     """Returns a context in which all packets between two clusters are lost. The test still reaches both."""
     sides = [[node.number for node in cluster.nodes] for cluster in (one, other)]

@@ -1,0 +1,244 @@
+"""The roles of a site: what clients see, forced promotion and failback, and the operator's mistakes."""
+import time
+
+from cluster import all_ok, await_link, expect, ok, promote, within
+from cluster_cli import AT_RISK, run
+from resp import Client
+from sites import NODES, await_reply, boot, run_cases, site
+from standby import Cluster, await_equal, await_site, clusters, link_down, site_field
+
+
+def follow(standby, active, *options, **expected):
+    return run("follow", standby.nodes[0], "--source", active.nodes[0], *options, **expected)
+
+
+def pair(*shapes, keys=100):
+    active, *standbys = clusters(*shapes)
+    active.fill(keys)
+    for standby in standbys:
+        follow(standby, active)
+    return active, *standbys
+
+
+def refuses(node, text, *command):
+    reply = node.call(*command)
+    expect("%r answers %r with %r" % (node, command, reply), isinstance(reply, bytes) and text in reply, True)
+
+
+def clients():
+    active, standby = pair((1, 0), (1, 1))
+    node, replica = standby.nodes
+    for write in (("SET", "key:0", 1), ("FLUSHALL",), ("BLPOP", "a", 1), ("FUNCTION", "FLUSH"),
+                  ("EVAL", "redis.call('SET', KEYS[1], 1)", 1, "a"), ("EVAL", "redis.call('FLUSHALL')", 0),
+                  ("EVAL", "#!lua\nredis.call('SET', 'a', 1)", 0)):
+        refuses(node, b"READONLY", *write)
+    expect("a script that reads", node.call("EVAL", "return redis.call('GET', KEYS[1])", 1, "key:0"), b"0")
+    standby.configure("site-standby-clients", "redirect")
+    refuses(node, b"MOVED 15495 %r" % active.nodes[0], "SET", "a", 1)
+    standby.configure("site-standby-clients", "refuse")
+    refuses(node, b"MASTERDOWN", "PING")
+    refuses(node, b"MASTERDOWN", "GET", "key:0")
+    promote(replica)
+    await_link(node)  # its handshake begins with PING
+    standby.configure("site-standby-clients", "read", "replica-max-lag-ms", 1000)
+    await_site(standby, "current", 1)
+    with link_down(active, standby):
+        await_reply(replica, b"MASTERDOWN", "GET", "key:0")
+    within(30, "reads resume", lambda: replica.call("GET", "key:0") == b"0")
+
+    blocked, queued = Client(active.nodes[0].host), Client(active.nodes[0].host)
+    blocked.send("BLPOP", "queue", 0)
+    queued.pipeline([("MULTI",), ("SET", "a", 1)])
+    run("switchover", node, "--yes")
+    expect("the blocked client", blocked.read()[:8], b"READONLY")
+    refuses(queued, b"READONLY", "EXEC")
+
+
+def expiry():
+    """Only the active site decides that a key has expired, also across a restart of the standby."""
+    active, standby = pair((1, 0), (1, 0, "save 3600 1"))
+    node = standby.nodes[0]
+    active.load([("SET", "a", 1, "EX", 3), ("HSET", "b", "f", 1), ("HEXPIRE", "b", 3, "FIELDS", 1, "f")])
+    await_equal(active, standby)
+    with link_down(active, standby):
+        active.load([("PERSIST", "a"), ("HPERSIST", "b", "FIELDS", 1, "f"), ("SET", "c", 1, "EX", 40)])
+        time.sleep(4)
+        expect("an expired key", node.call("GET", "a"), None)
+        node.stop()
+        node.start()
+    await_equal(active, standby)
+    expect("slots copied after the restart", standby.total("site_reconciled_slots"), 0)
+    run("switchover", node, "--yes")
+    within(60, "the new site expires the key", lambda: active.nodes[0].call("DBSIZE") == 102)
+
+
+def forced_and_failback():
+    old, new, third, scratch = *pair((2, 1), (3, 0), (1, 0), keys=2000), Cluster([NODES[-1]])
+    run("promote", new.nodes[0], code=2, shows=["--force"])
+    with link_down(old, new):
+        seconds, micros = map(int, old.nodes[0].call("TIME"))
+        time.sleep(0.2)
+        old.load([("SET", "a", "only old"), ("SET", "b", "only old")])
+        time.sleep(20)
+        await_site(new, "role", "standby")
+        run("site-status", new.nodes[0], shows=["can be promoted"], code=AT_RISK)
+        run("promote", new.nodes[0], "--force", "--yes", shows=["It has all writes up to"])
+        age_ms = seconds * 1000 + micros // 1000 - new.nodes[1].call("CLUSTER", "SITE", "PROMOTE", "FORCE")
+        expect("the reported time, %d ms before the cut" % age_ms, -100 < age_ms < 500, True)
+        new.load([("SET", "a", "new"), ("DEL", "key:0")])
+    await_site(old, "role", "fenced")
+    await_reply(old.owner("a"), b"READONLY", "SET", "a", 1)
+    follow(new, old, code=1)
+
+    old.nodes[0].lab("fill_disk")
+    follow(old, new, "--wait", 1, code=1, shows=["TRYAGAIN"])
+    old.nodes[0].lab("free_disk")
+    follow(old, new)
+    await_equal(new, old)
+    expect("few keys are copied", old.total("site_keys_copied") <= 4, True)
+    await_equal(new, third)
+    for node, key in (old.nodes[0], "b"), (old.nodes[1], "a"), (third.nodes[0], "a"):
+        saved = min(node.file("").glob("diverged-*.rdb")).read_bytes()
+        reader = scratch.nodes[0]
+        boot(reader, "cluster-enabled no")
+        reader.kill()
+        reader.file("dump.rdb").write_bytes(saved)
+        reader.start()
+        expect("the saved write", reader.call("GET", key), b"only old")
+    run("switchover", old.nodes[0], "--yes")
+    expect("the value after the failback", old.call("GET", "a"), b"new")
+
+
+def wrong_direction():
+    """The old site does not watch its standby here, so both are active."""
+    old, new = clusters((1, 0), (1, 0))
+    old.fill(100)
+    new.follow(old)
+    await_site(new, "current", 1)
+    run("promote", new.nodes[0], "--force", "--yes", shows=["still running"])
+    follow(new, old, code=1, shows=["should follow this cluster"])
+    follow(old, new)
+
+
+def incomplete_copy():
+    active, standby = clusters((1, 0), (1, 0, "site-copy-rate 10kb"))
+    active.fill(10000)
+    follow(standby, active, "--wait", 1, code=AT_RISK, shows=["no complete copy"])
+    refuses(standby.nodes[0], b"TRYAGAIN", "GET", "a")
+    refuses(standby.nodes[0], b"TRYAGAIN", "EVAL", "return redis.call('GET', 'a')", 0)
+    run("switchover", standby.nodes[0], "--yes", "--wait", 0, code=1, shows=["not current"])
+    run("promote", standby.nodes[0], "--force", "--yes", code=1, shows=["ACCEPT-LOSS"])
+    run("promote", standby.nodes[0], "--force", "--yes", "--accept-loss")
+    ok(standby.nodes[0], "SET", "a", 1)
+
+
+def mistakes():
+    active, standby, other = clusters((1, 1), (2, 0), (1, 0))
+    node = standby.nodes[0]
+    active.fill(100)
+    for words in ("FOLLOW",), ("FOLLOW", "a b", 1), ("FOLLOW", node.host, 0), ("FOLLOW", node.host), ("PROMOTE",), ("ABORT", 1):
+        refuses(node, b"syntax", "CLUSTER", "SITE", *words)
+    refuses(node, b"not a standby", "CLUSTER", "SITE", "PROMOTE", "FORCE")
+    refuses(node, b"connection refused", "CLUSTER", "SITE", "FOLLOW", other.nodes[0].host, 1)
+    follow(standby, Cluster(standby.nodes[1:]), code=1, shows=["belongs to this cluster"])
+    ok(standby.nodes[1], "SET", "a", "unrelated")
+    follow(standby, active, code=1, shows=["REPLACE"])
+    expect("a record after the refusals", "site" in node.file("nodes.conf").read_text(), False)
+    follow(standby, active, "--replace", "--yes")
+    run("follow", node, "--source", "node_1.test")
+    await_equal(active, standby)
+    expect("slots copied by both commands", standby.total("site_reconciled_slots"), 16384)
+    follow(active, standby, code=1, shows=["not an active site"])
+    follow(standby, other, code=1, shows=["REPLACE"])
+    refuses(active.nodes[0], b"not belong to a standby", "CLUSTER", "SITE", "DEMOTE", other.nodes[0].host, 6379)
+    refuses(node, b"MIGRATESLOTS", "CLUSTER", "SETSLOT", 0, "MIGRATING", standby.nodes[1].id())
+
+
+def link_user():
+    user = "user link on >secret %R~* +info +cluster|nodes +cluster|siteinfo +cluster|sitefeed"
+    active, standby = clusters((1, 0), (1, 0), directives=[user, "site-user link", "site-password wrong"])
+    follow(standby, active, code=1, shows=["WRONGPASS"])
+    standby.configure("site-password", "secret")
+    follow(standby, active, shows=["Warning", "WRONGPASS"])
+    run("switchover", standby.nodes[0], "--yes", code=1, shows=["WRONGPASS"])
+    ok(active.nodes[0], "SET", "a", 1)
+    active.configure("site-password", "secret")
+    run("switchover", standby.nodes[0], "--yes")
+    await_site(active, "current", 1)
+    client = Client(active.nodes[0].host)
+    ok(client, "AUTH", "link", "secret")
+    refuses(client, b"NOPERM", "CLUSTER", "SITE", "PROMOTE", "FORCE")
+
+
+def source_loses_data():
+    active, standby = pair((1, 0), (1, 1))
+    source, data = active.nodes[0], standby.data()
+    source.kill()
+    source.start()
+    all_ok([source])
+    active.fill(100, "later")
+    await_site(standby, "role", "halted")
+    promote(standby.nodes[1])
+    time.sleep(3)
+    expect("the copy", standby.data(), data)
+    run("site-status", standby.nodes[0], code=AT_RISK, shows=["lost its data", "can be promoted"])
+    follow(standby, active, "--replace", "--yes")
+    await_equal(active, standby)
+
+    data = standby.data()
+    boot(source)
+    active.form(1).fill(100, "recreated")
+    await_reply(standby.nodes[1], b"another cluster", "INFO", "site")
+    follow(standby, active, code=1, shows=["REPLACE"])
+    time.sleep(3)
+    expect("the copy", standby.data(), data)
+
+
+def flush_while_disconnected():
+    active, standby = pair((1, 0), (1, 0, "appendonly yes"))
+    standby.nodes[0].stop()
+    ok(active.nodes[0], "FLUSHALL")
+    standby.nodes[0].start()
+    await_equal(active, standby)
+
+
+def arbiters_and_new_nodes():
+    (*first, arbiter), (*second, other_arbiter), added = site(), site(first=3), NODES[6]
+    active, standby = Cluster(first), Cluster(second)
+    active.fill(100)
+    run("follow", second[0], "--source", arbiter, code=1, shows=["arbiter"])
+    run("follow", other_arbiter, "--source", first[1])
+    boot(added)
+    ok(added, "CLUSTER", "MEET", second[0].host, 6379)
+    all_ok([*second, other_arbiter, added])
+    standby.nodes.append(added)
+    await_site(standby, "role", "standby")
+    run("reshard", added, "--to", added, "--slots", "15000-16383", "--yes")
+    refuses(added, b"READONLY", "SET", "a", 1)
+    await_equal(active, standby)
+    arbiter.kill()
+    run("switchover", other_arbiter, "--yes")
+    ok(added, "SET", "a", 1)
+    await_equal(standby, active)
+
+
+def reset():
+    _, standby = pair((1, 0), (1, 1))
+    node = standby.nodes[1]
+    ok(node, "CLUSTER", "RESET", "HARD")
+    Cluster([node]).form(1)
+    ok(node, "SET", "a", 1)
+    expect("INFO site", node.call("INFO", "site"), b"")
+
+
+def small_backlog():
+    active, standby = pair((1, 0, "repl-backlog-size 256kb"), (1, 0))
+    time.sleep(11)
+    expect("the warning without writes", site_field(standby.nodes[0], "backlog_too_small"), "0")
+    within(30, "the warning", lambda: active.call("SET", "a", "x" * 5000) and
+           site_field(standby.nodes[0], "backlog_too_small") == "1")
+    run("site-status", standby.nodes[0], shows=["repl-backlog-size"])
+
+
+run_cases(clients, expiry, forced_and_failback, wrong_direction, incomplete_copy, mistakes, link_user, source_loses_data,
+          flush_while_disconnected, arbiters_and_new_nodes, reset, small_backlog)

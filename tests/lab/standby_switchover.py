@@ -1,0 +1,217 @@
+"""Planned switchovers between sites under writes: without faults, with a fault at each step, and aborted."""
+import itertools
+import os
+import random
+import signal
+import subprocess
+import threading
+import time
+
+from cluster import Failed, all_ok, await_link, expect, ok, within
+from cluster_cli import BINARY, run
+from resp import Client, Closed, Error
+from seed import default_seed
+from sites import DURABLE, SYNC, await_reply, run_cases
+from size import test_size
+from standby import await_equal, await_site, clusters, link_delay, link_down, site_field
+
+KEYS = "b", "c", "a"  # in each third of the slots
+
+
+class Writers:
+    """A client on every node of every site appends unique numbers to lists. Each acknowledged number must end up at the
+    index that its reply gave. A lost write breaks that, and so do writes at two sites."""
+
+    def __init__(self, *sites):
+        self.numbers, self.acknowledged, self.stops = itertools.count(), {key: [] for key in KEYS}, False
+        self.threads = [threading.Thread(target=self.write, args=(node,), daemon=True) for site in sites for node in site.nodes]
+        for thread in self.threads:
+            thread.start()
+
+    def write(self, node):
+        client = None
+        while not self.stops:
+            commands = [("RPUSH", key, next(self.numbers)) for key in KEYS]
+            try:
+                client = client or Client(node.host, timeout=5)
+                for (_, key, number), reply in zip(commands, client.pipeline(commands)):
+                    if not isinstance(reply, Error):
+                        self.acknowledged[key].append((time.monotonic(), reply - 1, number))
+            except (OSError, Closed):
+                client = client and client.close()
+            time.sleep(0.03)
+
+    def await_writes(self):
+        now = time.monotonic()
+        within(60, "every list is written", lambda: all(acks and acks[-1][0] > now for acks in self.acknowledged.values()))
+
+    def longest_pause(self):
+        return max(b[0] - a[0] for acks in self.acknowledged.values() for a, b in zip(acks, acks[1:]))
+
+    def finish(self, active, *standbys):
+        self.await_writes()
+        self.stops = True
+        for thread in self.threads:
+            thread.join()
+        for key, acks in self.acknowledged.items():
+            values = [int(value) for value in active.call("LRANGE", key, 0, -1)]
+            expect("repeated writes in " + key, len(values) - len(set(values)), 0)
+            expect("lost writes in " + key, [ack for ack in acks if values[ack[1]:ack[1] + 1] != [ack[2]]][:5], [])
+        for standby in standbys:
+            await_equal(active, standby)
+        print("%d acknowledged writes, none lost" % sum(map(len, self.acknowledged.values())))
+
+
+def sites(*shapes, directives=()):
+    active, *standbys = clusters(*shapes, directives=directives)
+    active.fill(100)
+    for standby in standbys:
+        link_delay(active, standby, 25)
+        run("follow", standby.nodes[0], "--source", active.nodes[0], shows=["is current"])
+    return active, *standbys
+
+
+def demote(active, standby):
+    await_site(standby, "current", 1)
+    ok(active.nodes[0], "CLUSTER", "SITE", "DEMOTE", standby.nodes[0].host, 6379)
+
+
+def without_faults():
+    active, standby = sites((3, 1), (2, 1))
+    writers = Writers(active, standby)
+    for _ in range(test_size(6, 60)):
+        writers.await_writes()
+        run("switchover", standby.nodes[-1], "--yes", shows=["complete."])
+        active, standby = standby, active
+    run("switchover", active.nodes[0], "--yes", shows=["already active"])
+    writers.finish(active, standby)
+    expect("slots copied in all", active.total("site_reconciled_slots") + standby.total("site_reconciled_slots"), 16384)
+    print("longest pause: %.3f simulated seconds" % writers.longest_pause())
+    expect("writes pause for less than a simulated second", writers.longest_pause() < 1, True)
+
+
+def strike(fault, victim, active, standby):
+    if fault == "tool":
+        from nodes import processes
+        os.kill(max(processes), signal.SIGKILL)
+    elif fault == "link":
+        with link_down(active, standby):
+            time.sleep(3)
+    elif fault == "handover":
+        victim.call("CLUSTER", "FAILOVER")
+    elif fault == "pause":
+        victim.pause()
+        time.sleep(4)
+        victim.resume()
+    else:
+        victim.kill()
+        time.sleep(4 if fault == "kill" else 0)
+        victim.start()
+
+
+def with_faults(directives, count):
+    """Site 0 is the old one. A fault strikes when a site shows a role, or shortly afterwards."""
+    rng = random.Random(default_seed())
+    steps = (0, "active"), (0, "demoted"), (1, "promoting"), (1, "active"), (0, "standby")
+    faults = [*itertools.product(("kill", "restart", "pause"), (0, 1), ("primaries", "replicas")),
+              *(("handover", side, "replicas") for side in (0, 1)), ("tool", 0, "replicas"), ("link", 0, "replicas")]
+    plan = list(itertools.product(steps, faults))
+    rng.shuffle(plan)
+    pair = sites((3, 1), (2, 1), directives=directives)
+    ok(pair[1].nodes[0], "CLUSTER", "VOTERS", "SET", *(node.id() for node in pair[1].nodes[:3]))
+    writers = Writers(*pair)
+    for (side, role), (fault, target, kind) in itertools.islice(itertools.cycle(plan), count):
+        for site in pair:
+            all_ok(site.nodes, 60)
+            for replica in site.replicas():
+                await_link(replica)
+        writers.await_writes()
+        await_site(pair[1], "current", 1)
+        time.sleep(1)  # for the in-sync sets
+        victim, watched = rng.choice(getattr(pair[target], kind)()), rng.choice(pair[side].nodes)
+        print("%s of %r when site %d is %s" % (fault, victim, side, role), flush=True)
+        tool = subprocess.Popen([BINARY, "cluster", "switchover", *map(str, pair[1].nodes), "--yes"], stdout=subprocess.PIPE)
+        time.sleep(0.001)
+        while site_field(watched, "role") not in (role, ("standby", "active")[side]) and tool.poll() is None:
+            time.sleep(0.002)
+        time.sleep(rng.choice((0, rng.uniform(0, 0.4 if (side, role) == steps[0] else 0.05))))
+        if fault != "tool" or tool.poll() is None:
+            strike(fault, victim, *pair)
+        if tool.wait() != 0:
+            if fault not in ("tool", "link"):
+                raise Failed("the switchover has failed")
+            writers.await_writes()  # at either site, without an operator
+            run("switchover", *pair[1].nodes, "--yes")
+        pair = pair[::-1]
+    writers.finish(*pair)
+
+
+def faults_with_aof():
+    with_faults(DURABLE, test_size(8, 100))
+
+
+def faults_in_memory():
+    with_faults(SYNC, test_size(8, 80))
+
+
+def aborted():
+    active, standby = sites((1, 1), (3, 0), directives=DURABLE)
+    writers = Writers(active, standby)
+    rng = random.Random(default_seed())
+    for _ in range(test_size(10, 100)):  # the abort races with the promotion
+        demote(active, standby)
+        time.sleep(rng.uniform(0, 0.25))
+        if rng.choice(standby.nodes).call("CLUSTER", "SITE", "ABORT") != b"OK":
+            active, standby = standby, active
+        await_site(active, "role", "active")
+        await_site(standby, "role", "standby")
+        writers.await_writes()
+    writers.finish(active, standby)
+
+
+def standby_shard_dies():
+    active, standby = sites((1, 1), (3, 0), directives=["appendonly yes"])
+    demote(active, standby)
+    standby.nodes[2].kill()
+    time.sleep(10)
+    await_reply(active.nodes[0], b"READONLY", "SET", "a", 1)
+    expect("a read at the demoted site", active.call("GET", "key:0"), b"0")
+    run("switchover", standby.nodes[0], "--yes", "--wait", 3, code=1, shows=["the old site is active"])
+    ok(active.nodes[0], "SET", "a", 1)
+    run("switchover", standby.nodes[0], "--yes", "--wait", 1, code=1, shows=["not current"])
+    run("switchover", standby.nodes[0], "--abort", shows=["aborted"])
+    standby.nodes[2].start()
+    run("switchover", standby.nodes[0], "--yes")
+    expect("the write after the abort", standby.call("GET", "a"), b"1")
+
+
+def absent_primary():
+    """A primary that has missed the switchover restarts in isolation, with the role "active" in its nodes.conf."""
+    active, standby = sites((3, 1, "appendonly yes", "cluster-node-timeout 5000"), (1, 0))
+    absent = active.nodes.pop(0)
+    absent.kill()
+    within(30, "the failover", lambda: len(active.primaries()) == 3)
+    run("switchover", standby.nodes[0], "--yes")
+    with link_down(active, type(active)([absent])):
+        absent.start()
+        for _ in range(80):
+            expect("its reply", absent.call("SET", "b", 1)[:11], b"CLUSTERDOWN")
+            time.sleep(0.1)
+    active.nodes.append(absent)
+    await_site(active, "role", "standby")
+    await_equal(standby, active)
+
+
+def three_sites():
+    everywhere = sites((2, 0), (1, 1), (3, 0))
+    writers = Writers(*everywhere)
+    for index in 1, 2, 0, 2:
+        run("switchover", everywhere[index].nodes[0], "--yes")
+        for other in everywhere[:index] + everywhere[index + 1:]:
+            await_site(other, "source_id", site_field(everywhere[index].nodes[0], "id"))
+            await_site(other, "current", 1)
+    writers.finish(everywhere[2], *everywhere[:2])
+    expect("slots copied in all", sum(site.total("site_reconciled_slots") for site in everywhere), 2 * 16384)
+
+
+run_cases(without_faults, faults_with_aof, faults_in_memory, aborted, standby_shard_dies, absent_primary, three_sites)
