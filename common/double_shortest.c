@@ -95,3 +95,21 @@ size_t format_double_shortest(char buf[NUMBER_TEXT_SIZE], double value)
         *to++ = '-';
     return (size_t)(put_positive(to, fabs(value)) - buf);
 }
+
+size_t format_double_json(char buf[NUMBER_TEXT_SIZE], double value)
+{
+    char *to = buf;
+    if (signbit(value))
+        *to++ = '-';
+    struct decimal d = decimal_of(fabs(value));
+    bool is_fixed = d.exponent >= -5 && d.exponent <= 15;
+    to = put_number(to, &d, is_fixed ? d.exponent : 0);
+    if (!is_fixed) {
+        char exponent[NUMBER_TEXT_SIZE];
+        *to++ = 'e';
+        to = mempcpy(to, exponent, format_i64(exponent, d.exponent));
+    } else if (d.count <= d.exponent + 1) {
+        to = mempcpy(to, ".0", 2);
+    }
+    return (size_t)(to - buf);
+}

@@ -1,12 +1,17 @@
 # The subdirectories depend on each other: they are one library and one layer.
 inc_types = include_directories('.', 'encodings', 'rdb', 'string', 'list', 'set', 'zset', 'hash', 'stream')
 
-types_needs = [common_dep, keyspace_dep, crypto, cc.find_library('m')]
+json_sources = files('json/json_cbor.c', 'json/json_draft.c', 'json/json_index.c', 'json/json_node.c',
+  'json/json_number.c', 'json/json_parse.c', 'json/json_path.c', 'json/json_regex.c', 'json/json_select.c',
+  'json/json_text.c', 'json/json_token.c', 'json/json_tree.c', 'json/json_value.c', 'json/json_work.c')
+pcre2 = dependency('libpcre2-8')
+types_needs = [common_dep, keyspace_dep, crypto, pcre2, cc.find_library('m')]
 types_lib = static_library('types',
   'command_sink.c', 'digest.c', 'frozen.c', 'frozen_table.c', 'object.c', 'object_types.c', 'undo_log.c',
   'encodings/dict.c', 'encodings/listpack.c', 'encodings/listpack_pairs.c', 'encodings/ordered_map.c',
   'rdb/dump_payload.c', 'rdb/rdb_decode.c', 'rdb/rdb_encode.c', 'rdb/rdb_module.c', 'rdb/rdb_walk.c',
   'bloom/bloom.c', 'bloom/bloom_chunks.c', 'bloom/bloom_type.c', 'bloom/page_tree.c', 'bloom/rdb_bloom.c',
+  json_sources, 'json/json_type.c', 'json/rdb_json.c',
   'string/bits.c', 'string/hll.c',
   'list/frozen_list.c', 'list/list.c', 'list/list_type.c', 'list/quicklist.c',
   'set/intset.c', 'set/set.c', 'set/set_type.c',
@@ -23,7 +28,27 @@ types_dep = declare_dependency(
   link_with: types_lib,
   dependencies: types_needs)
 
+# With tiny nodes, small test documents become deep trees. Jansson is the reference.
+json_tiny_dep = declare_dependency(
+  compile_args: '-DJSON_TINY',
+  link_with: static_library('json_tiny', json_sources, c_args: '-DJSON_TINY', dependencies: [common_dep, pcre2],
+                            build_by_default: false),
+  dependencies: [common_dep, pcre2, dependency('jansson'), cc.find_library('m')])
+if get_option('fuzz')
+  fuzzers += executable('types_json_fuzz', 'testing/json_fuzz.c', dependencies: [json_tiny_dep, libfuzzer])
+endif
+
 if cmocka.found()
+  test('types/json_fuzz',
+    executable('types_json_fuzz_test', fuzz_random, 'testing/json_fuzz.c', dependencies: [json_tiny_dep, test_helpers]),
+    args: '3000', suite: 'unit')
+  test('types/json_draft',
+    executable('types_json_draft_test', 'json/json_draft_test.c', link_args: '-Wl,--wrap=malloc',
+               dependencies: [json_tiny_dep, test_helpers]),
+    suite: ['unit', 'race-tsan'], timeout: 300)
+  test('types/rdb_json',
+    executable('types_rdb_json_test', 'json/rdb_json_test.c', dependencies: [types_dep, cmocka]), suite: 'unit')
+
   foreach path : ['bloom/bloom', 'string/bits', 'encodings/dict', 'digest', 'zset/geo', 'hash/hash', 'string/hll', 'set/intset',
                   'encodings/listpack', 'object', 'encodings/ordered_map', 'list/quicklist', 'hash/rdb_hash',
                   'stream/rdb_stream', 'rdb/rdb_value', 'zset/rdb_zset', 'set/set', 'stream/xstream', 'zset/zset']

@@ -1,0 +1,88 @@
+#include "json_work.h"
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define BLOCK_BYTES (32768 - sizeof(struct json_block))
+#define BLOCK_FREE_COST 2000
+
+const char JSON_NO_MEMORY[] = "OOM out of memory";
+const char JSON_TOO_LARGE[] = "ERR document exceeds maximum allowed size (json-max-document-size)";
+
+struct json_block {
+    struct json_block *next;
+    uint8_t bytes[];
+};
+
+struct json_cleanup {
+    struct json_cleanup *next;
+    void (*run)(struct json_work *w, void *arg);
+    void *arg;
+};
+
+void json_work_init(struct json_work *w)
+{
+    memset(w, 0, offsetof(struct json_work, message));
+    w->free_at = w->first_block;
+    w->free_bytes = sizeof(w->first_block);
+}
+
+void json_work_end(struct json_work *w)
+{
+    for (; w->cleanups; w->cleanups = w->cleanups->next) {
+        w->cleanups->run(w, w->cleanups->arg);
+        json_spend(w, 50);
+    }
+    while (w->blocks) {
+        struct json_block *block = w->blocks;
+        w->blocks = block->next;
+        free(block);
+        json_spend(w, BLOCK_FREE_COST);
+    }
+}
+
+bool json_failf(struct json_work *w, const char *format, ...)
+{
+    if (w->error)
+        return false;
+    va_list args;
+    va_start(args, format);
+    vsnprintf(w->message, sizeof(w->message), format, args);
+    va_end(args);
+    return json_fail(w, w->message);
+}
+
+static bool block_add(struct json_work *w, size_t bytes)
+{
+    if (w->scratch_bytes + bytes > JSON_SCRATCH_MAX && !w->unlimited)
+        return json_fail(w, "ERR command needs more than 512 MB of temporary memory");
+    struct json_block *block = malloc(sizeof(*block) + bytes);
+    if (!block)
+        return json_fail(w, JSON_NO_MEMORY);
+    block->next = w->blocks;
+    w->blocks = block;
+    w->scratch_bytes += bytes;
+    w->free_at = block->bytes;
+    w->free_bytes = bytes;
+    return true;
+}
+
+void *json_scratch(struct json_work *w, size_t bytes)
+{
+    bytes = (bytes + 7) & ~(size_t)7;
+    if (bytes > w->free_bytes && !block_add(w, bytes > BLOCK_BYTES ? bytes : BLOCK_BYTES))
+        return NULL;
+    w->free_bytes -= bytes;
+    w->free_at += bytes;
+    return w->free_at - bytes;
+}
+
+bool json_at_end(struct json_work *w, void (*run)(struct json_work *w, void *arg), void *arg)
+{
+    struct json_cleanup *cleanup = json_scratch(w, sizeof(*cleanup));
+    if (!cleanup)
+        return false;
+    *cleanup = (struct json_cleanup){w->cleanups, run, arg};
+    w->cleanups = cleanup;
+    return true;
+}

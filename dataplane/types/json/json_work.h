@@ -1,0 +1,60 @@
+/* The context of one operation on JSON values: its first error, its time slicing, its scratch
+ * memory and the nodes that it has dropped. Owner: one thread.
+ *
+ * Unless noted, a function that takes a context and returns false or NULL has set its error. */
+#pragma once
+#include "check.h"
+#include "slice.h"
+
+#define JSON_DEPTH_MAX 128 /* nested containers in a file; commands allow one less */
+#define JSON_SCRATCH_MAX ((size_t)512 << 20)
+#define JSON_PAUSE_COST 3200
+
+struct json_node;
+
+struct json_work {
+    const char *error; /* the text of an error reply, or NULL */
+    /* Called after about JSON_PAUSE_COST of work. It may yield or set the error. May be NULL. */
+    void (*pause)(struct json_work *w, size_t cost);
+    size_t cost;    /* since the last pause, in estimated nanoseconds */
+    bool unlimited; /* a primary has accepted the command, so local limits do not apply */
+    struct json_node *garbage; /* for json_garbage_free() */
+
+    struct json_cleanup *cleanups;
+    struct json_block *blocks;
+    uint8_t *free_at;
+    size_t free_bytes, scratch_bytes;
+    char message[160];
+    _Alignas(8) uint8_t first_block[6144];
+};
+
+extern const char JSON_NO_MEMORY[], JSON_TOO_LARGE[];
+
+void json_work_init(struct json_work *w);
+/* Runs the cleanups and frees the scratch memory. The caller then frees w->garbage. */
+void json_work_end(struct json_work *w);
+
+/* These record an error unless there is one, and return false. */
+static inline bool json_fail(struct json_work *w, const char *error)
+{
+    if (!w->error)
+        w->error = error;
+    return false;
+}
+bool json_failf(struct json_work *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* Accounts for work, and may yield. Returns false if the operation has failed. */
+static inline bool json_spend(struct json_work *w, size_t cost)
+{
+    w->cost += cost;
+    if (likely_false(w->cost >= JSON_PAUSE_COST) && w->pause) {
+        w->pause(w, w->cost);
+        w->cost = 0;
+    }
+    return !w->error;
+}
+
+/* Returns uninitialised memory that lasts until json_work_end(). */
+void *json_scratch(struct json_work *w, size_t bytes);
+/* Makes json_work_end() call run(w, arg). */
+bool json_at_end(struct json_work *w, void (*run)(struct json_work *w, void *arg), void *arg);
