@@ -210,7 +210,7 @@ test('conformance/counters', files('conformance/counters.sh'), suite: 'conforman
   timeout: 120, depends: slotwire)
 test('conformance/users', files('conformance/users.sh'), args: '150', suite: 'conformance', env: tests_env,
   timeout: 600, depends: slotwire)
-foreach name : ['sessions', 'valkey_clients', 'valkey_users']
+foreach name : ['sessions', 'valkey_clients', 'valkey_json', 'valkey_users']
   test('conformance/' + name, files('conformance/' + name + '.sh'), suite: 'conformance', env: tests_env,
     timeout: 400, depends: slotwire)
 endforeach

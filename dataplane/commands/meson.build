@@ -2,6 +2,7 @@
 # file beside it.
 command_rows = files(
   'strings/string.def', 'strings/bitmap.def', 'strings/hyperloglog.def',
+  'json/json.def',
   'keys/generic.def', 'keys/dump.def', 'keys/migrate.def', 'keys/sort.def',
   'hashes/hash.def', 'hashes/field_ttl.def', 'lists/list.def', 'sets/set.def', 'streams/stream.def', 'zsets/zset.def', 'zsets/geo.def',
   'bloom/bloom.def',
@@ -45,6 +46,9 @@ command_rooms = {
     'scripts/script_cache.c', 'scripts/script_header.c', 'scripts/script_log.c'),
   'sessions': files('sessions/acl.c', 'sessions/client.c', 'sessions/client_filter.c', 'sessions/client_list.c', 'sessions/client_unblock.c', 'sessions/connection.c',
     'sessions/pubsub.c', 'sessions/maint_notifications.c', 'sessions/tracking.c', 'sessions/tracking_slots.c', 'sessions/transactions.c'),
+  'json': files('json/json_array.c', 'json/json_call.c', 'json/json_change.c', 'json/json_effects.c', 'json/json_get.c',
+    'json/json_inspect.c', 'json/json_order.c', 'json/json_reply.c', 'json/json_scalar.c',
+    'json/json_set.c', 'json/json_store.c', 'json/json_update.c'),
 }
 inc_commands = [include_directories('.')]
 commands_sources = files('replayer.c', 'table.c', 'upcalls_register.c', 'worker_tables.c')
@@ -66,6 +70,7 @@ commands_dep = declare_dependency(
 
 command_tests = {
   'strings': ['bitmap', 'hyperloglog', 'in_place', 'lcs', 'string', 'string_conditional'],
+  'json': ['json'],
   'keys': ['dump', 'expire_time', 'generic', 'migrate', 'migrate_budget', 'migrate_cluster', 'migrate_link', 'migrate_replicas', 'sort'],
   'hashes': ['field_ttl', 'hash'], 'lists': ['list'], 'sets': ['set'], 'streams': ['stream', 'stream_delete', 'stream_later', 'stream_reclaim'], 'zsets': ['geo', 'zset'],
   'bloom': ['bloom'],

@@ -57,6 +57,7 @@ static struct command commands[] = {
 #include "set.def"
 #include "zset.def"
 #include "geo.def"
+#include "json.def"
 #include "stream.def"
 #include "transactions.def"
 #include "eval.def"

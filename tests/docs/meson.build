@@ -1,6 +1,6 @@
 # The manual: its links, and the examples of each page.
 example_pages = ['README.md']
-foreach name : ['acl', 'bonding', 'cluster-secret', 'caching', 'cluster', 'configuration', 'containers', 'floating-ips', 'install',
+foreach name : ['acl', 'bonding', 'cluster-secret', 'caching', 'cluster', 'configuration', 'containers', 'floating-ips', 'install', 'json',
   'kernel-sockets', 'migrating-from-redis', 'networks', 'nic-setup', 'persistence', 'replication', 'service', 'slot-migration',
   'sync-replication', 'tls', 'two-servers']
   example_pages += 'docs/guide/' + name + '.md'

@@ -1,0 +1,119 @@
+#include "json_call.h"
+#include "retire_steps.h"
+
+#define COST_PER_ELEMENT 100
+#define FREE_BUDGET 256 /* nodes that a command frees itself */
+
+/* The command needs no error reply: it has replied, or it restarts. */
+static const char SILENT[] = "";
+
+bool json_call_expect(struct json_call *j, size_t cost)
+{
+    j->cost += cost;
+    if (!j->settled && !j->work.error && call_is_long(j->call, j->cost / COST_PER_ELEMENT))
+        json_fail(&j->work, SILENT);
+    return !j->work.error;
+}
+
+static void work_pause(struct json_work *w, size_t cost)
+{
+    struct json_call *j = (struct json_call *)w;
+    json_call_expect(j, cost);
+    if (!call_pace(j->call, (uint32_t)(cost / COST_PER_ELEMENT)) && !j->settled)
+        json_fail(w, "ERR the client has disconnected");
+}
+
+static bool garbage_free_some(void *document, uint32_t budget)
+{
+    return object_free_some(OBJ_JSON, document, budget);
+}
+
+static void garbage_retire(struct call *c, struct json_node *garbage)
+{
+    while (!json_garbage_free(&garbage, FREE_BUDGET)) {
+        struct json_document *rest = call_is_time_sliced(c) ? NULL : malloc(sizeof(*rest));
+        if (rest) {
+            *rest = (struct json_document){.garbage = garbage};
+            ks_retire_steps(c->ks, rest, garbage_free_some);
+            return;
+        }
+        call_pace(c, FREE_BUDGET);
+    }
+}
+
+void json_call_run(struct call *c, bool (*body)(struct json_call *j))
+{
+    struct json_call j;
+    json_work_init(&j.work);
+    memset((uint8_t *)&j + sizeof(j.work), 0, sizeof(j) - sizeof(j.work));
+    j.call = c;
+    j.work.pause = work_pause;
+    j.work.unlimited = call_is_applied(c);
+    if (!body(&j) && j.work.error != SILENT)
+        reply_error(c->reply, j.work.error == JSON_NO_MEMORY ? REPLY_OOM : j.work.error);
+    j.settled = true;
+    json_work_end(&j.work);
+    if (j.work.garbage)
+        garbage_retire(c, j.work.garbage);
+}
+
+bool json_call_find(struct json_call *j, const struct key *key, struct aggregate *a,
+                    struct json *root)
+{
+    *root = JSON_NONE;
+    if (!aggregate_find(j->call, key, OBJ_JSON, a))
+        return json_fail(&j->work, SILENT);
+    if (a->object) {
+        *root = json_document_value(a->object);
+        j->document_bytes += json_text_bytes(*root);
+    }
+    return true;
+}
+
+size_t json_call_size_max(const struct json_call *j)
+{
+    return j->work.unlimited ? SIZE_MAX : j->call->worker->config->json_max_document_bytes;
+}
+
+bool json_wrong_arity(struct json_call *j)
+{
+    return json_failf(&j->work, "ERR wrong number of arguments for '%s' command",
+                      j->call->command->full_name);
+}
+
+struct slice json_arg_path(const struct json_call *j, uint32_t at)
+{
+    return at < j->call->argc ? j->call->argv[at] : slice_str(".");
+}
+
+bool json_arg_integer(struct json_call *j, uint32_t at, int64_t *value)
+{
+    return parse_i64(j->call->argv[at], value) || json_fail(&j->work, "Couldn't parse as integer");
+}
+
+bool json_arg_value(struct json_call *j, uint32_t at, enum json_precision precision,
+                    struct json_parsed *parsed)
+{
+    struct slice text = j->call->argv[at];
+    struct json_parse_options options = {JSON_DEPTH_MAX - !j->work.unlimited, json_call_size_max(j),
+                                         precision};
+    if (call_is_long(j->call, text.len / 32))
+        return json_fail(&j->work, SILENT);
+    return json_parse(&j->work, text, options, parsed);
+}
+
+bool json_path_try(struct json_call *j, struct slice text, struct json_path *path)
+{
+    if (!json_path_compile(&j->work, text, path) && path->is_invalid)
+        j->work.error = NULL;
+    return !j->work.error;
+}
+
+bool json_result_integer(struct json_call *j, int64_t integer, struct json *v)
+{
+    char text[NUMBER_TEXT_SIZE];
+    struct json number = json_flat(slice_from(text, format_i64(text, integer)));
+    bool kept = json_keep(&j->work, &number);
+    *v = kept ? number : JSON_NONE;
+    return kept;
+}

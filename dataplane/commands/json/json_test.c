@@ -1,0 +1,235 @@
+#include "one_client.h"
+#include "test_log.h"
+#include "text.h"
+
+static const char *reply_flatten(const char *at, struct text *to)
+{
+    const char *end = strstr(at, "\r\n"), *next = end + 2;
+    long count = atol(at + 1);
+    if (*at == '_' || (*at == '$' && count < 0)) {
+        text_printf(to, "nil");
+    } else if (*at == '$') {
+        text_append(to, next, (size_t)count);
+        next += count + 2;
+    } else if (*at == '*' || *at == '%') {
+        text_printf(to, *at == '*' ? "(" : "%%(");
+        for (long i = 0; i < count << (*at == '%'); i++) {
+            text_append(to, " ", i > 0);
+            next = reply_flatten(next, to);
+        }
+        text_printf(to, ")");
+    } else {
+        text_append(to, at, (size_t)(end - at));
+    }
+    return next;
+}
+
+static void swap_bytes(char *text, char from, char to)
+{
+    while ((text = strchr(text, from)))
+        *text++ = to;
+}
+
+/* Sends words that spaces separate. Returns the reply with bare bulk strings, and with arrays in
+ * parentheses. In both, a single quote stands for a double quote. */
+static __attribute__((format(printf, 1, 2))) const char *ask(const char *format, ...)
+{
+    static struct text reply;
+    struct text words = {0}, request = {0};
+    char *line;
+    unsigned count = 0;
+    va_list args;
+    va_start(args, format);
+    assert_true(vasprintf(&line, format, args) > 0);
+    va_end(args);
+    swap_bytes(line, '\'', '"');
+    for (char *rest = line, *word; (word = strsep(&rest, " ")); count++)
+        text_printf(&words, "$%zu\r\n%s\r\n", strlen(word), word);
+    text_printf(&request, "*%u\r\n%s", count, words.data);
+    test_send(client, request.data, request.len);
+    free(line);
+    free(words.data);
+    free(request.data);
+    reply.len = 0;
+    assert_string_equal(reply_flatten(test_replies(client, NULL), &reply), "");
+    swap_bytes(reply.data, '"', '\'');
+    return reply.data;
+}
+
+#define IS(command, want) assert_string_equal(ask("JSON." command), want)
+#define SET(...) assert_string_equal(ask("JSON.SET " __VA_ARGS__), "+OK")
+
+/* The result is valid for two calls. */
+static const char *times(unsigned count, const char *part)
+{
+    static struct text texts[2];
+    static unsigned calls;
+    struct text *t = &texts[calls++ % 2];
+    for (t->len = 0; count > 0; count--)
+        text_append(t, part, strlen(part));
+    return t->data;
+}
+
+static void test_canonical_text(void **state)
+{
+    SET("k $ "
+        "[1.0,1e2,-0,0.10,1e16,1e15,0.00001,0.000001,18446744073709551615,18446744073709551616]");
+    IS("GET k", "[1.0,100.0,-0.0,0.1,1e16,1000000000000000.0,0.00001,1e-6,18446744073709551615,1."
+                "8446744073709552e19]");
+    IS("TYPE k $[0,8,9]", "(number integer number)");
+    SET("k . {'b':1,'a':'\\u00e9\\/\\u000A\\u001F','\\u0062':2}");
+    IS("GET k", "{'b':2,'a':'\xc3\xa9/\\n\\u001f'}");
+    IS("STRLEN k a", ":5");
+    IS("SET k $ [1,\n2,]", "-trailing comma at line 2 column 3");
+    IS("SET k $ 1e999", "-number out of range at line 1 column 5");
+    SET("k $ {'v':[1,0.123456789],'x':0.123456789} FPHA FP16");
+    IS("GET k", "{'v':[1.0,0.1235],'x':0.123456789}");
+    IS("SET k $ [65520] FPHA FP16", "-value out of range for F16 at line 1 column 6");
+}
+
+static void test_paths(void **state)
+{
+    SET("k $ {'a':[{'n':1,'s':'ab'},{'n':2.0,'s':'B'},{'n':3}],'n':2}");
+    IS("GET k $..n", "[2,1,2.0,3]");
+    IS("GET k ..n", "2");
+    IS("GET k a[-1]['n']", "3");
+    IS("GET k $.a[::2].n", "[1,3]");
+    IS("GET k $.a[?@.n==$.n].s", "['B']");
+    IS("GET k $.a[?(@.n>2||@.s&&@.n<=1)].n", "[1,3]");
+    IS("GET k $.a[?((@.n>2||@.s)&&@.s!='ab')].n", "[2.0,3]");
+    IS("GET k $.a[?@.s=~'(?i)^b'].n", "[2.0]");
+    IS("GET k $.a[?@.s=~'(']", "[]");
+    IS("GET k n $.x n", "{'n':[2],'$.x':[]}");
+    IS("GET k x", "-ERR Path does not exist");
+    IS("GET k $[1", "-Error occurred at position 3, expected one of the following: ']'");
+    IS("GET k INDENT > NEWLINE | SPACE _ $.a[2]", "[|>{|>>'n':_3|>}|]");
+    IS("MGET k missing $.n", "([2] nil)");
+    IS("OBJKEYS k $.a[1:]", "((n s) (n))");
+    IS("ARRINDEX k $.* {'s':'B','n':2.0}", "(:1 nil)");
+    IS("ARRINDEX k a {'s':'B','n':2}", ":-1");
+}
+
+static void test_updates(void **state)
+{
+    SET("k $ {'a':[[1]],'b':true,'c':'x','d':2}");
+    ask("EXPIRE k 100");
+    IS("ARRINSERT k $..* 0 7 8", "(:3 nil nil nil :3 nil)");
+    IS("ARRPOP k a", "[7,8,1]");
+    IS("ARRTRIM k a 1 9", ":1");
+    IS("TOGGLE k b", "false");
+    IS("STRAPPEND k $.c 'y'", "(:2)");
+    IS("NUMPOWBY k $['c','d'] 3", "[null,8]");
+    IS("SET k d 1 NX", "nil");
+    IS("SET k e.f 1", "nil");
+    IS("SET k a[1] 1", "-ERR array index out of range");
+    IS("DEL k a", ":1");
+    IS("GET k", "{'d':8,'b':false,'c':'xy'}");
+    IS("MERGE k $ {'b':null,'c':{'x':null,'y':1}}", "+OK");
+    IS("MSET k d 9 l $ 1 k e [1]", "+OK");
+    IS("GET k", "{'d':9,'c':{'y':1},'e':[1]}");
+    IS("CLEAR k $..*", ":3");
+    SET("k $ [[%s0]]", times(3000, "1,"));
+    assert_string_equal(ask("TTL k"), ":100");
+    IS("DEL k $..*", ":1");
+    IS("GET k", "nil");
+}
+
+static void test_resp3(void **state)
+{
+    SET("k $ {'a':[true,1.5,'s'],'n':1}");
+    IS("RESP k", "(+{ a (+[ +true 1.5 s) n :1)");
+    ask("HELLO 3");
+    IS("TYPE k $.n", "((integer))");
+    IS("NUMINCRBY k n 0.5", "(,1.5)");
+    IS("GET k FORMAT EXPAND $", "((%(a (#t ,1.5 s) n ,1.5)))");
+    IS("GET k FORMAT EXPAND1 $.*", "(([true,1.5,'s'] ,1.5))");
+    IS("ARRPOP k FORMAT EXPAND $.a 0", "(#t)");
+}
+
+static void test_failed_command_changes_nothing(void **state)
+{
+    for (unsigned count = 1; count <= 10000; count *= 100) {
+        SET("k $ [[],%s[9223372036854775807]]", times(count, "[1],"));
+        char *text = strdup(ask("JSON.GET k"));
+        IS("NUMINCRBY k $..* 1", "-ERR numeric overflow");
+        IS("ARRINSERT k $[*] 1 0", "-ERR index out of bounds");
+        IS("MSET k $[0] 1 new $ 1 k $[1] x", "-expected value at line 1 column 1");
+        IS("GET k", text);
+        IS("GET new", "nil");
+        free(text);
+    }
+}
+
+static void test_large_document_and_its_copy(void **state)
+{
+    SET("k $ {'a':[%s0],'s':'%s'}", times(20000, "{'x':1},"), times(30000, "\\n"));
+    ask("COPY k copy");
+    IS("NUMINCRBY k a[15000].x 99", "100");
+    IS("STRAPPEND k s 'end'", ":30003");
+    IS("ARRAPPEND k a 5", ":20002");
+    IS("DEL k $.a[?@.x==1]", ":19999");
+    IS("GET k a", "[{'x':100},0,5]");
+    IS("GET copy $.a[15000,-1]", "[{'x':1},0]");
+    assert_int_equal(strlen(ask("JSON.GET copy $..x")), 40001);
+    assert_true(atol(ask("MEMORY USAGE copy") + 1) > 220000);
+    SET("k s 0");
+    assert_true(atol(ask("MEMORY USAGE k") + 1) < 100);
+}
+
+static void test_limits(void **state)
+{
+    assert_string_equal(ask("JSON.SET k $ %s", times(128, "[")),
+                        "-recursion limit exceeded at line 1 column 128");
+    SET("k $ %s%s", times(127, "["), times(127, "]"));
+    IS("ARRAPPEND k $..* []", "-ERR recursion limit exceeded");
+    IS("GET k $..*..*..*..*..*..x", "-ERR path takes too many steps to evaluate");
+    assert_string_equal(ask("JSON.GET k INDENT %s", times(70000, "x")),
+                        "-ERR reply exceeds the size of the document by more than 1 GB");
+    assert_string_equal(ask("JSON.GET k %s", times(70000, ".a")),
+                        "-ERR path is longer than 131072 bytes");
+    assert_string_equal(ask("JSON.GET k $%s", times(9, "[?@")),
+                        "-ERR path nests more than 8 filters or 64 parentheses");
+    SET("k $ ['%s!']", times(60, "a"));
+    IS("GET k $[?@=~'^(a|aa)+$']", "-ERR path takes too many steps to evaluate");
+    test_node_config(node, "json-max-document-size", "10");
+    IS("ARRAPPEND k $ 1", "-ERR document exceeds maximum allowed size (json-max-document-size)");
+    SET("k [0] 'still-too-long'");
+}
+
+static void test_propagation(void **state)
+{
+    SET("k $ {'a':[1,5,7],'q\\'':2}");
+    struct test_log *log = test_log_new(node);
+    ask("SET first 1");
+    test_log_take(log);
+    static const char *const cases[][2] = {
+        {"NUMINCRBY k $.a[*] 1", "JSON.NUMINCRBY k $.a[*] 1\n"},
+        {"SET k $.x.y 1", ""},
+        {"DEL k $.a[?@>2]", "MULTI\nJSON.DEL k $[\"a\"][2]\nJSON.DEL k $[\"a\"][1]\nEXEC\n"},
+        {"NUMPOWBY k $.* 3", "JSON.SET k $[\"q\\\"\"] 8\n"},
+        {"MERGE k $ {'a':null,'q\\'':null}", "MULTI\nJSON.DEL k $[\"a\"]\nJSON.SET k $ {}\nEXEC\n"},
+        {"MERGE k $ {'b':{'c':1,'d':null}}", "JSON.SET k $[\"b\"] {\"c\":1}\n"},
+        {"SET k b [0.12345] FPHA BF16", "JSON.SET k $[\"b\"] [0.1235]\n"},
+        {"FORGET k b", "JSON.DEL k $\n"},
+    };
+    for (size_t i = 0; i < count_of(cases); i++) {
+        ask("JSON.%s", cases[i][0]);
+        assert_string_equal(test_log_take(log), cases[i][1]);
+    }
+    test_log_free(log);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_canonical_text, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_paths, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_updates, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_resp3, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_failed_command_changes_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_large_document_and_its_copy, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_limits, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_propagation, setup, teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

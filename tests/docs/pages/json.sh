@@ -1,0 +1,3 @@
+# shellcheck shell=bash
+# before: JSON.SET cart
+start 1
