@@ -1,6 +1,7 @@
 #include "standby_host.h"
 #include "aof_commit.h"
 #include "aof_rewrite.h"
+#include "feed.h"
 #include "hash_slots.h"
 #include "persistence_worker.h"
 #include "repl_log.h"
@@ -29,8 +30,8 @@ static void task_start(void *arg, struct site_task *task)
 /* The lcores take turns, as for migrations. */
 static void feed_assign(void *arg, struct feed_job *job, enum site_kind kind)
 {
-    strcpy(job->error, "this build has no receiver for feeds");
-    mail_post(job->control, &job->ended);
+    struct cluster_seat *seat = arg;
+    feed_start(&seat->machine->lcores[seat->exports++ % seat->machine->lcore_count]->worker, job);
 }
 
 static uint64_t log_end(void *arg, uint64_t *written)
