@@ -336,6 +336,17 @@ static bool piece_process(struct export *x, struct slice piece)
     return true;
 }
 
+/* Returns false if the kind's fast path has taken nothing. */
+static bool piece_process_fast(struct export *x, struct slice piece, uint64_t max_bytes)
+{
+    if (!x->kind->changes_fast || x->changes.copy_len > 0)
+        return false;
+    piece.len = piece.len < max_bytes ? piece.len : max_bytes;
+    size_t len = x->kind->changes_fast(x, piece);
+    chain_reader_skip(&x->changes.reader, len);
+    return len > 0;
+}
+
 void export_changes_drain_to(struct export *x, uint64_t end)
 {
     struct chain_reader *reader = &x->changes.reader;
@@ -345,7 +356,8 @@ void export_changes_drain_to(struct export *x, uint64_t end)
             export_yield(x, true);
             continue;
         }
-        bool pauses = !piece_process(x, piece) || count % PACE_COMMANDS == 0;
+        bool pauses = piece_process_fast(x, piece, end - reader->offset) ||
+                      !piece_process(x, piece) || count % PACE_COMMANDS == 0;
         if (x->kind->between_changes)
             x->kind->between_changes(x, pauses);
         if (pauses)

@@ -78,6 +78,8 @@ struct export_kind {
      * each command of the log and at its end; `pauses` is set now and then, and at the end. */
     void (*change)(struct export *x, const struct resp_command *r, const uint8_t *bytes);
     void (*between_changes)(struct export *x, bool pauses);
+    /* The fast path of `change`: processes whole commands of the log, and returns their length. */
+    size_t (*changes_fast)(struct export *x, struct slice log);
     /* Returns true if the walk should wait for the receiver. */
     bool (*is_ahead)(const struct export *x);
     /* Returns true if a large value or command should wait too. */

@@ -210,6 +210,7 @@ static void sender_end(struct export *x, bool stopped)
 static const struct export_kind sender_kind = {.key_send = sender_key_send,
                                                .key_matches = sender_key_matches,
                                                .change = sender_change,
+                                               .changes_fast = sender_changes_fast,
                                                .between_changes = sender_between_changes,
                                                .is_ahead = is_ahead,
                                                .is_far_ahead = is_far_ahead,

@@ -57,6 +57,7 @@ bool sender_is_stalled(const struct sender *s);
 /* ---- sender_changes.c ---- */
 /* For struct export_kind. */
 void sender_change(struct export *x, const struct resp_command *r, const uint8_t *bytes);
+size_t sender_changes_fast(struct export *x, struct slice log);
 void sender_between_changes(struct export *x, bool pauses);
 /* [fiber] Reads the log up to its end, and further until no transaction is open. */
 void sender_catch_up(struct sender *s);

@@ -5,7 +5,9 @@
 #include "numbers.h"
 #include "repl_log.h"
 #include "sender.h"
+#include "short_command.h"
 
+#define FAST_BYTES 16384 /* of the log, between two checks of the time */
 #define MARK_US 5000
 #define IDLE_MARK_US 100000
 
@@ -196,4 +198,50 @@ void sender_change(struct export *x, const struct resp_command *r, const uint8_t
         keyless_take(s, command, r);
     else if (slot < SLOTS ? is_due(s, command, r, slot) : several_are_due(s, command, r, &several))
         forward(s, r, bytes);
+}
+
+/* ---- the fast path, for short writes with one key ---- */
+
+static void run_forward(struct sender *s, const uint8_t *from, const uint8_t *to)
+{
+    if (from == to)
+        return;
+    export_select(&s->link.export, s->link.export.changes.database);
+    outbuf_append(&s->staged, from, (size_t)(to - from));
+    s->change_bytes += (size_t)(to - from);
+}
+
+size_t sender_changes_fast(struct export *x, struct slice log)
+{
+    const uint32_t flags = CMD_WRITE | CMD_ONE_KEY;
+    struct sender *s = sender_of(x);
+    struct slice argv[FEED_ARGS_INLINE];
+    struct short_head head = {.len = 0};
+    const struct command *command = NULL;
+    const uint8_t *at = log.data, *run = at;
+    const uint8_t *end = at + (log.len < FAST_BYTES ? log.len : FAST_BYTES);
+    uint32_t argc;
+    size_t len;
+    if (!s->in_transaction)
+        sender_view_follow(s);
+    while (at < end && (len = short_command_parse(slice_from(at, (size_t)(end - at)), &head, argv,
+                                                  FEED_ARGS_INLINE, &argc)) > 0) {
+        if (!head.again)
+            command = command_lookup(argv[0]);
+        if (!command || (command->flags & flags) != flags || !command_arity_fits(command, argc))
+            break;
+        unsigned slot = key_slot(argv[command->keys[0].begin]);
+        if (slot == x->slot)
+            break;
+        if (!hash_slot_set_has(&s->live, slot)) {
+            run_forward(s, run, at);
+            run = at + len;
+        }
+        at += len;
+    }
+    run_forward(s, run, at);
+    s->advances = at > log.data;
+    if (s->advances)
+        s->seal = 0;
+    return (size_t)(at - log.data);
 }
