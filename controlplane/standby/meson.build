@@ -6,3 +6,16 @@ standby_lib = static_library('standby', 'site_plan.c', 'site_query.c', 'site_rem
 
 standby_dep = declare_dependency(include_directories: inc_standby, link_with: standby_lib,
   dependencies: replication_shell_dep)
+
+if cmocka.found()
+  test('standby/site_rules', executable('site_rules_test', 'site_rules_test.c', dependencies: [standby_dep, cmocka]),
+    suite: 'unit')
+endif
+
+test('standby/site_remote_seeds',
+  executable('site_remote_replay', fuzz_replay, 'testing/site_remote_fuzz.c', dependencies: [standby_dep, test_program]),
+  args: files('testing/site_remote_fuzz_seeds/active'), suite: 'unit')
+
+if get_option('fuzz')
+  fuzzers += executable('site_remote_fuzz', 'testing/site_remote_fuzz.c', dependencies: [standby_dep, libfuzzer])
+endif

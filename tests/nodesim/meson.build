@@ -89,6 +89,8 @@ simulated_labs = {
   'last_copy': ['last_copy.sh', 'slotwire'],
   'site_safety': ['sites.sh', 'site_safety'],
   'site_recovery': ['sites.sh', 'site_recovery'],
+  'standby_roles': ['standby.sh', 'standby_roles'],
+  'standby_switchover': ['standby.sh', 'standby_switchover'],
   'sync_migration': ['sync_migration.sh', ''],
   'sync_restart': ['sync_restart.sh', ''],
   'sync_rollback': ['sync_rollback.sh', ''],
