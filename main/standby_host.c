@@ -4,6 +4,7 @@
 #include "feed.h"
 #include "hash_slots.h"
 #include "persistence_worker.h"
+#include "psync.h"
 #include "repl_log.h"
 #include "site_task.h"
 
@@ -31,6 +32,7 @@ static void task_start(void *arg, struct site_task *task)
 static void feed_assign(void *arg, struct feed_job *job, enum site_kind kind)
 {
     struct cluster_seat *seat = arg;
+    job->open = kind == SITE_SLOTWIRE ? NULL : psync_open;
     feed_start(&seat->machine->lcores[seat->exports++ % seat->machine->lcore_count]->worker, job);
 }
 

@@ -41,7 +41,13 @@ if cmocka.found()
   endforeach
 endif
 
+psync_fuzz = '../migration/psync/testing/psync_fuzz'
+test('psync/seeds',
+  executable('psync_replay', fuzz_replay, psync_fuzz + '.c', dependencies: [test_node_dep, psync_dep, test_program]),
+  args: files(psync_fuzz + '_seeds/copy', psync_fuzz + '_seeds/resume'), suite: 'unit')
+
 if get_option('fuzz')
+  fuzzers += executable('psync_fuzz', psync_fuzz + '.c', dependencies: [test_node_dep, psync_dep, libfuzzer])
   fuzzers += executable('session_fuzz', 'session_fuzz.c', dependencies: [test_node_dep, libfuzzer])
   fuzzers += executable('follower_fuzz', '../replication/replica/testing/follower_fuzz.c',
     dependencies: [test_node_dep, libfuzzer])

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
+#include "tool_cutover.h"
 
 #define POLL_MS 50
 #define PEERS_MAX 16
@@ -66,7 +67,7 @@ static bool site_open(struct site *s, struct survey *survey)
     return site_refresh(s) || TOOL_FAIL("%s", contact(s)->client.error);
 }
 
-static bool source_open(struct source *source, const struct site *standby)
+static bool source_locate(struct source *source, const struct site *standby)
 {
     char peers[1024], host[NODE_HOST_SIZE];
     unsigned port, count = 0;
@@ -82,7 +83,12 @@ static bool source_open(struct source *source, const struct site *standby)
     source->options.address_count = count;
     source->survey.options = &source->options;
     source->survey.tls = standby->survey->tls;
-    return site_open(&source->site, &source->survey);
+    return true;
+}
+
+static bool source_open(struct source *source, const struct site *standby)
+{
+    return source_locate(source, standby) && site_open(&source->site, &source->survey);
 }
 
 static uint64_t deadline_ms(const struct site *s)
@@ -256,9 +262,29 @@ static enum tool_outcome switchover_abort(struct site *standby, struct source *s
     return TOOL_FAILED;
 }
 
+static enum tool_outcome switchover_from_redis(struct site *standby, struct source *source)
+{
+    const struct tool_options *o = standby->survey->options;
+    if (!source_locate(source, standby))
+        return TOOL_FAILED;
+    enum tool_outcome outcome = tool_cutover(standby->survey, &source->options);
+    if (outcome != TOOL_DONE || o->abort || o->dry_run)
+        return outcome;
+    standby->at = standby->survey->list.owners[0];
+    if (!site_order(standby, REDIS_REPLY_INTEGER, "CLUSTER SITE PROMOTE FORCE")) {
+        tool_print("The source stays fenced. Run the command again, or add --abort.");
+        return order_failed(standby);
+    }
+    bool settled = site_await(standby, "active", UINT64_MAX);
+    tool_print("The switchover is complete%s.", settled ? "" : ", but not every node confirms it");
+    return settled ? TOOL_DONE : TOOL_AT_RISK;
+}
+
 static enum tool_outcome switchover(struct site *standby, struct source *source)
 {
     enum tool_outcome outcome;
+    if (strstr(member_field(contact(standby), "site_source_kind"), "redis"))
+        return switchover_from_redis(standby, source);
     if (standby->survey->options->abort)
         return standby->survey->options->dry_run ? TOOL_DONE : switchover_abort(standby, source);
     if (has_role(standby, "active")) {

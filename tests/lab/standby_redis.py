@@ -5,11 +5,12 @@ import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import expect  # noqa: E402
-from cluster_cli import run  # noqa: E402
-from redis_source import await_values, fill_varied, servers, values  # noqa: E402
+from cluster import all_agree, expect, key_slot, ok, within  # noqa: E402
+from cluster_cli import ENVIRONMENT, run  # noqa: E402
+from redis_source import LIBRARY, Writer, await_current, await_values, fill_varied, full_resyncs, servers, values  # noqa: E402
 from sites import run_cases  # noqa: E402
 from standby import clusters  # noqa: E402
+from stock import info  # noqa: E402
 
 SERVER = os.environ["SOURCE_SERVER"]
 FIELD_TTLS = SERVER != "redis-7.0"
@@ -45,4 +46,81 @@ def files():
         await_values(target, want, 0)
 
 
-run_cases(files)
+def slot_move(source, key, atomic):
+    slot, old = key_slot(key), source.owner(key)
+    new = next(node for node in source.primaries() if node is not old)
+    if atomic and SERVER.startswith("valkey"):
+        ok(old, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", new.id())
+    elif atomic:
+        new.call("CLUSTER", "MIGRATION", "IMPORT", slot, slot)
+    else:
+        ok(new, "CLUSTER", "SETSLOT", slot, "IMPORTING", old.id())
+        ok(old, "CLUSTER", "SETSLOT", slot, "MIGRATING", new.id())
+        while keys := old.call("CLUSTER", "GETKEYSINSLOT", slot, 100):
+            ok(old, "MIGRATE", new.host, new.port, "", 0, 10000, "KEYS", *keys)
+        for node in new, old:
+            ok(node, "CLUSTER", "SETSLOT", slot, "NODE", new.id())
+    within(30, "the slot has moved", lambda: source.owner(key) is new)
+    all_agree(source.nodes)
+
+
+def live_cluster():
+    standby, = clusters((2, 0, "cluster-databases 3"))
+    with servers(6, *CLUSTER) as source:
+        fill_varied(source.form(3), FIELD_TTLS, DATABASES)
+        with Writer(source) as writer:
+            run("follow", standby.nodes[0], "--source", source.nodes[0])
+            await_current(source, standby)
+            for key, atomic in (b"{1}", False), (b"{2}", SERVER != "redis-7.0"):
+                slot_move(source, key, atomic)
+                writer.proceed()
+                run("switchover", standby.nodes[0], "--dry-run")
+            for node in source.primaries():
+                node.call("FUNCTION", "LOAD", LIBRARY % ("second", "second"))
+
+            source.nodes[0].kill()
+            copies = full_resyncs(source)
+            within(30, "a failover", lambda: len(source.primaries()) == 3)
+            writer.proceed()
+            await_current(source, standby)
+            source.each("CLIENT", "KILL", "TYPE", "replica")
+            writer.proceed()
+            await_current(source, standby)
+            expect("full resyncs after a failover and broken links", full_resyncs(source), copies)
+
+            run("switchover", standby.nodes[0], "--yes")
+            within(30, "the writer is refused", lambda: writer.fenced > 50)
+        await_values(standby, values(source), 0)
+        ok(standby, "SET", "written", "afterwards")
+
+
+def live_standalone():
+    standby, = clusters((2, 0, "cluster-databases 3", "site-user link", "site-password secret"))
+    one, two = standby.nodes
+    with servers(1, "--repl-diskless-sync", "no") as source:
+        server = source.nodes[0]
+        fill_varied(source, FIELD_TTLS, 3)
+        ok(server, "ACL", "SETUSER", "link", "on", ">secret", "+info", "+cluster|nodes", "+replconf", "+psync")
+        run("follow", one, "--source", server)
+        await_current(source, standby)
+        server.pipeline([("MSET", "a", 1, "b", 2, "c", 3, "d", 4), ("DEL", "c", "d"), ("RENAME", "b", "c"),
+                         ("MULTI",), ("INCR", "a"), ("INCR", "b"), ("EXEC",), ("PFADD", "hll", 1), ("PFCOUNT", "hll")])
+        expect("replicas that WAIT counts", server.call("WAIT", 1, 600), 0)
+        await_values(standby, values(source))
+        ok(server, "RENAME", "a", "b")
+        for node in standby.nodes:
+            within(30, "the feed reports RENAME", lambda: "one shard" in info(node, "site")["site_error"])
+        run("switchover", one, "--yes", code=1, shows=["one shard"], timeout=("--wait", "2"))
+
+        run("reshard", one, "--from", two, "--to", one, "--batch", 16384, "--yes")
+        await_current(source, standby)
+        server.pipeline([("RENAME", "b", "a"), ("SUNIONSTORE", "b", "integers", "s:3"), ("LMOVE", "l:3", "d", "LEFT", "LEFT"),
+                         ("MSET", "w1", 9, "w2", 8), ("SORT", "integers", "BY", "w*", "STORE", "sorted"), ("MOVE", "w1", 2),
+                         ("COPY", "w2", "w3", "DB", 1)])
+        ok(server, "CONFIG", "SET", "requirepass", "admin")
+        ENVIRONMENT["SLOTWIRE_SOURCE_PASSWORD"] = "admin"
+        run("switchover", one, "--yes")
+        await_values(standby, values(source), 0)
+
+
+run_cases(files, live_cluster, live_standalone)

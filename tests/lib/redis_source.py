@@ -1,12 +1,16 @@
 """Redis and Valkey clusters as the source of a migration, with data of every kind."""
 import contextlib
+import itertools
 import random
 import tempfile
+import threading
+import time
 
-from cluster import Failed, Stock, end_stock, ok, within
+from cluster import Failed, Node, Stock, end_stock, ok, within
 from contents import contents
-from resp import Error
+from resp import Closed, Error
 from standby import Cluster
+from stock import info_fields
 
 LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 7 end)"
 FAR_MS = 4102444800000
@@ -91,3 +95,49 @@ def await_values(cluster, want, seconds=30):
         within(seconds, "equal values", is_equal)
     except Failed:
         raise Failed("%d keys differ; %r must be %.300r, not %.300r" % (len(differences), *differences[0])) from None
+
+
+class Writer(contextlib.AbstractContextManager):
+    """Sends writes that must be applied exactly once to every node, each of which accepts those for its own slots."""
+
+    def __init__(self, cluster):
+        self.nodes = [Node(node.host, node.port) for node in cluster.nodes]
+        self.accepted = self.fenced = 0
+        self.running, self.thread = True, threading.Thread(target=self.run)
+        self.thread.start()
+
+    def run(self):
+        for n in itertools.takewhile(lambda _: self.running, itertools.count()):
+            tag = "{%d}" % (n % 50)
+            for node in self.nodes:
+                with contextlib.suppress(OSError, Closed):
+                    reply = node.call("APPEND", tag + "text", n)
+                    self.fenced += isinstance(reply, Error) and reply.startswith(b"NOREPLICAS")
+                    if isinstance(reply, int):
+                        self.accepted += 1
+                        node.pipeline([("MULTI",), ("INCR", tag + "count"), ("RPUSH", tag + "list", n), ("EXEC",),
+                                       ("EVAL", "redis.call('HINCRBY', KEYS[1], 'f', 1)", 1, tag + "hash"),
+                                       ("XADD", tag + "stream", "MAXLEN", 5, "*", "n", n), ("EXPIRE", tag + "text", 9999)])
+            time.sleep(0.01)
+
+    def proceed(self):
+        goal = self.accepted + 50
+        within(30, "the source accepts writes", lambda: self.accepted > goal)
+
+    def __exit__(self, *_):
+        self.running = False
+        self.thread.join()
+        for node in self.nodes:
+            node.forget()
+
+
+def await_current(source, standby):
+    """Waits until a new write in each of many slots has arrived."""
+    for n in range(20):
+        key = "probe:%d" % n
+        count = source.call("INCR", key)
+        within(60, "the standby has " + key, lambda: standby.call("GET", key) == b"%d" % count)
+
+
+def full_resyncs(source):
+    return sum(int(info_fields(reply)["sync_full"]) for reply in source.each("INFO", "stats").values())

@@ -83,6 +83,7 @@ simulated_labs = {
   'failure_domains': ['failure_domains.sh', ''],
   'migrate_confirm': ['migrate_confirm.sh', ''],
   'cluster_backup': ['standby.sh', 'cluster_backup'],
+  'standby_psync': ['standby.sh', 'standby_psync'],
   'cluster_tool': ['cluster_tool.sh', 'balance'],
   'cluster_no_memory': ['cluster_no_memory.sh', 'none'],
   'empty_survivor': ['empty_survivor.sh', ''],

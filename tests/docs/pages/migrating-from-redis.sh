@@ -7,7 +7,17 @@ start_redis() {
   lab exec redis-server --port 7000 --protected-mode no --repl-diskless-sync-delay 0 --daemonize yes "$@"
   await_redis PONG PING
 }
+# before: cluster follow
+start 1 cluster
+node 1 CLUSTER ADDSLOTSRANGE 0 16383
+await_cluster 1
+start_redis --save '' --pidfile "$PWD/redis.pid"
+redis SET greeting hello
 # before: REPLICAOF
+test "$(node 1 APPEND greeting '!')" = 6
+redis SHUTDOWN NOW
+while [ -e redis.pid ]; do sleep 0.1; done
+lab down
 SLOTWIRE_EXTRA="repl-diskless-sync-delay 0" start 1
 start_redis --appendonly yes --pidfile "$PWD/redis.pid"
 redis SET greeting hello
