@@ -26,7 +26,7 @@ static bool digest_pace(void *arg, uint32_t cost)
 }
 
 /* PRUNE finds a key by its digest, so that must not cover what a standby changes by itself: the
- * records of XADD IDMP, and the count that PFCOUNT caches. */
+ * records of XADD IDMP. */
 uint64_t feed_key_digest(struct feed_link *l, const struct entry *e, unsigned database,
                          bool may_yield)
 {
@@ -35,8 +35,7 @@ uint64_t feed_key_digest(struct feed_link *l, const struct entry *e, unsigned da
                                         .pace = digest_pace,
                                         .arg = &pacer,
                                         .extended = true,
-                                        .horizon_ms = INT64_MAX / 2,
-                                        .without_caches = true};
+                                        .horizon_ms = INT64_MAX / 2};
     return scrub_key_digest(&hasher, e) | 1;
 }
 

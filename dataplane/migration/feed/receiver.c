@@ -18,6 +18,8 @@
 /* A slotwire source sends ten marks per second. Reconnecting is faster than TCP's backoff. */
 #define SILENCE_MAX_S 10
 #define GROUPS_AHEAD_MAX 64
+/* A unit may exceed client-query-buffer-limit by so much: a script or RESTORE has no such limit. */
+#define UNIT_EXTRA_BYTES ((size_t)1 << 30)
 
 /* [fiber] */
 static void input_await(struct receiver *r)
@@ -344,7 +346,7 @@ static void start_run(struct mail *mail, void *worker)
     struct export *x = &l->export;
     struct worker *w = worker;
     feed_link_init(l, &receiver_kind, w);
-    l->message_max_bytes = SIZE_MAX;
+    l->message_max_bytes = UNIT_EXTRA_BYTES + w->config->client_query_buffer_limit_bytes;
     l->seed = rng_next(&w->rng) >> 1;
     x->out = &r->no_output;
     r->job = job;

@@ -31,6 +31,9 @@ void receiver_queue(struct receiver *r, const struct command *command, const str
     /* The EXEC is a write even with only PFCOUNT, so that it cannot run on a replica. */
     if (!transaction_queue(s, command, command->flags | CMD_WRITE, argv, argc))
         feed_out_of_memory(&r->link);
+    else if (s->transaction->queue_bytes > r->link.message_max_bytes)
+        export_fail(x,
+                    "A transaction of the source is too large: increase client-query-buffer-limit");
 }
 
 static void write_take(struct receiver *r, const struct command *command, const struct slice *argv,

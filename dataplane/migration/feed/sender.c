@@ -93,9 +93,10 @@ static bool is_ahead(const struct export *x)
     return unsent_bytes(s) >= COPY_AHEAD_BYTES || (double)x->worker->now_us < s->copy_due_us;
 }
 
+/* Marks and changes cannot pass an unfinished command, so the rate limit waits for its end. */
 static bool is_far_ahead(const struct export *x)
 {
-    return x->deferred.active ? is_ahead(x) : sender_is_stalled(sender_of(x));
+    return x->deferred.active && !x->in_command ? is_ahead(x) : sender_is_stalled(sender_of(x));
 }
 
 static void copy_charge(struct sender *s)

@@ -20,7 +20,9 @@ void sender_mark(struct sender *s)
     const struct repl_view *view = repl_view_get(&w->node->repl);
     uint64_t before = sender_bytes(s), end = repl_log_end(w->node->repl_log);
     sender_view_follow(s); /* the mark's time does not hold for a slot that has left */
-    if (x->changes.reader.offset >= s->probe_offset) {
+    /* Without a majority, another node may have taken over the slots. */
+    if (x->changes.reader.offset >= s->probe_offset && cluster_view_get(w->node->cluster)->ok &&
+        cluster_lease_holds(w->node->cluster, w->now_us)) {
         s->time_ms = x->changes.reader.offset == end ? w->now_ms : s->probe_ms;
         s->probe_offset = end;
         s->probe_ms = w->now_ms;

@@ -45,6 +45,12 @@ static bool is_within_share(struct import *job, uint64_t max)
     return !job->has_key_share;
 }
 
+/* A standby evicts nothing, whatever its policy: the active site decides when a key ends. */
+static bool is_standby(const struct worker *w)
+{
+    return atomic_load_explicit(&w->node->persistence->site.epoch, memory_order_relaxed) != 0;
+}
+
 static enum ks_room room_make(struct import *job, const struct call *c)
 {
     struct worker *w = job->worker;
@@ -56,6 +62,8 @@ static enum ks_room room_make(struct import *job, const struct call *c)
         job->starved_us = 0;
         return KS_ROOM_FREE;
     }
+    if (is_standby(w))
+        return KS_ROOM_NONE;
     if (w->config->maxmemory_policy != POLICY_NOEVICTION && !is_within_share(job, max))
         return KS_ROOM_NONE;
     enum ks_room room = ks_make_room(c->ks, bytes);
@@ -113,7 +121,7 @@ static bool command_skip(struct import *job, const struct call *of, bool always)
 static void no_room(struct import *job, const struct call *c)
 {
     const struct config *config = job->worker->config;
-    bool evicts = config->maxmemory_policy != POLICY_NOEVICTION;
+    bool evicts = config->maxmemory_policy != POLICY_NOEVICTION && !is_standby(job->worker);
     if (!evicts || eviction_is_volatile(config->maxmemory_policy)) {
         import_break(job,
                      "The target is out of memory: the slots do not fit into its maxmemory of "

@@ -90,8 +90,7 @@ static bool add_hll(struct chain *c, const struct entry *e)
         memcpy(copy + at, piece.data, piece.len);
     if (!hll_is_valid(hll, hll.len) || hll_is_truncated(hll) || !hll_merge(registers, hll))
         return false;
-    if (!c->hasher->without_caches)
-        add_bytes(c, slice_from(hll.data + HLL_ENCODING_END, HLL_HEADER_BYTES - HLL_ENCODING_END));
+    add_bytes(c, slice_from(hll.data + HLL_ENCODING_END, HLL_HEADER_BYTES - HLL_ENCODING_END));
     add_bytes(c, slice_from(registers, sizeof(registers)));
     spend(c, HLL_COST);
     return true;

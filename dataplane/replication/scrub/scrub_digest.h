@@ -18,7 +18,6 @@ struct scrub_hasher {
      * expires those records by its own clock, so only the ones that outlive horizon_ms count. */
     bool extended;
     int64_t horizon_ms;
-    bool without_caches; /* omits the count that PFCOUNT stores in a HyperLogLog */
 };
 
 /* Returns the work of a digest, in units of about 100 ns. Takes constant time. */
