@@ -52,3 +52,10 @@ if get_option('fuzz')
   fuzzers += executable('follower_fuzz', '../replication/replica/testing/follower_fuzz.c',
     dependencies: [test_node_dep, libfuzzer])
 endif
+
+feed_fuzz = '../migration/feed/testing/feed_fuzz'
+test('feed/seeds', executable('feed_replay', fuzz_replay, feed_fuzz + '.c', dependencies: [test_node_dep, test_program]),
+  args: files(feed_fuzz + '_seeds/records', feed_fuzz + '_seeds/source', feed_fuzz + '_seeds/standby'), suite: 'unit')
+if get_option('fuzz')
+  fuzzers += executable('feed_fuzz', feed_fuzz + '.c', dependencies: [test_node_dep, libfuzzer])
+endif

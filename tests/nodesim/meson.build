@@ -92,6 +92,7 @@ simulated_labs = {
   'site_recovery': ['sites.sh', 'site_recovery'],
   'standby_roles': ['standby.sh', 'standby_roles'],
   'standby_switchover': ['standby.sh', 'standby_switchover'],
+  'standby_feed': ['standby.sh', 'standby_feed'],
   'sync_migration': ['sync_migration.sh', ''],
   'sync_restart': ['sync_restart.sh', ''],
   'sync_rollback': ['sync_rollback.sh', ''],
