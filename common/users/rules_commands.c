@@ -291,22 +291,14 @@ static void print_categories(struct description *d)
     }
 }
 
-/* Prints @bloom or @json only if that replaces rules for single commands. Other servers and older
- * versions cannot load a file that names them. */
-static void print_module_category(struct description *d, const struct rules_selector *selector,
-                                  unsigned category)
+/* Returns true if the printed categories are right about all Bloom and JSON commands. */
+static bool covers_modules(const struct description *d, const struct rules_selector *selector)
 {
-    int allowed = 0, denied = 0, wrong = 0;
-    for (unsigned w = 0; w < WORDS; w++) {
-        uint64_t members = category_whole[category][w];
-        allowed += __builtin_popcountll(members & selector->commands[w]);
-        denied += __builtin_popcountll(members & ~selector->commands[w]);
-        wrong += __builtin_popcountll(members & (selector->commands[w] ^ d->printed.commands[w]));
-    }
-    if (wrong <= allowed && wrong <= denied)
-        return;
-    text_printf(&d->text, " %s@%s", allowed > denied ? "+" : "-", acl_category_names[category]);
-    category_set(&d->printed, category, allowed > denied);
+    for (unsigned c = ACL_CORE_CATEGORIES; c < ACL_CATEGORIES; c++)
+        for (unsigned w = 0; w < WORDS; w++)
+            if (category_whole[c][w] & (selector->commands[w] ^ d->printed.commands[w]))
+                return false;
+    return true;
 }
 
 static void print_first_args(struct description *d, const struct rules_selector *selector,
@@ -332,8 +324,11 @@ char *rules_print_commands(const struct rules_selector *selector)
     selector_set_all_commands(&d.printed, !d.adds);
     text_printf(&d.text, d.adds ? "-@all" : "+@all");
     print_categories(&d);
-    for (unsigned c = ACL_CORE_CATEGORIES; c < ACL_CATEGORIES; c++)
-        print_module_category(&d, selector, c);
+    /* Corrections would name commands that older versions and Redis 7 reject in a file. */
+    if (!covers_modules(&d, selector)) {
+        free(d.text.data);
+        return rules_print_given(selector);
+    }
     for (unsigned i = 0; i < row_count; i++) {
         bool allowed = selector_has_command(selector, i);
         if (allowed != selector_has_command(&d.printed, i))
