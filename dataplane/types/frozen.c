@@ -57,8 +57,8 @@ static void bytes_set(struct frozen *f, size_t bytes)
         atomic_fetch_add_explicit(f->account, delta, memory_order_relaxed);
 }
 
-/* The memory that a sharing copy keeps is unknown, and usually a few pages. Counting all of a large
- * one would make writers wait for the snapshot as soon as they have touched two such values. */
+/* A sharing copy keeps an unknown part of its size. Counting all of a large one would make writers
+ * wait for the snapshot as soon as they have touched two such values. */
 static size_t copy_bytes(const struct frozen *f)
 {
     enum { SHARED_BYTES_MAX = 1 << 20 };

@@ -122,6 +122,9 @@ static void test_long_commands_are_time_sliced(void **state)
     assert_true(slices("BF.SCANDUMP f 1\r\n") > 10);
     assert_true(slices("MULTI\r\nBF.SCANDUMP f 1\r\nEXEC\r\n") > 10);
     assert_true(slices("DUMP f\r\n") > 10);
+    assert_true(slices("BF.INSERT g CAPACITY 9000 ERROR 1e-300 ITEMS a b c d\r\n") > 0);
+    assert_true(slices("MULTI\r\nBF.RESERVE h 0.01 3000000\r\n"
+                       "BF.MADD h a b c d e f g h i j k l m n o p q r s t\r\nEXEC\r\n") > 0);
     text_printf(&many, "BF.MADD f");
     for (unsigned i = 0; i < 120; i++)
         text_printf(&many, " %u", i);

@@ -1,4 +1,5 @@
 /* The BF.* commands that create and change filters. */
+#include <math.h>
 #include <unistd.h>
 #include "bloom_call.h"
 #include "families.h"
@@ -38,6 +39,12 @@ static bool filter_store(struct call *c, struct bloom *b, enum bloom_result resu
     return false;
 }
 
+static double error_rate(const struct call *c, const struct bloom_args *args)
+{
+    double error = args->error > 0 ? args->error : strtod(c->worker->config->bf_error_rate, NULL);
+    return error < BLOOM_ERROR_MAX ? error : BLOOM_ERROR_MAX;
+}
+
 /* Creates the key, with a first item unless that is NULL. Propagates the header of the empty
  * filter, which depends on neither the directives nor the log() of a replica. */
 static bool filter_create(struct call *c, const struct bloom_args *args, const struct slice *item)
@@ -45,13 +52,11 @@ static bool filter_create(struct call *c, const struct bloom_args *args, const s
     const struct pace pace = call_pacer(c);
     uint8_t header[BLOOM_HEADER_BYTES(1)];
     unsigned scaling = args->nonscaling || args->expansion == 0 ? BLOOM_NONSCALING : 0;
-    double error = args->error > 0 ? args->error : strtod(c->worker->config->bf_error_rate, NULL);
     enum bloom_result result = BLOOM_NO_MEMORY;
     struct bloom *b = bloom_new();
     if (b) {
         bloom_configure(b, BLOOM_EXACT_SIZE | BLOOM_HASH_64 | scaling, (uint64_t)args->expansion);
-        result = bloom_start(b, (uint64_t)args->capacity,
-                             error < BLOOM_ERROR_MAX ? error : BLOOM_ERROR_MAX);
+        result = bloom_start(b, (uint64_t)args->capacity, error_rate(c, args));
     }
     if (result == BLOOM_DONE) {
         bloom_header_write(b, header);
@@ -83,12 +88,15 @@ void cmd_bf_reserve(struct call *c)
 /* In a part of many pages, each bit may have to allocate or copy one. */
 static uint32_t add_cost(const struct bloom *b)
 {
-    enum { USUAL_HASHES = 8 };
-    if (!b)
-        return USUAL_HASHES * PAGE_TREE_PAGE_COST;
     const struct bloom_part *last = &b->parts[b->count - 1];
     return bloom_lookup_cost(b) +
            (last->bits.height > 1 ? (uint32_t)last->hashes * PAGE_TREE_PAGE_COST : 1);
+}
+
+/* The same for a filter that does not exist yet. It has a hash for each halving of the rate. */
+static uint32_t first_add_cost(const struct call *c, const struct bloom_args *args)
+{
+    return (uint32_t)(2 - log(error_rate(c, args)) / M_LN2) * PAGE_TREE_PAGE_COST;
 }
 
 static void result_reply(struct call *c, enum bloom_result result)
@@ -141,7 +149,8 @@ static void insert(struct call *c, const struct bloom_args *args, bool many)
     uint32_t first = args->first_item;
     bool found =
         args->must_exist ? bloom_find_existing(c, &a) : aggregate_find(c, c->keys, OBJ_BLOOM, &a);
-    if (!found || bloom_items_are_long(c, first, add_cost(a.object)))
+    if (!found ||
+        bloom_items_are_long(c, first, a.object ? add_cost(a.object) : first_add_cost(c, args)))
         return;
     bool creates = !a.object;
     if (creates && !(filter_create(c, args, &c->argv[first]) && bloom_find_existing(c, &a)))

@@ -247,10 +247,13 @@ static bool size_matters(const struct queued_command *q)
 
 /* As hyperloglog.c and bitmap.c count them; PFADD's elements as those of a sparse one. */
 #define PFADD_COST 16
+#define BLOOM_ADD_COST 32 /* the first items of a large filter allocate its pages */
 static uint64_t string_elements(const struct queued_command *q, const struct entry *e)
 {
     if (q->command->acl & ACL_HYPERLOGLOG)
         return q->command->flags & CMD_FAST ? (uint64_t)q->argc * PFADD_COST : WORK_HLL_COST;
+    if (q->command->acl & ACL_BLOOM)
+        return (uint64_t)q->argc * BLOOM_ADD_COST;
     return e && (q->command->acl & ACL_BITMAP || looks_through(q))
                ? entry_string_len(e) / WORK_BYTES_PER_ELEMENT
                : 0;
