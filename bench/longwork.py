@@ -125,4 +125,5 @@ def main():
               "%.1f" % (1000 * long / max(busy, 1)), flush=True)
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -2,7 +2,7 @@
 example_pages = ['README.md']
 foreach name : ['acl', 'bonding', 'cluster-secret', 'caching', 'cluster', 'configuration', 'containers', 'floating-ips', 'install', 'json',
   'kernel-sockets', 'migrating-from-redis', 'networks', 'nic-setup', 'persistence', 'replication', 'service', 'slot-migration',
-  'sync-replication', 'tls', 'two-servers']
+  'sync-replication', 'tls', 'two-servers', 'bloom-filters']
   example_pages += 'docs/guide/' + name + '.md'
 endforeach
 foreach name : ['adding-a-shard', 'backup-and-restore', 'deploying', 'monitoring', 'packet-capture',

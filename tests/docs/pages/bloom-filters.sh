@@ -1,0 +1,3 @@
+# shellcheck shell=bash
+# before: BF.RESERVE seen
+start 1
