@@ -134,6 +134,7 @@ foreach name, stories : {'alone': ['writes', 'large', 'copies', 'saves'], 'copie
 endforeach
 test('lab/allocation_sweep_sessions', files('lab/allocation_sweep.sh'), args: [failing_allocator, 'lcores', 'sessions'],
   suite: 'lab', env: tests_env, timeout: 600, depends: slotwire)
+test('lab/module_replicas', files('lab/module_replicas.sh'), suite: 'lab', env: tests_env, timeout: 120, depends: slotwire)
 test('nemesis_checker', files('lab/nemesis/checker_test.py'), suite: 'unit')
 
 odd_kernel = shared_module('odd_kernel', 'lab/odd_kernel.c', name_prefix: '', build_by_default: false,

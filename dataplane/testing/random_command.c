@@ -90,6 +90,8 @@ static void choice_add(struct draw *d, const char *choices)
 #define ELEMENTS               \
     "1 1 2 2 3 4 5 6 7 8 new " \
     "an-element-that-is-too-long-for-the-compact-encoding-of-any-data-type"
+#define JSON_PATHS \
+    "$ $.* $.* $.* $.a .a .n .s $.t $.o $.o.new $.o['2'] $.a[-1] $.a[1:4] $..n $.a[?(@.n<3)].*"
 #define STREAM_IDS "1-1 2-1 3-1 4-1 7-1 0 5000-1"
 
 /* The first row that matches an argument applies. NULL matches anything. */
@@ -102,6 +104,13 @@ static const struct {
     {"xpending", NULL, "end", NULL, "+"},
     {"pfdebug", NULL, "subcommand", NULL, "GETREG TODENSE DECODE"},
     {"zrangestore", NULL, NULL, "string", "0 1 3 -1"},
+    {"json.strappend", NULL, "json", NULL, "\"x\" \"\\n\\u00e9\""},
+    {"json.set", NULL, "path", NULL, "$ $ . " JSON_PATHS},
+    {"json.mset", NULL, "path", NULL, "$ $ $ $ $.n $.new $.a[*]"},
+    {NULL, "json", "path", NULL, JSON_PATHS},
+    {NULL, "json", "json", NULL,
+     "1 null true \"x\" [0.1,2.5] {\"n\":null,\"o\":{\"2\":null,\"p\":[]}} "
+     "{\"n\":2,\"t\":true,\"s\":\"\",\"a\":[1,{\"n\":3}],\"o\":{}}"},
     {"bf.loadchunk", NULL, "iterator", NULL, "4 7 8 4090"},
     {NULL, "bf", NULL, "double", "0.01 0.3 0.00001"},
     {NULL, "bf", "capacity", NULL, "1 2 150 9000"},
@@ -229,6 +238,10 @@ const struct test_value test_values[] = {
     {"stream", "stream", 8, 0},
     {"stream", "stream", 200, 30},
     {"stream", "stream", 700, 60},
+    {"json", "json", 3, 0},
+    {"json", "json", 30, 35},
+    {"json", "json", 9, 5000},
+    {"json", "json", 300, 60},
     {"bf", "absent", 0, 0},
     {"bf", "bloom", 3, 0}, /* element_bytes multiplies the capacity */
     {"bf", "bloom", 40, 0},
@@ -248,6 +261,8 @@ const struct test_value *test_value_for(struct rng *rng, const struct command *c
 static const char store_script[] =
     "local key, kind, count, bytes = KEYS[1], ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]) "
     "local call = redis.call call('DEL', key) "
+    "if kind == 'json' then call('JSON.SET', key, '$', "
+    "  '{\"n\":1,\"t\":true,\"a\":[],\"o\":{},\"s\":\"' .. ('s'):rep(bytes) .. '\"}') end "
     "for i = 1, count do "
     "  local e = i <= 8 and i or bytes == 0 and i .. '0000000000' or i .. ('x'):rep(bytes) "
     "  if kind == 'string' then call('APPEND', key, e) "
@@ -257,6 +272,8 @@ static const char store_script[] =
     "  elseif kind == 'zset' then call('ZADD', key, i, e) "
     "  elseif kind == 'geo' then call('GEOADD', key, i % 9, i % 7, e) "
     "  elseif kind == 'stream' then call('XADD', key, i .. '-1', 'f', e) "
+    "  elseif kind == 'json' then call('JSON.SET', key, '$.o[\"' .. i .. '\"]', cjson.encode(e)) "
+    "    call('JSON.ARRAPPEND', key, '.a', '{\"n\":' .. i .. ',\"e\":\"' .. e .. '\"}') "
     "  elseif kind == 'bloom' then call('BF.INSERT', key, 'CAPACITY', 3 + 3 * bytes, 'ITEMS', i) "
     "  else call('HSET', key, e, e) end "
     "end "

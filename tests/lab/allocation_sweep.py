@@ -25,6 +25,8 @@ STREAM = "XADD x 1-1 a 1; XADD x 2-1 b LONG; XGROUP CREATE x g 0"
 LIBRARY = "#!lua name=lib\nredis.register_function('put', function(k, a) return redis.call('rpush', k[1], a[1]) end)"
 WORDS.update(LIBRARY=[LIBRARY], COPY_LIST=["return redis.call('rpush', KEYS[2], unpack(redis.call('lrange', KEYS[1], 0, -1)))"],
              ENCODE=["return {cjson.encode({ARGV[1]}), cmsgpack.pack(ARGV), redis.sha1hex(ARGV[1])}"])
+WORDS.update(CALL=["return redis.call(unpack(ARGV))"],
+             DOCUMENT=['{"n":1,"a":[%s]}' % ",".join('{"n":%d,"s":"%s"}' % (i, LONG[:1000 * i]) for i in range(6))])
 
 # (commands that prepare, commands under test); "~" in front: the replies differ from run to run, or may have fewer entries.
 CASES = {
@@ -69,6 +71,16 @@ CASES = {
         (STREAM, "XNACK x g FAIL IDS 2 1-1 2-1 FORCE; XTRIM x MAXLEN 1 DELREF; XADD x ACKED MAXLEN 0 3-1 c LONG"),
         (STREAM, "XTRIM x MINID 2; XSETID x 9-9; COPY x y; XINFO STREAM y FULL"),
         ("", "XGROUP CREATE y g $ MKSTREAM; XGROUP CREATECONSUMER y g c; XREAD BLOCK 1 STREAMS y $")],
+    "bloom": [
+        ("", "BF.INSERT f CAPACITY 2 ITEMS MANY; BF.SCANDUMP f 0; BF.INSERT g NONSCALING CAPACITY 2 ITEMS a b a"),
+        ("BF.INSERT f CAPACITY 200000 ITEMS a", "COPY f g; BF.MADD f b c; BF.LOADCHUNK g 9000 LONG; BF.MEXISTS f a b c d"),
+        ("BF.INSERT f CAPACITY 9000 ITEMS a", "EVAL CALL 1 f BF.ADD f b; DUMP f; RESTORE g 0 DUMPEDFILTER")],
+    "json": [
+        ("", "JSON.SET j $ DOCUMENT; JSON.NUMINCRBY j $..n 1; JSON.GET j $.a[0] $.n"),
+        ('JSON.SET j $ {"a":[],"s":"x"}', 'JSON.STRAPPEND j $.s "y"; JSON.ARRAPPEND j $.a DOCUMENT; JSON.ARRPOP j $.a'),
+        ("JSON.SET j $ DOCUMENT", 'COPY j k; JSON.MERGE j $ {"n":null,"o":{"p":1}}; JSON.DEL k $.a[?(@.n>2)]'),
+        ("JSON.SET j $ DOCUMENT", "JSON.MSET j $.a[1] 2 k $ DOCUMENT j $.b 3; JSON.MGET j k $.n; JSON.CLEAR k $.a"),
+        ("JSON.SET j $ DOCUMENT", "EVAL CALL 1 j JSON.ARRTRIM j $.a 1 4; DUMP j; RESTORE k 0 DUMPEDDOCUMENT")],
     "keys": [
         ("RPUSH l 3 1 2", "SORT l STORE d; SORT l BY w* GET #"), ("HSET h WIDE", "COPY h i; RENAME i j; MOVE j 1; EXPIRE h 1000"),
         ("MSET MANY", "~KEYS *; SCAN 0; RANDOMKEY; DEL MANY"), ("RPUSH l LONG a", "DUMP l; UNLINK l"),
@@ -145,6 +157,9 @@ class Sweep:
         WORDS["DUMPED"] = [self.admin_call(1, "DUMP", "h")]
         self.admin_call(1, "HPEXPIREAT", "h", 4102444800000, "FIELDS", 1, WORDS["WIDE"][0])
         WORDS["DUMPEDTTL"] = [self.admin_call(1, "DUMP", "h")]
+        for name, write in ("DUMPEDFILTER", "BF.INSERT %s CAPACITY 9 ITEMS MANY"), ("DUMPEDDOCUMENT", "JSON.SET %s $ DOCUMENT"):
+            self.admin_call(1, *parse(write % name)[0])
+            WORDS[name] = [self.admin_call(1, "DUMP", name)]
         self.follow()
 
     def follow(self):
@@ -248,7 +263,7 @@ def main():
     sweep = Sweep(sys.argv[1], 2 if parts == ["replica"] else 1)
     for part in parts:
         if part == "replica":
-            for family in ("lists", "zsets", "sessions", "scripts"):
+            for family in ("lists", "zsets", "sessions", "scripts", "bloom", "json"):
                 sweep.case(CASES[family][0], on_replica=True)
             sweep.full_sync(0.1)
         elif part == "sync":

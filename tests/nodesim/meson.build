@@ -67,8 +67,10 @@ simulated_labs = {
   'allocation_sweep_copies': ['allocation_sweep.sh', 'none standalone saving sync aof'],
   'allocation_sweep_replica': ['allocation_sweep.sh', 'none standalone replica'],
   'allocation_sweep_types': ['allocation_sweep.sh', 'none standalone strings hashes lists sets zsets streams keys'],
+  'allocation_sweep_modules': ['allocation_sweep.sh', 'none standalone bloom json'],
   'allocation_sweep_node': ['allocation_sweep.sh', 'none standalone scripts admin'],
 
+  'module_types': ['standby.sh', 'module_types'],
   'hardening': ['hardening.sh', ''],
   'log_options': ['log_options.sh', ''],
   'user_limits': ['user_limits.sh', ''],

@@ -116,6 +116,30 @@ static unsigned pass_run(uint64_t least_moves)
     return steps;
 }
 
+static void shared_nodes_check(uint64_t nodes)
+{
+    run("COPY k copy");
+    uint64_t hits = metric_sum(METRIC_defrag_hits);
+    pass_run(2);
+    assert_in_range(metric_sum(METRIC_defrag_hits) - hits, 2, 20);
+    run("DEL copy");
+    pass_run(0); /* the copy is freed meanwhile */
+    pass_run(nodes);
+    run("DEL k");
+}
+
+static void test_filters_and_documents_move_unless_shared(void **state)
+{
+    for (unsigned i = 0; i < 500; i++)
+        run("BF.INSERT k CAPACITY 300000 ITEMS %u", i);
+    shared_nodes_check(100);
+    run("JSON.SET k $ []");
+    pass_run(1);
+    for (unsigned i = 0; i < 5000; i++)
+        run("JSON.ARRAPPEND k $ '[%u,\"" PAD "\"]'", i);
+    shared_nodes_check(90);
+}
+
 /* Each format makes one element of the key k; a large value needs `blocks` blocks for each. */
 static const struct {
     const char *format, *then;
@@ -241,6 +265,8 @@ static void test_a_key_may_be_replaced_between_steps(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_filters_and_documents_move_unless_shared, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_all_blocks_of_each_type_move, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_move_is_not_a_change, setup, teardown),
         cmocka_unit_test_setup_teardown(test_values_may_change_between_steps, setup, teardown),
