@@ -14,7 +14,6 @@ import time
 import partition
 from cluster import SLOTS, Failed, all_ok, await_link, key_slot, ok, within
 from resp import Closed, Error
-from sites import NODES, boot
 from stock import info
 
 TRANSIENT = b"MOVED", b"TRYAGAIN", b"CLUSTERDOWN", b"LOADING"
@@ -144,6 +143,7 @@ def data_of(node):
 
 def clusters(*shapes, directives=()):
     """Returns a new cluster for each shape: (shards, replicas per shard, directives of this cluster...)."""
+    from sites import NODES, boot  # it reads the lab's files
     free, made = iter(NODES), []
     for shards, replicas, *own in shapes:
         nodes = [next(free) for _ in range(shards * (1 + replicas))]

@@ -106,7 +106,7 @@ class ClusterClient:
             self.connections.pop(node).close()
             return UNKNOWN, repr(error)
         reply = next((reply for reply in replies if isinstance(reply, Error)), replies[-1])
-        if commands[-1] == ("EXEC",) and not isinstance(reply, Error):
+        if commands[-1] == ("EXEC",) and not isinstance(reply, Error) and len(reply) == 1:
             reply, = reply
         if isinstance(reply, Error):
             return FAILED if reply.decode().split()[0] in REJECTIONS else UNKNOWN, reply.decode()

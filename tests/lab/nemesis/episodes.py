@@ -25,6 +25,8 @@ def fault_names(rng, names):
 
 
 class Episode:
+    kinds = ALL_FAULTS
+
     def __init__(self, rng, shards, roles, workload):
         """roles: the nodes of each shard, the primary first."""
         self.rng, self.shards, self.roles, self.workload = rng, shards, roles, workload
@@ -80,13 +82,13 @@ class Episode:
 
     def add(self, name):
         # A second wipe could delete a shard's last copy, or silence the majority that has to elect the replicas.
-        if ALL_FAULTS[name].destroys and any(fault.destroys for fault in self.faults):
+        if self.kinds[name].destroys and any(fault.destroys for fault in self.faults):
             name = "kill" if self.shards.persistent else "pause"
         self.delays.append(self.rng.uniform(0, STAGGER_SECONDS) if self.faults else 0)
         try:
-            self.faults.append(ALL_FAULTS[name](self))
+            self.faults.append(self.kinds[name](self))
         except NoTarget:
-            self.faults.append(ALL_FAULTS["link"](self))
+            self.faults.append(self.kinds["link"](self))
 
     def __str__(self):
         return "\n".join("  at %.1f s: %s" % entry for entry in sorted(zip(self.delays, map(str, self.faults))))

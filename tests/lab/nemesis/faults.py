@@ -245,6 +245,7 @@ class Reshard(Fault):
 class Atomic(Fault):
     """Migrates slots atomically. Alone, it moves each once and must succeed. A job takes milliseconds, so among other
     faults it keeps moving the slots, and those faults strike at arbitrary steps."""
+    pause_seconds = 0.02  # at most, between two jobs
 
     def __init__(self, episode):
         super().__init__(episode)
@@ -270,7 +271,7 @@ class Atomic(Fault):
         while time.monotonic() < end:
             with suppress(*UNAVAILABLE):
                 moves += atomic.move_anywhere(self.shards, slot, rng)
-            time.sleep(rng.uniform(0, 0.02))
+            time.sleep(rng.uniform(0, self.pause_seconds))
         return moves
 
     def inject(self):

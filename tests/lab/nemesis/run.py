@@ -22,7 +22,7 @@ from cluster import Failed, end_with  # noqa: E402
 from episodes import ALL_FAULTS, OVERLAP_MAX, Episode, fault_names  # noqa: E402
 from mixes import DIRECTIVES, INTEGRITY, MIXES  # noqa: E402
 from seed import default_seed  # noqa: E402
-from shards import SHARDS, UNAVAILABLE, Shards, call, eventually, expect_no_crash  # noqa: E402
+from shards import SHARDS, Shards, eventually, explain_failure  # noqa: E402
 from two_servers import Site, lab_settings  # noqa: E402
 
 LONG_FACTOR = 20
@@ -109,20 +109,6 @@ def run_episodes(options, shards, workload):
         episode.run()
         eventually("the cluster converges", shards.converged)
         workload.expect_progress()
-
-
-def explain_failure(shards):
-    for node in shards.nodes:
-        try:
-            print("--- node %d\n%s" % (node, call(node, "CLUSTER", "NODES", timeout=1).decode()), flush=True)
-            if shards.synchronous:
-                print(call(node, "CLUSTER", "SYNC", "STATUS", timeout=1), flush=True)
-            if shards.arbiters:
-                print(call(node, "CLUSTER", "VOTERS", timeout=1), flush=True)
-        except UNAVAILABLE as obstacle:
-            print("--- node %d: %r" % (node, obstacle), flush=True)
-    for node in shards.nodes:
-        expect_no_crash(node)
 
 
 def judge(options, history):

@@ -95,10 +95,10 @@ def view(node, timeout=20):
 
 
 class Shards:
-    def __init__(self, replicas, count=SHARDS, arbiters=0):
+    def __init__(self, replicas, count=SHARDS, arbiters=0, first=1):
         self.replicas, self.count = replicas, count
         holders = count * (1 + replicas)
-        self.nodes = list(range(1, holders + arbiters + 1))
+        self.nodes = list(range(first, first + holders + arbiters))
         self.members = [self.nodes[shard:holders:count] for shard in range(count)]
         self.arbiters = self.nodes[holders:]
         self.ids = {node: call(node, "CLUSTER", "MYID").decode() for node in self.nodes}
@@ -106,9 +106,8 @@ class Shards:
         self.persistent = self.is_set("appendonly", "yes")
         self.durable = self.persistent and self.is_set("appendfsync", "always")
 
-    @staticmethod
-    def is_set(directive, value):
-        return call(1, "CONFIG", "GET", directive)[1].decode() == value
+    def is_set(self, directive, value):
+        return call(self.nodes[0], "CONFIG", "GET", directive)[1].decode() == value
 
     def first_slots(self, shard):
         return range(SLOTS * shard // self.count, SLOTS * (shard + 1) // self.count)
@@ -119,7 +118,7 @@ class Shards:
             call(primary, "CLUSTER", "SET-CONFIG-EPOCH", 1 + shard)
             call(primary, "CLUSTER", "ADDSLOTSRANGE", slots[0], slots[-1])
         for node in self.nodes:
-            for other in self.nodes[node:]:
+            for other in range(node + 1, self.nodes[-1] + 1):
                 call(node, "CLUSTER", "MEET", address(other), 6379)
         for primary, *replicas in self.members:
             for replica in replicas:
@@ -134,8 +133,9 @@ class Shards:
 
     def agreed_view(self):
         """Returns the view that all nodes share, with no failed node and one primary in each shard, or raises."""
-        agreed = self.view(1)
-        require(sorted(agreed) == self.nodes, "node 1 knows %s" % sorted(agreed))
+        first = self.nodes[0]
+        agreed = self.view(first)
+        require(sorted(agreed) == self.nodes, "node %d knows %s" % (first, sorted(agreed)))
         for node, member in agreed.items():
             require(member.flags in ({"master"}, {"slave"}), "node %d is %s" % (node, sorted(member.flags)))
         for members in self.members:
@@ -144,7 +144,7 @@ class Shards:
         for node in self.nodes[1:]:
             other = self.view(node)
             differences = {n: (member, other.get(n)) for n, member in agreed.items() if member != other.get(n)}
-            require(not differences, "nodes 1 and %d disagree: %s" % (node, differences))
+            require(not differences, "nodes %d and %d disagree: %s" % (first, node, differences))
         return agreed
 
     def roles(self, agreed):
@@ -175,3 +175,17 @@ class Shards:
             digests = {node: call(node, "DEBUG", "DIGEST") for node in members}
             require(len(set(digests.values())) == 1, "the digests differ: %s" % digests)
         return roles
+
+
+def explain_failure(shards):
+    for node in shards.nodes:
+        try:
+            print("--- node %d\n%s" % (node, call(node, "CLUSTER", "NODES", timeout=1).decode()), flush=True)
+            if shards.synchronous:
+                print(call(node, "CLUSTER", "SYNC", "STATUS", timeout=1), flush=True)
+            if shards.arbiters:
+                print(call(node, "CLUSTER", "VOTERS", timeout=1), flush=True)
+        except UNAVAILABLE as obstacle:
+            print("--- node %d: %r" % (node, obstacle), flush=True)
+    for node in shards.nodes:
+        expect_no_crash(node)

@@ -8,14 +8,15 @@ from shards import Shards, address, call, eventually, require, view
 MACHINE_NAMES = ("server-a", "server-b", "arbiter")
 
 
-def machines_of(shard_count):
+def machines_of(shard_count, first=1):
     """Returns the nodes of each machine, in the order of MACHINE_NAMES."""
-    return [list(range(1, shard_count + 1)), list(range(shard_count + 1, 2 * shard_count + 1)), [2 * shard_count + 1]]
+    nodes = list(range(first, first + 2 * shard_count + 1))
+    return [nodes[:shard_count], nodes[shard_count:-1], nodes[-1:]]
 
 
-def lab_settings(shard_count, kernel_nodes):
+def lab_settings(shard_count, kernel_nodes, first=1):
     """Returns the variables for scripts/lab. The arbiter uses kernel sockets, in addition to kernel_nodes."""
-    machines = machines_of(shard_count)
+    machines = machines_of(shard_count, first)
     arbiter, = machines[-1]
     settings = {"SLOTWIRE_EXTRA_%d" % node: "availability-zone " + name
                 for name, nodes in zip(MACHINE_NAMES, machines) for node in nodes}
@@ -34,9 +35,9 @@ def known_ids(node):
 
 
 class Site(Shards):
-    def __init__(self, count):
-        super().__init__(1, count, arbiters=1)
-        self.machines = machines_of(count)
+    def __init__(self, count, first=1):
+        super().__init__(1, count, arbiters=1, first=first)
+        self.machines = machines_of(count, first)
         self.voters = [nodes[0] for nodes in self.machines]  # those that reconfigure() sets
         self.tally = Counter()  # of the checks that service continues
         for members in self.members[1::2]:
@@ -74,7 +75,7 @@ class Site(Shards):
         require(not strangers, "these nodes have not met: %s" % strangers)
         reintroduce(self)
         if not all(self.has_voters(node) for node in self.nodes):
-            call(1, "CLUSTER", "VOTERS", "SET", *(self.ids[node] for node in self.voters))
+            call(self.nodes[0], "CLUSTER", "VOTERS", "SET", *(self.ids[node] for node in self.voters))
         for node in self.nodes:
             for former in known_ids(node) - set(self.ids.values()):
                 call(node, "CLUSTER", "FORGET", former)

@@ -1,0 +1,193 @@
+"""The faults that two sites add to those of one, and the operator's changes of sites. They need a simulated lab."""
+import glob
+import math
+import pathlib
+import time
+from contextlib import nullcontext, suppress
+
+from cluster import Failed, Ours, within
+from episodes import ALL_FAULTS, Episode, NoTarget
+from faults import Atomic, Fault, Kill, ProcessFault
+from partition import dropping
+from shards import UNAVAILABLE, address, call, directory, eventually, fields, require
+from standby import Cluster, link_delay, link_down
+
+ATTEMPT_SECONDS = 5  # for which the operator repeats a refused command
+
+
+# ---- within a site ----
+
+class Restart(ProcessFault):
+    def inject(self):
+        Ours(self.node).stop()
+        time.sleep(self.seconds)
+        Ours(self.node).start()
+
+
+class PowerCut(Kill):
+    def while_down(self):
+        Ours(self.node).lab("power_cut")
+
+
+class HangSyncs(ProcessFault):
+    def inject(self):
+        Ours(self.node).lab("hang_syncs")
+        time.sleep(self.seconds)
+        Ours(self.node).lab("free_disk")
+
+
+class SlowAtomic(Atomic):
+    """Leaves time between the jobs, so that they meet every step of a reconciliation."""
+
+    def __init__(self, episode):
+        super().__init__(episode)
+        self.pause_seconds = episode.rng.choice([0.2, 1, 2])
+
+
+class Snapshots(Fault):
+    """A later restart or full resync then takes the standby's positions from an RDB file."""
+
+    def __str__(self):
+        return "save and rewrite on all nodes"
+
+    def inject(self):
+        for node in self.episode.nodes():
+            with suppress(*UNAVAILABLE):
+                call(node, "BGREWRITEAOF" if self.shards.persistent else "BGSAVE", timeout=0.3)
+
+
+class Blackout(Fault):
+    """It cannot overlap other faults of its site."""
+
+    def __str__(self):
+        return "cut the power of the whole site for %.1f s" % self.seconds
+
+    def inject(self):
+        for node in self.shards.nodes:
+            Ours(node).lab("power_cut")
+        time.sleep(self.seconds)
+        for starter in [Ours(node).launch() for node in self.shards.nodes]:
+            if starter.wait() != 0:
+                raise Failed("a node did not start")
+
+
+class SiteEpisode(Episode):
+    kinds = {**ALL_FAULTS, "restart": Restart, "power_cut": PowerCut, "hang_syncs": HangSyncs, "snapshots": Snapshots,
+             "blackout": Blackout, "atomic": SlowAtomic}
+
+    def has_one_fault(self):
+        """The other site, the link or a switchover can always interfere."""
+        return False
+
+    def take_slots(self, count):
+        if self.shards.count == 1:
+            raise NoTarget()
+        return super().take_slots(count)
+
+
+# ---- between the sites ----
+
+def cluster_of(site):
+    return Cluster([Ours(node) for node in site.nodes])
+
+
+class Pair:
+    """The methods without a result are events of an episode, each of which runs in a thread of its own."""
+
+    def __init__(self, rng, active, standby):
+        self.rng, self.active, self.standby = rng, active, standby
+        self.clusters = cluster_of(active), cluster_of(standby)
+        self.delay_ms = rng.choice([0, 5, 25, 25, 80])
+        link_delay(*self.clusters, self.delay_ms)
+        self.reported_times = []  # by forced promotions, on the clients' monotonic clock
+
+    def hold(self):
+        time.sleep(self.rng.choice([0.1, 0.8, 2, 5]))
+
+    def cut(self):
+        with link_down(*self.clusters):
+            self.hold()
+
+    def cut_some(self):
+        sides = [self.rng.sample(site.nodes, self.rng.randint(1, len(site.nodes))) for site in (self.active, self.standby)]
+        with dropping("wan", self.rng.sample([sides, sides[::-1]], self.rng.randint(1, 2))):
+            self.hold()
+
+    def slow(self):
+        link_delay(*self.clusters, self.rng.choice([150, 600]))
+        self.hold()
+        link_delay(*self.clusters, self.delay_ms)
+
+    def fill_memory(self):
+        node = self.any_node(self.standby)
+        with suppress(*UNAVAILABLE):
+            call(node, "CONFIG", "SET", "maxmemory", 1)
+        self.hold()
+        eventually("maxmemory is restored", lambda: call(node, "CONFIG", "SET", "maxmemory", 0))
+
+    def any_node(self, site):
+        return self.rng.choice([node for members in site.members for node in members])
+
+    def command(self, site, *words):
+        """Returns the reply to CLUSTER SITE, or None. The command cannot take effect later."""
+        node = self.any_node(site)
+        try:
+            reply = shown = call(node, "CLUSTER", "SITE", *words)
+        except UNAVAILABLE as obstacle:
+            reply, shown = None, obstacle
+        print("  %.3f node %d: %s: %.200r" % (time.monotonic(), node, words[0], shown), flush=True)
+        return reply
+
+    def insist(self, attempt):
+        with suppress(Failed):
+            within(ATTEMPT_SECONDS, "it is accepted", lambda: attempt() is not None or time.sleep(0.4))
+
+    def follow(self, site, source):
+        return self.command(site, "FOLLOW", *(word for node in source.members[0] for word in (address(node), 6379)))
+
+    def repeat_follow(self):
+        self.follow(self.standby, self.active)
+
+    def switchover(self):
+        self.insist(lambda: self.command(self.active, "DEMOTE", address(self.any_node(self.standby)), 6379))
+
+    def abort(self):
+        self.switchover()
+        time.sleep(self.rng.choice([0, 0.03, 0.1, 0.3, 1]))
+        self.command(self.standby, "ABORT")
+
+    def force(self):
+        def promote():
+            reply = self.command(self.standby, "PROMOTE", "FORCE")
+            if isinstance(reply, int):
+                self.reported_times.append(reply / 1000 - time.time() + time.monotonic())
+            return reply
+
+        with link_down(*self.clusters) if self.rng.random() < 0.8 else nullcontext():
+            time.sleep(self.rng.uniform(0, 1))
+            self.insist(promote)
+            time.sleep(self.rng.uniform(0, 1))
+        with suppress(*UNAVAILABLE):
+            self.settled()  # begins the failback, possibly during other faults
+
+    def kept_until(self):
+        times, self.reported_times = self.reported_times, []
+        return min(times, default=-math.inf)
+
+    def saved_files(self, site):
+        return b"".join(pathlib.Path(path).read_bytes() for node in site.nodes
+                        for path in glob.glob(directory(node) + "/diverged-*.rdb"))
+
+    def settled(self):
+        """Returns the active site and its complete standby, or raises. Fails back after a forced promotion."""
+        sites = self.active, self.standby
+        states = [{node: fields(node, "INFO", "site") for members in site.members for node in members} for site in sites]
+        roles = [{state.get("site_role", "none").replace("none", "active") for state in own.values()} for own in states]
+        if roles[0] <= {"active", "fenced"} and roles[1] == {"active"}:
+            self.follow(self.active, self.standby)
+            time.sleep(0.5)
+        require({"active"} in roles and {"standby"} in roles, "the roles are %s" % roles)
+        at = roles.index({"standby"})
+        for node, state in states[at].items():
+            require(state["site_promotable"] == "1" and 0 <= int(state["site_lag_ms"]) < 1500, "node %d: %s" % (node, state))
+        return sites[1 - at], sites[at]

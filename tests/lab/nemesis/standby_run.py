@@ -1,0 +1,225 @@
+#!/usr/bin/env python3
+"""The fault test for an active site and its standby, in a simulated lab (set SLOTWIRE_NODESIM).
+
+The seed gives each site a shape, a mix of faults and directives. In each episode, faults strike both sites and the link,
+and the operator may change sites. Then both must converge and have equal data, and standby_checker.py judges the history."""
+import argparse
+import itertools
+import math
+import os
+import random
+import subprocess
+import sys
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import replace
+
+LIB = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+sys.path.insert(0, LIB)
+from cluster import Failed, end_with  # noqa: E402
+from faults import Reshard  # noqa: E402
+from history import APPEND, OK  # noqa: E402
+from mixes import DIRECTIVES, INTEGRITY, MIXES, Mix  # noqa: E402
+from seed import default_seed  # noqa: E402
+from shards import RECOVERY_SECONDS, UNAVAILABLE, Shards, call, eventually, explain_failure  # noqa: E402
+from standby import await_equal  # noqa: E402
+from standby_checker import ANOMALIES, check  # noqa: E402
+from standby_clients import BALLAST_KEYS, TAGS, Traffic  # noqa: E402
+from standby_faults import Pair, SiteEpisode, cluster_of  # noqa: E402
+from two_servers import Site, lab_settings  # noqa: E402
+
+NODES_MAX = 11
+DISK_FAULTS = "restart", "power_cut", "hang_syncs", "snapshots"
+SITE_MIXES = {
+    **{name: replace(MIXES[name], faults=MIXES[name].faults + MIXES[name].constant + DISK_FAULTS + more, alone=("blackout",))
+       for name, more in (("operator", ("failover",)), ("all", ("depose",)), ("moving", ()), ("durable", ("atomic",)),
+                          ("site", ()), ("site_async", ("atomic", "reshard")))},
+    "sync_memory": MIXES["sync_memory"],
+    "memory": Mix(("wipe", "pause", "link", "depose", "failover", "atomic", "reshard"), 1, 0, (), INTEGRITY, site=True),
+    "everysec": Mix(("kill", "depose", "atomic", *DISK_FAULTS), 1, 0, ("appendonly yes",), INTEGRITY, site=True),
+    "rdb": Mix(("restart", "snapshots", "failover", "atomic"), 1, 0, ("save 3600 1",), INTEGRITY, site=True),
+}
+CHOICES = {"lcores": (1, 1, 2, 3), "repl-backlog-size": ("16kb", "1mb", "16mb"), "repl-timeout": (3, 10),
+           "site-compression": ("lz4", "no"), "site-copy-rate": (0, 0, "1mb"),
+           "rdbcompression": ("no",),  # the checker searches the saved files
+           "cluster-slot-migration-log-max-len": (4,)}  # a long list is slow to poll
+CHANGES = "none", "none", "switchover", "switchover", "abort", "force"
+
+
+def parse_options():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seed", type=int, default=default_seed())
+    parser.add_argument("--seeds", type=int, help="run this many seeds, and print one line for each")
+    parser.add_argument("--minutes", type=float, help="the same for this much real time")
+    parser.add_argument("--episodes", type=int, default=6)
+    parser.add_argument("--changes", nargs="+", choices=sorted(set(CHANGES)), default=CHANGES, help="the operator's")
+    parser.add_argument("--mixes", nargs=2, choices=SITE_MIXES, help="of the first active site, and of its standby")
+    parser.add_argument("--faults", nargs="*", choices=SiteEpisode.kinds, help="only these faults within the sites")
+    parser.add_argument("--control", action="store_true",
+                        help="judge forced promotions as switchovers; the run then fails unless the checker objects")
+    parser.add_argument("--in-lab", action="store_true", help=argparse.SUPPRESS)
+    return parser.parse_args()
+
+
+def draw_sites(options):
+    """Returns for each site the name of its mix, its shards, its nodes and its own directives."""
+    rng, sites, first = random.Random("sites %d" % options.seed), [], 1
+    for given in options.mixes or (None, None):
+        name = given or rng.choice([name for name, mix in SITE_MIXES.items() if mix.site or first + 5 <= NODES_MAX])
+        shards = rng.choice([1, 2, 2]) if SITE_MIXES[name].site else 3
+        nodes = range(first, first + 2 * shards + SITE_MIXES[name].site)
+        sites.append((name, shards, nodes, ["%s %s" % (key, rng.choice(values)) for key, values in CHOICES.items()]))
+        first = nodes.stop
+    if first - 1 > NODES_MAX:
+        sys.exit("at most one mix can have three shards, because the simulator has %d nodes" % NODES_MAX)
+    return sites
+
+
+def start_lab(options, **output):
+    environment = dict(os.environ, SLOTWIRE_EXTRA=";".join(DIRECTIVES), SLOTWIRE_SEED=str(options.seed), SLOTWIRE_APPLY_FORCE="1")
+    for name, shards, nodes, directives in draw_sites(options):
+        own = lab_settings(shards, "", nodes[0]) if SITE_MIXES[name].site else {}
+        for variable in ("SLOTWIRE_EXTRA_%d" % node for node in nodes):
+            environment[variable] = ";".join([*SITE_MIXES[name].directives, *directives, own.get(variable, "")])
+    return subprocess.run([os.path.join(LIB, "with_lab"), str(nodes[-1]), "cluster", sys.executable, os.path.abspath(__file__),
+                           *sys.argv[1:], "--seed", str(options.seed), "--in-lab"], env=environment, check=False, **output)
+
+
+def run_seeds(options):
+    end, failed, count = time.monotonic() + 60 * (options.minutes or math.inf), [], 0
+    for options.seed in itertools.islice(itertools.count(options.seed), options.seeds):
+        if time.monotonic() > end:
+            break
+        done = start_lab(options, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
+        lines = done.stdout.split("\n--- /")[0].splitlines()
+        verdict = next((line for line in lines if line.startswith(("FAILED", "SystemExit", "passed"))), lines[-1])
+        print("seed %d: %.400s" % (options.seed, lines[-1] if done.returncode and "passed" in verdict else verdict), flush=True)
+        failed += [options.seed] * (done.returncode != 0)
+        count += 1
+    print("%d of %d seeds failed; --seed N repeats one: %s" % (len(failed), count, failed))
+    return bool(failed)
+
+
+class Run:
+    def __init__(self, options):
+        self.options, self.rng, self.mixes, self.tally = options, random.Random(options.seed), {}, Counter()
+        for name, shards, nodes, directives in draw_sites(options):
+            print("nodes %d to %d: mix %s, %s" % (nodes[0], nodes[-1], name, ", ".join(directives)), flush=True)
+            site = Site(shards, nodes[0]) if SITE_MIXES[name].site else Shards(1, first=nodes[0])
+            self.mixes[site] = SITE_MIXES[name]
+            site.form()
+        self.pair, self.traffic = Pair(self.rng, *self.mixes), Traffic(list(self.mixes), self.rng)
+
+    def converge(self):
+        return {site: eventually("the site of node %d converges" % site.nodes[0], site.converged) for site in self.mixes}
+
+    def write_baseline(self):
+        cluster_of(self.pair.active).load(("SET", tag + "baseline", 1) for tag in TAGS)
+
+    def begin(self):
+        """The first copy runs during the faults of the first episode."""
+        self.converge()
+        self.write_baseline()
+        cluster_of(self.pair.active).fill(BALLAST_KEYS, "ballast")
+        time.sleep(2)  # for appendfsync everysec
+        if self.pair.follow(self.pair.standby, self.pair.active) is None:
+            raise Failed("FOLLOW was refused")
+        time.sleep(0.1)
+
+    def plan_faults(self, site, roles, change):
+        # "fix" runs redis-cli, and a standby refuses to move slots key by key.
+        omitted = ["fix"] + ["reshard"] * (site is self.pair.standby or change != "none")
+        mix, episode = self.mixes[site], SiteEpisode(self.rng, site, roles, self.traffic)
+        alone = mix.alone and self.rng.random() < 0.1
+        names = [name for name in (mix.alone if alone else mix.faults)
+                 if name not in omitted and (self.options.faults is None or name in self.options.faults)]
+        if names and self.rng.random() < 0.75:
+            for name in self.rng.choices(names, k=1 if alone else self.rng.randint(1, mix.overlap)):
+                episode.add(name)
+            print("  %s site:\n%s" % ("active" if site is self.pair.active else "standby", episode), flush=True)
+        return episode
+
+    def episode(self, change):
+        def run_later(event, delay):
+            time.sleep(delay)
+            print("  %.3f %s" % (time.monotonic(), event.__qualname__), flush=True)
+            event()
+
+        pair, old, new = self.pair, self.pair.active, self.pair.standby
+        episodes = {site: self.plan_faults(site, roles, change) for site, roles in self.converge().items()}
+        extras = [pair.cut, pair.cut_some, pair.slow] + [pair.fill_memory, pair.repeat_follow] * (change == "none")
+        events = [episode.run for episode in episodes.values() if episode.faults]
+        events += self.rng.sample(extras, self.rng.choice([0, 0, 1, 2])) + ([] if change == "none" else [getattr(pair, change)])
+        spread = self.rng.choice([0.3, 1.5])
+        delays = [0.2 + self.rng.uniform(0, spread) for _ in events]
+        start = time.monotonic()
+        # As in Redis, the replica of an active site also serves reads after it has lost its data.
+        replica_sites = [site for site in episodes if not episodes[site].faults or (site is new and change == "none")]
+        with self.traffic.running(replica_sites) as history, ThreadPoolExecutor(8) as pool:
+            list(pool.map(run_later, events, delays))
+            self.converge()
+            pair.active, pair.standby = eventually("the sites settle", pair.settled)
+            self.traffic.expect_progress(pair.active)
+        safe = [site for site, mix in self.mixes.items() if "lost" in mix.forbid or not episodes[site].faults]
+        history.old, history.lossless = old.nodes, {node for site in safe for node in site.nodes}
+        kept_until = pair.kept_until()
+        if pair.active is new and change != "none":
+            self.tally["changes by " + change] += 1
+            history.switch_at, history.forced = start + delays[-1], change == "force" and not self.options.control
+            history.kept_until = kept_until if new in safe else -math.inf
+            if history.forced and not any(fault.destroys for fault in episodes[old].faults):
+                history.saved = pair.saved_files(old)
+        # As in Redis, a failover during a key-by-key move can lose single keys of the slot.
+        self.traffic.read_final(pair.active, [slot for fault in episodes[old].faults
+                                              if isinstance(fault, Reshard) and len(episodes[old].faults) > 1
+                                              for slot, _ in fault.started])
+        self.judge(history)
+        self.write_baseline()
+        await_equal(cluster_of(pair.active), cluster_of(pair.standby), RECOVERY_SECONDS)
+
+    def judge(self, history):
+        self.tally["writes"] += sum(o.kind == APPEND and o.outcome == OK for o in history.operations)
+        self.tally["standby reads"] += sum(s.reads[0].node not in history.old and s.reads[0].end < history.switch_at
+                                           for s in history.snapshots)
+        found = check(history)
+        self.tally.update(found.keys())
+        if found and not self.options.control:
+            key = min(min(found.items())[1], key=repr)[0]
+            print(*(o for o in history.operations if o.key == key), "final: %s" % history.final[key], sep="\n")
+            raise Failed("; ".join("%s (%s): %s" % (name, ANOMALIES[name], sorted(pairs, key=repr)[:3])
+                                   for name, pairs in sorted(found.items())))
+
+    def explain_failure(self):
+        for site in self.mixes:
+            for node in site.nodes:
+                with suppress(*UNAVAILABLE):
+                    print("--- node %d:" % node, *call(node, "CLUSTER", "SITE", "STATUS", timeout=1).decode().split())
+            explain_failure(site)
+
+
+def main():
+    options = parse_options()
+    if not os.environ.get("SLOTWIRE_NODESIM"):
+        sys.exit("set SLOTWIRE_NODESIM to the simulator's build; see docs/internals/simulator.md")
+    if not options.in_lab:
+        return run_seeds(options) if options.seeds or options.minutes else start_lab(options).returncode
+    run = Run(options)
+    try:
+        run.begin()
+        for number in range(1, options.episodes + 1):
+            change = run.rng.choice(options.changes)
+            print("%.3f episode %d: %s" % (time.monotonic(), number, change), flush=True)
+            run.episode(change)
+    except Exception:
+        run.explain_failure()
+        raise
+    for name in ("writes", "standby reads", *["lost", "two_writers"] * options.control):
+        if not run.tally[name]:
+            raise Failed("the run proves nothing, because it has no %r" % name)
+    print("passed with " + ", ".join("%s: %d" % entry for entry in sorted(run.tally.items())))
+    return 0
+
+
+end_with(main)
