@@ -205,6 +205,41 @@ static void test_random_links_and_options(void **state)
     }
 }
 
+/* Returns the time of a download whose sender starts with CUBIC, and changes to BBR. With
+ * `changes`, it changes again in random states, including recoveries. */
+static uint64_t switched_download_us(struct sim_config c, bool changes)
+{
+    static struct sim s;
+    struct rng rng;
+    rng_seed(&rng, c.seed);
+    sim_begin(&s, &c, TEST_NOW_US);
+    const struct sim_app *sender = &s.node[1].app, *receiver = &s.node[0].app;
+    while (!sim_over(&s)) {
+        if (sender->stream && !sender->closed && !sender->ended && rng_below(&rng, 10) == 0)
+            stream_set_congestion(sender->stream, changes
+                                                      ? (enum congestion_control)rng_below(&rng, 3)
+                                                      : CONGESTION_BBR);
+        sim_step(&s, true);
+        assert_true(s.now_us < TEST_NOW_US + 3600ull * 1000000);
+    }
+    assert_int_equal(receiver->received, c.bytes[1]);
+    uint64_t elapsed_us = receiver->progress_us - TEST_NOW_US;
+    sim_end(&s, true);
+    return elapsed_us;
+}
+
+static void test_congestion_control_changes_on_an_open_connection(void **state)
+{
+    struct sim_config c = {.seed = 1,
+                           .bytes = {1, 4 << 20},
+                           .link = {.delay_us = 25000, .loss = 0.01, .rate_bps = 200000000}};
+    assert_true(2 * switched_download_us(c, false) < run(c).elapsed_us);
+    c.link.reorder = 0.05;
+    c.link.reorder_us = 20000;
+    for (; c.seed <= 3; c.seed++)
+        (void)switched_download_us(c, true);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -218,6 +253,7 @@ int main(void)
         cmocka_unit_test(test_large_frames_under_all_faults_together),
         cmocka_unit_test(test_marks_instead_of_losses),
         cmocka_unit_test(test_line_that_loses_what_may_be_marked),
+        cmocka_unit_test(test_congestion_control_changes_on_an_open_connection),
         cmocka_unit_test(test_random_links_and_options),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
