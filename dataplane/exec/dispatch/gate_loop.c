@@ -1,5 +1,6 @@
 #include "gate_loop.h"
 #include "aof_commit.h"
+#include "cluster_view.h"
 #include "field_expiry.h"
 #include "gate_private.h"
 #include "park.h"
@@ -17,7 +18,10 @@ static bool expired_delete(struct worker *w)
     unsigned steps = 0;
     for (; g->hidden_first && steps < DELETIONS_MAX; steps++) {
         uint32_t hidden = g->hidden;
-        enum expired_step step = expired_delete_step(w, gate_expiry_first(g));
+        /* A standby only hides expired keys, like a replica. Its source may be unreachable. */
+        enum expired_step step = site_is_read_only(w->node->cluster)
+                                     ? EXPIRED_GONE
+                                     : expired_delete_step(w, gate_expiry_first(g));
         /* A pause that begins during the step hides the key again. */
         if (step == EXPIRED_LATER || g->hidden != hidden)
             break;
