@@ -174,7 +174,7 @@ def await_equal(active, standby, seconds=30):
             return expect_equal(active, standby)
         except (Failed, OSError, Closed) as error:
             if time.monotonic() > end:
-                raise Failed("not equal within %d s: %s" % (seconds, error)) from None
+                raise Failed("not equal within %d s: %s" % (seconds, error)) from error
         time.sleep(pause)
         pause = min(2 * pause, 2)
 

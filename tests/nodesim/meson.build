@@ -101,10 +101,14 @@ simulated_labs = {
   'slot_import_round': ['slot_import.sh', 'round'],
   'slot_migration': ['slot_migration.sh', ''],
 
+  'standby_gate': ['standby.sh', 'standby_gate'],
+
   'nemesis_sync': ['nemesis/run.py', 'sync', '--directive', 'lcores 4'],
   'nemesis_operator': ['nemesis/run.py', 'operator', '--directive', 'lcores 2'],
   'nemesis_site': ['nemesis/run.py', 'site --episodes 3 --alone isolate disaster --faults voters commands replace'],
   'nemesis_site_shards': ['nemesis/run.py', 'site --shards 3'],
+  'nemesis_standby': ['nemesis/standby_run.py', '--episodes 6'],
+  'nemesis_standby_control': ['nemesis/standby_run.py', '--control --changes force --episodes 4 --faults'],
   'nemesis_sync_control': ['nemesis/run.py', 'sync --control --faults depose --overlap 1 --episodes 3'],
 }
 foreach mix : ['planned', 'durable', 'wipe', 'moving', 'stranded', 'all', 'sync_memory', 'site_async']

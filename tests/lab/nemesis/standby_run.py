@@ -42,7 +42,7 @@ SITE_MIXES = {
     "rdb": Mix(("restart", "snapshots", "failover", "atomic"), 1, 0, ("save 3600 1",), INTEGRITY, site=True),
 }
 CHOICES = {"lcores": (1, 1, 2, 3), "repl-backlog-size": ("16kb", "1mb", "16mb"), "repl-timeout": (3, 10),
-           "site-compression": ("lz4", "no"), "site-copy-rate": (0, 0, "1mb"),
+           "site-compression": ("lz4", "no"), "site-copy-rate": (0, 0, "1mb"), "repl-ping-replica-period": (1,),
            "rdbcompression": ("no",),  # the checker searches the saved files
            "cluster-slot-migration-log-max-len": (4,)}  # a long list is slow to poll
 CHANGES = "none", "none", "switchover", "switchover", "abort", "force"
