@@ -259,6 +259,19 @@ static uint64_t string_elements(const struct queued_command *q, const struct ent
                : 0;
 }
 
+/* Descents, filters and lists in a JSON path can multiply the work, even in a small document. */
+static bool json_may_be_long(const struct queued_command *q)
+{
+    for (uint32_t i = 2; i < q->argc; i++) {
+        struct slice word = q->argv[i];
+        bool may_be_path = word.len > 0 && word.data[0] != '{' && word.data[0] != '"';
+        if (may_be_path && (memmem(word.data, word.len, "..", 2) ||
+                            memchr(word.data, '?', word.len) || memchr(word.data, ',', word.len)))
+            return true;
+    }
+    return false;
+}
+
 static bool key_measure(void *arg, const struct queued_command *q, const struct key *key,
                         bool written)
 {
@@ -280,8 +293,11 @@ static bool exec_is_long(struct call *c, const struct transaction *t)
 {
     struct exec_size size = {.c = c};
     bool may = false;
-    for (const struct queued_command *q = t->first; q && !may; q = q->next)
-        may = size_matters(q);
+    for (const struct queued_command *q = t->first; q; q = q->next) {
+        if (q->command->acl & ACL_JSON && json_may_be_long(q))
+            return true;
+        may = may || size_matters(q);
+    }
     return may && !exec_each_key(c->ks, t, key_measure, &size);
 }
 
