@@ -2,6 +2,7 @@
 #include "byte_mask.h"
 #include "check.h"
 #include "hot.h"
+#include "vec128.h"
 
 /* What one block of a run passes on to the next. */
 struct scan {
@@ -22,11 +23,12 @@ static hot_inline uint32_t scan_strings(struct scan *s, byte_block block)
         inside &= ~(uint32_t)escaped;
         s->escaped = (uint32_t)(escaped >> BYTE_BLOCK);
     }
-    inside ^= inside << 1;
-    inside ^= inside << 2;
-    inside ^= inside << 4;
-    inside ^= inside << 8;
-    inside ^= inside << 16;
+#ifdef VEC128_CLMUL
+    inside = (uint32_t)vec_low(vec_clmul(vec_make(inside, 0), 0, vec_make(UINT32_MAX, 0), 0));
+#else
+    for (unsigned shift = 1; shift < 32; shift *= 2)
+        inside ^= inside << shift;
+#endif
     inside ^= s->in_string;
     s->in_string = -(inside >> 31);
     return inside;
@@ -36,9 +38,14 @@ static hot_inline uint32_t scan_strings(struct scan *s, byte_block block)
 static hot_inline uint32_t scan_block(struct scan *s, byte_block block)
 {
     uint32_t outside = ~scan_strings(s, block);
-    uint32_t opens = byte_mask((block | 0x20) == '{'), closes = byte_mask((block | 0x20) == '}');
+    uint32_t opens = byte_mask((block | 0x20) == '{') & outside;
+    uint32_t closes = byte_mask((block | 0x20) == '}') & outside;
+    if (s->depth > __builtin_popcount(closes)) { /* the whole block is within one item */
+        s->depth += __builtin_popcount(opens) - __builtin_popcount(closes);
+        return 0;
+    }
     uint32_t top = s->depth == 0 ? UINT32_MAX : 0;
-    for (uint32_t brackets = (opens | closes) & outside; brackets; brackets &= brackets - 1) {
+    for (uint32_t brackets = opens | closes; brackets; brackets &= brackets - 1) {
         uint32_t bit = brackets & -brackets;
         s->depth += opens & bit ? 1 : -1;
         top = (top & (bit - 1)) | (s->depth == 0 ? -bit : 0);

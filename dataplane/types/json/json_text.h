@@ -29,6 +29,13 @@ uint8_t json_escape_letter(uint8_t letter);
  */
 size_t json_utf8_len(struct slice text);
 
+/* Overlaps the cache misses that a scan would take one after the other. */
+static inline void json_text_prefetch(struct slice text)
+{
+    for (size_t at = 0; at < text.len; at += 64)
+        __builtin_prefetch(text.data + at);
+}
+
 static inline struct slice json_text_from(struct slice text, size_t offset)
 {
     return slice_from(text.data + offset, text.len - offset);
