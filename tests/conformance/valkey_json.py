@@ -167,7 +167,11 @@ def replica_follows(node, valkey):
             path = "$" + walk(document)[0]
             batch.append(command(key, document)[0] if not document or rng.random() < 0.5 else rng.choice([
                 ["JSON.MERGE", key, path, text(3)], ["JSON.NUMPOWBY", key, path, 0], ["JSON.DEL", key, '$..[?@=~"^a"]'],
-                ["JSON.SET", key, path, "[0.12345]", "FPHA", "FP16"], ["JSON.ARRPOP", key, "$..[?@[-9]]"]]))
+                ["JSON.SET", key, path, "[0.12345]", "FPHA", "FP16"], ["JSON.ARRPOP", key, "$..[?@[-9]]"],
+                ["JSON.CLEAR", key, path + ".*"], ["JSON.ARRTRIM", key, "$.*", -3, -2], ["JSON.DEL", key, "$..a"],
+                ["JSON.SET", key, "$..b", text()], ["JSON.SET", key, "$.*.n", text()], ["JSON.ARRINSERT", key, "$..*", 0, 1],
+                ["JSON.NUMINCRBY", key, "$..[0,0]", 1], ["JSON.DEL", key, "$.*[1,7]"], ["JSON.TOGGLE", key, "..c"],
+                ["JSON.ARRAPPEND", key, ".*", 1], ["JSON.SET", key, "$['a','c']", 1]]))
         node.pipeline(batch)
         assert node.call("WAIT", 1, 15000) == 1
         for words, ours, theirs in zip(batch, documents(node), documents(valkey)):

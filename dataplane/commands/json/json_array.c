@@ -123,6 +123,20 @@ void cmd_json_arrpop(struct call *c)
     json_call_run(c, arrpop);
 }
 
+/* Logs the resolved range, because valkey-json does not count negative bounds from the end. */
+static bool trim_log(const struct json_change *change, int64_t start, int64_t end)
+{
+    struct json_call *j = change->j;
+    struct json first, last;
+    if (!j->logs_effects || start == end)
+        return json_effect_set(j, change->key, change->match->place, JSON_LITERAL("[]"));
+    if (!json_result_integer(j, start, &first) || !json_result_integer(j, end - 1, &last))
+        return false;
+    struct slice range[] = {json_text(first), json_text(last)};
+    return json_effect_add(j, change->key, change->match->place,
+                           (struct json_words){j->call->argv[0], range, 2});
+}
+
 static bool trim_edit(struct json_change *change, struct json_draft *d)
 {
     const int64_t *range = change->arg;
@@ -132,7 +146,7 @@ static bool trim_edit(struct json_change *change, struct json_draft *d)
             end = json_index_clamp(range[1], length) + 1;
     if (length == 0 || range[0] >= length || start >= end)
         start = end = 0;
-    return json_changed_length(change, (size_t)(end - start)) &&
+    return trim_log(change, start, end) && json_changed_length(change, (size_t)(end - start)) &&
            json_draft_remove(w, d, (size_t)end, (size_t)(length - end)) &&
            json_draft_remove(w, d, 0, (size_t)start);
 }
@@ -145,6 +159,9 @@ static bool arrtrim(struct json_call *j)
     if (!json_arg_integer(j, 3, &range[0]) || !json_arg_integer(j, 4, &range[1]))
         return false;
     struct json_update u = json_update_of(j, &operation, range);
+    u.change.effect = (struct json_words){0};
+    if (range[0] < 0 || range[1] < 0)
+        json_effects_enable(j);
     u.no_match = NOT_AN_ARRAY;
     return json_update_run(&u);
 }

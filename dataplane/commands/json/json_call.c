@@ -4,7 +4,7 @@
 #define COST_PER_ELEMENT 100
 #define FREE_BUDGET 256 /* nodes that a command frees itself */
 
-/* The command needs no error reply: it has replied, or it restarts. */
+/* The error of a command that restarts, and therefore has no reply. */
 static const char SILENT[] = "";
 
 bool json_call_expect(struct json_call *j, size_t cost)
@@ -61,10 +61,11 @@ bool json_call_find(struct json_call *j, const struct key *key, struct aggregate
                     struct json *root)
 {
     *root = JSON_NONE;
-    if (!aggregate_find(j->call, key, OBJ_JSON, a))
-        return json_fail(&j->work, SILENT);
+    if (!aggregate_try_find(j->call, key, OBJ_JSON, a)) /* RedisJSON's text, with Redis's code */
+        return json_fail(&j->work, "WRONGTYPE Existing key has wrong Redis type");
     if (a->object) {
         *root = json_document_value(a->object);
+        json_text_prefetch(json_text(*root));
         j->document_bytes += json_text_bytes(*root);
     }
     return true;

@@ -14,6 +14,12 @@ void json_effects_enable(struct json_call *j)
     j->logs_effects = repl_is_on(j->call->worker);
 }
 
+void json_effects_enable_for(struct json_call *j, const struct json_path *path)
+{
+    if (!path->is_portable || (!path->is_definite && j->call->worker->config->repl_assume_modules))
+        json_effects_enable(j);
+}
+
 /* Returns false if effects are not, or no longer, collected. */
 static bool budget_take(struct json_call *j, size_t bytes)
 {

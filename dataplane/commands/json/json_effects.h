@@ -9,6 +9,10 @@
 /* Call before the first change. Otherwise, or without a log, the other functions do nothing. */
 void json_effects_enable(struct json_call *j);
 
+/* The same, if the path has a filter or a negative index. Any path with several possible matches
+ * also needs it if a replica may run valkey-json, which treats some such matches differently. */
+void json_effects_enable_for(struct json_call *j, const struct json_path *path);
+
 struct json_words {
     struct slice name;
     const struct slice *after_path; /* their bytes last until the command ends */

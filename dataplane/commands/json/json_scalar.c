@@ -6,61 +6,89 @@
 
 struct arithmetic {
     enum { ADD, MULTIPLY, POWER } operation;
-    bool has_operand;
-    struct json_number operand;
+    struct json operand;
 };
 
-static bool operand_parse(struct json_call *j, struct json_number *n)
+static bool operand_parse(struct json_call *j, struct json *operand)
 {
-    struct json_parsed parsed;
-    if (parse_i64(j->call->argv[3], &n->integer)) {
-        *n = (struct json_number){true, n->integer, (double)n->integer};
-        return true;
-    }
-    if (!json_arg_value(j, 3, JSON_AS_GIVEN, &parsed) || json_kind(parsed.value) != JSON_IS_NUMBER)
-        return json_fail(&j->work, "bad input number");
-    *n = json_number_of(json_text(parsed.value));
+    struct json_parsed parsed = {.value = json_flat(j->call->argv[3])};
+    if (!parse_i64(j->call->argv[3], &(int64_t){0}) &&
+        !json_arg_value(j, 3, JSON_AS_GIVEN, &parsed))
+        return false;
+    *operand = parsed.value;
+    return json_kind(*operand) == JSON_IS_NUMBER || json_fail(&j->work, "bad input number");
+}
+
+static bool integer_parse(struct json v, uint64_t max, __int128 *integer)
+{
+    int64_t small = 0;
+    uint64_t large = 0;
+    bool is_small = parse_i64(json_text(v), &small);
+    if (!is_small && (!parse_u64(json_text(v), &large) || large > max))
+        return false;
+    *integer = is_small ? small : (__int128)large;
     return true;
 }
 
-static bool power_overflows(int64_t base, int64_t exponent, int64_t *result)
+/* Returns false if the product's magnitude needs more than 64 bits. Those of the factors do not. */
+static bool multiply(__int128 *x, __int128 y)
 {
-    if (exponent < 0 || exponent > UINT32_MAX)
-        return true;
-    for (*result = 1; exponent > 0; exponent /= 2)
-        if ((exponent % 2 && __builtin_mul_overflow(*result, base, result)) ||
-            (exponent > 1 && __builtin_mul_overflow(base, base, &base)))
-            return true;
-    return false;
+    uint64_t magnitude;
+    if (__builtin_mul_overflow((uint64_t)(*x < 0 ? -*x : *x), (uint64_t)(y < 0 ? -y : y),
+                               &magnitude))
+        return false;
+    *x *= y;
+    return true;
 }
 
-static bool calculate(struct json_work *w, const struct arithmetic *a, struct json_number *n)
+static bool integer_calculate(const struct arithmetic *a, __int128 *x, __int128 y)
 {
-    n->is_integer &= a->operand.is_integer;
-    if (n->is_integer) {
-        int64_t x = n->integer, y = a->operand.integer;
-        bool overflows = a->operation == ADD        ? __builtin_add_overflow(x, y, &n->integer)
-                         : a->operation == MULTIPLY ? __builtin_mul_overflow(x, y, &n->integer)
-                                                    : power_overflows(x, y, &n->integer);
-        return !overflows || json_fail(w, "ERR numeric overflow");
+    if (a->operation == ADD) {
+        *x += y;
+        return true;
     }
-    double x = n->real, y = a->operand.real;
-    n->real = a->operation == ADD ? x + y : a->operation == MULTIPLY ? x * y : pow(x, y);
-    return isfinite(n->real) || json_fail(w, "ERR result is not a number");
+    if (a->operation == MULTIPLY)
+        return multiply(x, y);
+    __int128 base = *x;
+    for (*x = 1; y > 0 && y <= UINT32_MAX; y >>= 1)
+        if ((y & 1 && !multiply(x, base)) || (y > 1 && !multiply(&base, base)))
+            return false;
+    return y == 0;
+}
+
+/* RedisJSON's arrays of numbers have their own arithmetic, in which integers reach 2^64 - 1. */
+static bool calculate(struct json_work *w, const struct arithmetic *a, struct json_draft *d,
+                      bool in_array)
+{
+    static const char overflow[] = "ERR numeric overflow";
+    char *to = (char *)d->text;
+    uint64_t max = in_array ? UINT64_MAX : INT64_MAX;
+    __int128 i, k;
+    if (integer_parse(json_draft_value(d), max, &i) && integer_parse(a->operand, max, &k)) {
+        if (!integer_calculate(a, &i, k) || i < INT64_MIN || i > max)
+            return json_fail(w, overflow);
+        d->len = i < 0 ? format_i64(to, (int64_t)i) : format_u64(to, (uint64_t)i);
+        return true;
+    }
+    double x = json_number_of(slice_from(to, d->len)).real;
+    double y = json_number_of(json_text(a->operand)).real;
+    x = a->operation == ADD ? x + y : a->operation == MULTIPLY ? x * y : pow(x, y);
+    if (!isfinite(x))
+        return json_fail(w, in_array ? overflow : "ERR result is not a number");
+    d->len = json_number_format(to, (struct json_number){.real = x});
+    return true;
 }
 
 static bool number_edit(struct json_change *change, struct json_draft *d)
 {
     struct json_call *j = change->j;
     struct arithmetic *a = change->arg;
-    struct json_number n = json_number_of(json_text(json_draft_value(d)));
-    a->has_operand = a->has_operand || operand_parse(j, &a->operand);
-    if (!a->has_operand || !calculate(&j->work, a, &n))
+    const struct json_place *place = change->match->place;
+    if ((!a->operand.text && !operand_parse(j, &a->operand)) ||
+        !calculate(&j->work, a, d, place && !place->key.name.text))
         return false;
-    d->len = json_number_format((char *)d->text, n);
     return json_changed(change, json_draft_value(d)) &&
-           (a->operation != POWER ||
-            json_effect_set(j, change->key, change->match->place, json_draft_value(d)));
+           (a->operation != POWER || json_effect_set(j, change->key, place, json_draft_value(d)));
 }
 
 static bool number_run(struct json_call *j)

@@ -200,7 +200,8 @@ static bool set_or_merge(struct json_call *j)
     if (root.text ? !json_path_compile(&j->work, c->argv[2], &s.path)
                   : !json_path_try(j, c->argv[2], &s.path))
         return false;
-    if (s.merges || c->argc > 5 || !s.path.is_portable)
+    json_effects_enable_for(j, &s.path);
+    if (s.merges || c->argc > 5)
         json_effects_enable(j);
     bool is_whole = !root.text || (!s.path.steps && !s.merges);
     if (is_whole ? !root_set(j, &s, &a)
@@ -231,6 +232,7 @@ struct triple {
     struct triple *owner; /* the first triple with this key; only it uses the remaining members */
     struct triple *below[2]; /* a search tree on the bits of the key's hash */
     struct json document;
+    struct json_node *held; /* the reference to a document that is a new tree */
     bool changed;
     struct json_store store;
 };
@@ -272,16 +274,27 @@ static bool triples_parse(struct json_call *j, struct triple **link)
     return true;
 }
 
+static void held_drop(struct json_work *w, void *triple)
+{
+    struct triple *t = triple;
+    json_node_drop(&w->garbage, t->held);
+    t->held = NULL;
+}
+
 static bool triple_apply(struct json_call *j, struct triple *t)
 {
+    struct triple *owner = t->owner;
+    if (t == owner && !json_at_end(&j->work, held_drop, t))
+        return false;
     struct json_draft d;
-    json_draft_init(&d, t->owner->document);
+    json_draft_init(&d, owner->document);
+    held_drop(&j->work, owner);
     bool done = json_change_draft(&t->set.change, &d);
     struct json result = json_draft_value(&d);
-    done = done && json_keep(&j->work, &result);
-    t->owner->document = done ? result : JSON_NONE;
-    t->owner->changed |= t->set.change.changed > 0;
-    json_draft_drop(&j->work, &d);
+    done = done && (d.tree || json_keep(&j->work, &result));
+    owner->held = d.tree;
+    owner->document = done ? result : JSON_NONE;
+    owner->changed |= t->set.change.changed > 0;
     return done;
 }
 

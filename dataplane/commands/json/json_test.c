@@ -134,6 +134,17 @@ static void test_updates(void **state)
     IS("GET k", "nil");
 }
 
+static void test_integer_ranges(void **state)
+{
+    SET("k $ {'n':9223372036854775807,'a':[9223372036854775807,-2]}");
+    IS("NUMINCRBY k n 1", "-ERR numeric overflow");
+    IS("NUMMULTBY k a[0] 2", "18446744073709551614");
+    IS("NUMMULTBY k a[0] 18446744073709551614", "-ERR numeric overflow");
+    IS("NUMPOWBY k a[1] -1", "-ERR numeric overflow");
+    IS("NUMPOWBY k a[1] 63", "-9223372036854775808");
+    IS("NUMMULTBY k n 1e300", "-ERR result is not a number");
+}
+
 static void test_resp3(void **state)
 {
     SET("k $ {'a':[true,1.5,'s'],'n':1}");
@@ -149,7 +160,7 @@ static void test_resp3(void **state)
 static void test_failed_command_changes_nothing(void **state)
 {
     for (unsigned count = 1; count <= 10000; count *= 100) {
-        SET("k $ [[],%s[9223372036854775807]]", times(count, "[1],"));
+        SET("k $ [[],%s[18446744073709551615]]", times(count, "[1],"));
         char *text = strdup(ask("JSON.GET k"));
         IS("NUMINCRBY k $..* 1", "-ERR numeric overflow");
         IS("ARRINSERT k $[*] 1 0", "-ERR index out of bounds");
@@ -172,6 +183,8 @@ static void test_large_document_and_its_copy(void **state)
     IS("GET copy $.a[15000,-1]", "[{'x':1},0]");
     assert_int_equal(strlen(ask("JSON.GET copy $..x")), 40001);
     assert_true(atol(ask("MEMORY USAGE copy") + 1) > 220000);
+    IS("MSET copy a[0] 7 copy n 8 copy a[1] 9", "+OK");
+    IS("GET copy $.a[:2] n", "{'$.a[:2]':[7,9],'n':[8]}");
     SET("k s 0");
     assert_true(atol(ask("MEMORY USAGE k") + 1) < 100);
 }
@@ -194,6 +207,31 @@ static void test_limits(void **state)
     test_node_config(node, "json-max-document-size", "10");
     IS("ARRAPPEND k $ 1", "-ERR document exceeds maximum allowed size (json-max-document-size)");
     SET("k [0] 'still-too-long'");
+}
+
+/* The document is small, so only the path makes these requests long. */
+static void test_expensive_path_lets_others_run(void **state)
+{
+    static const char *const requests[] = {
+        "JSON.GET k $..*..*..x\r\n", "MULTI\r\nJSON.GET k $..*..*..x\r\nEXEC\r\n",
+        "EVAL \"return redis.call('JSON.GET', KEYS[1], '$..*..*..x')\" 1 k\r\n"};
+    SET("k $ %s%s", times(60, "["), times(60, "]"));
+    test_node_job_budget(node, 0);
+    for (size_t i = 0; i < count_of(requests); i++) {
+        test_stream_push(client->stream, requests[i], strlen(requests[i]));
+        for (int loop = 0; loop < 10; loop++)
+            test_lcore_run(node, 0);
+        assert_true(test_is_waiting(client));
+        test_node_run(node);
+        assert_non_null(strstr(test_replies(client, NULL), "$2\r\n[]\r\n"));
+    }
+}
+
+static void test_match_limit(void **state)
+{
+    SET("k $ [[%s0]]", times(200000, "0,"));
+    assert_string_equal(ask("JSON.GET k $[%s0][*]", times(24, "0,")),
+                        "-ERR path has more than 5000000 matches");
 }
 
 static void test_propagation(void **state)
@@ -225,10 +263,13 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_canonical_text, setup, teardown),
         cmocka_unit_test_setup_teardown(test_paths, setup, teardown),
         cmocka_unit_test_setup_teardown(test_updates, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_integer_ranges, setup, teardown),
         cmocka_unit_test_setup_teardown(test_resp3, setup, teardown),
         cmocka_unit_test_setup_teardown(test_failed_command_changes_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_large_document_and_its_copy, setup, teardown),
         cmocka_unit_test_setup_teardown(test_limits, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_expensive_path_lets_others_run, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_match_limit, setup, teardown),
         cmocka_unit_test_setup_teardown(test_propagation, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -33,8 +33,7 @@ bool json_update_apply(struct json_update *u)
         json_key_delete(j);
         return true;
     }
-    if (!path.is_portable)
-        json_effects_enable(j);
+    json_effects_enable_for(j, &path);
     if (!json_change_select(change, root, &path))
         return false;
     if (path.is_legacy && u->no_match && !change->edits)

@@ -35,10 +35,8 @@ static bool find(struct call *c, const struct key *key, enum obj_type type, unsi
     struct entry *e = ks_find(c->ks, key, flags);
     if (!e)
         return true;
-    if (entry_type(e) != type) {
-        reply_error(c->reply, REPLY_WRONG_TYPE);
+    if (entry_type(e) != type)
         return false;
-    }
     a->entry = e;
     a->object = entry_object(e);
     if (!is_embedded(a->object))
@@ -46,15 +44,27 @@ static bool find(struct call *c, const struct key *key, enum obj_type type, unsi
     return true;
 }
 
-bool aggregate_find(struct call *c, const struct key *key, enum obj_type type, struct aggregate *a)
+static bool wrong_type(struct call *c)
+{
+    reply_error(c->reply, REPLY_WRONG_TYPE);
+    return false;
+}
+
+bool aggregate_try_find(struct call *c, const struct key *key, enum obj_type type,
+                        struct aggregate *a)
 {
     return find(c, key, type, find_flags(c, key), a);
+}
+
+bool aggregate_find(struct call *c, const struct key *key, enum obj_type type, struct aggregate *a)
+{
+    return aggregate_try_find(c, key, type, a) || wrong_type(c);
 }
 
 bool aggregate_find_read(struct call *c, const struct key *key, enum obj_type type,
                          struct aggregate *a)
 {
-    return find(c, key, type, 0, a);
+    return find(c, key, type, 0, a) || wrong_type(c);
 }
 
 /* Returns an empty object, in a's scratch space if its type allows, or NULL. */

@@ -28,6 +28,9 @@ bool aggregate_find(struct call *c, const struct key *key, enum obj_type type, s
  * as a keyspace hit or miss. */
 bool aggregate_find_read(struct call *c, const struct key *key, enum obj_type type,
                          struct aggregate *a);
+/* As aggregate_find(), but leaves the error reply to the caller. */
+bool aggregate_try_find(struct call *c, const struct key *key, enum obj_type type,
+                        struct aggregate *a);
 /* As aggregate_find(), with an empty object when the key is absent: it is stored by
  * aggregate_close(). False also when memory is short. */
 bool aggregate_open(struct call *c, const struct key *key, enum obj_type type, struct aggregate *a);

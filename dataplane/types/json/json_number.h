@@ -5,7 +5,7 @@
 
 #define JSON_NUMBER_MAX 2000 /* characters of a number in the input */
 
-/* An integer above INT64_MAX counts as a double in arithmetic and comparisons. */
+/* An integer above INT64_MAX is a double here. */
 struct json_number {
     bool is_integer;
     int64_t integer;

@@ -367,7 +367,10 @@ bool json_parse(struct json_work *w, struct slice text, struct json_parse_option
             break;
         at += json_parser_feed(&p, slice_from(text.data + at, len), last);
     }
-    if (p.syntax_error)
+    if (p.syntax_error && at > 0 && text.data[at - 1] >= 0x80 &&
+        p.syntax_error != JSON_EOF_IN_STRING && json_utf8_len(json_text_from(text, at - 1)) == 0)
+        w->error = "Couldn't parse as UTF-8 string";
+    else if (p.syntax_error)
         error_locate(w, p.syntax_error, slice_from(text.data, at));
     *parsed = (struct json_parsed){json_parser_value(&p), p.deepest};
     bool done = !w->error && json_keep(w, &parsed->value);
