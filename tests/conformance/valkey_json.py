@@ -1,4 +1,4 @@
-"""valkey_json.py [COMMANDS]: compares the JSON commands with valkey-json's, exchanges RDB files, and feeds a Valkey replica.
+"""valkey_json.py [COMMANDS]: compares the JSON commands with valkey-json's, exchanges RDB files, and replicates both ways.
 
 The node follows RedisJSON, so the comparison keeps to what both modules share. It compares parsed values, and only the
 presence of an error. The modules order members differently, so the order of several matches is ignored as well.
@@ -179,13 +179,30 @@ def replica_follows(node, valkey):
     valkey.call("REPLICAOF", "NO", "ONE")
 
 
+def node_follows(node, valkey):
+    node.call("REPLICAOF", valkey.host, valkey.port)
+    wait_for("the full resync", lambda: info(node)["master_link_status"] == "up")
+    primary = valkey.client
+    primary.call("DEL", *KEYS)
+    for _ in range(40):
+        primary.pipeline([command(key, document)[0] for key, document in zip(KEYS, documents(primary))])
+    # valkey-json keeps an emptied document.
+    for key, start, (name, path) in zip(KEYS, ['{"a":1}', '{"a":1}', "[1]"], [("SET", "$.b"), ("MSET", "b"), ("ARRAPPEND", "$")]):
+        primary.pipeline([["JSON.SET", key, "$", start], ["JSON.DEL", key, "$.*"], [f"JSON.{name}", key, path, 2]])
+    assert primary.call("WAIT", 1, 15000) == 1
+    assert documents(node)[:3] == [{"b": 2}, {"b": 2}, [2]]
+    assert canonical(documents(node)) == canonical(documents(primary))
+    node.call("REPLICAOF", "NO", "ONE")
+
+
 def main():
     count = int(sys.argv[1]) if len(sys.argv) > 1 else test_size(20000, 1000000)
     seed = default_seed()
     print(f"SLOTWIRE_SEED={seed}", flush=True)
     rng.seed(seed)
     node = Client(NODE)
-    with Stock("10.77.0.254", 7500, "--loadmodule", os.path.abspath(os.environ["VALKEY_JSON"])) as valkey:
+    module = os.path.abspath(os.environ["VALKEY_JSON"])
+    with Stock("10.77.0.254", 7500, "--loadmodule", module, "--repl-diskless-sync-delay", "0") as valkey:
         comparison = Comparison(node, valkey.client)
         for _ in range(count // len(KEYS)):
             comparison.round()
@@ -195,6 +212,7 @@ def main():
         file_moves(valkey.client, node)
         node.call("DEL", KEYS[0])
         replica_follows(node, valkey.client)
+        node_follows(node, valkey)
 
 
 main()

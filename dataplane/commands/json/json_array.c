@@ -56,6 +56,7 @@ static bool insert(struct json_call *j)
         in.depth = parsed.depth > in.depth ? parsed.depth : in.depth;
     }
     struct json_update u = json_update_of(j, in.appends ? &at_end : &at_index, &in);
+    u.adds_elements = true;
     u.change.atomic_growth = in.count == 1 ? json_text_bytes(in.values[0]) + 1 : 0;
     u.no_match = NOT_AN_ARRAY;
     return json_update_run(&u);

@@ -172,6 +172,14 @@ static bool options_parse(struct json_call *j, struct set *s, enum json_precisio
     return !j->work.error;
 }
 
+static bool emptied_restore(const struct set *s, struct aggregate *a, struct json *root)
+{
+    const struct json_step *step = s->path.steps;
+    bool adds_to_root = step && s->path.is_definite && !s->path.is_invalid && !step->next &&
+                        step->keys.name.text && !s->only_existing;
+    return !adds_to_root || json_store_emptied(s->change.j, a, JSON_LITERAL("{}"), root);
+}
+
 static bool root_set(struct json_call *j, struct set *s, struct aggregate *a)
 {
     if (a->object ? s->only_new : s->only_existing)
@@ -199,6 +207,8 @@ static bool set_or_merge(struct json_call *j)
         return false;
     if (root.text ? !json_path_compile(&j->work, c->argv[2], &s.path)
                   : !json_path_try(j, c->argv[2], &s.path))
+        return false;
+    if (!emptied_restore(&s, &a, &root))
         return false;
     json_effects_enable_for(j, &s.path);
     if (s.merges || c->argc > 5)
@@ -259,7 +269,8 @@ static bool triples_parse(struct json_call *j, struct triple **link)
         *t = (struct triple){.set.change = {.j = j, .key = &c->keys[i]}};
         t->owner = owner_find(&owners, t);
         if (!json_call_find(j, &c->keys[i], &a, &t->document) ||
-            !json_path_compile(&j->work, c->argv[3 * i + 2], &t->set.path))
+            !json_path_compile(&j->work, c->argv[3 * i + 2], &t->set.path) ||
+            !emptied_restore(&t->set, &a, &t->document))
             return false;
         if (!t->document.text && t->set.path.steps)
             return json_fail(&j->work, NOT_AT_ROOT);

@@ -72,3 +72,10 @@ bool json_store(struct json_call *j, struct aggregate *a, struct json v)
     json_store_commit(j, a, &s);
     return true;
 }
+
+bool json_store_emptied(struct json_call *j, struct aggregate *a, struct json empty,
+                        struct json *root)
+{
+    return a->object || !call_is_applied(j->call) ||
+           (json_store(j, a, empty) && json_call_find(j, a->key, a, root));
+}

@@ -2,6 +2,7 @@
  */
 #include "json_update.h"
 #include "families.h"
+#include "json_store.h"
 
 struct json_update json_update_of(struct json_call *j, const struct json_operation *operation,
                                   void *arg)
@@ -23,6 +24,9 @@ bool json_update_apply(struct json_update *u)
     struct json root;
     struct json_path path;
     if (!json_call_find(j, change->key, &a, &root))
+        return false;
+    if (u->adds_elements && json_path_is_root(u->path) &&
+        !json_store_emptied(j, &a, JSON_LITERAL("[]"), &root))
         return false;
     if (!root.text)
         return change->operation->deletes || json_fail(&j->work, JSON_NO_KEY);

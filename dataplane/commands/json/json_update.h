@@ -8,6 +8,7 @@ struct json_update {
     struct slice path;
     const char *no_match; /* the error if a legacy path has no match of the right kind; or NULL */
     enum json_format format;
+    bool adds_elements;
 };
 
 /* Returns an update for "NAME key [path [argument...]]", whose effects have the same form. */

@@ -265,7 +265,7 @@ bool json_path_compile(struct json_work *w, struct slice text, struct json_path 
 {
     *path = (struct json_path){
         .is_legacy = json_path_is_legacy(text), .is_definite = true, .is_portable = true};
-    if (text.len == 1 && (text.data[0] == '.' || text.data[0] == '$'))
+    if (json_path_is_root(text))
         return true;
     if (text.len > JSON_PATH_MAX && !w->unlimited)
         return json_failf(w, "ERR path is longer than %d bytes", JSON_PATH_MAX);

@@ -57,4 +57,9 @@ static inline bool json_path_is_legacy(struct slice text)
            (text.len > 1 && text.data[1] != '.' && text.data[1] != '[');
 }
 
+static inline bool json_path_is_root(struct slice text)
+{
+    return text.len == 1 && (text.data[0] == '.' || text.data[0] == '$');
+}
+
 bool json_path_compile(struct json_work *w, struct slice text, struct json_path *path);
