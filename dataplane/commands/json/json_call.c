@@ -65,7 +65,8 @@ bool json_call_find(struct json_call *j, const struct key *key, struct aggregate
         return json_fail(&j->work, "WRONGTYPE Existing key has wrong Redis type");
     if (a->object) {
         *root = json_document_value(a->object);
-        json_text_prefetch(json_text(*root));
+        if (!is_embedded(a->object)) /* dispatch has prefetched the entry */
+            json_text_prefetch(json_text(*root));
         j->document_bytes += json_text_bytes(*root);
     }
     return true;

@@ -125,6 +125,20 @@ static bool get_several(struct json_call *j, const struct get *g)
     return !j->work.error && json_reply_text(j, first, g->custom_layout);
 }
 
+/* The fast path for a whole flat document. */
+static bool root_reply(struct reply *r, struct slice text, bool is_legacy)
+{
+    if (is_legacy) {
+        reply_bulk(r, text);
+        return true;
+    }
+    reply_bulk_begin(r, text.len + 2);
+    reply_raw(r, slice_str("["));
+    reply_raw(r, text);
+    reply_raw(r, slice_str("]\r\n"));
+    return true;
+}
+
 static bool get(struct json_call *j)
 {
     struct call *c = j->call;
@@ -144,10 +158,8 @@ static bool get(struct json_call *j)
     struct json_result r = {.is_legacy = g.is_legacy};
     if (!json_path_compile(&j->work, g.paths[0], &path))
         return false;
-    if (!path.steps && g.is_legacy && !g.custom_layout && !json_is_tree(g.root)) {
-        reply_bulk(c->reply, json_text(g.root));
-        return true;
-    }
+    if (!path.steps && !g.custom_layout && !json_is_tree(g.root))
+        return root_reply(c->reply, json_text(g.root), g.is_legacy);
     if (!result_select(j, g.root, &path, &r) || result_is_missing(&r))
         return json_fail(&j->work, JSON_NO_PATH);
     return json_reply_text(j, &r, g.custom_layout);

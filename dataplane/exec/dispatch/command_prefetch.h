@@ -35,8 +35,9 @@ static inline bool command_hint_has_key(const struct command_hint *hint)
 }
 
 /* The categories of commands that work on aggregates. Scripts may work on any type. */
-#define ACL_AGGREGATES \
-    (ACL_SET | ACL_SORTEDSET | ACL_LIST | ACL_HASH | ACL_GEO | ACL_STREAM | ACL_SCRIPTING)
+#define ACL_AGGREGATES                                                                 \
+    (ACL_SET | ACL_SORTEDSET | ACL_LIST | ACL_HASH | ACL_GEO | ACL_STREAM | ACL_JSON | \
+     ACL_SCRIPTING)
 
 /* Prefetches for count hints (at least one) that are stride bytes apart and belong to one lcore.
  * The objects and first elements of aggregates are prefetched too. */
