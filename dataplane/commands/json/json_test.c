@@ -204,6 +204,12 @@ static void test_limits(void **state)
                         "-ERR path nests more than 8 filters or 64 parentheses");
     SET("k $ ['%s!']", times(60, "a"));
     IS("GET k $[?@=~'^(a|aa)+$']", "-ERR path takes too many steps to evaluate");
+    IS("GET k $[?@=~'(a)\\\\1']", "[]");
+    SET("r $ ['%s1%s']", times(19999, "a"), times(19999, "a"));
+    IS("GET r $[?@=~'[a-z]{20000}']", "-ERR path takes too many steps to evaluate");
+    SET("r $ %s%s", times(60, "["), times(60, "]"));
+    assert_string_equal(ask("JSON.MGET %s$..*..*..x", times(100, "r ")),
+                        "-ERR path takes too many steps to evaluate");
     test_node_config(node, "json-max-document-size", "10");
     IS("ARRAPPEND k $ 1", "-ERR document exceeds maximum allowed size (json-max-document-size)");
     SET("k [0] 'still-too-long'");
@@ -225,6 +231,14 @@ static void test_expensive_path_lets_others_run(void **state)
         test_node_run(node);
         assert_non_null(strstr(test_replies(client, NULL), "$2\r\n[]\r\n"));
     }
+}
+
+static void test_restore_beyond_the_string_limit(void **state)
+{
+    SET("k $ '%s'", times(70000, "0123456789abcdef"));
+    test_node_config(node, "proto-max-bulk-len", "1mb");
+    SAYS("EVAL \"return redis.call('RESTORE', 'l', 0, redis.call('DUMP', 'k'))\" 2 k l", OK);
+    IS("STRLEN l", ":1120000");
 }
 
 static void test_match_limit(void **state)
@@ -270,6 +284,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_limits, setup, teardown),
         cmocka_unit_test_setup_teardown(test_expensive_path_lets_others_run, setup, teardown),
         cmocka_unit_test_setup_teardown(test_match_limit, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_restore_beyond_the_string_limit, setup, teardown),
         cmocka_unit_test_setup_teardown(test_propagation, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

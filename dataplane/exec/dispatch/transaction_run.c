@@ -259,15 +259,23 @@ static uint64_t string_elements(const struct queued_command *q, const struct ent
                : 0;
 }
 
-/* Descents, filters and lists in a JSON path can multiply the work, even in a small document. */
+/* Returns true if a JSON command may have many matches or a formatted reply. Its work can then far
+ * exceed the size of the document. */
 static bool json_may_be_long(const struct queued_command *q)
 {
-    for (uint32_t i = 2; i < q->argc; i++) {
+    /* The commands that take values have a path only directly after a key. */
+    for (uint32_t i = 2; i < q->argc; i += q->command->flags & CMD_DENYOOM ? 3 : 1) {
         struct slice word = q->argv[i];
-        bool may_be_path = word.len > 0 && word.data[0] != '{' && word.data[0] != '"';
-        if (may_be_path && (memmem(word.data, word.len, "..", 2) ||
-                            memchr(word.data, '?', word.len) || memchr(word.data, ',', word.len)))
+        bool after_bracket = false;
+        if (word.len > 256 || i > 32 || slice_equal_word(word, "indent"))
             return true;
+        for (size_t at = 0; at < word.len; at++) {
+            uint8_t byte = word.data[at];
+            after_bracket |= byte == '[';
+            if (byte == '*' || (byte == '.' && at > 0 && word.data[at - 1] == '.') ||
+                (after_bracket && (byte == '?' || byte == ',' || byte == ':')))
+                return true;
+        }
     }
     return false;
 }

@@ -30,6 +30,7 @@ void json_parser_end(struct json_parser *p)
     for (; p->trees > 0; p->trees--)
         json_node_drop(&p->work->garbage, p->frames[p->trees].builder.tree);
     json_node_drop(&p->work->garbage, p->result);
+    p->result = NULL;
 }
 
 struct json json_parser_value(const struct json_parser *p)

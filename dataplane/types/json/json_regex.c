@@ -13,12 +13,13 @@ const char JSON_TOO_COMPLEX[] = "ERR path takes too many steps to evaluate";
 struct json_regex {
     struct json pattern;
     pcre2_code *code; /* NULL if the pattern is invalid */
+    size_t repeat_max;
 };
 
 struct progress {
     struct json_work *work;
     int64_t *steps_left;
-    size_t position;
+    size_t position, repeat_max;
 };
 
 static bool steps_spend(struct progress *p, size_t steps)
@@ -32,11 +33,14 @@ static int callout(pcre2_callout_block *block, void *arg)
 {
     struct progress *p = arg;
     size_t at = block->current_position, scanned = at > p->position ? at - p->position : 0;
+    size_t left = block->subject_length - at;
     p->position = at;
+    /* A counted repeat that fails scans without advancing. */
+    scanned += p->repeat_max < left ? p->repeat_max : left;
     return steps_spend(p, 1 + scanned / BYTES_PER_STEP) ? 0 : PCRE2_ERROR_CALLOUT;
 }
 
-/* Returns the decoded string, which the caller frees. */
+/* Returns the decoded, NUL-terminated string, which the caller frees. */
 static uint8_t *decode(struct progress *p, struct json string, size_t max, size_t *len)
 {
     *len = json_length(string);
@@ -44,7 +48,6 @@ static uint8_t *decode(struct progress *p, struct json string, size_t max, size_
         json_failf(p->work, "ERR operand of =~ is longer than %zu bytes", max);
         return NULL;
     }
-    /* The parser has validated the UTF-8. */
     uint8_t *bytes = malloc(*len + 1), *to = bytes;
     if (!bytes) {
         json_fail(p->work, JSON_NO_MEMORY);
@@ -58,12 +61,25 @@ static uint8_t *decode(struct progress *p, struct json string, size_t max, size_
             return NULL;
         }
     }
+    *to = '\0';
     return bytes;
 }
 
 static void regex_free(struct json_work *w, void *regex)
 {
     pcre2_code_free(((struct json_regex *)regex)->code);
+}
+
+/* Returns the largest number that follows a brace. */
+static size_t repeat_max_of(struct slice pattern)
+{
+    size_t max = 0;
+    for (size_t i = 0; i < pattern.len; i++) {
+        size_t count =
+            pattern.data[i] == '{' ? strtoul((const char *)pattern.data + i + 1, NULL, 10) : 0;
+        max = count > max ? count : max;
+    }
+    return max;
 }
 
 static void compile(struct progress *p, struct json_regex *r, struct json pattern)
@@ -78,11 +94,19 @@ static void compile(struct progress *p, struct json_regex *r, struct json patter
     if (!text)
         return;
     r->code = pcre2_compile(text, len, options, &error, &offset, NULL);
+    r->repeat_max = repeat_max_of(slice_from(text, len));
     free(text);
     if (!r->code && error == PCRE2_ERROR_HEAP_FAILED)
         json_fail(p->work, JSON_NO_MEMORY);
     if (!r->code && error == PCRE2_ERROR_PATTERN_TOO_LARGE)
         json_fail(p->work, JSON_TOO_COMPLEX);
+    /* RedisJSON has no back references either, and the callout cannot measure their work. */
+    uint32_t references = 0;
+    if (r->code && pcre2_pattern_info(r->code, PCRE2_INFO_BACKREFMAX, &references) == 0 &&
+        references > 0) {
+        pcre2_code_free(r->code);
+        r->code = NULL;
+    }
     steps_spend(p, COMPILE_STEPS + 4 * len);
 }
 
@@ -106,7 +130,7 @@ static bool search(struct progress *p, const pcre2_code *code, struct slice subj
 bool json_regex_match(struct json_work *w, struct json_regex **cache, struct json pattern,
                       struct json subject, int64_t *steps_left)
 {
-    struct progress p = {w, steps_left, 0};
+    struct progress p = {.work = w, .steps_left = steps_left};
     if (!*cache) {
         struct json_regex *r = json_scratch(w, sizeof(*r));
         if (!r || !json_at_end(w, regex_free, r))
@@ -116,6 +140,7 @@ bool json_regex_match(struct json_work *w, struct json_regex **cache, struct jso
     }
     if ((*cache)->pattern.text != pattern.text)
         compile(&p, *cache, pattern);
+    p.repeat_max = (*cache)->repeat_max;
     size_t len = 0;
     uint8_t *text = (*cache)->code ? decode(&p, subject, JSON_REGEX_SUBJECT_MAX, &len) : NULL;
     bool matches = text && search(&p, (*cache)->code, slice_from(text, len));

@@ -222,9 +222,12 @@ bool json_select(struct json_work *w, struct json root, const struct json_step *
 {
     int64_t steps_left = INT64_MAX;
     if (!w->unlimited)
-        steps_left = JSON_STEPS_BASE + JSON_STEPS_PER_BYTE * (int64_t)json_text_bytes(root);
+        steps_left = JSON_STEPS_BASE - w->base_steps_used +
+                     JSON_STEPS_PER_BYTE * (int64_t)json_text_bytes(root);
     struct collector collector = {mode, matches, NULL};
     *matches = (struct json_matches){0};
     walk(&(struct walk){w, &steps_left, root, collect, &collector}, steps, root, NULL);
+    if (JSON_STEPS_BASE - steps_left > w->base_steps_used)
+        w->base_steps_used = JSON_STEPS_BASE - steps_left;
     return !w->error;
 }

@@ -4,8 +4,9 @@
 #include "json_path.h"
 
 #define JSON_MATCHES_MAX 5000000
-/* An evaluation may take JSON_STEPS_BASE steps, and JSON_STEPS_PER_BYTE more for each byte of the
- * document. A step is a visited value, a tested condition or an item of a regular expression. */
+/* An evaluation may take JSON_STEPS_PER_BYTE steps for each byte of the document. Those of one
+ * context share JSON_STEPS_BASE more. A step is a visited value, a tested condition or an item of a
+ * regular expression. */
 #define JSON_STEPS_BASE 2000000
 #define JSON_STEPS_PER_BYTE 16
 

@@ -16,8 +16,9 @@ struct json_work {
     const char *error; /* the text of an error reply, or NULL */
     /* Called after about JSON_PAUSE_COST of work. It may yield or set the error. May be NULL. */
     void (*pause)(struct json_work *w, size_t cost);
-    size_t cost;    /* since the last pause, in estimated nanoseconds */
-    bool unlimited; /* a primary has accepted the command, so local limits do not apply */
+    size_t cost;             /* since the last pause, in estimated nanoseconds */
+    bool unlimited;          /* a primary has accepted the command, so local limits do not apply */
+    int64_t base_steps_used; /* json_select.h */
     struct json_node *garbage; /* for json_garbage_free() */
 
     struct json_cleanup *cleanups;

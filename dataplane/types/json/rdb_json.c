@@ -45,6 +45,28 @@ static void load_free(void *state)
     free(l);
 }
 
+/* Makes the partial value the decoder's object, which RESTORE frees incrementally. */
+static void partial_hand_over(struct rdb_decoder *d, struct load *l)
+{
+    struct json_document *partial = malloc(sizeof(*partial));
+    if (!partial)
+        return;
+    json_parser_end(&l->parser);
+    *partial = (struct json_document){.garbage = l->work.garbage};
+    l->work.garbage = NULL;
+    d->object = partial;
+}
+
+/* A document is not a string value, so proto-max-bulk-len does not limit it. */
+static enum rdb_result length_read(struct rdb_string *s, struct rdb_reader *r)
+{
+    uint64_t string_max = r->string_max;
+    r->string_max = RDB_STRING_MAX;
+    enum rdb_result result = rdb_read_string_begin(r, s);
+    r->string_max = string_max;
+    return result;
+}
+
 static enum rdb_result part_read(struct load *l, struct rdb_string *s, struct rdb_reader *r)
 {
     struct slice part;
@@ -107,13 +129,16 @@ static enum rdb_result document_read(struct rdb_decoder *d, struct rdb_reader *r
     for (; d->module.step < IN_STRING; d->module.step++) {
         enum rdb_result result = d->module.step == AT_FIELD
                                      ? rdb_module_read_field(r, RDB_FIELD_STRING)
-                                     : rdb_read_string_begin(r, &d->first);
+                                     : length_read(&d->first, r);
         if (result != RDB_DONE)
             return result;
     }
     if (!d->module.state)
         d->module.state = load_new(d->first.len);
-    return d->module.state ? string_parse(d, r) : RDB_NO_MEMORY;
+    enum rdb_result result = d->module.state ? string_parse(d, r) : RDB_NO_MEMORY;
+    if (d->module.state && (result == RDB_INVALID || result == RDB_NO_MEMORY))
+        partial_hand_over(d, d->module.state);
+    return result;
 }
 
 static const struct rdb_row rows[] = {{RDB_MODULE_2, "a JSON document", "m", document_read, 0},
