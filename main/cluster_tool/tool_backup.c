@@ -13,7 +13,8 @@
 #include "payload.h"
 #include "request.h"
 
-#define RETRIES 10 /* spread over --timeout, which leaves time for a failover */
+#define RETRIES 10            /* spread over --timeout, which leaves time for a failover */
+#define SITE_INFO_AGE_MS 1000 /* a standby updates INFO site only periodically */
 
 struct backup {
     struct survey *survey;
@@ -105,18 +106,22 @@ static bool snapshot_fetch(struct backup *b, struct tool_client *c, int fd)
 }
 
 /* Removes the slots that the node does not own now from the set. A slot that has left and returned
- * shows in the node's epoch, so `era` gets that and the ID of the process. */
+ * shows in the node's epoch, so `era` gets that, the ID of the process, and a standby's count of
+ * the slots that it has copied. */
 static bool ownership_read(struct member *m, struct hash_slot_set *slots, char era[128])
 {
     struct node_list view;
     if (!member_refresh(m) || !survey_view(&m->client, &view))
         return TOOL_FAIL("%s", m->client.error);
-    snprintf(era, 128, "%s %s", member_field(m, "run_id"), member_field(m, "cluster_my_epoch"));
+    snprintf(era, 128, "%s %s %s", member_field(m, "run_id"), member_field(m, "cluster_my_epoch"),
+             member_field(m, "site_reconciled_slots"));
     for (unsigned slot = 0; slot < SLOTS; slot++)
         if (view.owners[slot] != view.myself)
             slots->words[slot / 64] &= ~(UINT64_C(1) << slot % 64);
     bool serves = view.open_slot == SLOTS && member_shows(m, "cluster_state", "ok");
     node_list_free(&view);
+    if (member_number(m, "site_slots_missing") > 0)
+        return TOOL_FAIL("%s is a standby without a complete copy", m->client.name);
     return (serves && hash_slot_set_ranges(slots) > 0) ||
            TOOL_FAIL("%s is migrating keys or no longer serves its slots", m->client.name);
 }
@@ -175,6 +180,8 @@ static void shard_save(struct backup *b, unsigned index)
     b->file->slots = slots;
     bool ok = file_close(b, fd, snapshot_fetch(b, &m->client, fd));
     client_close(&m->client);
+    if (member_has(m, "site_slots_missing"))
+        tool_sleep_ms(SITE_INFO_AGE_MS);
     ok = ok && ownership_read(m, &b->file->slots, after);
     if (ok && strcmp(before, after) != 0)
         ok = TOOL_FAIL("%s restarted or gained slots during its snapshot", m->client.name);

@@ -166,6 +166,10 @@ static bool files_read(struct restore *r)
     r->reader.pause = commands_send;
     for (r->file = r->files; r->file; r->file = r->file->next) {
         const char *cause = backup_file_read(r->file, &r->reader);
+        if (!r->targets && !r->file->listed && info->site)
+            tool_print("Warning: %s is from a node that is or was a standby. A slot that it was "
+                       "copying at the time is incomplete.",
+                       r->file->path);
         r->has_functions |= with_code && info->functions;
         for (struct target *t = r->targets; with_code && t < r->targets_end; t++)
             code_queue(t, info);
