@@ -90,6 +90,11 @@ static bool source_fence(struct survey *s, bool on)
         for (unsigned i = 0; i < s->list.count && (ok || !on); i++)
             if (!s->list.nodes[i].failing && s->members[i].usable == (pass == on))
                 ok &= node_fence(&s->members[i].client, on);
+    for (unsigned i = 0; i < s->list.count; i++)
+        if (s->list.nodes[i].failing)
+            tool_print("Warning: %s is failing, so %s.", s->members[i].client.name,
+                       on ? "it is not fenced. Keep it shut down"
+                          : "check its min-replicas-to-write when it returns");
     if (ok && !on)
         tool_print("The source accepts writes.");
     return ok;

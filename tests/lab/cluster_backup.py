@@ -1,27 +1,15 @@
 """slotwire cluster backup and restore, while the clusters change. The files are on the simulated host of the tool."""
-import contextlib
 import os
 import sys
-import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import expect, key_slot, ok, promote, within  # noqa: E402
-from cluster_cli import run  # noqa: E402
+from cluster_cli import run, running  # noqa: E402
 from redis_source import LIBRARY, await_values, fill_varied, values  # noqa: E402
 from sites import run_cases  # noqa: E402
 from standby import await_equal, clusters  # noqa: E402
 from stock import info  # noqa: E402
-
-
-@contextlib.contextmanager
-def running(*words, **expected):
-    outputs = []
-    thread = threading.Thread(target=lambda: outputs.append(run(*words, **expected, timeout=("--timeout", "10"))))
-    thread.start()
-    yield
-    thread.join()
-    expect("runs of the tool that ended as expected", len(outputs), 1)
 
 
 def move(source, target, first, last):

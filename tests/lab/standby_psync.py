@@ -6,11 +6,11 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import await_link, expect, ok, promote, within  # noqa: E402
-from cluster_cli import run  # noqa: E402
-from redis_source import RedisCluster, Writer, await_current, await_values, fill_varied, full_resyncs, values  # noqa: E402
+from cluster_cli import run, running  # noqa: E402
+from redis_source import RedisCluster, Writer, await_current, await_values, fill_modules, fill_varied, full_resyncs, values  # noqa: E402
 from seed import default_seed  # noqa: E402
 from sites import NODES, boot, run_cases  # noqa: E402
-from standby import await_equal, clusters, link_down  # noqa: E402
+from standby import await_equal, clusters, link_delay, link_down  # noqa: E402
 from stock import info  # noqa: E402
 
 
@@ -39,10 +39,11 @@ def faults():
         promote(replica)
 
     with Writer(source) as writer:
-        standby.configure("site-copy-rate", 200000)
+        standby.configure("site-copy-rate", 100000)
         standby.follow(source)
         time.sleep(2)
         expect("a read during the copy", standby.owner("a").call("GET", "a")[:8], b"TRYAGAIN")
+        run("backup", standby.nodes[0], "/early", code=1, shows=["without a complete copy"], timeout=("--timeout", "1"))
         standby.nodes[0].stop()
         standby.nodes[0].start()
         standby.configure("site-copy-rate", 0)
@@ -55,6 +56,15 @@ def faults():
             await_current(source, standby)
         expect("full resyncs", full_resyncs(source), copies)
     await_equal(source, standby)
+    for _ in range(3):
+        time.sleep(2)
+        expect("an idle source causes no lag", standby.total("site_lag_ms") < 1500, True)
+    link_delay(source, standby, 1000)
+    with Writer(source):
+        time.sleep(6)
+        expect("the lag includes the link's delay", standby.total("site_lag_ms") > 1500, True)
+    link_delay(source, standby, 0)
+    await_equal(source, standby)
     with link_down(source, standby):
         disconnect()
         ok(server, "CONFIG", "SET", "repl-backlog-size", 16384)
@@ -62,6 +72,27 @@ def faults():
         time.sleep(1)
     await_values(standby, values(source), 90)
     expect("full resyncs after a backlog overrun", full_resyncs(source), copies + 2)
+
+
+def expiry_during_copy():
+    """The TTLs in the snapshot have passed when it is applied, but later commands remove them."""
+    server, source, standby = start(2, 1, "site-copy-rate 100000")
+    fill_varied(source)
+    fill_modules(source)
+    keys, hashes = server.call("KEYS", "*"), ("h:3", "h:6000")
+    source.load([*(("EXPIRE", key, 4) for key in keys), *(("HEXPIRE", key, 4, "FIELDS", 1, 0.25) for key in hashes)])
+    standby.follow(source)
+    within(3, "both snapshots have begun", lambda: full_resyncs(source) == 2)
+    time.sleep(0.5)
+    source.load([*(("PERSIST", key) for key in keys if key != b"l:3"), *(("HPERSIST", key, "FIELDS", 1, 0.25) for key in hashes)])
+    time.sleep(4)
+    expect("the copy is complete", info(standby.nodes[0], "site")["site_promotable"], "0")
+    await_equal(source, standby, 60)
+    expect("keys and full resyncs", (len(standby.data()), full_resyncs(source)), (len(keys) - 1, 2))
+    run("backup", standby.nodes[0], "/standby")
+    run("switchover", standby.nodes[0], "--yes")
+    run("restore", standby.nodes[0], "/standby", "--flush", "--yes")
+    await_equal(source, standby)
 
 
 def whole_databases():
@@ -92,6 +123,14 @@ def cutover():
         run("switchover", node, "--abort")
         expect("the old value", server.call("CONFIG", "GET", "min-replicas-to-write")[1], b"1")
         writer.proceed()
+        await_current(source, standby)
+        link_delay(source, standby, 300)
+        with running("switchover", node, "--yes", code=1, shows=["The source accepts writes"], timeout=("--wait", "10")):
+            within(30, "the fence", lambda: server.call("CONFIG", "GET", "min-replicas-to-write")[1] == b"1000001")
+            standby.nodes[3].kill()
+        standby.nodes[3].start()
+        writer.proceed()
+        await_link(standby.nodes[3])
         run("switchover", node, "--yes")
         time.sleep(1)
     await_equal(source, standby, 0)
@@ -101,4 +140,4 @@ def cutover():
     expect("a write to the source", server.call("SET", "a", 1)[:10], b"NOREPLICAS")
 
 
-run_cases(faults, whole_databases, cutover)
+run_cases(faults, expiry_during_copy, whole_databases, cutover)

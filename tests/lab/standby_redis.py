@@ -1,13 +1,16 @@
 """Migrates Redis or Valkey to a cluster of another shape, by files and while it serves writes."""
 import os
 import pathlib
+import random
 import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import all_agree, expect, key_slot, ok, within  # noqa: E402
 from cluster_cli import ENVIRONMENT, run  # noqa: E402
+from documented_writes import DocumentedWrites  # noqa: E402
 from redis_source import LIBRARY, Writer, await_current, await_values, fill_varied, full_resyncs, servers, values  # noqa: E402
+from seed import default_seed  # noqa: E402
 from sites import run_cases  # noqa: E402
 from standby import clusters  # noqa: E402
 from stock import info  # noqa: E402
@@ -123,4 +126,18 @@ def live_standalone():
         await_values(standby, values(source), 0)
 
 
-run_cases(files, live_cluster, live_standalone)
+def every_write():
+    """A command that failed on the standby would cause a second copy."""
+    standby, = clusters((1, 0, "cluster-databases 4"))
+    with servers(1) as source:
+        server = source.nodes[0]
+        writes = DocumentedWrites(server.client, random.Random(default_seed()), without=["swapdb"])
+        writes.run(300)
+        standby.follow(source)
+        for _ in range(60):
+            writes.run(60)
+            await_values(standby, values(source), 10)
+        expect("full resyncs", full_resyncs(source), 1)
+
+
+run_cases(files, live_cluster, live_standalone, every_write)

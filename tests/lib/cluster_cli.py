@@ -1,6 +1,8 @@
 """Runs "slotwire cluster" for tests."""
+import contextlib
 import os
 import subprocess
+import threading
 import time
 
 from cluster import ROOT, Failed, within
@@ -19,6 +21,18 @@ def run(*words, code=0, shows=(), timeout=("--timeout", "120")):
         raise Failed("expected the exit code %d and %r, but got %d:\n%s" % (code, shows, done.returncode, report))
     print(report, flush=True)
     return done.stdout
+
+
+@contextlib.contextmanager
+def running(*words, timeout=("--timeout", "10"), **expected):
+    """Like run(), concurrently with the body."""
+    outputs = []
+    thread = threading.Thread(target=lambda: outputs.append(run(*words, **expected, timeout=timeout)))
+    thread.start()
+    yield
+    thread.join()
+    if not outputs:
+        raise Failed("slotwire cluster %s has not ended as expected" % words[0])
 
 
 def await_run(*words, **expected):

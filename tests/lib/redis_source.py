@@ -59,6 +59,12 @@ def fill_varied(cluster, field_ttls=True, databases=1):
         assert node.call("FUNCTION", "LOAD", LIBRARY % ("first", "first")) == b"first"
 
 
+def fill_modules(cluster):
+    for count in 3, 30000:
+        cluster.load([("JSON.SET", "json:%d" % count, "$", str(list(range(count)))),
+                      ("BF.RESERVE", "bloom:%d" % count, 0.0001, 5 * count), ("BF.MADD", "bloom:%d" % count, *range(100))])
+
+
 class WithFieldTtls:
     """Answers HPEXPIRETIME in place of a server that lacks it."""
 

@@ -118,24 +118,29 @@ static void groups_join(struct psync *p)
     }
 }
 
-/* The stream has no timestamps. The slots count as current when no more input is waiting. */
-static void mark_if_due(struct psync *p, bool input_ends, uint64_t *marked)
+static void mark_if_due(struct psync *p, bool idle)
 {
-    bool idle = input_ends && p->drained;
-    if (p->in_transaction || *marked == p->position.offset ||
-        (!idle && p->unit_bytes < FEED_UNIT_BYTES))
+    if (p->in_transaction)
         return;
-    if (p->drained && p->position.offset >= p->start_offset)
-        p->time_ms = p->worker->now_ms;
+    bool due = p->marked != p->position.offset && (idle || p->unit_bytes >= FEED_UNIT_BYTES);
+    if (!psync_clock_advance(p) && !due)
+        return;
     psync_mark(p, true);
-    *marked = p->position.offset;
+    p->marked = p->position.offset;
+}
+
+bool psync_follow_idle(struct psync *p)
+{
+    mark_if_due(p, true);
+    return psync_clock_poll(p);
 }
 
 void psync_follow(struct psync *p)
 {
     struct slice words[WORDS_INLINE];
     struct resp_command c;
-    uint64_t marked = p->group_count > 0 ? UINT64_MAX : p->position.offset;
+    psync_clock_open(p);
+    p->marked = p->group_count > 0 ? UINT64_MAX : p->position.offset;
     p->ack_us = 1;
     request_put_select(&p->ready, p->position.database);
     for (bool ok = true; ok;) {
@@ -143,9 +148,9 @@ void psync_follow(struct psync *p)
         enum resp_result result =
             p->in.len ? resp_parse(&p->parser, p->in, &psync_limits, words, WORDS_INLINE, &c)
                       : RESP_MORE;
-        mark_if_due(p, result == RESP_MORE, &marked);
+        mark_if_due(p, false);
         if (result == RESP_MORE) {
-            ok = psync_read(p);
+            ok = psync_clock_poll(p) && psync_read(p);
         } else if (result == RESP_INVALID) {
             ok = psync_fail(p, "Protocol error in the source's stream: %s", c.error);
         } else {

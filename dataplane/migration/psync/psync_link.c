@@ -41,12 +41,16 @@ bool psync_pause(struct psync *p)
 bool psync_read(struct psync *p)
 {
     struct slice bytes;
+    uint64_t since_us = p->worker->now_us;
     if (!psync_pause(p))
         return false;
     while (!p->below || (bytes = p->below->ops->peek(p->below)).len == 0) {
         if (p->eof)
             return psync_fail(p, "The source has closed the connection; see its log");
-        if (!psync_yield(p))
+        /* The clock's marks hide this silence from the receiver. */
+        if (p->worker->now_us - since_us > (uint64_t)p->worker->config->repl_timeout_s * 1000000)
+            return psync_fail(p, "The source has sent nothing within repl-timeout");
+        if ((p->ack_us && !psync_follow_idle(p)) || !psync_yield(p))
             return false;
     }
     if (p->in.len == 0 && p->buffer.size > 8 * PSYNC_SLICE_BYTES) {
@@ -65,7 +69,6 @@ bool psync_read(struct psync *p)
         p->below->ops->consume(p->below, len);
         bytes = p->below ? p->below->ops->peek(p->below) : slice_from(NULL, 0);
     }
-    p->drained = bytes.len == 0;
     p->in = slice_from(p->buffer.data, p->buffer.len);
     return true;
 }
@@ -183,6 +186,9 @@ static void layer_abort(struct stream *s)
         p->finished = fiber_resume(p->fiber);
     if (p->below)
         p->below->ops->abort(p->below);
+    if (p->clock.stream)
+        p->clock.stream->ops->abort(p->clock.stream);
+    free(p->clock.reply.data);
     fiber_free(p->fiber);
     resp_parser_free(&p->parser);
     outbuf_clear(&p->ready);
@@ -219,6 +225,7 @@ struct stream *psync_open(struct feed_job *job, struct worker *w,
     p->stream =
         (struct stream){.ops = &ops, .user_ops = user_ops, .user = user, .kind = STREAM_MEMORY};
     p->worker = w;
+    p->job = job;
     p->ready.may_fail = true;
     fiber_start(p->fiber, layer_run, p);
     p->below = w->connect_site(w, job->address, job->port, &below_ops, p);

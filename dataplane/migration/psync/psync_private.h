@@ -21,10 +21,18 @@ struct psync_group {
     struct site_offset position;
 };
 
+struct psync_clock {
+    struct stream *stream; /* NULL once it has ended */
+    struct text reply;
+    uint64_t due_us, sample_offset;
+    int64_t asked_ms, sample_ms; /* sample_ms is 0 unless the stream has yet to reach a sample */
+};
+
 struct psync {
     struct stream stream;
     struct stream *below; /* NULL once it has ended */
     struct worker *worker;
+    const struct feed_job *job;
     struct fiber *fiber;
     bool connected, eof, finished;
     char error[FEED_TEXT_SIZE];
@@ -32,7 +40,6 @@ struct psync {
 
     struct text buffer;
     struct slice in; /* the unread end of buffer */
-    bool drained;    /* no more input was waiting after it */
     struct resp_parser parser;
     struct outbuf ready; /* for the receiver */
     size_t unit_bytes;   /* that the receiver has read since the last mark */
@@ -41,9 +48,10 @@ struct psync {
     struct psync_group groups[PSYNC_GROUPS_MAX]; /* the earliest is the last */
     unsigned group_count;
     struct site_offset position; /* after the last command that was read */
-    uint64_t start_offset;       /* the source's, when the connection began */
-    int64_t time_ms;             /* for marks */
-    uint64_t copy_rate;          /* bytes per second; 0: no limit */
+    uint64_t marked;             /* the offset in the last mark */
+    struct psync_clock clock;
+    int64_t time_ms;    /* for marks */
+    uint64_t copy_rate; /* bytes per second; 0: no limit */
     bool standalone, in_transaction;
     bool hidden; /* some live slots, until the next mark */
     unsigned pauses;
@@ -71,11 +79,22 @@ void psync_order(struct psync *p, const char *verb, const struct hash_slot_set *
 /* Ends a unit. Without `positioned`, no slot may be live. */
 void psync_mark(struct psync *p, bool positioned);
 
+/* ---- psync_clock.c; these do not yield ---- */
+
+void psync_clock_open(struct psync *p);
+bool psync_clock_poll(struct psync *p);
+/* Sets time_ms and returns true if the stream has passed the sampled offset. */
+bool psync_clock_advance(struct psync *p);
+
 /* ---- the phases ---- */
 
+/* Returns the text after a label in a reply to INFO, or "". */
+const char *psync_field(struct slice info, const char *label);
 /* Performs the handshake, and a copy if one is needed. The command stream follows. */
 bool psync_start(struct psync *p);
 /* Replaces the keys of the slots in `live` with those in the payload of a full resync. */
 bool psync_copy(struct psync *p);
 /* Forwards the command stream until something fails. */
 void psync_follow(struct psync *p);
+/* Keeps the slots' time current while that stream waits for input. */
+bool psync_follow_idle(struct psync *p);

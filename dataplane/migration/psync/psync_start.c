@@ -91,7 +91,7 @@ static bool introduce(struct psync *p)
 
 /* ---- positions ---- */
 
-static const char *field(struct slice info, const char *label)
+const char *psync_field(struct slice info, const char *label)
 {
     const char *at = memmem(info.data, info.len, label, strlen(label));
     return at ? at + strlen(label) : "";
@@ -107,22 +107,22 @@ static int later_first(const void *a, const void *b)
 /* Keeps the groups that the source can resume, and puts the other slots into `live`. */
 static bool groups_select(struct psync *p, struct slice info)
 {
-    uint64_t first = strtoull(field(info, "\nrepl_backlog_first_byte_offset:"), NULL, 10);
-    uint64_t promotion = strtoull(field(info, "\nsecond_repl_offset:"), NULL, 10);
+    uint64_t first = strtoull(psync_field(info, "\nrepl_backlog_first_byte_offset:"), NULL, 10);
+    uint64_t promotion = strtoull(psync_field(info, "\nsecond_repl_offset:"), NULL, 10);
     unsigned kept = 0;
     bool overrun = p->group_count == PSYNC_GROUPS_MAX;
-    p->start_offset = strtoull(field(info, "\nmaster_repl_offset:"), NULL, 10);
-    p->standalone = field(info, "\ncluster_enabled:")[0] != '1';
+    uint64_t end = strtoull(psync_field(info, "\nmaster_repl_offset:"), NULL, 10);
+    p->standalone = psync_field(info, "\ncluster_enabled:")[0] != '1';
     p->live = p->slots;
     for (const struct psync_group *g = p->groups; g < p->groups + p->group_count; g++) {
         const struct site_offset *at = &g->position;
-        if (strncmp(at->id, field(info, "\nmaster_replid:"), REPL_ID_SIZE) != 0 &&
-            (strncmp(at->id, field(info, "\nmaster_replid2:"), REPL_ID_SIZE) != 0 ||
+        if (strncmp(at->id, psync_field(info, "\nmaster_replid:"), REPL_ID_SIZE) != 0 &&
+            (strncmp(at->id, psync_field(info, "\nmaster_replid2:"), REPL_ID_SIZE) != 0 ||
              at->offset >= promotion))
             continue;
-        if (at->offset > p->start_offset && field(info, "\nrole:")[0] == 's')
+        if (at->offset > end && psync_field(info, "\nrole:")[0] == 's')
             return psync_fail(p, "The source's replica has not reached this node's position yet");
-        overrun |= at->offset + 1 < first || at->offset > p->start_offset;
+        overrun |= at->offset + 1 < first || at->offset > end;
         slots_remove(&p->live, &g->slots);
         p->groups[kept++] = *g;
     }

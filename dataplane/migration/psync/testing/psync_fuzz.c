@@ -1,20 +1,20 @@
-/* The input is everything that a source sends. However it is segmented, the layer's output must be
- * whole commands, of which the last and only the last is SITE ERROR. */
+/* The input is everything that a source sends, on both connections. However it is segmented, the
+ * layer's output must be whole commands, of which the last and only the last is SITE ERROR. */
 #include <stdlib.h>
 #include "parse.h"
 #include "psync.h"
 #include "test_node.h"
 #include "text.h"
 
-static struct test_stream *source;
+static struct test_stream *source, *poller;
 
 static struct stream *source_connect(struct worker *w, const uint8_t *address, uint16_t port,
                                      const struct stream_user_ops *ops, void *user)
 {
-    source = test_stream_new("10.0.0.1:6379");
-    source->stream.user_ops = ops;
-    source->stream.user = user;
-    return &source->stream;
+    struct test_stream *t = *(source ? &poller : &source) = test_stream_new("10.0.0.1:6379");
+    t->stream.user_ops = ops;
+    t->stream.user = user;
+    return &t->stream;
 }
 
 static void ignore(struct stream *s)
@@ -59,6 +59,12 @@ static void run(struct worker *w, struct slice input, size_t step, bool aborts)
         test_stream_push(source, input.data + at, input.len - at < step ? input.len - at : step);
         drain(s, &output);
     }
+    if (poller && !aborts) {
+        poller->stream.user_ops->connected(&poller->stream);
+        drain(s, &output);
+        test_stream_push(poller, input.data, input.len);
+        drain(s, &output);
+    }
     if (!aborts) {
         test_stream_eof(source);
         drain(s, &output);
@@ -66,6 +72,9 @@ static void run(struct worker *w, struct slice input, size_t step, bool aborts)
     }
     s->ops->abort(s);
     test_stream_free(source);
+    if (poller)
+        test_stream_free(poller);
+    source = poller = NULL;
     free(output.data);
 }
 
