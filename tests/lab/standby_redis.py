@@ -6,10 +6,11 @@ import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import all_agree, expect, key_slot, ok, within  # noqa: E402
+from cluster import all_agree, await_link, expect, key_slot, ok, within  # noqa: E402
 from cluster_cli import ENVIRONMENT, run  # noqa: E402
+from contents import caught_up  # noqa: E402
 from documented_writes import DocumentedWrites  # noqa: E402
-from redis_source import LIBRARY, Writer, await_current, await_values, fill_varied, full_resyncs, servers, values  # noqa: E402
+from redis_source import LIBRARY, RedisCluster, Writer, await_current, await_values, fill_varied, full_resyncs, servers, values  # noqa: E402
 from seed import default_seed  # noqa: E402
 from sites import run_cases  # noqa: E402
 from standby import clusters  # noqa: E402
@@ -117,9 +118,12 @@ def live_standalone():
 
         run("reshard", one, "--from", two, "--to", one, "--batch", 16384, "--yes")
         await_current(source, standby)
+        copies = full_resyncs(source)
         server.pipeline([("RENAME", "b", "a"), ("SUNIONSTORE", "b", "integers", "s:3"), ("LMOVE", "l:3", "d", "LEFT", "LEFT"),
-                         ("MSET", "w1", 9, "w2", 8), ("SORT", "integers", "BY", "w*", "STORE", "sorted"), ("MOVE", "w1", 2),
-                         ("COPY", "w2", "w3", "DB", 1)])
+                         ("MSET", "w1", 9, "w2", 8), ("MOVE", "w1", 2), ("COPY", "w2", "w3", "DB", 1)])
+        await_values(standby, values(source))
+        expect("full resyncs", full_resyncs(source), copies)
+        expect("SORT", server.call("SORT", "integers", "BY", "w*", "STORE", "sorted"), 2)
         ok(server, "CONFIG", "SET", "requirepass", "admin")
         ENVIRONMENT["SLOTWIRE_SOURCE_PASSWORD"] = "admin"
         run("switchover", one, "--yes")
@@ -129,15 +133,19 @@ def live_standalone():
 def every_write():
     """A command that failed on the standby would cause a second copy."""
     standby, = clusters((1, 0, "cluster-databases 4"))
-    with servers(1) as source:
-        server = source.nodes[0]
+    with servers(2) as both:
+        server, twin = both.nodes
+        source = RedisCluster([server])
         writes = DocumentedWrites(server.client, random.Random(default_seed()), without=["swapdb"])
         writes.run(300)
-        standby.follow(source)
+        ok(twin, "REPLICAOF", server.host, server.port)
+        run("follow", standby.nodes[0], "--source", server)
+        await_link(twin)
         for _ in range(60):
             writes.run(60)
-            await_values(standby, values(source), 10)
-        expect("full resyncs", full_resyncs(source), 1)
+            within(30, "the replica has caught up", lambda: caught_up(server, twin))
+            await_values(standby, values(source), 10, values(RedisCluster([twin])))
+        expect("full resyncs", full_resyncs(source), 2)
 
 
 run_cases(files, live_cluster, live_standalone, every_write)

@@ -86,7 +86,8 @@ def values(cluster):
     return found
 
 
-def await_values(cluster, want, seconds=30):
+def await_values(cluster, want, seconds=30, twin=None):
+    """twin has the values of a Redis replica, which are also accepted: Redis does not replicate every effect."""
     differences = []
 
     def is_equal():
@@ -94,13 +95,14 @@ def await_values(cluster, want, seconds=30):
             got = values(cluster)
         except (TypeError, KeyError, ValueError) as error:  # an error reply, from a slot that is being copied
             got = {"unreadable": error}
-        differences[:] = [(key, want.get(key), got.get(key)) for key in want | got if want.get(key) != got.get(key)]
+        differences[:] = [(key, want.get(key), got.get(key)) for key in want | got
+                          if got.get(key) not in (want.get(key), (twin or want).get(key))]
         return not differences
 
     try:
         within(seconds, "equal values", is_equal)
     except Failed:
-        raise Failed("%d keys differ; %r must be %.300r, not %.300r" % (len(differences), *differences[0])) from None
+        raise Failed("%d keys differ; %r must be %.900r, not %.900r" % (len(differences), *differences[0])) from None
 
 
 class Writer(contextlib.AbstractContextManager):

@@ -86,23 +86,11 @@ static bool keyless_translate(struct psync *p, const struct resp_command *c)
     return forward(p, c->consumed);
 }
 
-static bool has_all_slots(const struct psync *p)
-{
-    unsigned first = 0, last;
-    return hash_slot_set_next_range(&p->live, &first, &last) && last - first == SLOTS - 1;
-}
-
 static bool translate(struct psync *p, const struct resp_command *c)
 {
-    struct slice name = c->argv[0];
-    const struct command *command = command_lookup(name) ?: command_lookup_renamed(&name, true);
-    if (!command || command->keys[0].begin == 0)
-        return keyless_translate(p, c);
-    if (command->any_key && p->standalone && command_arity_fits(command, c->argc) &&
-        command->any_key(c->argv, c->argc) && !has_all_slots(p))
-        return psync_fail(p, "The source has run SORT with patterns, which needs a standby of one "
-                             "shard");
-    return forward(p, c->consumed);
+    const struct command *command = command_lookup(c->argv[0]);
+    return command && command->keys[0].begin != 0 ? forward(p, c->consumed)
+                                                  : keyless_translate(p, c);
 }
 
 /* ---- the stream ---- */

@@ -52,7 +52,7 @@ struct psync {
     struct psync_clock clock;
     int64_t time_ms;    /* for marks */
     uint64_t copy_rate; /* bytes per second; 0: no limit */
-    bool standalone, in_transaction;
+    bool in_transaction;
     bool hidden; /* some live slots, until the next mark */
     unsigned pauses;
     struct rdb_commands copy;

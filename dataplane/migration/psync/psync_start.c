@@ -112,7 +112,7 @@ static bool groups_select(struct psync *p, struct slice info)
     unsigned kept = 0;
     bool overrun = p->group_count == PSYNC_GROUPS_MAX;
     uint64_t end = strtoull(psync_field(info, "\nmaster_repl_offset:"), NULL, 10);
-    p->standalone = psync_field(info, "\ncluster_enabled:")[0] != '1';
+    bool standalone = psync_field(info, "\ncluster_enabled:")[0] != '1';
     p->live = p->slots;
     for (const struct psync_group *g = p->groups; g < p->groups + p->group_count; g++) {
         const struct site_offset *at = &g->position;
@@ -131,7 +131,7 @@ static bool groups_select(struct psync *p, struct slice info)
      * commands of a standalone server span slots, so those need one common position. */
     bool split =
         kept > 0 && (slots_any(&p->live) || later_first(p->groups, p->groups + kept - 1) != 0);
-    p->group_count = overrun || (p->standalone && split) ? 0 : kept;
+    p->group_count = overrun || (standalone && split) ? 0 : kept;
     return true;
 }
 
