@@ -65,7 +65,9 @@ void site_slots_fini(struct site_slots *t);
 void site_slots_set_epoch(struct site_slots *t, uint64_t epoch);
 /* Call it with the switchover's generation once no lcore admits writes, expires or evicts. A
  * primary then seals its slots in a write barrier, and its outgoing feeds send final marks. Call it
- * with 0 before writes are admitted again, and before this node starts a feed. */
+ * with 0 before writes are admitted again. Before this node starts a feed, call it with
+ * SITE_SUPERSEDED, which ends the outgoing feeds: they would mix two histories. */
+#define SITE_SUPERSEDED UINT64_MAX
 void site_slots_set_sealing(struct site_slots *t, uint64_t generation);
 
 /* ---- reading ---- */

@@ -309,6 +309,8 @@ foreach server : ['redis-7.0', 'redis-8.8', 'valkey-9.1']
   test('interop/standby_of_' + server, files('lab/redis_source.sh'), args: server, suite: 'interop', env: tests_env,
     timeout: 600, depends: slotwire)
 endforeach
+test('interop/standby_mixed', files('lib/with_lab'), args: ['2', 'cluster', 'python3', files('lab/standby_mixed.py')],
+  suite: 'interop', env: tests_env, timeout: 300, depends: slotwire)
 test('interop/rtpengine', files('interop/rtpengine.sh'), suite: 'interop', env: tests_env,
   timeout: 150, depends: slotwire)
 test('interop/npm_apps', files('interop/npm_apps.sh'), args: ['1'], suite: 'interop', env: tests_env,

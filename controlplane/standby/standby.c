@@ -49,7 +49,7 @@ static void view_follow(struct standby *s, const struct cluster_view *view)
             s->slots[slot / 64] |= UINT64_C(1) << (slot % 64);
 }
 
-static unsigned slots_within(const uint64_t *slots, unsigned first, unsigned last)
+unsigned standby_slots_within(const uint64_t *slots, unsigned first, unsigned last)
 {
     unsigned count = 0;
     for (unsigned i = first / 64; i <= last / 64; i++) {
@@ -70,7 +70,7 @@ static struct standby_progress progress_measure(const struct standby *s)
     for (unsigned first = 0, last; first < SLOTS; first = last + 1) {
         struct site_position at;
         last = site_slots_get(s->host.positions(s->host.arg), first, &at);
-        unsigned count = slots_within(s->slots, first, last);
+        unsigned count = standby_slots_within(s->slots, first, last);
         p.slots += count;
         if (at.state == SITE_SLOT_NONE)
             p.missing += count;
@@ -94,7 +94,7 @@ static void task_done(struct mail *mail, void *control)
     if (s->task.kind != SITE_TASK_SAVE) {
         s->fenced = s->task.kind == SITE_TASK_FENCE;
     } else if (s->task.ok) {
-        s->saved_era = s->task_era;
+        s->saved = s->record.role == SITE_SAVING;
         s->error[0] = '\0';
         log_warning("Saved this shard's data, including the writes that the active site lacks, "
                     "to %s",
@@ -112,7 +112,6 @@ static void task_start(struct standby *s, enum site_task_kind kind)
     /* With the time, a node that restarts empty cannot overwrite its earlier file. */
     snprintf(s->task.file, sizeof(s->task.file), "diverged-%" PRId64 "-%.8s.rdb", clock_wall_ms(),
              view->nodes[CLUSTER_VIEW_SELF].id);
-    s->task_era = s->record.era;
     s->task_runs = true;
     s->host.task_start(s->host.arg, &s->task);
 }
@@ -129,7 +128,7 @@ static bool role_apply(struct standby *s)
     const struct site_record *r = &s->record;
     bool writes = site_role_writes(r->role);
     if (r->role != SITE_DEMOTED)
-        site_slots_set_sealing(positions, 0);
+        site_slots_set_sealing(positions, writes ? 0 : SITE_SUPERSEDED);
     if (s->task_runs)
         return s->task.kind == SITE_TASK_SAVE && !writes;
     site_slots_set_epoch(positions, s->fenced ? r->epoch : 0);
@@ -142,8 +141,7 @@ static bool role_apply(struct standby *s)
     bool acts = s->site->settled && s->site->serves && has_data(s) && !s->feeds;
     if (r->role == SITE_DEMOTED && acts)
         site_slots_set_sealing(positions, r->generation);
-    if (r->role == SITE_SAVING && acts && s->primary && s->saved_era != r->era &&
-        s->now_us >= s->save_due_us)
+    if (r->role == SITE_SAVING && acts && s->primary && !s->saved && s->now_us >= s->save_due_us)
         task_start(s, SITE_TASK_SAVE);
     return true;
 }
@@ -154,7 +152,7 @@ static bool is_ready(struct standby *s)
 {
     uint64_t written, end = s->host.log_end(s->host.arg, &written);
     if (s->record.role == SITE_SAVING)
-        return s->saved_era == s->record.era;
+        return s->saved;
     if (s->progress.final < s->progress.slots || !site_role_follows(s->record.role) ||
         !s->site->serves || !has_data(s)) {
         s->final_offset = 0;
@@ -195,6 +193,7 @@ static bool record_follow(struct standby *s)
             return false;
         standby_poll_reset(s);
     }
+    s->saved &= saved->role == SITE_SAVING && saved->epoch == s->record.epoch;
     s->record = *saved;
     s->error[0] = '\0';
     s->due_us = s->polled_us = 0;

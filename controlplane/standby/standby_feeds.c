@@ -126,6 +126,23 @@ static bool has_lost_data(struct standby_feed *f)
     return f->empty_since_us != 0;
 }
 
+/* Returns true if the slots have all that the demoted source has ever acknowledged. After a
+ * failover or a restart there, a new feed could only take writes back. */
+static bool is_final(const struct standby_feed *f)
+{
+    const struct standby_host *host = &f->owner->host;
+    const struct site_record *source = &f->probe.remote.record;
+    for (unsigned first = 0, last; first < SLOTS; first = last + 1) {
+        struct site_position at;
+        last = site_slots_get(host->positions(host->arg), first, &at);
+        if ((at.state != SITE_SLOT_FOLLOWS || at.final_generation != source->generation) &&
+            standby_slots_within(f->slots, first, last) > 0)
+            return false;
+    }
+    return source->role == SITE_DEMOTED;
+}
+
+/* Returns NULL if the feed may start, and "" if it need not. */
 static const char *probe_obstacle(struct standby_feed *f)
 {
     const struct site_remote *node = &f->probe.remote;
@@ -133,6 +150,8 @@ static const char *probe_obstacle(struct standby_feed *f)
     uint64_t its[SLOTS / 64];
     if (obstacle)
         return obstacle;
+    if (is_final(f))
+        return "";
     if (node->loading)
         return "it is loading its data, or has no link to its primary";
     struct site_address self = site_remote_address(node, node->list.myself);

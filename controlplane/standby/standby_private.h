@@ -34,7 +34,8 @@ struct standby {
     uint64_t final_offset; /* the log's end when all final marks were seen; 0: they are not there */
     struct site_task task;
     bool task_runs, fenced;
-    uint64_t task_era, saved_era, save_due_us;
+    bool saved; /* during SITE_SAVING */
+    uint64_t save_due_us;
 
     /* standby_poll.c */
     struct site_query poll;
@@ -63,6 +64,8 @@ static inline bool slots_have(const uint64_t *slots, unsigned slot)
     return slots[slot / 64] >> (slot % 64) & 1;
 }
 
+/* Returns how many of the slots are in the range. */
+unsigned standby_slots_within(const uint64_t *slots, unsigned first, unsigned last);
 void standby_propose(struct standby *s, const struct site_record *record);
 /* Returns true if a switchover is waiting for this site. */
 bool standby_hurries(const struct standby *s);

@@ -324,7 +324,8 @@ static enum tool_outcome promote(struct site *s)
     char time[TIME_SIZE];
     enum tool_outcome outcome;
     if (member_shows(contact(s), "site_current", "1"))
-        tool_print("Warning: the source is still running. 'switchover' would lose no write.");
+        tool_print("Warning: the source is still running, and will stop accepting writes when it "
+                   "notices. 'switchover' would lose none.");
     (void)status_print(s);
     if (!may_proceed(s, "Promote this site, and lose all later writes?", &outcome))
         return outcome;

@@ -147,15 +147,15 @@ def with_faults(directives, count):
 
 
 def faults_with_aof():
-    with_faults(DURABLE, test_size(8, 100))
+    with_faults(DURABLE, test_size(4, 100))
 
 
 def faults_in_memory():
-    with_faults(SYNC, test_size(8, 80))
+    with_faults(SYNC, test_size(4, 80))
 
 
 def aborted():
-    active, standby = sites((1, 1), (3, 0), directives=DURABLE)
+    active, standby = sites((1, 1), (3, 0), directives=["appendonly yes"])
     writers = Writers(active, standby)
     rng = random.Random(default_seed())
     for _ in range(test_size(10, 100)):  # the abort races with the promotion
@@ -183,6 +183,25 @@ def standby_shard_dies():
     standby.nodes[2].start()
     run("switchover", standby.nodes[0], "--yes")
     expect("the write after the abort", standby.call("GET", "a"), b"1")
+
+
+def demoted_primary_rolls_back():
+    """The old site restarts from an old snapshot after its final marks, while the promotion waits for a replica."""
+    active, standby = sites((1, 0), (1, 1, "cluster-node-timeout 30000"))
+    source = active.nodes[0]
+    ok(source, "SAVE")
+    ok(source, "SET", "a", "late")
+    standby.nodes[1].pause()
+    ok(source, "CLUSTER", "SITE", "DEMOTE", standby.nodes[0].host, 6379)
+    time.sleep(1)
+    source.kill()
+    source.start()
+    time.sleep(4)
+    standby.nodes[1].resume()
+    await_site(standby, "role", "active")
+    expect("the last write", standby.call("GET", "a"), b"late")
+    await_site(active, "current", 1)
+    await_equal(standby, active)
 
 
 def absent_primary():
@@ -214,4 +233,5 @@ def three_sites():
     expect("slots copied in all", sum(site.total("site_reconciled_slots") for site in everywhere), 2 * 16384)
 
 
-run_cases(without_faults, faults_with_aof, faults_in_memory, aborted, standby_shard_dies, absent_primary, three_sites)
+run_cases(without_faults, faults_with_aof, faults_in_memory, aborted, standby_shard_dies, demoted_primary_rolls_back,
+          absent_primary, three_sites)

@@ -112,7 +112,7 @@ static bool agrees(const struct cluster *c, const struct cluster_node *n, const 
 static bool agrees_or_cannot(const struct cluster *c, const struct cluster_node *n, const void *ctx)
 {
     uint64_t since_us = n->site.first_asked_us;
-    return agrees(c, n, ctx) ||
+    return agrees(c, n, ctx) || n->handover.unable ||
            (since_us && n->data_received_us > since_us + cluster_timeout_us(c) / 2 + SECOND);
 }
 

@@ -281,6 +281,8 @@ void cmd_cluster_help(struct call *c)
         "    PROMOTE makes a standby active without its source, and may lose writes.",
         "SITE (STATUS|WATCH [<host> <port>])",
         "    Return the site's state. WATCH stops writes if that standby is promoted by force.",
+        "SITEINFO [ENROL]",
+        "    Internal: return the site's role to another site.",
         "VOTERS [SET <node-id> [<node-id> ...]|IMPLICIT|ACCEPT-LOSS [EMPTY]]",
         "    Return the nodes that vote. SET lists them, and IMPLICIT returns to the primaries",
         "    with slots. ACCEPT-LOSS continues without a lost majority, and may lose writes.",

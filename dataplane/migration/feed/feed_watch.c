@@ -94,6 +94,8 @@ static uint64_t seal_due(const struct worker *w, const struct hash_slot_set *slo
     struct site_slots *table = feed_table(w);
     struct site_position p;
     uint64_t generation = atomic_load_explicit(&table->sealing, memory_order_acquire);
+    if (generation == SITE_SUPERSEDED)
+        return 0;
     if (generation == 0 || !feed_node_leads(w) || pause_now(w) != PAUSE_NONE || !slots_any(slots))
         return 0;
     SLOTS_EACH (slot, slots) {

@@ -27,7 +27,12 @@ void sender_mark(struct sender *s)
         s->probe_offset = end;
         s->probe_ms = w->now_ms;
     }
-    if (atomic_load_explicit(&feed_table(w)->sealing, memory_order_acquire) != s->final_generation)
+    uint64_t sealing = atomic_load_explicit(&feed_table(w)->sealing, memory_order_acquire);
+    if (sealing == SITE_SUPERSEDED) {
+        export_fail(x, "The source is no longer the active site");
+        return;
+    }
+    if (sealing != s->final_generation)
         s->seal = 0;
     feed_message_put(&s->staged, NULL, 0, "MARK %s %" PRIu64 " %u %" PRId64 " %" PRIu64 " %" PRIu64,
                      view->replid, s->offset, x->changes.database, s->time_ms,
