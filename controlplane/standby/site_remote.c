@@ -53,6 +53,8 @@ static bool field_take(struct site_remote *r, struct slice name, struct slice va
         r->settled = number;
     else if (slice_equal_word(name, "current"))
         r->current = number;
+    else if (slice_equal_word(name, "inherited"))
+        r->inherited = number;
     else if (slice_equal_word(name, "loading"))
         r->loading |= number != 0;
     else if (slice_equal_word(name, "master_link_status"))
@@ -104,6 +106,9 @@ enum site_parsed site_remote_parse(struct site_remote *r, struct slice replies, 
             return parsed == SITE_REFUSED ? refuse(invalid, error) : parsed;
         bool lacks = (i == SITE && contains(got[i].text, "nknown subcommand")) ||
                      contains(got[i].text, "cluster support disabled");
+        if (got[i].error && i == AUTH && contains(got[i].text, "nknown command"))
+            return refuse(slice_str("it has no AUTH command"),
+                          error); /* its text quotes the password */
         if (got[i].error && !lacks)
             return refuse(got[i].text, error);
     }

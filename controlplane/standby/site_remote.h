@@ -14,7 +14,8 @@ struct site_remote {
     /* Only for SITE_SLOTWIRE; as in struct site_summary. */
     struct site_record record;
     bool stored, settled;
-    bool current; /* a switchover to it can start */
+    bool current;       /* a switchover to it can start */
+    uint64_t inherited; /* its data descends from the final marks of this generation; 0: none */
     /* From INFO. */
     bool loading; /* or it is a replica whose link is down */
     uint64_t keys, backlog_bytes;

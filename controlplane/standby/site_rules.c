@@ -51,7 +51,8 @@ const char *site_source_obstacle(const struct site_record *own, const struct sit
 
 bool site_is_promotable(const struct site_summary *own)
 {
-    return own->stored && !site_role_writes(own->record.role) && own->primaries & SITE_COMPLETE;
+    return own->stored && !site_role_writes(own->record.role) && own->record.role != SITE_FENCED &&
+           own->primaries & SITE_COMPLETE;
 }
 
 bool site_is_current(const struct site_summary *own)
@@ -87,6 +88,8 @@ static const char *follow(const struct site_summary *own, const struct site_orde
         return IN_SWITCHOVER;
     if (!(own->primaries & SITE_APPLIED) || (writes && own->any & SITE_MOVING))
         return "TRYAGAIN A slot of this site is migrating or has no working primary";
+    if (own->any & SITE_AWAITS_DATA)
+        return "TRYAGAIN A primary of this site does not have its data yet";
     if (risks && !related)
         return "ERR This cluster has keys that are not from that source. Add REPLACE to overwrite "
                "them";
@@ -164,15 +167,29 @@ static const char *force(const struct site_summary *own, const struct site_order
 {
     if (site_role_writes(next->role))
         return next->role == SITE_ACTIVE ? NULL : "ERR This site is not a standby";
+    bool detaches = order->verb == SITE_DETACH;
+    if (detaches &&
+        (next->role == SITE_DEMOTED || next->role == SITE_PROMOTING || next->role == SITE_ABORTING))
+        return IN_SWITCHOVER;
+    if (next->role == SITE_FENCED && !order->consents)
+        return "ERR Another site has replaced this one and has newer data. Follow that site, or if "
+               "it is lost too, add ACCEPT-LOSS";
+    /* The cut-over from Redis stops the writes there before it promotes. */
+    if (!detaches && next->kind == SITE_SLOTWIRE && own->primaries & SITE_LINKED &&
+        !order->consents)
+        return "ERR The source is running, and a promotion would stop it. Use a switchover, or "
+               "detach this site to get an independent copy";
     if (!site_is_promotable(own) && !order->consents)
         return "ERR Some slots have no complete copy or no working primary: see CLUSTER SITE "
-               "STATUS. Add ACCEPT-LOSS to promote this site without their keys";
+               "STATUS. Add ACCEPT-LOSS to serve them with missing or outdated keys";
     next->era++;
     next->role = SITE_ACTIVE;
     next->generation += FORCED_STEP;
     next->forced_ms = greater(next->forced_ms + 1, order->wall_ms);
     next->data_ms = own->data_ms;
-    if (next->kind != SITE_SLOTWIRE)
+    if (detaches)
+        next->group[0] = '\0';
+    if (detaches || next->kind != SITE_SLOTWIRE)
         next->peers[0] = '\0';
     next->kind = SITE_SLOTWIRE;
     return NULL;
@@ -274,7 +291,7 @@ bool site_rule_observe(const struct site_summary *own, const struct site_remote 
     if (!own->stored)
         return false;
     if ((now->role == SITE_ACTIVE || now->role == SITE_DEMOTED) && in_group(now, remote) &&
-        its->forced_ms > now->forced_ms) {
+        remote->stored && its->forced_ms > now->forced_ms) {
         next->era++;
         next->role = SITE_FENCED;
         next->epoch++;

@@ -6,7 +6,7 @@
 #include "site_remote.h"
 #include "site_state.h"
 
-enum site_verb { SITE_FOLLOW, SITE_DEMOTE, SITE_WATCH, SITE_ABORT, SITE_FORCE };
+enum site_verb { SITE_FOLLOW, SITE_DEMOTE, SITE_WATCH, SITE_ABORT, SITE_FORCE, SITE_DETACH };
 
 struct site_order {
     enum site_verb verb;

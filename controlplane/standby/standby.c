@@ -169,16 +169,31 @@ static void report(struct standby *s, bool applied)
     const struct standby_progress *p = &s->progress;
     bool current = p->following == p->slots && standby_lag_ms(s) < CURRENT_LAG_MS &&
                    (!s->primary || standby_feeds_are_up(s)) && has_data(s);
-    struct site_report own = {.data_ms = p->data_ms};
+    bool linked = s->has_source && !s->poll_failed && standby_feeds_are_up(s);
+    struct site_report own = {(s->loading ? SITE_AWAITS_DATA : 0) | (linked ? SITE_LINKED : 0),
+                              p->data_ms};
     if (applied)
-        own.flags = SITE_APPLIED | (p->missing == 0 ? SITE_COMPLETE : 0) |
-                    (current && s->fenced ? SITE_CURRENT : 0) | (is_ready(s) ? SITE_READY : 0);
+        own.flags |= SITE_APPLIED | (p->missing == 0 ? SITE_COMPLETE : 0) |
+                     (current && s->fenced ? SITE_CURRENT : 0) | (is_ready(s) ? SITE_READY : 0);
     if (current && p->slots > 0 && !s->poll_failed && site_role_follows(s->record.role))
         s->error[0] = '\0';
     s->cluster.step(s->cluster.arg, &(struct site_event){.report = &own});
 }
 
 /* ---- rounds ---- */
+
+static void incomplete_log(const struct standby *s)
+{
+    uint64_t slots[SLOTS / 64] = {0};
+    struct text ranges = {0};
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (slots_have(s->slots, slot) && !site_slot_time_ms(s->host.positions(s->host.arg), slot))
+            slots[slot / 64] |= UINT64_C(1) << (slot % 64);
+    site_ranges_print(&ranges, slots);
+    log_warning("This site becomes active with missing or outdated keys in the slots %s",
+                ranges.data);
+    free(ranges.data);
+}
 
 /* Returns false while the feeds of an obsolete record are ending. */
 static bool record_follow(struct standby *s)
@@ -193,6 +208,8 @@ static bool record_follow(struct standby *s)
             return false;
         standby_poll_reset(s);
     }
+    if (saved->role == SITE_ACTIVE && s->primary && s->progress.missing > 0)
+        incomplete_log(s);
     s->saved &= saved->role == SITE_SAVING && saved->epoch == s->record.epoch;
     s->record = *saved;
     s->error[0] = '\0';
@@ -221,8 +238,13 @@ void standby_round(struct standby *s, uint64_t now_us)
     const struct cluster_view *view = cluster_view_get(s->cluster.shared);
     struct site_record next;
     s->now_us = now_us;
-    if (is_unused(s))
+    bool was_loading = s->loading;
+    s->loading = view && view->primary && !has_data(s);
+    if (is_unused(s)) {
+        if (s->loading != was_loading && !s->stopped)
+            report(s, false);
         return;
+    }
     if (!view || !record_follow(s)) {
         s->due_us = now_us + HURRIED_ROUND_US;
         return;

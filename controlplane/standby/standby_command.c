@@ -100,7 +100,7 @@ static bool probe_answered(struct standby *s, struct standby_command *c)
     if (s->now_us < c->until_us)
         return false;
     reply(c->request, "-TRYAGAIN A node of the other cluster is unreachable, or is Redis, Valkey "
-                      "or an earlier slotwire: see CLUSTER SITE STATUS there");
+                      "or an earlier slotwire");
     return true;
 }
 
@@ -148,7 +148,7 @@ static void conclude(const struct standby *s, struct standby_command *c)
     if (overruled)
         reply(c->request, "-ERR A concurrent change has prevailed: this site is %s",
               site_role_names[now->role]);
-    else if (c->order.verb == SITE_FORCE)
+    else if (c->order.verb == SITE_FORCE || c->order.verb == SITE_DETACH)
         reply(c->request, ":%" PRIu64, now->data_ms);
     else
         reply(c->request, "+OK");
@@ -207,6 +207,7 @@ static bool order_parse(const struct slice *words, uint32_t count, struct site_o
         [SITE_WATCH] = {"watch", NULL, NULL, 0, 1},
         [SITE_ABORT] = {"abort", NULL, NULL, 0, 0},
         [SITE_FORCE] = {"promote", "force", "accept-loss", 0, 0},
+        [SITE_DETACH] = {"detach", NULL, "accept-loss", 0, 0},
     };
     unsigned verb = 0;
     uint32_t at = 1;
@@ -246,18 +247,41 @@ static void command_begin(struct standby *s, struct admin_request *request)
     }
 }
 
+/* The first standby gives this cluster its ID, once all members have shown that they can store it.
+ * Any decision of the cluster itself outranks era 0. */
+static void enrol(struct standby *s)
+{
+    if (s->site->settled)
+        standby_propose(s, &(struct site_record){.role = SITE_ACTIVE, .generation = 1});
+    else
+        s->cluster.step(s->cluster.arg, &(struct site_event){.refresh = true});
+}
+
+/* The other nodes accept a first record only from a shard with slots. */
+static bool may_create_record(const struct standby *s)
+{
+    const struct cluster_view *view = cluster_view_get(s->cluster.shared);
+    for (unsigned slot = 0; view && view->self_primary != CLUSTER_VIEW_NONE && slot < SLOTS; slot++)
+        if ((view->slots[slot] & CLUSTER_VIEW_OWNER) == view->self_primary)
+            return true;
+    return false;
+}
+
 bool standby_serve(struct standby *s, struct admin_request *request)
 {
     bool polls = slice_equal_word(request->words[0], "siteinfo");
     struct slice word = request->word_count == 2 ? request->words[1] : slice_str("");
     if (!polls && !slice_equal_word(request->words[0], "site"))
         return false;
+    bool first = s->site->record.role == SITE_NONE;
+    bool enrols = first && polls && slice_equal_word(word, "enrol");
     if (config_get()->cluster_arbiter) {
         reply(request, "-ERR This node is an arbiter. Use a primary or a replica of its cluster");
+    } else if ((enrols || (first && request->word_count > 2)) && !may_create_record(s)) {
+        reply(request, "-ERR This node's shard has no slots. Use another node of its cluster");
     } else if (polls) {
-        /* The first standby gives this cluster its ID. Any decision of its own outranks era 0. */
-        if (slice_equal_word(word, "enrol") && s->site->record.role == SITE_NONE)
-            standby_propose(s, &(struct site_record){.role = SITE_ACTIVE, .generation = 1});
+        if (enrols)
+            enrol(s);
         reply_text(s, request, standby_siteinfo_print);
     } else if (slice_equal_word(word, "status")) {
         reply_text(s, request, standby_status_print);

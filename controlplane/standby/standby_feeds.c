@@ -31,7 +31,7 @@ struct standby_feed {
     struct site_offset rate_from;
 };
 
-static unsigned slots_first(const uint64_t *slots)
+unsigned standby_slots_first(const uint64_t *slots)
 {
     for (unsigned i = 0; i < SLOTS / 64; i++)
         if (slots[i])
@@ -76,7 +76,7 @@ static void on_ended(struct mail *mail, void *control)
     struct standby_feed *f = container_from(mail, struct standby_feed, job.ended);
     struct standby *s = f->owner;
     struct site_position at;
-    (void)site_slots_get(s->host.positions(s->host.arg), slots_first(f->slots), &at);
+    (void)site_slots_get(s->host.positions(s->host.arg), standby_slots_first(f->slots), &at);
     if (is_up(f) && at.state == SITE_SLOT_FOLLOWS)
         f->attempts = f->failed_jobs = 0;
     f->runs = false;
@@ -98,6 +98,7 @@ static uint64_t unrelated_keys(const struct standby_feed *f)
         struct site_position at;
         last = site_slots_get(host->positions(host->arg), first, &at);
         if (at.state == SITE_SLOT_NONE ||
+            (at.final_generation != 0 && at.final_generation == f->probe.remote.inherited) ||
             site_plan_continues(&f->probe.remote, at.source.id, at.source.offset))
             continue;
         for (unsigned slot = first; slot <= last; slot++)
@@ -165,7 +166,8 @@ static void job_start(struct standby_feed *f)
 {
     struct standby *s = f->owner;
     f->job = (struct feed_job){.port = (uint16_t)f->to.port,
-                               .functions = slots_first(f->slots) == slots_first(s->slots),
+                               .functions =
+                                   standby_slots_first(f->slots) == standby_slots_first(s->slots),
                                .control = s->cluster.control,
                                .ended.run = on_ended};
     memcpy(f->job.address, f->probe.address, sizeof(f->job.address));
@@ -179,7 +181,7 @@ static void backlog_check(struct standby_feed *f)
 {
     struct standby *s = f->owner;
     struct site_position at;
-    (void)site_slots_get(s->host.positions(s->host.arg), slots_first(f->slots), &at);
+    (void)site_slots_get(s->host.positions(s->host.arg), standby_slots_first(f->slots), &at);
     uint64_t outage_ms = (uint64_t)config_get()->cluster_node_timeout_ms + RESUME_MS;
     uint64_t needed = 0;
     if (strcmp(at.source.id, f->rate_from.id) == 0 && at.source.offset > f->rate_from.offset)
@@ -252,7 +254,7 @@ static void plan(struct standby *s)
         slots_remove(open, slots);
     }
     s->replan = ending; /* jobs must not overlap */
-    for (unsigned slot = slots_first(open); !ending && slot < SLOTS; slot++) {
+    for (unsigned slot = standby_slots_first(open); !ending && slot < SLOTS; slot++) {
         unsigned primary = site_plan_owner(&s->source, slot);
         if (!slots_have(open, slot) || primary == NODE_NONE)
             continue;
@@ -319,7 +321,7 @@ bool standby_feeds_are_up(const struct standby *s)
     for (const struct standby_feed *f = s->feeds; f; f = f->next)
         if (is_up(f))
             slots_remove(open, f->slots);
-    return slots_first(open) == SLOTS;
+    return standby_slots_first(open) == SLOTS;
 }
 
 void standby_feeds_free(struct standby *s)

@@ -28,7 +28,7 @@ struct standby {
     /* standby.c */
     struct site_record record; /* the one that the fields below refer to */
     uint64_t view_version;
-    bool primary;
+    bool primary, loading;
     uint64_t slots[SLOTS / 64]; /* of this node's shard */
     struct standby_progress progress;
     uint64_t final_offset; /* the log's end when all final marks were seen; 0: they are not there */
@@ -64,6 +64,8 @@ static inline bool slots_have(const uint64_t *slots, unsigned slot)
     return slots[slot / 64] >> (slot % 64) & 1;
 }
 
+/* Returns SLOTS if the set is empty. */
+unsigned standby_slots_first(const uint64_t *slots);
 /* Returns how many of the slots are in the range. */
 unsigned standby_slots_within(const uint64_t *slots, unsigned first, unsigned last);
 void standby_propose(struct standby *s, const struct site_record *record);

@@ -107,7 +107,11 @@ void standby_status_print(const struct standby *s, struct text *out)
 
 void standby_siteinfo_print(const struct standby *s, struct text *out)
 {
-    text_printf(out, "record:");
+    struct site_position at = {0};
+    unsigned slot = standby_slots_first(s->slots);
+    if (slot < SLOTS)
+        (void)site_slots_get(s->host.positions(s->host.arg), slot, &at);
+    text_printf(out, "inherited:%" PRIu64 "\r\nrecord:", at.final_generation);
     site_record_encode(out, &s->site->record);
     text_printf(out, "\r\nstored:%d\r\nsettled:%d\r\ncurrent:%d\r\n", s->site->stored,
                 s->site->settled, site_is_current(s->site));

@@ -28,7 +28,7 @@ const char tool_usage[] =
     "       slotwire cluster restore HOST[:PORT] DIRECTORY | FILE ... [option ...]\n"
     "       slotwire cluster follow HOST[:PORT] ... --source HOST[:PORT]\n"
     "       slotwire cluster switchover HOST[:PORT] ... [option ...]\n"
-    "       slotwire cluster promote HOST[:PORT] ... --force [option ...]\n"
+    "       slotwire cluster promote HOST[:PORT] ... --force | --detach\n"
     "       slotwire cluster site-status HOST[:PORT] ... [option ...]\n"
     "\n"
     "create needs every node, arbiters included. Otherwise HOST is any member; of\n"
@@ -86,8 +86,9 @@ const char tool_usage[] =
     "  --wait SECONDS        Abort if it takes longer (default 60).\n"
     "  --abort               Cancel a switchover that has not completed.\n"
     "\n"
-    "promote makes this standby active after the loss of its source:\n"
-    "  --force               Required: the latest writes are lost.\n"
+    "promote makes this standby writable without a switchover:\n"
+    "  --force               Replace a lost source. Its latest writes are lost.\n"
+    "  --detach              Become an independent copy; the source stays active.\n"
     "  --accept-loss         Also if some slots have no complete copy.\n"
     "\n"
     "Common options:\n"
@@ -131,6 +132,7 @@ enum option_id {
     OPT_SOURCE, /* sites */
     OPT_ABORT,
     OPT_ACCEPT_LOSS,
+    OPT_DETACH,
     OPT_DRY_RUN, /* all */
     OPT_TIMEOUT,
     OPT_USER,
@@ -166,6 +168,7 @@ static const struct option table[] = {
     {"source", required_argument, NULL, OPT_SOURCE},
     {"abort", no_argument, NULL, OPT_ABORT},
     {"accept-loss", no_argument, NULL, OPT_ACCEPT_LOSS},
+    {"detach", no_argument, NULL, OPT_DETACH},
     {"dry-run", no_argument, NULL, OPT_DRY_RUN},
     {"batch", required_argument, NULL, OPT_BATCH},
     {"timeout", required_argument, NULL, OPT_TIMEOUT},
@@ -258,6 +261,7 @@ static void plain_take(struct tool_options *o, int id)
     o->flush |= id == OPT_FLUSH;
     o->abort |= id == OPT_ABORT;
     o->accept_loss |= id == OPT_ACCEPT_LOSS;
+    o->detach |= id == OPT_DETACH;
     o->fill_empty |= id == OPT_FILL_EMPTY;
     o->ask_password |= id == OPT_ASKPASS;
     o->any_name |= id == OPT_ANY_NAME;
@@ -400,9 +404,9 @@ static bool combination_check(const struct tool_options *o)
         return TOOL_FAIL("drain needs --node NODE or --domain ZONE");
     if (o->command == COMMAND_FOLLOW && !o->source)
         return TOOL_FAIL("follow needs --source HOST[:PORT]");
-    if (o->command == COMMAND_PROMOTE && !o->force)
+    if (o->command == COMMAND_PROMOTE && !o->force && !o->detach)
         return TOOL_FAIL("promote loses the latest writes, and needs --force. While the source is "
-                         "running, use switchover");
+                         "running, use switchover, or --detach for a drill");
     if (o->key && !o->cert)
         return TOOL_FAIL("--key needs --cert");
     return true;

@@ -57,7 +57,7 @@ struct tool_options {
 
     /* follow, switchover and promote */
     const char *source;
-    bool abort, accept_loss;
+    bool abort, accept_loss, detach;
 
     /* create */
     unsigned replicas;

@@ -13,6 +13,7 @@
 struct site {
     struct survey *survey;
     unsigned at;
+    const char *until_role; /* a command is not repeated in this role; may be NULL */
 };
 
 /* The cluster at the addresses that a standby has for its source. */
@@ -61,7 +62,7 @@ static bool site_open(struct site *s, struct survey *survey)
 {
     if (!survey_list(survey))
         return false;
-    *s = (struct site){survey, survey->list.myself};
+    *s = (struct site){.survey = survey, .at = survey->list.myself};
     if (!is_server(&survey->list.nodes[s->at]))
         contact_next(s);
     return site_refresh(s) || TOOL_FAIL("%s", contact(s)->client.error);
@@ -108,6 +109,8 @@ static const redisReply *site_order(struct site *s, int type, const char *comman
             tool_print("%s. Retrying.", c->error);
         contact_next(s);
         tool_sleep_ms(4 * POLL_MS);
+        if (s->until_role && site_refresh(s) && has_role(s, s->until_role))
+            return NULL;
     }
 }
 
@@ -198,6 +201,7 @@ static enum tool_outcome status_print(struct site *s)
 {
     const struct member *m = contact(s);
     bool active = has_role(s, "active"), promotable = member_shows(m, "site_promotable", "1");
+    bool fenced = has_role(s, "fenced");
     bool healthy = active || (has_role(s, "standby") && promotable);
     tool_print("Role: %s, generation %s", member_field(m, "site_role"),
                member_field(m, "site_generation"));
@@ -207,7 +211,9 @@ static enum tool_outcome status_print(struct site *s)
         if (s->survey->list.nodes[i].slots > 0)
             healthy &= primary_print(&s->survey->members[i], s->survey->list.nodes[i].slots);
     if (!active)
-        tool_print("This site %s.", promotable ? "can be promoted" : "has no complete copy");
+        tool_print("This site %s.", promotable ? "can be promoted"
+                                    : fenced   ? "has been replaced by another"
+                                               : "has no complete copy");
     return healthy ? TOOL_DONE : TOOL_AT_RISK;
 }
 
@@ -251,8 +257,11 @@ static enum tool_outcome follow(struct site *standby, struct source *source)
 
 static enum tool_outcome switchover_abort(struct site *standby, struct source *source)
 {
-    if (!site_order(standby, REDIS_REPLY_STATUS, "CLUSTER SITE ABORT") || !site_refresh(standby))
-        return order_failed(standby);
+    if (!site_order(standby, REDIS_REPLY_STATUS, "CLUSTER SITE ABORT") || !site_refresh(standby)) {
+        tool_error("%s. A demoted site stays read-only until the standby aborts or takes over",
+                   contact(standby)->client.error);
+        return TOOL_FAILED;
+    }
     if ((source->site.survey || source_open(source, standby)) &&
         site_await(&source->site, "active", UINT64_MAX)) {
         tool_print("The switchover is aborted, and the old site is active.");
@@ -280,6 +289,27 @@ static enum tool_outcome switchover_from_redis(struct site *standby, struct sour
     return settled ? TOOL_DONE : TOOL_AT_RISK;
 }
 
+/* Returns true if the switchover has started, which an attempt without a reply may have done. */
+static bool demote(struct site *source, struct site *standby)
+{
+    char error[CLIENT_ERROR_SIZE];
+    source->until_role = "demoted";
+    if (order_about(source, "DEMOTE", *standby, 3))
+        return true;
+    memcpy(error, contact(source)->client.error, sizeof(error));
+    bool demoted = site_refresh(source) && has_role(source, "demoted");
+    bool known = site_refresh(standby);
+    const char *id = member_field(contact(standby), "site_id");
+    if (has_role(standby, "active") ||
+        (demoted && member_shows(contact(source), "site_source_id", id)))
+        return true;
+    if (demoted && !known)
+        return TOOL_FAIL(
+            "The old site is demoted, and the standby is unreachable. If it is lost, run "
+            "'promote --force' at the old site");
+    return TOOL_FAIL("%s", demoted ? "A switchover to another standby is in progress" : error);
+}
+
 static enum tool_outcome switchover(struct site *standby, struct source *source)
 {
     enum tool_outcome outcome;
@@ -298,10 +328,8 @@ static enum tool_outcome switchover(struct site *standby, struct source *source)
                contact(standby)->client.name, contact(&source->site)->client.name);
     if (!may_proceed(standby, "Switch over?", &outcome))
         return outcome;
-    /* An earlier attempt, whose reply was lost, may have completed the switchover. */
-    if (!order_about(&source->site, "DEMOTE", *standby, 3) &&
-        !(site_refresh(standby) && has_role(standby, "active")))
-        return order_failed(&source->site);
+    if (!demote(&source->site, standby))
+        return TOOL_FAILED;
     if (site_refresh(&source->site) && has_role(&source->site, "demoted"))
         generation = member_number(contact(&source->site), "site_generation") - 1;
     if (!site_await(standby, "active", generation) && !has_role(standby, "active")) {
@@ -323,16 +351,14 @@ static enum tool_outcome promote(struct site *s)
 {
     char time[TIME_SIZE];
     enum tool_outcome outcome;
-    if (member_shows(contact(s), "site_current", "1"))
-        tool_print("Warning: the source is still running, and will stop accepting writes when it "
-                   "notices. 'switchover' would lose none.");
     (void)status_print(s);
-    if (!may_proceed(s, "Promote this site, and lose all later writes?", &outcome))
+    if (!may_proceed(s, "Make this site writable with that data?", &outcome))
         return outcome;
     bool lossy = s->survey->options->accept_loss;
-    const redisReply *reply =
-        site_order(s, REDIS_REPLY_INTEGER,
-                   lossy ? "CLUSTER SITE PROMOTE FORCE ACCEPT-LOSS" : "CLUSTER SITE PROMOTE FORCE");
+    char command[64];
+    snprintf(command, sizeof(command), "CLUSTER SITE %s%s",
+             s->survey->options->detach ? "DETACH" : "PROMOTE FORCE", lossy ? " ACCEPT-LOSS" : "");
+    const redisReply *reply = site_order(s, REDIS_REPLY_INTEGER, command);
     if (!reply)
         return order_failed(s);
     tool_print("This site is active.");

@@ -1,7 +1,7 @@
-"""A cluster with a Redis member can neither be nor have a standby, and an active site still serves with such members."""
+"""A cluster with a Redis member can neither be nor have a standby, and the attempt changes nothing."""
 import tempfile
 
-from cluster import Ours, all_ok, end_stock, end_with, form, ok, stock_nodes
+from cluster import Ours, end_stock, end_with, expect, form, ok, stock_nodes
 from sites import await_reply
 from standby import Cluster
 
@@ -16,10 +16,7 @@ def main():
             for standby, source in (mixed, pure), (pure, mixed):
                 await_reply(standby, b"Redis, Valkey or an earlier slotwire", "CLUSTER", "SITE", "FOLLOW", source.host, 6379)
                 ok(standby, "SET", "b", 1)
-            mixed.stop()  # it has a record now, which no majority can confirm
-            mixed.start()
-            all_ok([mixed])
-            await_reply(mixed, b"OK", "SET", "b", 2)
+            expect("its INFO site", mixed.call("INFO", "site"), b"")
         finally:
             end_stock(redis)
 

@@ -89,6 +89,7 @@ def forced_and_failback():
     await_site(old, "role", "fenced")
     await_reply(old.owner("a"), b"READONLY", "SET", "a", 1)
     follow(new, old, code=1)
+    run("promote", old.nodes[0], "--force", "--yes", code=1, shows=["has been replaced", "newer data"])
 
     old.nodes[0].lab("fill_disk")
     follow(old, new, "--wait", 1, code=1, shows=["TRYAGAIN"])
@@ -115,9 +116,55 @@ def wrong_direction():
     old.fill(100)
     new.follow(old)
     await_site(new, "current", 1)
-    run("promote", new.nodes[0], "--force", "--yes", shows=["still running"])
+    run("promote", new.nodes[0], "--force", "--yes", "--accept-loss")
     follow(new, old, code=1, shows=["should follow this cluster"])
     follow(old, new)
+
+
+def drill():
+    active, standby = pair((1, 0), (2, 0))
+    run("promote", standby.nodes[0], "--force", "--yes", code=1, shows=["source is running"])
+    run("promote", standby.nodes[0], "--detach", "--yes")
+    standby.load([("SET", "a", "drill")])
+    time.sleep(5)
+    ok(active.nodes[0], "SET", "b", 1)
+    follow(standby, active, code=1, shows=["REPLACE"])
+    follow(standby, active, "--replace", "--yes")
+    await_equal(active, standby)
+    run("switchover", standby.nodes[0], "--yes")
+
+
+def data_only_on_a_replica():
+    active, other = clusters((1, 0), (1, 1, "cluster-replica-no-failover yes"))
+    other.fill(100)
+    expect("WAIT", other.nodes[0].call("WAIT", 1, 5000), 1)
+    ok(other.nodes[0], "CLUSTER", "SAVECONFIG")
+    other.nodes[0].kill()
+    other.nodes[0].launch()
+    refuses(other.nodes[0], b"TRYAGAIN", "CLUSTER", "SITE", "FOLLOW", active.nodes[0].host, 6379)
+    promote(other.nodes[1], "TAKEOVER")
+    follow(other, active, code=1, shows=["REPLACE"])
+
+
+def flush_after_switchover():
+    old, new = pair((1, 0), (1, 0))
+    ok(old.nodes[0], "CLUSTER", "SITE", "DEMOTE", new.nodes[0].host, 6379)
+    old.configure("site-password", "wrong")
+    await_site(new, "role", "active")
+    await_reply(new.nodes[0], b"OK", "FLUSHALL")
+    old.configure("site-password", "")
+    await_equal(new, old)
+
+
+def reused_node():
+    """A node joins another cluster with the record of a standby in its nodes.conf."""
+    active, standby, other = clusters((1, 0), (1, 0), (1, 0))
+    follow(standby, active)
+    node = standby.nodes[0]
+    ok(node, "CLUSTER", "FLUSHSLOTS")
+    ok(other.nodes[0], "CLUSTER", "MEET", node.host, 6379)
+    within(30, "it drops the record", lambda: node.call("INFO", "site") == b"")
+    ok(other.nodes[0], "SET", "a", 1)
 
 
 def incomplete_copy():
@@ -127,7 +174,7 @@ def incomplete_copy():
     refuses(standby.nodes[0], b"TRYAGAIN", "GET", "a")
     refuses(standby.nodes[0], b"TRYAGAIN", "EVAL", "return redis.call('GET', 'a')", 0)
     run("switchover", standby.nodes[0], "--yes", "--wait", 0, code=1, shows=["not current"])
-    run("promote", standby.nodes[0], "--force", "--yes", code=1, shows=["ACCEPT-LOSS"])
+    run("promote", standby.nodes[0], "--detach", "--yes", code=1, shows=["ACCEPT-LOSS"])
     run("promote", standby.nodes[0], "--force", "--yes", "--accept-loss")
     ok(standby.nodes[0], "SET", "a", 1)
 
@@ -241,4 +288,5 @@ def small_backlog():
 
 
 run_cases(clients, expiry, forced_and_failback, wrong_direction, incomplete_copy, mistakes, link_user, source_loses_data,
-          flush_while_disconnected, arbiters_and_new_nodes, reset, small_backlog)
+          flush_while_disconnected, arbiters_and_new_nodes, reset, small_backlog, drill, data_only_on_a_replica,
+          flush_after_switchover, reused_node)

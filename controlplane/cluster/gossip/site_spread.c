@@ -35,10 +35,31 @@ static void record_take(struct cluster *c, const struct site_record *record)
     c->site.changed = true;
 }
 
+static bool shard_has_slots(const struct cluster_node *n)
+{
+    return node_has_slots(n->primary ? n->primary : n);
+}
+
+/* A node that joins may bring the record of its former cluster, which must give way. */
+static void received_take(struct cluster *c, const struct cluster_node *sender,
+                          const struct site_record *record)
+{
+    c->site.changed = true;
+    if (strcmp(record->id, c->site.decided.id) != 0) {
+        if (!shard_has_slots(sender))
+            return;
+        if (!shard_has_slots(c->self) && !c->site.summary.stored) {
+            c->site.decided = *record;
+            c->site.ticket = cluster_persist_now(c);
+        }
+    }
+    record_take(c, record);
+}
+
 /* A node without a record does not watch its keys, so the flag is computed when it is needed. */
 static unsigned own_flags(const struct cluster *c, unsigned reported)
 {
-    bool keys = node_has_slots(c->self) && c->env.key_count(c->env.ctx) > 0;
+    bool keys = c->env.key_count(c->env.ctx) > 0;
     bool moving = c->jobs.active || c->moving_count > 0;
     return (reported & ~(unsigned)(SITE_HAS_KEYS | SITE_MOVING)) | (keys ? SITE_HAS_KEYS : 0) |
            (moving ? SITE_MOVING : 0) |
@@ -63,7 +84,7 @@ void site_message_take(struct cluster *c, struct cluster_node *sender, const str
         (struct site_report){(unsigned)numbers[FLAGS], numbers[DATA_MS] & INT64_MAX};
     sender->site.agrees = site_record_compare(&record, &s->summary.record) == 0;
     sender->site.first_asked_us = 0;
-    record_take(c, &record);
+    received_take(c, sender, &record);
     s->report.flags = own_flags(c, s->report.flags);
     if (m->module.type == SITE_ASK)
         message_send(c, sender, SITE_TELL);
@@ -76,11 +97,11 @@ void site_event_take(struct cluster *c, const struct site_event *event)
     if (event->report)
         s->report = *event->report;
     s->report.flags = own_flags(c, s->report.flags);
-    if (s->report.flags & ~before & SITE_APPLIED)
+    if (s->report.flags & ~before & SITE_APPLIED && !site_role_writes(s->summary.record.role))
         c->view_want = CLUSTER_WANT_NOW; /* the lcores then check their blocked clients */
     if (event->refresh)
         s->refresh_round = round_start(c);
-    else if ((s->report.flags ^ before) & ~(unsigned)(SITE_HAS_KEYS | SITE_MOVING))
+    else if ((s->report.flags ^ before) & ~(unsigned)(SITE_HAS_KEYS | SITE_MOVING) && s->round != 0)
         (void)round_start(c);
     if (!event->proposal)
         return;
@@ -88,7 +109,7 @@ void site_event_take(struct cluster *c, const struct site_event *event)
     if (!record.id[0])
         cluster_id_random(c, record.id);
     if (!record.group[0])
-        memcpy(record.group, record.id, sizeof(record.id));
+        cluster_id_random(c, record.group);
     if (!record.other[0])
         memcpy(record.other, record.id, sizeof(record.id));
     record_take(c, &record);

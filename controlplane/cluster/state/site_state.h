@@ -10,6 +10,9 @@ enum site_flags {
     SITE_CURRENT = 8,  /* those copies follow the source closely */
     SITE_READY = 16,   /* it has all final marks; with SITE_SAVING, it has saved its data */
     SITE_MOVING = 32,  /* it takes part in a slot migration */
+    SITE_LINKED = 64,  /* its feeds run, and the source answers its polls */
+    SITE_AWAITS_DATA =
+        128, /* a primary whose data is still in its files, or only on its replicas */
 };
 
 struct site_report {
@@ -42,7 +45,7 @@ struct site_summary {
 
 struct site_event {
     const struct site_report *report;   /* NULL: unchanged */
-    const struct site_record *proposal; /* NULL: none. Empty IDs are replaced by a new one. */
+    const struct site_record *proposal; /* NULL: none. An empty id or group gets a new one. */
     bool refresh;                       /* asks every node again */
 };
 

@@ -279,6 +279,8 @@ void cmd_cluster_help(struct call *c)
         "SITE (DEMOTE <host> <port>|ABORT|PROMOTE FORCE [ACCEPT-LOSS])",
         "    DEMOTE starts a switchover to that standby, and ABORT at the standby cancels it.",
         "    PROMOTE makes a standby active without its source, and may lose writes.",
+        "SITE DETACH [ACCEPT-LOSS]",
+        "    Make this standby an independent, writable cluster. Its source stays active.",
         "SITE (STATUS|WATCH [<host> <port>])",
         "    Return the site's state. WATCH stops writes if that standby is promoted by force.",
         "SITEINFO [ENROL]",
