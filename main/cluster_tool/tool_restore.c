@@ -132,6 +132,8 @@ static bool path_add(struct restore *r, const char *path)
         const char *cause = backup_manifest_read(path, &r->files);
         return !cause || TOOL_FAIL("Cannot use the manifest of %s: %s", path, cause);
     }
+    if (strcmp(strrchr(path, '/') ?: "", "/" BACKUP_MANIFEST) == 0)
+        return TOOL_FAIL("%s is not an RDB file: name only the backup's directory", path);
     if (!S_ISREG(status.st_mode))
         return TOOL_FAIL("%s is not a regular file, so it cannot be read twice", path);
     struct backup_file *f = backup_file_add(&r->files, NULL, path);
@@ -194,6 +196,12 @@ static bool target_check(struct restore *r, struct target *t)
     char select[32];
     if (!member_refresh(m))
         return TOOL_FAIL("%s", m->client.error);
+    /* Another server could reject a payload after the flush. */
+    if (!member_has(m, "slotwire_version"))
+        return TOOL_FAIL("%s is not a slotwire node", m->client.name);
+    if (member_has(m, "site_source_kind"))
+        return TOOL_FAIL("%s belongs to a standby. Restore at the active site (%s)", m->client.name,
+                         member_field(m, "site_peers"));
     t->evicted_keys = member_number(m, "evicted_keys");
     bool has_keys = memmem(m->report.data, m->report.len, ":keys=", 6) != NULL;
     if (!o->replace && !o->flush &&

@@ -374,6 +374,11 @@ enum tool_outcome tool_site(struct survey *s)
     struct site site;
     if (!site_open(&site, s))
         return TOOL_FAILED;
+    if (!member_has(contact(&site), "slotwire_version")) {
+        tool_error("%s is not a slotwire node. Give the address of the standby",
+                   contact(&site)->client.name);
+        return TOOL_FAILED;
+    }
     if (command != COMMAND_FOLLOW && !member_has(contact(&site), "site_role")) {
         tool_error("This cluster neither is nor has a standby; see 'slotwire cluster follow'");
         return TOOL_FAILED;

@@ -90,6 +90,7 @@ def expiry_during_copy():
     await_equal(source, standby, 60)
     expect("keys and full resyncs", (len(standby.data()), full_resyncs(source)), (len(keys) - 1, 2))
     run("backup", standby.nodes[0], "/standby")
+    run("restore", standby.nodes[0], "/standby", "--flush", "--yes", code=1, shows=["at the active site"])
     run("switchover", standby.nodes[0], "--yes")
     run("restore", standby.nodes[0], "/standby", "--flush", "--yes")
     await_equal(source, standby)

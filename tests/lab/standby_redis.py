@@ -42,6 +42,8 @@ def files():
             path.write_bytes(original)
         expect("keys", list(target.data()), [("db0", b"kept")])
         want = values(source)
+        run("restore", source.nodes[0], directory, "--flush", "--yes", code=1, shows=["not a slotwire node"])
+        run("follow", source.nodes[0], "--source", node, code=1, shows=["not a slotwire node"])
         run("restore", node, directory, "--flush", "--yes")
         await_values(target, want, 0)
         source.each("SAVE")
