@@ -50,7 +50,7 @@ struct site_slots {
     pthread_mutex_t lock;
     _Atomic(struct site_slot *) slots; /* [SLOTS]; NULL: there has been no record */
     _Atomic(uint64_t) epoch, sealing;
-    _Atomic(uint64_t) loads; /* calls of site_slots_load() */
+    _Atomic(uint64_t) loads;   /* calls of site_slots_load() */
     _Atomic(uint32_t) senders; /* outgoing feeds; relaxed */
 };
 

@@ -38,8 +38,8 @@ struct feed_job {
     _Atomic(bool) up;                    /* a mark has been applied */
     _Atomic(uint64_t) bytes, wire_bytes; /* received, after and before decompression */
     _Atomic(uint64_t) output_bytes;
-    _Atomic(uint64_t) reconciled_slots;  /* including first copies */
-    _Atomic(uint64_t) copied_commands;   /* received for slots that were being reconciled */
+    _Atomic(uint64_t) reconciled_slots; /* including first copies */
+    _Atomic(uint64_t) copied_commands;  /* received for slots that were being reconciled */
 
     /* Private. */
     _Atomic(bool) stop;

@@ -259,15 +259,18 @@ def migrations():
 def flushes():
     """A flush at one source shard deletes only that shard's keys."""
     active, standby = following((2, 0), (1, 1), directives=["cluster-databases 2"])
-    for commands in ([("CLUSTER", "FLUSHSLOT", key_slot(b"b"))], [("FLUSHDB",)], [("FLUSHALL",)],
-                     [("MULTI",), ("INCR", "b"), ("FLUSHALL",), ("INCR", "{b}after"), ("EXEC",)]):
-        active.fill(100)
+    for keys, slots, *commands in ((100, 0, ("CLUSTER", "FLUSHSLOT", key_slot(b"b"))), (100, 0, ("FLUSHDB",)),
+                                   (9000, 0, ("FLUSHALL",)),
+                                   (100, 8192, ("MULTI",), ("INCR", "b"), ("FLUSHALL",), ("INCR", "{b}after"), ("EXEC",))):
+        before = reconciled(standby.nodes[0])
+        active.fill(keys)
         for database in 0, 1:
             in_database(active, database, "INCR", "b")
         with traffic(active, standby):
             active.nodes[0].pipeline(commands)
         expect("the flushed key", active.call("GET", "b"), None)
         settle(active, standby)
+        expect("reconciled slots", reconciled(standby.nodes[0]) - before, slots)
 
 
 def cross_slot():
@@ -309,6 +312,17 @@ def limits():
     expect("reconciled slots", standby.total("site_reconciled_slots"), 16384)
     in_database(active, 1, "SET", "key", 1)
     await_error(standby.nodes[0], "cluster-databases")
+
+
+def shrinking_source():
+    """A full standby without positions recovers once the data fits again."""
+    active, standby = following((1, 0), (1, 0, "maxmemory 6mb"))
+    active.load(("SET", "{a}%d" % n, "x" * 10000) for n in range(700))
+    await_error(standby.nodes[0], "maxmemory")
+    with link_down(active, standby):
+        active.load([("DEL", *("{a}%d" % n for n in range(700))), ("SET", "b", "in a lower slot")])
+        overrun(active, standby)
+    settle(active, standby)
 
 
 def full_importer():
@@ -397,4 +411,5 @@ def reversal():
 
 
 run_cases(values, failovers, restarts, differences, interrupted_copy, migrations, flushes, cross_slot, expiry, limits,
-          committed_on_replicas, committed_on_disk, stalled, link_user, reversal, busy_slots, new_replica, full_importer)
+          committed_on_replicas, committed_on_disk, stalled, link_user, reversal, busy_slots, new_replica, full_importer,
+          shrinking_source)

@@ -36,6 +36,8 @@ uint64_t feed_key_digest(struct feed_link *l, const struct entry *e, unsigned da
                                         .arg = &pacer,
                                         .extended = true,
                                         .horizon_ms = INT64_MAX / 2};
+    if (scrub_entry_cost(e) > FEED_KEY_COST_MAX)
+        return scrub_bytes_digest(&hasher, entry_key(e)) | 1;
     return scrub_key_digest(&hasher, e) | 1;
 }
 

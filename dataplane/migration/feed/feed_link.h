@@ -84,6 +84,9 @@ bool feed_command_writes(const struct command *command);
 
 /* ---- feed_digests.c ---- */
 
+/* A key's writers, or the whole feed, wait for its digest. Above this scrub_entry_cost(), the
+ * digest covers only the name, and the key is always sent. */
+#define FEED_KEY_COST_MAX (1u << 18)
 /* [fiber] if may_yield. The key must be claimed. */
 uint64_t feed_key_digest(struct feed_link *l, const struct entry *e, unsigned database,
                          bool may_yield);

@@ -17,7 +17,7 @@
  *   SITE STALE RANGES                  They are readable if they were, but are not live.
  *   SITE NEED RANGES                   Requests their digests, as of the next mark.
  *   SITE PRUNE SLOT BYTES              Deletes a hidden slot's keys that have these digests.
- *   SITE CLEAR RANGES DATABASE         Deletes the keys of hidden slots; -1 is every database.
+ *   SITE CLEAR RANGES DATABASE         Deletes the keys of these slots; -1 is every database.
  *   SITE ERROR TEXT                    Ends the feed.
  *
  * No write may come between a mark and PRUNE or CLEAR. MULTI and EXEC are not sent: a mark is never

@@ -173,9 +173,9 @@ static bool mark_take(struct receiver *r, const struct slice *words)
     if (becomes_final && !x->failed && pause_now(x->worker) == PAUSE_NONE)
         shard_ack_request(x->worker->node);
     r->position = p;
-    r->wrote = false;
+    r->wrote = r->copied = false;
     slots_add(&r->needed, &r->requested);
-    r->requested = (struct hash_slot_set){0};
+    r->requested = r->stale = (struct hash_slot_set){0};
     atomic_store_explicit(&r->job->up, !x->failed, memory_order_relaxed);
     return true;
 }
@@ -205,7 +205,8 @@ static bool prune_take(struct receiver *r, const struct resp_command *m)
     if (r->wrote || !slot_number_parse(m->argv[2], &slot))
         return false;
     digest_set_fill(&r->link, &digests, m->argv[3]);
-    receiver_keys_delete(r, slot, -1, &digests);
+    if (hash_slot_set_has(&r->hidden, slot))
+        receiver_prune(r, slot, &digests);
     digest_set_free(&digests);
     return true;
 }
@@ -221,6 +222,8 @@ static bool slots_take(struct receiver *r, const struct resp_command *m)
     if (feed_message_is(m, "LIVE", 1)) {
         live_take(r, &slots);
     } else if (feed_message_is(m, "HIDE", 1)) {
+        if (r->groups_ahead > 0)
+            receiver_memory_check(r, GROUP_EXCESS_PERCENT);
         r->groups_ahead -= r->groups_ahead > 0;
         slots_remove(&r->live, &slots);
         slots_add(&r->hidden, &slots);
@@ -228,12 +231,12 @@ static bool slots_take(struct receiver *r, const struct resp_command *m)
     } else if (feed_message_is(m, "STALE", 1)) {
         slots_remove(&r->live, &slots);
         slots_remove(&r->hidden, &slots);
+        slots_add(&r->stale, &slots);
         receiver_invalidate(r, &slots, SITE_SLOT_STALE);
     } else if (feed_message_is(m, "NEED", 1)) {
         slots_add(&r->requested, &slots);
     } else if (feed_message_is(m, "CLEAR", 2) && !r->wrote && parse_i64(m->argv[3], &database)) {
-        SLOTS_EACH (slot, &slots)
-            receiver_keys_delete(r, slot, database, NULL);
+        receiver_clear(r, &slots, database);
     } else {
         return false;
     }
@@ -338,6 +341,17 @@ static void receiver_end(struct export *x, bool stopped)
 static const struct export_kind receiver_kind = {
     .run = receiver_run, .fail = receiver_fail, .end = receiver_end};
 
+/* Returns a random unreadable slot, or 0. A slot whose copy always fails then does not keep the
+ * others from being copied. */
+static unsigned first_slot_choose(struct worker *w, const struct hash_slot_set *slots)
+{
+    unsigned chosen = 0, count = 0;
+    SLOTS_EACH (slot, slots)
+        if (site_slot_time_ms(feed_table(w), slot) == 0 && rng_below(&w->rng, ++count) == 0)
+            chosen = slot;
+    return chosen;
+}
+
 static void start_run(struct mail *mail, void *worker)
 {
     struct feed_job *job = container_from(mail, struct feed_job, start);
@@ -361,6 +375,7 @@ static void start_run(struct mail *mail, void *worker)
     memcpy(r->owned.words, job->slots, sizeof(job->slots));
     slots_keep(&r->owned, &here);
     r->view_version = view->version - 1;
+    r->next_slot = first_slot_choose(w, &r->owned);
     l->session = session_new_primary(w, &l->sink);
     l->session->flags |= SESSION_IMPORT;
     x->stream = job->open ? job->open(job, w, &feed_stream_ops, l)

@@ -15,11 +15,14 @@ struct receiver {
     struct hash_slot_set owned; /* the job's slots that have been at rest on this node throughout */
     struct hash_slot_set live, hidden;
     struct hash_slot_set requested, needed; /* NEED since the last mark, and before it */
+    struct hash_slot_set stale;             /* STALE since the last mark */
+    unsigned next_slot; /* where the next group starts, so that no slot starves */
     uint64_t view_version;
     unsigned groups_ahead; /* of digests, which the source has not started */
 
     uint64_t database;
     bool wrote;                    /* the unit has a command of the source */
+    bool copied;                   /* for a hidden slot */
     bool executes;                 /* the fiber waits for receiver_execute() */
     struct site_position position; /* of the last mark */
 };
@@ -46,13 +49,18 @@ void receiver_invalidate(struct receiver *r, const struct hash_slot_set *slots,
                          enum site_slot_state state);
 /* Returns the time of the oldest readable one of the slots, or 0 if there is none. */
 int64_t receiver_oldest_ms(const struct receiver *r, const struct hash_slot_set *slots);
+/* Ends the feed if the keyspace exceeds maxmemory by more than so many percent. A standby must not
+ * evict, because the source's next command may need the key. A reconciliation may exceed the limit
+ * a little, to reach the keys that it deletes. It normally stops between two groups. */
+enum { GROUP_EXCESS_PERCENT = 3, UNIT_EXCESS_PERCENT = 6 };
+void receiver_memory_check(struct receiver *r, unsigned excess_percent);
 /* Outside the fiber: starts the unit's EXEC. */
 void receiver_execute(struct receiver *r);
 
 /* ---- receiver_keys.c ---- */
 /* [fiber] Sends the digests of the next group of needed slots. */
 void receiver_digests_send(struct receiver *r);
-/* [fiber] Deletes the keys of a hidden slot in one database, or with -1 in all. Unless `only` is
- * NULL, they must have one of its digests. */
-void receiver_keys_delete(struct receiver *r, unsigned slot, int64_t database,
-                          struct digest_set *only);
+/* [fiber] Deletes the keys of a hidden slot that have one of the digests. */
+void receiver_prune(struct receiver *r, unsigned slot, struct digest_set *digests);
+/* [fiber] Deletes the keys of live or hidden slots in one database, or with -1 in all. */
+void receiver_clear(struct receiver *r, const struct hash_slot_set *slots, int64_t database);

@@ -11,6 +11,8 @@
 #define GROUP_SLOTS_MAX 256
 #define GROUP_BYTES 16384
 #define STEP_KEYS 128
+/* A flush of more keys takes several transactions, so its slots are hidden until the next mark. */
+#define ATOMIC_FLUSH_KEYS 4096
 
 struct visit {
     struct receiver *receiver;
@@ -18,7 +20,8 @@ struct visit {
     void (*each)(struct visit *v, const struct entry *e); /* [fiber] */
     struct text entries;                                  /* pointers, of one step */
     struct text digests;
-    struct digest_set *only;
+    struct digest_set *only; /* NULL: all keys are deleted */
+    bool commits;            /* the deletions need not wait for the mark */
 };
 
 static void bytes_add(struct text *to, const void *bytes, size_t len)
@@ -66,7 +69,7 @@ static void key_delete(struct visit *v, const struct entry *e)
     struct receiver *r = v->receiver;
     const struct slice argv[] = {slice_str("UNLINK"), entry_key(e)};
     const struct resp_command command = {.argv = argv, .argc = count_of(argv)};
-    if (hash_slot_set_has(&r->hidden, v->slot) &&
+    if (hash_slot_set_has(&r->owned, v->slot) &&
         (!v->only || digest_set_take(v->only, feed_key_digest(&r->link, e, v->database, true))))
         receiver_queue(r, export_command_find(&command), argv, command.argc, v->database);
 }
@@ -83,17 +86,45 @@ static void slot_visit(struct visit *v, int64_t only_database)
         while (more && !l->export.failed) {
             more = visit_step(v, &walk);
             const struct transaction *t = l->export.failed ? NULL : l->session->transaction;
-            if (v->each == key_delete && t && t->count >= STEP_KEYS)
+            if (v->commits && t && t->count >= STEP_KEYS)
                 receiver_commit(v->receiver, NULL);
         }
     }
 }
 
-void receiver_keys_delete(struct receiver *r, unsigned slot, int64_t database,
-                          struct digest_set *only)
+void receiver_prune(struct receiver *r, unsigned slot, struct digest_set *digests)
 {
-    struct visit v = {.receiver = r, .slot = slot, .each = key_delete, .only = only};
-    slot_visit(&v, database);
+    struct visit v = {
+        .receiver = r, .slot = slot, .each = key_delete, .only = digests, .commits = true};
+    slot_visit(&v, -1);
+    free(v.entries.data);
+}
+
+void receiver_clear(struct receiver *r, const struct hash_slot_set *slots, int64_t database)
+{
+    const struct keyspace *k = r->link.export.worker->ks->shared;
+    struct hash_slot_set accepted = r->live, live = r->live, filled = {0};
+    uint64_t total = 0;
+    if (database >= ks_databases(k))
+        return;
+    slots_add(&accepted, &r->hidden);
+    slots_keep(&accepted, slots);
+    SLOTS_EACH (slot, &accepted) {
+        uint64_t keys = database < 0 ? ks_hash_slot_total(k, (uint16_t)slot)
+                                     : ks_hash_slot_count(k, (unsigned)database, (uint16_t)slot);
+        if (keys > 0)
+            hash_slot_set_add(&filled, slot, slot);
+        total += keys;
+    }
+    struct visit v = {.receiver = r, .each = key_delete, .commits = total > ATOMIC_FLUSH_KEYS};
+    slots_keep(&live, &filled);
+    r->wrote = slots_any(&live);
+    if (v.commits)
+        receiver_invalidate(r, &live, SITE_SLOT_NONE);
+    SLOTS_EACH (slot, &filled) {
+        v.slot = slot;
+        slot_visit(&v, database);
+    }
     free(v.entries.data);
 }
 
@@ -127,7 +158,9 @@ void receiver_digests_send(struct receiver *r)
     struct visit v = {.receiver = r, .each = key_digest};
     struct hash_slot_set group = {0};
     unsigned count = 0;
-    SLOTS_EACH (slot, &r->needed) {
+    unsigned slot = slots_next(&r->needed, r->next_slot) < SLOTS ? r->next_slot : 0;
+    for (; (slot = slots_next(&r->needed, slot)) < SLOTS; slot++) {
+        r->next_slot = slot + 1;
         v.slot = slot;
         slot_digests(&v);
         hash_slot_set_add(&group, slot, slot);

@@ -39,6 +39,7 @@ void receiver_queue(struct receiver *r, const struct command *command, const str
 static void write_take(struct receiver *r, const struct command *command, const struct slice *argv,
                        uint32_t argc, unsigned slot)
 {
+    r->copied |= hash_slot_set_has(&r->hidden, slot);
     if (hash_slot_set_has(&r->hidden, slot))
         atomic_fetch_add_explicit(&r->job->copied_commands, 1, memory_order_relaxed);
     else if (!hash_slot_set_has(&r->live, slot))
@@ -210,17 +211,14 @@ static bool writes_wait(const struct receiver *r)
 
 /* ---- applying ---- */
 
-/* A standby must not evict, because the source's next command may need the key. */
-static void memory_check(struct receiver *r)
+void receiver_memory_check(struct receiver *r, unsigned excess_percent)
 {
     struct export *x = &r->link.export;
     const struct worker *w = x->worker;
     uint64_t max = (uint64_t)w->config->maxmemory_bytes;
-    if (!(r->link.session->transaction->command_flags & CMD_DENYOOM))
-        return;
     if (w->write_limits & WRITES_NO_MEMORY)
         feed_out_of_memory(&r->link);
-    else if (max != 0 && ks_used_bytes(w->ks->shared) > max)
+    else if (max != 0 && ks_used_bytes(w->ks->shared) > max + max / 100 * excess_percent)
         export_fail(x,
                     "This node has reached its maxmemory of %llu bytes, and a standby does not "
                     "evict. Increase maxmemory, or add a shard",
@@ -255,7 +253,8 @@ static bool transaction_apply(struct receiver *r, const struct site_position *po
             feed_out_of_memory(l);
         free(record.data);
     }
-    memory_check(r);
+    if (l->session->transaction->command_flags & CMD_DENYOOM)
+        receiver_memory_check(r, r->groups_ahead > 0 || r->copied ? UNIT_EXCESS_PERCENT : 0);
     if (l->session->flags & SESSION_CLOSING)
         export_fail(x, "The feed's client was closed");
     r->executes = !x->failed;
@@ -264,6 +263,8 @@ static bool transaction_apply(struct receiver *r, const struct site_position *po
     while (l->session && l->session->flags & SESSION_PARKED &&
            (!x->failed || session_is_suspended(l->session)))
         export_yield(x, false);
+    if (!x->failed && l->session->reply.failed_within)
+        receiver_invalidate(r, &r->stale, SITE_SLOT_NONE);
     if (x->failed)
         return true;
     if (l->session->reply.failed_within)

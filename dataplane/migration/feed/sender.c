@@ -93,10 +93,14 @@ static bool is_ahead(const struct export *x)
     return unsent_bytes(s) >= COPY_AHEAD_BYTES || (double)x->worker->now_us < s->copy_due_us;
 }
 
-/* Marks and changes cannot pass an unfinished command, so the rate limit waits for its end. */
+/* Marks and changes cannot pass an unfinished command, so the rate limit waits for its end. It
+ * also yields before the deferred changes to a large value exhaust the memory limit. */
 static bool is_far_ahead(const struct export *x)
 {
-    return x->deferred.active && !x->in_command ? is_ahead(x) : sender_is_stalled(sender_of(x));
+    size_t deferred_max = (size_t)x->worker->config->slot_migration_buffer_limit_bytes / 4;
+    if (x->deferred.active && !x->in_command && x->deferred.commands.len < deferred_max)
+        return is_ahead(x);
+    return sender_is_stalled(sender_of(x));
 }
 
 static void copy_charge(struct sender *s)
@@ -125,8 +129,9 @@ static void memory_check(struct sender *s)
                          (uint64_t)config->slot_migration_buffer_limit_bytes)
         export_fail(x,
                     "The standby is %llu bytes behind, which is more than repl-backlog-size and "
-                    "slot-migration-buffer-limit together",
-                    (unsigned long long)bytes);
+                    "slot-migration-buffer-limit together. %zu of them are changes to a large "
+                    "value that is being copied",
+                    (unsigned long long)bytes, x->deferred.commands.len);
 }
 
 /* ---- the kind ---- */

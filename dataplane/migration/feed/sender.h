@@ -22,6 +22,7 @@ struct sender {
 
     /* ---- sender_changes.c ---- */
     bool in_transaction;
+    bool warned;     /* of a command on several slots */
     bool advances;   /* the command that is being read counts for `offset` */
     uint64_t offset; /* of the next mark */
     uint64_t marked_offset, marked_bytes, marked_us;
@@ -61,6 +62,8 @@ size_t sender_changes_fast(struct export *x, struct slice log);
 void sender_between_changes(struct export *x, bool pauses);
 /* [fiber] Reads the log up to its end, and further until no transaction is open. */
 void sender_catch_up(struct sender *s);
+/* Returns false if another node may have taken over the slots unnoticed. */
+bool sender_has_majority(const struct sender *s);
 /* Ends the unit. No transaction may be open. */
 void sender_mark(struct sender *s);
 /* Updates `owned`, and gives up the slots that have left. */

@@ -2,6 +2,7 @@
  * forwarded makes its slots stale, so that they are reconciled. */
 #include <inttypes.h>
 #include "cluster_view.h"
+#include "log.h"
 #include "numbers.h"
 #include "repl_log.h"
 #include "sender.h"
@@ -13,6 +14,13 @@
 
 /* ---- marks ---- */
 
+bool sender_has_majority(const struct sender *s)
+{
+    const struct worker *w = s->link.export.worker;
+    return cluster_view_get(w->node->cluster)->ok &&
+           cluster_lease_holds(w->node->cluster, w->now_us);
+}
+
 void sender_mark(struct sender *s)
 {
     struct export *x = &s->link.export;
@@ -20,9 +28,7 @@ void sender_mark(struct sender *s)
     const struct repl_view *view = repl_view_get(&w->node->repl);
     uint64_t before = sender_bytes(s), end = repl_log_end(w->node->repl_log);
     sender_view_follow(s); /* the mark's time does not hold for a slot that has left */
-    /* Without a majority, another node may have taken over the slots. */
-    if (x->changes.reader.offset >= s->probe_offset && cluster_view_get(w->node->cluster)->ok &&
-        cluster_lease_holds(w->node->cluster, w->now_us)) {
+    if (x->changes.reader.offset >= s->probe_offset && sender_has_majority(s)) {
         s->time_ms = x->changes.reader.offset == end ? w->now_ms : s->probe_ms;
         s->probe_offset = end;
         s->probe_ms = w->now_ms;
@@ -94,12 +100,16 @@ void sender_view_follow(struct sender *s)
     if (likely_true(view->version == s->view_version))
         return;
     struct hash_slot_set others = s->wanted;
+    bool missed = view->version != s->view_version + 1;
     s->view_version = view->version;
     s->owned = slots_at_rest(view);
     if (!view->primary || !slots_any(&s->owned))
         export_fail(x, "The source is no longer a primary with slots");
     slots_keep(&s->owned, &s->wanted);
     slots_remove(&others, &s->owned);
+    SLOTS_EACH (slot, &s->live)
+        if (missed && !feed_slot_stayed(x->worker->node, slot, x->changes.reader.offset))
+            hash_slot_set_add(&others, slot, slot);
     slots_lose(s, others);
     s->seal = 0;
 }
@@ -138,8 +148,16 @@ static bool several_are_due(struct sender *s, const struct command *command,
     slots_remove(&slots->all, &s->live);
     if (!slots_any(&slots->all))
         return true;
-    if (step == 0)
+    slots_keep(&slots->written, &s->wanted);
+    if (step == 0 && slots_any(&slots->written)) {
+        if (!s->warned)
+            log_warning("The feed to the standby %s cannot forward '%s' on keys of several slots, "
+                        "and reconciles those slots instead. They may stay outdated or unreadable "
+                        "there while such commands continue: use hash tags",
+                        s->link.peer, command->full_name);
+        s->warned = true;
         slots_lose(s, slots->written);
+    }
     for (uint32_t i = 1; step > 0 && i < r->argc; i += step) {
         const struct slice argv[] = {step == 2 ? slice_str("MSET") : r->argv[0], r->argv[i],
                                      r->argv[i + step - 1]};
@@ -156,10 +174,19 @@ static void keyless_take(struct sender *s, const struct command *command,
 {
     struct hash_slot_set slots = {0};
     unsigned slot;
+    bool one_database = strcmp(command->name, "flushdb") == 0;
+    if (command->acl & ACL_SCRIPTING)
+        return;
     if (strcmp(command->name, "flushslot") == 0 && slot_number_parse(r->argv[2], &slot))
         hash_slot_set_add(&slots, slot, slot);
-    else if (!(command->acl & ACL_SCRIPTING))
+    else
         slots = s->wanted;
+    if (!s->in_transaction && (one_database || strcmp(command->name, "flushall") == 0)) {
+        sender_mark(s);
+        feed_message_put(&s->staged, &s->live, 0, "CLEAR %d",
+                         one_database ? s->link.export.changes.database : -1);
+        slots_remove(&slots, &s->live);
+    }
     slots_lose(s, slots);
 }
 

@@ -11,10 +11,8 @@
 #include "sender.h"
 
 #define NO_OFFSET UINT64_MAX
-/* In the unit of scrub_entry_cost(). The walk computes digests up to the first cost. Writers of a
- * larger key wait for its digest, so a key above the second cost is sent without a comparison. */
+/* A key above this scrub_entry_cost() is compared under a claim of its own, in time slices. */
 #define WALK_COST_MAX 512
-#define KEY_COST_MAX (1u << 18)
 
 static void protocol_error(struct sender *s)
 {
@@ -162,7 +160,7 @@ bool sender_key_send(struct export *x, const struct entry *e, unsigned database)
 bool sender_key_matches(struct export *x, const struct entry *e, unsigned database)
 {
     struct sender *s = sender_of(x);
-    return e && scrub_entry_cost(e) <= KEY_COST_MAX &&
+    return e && scrub_entry_cost(e) <= FEED_KEY_COST_MAX &&
            digest_set_take(&s->digests, feed_key_digest(&s->link, e, database, true));
 }
 
@@ -316,8 +314,15 @@ void sender_main(void *export)
         if (checked_bytes != s->marked_bytes)
             digests_request(s);
         checked_bytes = s->marked_bytes;
-        if (feed_link_read(&s->link, &m))
+        /* A deposed primary would replace the standby's data with older data. */
+        if (!sender_has_majority(s))
+            export_yield(x, false);
+        else if (feed_link_read(&s->link, &m))
             group_reconcile(s, &m);
+        else if (s->link.input_at < s->link.input_len &&
+                 x->worker->now_us - s->link.heard_us >
+                     (uint64_t)x->worker->config->repl_timeout_s * 1000000)
+            export_fail(x, "The standby has not completed a message within repl-timeout");
         else if (!x->failed)
             export_yield(x, false);
         export_pace(x);
