@@ -14,6 +14,7 @@ package_content() {
     libjemalloc-dev) echo library jemalloc ;;
     liblua5.1-0-dev) echo library lua5.1 ;;
     libnuma-dev) echo library numa ;;
+    libpcre2-dev) echo library libpcre2-8 ;;
     liburcu-dev) echo library liburcu-qsbr ;;
     zlib1g-dev) echo library zlib ;;
     libclang-rt-dev) echo program clang ;;
