@@ -10,7 +10,7 @@ from clients import ClusterClient, Habit, numbers, tags_in
 from cluster import SLOTS, key_slot
 from documented_writes import DocumentedWrites
 from history import APPEND, OK, READ, Operation
-from resp import Client
+from resp import Client, Error
 from shards import address, eventually, require
 from standby_checker import SiteHistory, Snapshot
 
@@ -44,7 +44,7 @@ class SiteClient(ClusterClient):
     def snapshot(self, group, baseline):
         done, reply = self.send(group, ("MULTI",), ("LRANGE", group + "plain", 0, -1), ("LRANGE", group + "whole", 0, -1),
                                 ("MGET", group + "text", group + "total", baseline), ("EXEC",))
-        if done.outcome != OK:
+        if done.outcome != OK or any(isinstance(part, Error) for part in reply):
             return None
         reads = [Operation(READ, group + name, done.start, done.end, OK, numbers(values), node=done.node)
                  for name, values in zip(("plain", "whole"), reply)]

@@ -3,8 +3,9 @@ import glob
 import math
 import pathlib
 import time
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 
+import failing_allocator
 from cluster import Failed, Ours, within
 from episodes import ALL_FAULTS, Episode, NoTarget
 from faults import Atomic, Fault, Kill, ProcessFault
@@ -34,6 +35,23 @@ class HangSyncs(ProcessFault):
         Ours(self.node).lab("hang_syncs")
         time.sleep(self.seconds)
         Ours(self.node).lab("free_disk")
+
+
+class Clock(ProcessFault):
+    """Never ahead, because a forced promotion reports a time of the source's clock."""
+
+    def inject(self):
+        Ours(self.node).lab("clock_back")
+        time.sleep(self.seconds)
+        Ours(self.node).lab("clock_forward")
+
+
+class Allocations(ProcessFault):
+    def inject(self):
+        allocator, period = failing_allocator.allocator_of(Ours(self.node), None), self.episode.rng.randint(50, 500)
+        allocator.fail(period, every=period)
+        time.sleep(self.seconds)
+        allocator.stop()
 
 
 class SlowAtomic(Atomic):
@@ -73,7 +91,7 @@ class Blackout(Fault):
 
 class SiteEpisode(Episode):
     kinds = {**ALL_FAULTS, "restart": Restart, "power_cut": PowerCut, "hang_syncs": HangSyncs, "snapshots": Snapshots,
-             "blackout": Blackout, "atomic": SlowAtomic}
+             "blackout": Blackout, "atomic": SlowAtomic, "clock": Clock, "allocations": Allocations}
 
     def has_one_fault(self):
         """The other site, the link or a switchover can always interfere."""
@@ -117,6 +135,12 @@ class Pair:
         link_delay(*self.clusters, self.rng.choice([150, 600]))
         self.hold()
         link_delay(*self.clusters, self.delay_ms)
+
+    def disconnect(self):
+        for _ in range(6):
+            with suppress(*UNAVAILABLE):
+                call(self.any_node(self.rng.choice([self.active, self.standby])), "CLIENT", "KILL", "USER", "link", timeout=0.3)
+            time.sleep(self.rng.uniform(0, 0.4))
 
     def fill_memory(self):
         node = self.any_node(self.standby)
@@ -163,7 +187,9 @@ class Pair:
                 self.reported_times.append(reply / 1000 - time.time() + time.monotonic())
             return reply
 
-        with link_down(*self.clusters) if self.rng.random() < 0.8 else nullcontext():
+        if self.rng.random() < 0.5:
+            self.command(self.active, "WATCH", address(self.any_node(self.standby)), 6379)
+        with link_down(*self.clusters):
             time.sleep(self.rng.uniform(0, 1))
             self.insist(promote)
             time.sleep(self.rng.uniform(0, 1))

@@ -45,6 +45,8 @@ CHOICES = {"lcores": (1, 1, 2, 3), "repl-backlog-size": ("16kb", "1mb", "16mb"),
            "site-compression": ("lz4", "no"), "site-copy-rate": (0, 0, "1mb"), "repl-ping-replica-period": (1,),
            "rdbcompression": ("no",),  # the checker searches the saved files
            "cluster-slot-migration-log-max-len": (4,)}  # a long list is slow to poll
+LINK_USER = ("user link on >secret %R~* +info +cluster|nodes +cluster|siteinfo +cluster|sitefeed", "site-user link",
+             "site-password secret")
 CHANGES = "none", "none", "switchover", "switchover", "abort", "force"
 
 
@@ -78,7 +80,8 @@ def draw_sites(options):
 
 
 def start_lab(options, **output):
-    environment = dict(os.environ, SLOTWIRE_EXTRA=";".join(DIRECTIVES), SLOTWIRE_SEED=str(options.seed), SLOTWIRE_APPLY_FORCE="1")
+    environment = dict(os.environ, SLOTWIRE_EXTRA=";".join(DIRECTIVES + LINK_USER), SLOTWIRE_SEED=str(options.seed),
+                       SLOTWIRE_APPLY_FORCE="1")
     for name, shards, nodes, directives in draw_sites(options):
         own = lab_settings(shards, "", nodes[0]) if SITE_MIXES[name].site else {}
         for variable in ("SLOTWIRE_EXTRA_%d" % node for node in nodes):
@@ -131,9 +134,11 @@ class Run:
     def plan_faults(self, site, roles, change):
         # "fix" runs redis-cli, and a standby refuses to move slots key by key.
         omitted = ["fix"] + ["reshard"] * (site is self.pair.standby or change != "none")
+        # At an active site, a failed allocation can leave a client's transaction incomplete.
+        added = ("clock",) + ("allocations",) * 2 * (site is self.pair.standby and change == "none")
         mix, episode = self.mixes[site], SiteEpisode(self.rng, site, roles, self.traffic)
         alone = mix.alone and self.rng.random() < 0.1
-        names = [name for name in (mix.alone if alone else mix.faults)
+        names = [name for name in (mix.alone if alone else mix.faults + added)
                  if name not in omitted and (self.options.faults is None or name in self.options.faults)]
         if names and self.rng.random() < 0.75:
             for name in self.rng.choices(names, k=1 if alone else self.rng.randint(1, mix.overlap)):
@@ -149,7 +154,7 @@ class Run:
 
         pair, old, new = self.pair, self.pair.active, self.pair.standby
         episodes = {site: self.plan_faults(site, roles, change) for site, roles in self.converge().items()}
-        extras = [pair.cut, pair.cut_some, pair.slow] + [pair.fill_memory, pair.repeat_follow] * (change == "none")
+        extras = [pair.cut, pair.cut_some, pair.slow, pair.disconnect] + [pair.fill_memory, pair.repeat_follow] * (change == "none")
         events = [episode.run for episode in episodes.values() if episode.faults]
         events += self.rng.sample(extras, self.rng.choice([0, 0, 1, 2])) + ([] if change == "none" else [getattr(pair, change)])
         spread = self.rng.choice([0.3, 1.5])

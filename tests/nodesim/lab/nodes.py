@@ -122,6 +122,12 @@ class Node:
     def hang_disk(self):
         c.lab_hang_disk(self.number - 1, True, True)
 
+    def clock_back(self):
+        c.lab_step_clock(self.number - 1, -5000)
+
+    def clock_forward(self):
+        c.lab_step_clock(self.number - 1, 5000)
+
     def power_cut(self):
         c.lab_power_cut(self.number - 1)
 
