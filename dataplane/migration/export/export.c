@@ -217,7 +217,12 @@ void exports_clients_served(struct worker *w, uint64_t round_us)
 
 uint64_t exports_next_us(const struct worker *w)
 {
-    return w->exports ? w->now_us + POLL_US : UINT64_MAX;
+    uint64_t next_us = UINT64_MAX;
+    for (const struct export *x = w->exports; x; x = x->next) {
+        uint64_t due_us = w->now_us + (x->rest_us != 0 ? x->rest_us : POLL_US);
+        next_us = due_us < next_us ? due_us : next_us;
+    }
+    return next_us;
 }
 
 /* ---- shutdown ---- */

@@ -115,6 +115,7 @@ struct export
 
     struct fiber *fiber; /* NULL: not started, or finished */
     bool busy;           /* the fiber can continue immediately */
+    uint32_t rest_us;    /* how long the lcore may sleep; 0: the default polling interval */
     uint64_t until_tsc;  /* the end of the time slice */
     size_t until_len;    /* of out, which also ends it */
     /* Clients count as keeping the lcore busy until then. */

@@ -183,6 +183,9 @@ static void sender_run(struct export *x, uint32_t budget_us)
     memory_check(s);
     if (!x->failed)
         output_release(s);
+    /* Frequent wake-ups would also make the lcore poll after each request (idle.h). */
+    bool waits = s->held.len > 0 || x->slot < SLOTS || x->failed;
+    x->rest_us = waits ? 0 : SENDER_MARK_US;
 }
 
 static void sender_fail(struct export *x, const struct export_event *event)

@@ -6,6 +6,8 @@
 #pragma once
 #include "feed_link.h"
 
+#define SENDER_MARK_US 10000
+
 struct sender {
     struct feed_link link;
     struct session *caller; /* until its connection has been taken over; NULL: it has ended */

@@ -9,7 +9,6 @@
 #include "short_command.h"
 
 #define FAST_BYTES 16384 /* of the log, between two checks of the time */
-#define MARK_US 5000
 #define IDLE_MARK_US 100000
 
 /* ---- marks ---- */
@@ -59,8 +58,12 @@ void sender_between_changes(struct export *x, bool pauses)
     if (!pauses && unit_bytes < FEED_UNIT_BYTES)
         return;
     bool idle = unit_bytes == 0 && s->offset == s->marked_offset;
+    /* Each mark costs a GETACK. The feeds of a node therefore mark at the same times, and rarely
+     * while the mark would only be queued. */
+    bool queued = !x->failed && stream_unsent_bytes(x->stream) >= FEED_UNIT_BYTES;
+    uint64_t period_us = idle || queued ? IDLE_MARK_US : SENDER_MARK_US;
     if (!s->in_transaction && (unit_bytes >= FEED_UNIT_BYTES ||
-                               x->worker->now_us - s->marked_us >= (idle ? IDLE_MARK_US : MARK_US)))
+                               x->worker->now_us / period_us != s->marked_us / period_us))
         sender_mark(s);
     while (sender_is_stalled(s))
         export_yield(x, false);
