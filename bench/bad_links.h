@@ -22,6 +22,9 @@ static const struct bad_link bad_links[] = {
     {"sea", {.delay_us = 50000, .rate_bps = 200000000, .queue_max = 2000}},
     {"rtt-50", {.delay_us = 25000}},
     {"rtt-100", {.delay_us = 50000}},
+    /* For `standby`. The queue holds one round trip. */
+    {"wan", {.delay_us = 25000, .rate_bps = 200000000, .queue_max = 830}},
+    {"wan-loss", {.delay_us = 25000, .rate_bps = 200000000, .queue_max = 830, .loss = 0.001}},
     {"tail-loss", {HALF_RTT, .tail_loss = 0.1}},
     {"queue", {HALF_RTT, .rate_bps = 20000000, .queue_max = 67}},
     /* For flows that compete. A fraction of a millisecond in round-trip time decides whose packets
