@@ -227,6 +227,37 @@ groups:
           summary: "{{ $labels.instance }} has been promoted to primary."
           runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirefailover
 
+  - name: slotwire-standby
+    rules:
+      - alert: SlotwireStandbyNotPromotable
+        expr: |
+          slotwire_site_promotable == 0
+          and on (job, instance) slotwire_site_role_info{site_role="standby"}
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "The standby of {{ $labels.instance }} has no complete copy of some slots."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirestandbynotpromotable
+
+      - alert: SlotwireStandbyLagging
+        expr: |
+          slotwire_site_lag_seconds > 15
+          and on (job, instance) slotwire_site_role_info{site_role="standby"}
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Standby {{ $labels.instance }} is {{ $value | humanizeDuration }} behind the active site."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirestandbylagging
+
+      - alert: SlotwireSiteStopped
+        expr: |
+          slotwire_site_role_info{site_role=~"demoted|promoting|aborting|fenced|saving|halted"}
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The site of {{ $labels.instance }} is {{ $labels.site_role }}, and neither accepts writes nor is a standby."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwiresitestopped
+
   - name: slotwire-persistence
     rules:
       - alert: SlotwireSaveFailed

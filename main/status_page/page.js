@@ -283,29 +283,87 @@ const FAILED_FLAGS = {
   aof_last_bgrewrite_ok: "The last AOF rewrite failed.",
 };
 
+const STOPPED_SITES = {
+    demoted : "This site rejects writes until the switchover has finished.",
+    promoting : "This site rejects writes until its promotion has finished.",
+  aborting: "The abort of a switchover waits for a failed node of this site.",
+    fenced : "This site rejects writes, because another site has been promoted.",
+    saving : "This site is saving its diverged data before it becomes a standby.",
+    halted : "This standby has stopped following, because the active site has lost its data.",
+};
+const SITE_LAG_MAX_S = 15;
+
+function siteWarnings(m)
+{
+    if (m.text("site_role") !== "standby")
+        return [];
+    return [
+        !m.value("site_promotable") &&
+            "This standby cannot be promoted: some slots have no complete copy.",
+        m.value("site_lag_seconds") > SITE_LAG_MAX_S &&
+            `This standby is ${age(m.value("site_lag_seconds"))} behind.`,
+        m.text("site_error") && "The link to the active site reports: " + m.text("site_error"),
+    ].filter(Boolean);
+}
+
+function standbyFacts(m)
+{
+    const lag = m.value("site_lag_seconds");
+    return [
+        [ "Site lag", lag >= 0 ? lag.toFixed(2) + " s" : "unknown" ],
+        [ "Promotable", m.value("site_promotable") ? "yes" : "no" ]
+    ];
+}
+
 // Returns a style and a text for each alarm, the most severe first.
 function alarms(m, nodes) {
   const daysLeft = sample => (sample.value - m.value("server_time_seconds")) / 86400;
   return [
-    ...m.all("check_ok").filter(check => !check.value)
-      .map(({check}) => ["bad", FAILED_CHECKS[check] ?? `The check ${check} fails.`]),
-    ...Object.entries(FAILED_FLAGS).filter(([name]) => m.value(name) === 0).map(([, text]) => ["bad", text]),
-    ...(m.value("cluster_voters_quorum") === 0 ? [["bad", "A majority of the voters is unreachable."]] : []),
-    ...(m.value("bond_degraded") ? [["warn", "The bond has lost a member."]] : []),
-    ...(m.value("duplicate_addresses") ? [["bad", "Another host uses an IP address of this node; see the log."]] : []),
-    ...(m.value("cluster_bus_exposed")
-      ? [["warn", "This node has a password, but its cluster bus is open. Set cluster-secret-file."]] : []),
-    ...nodes.filter(node => node.flags.has("fail"))
-      .map(node => ["warn", `Node ${hostPort(node.ip, node.port)} has failed.`]),
-    ...Object.entries({vote: "vote", lead: "lead its shard", write: "accept writes as a primary"})
-      .map(([part, task]) => [task, m.text(`cluster_${part}_obstacle`)]).filter(([, cause]) => cause)
-      .map(([task, cause]) => ["warn", `This node cannot ${task}: ${cause}.`]),
-    ...m.all("cluster_domain_stops_quorum").map(({domain, value}) =>
-      ["warn", `The loss of ${domain} would stop ${value ? "the cluster" : "a shard"}.`]),
-    ...["cluster", "replication"].map(kind => [kind, m.value(kind + "_alarms_total")]).filter(([, total]) => total)
-      .map(([kind, total]) => ["warn", `${total} ${kind} alarm(s) since startup or CONFIG RESETSTAT; see the log.`]),
-    ...m.all("tls_certificate_expiry_timestamp_seconds").filter(sample => daysLeft(sample) < 14)
-      .map(sample => ["warn", `The ${sample.certificate} certificate has less than 14 days left, or has expired.`]),
+      ...m.all("check_ok")
+          .filter(check => !check.value)
+          .map(({check}) => ["bad", FAILED_CHECKS[check] ?? `The check ${check} fails.`]),
+      ...Object.entries(FAILED_FLAGS)
+          .filter(([ name ]) => m.value(name) === 0)
+          .map(([, text ]) => ["bad", text]),
+      ...(m.value("cluster_voters_quorum") === 0
+              ? [ [ "bad", "A majority of the voters is unreachable." ] ]
+              : []),
+      ...(m.text("site_role") in STOPPED_SITES ? [ [ "bad", STOPPED_SITES[m.text("site_role")] ] ]
+                                               : []),
+      ...siteWarnings(m).map(text => ["warn", text]),
+      ...(m.value("bond_degraded") ? [ [ "warn", "The bond has lost a member." ] ] : []),
+      ...(m.value("duplicate_addresses")
+              ? [ [ "bad", "Another host uses an IP address of this node; see the log." ] ]
+              : []),
+      ...(m.value("cluster_bus_exposed") ? [ [
+          "warn", "This node has a password, but its cluster bus is open. Set cluster-secret-file."
+      ] ]
+                                         : []),
+      ...nodes.filter(node => node.flags.has("fail"))
+          .map(node => ["warn", `Node ${hostPort(node.ip, node.port)} has failed.`]),
+      ...Object
+          .entries({vote : "vote", lead : "lead its shard", write : "accept writes as a primary"})
+          .map(([ part, task ]) => [task, m.text(`cluster_${part}_obstacle`)])
+          .filter(([, cause ]) => cause)
+          .map(([ task, cause ]) => ["warn", `This node cannot ${task}: ${cause}.`]),
+      ...m.all("cluster_domain_stops_quorum")
+          .map(({domain, value}) => ["warn", `The loss of ${domain} would stop ${
+                                                 value ? "the cluster" : "a shard"}.`]),
+      ...["cluster", "replication"]
+          .map(kind => [kind, m.value(kind + "_alarms_total")])
+          .filter(([, total ]) => total)
+          .map(([
+                   kind, total
+               ]) => ["warn",
+                      `${total} ${kind} alarm(s) since startup or CONFIG RESETSTAT; see the log.`]),
+      ...m.all("tls_certificate_expiry_timestamp_seconds")
+          .filter(sample => daysLeft(sample) < 14)
+          .map(
+              sample =>
+                  ["warn",
+                   `The ${
+                       sample
+                           .certificate} certificate has less than 14 days left, or has expired.`]),
   ];
 }
 
@@ -317,22 +375,34 @@ function drawState(state, list) {
 }
 
 function drawFacts(m) {
-  fill("facts", [
-    ["Role", m.value("cluster_my_arbiter") ? "arbiter" : m.text("role") === "slave" ? "replica" : "primary"],
-    ["Mode", m.text("redis_mode")],
-    ["Zone", m.text("availability_zone")],
-    ["Voters", m.value("cluster_voters") && `${m.value("cluster_voters_reachable")} of ${m.value("cluster_voters")}`],
-    ["Floating IP", m.text("floating_ip")],
-    ["Keys", count(m.sum("db_keys"))],
-    ["Clients", count(m.sum("connected_clients"))],
-    ["Lcores", count(m.sum("lcores"))],
-    ["Port", m.text("port")],
-    ["Uptime", age(m.sum("uptime_seconds"))],
-    ["Version", m.all("version_info")[0].slotwire_version],
-  ].filter(([, value]) => value).map(definition));
-  const errors = [...m.all("errors_total")].sort((a, b) => b.value - a.value).slice(0, 12);
-  byId("error-replies").hidden = !errors.length;
-  fill("errors", errors.map(({code, value}) => definition([code, count(value)])));
+    fill("facts",
+         [
+             [
+                 "Role", m.value("cluster_my_arbiter") ? "arbiter"
+                         : m.text("role") === "slave"  ? "replica"
+                                                       : "primary"
+             ],
+             [ "Mode", m.text("redis_mode") ],
+             [ "Site", m.text("site_role") !== "none" && m.text("site_role") ],
+             ...(m.text("site_role") === "standby" ? standbyFacts(m) : []),
+             [ "Zone", m.text("availability_zone") ],
+             [
+                 "Voters",
+                 m.value("cluster_voters") &&
+                     `${m.value("cluster_voters_reachable")} of ${m.value("cluster_voters")}`
+             ],
+             [ "Floating IP", m.text("floating_ip") ],
+             [ "Keys", count(m.sum("db_keys")) ],
+             [ "Clients", count(m.sum("connected_clients")) ],
+             [ "Lcores", count(m.sum("lcores")) ],
+             [ "Port", m.text("port") ],
+             [ "Uptime", age(m.sum("uptime_seconds")) ],
+             [ "Version", m.all("version_info")[0].slotwire_version ],
+         ].filter(([, value ]) => value)
+             .map(definition));
+    const errors = [...m.all("errors_total") ].sort((a, b) => b.value - a.value).slice(0, 12);
+    byId("error-replies").hidden = !errors.length;
+    fill("errors", errors.map(({code, value}) => definition([ code, count(value) ])));
 }
 
 // ---- polling ----

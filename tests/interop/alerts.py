@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Tests configs/monitoring. Prometheus scrapes seven nodes, and runs the shipped rules with shorter durations. Every
+"""Tests configs/monitoring. Prometheus scrapes nine nodes, and runs the shipped rules with shorter durations. Every
 dashboard query must return data. Every alert must be inactive at first, fire after its cause, and end after the repair.
 
-Three independent groups of nodes suffer their faults concurrently."""
+Four independent groups of nodes suffer their faults concurrently. Arguments such as site_faults select some of them."""
 import concurrent.futures
 import contextlib
 import ctypes
@@ -35,11 +35,12 @@ SPEEDUP = 100
 PATIENCE_S = 60
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WAIT_ALL = 17, 0x4206, 0x4207, 0x40000000
 
-NODES = [Ours(number) for number in range(1, 8)]
+NODES = [Ours(number) for number in range(1, 10)]
 LOCAL = NODES[0]  # standalone, and scraped through the loopback
 LOOPBACK = "127.0.0.2"  # the other nodes compete for 127.0.0.1
 PRIMARY, REPLICA = NODES[1:3]  # standalone
-CLUSTER = NODES[3:]
+ACTIVE_SITE, STANDBY_SITE = NODES[7:]  # clusters of one node
+CLUSTER = NODES[3:7]
 OWNER, OTHER_OWNER, STANDBY, BUSY = CLUSTER  # STANDBY replicates OWNER, and BUSY replicates OTHER_OWNER
 KEY = "{b}key"  # in a slot of OWNER
 
@@ -445,6 +446,29 @@ def cluster_faults(alerts):
     forced_voters(alerts)
 
 
+# ---- faults of two sites ----
+
+def site_faults(alerts):
+    def site(node, verb, peer):
+        within(PATIENCE_S, verb, lambda: node.call("CLUSTER", "SITE", verb, peer.host, peer.port) == b"OK")
+
+    def promote():
+        site(ACTIVE_SITE, "WATCH", STANDBY_SITE)
+        within(PATIENCE_S, "PROMOTE", lambda: isinstance(STANDBY_SITE.call("CLUSTER", "SITE", "PROMOTE", "FORCE"), int))
+
+    ok(ACTIVE_SITE, "SET", KEY, "value")
+    ok(ACTIVE_SITE, "ACL", "SETUSER", "default", "-cluster|sitefeed")
+    alerts.cause(STANDBY_SITE, "StandbyNotPromotable", lambda: site(STANDBY_SITE, "FOLLOW", ACTIVE_SITE))
+    ok(ACTIVE_SITE, "ACL", "SETUSER", "default", "+@all")
+    alerts.await_quiet(STANDBY_SITE)
+    alerts.cause(STANDBY_SITE, "StandbyLagging", ACTIVE_SITE.pause)
+    ACTIVE_SITE.resume()
+    alerts.await_quiet(ACTIVE_SITE, STANDBY_SITE)
+    alerts.cause(ACTIVE_SITE, "SiteStopped", promote)
+    site(ACTIVE_SITE, "FOLLOW", STANDBY_SITE)
+    alerts.await_quiet(ACTIVE_SITE, STANDBY_SITE)
+
+
 # ---- setup ----
 
 def bond_make():
@@ -474,6 +498,8 @@ def nodes_set_up():
     PRIMARY.pipeline([("SET", "key:%d" % i, "value") for i in range(100)])
     ok(REPLICA, "REPLICAOF", PRIMARY.host, PRIMARY.port)
 
+    for node in ACTIVE_SITE, STANDBY_SITE:
+        ok(node, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     ok(OWNER, "CLUSTER", "ADDSLOTSRANGE", 0, 8191)
     ok(OTHER_OWNER, "CLUSTER", "ADDSLOTSRANGE", 8192, 16383)
     for epoch, node in enumerate(CLUSTER, 1):
@@ -498,13 +524,15 @@ def main():
         alerts = Alerts(prometheus)
         alerts.await_quiet(*NODES)
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            groups = [pool.submit(faults, alerts) for faults in (local_faults, replication_faults, cluster_faults)]
+            groups = [pool.submit(faults, alerts) for faults in (local_faults, replication_faults, cluster_faults, site_faults)
+                      if faults.__name__ in sys.argv[1:] or not sys.argv[1:]]
         failed = [group for group in groups if group.exception()]
         for group in failed[1:]:
             traceback.print_exception(group.exception())
         if failed:
             failed[0].result()
-    expect("alerts that the test has not caused", names - alerts.fired - alerts.skipped, set())
+    if not sys.argv[1:]:
+        expect("alerts that the test has not caused", names - alerts.fired - alerts.skipped, set())
 
 
 end_with(main)

@@ -9,4 +9,4 @@ done
 here=$(cd "$(dirname "$0")" && pwd)
 # Only the test starts failovers, because one of two primaries is no majority.
 export SLOTWIRE_EXTRA="metrics-port 9121;cluster-node-timeout 2000;maxmemory 100mb"
-exec "$here/../lib/with_lab" 7 cluster python3 "$here/alerts.py"
+exec "$here/../lib/with_lab" 9 cluster python3 "$here/alerts.py" "$@"

@@ -12,6 +12,7 @@ from browser import Browser  # noqa: E402
 from cluster import Failed, Ours, all_ok, end_with, expect, within  # noqa: E402
 from resp import Client  # noqa: E402
 from scrape import PORT  # noqa: E402
+from standby import Cluster  # noqa: E402
 
 PATIENCE_S = 90
 NODES = [Ours(number) for number in range(1, 7)]
@@ -152,13 +153,36 @@ def standalone(browser):
     shows(browser, "#state", "healthy|failing")  # it may wait for the replica that it had
 
 
+def standby(browser):
+    def facts(*patterns):
+        shows(browser, "#facts div:nth-child(n+3):nth-child(-n+5)", *patterns)
+
+    def permit(rule):
+        for node in NODES:
+            ok(node, "ACL", "SETUSER", "default", rule)
+
+    STANDALONE.kill()
+    STANDALONE.append("slotwire.conf", "cluster-enabled yes", "empty-primary-restart serve")
+    STANDALONE.start()
+    Cluster([STANDALONE]).form(1)
+    permit("-cluster|sitefeed")
+    Cluster([STANDALONE]).follow(Cluster(NODES))
+    facts("Site standby", "Site lag unknown", "Promotable no")
+    shows(browser, "#alarms li", "This standby cannot be promoted.*", "The link to the active site reports: .*NOPERM.*")
+    permit("+@all")
+    facts("Site standby", r"Site lag \d+\.\d\d s", "Promotable yes")
+    shows(browser, "#state", "healthy")
+    picture(browser, "standby")
+    within(PATIENCE_S, "the feeds stop",
+           lambda: isinstance(STANDALONE.call("CLUSTER", "SITE", "PROMOTE", "FORCE", "ACCEPT-LOSS"), int))
+
+
 def policy(browser):
     def events(method):
         return [event["params"] for event in browser.events if event.get("method") == method]
 
     expect("requests", {event["request"]["url"] for event in events("Network.requestWillBeSent")} - {"data:,"},
-           {url(node) + path for node in (NODES[0], REPLICAS[0]) for path in ("", "metrics", "nodes")} |
-           {url(STANDALONE), url(STANDALONE) + "metrics"})
+           {url(node) + path for node in (NODES[0], REPLICAS[0], STANDALONE) for path in ("", "metrics", "nodes")})
     expect("exceptions", events("Runtime.exceptionThrown"), [])
     expect("violations", [event for event in events("Log.entryAdded") if event["entry"]["source"] == "security"], [])
     expect("the policy blocks markup in a string, and a style that is not the page's", browser.evaluate("""(() => {
@@ -171,7 +195,7 @@ def main():
     start = time.monotonic()
     with Browser(os.environ["LAB_DIR"]) as browser:
         cluster_create()
-        for step in failover, standalone, policy:
+        for step in failover, standalone, standby, policy:
             step(browser)
             print("%4.1f s: %s" % (time.monotonic() - start, step.__name__), flush=True)
 
