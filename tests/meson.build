@@ -136,6 +136,7 @@ test('lab/allocation_sweep_sessions', files('lab/allocation_sweep.sh'), args: [f
   suite: 'lab', env: tests_env, timeout: 600, depends: slotwire)
 test('lab/module_replicas', files('lab/module_replicas.sh'), suite: 'lab', env: tests_env, timeout: 120, depends: slotwire)
 test('nemesis_checker', files('lab/nemesis/checker_test.py'), suite: 'unit')
+test('nemesis_standby_checker', files('lab/nemesis/standby_checker_test.py'), suite: 'unit')
 
 odd_kernel = shared_module('odd_kernel', 'lab/odd_kernel.c', name_prefix: '', build_by_default: false,
   override_options: 'b_sanitize=none')
@@ -333,6 +334,7 @@ foreach name, args : applications
 endforeach
 test('interop/tls', files('interop/tls.sh'), suite: 'interop', env: tests_env, timeout: 600, depends: slotwire)
 test('interop/redis_py', files('interop/redis_py.sh'), suite: 'interop', env: tests_env, timeout: 600, depends: slotwire)
+test('interop/standby_link', files('interop/standby_link.sh'), suite: 'interop', env: tests_env, timeout: 600, depends: slotwire)
 test('interop/valkey_benchmark', files('interop/valkey_benchmark.sh'), suite: 'interop', env: tests_env,
   timeout: 400, depends: slotwire)
 test('interop/cluster_types', files('interop/cluster_types.sh'), suite: 'interop', env: tests_env,
