@@ -106,9 +106,9 @@ struct cluster_pong {
 
 /* What the lcores show of a cluster that has or is a standby site. One allocation. */
 struct site_view {
-    bool own_data;   /* every slot is readable, with or without a position */
+    bool own_data;    /* every slot is readable, with or without a position */
     char active[272]; /* "host:port" of a node of the active site, for MOVED; empty: unknown */
-    char info[];     /* the fields of INFO site */
+    char info[];      /* the fields of INFO site */
 };
 
 #define CLUSTER_SHARD_DIRECT (UINT64_C(1) << 63)
@@ -132,7 +132,8 @@ struct cluster_shared {
     /* The INFO fields about the in-sync set, as text. Published like the view; NULL: none. */
     _Atomic(char *) sync_info;
     _Atomic(struct site_view *) site; /* the same */
-    /* This site is not the active one. w: an lcore, in a write barrier, which orders it; relaxed. */
+    /* This site is not the active one. w: an lcore, in a write barrier, which orders it; relaxed.
+     */
     _Atomic(bool) site_read_only;
     /* For SPUBLISH: a bit for each lcore that has a link to another node of this shard, and
      * CLUSTER_SHARD_DIRECT if no such link is missing. Without that flag, messages go through the

@@ -280,11 +280,12 @@ static void plain_take(struct tool_options *o, int id)
 }
 
 static const char *const command_names[] = {
-    [COMMAND_REBALANCE] = "rebalance", [COMMAND_RESHARD] = "reshard", [COMMAND_CHECK] = "check",
-    [COMMAND_DIAGNOSE] = "diagnose",   [COMMAND_DRAIN] = "drain",     [COMMAND_CREATE] = "create",
-    [COMMAND_BACKUP] = "backup",       [COMMAND_RESTORE] = "restore", [COMMAND_FOLLOW] = "follow",
-    [COMMAND_SWITCHOVER] = "switchover", [COMMAND_PROMOTE] = "promote",
-    [COMMAND_SITE_STATUS] = "site-status"};
+    [COMMAND_REBALANCE] = "rebalance", [COMMAND_RESHARD] = "reshard",
+    [COMMAND_CHECK] = "check",         [COMMAND_DIAGNOSE] = "diagnose",
+    [COMMAND_DRAIN] = "drain",         [COMMAND_CREATE] = "create",
+    [COMMAND_BACKUP] = "backup",       [COMMAND_RESTORE] = "restore",
+    [COMMAND_FOLLOW] = "follow",       [COMMAND_SWITCHOVER] = "switchover",
+    [COMMAND_PROMOTE] = "promote",     [COMMAND_SITE_STATUS] = "site-status"};
 
 /* Returns the commands that have the option, or NULL if all do. */
 static const char *commands_of(int id)
@@ -417,8 +418,9 @@ static bool command_take(struct tool_options *o, const char *name)
     for (o->command = 0; o->command <= COMMAND_CREATE; o->command++)
         if (strcmp(name, command_names[o->command]) == 0)
             return true;
-    return TOOL_FAIL("Expected rebalance, reshard, create, check, diagnose, drain, backup, restore, "
-                     "follow, switchover, promote or site-status; see 'slotwire cluster --help'");
+    return TOOL_FAIL(
+        "Expected rebalance, reshard, create, check, diagnose, drain, backup, restore, "
+        "follow, switchover, promote or site-status; see 'slotwire cluster --help'");
 }
 
 static bool addresses_take(struct tool_options *o, int count, char **words)

@@ -68,8 +68,7 @@ static bool slots_check(struct parser *p, const struct request *r)
     const struct cluster_node *owner = cluster_slot_node(c, bus_slot_next(r->slots, 0, true));
     const struct slot_job *job = slot_job_overlap(c, false, r->slots);
     const struct handover *fence = handover_overlap(c, HANDOVER_FENCED, r->slots);
-    SLOTS_EACH(slot, r->slots)
-    {
+    SLOTS_EACH (slot, r->slots) {
         if (cluster_slot_node(c, slot) != owner)
             return REFUSE(p, "Requested slots span multiple shards");
     }

@@ -189,8 +189,7 @@ static const char *obstacle(struct cluster *c, struct slot_job *job)
         return "The target node has failed";
     if (job->slots_generation != c->slots_generation) {
         job->slots_generation = c->slots_generation;
-        SLOTS_EACH(slot, job->slots)
-        {
+        SLOTS_EACH (slot, job->slots) {
             if (cluster_slot_node(c, slot) != c->self)
                 return "Slots are no longer owned by this node";
         }

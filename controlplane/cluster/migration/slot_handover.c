@@ -136,8 +136,7 @@ bool handover_named(const struct cluster *c, const char *name)
 void handover_keep(struct cluster *c, const uint8_t *slots)
 {
     struct handover *h;
-    SLOTS_EACH(slot, slots)
-    {
+    SLOTS_EACH (slot, slots) {
         cluster_slot_keep(c, slot);
     }
     while ((h = handover_overlap(c, HANDOVER_RELEASED, slots))) {
@@ -165,8 +164,7 @@ static void ask(struct cluster *c, struct handover *h)
 /* The target's shard has decided against the slots that are still ours. */
 static void fence_lift(struct cluster *c, struct handover *h)
 {
-    SLOTS_EACH(slot, h->record.slots)
-    {
+    SLOTS_EACH (slot, h->record.slots) {
         if (cluster_slot_node(c, slot) == c->self)
             bus_slot_set(h->record.slots, slot, false);
     }
@@ -182,8 +180,7 @@ static void fence_answered(struct cluster *c, struct handover *h, struct cluster
                            const uint8_t *claimed)
 {
     uint32_t yielded = 0;
-    SLOTS_EACH(slot, h->record.slots)
-    {
+    SLOTS_EACH (slot, h->record.slots) {
         if (cluster_slot_node(c, slot) == c->self && bus_slot_get(claimed, slot)) {
             cluster_slot_set(c, slot, target);
             yielded++;
@@ -247,8 +244,7 @@ static bool strays_delete(struct cluster *c, struct handover *h)
 {
     bool found = false, order = c->now_us >= h->delete_us;
     uint64_t keys = 0;
-    SLOTS_EACH(slot, h->record.slots)
-    {
+    SLOTS_EACH (slot, h->record.slots) {
         if (!keys_are_stray(c, slot))
             continue;
         found = true;
@@ -300,8 +296,7 @@ static void prepared_advance(struct cluster *c, struct handover *h)
 static void claim(struct cluster *c, struct handover *h, uint64_t step_epoch)
 {
     bool taken = false;
-    SLOTS_EACH(slot, h->record.slots)
-    {
+    SLOTS_EACH (slot, h->record.slots) {
         const struct cluster_node *owner = cluster_slot_node(c, slot);
         if (owner == c->self || (owner && !node_in_shard(owner, h->record.peer_shard) &&
                                  !node_in_shard(owner, c->self->shard_id)))
@@ -477,8 +472,7 @@ bool handover_abandon(struct cluster *c)
 void handover_view(const struct cluster *c, struct cluster_view *view)
 {
     for (const struct handover *h = c->handovers.list; h; h = h->next) {
-        SLOTS_EACH(slot, h->record.slots)
-        {
+        SLOTS_EACH (slot, h->record.slots) {
             if (h->record.state == HANDOVER_PREPARED)
                 bus_slot_set(view->undecided, slot, true);
             if (h->record.state == HANDOVER_PREPARED || h->record.state == HANDOVER_COMMITTED)

@@ -280,8 +280,7 @@ static void released_rebind(struct cluster *c, const struct handover_record *rec
                             const uint8_t *claimed)
 {
     struct cluster_node *target = handover_leader(c, record->peer_shard);
-    SLOTS_EACH(slot, record->slots)
-    {
+    SLOTS_EACH (slot, record->slots) {
         if (cluster_slot_node(c, slot) == c->self->primary && !bus_slot_get(claimed, slot))
             cluster_slot_set(c, slot, target);
     }
@@ -292,8 +291,7 @@ static void released_rebind(struct cluster *c, const struct handover_record *rec
 static void prepared_rebind(struct cluster *c, const struct handover_record *record)
 {
     struct cluster_node *source = handover_leader(c, record->peer_shard);
-    SLOTS_EACH(slot, record->slots)
-    {
+    SLOTS_EACH (slot, record->slots) {
         const struct cluster_node *owner = cluster_slot_node(c, slot);
         if (!source || !owner || node_in_shard(owner, record->peer_shard) ||
             node_in_shard(owner, c->self->shard_id))

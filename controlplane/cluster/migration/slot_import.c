@@ -87,8 +87,7 @@ void slot_import_establish(struct cluster *c, const struct migration_event *even
 
 static bool source_owns(const struct cluster *c, const struct slot_job *job)
 {
-    SLOTS_EACH(slot, job->slots)
-    {
+    SLOTS_EACH (slot, job->slots) {
         const struct cluster_node *owner = cluster_slot_node(c, slot);
         if (!owner || memcmp(owner->id, job->peer, BUS_NAME_SIZE) != 0)
             return false;
@@ -165,8 +164,7 @@ static void granted_take(struct cluster *c, struct slot_job *job)
 {
     struct handover *prepared = handover_find(c, HANDOVER_PREPARED, job->name);
     if (!job->fenced) {
-        SLOTS_EACH(slot, job->slots)
-        {
+        SLOTS_EACH (slot, job->slots) {
             cluster_slot_set(c, slot, c->self);
         }
         cluster_epoch_renew(c);

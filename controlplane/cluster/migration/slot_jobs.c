@@ -293,8 +293,7 @@ void slot_jobs_view(const struct cluster *c, struct cluster_view *view)
     for (const struct slot_job *job = c->jobs.active; job; job = job->next_active) {
         if (job->state < JOB_PAUSED || job->state > JOB_GRANTED)
             continue;
-        SLOTS_EACH(slot, job->slots)
-        {
+        SLOTS_EACH (slot, job->slots) {
             if (view->slots[slot] == CLUSTER_VIEW_SELF)
                 view->slots[slot] |= CLUSTER_VIEW_HELD;
         }

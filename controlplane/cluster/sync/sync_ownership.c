@@ -77,8 +77,7 @@ bool sync_ownership_is_contested(const struct cluster *c)
     const struct sync_record *own = sync_own_record(c);
     if (!sync_record_binds(own) || slots_common(own->slots, c->sync.ownership.foreign) == SLOTS)
         return false;
-    SLOTS_EACH(slot, own->slots)
-    {
+    SLOTS_EACH (slot, own->slots) {
         if (is_foreign(c, slot) && !handover_covers(c, slot))
             return true;
     }
@@ -185,8 +184,7 @@ bool sync_ownership_is_settled(const struct cluster *c, const struct handover_re
     if (handover->state == HANDOVER_FENCED)
         return !stored || slots_common(stored->slots, handover->slots) == SLOTS;
     const struct sync_record *source = cluster_sync_record(c, handover->peer_shard);
-    SLOTS_EACH(slot, handover->slots)
-    {
+    SLOTS_EACH (slot, handover->slots) {
         bool unlisted = stored && !bus_slot_get(stored->slots, slot);
         if (cluster_slot_node(c, slot) == c->self && (unlisted || sync_record_lists(source, slot)))
             return false;
@@ -263,8 +261,7 @@ static void reclaim(struct cluster *c)
     uint32_t taken = 0;
     if (cluster_sync_lease_us(c) <= c->now_us || (o->reclaim_stamp == stamp_of(c) && !o->outbid))
         return;
-    SLOTS_EACH(slot, c->sync.lead.stored.slots)
-    {
+    SLOTS_EACH (slot, c->sync.lead.stored.slots) {
         if (cluster_slot_node(c, slot) == c->self || is_foreign(c, slot) ||
             handover_covers(c, slot))
             continue;

@@ -43,8 +43,8 @@ static const struct cluster_view *serving_view(const struct worker *w)
 {
     struct cluster_shared *shared = w->node->cluster;
     const struct cluster_view *view = shared ? cluster_view_get(shared) : NULL;
-    bool serves = view && view->ok && cluster_lease_holds(shared, w->now_us) &&
-                  !site_is_read_only(shared);
+    bool serves =
+        view && view->ok && cluster_lease_holds(shared, w->now_us) && !site_is_read_only(shared);
     return serves && (!gate_applies(w, view) || gate_is_current(w, view)) ? view : NULL;
 }
 

@@ -231,7 +231,8 @@ static bool fields_are_distinct(const struct slice *pairs, size_t count)
     uint64_t filter = 0;
     for (size_t i = 0; i < count; i++) {
         struct slice field = pairs[2 * i];
-        size_t mix = field.len ? field.len * 11 + field.data[0] * 5u + field.data[field.len - 1] : 0;
+        size_t mix =
+            field.len ? field.len * 11 + field.data[0] * 5u + field.data[field.len - 1] : 0;
         uint64_t bit = UINT64_C(1) << mix % 64;
         for (size_t j = 0; (filter & bit) && j < i; j++)
             if (slice_equal(field, pairs[2 * j]))

@@ -1,7 +1,7 @@
 /* A hash: fields with values, as a listpack of pairs in insertion order while small, else as a
  * dict. The limits are Redis' (hash-max-listpack-entries, hash-max-listpack-value); a hash never
- * goes back to a listpack. Beyond those limits, a hash with few bytes is still stored as a listpack,
- * but reports the encoding of a dict (FORM_LISTPACK_TABLE in container.h).
+ * goes back to a listpack. Beyond those limits, a hash with few bytes is still stored as a
+ * listpack, but reports the encoding of a dict (FORM_LISTPACK_TABLE in container.h).
  *
  * Fields with a time to live stand in a sorted set beside the body, the time as their score. It is
  * there while some field has one, so a hash without such fields is as if there were none. Nothing
@@ -51,8 +51,9 @@ enum hash_result hash_set(struct hash *h, struct slice field, struct slice value
 enum hash_result hash_set_value(struct hash *h, struct slice field, struct slice value,
                                 const struct type_limits *limits);
 /* Gives an empty hash count fields in one step: pairs holds each field followed by its value. The
- * result is that of as many hash_set() calls. Returns false, with no change, if a field is repeated,
- * the pairs do not make a short listpack, or memory is short; the caller then uses hash_set(). */
+ * result is that of as many hash_set() calls. Returns false, with no change, if a field is
+ * repeated, the pairs do not make a short listpack, or memory is short; the caller then uses
+ * hash_set(). */
 bool hash_fill(struct hash *h, const struct slice *pairs, size_t count,
                const struct type_limits *limits);
 /* False: no such field. value may lie in text. */

@@ -21,9 +21,9 @@
 /* One value outside the keyspace. */
 struct rdb_value {
     enum obj_type type;
-    struct slice text;  /* strings up to ENTRY_EMBED_MAX */
-    struct bigstr *big; /* longer ones */
-    void *object;       /* aggregates */
+    struct slice text;     /* strings up to ENTRY_EMBED_MAX */
+    struct bigstr *big;    /* longer ones */
+    void *object;          /* aggregates */
     struct frozen *frozen; /* for encoding: the source of the elements, or NULL */
     /* For encoding: selects the format of the types that Redis and Valkey do not share. */
     enum rdb_dialect dialect;
@@ -144,7 +144,7 @@ struct rdb_decoder {
     struct rdb_module_decoder module;
     bool counted, has_field, has_container, is_long, adopt;
     bool has_negative_zero; /* among the scores */
-    bool empty; /* after RDB_INVALID: nothing is wrong but that it has no elements */
+    bool empty;             /* after RDB_INVALID: nothing is wrong but that it has no elements */
 };
 
 /* Whether it is one that some server writes, so that rdb_decoder_what() says what; perhaps none
