@@ -90,6 +90,9 @@ static const char *follow(const struct site_summary *own, const struct site_orde
         return "TRYAGAIN A slot of this site is migrating or has no working primary";
     if (own->any & SITE_AWAITS_DATA)
         return "TRYAGAIN A primary of this site does not have its data yet";
+    if (risks && !related && remote->keys == 0)
+        return "ERR This cluster has keys, and the source node has none. Are the two swapped? "
+               "REPLACE would delete this cluster's keys";
     if (risks && !related)
         return "ERR This cluster has keys that are not from that source. Add REPLACE to overwrite "
                "them";
@@ -158,7 +161,7 @@ static const char *abort_switchover(struct site_record *next)
     else if (next->role == SITE_STANDBY || next->role == SITE_HALTED)
         next->generation++;
     else
-        return "ERR This site is not a standby";
+        return "ERR This site is not a standby, so no switchover to it is running";
     return NULL;
 }
 
@@ -166,7 +169,7 @@ static const char *force(const struct site_summary *own, const struct site_order
                          struct site_record *next)
 {
     if (site_role_writes(next->role))
-        return next->role == SITE_ACTIVE ? NULL : "ERR This site is not a standby";
+        return next->generation > 1 ? NULL : "ERR This site is not a standby";
     bool detaches = order->verb == SITE_DETACH;
     if (detaches &&
         (next->role == SITE_DEMOTED || next->role == SITE_PROMOTING || next->role == SITE_ABORTING))

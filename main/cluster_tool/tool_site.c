@@ -6,6 +6,7 @@
 #include "tool_cutover.h"
 
 #define POLL_MS 50
+#define REVERSE_LINK_MS 3000
 #define PEERS_MAX 16
 #define TIME_SIZE 64
 
@@ -150,6 +151,14 @@ static bool site_await(struct site *s, const char *role, uint64_t generation)
     }
 }
 
+static bool await_current(struct site *s, uint64_t until_ms)
+{
+    while (site_refresh(s) && !member_shows(contact(s), "site_current", "1") &&
+           tool_now_ms() < until_ms)
+        tool_sleep_ms(POLL_MS);
+    return member_shows(contact(s), "site_current", "1");
+}
+
 static const char *time_text(char text[TIME_SIZE], uint64_t unix_ms)
 {
     time_t seconds = (time_t)(unix_ms / 1000);
@@ -180,7 +189,7 @@ static bool primary_print(struct member *m, unsigned slots)
     }
     bool copies = member_has(m, "site_link_up"), up = member_shows(m, "site_link_up", "1");
     if (!copies)
-        tool_print("  %s: %s outgoing feeds", m->client.name,
+        tool_print("  %s: outgoing feeds: %s", m->client.name,
                    member_field(m, "site_outgoing_feeds"));
     else if (member_number(m, "site_slots_missing") > 0)
         tool_print("  %s: link %s, %s of %u slots without a complete copy", m->client.name,
@@ -194,7 +203,8 @@ static bool primary_print(struct member *m, unsigned slots)
     if (member_shows(m, "site_backlog_too_small", "1"))
         tool_print("  Warning: the source's repl-backlog-size is too small; see the log of %s",
                    m->client.name);
-    return !copies || (up && !member_has(m, "site_error"));
+    return copies ? up && !member_has(m, "site_error")
+                  : member_number(m, "site_outgoing_feeds") > 0;
 }
 
 static enum tool_outcome status_print(struct site *s)
@@ -212,8 +222,8 @@ static enum tool_outcome status_print(struct site *s)
             healthy &= primary_print(&s->survey->members[i], s->survey->list.nodes[i].slots);
     if (!active)
         tool_print("This site %s.", promotable ? "can be promoted"
-                                    : fenced   ? "has been replaced by another"
-                                               : "has no complete copy");
+                                    : fenced ? "has been replaced; make it a standby with 'follow'"
+                                             : "has no complete copy");
     return healthy ? TOOL_DONE : TOOL_AT_RISK;
 }
 
@@ -229,12 +239,19 @@ static enum tool_outcome follow(struct site *standby, struct source *source)
         return TOOL_MISUSED;
     tool_print("The cluster of %s will follow %s, and refuse writes.",
                contact(standby)->client.name, o->source);
+    if (o->replace)
+        tool_print("All of its keys that the source does not have will be deleted.");
     if ((o->replace || o->dry_run) && !may_proceed(standby, "Overwrite its keys?", &outcome))
         return outcome;
+    bool diverged = has_role(standby, "fenced") || has_role(standby, "halted");
     snprintf(command, sizeof(command), "CLUSTER SITE FOLLOW %s %u%s", host, port,
              o->replace ? " REPLACE" : "");
     if (!site_order(standby, REDIS_REPLY_STATUS, command) || !site_refresh(standby))
         return order_failed(standby);
+    if (!o->replace && (diverged || has_role(standby, "saving")))
+        tool_print(
+            "Writes that the source lacks are discarded. Each primary first saves its keys as "
+            "diverged-*.rdb in its dir.");
     if (member_shows(contact(standby), "site_source_kind", "slotwire")) {
         bool open = source_open(source, standby);
         if (!open || !order_about(&source->site, "WATCH", *standby, 1))
@@ -242,11 +259,7 @@ static enum tool_outcome follow(struct site *standby, struct source *source)
                        "until this command succeeds there. %s",
                        open ? contact(&source->site)->client.error : "");
     }
-    uint64_t until_ms = deadline_ms(standby);
-    while (site_refresh(standby) && !member_shows(contact(standby), "site_current", "1") &&
-           tool_now_ms() < until_ms)
-        tool_sleep_ms(POLL_MS);
-    if (member_shows(contact(standby), "site_current", "1")) {
+    if (await_current(standby, deadline_ms(standby))) {
         tool_print("The standby is current.");
         return TOOL_DONE;
     }
@@ -322,8 +335,14 @@ static enum tool_outcome switchover(struct site *standby, struct source *source)
         return TOOL_DONE;
     }
     uint64_t generation = member_number(contact(standby), "site_generation");
-    if (!source_open(source, standby))
+    if (has_role(standby, "fenced")) {
+        tool_error("Another site has replaced this one. Run 'slotwire cluster follow' first");
         return TOOL_FAILED;
+    }
+    if (!source_open(source, standby)) {
+        tool_error("A switchover needs the active site. If that is lost, use 'promote --force'");
+        return TOOL_FAILED;
+    }
     tool_print("The cluster of %s will become active, and that of %s its standby.",
                contact(standby)->client.name, contact(&source->site)->client.name);
     if (!may_proceed(standby, "Switch over?", &outcome))
@@ -342,6 +361,8 @@ static enum tool_outcome switchover(struct site *standby, struct source *source)
         return TOOL_FAILED;
     }
     bool reversed = site_await(&source->site, "standby", UINT64_MAX);
+    if (reversed)
+        (void)await_current(&source->site, tool_now_ms() + REVERSE_LINK_MS);
     tool_print("The switchover is complete%s.",
                reversed ? "" : ", but the old site does not follow yet");
     return reversed ? TOOL_DONE : TOOL_AT_RISK;
@@ -381,6 +402,11 @@ enum tool_outcome tool_site(struct survey *s)
     }
     if (command != COMMAND_FOLLOW && !member_has(contact(&site), "site_role")) {
         tool_error("This cluster neither is nor has a standby; see 'slotwire cluster follow'");
+        return TOOL_FAILED;
+    }
+    if ((command == COMMAND_SWITCHOVER || command == COMMAND_PROMOTE) &&
+        has_role(&site, "active") && member_number(contact(&site), "site_generation") == 1) {
+        tool_error("This cluster has never been a standby. Name a node of the standby");
         return TOOL_FAILED;
     }
     if (command == COMMAND_SITE_STATUS || command == COMMAND_PROMOTE)

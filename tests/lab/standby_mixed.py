@@ -1,9 +1,12 @@
 """A cluster with a Redis member can neither be nor have a standby, and the attempt changes nothing."""
+import os
+import sys
 import tempfile
 
-from cluster import Ours, end_stock, end_with, expect, form, ok, stock_nodes
-from sites import await_reply
-from standby import Cluster
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Ours, end_stock, end_with, expect, form, ok, stock_nodes  # noqa: E402
+from sites import await_reply  # noqa: E402
+from standby import Cluster  # noqa: E402
 
 
 def main():
