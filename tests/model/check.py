@@ -103,9 +103,7 @@ CONFIGURATIONS = {
     "switchover": ({
         "old_site_fails": {"FAULTS": 2, "FAULTY": 1, "ABORTS": 0},
         "new_site_fails": {"FAULTS": 2, "FAULTY": 2, "ABORTS": 1},
-    }, {
-        "both_sites_fail": {"FAULTS": 3, "FAULTY": 3, "ABORTS": 1},
-    }),
+    }, {}),
     "accept_loss": ({
         "sync_site": site(SYNCHRONOUS=1, RESTARTS=2, RESTORES=1),
         "sync_lost_voter": site(SYNCHRONOUS=1, VOTERS=0b1000, RESTARTS=2, RESTORES=1),
