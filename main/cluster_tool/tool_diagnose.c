@@ -334,6 +334,17 @@ static unsigned rivals_report(const struct survey *s)
     return count;
 }
 
+/* Returns true if the cluster is neither an active site nor a working standby. */
+static bool site_report(const struct survey *s)
+{
+    const struct member *m = &s->members[s->list.myself];
+    if (!member_has(m, "site_role") || member_shows(m, "site_role", "active"))
+        return false;
+    tool_print("This site refuses writes, because its role is %s. For details, run site-status.",
+               member_field(m, "site_role"));
+    return !member_shows(m, "site_role", "standby") || !member_shows(m, "site_promotable", "1");
+}
+
 static enum tool_outcome cluster_report(const struct survey *s, struct domain_map *map)
 {
     unsigned stopped = rivals_report(s), unowned = SLOTS;
@@ -351,6 +362,7 @@ static enum tool_outcome cluster_report(const struct survey *s, struct domain_ma
                    "cluster-config-file, ask another. Otherwise run create, or CLUSTER "
                    "ADDSLOTSRANGE.",
                    unowned, name_of(s, s->list.myself));
+    stopped += site_report(s);
     if (stopped + unowned == 0) {
         tool_print(
             "Every shard serves. To see whether the cluster survives a further loss, run check.");

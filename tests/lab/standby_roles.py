@@ -88,6 +88,7 @@ def forced_and_failback():
         new.load([("SET", "a", "new"), ("DEL", "key:0")])
     await_site(old, "role", "fenced")
     await_reply(old.owner("a"), b"READONLY", "SET", "a", 1)
+    run("diagnose", old.nodes[0], code=AT_RISK, shows=["its role is fenced"])
     follow(new, old, code=1)
     run("promote", old.nodes[0], "--force", "--yes", code=1, shows=["has been replaced", "newer data"])
 
