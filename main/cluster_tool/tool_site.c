@@ -8,6 +8,7 @@
 #define POLL_MS 50
 #define REVERSE_LINK_MS 3000
 #define PEERS_MAX 16
+#define PEERS_SIZE 1024
 #define TIME_SIZE 64
 
 /* A cluster, and the member that the tool currently talks to. */
@@ -71,7 +72,7 @@ static bool site_open(struct site *s, struct survey *survey)
 
 static bool source_locate(struct source *source, const struct site *standby)
 {
-    char peers[1024], host[NODE_HOST_SIZE];
+    char peers[PEERS_SIZE], host[NODE_HOST_SIZE];
     unsigned port, count = 0;
     snprintf(peers, sizeof(peers), "%s", member_field(contact(standby), "site_peers"));
     for (char *rest = peers; rest && count < PEERS_MAX; count++) {
@@ -323,8 +324,35 @@ static bool demote(struct site *source, struct site *standby)
     return TOOL_FAIL("%s", demoted ? "A switchover to another standby is in progress" : error);
 }
 
+static bool site_has_node(const struct site *s, const char *host, unsigned port)
+{
+    const struct node_list *list = &s->survey->list;
+    for (unsigned i = 0; i < list->count; i++)
+        if (list->nodes[i].port == port && (strcmp(list->nodes[i].ip, host) == 0 ||
+                                            strcmp(s->survey->members[i].client.host, host) == 0))
+            return true;
+    return false;
+}
+
+/* A demotion replaces the addresses that a site polls with those of its successor. The active site
+ * needs the others again to notice a forced promotion at a third site. */
+static void others_watch(struct site *active, const struct site *successor, char *peers)
+{
+    char host[NODE_HOST_SIZE], command[NODE_HOST_SIZE + 64];
+    unsigned port;
+    while (peers && node_address_parse(strsep(&peers, ","), host, &port)) {
+        if (site_has_node(successor, host, port))
+            continue;
+        snprintf(command, sizeof(command), "CLUSTER SITE WATCH %s %u", host, port);
+        if (!client_call(&contact(active)->client, REDIS_REPLY_STATUS, command))
+            tool_print("Warning: %s. If %s:%u belongs to another standby, repeat 'follow' for it.",
+                       contact(active)->client.error, host, port);
+    }
+}
+
 static enum tool_outcome switchover(struct site *standby, struct source *source)
 {
+    char watched[PEERS_SIZE];
     enum tool_outcome outcome;
     if (strstr(member_field(contact(standby), "site_source_kind"), "redis"))
         return switchover_from_redis(standby, source);
@@ -347,13 +375,15 @@ static enum tool_outcome switchover(struct site *standby, struct source *source)
                contact(standby)->client.name, contact(&source->site)->client.name);
     if (!may_proceed(standby, "Switch over?", &outcome))
         return outcome;
+    snprintf(watched, sizeof(watched), "%s", member_field(contact(&source->site), "site_peers"));
     if (!demote(&source->site, standby))
         return TOOL_FAILED;
     if (site_refresh(&source->site) && has_role(&source->site, "demoted"))
         generation = member_number(contact(&source->site), "site_generation") - 1;
     if (!site_await(standby, "active", generation) && !has_role(standby, "active")) {
         tool_error("The standby has not taken over in time; aborting");
-        (void)switchover_abort(standby, source);
+        if (switchover_abort(standby, source) == TOOL_DONE)
+            others_watch(&source->site, standby, watched);
         return TOOL_FAILED;
     }
     if (!has_role(standby, "active")) {
@@ -365,6 +395,7 @@ static enum tool_outcome switchover(struct site *standby, struct source *source)
         (void)await_current(&source->site, tool_now_ms() + REVERSE_LINK_MS);
     tool_print("The switchover is complete%s.",
                reversed ? "" : ", but the old site does not follow yet");
+    others_watch(standby, standby, watched);
     return reversed ? TOOL_DONE : TOOL_AT_RISK;
 }
 

@@ -231,6 +231,9 @@ def three_sites():
             await_site(other, "current", 1)
     writers.finish(everywhere[2], *everywhere[:2])
     expect("slots copied in all", sum(site.total("site_reconciled_slots") for site in everywhere), 2 * 16384)
+    # The site that took no part in the last switchover is still watched.
+    run("promote", everywhere[1].nodes[0], "--force", "--yes", "--accept-loss")
+    await_site(everywhere[2], "role", "fenced")
 
 
 run_cases(without_faults, faults_with_aof, faults_in_memory, aborted, standby_shard_dies, demoted_primary_rolls_back,
