@@ -4,7 +4,7 @@
 # docs/performance/standby.md describes the CASES. With SLOTWIRE_NODESIM, the case "kills" runs in the simulator.
 . "$root/bench/lib.sh"
 
-cases=${CASES:-lag failover switchover kills copy lossy_copy cost one_feed} keys=${KEYS:-1000000}
+cases=${CASES:-lag failover switchover kills copy lossy_copy cost shard_cost one_feed} keys=${KEYS:-1000000}
 need_packages nftables
 export SLOTWIRE_LAB=bench-standby-$$
 export SLOTWIRE_EXTRA="cluster-node-timeout 2000;repl-backlog-size ${BACKLOG:-64mb};packet-buffers 32768"
@@ -18,7 +18,8 @@ for case in $cases; do
     "$root/tests/lib/with_lab" 10 cluster "${measure[@]}" --simulated
     continue
   fi
-  lab up "$([ "$case" = one_feed ] && echo 3 || echo 10)" cluster > /dev/null
+  case $case in one_feed) nodes=2 ;; shard_cost) nodes=3 ;; *) nodes=10 ;; esac
+  lab up "$nodes" cluster > /dev/null
   lab exec "${measure[@]}"
   lab down > /dev/null
 done

@@ -268,7 +268,7 @@ def feed_cost(active: Cluster, standby: Cluster, rate: float) -> None:
     rounds = []
     standby.configure("cluster-node-timeout", 60000)
     with load(active, rate):
-        for _ in range(5):
+        for _ in range(9):
             await_current(standby)
             time.sleep(0.5)
             fed = efficiency()
@@ -288,12 +288,32 @@ def cost() -> None:
     feed_cost(*following(), RATE)
 
 
-def one_feed() -> None:
+def shard_cost() -> None:
     """Without the relay. The source and its replica share one CPU, and the standby has the other."""
     active, standby = Cluster([Ours(1), Ours(3)]).form(1), Cluster([Ours(2)]).form(1)
     standby.follow(active)
     feed_cost(active, standby, 5 * RATE)
-    active.nodes.pop().kill()
+
+
+def catch_up(active: Cluster, standby: Cluster) -> None:
+    """Unlike a live load, a backlog leaves both CPUs to the feed."""
+    (source,), (target,) = active.nodes, standby.nodes
+    active.configure("repl-backlog-size", "1gb")
+    await_current(standby)
+    target.pause()
+    before, pid = writes([source]), target.pid()
+    with load(active, 15 * RATE):
+        within(PATIENCE_S, "a million writes", lambda: writes([source]) > before + 1000000)
+    ok(source, "SET", "last", 1)
+    start = time.monotonic()
+    os.kill(pid, signal.SIGCONT)
+    within(PATIENCE_S, "the standby has caught up", lambda: target.call("GET", "last") == b"1")
+    report("catch_up_rate", (writes([source]) - before) / (time.monotonic() - start), "SET/s")
+
+
+def one_feed() -> None:
+    active, standby = (Cluster([Ours(number)]).form(1) for number in (1, 2))
+    standby.follow(active)
     followed = 0.0
     for step in itertools.count():
         await_current(standby)
@@ -316,6 +336,8 @@ def one_feed() -> None:
             used.append(int(info(active.nodes[0], "memory")["used_memory"]))
             time.sleep(0.02)
     report("stalled_memory", (max(used) - used[0]) / 2**20, "MiB")
+    standby.nodes[0].resume()
+    catch_up(active, standby)
 
 
-end_with({case.__name__: case for case in (lag, failover, switchover, kills, copy, lossy_copy, cost, one_feed)}[CASE])
+end_with({case.__name__: case for case in (lag, failover, switchover, kills, copy, lossy_copy, cost, shard_cost, one_feed)}[CASE])
