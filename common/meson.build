@@ -72,7 +72,7 @@ common_tests = {
            'config/priority_subnets', 'failure_domains', 'log_format'],
   # With threads: again under ThreadSanitizer.
   'unit race-tsan': ['byte_chain', 'log', 'metrics', 'name_lookup', 'qsbr', 'bus/cluster_view', 'bus/sync_acks', 'config/config', 'config/config_floating', 'mail/mailbox', 'tls/tls_context',
-                       'users/quota', 'users/users'],
+                       'site_slots', 'users/quota', 'users/users'],
 }
 if cmocka.found()
   foreach suites, names : common_tests
