@@ -2,8 +2,9 @@
  * exports (export.h), which gives them a fiber, time slices and claims.
  *
  * Owner: one lcore for each end. Bounds: a sender holds repl-backlog-size and
- * slot-migration-buffer-limit at most, and the digests of one group of slots. A receiver holds one
- * unit, which is about 64 KB or one transaction of the source. */
+ * slot-migration-buffer-limit, plus one byte of changes for each byte of the large values that have
+ * delayed them. The long messages to all senders share another slot-migration-buffer-limit, plus
+ * one message. A receiver holds one unit, which is about 64 KB or one transaction of the source. */
 #pragma once
 #include "feed_mail.h"
 #include "worker.h"

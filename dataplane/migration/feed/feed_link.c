@@ -8,6 +8,9 @@
 #define INPUT_KEPT_BYTES (8 * READ_BYTES)
 #define MESSAGE_WORDS_MAX 10
 
+/* The sum of shared_bytes over the node's links. Any lcore; relaxed. */
+static _Atomic(size_t) shared_input_bytes;
+
 /* ---- the connection ---- */
 
 static void on_connected(struct stream *s)
@@ -97,6 +100,26 @@ void feed_link_init(struct feed_link *l, const struct export_kind *kind, struct 
     strcpy(l->peer, "?:0");
 }
 
+/* Accounts for an input buffer of that size. Returns false if it may not grow so far. Only the
+ * buffers of other links count, so that one message of any valid length can always be read. */
+static bool input_account(struct feed_link *l, size_t size)
+{
+    size_t before = l->shared_bytes;
+    l->shared_bytes = l->shares_input && size > INPUT_KEPT_BYTES ? size : 0;
+    size_t all = atomic_fetch_add_explicit(&shared_input_bytes, l->shared_bytes - before,
+                                           memory_order_relaxed);
+    return l->shared_bytes <= before ||
+           all - before <= (size_t)l->export.worker->config->slot_migration_buffer_limit_bytes;
+}
+
+static void input_free(struct feed_link *l)
+{
+    (void)input_account(l, 0);
+    free(l->input);
+    l->input = NULL;
+    l->input_at = l->input_len = l->input_size = 0;
+}
+
 void feed_link_fini(struct feed_link *l)
 {
     if (l->session)
@@ -105,7 +128,7 @@ void feed_link_fini(struct feed_link *l)
     export_data_free(&l->export);
     outbuf_clear(&l->sink.out);
     resp_parser_free(&l->parser);
-    free(l->input);
+    input_free(l);
 }
 
 void feed_out_of_memory(struct feed_link *l)
@@ -125,7 +148,7 @@ bool feed_node_leads(const struct worker *w)
 
 /* ---- messages ---- */
 
-static bool input_reserve(struct feed_link *l, size_t more)
+static void input_reserve(struct feed_link *l, size_t more)
 {
     if (l->input_at > 0) {
         l->input_len -= l->input_at;
@@ -134,13 +157,19 @@ static bool input_reserve(struct feed_link *l, size_t more)
     }
     size_t needed = l->input_len + more;
     if (needed <= l->input_size && l->input_size <= INPUT_KEPT_BYTES + 2 * needed)
-        return true;
+        return;
+    if (!input_account(l, 2 * needed)) {
+        export_fail(&l->export,
+                    "The digests of other feeds already use slot-migration-buffer-limit");
+        return;
+    }
     uint8_t *input = realloc(l->input, 2 * needed);
-    if (!input)
-        return false;
+    if (!input) {
+        feed_out_of_memory(l);
+        return;
+    }
     l->input = input;
     l->input_size = 2 * needed;
-    return true;
 }
 
 /* Returns false if nothing has arrived. */
@@ -153,8 +182,10 @@ static bool input_fill(struct feed_link *l)
         export_fail(x, "The other site has closed the connection");
     else if (l->input_len - l->input_at > l->message_max_bytes)
         export_fail(x, "The other site has sent a message that is too long");
-    else if (piece.len > 0 && !input_reserve(l, piece.len))
-        feed_out_of_memory(l);
+    else if (piece.len > 0)
+        input_reserve(l, piece.len);
+    else if (l->shared_bytes > 0 && l->input_at == l->input_len)
+        input_free(l);
     if (piece.len == 0 || x->failed)
         return false;
     memcpy(l->input + l->input_len, piece.data, piece.len);

@@ -21,6 +21,8 @@ struct feed_link {
     uint8_t *input;
     size_t input_at, input_len, input_size;
     size_t message_max_bytes;
+    bool shares_input;   /* a large buffer counts towards the limit for all senders */
+    size_t shared_bytes; /* that it has counted */
     uint64_t received_bytes, heard_us;
     struct resp_parser parser;
     struct slice argv[FEED_ARGS_INLINE];

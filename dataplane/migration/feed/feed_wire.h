@@ -3,6 +3,7 @@
  * ID, offset and database) are as in site_slots.h.
  *
  * The receiver sends:
+ *   SITE MEASURE                       Requests SIZES. At most once, before START.
  *   SITE FROM RANGES OFFSET SEAL       These slots have that position. Any number, before START.
  *   SITE START RANGES SEED RATE FUNCS  The feed's slots, the seed of digests, site-copy-rate, and
  *                                      the digest of its functions, or 0 if it wants none.
@@ -18,6 +19,8 @@
  *   SITE NEED RANGES                   Requests their digests, as of the next mark.
  *   SITE PRUNE SLOT BYTES              Deletes a hidden slot's keys that have these digests.
  *   SITE CLEAR RANGES DATABASE         Deletes the keys of these slots; -1 is every database.
+ *   SITE SIZES MEMORY BYTES            The bytes of the node's keyspace, and the number of keys in
+ *                                      each of the 16,384 slots as a little-endian 64-bit word.
  *   SITE ERROR TEXT                    Ends the feed.
  *
  * No write may come between a mark and PRUNE or CLEAR. MULTI and EXEC are not sent: a mark is never
@@ -30,5 +33,6 @@
 #define FEED_UNIT_BYTES ((size_t)64 << 10)
 
 /* DIGESTS has, for each slot with keys, little-endian 64-bit words: slot << 32 | count, and that
- * many digests. A slot with more than FEED_DIGESTS_MAX keys has the count 0, and is cleared. */
+ * many digests. A slot with the count 0 is cleared: it has more than FEED_DIGESTS_MAX keys, or the
+ * receiver lacks memory. */
 #define FEED_DIGESTS_MAX (1u << 22)

@@ -114,7 +114,7 @@ static void request_send(struct receiver *r)
         slot = site_slots_get(feed_table(x->worker), first, &p);
         hash_slot_set_add(&range, first, slot);
         slots_keep(&range, &r->owned);
-        if (p.state == SITE_SLOT_FOLLOWS || p.state == SITE_SLOT_SEALED)
+        if ((p.state == SITE_SLOT_FOLLOWS && !r->skips_backlog) || p.state == SITE_SLOT_SEALED)
             feed_message_put(out, &range, 0, "FROM %s %" PRIu64 " %u %" PRIu64,
                              p.source.id[0] ? p.source.id : "-", p.source.offset, p.source.database,
                              p.seal);
@@ -222,10 +222,13 @@ static bool slots_take(struct receiver *r, const struct resp_command *m)
     if (feed_message_is(m, "LIVE", 1)) {
         live_take(r, &slots);
     } else if (feed_message_is(m, "HIDE", 1)) {
-        if (r->groups_ahead > 0)
+        unsigned first = slots_next(&slots, 0);
+        if (r->groups_ahead > 0 && !(first < SLOTS && hash_slot_set_has(&r->shrunk, first)))
             receiver_memory_check(r, GROUP_EXCESS_PERCENT);
         r->groups_ahead -= r->groups_ahead > 0;
         slots_remove(&r->live, &slots);
+        slots_remove(&r->shrunk, &slots);
+        slots_remove(&r->replaced, &slots);
         slots_add(&r->hidden, &slots);
         receiver_invalidate(r, &slots, SITE_SLOT_NONE);
     } else if (feed_message_is(m, "STALE", 1)) {
@@ -258,6 +261,22 @@ static bool message_take(struct receiver *r, const struct resp_command *m)
     return true;
 }
 
+static void source_measure(struct receiver *r)
+{
+    struct export *x = &r->link.export;
+    struct resp_command m;
+    size_t before = x->stream->out.len;
+    feed_message_put(&x->stream->out, NULL, 0, "MEASURE");
+    receiver_sent(r, before);
+    while (!feed_link_read(&r->link, &m)) {
+        if (x->failed)
+            return;
+        input_await(r);
+    }
+    if (!(feed_message_is(&m, "ERROR", 1) ? message_take(r, &m) : receiver_sizes_take(r, &m)))
+        export_fail(x, "The source has sent an invalid message");
+}
+
 static void receiver_main(void *export)
 {
     struct export *x = export;
@@ -267,6 +286,8 @@ static void receiver_main(void *export)
         input_await(r);
     if (!x->failed && !r->job->open)
         handshake(r);
+    if (!x->failed && !r->job->open && receiver_is_full(r))
+        source_measure(r);
     if (!x->failed)
         request_send(r);
     for (bool needs = false; !x->failed;) {

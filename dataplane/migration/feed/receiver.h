@@ -20,6 +20,11 @@ struct receiver {
     uint64_t view_version;
     unsigned groups_ahead; /* of digests, which the source has not started */
 
+    /* After a start above maxmemory, if the source's data would fit: */
+    bool skips_backlog;
+    struct hash_slot_set shrunk;   /* the source has fewer keys, so these slots come first */
+    struct hash_slot_set replaced; /* those of them without room for both old and new keys */
+
     uint64_t database;
     bool wrote;                    /* the unit has a command of the source */
     bool copied;                   /* for a hidden slot */
@@ -56,6 +61,11 @@ enum { GROUP_EXCESS_PERCENT = 3, UNIT_EXCESS_PERCENT = 6 };
 void receiver_memory_check(struct receiver *r, unsigned excess_percent);
 /* Outside the fiber: starts the unit's EXEC. */
 void receiver_execute(struct receiver *r);
+
+/* ---- receiver_room.c ---- */
+bool receiver_is_full(const struct receiver *r);
+/* Sets skips_backlog, shrunk and replaced from SIZES. Returns false for any other message. */
+bool receiver_sizes_take(struct receiver *r, const struct resp_command *m);
 
 /* ---- receiver_keys.c ---- */
 /* [fiber] Sends the digests of the next group of needed slots. */

@@ -143,7 +143,9 @@ static void slot_digests(struct visit *v)
     if (keys == 0)
         return;
     bytes_add(&v->digests, &head, sizeof(head));
-    if (keys <= FEED_DIGESTS_MAX)
+    bool clears =
+        hash_slot_set_has(&v->receiver->replaced, v->slot) && receiver_is_full(v->receiver);
+    if (keys <= FEED_DIGESTS_MAX && !clears)
         slot_visit(v, -1);
     head |= (v->digests.len - at) / sizeof(head) - 1;
     if (v->digests.failed)
@@ -156,15 +158,18 @@ void receiver_digests_send(struct receiver *r)
 {
     struct export *x = &r->link.export;
     struct visit v = {.receiver = r, .each = key_digest};
-    struct hash_slot_set group = {0};
-    unsigned count = 0;
-    unsigned slot = slots_next(&r->needed, r->next_slot) < SLOTS ? r->next_slot : 0;
-    for (; (slot = slots_next(&r->needed, slot)) < SLOTS; slot++) {
+    struct hash_slot_set group = {0}, shrunk = r->shrunk;
+    slots_keep(&shrunk, &r->needed);
+    const struct hash_slot_set *due = slots_any(&shrunk) ? &shrunk : &r->needed;
+    /* Shrunk slots are hidden even without free memory, so a failure should affect only one. */
+    unsigned count = 0, count_max = due == &shrunk && receiver_is_full(r) ? 1 : GROUP_SLOTS_MAX;
+    unsigned slot = slots_next(due, r->next_slot) < SLOTS ? r->next_slot : 0;
+    for (; (slot = slots_next(due, slot)) < SLOTS; slot++) {
         r->next_slot = slot + 1;
         v.slot = slot;
         slot_digests(&v);
         hash_slot_set_add(&group, slot, slot);
-        if (++count == GROUP_SLOTS_MAX || v.digests.len >= GROUP_BYTES || x->failed)
+        if (++count == count_max || v.digests.len >= GROUP_BYTES || x->failed)
             break;
     }
     slots_remove(&r->needed, &group);

@@ -106,14 +106,20 @@ static bool is_far_ahead(const struct export *x)
 static void copy_charge(struct sender *s)
 {
     double earliest_us = (double)s->link.export.worker->now_us - COPY_BURST_US;
-    if (s->copy_rate == 0 || sender_bytes(s) <= s->change_bytes + s->charged_bytes)
+    if (sender_bytes(s) <= s->change_bytes + s->charged_bytes)
         return;
     uint64_t bytes = sender_bytes(s) - s->change_bytes - s->charged_bytes;
     s->charged_bytes += bytes;
+    if (s->link.export.deferred.active)
+        s->credit_bytes += bytes;
+    if (s->copy_rate == 0)
+        return;
     s->copy_due_us = (s->copy_due_us > earliest_us ? s->copy_due_us : earliest_us) +
                      (double)bytes * 1e6 / (double)s->copy_rate;
 }
 
+/* Changes wait for a large value. If the link can carry them at all, they accumulate more slowly
+ * than the value is sent, so each of its bytes allows one more. Unused credit lapses. */
 static void memory_check(struct sender *s)
 {
     struct export *x = &s->link.export;
@@ -122,9 +128,11 @@ static void memory_check(struct sender *s)
         unsent_bytes(s) + export_changes_lag(x) + x->pending.bytes + x->deferred.commands.len;
     if (!x->deferred.active && bytes < COPY_AHEAD_BYTES)
         x->deferred.oversized_bytes = 0;
+    if (s->credit_bytes > bytes)
+        s->credit_bytes = bytes;
     if (s->staged.failed || x->stream->out.failed)
         feed_out_of_memory(&s->link);
-    else if (bytes > config->repl_backlog_bytes + CHANGES_AHEAD_BYTES +
+    else if (bytes > config->repl_backlog_bytes + CHANGES_AHEAD_BYTES + s->credit_bytes +
                          x->deferred.oversized_bytes +
                          (uint64_t)config->slot_migration_buffer_limit_bytes)
         export_fail(x,
@@ -269,6 +277,7 @@ void feed_command(struct call *c)
     feed_link_init(&s->link, &sender_kind, c->worker);
     c->session->stream->ops->name_peer(c->session->stream, s->link.peer);
     s->link.message_max_bytes = FEED_DIGESTS_MAX * sizeof(uint64_t) + ((size_t)1 << 20);
+    s->link.shares_input = true;
     s->caller = c->session;
     s->compresses = slice_equal_word(c->argv[3], "lz4");
     s->staged.may_fail = s->held.may_fail = true;

@@ -40,6 +40,7 @@ struct sender {
     uint64_t unacked_offset; /* no replica has acknowledged it in time; 0: none */
     uint64_t copy_rate;      /* bytes per second; 0: unlimited */
     uint64_t change_bytes, charged_bytes;
+    uint64_t credit_bytes; /* by which large values have raised the memory limit */
     double copy_due_us;
 };
 

@@ -1,4 +1,5 @@
 /* The sender's fiber: it makes slots live, from the backlog or by reconciliation. */
+#include <inttypes.h>
 #include <stdlib.h>
 #include "barrier.h"
 #include "cluster_view.h"
@@ -68,18 +69,36 @@ static bool start_take(struct sender *s, const struct resp_command *m)
            parse_u64(m->argv[4], &s->copy_rate) && parse_u64(m->argv[5], &s->functions_digest);
 }
 
+/* These are statistics as in INFO, so they do not wait until the log is committed. */
+static void sizes_send(struct export *x)
+{
+    const struct keyspace *k = x->worker->ks->shared;
+    struct outbuf *out = &x->stream->out;
+    feed_message_put(out, NULL, 1, "SIZES %" PRIu64, (uint64_t)ks_used_bytes(k));
+    request_put_head(out, '$', SLOTS * sizeof(uint64_t));
+    for (unsigned slot = 0; slot < SLOTS; slot++) {
+        uint64_t keys = ks_hash_slot_total(k, (uint16_t)slot);
+        outbuf_append(out, &keys, sizeof(keys));
+    }
+    outbuf_append(out, "\r\n", 2);
+    if (!out->failed)
+        x->stream->ops->kick(x->stream);
+}
+
 static void request_read(struct sender *s, struct resume *resume)
 {
     struct export *x = &s->link.export;
     uint64_t until_us = x->worker->now_us + (uint64_t)x->worker->config->repl_timeout_s * 1000000;
     struct resp_command m;
-    for (; !x->failed; export_pace(x)) {
+    for (unsigned measured = 0; !x->failed; export_pace(x)) {
         if (x->worker->now_us > until_us)
             export_fail(x, "The standby has not named its slots within repl-timeout");
         else if (!feed_link_read(&s->link, &m))
             export_yield(x, false);
         else if (feed_message_is(&m, "START", 4) && start_take(s, &m))
             return;
+        else if (feed_message_is(&m, "MEASURE", 0) && measured++ == 0)
+            sizes_send(x);
         else if (!feed_message_is(&m, "FROM", 5) || !from_take(s, &m, resume))
             protocol_error(s);
     }
