@@ -1,11 +1,12 @@
 """The data path of a standby cluster, in a simulated lab."""
+import contextlib
 import random
 import time
 
 from cluster import Failed, Node, all_agree, await_link, expect, key_slot, ok, promote, within
-from resp import Error
+from resp import Closed, Error
 from sites import is_primary, run_cases
-from standby import await_equal, clusters, link_delay, link_down
+from standby import Cluster, await_equal, clusters, link_delay, link_down
 from standby_traffic import TAGS, traffic
 from stock import info
 
@@ -410,6 +411,180 @@ def reversal():
     expect("reconciled slots", [active.total("site_reconciled_slots"), third.total("site_reconciled_slots")], [0, 16384])
 
 
+def huge_key():
+    """The writes during the copy of a value exceed the sender's limits. The value is too large to be compared."""
+    active, standby = clusters((1, 0, "repl-backlog-size 1mb", "slot-migration-buffer-limit 1mb"), (1, 0, "site-compression no"))
+    source, target = active.nodes[0], standby.nodes[0]
+    active.load(("RPUSH", "huge", *["x" * 60] * 1000) for _ in range(270))
+    link_delay(active, standby, 10)
+    standby.follow(active)
+    written, end = 0, time.monotonic() + 60
+    while (site := info(target, "site"))["site_slots_following"] != "16384":
+        received = int(site["site_input_bytes"])
+        expect("the first attempt succeeds", received < 40e6 and time.monotonic() < end, True)
+        while written < received * 0.4:
+            ok(source, "LSET", "huge", 0, "%050000d" % written)
+            written += 50000
+        time.sleep(0.005)
+    expect("the writes exceeded the limits", written > 6 << 20, True)
+    link_delay(active, standby, 0)
+    settle(active, standby)
+    with link_down(active, standby):
+        overrun(active, standby)
+        ok(source, "LSET", "huge", 135000, "y" * 60)
+    settle(active, standby)
+    with link_down(active, standby):
+        overrun(active, standby)
+        source.call("DEL", "huge")
+    settle(active, standby)
+
+
+def shrinking_in_backlog():
+    """A full standby recovers although the deletions follow writes that do not fit. Until then it stays readable."""
+    active, standby = following((1, 0), (1, 0, "maxmemory 6mb"), keys=0)
+
+    def strings(prefix, count):
+        return [("SET", "%s%d" % (prefix, n), "x" * 10000) for n in range(count)]
+
+    # The new keys are in any slot, in a lower slot, and in the same slot.
+    for old, new in ("old", "new"), ("{a}", "{b}"), ("{a}", "{a}new"):
+        before = reconciled(standby.nodes[0])
+        active.load(strings(old, 700))
+        await_error(standby.nodes[0], "maxmemory")
+        active.load(strings(new, 150))
+        time.sleep(3)
+        expect("the full standby", [standby.call("STRLEN", old + "0"), reconciled(standby.nodes[0])], [10000, before])
+        active.load(("DEL", key) for _, key, _ in strings(old, 700))
+        settle(active, standby)
+        active.each("FLUSHALL")
+    active.load(("RPUSH", "queue", "x" * 10000) for _ in range(700))
+    await_error(standby.nodes[0], "maxmemory")
+    active.call("LTRIM", "queue", 0, 9)
+    settle(active, standby)
+
+
+def shrinking_shards():
+    """The same under writes, with several feeds for each node."""
+    active, standby = following((3, 0), (2, 1, "maxmemory 6mb"), keys=0)
+    with traffic(active, standby):
+        active.load(("SET", "old%d" % n, "x" * 10000) for n in range(1400))
+        for node in standby.primaries():
+            await_error(node, "maxmemory")
+        active.load(("DEL", "old%d" % n) for n in range(1400) if n % 3)
+        time.sleep(2)
+    settle(active, standby)
+
+
+def cross_slot_queues():
+    """LMOVE between the standby's shards never shows a wrong list, does not delay other slots, and ends with equal data."""
+    active, standby = following((1, 0, "cluster-allow-cross-slot yes"), (2, 0))
+    active.call("RPUSH", "a", *range(200))
+    for n in range(200):
+        active.nodes[0].pipeline([("LMOVE", "a", "b", "LEFT", "RIGHT"), ("INCR", "c")])
+        time.sleep(0.005)
+        moved = standby.nodes[0].call("LRANGE", "b", 0, -1)
+        if not isinstance(moved, Error):
+            expect("the list", moved, [b"%d" % i for i in range(len(moved))])
+        expect("another slot follows", int(standby.nodes[0].call("GET", "c") or 0) > n - 50, True)
+    settle(active, standby)
+
+
+def raw_feed(source, ranges):
+    """Returns a connection that acts as a standby without data."""
+    node = Node(source.host)
+    ok(node, "CLUSTER", "SITEFEED", 1, "no")
+    node.client.send("SITE", "START", ranges, 1, 0, 0)
+    read_until(node.client, b"NEED")
+    return node.client
+
+
+def read_until(feed, word):
+    """Returns the second word of each message before the one in which it is `word`."""
+    words, end = [], time.monotonic() + 30
+    while (found := feed.read()[1]) != word:
+        if time.monotonic() > end:
+            raise Failed("the source has not sent %r" % word)
+        words.append(found)
+    return words
+
+
+def input_limit():
+    """The long messages of all standbys share one limit, which does not affect short ones."""
+    active, standby = clusters((1, 0, "slot-migration-buffer-limit 1mb"), (1, 0))
+    source = active.nodes[0]
+    digests = (150000).to_bytes(8, "little") + bytes(8 * 150000)
+    message = b"*4\r\n$4\r\nSITE\r\n$7\r\nDIGESTS\r\n$3\r\n0-0\r\n$%d\r\n%s" % (len(digests), digests)
+    feeds = [raw_feed(source, "0-0") for _ in range(4)]
+    for feed in feeds[:3]:
+        with contextlib.suppress(OSError, Closed):
+            feed.sock.sendall(message)
+        time.sleep(0.5)
+    expect("the remaining feeds", source.call("CLIENT", "LIST").count(b"sitefeed"), 2)
+    standby.follow(active)
+    settle(active, standby)
+    for feed, rest in (feeds[0], b""), (feeds[3], message):
+        feed.sock.sendall(rest + b"\r\n")
+        read_until(feed, b"LIVE")
+
+
+def rotation():
+    """A slot whose copy always fails does not keep the higher slots from being copied."""
+    active, standby = clusters((1, 0, "cluster-databases 2"), (1, 0))
+    in_database(active, 1, "SET", "b", "in a database that the standby lacks")
+    standby.follow(active)
+    await_error(standby.nodes[0], "cluster-databases")
+    within(6, "most slots are copied", lambda: reconciled(standby.nodes[0]) > 15000)
+    in_database(active, 1, "DEL", "b")
+    settle(active, standby)
+
+
+def minority():
+    """A primary that may have been deposed does not replace a standby's data."""
+    active, = clusters((3, 0))
+    feed = raw_feed(active.nodes[0], "0-0")
+    with link_down(Cluster(active.nodes[:1]), Cluster(active.nodes[1:])):
+        within(30, "the cluster is down", lambda: b"cluster_state:fail" in active.nodes[0].call("CLUSTER", "INFO"))
+        feed.send("SITE", "DIGESTS", "0-0", "")
+        end = time.monotonic() + 1
+        while time.monotonic() < end:
+            expect("the message", feed.read()[1], b"MARK")
+    read_until(feed, b"LIVE")
+
+
+def return_during_stall():
+    """A stalled sender does not forward the deletion and the import of a slot that has left and returned."""
+    active, = clusters((2, 0, "repl-backlog-size 32mb"))
+    source, slot = active.nodes[0], key_slot(b"b")
+    ok(source, "SET", "b", 1)
+    feed = raw_feed(source, "0-8191")
+    feed.send("SITE", "DIGESTS", "0-8191", "")
+    read_until(feed, b"LIVE")
+    active.load(("SET", "c", "x" * 100000) for _ in range(140))
+    for pair in active.nodes, active.nodes[::-1]:
+        move_by_key(active, slot, *pair)
+        all_agree(active.nodes)
+    ok(source, "SET", "{c}end", 1)
+    words = read_until(feed, b"{c}end")
+    expect("the slot is stale, and unchanged", [b"STALE" in words, b"b" in words], [True, False])
+    expect("the sender had stalled", b"c" in words[words.index(b"STALE"):], True)
+
+
+def failed_command():
+    """A command that fails on the standby hides the feed's slots, including one that has become stale in the same unit."""
+    active, standby = following((1, 0, "cluster-allow-cross-slot yes"), (2, 0), keys=0)
+    source, target = active.nodes[0], standby.nodes[0]
+    ok(target, "DEBUG", "POPULATE", 1, "{b}")
+    ok(source, "ACL", "SETUSER", "default", "-cluster|sitefeed")
+    # An idle feed ends a unit after the first command.
+    source.pipeline([("SET", "c", 1), ("MSET", "a", 1, "c", 2), ("RPUSH", "{b}:0", 1), ("RENAME", "a", "b")])
+    time.sleep(1)
+    for key in "b", "c":
+        expect("the slot of %s is hidden" % key, "TRYAGAIN" in str(target.call("GET", key)), True)
+    ok(source, "ACL", "SETUSER", "default", "+@all")
+    settle(active, standby)
+
+
 run_cases(values, failovers, restarts, differences, interrupted_copy, migrations, flushes, cross_slot, expiry, limits,
           committed_on_replicas, committed_on_disk, stalled, link_user, reversal, busy_slots, new_replica, full_importer,
-          shrinking_source)
+          shrinking_source, huge_key, shrinking_in_backlog, cross_slot_queues, input_limit, rotation, minority,
+          return_during_stall, failed_command, shrinking_shards)
