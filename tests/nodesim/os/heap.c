@@ -35,6 +35,8 @@ struct heap {
     } free[2][CLASSES];
     struct text blocks;       /* struct block *, in ascending order */
     struct text unmapped[64]; /* void *, for each power of two */
+    /* The size with which each mapping was requested, by its address. */
+    uint32_t mapped_bytes[RANGE_BYTES >> MAPPING_MIN_BITS];
 };
 
 static void range_map(struct heap *h)
@@ -83,7 +85,7 @@ static unsigned mapping_bits(size_t bytes)
     return 64 - (unsigned)__builtin_clzll((bytes - 1) | ((1 << MAPPING_MIN_BITS) - 1));
 }
 
-void *heap_map(struct heap *h, size_t bytes)
+static void *mapping_take(struct heap *h, size_t bytes)
 {
     struct text *unmapped = &h->unmapped[mapping_bits(bytes)];
     if (unmapped->len > 0)
@@ -94,11 +96,23 @@ void *heap_map(struct heap *h, size_t bytes)
     return pages;
 }
 
+static uint32_t *mapped_bytes(struct heap *h, const char *pages)
+{
+    return &h->mapped_bytes[(pages - h->start) >> MAPPING_MIN_BITS];
+}
+
+void *heap_map(struct heap *h, size_t bytes)
+{
+    void *pages = mapping_take(h, bytes);
+    *mapped_bytes(h, pages) = (uint32_t)bytes;
+    return pages;
+}
+
 /* The node also trims a mapping to align it. Such a part is not used again. */
 void heap_unmap(struct heap *h, void *pages, size_t bytes)
 {
     CHECK(madvise(pages, bytes, MADV_DONTNEED) == 0);
-    if (bytes == 1ull << mapping_bits(bytes))
+    if (bytes == 1ull << mapping_bits(bytes) || bytes == *mapped_bytes(h, pages))
         text_append(&h->unmapped[mapping_bits(bytes)], (char *)&pages, sizeof(pages));
 }
 
