@@ -3,6 +3,7 @@ import contextlib
 import itertools
 import json
 import os
+import random
 import sys
 import threading
 import time
@@ -13,6 +14,7 @@ from cluster_cli import run  # noqa: E402
 from resp import Client, Error  # noqa: E402
 from scrubbing import await_replicas, run_all, scrub  # noqa: E402
 from sites import SYNC, is_primary, run_cases, site  # noqa: E402
+from size import test_size  # noqa: E402
 from slot_jobs import Attempts  # noqa: E402
 from standby import await_equal, clusters, data_of, link_down  # noqa: E402
 from stock import info  # noqa: E402
@@ -154,17 +156,21 @@ def memory_limit():
         expect("keys after eviction", 12 < node.call("DBSIZE") < 23, True)
 
 
-def persistence():
+def await_aof(node):
     def is_idle():
         state = info(node, "persistence")
         return state["aof_rewrite_in_progress"] == state["aof_rewrite_scheduled"] == "0"
 
+    within(30, "the AOF is written", is_idle)
+
+
+def persistence():
     node = single("appendonly yes", "appendfsync always", "lcores 2")
     data = Data(node)
     for command in ["PING"], ["BGREWRITEAOF"], ["DEBUG", "RELOAD"]:
         with data.changing(node) if command[0] != "DEBUG" else contextlib.nullcontext():
             run_all(node, [command])
-            within(30, "the AOF is written", is_idle)
+            await_aof(node)
         data.check(node)
         before = data_of(node)
         node.kill()
@@ -200,16 +206,20 @@ def resync_and_scrub():
     data.check(replica)
 
 
-def migration():
+def slot_migrate(source, target):
     def start():
         ok(source, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", SLOT, SLOT, "NODE", target.id())
 
+    start()
+    Attempts(source, target, start).await_state(b"success")
+
+
+def migration():
     cluster, other = clusters((2, 1), (1, 0))
     target, source, replica, _ = cluster.nodes
     data = Data(source)
     with data.changing(source):
-        start()
-        Attempts(source, target, start).await_state(b"success")
+        slot_migrate(source, target)
     data.check(target)
     await_replicas(target, 1)
     within(30, "the target's replica is equal", lambda: replica.call("DEBUG", "DIGEST") == target.call("DEBUG", "DIGEST"))
@@ -250,5 +260,32 @@ def standby_site():
     data.check(standby.nodes[0])
 
 
-run_cases(generic_commands, observers, permissions, memory_limit, persistence, resync_and_scrub, migration,
-          synchronous_failover, backup_and_restore, standby_site)
+def document_above_the_bulk_limit():
+    def check(what, node):
+        within(60, what, lambda: node.pipeline([["READONLY"], ("DEBUG", "DIGEST-VALUE", "t")])[1] == digest)
+
+    active, standby = clusters((2, 1), (1, 0), directives=("proto-max-bulk-len 1mb", "client-query-buffer-limit 1mb",
+                                                          "repl-diskless-sync-delay 0", "repl-sync-by-slot yes"))
+    target, source, replica, _ = active.nodes
+    ok(source, "JSON.SET", "t", "$", "[]")
+    for i in range(test_size(6, 60)):
+        expect("the length", source.call("JSON.ARRAPPEND", "t", ".", '"%s"' % random.Random(i).randbytes(1 << 18).hex()), i + 1)
+    digest = source.call("DEBUG", "DIGEST-VALUE", "t")
+    slot_migrate(source, target)
+    check("the target has the document", target)
+    check("its replica has it", replica)
+    replica.kill()
+    replica.file("dump.rdb").unlink(missing_ok=True)
+    replica.start()
+    await_link(replica)
+    check("the replica has it after a resync", replica)
+    standby.follow(active)
+    check("the standby has it", standby.nodes[0])
+    ok(target, "CONFIG", "SET", "appendonly", "yes")
+    await_aof(target)
+    ok(target, "DEBUG", "LOADAOF")
+    check("the AOF has it", target)
+
+
+run_cases(document_above_the_bulk_limit, generic_commands, observers, permissions, memory_limit, persistence,
+          resync_and_scrub, migration, synchronous_failover, backup_and_restore, standby_site)

@@ -4,6 +4,7 @@
 #include "client_memory.h"
 #include "copy_uncached.h"
 #include "free_pages.h"
+#include "import_session.h"
 #include "lent.h"
 #include "metrics.h"
 #include "log.h"
@@ -14,6 +15,8 @@
 #include <jemalloc/jemalloc.h>
 #endif
 
+/* A slot migration sends a JSON document as one RESTORE, which no client had to send. */
+#define IMPORT_EXTRA_BYTES ((size_t)1 << 30)
 /* Bytes moved into the query buffer in one go, so that one client cannot hold the loop: with as
  * many arguments as fit in them some 50 µs. */
 #define INPUT_BURST_BYTES (8 * 1024)
@@ -133,11 +136,17 @@ size_t session_query_mem_bytes(const struct session *s)
     return s->input->query_len > QUERY_MOVE_MAX ? s->input->query_len : QUERY_MOVE_MAX;
 }
 
+static size_t query_limit_bytes(const struct session *s)
+{
+    return s->worker->config->client_query_buffer_limit_bytes +
+           (session_imports(s) ? IMPORT_EXTRA_BYTES : 0);
+}
+
 /* All of the command, or what the limit lets through at most: it is looked at after each burst. */
 static size_t query_reserve_size(const struct session *s)
 {
     const struct resp_parser *p = &s->input->parser;
-    size_t limit = s->worker->config->client_query_buffer_limit_bytes;
+    size_t limit = query_limit_bytes(s);
     size_t command = resp_parser_command_bytes(p), bulk_end = resp_parser_bulk_end(p);
     if (limit > QUERY_RESERVE_MAX)
         limit = QUERY_RESERVE_MAX;
@@ -234,7 +243,7 @@ static struct slice query_rest(const struct session *s)
 static size_t query_burst_bytes(const struct session *s)
 {
     const struct resp_parser *p = &s->input->parser;
-    size_t limit = s->worker->config->client_query_buffer_limit_bytes;
+    size_t limit = query_limit_bytes(s);
     size_t end = resp_parser_bulk_end(p), len = s->input->query_len;
     if (end > 0 && end <= len)
         return 0; /* query_read_direct() has completed the argument */
@@ -288,7 +297,7 @@ static bool query_within_limit(struct session *s)
 {
     size_t bytes =
         s->input->query_len + resp_parser_mem_bytes(&s->input->parser) + ahead_of(s)->len;
-    if (likely_true(bytes <= s->worker->config->client_query_buffer_limit_bytes))
+    if (likely_true(bytes <= query_limit_bytes(s)))
         return true;
     metric_inc(clients_query_limit);
     log_warning("Closing client id=%llu that reached max query buffer length: %zu bytes",
