@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include "bigstr.h"
 #include "log.h"
+#include "module_keys.h"
 #include "numbers.h"
 #include "rdb_format.h"
 #include "rdb_span.h"
@@ -126,6 +127,9 @@ static void aux_take(struct rdb_load *l)
         aux_number(text, &l->info.written_s);
     else if (slice_equal(name, slice_str("used-mem")))
         aux_number(text, &l->info.used_mem);
+    else if (l->options.ks && (slice_equal(name, slice_str("valkey-ver")) ||
+                               slice_equal(name, slice_str(VALKEY_RULES_AUX))))
+        ks_set_valkey_rules(l->options.ks->shared, true);
 }
 
 static enum rdb_result aux_move_take(struct rdb_load *l)

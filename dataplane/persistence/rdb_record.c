@@ -5,6 +5,7 @@
 #include <string.h>
 #include "check.h"
 #include "eviction_policy.h"
+#include "module_keys.h"
 #include "persistence_worker.h"
 #include "rdb_format.h"
 #include "rdb_load.h"
@@ -94,6 +95,11 @@ void rdb_record_head(struct worker *w, struct rdb_writer *out, unsigned version)
     aux_number(out, "redis-bits", 64);
     aux_number(out, "ctime", (uint64_t)w->now_ms / 1000);
     aux_number(out, "used-mem", ks_used_bytes(w->ks->shared));
+    /* A replica's first document may come after the snapshot. */
+    if (ks_valkey_rules(w->ks->shared) &&
+        (atomic_load_explicit(&w->node->follows, memory_order_relaxed) ||
+         ks_module_keys(w->ks->shared).arrivals != 0))
+        aux_number(out, VALKEY_RULES_AUX, 1);
 }
 
 void rdb_record_state(struct worker *w, struct rdb_writer *out, const char *repl_id,

@@ -1,4 +1,5 @@
 """valkey_json.py [COMMANDS]: compares the JSON commands with valkey-json's, exchanges RDB files, and replicates both ways.
+The node also follows Valkey as a standby. With this module, Valkey refuses atomic slot migrations.
 
 The node follows RedisJSON, so the comparison keeps to what both modules share. It compares parsed values, and only the
 presence of an error. The modules order members differently, so the order of several matches is ignored as well.
@@ -11,9 +12,12 @@ import shutil
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+import cluster
 from resp import Client, Error
 from seed import default_seed
+from sites import NODES, boot
 from size import test_size
+from standby import Cluster, clusters
 from stock import Stock, info, wait_for
 
 NODE = "10.77.0.1"
@@ -157,6 +161,35 @@ def file_moves(source, target):
     assert canonical(documents(source)) == canonical(documents(target))
 
 
+def await_same(source, *copies, then=lambda: None):
+    def state(client):
+        return list(zip(documents(client), client.pipeline([["PEXPIRETIME", key] for key in KEYS])))
+
+    mark = b"%d" % rng.getrandbits(60)
+    assert source.call("SET", "mark", mark) == b"OK"
+    want = state(source)
+    then()
+    for copy in copies:
+        copy.call("READONLY")
+        wait_for("the last write", lambda: copy.call("GET", "mark") == mark)
+        different = [row for row in zip(KEYS, want, state(copy)) if canonical(row[1]) != canonical(row[2])]
+        assert not different, (copy, different)
+
+
+def disputed_writes(client):
+    """Gives each key a TTL, and a write that the two modules evaluate differently."""
+    # "$.o.*.n" has two matches. With exactly one, valkey-json adds the old value to the other parents.
+    start = '{"a":[1,2,3,4],"o":{"p":{"n":1},"r":{"n":3},"q":{"p":{"n":2}}},"s":"x","t":true,"l":[[1],[1,2,3]]}'
+    writes = ["DEL $.*", "FORGET $..*", "SET $ [1]", "SET . 2 XX", "MSET $ 3", "ARRTRIM a -2 2", "ARRTRIM $.a 1 -1",
+              "CLEAR $.*", "CLEAR s", "CLEAR $.t", "CLEAR $", "NUMINCRBY $.a[0,0,1] 5", "NUMINCRBY $..p..n 1",
+              "DEL $.a[1,1]", "ARRPOP $.l[1,1]", "ARRAPPEND $.l[0,1,0] 7", "DEL $.a[-9]", "NUMINCRBY $.l[*][-2] 1",
+              "SET $.o.*.n 7", "SET $.o.*.z 7 NX", "SET $..z 7", "SET $..n 7", "MSET $.o.*.n 7",
+              'MSET $.o {"p":{}} KEY $.o.p.n 5', 'MSET $ {} KEY $.s 5', 'MSET $.a [] KEY $.a[1] 5']
+    for key, write in zip(KEYS, writes):
+        name, *rest = write.replace("KEY", key).split()
+        client.pipeline([["JSON.SET", key, "$", start], ["EXPIRE", key, 10 ** 6], [f"JSON.{name}", key, *rest]])
+
+
 def replica_follows(node, valkey):
     """Includes commands and filters that valkey-json lacks, which the node propagates as their effects."""
     valkey.call("REPLICAOF", NODE, 6379)
@@ -176,23 +209,51 @@ def replica_follows(node, valkey):
         assert node.call("WAIT", 1, 15000) == 1
         for words, ours, theirs in zip(batch, documents(node), documents(valkey)):
             assert ours == theirs, (words, ours, theirs)
+    node.call("DEL", *KEYS)
+    disputed_writes(node)
+    node.pipeline([["JSON.SET", KEYS[-1], "$", json.dumps({"n" * 2000: [{"a": 1}] * 9000})], ["EXPIRE", KEYS[-1], 10 ** 6]])
+    assert node.call("JSON.MERGE", KEYS[-1], "$.*[*]", '{"b":2}') == b"OK"  # 18 MB of effects
+    await_same(node, valkey)
     valkey.call("REPLICAOF", "NO", "ONE")
 
 
-def node_follows(node, valkey):
-    node.call("REPLICAOF", valkey.host, valkey.port)
-    wait_for("the full resync", lambda: info(node)["master_link_status"] == "up")
-    primary = valkey.client
-    primary.call("DEL", *KEYS)
+def aof_reload(node):
+    wait_for("the AOF", lambda: all(info(node, "persistence")[f"aof_rewrite_{s}"] == "0" for s in ("in_progress", "scheduled")))
+    node.stop()
+    node.start()
+
+
+def node_follows(valkey):
+    """The node's replica and AOF get Valkey's commands unchanged, after a snapshot without documents."""
+    primary, (node, replica) = valkey.client, NODES
+    primary.call("FLUSHALL")
+    for follower, source in (node, valkey), (replica, node):
+        boot(follower, "appendonly yes")
+        follower.call("REPLICAOF", source.host, source.port)
+        cluster.await_link(follower)
     for _ in range(40):
         primary.pipeline([command(key, document)[0] for key, document in zip(KEYS, documents(primary))])
-    # valkey-json keeps an emptied document.
-    for key, start, (name, path) in zip(KEYS, ['{"a":1}', '{"a":1}', "[1]"], [("SET", "$.b"), ("MSET", "b"), ("ARRAPPEND", "$")]):
-        primary.pipeline([["JSON.SET", key, "$", start], ["JSON.DEL", key, "$.*"], [f"JSON.{name}", key, path, 2]])
-    assert primary.call("WAIT", 1, 15000) == 1
-    assert documents(node)[:3] == [{"b": 2}, {"b": 2}, [2]]
-    assert canonical(documents(node)) == canonical(documents(primary))
-    node.call("REPLICAOF", "NO", "ONE")
+    await_same(primary, node, replica)
+    disputed_writes(primary)
+    await_same(primary, node, replica)
+
+    def restart():
+        assert primary.call("WAIT", 1, 15000) == 1
+        aof_reload(node)
+
+    await_same(primary, node, then=restart)
+    assert node.call("ROLE")[0] == b"master"
+    disputed_writes(node)
+    await_same(node, replica)
+    await_same(node, node, then=lambda: aof_reload(node))
+
+
+def standby_follows(valkey):
+    standby, = clusters((1, 1, "cluster-enabled yes"))
+    standby.follow(Cluster([valkey]))
+    await_same(valkey.client, *standby.nodes)
+    disputed_writes(valkey.client)
+    await_same(valkey.client, *standby.nodes)
 
 
 def main():
@@ -212,7 +273,10 @@ def main():
         file_moves(valkey.client, node)
         node.call("DEL", KEYS[0])
         replica_follows(node, valkey.client)
-        node_follows(node, valkey)
+        node_follows(valkey)
+        standby_follows(valkey)
+    for member in NODES:
+        boot(member)
 
 
 main()

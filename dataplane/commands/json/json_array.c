@@ -163,6 +163,10 @@ static bool arrtrim(struct json_call *j)
     u.change.effect = (struct json_words){0};
     if (range[0] < 0 || range[1] < 0)
         json_effects_enable(j);
+    if (j->work.as_valkey && range[1] < 0)
+        range[0] = INT64_MAX;
+    else if (j->work.as_valkey && range[0] < 0)
+        range[0] = 0;
     u.no_match = NOT_AN_ARRAY;
     return json_update_run(&u);
 }

@@ -1,4 +1,6 @@
 #include "json_call.h"
+#include "json/json_regex.h"
+#include "module_keys.h"
 #include "retire_steps.h"
 
 #define COST_PER_ELEMENT 100
@@ -13,6 +15,14 @@ bool json_call_expect(struct json_call *j, size_t cost)
     if (!j->settled && !j->work.error && call_is_long(j->call, j->cost / COST_PER_ELEMENT))
         json_fail(&j->work, SILENT);
     return !j->work.error;
+}
+
+bool json_call_count(struct json_call *j, size_t steps)
+{
+    size_t bytes = j->document_bytes + j->call->argv[3].len;
+    j->steps += steps;
+    return j->steps <= JSON_STEPS_BASE + JSON_STEPS_PER_BYTE * bytes || j->work.unlimited ||
+           json_fail(&j->work, JSON_TOO_COMPLEX);
 }
 
 static void work_pause(struct json_work *w, size_t cost)
@@ -49,6 +59,7 @@ void json_call_run(struct call *c, bool (*body)(struct json_call *j))
     j.call = c;
     j.work.pause = work_pause;
     j.work.unlimited = call_is_applied(c);
+    j.work.as_valkey = j.work.unlimited && ks_valkey_rules(c->ks->shared);
     if (!body(&j) && j.work.error != SILENT)
         reply_error(c->reply, j.work.error == JSON_NO_MEMORY ? REPLY_OOM : j.work.error);
     j.settled = true;

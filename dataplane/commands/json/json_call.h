@@ -17,19 +17,22 @@
 struct json_call {
     struct json_work work;
     struct call *call;
-    size_t cost;
+    size_t cost, steps;
     bool settled; /* it has changed data or begun its reply, so it can neither fail nor restart */
     size_t reply_bytes, document_bytes; /* for the limit on replies */
 
     bool logs_effects; /* see json_effects.h */
     struct json_effect *effects, *last_effect;
-    size_t effect_bytes;
+    size_t effect_bytes, effect_bytes_max; /* 0: no maximum */
 };
 
 /* Runs the body. If that fails, replies with the error, unless the command restarts. */
 void json_call_run(struct call *c, bool (*body)(struct json_call *j));
 /* Announces work that follows after settling. Returns false if the command must restart. */
 bool json_call_expect(struct json_call *j, size_t cost);
+/* Counts the steps of applying the operand, argv[3], to the matches. Their limit is that of a path
+ * in a text as long as the document and the operand. */
+bool json_call_count(struct json_call *j, size_t steps);
 
 /* Looks a key up. *root becomes JSON_NONE if it is missing. Fails for another type. */
 bool json_call_find(struct json_call *j, const struct key *key, struct aggregate *a,

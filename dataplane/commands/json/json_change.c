@@ -18,6 +18,8 @@ bool json_change_select(struct json_change *change, struct json root, const stru
         }
     }
     *link = NULL;
+    if (w->as_valkey && path->may_repeat)
+        change->edits = json_order_unique(w, change->edits);
     change->edits = json_order_apply(w, change->edits, change->operation->order);
     return !w->error;
 }
@@ -48,7 +50,7 @@ static bool operation_edit(struct json_work *w, struct json_draft *d, void *arg)
     return change->operation->edit(change, d) && !w->error;
 }
 
-static bool assign_edit(struct json_work *w, struct json_draft *d, void *value)
+bool json_assign_edit(struct json_work *w, struct json_draft *d, void *value)
 {
     json_draft_assign(w, d, *(const struct json *)value);
     return true;
@@ -73,6 +75,7 @@ static void match_begin(struct json_change *change, struct json_match *m)
 bool json_change_draft(struct json_change *change, struct json_draft *d)
 {
     size_t old_bytes = json_text_bytes(json_draft_value(d));
+    struct json_effect *mark = json_effects_begin(change->j);
     for (struct json_match *m = change->edits; m; m = m->next_edit) {
         match_begin(change, m);
         if (!match_edit(change, d, (struct json_editor){operation_edit, change}) ||
@@ -80,7 +83,7 @@ bool json_change_draft(struct json_change *change, struct json_draft *d)
             return false;
     }
     json_draft_shrink(&change->j->work, d);
-    return true;
+    return json_effects_end(change->j, mark, change->key, json_draft_value(d));
 }
 
 /* ---- ways to commit ---- */
@@ -108,7 +111,7 @@ static bool flat_replace(struct json_change *change, struct aggregate *a, struct
 {
     struct json_call *j = change->j;
     struct json root = json_document_value(a->object);
-    struct json_editor editor = {assign_edit, &v};
+    struct json_editor editor = {json_assign_edit, &v};
     size_t old_bytes = json_text_bytes(root), bytes = old_bytes - old.len + json_text_bytes(v);
     if (!json_size_check(j, old_bytes, bytes))
         return false;
@@ -152,8 +155,13 @@ static bool draft_commit(struct json_change *change, struct aggregate *a, bool *
     json_draft_init(&d, json_document_value(a->object));
     bool done = json_change_draft(change, &d);
     if (done && change->changed > 0) {
-        *emptied = change->operation->deletes && json_text_bytes(json_draft_value(&d)) == 2;
-        done = *emptied || json_store(change->j, a, json_draft_value(&d));
+        struct json v = json_draft_value(&d);
+        *emptied = change->operation->deletes && json_text_bytes(v) == 2;
+        if (*emptied && change->j->work.as_valkey) {
+            *emptied = false;
+            done = json_effects_replace(change->j, NULL, change->key, v);
+        }
+        done = done && (*emptied || json_store(change->j, a, v));
     }
     json_draft_drop(&change->j->work, &d);
     return done;

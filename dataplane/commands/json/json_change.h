@@ -38,6 +38,8 @@ bool json_change_select(struct json_change *change, struct json root, const stru
 bool json_changed(struct json_change *change, struct json result);
 /* Returns true if a value of that nesting may replace the current match. */
 bool json_depth_fits(const struct json_change *change, size_t depth);
+/* An editor that assigns a struct json. */
+bool json_assign_edit(struct json_work *w, struct json_draft *d, void *value);
 
 /* Applies the edits to a draft of the document. */
 bool json_change_draft(struct json_change *change, struct json_draft *d);

@@ -127,6 +127,8 @@ void cmd_json_debug_help(struct call *c)
 
 static bool index_of(struct json_call *j, const struct query *q, struct json *v)
 {
+    if (!json_call_count(j, json_text_bytes(*v) / 8))
+        return false;
     int64_t length = (int64_t)json_length(*v);
     int64_t i = length > 0 ? json_index_clamp(q->start, length) : 0;
     int64_t end = q->end <= 0 ? length + q->end : q->end < length ? q->end : length;

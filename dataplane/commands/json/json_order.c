@@ -51,6 +51,20 @@ static struct json_match *merge(struct json_work *w, struct json_match *a, struc
     return head;
 }
 
+/* Omits from a sorted list the matches that are equal to, or else within, their predecessor. */
+static struct json_match *covered_omit(struct json_work *w, struct json_match *edits, bool equal)
+{
+    for (struct json_match *m = edits; m && !w->error;) {
+        struct json_match *next = m->next_edit;
+        if (next && branch_compare(w, m->place, next->place) == 0 &&
+            (equal ? depth_compare(m, next) == 0 : depth_compare(m, next) < 0))
+            m->next_edit = next->next_edit;
+        else
+            m = next;
+    }
+    return edits;
+}
+
 struct json_match *json_order_apply(struct json_work *w, struct json_match *edits,
                                     enum json_order order)
 {
@@ -68,12 +82,10 @@ struct json_match *json_order_apply(struct json_work *w, struct json_match *edit
     }
     for (size_t i = 0; i < count_of(runs) && !w->error; i++)
         edits = merge(w, runs[i], edits, order);
-    for (struct json_match *m = edits; order == ORDER_OUTER_ONLY && m && !w->error;) {
-        struct json_match *next = m->next_edit;
-        if (next && branch_compare(w, m->place, next->place) == 0 && depth_compare(m, next) < 0)
-            m->next_edit = next->next_edit;
-        else
-            m = next;
-    }
-    return edits;
+    return order == ORDER_OUTER_ONLY ? covered_omit(w, edits, false) : edits;
+}
+
+struct json_match *json_order_unique(struct json_work *w, struct json_match *edits)
+{
+    return covered_omit(w, json_order_apply(w, edits, ORDER_INNER_FIRST), true);
 }

@@ -2,6 +2,7 @@
 #include "families.h"
 #include "json_change.h"
 #include "json_store.h"
+#include "propagate.h"
 
 #define NOT_AT_ROOT "ERR new objects must be created at the root"
 
@@ -37,9 +38,14 @@ static bool add_edit(struct json_change *change, struct json_draft *d)
     size_t position;
     if (!json_depth_fits(change, 1 + (size_t)s->parsed.depth))
         return !s->merges || json_fail(w, JSON_TOO_DEEP);
-    if (json_member(w, json_draft_value(d), s->new_name, &position).text)
+    bool exists = json_member(w, json_draft_value(d), s->new_name, &position).text;
+    if (exists && !w->as_valkey)
         return true;
-    return json_draft_add(w, d, s->new_name, s->parsed.value) && json_changed(change, JSON_NONE) &&
+    struct json v = s->parsed.value;
+    struct json_editor assign = {json_assign_edit, &v};
+    bool done = exists ? json_draft_edit(w, d, &place.key, 1, assign)
+                       : json_draft_add(w, d, s->new_name, v);
+    return done && json_changed(change, JSON_NONE) &&
            json_effect_set(change->j, change->key, &place, s->parsed.value);
 }
 
@@ -64,7 +70,8 @@ static bool member_patch(struct json_work *w, struct json_draft *d, struct patch
     const struct json_key *key = &p->place->key;
     size_t position;
     bool exists = json_member(w, json_draft_value(d), key->name, &position).text;
-    if (!json_spend(w, d->tree ? 1000 : 100 + d->len))
+    if (!json_spend(w, d->tree ? 1000 : 100 + d->len) ||
+        !json_call_count(p->change->j, 1 + json_text_bytes(key->name) / 16))
         return false;
     if (json_kind(p->value) != JSON_IS_NULL)
         return (exists || json_draft_add(w, d, key->name, JSON_LITERAL("0"))) &&
@@ -122,19 +129,28 @@ static bool targets_select(struct set *s, struct json root)
     if (!json_change_select(change, root, &s->path))
         return false;
     bool exists = change->edits != NULL;
-    if (s->only_existing || (exists && !s->only_new))
-        return true;
-    if (!s->path.is_definite)
-        return json_fail(&change->j->work, "Err wrong static path");
-    change->edits = NULL;
-    if (exists)
-        return true;
+    if (s->merges && json_is_tree(s->parsed.value))
+        change->is_definite = false; /* only a draft limits the effects */
     struct json_step **last = &s->path.steps;
-    while ((*last)->next)
+    while (*last && (*last)->next)
         last = &(*last)->next;
+    if (change->j->work.as_valkey && *last && !s->path.is_definite && !s->merges) {
+        /* valkey-json adds a final name to every parent that lacks it, except after "..". */
+        if (s->path.descends || (*last)->kind != STEP_KEYS || (*last)->keys.next ||
+            !(*last)->keys.name.text)
+            return true;
+    } else if (s->only_existing || (exists && !s->only_new)) {
+        return true;
+    } else if (!s->path.is_definite) {
+        return json_fail(&change->j->work, "Err wrong static path");
+    } else if (exists || !*last) {
+        change->edits = NULL;
+        return true;
+    }
     s->new_name = (*last)->keys.name;
     if (!s->new_name.text)
-        return json_fail(&change->j->work, "ERR array index out of range");
+        return change->j->work.as_valkey ||
+               json_fail(&change->j->work, "ERR array index out of range");
     *last = NULL;
     change->operation = &add;
     return json_change_select(change, root, &s->path);
@@ -180,13 +196,27 @@ static bool emptied_restore(const struct set *s, struct aggregate *a, struct jso
     return !adds_to_root || json_store_emptied(s->change.j, a, JSON_LITERAL("{}"), root);
 }
 
+static bool has_expiry(const struct aggregate *a)
+{
+    return a->object && entry_expiry_ms(a->entry) != EXPIRY_NONE;
+}
+
 static bool root_set(struct json_call *j, struct set *s, struct aggregate *a)
 {
     if (a->object ? s->only_new : s->only_existing)
         return true;
     if (s->path.steps || s->path.is_invalid)
         return json_fail(&j->work, NOT_AT_ROOT);
-    if (!json_effect_set(j, a->key, NULL, s->parsed.value) || !json_store(j, a, s->parsed.value))
+    if (j->logs_effects) {
+        json_effect_set(j, a->key, NULL, s->parsed.value);
+    } else if (has_expiry(a)) { /* see expiry_log() */
+        json_effects_enable(j);
+        json_effect_add(j, a->key, NULL,
+                        (struct json_words){SAY("JSON.SET"), j->call->argv + 3, 1});
+    }
+    if (j->work.as_valkey && has_expiry(a))
+        a->object = NULL; /* stores a new key, without a TTL */
+    if (j->work.error || !json_store(j, a, s->parsed.value))
         return false;
     s->change.changed = 1;
     call_notify(j->call, NOTIFY_MODULE, j->call->command->name, a->key);
@@ -211,7 +241,7 @@ static bool set_or_merge(struct json_call *j)
     if (!emptied_restore(&s, &a, &root))
         return false;
     json_effects_enable_for(j, &s.path);
-    if (s.merges || c->argc > 5)
+    if (s.merges || c->argc > 5 || !s.path.is_definite)
         json_effects_enable(j);
     bool is_whole = !root.text || (!s.path.steps && !s.merges);
     if (is_whole ? !root_set(j, &s, &a)
@@ -243,7 +273,7 @@ struct triple {
     struct triple *below[2]; /* a search tree on the bits of the key's hash */
     struct json document;
     struct json_node *held; /* the reference to a document that is a new tree */
-    bool changed;
+    bool changed, loses_expiry;
     struct json_store store;
 };
 
@@ -256,7 +286,8 @@ static struct triple *owner_find(struct triple **link, struct triple *t)
     return *link = t;
 }
 
-/* As in RedisJSON, all paths are evaluated on the documents from before the command. */
+/* As in RedisJSON, all paths are evaluated on the documents from before the command.
+ * valkey-json evaluates each path after the preceding changes. */
 static bool triples_parse(struct json_call *j, struct triple **link)
 {
     struct call *c = j->call;
@@ -276,9 +307,10 @@ static bool triples_parse(struct json_call *j, struct triple **link)
             return json_fail(&j->work, NOT_AT_ROOT);
         if (!t->document.text)
             t->document = JSON_LITERAL("0");
-        if (t->set.path.steps) /* valkey-json evaluates each path after the preceding changes */
+        if (t->set.path.steps || has_expiry(&a))
             json_effects_enable(j);
-        if (!targets_select(&t->set, t->document) ||
+        t->owner->loses_expiry |= j->work.as_valkey && !t->set.path.steps;
+        if ((!j->work.as_valkey && !targets_select(&t->set, t->document)) ||
             !json_arg_value(j, 3 * i + 3, JSON_AS_GIVEN, &t->set.parsed))
             return false;
     }
@@ -297,6 +329,12 @@ static bool triple_apply(struct json_call *j, struct triple *t)
     struct triple *owner = t->owner;
     if (t == owner && !json_at_end(&j->work, held_drop, t))
         return false;
+    if (j->work.as_valkey) {
+        /* The places of an indefinite path borrow their names from the document. */
+        if ((!t->set.path.is_definite && !json_keep(&j->work, &owner->document)) ||
+            !targets_select(&t->set, owner->document))
+            return false;
+    }
     struct json_draft d;
     json_draft_init(&d, owner->document);
     held_drop(&j->work, owner);
@@ -322,8 +360,10 @@ static bool mset(struct json_call *j)
         if (!triple_apply(j, t))
             return false;
     for (struct triple *t = first; t && json_spend(&j->work, 300); t = t->next)
-        if (t->changed && aggregate_find(c, t->set.change.key, OBJ_JSON, &a))
+        if (t->changed && aggregate_find(c, t->set.change.key, OBJ_JSON, &a)) {
+            a.object = t->loses_expiry ? NULL : a.object;
             json_store_prepare(j, &a, t->document, &t->store);
+        }
     j->settled = true;
     for (struct triple *t = first; t; t = t->next) {
         if (!json_spend(&j->work, 300)) {

@@ -210,6 +210,13 @@ static void test_limits(void **state)
     SET("r $ %s%s", times(60, "["), times(60, "]"));
     assert_string_equal(ask("JSON.MGET %s$..*..*..x", times(100, "r ")),
                         "-ERR path takes too many steps to evaluate");
+    SET("r $ [['%s'],{}]", times(100000, "a"));
+    assert_string_equal(ask("JSON.ARRINDEX r $[%s0] 1", times(1000, "0,")),
+                        "-ERR path takes too many steps to evaluate");
+    assert_string_equal(
+        ask("JSON.MERGE r $[%s1] {'b':1,'%s':null}", times(30000, "1,"), times(3000, "a")),
+        "-ERR path takes too many steps to evaluate");
+    IS("GET r [1]", "{}");
     test_node_config(node, "json-max-document-size", "10");
     IS("ARRAPPEND k $ 1", "-ERR document exceeds maximum allowed size (json-max-document-size)");
     SET("k [0] 'still-too-long'");
@@ -268,6 +275,15 @@ static void test_propagation(void **state)
         ask("JSON.%s", cases[i][0]);
         assert_string_equal(test_log_take(log), cases[i][1]);
     }
+    SET("k $ {'%s':[%s1]}", times(2000, "n"), times(9000, "2,"));
+    ask("PEXPIREAT k 9000000000000");
+    test_log_take(log);
+    IS("DEL k $.*[?@>1]", ":9000"); /* 18 MB of effects */
+    struct text want = {0};
+    text_printf(&want, "MULTI\nJSON.SET k $ {\"%s\":[1]}\nPEXPIREAT k 9000000000000\nEXEC\n",
+                times(2000, "n"));
+    assert_string_equal(test_log_take(log), want.data);
+    free(want.data);
     test_log_free(log);
 }
 

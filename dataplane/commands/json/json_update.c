@@ -103,6 +103,13 @@ static bool clear_edit(struct json_change *change, struct json_draft *d)
 {
     struct json v = json_draft_value(d);
     enum json_kind kind = json_kind(v);
+    if (kind & (JSON_IS_STRING | JSON_IS_BOOLEAN)) {
+        struct json_call *j = change->j;
+        v = kind == JSON_IS_STRING ? JSON_LITERAL("\"\"") : JSON_LITERAL("false");
+        json_draft_assign(&j->work, d, v);
+        return json_changed(change, JSON_NONE) &&
+               json_effect_set(j, change->key, change->match->place, v);
+    }
     if (kind == JSON_IS_NUMBER ? json_number_of(json_text(v)).real == 0 : json_text_bytes(v) == 2)
         return true;
     const char *cleared = kind == JSON_IS_NUMBER ? "0" : kind == JSON_IS_ARRAY ? "[]" : "{}";
@@ -112,8 +119,10 @@ static bool clear_edit(struct json_change *change, struct json_draft *d)
 
 static bool clear(struct json_call *j)
 {
-    static const struct json_operation operation = {JSON_IS_NUMBER | JSON_IS_CONTAINER,
-                                                    .edit = clear_edit};
+    struct json_operation operation = {JSON_IS_NUMBER | JSON_IS_CONTAINER, .edit = clear_edit};
+    if (j->work.as_valkey)
+        operation.kinds |= JSON_IS_STRING | JSON_IS_BOOLEAN;
+    json_effects_enable(j);
     return j->call->argc > 3 ? json_wrong_arity(j) : counted_run(j, &operation);
 }
 

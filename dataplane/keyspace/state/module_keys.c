@@ -10,6 +10,16 @@ struct module_keys ks_module_keys(const struct keyspace *k)
     return (struct module_keys){(uint32_t)word, (uint32_t)(word / ARRIVAL)};
 }
 
+bool ks_valkey_rules(const struct keyspace *k)
+{
+    return atomic_load_explicit(&k->valkey_rules, memory_order_relaxed);
+}
+
+void ks_set_valkey_rules(struct keyspace *k, bool on)
+{
+    atomic_store_explicit(&k->valkey_rules, on, memory_order_relaxed);
+}
+
 void module_keys_add(struct keyspace *k, uint16_t slot, int delta)
 {
     if (delta == 0)
@@ -23,6 +33,7 @@ void module_keys_add(struct keyspace *k, uint16_t slot, int delta)
 
 void module_keys_inherit(struct keyspace *k, const struct keyspace *from)
 {
+    ks_set_valkey_rules(k, ks_valkey_rules(from));
     if (ks_module_keys(from).arrivals != 0)
         atomic_fetch_add_explicit(&k->module_keys, ARRIVAL, memory_order_relaxed);
 }

@@ -19,6 +19,13 @@ static inline bool type_needs_module(unsigned type)
 /* Any thread. */
 struct module_keys ks_module_keys(const struct keyspace *k);
 
+/* Whether applied commands may come from Valkey, whose JSON module has its own rules (ADR 49).
+ * Snapshots record it, because a replica logs its primary's commands unchanged. Any thread; set it
+ * before the first such command is handed to an lcore. */
+#define VALKEY_RULES_AUX "slotwire-valkey-rules"
+bool ks_valkey_rules(const struct keyspace *k);
+void ks_set_valkey_rules(struct keyspace *k, bool on);
+
 /* For the keyspace. [locked] */
 void module_keys_add(struct keyspace *k, uint16_t slot, int delta);
 /* Keeps the history of a keyspace that replaces k's data, because its log may be continued. */

@@ -1,6 +1,7 @@
 /* The handshake, which decides for each slot whether it resumes or is copied. */
 #include <stdlib.h>
 #include "log.h"
+#include "module_keys.h"
 #include "psync_private.h"
 
 #define REPLY_MAX_BYTES (1 << 20)
@@ -144,7 +145,10 @@ static bool history_read(struct psync *p)
     while (p->in.len < len + 2)
         if (!psync_read(p))
             return false;
-    return groups_select(p, psync_take(p, len + 2));
+    struct slice info = psync_take(p, len + 2);
+    bool has_valkey_json = psync_field(info, "\nmodule:name=json")[0] == ',';
+    ks_set_valkey_rules(p->worker->ks->shared, has_valkey_json);
+    return groups_select(p, info);
 }
 
 /* Parses "PREFIX ID", and returns the rest of the reply, or NULL. */

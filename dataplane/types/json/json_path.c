@@ -257,6 +257,9 @@ static bool steps_read(struct compiler *c, struct json_step **link, bool after_d
         if (!selects && !selector_read(c, step))
             return false;
         c->path->is_definite &= step->kind == STEP_KEYS && !step->keys.next;
+        c->path->may_repeat |=
+            selects ? c->path->descends : step->kind == STEP_KEYS && step->keys.next;
+        c->path->descends |= selects;
     }
     return true;
 }

@@ -47,6 +47,8 @@ struct json_path {
     struct json_step *steps; /* NULL for the root */
     bool is_legacy;
     bool is_definite; /* every step is one name or one index */
+    bool descends;    /* has ".." */
+    bool may_repeat;  /* a value may match more than once */
     bool is_portable; /* has no filter or negative index, on which implementations disagree */
     bool is_invalid;  /* compilation has failed because of the syntax */
 };

@@ -118,6 +118,8 @@ static bool keys_walk(const struct walk *k, const struct json_step *step, struct
                       struct trail *trail)
 {
     for (const struct json_key_list *key = &step->keys; key; key = key->next) {
+        if (k->work->as_valkey && key->index < 0 && key->index + (int64_t)json_length(v) < 0)
+            continue;
         struct trail below = {trail, {key->name, index_resolve(v, key->index)}, NULL};
         size_t position;
         struct json child = json_child(k->work, v, below.key, &position);
