@@ -248,6 +248,20 @@ def node_follows(valkey):
     await_same(node, node, then=lambda: aof_reload(node))
 
 
+def roles_swap(valkey):
+    """After a partial resync the node does not know the rules, but restores an emptied document that gets a member."""
+    primary, node = valkey.client, NODES[0]
+    boot(node)
+    primary.call("REPLICAOF", node.host, node.port)
+    wait_for("the full resync", lambda: info(primary)["master_link_status"] == "up")
+    primary.call("REPLICAOF", "NO", "ONE")
+    node.call("REPLICAOF", valkey.host, valkey.port)
+    cluster.await_link(node)
+    for key, start, (name, path) in zip(KEYS, ['{"a":1}', '{"a":1}', "[1]"], [("SET", "$.b"), ("MSET", "b"), ("ARRAPPEND", "$")]):
+        primary.pipeline([["JSON.SET", key, "$", start], ["JSON.DEL", key, "$.*"], [f"JSON.{name}", key, path, 2]])
+    await_same(primary, node)
+
+
 def standby_follows(valkey):
     standby, = clusters((1, 1, "cluster-enabled yes"))
     standby.follow(Cluster([valkey]))
@@ -274,6 +288,7 @@ def main():
         node.call("DEL", KEYS[0])
         replica_follows(node, valkey.client)
         node_follows(valkey)
+        roles_swap(valkey)
         standby_follows(valkey)
     for member in NODES:
         boot(member)
