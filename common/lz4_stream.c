@@ -8,6 +8,12 @@
 #define RING_BYTES LZ4_DECODER_RING_BUFFER_SIZE(LZ4_STREAM_BLOCK_BYTES)
 /* Bounds the time of one call for data that compresses to almost nothing. */
 #define FLUSH_BLOCKS_MAX 64
+/* LZ4 is slowest on data that hardly compresses. After such a block, the next ones are only skimmed
+ * for matches, unless the link is the bottleneck. */
+#define SAMPLE_MIN_BYTES 4096
+#define SKIMMED_BLOCKS 31
+#define SKIM_ACCELERATION 1024
+#define BACKLOG_BYTES (2 * LZ4_STREAM_AHEAD_BYTES)
 
 struct lz4_stream {
     struct stream stream;
@@ -15,6 +21,7 @@ struct lz4_stream {
     bool sends, invalid;
     bool ended; /* during the user's ended(), in which close() and abort() have no effect */
     uint64_t wire_bytes;
+    unsigned skims_left;
     union {
         LZ4_stream_t encoder;
         LZ4_streamDecode_t decoder;
@@ -52,13 +59,18 @@ static char *ring_next(struct lz4_stream *z)
 
 /* ---- output ---- */
 
-static void block_send(struct lz4_stream *z)
+static void block_send(struct lz4_stream *z, bool backlogged)
 {
     char *data = ring_next(z);
     size_t len = outbuf_take(&z->stream.out, (uint8_t *)data, LZ4_STREAM_BLOCK_BYTES);
+    int acceleration = z->skims_left > 0 && !backlogged ? SKIM_ACCELERATION : 1;
     int packed = LZ4_compress_fast_continue(&z->encoder, data, (char *)z->packed + HEADER_BYTES,
-                                            (int)len, PACKED_MAX, 1);
+                                            (int)len, PACKED_MAX, acceleration);
     CHECK(packed > 0);
+    if (z->skims_left > 0)
+        z->skims_left--;
+    else if (len >= SAMPLE_MIN_BYTES && (size_t)packed > len - len / 5)
+        z->skims_left = SKIMMED_BLOCKS;
     z->ring_end += len;
     z->packed[0] = (uint8_t)packed;
     z->packed[1] = (uint8_t)(packed >> 8);
@@ -69,12 +81,13 @@ static void block_send(struct lz4_stream *z)
 static void on_kick(struct stream *s)
 {
     struct lz4_stream *z = lz4_of(s);
+    bool backlogged = s->out.len > BACKLOG_BYTES;
     if (!z->sends)
         outbuf_splice(&z->below->out, &s->out);
     for (unsigned i = 0; i < FLUSH_BLOCKS_MAX && s->out.len > 0 &&
                          stream_unsent_bytes(z->below) < LZ4_STREAM_AHEAD_BYTES;
          i++)
-        block_send(z);
+        block_send(z, backlogged);
     if (z->below->out.failed)
         outbuf_fail(&s->out);
     z->below->ops->kick(z->below);
@@ -145,7 +158,7 @@ static void on_close(struct stream *s)
     if (z->ended)
         return;
     while (z->sends && s->out.len > 0)
-        block_send(z);
+        block_send(z, true);
     on_kick(s);
     z->below->ops->close(z->below);
     layer_free(z);
