@@ -6,7 +6,8 @@
 #pragma once
 #include "feed_link.h"
 
-#define SENDER_MARK_US 10000
+/* Adds to the lag. Each mark wakes the lcore and costs a round trip to the replicas. */
+#define SENDER_MARK_US 40000
 
 struct sender {
     struct feed_link link;
