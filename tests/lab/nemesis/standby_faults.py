@@ -2,6 +2,7 @@
 import glob
 import math
 import pathlib
+import re
 import time
 from contextlib import suppress
 
@@ -49,9 +50,21 @@ class Clock(ProcessFault):
 class Allocations(ProcessFault):
     def inject(self):
         allocator, period = failing_allocator.allocator_of(Ours(self.node), None), self.episode.rng.randint(50, 500)
+        log = Ours(self.node).file("slotwire.log")
+        logged = len(log.read_bytes())
         allocator.fail(period, every=period)
         time.sleep(self.seconds)
         allocator.stop()
+        time.sleep(0.1)
+        # As the manual says, a replica that had no memory for a snapshot waits for the operator.
+        if re.search(rb"Replication has stopped: .*out of memory", log.read_bytes()[logged:]):
+            eventually("replication restarts", self.replicate_again)
+
+    def replicate_again(self):
+        primary = re.search(rb"myself\S* (\S+)", call(self.node, "CLUSTER", "NODES"))[1]
+        if primary != b"-":
+            call(self.node, "CLUSTER", "REPLICATE", primary)
+        return True
 
 
 class SlowAtomic(Atomic):
