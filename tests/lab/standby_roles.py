@@ -282,6 +282,18 @@ def reset():
     expect("INFO site", node.call("INFO", "site"), b"")
 
 
+def reset_and_rejoin():
+    """The node keeps its ID, so the others remember that it had the record."""
+    active, standby = pair((1, 0), (1, 1))
+    primary, node = standby.nodes
+    ok(node, "CLUSTER", "RESET", "SOFT")
+    time.sleep(1)
+    ok(node, "CLUSTER", "MEET", primary.host, 6379)
+    await_reply(node, b"OK", "CLUSTER", "REPLICATE", primary.call("CLUSTER", "MYID"))
+    await_site(standby, "role", "standby")
+    await_equal(active, standby)
+
+
 def small_backlog():
     active, standby = pair((1, 0, "repl-backlog-size 256kb"), (1, 0))
     time.sleep(11)
@@ -293,4 +305,4 @@ def small_backlog():
 
 run_cases(clients, expiry, forced_and_failback, wrong_direction, incomplete_copy, mistakes, link_user, source_loses_data,
           flush_while_disconnected, arbiters_and_new_nodes, reset, small_backlog, drill, data_only_on_a_replica,
-          flush_after_switchover, reused_node)
+          flush_after_switchover, reused_node, reset_and_rejoin)

@@ -84,6 +84,7 @@ void site_message_take(struct cluster *c, struct cluster_node *sender, const str
         (struct site_report){(unsigned)numbers[FLAGS], numbers[DATA_MS] & INT64_MAX};
     sender->site.agrees = site_record_compare(&record, &s->summary.record) == 0;
     sender->site.first_asked_us = 0;
+    sender->site.received_us = c->now_us;
     received_take(c, sender, &record);
     s->report.flags = own_flags(c, s->report.flags);
     if (m->module.type == SITE_ASK)
@@ -202,6 +203,20 @@ static void record_saved(struct cluster *c)
     (void)round_start(c);
 }
 
+/* CLUSTER RESET closes a node's links and drops its record, but can keep its ID. The node then
+ * ignores SITE_ASK until it has met the sender again. */
+static bool may_lack_record(const struct cluster_node *n)
+{
+    return n->site.received_us < n->link->created_us;
+}
+
+void site_greet(struct cluster *c, struct cluster_node *n)
+{
+    if (c->site.summary.record.role != SITE_NONE && c->site.round != 0 && n->link && n->link->up &&
+        may_lack_record(n))
+        message_send(c, n, SITE_ASK);
+}
+
 static void ask(struct cluster *c, struct cluster_node *n)
 {
     struct site_peer *p = &n->site;
@@ -209,8 +224,7 @@ static void ask(struct cluster *c, struct cluster_node *n)
         p->first_asked_us = p->asked_round = 0;
         return;
     }
-    /* A node that has been reset has lost the record, but not its ID. */
-    bool known = p->answered == c->site.round && p->agrees && p->asked_us >= n->link->created_us;
+    bool known = p->answered == c->site.round && p->agrees && !may_lack_record(n);
     bool repeats = p->asked_round == c->site.round;
     if (known || (repeats && c->now_us < p->asked_us + RETRY_US))
         return;

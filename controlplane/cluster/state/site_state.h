@@ -25,7 +25,7 @@ struct site_peer {
     uint64_t round;       /* its latest */
     uint64_t answered;    /* the latest round of ours that it has seen; 0: none */
     uint64_t asked_round; /* of our last SITE_ASK */
-    uint64_t asked_us, first_asked_us;
+    uint64_t asked_us, first_asked_us, received_us;
     bool agrees; /* it has saved the same record as this node */
 };
 

@@ -276,6 +276,8 @@ void cluster_frame_take(struct cluster *c, const struct cluster_event_frame *eve
         if (link->id & CLUSTER_LINK_INBOUND) {
             cluster_link_bind(c, link, sender);
             sender->flags &= (uint16_t)~BUS_NODE_MEET;
+            if (tells)
+                site_greet(c, sender);
         }
         if (tells) {
             cluster_epoch_adopt(c, sender, &m->header);
