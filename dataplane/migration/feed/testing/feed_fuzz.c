@@ -20,6 +20,14 @@ const char *__asan_default_options(void)
 
 static struct mailbox control;
 
+static struct test_node *fuzz_node(void);
+
+/* The replay of the seeds does check for leaks. */
+static void node_free(void)
+{
+    test_node_free(fuzz_node());
+}
+
 static struct test_node *fuzz_node(void)
 {
     static const struct repl_view primary = {.replid = REPL_ID_NONE, .second_offset = -1};
@@ -40,7 +48,7 @@ static struct test_node *fuzz_node(void)
     (void)repl_view_publish(&test_node_shared(node)->repl, &primary);
     site_slots_set_epoch(&test_node_shared(node)->persistence->site, 1);
     test_node_config(node, "proto-max-bulk-len", "1mb");
-    CHECK(mailbox_init(&control));
+    CHECK(mailbox_init(&control) && atexit(node_free) == 0);
     return node;
 }
 
