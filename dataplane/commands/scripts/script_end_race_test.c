@@ -97,12 +97,12 @@ static void note(struct racer *r, char *reply)
     free(reply);
 }
 
-static void run_once(struct racer *r)
+static bool run_once(struct racer *r)
 {
     struct worker *w = test_worker(r->node, r->lcore);
     w->config = config_get();
     w->now_us += LOOP_US;
-    test_lcore_run(r->node, r->lcore);
+    return test_lcore_run(r->node, r->lcore);
 }
 
 static void disturb(struct racer *r)
@@ -134,7 +134,7 @@ static void *racer_run(void *arg)
     while (test_is_waiting(r->other))
         run_once(r);
     atomic_fetch_add(r->finished, 1);
-    while (atomic_load(r->finished) < LCORES || test_lcore_run(r->node, r->lcore))
+    while (atomic_load(r->finished) < LCORES || run_once(r))
         run_once(r);
     /* Other lcores may still grant claims by mail, so keep running until all are idle. */
     atomic_fetch_add(r->finished, 1);
