@@ -320,6 +320,7 @@ def gap():
     allocator = failing_allocator.allocator_of(Ours(1), None)
     for nth in range(1, 100):
         writer = connect()
+        lab("hang_syncs")  # or the rewrite could finish before the checks
         allocator.fail(nth, run=2)
         with contextlib.suppress(OSError):
             writer.send("SET", "large", "v" * 300000)
@@ -328,7 +329,8 @@ def gap():
         client = Client(HOST)
         if info(client, "slotwire")["replication_log_lost"] != "0":
             break
-    lab("hang_syncs")
+        lab("free_disk")
+        expect("a synced write", client.call("SET", "large", "v"), b"OK")
     time.sleep(0.2)
     expect("aof_has_dataset", persistence(client)["aof_has_dataset"], "0")
     expect("the reply to the write that the log has lost", reply, held.HELD)
