@@ -454,7 +454,7 @@ def site_faults(alerts):
 
     def promote():
         site(ACTIVE_SITE, "WATCH", STANDBY_SITE)
-        within(PATIENCE_S, "PROMOTE", lambda: isinstance(STANDBY_SITE.call("CLUSTER", "SITE", "PROMOTE", "FORCE"), int))
+        within(PATIENCE_S, "PROMOTE", lambda: isinstance(STANDBY_SITE.call("CLUSTER", "SITE", "PROMOTE", "FORCE", "ACCEPT-LOSS"), int))
 
     ok(ACTIVE_SITE, "SET", KEY, "value")
     ok(ACTIVE_SITE, "ACL", "SETUSER", "default", "-cluster|sitefeed")
