@@ -322,7 +322,7 @@ static void test_refused(void **state)
              "\x07\x01"
              "a"
              "\x81\x45\xe2\x52\x38\xdf\x91\x2c\x09",
-             "a module value (ReJSON-RL, version 9)"),
+             "a module value (ReJSON-RL) of version 9"),
         CASE("REDIS0010", "\xfe\xc0", "invalid RDB data"),
     };
     for (unsigned i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {

@@ -122,8 +122,8 @@ static void test_damaged_values(void **state)
 static void test_other_modules_are_refused_by_name(void **state)
 {
     static const char *const cases[][2] = {
-        {"07813016e5a289bef805", "a module value (MBbloom--, version 5)"},
-        {"07813016e5a289821404", "a module value (MBbloomCF, version 4)"},
+        {"07813016e5a289bef805", "a module value (MBbloom--) of version 5"},
+        {"07813016e5a289821404", "a module value (MBbloomCF) of version 4"},
         {"07816e5a2899f96dac01", "a valkey-bloom filter (bloomfltr) with its own hash function"}};
     for (size_t i = 0; i < count_of(cases); i++) {
         struct decoded d;

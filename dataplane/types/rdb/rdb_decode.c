@@ -218,7 +218,7 @@ static const char *module_what(const struct rdb_decoder *d)
     rdb_module_name(d->module.id, name);
     if (strcmp(name, "bloomfltr") == 0)
         return "a valkey-bloom filter (bloomfltr) with its own hash function";
-    snprintf(text, sizeof(text), "a module value (%s, version %u)", name, d->module.version);
+    snprintf(text, sizeof(text), "a module value (%s) of version %u", name, d->module.version);
     return text;
 }
 
