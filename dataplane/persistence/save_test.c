@@ -1,6 +1,7 @@
 /* BGSAVE, SAVE, save points, and what a disk that fails does to clients. Files are written by a
  * thread of their own, so the tests go on until it has ended. */
 #include <fcntl.h>
+#include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -402,12 +403,12 @@ static void slow_end(void)
     test_node_run(node);
 }
 
-static void slow_begin(void)
+static void slow_begin_with(const char *limit)
 {
     const struct snapshot_options options = {.on_cut = on_cut, .on_end = on_end};
     test_node_config(node, "enable-debug-command", "yes");
     test_node_config(node, "rdbcompression", "no");
-    test_node_config(node, "snapshot-memory-limit", "1mb");
+    test_node_config(node, "snapshot-memory-limit", limit);
     SAYS("DEBUG POPULATE 20000 key 1000", OK);
     memset(&slow, 0, sizeof(slow));
     slow.snapshot = snapshot_start(test_worker(node, 0), &options);
@@ -415,6 +416,11 @@ static void slow_begin(void)
     for (int i = 0; i < 10; i++)
         test_node_run(node);
     assert_false(slow.ended);
+}
+
+static void slow_begin(void)
+{
+    slow_begin_with("1mb");
 }
 
 /* Writers go on, until what they keep is as much again. */
@@ -514,6 +520,62 @@ static void test_large_values_are_kept(void **state)
     assert_in_range(changes_until_held("SET", 'a', "SET a%02d 1\r\n"), 5, 12);
     assert_in_range(changes_until_held("RPUSH", 'b', "DEL b%02d\r\n"), 5, 12);
     assert_int_equal(changes_until_held("SET", 'c', "SETRANGE c%02d 17 y\r\n"), LARGE_COUNT);
+}
+
+/* Runs Lua statements for each of eight keys, in a slot that a paused snapshot has not reached. */
+static void eight_keys_run(const char *script)
+{
+    char text[512];
+    for (int i = 0; i < 8; i++) {
+        snprintf(text, sizeof(text), "EVAL \"local k = KEYS[1] %s return 1\" 1 {a}%d\r\n", script,
+                 i);
+        test_send(client, text, strlen(text));
+        assert_string_equal(test_replies(client, NULL), ":1\r\n");
+    }
+}
+
+/* Returns true if writers are held after a change during a snapshot. maxmemory is then spare_mb
+ * above the used memory, or unset if that is negative. */
+static bool is_held_after(const char *make, const char *change, int spare_mb)
+{
+    char text[24];
+    SAYS("FLUSHALL", OK);
+    eight_keys_run(make);
+    slow_begin_with("16mb");
+    eight_keys_run(change);
+    int64_t max = (int64_t)ks_used_bytes(test_worker(node, 0)->ks->shared) + spare_mb * (1 << 20);
+    snprintf(text, sizeof(text), "%" PRId64, spare_mb < 0 ? 0 : max);
+    test_node_config(node, "maxmemory", text);
+    for (int i = 0; i < 20; i++) {
+        test_node_advance(node, 1);
+        test_node_run(node);
+    }
+    bool held = test_worker(node, 0)->write_limits & WRITES_HELD;
+    slow_end();
+    test_node_config(node, "maxmemory", "0");
+    return held;
+}
+
+/* Each value has 4 MB. The long changes duplicate all of its parts, one after the other. */
+static void test_duplicated_parts_count_above_maxmemory(void **state)
+{
+    static const char *const cases[][3] = {
+        {"redis.call('BF.RESERVE', k, 0.01, 3000000) for i = 1, 600 do redis.call('BF.ADD', k, i) "
+         "end",
+         "redis.call('BF.ADD', k, 'one')", "for i = 1, 600 do redis.call('BF.ADD', k, -i) end"},
+        {"redis.call('JSON.SET', k, '$', '[' .. ('[' .. ('7,'):rep(999) .. '7],'):rep(2000) .. "
+         "'1]')",
+         "redis.call('JSON.SET', k, '$[5][0]', 8)",
+         "for i = 0, 1999 do redis.call('JSON.SET', k, '$[' .. i .. '][0]', 8) end"},
+        {"redis.call('SET', k, ('x'):rep(4000000))", "redis.call('SETRANGE', k, 17, 'y')",
+         "for i = 0, 399 do redis.call('SETRANGE', k, i * 10000, ('y'):rep(20)) end"},
+    };
+    for (size_t i = 0; i < 3; i++) {
+        assert_false(is_held_after(cases[i][0], cases[i][1], 1));
+        assert_true(is_held_after(cases[i][0], cases[i][2], 1));
+    }
+    assert_false(is_held_after(cases[0][0], cases[0][2], 32));
+    assert_false(is_held_after(cases[0][0], cases[0][2], -1));
 }
 
 /* While a large value goes out for itself, others' records pile up behind it: it must go on. */
@@ -776,6 +838,7 @@ int main(void)
         TEST(test_a_script_changes_large_values),
         TEST(test_it_is_not_far_ahead),
         TEST(test_large_values_are_kept),
+        TEST(test_duplicated_parts_count_above_maxmemory),
         TEST(test_large_values_among_writers),
         TEST(test_a_snapshot_is_given_up),
         TEST(test_writers_wait_behind_the_last_save),

@@ -65,12 +65,25 @@ bool snapshot_waits(const struct worker *w)
 }
 
 /* What writers keep waits in the parts, while the chain is full. */
-bool snapshot_is_flooded(const struct snapshot *s)
+/* A few random writes duplicate much of a Bloom filter or a bitmap, so the limit alone would stop
+ * writers in most snapshots of such values. The duplicates may first use what maxmemory leaves. */
+static uint64_t duplicated_excess(const struct worker *w, uint64_t duplicated)
 {
-    uint64_t waiting = 0;
-    for (unsigned i = 0; i < s->worker->node->lcore_count; i++)
+    uint64_t max = w->config->maxmemory_bytes;
+    if (duplicated == 0 || max == 0)
+        return 0;
+    uint64_t used = ks_used_bytes(w->ks->shared), spare = max > used ? max - used : 0;
+    return duplicated > spare ? duplicated - spare : 0;
+}
+
+bool snapshot_is_flooded(const struct snapshot *s, const struct worker *w)
+{
+    uint64_t waiting = 0, duplicated = 0;
+    for (unsigned i = 0; i < w->node->lcore_count; i++) {
         waiting += atomic_load_explicit(&s->parts[i].kept_bytes, memory_order_relaxed);
-    return waiting > s->limit_bytes;
+        duplicated += atomic_load_explicit(&s->parts[i].duplicated_bytes, memory_order_relaxed);
+    }
+    return waiting + duplicated_excess(w, duplicated) > s->limit_bytes;
 }
 
 /* ---- the end ---- */

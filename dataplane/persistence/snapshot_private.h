@@ -15,7 +15,8 @@ struct snapshot_value {
     /* One of these, to be given back. */
     struct bigstr *big;
     struct frozen *view;
-    uint64_t kept_bytes; /* of big, that only this one has any more */
+    uint64_t kept_bytes;       /* of big, that only this one has any more */
+    uint64_t duplicated_bytes; /* the last result of snapshot_value_duplicated_bytes() */
 };
 
 /* What one lcore does of it; w, r: that lcore alone, but for the mails. */
@@ -30,6 +31,10 @@ struct snapshot_part {
     struct snapshot_value *unweighed;     /* from here on they are not in kept_bytes yet */
     uint64_t values_bytes;                /* kept_bytes of the others */
     _Atomic(int64_t) view_bytes;          /* of the queued views; w: any lcore */
+    /* The sum over the values after first, which any lcore reads. They are estimated in turn. */
+    _Atomic(uint64_t) duplicated_bytes;
+    struct snapshot_value *estimate_next; /* NULL: the one after first */
+    uint64_t estimate_us;                 /* when that is due */
     bool in_slot;
     uint16_t slot;
 };
@@ -77,7 +82,7 @@ bool snapshot_is_full(const struct snapshot *s);
 /* All readers have enough for now; only what writers keep is added. */
 bool snapshot_is_ahead(const struct snapshot *s);
 /* Twice as far: what writers keep would go beyond all bounds. */
-bool snapshot_is_flooded(const struct snapshot *s);
+bool snapshot_is_flooded(const struct snapshot *s, const struct worker *w);
 
 /* ---- snapshot_write.c ---- */
 void snapshot_write_head(struct snapshot *s, struct outbuf *out, uint64_t log_end);
@@ -110,6 +115,9 @@ static inline struct rdb_value snapshot_value_of(const struct snapshot *s, const
 struct snapshot_value *snapshot_value_new(struct snapshot_part *p, uint16_t slot,
                                           const struct entry *e);
 void snapshot_value_free(struct worker *w, struct snapshot_value *v);
+/* Estimates how much memory writers have added to v since it was queued, by duplicating the parts
+ * that it shares with the live value. */
+uint64_t snapshot_value_duplicated_bytes(const struct snapshot_value *v);
 enum value_progress { VALUE_GOES_ON, VALUE_WAITS, VALUE_WRITTEN };
 enum value_progress snapshot_value_write(struct snapshot_part *p, struct snapshot_value *v);
 

@@ -46,6 +46,14 @@ void snapshot_value_free(struct worker *w, struct snapshot_value *v)
     free(v);
 }
 
+uint64_t snapshot_value_duplicated_bytes(const struct snapshot_value *v)
+{
+    if (v->view)
+        return frozen_duplicated_bytes(v->view);
+    uint64_t bytes = bigstr_is_shared(v->big) ? 0 : bigstr_own_bytes(v->big);
+    return bytes > v->kept_bytes ? bytes - v->kept_bytes : 0;
+}
+
 /* Small ones end up among the lcore's whole records, large ones go ahead for themselves. */
 enum value_progress snapshot_value_write(struct snapshot_part *p, struct snapshot_value *v)
 {

@@ -6,6 +6,7 @@
 
 #define PORTION_BYTES 65536 /* appended at once */
 #define WAIT_US 1000        /* for readers: looked at again then */
+#define ESTIMATE_US 10      /* spent on duplicated_bytes in each WAIT_US */
 
 /* ---- what writers keep ---- */
 
@@ -48,6 +49,33 @@ static void on_keep_large(void *arg, unsigned lcore, uint16_t slot, const struct
 
 const struct ks_cut_ops snapshot_cut_ops = {.keep = on_keep, .keep_large = on_keep_large};
 
+static void duplicated_set(struct snapshot_part *p, struct snapshot_value *v, uint64_t bytes)
+{
+    uint64_t sum = atomic_load_explicit(&p->duplicated_bytes, memory_order_relaxed);
+    atomic_store_explicit(&p->duplicated_bytes, sum - v->duplicated_bytes + bytes,
+                          memory_order_relaxed);
+    v->duplicated_bytes = bytes;
+}
+
+/* Writers do not report what they duplicate, because that would cost them time without a snapshot.
+ * Only maxmemory needs the result (snapshot_is_flooded()). */
+static void duplicated_estimate(struct snapshot_part *p)
+{
+    struct worker *w = p->worker;
+    if (!p->first || w->config->maxmemory_bytes == 0 || w->now_us < p->estimate_us)
+        return;
+    p->estimate_us = w->now_us + WAIT_US;
+    uint64_t until = clock_tsc() + clock_tsc_hz() / 1000000 * ESTIMATE_US;
+    struct snapshot_value *v = p->estimate_next ? p->estimate_next : p->first->next;
+    while (v) {
+        duplicated_set(p, v, snapshot_value_duplicated_bytes(v));
+        v = v->next;
+        if (clock_tsc() >= until)
+            break;
+    }
+    p->estimate_next = v;
+}
+
 /* ---- pieces ---- */
 
 /* Each: true: something was done. */
@@ -61,6 +89,10 @@ static bool queue_step(struct snapshot_part *p)
     p->first = v->next;
     if (!p->first)
         p->last = &p->first;
+    else
+        duplicated_set(p, p->first, 0);
+    if (p->estimate_next == p->first)
+        p->estimate_next = NULL;
     p->values_bytes -= v->kept_bytes;
     snapshot_value_free(p->worker, v);
     snapshot_left_drop(p->snapshot);
@@ -134,8 +166,9 @@ bool snapshot_run(struct worker *w, uint32_t budget_us)
     if (likely_true(!p))
         return false;
     atomic_store_explicit(&p->kept_bytes, kept_bytes(p), memory_order_relaxed);
+    duplicated_estimate(p);
     w->write_limits = (uint8_t)((w->write_limits & ~WRITES_HELD) |
-                                (snapshot_is_flooded(p->snapshot) ? WRITES_HELD : 0));
+                                (snapshot_is_flooded(p->snapshot, w) ? WRITES_HELD : 0));
     uint64_t until = clock_tsc() + clock_tsc_hz() / 1000000 * budget_us;
     do {
         if (snapshot_failed(p->snapshot)) {
@@ -163,6 +196,6 @@ void snapshot_part_clear(struct snapshot_part *p)
         snapshot_value_free(p->worker, v);
     }
     p->last = &p->first;
-    p->unweighed = NULL;
+    p->unweighed = p->estimate_next = NULL;
     outbuf_clear(&p->out);
 }

@@ -57,8 +57,7 @@ static void bytes_set(struct frozen *f, size_t bytes)
         atomic_fetch_add_explicit(f->account, delta, memory_order_relaxed);
 }
 
-/* A sharing copy keeps an unknown part of its size. Counting all of a large one would make writers
- * wait for the snapshot as soon as they have touched two such values. */
+/* A large sharing copy keeps little at first. frozen_duplicated_bytes() reports its growth. */
 static size_t copy_bytes(const struct frozen *f)
 {
     enum { SHARED_BYTES_MAX = 1 << 20 };
@@ -76,6 +75,13 @@ static void bytes_update(struct frozen *f)
 uint64_t frozen_bytes(const struct frozen *f)
 {
     return (uint64_t)atomic_load_explicit(&f->bytes, memory_order_relaxed);
+}
+
+uint64_t frozen_duplicated_bytes(const struct frozen *f)
+{
+    const struct object_type *t = object_type(f->info.type);
+    size_t bytes = t->private_bytes ? t->private_bytes(f->info.copy) : 0;
+    return bytes > frozen_bytes(f) ? bytes - frozen_bytes(f) : 0;
 }
 
 void frozen_lock(const struct frozen_mark *mark)

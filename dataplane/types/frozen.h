@@ -67,3 +67,6 @@ bool frozen_failed(const struct frozen *f);
 
 /* Returns the memory that the view keeps. */
 uint64_t frozen_bytes(const struct frozen *f);
+/* Estimates the further memory that the view of a value with OBJECT_SHARES_PARTS keeps, because
+ * writers have duplicated or dropped its parts. Takes some microseconds. Owner only. */
+uint64_t frozen_duplicated_bytes(const struct frozen *f);

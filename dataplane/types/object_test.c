@@ -103,6 +103,7 @@ static void test_required_operations_are_not_null(void **state)
         assert_true(t->name && t->events && t->encoding_name && t->encoding);
         assert_true(t->create && t->copy && t->count && t->item_count);
         assert_true(t->next || t->flags & OBJECT_SHARES_PARTS);
+        assert_true(!t->private_bytes == !(t->flags & OBJECT_SHARES_PARTS));
         assert_true(t->relocate && t->move_parts && t->rdb_kind && t->rdb_write && t->rdb_loader);
         assert_true(t->digest && t->digest_bytes_per_cost && t->commands);
         assert_true(!t->keyspace.due_ms || t->expire || type == OBJ_HASH);

@@ -35,6 +35,8 @@ enum object_flags {
     OBJECT_SHARES_PARTS = 1 << 2,
 };
 
+#define OBJECT_PROBES 64 /* the size of the sample for private_bytes() */
+
 struct object_type {
     struct object_ops keyspace; /* freeing, size and expiry */
 
@@ -63,6 +65,9 @@ struct object_type {
     size_t (*item_count)(const void *object);
     bool (*next)(struct object_iter *it, struct frozen_item *item);
     const struct frozen_ops *view; /* NULL: a frozen view copies the whole object */
+    /* Estimates the memory that no copy shares, from a sample of the parts. NULL unless
+     * OBJECT_SHARES_PARTS is set. */
+    size_t (*private_bytes)(const void *object);
 
     /* As in struct defrag_ops. They are not called while the object has a frozen view. */
     void *(*relocate)(void *object, struct mover *m);

@@ -30,6 +30,8 @@ size_t bigstr_mem_bytes(const struct bigstr *b);
 size_t bigstr_shared_bytes(const struct bigstr *b, const struct bigstr *from);
 /* About how many of b's bytes no other version has. */
 size_t bigstr_own_bytes(const struct bigstr *b);
+/* Returns true if this version has several references. */
+bool bigstr_is_shared(const struct bigstr *b);
 /* A new version with data written at offset, zero-filled in between (zeros that were never written
  * take no memory). */
 struct bigstr *bigstr_write(const struct bigstr *b, size_t offset, struct slice data);

@@ -43,6 +43,11 @@ size_t bigstr_own_bytes(const struct bigstr *b)
     return bytes < b->mem_bytes ? bytes : b->mem_bytes;
 }
 
+bool bigstr_is_shared(const struct bigstr *b)
+{
+    return atomic_load_explicit(&b->refs, memory_order_relaxed) > 1;
+}
+
 static struct slice tree_peek(const struct bigstr *b, size_t offset)
 {
     struct part *part = offset < span_of(b->height) ? b->root : NULL;

@@ -27,6 +27,16 @@ static const char *encoding_name(enum obj_encoding encoding)
     return "raw";
 }
 
+static size_t private_bytes(const void *object)
+{
+    const struct bloom *b = object;
+    size_t bytes = 0;
+    for (const struct bloom_part *p = b->parts; p < b->parts + b->count; p++)
+        bytes +=
+            page_tree_private_bytes(&p->bits, 1 + OBJECT_PROBES * p->bits.len / b->bits_mem_bytes);
+    return bytes;
+}
+
 static bool move_parts(void *object, struct mover_cursor *cursor, struct mover *m)
 {
     struct bloom *b = object;
@@ -98,6 +108,7 @@ OBJECT_TYPE(bloom_type,
     .item_count = page_count,
     .next = NULL, /* its encoders read the pages directly */
     .view = NULL,
+    .private_bytes = private_bytes,
     .relocate = object_relocate_plain,
     .move_parts = move_parts,
     .rdb_kind = rdb_kind,

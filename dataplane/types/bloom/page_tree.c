@@ -64,6 +64,19 @@ static bool node_is_private(const struct page_node *n)
     return n && atomic_load_explicit(&n->references, memory_order_acquire) == 1;
 }
 
+size_t page_tree_private_bytes(const struct page_tree *t, uint64_t probes)
+{
+    uint64_t pages = page_count(t), found = 0;
+    probes = probes < pages ? probes : pages;
+    for (uint64_t i = 0; i < probes; i++) {
+        const struct page_node *n = t->root;
+        for (unsigned height = t->height; height > 0 && node_is_private(n); height--)
+            n = n->children[child_index((2 * i + 1) * pages / (2 * probes), height)];
+        found += node_is_private(n);
+    }
+    return t->len * found / probes;
+}
+
 /* Drops the reference in *at and clears it. Returns false if it has to be called again. */
 static bool node_release(struct page_node **at, unsigned height, uint32_t *budget)
 {

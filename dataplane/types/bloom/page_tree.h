@@ -29,6 +29,9 @@ struct page_tree page_tree_share(const struct page_tree *t);
 bool page_tree_free_some(struct page_tree *t, uint32_t *budget);
 /* Returns the memory that the tree takes once all of its pages are written. */
 size_t page_tree_mem_bytes(const struct page_tree *t);
+/* Estimates the bytes in allocated pages that no copy shares, from at most this many evenly spaced
+ * pages. probes is at least 1. */
+size_t page_tree_private_bytes(const struct page_tree *t, uint64_t probes);
 
 /* Returns the bytes from offset, which is below len, to the end of their page. */
 struct slice page_tree_peek(const struct page_tree *t, uint64_t offset);

@@ -62,6 +62,27 @@ static size_t parts(const void *object)
     return 1 + mem_bytes(object) / 512;
 }
 
+/* Counts the multiples of step that fall into the unshared nodes of a subtree, whose memory has the
+ * positions from `from` to `to`. */
+static size_t private_probes(const struct json_node *n, size_t from, size_t to, size_t step)
+{
+    if (from / step == to / step || json_node_is_shared(n))
+        return 0;
+    size_t found = 0;
+    for (size_t i = 0; i < json_node_slots(n); from += n->slots[i++].mem_bytes)
+        found += private_probes(n->slots[i].node, from, from + n->slots[i].mem_bytes, step);
+    return found + to / step - from / step;
+}
+
+static size_t private_bytes(const void *object)
+{
+    if (is_embedded(object))
+        return 0;
+    struct json_node *root = ((const struct json_document *)object)->root;
+    size_t bytes = json_slot_of(root).mem_bytes, step = 1 + bytes / OBJECT_PROBES;
+    return step * private_probes(root, step / 2, step / 2 + bytes, step);
+}
+
 /* Callers use the count to estimate their work. */
 static size_t count(const void *object)
 {
@@ -179,6 +200,7 @@ OBJECT_TYPE(json_document_type,
     .item_count = parts,
     .next = NULL, /* its encoders read the text directly */
     .view = NULL,
+    .private_bytes = private_bytes,
     .relocate = object_relocate_plain,
     .move_parts = move_parts,
     .rdb_kind = rdb_kind,
