@@ -3,6 +3,7 @@
 #include "dual_channel.h"
 #include "export.h"
 #include "follower.h"
+#include "module_keys.h"
 #include "persistence_worker.h"
 #include "rdb_save.h"
 #include "repl_log.h"
@@ -80,6 +81,11 @@ static uint64_t key_count(void *arg)
     return ks_count(((struct machine *)arg)->keyspace);
 }
 
+static enum json_rules json_rules(void *arg)
+{
+    return ks_json_rules(((struct machine *)arg)->keyspace);
+}
+
 static uint64_t saves(void *arg)
 {
     const struct rdb_saves *saves = ((struct machine *)arg)->node.persistence->rdb_saves;
@@ -112,6 +118,7 @@ struct repl_host replication_host_make(struct machine *machine)
                               .hold_writes = hold_writes,
                               .key_count = key_count,
                               .saves = saves,
+                              .json_rules = json_rules,
                               .is_loading = is_loading,
                               .refuse = refuse,
                               .take = follower_take,

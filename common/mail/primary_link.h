@@ -12,6 +12,7 @@
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
+#include "json_rules.h"
 #include "mailbox.h"
 #include "replication_shared.h"
 
@@ -31,23 +32,25 @@ struct primary_link {
     bool cautious; /* nobody has asked for it: a payload that is nearly empty beside ours is refused
                     */
     uint64_t restored_offset; /* with cautious: a lower bound for our data's offset */
-    bool full;     /* a payload comes first */
+    bool full;                /* a payload comes first */
     /* The replica has announced slotwire-stream. The payload is loaded while it arrives, and may
      * end at a later offset than the announced one: the lcore updates offset before synced. */
     bool direct;
     /* The payload comes on a second connection, which control hands over first
      * (replication/replica/dual_channel.h). */
     bool dual;
-    void *dual_state; /* the lcore's, between the two */
-    bool file;     /* the stream is an append-only file of this node */
-    bool payload;  /* it is the commands of a resync by slot: only changes to keys, all of which succeed */
+    enum json_module module; /* with full: its rules apply from the payload on */
+    void *dual_state;        /* the lcore's, between the two */
+    bool file;               /* the stream is an append-only file of this node */
+    bool payload; /* it is the commands of a resync by slot: only changes to keys, all of which
+                     succeed */
     char replid[REPL_ID_SIZE + 1]; /* of the stream */
     uint64_t offset;               /* bytes that led to the first of the stream */
     bool emptied;  /* with gone and released: our data went before that of the payload was there */
     bool finished; /* with gone: its sender had no more, and what was whole is applied */
     uint64_t applied; /* with released: bytes that led there, from offset on */
     bool stuck;       /* with gone: it would end so again, an operator must look */
-    bool lost; /* with gone: another link needs all data, of which the primary makes a payload */
+    bool lost;   /* with gone: another link needs all data, of which the primary makes a payload */
     bool spoilt; /* with lost: some commands after the offset have been applied */
     char why[PRIMARY_WHY_SIZE]; /* with gone */
     void *control_state;

@@ -1,6 +1,7 @@
 inc_replication_step = include_directories('.')
 
-replication_step_lib = static_library('replication_step', 'failover.c', 'ids.c', 'primary.c', 'replica_step.c',
+replication_step_lib = static_library('replication_step', 'failover.c', 'hello_reply.c', 'ids.c', 'primary.c',
+  'replica_step.c',
   include_directories: inc_replication_step,
   dependencies: common_dep)
 

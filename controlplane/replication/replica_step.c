@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "hello_reply.h"
 #include "numbers.h"
 #include "request.h"
 #include "reserve.h"
@@ -23,6 +24,7 @@ enum replica_phase {
     PHASE_CAPA,
     PHASE_VERSION,
     PHASE_NODE_ID,
+    PHASE_HELLO,
     PHASE_PSYNC,
     /* Dual-channel sync: CONNECTING and AUTH to VERSION are repeated on the RDB channel. Then: */
     PHASE_END_OFFSET, /* on the RDB channel */
@@ -45,6 +47,9 @@ struct replica {
     bool dual_offered;  /* this attempt has announced dual-channel */
     bool dual;          /* and the primary has accepted it */
     bool dual_refused; /* it has rejected a later request, and no full resync has completed since */
+    bool is_slotwire;  /* the primary's reply to REPLCONF capa has named its module */
+    bool is_valkey;    /* it has accepted REPLCONF version, as Valkey does since 8.0 */
+    struct hello_reply hello;
     bool asked; /* PSYNC named a history */
     char asked_replid[REPL_ID_SIZE + 1];
     uint64_t asked_offset;
@@ -68,6 +73,18 @@ void replica_free(struct replica *r)
 bool replica_reads_rdb(const struct replica *r)
 {
     return r->dual && r->phase >= PHASE_CONNECTING && r->phase <= PHASE_END_OFFSET;
+}
+
+/* ---- the log ---- */
+
+__attribute__((format(printf, 3, 4))) static void tell(struct replica_actions *a, bool warning,
+                                                       const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    vsnprintf(a->text, sizeof(a->text), format, args);
+    va_end(args);
+    a->warning = warning;
 }
 
 /* ---- requests ---- */
@@ -149,19 +166,41 @@ static void introduce(struct replica *r, const struct replica_settings *s,
     request_send(r, a);
 }
 
+static void ask_module(struct replica *r, struct replica_actions *a)
+{
+    (void)request_begin(r);
+    request_append(&r->request, (struct slice[]){slice_str("HELLO")}, 1);
+    request_send(r, a);
+}
+
+static bool rules_differ(enum json_module module, enum json_rules rules)
+{
+    return module == JSON_MODULE_VALKEY ? rules != JSON_RULES_VALKEY
+                                        : module == JSON_MODULE_REDIS && rules != JSON_RULES_REDIS;
+}
+
 static void ask_sync(struct replica *r, const struct replica_event *e, struct replica_actions *a)
 {
     const struct replica_history *history = e->history;
     char offset[24] = "-1";
     (void)request_begin(r);
+    r->phase = PHASE_PSYNC;
     r->asked = history->known && !r->anew;
+    /* The target of FAILOVER needs its own ID, also for a full resync. */
+    bool names_history = r->asked && e->settings->failover;
+    if (r->asked && rules_differ(r->hello.module, history->json_rules)) {
+        tell(a, false, "Requesting a full resync to change to the JSON rules of the primary's %s",
+             r->hello.module == JSON_MODULE_VALKEY ? "valkey-json" : "RedisJSON");
+        r->asked = false;
+    }
     if (r->asked) {
         memcpy(r->asked_replid, history->replid, sizeof(r->asked_replid));
         r->asked_offset = history->next_offset;
         snprintf(offset, sizeof(offset), "%llu", (unsigned long long)history->next_offset);
     }
     request_append(&r->request,
-                   (struct slice[]){slice_str("PSYNC"), slice_str(r->asked ? r->asked_replid : "?"),
+                   (struct slice[]){slice_str("PSYNC"),
+                                    slice_str(r->asked || names_history ? history->replid : "?"),
                                     slice_str(offset), slice_str("FAILOVER")},
                    e->settings->failover ? 4 : 3);
     request_send(r, a);
@@ -173,18 +212,6 @@ static void ask_snapshot(struct replica *r, struct replica_actions *a)
     (void)request_begin(r);
     request_append(&r->request, (struct slice[]){slice_str("SYNC")}, 1);
     request_send(r, a);
-}
-
-/* ---- the log ---- */
-
-__attribute__((format(printf, 3, 4))) static void tell(struct replica_actions *a, bool warning,
-                                                       const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    vsnprintf(a->text, sizeof(a->text), format, args);
-    va_end(args);
-    a->warning = warning;
 }
 
 /* ---- attempts ---- */
@@ -287,6 +314,18 @@ static void reply_auth(struct replica *r, struct replica_actions *a)
     r->phase = PHASE_PORT;
 }
 
+/* Records what a reply of the first connection reveals about the primary's JSON module. */
+static void module_note(struct replica *r)
+{
+    if (r->phase == PHASE_CAPA) {
+        bool relays = line_begins(r, "+" JSON_CAPA_REPLY_VALKEY);
+        r->is_slotwire = relays || line_begins(r, "+" JSON_CAPA_REPLY);
+        r->hello = (struct hello_reply){.module = relays ? JSON_MODULE_VALKEY : JSON_MODULE_NONE};
+    } else if (r->phase == PHASE_VERSION) {
+        r->is_valkey = r->line[0] == '+';
+    }
+}
+
 /* An old primary that does not know an option can be followed all the same. */
 static void reply_replconf(struct replica *r, const struct replica_event *e,
                            struct replica_actions *a)
@@ -302,13 +341,32 @@ static void reply_replconf(struct replica *r, const struct replica_event *e,
     if (r->line[0] == '-' && r->phase < PHASE_VERSION) /* no Redis knows the later ones */
         tell(a, false, "(Non critical) The primary does not understand REPLCONF %s: %s",
              options[r->phase], r->line);
+    if (!r->dual)
+        module_note(r);
     r->phase = r->phase == PHASE_PORT && !r->has_ip ? PHASE_CAPA : r->phase + 1;
     if (r->phase == PHASE_NODE_ID && !r->has_node_id)
         r->phase++;
-    if (r->phase == PHASE_PSYNC && r->dual)
+    if (r->phase != PHASE_HELLO)
+        return;
+    if (r->dual)
         ask_snapshot(r, a);
-    else if (r->phase == PHASE_PSYNC)
+    else if (!r->is_slotwire && (r->is_valkey || e->history->json_rules != JSON_RULES_REDIS))
+        ask_module(r, a);
+    else
         ask_sync(r, e, a);
+}
+
+static void reply_hello(struct replica *r, const struct replica_event *e, struct replica_actions *a)
+{
+    r->deadline_us = e->now_us + e->settings->timeout_us;
+    enum hello_result result = hello_reply_read(&r->hello, e->bytes, &a->used);
+    if (result == HELLO_COMPLETE) {
+        ask_sync(r, e, a);
+    } else if (result == HELLO_INVALID) {
+        tell(a, true, "The primary's reply to HELLO is not valid RESP2, or longer than %d bytes",
+             HELLO_REPLY_MAX_BYTES);
+        give_up(r, a);
+    }
 }
 
 static bool replid_parse(const char *text, char replid[REPL_ID_SIZE + 1])
@@ -325,6 +383,7 @@ static void transfer(struct replica *r, enum replica_transfer kind, struct repli
     r->phase = kind == REPLICA_TRANSFER_FULL ? PHASE_PAYLOAD : PHASE_STREAM;
     r->deadline_us = UINT64_MAX;
     a->transfer = kind;
+    a->module = r->hello.module;
     a->direct = r->direct && kind == REPLICA_TRANSFER_FULL;
     r->direct_failed |= a->direct; /* until REPLICA_EVENT_SYNCED */
 }
@@ -563,7 +622,10 @@ void replica_step(struct replica *r, const struct replica_event *e, struct repli
         on_up(r, e, a);
         return;
     case REPLICA_EVENT_BYTES:
-        on_bytes(r, e, a);
+        if (r->phase == PHASE_HELLO)
+            reply_hello(r, e, a);
+        else
+            on_bytes(r, e, a);
         return;
     case REPLICA_EVENT_DOWN:
         on_down(r, e, a);

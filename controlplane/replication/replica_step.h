@@ -17,6 +17,10 @@
  * In a cluster it announces primary-id=ID, because another node may have taken over the primary's
  * address. A slotwire node with another ID replies -WRONGNODE; other servers ignore the capability.
  *
+ * It learns the primary's JSON module from the reply to REPLCONF capa, or else from HELLO. If that
+ * module has other rules than the history, it requests a full resync, whose snapshot passes the new
+ * rules on to this node's AOF and replicas (ADR 49).
+ *
  * Dual-channel sync (Valkey 8): after +DUALCHANNELSYNC the replica opens a second connection, the
  * RDB channel, and sends SYNC on it. The reply names the snapshot's offset, from which the first
  * connection requests the stream. Both connections then go to the lcore. If the primary rejects one
@@ -25,6 +29,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include "json_rules.h"
 #include "replication_shared.h"
 #include "slice.h"
 
@@ -51,6 +56,7 @@ struct replica_history {
     bool known; /* false: there is none, all data is asked for */
     char replid[REPL_ID_SIZE + 1];
     uint64_t next_offset; /* as PSYNC counts: one more than the bytes had so far */
+    enum json_rules json_rules;
 };
 
 struct replica;
@@ -94,6 +100,7 @@ struct replica_actions {
     enum replica_transfer transfer; /* the link goes to its lcore, with the bytes not used */
     char replid[REPL_ID_SIZE + 1];
     uint64_t offset; /* bytes that led to the state in the payload, or that we had */
+    enum json_module module; /* with a transfer */
     size_t used;     /* of the event's bytes; what is left comes again unless the link is gone */
     bool direct;     /* with REPLICA_TRANSFER_FULL: slotwire-stream was announced */
     bool dual;       /* with REPLICA_TRANSFER_FULL: the payload is on the RDB channel */

@@ -80,6 +80,8 @@ static size_t step(struct scene *s, struct replica_event e)
         note(s, "direct\n");
     if (a.dual)
         note(s, "dual\n");
+    if (a.module != JSON_MODULE_NONE)
+        note(s, a.module == JSON_MODULE_VALKEY ? "valkey-json\n" : "RedisJSON\n");
     return a.used;
 }
 
@@ -202,7 +204,7 @@ static void test_password_and_address(void **state)
     event(s, REPLICA_EVENT_FOLLOW);
     event(s, REPLICA_EVENT_UP);
     say(s, "-NOAUTH Authentication required.\r\n");
-    say(s, "+OK\r\n+OK\r\n-ERR what\r\n+OK\r\n+OK\r\n");
+    say(s, "+OK\r\n+OK\r\n-ERR what\r\n+OK json-bloom\r\n+OK\r\n");
     is(s, "open\n> PING\n"
           "> AUTH copy pass word\n"
           "> REPLCONF listening-port 6379\n"
@@ -519,7 +521,7 @@ static void test_dual_channel(void **state)
     history_is(s, ID_B, 5);
     introduce(s);
     assert_non_null(strstr(s->trace, "capa field-ttl capa dual-channel\n"));
-    say(s, "+OK\r\n");
+    say(s, "+OK\r\n*0\r\n"); /* to REPLCONF version and HELLO */
     s->len = 0;
     say(s, "+DUALCHANNELSYNC\r\n");
     assert_int_equal(replica_link_state(s->replica), REPL_LINK_HANDSHAKE);
@@ -598,6 +600,81 @@ static void test_dual_channel_is_retried_after_an_interruption(void **state)
     assert_true(retry_is_dual(s));
 }
 
+#define VALKEY_AGREES "+PONG\r\n+OK\r\n+OK\r\n+OK\r\n"
+/* The module's argument resembles the end of a reply, and the name of the other module. */
+#define HELLO_WITH(name)                                                                     \
+    "*6\r\n$6\r\nserver\r\n$6\r\nvalkey\r\n$2\r\nid\r\n:7\r\n$7\r\nmodules\r\n*1\r\n*6\r\n"  \
+    "$4\r\nname\r\n" name "\r\n$4\r\npath\r\n$0\r\n\r\n$4\r\nargs\r\n*3\r\n$4\r\njson\r\n*0" \
+    "\r\n$30\r\n\r\n+OK\r\n-ERR a long argument \r\n\r\n"
+#define CHANGE(module) \
+    "# Requesting a full resync to change to the JSON rules of the primary's " module "\n"
+
+static void test_other_json_rules_need_a_full_resync(void **state)
+{
+    static const struct {
+        enum json_rules rules;
+        const char *replies, *requests;
+    } cases[] = {
+        {JSON_RULES_REDIS, VALKEY_AGREES HELLO_WITH("$4\r\njson"),
+         "> HELLO\n" CHANGE("valkey-json") "> PSYNC ? -1\n"},
+        {JSON_RULES_VALKEY_ASSUMED, VALKEY_AGREES HELLO_WITH("$4\r\njson"),
+         "> HELLO\n" CHANGE("valkey-json") "> PSYNC ? -1\n"},
+        {JSON_RULES_VALKEY, VALKEY_AGREES HELLO_WITH("$4\r\njson"),
+         "> HELLO\n> PSYNC " ID_A " 9\n"},
+        {JSON_RULES_REDIS, VALKEY_AGREES HELLO_WITH("$3\r\nlua"), "> HELLO\n> PSYNC " ID_A " 9\n"},
+        {JSON_RULES_REDIS, VALKEY_AGREES "-ERR unknown\r\n", "> HELLO\n> PSYNC " ID_A " 9\n"},
+        {JSON_RULES_REDIS, AGREES, "> PSYNC " ID_A " 9\n"},
+        {JSON_RULES_VALKEY, AGREES HELLO_WITH("$6\r\nReJSON"),
+         "> HELLO\n" CHANGE("RedisJSON") "> PSYNC ? -1\n"},
+        {JSON_RULES_VALKEY, "+PONG\r\n+OK\r\n+OK json-bloom\r\n+OK\r\n", "> PSYNC " ID_A " 9\n"},
+        {JSON_RULES_REDIS, "+PONG\r\n+OK\r\n+OK valkey-json\r\n+OK\r\n",
+         CHANGE("valkey-json") "> PSYNC ? -1\n"},
+    };
+    struct scene *s = *state;
+    char expected[512];
+    history_is(s, ID_A, 9);
+    for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+        for (size_t piece = 1; piece < 200; piece += 9) {
+            s->history.json_rules = cases[i].rules;
+            event(s, REPLICA_EVENT_FOLLOW);
+            event(s, REPLICA_EVENT_UP);
+            assert_int_equal(say_pieces(s, cases[i].replies, piece), 0);
+            event(s, REPLICA_EVENT_STOP);
+            snprintf(expected, sizeof(expected), "open\n> PING\n" GREETING "%sclose\n",
+                     cases[i].requests);
+            is(s, expected);
+        }
+    }
+}
+
+static void test_failover_to_other_json_rules(void **state)
+{
+    struct scene *s = *state;
+    s->settings.failover = true;
+    history_is(s, ID_A, 9);
+    event(s, REPLICA_EVENT_FOLLOW);
+    event(s, REPLICA_EVENT_UP);
+    say(s, VALKEY_AGREES HELLO_WITH("$4\r\njson") "+FULLRESYNC " ID_B " 8\r\n");
+    is(s, "open\n> PING\n" GREETING "> HELLO\n" CHANGE("valkey-json") "> PSYNC " ID_A
+          " -1 FAILOVER\n# Full resync from primary: " ID_B ":8\npayload 1111 8\nvalkey-json\n");
+}
+
+static void test_bad_replies_to_hello(void **state)
+{
+    static char endless[(1 << 20) + 2];
+    memset(endless, '+', sizeof(endless) - 1);
+    const char *const replies[] = {"\n", "*\n", "*x\r\n", "%1\r\n", "$9999999\r\n", endless};
+    struct scene *s = *state;
+    for (size_t i = 0; i < sizeof(replies) / sizeof(*replies); i++) {
+        event(s, REPLICA_EVENT_FOLLOW);
+        event(s, REPLICA_EVENT_UP);
+        say(s, VALKEY_AGREES);
+        say(s, replies[i]);
+        is(s, "open\n> PING\n" GREETING "> HELLO\n! The primary's reply to HELLO is not valid "
+              "RESP2, or longer than 1048576 bytes\nclose\n");
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -619,6 +696,9 @@ int main(void)
         TEST(test_data_that_is_never_loaded),
         TEST(test_slotwire_stream_is_omitted_after_a_failure),
         TEST(test_another_node_at_the_address),
+        TEST(test_other_json_rules_need_a_full_resync),
+        TEST(test_failover_to_other_json_rules),
+        TEST(test_bad_replies_to_hello),
         TEST(test_dual_channel),
         TEST(test_dual_channel_is_omitted_after_a_refusal),
         TEST(test_dual_channel_is_retried_after_an_interruption),

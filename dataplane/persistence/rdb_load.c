@@ -127,9 +127,10 @@ static void aux_take(struct rdb_load *l)
         aux_number(text, &l->info.written_s);
     else if (slice_equal(name, slice_str("used-mem")))
         aux_number(text, &l->info.used_mem);
-    else if (l->options.ks && (slice_equal(name, slice_str("valkey-ver")) ||
-                               slice_equal(name, slice_str(VALKEY_RULES_AUX))))
-        ks_set_valkey_rules(l->options.ks->shared, true);
+    else if (l->options.ks && slice_equal(name, slice_str("valkey-ver")))
+        ks_set_json_rules(l->options.ks->shared, JSON_RULES_VALKEY_ASSUMED);
+    else if (l->options.ks && slice_equal(name, slice_str(VALKEY_RULES_AUX)))
+        ks_set_json_rules(l->options.ks->shared, JSON_RULES_VALKEY);
 }
 
 static enum rdb_result aux_move_take(struct rdb_load *l)

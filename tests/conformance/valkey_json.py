@@ -150,12 +150,13 @@ class Comparison:
                 assert canonical(self.documents[key]) == canonical(json.loads(texts[1])), (words, texts, before)
 
 
-def file_moves(source, target):
-    def file(client):
-        return os.path.join(*(client.call("CONFIG", "GET", name)[1] for name in ("dir", "dbfilename")))
+def rdb_file(client):
+    return os.path.join(*(client.call("CONFIG", "GET", name)[1] for name in ("dir", "dbfilename")))
 
+
+def file_moves(source, target):
     assert target.call("FLUSHALL") == source.call("SAVE") == b"OK"
-    shutil.copy(file(source), file(target))
+    shutil.copy(rdb_file(source), rdb_file(target))
     reply = target.call("DEBUG", "RELOAD", "NOSAVE")
     assert reply == b"OK", reply
     assert canonical(documents(source)) == canonical(documents(target))
@@ -248,15 +249,57 @@ def node_follows(valkey):
     await_same(node, node, then=lambda: aof_reload(node))
 
 
+def resyncs(server):
+    return tuple(int(info(server, "stats")[name]) for name in ("sync_full", "sync_partial_ok"))
+
+
+def valkey_takes_over(valkey, node):
+    """Makes Valkey the node's replica, and swaps their roles. Returns Valkey's full and partial resyncs since."""
+    primary = valkey.client
+    primary.call("REPLICAOF", node.host, node.port)
+    wait_for("the link", lambda: info(primary)["master_link_status"] == "up")
+    primary.call("CONFIG", "RESETSTAT")
+    assert node.call("FAILOVER", "TO", valkey.host, valkey.port) == b"OK"
+    wait_for("the failover", lambda: info(node)["role"] == "slave" and info(node)["master_failover_state"] == "no-failover")
+    cluster.await_link(node)
+    return resyncs(primary)
+
+
 def roles_swap(valkey):
-    """After a partial resync the node does not know the rules, but restores an emptied document that gets a member."""
+    """A failover to valkey-json gives its rules to the node, its replica and its AOF. Only the first needs a full resync."""
+    primary, (node, replica) = valkey.client, NODES
+    boot(node, "appendonly yes")
+    boot(replica)
+    replica.call("REPLICAOF", node.host, node.port)
+    cluster.await_link(replica)
+    for expected in (1, 0), (0, 1):
+        node.call("REPLICAOF", "NO", "ONE")
+        assert valkey_takes_over(valkey, node) == expected
+        disputed_writes(primary)
+        await_same(primary, node, replica)
+    assert primary.call("WAIT", 1, 15000) == 1
+    await_same(primary, node, then=lambda: aof_reload(node))
+
+
+def without_module():
+    """Valkey without valkey-json neither needs a full resync nor changes the node's files."""
+    node = NODES[0]
+    boot(node)
+    with Stock("10.77.0.254", 7501, "--repl-diskless-sync-delay", "0") as valkey:
+        assert valkey_takes_over(valkey, node) == (0, 1)
+        boot(node)
+        node.call("REPLICAOF", valkey.host, valkey.port)
+        cluster.await_link(node)
+        assert node.call("SAVE") == b"OK"
+        with open(rdb_file(node), "rb") as file:
+            assert b"valkey" not in file.read()
+
+
+def without_hello(valkey):
+    """The node does not learn the rules, but restores an emptied document that gets a member."""
     primary, node = valkey.client, NODES[0]
     boot(node)
-    primary.call("REPLICAOF", node.host, node.port)
-    wait_for("the full resync", lambda: info(primary)["master_link_status"] == "up")
-    primary.call("REPLICAOF", "NO", "ONE")
-    node.call("REPLICAOF", valkey.host, valkey.port)
-    cluster.await_link(node)
+    assert valkey_takes_over(valkey, node) == (0, 1)
     for key, start, (name, path) in zip(KEYS, ['{"a":1}', '{"a":1}', "[1]"], [("SET", "$.b"), ("MSET", "b"), ("ARRAPPEND", "$")]):
         primary.pipeline([["JSON.SET", key, "$", start], ["JSON.DEL", key, "$.*"], [f"JSON.{name}", key, path, 2]])
     await_same(primary, node)
@@ -290,6 +333,9 @@ def main():
         node_follows(valkey)
         roles_swap(valkey)
         standby_follows(valkey)
+    with Stock("10.77.0.254", 7502, "--loadmodule", module, "--rename-command", "HELLO", "GREET") as valkey:
+        without_hello(valkey)
+    without_module()
     for member in NODES:
         boot(member)
 

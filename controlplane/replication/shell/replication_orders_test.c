@@ -97,7 +97,7 @@ static void answer(void)
     link_mail_post_control(&b.link->connected);
     run();
     says("+PONG\r\n");
-    says("+OK\r\n+OK\r\n+OK\r\n");
+    says("+OK\r\n+OK json-bloom\r\n+OK\r\n");
     bool partial = !strstr(b.sent, "PSYNC\r\n$1\r\n?");
     holds(!partial || w.in_place, "the dataset does not match the history that PSYNC names");
     says(partial ? "+CONTINUE\r\n" : "+FULLRESYNC " ID_A " 100\r\n");

@@ -86,7 +86,7 @@ static void test_a_full_resync_needs_permission(void **state)
         link_mail_post_control(&b.link->connected);
         run();
         says("+PONG\r\n");
-        says("+OK\r\n+OK\r\n+OK\r\n");
+        says("+OK\r\n+OK json-bloom\r\n+OK\r\n");
         says("+FULLRESYNC " ID_B " 7\r\n");
         assert_null(b.primary);
         assert_string_equal(repl_shell_history(b.shell), ID_A);
@@ -582,7 +582,7 @@ static void dual_handshake(unsigned steps, struct link *channels[2])
     link_mail_post_control(&b.link->connected);
     run();
     says("+PONG\r\n");
-    says("+OK\r\n+OK\r\n+OK\r\n");
+    says("+OK\r\n+OK json-bloom\r\n+OK\r\n");
     says("+DUALCHANNELSYNC\r\n");
     channels[1] = b.link;
     assert_ptr_not_equal(channels[0], channels[1]);

@@ -10,6 +10,7 @@
 #include <stdint.h>
 #include "admin_mail.h"
 #include "byte_chain.h"
+#include "json_rules.h"
 #include "mailbox.h"
 #include "primary.h"
 #include "primary_link.h"
@@ -48,6 +49,7 @@ struct repl_host {
     /* Keys that there are; successful saves to dbfilename since the start. */
     uint64_t (*key_count)(void *arg);
     uint64_t (*saves)(void *arg);
+    enum json_rules (*json_rules)(void *arg);
     /* Returns true while clients get -LOADING. */
     bool (*is_loading)(void *arg);
     /* This primary has lost its data: clients and replicas are refused (load_progress.h). */

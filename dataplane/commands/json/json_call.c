@@ -59,7 +59,7 @@ void json_call_run(struct call *c, bool (*body)(struct json_call *j))
     j.call = c;
     j.work.pause = work_pause;
     j.work.unlimited = call_is_applied(c);
-    j.work.as_valkey = j.work.unlimited && ks_valkey_rules(c->ks->shared);
+    j.work.as_valkey = j.work.unlimited && ks_json_rules(c->ks->shared) != JSON_RULES_REDIS;
     if (!body(&j) && j.work.error != SILENT)
         reply_error(c->reply, j.work.error == JSON_NO_MEMORY ? REPLY_OOM : j.work.error);
     j.settled = true;

@@ -7,6 +7,7 @@
 #include "cluster_view.h"
 #include "families.h"
 #include "metrics.h"
+#include "module_keys.h"
 #include "numbers.h"
 #include "replica_link.h"
 #include "scrub.h"
@@ -198,6 +199,13 @@ static struct replica_link *link_of(struct call *c)
     return link;
 }
 
+static const char *json_capa_reply(const struct call *c)
+{
+    bool relays = atomic_load_explicit(&c->worker->node->follows, memory_order_relaxed) &&
+                  ks_json_rules(c->ks->shared) == JSON_RULES_VALKEY;
+    return relays ? JSON_CAPA_REPLY_VALKEY : JSON_CAPA_REPLY;
+}
+
 void cmd_replconf(struct call *c)
 {
     if (c->argc % 2 == 0) {
@@ -214,11 +222,12 @@ void cmd_replconf(struct call *c)
     /* The handshake of a replica is marked from here on; PSYNC refuses the wrong network. */
     if (c->session->stream && c->argc > 1 && slice_equal_word(c->argv[1], "listening-port"))
         (void)stream_classify(c->session->stream, TRAFFIC_REPLICATION);
+    bool knew_json = link->json_bloom;
     for (uint32_t i = 1; i < c->argc; i += 2) {
         if (conf_one(c, link, c->argv[i], c->argv[i + 1]) != CONF_SET)
             return;
     }
-    reply_ok(c->reply);
+    reply_status(c->reply, link->json_bloom && !knew_json ? json_capa_reply(c) : "OK");
 }
 
 /* ---- PSYNC, SYNC ---- */

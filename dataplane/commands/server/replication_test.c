@@ -1,5 +1,6 @@
 /* The commands that replicas send to a primary, and the primary's replies. */
 #include "field_expiry.h"
+#include "module_keys.h"
 #include "one_replica.h"
 
 static void test_replconf(void **state)
@@ -155,6 +156,18 @@ static void test_the_log_remembers_fields_that_expired(void **state)
     assert_string_equal(seat->id, REPLID); /* it supports the rest of the log */
 }
 
+static void test_capa_reply_names_the_json_rules(void **state)
+{
+    TEST_SAYS(client, "REPLCONF capa eof\r\nREPLCONF capa json-bloom\r\nREPLCONF version 9.0.0\r\n",
+              "+OK\r\n+OK json-bloom\r\n+OK\r\n");
+    ks_set_json_rules(test_worker(node, 0)->ks->shared, JSON_RULES_VALKEY);
+    struct test_client *first = test_connect(node, 0), *second = test_connect(node, 0);
+    TEST_SAYS(first, "REPLCONF capa json-bloom\r\n", "+OK json-bloom\r\n");
+    test_node_shared(node)->follows = true;
+    TEST_SAYS(second, "REPLCONF capa json-bloom\r\n", "+OK valkey-json\r\n");
+    test_node_shared(node)->follows = false;
+}
+
 static void test_replicas_that_support_module_types(void **state)
 {
     TEST_SAYS(client, "BF.ADD f a\r\n", ":1\r\n");
@@ -276,6 +289,7 @@ int main(void)
         TEST(test_fields_that_expire_need_a_replica_that_knows_them),
         TEST(test_replicas_that_support_field_ttls),
         TEST(test_the_log_remembers_fields_that_expired),
+        TEST(test_capa_reply_names_the_json_rules),
         TEST(test_replicas_that_support_module_types),
         TEST(test_replicas_return_when_module_keys_are_gone),
         TEST(test_the_log_remembers_module_keys),

@@ -10,14 +10,16 @@ struct module_keys ks_module_keys(const struct keyspace *k)
     return (struct module_keys){(uint32_t)word, (uint32_t)(word / ARRIVAL)};
 }
 
-bool ks_valkey_rules(const struct keyspace *k)
+enum json_rules ks_json_rules(const struct keyspace *k)
 {
-    return atomic_load_explicit(&k->valkey_rules, memory_order_relaxed);
+    enum json_rules rules = atomic_load_explicit(&k->json_rules, memory_order_relaxed);
+    bool is_confirmed = rules == JSON_RULES_VALKEY_ASSUMED && ks_module_keys(k).arrivals != 0;
+    return is_confirmed ? JSON_RULES_VALKEY : rules;
 }
 
-void ks_set_valkey_rules(struct keyspace *k, bool on)
+void ks_set_json_rules(struct keyspace *k, enum json_rules rules)
 {
-    atomic_store_explicit(&k->valkey_rules, on, memory_order_relaxed);
+    atomic_store_explicit(&k->json_rules, (uint8_t)rules, memory_order_relaxed);
 }
 
 void module_keys_add(struct keyspace *k, uint16_t slot, int delta)
@@ -33,7 +35,7 @@ void module_keys_add(struct keyspace *k, uint16_t slot, int delta)
 
 void module_keys_inherit(struct keyspace *k, const struct keyspace *from)
 {
-    ks_set_valkey_rules(k, ks_valkey_rules(from));
+    ks_set_json_rules(k, ks_json_rules(from));
     if (ks_module_keys(from).arrivals != 0)
         atomic_fetch_add_explicit(&k->module_keys, ARRIVAL, memory_order_relaxed);
 }

@@ -4,6 +4,7 @@
  * Memory ordering. A key is counted under its slot's lock, before its write is in the replication
  * log. A thread that has acquired an end of the log thus sees the arrival of all keys before it. */
 #pragma once
+#include "json_rules.h"
 #include "keyspace.h"
 
 struct module_keys {
@@ -19,12 +20,12 @@ static inline bool type_needs_module(unsigned type)
 /* Any thread. */
 struct module_keys ks_module_keys(const struct keyspace *k);
 
-/* Whether applied commands may come from Valkey, whose JSON module has its own rules (ADR 49).
- * Snapshots record it, because a replica logs its primary's commands unchanged. Any thread; set it
- * before the first such command is handed to an lcore. */
+/* The rules for applied JSON commands. JSON_RULES_VALKEY_ASSUMED reads as JSON_RULES_VALKEY once
+ * there has been a module key. Snapshots record the latter, because a replica logs its primary's
+ * commands unchanged. Any thread; set them before the first such command is handed to an lcore. */
 #define VALKEY_RULES_AUX "slotwire-valkey-rules"
-bool ks_valkey_rules(const struct keyspace *k);
-void ks_set_valkey_rules(struct keyspace *k, bool on);
+enum json_rules ks_json_rules(const struct keyspace *k);
+void ks_set_json_rules(struct keyspace *k, enum json_rules rules);
 
 /* For the keyspace. [locked] */
 void module_keys_add(struct keyspace *k, uint16_t slot, int delta);

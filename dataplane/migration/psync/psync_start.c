@@ -147,7 +147,8 @@ static bool history_read(struct psync *p)
             return false;
     struct slice info = psync_take(p, len + 2);
     bool has_valkey_json = psync_field(info, "\nmodule:name=json")[0] == ',';
-    ks_set_valkey_rules(p->worker->ks->shared, has_valkey_json);
+    ks_set_json_rules(p->worker->ks->shared,
+                      has_valkey_json ? JSON_RULES_VALKEY : JSON_RULES_REDIS);
     return groups_select(p, info);
 }
 

@@ -18,6 +18,7 @@
 #include "load_place.h"
 #include "load_thread.h"
 #include "log.h"
+#include "module_keys.h"
 #include "payload.h"
 #include "payload_store.h"
 #include "reserve.h"
@@ -111,7 +112,8 @@ static uint64_t foreign_keys(const struct worker *w)
     return keys;
 }
 
-/* A primary that came back without its data must not take ours along: docs/internals/cluster-rules.md, 22. */
+/* A primary that came back without its data must not take ours along:
+ * docs/internals/cluster-rules.md, 22. */
 static bool is_suspicious(const struct follower *f, const struct load_result *result)
 {
     const struct worker *w = f->worker;
@@ -126,6 +128,10 @@ static void on_placed(void *arg, uint64_t log_end)
 {
     struct follower *f = arg;
     f->load->placing = NULL;
+    if (f->link->module != JSON_MODULE_NONE)
+        ks_set_json_rules(f->worker->ks->shared, f->link->module == JSON_MODULE_VALKEY
+                                                     ? JSON_RULES_VALKEY
+                                                     : JSON_RULES_REDIS);
     int64_t database = load_result(f->load->thread)->info.repl_database;
     repl_log_restart(f->worker->node->repl_log, f->link->offset,
                      database >= 0 ? (uint16_t)database : 0);

@@ -57,6 +57,11 @@ static inline uint64_t host_none(void *arg)
     return 0;
 }
 
+static inline enum json_rules host_json_rules(void *arg)
+{
+    return JSON_RULES_REDIS;
+}
+
 static inline uint64_t host_keys(void *arg)
 {
     return b.keys;
@@ -124,6 +129,7 @@ static inline void bench_begin(void)
                                    .log = host_log,
                                    .follow = host_follow,
                                    .key_count = host_keys,
+                                   .json_rules = host_json_rules,
                                    .is_loading = host_is_loading,
                                    .saves = host_none,
                                    .take = host_take,
@@ -202,7 +208,7 @@ static inline void answers(const char *psync)
     link_mail_post_control(&b.link->connected);
     run();
     says("+PONG\r\n");
-    says("+OK\r\n+OK\r\n+OK\r\n");
+    says("+OK\r\n+OK json-bloom\r\n+OK\r\n");
     says(psync);
     assert_non_null(b.primary);
     b.primary->end.run = on_end;

@@ -1,0 +1,26 @@
+/* Reads a primary's RESP2 reply to HELLO, in pieces of any size, and finds its JSON module in the
+ * list of modules. Unlike INFO and MODULE LIST, HELLO needs no ACL permission.
+ *
+ * Pure; it allocates nothing. A zeroed struct is ready. A reply may have HELLO_REPLY_MAX_BYTES. */
+#pragma once
+#include <stdbool.h>
+#include <stdint.h>
+#include "json_rules.h"
+#include "slice.h"
+
+#define HELLO_REPLY_MAX_BYTES (1 << 20)
+
+struct hello_reply {
+    enum json_module module; /* the result; JSON_MODULE_NONE after an error reply */
+    uint64_t bytes;          /* read so far */
+    uint64_t values_after;   /* values that follow the current one, at all levels */
+    uint64_t bulk_left;      /* bytes of the current bulk string, with its CRLF */
+    bool follows_name;       /* the previous bulk string was "name" */
+    uint8_t text_len;
+    char text[24]; /* the start of the current line or bulk string */
+};
+
+enum hello_result { HELLO_INCOMPLETE, HELLO_COMPLETE, HELLO_INVALID };
+
+/* Reads bytes up to the end of the reply, and sets *used to their number. */
+enum hello_result hello_reply_read(struct hello_reply *h, struct slice bytes, size_t *used);
