@@ -1,3 +1,4 @@
+#include "json/json_work.h"
 #include "one_client.h"
 #include "test_log.h"
 #include "text.h"
@@ -240,6 +241,28 @@ static void test_expensive_path_lets_others_run(void **state)
     }
 }
 
+/* The other operations never touch their memory. */
+static void test_temporary_memory_of_all_commands(void **state)
+{
+    static struct json_work others[2];
+    TEST_SAYS(client,
+              "EVAL \"return redis.call('JSON.SET', KEYS[1], '$', '[' .. ('1,'):rep(50000) .. "
+              "'1]')\" 1 k\r\n",
+              "+OK\r\n");
+    for (size_t i = 0; i < 2; i++) {
+        json_work_init(&others[i]);
+        assert_non_null(json_scratch(&others[i], JSON_SCRATCH_MAX));
+    }
+    assert_non_null(strstr(ask("JSON.DEL k $[1:]"), "1 GB of temporary memory"));
+    assert_string_equal(ask("JSON.DEL k $[1:11]"), ":10");
+    json_work_end(&others[0]);
+    assert_string_equal(ask("JSON.DEL k $[1:]"), ":49990");
+    json_work_init(&others[0]); /* both commands have returned their share */
+    assert_non_null(json_scratch(&others[0], JSON_SCRATCH_MAX));
+    for (size_t i = 0; i < 2; i++)
+        json_work_end(&others[i]);
+}
+
 static void test_restore_beyond_the_string_limit(void **state)
 {
     SET("k $ '%s'", times(70000, "0123456789abcdef"));
@@ -300,6 +323,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_limits, setup, teardown),
         cmocka_unit_test_setup_teardown(test_expensive_path_lets_others_run, setup, teardown),
         cmocka_unit_test_setup_teardown(test_match_limit, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_temporary_memory_of_all_commands, setup, teardown),
         cmocka_unit_test_setup_teardown(test_restore_beyond_the_string_limit, setup, teardown),
         cmocka_unit_test_setup_teardown(test_propagation, setup, teardown),
     };

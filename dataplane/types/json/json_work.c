@@ -1,10 +1,13 @@
 #include "json_work.h"
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #define BLOCK_BYTES (32768 - sizeof(struct json_block))
 #define BLOCK_FREE_COST 2000
+/* An operation with less scratch memory neither touches the node's total nor fails for it. */
+#define UNCOUNTED_BYTES ((size_t)256 << 10)
 
 const char JSON_NO_MEMORY[] = "OOM out of memory";
 const char JSON_TOO_LARGE[] = "ERR document exceeds maximum allowed size (json-max-document-size)";
@@ -19,6 +22,14 @@ struct json_cleanup {
     void (*run)(struct json_work *w, void *arg);
     void *arg;
 };
+
+/* Of all running operations. Any thread; relaxed, because it orders nothing. */
+static _Atomic(size_t) counted_total;
+
+static size_t counted(size_t scratch_bytes)
+{
+    return scratch_bytes > UNCOUNTED_BYTES ? scratch_bytes : 0;
+}
 
 void json_work_init(struct json_work *w)
 {
@@ -39,6 +50,9 @@ void json_work_end(struct json_work *w)
         free(block);
         json_spend(w, BLOCK_FREE_COST);
     }
+    if (counted(w->scratch_bytes) > 0)
+        atomic_fetch_sub_explicit(&counted_total, w->scratch_bytes, memory_order_relaxed);
+    w->scratch_bytes = 0;
 }
 
 bool json_failf(struct json_work *w, const char *format, ...)
@@ -56,12 +70,18 @@ static bool block_add(struct json_work *w, size_t bytes)
 {
     if (w->scratch_bytes + bytes > JSON_SCRATCH_MAX && !w->unlimited)
         return json_fail(w, "ERR command needs more than 512 MB of temporary memory");
+    size_t added = counted(w->scratch_bytes + bytes) - counted(w->scratch_bytes);
+    w->scratch_bytes += bytes; /* json_work_end() subtracts it, also after a failure */
+    size_t total =
+        added ? atomic_fetch_add_explicit(&counted_total, added, memory_order_relaxed) : 0;
+    if (total + added > JSON_SCRATCH_TOTAL_MAX && !w->unlimited)
+        return json_fail(w, "ERR running JSON commands need more than 1 GB of temporary memory; "
+                            "try again later");
     struct json_block *block = malloc(sizeof(*block) + bytes);
     if (!block)
         return json_fail(w, JSON_NO_MEMORY);
     block->next = w->blocks;
     w->blocks = block;
-    w->scratch_bytes += bytes;
     w->free_at = block->bytes;
     w->free_bytes = bytes;
     return true;

@@ -8,6 +8,7 @@
 
 #define JSON_DEPTH_MAX 128 /* nested containers in a file; commands allow one less */
 #define JSON_SCRATCH_MAX ((size_t)512 << 20)
+#define JSON_SCRATCH_TOTAL_MAX ((size_t)1 << 30) /* of all operations in the process */
 #define JSON_PAUSE_COST 3200
 
 struct json_node;
