@@ -26,7 +26,7 @@ static void system_stats(struct allocator_stats *out)
 
 static void stats_ask(struct allocator_stats *out);
 
-/* The last sample; w: the sampling thread, r: any (relaxed). */
+/* The last sample; w: the sampling thread, and any for peak; r: any (relaxed). */
 static struct {
     _Atomic(uint64_t) due_us;
     _Atomic(size_t) allocated, active, slab_free, resident, process_resident, system_total;
@@ -43,6 +43,17 @@ static void set(_Atomic(size_t) *value, size_t to)
     atomic_store_explicit(value, to, memory_order_relaxed);
 }
 
+/* Returns the peak, which is then at least used. */
+static size_t peak_raise(size_t used)
+{
+    size_t peak = of(&sampled.peak);
+    while (peak < used &&
+           !atomic_compare_exchange_weak_explicit(&sampled.peak, &peak, used, memory_order_relaxed,
+                                                  memory_order_relaxed))
+        continue;
+    return peak > used ? peak : used;
+}
+
 void allocator_stats_sample(uint64_t now_us, size_t data)
 {
     struct allocator_stats now;
@@ -53,8 +64,7 @@ void allocator_stats_sample(uint64_t now_us, size_t data)
     stats_ask(&now);
     if (due_us == 0)
         set(&sampled.startup, now.allocated > data ? now.allocated - data : 0);
-    if (now.allocated > of(&sampled.peak))
-        set(&sampled.peak, now.allocated);
+    (void)peak_raise(now.allocated);
     set(&sampled.data, data);
     set(&sampled.allocated, now.allocated);
     set(&sampled.active, now.active);
@@ -82,7 +92,7 @@ void allocator_stats_read(struct allocator_stats *out, size_t data)
         .process_resident = of(&sampled.process_resident),
         .system_total = of(&sampled.system_total),
     };
-    out->peak = of(&sampled.peak) > out->used ? of(&sampled.peak) : out->used;
+    out->peak = peak_raise(out->used);
 }
 
 #ifdef SW_SANITIZE

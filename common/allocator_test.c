@@ -25,6 +25,7 @@ static void test_stats_follow_an_allocation(void **state)
     assert_int_equal(after.peak, after.used);
     allocator_stats_read(&after, 500);
     assert_int_equal(after.used, before.used - 500);
+    assert_int_equal(after.peak, before.used + size);
     allocator_stats_sample(5000000 + ALLOCATOR_STATS_AGE_US, 1000 + size);
     allocator_stats_read(&after, 1000 + size);
     assert_true(after.allocated >= before.allocated + size / 2);
