@@ -92,7 +92,9 @@ void allocator_stats_read(struct allocator_stats *out, size_t data)
         .process_resident = of(&sampled.process_resident),
         .system_total = of(&sampled.system_total),
     };
-    out->peak = peak_raise(out->used);
+    /* used is not stored: until the next sample, it counts a dataset twice that has just loaded. */
+    size_t peak = peak_raise(out->startup + data);
+    out->peak = peak > out->used ? peak : out->used;
 }
 
 #ifdef SW_SANITIZE

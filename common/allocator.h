@@ -8,7 +8,7 @@
 
 struct allocator_stats {
     size_t used;             /* allocated, brought up to now by what the data has grown since */
-    size_t peak;             /* the most that used was, in a sample or a read */
+    size_t peak;             /* the most that used was, as far as samples and reads saw it */
     size_t startup;          /* of the first sample, without data */
     size_t allocated;        /* bytes that the program asked for, rounded to size classes */
     size_t active;           /* of pages with any allocation */

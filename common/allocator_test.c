@@ -31,6 +31,11 @@ static void test_stats_follow_an_allocation(void **state)
     assert_true(after.allocated >= before.allocated + size / 2);
     assert_int_equal(after.used, after.allocated);
     assert_int_equal(after.startup, before.startup);
+    allocator_stats_sample(5000000 + 2 * ALLOCATOR_STATS_AGE_US, 1000); /* a load has the block */
+    allocator_stats_read(&after, 1000 + size);
+    allocator_stats_sample(5000000 + 3 * ALLOCATOR_STATS_AGE_US, 1000 + size);
+    allocator_stats_read(&after, 1000 + size);
+    assert_true(after.peak < after.used + size / 2);
     assert_true(after.process_resident >= before.process_resident + size / 2);
     assert_true(after.resident >= after.active / 2);
     assert_true(after.system_total > size);
