@@ -28,7 +28,7 @@ def false_positives(client: Client) -> None:
     """Every sub-filter is full, which is the worst case."""
     for name, capacity, expansion, items in (("nonscaling", 100_000, 0, 100_000), ("from_10000", 10_000, 2, 310_000),
                                              ("from_100", 100, 2, 102_300)):
-        for rate in 0.01, 0.001:
+        for rate in 0.01, 0.001, 0.00001:
             client.pipeline([("DEL", "f"), ("BF.RESERVE", "f", rate, capacity, "EXPANSION", expansion),
                              ("EVAL", EACH, 1, "f", "BF.MADD", 0, items)])
             found = client.call("EVAL", EACH, 1, "f", "BF.MEXISTS", items, items + PROBES)

@@ -5,10 +5,10 @@
 
 enum json_rules {
     JSON_RULES_REDIS,
-    /* valkey-json's rules, for data from Valkey that has shown no sign of the module yet. Snapshots
-     * do not record them. */
+    /* valkey-json's rules, for data from Valkey without a sign of the module. Snapshots record them
+     * only once there has been a module key, so the AOF and the replicas may lack them. */
     JSON_RULES_VALKEY_ASSUMED,
-    JSON_RULES_VALKEY,
+    JSON_RULES_VALKEY, /* every snapshot records them */
 };
 
 /* The module whose rules a primary's stream needs. */

@@ -23,6 +23,7 @@ static enum hello_result line_end(struct hello_reply *h, struct slice line)
 {
     int64_t count;
     uint8_t type = line.data[0];
+    h->is_error |= type == '-';
     if (type == '+' || type == '-' || type == ':')
         return value_end(h);
     if ((type != '*' && type != '$') || line.len < 4 ||

@@ -11,7 +11,8 @@
 #define HELLO_REPLY_MAX_BYTES (1 << 20)
 
 struct hello_reply {
-    enum json_module module; /* the result; JSON_MODULE_NONE after an error reply */
+    enum json_module module; /* the result */
+    bool is_error;           /* the primary has refused HELLO */
     uint64_t bytes;          /* read so far */
     uint64_t values_after;   /* values that follow the current one, at all levels */
     uint64_t bulk_left;      /* bytes of the current bulk string, with its CRLF */

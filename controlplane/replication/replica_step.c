@@ -361,6 +361,8 @@ static void reply_hello(struct replica *r, const struct replica_event *e, struct
     r->deadline_us = e->now_us + e->settings->timeout_us;
     enum hello_result result = hello_reply_read(&r->hello, e->bytes, &a->used);
     if (result == HELLO_COMPLETE) {
+        if (r->hello.is_error && r->is_valkey) /* its rules do no harm if it lacks the module */
+            r->hello.module = JSON_MODULE_VALKEY;
         ask_sync(r, e, a);
     } else if (result == HELLO_INVALID) {
         tell(a, true, "The primary's reply to HELLO is not valid RESP2, or longer than %d bytes",

@@ -95,10 +95,7 @@ void rdb_record_head(struct worker *w, struct rdb_writer *out, unsigned version)
     aux_number(out, "redis-bits", 64);
     aux_number(out, "ctime", (uint64_t)w->now_ms / 1000);
     aux_number(out, "used-mem", ks_used_bytes(w->ks->shared));
-    /* A replica's first document may come after the snapshot. */
-    if (ks_json_rules(w->ks->shared) == JSON_RULES_VALKEY &&
-        (atomic_load_explicit(&w->node->follows, memory_order_relaxed) ||
-         ks_module_keys(w->ks->shared).arrivals != 0))
+    if (ks_records_valkey_rules(w->ks->shared))
         aux_number(out, VALKEY_RULES_AUX, 1);
 }
 

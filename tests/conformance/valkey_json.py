@@ -218,8 +218,12 @@ def replica_follows(node, valkey):
     valkey.call("REPLICAOF", "NO", "ONE")
 
 
-def aof_reload(node):
+def aof_await(node):
     wait_for("the AOF", lambda: all(info(node, "persistence")[f"aof_rewrite_{s}"] == "0" for s in ("in_progress", "scheduled")))
+
+
+def aof_reload(node):
+    aof_await(node)
     node.stop()
     node.start()
 
@@ -266,7 +270,8 @@ def valkey_takes_over(valkey, node):
 
 
 def roles_swap(valkey):
-    """A failover to valkey-json gives its rules to the node, its replica and its AOF. Only the first needs a full resync."""
+    """A failover to valkey-json gives its rules to the node, its replica and its AOF, also before the first document.
+    Only the first failover needs a full resync."""
     primary, (node, replica) = valkey.client, NODES
     boot(node, "appendonly yes")
     boot(replica)
@@ -274,9 +279,12 @@ def roles_swap(valkey):
     cluster.await_link(replica)
     for expected in (1, 0), (0, 1):
         node.call("REPLICAOF", "NO", "ONE")
+        aof_await(node)
+        assert not isinstance(node.call("BGREWRITEAOF"), Error)
+        aof_await(node)
         assert valkey_takes_over(valkey, node) == expected
-        disputed_writes(primary)
-        await_same(primary, node, replica)
+    disputed_writes(primary)
+    await_same(primary, node, replica)
     assert primary.call("WAIT", 1, 15000) == 1
     await_same(primary, node, then=lambda: aof_reload(node))
 
@@ -295,11 +303,12 @@ def without_module():
             assert b"valkey" not in file.read()
 
 
-def without_hello(valkey):
+def module_is_loaded_later(valkey, module):
     """The node does not learn the rules, but restores an emptied document that gets a member."""
     primary, node = valkey.client, NODES[0]
     boot(node)
     assert valkey_takes_over(valkey, node) == (0, 1)
+    assert primary.call("MODULE", "LOAD", module) == b"OK"
     for key, start, (name, path) in zip(KEYS, ['{"a":1}', '{"a":1}', "[1]"], [("SET", "$.b"), ("MSET", "b"), ("ARRAPPEND", "$")]):
         primary.pipeline([["JSON.SET", key, "$", start], ["JSON.DEL", key, "$.*"], [f"JSON.{name}", key, path, 2]])
     await_same(primary, node)
@@ -333,8 +342,10 @@ def main():
         node_follows(valkey)
         roles_swap(valkey)
         standby_follows(valkey)
-    with Stock("10.77.0.254", 7502, "--loadmodule", module, "--rename-command", "HELLO", "GREET") as valkey:
-        without_hello(valkey)
+    with Stock("10.77.0.254", 7502, "--enable-module-command", "yes") as valkey:
+        module_is_loaded_later(valkey, module)
+    with Stock("10.77.0.254", 7503, "--loadmodule", module, "--rename-command", "HELLO", "GREET") as valkey:
+        roles_swap(valkey)
     without_module()
     for member in NODES:
         boot(member)

@@ -20,9 +20,9 @@ void json_store_cancel(struct json_call *j, struct json_store *s);
 /* Both steps. */
 bool json_store(struct json_call *j, struct aggregate *a, struct json v);
 
-/* RedisJSON deletes the key of an emptied document, but valkey-json keeps it. A primary without
- * HELLO, or an AOF without an RDB preamble, does not reveal its module. If it adds to the root of a
- * key that is missing here, it has kept the key. For such a command, this stores the empty document
- * again and looks the key up. */
+/* RedisJSON deletes the key of an emptied document, but valkey-json keeps it. The node does not
+ * learn of that module if it is loaded after the handshake, or from an AOF without an RDB preamble.
+ * If the primary adds to the root of a key that is missing here, it has kept the key. For such a
+ * command, this stores the empty document again and looks the key up. */
 bool json_store_emptied(struct json_call *j, struct aggregate *a, struct json empty,
                         struct json *root);

@@ -12,9 +12,14 @@ struct module_keys ks_module_keys(const struct keyspace *k)
 
 enum json_rules ks_json_rules(const struct keyspace *k)
 {
-    enum json_rules rules = atomic_load_explicit(&k->json_rules, memory_order_relaxed);
-    bool is_confirmed = rules == JSON_RULES_VALKEY_ASSUMED && ks_module_keys(k).arrivals != 0;
-    return is_confirmed ? JSON_RULES_VALKEY : rules;
+    return atomic_load_explicit(&k->json_rules, memory_order_relaxed);
+}
+
+bool ks_records_valkey_rules(const struct keyspace *k)
+{
+    enum json_rules rules = ks_json_rules(k);
+    return rules == JSON_RULES_VALKEY ||
+           (rules == JSON_RULES_VALKEY_ASSUMED && ks_module_keys(k).arrivals != 0);
 }
 
 void ks_set_json_rules(struct keyspace *k, enum json_rules rules)
@@ -35,7 +40,7 @@ void module_keys_add(struct keyspace *k, uint16_t slot, int delta)
 
 void module_keys_inherit(struct keyspace *k, const struct keyspace *from)
 {
-    ks_set_json_rules(k, ks_json_rules(from));
+    ks_set_json_rules(k, ks_records_valkey_rules(from) ? JSON_RULES_VALKEY : ks_json_rules(from));
     if (ks_module_keys(from).arrivals != 0)
         atomic_fetch_add_explicit(&k->module_keys, ARRIVAL, memory_order_relaxed);
 }

@@ -20,12 +20,14 @@ static inline bool type_needs_module(unsigned type)
 /* Any thread. */
 struct module_keys ks_module_keys(const struct keyspace *k);
 
-/* The rules for applied JSON commands. JSON_RULES_VALKEY_ASSUMED reads as JSON_RULES_VALKEY once
- * there has been a module key. Snapshots record the latter, because a replica logs its primary's
- * commands unchanged. Any thread; set them before the first such command is handed to an lcore. */
-#define VALKEY_RULES_AUX "slotwire-valkey-rules"
+/* The rules for applied JSON commands. Any thread; set them before the first such command is handed
+ * to an lcore. */
 enum json_rules ks_json_rules(const struct keyspace *k);
 void ks_set_json_rules(struct keyspace *k, enum json_rules rules);
+/* Returns true if snapshots need this field, because a replica logs its primary's commands
+ * unchanged. */
+#define VALKEY_RULES_AUX "slotwire-valkey-rules"
+bool ks_records_valkey_rules(const struct keyspace *k);
 
 /* For the keyspace. [locked] */
 void module_keys_add(struct keyspace *k, uint16_t slot, int delta);
