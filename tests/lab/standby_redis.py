@@ -122,7 +122,8 @@ def live_standalone():
         await_current(source, standby)
         copies = full_resyncs(source)
         server.pipeline([("RENAME", "b", "a"), ("SUNIONSTORE", "b", "integers", "s:3"), ("LMOVE", "l:3", "d", "LEFT", "LEFT"),
-                         ("MSET", "w1", 9, "w2", 8), ("MOVE", "w1", 2), ("COPY", "w2", "w3", "DB", 1)])
+                         ("MSET", "w1", 9, "w2", 8), ("MOVE", "w1", 2), ("COPY", "w2", "w3", "DB", 1),
+                         ("SORT", "integers", "GET", "no-star", "GET", "#", "STORE", "sorted")])
         await_values(standby, values(source))
         expect("full resyncs", full_resyncs(source), copies)
         expect("SORT", server.call("SORT", "integers", "BY", "w*", "STORE", "sorted"), 2)

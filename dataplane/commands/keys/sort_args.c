@@ -75,6 +75,9 @@ static int option_words(const struct slice *argv, uint32_t argc, uint32_t at)
 /* A pattern names keys that are not among the arguments. Returns true after an error reply. */
 static bool refuse_pattern(struct call *c, const char *option, struct slice pattern)
 {
+    /* It reads no key, and a standalone source has accepted it. */
+    if (call_is_applied(c) && !has_star(pattern))
+        return false;
     /* As in Redis, it is read as a glob, although only '*' is special to SORT. */
     if (c->worker->node->cluster && scan_pattern_slot(pattern) != key_slot(c->argv[1]))
         reply_errorf(c->reply, "ERR %s option of SORT denied in Cluster mode%s.", option,

@@ -268,7 +268,8 @@ static bool transaction_apply(struct receiver *r, const struct site_position *po
     if (x->failed)
         return true;
     if (l->session->reply.failed_within)
-        export_fail(x, "A command of the source has failed here, so the slots will be reconciled");
+        export_fail(x, "A command of the source has failed here (see failed_calls in INFO "
+                       "commandstats), so the slots will be reconciled");
     else if (l->session->reply.failed)
         export_fail(x, "This node has refused a transaction of the feed");
     bool postponed = l->session->flags & SESSION_MULTI;
