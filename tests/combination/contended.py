@@ -79,11 +79,16 @@ def listen(host, mix, done):
 
 
 def fail_allocations(servers, rng, done):
-    while not done.wait(0.02):
-        server = servers[0] if rng.random() < 0.8 else servers[-1]
-        server.allocator.fail(rng.randint(1, 300), run=rng.choice((1, 1, 1, 2, 30)))
-    for server in servers:
-        server.allocator.stop()
+    """Pauses after 20 s. With appendfsync always and a lost log, writers wait for an AOF rewrite, which the node
+    attempts every 5 s, and which rarely survives these failures."""
+    while not done.is_set():
+        until = time.monotonic() + 20
+        while not done.wait(0.02) and time.monotonic() < until:
+            server = servers[0] if rng.random() < 0.8 else servers[-1]
+            server.allocator.fail(rng.randint(1, 300), run=rng.choice((1, 1, 1, 2, 30)))
+        for server in servers:
+            server.allocator.stop()
+        done.wait(10)
 
 
 def rewrite_aof(host, mix, delay, done):
