@@ -534,15 +534,17 @@ static void eight_keys_run(const char *script)
     }
 }
 
-/* Returns true if writers are held after a change during a snapshot. maxmemory is then spare_mb
- * above the used memory, or unset if that is negative. */
-static bool is_held_after(const char *make, const char *change, int spare_mb)
+/* The scripts make a value, change it a little and change all of it. Returns true if writers are
+ * held after one or both changes during a snapshot. maxmemory is then spare_mb above the used
+ * memory, or unset if that is negative. */
+static bool is_held_after(const char *const scripts[3], int changes, int spare_mb)
 {
     char text[24];
     SAYS("FLUSHALL", OK);
-    eight_keys_run(make);
+    eight_keys_run(scripts[0]);
     slow_begin_with("16mb");
-    eight_keys_run(change);
+    for (int i = 1; i <= changes; i++)
+        eight_keys_run(scripts[i]);
     int64_t max = (int64_t)ks_used_bytes(test_worker(node, 0)->ks->shared) + spare_mb * (1 << 20);
     snprintf(text, sizeof(text), "%" PRId64, spare_mb < 0 ? 0 : max);
     test_node_config(node, "maxmemory", text);
@@ -571,11 +573,11 @@ static void test_duplicated_parts_count_above_maxmemory(void **state)
          "for i = 0, 399 do redis.call('SETRANGE', k, i * 10000, ('y'):rep(20)) end"},
     };
     for (size_t i = 0; i < 3; i++) {
-        assert_false(is_held_after(cases[i][0], cases[i][1], 1));
-        assert_true(is_held_after(cases[i][0], cases[i][2], 1));
+        assert_false(is_held_after(cases[i], 1, 1));
+        assert_true(is_held_after(cases[i], 2, 1));
     }
-    assert_false(is_held_after(cases[0][0], cases[0][2], 32));
-    assert_false(is_held_after(cases[0][0], cases[0][2], -1));
+    assert_false(is_held_after(cases[0], 2, 32));
+    assert_false(is_held_after(cases[0], 2, -1));
 }
 
 /* While a large value goes out for itself, others' records pile up behind it: it must go on. */
