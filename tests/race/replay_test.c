@@ -24,6 +24,8 @@
 static unsigned bursts; /* of each lcore; argv[1] */
 static unsigned lcores; /* argv[2] */
 
+static atomic_bool is_cut;
+
 /* Taken by the first lcore on the way. */
 struct picture {
     struct snapshot *snapshot;
@@ -112,6 +114,7 @@ static void on_cut(void *arg, uint64_t log_end)
 {
     struct picture *p = arg;
     p->log_end = log_end;
+    atomic_store(&is_cut, true);
     CHECK(chain_reader_open(&p->reader, snapshot_bytes(p->snapshot), 0));
 }
 
@@ -143,6 +146,9 @@ static void *racer_main(void *arg)
     disturb_pin(r->lcore);
     disturb_begin(&r->disturb);
     for (unsigned i = 0; i < bursts; i++) {
+        /* While one lcore is descheduled, the others could otherwise finish before the cut. */
+        while (i == bursts * 2 / 3 && !atomic_load(&is_cut))
+            racer_step(r);
         burst_push(r);
         if (r->picture && i == bursts / 3)
             picture_take(r);
