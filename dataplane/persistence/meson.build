@@ -35,7 +35,9 @@ endif
 foreach name : ['aof', 'load_threads', 'save', 'snapshot_race']
   node_race_tests += {'persistence/' + name: files(name + '_test.c')}
 endforeach
-node_tests += {'persistence/load': files('load_test.c')}
+foreach name : ['load', 'snapshot_memory']
+  node_tests += {'persistence/' + name: files(name + '_test.c')}
+endforeach
 
 if get_option('fuzz')
   fuzzers += executable('persistence_rdb_file_fuzz', 'testing/rdb_file_fuzz.c',

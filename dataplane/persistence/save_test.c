@@ -1,7 +1,6 @@
 /* BGSAVE, SAVE, save points, and what a disk that fails does to clients. Files are written by a
  * thread of their own, so the tests go on until it has ended. */
 #include <fcntl.h>
-#include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -372,56 +371,7 @@ static void test_a_failed_save_command_does_not_stop_writes(void **state)
 
 /* ---- readers of the snapshot itself ---- */
 
-static struct {
-    struct snapshot *snapshot;
-    struct byte_chain *bytes;
-    struct chain_reader reader;
-    bool ended, ok;
-} slow;
-
-static void on_cut(void *arg, uint64_t log_end)
-{
-    slow.bytes = snapshot_bytes(slow.snapshot);
-    assert_true(chain_reader_open(&slow.reader, slow.bytes, 0));
-}
-
-static void on_end(void *arg, bool ok)
-{
-    slow.ended = true;
-    slow.ok = ok;
-}
-
-static void slow_end(void)
-{
-    while (!slow.ended) {
-        chain_reader_skip(&slow.reader, chain_reader_peek(&slow.reader).len);
-        test_lcore_run(node, 0);
-        test_lcore_run(node, 1);
-    }
-    assert_true(slow.ok);
-    chain_reader_close(&slow.reader);
-    test_node_run(node);
-}
-
-static void slow_begin_with(const char *limit)
-{
-    const struct snapshot_options options = {.on_cut = on_cut, .on_end = on_end};
-    test_node_config(node, "enable-debug-command", "yes");
-    test_node_config(node, "rdbcompression", "no");
-    test_node_config(node, "snapshot-memory-limit", limit);
-    SAYS("DEBUG POPULATE 20000 key 1000", OK);
-    memset(&slow, 0, sizeof(slow));
-    slow.snapshot = snapshot_start(test_worker(node, 0), &options);
-    assert_non_null(slow.snapshot);
-    for (int i = 0; i < 10; i++)
-        test_node_run(node);
-    assert_false(slow.ended);
-}
-
-static void slow_begin(void)
-{
-    slow_begin_with("1mb");
-}
+#include "testing/slow_reader.h"
 
 /* Writers go on, until what they keep is as much again. */
 static void test_a_slow_reader_holds_it_back(void **state)
@@ -486,98 +436,6 @@ static void test_it_is_not_far_ahead(void **state)
     for (int i = 0; i < 500 && !slow.ended; i++)
         test_node_run(node);
     assert_true(slow.ended && slow.ok);
-}
-
-/* So many of LARGE_COUNT changes until writers are held. Keys have a letter and two digits. */
-#define LARGE_COUNT 60
-static int changes_until_held(const char *make, char key, const char *change)
-{
-    static char text[101000];
-    int i = 0;
-    for (; i < LARGE_COUNT; i++) {
-        int head = snprintf(text, sizeof(text), "*3\r\n$%zu\r\n%s\r\n$3\r\n%c%02d\r\n$100000\r\n",
-                            strlen(make), make, key, i);
-        memset(text + head, 'x', 100000);
-        memcpy(text + head + 100000, "\r\n", 2);
-        test_send(client, text, (size_t)head + 100002);
-    }
-    (void)test_replies(client, NULL);
-    slow_begin();
-    for (i = 0; i < LARGE_COUNT && !(test_worker(node, 0)->write_limits & WRITES_HELD); i++) {
-        snprintf(text, sizeof(text), change, i);
-        test_send(client, text, strlen(text));
-        test_node_run(node);
-    }
-    slow_end();
-    (void)test_replies(client, NULL);
-    return i;
-}
-
-/* What is handed over counts, but not what a value has in common with its next version. Up to half
- * of the megabyte are records of small keys. */
-static void test_large_values_are_kept(void **state)
-{
-    assert_in_range(changes_until_held("SET", 'a', "SET a%02d 1\r\n"), 5, 12);
-    assert_in_range(changes_until_held("RPUSH", 'b', "DEL b%02d\r\n"), 5, 12);
-    assert_int_equal(changes_until_held("SET", 'c', "SETRANGE c%02d 17 y\r\n"), LARGE_COUNT);
-}
-
-/* Runs Lua statements for each of eight keys, in a slot that a paused snapshot has not reached. */
-static void eight_keys_run(const char *script)
-{
-    char text[512];
-    for (int i = 0; i < 8; i++) {
-        snprintf(text, sizeof(text), "EVAL \"local k = KEYS[1] %s return 1\" 1 {a}%d\r\n", script,
-                 i);
-        test_send(client, text, strlen(text));
-        assert_string_equal(test_replies(client, NULL), ":1\r\n");
-    }
-}
-
-/* The scripts make a value, change it a little and change all of it. Returns true if writers are
- * held after one or both changes during a snapshot. maxmemory is then spare_mb above the used
- * memory, or unset if that is negative. */
-static bool is_held_after(const char *const scripts[3], int changes, int spare_mb)
-{
-    char text[24];
-    SAYS("FLUSHALL", OK);
-    eight_keys_run(scripts[0]);
-    slow_begin_with("16mb");
-    for (int i = 1; i <= changes; i++)
-        eight_keys_run(scripts[i]);
-    int64_t max = (int64_t)ks_used_bytes(test_worker(node, 0)->ks->shared) + spare_mb * (1 << 20);
-    snprintf(text, sizeof(text), "%" PRId64, spare_mb < 0 ? 0 : max);
-    test_node_config(node, "maxmemory", text);
-    for (int i = 0; i < 20; i++) {
-        test_node_advance(node, 1);
-        test_node_run(node);
-    }
-    bool held = test_worker(node, 0)->write_limits & WRITES_HELD;
-    slow_end();
-    test_node_config(node, "maxmemory", "0");
-    return held;
-}
-
-/* Each value has 4 MB. The long changes duplicate all of its parts, one after the other. */
-static void test_duplicated_parts_count_above_maxmemory(void **state)
-{
-    static const char *const cases[][3] = {
-        {"redis.call('BF.RESERVE', k, 0.01, 3000000) for i = 1, 600 do redis.call('BF.ADD', k, i) "
-         "end",
-         "redis.call('BF.ADD', k, 'one')", "for i = 1, 600 do redis.call('BF.ADD', k, -i) end"},
-        {"redis.call('JSON.SET', k, '$', '[' .. ('[' .. ('7,'):rep(999) .. '7],'):rep(2000) .. "
-         "'1]')",
-         "redis.call('JSON.SET', k, '$[5][0]', 8)",
-         "for i = 0, 1999 do redis.call('JSON.SET', k, '$[' .. i .. '][0]', 8) end"},
-        {"redis.call('SET', k, ('x'):rep(4000000))", "redis.call('SETRANGE', k, 17, 'y')",
-         "for i = 0, 399 do redis.call('SETRANGE', k, i * 10000, ('y'):rep(20)) end"},
-    };
-    for (size_t i = 0; i < 3; i++) {
-        assert_false(is_held_after(cases[i], 1, 1));
-        assert_true(is_held_after(cases[i], 2, 1));
-    }
-    assert_false(is_held_after(cases[0], 2, 32));
-    assert_false(is_held_after(cases[0], 2, -1));
 }
 
 /* While a large value goes out for itself, others' records pile up behind it: it must go on. */
@@ -839,8 +697,6 @@ int main(void)
         TEST(test_a_slow_reader_holds_it_back),
         TEST(test_a_script_changes_large_values),
         TEST(test_it_is_not_far_ahead),
-        TEST(test_large_values_are_kept),
-        TEST(test_duplicated_parts_count_above_maxmemory),
         TEST(test_large_values_among_writers),
         TEST(test_a_snapshot_is_given_up),
         TEST(test_writers_wait_behind_the_last_save),
