@@ -1,5 +1,5 @@
-/* Reads a primary's RESP2 reply to HELLO, in pieces of any size, and finds its JSON module in the
- * list of modules. Unlike INFO and MODULE LIST, HELLO needs no ACL permission.
+/* Parses a primary's RESP2 reply to HELLO incrementally, and finds its JSON module in the list of
+ * modules. Unlike INFO and MODULE LIST, HELLO needs no ACL permission.
  *
  * Pure; it allocates nothing. A zeroed struct is ready. A reply may have HELLO_REPLY_MAX_BYTES. */
 #pragma once
