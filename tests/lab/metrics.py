@@ -147,6 +147,8 @@ def certificate_expiry():
     expect("expiry", shown(), {"server": expiry("node.crt"), "client": expiry("old.crt"), "ca": expiry("ca.crt")})
     configure(ONE, "tls-cert-file", path("old.crt"), "tls-key-file", path("old.key"))
     expect("after a reload", shown()["server"], expiry("old.crt"))
+    configure(ONE, "tls-cert-file", path("client.crt"), "tls-key-file", path("client.key"))
+    expect("a certificate that outlives its CA", shown()["server"], expiry("ca.crt"))
 
 
 # ---- the server ----
