@@ -76,15 +76,11 @@ lab_long = ['bytes', 'cluster', 'cluster_failover', 'cluster_publish', 'cluster_
   'floating', 'follower', 'responder', 'peers', 'sentinel']
 # What one node shows of its port: a virtual machine has one that the node can take.
 lab_one_port = ['admin', 'capture', 'bad_frames', 'bad_resp', 'bytes', 'nics', 'pci_links', 'reopen']
-# Priorities of the tests that run first. Packets pile up in front of qemu's idle multi-queue NICs, and after such a
-# backlog, qemu 7.2 with software RSS appears to stop reading some of the host's queues. So the tests that use all four
-# queues precede those that use two.
-lab_first = {'loadgen': 33, 'nics': 32, 'pci_links': 31, 'reopen': 30}
 foreach name, command : lab_tests
   priority = name in lab_long ? 10 : 0
   test('lab/' + name, command[0], suite: name in lab_one_port ? ['lab', 'vm'] : 'lab', env: tests_env,
     timeout: 600, depends: name == 'installed' ? [slotwire, loadgen] : slotwire,
-    priority: lab_first.get(name, priority))
+    priority: priority)
 endforeach
 
 vhost_bridge = executable('vhost_bridge', 'lab/vhost_bridge.c', build_by_default: false,
@@ -99,7 +95,7 @@ foreach part : ['access', 'listeners', 'replication', 'mixed', 'addresses', 'cra
     depends: slotwire)
 endforeach
 test('lab/loadgen', files('lab/loadgen.sh'), suite: ['lab', 'vm'], env: tests_env, timeout: 600,
-  depends: [slotwire, loadgen], priority: lab_first['loadgen'])
+  depends: [slotwire, loadgen])
 
 # A replica of Redis 8 and of Valkey 9.
 foreach name : ['later_primaries', 'atomic_migration']
