@@ -24,6 +24,8 @@ trap 'exit 130' INT TERM
 fail() { echo "FAIL: $*"; exit 1; }
 read_file() { /usr/bin/python3 "$root/tests/lab/capture.py" "$@"; }
 cli() { lab exec timeout 20 redis-cli -h 10.77.0.1 "$@"; }
+# On an emulated CPU, a few commands can outlast the default limit of a minute.
+start() { cli capture start file "$@" seconds 3600; }
 expect() { # WANTED CMD...
   local wanted=$1 got; shift
   got=$("$@") || true
@@ -52,11 +54,12 @@ lab up 1 standalone
 expect none field state
 
 echo "what redis-cli said and heard"
-expect "$dir/talk.pcapng" cli capture start file talk.pcapng
+expect "$dir/talk.pcapng" start talk.pcapng
 expect running field state
 expect OK cli set captured-key captured-value
 expect captured-value cli get captured-key
-cli capture stop | grep -q "capture_end:stopped" || fail "STOP does not say how it ended"
+reply=$(cli capture stop)
+[[ $reply == *capture_end:stopped* ]] || fail "STOP does not say how it ended: $reply"
 expect ended field state
 expect 0 field dropped
 expect 600 stat -c %a "$dir/talk.pcapng"
@@ -66,14 +69,14 @@ if command -v tcpdump > /dev/null; then
 fi
 
 echo "a load, while it is captured and cut"
-cli capture start file load.pcapng snaplen 64 packets 2000 queue 65536 > /dev/null
+start load.pcapng snaplen 64 packets 2000 queue 65536 > /dev/null
 lab exec timeout 60 redis-benchmark -h 10.77.0.1 -q -n 5000 -c 20 -t set,get > /dev/null
 await end packets
 expect 2000 field packets
 [ "$(field truncated)" -gt 0 ] || fail "nothing was cut"
 
 echo "other bounds"
-cli capture start file b.pcapng bytes 10000 > /dev/null
+start b.pcapng bytes 10000 > /dev/null
 lab exec timeout 60 redis-benchmark -h 10.77.0.1 -q -n 1000 -t ping > /dev/null
 await end bytes
 [ "$(stat -c %s "$dir/b.pcapng")" -le 10000 ] || fail "the file is too long"
@@ -92,7 +95,7 @@ cli capture stop > /dev/null
 
 echo "a full disk"
 expect OK cli config set dir "$small"
-cli capture start file full.pcapng > /dev/null
+start full.pcapng > /dev/null
 lab exec timeout 60 redis-benchmark -h 10.77.0.1 -q -n 2000 -t set -d 500 > /dev/null
 await end "write error"
 expect "No space left on device" field error
@@ -102,7 +105,7 @@ expect OK cli config set dir "$dir"
 hang() {
   echo "a disk that does not answer: the capture loses packets, clients notice nothing"
   expect OK cli config set dir "$stuck"
-  cli capture start file stuck.pcapng > /dev/null
+  start stuck.pcapng > /dev/null
   fsfreeze -f "$stuck"
   lab exec timeout 60 redis-benchmark -h 10.77.0.1 -q -n 3000 -c 20 -t set,get > /dev/null
   expect running field state
@@ -120,7 +123,7 @@ hang() {
 if mountpoint -q "$stuck"; then hang; fi
 
 echo "the end of the node ends a capture in order"
-cli capture start file last.pcapng > /dev/null
+start last.pcapng > /dev/null
 lab node 1 stop
 read_file "$dir/last.pcapng" - --any || fail "the last file is not whole"
 lab node 1 start
