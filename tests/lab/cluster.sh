@@ -114,7 +114,11 @@ id=$(cli 3 cluster myid)
 death_is_logged() { grep -q "The process of node $2 has died" "/tmp/slotwire-$SLOTWIRE_LAB/node-$1/slotwire.log"; }
 within 30 "all five are linked" known_by_all 5
 lab node 3 kill
-for n in 1 2; do within 30 "the guard process has notified node $n" death_is_logged $n "$id"; done
+if grep -q "slotwire-guard: Function not implemented" "/tmp/slotwire-$SLOTWIRE_LAB/node-3/slotwire.log"; then
+  echo "skipped: the guard process needs robust futexes, which qemu-user lacks"
+else
+  for n in 1 2; do within 30 "the guard process has notified node $n" death_is_logged $n "$id"; done
+fi
 within 20 "nodes, stock ones too, call it failed" all_know "*,fail *"
 within 30 "without its slots the cluster is down" is_down 1
 [[ $(cli 1 get key1) == "CLUSTERDOWN The cluster is down" || $(cli 1 get key2) == "CLUSTERDOWN The cluster is down" ]] ||
