@@ -10,7 +10,6 @@ excluded=(
   keyspace/ks_memory       # the same
   cluster/nodes_file       # ptrace()
   drivers/port_tap         # the socket option PACKET_IGNORE_OUTGOING
-  lab/aof_peers            # /proc/PID/exe of a node, which is qemu
   lab/out_of_memory_copies # a data limit that spares qemu itself
   lab/vlan                 # slotwire-guard
   main/doctor              # a second user in the user namespace

@@ -4,13 +4,12 @@ import re
 import shutil
 import subprocess
 
-from cluster import ROOT, Failed, Ours, expect, within
+from cluster import BINARY, ROOT, Failed, Ours, expect, within
 from failing_allocator import FailingAllocator
 from resp import Closed, Error
 from stock import Stock, info
 
 LAB_DIR = os.environ["LAB_DIR"]
-BINARY = os.environ.get("SLOTWIRE_BINARY") or os.path.join(os.environ.get("SLOTWIRE_BUILD", os.path.join(ROOT, "build")), "main", "slotwire")
 CRASH = re.compile(r"check failed|Sanitizer|runtime error|crashed by signal", re.I)
 STOPPED_FOR_MEMORY = re.compile(r"Replication has stopped: .*(?:out of|no) memory")
 PATIENCE = 60

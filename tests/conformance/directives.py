@@ -9,8 +9,7 @@ import subprocess
 import tempfile
 
 from aof_node import NODE, connect, lab
-from cluster import expect, within
-from kernel_node import BINARY
+from cluster import BINARY, expect, within
 from resp import Client, Error
 from stock import Stock
 

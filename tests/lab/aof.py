@@ -17,7 +17,7 @@ import failing_allocator  # noqa: E402
 import held  # noqa: E402
 from aof_node import (FOLDER, HOST, LAB, NODE, check_folder, connect, lab, last_file, persistence, restart,  # noqa: E402
                       rewrite, rewritten)
-from cluster import Failed, Ours, await_link, expect, within  # noqa: E402
+from cluster import BINARY, Failed, Ours, await_link, expect, within  # noqa: E402
 from resp import Client, Closed  # noqa: E402
 from stock import Stock, info  # noqa: E402
 
@@ -520,8 +520,7 @@ def shared():
     """A second node in the same folder would write the same file: it does not start."""
     client = kept()
     fill(client, "shared")
-    binary = "/proc/%d/exe" % int(node_pid())
-    second = subprocess.run([binary, "--nic", "tap:second", "--ip", "10.77.0.9/24", "--dir", NODE,
+    second = subprocess.run([BINARY, "--nic", "tap:second", "--ip", "10.77.0.9/24", "--dir", NODE,
                              "--appendonly", "yes"], check=False, timeout=15, stdout=subprocess.PIPE,
                             stderr=subprocess.STDOUT, text=True)
     expect("the second node's exit code", second.returncode, 1)

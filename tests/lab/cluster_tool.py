@@ -13,13 +13,12 @@ import threading
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import failure_domains
 import tls
-from cluster import (ROOT, SLOTS, STOCK_IP, Failed, Ours, Stock, all_ok, await_link, end_stock, end_with, expect, slot_owners, slot_tags,
+from cluster import (BINARY, SLOTS, STOCK_IP, Failed, Ours, Stock, all_ok, await_link, end_stock, end_with, expect, slot_owners, slot_tags,
                      stock_nodes, within)
 from resp import Client, Error
 from slot_jobs import ATTEMPTS, TIME_LIMITS
 from stock import info
 
-BINARY = os.environ.get("SLOTWIRE_BINARY") or os.path.join(os.environ.get("SLOTWIRE_BUILD", os.path.join(ROOT, "build")), "main", "slotwire")
 ENVIRONMENT = {name: value for name, value in os.environ.items() if name not in ("SLOTWIRE_PASSWORD", "REDISCLI_AUTH")} | {"TERM": "xterm"}
 TAGS = {slot: "{%s}" % tag.decode() for slot, tag in slot_tags().items()}
 # As in docs/reference/command-line.md.

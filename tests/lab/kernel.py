@@ -14,8 +14,8 @@ import tempfile
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import cluster  # noqa: E402
 from blocked import leave_behind_input  # noqa: E402
-from cluster import Ours, all_ok, await_link, end_with, expect, on_owners, promote, tool_ok, within  # noqa: E402
-from kernel_node import BINARY, Host, Kernel, run  # noqa: E402
+from cluster import BINARY, Ours, all_ok, await_link, end_with, expect, on_owners, promote, tool_ok, within  # noqa: E402
+from kernel_node import Host, Kernel, run  # noqa: E402
 from resp import Client, Closed  # noqa: E402
 from stock import Stock, info  # noqa: E402
 

@@ -7,8 +7,8 @@ import subprocess
 import threading
 import time
 
-from cluster import Failed, all_ok, await_link, expect, ok, within
-from cluster_cli import BINARY, run
+from cluster import BINARY, Failed, all_ok, await_link, expect, ok, within
+from cluster_cli import run
 from resp import Client, Closed, Error
 from seed import default_seed
 from sites import DURABLE, SYNC, await_reply, run_cases

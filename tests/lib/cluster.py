@@ -14,6 +14,8 @@ from resp import Client, Closed, Error
 SLOTS = 16384
 STOCK_IP = "10.77.0.254"
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
+BINARY = os.environ.get("SLOTWIRE_BINARY") or os.path.join(
+    os.environ.get("SLOTWIRE_BUILD", os.path.join(ROOT, "build")), "main", "slotwire")
 
 
 class Failed(Exception):

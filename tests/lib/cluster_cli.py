@@ -5,9 +5,8 @@ import subprocess
 import threading
 import time
 
-from cluster import ROOT, Failed, within
+from cluster import BINARY, Failed, within
 
-BINARY = os.environ.get("SLOTWIRE_BINARY") or os.path.join(os.environ.get("SLOTWIRE_BUILD", os.path.join(ROOT, "build")), "main", "slotwire")
 ENVIRONMENT = {name: value for name, value in os.environ.items() if name not in ("SLOTWIRE_PASSWORD", "REDISCLI_AUTH")}
 AT_RISK = 4
 

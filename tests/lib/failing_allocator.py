@@ -15,6 +15,8 @@ import os
 import shlex
 import tempfile
 
+from cluster import BINARY
+
 
 class Control(ctypes.Structure):
     """The same layout as struct control in failing_allocator.c."""
@@ -82,7 +84,7 @@ class FailingAllocator(Schedule):
 def allocator_of(node, module):
     """Restarts a lab's node with a failing allocator, and returns that. A simulated lab ignores the module."""
     allocator = FailingAllocator(module, os.environ["LAB_DIR"])
-    wrapper = allocator.wrapper(os.readlink("/proc/%d/exe" % node.pid()))
+    wrapper = allocator.wrapper(BINARY)
     node.lab("stop")
     node.lab("start", SLOTWIRE_BINARY=wrapper)
     return allocator

@@ -8,11 +8,9 @@ import subprocess
 import sys
 import tempfile
 
-from cluster import ROOT, Failed, Node, within
+from cluster import BINARY, Failed, Node, within
 from resp import Client
 
-BINARY = os.environ.get("SLOTWIRE_BINARY") or os.path.join(
-    os.environ.get("SLOTWIRE_BUILD", os.path.join(ROOT, "build")), "main", "slotwire")
 NOBODY = 65534
 CLONE_NEWNET = 0x40000000
 
