@@ -261,29 +261,8 @@ def rotation(jobs: Sequence[Job], commit: str, costs: Costs) -> list[Job]:
     return ring[first:] + ring[:first]
 
 
-class CiPlan(NamedTuple):
-    fixed: list[Job]
-    covering: list[Job]
-    rotating: list[Job]
-    omitted: list[Job]
-    crowded_out: list[Job]  # the omitted tests that cover the changes
-    summary: str
-    problems: list[str]  # the budget check fails if there are any
-
-
-def ci_plan(full: Sequence[Job], fixed: list[Job], costs: Costs, changes: tuple[str, Sequence[str]], covers: Rows) -> CiPlan:
-    """`changes` has the commit, and the files changed since the base, newest first."""
-    commit, changed = changes
-    listed = select(full, [selector for row in covers for selector in row[1:]])  # rejects the names of removed tests
-    for job in fixed:
-        costs.add(job)
-    fixed_build_s, fixed_test_s = costs.build_s, costs.test_s
-    limit_s = costs.total_s + SELECTED_BUDGET_S
-    optional = sorted(without(full, fixed), key=lambda job: (costs.run_s(job), job.key))
-
-    # The queue that has used the least time is next, so that every changed directory gets its share.
-    first: dict[str, Job] = {}
-    wanted = covering(optional, changed, covers)
+def take_turns(wanted: Sequence[Sequence[Job]], taken: dict[str, Job], costs: Costs, limit_s: float) -> None:
+    """Adds the jobs that fit to `taken`. The queue that has used the least time is next, so that each gets its share."""
     queues = {i: iter(queue) for i, queue in enumerate(wanted)}
     used_s = dict.fromkeys(queues, 0.0)
     while queues:
@@ -291,10 +270,41 @@ def ci_plan(full: Sequence[Job], fixed: list[Job], costs: Costs, changes: tuple[
         candidate = next(queues[turn], None)
         if candidate is None:
             del queues[turn]
-        elif candidate.key not in first and costs.add(candidate, limit_s):
-            first[candidate.key] = candidate
+        elif candidate.key not in taken and costs.add(candidate, limit_s):
+            taken[candidate.key] = candidate
             used_s[turn] += costs.run_s(candidate)
-    rotating = [job for job in rotation(optional, commit, costs) if job.key not in first and costs.add(job, limit_s)]
+
+
+class Changes(NamedTuple):
+    """The lists have changed files, newest first."""
+    commit: str
+    submitted: Sequence[str]
+    earlier: Sequence[str] = ()  # since the last full pass
+
+
+class CiPlan(NamedTuple):
+    fixed: list[Job]
+    covering: list[Job]
+    rotating: list[Job]
+    omitted: list[Job]
+    crowded_out: list[Job]  # the omitted tests that cover the submitted change
+    summary: str
+    problems: list[str]  # the budget check fails if there are any
+
+
+def ci_plan(full: Sequence[Job], fixed: list[Job], costs: Costs, changes: Changes, covers: Rows) -> CiPlan:
+    listed = select(full, [selector for row in covers for selector in row[1:]])  # rejects the names of removed tests
+    for job in fixed:
+        costs.add(job)
+    fixed_build_s, fixed_test_s = costs.build_s, costs.test_s
+    limit_s = costs.total_s + SELECTED_BUDGET_S
+    optional = sorted(without(full, fixed), key=lambda job: (costs.run_s(job), job.key))
+
+    first: dict[str, Job] = {}
+    wanted = covering(optional, changes.submitted, covers)
+    take_turns(wanted, first, costs, limit_s)
+    take_turns(covering(optional, changes.earlier, covers), first, costs, limit_s)
+    rotating = [job for job in rotation(optional, changes.commit, costs) if job.key not in first and costs.add(job, limit_s)]
 
     fixed_s = CONFIGURE_S + fixed_build_s + fixed_test_s
     required = [job.key for job in full] + [f"{kind}:{build}" for build in costs.graphs for kind in ("compile", "link")]

@@ -26,6 +26,7 @@ DURATIONS_HEADER = """\
 # Rows have wall time and CPU time in seconds. "compile" is for 1 MB of source, and "link" for 100 programs.
 """
 LONG_SUITES = "check unit sim nodesim port lab conformance interop race sanitize fuzz debian13 package vm".split()
+SUBMISSION_S = 4 * 3600
 COMMITS_WITHOUT_BASE = 20
 
 
@@ -41,6 +42,19 @@ def git(*arguments: str) -> list[str]:
     env = dict(os.environ, GIT_CONFIG_COUNT="1", GIT_CONFIG_KEY_0="safe.directory", GIT_CONFIG_VALUE_0=str(ROOT))
     result = subprocess.run(command, env=env, capture_output=True, text=True) if shutil.which("git") else None
     return [line for line in result.stdout.splitlines() if line] if result and result.returncode == 0 else []
+
+
+def changed_files(commits: str) -> list[str]:
+    return git("log", "--name-only", "--no-renames", "--format=", commits)
+
+
+def submitted_commits() -> str:
+    """Returns an argument for git log. A fresh clone has no record of its base, so the commit times decide there."""
+    for base in filter(None, (os.environ.get("SLOTWIRE_BASE"), "@{upstream}")):
+        if git("rev-list", "-1", f"{base}..HEAD"):
+            return f"{base}..HEAD"
+    newest_s = int("".join(git("log", "-1", "--format=%ct")) or SUBMISSION_S)
+    return f"--max-age={newest_s - SUBMISSION_S}"
 
 
 def show(title: str, jobs: Sequence[Job]) -> None:
@@ -149,15 +163,17 @@ class Run:
     def ci_plan(self) -> plan.CiPlan:
         known = self.full_pass and git("rev-parse", "--verify", self.full_pass + "^{commit}")
         since = f"{self.full_pass}..HEAD" if known else f"-{COMMITS_WITHOUT_BASE}"
-        changed = git("diff", "--name-only", "HEAD") + git("log", "--name-only", "--no-renames", "--format=", since)
-        print(f"{len(set(changed))} files have changed", f"since the full pass on {self.full_pass[:8]}" if known else
+        submitted = git("diff", "--name-only", "HEAD") + changed_files(submitted_commits())
+        changes = plan.Changes(self.commit, submitted, changed_files(since))
+        print(f"the submitted change has {len(set(submitted))} files; {len(set(changes.earlier))} have changed",
+              f"since the full pass on {self.full_pass[:8]}" if known else
               f"in the last {COMMITS_WITHOUT_BASE} commits; the history has no recorded full pass")
         full = plan.full_tier(self.catalog, self.lists)
         costs = plan.Costs(self.durations, {build: builds.graph(build) for build in ("plain", "asan", "tsan", "nodesim")})
-        result = plan.ci_plan(full, plan.fixed_part(full, self.lists), costs, (self.commit, changed), rows("covers"))
+        result = plan.ci_plan(full, plan.fixed_part(full, self.lists), costs, changes, rows("covers"))
         show("selected for these changes", result.covering)
         show("selected by rotation", result.rotating)
-        show("left out, although they cover these changes", result.crowded_out)
+        show("left out, although they cover the submitted change", result.crowded_out)
         show("left out otherwise", plan.without(result.omitted, result.crowded_out))
         self.say(result.summary)
         if result.problems:

@@ -31,8 +31,8 @@ def costs(durations=DURATIONS):
     return plan.Costs(durations, {"plain": GRAPH, "asan": GRAPH})
 
 
-def ci(changed=(), commit="a", durations=DURATIONS, covers=COVERS):
-    return plan.ci_plan(FULL, [UNIT], costs(durations), (commit, changed), covers)
+def ci(changed=(), commit="a", durations=DURATIONS, covers=COVERS, earlier=()):
+    return plan.ci_plan(FULL, [UNIT], costs(durations), plan.Changes(commit, changed, earlier), covers)
 
 
 def keys(jobs):
@@ -108,11 +108,17 @@ class Budget(unittest.TestCase):
             self.assertIn("the fixed part takes", problem)
         self.assertRaises(plan.PlanError, ci, covers=[["tcp", "lab/renamed"]])
 
+    def test_the_submitted_change_precedes_earlier_ones(self):
+        alone = keys(ci(["net/a.c"]).covering)
+        both = keys(ci(["net/a.c"], earlier=["tcp/a.c", "rest/a.c"]).covering)
+        self.assertEqual(both[:len(alone)], alone)
+        self.assertGreater(len(both), len(alone))
+
     def test_real_processes_need_a_directory(self):
         problem, = ci(covers=[["tcp", "lab/[012]?", "lab/3[0-8]"]]).problems
         self.assertIn("no change to the code selects asan:lab/39", problem)
         stored = Job("asan", "tcp/port", ("port",), sources=("tcp/port_test.c",))
-        result = plan.ci_plan([stored, LABS[0]], [LABS[0]], costs({**DURATIONS, stored.key: Duration(1, 1)}), ("a", []), [])
+        result = plan.ci_plan([stored, LABS[0]], [LABS[0]], costs({**DURATIONS, stored.key: Duration(1, 1)}), plan.Changes("a", []), [])
         self.assertEqual(result.problems, [])
 
     def test_recording_ignores_noise(self):

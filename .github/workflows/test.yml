@@ -36,3 +36,5 @@ jobs:
       # The tests install their own dependencies.
       - name: Run the fixed and the selected tests
         run: .ci/run
+        env:
+          SLOTWIRE_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
