@@ -90,6 +90,11 @@ void lab_fill_disk(unsigned host, bool full)
     hosts[host].disk_full = full;
 }
 
+void lab_fail_syncs(unsigned host, int error)
+{
+    hosts[host].sync_error = error;
+}
+
 void lab_hang_disk(unsigned host, bool syncs, bool changes)
 {
     hosts[host].syncs_hang = syncs;

@@ -1,5 +1,6 @@
 """Simulated processes, and what scripts/lab does with the nodes."""
 import contextlib
+import errno
 import os
 import re
 import signal
@@ -107,8 +108,12 @@ class Node:
     def fill_disk(self):
         c.lab_fill_disk(self.number - 1, True)
 
+    def fail_syncs(self):
+        c.lab_fail_syncs(self.number - 1, errno.EIO)
+
     def free_disk(self):
-        """Ends fill_disk, slow_syncs, hang_syncs and hang_disk."""
+        """Ends fill_disk, fail_syncs, slow_syncs, hang_syncs and hang_disk."""
+        c.lab_fail_syncs(self.number - 1, 0)
         c.lab_sync_time(self.number - 1, 1)
         c.lab_fill_disk(self.number - 1, False)
         c.lab_hang_disk(self.number - 1, False, False)

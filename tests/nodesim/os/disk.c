@@ -37,12 +37,15 @@ void inode_write(struct inode *inode, size_t at, const void *bytes, size_t len)
 {
     inode->dirty_from = smaller(inode->dirty_from, smaller(at, inode->data.len));
     text_put(&inode->data, at, bytes, len);
+    if (at < inode->dropped.len)
+        memset(inode->dropped.data + at, 0, smaller(len, inode->dropped.len - at));
 }
 
 void inode_resize(struct inode *inode, size_t len)
 {
     inode->dirty_from = smaller(inode->dirty_from, smaller(len, inode->data.len));
     inode->truncated |= len < inode->synced.len;
+    inode->dropped.len = smaller(inode->dropped.len, len);
     text_resize(&inode->data, len);
 }
 
@@ -54,9 +57,33 @@ void inode_sync(struct inode *inode, size_t len)
         return;
     if (inode->truncated)
         text_resize(&inode->synced, from);
-    text_put(&inode->synced, from, inode->data.data + from, len - from);
+    if (len > inode->synced.len)
+        text_resize(&inode->synced, len);
+    for (; from < smaller(len, inode->dropped.len); from++)
+        if (!inode->dropped.data[from])
+            inode->synced.data[from] = inode->data.data[from];
+    if (from < len)
+        text_put(&inode->synced, from, inode->data.data + from, len - from);
     inode->dirty_from = len < inode->data.len ? len : SIZE_MAX;
     inode->truncated = false;
+}
+
+void inode_sync_fail(struct inode *inode, int error)
+{
+    inode->sync_failures++;
+    inode->sync_error = error;
+    if (inode->dirty_from >= inode->data.len)
+        return;
+    text_resize(&inode->dropped, inode->data.len);
+    memset(inode->dropped.data + inode->dirty_from, 1, inode->data.len - inode->dirty_from);
+}
+
+void inode_evict(struct inode *inode)
+{
+    for (size_t i = 0; i < inode->dropped.len; i++)
+        if (inode->dropped.data[i])
+            inode->data.data[i] = i < inode->synced.len ? inode->synced.data[i] : '\0';
+    inode->dropped.len = 0;
 }
 
 static void inode_power_cut(struct inode *inode)
@@ -70,7 +97,7 @@ static void inode_power_cut(struct inode *inode)
         if (tuning.zeroes_torn_tails && len > inode->synced.len && os_below(2))
             text_resize(&inode->synced, len);
     }
-    inode->data.len = 0;
+    inode->data.len = inode->dropped.len = 0;
     text_put(&inode->data, 0, inode->synced.data, inode->synced.len);
     inode->dirty_from = SIZE_MAX;
     inode->truncated = false;

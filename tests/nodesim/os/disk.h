@@ -1,18 +1,23 @@
 /* A file system in memory, with the durability that POSIX promises and no more: a file's data
  * survives a power cut after its fsync(), and its name after that of its directory. Of the rest, a
- * prefix survives. Inodes are never freed. */
+ * prefix survives. Inodes are never freed.
+ *
+ * As in Linux, a failed sync marks the unsynced bytes clean. Reads still return them, but no later
+ * sync stores them unless they are written again. */
 #pragma once
 #include "kernel.h"
 
-#define PATH_SIZE 160
 #define NAMES_MAX 256
 
 struct inode {
     uint64_t number;
     bool is_directory;
     struct text data, synced;
-    size_t dirty_from; /* `data` and `synced` are equal before it; SIZE_MAX: everywhere */
-    bool truncated;    /* since the last sync */
+    size_t dirty_from;   /* a sync has nothing to store before it; SIZE_MAX: nothing at all */
+    struct text dropped; /* nonzero for each byte of `data` that a failed sync has marked clean */
+    unsigned sync_failures; /* each descriptor that was open reports the last one once */
+    int sync_error;
+    bool truncated; /* since the last sync */
     int64_t born_ns, modified_ns, changed_ns;
     const void *lock_owner;
 };
@@ -37,6 +42,9 @@ void inode_write(struct inode *inode, size_t at, const void *bytes, size_t len);
 void inode_resize(struct inode *inode, size_t len);
 /* Makes the first len bytes durable. */
 void inode_sync(struct inode *inode, size_t len);
+void inode_sync_fail(struct inode *inode, int error);
+/* Evicts the clean pages, so that reads return the disk's version of the dropped bytes. */
+void inode_evict(struct inode *inode);
 
 struct inode *disk_find(const struct disk *disk, const char *path);
 /* Gives `path` to the inode, or removes it, and removes `former` too unless that is NULL. */

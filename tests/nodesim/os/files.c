@@ -12,6 +12,7 @@ struct open_file {
     struct inode *inode;
     char path[PATH_SIZE];
     size_t offset;
+    unsigned sync_failures; /* of the inode, that it has reported or that preceded it */
 };
 
 static const struct file_ops open_file_ops;
@@ -44,7 +45,9 @@ static struct inode *resolve(int directory, const char *name, char path[PATH_SIZ
     char joined[2 * PATH_SIZE + 2], *rest;
     size_t len = 0;
     snprintf(joined, sizeof(joined), "%s/%.*s",
-             name[0] == '/' || directory == AT_FDCWD ? "" : open_file_get(directory)->path,
+             name[0] == '/'          ? ""
+             : directory == AT_FDCWD ? current->process->directory
+                                     : open_file_get(directory)->path,
              PATH_SIZE, name);
     strcpy(path, "/");
     for (char *part = strtok_r(joined, "/", &rest); part; part = strtok_r(NULL, "/", &rest)) {
@@ -152,6 +155,7 @@ int os_openat(int directory, const char *name, int flags, ...)
     }
     struct open_file *f = calloc(1, sizeof(*f));
     f->inode = inode;
+    f->sync_failures = inode->sync_failures;
     strcpy(f->path, path);
     return file_install(current->process, &f->file, &open_file_ops, flags);
 }
@@ -214,6 +218,12 @@ int os_fsync(int fd)
     disk_access(host()->sync_ns / 2 + os_below(host()->sync_ns));
     while (host()->syncs_hang)
         sleep_ns(5 * MS);
+    if (host()->sync_error != 0)
+        inode_sync_fail(f->inode, host()->sync_error);
+    if (f->sync_failures != f->inode->sync_failures) {
+        f->sync_failures = f->inode->sync_failures;
+        return refuse(f->inode->sync_error);
+    }
     if (f->inode->is_directory)
         disk_sync_directory(host()->disk, f->path);
     else
@@ -222,6 +232,13 @@ int os_fsync(int fd)
 }
 
 int os_fdatasync(int fd) __attribute__((alias("os_fsync")));
+
+int os_posix_fadvise(int fd, off_t at, off_t len, int advice)
+{
+    if (advice == POSIX_FADV_DONTNEED)
+        inode_evict(open_file_get(fd)->inode);
+    return 0;
+}
 
 int os_flock(int fd, int operation)
 {
@@ -402,12 +419,16 @@ ssize_t os_readlink(const char *path, char *to, size_t size)
 int os_chdir(const char *name)
 {
     char path[PATH_SIZE];
-    return resolve(AT_FDCWD, name, path) != NULL && strcmp(path, "/") == 0 ? 0 : refuse(EACCES);
+    const struct inode *inode = resolve(AT_FDCWD, name, path);
+    if (inode == NULL || !inode->is_directory)
+        return refuse(inode == NULL ? ENOENT : ENOTDIR);
+    strcpy(current->process->directory, path);
+    return 0;
 }
 
 char *os_getcwd(char *path, size_t size)
 {
-    return strcpy(path, "/");
+    return os_realpath(".", path);
 }
 
 /* ---- reading directories ---- */

@@ -9,6 +9,7 @@
 #include "check.h"
 #include "os.h"
 
+#define PATH_SIZE 160
 #define FILES_MAX 2048
 #define STACK_BYTES (1 << 20)
 #define THREAD_LOCALS_MAX 4096
@@ -78,6 +79,7 @@ struct process {
     struct thread *threads, *locals_owner;
     struct file *files[FILES_MAX];
     char **argv, **env;
+    char directory[PATH_SIZE]; /* the working directory; "" is the root */
     uint64_t paused_until_ns, rcu_phase;
     unsigned rcu_waiters, pending_signals;
     bool exiting;

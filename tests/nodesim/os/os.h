@@ -39,6 +39,7 @@ struct host {
     uint64_t latency_to_ns[HOSTS_MAX];   /* the same for those to one host */
     struct disk *disk;
     bool disk_full;
+    int sync_error; /* the errno of every sync; 0: none */
     uint64_t disk_hangs_until_ns, sync_ns;
     bool syncs_hang, changes_hang;    /* until they are cleared */
     unsigned allocation_fails_one_in; /* 0: none */
