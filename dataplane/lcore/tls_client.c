@@ -16,7 +16,7 @@ static void on_identified(struct stream *stream, const struct tls_names *names)
     for (uint32_t i = 0; i < names->count; i++) {
         const struct users_row *row = users_find(users, names->names[i]);
         if (row && row->rules->enabled) {
-            if (!session_log_in(s, users, row)) {
+            if (!session_log_in(s, users, row, 0)) {
                 reply_error(&s->reply, REPLY_USER_FULL);
                 session_close(s, true);
             }

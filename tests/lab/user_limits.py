@@ -180,6 +180,49 @@ def messages_are_free():
     assert stat("bytes") < 200
 
 
+def charged_bytes():
+    time.sleep(2)  # the lcores publish their counters periodically
+    return stat("bytes")
+
+
+def pushes_are_free():
+    """Also during a blocking command, and while the gate holds them."""
+    name = "{b}" + "x" * 2000
+    limit("max-bytes-per-second=100k")
+    for policy in "always", "everysec":
+        ok(NODE, "CONFIG", "SET", "appendfsync", policy)
+        for command in ["SUBSCRIBE", "news"], ["CLIENT", "TRACKING", "ON", "BCAST"], ["MONITOR"]:
+            client, waits = login(), command != ["MONITOR"]
+            client.pipeline([["HELLO", 3], command])
+            before = charged_bytes()
+            if waits:
+                client.send("BLPOP", KEY, 0)
+                await_blocked(1)
+            NODE.pipeline([["SET", name, 1], ["PUBLISH", "news", name]] * 5)
+            time.sleep(0.01)
+            NODE.call("RPUSH", KEY, "y" * 1000)
+            charged = charged_bytes() - before
+            assert client.sock.recv(1 << 20).count(name.encode()) >= 5, command
+            assert 1000 < charged < 1100 if waits else charged == 0, (policy, command, charged)
+            client.close()
+            NODE.call("DEL", KEY, name)
+
+
+def logins_in_a_transaction():
+    """Each user pays for its own replies, also if EXEC is time-sliced."""
+    limit("max-bytes-per-second=10mb")
+    for first in ["PING"], ["SUBSCRIBE", "news"]:
+        for elements in 100, 10000:
+            NODE.pipeline([["DEL", KEY], ["RPUSH", KEY, *["x" * 13] * elements]])
+            client, read = login(), ["LRANGE", KEY, 0, -1]
+            client.pipeline([["HELLO", 3], first])
+            before = charged_bytes()
+            client.pipeline([["MULTI"], read, ["AUTH", "admin", "any"], read, ["AUTH", "app", "any"], read,
+                             ["AUTH", "admin", "any"], ["EXEC"]])
+            extra = charged_bytes() - before - 2 * 20 * elements
+            assert 0 < extra < 500, (first, elements, extra)
+
+
 def operator():
     def throttled(count):
         limit("max-bytes-per-second=1")
@@ -270,7 +313,7 @@ def main():
         ok(node, "ACL", "SETUSER", "admin", "on", "nopass", "~*", "&*", "+@all")
         ok(node, "AUTH", "admin", "any")
     for scenario in (default_user, connections, requests, byte_rate, held_replies, impatient_clients, messages_are_free,
-                     operator, cluster_databases, replication, restart):
+                     pushes_are_free, logins_in_a_transaction, operator, cluster_databases, replication, restart):
         scenario()
         NODE.pipeline([["ACL", "DELUSER", "app"], ["DEL", KEY]])
 

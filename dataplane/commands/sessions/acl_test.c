@@ -51,7 +51,7 @@ static void test_log_in_during_change(void **state)
     const struct users_row *row = users_authenticate(users, slice_str("ann"), slice_str("a"));
     assert_non_null(row);
     users_publish(users_draft());
-    session_log_in(s, users, row);
+    session_log_in(s, users, row, 0);
     assert_int_equal(s->user, users_row_index(users, row));
     assert_true(slice_equal(session_user_name(s), slice_str("ann")));
 }

@@ -91,7 +91,8 @@ static const struct users_row *login_check(struct call *c, const struct users *u
  * then closed, because it would otherwise still count against maxclients. */
 static bool log_in(struct call *c, const struct users *users, const struct users_row *row)
 {
-    if (session_log_in(c->session, users, row))
+    size_t pending_bytes = c->reply->out != c->session->reply.out ? c->reply->out->len : 0;
+    if (session_log_in(c->session, users, row, pending_bytes))
         return true;
     reply_error(c->reply, REPLY_USER_FULL);
     session_close(c->session, true);

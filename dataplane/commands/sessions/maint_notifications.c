@@ -75,7 +75,7 @@ static void notification_send(struct gather *g, struct session *s)
         return;
     const struct slice *text = &notification->text[client_family(s)];
     outbuf_append(session_out(s), text->data, text->len);
-    session_flush(s);
+    session_flush_push(s, text->len);
 }
 
 static void notification_free(struct gather *g)

@@ -235,8 +235,11 @@ static bool shard_is_lost(void *arg, struct slice name)
 
 static void shard_told(struct session *s, struct slice name)
 {
+    if (!s->stream)
+        return;
+    size_t before = s->reply.out->len;
     confirm(s, &s->reply, CHANNEL_SHARD, "sunsubscribe", name);
-    session_flush(s);
+    session_flush_push(s, s->reply.out->len - before);
 }
 
 void pubsub_follow_view(struct worker *w)

@@ -64,7 +64,7 @@ static inline bool session_is_gated(const struct session *s)
 struct held_replies *held_replies_of(const struct session *s);
 
 /* Returns the queue for output that is no reply to a command, such as a pub/sub message. The
- * session must have a stream. Call session_flush() afterwards. */
+ * session must have a stream. Call session_flush_push() afterwards. */
 static inline struct outbuf *session_out(const struct session *s)
 {
     return likely_false(session_is_gated(s)) ? &held_replies_of(s)->open : &s->stream->out;

@@ -31,7 +31,7 @@ struct meter {
     size_t request_bytes;  /* of the current command */
     bool paid;             /* that request has been charged */
     uint32_t position;     /* the stream's send position at the last sample */
-    uint64_t unsent_bytes; /* output beyond that position that has been sampled */
+    uint64_t unsent_bytes; /* output beyond that position that is sampled or exempt */
 };
 
 static struct meter_table *table_of(const struct session *s)
@@ -95,14 +95,15 @@ static void request_charge(struct meter *m)
 }
 
 /* Returns the bytes added to the send queue and to the held replies since the last call. Sampling
- * keeps a counter out of the reply path of all other clients. */
-static uint64_t output_sample(struct meter *m)
+ * keeps a counter out of the reply path of all other clients. pending_bytes count now, and not
+ * again when they are queued. */
+static uint64_t output_sample(struct meter *m, size_t pending_bytes)
 {
     const struct stream *stream = m->session->stream;
     if (!stream || !stream->ops->send_position)
         return 0;
     uint32_t sent = stream->ops->send_position(stream) - m->position;
-    uint64_t total = sent + stream_unsent_bytes(stream);
+    uint64_t total = sent + stream_unsent_bytes(stream) + pending_bytes;
     if (session_is_gated(m->session)) {
         const struct held_replies *h = held_replies_of(m->session);
         total += h->sealed_len + h->open.len;
@@ -113,20 +114,19 @@ static uint64_t output_sample(struct meter *m)
     return added;
 }
 
-static void output_charge(struct meter *m)
+static void output_charge(struct meter *m, size_t pending_bytes)
 {
     const struct session *s = m->session;
     if (s->flags & SESSION_METERED && !(s->flags & SESSION_LINK))
-        quota_credit_spend(&m->share->credits[QUOTA_BYTES], output_sample(m), s->worker->now_us);
+        quota_credit_spend(&m->share->credits[QUOTA_BYTES], output_sample(m, pending_bytes),
+                           s->worker->now_us);
 }
 
-/* Backpressure cannot slow messages down, so charging them could stop the user indefinitely. */
-static void output_charge_between_commands(struct meter *m)
+void meter_exempt(struct session *s, size_t bytes)
 {
-    if (m->session->flags & (SESSION_PUBSUB | SESSION_MONITOR))
-        (void)output_sample(m);
-    else
-        output_charge(m);
+    struct meter *m = meter_find(s);
+    if (m)
+        m->unsent_bytes += bytes;
 }
 
 /* ---- parking ---- */
@@ -224,30 +224,30 @@ uint64_t meters_next_us(const struct worker *w)
 
 /* ---- a client's meter ---- */
 
-static void meter_new(struct session *s, struct quota *quota)
+static void meter_new(struct session *s, struct quota *quota, size_t pending_bytes)
 {
     struct meter_table *t = table_of(s);
     struct meter *m = must_malloc(sizeof(*m));
     *m = (struct meter){.by_id.hash = s->id, .session = s, .share = share_get(t, quota)};
     MUST(chain_table_add(&t->meters, &m->by_id));
-    (void)output_sample(m);
+    (void)output_sample(m, pending_bytes);
     if (quota->limits.max[QUOTA_REQUESTS] > 0 || quota->limits.max[QUOTA_BYTES] > 0)
         s->flags |= SESSION_METERED;
 }
 
-static void meter_free(struct meter *m)
+static void meter_free(struct meter *m, size_t pending_bytes)
 {
     struct meter_table *t = table_of(m->session);
     if (m->session->park_reason == &for_credit)
         meter_unpark(m);
-    output_charge_between_commands(m);
+    output_charge(m, pending_bytes);
     share_put(t, m->share);
     chain_table_remove(&t->meters, &m->by_id);
     free(m);
 }
 
 /* Moves the client to a quota, or to none. enforce and the result are as for quota_connect(). */
-static bool meter_move(struct session *s, struct quota *to, bool enforce)
+static bool meter_move(struct session *s, struct quota *to, bool enforce, size_t pending_bytes)
 {
     struct meter *m = meter_find(s);
     struct quota *from = m ? m->share->quota : NULL;
@@ -261,23 +261,23 @@ static bool meter_move(struct session *s, struct quota *to, bool enforce)
     if (from && !same_user)
         quota_disconnect(from);
     if (m)
-        meter_free(m);
+        meter_free(m, pending_bytes);
     s->flags &= ~(uint32_t)SESSION_METERED;
     if (to)
-        meter_new(s, to);
+        meter_new(s, to, pending_bytes);
     if ((from || to) && s->stream)
         stream_throttle(s->stream, s->flags & SESSION_METERED);
     return true;
 }
 
-bool meter_log_in(struct session *s, struct quota *quota)
+bool meter_log_in(struct session *s, struct quota *quota, size_t pending_bytes)
 {
-    return meter_move(s, quota, true);
+    return meter_move(s, quota, true, pending_bytes);
 }
 
 void meter_drop(struct session *s)
 {
-    (void)meter_move(s, NULL, false);
+    (void)meter_move(s, NULL, false, 0);
 }
 
 void meter_follow_user(struct session *s, struct quota *quota)
@@ -285,7 +285,7 @@ void meter_follow_user(struct session *s, struct quota *quota)
     if (quota && !meter_find(s) && (s->flags & SESSION_METERED || session_needs_auth(s)))
         s->flags |= SESSION_METERED; /* it has yet to run a command as the default user */
     else
-        (void)meter_move(s, quota, false);
+        (void)meter_move(s, quota, false, 0);
 }
 
 /* ---- commands ---- */
@@ -298,13 +298,13 @@ enum meter_verdict meter_admit(struct session *s, size_t request_bytes, bool log
     if (!m) {
         if (logs_in || session_needs_auth(s))
             return METER_RUN;
-        if (!meter_log_in(s, users_get()->rows[0].rules->quota))
+        if (!meter_log_in(s, users_get()->rows[0].rules->quota, 0))
             return METER_FULL;
         if (!(s->flags & SESSION_METERED))
             return METER_RUN;
         m = meter_find(s);
     }
-    output_charge_between_commands(m);
+    output_charge(m, 0);
     if (m->paid)
         return METER_RUN;
     m->request_bytes = request_bytes;
@@ -322,7 +322,7 @@ void meter_command_end(struct session *s)
     if (!m)
         return;
     m->paid = false;
-    output_charge(m);
+    output_charge(m, 0);
 }
 
 static bool user_is_full(const struct quota *quota)
@@ -337,7 +337,7 @@ void meter_cron(struct session *s)
     struct meter *m = meter_find(s);
     if (!m)
         return;
-    output_charge_between_commands(m);
+    output_charge(m, 0);
     for (unsigned kind = 0; kind < QUOTA_RATES; kind++)
         quota_credit_report(&m->share->credits[kind]);
     /* An application that times out and reconnects would otherwise take every connection. */

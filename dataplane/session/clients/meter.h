@@ -28,8 +28,9 @@ struct meter_table {
 };
 
 /* Moves the client to the quota of the user that it logs in as, which may be NULL. Returns false,
- * and changes nothing, if that user has reached its connection limit. */
-bool meter_log_in(struct session *s, struct quota *quota);
+ * and changes nothing, if that user has reached its connection limit. The previous user pays for
+ * all replies so far, including the pending_bytes of session_log_in(). */
+bool meter_log_in(struct session *s, struct quota *quota, size_t pending_bytes);
 /* Frees the client's meter, if it has one. */
 void meter_drop(struct session *s);
 /* Applies a change of the user's limits. Existing clients may exceed the connection limit. */
@@ -46,6 +47,8 @@ enum meter_verdict meter_admit(struct session *s, size_t request_bytes, bool log
 /* Charges the reply. Call it after a command that was not postponed, and again when a suspended
  * command has finished. */
 void meter_command_end(struct session *s);
+/* Exempts output that has just been queued from the byte rate. All other output is charged. */
+void meter_exempt(struct session *s, size_t bytes);
 /* Charges other output, and publishes the user's counters. */
 void meter_cron(struct session *s);
 

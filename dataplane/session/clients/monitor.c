@@ -82,7 +82,7 @@ static void mail_arrived(struct mail *mail, void *receiver)
         if (m->len == 0)
             session_out_of_memory(s, "MONITOR output");
         outbuf_append(s->reply.out, m->bytes, m->len);
-        session_flush(s);
+        session_flush_push(s, m->len);
     }
     backlog_discharge(w, m->charge);
     free(m);

@@ -498,6 +498,13 @@ void session_flush(struct session *s)
         session_check_output(s);
 }
 
+void session_flush_push(struct session *s, size_t bytes)
+{
+    if (likely_false(s->flags & SESSION_METERED))
+        meter_exempt(s, bytes);
+    session_flush(s);
+}
+
 /* ---- finding ---- */
 
 struct session *session_by_id(struct worker *w, uint64_t id)

@@ -91,15 +91,15 @@ struct session {
         struct session *closing_next;
         uint64_t full_targets; /* backlog.h; before it closes */
     };
-    uint32_t created_s;      /* monotonic */
-    uint32_t repl_seq;       /* SESSION_WROTE: the low half of its last bundle's number */
+    uint32_t created_s;           /* monotonic */
+    uint32_t repl_seq;            /* SESSION_WROTE: the low half of its last bundle's number */
     uint64_t last_active_us : 48; /* session_active_us() */
     uint64_t database : 16;       /* SELECT */
     /* Its user: his row in the table of common/users/users.h, and a version of that under which he
      * was seen, with USERS_LIMITED unless he may do everything. */
     uint32_t users_version;
     uint16_t user;
-    uint16_t last_command; /* its id; SESSION_NO_COMMAND: none yet */
+    uint16_t last_command;      /* its id; SESSION_NO_COMMAND: none yet */
     struct client_names *names; /* client_names.h */
     struct transaction *transaction;
     struct subscriptions *subscriptions;
@@ -148,6 +148,9 @@ bool session_reap(struct worker *w);
 /* Sends what replies have queued; checks output limits (soft and hard): a client over them is
  * closed, counted and logged. After each burst for every session that executed. */
 void session_flush(struct session *s);
+/* The same after queueing a message of that length which is not a reply. Backpressure cannot slow
+ * such messages down, so they do not count towards the user's byte rate. */
+void session_flush_push(struct session *s, size_t bytes);
 /* Idle timeout, soft limits, paused clients whose time has come, the sum of their memory: a
  * background round over some sessions, in turn, at least budget, more when there are many; hz times
  * a second. Begins it with a piece of some 50 us; true: session_cron_go_on(), in the next loop. */
@@ -201,8 +204,10 @@ const struct users_row *session_user(const struct session *s);
 struct slice session_user_name(const struct session *s);
 /* Makes row the client's user. users is the table that contains row, which may have been replaced
  * since. Returns false if the user has reached its connection limit; the caller then replies with
- * REPLY_USER_FULL (meter.h) and closes the client. */
-bool session_log_in(struct session *s, const struct users *users, const struct users_row *row);
+ * REPLY_USER_FULL (meter.h) and closes the client. pending_bytes is the length of the replies that
+ * a time-sliced EXEC has built, but not queued yet. */
+bool session_log_in(struct session *s, const struct users *users, const struct users_row *row,
+                    size_t pending_bytes);
 /* As a new client: the default user, who may have to say a password. */
 void session_log_out(struct session *s);
 /* Clients that have not said who they are may go on as the default user. */

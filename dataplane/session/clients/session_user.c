@@ -20,9 +20,10 @@ static void user_set(struct session *s, const struct users *users, const struct 
     s->flags |= SESSION_AUTHENTICATED;
 }
 
-bool session_log_in(struct session *s, const struct users *users, const struct users_row *row)
+bool session_log_in(struct session *s, const struct users *users, const struct users_row *row,
+                    size_t pending_bytes)
 {
-    if (!meter_log_in(s, row->rules->quota))
+    if (!meter_log_in(s, row->rules->quota, pending_bytes))
         return false;
     user_set(s, users, row);
     return true;

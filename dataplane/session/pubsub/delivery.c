@@ -54,7 +54,7 @@ uint32_t publication_send(struct publication *pub, struct session *s)
         return 1;
     }
     outbuf_append(session_out(s), pub->rendered[i], pub->rendered_len[i]);
-    session_flush(s);
+    session_flush_push(s, pub->rendered_len[i]);
     return 1 + (uint32_t)(pub->rendered_len[i] / DELIVERY_UNIT_BYTES);
 }
 

@@ -39,6 +39,7 @@ static void message_write(struct session *s, bool redirected, const struct slice
     if (s->flags & SESSION_REPLICA)
         return; /* a replica receives only the replication stream */
     struct reply r = {.out = session_out(s), .protocol = s->reply.protocol};
+    size_t before = r.out->len;
     if (r.protocol > 2) {
         reply_push(&r, 2);
         reply_bulk_str(&r, "invalidate");
@@ -55,7 +56,7 @@ static void message_write(struct session *s, bool redirected, const struct slice
     } else {
         reply_null(&r);
     }
-    session_flush(s);
+    session_flush_push(s, r.out->len - before);
 }
 
 static void redirect_broke(struct tracker *c)
@@ -65,10 +66,11 @@ static void redirect_broke(struct tracker *c)
     if (s->reply.protocol < 3 || !s->stream || s->flags & SESSION_CLOSING)
         return;
     struct reply r = {.out = session_out(s), .protocol = s->reply.protocol};
+    size_t before = r.out->len;
     reply_push(&r, 2);
     reply_bulk_str(&r, "tracking-redir-broken");
     reply_i64(&r, (int64_t)c->state.redirect);
-    session_flush(s);
+    session_flush_push(s, r.out->len - before);
 }
 
 /* ---- to one client ---- */
