@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 #include "check.h"
+#include "session_expiry.h"
 #include "tls_files.h"
 #include "tls_stream.h"
 #include "tls_tickets.h"
@@ -168,6 +169,7 @@ static void sessions_set(SSL_CTX *ctx, const struct config *config)
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_SERVER);
     SSL_CTX_sess_set_cache_size(ctx, config->tls_session_cache_size);
     SSL_CTX_set_timeout(ctx, config->tls_session_cache_timeout_s);
+    session_expiry_enforce(ctx);
 }
 
 /* If the file has no intermediate certificates, OpenSSL builds and verifies the chain from the CAs

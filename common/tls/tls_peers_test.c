@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/time.h>
 #include <unistd.h>
 #include "log.h"
 #include "test_folder.h"
@@ -24,6 +25,22 @@ static struct config *config;
 static struct tls_contexts node, primary;
 /* ca signs good, bad and the intermediate CA, which signs below; other_ca signs other. */
 static struct test_certificate ca, good, bad, intermediate, below, other_ca, other;
+
+/* OpenSSL's clock, which only the tests advance. It uses both functions since version 3.2. */
+static time_t now_s = 1800000000;
+
+time_t time(time_t *result)
+{
+    if (result)
+        *result = now_s;
+    return now_s;
+}
+
+int gettimeofday(struct timeval *restrict result, void *restrict zone)
+{
+    *result = (struct timeval){.tv_sec = now_s};
+    return 0;
+}
 
 static const char *path(const char *name)
 {
@@ -338,15 +355,66 @@ static void test_a_handshake_outlasts_its_keys(void **state)
     }
 }
 
-static void test_a_session_ends_with_its_certificate(void **state)
+/* Resumes a session of "below", always with the newest ticket, until its chain expires. */
+static void expect_session_until(SSL_CTX *ctx, int version, time_t expiry_s)
 {
-    struct test_certificate expired = test_certificate_new("expired", &ca, -DAY_S, -60);
-    X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(node.server), X509_V_FLAG_NO_CHECK_TIME);
-    struct outcome first = handshake(node.server, &expired, 0, NULL);
-    assert_true(first.accepted && SSL_SESSION_has_ticket(first.session));
-    assert_false(resumes(node.server, first.session));
-    SSL_SESSION_free(first.session);
-    test_certificate_free(&expired);
+    static const time_t left_s[] = {50, 1, 1, 0};
+    struct outcome outcome = handshake(ctx, &below, version, NULL);
+    for (size_t i = 0; i < count_of(left_s); i++) {
+        SSL_SESSION *session = outcome.session;
+        now_s = expiry_s - left_s[i];
+        SSL_SESSION_set_time(session, now_s); /* the peer ignores the ticket's lifetime */
+        outcome = handshake(ctx, &below, version, session);
+        SSL_SESSION_free(session);
+        assert_int_equal(outcome.resumed, left_s[i] > 0);
+        assert_int_equal(outcome.accepted, left_s[i] > 0);
+    }
+    assert_int_equal(outcome.verify_result, X509_V_ERR_CERT_HAS_EXPIRED);
+    SSL_SESSION_free(outcome.session);
+}
+
+/* Makes one certificate in the chain of "below" expire after 100 seconds. Depth 0 is the leaf. */
+static void chain_shorten(size_t depth)
+{
+    const struct test_certificate *chain[] = {&below, &intermediate, &ca, &ca};
+    FILE *file = fopen(path("ca.pem"), "w");
+    assert_non_null(file);
+    for (size_t i = 0; i < 3; i++) {
+        X509_gmtime_adj(X509_getm_notAfter(chain[i]->x509), i == depth ? 100 : DAY_S);
+        assert_true(X509_sign(chain[i]->x509, chain[i + 1]->key, EVP_sha256()));
+        assert_true(i == 0 || PEM_write_X509(file, chain[i]->x509));
+    }
+    assert_int_equal(fclose(file), 0);
+}
+
+static void test_a_session_ends_with_any_certificate_of_its_chain(void **state)
+{
+    for (size_t i = 0; i < 3 * 8; i++) {
+        chain_shorten(i / 8);
+        reload();
+        SSL_CTX *ctx = i & 2 ? node.bus : node.server;
+        if (i & 4) /* session IDs, or the stateful tickets of TLS 1.3 */
+            SSL_CTX_set_options(ctx, SSL_OP_NO_TICKET);
+        expect_session_until(ctx, versions[i % 2], now_s + 100);
+    }
+}
+
+static void test_a_shared_ticket_carries_its_expiry(void **state)
+{
+    for (size_t i = 0; i < 4; i++) {
+        bool from_older_node = i & 2;
+        chain_shorten(1);
+        pair_load();
+        if (from_older_node)
+            SSL_CTX_set_cert_verify_callback(primary.server, NULL, NULL);
+        SSL_SESSION *session = handshake(primary.server, &below, versions[i % 2], NULL).session;
+        assert_true(keys_fetch());
+        assert_int_equal(resumes(node.server, session), !from_older_node);
+        now_s += 100;
+        SSL_SESSION_set_time(session, now_s);
+        assert_false(resumes(node.server, session));
+        SSL_SESSION_free(session);
+    }
 }
 
 static void test_a_session_does_not_survive_revocation(void **state)
@@ -379,7 +447,8 @@ int main(void)
         TEST(test_keys_need_equal_trust),
         TEST(test_a_damaged_ticket_gets_a_full_handshake),
         TEST(test_a_handshake_outlasts_its_keys),
-        TEST(test_a_session_ends_with_its_certificate),
+        TEST(test_a_session_ends_with_any_certificate_of_its_chain),
+        TEST(test_a_shared_ticket_carries_its_expiry),
         TEST(test_a_crl_revokes_what_it_lists),
         TEST(test_a_revoked_ca_takes_its_certificates_along),
         TEST(test_a_crl_in_the_directory_counts),

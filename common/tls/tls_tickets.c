@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "key_decoding.h"
+#include "session_expiry.h"
 #include "tls_names.h"
 
 #define DEFAULT_LIFETIME_S 7200 /* OpenSSL's, for a timeout of 0 */
@@ -91,6 +92,7 @@ static int secret_copy(struct tls_tickets *t, const uint8_t *name, struct ticket
  * that and on_ticket_read(). Only a fatal error omits the second callback. */
 static int on_ticket_write(SSL *ssl, void *arg)
 {
+    session_expiry_apply(SSL_get0_session(ssl));
     /* openssl.cnf can select stateful tickets, which have no key. */
     if (!(SSL_get_options(ssl) & SSL_OP_NO_TICKET))
         key_decoding_suspend(&tickets_of(ssl)->decoding);
@@ -131,15 +133,13 @@ static int on_ticket_key(SSL *ssl, unsigned char *name, unsigned char *iv, EVP_C
     return renews ? USE_AND_RENEW : USE;
 }
 
-/* Renewed tickets could otherwise keep a session alive after its certificate has expired. */
 static SSL_TICKET_RETURN on_ticket_read(SSL *ssl, SSL_SESSION *session, const unsigned char *name,
                                         size_t name_len, SSL_TICKET_STATUS status, void *arg)
 {
     key_decoding_resume();
     if (status != SSL_TICKET_SUCCESS && status != SSL_TICKET_SUCCESS_RENEW)
         return SSL_TICKET_RETURN_IGNORE_RENEW;
-    const X509 *cert = SSL_SESSION_get0_peer(session);
-    if (cert != NULL && X509_cmp_current_time(X509_get0_notAfter(cert)) <= 0)
+    if (session_expiry_is_unknown(session))
         return SSL_TICKET_RETURN_IGNORE_RENEW;
     return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW;
 }
