@@ -99,6 +99,8 @@ struct rules {
     char *text, *text_7_4;
     struct quota_limits limits;
     struct quota *quota; /* a reference, set by users_set(); NULL if there are no limits */
+    /* Set by users_set(). It changes whenever the user's key patterns or databases do. */
+    uint32_t keys_version;
 };
 
 /* Returns the text for the current level of redis-compatibility. */
@@ -192,5 +194,10 @@ bool selector_allows_database(const struct rules_selector *selector, uint32_t da
 bool selector_allows_all_databases(const struct rules_selector *selector, uint32_t count);
 /* Returns true if any selector allows the channel. */
 bool rules_allow_channel(const struct rules *rules, struct slice channel, bool is_pattern);
+/* Returns true if a single selector allows the database and reading the key. */
+bool rules_allow_reading(const struct rules *rules, uint32_t database, struct slice key,
+                         enum rules_match match);
+/* Returns true if the selectors of both have the same key patterns and databases, in order. */
+bool rules_have_same_keys(const struct rules *a, const struct rules *b);
 /* Returns true if every key may be read, as the BY and GET options of SORT require. */
 bool selector_reads_all_keys(const struct rules_selector *selector);

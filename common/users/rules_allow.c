@@ -36,6 +36,39 @@ bool selector_allows_key(const struct rules_selector *selector, struct slice key
     return false;
 }
 
+bool rules_allow_reading(const struct rules *rules, uint32_t database, struct slice key,
+                         enum rules_match match)
+{
+    for (uint32_t i = 0; i < rules->selector_count; i++) {
+        const struct rules_selector *selector = &rules->selectors[i];
+        if (selector_allows_database(selector, database) &&
+            selector_allows_key(selector, key, RULES_READ, match))
+            return true;
+    }
+    return false;
+}
+
+static bool selectors_have_same_keys(const struct rules_selector *a, const struct rules_selector *b)
+{
+    bool same = a->all_keys == b->all_keys && a->keys.count == b->keys.count &&
+                a->databases.restricted == b->databases.restricted &&
+                a->databases.count == b->databases.count;
+    for (uint32_t i = 0; same && i < a->keys.count; i++)
+        same = a->keys.at[i].perms == b->keys.at[i].perms &&
+               slice_equal(a->keys.at[i].text, b->keys.at[i].text);
+    for (uint32_t i = 0; same && i < a->databases.count; i++)
+        same = a->databases.at[i] == b->databases.at[i];
+    return same;
+}
+
+bool rules_have_same_keys(const struct rules *a, const struct rules *b)
+{
+    bool same = a->selector_count == b->selector_count;
+    for (uint32_t i = 0; same && i < a->selector_count; i++)
+        same = selectors_have_same_keys(&a->selectors[i], &b->selectors[i]);
+    return same;
+}
+
 bool selector_reads_all_keys(const struct rules_selector *selector)
 {
     for (uint32_t i = 0; i < selector->keys.count; i++) {

@@ -197,6 +197,7 @@ bool users_set(struct users **draft, struct slice name, struct rules *rules)
         const struct users *now = users_get();
         uint32_t index = users_row_index(*draft, row);
         rules->quota = quota_for(&rules->limits, row->rules->quota);
+        rules->keys_version = row->rules->keys_version + !rules_have_same_keys(rules, row->rules);
         if (index >= now->row_count || now->rows[index].rules != row->rules)
             rules_free((struct rules *)(uintptr_t)row->rules); /* never published */
         row->rules = rules;

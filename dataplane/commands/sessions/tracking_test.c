@@ -463,6 +463,72 @@ static void test_hot_key(void **state)
     assert_totals(CLIENTS, 0, 0);
 }
 
+/* Writes the keys that are named by these letters. */
+static void keys_write(unsigned database, const char *names)
+{
+    for (; *names; names++) {
+        char line[64];
+        int len = snprintf(line, sizeof(line), "SELECT %u\r\nSET %c 1\r\n", database, *names);
+        test_send(other, line, (size_t)len);
+        assert_string_equal(test_replies(other, NULL), "+OK\r\n+OK\r\n");
+    }
+}
+
+#define SET_USER(rules) \
+    TEST_SAYS(other, "ACL SETUSER u reset on nopass +@all " rules "\r\n", "+OK\r\n")
+
+static void test_broadcast_names_only_readable_keys(void **state)
+{
+    SET_USER("db=0 ~a %R~[b] %W~c (db=1 ~d +get)");
+    TEST_SAYS(near, "AUTH u x\r\nCLIENT TRACKING on BCAST\r\n", "+OK\r\n+OK\r\n");
+    for (int swaps = 0; swaps < 2; swaps++) {
+        for (unsigned database = 0; database < 3; database++)
+            keys_write(database, "abcde");
+        TEST_SAYS(near, "", OLD("a") OLD("b") OLD("d"));
+        TEST_SAYS(other, "MULTI\r\nSET a 1\r\nSWAPDB 0 2\r\nEXEC\r\n",
+                  "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n+OK\r\n");
+        TEST_SAYS(near, "", ALL_OLD);
+    }
+}
+
+/* A key that has become forbidden is not named, and does not stay in the cache either. */
+static void test_broadcast_follows_permissions(void **state)
+{
+    SET_USER("~a");
+    TEST_SAYS(near, "CLIENT TRACKING on BCAST\r\nAUTH u x\r\n", "+OK\r\n+OK\r\n");
+    keys_write(0, "abc");
+    TEST_SAYS(near, "AUTH u x\r\n", OLD("a") ALL_OLD "+OK\r\n");
+    SET_USER("~a >rotated -keys");
+    keys_write(0, "abc");
+    TEST_SAYS(near, "", OLD("a"));
+    SET_USER("~a ~b");
+    TEST_SAYS(near, "GET b\r\n", "$1\r\n1\r\n");
+    SET_USER("~a");
+    keys_write(0, "abc");
+    TEST_SAYS(near, "", OLD("a") ALL_OLD);
+    SET_USER("~a db=1");
+    keys_write(0, "abc");
+    TEST_SAYS(near, "AUTH default x\r\n", ALL_OLD "+OK\r\n");
+    keys_write(0, "ab");
+    TEST_SAYS(near, "", OLD("a") OLD("b"));
+}
+
+static void test_broadcast_checks_both_ends_of_a_redirect(void **state)
+{
+    const struct session *target = far->stream->stream.user;
+    char line[80];
+    int len = snprintf(line, sizeof(line), "AUTH u x\r\nCLIENT TRACKING on BCAST REDIRECT %llu\r\n",
+                       (unsigned long long)target->id);
+    SET_USER("~a ~b");
+    test_send(near, line, (size_t)len);
+    assert_string_equal(test_replies(near, NULL), "+OK\r\n+OK\r\n");
+    keys_write(1, "abc");
+    TEST_SAYS(far, "", OLD("a") OLD("b"));
+    TEST_SAYS(far, "ACL SETUSER v on nopass db=1 ~a ~c\r\nAUTH v x\r\n", "+OK\r\n+OK\r\n");
+    keys_write(1, "abc");
+    TEST_SAYS(far, "", OLD("a") ALL_OLD);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -489,6 +555,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_eviction, setup, teardown),
         cmocka_unit_test_setup_teardown(test_slots_that_leave, setup, teardown),
         cmocka_unit_test_setup_teardown(test_hot_key, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_broadcast_names_only_readable_keys, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_broadcast_follows_permissions, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_broadcast_checks_both_ends_of_a_redirect, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests_name("tracking", tests, NULL, NULL);
 }

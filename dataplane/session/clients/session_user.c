@@ -1,5 +1,6 @@
 #include "session.h"
 #include "meter.h"
+#include "tracking.h"
 #include "users.h"
 
 const struct users_row *session_user(const struct session *s)
@@ -15,6 +16,8 @@ struct slice session_user_name(const struct session *s)
 
 static void user_set(struct session *s, const struct users *users, const struct users_row *row)
 {
+    if (s->flags & SESSION_TRACKS && users_row_of(users, s->user, s->users_version) != row)
+        tracking_user_changed(s);
     s->user = users_row_index(users, row);
     s->users_version = users->version | USERS_LIMITED;
     s->flags |= SESSION_AUTHENTICATED;

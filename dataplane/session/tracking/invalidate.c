@@ -6,19 +6,22 @@
 #include "reserve.h"
 #include "session_private.h"
 #include "tracking_private.h"
+#include "users.h"
 
 #define IN_FLIGHT_MAX (16 * 1024 * 1024)
 /* Clients notified, or interests freed, per loop iteration. Each takes about 100 ns. */
 #define UNITS_PER_ITERATION 512
 #define UNIT_BYTES 2048
+#define UNIT_MATCHED_BYTES 128
 
 struct invalidation {
     struct mail mail;
     struct invalidation *next;
     struct worker *to;
-    uint64_t spared; /* id of the NOLOOP client that made the change; 0: none */
-    bool everything; /* invalidates all keys; key is unused */
-    struct key key;  /* its name points into bytes */
+    uint64_t spared;   /* id of the NOLOOP client that made the change; 0: none */
+    bool everything;   /* invalidates all keys; key is unused */
+    uint32_t database; /* at the time of the change: SWAPDB may precede the delivery */
+    struct key key;    /* its name points into bytes */
     uint8_t bytes[];
 };
 
@@ -27,10 +30,20 @@ struct notice {
     struct mail mail;
     struct worker *from;     /* charged to this lcore's in_flight_bytes */
     uint64_t from_id, to_id; /* the tracking client and its redirect target */
-    bool everything;
+    bool everything, broadcast;
+    uint32_t database;
     size_t len;
     uint8_t key[];
 };
+
+static bool may_read(const struct session *s, const struct users_row *user, uint32_t database,
+                     struct slice key)
+{
+    enum rules_match match =
+        s->worker->config->fast_paths ? RULES_MATCH_COMPILED : RULES_MATCH_GLOB;
+    return user && !session_needs_auth(s) &&
+           (user->rules->everything || rules_allow_reading(user->rules, database, key, match));
+}
 
 /* ---- the message ---- */
 
@@ -163,12 +176,14 @@ static void notice_run(struct mail *mail, void *receiver)
         mail_post(&n->from->mailbox, mail);
         return;
     }
+    bool named =
+        !n->everything && (!n->broadcast || may_read(s, session_user(s), n->database, key));
     if (s->stream)
-        message_write(s, true, n->everything ? NULL : &key);
+        message_write(s, true, named ? &key : NULL);
     notice_free(n);
 }
 
-static void notice_post(const struct tracker *c, const struct slice *key)
+static void notice_post(const struct tracker *c, const struct slice *key, uint32_t database)
 {
     size_t len = key ? key->len : 0;
     struct notice *n = must_malloc(sizeof(*n) + len);
@@ -177,6 +192,8 @@ static void notice_post(const struct tracker *c, const struct slice *key)
                          .from_id = c->session->id,
                          .to_id = c->state.redirect,
                          .everything = !key,
+                         .broadcast = c->state.mode & TRACKING_BCAST,
+                         .database = database,
                          .len = len};
     if (len > 0)
         memcpy(n->key, key->data, len);
@@ -186,15 +203,41 @@ static void notice_post(const struct tracker *c, const struct slice *key)
 }
 
 /* Sends, forwards or holds one invalidation. Returns its cost in budget units. */
-static uint32_t client_notify(struct tracker *c, const struct slice *key)
+static uint32_t client_notify(struct tracker *c, const struct slice *key, uint32_t database)
 {
     if (c->state.redirect && c->state.redirect != c->session->id)
-        notice_post(c, key);
+        notice_post(c, key, database);
     else if (is_busy(c->session))
         hold(c, key);
     else
         send_directly(c, key);
     return 1 + (uint32_t)((key ? key->len : 0) / UNIT_BYTES);
+}
+
+/* Returns the cost of matching a key against all of a user's patterns, in budget units. */
+static uint32_t matching_units(const struct rules *rules, struct slice key)
+{
+    uint64_t patterns = 0;
+    for (uint32_t i = 0; i < rules->selector_count; i++)
+        patterns += rules->selectors[i].keys.count;
+    uint64_t units = patterns * key.len / UNIT_MATCHED_BYTES;
+    return units < UNITS_PER_ITERATION ? (uint32_t)units : UNITS_PER_ITERATION;
+}
+
+/* As client_notify(), for a BCAST client, whose user may not be allowed to see the key. */
+static uint32_t client_broadcast(struct tracker *c, const struct invalidation *m)
+{
+    const struct users_row *user = session_user(c->session);
+    if (!user)
+        return 1; /* the user was deleted, so the client is about to be closed */
+    uint32_t units = matching_units(user->rules, m->key.name);
+    if (may_read(c->session, user, m->database, m->key.name))
+        return units + client_notify(c, &m->key.name, m->database);
+    if (!c->user_changed && c->keys_version == user->rules->keys_version)
+        return units + 1;
+    c->user_changed = false;
+    c->keys_version = user->rules->keys_version;
+    return units + client_notify(c, NULL, 0);
 }
 
 /* ---- to an lcore's clients ---- */
@@ -223,7 +266,7 @@ static uint32_t step_everything(struct tracking *t)
     t->queue.client = LIST_NEXT(c, link);
     reads_drop(t, c->reads);
     c->reads = reads_new(c);
-    return client_notify(c, NULL);
+    return client_notify(c, NULL, 0);
 }
 
 /* Performs one step of delivering m. Returns its cost in budget units, or 0 when all clients have
@@ -240,7 +283,10 @@ static uint32_t step(struct tracking *t, const struct invalidation *m)
     } else if (!prefixes_next(t, m->key.name, &c) && !c) {
         return 0;
     }
-    return c && c->session->id != m->spared ? client_notify(c, &m->key.name) : 1;
+    if (!c || c->session->id == m->spared)
+        return 1;
+    return c->state.mode & TRACKING_BCAST ? client_broadcast(c, m)
+                                          : client_notify(c, &m->key.name, m->database);
 }
 
 static size_t mail_bytes(const struct invalidation *m)
@@ -365,6 +411,7 @@ static void post(struct worker *from, struct worker *to, const struct key *key)
     *m = (struct invalidation){.mail.run = arrived, .to = to, .everything = !key};
     if (key) {
         m->spared = from->ks->keeps_tracked ? from->changes_spare : 0;
+        m->database = ks_database_of(from->ks->shared, key->slot);
         m->key = (struct key){slice_from(m->bytes, len), key->hash, key->slot};
         if (len > 0)
             memcpy(m->bytes, key->name.data, len);

@@ -4,6 +4,7 @@
 #include "qsbr.h"
 #include "reserve.h"
 #include "tracking_private.h"
+#include "users.h"
 
 struct tracking *tracking_new(struct worker *w)
 {
@@ -41,7 +42,9 @@ static struct tracker *tracker_new(struct session *s)
 {
     struct tracking *t = s->worker->tracking;
     struct tracker *c = must_calloc(1, sizeof(*c));
+    const struct users_row *user = session_user(s);
     c->session = s;
+    c->keys_version = user ? user->rules->keys_version : 0;
     c->reads = reads_new(c);
     c->by_id.hash = s->id;
     MUST(chain_table_add(&t->clients, &c->by_id));
@@ -76,6 +79,13 @@ void tracking_end(struct session *s)
     free(c);
     tracking_count(&t->client_count, -1);
     s->flags &= ~(uint32_t)(SESSION_TRACKS | SESSION_CACHING);
+}
+
+void tracking_user_changed(struct session *s)
+{
+    struct tracker *c = tracker_of(s);
+    if (c)
+        c->user_changed = true;
 }
 
 const struct tracking_state *tracking_of(const struct session *s)

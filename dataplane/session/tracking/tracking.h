@@ -15,6 +15,11 @@
  * in Redis, a client's own changes are reported after the reply to its command. So are all changes
  * made while its command runs in time slices.
  *
+ * BCAST names only keys that the client's user may read at the time of delivery. The client may
+ * have cached other keys under earlier permissions, so the first change that is withheld after a
+ * change of permissions invalidates all keys. A redirect target that may not read the key gets that
+ * message instead of the name.
+ *
  * Bounds:
  * - tracking-table-max-keys keys, with names of 1 KB on average. Above that, random keys are
  *   invalidated.
@@ -54,6 +59,8 @@ void tracking_free(struct tracking *t);
 void tracking_begin(struct session *s, const struct tracking_state *state);
 /* Disables tracking, if it is enabled. Also called when the session ends. */
 void tracking_end(struct session *s);
+/* Called when the client logs in as a different user. */
+void tracking_user_changed(struct session *s);
 /* Sends the invalidations that were held during the client's command. Called when the command has
  * replied or has blocked. */
 void tracking_catch_up(struct session *s);

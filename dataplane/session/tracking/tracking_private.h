@@ -34,6 +34,9 @@ struct tracker {
     struct held_message *held, **held_end;
     size_t held_bytes;
     bool held_everything; /* an invalidation of all keys replaces held */
+    /* BCAST: the cache holds only keys that this rules.keys_version allows, unless user_changed. */
+    bool user_changed;
+    uint32_t keys_version;
 };
 
 /* A key that clients of this lcore may have cached. */
