@@ -317,10 +317,20 @@ def loading():
     await_checks(ONE.host, "ok", "ok")
 
 
+def user_names():
+    expect("SETUSER", ONE.call("ACL", "SETUSER", "payroll", "max-connections=5"), b"OK")
+    expect("the default", Metrics(ONE.host).value("user_max_connections", user="payroll"), 5)
+    configure(ONE, "metrics-hide-users", "yes")
+    assert "payroll" not in Metrics(ONE.host).text and "userstat_payroll" in info(ONE)
+    configure(ONE, "metrics-hide-users", "no")
+    ONE.call("ACL", "DELUSER", "payroll")
+
+
 def main():
     slow = slow_clients_start()
     values_and_units()
     labels_and_secrets()
+    user_names()
     certificate_expiry()
     for host in BOTH:
         bad_requests(host)

@@ -118,6 +118,8 @@ void info_write_everything(struct node *node, uint64_t now_us, struct text *t)
                             .exec = node->workers[0]->exec};
     struct info_job i = {.job.worker = &reader, .text = *t, .has_stats = true};
     for (unsigned s = 0; s < count_of(sections); s++) {
+        if (sections[s].write_some == info_userstats && reader.config->metrics_hide_users)
+            continue;
         while (sections[s].sets != 0 && !section_write(&i, &sections[s]))
             continue;
         i.begun = false;

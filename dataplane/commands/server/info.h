@@ -7,7 +7,8 @@
 #include "text_reply.h"
 
 /* Appends all sections at once, for metrics-port. Runs on the control thread, so a section may use
- * only these members of its worker: node, config, now_us, now_ms, ks->shared and exec->latency. */
+ * only these members of its worker: node, config, now_us, now_ms, ks->shared and exec->latency.
+ * metrics-hide-users omits the section userstats. */
 void info_write_everything(struct node *node, uint64_t now_us, struct text *t);
 
 void info_server(const struct worker *w, struct text *t);
