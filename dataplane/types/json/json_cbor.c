@@ -72,7 +72,7 @@ static uint8_t *element_write(struct json_cbor *c, uint8_t *to)
     uint64_t bits = rdb_load_le(c->atom, e->bytes);
     unsigned unused = 64 - 8u * e->bytes;
     if (e->precision != JSON_AS_GIVEN)
-        to = real_write(to, json_number_round(real_of(bits, e->precision), e->precision));
+        to = real_write(to, real_of(bits, e->precision));
     else if (e->is_signed)
         to += format_i64((char *)to, (int64_t)(bits << unused) >> unused);
     else

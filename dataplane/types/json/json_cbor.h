@@ -1,5 +1,6 @@
 /* Converts version 4 of ReJSON-RL to JSON text, incrementally. That format is CBOR (RFC 8949) with
  * definite lengths, the little-endian typed arrays of RFC 8746, and tag 65536 for bfloat16 arrays.
+ * RedisJSON picks the narrowest type that is exact for an array, so elements are not rounded.
  * The parser validates the text, including its UTF-8 and that names are strings. Pure. */
 #pragma once
 #include "json_work.h"

@@ -60,7 +60,9 @@ static void test_cbor(void **state)
                  "[[1,255],[-2,256],[]]");
     assert_loads(
         4, LITERAL("\x83\xd8\x54\x42\x66\x2e\xd8\x55\x44\x9a\x99\x99\x3e\xda\0\1\0\0\x42\x49\x40"),
-        "[[0.1],[0.3],[3.14]]");
+        "[[0.0999755859375],[0.30000001192092896],[3.140625]]");
+    assert_loads(4, LITERAL("\x82\xd8\x54\x48\0\x70\0\x74\xb1\x5c\xcf\x5f\xda\0\1\0\0\x42\x80\x47"),
+                 "[[8192.0,16384.0,300.25,499.75],[65536.0]]");
     static const struct slice invalid[] = {
         CONSTANT("\1\1"),           CONSTANT("\x82\1"),   CONSTANT("\xa1\1\1"),
         CONSTANT("\x41\1"),         CONSTANT("\x61\xff"), CONSTANT("\xc1\1"),
