@@ -18,7 +18,7 @@ endif
 common_needs = [urcu, xxhash, threads, jemalloc, lzf, lz4, isal, crypto, ssl, stdcxx]
 common_lib = static_library('common',
   'allocator.c', 'beside.c', 'byte_chain.c', 'chain_table.c', 'check.c', 'clock.c', 'dir_sync.c', 'double_shortest.c', 'file_line.c', 'glob.c', 'ip_addr.c', 'kernel_socket.c', 'keyhash.c',
-  'log.c', 'log_format.c', 'log_ring.c', 'lz4_stream.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'startup_retry.c', 'qsbr.c',
+  'json_rules.c', 'log.c', 'log_format.c', 'log_ring.c', 'lz4_stream.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'startup_retry.c', 'qsbr.c',
   'rates.c', 'replication_shared.c', 'request.c', 'reserve.c', 'retired.c', 'rng.c', 'scratch.c', 'site_slots.c', 'slice.c', 'system_log.c', 'text.c', 'version.c', 'words.c',
   'failure_domains.c',
   'config/priority_subnets.c', 'tls/tls_admission.c', 'tls/ticket_keys.c', 'tls/tls_tickets.c', 'tls/tls_trust.c', 'tls/key_decoding.c',

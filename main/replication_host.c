@@ -81,8 +81,9 @@ static uint64_t key_count(void *arg)
     return ks_count(((struct machine *)arg)->keyspace);
 }
 
-static enum json_rules json_rules(void *arg)
+static enum json_rules json_rules(void *arg, uint32_t *version)
 {
+    *version = ks_json_version(((struct machine *)arg)->keyspace);
     return ks_json_rules(((struct machine *)arg)->keyspace);
 }
 

@@ -40,8 +40,10 @@ struct primary_link {
      * (replication/replica/dual_channel.h). */
     bool dual;
     enum json_module module; /* with full: its rules apply from the payload on */
+    uint32_t json_version;   /* of JSON_MODULE_REDIS */
     void *dual_state;        /* the lcore's, between the two */
     bool file;               /* the stream is an append-only file of this node */
+    bool foreign_file;       /* with file: another server has begun that AOF */
     bool payload; /* it is the commands of a resync by slot: only changes to keys, all of which
                      succeed */
     char replid[REPL_ID_SIZE + 1]; /* of the stream */

@@ -24,6 +24,10 @@ static enum hello_result line_end(struct hello_reply *h, struct slice line)
     int64_t count;
     uint8_t type = line.data[0];
     h->is_error |= type == '-';
+    /* The version is the first integer after the module's name. */
+    if (type == ':' && h->module == JSON_MODULE_REDIS && h->json_version == JSON_VERSION_UNKNOWN &&
+        line.len > 3 && parse_i64(slice_from(line.data + 1, line.len - 3), &count))
+        h->json_version = (uint32_t)count;
     if (type == '+' || type == '-' || type == ':')
         return value_end(h);
     if ((type != '*' && type != '$') || line.len < 4 ||

@@ -12,6 +12,7 @@
 
 struct hello_reply {
     enum json_module module; /* the result */
+    uint32_t json_version;   /* of JSON_MODULE_REDIS */
     bool is_error;           /* the primary has refused HELLO */
     uint64_t bytes;          /* read so far */
     uint64_t values_after;   /* values that follow the current one, at all levels */

@@ -173,10 +173,12 @@ static void ask_module(struct replica *r, struct replica_actions *a)
     request_send(r, a);
 }
 
-static bool rules_differ(enum json_module module, enum json_rules rules)
+static bool rules_differ(const struct hello_reply *primary, const struct replica_history *own)
 {
-    return module == JSON_MODULE_VALKEY ? rules != JSON_RULES_VALKEY
-                                        : module == JSON_MODULE_REDIS && rules != JSON_RULES_REDIS;
+    if (primary->module == JSON_MODULE_REDIS)
+        return own->json_rules != JSON_RULES_REDIS ||
+               json_quirks_of(own->json_version) != json_quirks_of(primary->json_version);
+    return primary->module == JSON_MODULE_VALKEY && own->json_rules != JSON_RULES_VALKEY;
 }
 
 static void ask_sync(struct replica *r, const struct replica_event *e, struct replica_actions *a)
@@ -188,7 +190,7 @@ static void ask_sync(struct replica *r, const struct replica_event *e, struct re
     r->asked = history->known && !r->anew;
     /* The target of FAILOVER needs its own ID, also for a full resync. */
     bool names_history = r->asked && e->settings->failover;
-    if (r->asked && rules_differ(r->hello.module, history->json_rules)) {
+    if (r->asked && rules_differ(&r->hello, history)) {
         tell(a, false, "Requesting a full resync to change to the JSON rules of the primary's %s",
              r->hello.module == JSON_MODULE_VALKEY ? "valkey-json" : "RedisJSON");
         r->asked = false;
@@ -321,6 +323,10 @@ static void module_note(struct replica *r)
         bool relays = line_begins(r, "+" JSON_CAPA_REPLY_VALKEY);
         r->is_slotwire = relays || line_begins(r, "+" JSON_CAPA_REPLY);
         r->hello = (struct hello_reply){.module = relays ? JSON_MODULE_VALKEY : JSON_MODULE_NONE};
+        if (line_begins(r, "+" JSON_CAPA_REPLY " ")) {
+            r->hello.module = JSON_MODULE_REDIS;
+            r->hello.json_version = (uint32_t)strtoul(strrchr(r->line, ' '), NULL, 10);
+        }
     } else if (r->phase == PHASE_VERSION) {
         r->is_valkey = r->line[0] == '+';
     }
@@ -350,7 +356,7 @@ static void reply_replconf(struct replica *r, const struct replica_event *e,
         return;
     if (r->dual)
         ask_snapshot(r, a);
-    else if (!r->is_slotwire && (r->is_valkey || e->history->json_rules != JSON_RULES_REDIS))
+    else if (!r->is_slotwire)
         ask_module(r, a);
     else
         ask_sync(r, e, a);
@@ -386,6 +392,7 @@ static void transfer(struct replica *r, enum replica_transfer kind, struct repli
     r->deadline_us = UINT64_MAX;
     a->transfer = kind;
     a->module = r->hello.module;
+    a->json_version = r->hello.json_version;
     a->direct = r->direct && kind == REPLICA_TRANSFER_FULL;
     r->direct_failed |= a->direct; /* until REPLICA_EVENT_SYNCED */
 }

@@ -57,6 +57,7 @@ struct replica_history {
     char replid[REPL_ID_SIZE + 1];
     uint64_t next_offset; /* as PSYNC counts: one more than the bytes had so far */
     enum json_rules json_rules;
+    uint32_t json_version;
 };
 
 struct replica;
@@ -99,13 +100,14 @@ struct replica_actions {
     bool send_rdb;                  /* send on the RDB channel */
     enum replica_transfer transfer; /* the link goes to its lcore, with the bytes not used */
     char replid[REPL_ID_SIZE + 1];
-    uint64_t offset; /* bytes that led to the state in the payload, or that we had */
+    uint64_t offset;         /* bytes that led to the state in the payload, or that we had */
     enum json_module module; /* with a transfer */
-    size_t used;     /* of the event's bytes; what is left comes again unless the link is gone */
-    bool direct;     /* with REPLICA_TRANSFER_FULL: slotwire-stream was announced */
-    bool dual;       /* with REPLICA_TRANSFER_FULL: the payload is on the RDB channel */
-    bool refused;    /* an error answered PSYNC that will not pass by itself */
-    bool warning;    /* of text */
+    uint32_t json_version;   /* the same */
+    size_t used;  /* of the event's bytes; what is left comes again unless the link is gone */
+    bool direct;  /* with REPLICA_TRANSFER_FULL: slotwire-stream was announced */
+    bool dual;    /* with REPLICA_TRANSFER_FULL: the payload is on the RDB channel */
+    bool refused; /* an error answered PSYNC that will not pass by itself */
+    bool warning; /* of text */
     char text[REPLICA_TEXT_SIZE]; /* for the log; "": nothing */
 };
 

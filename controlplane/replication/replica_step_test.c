@@ -146,7 +146,8 @@ static int teardown(void **state)
     "> REPLCONF capa eof capa psync2 capa json-bloom capa field-ttl\n" \
     "> REPLCONF version 9.0.0\n"
 /* What Redis says to that. */
-#define AGREES "+PONG\r\n+OK\r\n+OK\r\n-ERR Unrecognized REPLCONF option: version\r\n"
+#define REDIS_AGREES "+PONG\r\n+OK\r\n+OK\r\n-ERR Unrecognized REPLCONF option: version\r\n"
+#define AGREES REDIS_AGREES "*0\r\n" /* also to HELLO */
 
 /* Up to the question for data. */
 static void introduce(struct scene *s)
@@ -161,7 +162,7 @@ static void test_first_sync(void **state)
     struct scene *s = *state;
     assert_int_equal(replica_link_state(s->replica), REPL_LINK_NONE);
     introduce(s);
-    is(s, "open\n> PING\n" GREETING "> PSYNC ? -1\n");
+    is(s, "open\n> PING\n" GREETING "> HELLO\n> PSYNC ? -1\n");
     assert_int_equal(replica_link_state(s->replica), REPL_LINK_HANDSHAKE);
     assert_int_equal(say(s, "\n\n+FULLRESYNC " ID_A " 17\r\n$5\r\nREDIS"), 9);
     is(s, "# Full resync from primary: " ID_A ":17\npayload aaaa 17\n");
@@ -178,7 +179,7 @@ static void test_hand_over(void **state)
     s->settings.failover = true;
     s->history = (struct replica_history){.known = true, .replid = ID_A, .next_offset = 18};
     introduce(s);
-    is(s, "open\n> PING\n" GREETING "> PSYNC " ID_A " 18 FAILOVER\n");
+    is(s, "open\n> PING\n" GREETING "> HELLO\n> PSYNC " ID_A " 18 FAILOVER\n");
     say(s, "-ERR no\r\n");
     is(s, "! Unexpected reply to PSYNC from the primary: -ERR no\nclose\nrefused\n");
 }
@@ -191,7 +192,8 @@ static void test_any_split(void **state)
         event(s, REPLICA_EVENT_UP);
         is(s, piece == 1 ? "open\n> PING\n" : "close\nopen\n> PING\n");
         say_pieces(s, AGREES "\n+FULLRESYNC " ID_A " 17\r\n", piece);
-        is(s, GREETING "> PSYNC ? -1\n# Full resync from primary: " ID_A ":17\npayload aaaa 17\n");
+        is(s, GREETING "> HELLO\n> PSYNC ? -1\n# Full resync from primary: " ID_A
+                       ":17\npayload aaaa 17\n");
     }
 }
 
@@ -242,7 +244,7 @@ static void test_partial(void **state)
     history_is(s, ID_A, 101);
     introduce(s);
     assert_int_equal(say(s, "+CONTINUE\r\n*1\r\n"), 4);
-    is(s, "open\n> PING\n" GREETING "> PSYNC " ID_A " 101\n"
+    is(s, "open\n> PING\n" GREETING "> HELLO\n> PSYNC " ID_A " 101\n"
           "# Successful partial resynchronization with the primary: " ID_A ":100\n"
           "stream aaaa 100\n");
     assert_int_equal(replica_link_state(s->replica), REPL_LINK_CONNECTED);
@@ -255,7 +257,7 @@ static void test_partial(void **state)
     event(s, REPLICA_EVENT_UP);
     say(s, AGREES "+CONTINUE " ID_B "\r\n");
     is(s, "[5000]\n! Connection with the primary lost: closed\nopen\n> PING\n" GREETING
-          "> PSYNC " ID_A " 101\n"
+          "> HELLO\n> PSYNC " ID_A " 101\n"
           "# Successful partial resynchronization with the primary: " ID_B ":100\n"
           "stream 1111 100\n");
 }
@@ -266,7 +268,7 @@ static void test_not_now(void **state)
     introduce(s);
     say(s, "-NOMASTERLINK Can't SYNC while not connected with my master\r\n");
     later_ms(s, 1000);
-    is(s, "open\n> PING\n" GREETING "> PSYNC ? -1\n"
+    is(s, "open\n> PING\n" GREETING "> HELLO\n> PSYNC ? -1\n"
           "# The primary is currently unable to PSYNC but should be in the future: "
           "-NOMASTERLINK Can't SYNC while not connected with my master\nclose\n"
           "[1000]\nopen\n");
@@ -355,7 +357,7 @@ static void test_a_place_that_is_lost(void **state)
     event(s, REPLICA_EVENT_UP);
     say(s, AGREES "+FULLRESYNC " ID_B " 17\r\n");
     is(s, "[60000]\n! Connection with the primary lost: nonsense\nopen\n> PING\n" GREETING
-          "> PSYNC ? -1\n# Full resync from primary: " ID_B ":17\npayload 1111 17\n");
+          "> HELLO\n> PSYNC ? -1\n# Full resync from primary: " ID_B ":17\npayload 1111 17\n");
     event(s, REPLICA_EVENT_SYNCED);
     /* What came with all data is a place again. */
     history_is(s, ID_B, 18);
@@ -521,7 +523,7 @@ static void test_dual_channel(void **state)
     history_is(s, ID_B, 5);
     introduce(s);
     assert_non_null(strstr(s->trace, "capa field-ttl capa dual-channel\n"));
-    say(s, "+OK\r\n*0\r\n"); /* to REPLCONF version and HELLO */
+    say(s, "*0\r\n"); /* AUTH has taken one of the replies */
     s->len = 0;
     say(s, "+DUALCHANNELSYNC\r\n");
     assert_int_equal(replica_link_state(s->replica), REPL_LINK_HANDSHAKE);
@@ -624,9 +626,9 @@ static void test_other_json_rules_need_a_full_resync(void **state)
         {JSON_RULES_REDIS, VALKEY_AGREES HELLO_WITH("$3\r\nlua"), "> HELLO\n> PSYNC " ID_A " 9\n"},
         {JSON_RULES_REDIS, VALKEY_AGREES "-ERR unknown\r\n",
          "> HELLO\n" CHANGE("valkey-json") "> PSYNC ? -1\n"},
-        {JSON_RULES_VALKEY, AGREES "-ERR unknown\r\n", "> HELLO\n> PSYNC " ID_A " 9\n"},
-        {JSON_RULES_REDIS, AGREES, "> PSYNC " ID_A " 9\n"},
-        {JSON_RULES_VALKEY, AGREES HELLO_WITH("$6\r\nReJSON"),
+        {JSON_RULES_VALKEY, REDIS_AGREES "-ERR unknown\r\n", "> HELLO\n> PSYNC " ID_A " 9\n"},
+        {JSON_RULES_REDIS, AGREES, "> HELLO\n> PSYNC " ID_A " 9\n"},
+        {JSON_RULES_VALKEY, REDIS_AGREES HELLO_WITH("$6\r\nReJSON"),
          "> HELLO\n" CHANGE("RedisJSON") "> PSYNC ? -1\n"},
         {JSON_RULES_VALKEY, "+PONG\r\n+OK\r\n+OK json-bloom\r\n+OK\r\n", "> PSYNC " ID_A " 9\n"},
         {JSON_RULES_REDIS, "+PONG\r\n+OK\r\n+OK valkey-json\r\n+OK\r\n",
@@ -649,6 +651,36 @@ static void test_other_json_rules_need_a_full_resync(void **state)
     }
 }
 
+#define REJSON(version) \
+    REDIS_AGREES "*5\r\n$4\r\nname\r\n$6\r\nReJSON\r\n$3\r\nver\r\n:" version "\r\n:1\r\n"
+
+static void test_versions_of_redisjson(void **state)
+{
+    static const struct {
+        const char *replies;
+        uint32_t own;
+        bool resumes;
+    } cases[] = {
+        {REJSON("20809"), JSON_VERSION_UNKNOWN, false},
+        {REJSON("80800"), JSON_VERSION_UNKNOWN, true},
+        {REJSON("20809"), 20808, true},
+        {REJSON("80001"), 20809, false},
+        {"+PONG\r\n+OK\r\n+OK json-bloom\r\n+OK\r\n", 20809, true},
+        {"+PONG\r\n+OK\r\n+OK json-bloom 20809\r\n+OK\r\n", 20809, true},
+        {"+PONG\r\n+OK\r\n+OK json-bloom 80800\r\n+OK\r\n", 20809, false},
+    };
+    struct scene *s = *state;
+    history_is(s, ID_A, 9);
+    for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+        s->history.json_version = cases[i].own;
+        s->len = 0;
+        event(s, REPLICA_EVENT_FOLLOW);
+        event(s, REPLICA_EVENT_UP);
+        say_pieces(s, cases[i].replies, 1);
+        assert_non_null(strstr(s->trace, cases[i].resumes ? "PSYNC " ID_A : "PSYNC ?"));
+    }
+}
+
 static void test_failover_to_other_json_rules(void **state)
 {
     struct scene *s = *state;
@@ -657,8 +689,10 @@ static void test_failover_to_other_json_rules(void **state)
     event(s, REPLICA_EVENT_FOLLOW);
     event(s, REPLICA_EVENT_UP);
     say(s, VALKEY_AGREES HELLO_WITH("$4\r\njson") "+FULLRESYNC " ID_B " 8\r\n");
-    is(s, "open\n> PING\n" GREETING "> HELLO\n" CHANGE("valkey-json") "> PSYNC " ID_A
-          " -1 FAILOVER\n# Full resync from primary: " ID_B ":8\npayload 1111 8\nvalkey-json\n");
+    is(s, "open\n> PING\n" GREETING
+          "> HELLO\n" CHANGE("valkey-json") "> PSYNC " ID_A
+                                            " -1 FAILOVER\n# Full resync from primary: " ID_B
+                                            ":8\npayload 1111 8\nvalkey-json\n");
 }
 
 static void test_bad_replies_to_hello(void **state)
@@ -699,6 +733,7 @@ int main(void)
         TEST(test_slotwire_stream_is_omitted_after_a_failure),
         TEST(test_another_node_at_the_address),
         TEST(test_other_json_rules_need_a_full_resync),
+        TEST(test_versions_of_redisjson),
         TEST(test_failover_to_other_json_rules),
         TEST(test_bad_replies_to_hello),
         TEST(test_dual_channel),

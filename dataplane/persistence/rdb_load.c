@@ -112,6 +112,28 @@ static void aux_writer(struct rdb_load_info *info, struct slice text)
     info->writer[len] = '\0';
 }
 
+bool rdb_load_is_own(const struct rdb_load_info *info)
+{
+    return !info->is_aof_base && strcmp(info->writer, RDB_OWN_WRITER) == 0;
+}
+
+/* Selects the rules for the JSON commands that follow the file. */
+static void aux_json_take(const struct rdb_load *l, struct keyspace *k)
+{
+    uint64_t version;
+    long major = strtol(l->info.writer, NULL, 10);
+    if (slice_equal(l->file.name, slice_str("valkey-ver")))
+        ks_set_json_rules(k, JSON_RULES_VALKEY_ASSUMED);
+    else if (slice_equal(l->file.name, slice_str(VALKEY_RULES_AUX)))
+        ks_set_json_rules(k, JSON_RULES_VALKEY);
+    else if (slice_equal(l->file.name, slice_str(JSON_VERSION_AUX)) &&
+             parse_u64(l->file.text, &version))
+        ks_set_json_version(k, (uint32_t)version);
+    else if (major > 0 && major < 8 && !rdb_load_is_own(&l->info) &&
+             ks_json_version(k) == JSON_VERSION_UNKNOWN)
+        ks_set_json_version(k, JSON_VERSION_ANY_2);
+}
+
 static void aux_take(struct rdb_load *l)
 {
     struct slice name = l->file.name, text = l->file.text;
@@ -127,10 +149,10 @@ static void aux_take(struct rdb_load *l)
         aux_number(text, &l->info.written_s);
     else if (slice_equal(name, slice_str("used-mem")))
         aux_number(text, &l->info.used_mem);
-    else if (l->options.ks && slice_equal(name, slice_str("valkey-ver")))
-        ks_set_json_rules(l->options.ks->shared, JSON_RULES_VALKEY_ASSUMED);
-    else if (l->options.ks && slice_equal(name, slice_str(VALKEY_RULES_AUX)))
-        ks_set_json_rules(l->options.ks->shared, JSON_RULES_VALKEY);
+    else if (slice_equal_word(name, "aof-base") || slice_equal_word(name, "aof-preamble"))
+        l->info.is_aof_base = slice_equal(text, slice_str("1"));
+    if (l->options.ks)
+        aux_json_take(l, l->options.ks->shared);
 }
 
 static enum rdb_result aux_move_take(struct rdb_load *l)

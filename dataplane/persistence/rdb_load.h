@@ -23,6 +23,7 @@
 
 #define RDB_LOAD_ERROR_SIZE 320
 #define RDB_LOAD_BURST 32
+#define RDB_OWN_WRITER "7.0.15" /* redis-ver in the files of every slotwire version */
 #define RDB_ID_SIZE 41
 /* In a resync by slot (ADR 31), the texts of these auxiliary fields form a stream of commands. They
  * apply to the keys before them. A field may end inside a command, but no key follows it then. The
@@ -77,6 +78,7 @@ struct rdb_load_info {
     int64_t repl_offset;       /* -1: none that one could go on from */
     int64_t repl_database;     /* that its primary's stream is in; -1: none */
     char writer[32];           /* the server's version; empty: unknown */
+    bool is_aof_base;          /* marked as such, which only Redis and Valkey do */
     int64_t written_s;         /* Unix time; 0: unknown */
     int64_t used_mem;          /* of the server at that time; 0: unknown */
     uint64_t keys, expired;    /* stored or found good; left out */
@@ -86,6 +88,10 @@ struct rdb_load_info {
     struct slot_move *moves; /* with options.followed: the primary's atomic slot migrations */
     char *site;              /* the lines of site_slots_save(); NULL: none */
 };
+
+/* Returns false if another server has written the file. A plain snapshot of Redis 7.0.15 cannot be
+ * told from slotwire's, but the base of its AOF can. */
+bool rdb_load_is_own(const struct rdb_load_info *info);
 
 /* Whole key records in the input of a step. */
 struct rdb_span {

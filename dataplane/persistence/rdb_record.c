@@ -9,6 +9,7 @@
 #include "persistence_worker.h"
 #include "rdb_format.h"
 #include "rdb_load.h"
+#include "rdb_load.h"
 #include "repl_log.h"
 #include "upcalls.h"
 
@@ -91,12 +92,14 @@ void rdb_record_head(struct worker *w, struct rdb_writer *out, unsigned version)
     else
         snprintf(magic, sizeof(magic), "REDIS%04u", version);
     outbuf_append(out->out, magic, strlen(magic));
-    rdb_record_aux(out, "redis-ver", "7.0.15");
+    rdb_record_aux(out, "redis-ver", RDB_OWN_WRITER);
     aux_number(out, "redis-bits", 64);
     aux_number(out, "ctime", (uint64_t)w->now_ms / 1000);
     aux_number(out, "used-mem", ks_used_bytes(w->ks->shared));
     if (ks_records_valkey_rules(w->ks->shared))
         aux_number(out, VALKEY_RULES_AUX, 1);
+    if (ks_json_version(w->ks->shared) != JSON_VERSION_UNKNOWN)
+        aux_number(out, JSON_VERSION_AUX, ks_json_version(w->ks->shared));
 }
 
 void rdb_record_state(struct worker *w, struct rdb_writer *out, const char *repl_id,

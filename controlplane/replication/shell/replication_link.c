@@ -115,7 +115,7 @@ static void on_released(struct mail *mail, void *control)
 static struct replica_history history_of(const struct repl_shell *s)
 {
     struct replica_history h = {.known = s->following.known};
-    h.json_rules = s->host.json_rules(s->host.arg);
+    h.json_rules = s->host.json_rules(s->host.arg, &h.json_version);
     h.next_offset = s->host.log(s->host.arg).end + 1;
     memcpy(h.replid, repl_ids_name(&s->ids, (int64_t)h.next_offset), sizeof(h.replid));
     return h;
@@ -345,6 +345,7 @@ static void hand_over(struct repl_shell *s, const struct replica_actions *a)
     link->direct = a->direct;
     link->dual = a->dual;
     link->module = a->module;
+    link->json_version = a->json_version;
     link->offset = a->offset;
     memcpy(link->replid, a->replid, sizeof(link->replid));
     if (!channels_hand_over(s, link)) {

@@ -49,7 +49,7 @@ struct repl_host {
     /* Keys that there are; successful saves to dbfilename since the start. */
     uint64_t (*key_count)(void *arg);
     uint64_t (*saves)(void *arg);
-    enum json_rules (*json_rules)(void *arg);
+    enum json_rules (*json_rules)(void *arg, uint32_t *version);
     /* Returns true while clients get -LOADING. */
     bool (*is_loading)(void *arg);
     /* This primary has lost its data: clients and replicas are refused (load_progress.h). */

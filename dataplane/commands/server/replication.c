@@ -1,6 +1,7 @@
 /* What replicas say: REPLCONF, PSYNC, SYNC. What they get is replication/primary/replica_link.h's
  * matter.
  */
+#include <stdio.h>
 #include "admin_ask.h"
 #include "aggregate.h"
 #include "check.h"
@@ -199,11 +200,15 @@ static struct replica_link *link_of(struct call *c)
     return link;
 }
 
-static const char *json_capa_reply(const struct call *c)
+static void json_capa_reply(struct call *c)
 {
-    bool relays = atomic_load_explicit(&c->worker->node->follows, memory_order_relaxed) &&
-                  ks_json_rules(c->ks->shared) == JSON_RULES_VALKEY;
-    return relays ? JSON_CAPA_REPLY_VALKEY : JSON_CAPA_REPLY;
+    bool relays = atomic_load_explicit(&c->worker->node->follows, memory_order_relaxed);
+    enum json_rules rules = ks_json_rules(c->ks->shared);
+    uint32_t version = ks_json_version(c->ks->shared);
+    char text[32] = JSON_CAPA_REPLY;
+    if (relays && rules == JSON_RULES_REDIS && version > JSON_VERSION_ANY_2)
+        snprintf(text, sizeof(text), JSON_CAPA_REPLY " %u", version);
+    reply_status(c->reply, relays && rules == JSON_RULES_VALKEY ? JSON_CAPA_REPLY_VALKEY : text);
 }
 
 void cmd_replconf(struct call *c)
@@ -227,7 +232,10 @@ void cmd_replconf(struct call *c)
         if (conf_one(c, link, c->argv[i], c->argv[i + 1]) != CONF_SET)
             return;
     }
-    reply_status(c->reply, link->json_bloom && !knew_json ? json_capa_reply(c) : "OK");
+    if (link->json_bloom && !knew_json)
+        json_capa_reply(c);
+    else
+        reply_ok(c->reply);
 }
 
 /* ---- PSYNC, SYNC ---- */

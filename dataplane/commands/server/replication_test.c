@@ -165,6 +165,10 @@ static void test_capa_reply_names_the_json_rules(void **state)
     TEST_SAYS(first, "REPLCONF capa json-bloom\r\n", "+OK json-bloom\r\n");
     test_node_shared(node)->follows = true;
     TEST_SAYS(second, "REPLCONF capa json-bloom\r\n", "+OK valkey-json\r\n");
+    ks_set_json_rules(test_worker(node, 0)->ks->shared, JSON_RULES_REDIS);
+    ks_set_json_version(test_worker(node, 0)->ks->shared, 20809);
+    struct test_client *third = test_connect(node, 0);
+    TEST_SAYS(third, "REPLCONF capa json-bloom\r\n", "+OK json-bloom 20809\r\n");
     test_node_shared(node)->follows = false;
 }
 

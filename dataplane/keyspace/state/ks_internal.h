@@ -98,6 +98,7 @@ struct keyspace {
     _Atomic(int64_t) tracked_count;          /* of those keys; w: any lcore */
     _Atomic(uint64_t) module_keys;           /* module_keys.c; w: any lcore */
     _Atomic(uint8_t) json_rules;             /* the same */
+    _Atomic(uint32_t) json_version;          /* the same */
     struct ks_share shares[LCORES_MAX];
     struct claim_queues claims;
     _Alignas(CACHE_LINE) _Atomic(int32_t) shields; /* shield.h: the number of sets */

@@ -27,6 +27,16 @@ void ks_set_json_rules(struct keyspace *k, enum json_rules rules)
     atomic_store_explicit(&k->json_rules, (uint8_t)rules, memory_order_relaxed);
 }
 
+uint32_t ks_json_version(const struct keyspace *k)
+{
+    return atomic_load_explicit(&k->json_version, memory_order_relaxed);
+}
+
+void ks_set_json_version(struct keyspace *k, uint32_t version)
+{
+    atomic_store_explicit(&k->json_version, version, memory_order_relaxed);
+}
+
 void module_keys_add(struct keyspace *k, uint16_t slot, int delta)
 {
     if (delta == 0)
@@ -41,6 +51,7 @@ void module_keys_add(struct keyspace *k, uint16_t slot, int delta)
 void module_keys_inherit(struct keyspace *k, const struct keyspace *from)
 {
     ks_set_json_rules(k, ks_records_valkey_rules(from) ? JSON_RULES_VALKEY : ks_json_rules(from));
+    ks_set_json_version(k, ks_json_version(from));
     if (ks_module_keys(from).arrivals != 0)
         atomic_fetch_add_explicit(&k->module_keys, ARRIVAL, memory_order_relaxed);
 }

@@ -28,6 +28,10 @@ void ks_set_json_rules(struct keyspace *k, enum json_rules rules);
  * unchanged. */
 #define VALKEY_RULES_AUX "slotwire-valkey-rules"
 bool ks_records_valkey_rules(const struct keyspace *k);
+/* The version of RedisJSON for JSON_RULES_REDIS. Snapshots record it unless it is unknown. */
+#define JSON_VERSION_AUX "slotwire-redisjson-version"
+uint32_t ks_json_version(const struct keyspace *k);
+void ks_set_json_version(struct keyspace *k, uint32_t version);
 
 /* For the keyspace. [locked] */
 void module_keys_add(struct keyspace *k, uint16_t slot, int delta);

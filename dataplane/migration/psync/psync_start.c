@@ -149,6 +149,8 @@ static bool history_read(struct psync *p)
     bool has_valkey_json = psync_field(info, "\nmodule:name=json")[0] == ',';
     ks_set_json_rules(p->worker->ks->shared,
                       has_valkey_json ? JSON_RULES_VALKEY : JSON_RULES_REDIS);
+    const char *version = psync_field(info, "\nmodule:name=ReJSON,ver=");
+    ks_set_json_version(p->worker->ks->shared, (uint32_t)strtoul(version, NULL, 10));
     return groups_select(p, info);
 }
 

@@ -132,6 +132,8 @@ static void on_placed(void *arg, uint64_t log_end)
         ks_set_json_rules(f->worker->ks->shared, f->link->module == JSON_MODULE_VALKEY
                                                      ? JSON_RULES_VALKEY
                                                      : JSON_RULES_REDIS);
+    if (f->link->module == JSON_MODULE_REDIS)
+        ks_set_json_version(f->worker->ks->shared, f->link->json_version);
     int64_t database = load_result(f->load->thread)->info.repl_database;
     repl_log_restart(f->worker->node->repl_log, f->link->offset,
                      database >= 0 ? (uint16_t)database : 0);

@@ -57,8 +57,9 @@ static inline uint64_t host_none(void *arg)
     return 0;
 }
 
-static inline enum json_rules host_json_rules(void *arg)
+static inline enum json_rules host_json_rules(void *arg, uint32_t *version)
 {
+    *version = JSON_VERSION_UNKNOWN;
     return JSON_RULES_REDIS;
 }
 
