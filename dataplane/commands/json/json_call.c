@@ -1,8 +1,10 @@
 #include "json_call.h"
 #include "json/json_regex.h"
+#include "log.h"
 #include "module_keys.h"
 #include "retire_steps.h"
 
+#define LOG_INTERVAL_US 1000000
 #define COST_PER_ELEMENT 100
 #define FREE_BUDGET 256 /* nodes that a command frees itself */
 
@@ -51,6 +53,24 @@ static void garbage_retire(struct call *c, struct json_node *garbage)
     }
 }
 
+static void rules_select(struct json_work *w, const struct call *c)
+{
+    w->as_valkey = ks_json_rules(c->ks->shared) != JSON_RULES_REDIS;
+    if (!w->as_valkey)
+        w->quirks = (uint16_t)json_quirks_of(ks_json_version(c->ks->shared));
+}
+
+/* The reply to an applied command is discarded, so the log gets the cause. */
+static void error_report(struct call *c, const char *error)
+{
+    static _Thread_local uint64_t next_log_us;
+    reply_error(c->reply, error == JSON_NO_MEMORY ? REPLY_OOM : error);
+    if (call_is_applied(c) && c->worker->now_us >= next_log_us) {
+        next_log_us = c->worker->now_us + LOG_INTERVAL_US;
+        log_warning("Cannot apply the command '%s': %s", c->command->name, error);
+    }
+}
+
 void json_call_run(struct call *c, bool (*body)(struct json_call *j))
 {
     struct json_call j;
@@ -59,9 +79,10 @@ void json_call_run(struct call *c, bool (*body)(struct json_call *j))
     j.call = c;
     j.work.pause = work_pause;
     j.work.unlimited = call_is_applied(c);
-    j.work.as_valkey = j.work.unlimited && ks_json_rules(c->ks->shared) != JSON_RULES_REDIS;
+    if (j.work.unlimited)
+        rules_select(&j.work, c);
     if (!body(&j) && j.work.error != SILENT)
-        reply_error(c->reply, j.work.error == JSON_NO_MEMORY ? REPLY_OOM : j.work.error);
+        error_report(c, j.work.error);
     j.settled = true;
     json_work_end(&j.work);
     if (j.work.garbage)

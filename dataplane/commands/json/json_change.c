@@ -5,6 +5,7 @@
 bool json_change_select(struct json_change *change, struct json root, const struct json_path *path)
 {
     struct json_work *w = &change->j->work;
+    change->root = root;
     change->is_definite = path->is_definite;
     if (!json_select(w, root, path->steps, SELECT_PLACES, &change->matches))
         return false;
@@ -18,9 +19,8 @@ bool json_change_select(struct json_change *change, struct json root, const stru
         }
     }
     *link = NULL;
-    if (w->as_valkey && path->may_repeat)
-        change->edits = json_order_unique(w, change->edits);
-    change->edits = json_order_apply(w, change->edits, change->operation->order);
+    change->edits =
+        json_order_apply(change->j, change->edits, change->operation->order, path->may_repeat);
     return !w->error;
 }
 
@@ -36,7 +36,10 @@ bool json_changed(struct json_change *change, struct json result)
 
 bool json_depth_fits(const struct json_change *change, size_t depth)
 {
-    return json_place_depth(change->match->place) + depth < JSON_DEPTH_MAX;
+    struct json_work *w = &change->j->work;
+    bool source_skips = !w->as_valkey && !(w->quirks & JSON_ANY_DEPTH);
+    return json_place_depth(change->match->place) + depth < JSON_DEPTH_MAX ||
+           (!source_skips && json_fail(w, JSON_TOO_DEEP));
 }
 
 static bool operation_edit(struct json_work *w, struct json_draft *d, void *arg)
@@ -157,7 +160,8 @@ static bool draft_commit(struct json_change *change, struct aggregate *a, bool *
     if (done && change->changed > 0) {
         struct json v = json_draft_value(&d);
         *emptied = change->operation->deletes && json_text_bytes(v) == 2;
-        if (*emptied && change->j->work.as_valkey) {
+        if (*emptied &&
+            (change->j->work.as_valkey || change->j->work.quirks & JSON_KEEPS_EMPTIED)) {
             *emptied = false;
             done = json_effects_replace(change->j, NULL, change->key, v);
         }
@@ -207,6 +211,6 @@ void json_key_delete(struct json_call *j)
     j->settled = true;
     ks_delete(c->ks, c->keys);
     call_notify(c, NOTIFY_MODULE, "json.del", c->keys);
-    /* valkey-json would keep an emptied document. */
+    /* valkey-json and RedisJSON 2 would keep an emptied document. */
     call_says(c, SAY("JSON.DEL"), c->argv[1], SAY("$"));
 }

@@ -25,6 +25,7 @@ struct json_change {
     /* Not 0 if an edit of a tree is atomic (json_draft.h): the most bytes that it adds. */
     size_t atomic_growth;
 
+    struct json root;            /* before the edits; invalid after the commit */
     struct json_matches matches; /* after the edits, their values are the results */
     struct json_match *edits, *match;
     size_t changed;
@@ -36,7 +37,7 @@ bool json_change_select(struct json_change *change, struct json root, const stru
 /* For edit(): counts the edit and keeps its result, which may be JSON_NONE. An atomic edit calls it
  * before it changes the draft. */
 bool json_changed(struct json_change *change, struct json result);
-/* Returns true if a value of that nesting may replace the current match. */
+/* Returns true if a value of that nesting may replace the current match. May fail. */
 bool json_depth_fits(const struct json_change *change, size_t depth);
 /* An editor that assigns a struct json. */
 bool json_assign_edit(struct json_work *w, struct json_draft *d, void *value);

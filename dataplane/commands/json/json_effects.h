@@ -1,7 +1,7 @@
 /* Propagates a write as its effects: simple commands with definite paths, which RedisJSON and
  * valkey-json execute alike. Effects are collected during the command and logged once it has
  * succeeded. A replica may use either module's rules, so every write that depends on
- * json_work.as_valkey needs effects. */
+ * json_work.as_valkey or json_work.quirks needs effects. */
 #pragma once
 #include "json_call.h"
 

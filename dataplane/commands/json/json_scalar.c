@@ -3,10 +3,13 @@
 #include <math.h>
 #include "families.h"
 #include "json_update.h"
+#include "propagate.h"
 
 struct arithmetic {
     enum { ADD, MULTIPLY, POWER } operation;
     struct json operand;
+    const uint8_t *array; /* the last one that element_check() has scanned */
+    unsigned array_types;
 };
 
 static bool operand_parse(struct json_call *j, struct json *operand)
@@ -56,27 +59,95 @@ static bool integer_calculate(const struct arithmetic *a, __int128 *x, __int128 
     return y == 0;
 }
 
-/* RedisJSON's arrays of numbers have their own arithmetic, in which integers reach 2^64 - 1. */
-static bool calculate(struct json_work *w, const struct arithmetic *a, struct json_draft *d,
-                      bool in_array)
+/* RedisJSON's arrays of numbers have their own arithmetic, in which integers reach 2^64 - 1.
+ * Returns an error, or NULL. */
+static const char *calculate(const struct json_work *w, const struct arithmetic *a,
+                             struct json_draft *d, bool in_array)
 {
     static const char overflow[] = "ERR numeric overflow";
     char *to = (char *)d->text;
-    uint64_t max = in_array ? UINT64_MAX : INT64_MAX;
+    uint64_t max = in_array && !(w->quirks & JSON_SIGNED_ELEMENTS) ? UINT64_MAX : INT64_MAX;
     __int128 i, k;
     if (integer_parse(json_draft_value(d), max, &i) && integer_parse(a->operand, max, &k)) {
         if (!integer_calculate(a, &i, k) || i < INT64_MIN || i > max)
-            return json_fail(w, overflow);
+            return overflow;
         d->len = i < 0 ? format_i64(to, (int64_t)i) : format_u64(to, (uint64_t)i);
-        return true;
+        return NULL;
     }
     double x = json_number_of(slice_from(to, d->len)).real;
     double y = json_number_of(json_text(a->operand)).real;
     x = a->operation == ADD ? x + y : a->operation == MULTIPLY ? x * y : pow(x, y);
     if (!isfinite(x))
-        return json_fail(w, in_array ? overflow : "ERR result is not a number");
+        return in_array ? overflow : "ERR result is not a number";
     d->len = json_number_format(to, (struct json_number){.real = x});
+    return NULL;
+}
+
+static bool is_element(const struct json_place *place)
+{
+    return place && !place->key.name.text;
+}
+
+static unsigned types_of(struct json v)
+{
+    return json_kind(v) == JSON_IS_NUMBER ? json_number_types(json_text(v)) : 0;
+}
+
+static bool exceeds_int64(struct json v)
+{
+    uint64_t natural;
+    return parse_u64(json_text(v), &natural) && natural > INT64_MAX;
+}
+
+/* Returns true if the results are the same in every version of RedisJSON, whatever the types of the
+ * arrays. `first` is the value of the first edit, which has begun. */
+static bool results_are_portable(struct json_change *change, struct json first)
+{
+    const struct arithmetic *a = change->arg;
+    struct json_work *w = &change->j->work;
+    for (const struct json_match *m = change->edits; m && json_spend(w, 5); m = m->next_edit) {
+        if (!is_element(m->place))
+            continue;
+        struct json old = m == change->edits ? first : m->value;
+        struct json_draft d;
+        json_draft_init(&d, old);
+        /* An error is left to the edits, which find the first one. */
+        if (change->j->logs_effects || !json_spend(w, 300) || calculate(w, a, &d, true) != NULL ||
+            exceeds_int64(old) || exceeds_int64(a->operand) ||
+            types_of(old) & ~types_of(json_draft_value(&d)))
+            return false;
+    }
     return true;
+}
+
+static struct json value_at(struct json_work *w, struct json root, const struct json_place *place)
+{
+    if (!place)
+        return root;
+    struct json parent = value_at(w, root, place->parent);
+    return parent.text ? json_child(w, parent, place->key, &(size_t){0}) : JSON_NONE;
+}
+
+/* For JSON_NARROW_ELEMENTS. An array's type on the source depends on its history, so a result that
+ * exceeds the narrowest possible type is unknown. */
+static bool element_check(struct json_change *change, unsigned old_types, unsigned new_types)
+{
+    struct arithmetic *a = change->arg;
+    struct json_work *w = &change->j->work;
+    if (!(old_types & ~new_types))
+        return true;
+    struct json array = value_at(w, change->root, change->match->place->parent), v;
+    if (array.text && array.text != a->array) {
+        a->array = array.text;
+        a->array_types = ~0u;
+        struct json_iter it = json_items(array, 0);
+        while (a->array_types && (v = json_next(&it)).text && json_spend(w, 150))
+            a->array_types &= types_of(v);
+    }
+    unsigned narrowest = a->array_types & -a->array_types;
+    bool is_converted = narrowest & JSON_TYPES_INTEGER && !(new_types & JSON_TYPES_INTEGER);
+    return !(narrowest & ~new_types) || is_converted ||
+           json_fail(w, "ERR RedisJSON 8.4 and 8.6 may wrap or round this result in an array");
 }
 
 static bool number_edit(struct json_change *change, struct json_draft *d)
@@ -84,11 +155,23 @@ static bool number_edit(struct json_change *change, struct json_draft *d)
     struct json_call *j = change->j;
     struct arithmetic *a = change->arg;
     const struct json_place *place = change->match->place;
-    if ((!a->operand.text && !operand_parse(j, &a->operand)) ||
-        !calculate(&j->work, a, d, place && !place->key.name.text))
+    if (!a->operand.text && !operand_parse(j, &a->operand))
         return false;
-    return json_changed(change, json_draft_value(d)) &&
-           (a->operation != POWER || json_effect_set(j, change->key, place, json_draft_value(d)));
+    /* The last bit of pow() depends on the C library. */
+    if (change->changed == 0 && repl_is_on(j->call->worker) &&
+        (a->operation == POWER || !results_are_portable(change, json_draft_value(d)))) {
+        change->effect = (struct json_words){0};
+        json_effects_enable(j);
+    }
+    bool is_narrow = j->work.quirks & JSON_NARROW_ELEMENTS && is_element(place);
+    unsigned old_types = is_narrow ? types_of(json_draft_value(d)) : 0;
+    const char *error = calculate(&j->work, a, d, is_element(place));
+    if (error)
+        return json_fail(&j->work, error);
+    struct json result = json_draft_value(d);
+    return (!is_narrow || element_check(change, old_types, types_of(result))) &&
+           json_changed(change, result) &&
+           (change->effect.name.data || json_effect_set(j, change->key, place, result));
 }
 
 static bool number_run(struct json_call *j)
@@ -99,10 +182,6 @@ static bool number_run(struct json_call *j)
                                         : handler == cmd_json_nummultby ? MULTIPLY
                                                                         : POWER};
     struct json_update u = json_update_of(j, &operation, &a);
-    if (a.operation == POWER) { /* the last bit of pow() depends on the C library */
-        u.change.effect = (struct json_words){0};
-        json_effects_enable(j);
-    }
     if (j->call->reply->protocol == 2) {
         u.format = FORMAT_STRING;
         u.no_match = JSON_NO_PATH " or does not contains a number";

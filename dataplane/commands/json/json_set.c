@@ -27,7 +27,7 @@ static bool replace_edit(struct json_change *change, struct json_draft *d)
 
 static struct json_place member_place(const struct json_place *object, struct json name)
 {
-    return (struct json_place){object, {.name = name}, json_place_depth(object) + 1};
+    return (struct json_place){object, {.name = name}, .depth = json_place_depth(object) + 1};
 }
 
 static bool add_edit(struct json_change *change, struct json_draft *d)
@@ -121,11 +121,13 @@ static bool targets_select(struct set *s, struct json root)
 {
     static const struct json_operation replace = {JSON_IS_ANY, ORDER_OUTER_ONLY,
                                                   .edit = replace_edit};
+    static const struct json_operation replace_all = {JSON_IS_ANY, .edit = replace_edit};
     static const struct json_operation merge = {JSON_IS_ANY, .edit = merge_edit};
     static const struct json_operation add = {JSON_IS_OBJECT, .edit = add_edit};
     struct json_change *change = &s->change;
     change->arg = s;
-    change->operation = s->merges ? &merge : &replace;
+    bool as_matched = change->j->work.quirks & JSON_SETS_AS_MATCHED;
+    change->operation = s->merges ? &merge : as_matched ? &replace_all : &replace;
     if (!json_change_select(change, root, &s->path))
         return false;
     bool exists = change->edits != NULL;

@@ -1,4 +1,5 @@
 #include "json/json_work.h"
+#include "module_keys.h"
 #include "one_client.h"
 #include "test_log.h"
 #include "text.h"
@@ -85,6 +86,9 @@ static void test_canonical_text(void **state)
     IS("SET k $ 1e999", "-number out of range at line 1 column 5");
     SET("k $ {'v':[1,0.123456789],'x':0.123456789} FPHA FP16");
     IS("GET k", "{'v':[1.0,0.1235],'x':0.123456789}");
+    SET("k $ [8192.0,8193,300.25] FPHA FP16");
+    IS("GET k", "[8192.0,8192.0,300.25]");
+    IS("SET k $ {}}", "-trailing characters at line 1 column 3");
     IS("SET k $ [65520] FPHA FP16", "-value out of range for F16 at line 1 column 6");
 }
 
@@ -310,6 +314,131 @@ static void test_propagation(void **state)
     test_log_free(log);
 }
 
+static void test_repeated_matches(void **state)
+{
+    SET("k $ {'r':{'r':{'t':['old','keep']}}}");
+    IS("DEL k $..r..t[?(@=='old')]", ":1");
+    IS("GET k r.r.t", "['keep']");
+    SET("k $ [[1,2,3],[4,5,6]]");
+    IS("DEL k $[1,0,-1][1,-2]", ":2");
+    IS("ARRPOP k $[0,1,0]", "(3 6 1)");
+    SET("k $ %s1%s", times(127, "["), times(127, "]"));
+    IS("CLEAR k $..*..*..*", "-ERR path takes too many steps to evaluate");
+    test_node_job_budget(node, 0);
+    struct slice request = slice_str("JSON.DEL k $..*..*..*\r\n");
+    test_stream_push(client->stream, request.data, request.len);
+    unsigned slices = 0;
+    do {
+        test_lcore_run(node, 0);
+    } while (++slices < 10 || test_is_waiting(client));
+    assert_in_range(slices, 11, 100000); /* for 333,375 matches */
+    test_node_run(node);
+    assert_string_equal(test_replies(client, NULL), ":1\r\n");
+    IS("GET k", "[[[]]]");
+    struct ks *ks = test_worker(node, 0)->ks;
+    ks_set_json_rules(ks->shared, JSON_RULES_VALKEY);
+    ks->applying = true;
+    IS("ARRTRIM k $[0,0] 1 2", "(:0 nil)");
+    ks->applying = false;
+}
+
+#define CLIENT UINT32_MAX
+#define TWELVE "[0,1,2,3,4,5,6,7,8,9,10,11]"
+
+/* The results for a version are derived from RedisJSON's source. Those for JSON_VERSION_UNKNOWN
+ * apply to the AOFs of slotwire 0.3.0. NULL: the command fails. */
+static const struct versioned {
+    uint32_t version;
+    const char *document, *command, *result;
+} versioned[] = {
+    {20819, "{'a':1}", "DEL k $.a", "{}"},
+    {JSON_VERSION_ANY_2, "[1]", "FORGET k [0]", "[]"},
+    {80000, "{'a':1}", "DEL k $.a", "nil"},
+    {JSON_VERSION_UNKNOWN, "{'a':1}", "DEL k $.a", "nil"},
+    {CLIENT, "{'a':1}", "DEL k $.a", "nil"},
+    {80800, "[1,2,3]", "DEL k $[0,0]", "[3]"},
+    {JSON_VERSION_UNKNOWN, "[1,2,3]", "DEL k $[0,0]", "[3]"},
+    {CLIENT, "[1,2,3]", "DEL k $[0,0]", "[2,3]"},
+    {20809, "0", "SET k $ {'a':1}}", "{'a':1}"},
+    {20809, "[]", "ARRAPPEND k $ 1,2 'a'b truer", "[1,'a',true]"},
+    {80400, "[1,2]", "CLEAR k $[0] $[1]", "[0,2]"},
+    {20809, TWELVE, "DEL k $[1:]", "[0,10,11]"},
+    {80200, TWELVE, "DEL k $[1:]", "[0,10,11]"},
+    {20621, TWELVE, "DEL k $[1:]", "[0]"},
+    {CLIENT, TWELVE, "DEL k $[1:]", "[0]"},
+    {20809, "{'ab':{'a':1},'a':1}", "SET k $..a 2", "{'ab':{'a':1},'a':2}"},
+    {20803, "{'ab':{'a':1},'a':1}", "SET k $..a 2", "{'ab':{'a':2},'a':2}"},
+    {20803, "[[1]]", "SET k $..* [2]", "[[[2]]]"},
+    {20809, "{'1':0,'b':5,'c':5}", "DEL k $[?@==5]", "{'c':5,'b':5}"},
+    {20809, "[{'a':{'n':1}},[{'n':1}]]", "SET k $.*[?@.n].n 2", "[{'a':{'n':1}},[{'n':2}]]"},
+    {20814, "{'1':0,'b':5,'c':5}", "DEL k $[?@==5]", "{'1':0}"},
+    {80600, "[[[1]]]", "ARRINSERT k $..* 0 []", "[[[[]],[1]]]"},
+    {80601, "[[[1]]]", "ARRINSERT k $..* 0 []", "[[[],[[],1]]]"},
+    {CLIENT, "[[[1]]]", "ARRINSERT k $..* 0 []", "[[[],[[],1]]]"},
+    {20817, "{'a':5}", "NUMINCRBY k $.a[?@>1] 1", "{'a':6}"},
+    {20818, "{'a':5}", "NUMINCRBY k $.a[?@>1] 1", "{'a':5}"},
+    {20817, "[5,0,1]", "DEL k $..[?@>1]", "[1]"},
+    {80209, "[[1],[1,2],[3]]", "DEL k $[?@.*==1]", "[[1,2],[3]]"},
+    {80210, "[[1],[1,2],[3]]", "DEL k $[?@.*==1]", "[[3]]"},
+    {20809, "[9223372036854775807]", "NUMINCRBY k [0] 1", NULL},
+    {CLIENT, "[9223372036854775807]", "NUMINCRBY k [0] 1", "[9223372036854775808]"},
+    {80400, "[127]", "NUMINCRBY k [0] 1", NULL},
+    {80604, "[0.5]", "NUMINCRBY k [0] 0.1", NULL},
+    {80400, "[127,1000]", "NUMINCRBY k [0] 1", "[128,1000]"},
+    {80400, "[127,null]", "NUMINCRBY k [0] 1", "[128,null]"},
+    {80400, "[1]", "NUMINCRBY k [0] 0.1", "[1.1]"},
+    {CLIENT, "[1,127]", "NUMINCRBY k $.* 1", "[2,128]"},
+};
+
+/* Runs a command as if it came from a primary with that version of RedisJSON. */
+static bool apply(uint32_t version, const char *prefix, const char *command)
+{
+    struct ks *ks = test_worker(node, 0)->ks;
+    ks_set_json_version(ks->shared, version == CLIENT ? 20809 : version);
+    ks->applying = version != CLIENT;
+    bool done = ask("%s%s", prefix, command)[0] != '-';
+    ks->applying = false;
+    return done;
+}
+
+static void document_reset(const struct versioned *v)
+{
+    SET("k $ %s", v->document);
+    ask("PEXPIREAT k 9000000000000");
+}
+
+static void document_check(const struct versioned *v)
+{
+    const char *want = v->result ?: v->document;
+    IS("GET k", want);
+    assert_string_equal(ask("PEXPIRETIME k"), strcmp(want, "nil") ? ":9000000000000" : ":-2");
+}
+
+/* The propagated commands must have the same result under the rules of every version. */
+static void test_versions_of_redisjson(void **state)
+{
+    static const uint32_t readers[] = {JSON_VERSION_UNKNOWN, 20606, 20809, 80400};
+    struct test_log *log = test_log_new(node);
+    for (const struct versioned *v = versioned; v < versioned + count_of(versioned); v++) {
+        for (size_t i = 0; i < count_of(readers); i++) {
+            document_reset(v);
+            test_log_take(log);
+            assert_int_equal(apply(v->version, "JSON.", v->command), v->result != NULL);
+            document_check(v);
+            char *lines = strdup(test_log_take(log));
+            document_reset(v);
+            for (char *rest = lines, *line; *(line = strsep(&rest, "\n"));)
+                assert_true(apply(readers[i], "", line));
+            document_check(v);
+            free(lines);
+        }
+    }
+    test_log_free(log);
+    SET("k $ %s1%s", times(127, "["), times(127, "]"));
+    assert_true(apply(80800, "JSON.", "SET k $..[?@==1] []"));
+    assert_false(apply(80604, "JSON.", "SET k $..[?@==1] []"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -326,6 +455,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_temporary_memory_of_all_commands, setup, teardown),
         cmocka_unit_test_setup_teardown(test_restore_beyond_the_string_limit, setup, teardown),
         cmocka_unit_test_setup_teardown(test_propagation, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_repeated_matches, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_versions_of_redisjson, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -38,6 +38,10 @@ bool json_update_apply(struct json_update *u)
         return true;
     }
     json_effects_enable_for(j, &path);
+    /* The versions of RedisJSON order and omit such matches differently. */
+    if (change->operation->deletes ? !path.is_definite
+                                   : path.descends && change->operation->order != ORDER_AS_MATCHED)
+        json_effects_enable(j);
     if (!json_change_select(change, root, &path))
         return false;
     if (path.is_legacy && u->no_match && !change->edits)
@@ -69,6 +73,7 @@ bool json_changed_length(struct json_change *change, size_t length)
 static bool counted_run(struct json_call *j, const struct json_operation *operation)
 {
     struct json_update u = json_update_of(j, operation, NULL);
+    u.change.effect.count = 0;
     if (!json_update_apply(&u))
         return false;
     reply_i64(j->call->reply, (int64_t)u.change.changed);
@@ -123,7 +128,9 @@ static bool clear(struct json_call *j)
     if (j->work.as_valkey)
         operation.kinds |= JSON_IS_STRING | JSON_IS_BOOLEAN;
     json_effects_enable(j);
-    return j->call->argc > 3 ? json_wrong_arity(j) : counted_run(j, &operation);
+    /* Before 8.6, RedisJSON ignores further paths. */
+    return j->call->argc > 3 && !j->work.unlimited ? json_wrong_arity(j)
+                                                   : counted_run(j, &operation);
 }
 
 void cmd_json_clear(struct call *c)

@@ -66,6 +66,8 @@ double json_number_round(double value, enum json_precision precision)
     double exact = narrow(value, precision);
     if (exact == 0 || isinf(exact))
         return exact;
+    if (precision != JSON_F32 && (exact == value || exact == trunc(exact)))
+        return exact;
     int first = (int)floor(log10(fabs(exact)));
     for (int exponent = first; exponent > first - 10; exponent--) {
         double decimal = round_decimal(exact, exponent);
@@ -73,4 +75,21 @@ double json_number_round(double value, enum json_precision precision)
             return decimal;
     }
     return exact;
+}
+
+unsigned json_number_types(struct slice text)
+{
+    struct json_number n = json_number_of(text);
+    unsigned types = n.is_integer ? JSON_TYPE_INT64 : 0;
+    if (parse_u64(text, &(uint64_t){0}))
+        types |= JSON_TYPE_UINT64;
+    for (unsigned i = 0; i < 3 && n.is_integer; i++) {
+        int64_t half = INT64_C(1) << ((8 << i) - 1);
+        types |= (unsigned)(n.integer >= -half && n.integer < half) << 2 * i;
+        types |= (unsigned)(n.integer >= 0 && n.integer < 2 * half) << (2 * i + 1);
+    }
+    for (enum json_precision p = JSON_F16; p <= JSON_F64; p++)
+        if (p == JSON_F64 || narrow(n.real, p) == n.real)
+            types |= JSON_TYPE_UINT64 << p;
+    return types;
 }

@@ -22,5 +22,13 @@ int json_number_compare(struct json_number a, struct json_number b);
 /* The element types of RedisJSON's floating-point arrays. */
 enum json_precision { JSON_AS_GIVEN, JSON_F16, JSON_BF16, JSON_F32, JSON_F64 };
 /* Rounds the value to that type, and returns the shortest decimal that rounds to the same result.
+ * A 16-bit result that is whole, or equal to the value, is not shortened.
  * Returns an infinity if the value is out of the type's range. */
 double json_number_round(double value, enum json_precision precision);
+
+/* Returns a mask of RedisJSON's element types that hold the number exactly, in its order of
+ * preference from bit 0: int8, uint8 and so on to uint64, then the floating-point types. */
+#define JSON_TYPE_INT64 0x40u
+#define JSON_TYPE_UINT64 0x80u
+#define JSON_TYPES_INTEGER 0xffu
+unsigned json_number_types(struct slice text);

@@ -296,8 +296,12 @@ static hot_inline bool value_read(struct cursor *c)
 static hot_inline bool separator_read(struct cursor *c)
 {
     uint8_t closer = c->frame->closer;
-    if (likely_false(closer == 0))
-        return reject(c, "trailing characters", 1);
+    if (likely_false(closer == 0)) {
+        if (!c->p->work->unlimited)
+            return reject(c, "trailing characters", 1);
+        c->at = c->end; /* RedisJSON used to ignore this text, and to propagate it */
+        return false;
+    }
     if (*c->at == closer)
         return container_end(c);
     if (likely_false(*c->at != ','))

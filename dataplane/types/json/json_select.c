@@ -37,6 +37,7 @@ struct comparison {
     const struct walk *outer;
     struct json_condition *condition;
     struct json current, left;
+    unsigned count;
 };
 
 static bool pair_passes(const struct walk *k, struct json_condition *c, struct json a,
@@ -89,6 +90,16 @@ static bool left_visit(const struct walk *k, struct json v, struct trail *trail)
     return c->condition->test != TEST_EXISTS && term_walk(c, &c->condition->right, right_visit);
 }
 
+static bool count_visit(const struct walk *k, struct json v, struct trail *trail)
+{
+    return ++((struct comparison *)k->arg)->count < 2;
+}
+
+static bool term_is_multiple(struct comparison c, const struct json_term *term)
+{
+    return term->steps && !term_walk(&c, term, count_visit);
+}
+
 static bool chain_passes(const struct walk *k, struct json_condition *c, struct json v)
 {
     bool passes = true;
@@ -98,6 +109,9 @@ static bool chain_passes(const struct walk *k, struct json_condition *c, struct 
         struct comparison comparison = {.outer = k, .condition = c, .current = v};
         if (c->group)
             passes = chain_passes(k, c->group, v);
+        else if (k->work->quirks & JSON_SINGLE_TERMS && (term_is_multiple(comparison, &c->left) ||
+                                                         term_is_multiple(comparison, &c->right)))
+            passes = c->test == TEST_NE;
         else
             passes = term_walk(&comparison, &c->left, left_visit) == (c->test == TEST_NE);
     }
@@ -144,6 +158,25 @@ static bool slice_walk(const struct walk *k, const struct json_step *step, struc
     return true;
 }
 
+/* For JSON_FILTER_BY_POSITION. */
+static bool key_rename(struct json_work *w, struct json_key *key)
+{
+    char text[NUMBER_TEXT_SIZE + 2] = "\"";
+    size_t len = 1 + format_u64(text + 1, key->index);
+    text[len++] = '"';
+    key->name = json_flat(slice_from(text, len));
+    return json_keep(w, &key->name);
+}
+
+/* For JSON_FILTERS_SCALARS. */
+static bool scalar_walk(const struct walk *k, const struct json_step *step, struct json v,
+                        struct trail *trail)
+{
+    bool continues = step->kind == STEP_DESCEND ||
+                     (step->kind == STEP_FILTER && chain_passes(k, step->filter, v));
+    return !continues || walk(k, step->next, v, trail);
+}
+
 static bool children_walk(const struct walk *k, const struct json_step *step, struct json v,
                           struct trail *trail)
 {
@@ -156,6 +189,9 @@ static bool children_walk(const struct walk *k, const struct json_step *step, st
             return true;
         if (step->kind == STEP_FILTER && !chain_passes(k, step->filter, child))
             continue;
+        if (step->kind == STEP_FILTER && is_object && k->work->quirks & JSON_FILTER_BY_POSITION &&
+            !key_rename(k->work, &below.key))
+            break;
         if (!walk(k, step->kind == STEP_DESCEND ? step : step->next, child, &below))
             break;
     }
@@ -171,7 +207,7 @@ static bool walk(const struct walk *k, const struct json_step *step, struct json
         return k->visit(k, v, trail);
     enum json_kind kind = json_kind(v);
     if (!(kind & JSON_IS_CONTAINER))
-        return true;
+        return !(k->work->quirks & JSON_FILTERS_SCALARS) || scalar_walk(k, step, v, trail);
     if (step->kind == STEP_KEYS)
         return keys_walk(k, step, v, trail);
     if (step->kind == STEP_SLICE)
@@ -196,7 +232,8 @@ static const struct json_place *place_keep(struct json_work *w, struct trail *tr
     const struct json_place *parent = place_keep(w, trail->parent);
     trail->kept = json_scratch(w, sizeof(*trail->kept));
     if (trail->kept)
-        *trail->kept = (struct json_place){parent, trail->key, json_place_depth(parent) + 1};
+        *trail->kept =
+            (struct json_place){parent, trail->key, .depth = json_place_depth(parent) + 1};
     return trail->kept;
 }
 

@@ -2,6 +2,7 @@
  * scratch memory. They borrow from the document and the path. Everything here may yield. */
 #pragma once
 #include "json_path.h"
+#include "json_rules.h"
 
 #define JSON_MATCHES_MAX 5000000
 /* An evaluation may take JSON_STEPS_PER_BYTE steps for each byte of the document. Those of one
@@ -14,10 +15,18 @@
 struct json_place {
     const struct json_place *parent;
     struct json_key key;
-    size_t depth;
+    uint32_t depth;
+    /* Zero at first, for the caller's sorting. A struct is either the place of one match or the
+     * parent of others, so several structs may describe the same location. */
+    bool is_match;
+    struct json_place *sibling;
+    union {
+        struct json_place *children;
+        struct json_match *match;
+    };
 };
 
-static inline size_t json_place_depth(const struct json_place *place)
+static inline uint32_t json_place_depth(const struct json_place *place)
 {
     return place ? place->depth : 0;
 }

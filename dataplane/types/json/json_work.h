@@ -20,6 +20,7 @@ struct json_work {
     size_t cost;             /* since the last pause, in estimated nanoseconds */
     bool unlimited;          /* a primary has accepted the command, so local limits do not apply */
     bool as_valkey;          /* that primary may run valkey-json, so its rules apply */
+    uint16_t quirks;         /* otherwise, those of its RedisJSON (json_rules.h) */
     int64_t base_steps_used; /* json_select.h */
     struct json_node *garbage; /* for json_garbage_free() */
 
