@@ -244,7 +244,8 @@ static bool file_finish(struct boot_aof *b, const struct aof_file *file)
     else if (!b->link.finished)
         fail_at(b, file, b->link.why,
                 "If the file is damaged, restore a backup, or run redis-check-aof --fix on a copy, "
-                "which discards all later writes");
+                "which discards all later writes. Otherwise run BGREWRITEAOF on the server that "
+                "wrote it");
     else
         return b->from + b->link.applied == b->size || cut_off(b, file);
     return false;
@@ -317,6 +318,7 @@ static void file_next(struct boot_aof *b)
         return;
     }
     b->link = (struct primary_link){.file = true,
+                                    .foreign_file = b->is_foreign,
                                     .gone.run = on_gone,
                                     .released.run = on_released,
                                     .control = b->control,
@@ -332,6 +334,7 @@ static void file_next(struct boot_aof *b)
 static void on_base(void *arg, const struct rdb_load_info *info)
 {
     struct boot_aof *b = arg;
+    b->is_foreign = !rdb_load_is_own(info);
     b->base_offset = info->repl_offset > 0 ? (uint64_t)info->repl_offset : 0;
     b->only_seed =
         file_at(b, 0)->seq == 1 && b->base.size == b->base.end && aof_is_empty(aof_of(b), 1);
@@ -366,6 +369,7 @@ static bool base_begin(struct boot_aof *b, const struct aof_file *file)
     }
     if (!is_rdb(fd)) {
         close(fd);
+        b->is_foreign = true;
         file_next(b);
         return !b->ended;
     }

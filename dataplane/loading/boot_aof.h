@@ -22,6 +22,7 @@ struct boot_aof {
     void *arg;
     /* Private to boot_aof.c. */
     bool again;
+    bool is_foreign; /* another server has written the base */
     struct boot_load base;
     struct mail mail;
     struct primary_link link;

@@ -5,8 +5,10 @@ loses nothing that was acknowledged; a last command that is cut off is tolerated
 import argparse
 import hashlib
 import os
+import pathlib
 import random
 import shutil
+import socket
 import subprocess
 import sys
 import threading
@@ -15,7 +17,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from aof_node import (FOLDER, HOST, NODE, check_folder, connect, lab, last_file, restart, rewrite,  # noqa: E402
                       rewritten, stock_node)
-from cluster import Failed, expect, within  # noqa: E402
+from cluster import STOCK_IP, Failed, expect, within  # noqa: E402
 from resp import Client, Error, encode  # noqa: E402
 from writes import some_command  # noqa: E402
 
@@ -163,6 +165,16 @@ def cut_off():
         check_folder()
 
 
+def start_fails(cause):
+    try:
+        lab("start")
+    except subprocess.CalledProcessError:
+        with open(os.path.join(NODE, "slotwire.log"), errors="replace") as f:
+            expect("the log has %r" % cause, cause in f.read(), True)
+    else:
+        raise Failed("the node started despite %r" % cause)
+
+
 def unknown_subcommand():
     """A subcommand that may write and that this node does not know must stop the start instead of being skipped."""
     digest = connect().call("DEBUG", "DIGEST")
@@ -170,13 +182,7 @@ def unknown_subcommand():
     size = os.path.getsize(last_file())
     with open(last_file(), "ab") as f:
         f.write(encode(("CLUSTER", "DROPSLOT", 1)))
-    try:
-        lab("start")
-    except subprocess.CalledProcessError:
-        with open(os.path.join(NODE, "slotwire.log"), errors="replace") as f:
-            expect("the log names the subcommand", "unknown subcommand 'cluster DROPSLOT'" in f.read(), True)
-    else:
-        raise Failed("the node started from an AOF with an unknown subcommand")
+    start_fails("unknown subcommand 'cluster DROPSLOT'")
     os.truncate(last_file(), size)
     lab("start")
     expect("the digest without the unknown subcommand", connect().call("DEBUG", "DIGEST"), digest)
@@ -215,6 +221,53 @@ def scripts():
     expect("DEBUG DIGEST after a restart", restart().call("DEBUG", "DIGEST"), digest)
 
 
+def aof_replace(fields, commands):
+    """Writes an AOF whose empty RDB preamble has these auxiliary fields."""
+    lab("stop")
+    shutil.rmtree(FOLDER)
+    head = b"".join(b"\xfa%c%s%c%s" % (len(name), name, len(text), text) for name, text in fields.items())
+    with open(os.path.join(NODE, "appendonly.aof"), "wb") as f:
+        f.write(b"REDIS0009" + head + b"\xff" + bytes(8) + b"".join(encode(line.split()) for line in commands))
+
+
+def json_rules():
+    """The writer of the base decides about an emptied document, and whether a command may fail."""
+    commands = ['JSON.SET k $ {"a":1}', "JSON.DEL k a", "JSON.SET l $ [1,2,3]", "JSON.DEL l $[0,0]"]
+    for version, is_base, last, emptied in ((b"7.0.15", b"0", "INCR l", None),  # a writable replica with 0.3.0
+                                            (b"7.0.15", b"1", "JSON.SET l $ [3]]", b"{}"), (b"8.0.0", b"1", "PING", None)):
+        aof_replace({b"redis-ver": version, b"aof-base": is_base}, commands + [last])
+        lab("start")
+        expect("the documents of %r" % version, connect().call("JSON.MGET", "k", "l", "."), [emptied, b"[3]"])
+    aof_replace({b"redis-ver": b"8.10.0"}, commands + ["JSON.DEL l $[?length(@)>1]"])
+    start_fails("the command 'json.del' failed")
+    shutil.rmtree(FOLDER, ignore_errors=True)
+    pathlib.Path(NODE, "appendonly.aof").unlink(missing_ok=True)
+    lab("start")
+
+
+def replica_of_redis_stack():
+    """The AOF has the primary's commands unchanged, so its base must record the version of RedisJSON."""
+    payload = b"REDIS0012\xfa\x09redis-ver\x057.4.7\xff" + bytes(8)
+    replies = {b"PING": b"+PONG\r\n", b"HELLO": b"*4\r\n$4\r\nname\r\n$6\r\nReJSON\r\n$3\r\nver\r\n:20809\r\n",
+               b"PSYNC": b"+FULLRESYNC %s 0\r\n$%d\r\n%s" % (b"a" * 40, len(payload), payload)}
+    commands = "JSON.SET k $ [1]", "JSON.DEL k [0]", 'JSON.SET l $ {"a":1,"ab":2}}', "JSON.DEL l $.*"
+    read, documents = ("JSON.MGET", "k", "l", "."), [b"[]", b'{"ab":2}']
+    ours, name = connect(), None
+    with socket.create_server((STOCK_IP, 0)) as listener:
+        listener.settimeout(60)
+        ours.call("REPLICAOF", *listener.getsockname())
+        with listener.accept()[0] as link, link.makefile("rb") as requests:
+            while name != b"PSYNC":
+                name = [requests.readline().strip() for _ in range(2 * int(requests.readline()[1:]))][1]
+                link.sendall(replies.get(name, b"+OK\r\n"))
+            states = b"master_link_status:up", b"aof_has_dataset:1", b"aof_rewrite_in_progress:0", b"aof_rewrite_scheduled:0"
+            within(60, "the AOF has a new base", lambda: all(state in ours.call("INFO", "ALL") for state in states))
+            link.sendall(b"".join(encode(line.split()) for line in commands))
+            within(60, "the replica has the documents", lambda: ours.call(*read) == documents)
+    lab("stop")
+    lab("start")
+    expect("the documents after a restart", connect().call(*read), documents)
+
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("--rounds", type=int, default=2)
@@ -227,6 +280,8 @@ def main():
         cut_off()
         unknown_subcommand()
         scripts()
+        json_rules()
+        replica_of_redis_stack()
     except Failed as failure:
         sys.exit("aof: %s" % failure)
 

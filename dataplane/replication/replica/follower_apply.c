@@ -126,11 +126,13 @@ static void bytes_log(struct follower *f)
 
 /* ---- one command ---- */
 
-/* Where clients write to the copy it differs anyway; and what was written to a file once has to be
- * read. */
-static bool may_differ(const struct follower *f)
+/* A writable replica differs from its primary anyway. Its AOF keeps the commands that have failed,
+ * so slotwire's own files must load with them. Redis before 7.0 logs scripts that fail halfway. */
+static bool may_differ(const struct follower *f, const struct command *command)
 {
-    return f->link->file || (!f->link->payload && !f->worker->config->replica_read_only);
+    if (f->link->file && (!f->link->foreign_file || strncmp(command->name, "eval", 4) == 0))
+        return true;
+    return !f->link->payload && !f->worker->config->replica_read_only;
 }
 
 static bool changes_data(const struct command *command)
@@ -143,7 +145,8 @@ bool follower_tolerates(struct follower *f, const struct command *command, bool 
 {
     if (!f->link->payload)
         aof_resume_forbid(f->worker->node);
-    if ((no_memory || (among_others && !may_differ(f))) && !f->link->file && !f->link->payload)
+    if ((no_memory || (among_others && !may_differ(f, command))) && !f->link->file &&
+        !f->link->payload)
         aof_spoil(f->worker->node);
     if (no_memory) { /* a part of it may be done: it cannot come again */
         f->link->spoilt = true;
@@ -151,7 +154,7 @@ bool follower_tolerates(struct follower *f, const struct command *command, bool 
                       command->full_name);
         return false;
     }
-    if (!may_differ(f)) {
+    if (!may_differ(f, command)) {
         follower_fail(f, among_others ? FOLLOWER_SPOILT : FOLLOWER_STUCK,
                       "the command '%s' failed on this node, so the data would diverge",
                       command->full_name);

@@ -120,7 +120,7 @@ static void test_failed_commands_stop_replication(void **state)
 }
 
 /* Failures are tolerated on a writable replica, which may diverge anyway, and while loading an
- * AOF. */
+ * AOF that slotwire has begun. */
 static void test_failures_tolerated_where_data_may_diverge(void **state)
 {
     uint64_t before = metric_sum(METRIC_primary_commands_refused);
@@ -132,6 +132,10 @@ static void test_failures_tolerated_where_data_may_diverge(void **state)
     feed(SADD_A_C SET_A_B);
     assert_int_equal(gone, 0);
     assert_int_equal(metric_sum(METRIC_primary_commands_refused), before + 2);
+    link.foreign_file = true;
+    feed(SADD_A_C SET_A_B);
+    assert_int_equal(gone, 1);
+    assert_false(link.finished);
 }
 
 static void payload_fails(const char *text, bool lost, const char *why)
