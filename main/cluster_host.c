@@ -81,8 +81,11 @@ static struct data_files files(void *arg)
     files.aof_synced = aof_stored(node);
     files.aof_position = atomic_load_explicit(&aof->position, memory_order_relaxed);
     files.aof_loaded_position = atomic_load_explicit(&aof->loaded_position, memory_order_relaxed);
+    files.aof_gap = aof_has_gap(node);
     files.aof_durable = aof_durable(node);
-    files.aof_stalled_us = aof_stalled_us(node);
+    /* A lost log is excluded, because the replicas lack its last writes too. */
+    bool no_base = files.aof_gap && aof_fails(node) && !repl_log_was_lost(node->repl_log);
+    files.aof_stalled_us = no_base ? UINT64_MAX : aof_stalled_us(node);
     return files;
 }
 
@@ -104,6 +107,8 @@ static const char *write_obstacle(void *arg)
         return "its AOF cannot be written";
     if (aof_stalled_us(&machine->node) != 0)
         return "the disk of its AOF is stalled";
+    if (aof_has_gap(&machine->node))
+        return "its AOF lacks the dataset until a rewrite has finished";
     if (rdb_save_stops_writes(&machine->node, config))
         return "its last snapshot has failed, and stop-writes-on-bgsave-error is set";
     if (config->maxmemory_bytes > 0 && config->maxmemory_policy == POLICY_NOEVICTION &&

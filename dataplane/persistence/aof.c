@@ -279,7 +279,7 @@ bool aof_start(struct aof *a, struct node *node)
     atomic_store_explicit(&a->written, end, memory_order_relaxed);
     atomic_store_explicit(&a->synced, end, memory_order_relaxed);
     atomic_store_explicit(&a->follows, repl_log_restarts(log), memory_order_relaxed);
-    atomic_store_explicit(&a->whole, repl_log_restarts(log), memory_order_relaxed);
+    atomic_store_explicit(&a->whole, aof_history(node), memory_order_relaxed);
     uint64_t position = aof_position_update(a);
     atomic_store_explicit(&a->loaded_position, position ? position + a->torn_bytes : 0,
                           memory_order_relaxed);

@@ -75,6 +75,7 @@ struct aof {
     uint64_t fd_size;        /* whole bytes of the log in it */
     struct chain_reader log; /* the next byte to write */
     uint64_t rewrite_seq;    /* the increment that follows the base under way */
+    uint64_t cut_history;    /* aof_history() of that base */
     bool disjoint;           /* the files do not go on with each other until there is a new base */
     uint64_t synced_size;    /* of the last increment */
     uint64_t torn_bytes;     /* of the incomplete command that the loader has truncated */
@@ -117,7 +118,7 @@ struct aof {
     struct aof_switch turn;    /* the first lcore's, as snapshot */
     struct snapshot *snapshot; /* of the rewrite; NULL: none is being taken */
     _Atomic(uint64_t) follows; /* repl_log_restarts() of the log that it writes; w: the thread */
-    _Atomic(uint64_t) whole;   /* of that which the files' base leads up to; the same */
+    _Atomic(uint64_t) whole;   /* aof_history() of the base; UINT64_MAX: none yet; the same */
     _Atomic(bool) rewriting;   /* w: the first lcore, then the thread */
     _Atomic(bool) scheduled;   /* w: any */
     _Atomic(bool) rewrite_failed;
@@ -125,7 +126,7 @@ struct aof {
     _Atomic(uint64_t) began_us;           /* the last rewrite */
     _Atomic(int64_t) took_s;              /* the same; -1: there was none */
     struct aof_detached detached;
-    _Atomic(uint64_t) on_since; /* repl_log_restarts() when it was turned on; w: in a barrier */
+    _Atomic(uint64_t) breaks;   /* calls of aof_break(); w: in a barrier */
     _Atomic(uint64_t) spoilt;   /* 1 + repl_log_restarts() at the last aof_spoil(); 0: none */
     struct aof_stall stall;
     struct aof_listeners listeners;
@@ -181,9 +182,16 @@ void aof_end(struct aof *a, const struct repl_log *log, uint64_t log_end);
 void aof_note(struct aof *a, const struct repl_log *log, uint64_t at, struct slice text);
 
 /* ---- orders, from the lcore that rewrites ---- */
-/* In a write barrier: what follows goes to a new increment. restarts: of the log. database: that
- * what comes next is in, unless it says so itself. */
-void aof_cut(struct aof *a, const struct chain_reader *log, uint64_t restarts, uint16_t database);
+/* The point in the log at which a new base ends and its incremental file begins. */
+struct aof_cut {
+    struct chain_reader log;
+    uint64_t restarts, history; /* repl_log_restarts() and aof_history() */
+    uint16_t database;          /* that the stream has selected */
+};
+/* In a write barrier: returns the end of the log, with an open reader. */
+struct aof_cut aof_cut_here(const struct node *node, uint64_t log_end);
+/* In that barrier: the rest of the log goes to a new incremental file. Takes the reader. */
+void aof_cut(struct aof *a, const struct aof_cut *cut);
 enum aof_outcome { AOF_REWRITTEN, AOF_GIVEN_UP, AOF_FAILED };
 /* The file AOF_BASE_NAME for that cut is in its place, or will not be. */
 void aof_base_done(struct aof *a, enum aof_outcome outcome);

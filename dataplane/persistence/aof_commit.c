@@ -3,23 +3,37 @@
 #include "persistence_worker.h"
 #include "repl_log.h"
 
-/* ---- offsets ---- */
+/* ---- the state of the files ---- */
 
-/* A replica's reads continue, because its primary has the writes. */
-static bool has_gap(const struct node *node, const struct aof *a, uint64_t restarts)
+uint64_t aof_history(const struct node *node)
 {
-    return repl_log_was_lost(node->repl_log) && aof_is_on(a) &&
-           atomic_load_explicit(&a->on_since, memory_order_relaxed) != restarts &&
-           !atomic_load_explicit(&node->follows, memory_order_relaxed);
+    return repl_log_restarts(node->repl_log) +
+           atomic_load_explicit(&node->persistence->aof->breaks, memory_order_acquire);
+}
+
+void aof_break(const struct node *node)
+{
+    atomic_fetch_add_explicit(&node->persistence->aof->breaks, 1, memory_order_release);
+}
+
+enum aof_state aof_state(const struct node *node)
+{
+    uint64_t whole = atomic_load_explicit(&node->persistence->aof->whole, memory_order_acquire);
+    if (likely_true(whole == aof_history(node)))
+        return AOF_STATE_WHOLE;
+    return whole == UINT64_MAX ? AOF_STATE_NONE : AOF_STATE_GAP;
 }
 
 bool aof_has_gap(const struct node *node)
 {
-    const struct aof *a = node->persistence->aof;
-    uint64_t restarts = repl_log_restarts(node->repl_log);
-    return config_aof_hold() != AOF_HOLD_NONE &&
-           atomic_load_explicit(&a->whole, memory_order_acquire) != restarts &&
-           has_gap(node, a, restarts);
+    return config_aof_hold() != AOF_HOLD_NONE && aof_state(node) == AOF_STATE_GAP;
+}
+
+/* ---- offsets ---- */
+
+static bool is_replica(const struct node *node)
+{
+    return atomic_load_explicit(&node->follows, memory_order_relaxed);
 }
 
 static uint64_t file_offset(const struct aof *a, enum aof_hold hold, uint64_t restarts)
@@ -38,8 +52,11 @@ uint64_t aof_committed(const struct node *node, enum aof_hold hold)
     const struct aof *a = node->persistence->aof;
     const struct repl_log *log = node->repl_log;
     uint64_t restarts = repl_log_restarts(log);
-    if (likely_false(atomic_load_explicit(&a->whole, memory_order_acquire) != restarts) &&
-        (has_gap(node, a, restarts) || atomic_load_explicit(&a->vouched, memory_order_seq_cst)))
+    enum aof_state state = aof_state(node);
+    /* A replica's reads continue during a gap, because its primary has the writes. */
+    if (likely_false(state != AOF_STATE_WHOLE) &&
+        ((state == AOF_STATE_GAP && !is_replica(node)) ||
+         atomic_load_explicit(&a->vouched, memory_order_seq_cst)))
         return 0;
     uint64_t offset = file_offset(a, hold, restarts);
     return repl_log_restarts(log) == restarts ? offset : 0;
@@ -122,6 +139,11 @@ void aof_stall_watch(const struct worker *w)
     const struct repl_log *log = w->node->repl_log;
     uint64_t end = repl_log_end(log);
     uint64_t offset = file_offset(a, config_aof_hold(), repl_log_restarts(log));
+    bool gap = aof_has_gap(w->node);
+    /* The AOF thread has yet to create the incremental file for the new base. */
+    if (gap && offset == UINT64_MAX && !is_replica(w->node) &&
+        atomic_load_explicit(&a->rewriting, memory_order_relaxed))
+        offset = 0;
     /* A pause of the whole process is not the disk's fault. */
     uint64_t passed_us = w->now_us - s->checked_us, most_us = 2000000 / (uint64_t)w->config->hz;
     bool unchanged = offset < end && offset + 1 == s->awaited;
@@ -129,9 +151,8 @@ void aof_stall_watch(const struct worker *w)
     s->awaited = offset < end ? offset + 1 : 0;
     s->checked_us = w->now_us;
     /* After a full resync, a replica may fail before it has a file for the new log. */
-    bool replica = config_aof_hold() != AOF_HOLD_NONE && aof_is_on(a) &&
-                   atomic_load_explicit(&w->node->follows, memory_order_relaxed);
-    if ((offset < end || replica) && atomic_load_explicit(&a->failed, memory_order_relaxed))
+    bool replica = config_aof_hold() != AOF_HOLD_NONE && aof_is_on(a) && is_replica(w->node);
+    if ((offset < end || replica || gap) && atomic_load_explicit(&a->failed, memory_order_relaxed))
         stall_publish(s, UINT64_MAX);
     else
         stall_publish(s, s->waited_us >= AOF_STALL_US ? s->waited_us : 0);

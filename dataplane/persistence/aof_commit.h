@@ -10,11 +10,24 @@
 /* The disk counts as stalled when replies have waited this long without any progress. */
 #define AOF_STALL_US 500000
 
+enum aof_state {
+    AOF_STATE_NONE,  /* the AOF is off, or has had no base since it was enabled at run time */
+    AOF_STATE_GAP,   /* the files lack earlier changes, so appending makes no write durable */
+    AOF_STATE_WHOLE, /* a start from the files has the dataset, up to the synced offset */
+};
+
 /* ---- any thread ---- */
 
+/* Decides whether the files describe the dataset. Replies, elections and INFO all depend on it. */
+enum aof_state aof_state(const struct node *node);
+/* Returns a number that grows whenever the dataset changes in a way that the log does not record:
+ * at a restart of the log, and at aof_break(). */
+uint64_t aof_history(const struct node *node);
+/* In a write barrier: records such a change. Only a base that is cut later closes the gap. */
+void aof_break(const struct node *node);
+
 /* Returns the offset up to which the log has reached that level. It is UINT64_MAX while no file is
- * meant to have the log, as before the first rewrite. It is 0 from a gap in the log until a rewrite
- * has closed the gap. */
+ * meant to have the log, as before the first rewrite. On a primary, it is 0 in AOF_STATE_GAP. */
 uint64_t aof_committed(const struct node *node, enum aof_hold hold);
 
 /* Returns the offset up to which other nodes may see the log: the synced one with appendfsync
@@ -24,7 +37,7 @@ static inline uint64_t aof_durable(const struct node *node)
     return config_aof_hold() == AOF_HOLD_SYNCED ? aof_committed(node, AOF_HOLD_SYNCED) : UINT64_MAX;
 }
 
-/* Returns true if writes must be refused, because none can be committed before a rewrite. */
+/* Returns true if this node, as a primary, could acknowledge no write before it has a new base. */
 bool aof_has_gap(const struct node *node);
 /* Returns how long the disk has been stalled, 0 if it is not, or UINT64_MAX after an error. It
  * never is with AOF_HOLD_NONE. */

@@ -19,10 +19,8 @@
 
 struct cut {
     struct mail mail; /* first */
-    struct chain_reader log;
-    uint64_t restarts;
+    struct aof_cut at;
     bool disjoint; /* it goes on with nothing that is in the files */
-    uint16_t database;
 };
 
 struct base_done {
@@ -85,19 +83,18 @@ static void select_write(struct aof *a, uint16_t database)
     (void)aof_append_text(a, slice_from(text, request_print_select(text, database)));
 }
 
-static void cut_run(struct mail *mail, void *receiver)
+bool aof_cut_apply(struct aof *a, struct aof_cut *cut, bool disjoint)
 {
-    struct cut *cut = (struct cut *)mail;
-    struct aof *a = receiver;
     (void)aof_copy(a, UINT64_MAX);
     aof_sync_now(a);
     a->rewrite_seq = 0;
     bool whole = a->log.offset == cut->log.offset; /* else the node ends, and the disk is full */
-    bool begun = cut->disjoint || a->disjoint ? incr_begin_anew(a) : whole && incr_follow(a);
+    bool begun = disjoint || a->disjoint ? incr_begin_anew(a) : whole && incr_follow(a);
     if (begun) {
         chain_reader_close(&a->log);
         a->log = cut->log;
         a->rewrite_seq = aof_manifest_seq(&a->manifest, AOF_INCR);
+        a->cut_history = cut->history;
         select_write(a, cut->database);
         aof_sync_now(a);
         atomic_store_explicit(&a->written, a->log.offset, memory_order_relaxed);
@@ -106,6 +103,13 @@ static void cut_run(struct mail *mail, void *receiver)
         chain_reader_close(&cut->log);
     }
     atomic_store_explicit(&a->cut_at, UINT64_MAX, memory_order_relaxed);
+    return begun;
+}
+
+static void cut_run(struct mail *mail, void *receiver)
+{
+    struct cut *cut = (struct cut *)mail;
+    (void)aof_cut_apply(receiver, &cut->at, cut->disjoint);
     free(cut);
 }
 
@@ -152,12 +156,22 @@ static bool base_take(struct aof *a)
     }
     aof_manifest_free(&old);
     aof_doubt_end(a);
+    return true;
+}
+
+/* Without a base, replies did not wait for a file until the cut was applied. Those writes must be
+ * on the disk before INFO reports the dataset. */
+static void whole_publish(struct aof *a)
+{
     a->disjoint = false;
-    atomic_store_explicit(&a->whole, atomic_load_explicit(&a->follows, memory_order_relaxed),
-                          memory_order_release);
+    if (config_aof_hold() != AOF_HOLD_NONE &&
+        atomic_load_explicit(&a->whole, memory_order_relaxed) != a->cut_history) {
+        (void)aof_copy(a, AOF_BEHIND_BYTES);
+        aof_sync_now(a);
+    }
+    atomic_store_explicit(&a->whole, a->cut_history, memory_order_release);
     aof_listeners_wake(a);
     aof_sizes_read(a);
-    return true;
 }
 
 /* One that no manifest names. */
@@ -166,6 +180,16 @@ static void base_remove(const struct aof *a)
     char name[AOF_NAME_SIZE];
     aof_base_name(a, name);
     (void)unlinkat(a->folder_fd, name, 0);
+}
+
+bool aof_base_install(struct aof *a)
+{
+    bool ok = a->rewrite_seq > 0 && base_take(a);
+    if (ok)
+        whole_publish(a);
+    else
+        base_remove(a);
+    return ok;
 }
 
 void aof_rewrite_note(struct aof *a, bool ok)
@@ -185,27 +209,30 @@ static void base_done_run(struct mail *mail, void *receiver)
 {
     struct base_done *done = (struct base_done *)mail;
     struct aof *a = receiver;
-    bool is_there = done->outcome == AOF_REWRITTEN;
-    bool ok = is_there && a->rewrite_seq > 0 && base_take(a);
-    if (is_there && !ok)
-        base_remove(a);
+    bool ok = done->outcome == AOF_REWRITTEN && aof_base_install(a);
     if (done->outcome != AOF_GIVEN_UP)
         aof_rewrite_note(a, ok);
     atomic_store_explicit(&a->rewriting, false, memory_order_release);
     free(done);
 }
 
-void aof_cut(struct aof *a, const struct chain_reader *log, uint64_t restarts, uint16_t database)
+struct aof_cut aof_cut_here(const struct node *node, uint64_t log_end)
+{
+    struct repl_log *log = node->repl_log;
+    struct aof_cut cut = {.restarts = repl_log_restarts(log),
+                          .history = aof_history(node),
+                          .database = repl_log_database(log)};
+    CHECK(repl_log_open(log, &cut.log, log_end));
+    return cut;
+}
+
+void aof_cut(struct aof *a, const struct aof_cut *at)
 {
     struct cut *cut = must_calloc(1, sizeof(*cut));
-    *cut = (struct cut){.mail.run = cut_run,
-                        .log = *log,
-                        .restarts = restarts,
-                        .database = database,
-                        .disjoint =
-                            restarts != atomic_load_explicit(&a->follows, memory_order_relaxed)};
+    uint64_t follows = atomic_load_explicit(&a->follows, memory_order_relaxed);
+    *cut = (struct cut){.mail.run = cut_run, .at = *at, .disjoint = at->restarts != follows};
     if (!cut->disjoint) /* else nothing is added to what it reads */
-        atomic_store_explicit(&a->cut_at, log->offset, memory_order_release);
+        atomic_store_explicit(&a->cut_at, at->log.offset, memory_order_release);
     mail_post(&a->orders, &cut->mail);
 }
 

@@ -44,11 +44,8 @@ static void on_cut(void *arg, uint64_t log_end)
 {
     struct rewrite *r = arg;
     struct node *node = r->worker->node;
-    struct chain_reader log;
-    CHECK(repl_log_open(node->repl_log, &log, log_end));
-    /* A primary's bytes go on wherever they are: ours, or that which we follow next. */
-    aof_cut(node->persistence->aof, &log, repl_log_restarts(node->repl_log),
-            repl_log_database(node->repl_log));
+    const struct aof_cut cut = aof_cut_here(node, log_end);
+    aof_cut(node->persistence->aof, &cut);
     repl_log_select(node->repl_log); /* each file by itself */
     rdb_writer_thread_begin(r->writer, snapshot_bytes(r->snapshot));
 }
@@ -109,8 +106,7 @@ static bool has_grown(const struct worker *w, const struct aof *a)
 
 bool aof_is_whole(const struct node *node)
 {
-    return atomic_load_explicit(&node->persistence->aof->whole, memory_order_acquire) ==
-           repl_log_restarts(node->repl_log);
+    return aof_state(node) == AOF_STATE_WHOLE;
 }
 
 uint64_t aof_stored(const struct node *node)
@@ -177,11 +173,8 @@ void aof_promote(const struct node *node)
 {
     struct aof *a = node->persistence->aof;
     uint64_t spoilt = atomic_exchange_explicit(&a->spoilt, 0, memory_order_relaxed);
-    if (!aof_is_on(a) || spoilt != 1 + repl_log_restarts(node->repl_log))
-        return;
-    atomic_store_explicit(&a->whole, UINT64_MAX, memory_order_release);
-    /* A running rewrite may have an older snapshot, and sets `whole` when it ends. */
-    atomic_store_explicit(&a->scheduled, true, memory_order_relaxed);
+    if (spoilt == 1 + repl_log_restarts(node->repl_log))
+        aof_break(node);
 }
 
 /* ---- on and off ---- */
@@ -190,7 +183,6 @@ static void turn_on(const struct worker *w, struct aof *a)
 {
     struct node *node = w->node;
     log_notice("The append-only file is turned on");
-    atomic_store_explicit(&a->on_since, repl_log_restarts(node->repl_log), memory_order_relaxed);
     if (aof_begin(a, config_get()) && !repl_log_on(node->repl_log) &&
         !atomic_load_explicit(&node->follows, memory_order_relaxed))
         repl_log_switch(node->repl_log, true);
@@ -246,6 +238,14 @@ uint64_t aof_behind(const struct node *node)
     return end > written ? end - written : 0;
 }
 
+/* Writes wait for the new base, unless it has failed or memory is exhausted. */
+static uint8_t gap_limit(const struct node *node)
+{
+    if (!aof_has_gap(node) || atomic_load_explicit(&node->follows, memory_order_relaxed))
+        return 0;
+    return aof_fails(node) || repl_log_was_lost(node->repl_log) ? WRITES_UNWRITTEN : WRITES_STALLED;
+}
+
 void aof_cron(struct worker *w)
 {
     struct aof *a = w->node->persistence->aof;
@@ -259,8 +259,7 @@ void aof_cron(struct worker *w)
     bool on = aof_is_on(a);
     if (on && atomic_load_explicit(&a->failed, memory_order_relaxed) && w->ks->master)
         limits |= WRITES_UNWRITTEN;
-    if (aof_has_gap(w->node))
-        limits |= WRITES_UNWRITTEN;
+    limits |= gap_limit(w->node);
     if (aof_behind(w->node) > AOF_BEHIND_BYTES)
         limits |= WRITES_BEHIND;
     if (aof_stalled_us(w->node) != 0)

@@ -34,6 +34,14 @@ uint64_t aof_position_update(struct aof *a);
 /* Updates the anchor (aof_position.h) if it is outdated. The next call retries after a failure. */
 void aof_anchor_write(struct aof *a);
 
+/* ---- aof_orders.c ---- */
+/* Continues in a new incremental file, and takes the reader. disjoint: the log has restarted.
+ * Returns false if there is no new file. */
+bool aof_cut_apply(struct aof *a, struct aof_cut *cut, bool disjoint);
+/* Makes the synced file aof_base_name() the base for the last cut. On failure, it deletes that file
+ * and returns false. */
+bool aof_base_install(struct aof *a);
+
 /* ---- aof_notes.c ---- */
 /* Returns false if out of memory. */
 bool aof_notes_init(struct aof *a);

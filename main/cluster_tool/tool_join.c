@@ -125,6 +125,14 @@ static bool voters_set(struct creation *c, uint32_t index, struct tool_client *c
     return ok;
 }
 
+/* The field is absent without an AOF. */
+static bool has_base(struct tool_client *client)
+{
+    const redisReply *reply = client_call(client, REDIS_REPLY_STRING, "INFO persistence");
+    return reply && (!strstr(reply->str, "aof_has_dataset:0") ||
+                     not_yet(client, "has not written the base of its AOF; see its log"));
+}
+
 static bool replicates(struct creation *c, uint32_t index, struct tool_client *client)
 {
     const struct domain_node *n = &c->map.nodes[index];
@@ -136,6 +144,7 @@ static bool replicates(struct creation *c, uint32_t index, struct tool_client *c
         members++;
     return shows(client, "INFO replication", "master_link_status:up",
                  "has no link to its primary; see its log") &&
+           has_base(client) &&
            (!n->synchronous || members > SYNC_MEMBERS_MAX ||
             shows(client, "INFO replication", "sync_replication_state:in-sync",
                   "has not joined the in-sync set; see CLUSTER SYNC STATUS"));

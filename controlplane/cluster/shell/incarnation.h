@@ -21,6 +21,7 @@ struct config;
 struct data_files {
     bool log_settled; /* log_end covers every change */
     bool aof_whole;   /* the AOF is on, and its files lead up to this log */
+    bool aof_gap;     /* aof_has_gap() */
     uint64_t log_end, aof_written, aof_synced;
     uint64_t aof_position, aof_loaded_position; /* as in struct aof */
     uint64_t aof_durable, aof_stalled_us;       /* as in aof_commit.h */

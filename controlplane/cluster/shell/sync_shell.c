@@ -44,6 +44,10 @@ void sync_shell_standing(const struct cluster_shell *s, struct cluster_replicati
     /* A manual failover must not promote a replica before it has synced the primary's writes. */
     if (!cluster_is_primary(s->cluster) && files.aof_whole && files.aof_durable < standing->offset)
         standing->offset = files.aof_durable;
+    /* Nor before its AOF has a base. In an election, it then ranks after equally current replicas,
+     * but before those that lack a command. An offset of 0 would mean that it has no data. */
+    if (!cluster_is_primary(s->cluster) && files.aof_gap && standing->offset > 1)
+        standing->offset--;
     standing->disk_fails = files.aof_stalled_us > stall_limit_us(s);
     standing->loaded_progress = inc->loaded_position;
     standing->loaded_offset = inc->loaded_offset;

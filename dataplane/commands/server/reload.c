@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include "admin_mail.h"
 #include "admit.h"
+#include "aof_commit.h"
 #include "aof_resume.h"
 #include "blocking.h"
 #include "check.h"
@@ -133,6 +134,8 @@ static void on_placed(void *arg, uint64_t log_end)
     struct aof *aof = node->persistence->aof;
     if (aof_is_on(aof)) /* rewrite the AOF: its commands may not produce the loaded data set */
         atomic_store_explicit(&aof->scheduled, true, memory_order_relaxed);
+    if (!r->saves || !r->holds)
+        aof_break(node);
     r->ok = true;
     if (atomic_load_explicit(&node->follows, memory_order_relaxed) &&
         !matches_stream(node, &load_result(r->load)->info, log_end))

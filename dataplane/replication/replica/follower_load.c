@@ -10,6 +10,7 @@
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include "aof_rewrite.h"
 #include "check.h"
 #include "cluster_view.h"
 #include "dual_channel.h"
@@ -187,6 +188,7 @@ static void on_dropped(void *arg, uint64_t log_end)
     f->load->placing = NULL;
     load_state_set(&f->worker->node->load, LOAD_ALL);
     f->link->emptied = true;
+    aof_spoil(f->worker->node);
     if (lseek(f->load->file, 0, SEEK_SET) != 0 || !load_start(f, f->load->file))
         lost(f, "cannot start the loader thread (out of memory or threads)");
 }
