@@ -9,6 +9,7 @@
 #include <unistd.h>
 #include "aof_commit.h"
 #include "aof_files.h"
+#include "aof_repair.h"
 #include "aof_resume.h"
 #include "aof_thread.h"
 #include "beside.h"
@@ -280,6 +281,8 @@ bool aof_start(struct aof *a, struct node *node)
     atomic_store_explicit(&a->synced, end, memory_order_relaxed);
     atomic_store_explicit(&a->follows, repl_log_restarts(log), memory_order_relaxed);
     atomic_store_explicit(&a->whole, aof_history(node), memory_order_relaxed);
+    if (a->in_doubt)
+        aof_break(node);
     uint64_t position = aof_position_update(a);
     atomic_store_explicit(&a->loaded_position, position ? position + a->torn_bytes : 0,
                           memory_order_relaxed);

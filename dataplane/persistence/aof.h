@@ -77,6 +77,7 @@ struct aof {
     uint64_t rewrite_seq;    /* the increment that follows the base under way */
     uint64_t cut_history;    /* aof_history() of that base */
     bool disjoint;           /* the files do not go on with each other until there is a new base */
+    bool in_doubt;           /* when they were opened, the files could not be made durable */
     uint64_t synced_size;    /* of the last increment */
     uint64_t torn_bytes;     /* of the incomplete command that the loader has truncated */
     struct outbuf tail;      /* the unsynced bytes; empty with appendfsync no */

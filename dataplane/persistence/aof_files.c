@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
+#include "aof_repair.h"
 #include "config.h"
 #include "dir_sync.h"
 #include "file_write.h"
@@ -529,63 +530,6 @@ static bool detached_is_current(const struct aof *a, char error[AOF_ERROR_SIZE])
     return false;
 }
 
-/* ---- the marker of a failed sync ---- */
-
-static void unsynced_marker_name(const struct aof *a, char name[AOF_NAME_SIZE + 16])
-{
-    snprintf(name, AOF_NAME_SIZE + 16, "%s.unsynced", a->name);
-}
-
-bool aof_doubt_note(const struct aof *a)
-{
-    char name[AOF_NAME_SIZE + 16];
-    unsynced_marker_name(a, name);
-    int fd = openat(a->folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
-    if (fd >= 0)
-        close(fd);
-    (void)aof_directory_sync(a);
-    return fd >= 0;
-}
-
-void aof_doubt_end(const struct aof *a)
-{
-    char name[AOF_NAME_SIZE + 16];
-    unsynced_marker_name(a, name);
-    (void)unlinkat(a->folder_fd, name, 0);
-}
-
-static bool files_sync(const struct aof *a)
-{
-    bool synced = true;
-    for (size_t i = 0; i < a->manifest.count; i++) {
-        int fd = openat(a->folder_fd, a->manifest.files[i].name, O_RDONLY | O_CLOEXEC);
-        if (fd < 0)
-            continue; /* the loader reports the error */
-        synced &= fdatasync(fd) == 0;
-        close(fd);
-    }
-    return synced;
-}
-
-/* Syncs the files before they are used, because a killed node may have left their data in the page
- * cache only. After a failed sync the kernel marks the pages clean although they are not on disk,
- * so a rewrite is scheduled in that case. */
-static void files_ensure_durable(struct aof *a)
-{
-    char name[AOF_NAME_SIZE + 16];
-    unsynced_marker_name(a, name);
-    bool doubt = faccessat(a->folder_fd, name, F_OK, 0) == 0;
-    if (!files_sync(a)) {
-        (void)aof_doubt_note(a);
-        doubt = true;
-    }
-    if (!doubt)
-        return;
-    log_warning("A sync of the append-only file has failed, so part of it may not be on disk. An "
-                "AOF rewrite is scheduled");
-    atomic_store_explicit(&a->scheduled, true, memory_order_relaxed);
-}
-
 bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE])
 {
     bool starts = purpose == AOF_TO_LOAD;
@@ -613,8 +557,11 @@ bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERRO
         return false;
     }
     base_unshare(a);
-    each_name(a, leftover_remove, a);
-    files_ensure_durable(a);
+    /* A killed node may have replaced the manifest without syncing the directory. */
+    bool named = aof_directory_sync(a);
+    if (named)
+        each_name(a, leftover_remove, a);
+    a->in_doubt = !aof_repair(a) || !named;
     aof_sizes_read(a);
     atomic_store_explicit(&a->opened, true, memory_order_release);
     return true;

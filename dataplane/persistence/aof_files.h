@@ -15,10 +15,6 @@ void aof_files_close(struct aof *a);
 bool aof_manifest_write(const struct aof *a);
 /* Then it is sure to be found. */
 bool aof_directory_sync(const struct aof *a);
-/* A sync has failed: the next start writes a new base, unless there is one before, or all is well
- * again. False: that was known already, or cannot be noted. */
-bool aof_doubt_note(const struct aof *a);
-void aof_doubt_end(const struct aof *a);
 /* A new increment behind the others, empty; it is in a->fd, and not yet in the manifest's file. */
 bool aof_incr_new(struct aof *a);
 /* The last increment, to go on with; a new one if there is none. */

@@ -8,6 +8,7 @@
 #include <unistd.h>
 #include "aof_commit.h"
 #include "aof_files.h"
+#include "aof_repair.h"
 #include "aof_thread.h"
 #include "beside.h"
 #include "check.h"

@@ -9,6 +9,7 @@
 #include "aof_commit.h"
 #include "aof_files.h"
 #include "aof_position.h"
+#include "aof_repair.h"
 #include "aof_thread.h"
 #include "clock.h"
 
@@ -83,6 +84,10 @@ static bool wait_for_disk_space(struct aof *a)
         bool retry = full && whole && aof_error(a, "synced");
         if (!retry && full && whole && !node_shuts_down(a))
             return false;
+        /* No client has seen these bytes, and after a reboot the file could have holes in them. */
+        if (!retry && whole && config_aof_hold() == AOF_HOLD_SYNCED &&
+            ftruncate(a->fd, (off_t)a->synced_size) == 0)
+            (void)fdatasync(a->fd);
         errno = why;
         if (!retry)
             aof_fatal(a, "synced");
