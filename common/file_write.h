@@ -1,6 +1,7 @@
 /* Writing to a file, on a thread that may block. */
 #pragma once
 #include <errno.h>
+#include <fcntl.h>
 #include <unistd.h>
 #include "slice.h"
 
@@ -17,4 +18,13 @@ static inline bool file_write_all(int fd, struct slice bytes)
         bytes = slice_from(bytes.data + done, bytes.len - (size_t)done);
     }
     return true;
+}
+
+/* Call it after appending len bytes at the offset. It starts the writeback of each completed 8 MB,
+ * without waiting. A later fsync() still reports any error. */
+static inline void file_writeback(int fd, uint64_t offset, size_t len)
+{
+    const uint64_t step = 8 << 20, from = offset / step * step, to = (offset + len) / step * step;
+    if (from < to)
+        (void)sync_file_range(fd, (off_t)from, (off_t)(to - from), SYNC_FILE_RANGE_WRITE);
 }

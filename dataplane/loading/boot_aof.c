@@ -125,6 +125,8 @@ static void on_started(struct mail *mail, void *control)
     }
     log_notice("DB loaded from append only file: %.3f seconds",
                (double)(clock_now_us() - b->start_us) / 1e6);
+    if (b->base.had_commands) /* other programs cannot load that base */
+        atomic_store_explicit(&aof_of(b)->scheduled, true, memory_order_relaxed);
     if (b->resume.replid[0] != '\0') {
         memcpy(info.repl_id, b->resume.replid, sizeof(info.repl_id));
         info.repl_offset = (int64_t)b->resume.offset;

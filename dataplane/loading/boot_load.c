@@ -46,6 +46,7 @@ static void on_placed(struct mail *mail, void *control)
     const struct rdb_load_info info = load_result(b->load)->info;
     tell_loaded(b, &info);
     b->end = load_result(b->load)->end;
+    b->had_commands = load_result(b->load)->had_commands;
     end(b);
     b->loaded(b->arg, &info);
 }
@@ -130,6 +131,7 @@ static bool file_load(struct boot_load *b)
                                    /* The rest of the AOF, or a feed, may extend a TTL. */
                                    .keep_expired =
                                        b->base_fd >= 0 || site_is_read_only(b->node->cluster),
+                                   .is_base = b->base_fd >= 0,
                                    .progress = &b->node->load,
                                    .mailbox = b->control,
                                    .ended = on_ended,

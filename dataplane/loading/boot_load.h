@@ -24,6 +24,7 @@ struct boot_load {
     int fd;
     uint64_t size, end; /* of the file, and of the data set in it; from loaded() on */
     uint64_t start_us;
+    bool had_commands; /* as in struct load_result */
 };
 
 enum boot_load_begun {

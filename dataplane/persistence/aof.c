@@ -9,6 +9,7 @@
 #include <unistd.h>
 #include "aof_commit.h"
 #include "aof_files.h"
+#include "aof_payload.h"
 #include "aof_repair.h"
 #include "aof_resume.h"
 #include "aof_thread.h"
@@ -337,6 +338,7 @@ void aof_free(struct aof *a)
     mailbox_wake(&a->orders);
     if (a->started)
         pthread_join(a->thread, NULL);
+    aof_payload_free(atomic_load_explicit(&a->payload, memory_order_acquire));
     aof_files_close(a);
     aof_notes_free(a);
     mailbox_fini(&a->orders);

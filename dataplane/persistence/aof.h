@@ -26,6 +26,7 @@
 
 enum aof_sync { AOF_SYNC_ALWAYS, AOF_SYNC_EVERYSEC, AOF_SYNC_NO }; /* as appendfsync's words */
 
+struct aof_payload;
 struct rdb_writer_thread;
 struct snapshot;
 
@@ -129,6 +130,9 @@ struct aof {
     struct aof_detached detached;
     _Atomic(uint64_t) breaks;   /* calls of aof_break(); w: in a barrier */
     _Atomic(uint64_t) spoilt;   /* 1 + repl_log_restarts() at the last aof_spoil(); 0: none */
+    _Atomic(struct aof_payload *) payload; /* aof_payload.h; NULL: none is offered */
+    /* 1 + repl_log_restarts() of that payload, until `rewriting` is set for it; 0: none */
+    _Atomic(uint64_t) offered;
     struct aof_stall stall;
     struct aof_listeners listeners;
 };

@@ -13,6 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 #include "aof_repair.h"
+#include "beside.h"
 #include "config.h"
 #include "dir_sync.h"
 #include "file_write.h"
@@ -166,6 +167,29 @@ static void leftover_remove(void *arg, const char *name)
     if (is_abandoned(a, name) ||
         (name_parse(a, name, &file) && file.seq < oldest(&a->manifest, file.type)))
         (void)unlinkat(a->folder_fd, name, 0);
+}
+
+static void *descriptor_close(void *fd)
+{
+    close((int)(intptr_t)fd);
+    return NULL;
+}
+
+void aof_close_large(int fd)
+{
+    enum { LARGE_BYTES = 16 << 20 };
+    struct stat file;
+    if (fstat(fd, &file) != 0 || file.st_size < LARGE_BYTES ||
+        !beside_start(NULL, descriptor_close, (void *)(intptr_t)fd))
+        close(fd);
+}
+
+void aof_file_remove(const struct aof *a, const char *name)
+{
+    int fd = openat(a->folder_fd, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    (void)unlinkat(a->folder_fd, name, 0);
+    if (fd >= 0)
+        aof_close_large(fd);
 }
 
 /* ---- creating the first files ---- */

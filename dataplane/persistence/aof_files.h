@@ -15,6 +15,11 @@ void aof_files_close(struct aof *a);
 bool aof_manifest_write(const struct aof *a);
 /* Then it is sure to be found. */
 bool aof_directory_sync(const struct aof *a);
+/* Closes a file that has no name. Freeing its blocks can take seconds, so a helper thread does that
+ * for a large one. Any thread. */
+void aof_close_large(int fd);
+/* Deletes a file of the directory in the same way. */
+void aof_file_remove(const struct aof *a, const char *name);
 /* A new increment behind the others, empty; it is in a->fd, and not yet in the manifest's file. */
 bool aof_incr_new(struct aof *a);
 /* The last increment, to go on with; a new one if there is none. */

@@ -53,7 +53,8 @@ void aof_notes_free(struct aof *a)
  * next rewrite will contain the note's effect. */
 static bool is_written(const struct aof *a, uint64_t restarts)
 {
-    return atomic_load_explicit(&a->rewriting, memory_order_acquire) ||
+    return atomic_load_explicit(&a->offered, memory_order_acquire) == 1 + restarts ||
+           atomic_load_explicit(&a->rewriting, memory_order_acquire) ||
            atomic_load_explicit(&a->follows, memory_order_acquire) == restarts;
 }
 

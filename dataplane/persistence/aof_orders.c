@@ -4,13 +4,11 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 #include "aof_commit.h"
 #include "aof_files.h"
 #include "aof_repair.h"
 #include "aof_thread.h"
-#include "beside.h"
 #include "check.h"
 #include "clock.h"
 #include "log.h"
@@ -114,25 +112,6 @@ static void cut_run(struct mail *mail, void *receiver)
     free(cut);
 }
 
-static void *descriptor_close(void *fd)
-{
-    close((int)(intptr_t)fd);
-    return NULL;
-}
-
-/* Freeing the blocks of a large file can take seconds, during which replies would wait for this
- * thread. That happens at the last close(), which is therefore left to a helper. */
-static void file_remove(const struct aof *a, const char *name)
-{
-    enum { LARGE_BYTES = 16 << 20 };
-    struct stat file;
-    bool large = fstatat(a->folder_fd, name, &file, 0) == 0 && file.st_size >= LARGE_BYTES;
-    int fd = large ? openat(a->folder_fd, name, O_RDONLY | O_CLOEXEC) : -1;
-    (void)unlinkat(a->folder_fd, name, 0);
-    if (fd >= 0 && !beside_start(NULL, descriptor_close, (void *)(intptr_t)fd))
-        close(fd);
-}
-
 /* What the new base makes superfluous goes, once the manifest does not name it any more. */
 static bool base_take(struct aof *a)
 {
@@ -153,7 +132,7 @@ static bool base_take(struct aof *a)
     }
     for (size_t i = 0; i < old.count; i++) {
         if (old.files[i].type == AOF_BASE || old.files[i].seq < a->rewrite_seq)
-            file_remove(a, old.files[i].name);
+            aof_file_remove(a, old.files[i].name);
     }
     aof_manifest_free(&old);
     aof_doubt_end(a);

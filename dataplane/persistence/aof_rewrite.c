@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "aof_commit.h"
 #include "aof_detached.h"
+#include "aof_payload.h"
 #include "barrier.h"
 #include "check.h"
 #include "config.h"
@@ -140,7 +141,8 @@ static struct aof_switch_input look(const struct worker *w, const struct aof *a)
         .runs = aof_runs(a),
         .opened = atomic_load_explicit(&a->opened, memory_order_acquire),
         .rewriting = rewriting,
-        .hindered = snapshot_runs(w->node) || rdb_last_save_runs(w->node),
+        .hindered = snapshot_runs(w->node) || rdb_last_save_runs(w->node) ||
+                    atomic_load_explicit(&a->offered, memory_order_relaxed) != 0,
         .requested = atomic_load_explicit(&a->scheduled, memory_order_relaxed),
         .whole = aof_is_whole(w->node),
         .grown = has_grown(w, a),
@@ -206,6 +208,7 @@ static void on_still(void *arg, uint64_t log_end)
 
 static void switch_cron(struct worker *w, struct aof *a)
 {
+    aof_payload_cron(w);
     aof_detached_cron(w, a->turn.state == AOF_SWITCH_OFF && !aof_runs(a));
     if (atomic_load_explicit(&a->detached.runs, memory_order_relaxed))
         return; /* the AOF stays off until that rewrite has closed the files */

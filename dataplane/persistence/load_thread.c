@@ -1,15 +1,18 @@
 #include "load_thread.h"
 #include <errno.h>
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include "aof_files.h"
 #include "beside.h"
 #include "check.h"
 #include "clock.h"
 #include "config.h"
 #include "eviction_policy.h"
+#include "file_write.h"
 #include "functions.h"
 #include "hash_slots.h"
 #include "ks_memory.h"
@@ -117,6 +120,22 @@ static void load_fail(struct load *l, uint64_t offset, const char *error)
     snprintf(l->result.error, sizeof(l->result.error), "%s", error);
 }
 
+/* [locked] Starts the writeback too, so that the final sync is short. */
+static void copy_append(struct load *l, struct slice bytes)
+{
+    int *fd = &l->result.copy;
+    if (l->options.copies && l->bytes == 0)
+        *fd = open(".", O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+    if (*fd < 0)
+        return;
+    if (file_write_all(*fd, bytes)) {
+        file_writeback(*fd, l->bytes, bytes.len);
+    } else {
+        close(*fd);
+        *fd = -1;
+    }
+}
+
 /* [locked] Returns the number of new bytes after those that were kept, 0 at the end, or -1. */
 static ssize_t buffer_fill(struct load *l, uint8_t *buffer)
 {
@@ -131,6 +150,8 @@ static ssize_t buffer_fill(struct load *l, uint8_t *buffer)
         snprintf(error, sizeof(error), "at byte %llu: read error: %s", (unsigned long long)l->bytes,
                  strerror(errno));
         load_fail(l, l->bytes, error);
+    } else if (len > 0) {
+        copy_append(l, slice_from(buffer + l->kept, (size_t)len));
     }
     qsbr_online();
     return len;
@@ -201,7 +222,8 @@ static void buffer_take(struct loader *t)
     uint64_t keys = l->load.info.keys;
     struct slice in = slice_from(t->buffer, l->kept + (size_t)len);
     l->load.options.ks = t->ks;
-    l->load.options.commands = l->options.followed && t->ks ? commands_run : NULL;
+    l->load.options.commands =
+        (l->options.followed || l->options.is_base) && t->ks ? commands_run : NULL;
     l->load.options.arg = t;
     l->load.spans = l->threads > 1 && !l->alone ? &t->spans : NULL;
     enum rdb_load_result result = rdb_load_step(&l->load, &in, len == 0);
@@ -352,6 +374,7 @@ static void load_end(struct load *l)
             pthread_join(l->loaders[i]->thread, NULL);
     qsbr_online();
     l->result.good = l->error_offset == UINT64_MAX;
+    l->result.had_commands = l->load.has_commands;
     l->result.info = l->load.info;
     l->load.info.functions = NULL;
     l->load.info.scripts = NULL;
@@ -403,6 +426,7 @@ struct load *load_new(const struct load_options *options)
     l->options = *options;
     l->mail.run = on_ended;
     l->error_offset = UINT64_MAX;
+    l->result.copy = -1;
     pthread_mutex_init(&l->lock, NULL);
     l->loaders[0] = loader_new(l, 0);
     if (l->loaders[0] && beside_start(&l->loaders[0]->thread, thread_main, l))
@@ -428,6 +452,8 @@ void load_free(struct load *l)
     slot_move_list_free(l->result.info.moves);
     free(l->result.info.site);
     keyspace_free(l->result.data);
+    if (l->result.copy >= 0)
+        aof_close_large(l->result.copy);
     pthread_mutex_destroy(&l->lock);
     free(l->loaders[0]);
     free(l);

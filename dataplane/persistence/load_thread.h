@@ -44,6 +44,8 @@ struct load_options {
      * was. */
     struct keyspace *place_of;
     bool keep_expired, followed;    /* as rdb_load_options */
+    bool is_base;                   /* of the AOF, which may be the payload of a resync by slot */
+    bool copies;                    /* also writes the input to load_result.copy */
     struct load_progress *progress; /* told how far it is; may be NULL */
     struct mailbox *mailbox;        /* of the thread that wants to know the end */
     void (*ended)(void *arg, struct load *l);
@@ -59,6 +61,8 @@ struct load_result {
     uint64_t serial_cycles;          /* spent reading and finding records, one thread at a time */
     struct rdb_load_info info;       /* functions: the load's, unless they are taken */
     struct keyspace *data;           /* the same; NULL: check_only */
+    int copy;          /* the same; an O_TMPFILE in dir; -1: none, also after an error */
+    bool had_commands; /* it was the payload of a resync by slot */
 };
 
 /* NULL: no thread is to be had. */

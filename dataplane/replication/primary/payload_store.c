@@ -4,6 +4,8 @@
 #include <unistd.h>
 #include "beside.h"
 #include "check.h"
+#include "config.h"
+#include "file_write.h"
 #include "reserve.h"
 #include "temp_file.h"
 
@@ -19,6 +21,9 @@ static bool copy(int from, int file)
             good = temp_file_write(file, slice_from(buffer, (size_t)len), at);
         else
             good = errno == EINTR;
+        if (good && len > 0 &&
+            config_aof_hold() != AOF_HOLD_NONE) /* it becomes the base of the AOF */
+            file_writeback(file, at, (size_t)len);
         at += len > 0 ? (uint64_t)len : 0;
     }
     free(buffer);

@@ -10,6 +10,7 @@
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include "aof_payload.h"
 #include "aof_rewrite.h"
 #include "check.h"
 #include "cluster_view.h"
@@ -47,6 +48,7 @@ struct follower_load {
     int file;                    /* -1: none */
     int from, to;                /* of the pipe; to -1: closed */
     bool refuses_clients;        /* a direct load has set LOAD_ALL */
+    bool has_moves;              /* the payload describes slot migrations */
     uint64_t full_us;            /* the pipe was full then; 0: it is not */
 };
 
@@ -124,10 +126,24 @@ static bool is_suspicious(const struct follower *f, const struct load_result *re
            result->info.keys * 10 + foreign_keys(w) < live_keys(w->ks);
 }
 
+/* In a write barrier. A start would restore neither the primary's slot migrations, nor other JSON
+ * rules than those of the payload. */
+static void base_offer(struct follower *f, enum json_rules payload_rules)
+{
+    struct follower_load *l = f->load;
+    int *fd = l->file >= 0 ? &l->file : &load_result(l->thread)->copy;
+    if (*fd < 0 || l->has_moves || payload_rules != ks_json_rules(f->worker->ks->shared) ||
+        !aof_payload_is_wanted(f->worker->node))
+        return;
+    aof_payload_offer(f->worker->node, *fd);
+    *fd = -1;
+}
+
 /* In a write barrier. */
 static void on_placed(void *arg, uint64_t log_end)
 {
     struct follower *f = arg;
+    enum json_rules payload_rules = ks_json_rules(f->worker->ks->shared);
     f->load->placing = NULL;
     if (f->link->module != JSON_MODULE_NONE)
         ks_set_json_rules(f->worker->ks->shared, f->link->module == JSON_MODULE_VALKEY
@@ -138,6 +154,7 @@ static void on_placed(void *arg, uint64_t log_end)
     int64_t database = load_result(f->load->thread)->info.repl_database;
     repl_log_restart(f->worker->node->repl_log, f->link->offset,
                      database >= 0 ? (uint16_t)database : 0);
+    base_offer(f, payload_rules);
     load_state_set(&f->worker->node->load, LOAD_NONE);
     f->load->refuses_clients = false;
     f->load->stage = STAGE_PLACED;
@@ -162,6 +179,7 @@ static bool load_start(struct follower *f, int fd)
         .place_of = f->worker->ks->shared,
         .keep_expired = true,
         .followed = true,
+        .copies = l->file < 0 && aof_payload_is_wanted(f->worker->node),
         .progress = l->stage == STAGE_CHECK ? NULL : &f->worker->node->load,
         .mailbox = &f->worker->mailbox,
         .ended = on_ended,
@@ -249,6 +267,7 @@ static void on_ended(void *arg, struct load *thread)
     struct follower *f = arg;
     struct follower_load *l = f->load;
     struct load_result *result = load_result(thread);
+    l->has_moves = result->info.moves != NULL;
     if (l->stage == STAGE_ALONE) {
         on_ended_alone(f, result);
         return;
