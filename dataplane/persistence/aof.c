@@ -9,6 +9,7 @@
 #include <unistd.h>
 #include "aof_commit.h"
 #include "aof_files.h"
+#include "aof_move.h"
 #include "aof_payload.h"
 #include "aof_repair.h"
 #include "aof_resume.h"
@@ -210,6 +211,13 @@ static void thread_rest(struct aof *a, uint64_t some)
         rest(SYNCING_REST_US);
 }
 
+static void dir_follow(struct aof *a)
+{
+    if (atomic_load_explicit(&a->dir_saved, memory_order_relaxed) &&
+        atomic_exchange_explicit(&a->dir_saved, false, memory_order_relaxed) && aof_is_elsewhere(a))
+        atomic_store_explicit(&a->scheduled, true, memory_order_relaxed);
+}
+
 static void *thread_main(void *arg)
 {
     struct aof *a = arg;
@@ -221,6 +229,7 @@ static void *thread_main(void *arg)
         uint64_t some = aof_copy(a, stop ? UINT64_MAX : ROUND_BYTES);
         aof_sync_run(a);
         aof_anchor_write(a);
+        dir_follow(a);
         if (!stop)
             thread_rest(a, some);
     }
@@ -338,6 +347,7 @@ void aof_free(struct aof *a)
     mailbox_wake(&a->orders);
     if (a->started)
         pthread_join(a->thread, NULL);
+    aof_free(a->destination);
     aof_payload_free(atomic_load_explicit(&a->payload, memory_order_acquire));
     aof_files_close(a);
     aof_notes_free(a);

@@ -13,6 +13,7 @@
  * the state of the disk is unknown, and the process exits (ADR 10). The exception is a full disk,
  * unless appendfsync is no: the bytes that it may have lost are written again. */
 #pragma once
+#include <limits.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include "aof_manifest.h"
@@ -69,6 +70,8 @@ struct aof {
     pthread_t thread;
     bool started;
     /* The control thread's, then the thread's. */
+    char path[PATH_MAX];     /* of the directory that was opened last; absolute */
+    struct aof *destination; /* aof_move.h; NULL: the running rewrite is no move */
     int folder_fd; /* -1: not open */
     int lock_fd;   /* the same; keeps other nodes away */
     struct aof_manifest manifest;
@@ -123,6 +126,7 @@ struct aof {
     _Atomic(uint64_t) whole;   /* aof_history() of the base; UINT64_MAX: none yet; the same */
     _Atomic(bool) rewriting;   /* w: the first lcore, then the thread */
     _Atomic(bool) scheduled;   /* w: any */
+    _Atomic(bool) dir_saved;   /* aof_dir_saved(); w: any lcore, then the thread */
     _Atomic(bool) rewrite_failed;
     _Atomic(uint64_t) rewrites, failures; /* all that ended; the last that failed in a row */
     _Atomic(uint64_t) began_us;           /* the last rewrite */

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
+#include "aof_move.h"
 #include "aof_repair.h"
 #include "beside.h"
 #include "config.h"
@@ -319,7 +320,8 @@ static bool files_begin(struct aof *a, enum aof_purpose purpose, char error[AOF_
 {
     bool starts = purpose == AOF_TO_LOAD;
     const char *source = starts && access(a->name, F_OK) == 0 ? a->name : a->saved;
-    if (has_data(a, source, error))
+    /* An interrupted move can leave files next to its reference. */
+    if (!aof_moved_to(a, (char[PATH_MAX]){0}) && has_data(a, source, error))
         return false;
     if (purpose == AOF_TO_DETACH)
         return true;
@@ -435,6 +437,7 @@ static bool files_set_aside(const struct aof *a, const char *label, char error[A
     manifest_names(a, manifest, temporary);
     each_name(a, aside_move_ours, &aside);
     aside_move(&aside, a->name); /* the base that Redis 7 makes of an older version's file */
+    aof_moved_forget(a);
     aside_move(&aside, manifest);
     if (aside.error == 0 &&
         !(aside.moved > 0 ? subdirectory_sync(a, label) : aof_directory_sync(a)))
@@ -499,7 +502,7 @@ static bool link_into(const struct aof *a, const char *label, const char *name)
 
 /* The node may never have loaded these files, as after a start with appendonly no by mistake. Hard
  * links leave the AOF complete at every moment. */
-static bool files_keep(const struct aof *a, char error[AOF_ERROR_SIZE])
+bool aof_files_keep(const struct aof *a, char error[AOF_ERROR_SIZE])
 {
     char manifest[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE], label[64];
     const struct aof_file *newest = &a->manifest.files[a->manifest.count - 1];
@@ -524,7 +527,7 @@ bool aof_detach(struct aof *a, uint64_t fingerprint, char error[AOF_ERROR_SIZE])
     struct aof_manifest old = a->manifest;
     struct aof_file base = {.seq = aof_manifest_seq(&old, AOF_BASE) + 1, .type = AOF_BASE};
     aof_base_name(a, base.name);
-    bool good = aof_manifest_is_detached(&old) || aof_is_empty(a, 0) || files_keep(a, error);
+    bool good = aof_manifest_is_detached(&old) || aof_is_empty(a, 0) || aof_files_keep(a, error);
     a->manifest = (struct aof_manifest){.files = &base, .count = 1, .detached = fingerprint};
     bool replaced = good && aof_manifest_write(a);
     good = replaced && aof_directory_sync(a);
@@ -554,25 +557,68 @@ static bool detached_is_current(const struct aof *a, char error[AOF_ERROR_SIZE])
     return false;
 }
 
-bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE])
+/* ---- opening ---- */
+
+static bool directory_open(struct aof *a, const char *path, bool creates,
+                           char error[AOF_ERROR_SIZE])
 {
-    bool starts = purpose == AOF_TO_LOAD;
     /* Also if it exists: the process that created it may have died before it synced the parent. */
-    if ((mkdir(a->folder, 0755) == 0 || errno == EEXIST) && dir_sync_of(a->folder))
-        a->folder_fd = open(a->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (!creates || ((mkdir(path, 0755) == 0 || errno == EEXIST) && dir_sync_of(path)))
+        a->folder_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (a->folder_fd < 0) {
-        snprintf(error, AOF_ERROR_SIZE, "cannot open the directory %.128s: %s", a->folder,
+        snprintf(error, AOF_ERROR_SIZE, "cannot open the directory %.128s: %s", path,
                  strerror(errno));
         return false;
     }
-    if (!directory_lock(a)) {
-        snprintf(error, AOF_ERROR_SIZE,
-                 "the directory %.128s is in use by another node: set another dir or appenddirname",
-                 a->folder);
+    if (!realpath(path, a->path))
+        a->path[0] = '\0';
+    snprintf(error, AOF_ERROR_SIZE,
+             "the directory %.128s is in use by another node: set another dir or appenddirname",
+             path);
+    return directory_lock(a);
+}
+
+/* Opens the directory to which rewrites have moved the AOF, and reads its manifest. */
+static bool moves_follow(struct aof *a, char path[PATH_MAX], char error[AOF_ERROR_SIZE])
+{
+    enum { MOVES_MAX = 64 };
+    char why[AOF_ERROR_SIZE];
+    bool opened;
+    unsigned moves = 0;
+    do {
+        (void)aof_directory_sync(a); /* a killed node may have just deleted the manifest */
         aof_files_close(a);
-        return false;
+        opened = directory_open(a, path, false, why);
+    } while (opened && ++moves < MOVES_MAX && aof_moved_to(a, path));
+    if (opened && manifest_read(a, why)) {
+        log_warning("The append-only file is in %s since a CONFIG SET dir. The next rewrite moves "
+                    "it back to dir",
+                    path);
+        return true;
     }
-    if (!manifest_read(a, error) && (error[0] != '\0' || !files_begin(a, purpose, error))) {
+    snprintf(error, AOF_ERROR_SIZE,
+             "it has moved to '%.128s': %.200s. Correct the path in %.48s/%.48s.moved", path,
+             why[0] ? why : "there is no manifest", a->folder, a->name);
+    return false;
+}
+
+static bool manifest_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE])
+{
+    char path[PATH_MAX];
+    /* DEBUG LOADAOF loads the files that were in use, even if dir has changed. */
+    bool again = purpose == AOF_TO_LOAD && a->path[0] != '\0' && access(a->path, F_OK) == 0;
+    strcpy(path, again ? a->path : a->folder);
+    if (!directory_open(a, path, !again, error))
+        return false;
+    if (purpose == AOF_TO_LOAD && aof_moved_to(a, path))
+        return moves_follow(a, path, error);
+    return manifest_read(a, error) || (error[0] == '\0' && files_begin(a, purpose, error));
+}
+
+bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE])
+{
+    bool starts = purpose == AOF_TO_LOAD;
+    if (!manifest_open(a, purpose, error)) {
         aof_files_close(a);
         return false;
     }
@@ -585,6 +631,8 @@ bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERRO
     bool named = aof_directory_sync(a);
     if (named)
         each_name(a, leftover_remove, a);
+    if (named && a->manifest.count > 0)
+        aof_moved_forget(a);
     a->in_doubt = !aof_repair(a) || !named;
     aof_sizes_read(a);
     atomic_store_explicit(&a->opened, true, memory_order_release);
@@ -596,7 +644,7 @@ bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERRO
 static bool incr_open(struct aof *a, const char *name, int flags)
 {
     struct stat stat;
-    int fd = openat(a->folder_fd, name, O_WRONLY | O_APPEND | O_NOFOLLOW | O_CLOEXEC | flags, 0644);
+    int fd = openat(a->folder_fd, name, O_RDWR | O_APPEND | O_NOFOLLOW | O_CLOEXEC | flags, 0644);
     if (fd < 0)
         return false;
     if (fstat(fd, &stat) != 0) {
@@ -612,7 +660,12 @@ static bool incr_open(struct aof *a, const char *name, int flags)
 
 bool aof_incr_new(struct aof *a)
 {
-    struct aof_file file = {.seq = aof_manifest_seq(&a->manifest, AOF_INCR) + 1, .type = AOF_INCR};
+    return aof_incr_create(a, aof_manifest_seq(&a->manifest, AOF_INCR) + 1);
+}
+
+bool aof_incr_create(struct aof *a, uint64_t seq)
+{
+    struct aof_file file = {.seq = seq, .type = AOF_INCR};
     if (snprintf(file.name, sizeof(file.name), "%.200s.%llu.incr.aof", a->name,
                  (unsigned long long)file.seq) < 0)
         return false;

@@ -6,7 +6,7 @@
 enum aof_purpose {
     AOF_TO_LOAD,   /* the files become the node's data */
     AOF_TO_ENABLE, /* appendonly became yes at run time */
-    AOF_TO_DETACH, /* aof_detached.h; the manifest stays empty if there is none */
+    AOF_TO_DETACH, /* aof_detached.h, aof_move.h; the manifest stays empty if there is none */
 };
 /* Opens the files by the names in a, as aof_open() does. */
 bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE]);
@@ -22,8 +22,13 @@ void aof_close_large(int fd);
 void aof_file_remove(const struct aof *a, const char *name);
 /* A new increment behind the others, empty; it is in a->fd, and not yet in the manifest's file. */
 bool aof_incr_new(struct aof *a);
+/* The same with a given sequence number. */
+bool aof_incr_create(struct aof *a, uint64_t seq);
 /* The last increment, to go on with; a new one if there is none. */
 bool aof_incr_last(struct aof *a);
+/* Links the manifest and its files into a new subdirectory. Returns false, with the reason in
+ * error, on failure. */
+bool aof_files_keep(const struct aof *a, char error[AOF_ERROR_SIZE]);
 /* Bytes in all files of the manifest, and in the base. */
 void aof_sizes_read(struct aof *a);
 

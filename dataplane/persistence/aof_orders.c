@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include "aof_commit.h"
 #include "aof_files.h"
+#include "aof_move.h"
 #include "aof_repair.h"
 #include "aof_thread.h"
 #include "check.h"
@@ -189,7 +190,11 @@ static void base_done_run(struct mail *mail, void *receiver)
 {
     struct base_done *done = (struct base_done *)mail;
     struct aof *a = receiver;
-    bool ok = done->outcome == AOF_REWRITTEN && aof_base_install(a);
+    bool ok = done->outcome == AOF_REWRITTEN;
+    if (!a->destination)
+        ok = ok && aof_base_install(a);
+    else if ((ok = aof_move_finish(a, ok)))
+        whole_publish(a);
     if (done->outcome != AOF_GIVEN_UP)
         aof_rewrite_note(a, ok);
     atomic_store_explicit(&a->rewriting, false, memory_order_release);

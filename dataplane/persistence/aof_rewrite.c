@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "aof_commit.h"
 #include "aof_detached.h"
+#include "aof_move.h"
 #include "aof_payload.h"
 #include "barrier.h"
 #include "check.h"
@@ -59,17 +60,23 @@ static void on_end(void *arg, bool ok)
     rdb_writer_thread_end(r->writer, ok ? byte_chain_end(snapshot_bytes(r->snapshot)) : 0);
 }
 
+/* On the writer's thread. */
+static int place_open(void *arg, char name[AOF_NAME_SIZE], char error[AOF_ERROR_SIZE])
+{
+    const struct rewrite *r = arg;
+    return aof_base_place(r->worker->node->persistence->aof, name, error);
+}
+
 static bool rewrite_start(struct worker *w)
 {
+    static const struct rdb_place_ops ops = {.open = place_open};
     struct aof *a = w->node->persistence->aof;
-    char name[AOF_NAME_SIZE];
     struct rewrite *r = calloc(1, sizeof(*r));
     if (!r)
         return false;
-    aof_base_name(a, name);
     *r = (struct rewrite){.worker = w};
     const struct snapshot_options options = {.on_cut = on_cut, .on_end = on_end, .arg = r};
-    const struct rdb_place place = {.folder_fd = a->folder_fd, .name = name};
+    const struct rdb_place place = {.folder_fd = -1, .ops = &ops};
     r->writer = rdb_writer_thread_new(w, &place, on_written, r);
     if (r->writer)
         r->snapshot = snapshot_start(w, &options);
@@ -163,6 +170,13 @@ void aof_rewrite_request(const struct worker *w)
     struct aof *a = w->node->persistence->aof;
     atomic_store_explicit(w->config->appendonly ? &a->scheduled : &a->detached.requested, true,
                           memory_order_relaxed);
+}
+
+void aof_dir_saved(const struct node *node)
+{
+    struct aof *a = node->persistence->aof;
+    atomic_store_explicit(&a->dir_saved, true, memory_order_relaxed);
+    mailbox_wake(&a->orders);
 }
 
 void aof_spoil(const struct node *node)

@@ -147,7 +147,7 @@ static void file_finish(struct rdb_writer_thread *t)
         (void)unlinkat(t->folder_fd, t->temporary, 0);
     if (t->folder_fd >= 0)
         close(t->folder_fd);
-    if (t->ops && t->place_fd >= 0)
+    if (t->ops && t->ops->close && t->place_fd >= 0)
         t->ops->close(t->arg, t->error);
 }
 

@@ -21,7 +21,8 @@ enum rdb_cancellation { RDB_NOT_CANCELLABLE, RDB_CANCELLABLE, RDB_CANCELLED };
 struct rdb_place_ops {
     /* Returns the directory's descriptor and sets the file's name, or returns -1 and sets error. */
     int (*open)(void *arg, char name[RDB_WRITER_NAME_SIZE], char error[RDB_WRITER_ERROR_SIZE]);
-    /* Follows a successful open(). error is empty if the file is in place, and may then be set. */
+    /* Follows a successful open(). error is empty if the file is in place, and may then be set.
+     * May be NULL. */
     void (*close)(void *arg, char error[RDB_WRITER_ERROR_SIZE]);
 };
 

@@ -1,0 +1,182 @@
+#include "aof_move.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include "aof_files.h"
+#include "aof_repair.h"
+#include "aof_thread.h"
+#include "file_write.h"
+#include "log.h"
+
+#define NAME_SIZE (AOF_NAME_SIZE + 16)
+/* Replies wait for at most this much copying. */
+#define STEP_BYTES ((uint64_t)4 << 20)
+
+/* ---- the reference in the old directory ---- */
+
+static const char *name_with(const struct aof *a, const char *suffix, char name[NAME_SIZE])
+{
+    snprintf(name, NAME_SIZE, "%s.%.10s", a->name, suffix);
+    return name;
+}
+
+bool aof_moved_to(const struct aof *a, char path[PATH_MAX])
+{
+    char name[NAME_SIZE];
+    if (faccessat(a->folder_fd, name_with(a, "manifest", name), F_OK, 0) == 0)
+        return false;
+    int fd = openat(a->folder_fd, name_with(a, "moved", name), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0 && errno == ENOENT)
+        return false;
+    ssize_t len = fd < 0 ? 0 : read(fd, path, PATH_MAX - 1);
+    while (len > 0 && (path[len - 1] == '\n' || path[len - 1] == '\r'))
+        len--;
+    path[len > 0 ? len : 0] = '\0';
+    if (fd >= 0)
+        close(fd);
+    return true;
+}
+
+void aof_moved_forget(const struct aof *a)
+{
+    char name[NAME_SIZE];
+    (void)unlinkat(a->folder_fd, name_with(a, "moved", name), 0);
+}
+
+/* Replaces the old files with a reference to the new ones. */
+static void origin_retire(const struct aof *a, const char *path)
+{
+    char name[NAME_SIZE];
+    int fd = openat(a->folder_fd, name_with(a, "moved", name),
+                    O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
+    bool good = fd >= 0 && file_write_all(fd, slice_str(path)) &&
+                file_write_all(fd, slice_str("\n")) && fsync(fd) == 0 && aof_directory_sync(a) &&
+                unlinkat(a->folder_fd, name_with(a, "manifest", name), 0) == 0 &&
+                aof_directory_sync(a);
+    if (!good && errno != ENOENT)
+        log_warning("Cannot record the move of the append-only file in %s: %s. Run CONFIG REWRITE, "
+                    "because the node cannot start from that directory any more",
+                    a->path, strerror(errno));
+    if (fd >= 0)
+        close(fd);
+    /* Also after a failure: a start must not load outdated files. */
+    for (size_t i = 0; i < a->manifest.count; i++)
+        aof_file_remove(a, a->manifest.files[i].name);
+    (void)aof_directory_sync(a);
+}
+
+/* ---- the new directory ---- */
+
+bool aof_is_elsewhere(const struct aof *a)
+{
+    struct stat wanted, used;
+    return fstat(a->folder_fd, &used) == 0 &&
+           (stat(a->folder, &wanted) != 0 || wanted.st_dev != used.st_dev ||
+            wanted.st_ino != used.st_ino);
+}
+
+int aof_base_place(struct aof *a, char name[AOF_NAME_SIZE], char error[AOF_ERROR_SIZE])
+{
+    if (!aof_is_elsewhere(a)) {
+        aof_base_name(a, name);
+        return a->folder_fd;
+    }
+    struct aof *to = a->destination = aof_new();
+    if (!to) {
+        snprintf(error, AOF_ERROR_SIZE, "out of memory");
+        return -1;
+    }
+    memcpy(to->name, a->name, sizeof(to->name));
+    memcpy(to->folder, a->folder, sizeof(to->folder));
+    if (!aof_files_open(to, AOF_TO_DETACH, error) ||
+        !(aof_is_empty(to, 0) || aof_files_keep(to, error)))
+        return -1;
+    uint64_t seq = atomic_load_explicit(&a->base_seq, memory_order_relaxed);
+    if (seq > atomic_load_explicit(&to->base_seq, memory_order_relaxed))
+        atomic_store_explicit(&to->base_seq, seq, memory_order_relaxed);
+    aof_base_name(to, name);
+    return to->folder_fd;
+}
+
+/* Extends the copy of the last incremental file to that size, durably. */
+static bool incr_copy(const struct aof *a, struct aof *to, uint64_t size)
+{
+    uint8_t chunk[32 << 10];
+    while (to->fd_size < size) {
+        ssize_t len = pread(a->fd, chunk, sizeof(chunk), (off_t)to->fd_size);
+        if (len <= 0 || !file_write_all(to->fd, slice_from(chunk, (size_t)len)))
+            return false;
+        to->fd_size += (uint64_t)len;
+    }
+    return fdatasync(to->fd) == 0;
+}
+
+/* The old file grows by less than each step copies, so the copy catches up. */
+static bool incr_transfer(struct aof *a, struct aof *to)
+{
+    while (to->fd_size + STEP_BYTES < a->fd_size) {
+        if (!incr_copy(a, to, to->fd_size + STEP_BYTES))
+            return false;
+        (void)aof_copy(a, STEP_BYTES / 2);
+        aof_sync_now(a);
+    }
+    aof_sync_now(a);
+    return incr_copy(a, to, a->fd_size);
+}
+
+/* Completes the new directory. The numbers of the files continue those of both directories. */
+static bool destination_commit(struct aof *a, struct aof *to)
+{
+    struct aof_manifest replaced = to->manifest;
+    struct aof_file base = {.seq = atomic_load_explicit(&to->base_seq, memory_order_relaxed) + 1,
+                            .type = AOF_BASE};
+    uint64_t seq = aof_manifest_seq(&replaced, AOF_INCR) + 1;
+    aof_base_name(to, base.name);
+    to->manifest = (struct aof_manifest){0};
+    bool good = a->rewrite_seq > 0 && aof_manifest_add(&to->manifest, &base) &&
+                aof_incr_create(to, seq > a->rewrite_seq ? seq : a->rewrite_seq) &&
+                incr_transfer(a, to) && aof_manifest_write(to);
+    if (good && !aof_directory_sync(to))
+        aof_fatal(to, "synced");
+    if (!good) {
+        log_warning("Cannot move the append-only file to %s: %s", to->path, strerror(errno));
+        aof_file_remove(to, base.name);
+    }
+    const struct aof_manifest *unused = good ? &replaced : &to->manifest;
+    for (size_t i = 0; i < unused->count; i++)
+        aof_file_remove(to, unused->files[i].name);
+    aof_manifest_free(&replaced);
+    return good;
+}
+
+static void destination_adopt(struct aof *a, struct aof *to)
+{
+    aof_files_close(a);
+    a->fd = to->fd;
+    a->folder_fd = to->folder_fd;
+    a->lock_fd = to->lock_fd;
+    a->manifest = to->manifest;
+    a->allocated_size = a->fd_size;
+    memcpy(a->path, to->path, sizeof(a->path));
+    to->fd = to->folder_fd = to->lock_fd = -1;
+    to->manifest = (struct aof_manifest){0};
+    aof_moved_forget(a);
+    aof_doubt_end(a);
+    log_notice("The append-only file has moved to %s", a->path);
+}
+
+bool aof_move_finish(struct aof *a, bool has_base)
+{
+    struct aof *to = a->destination;
+    bool moved = has_base && destination_commit(a, to);
+    if (moved) {
+        origin_retire(a, to->path);
+        destination_adopt(a, to);
+    }
+    a->destination = NULL;
+    aof_free(to);
+    return moved;
+}
