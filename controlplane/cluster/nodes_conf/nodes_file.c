@@ -10,6 +10,7 @@
 #include <unistd.h>
 #include "dir_sync.h"
 #include "file_write.h"
+#include "log.h"
 #include "nodes_conf.h"
 #include "startup_retry.h"
 #include "reserve.h"
@@ -19,6 +20,8 @@ struct nodes_file {
     int current_fd;      /* holds the lock of the file itself; -1: there is none yet */
     char path[PATH_MAX]; /* as it was given, for messages */
     char name[NAME_MAX + 1], tmp_name[NAME_MAX + 1], lock_name[NAME_MAX + 1];
+    struct nodes_file *copy; /* in the working directory, if that has changed; NULL: none */
+    struct stat copy_folder; /* of the last attempt to open it */
 };
 
 static bool fail(const struct nodes_file *f, char *err, const char *what)
@@ -163,6 +166,7 @@ void nodes_file_close(struct nodes_file *f)
 {
     if (!f)
         return;
+    nodes_file_close(f->copy);
     close_fd(&f->current_fd);
     close_fd(&f->lock_fd);
     close_fd(&f->folder_fd);
@@ -235,11 +239,55 @@ static bool rename_tmp(struct nodes_file *f, char *err)
     return true;
 }
 
-bool nodes_file_replace(struct nodes_file *f, struct slice text, char err[NODES_FILE_ERROR_SIZE])
+static bool replace(struct nodes_file *f, struct slice text, char *err)
 {
     if (!write_tmp(f, text, err) || !rename_tmp(f, err)) {
         (void)unlinkat(f->folder_fd, f->tmp_name, 0);
         return false;
     }
     return dir_sync(f->folder_fd) || fail(f, err, "can't sync the directory");
+}
+
+/* ---- the copy after CONFIG SET dir ---- */
+
+static bool is_same(const struct stat *a, const struct stat *b)
+{
+    return a->st_dev == b->st_dev && a->st_ino == b->st_ino;
+}
+
+/* A start from an outdated copy could vote twice in an epoch, so the copy is deleted. */
+static void copy_delete(const struct nodes_file *copy)
+{
+    if (copy && unlinkat(copy->folder_fd, copy->name, 0) == 0)
+        (void)dir_sync(copy->folder_fd);
+}
+
+static void copy_replace(struct nodes_file *f, struct slice text)
+{
+    char folder[PATH_MAX], err[NODES_FILE_ERROR_SIZE] = "";
+    struct nodes_file names;
+    struct stat now, first;
+    if (!split_path(&names, f->path, folder) || stat(folder, &now) != 0 ||
+        fstat(f->folder_fd, &first) != 0)
+        return;
+    if (!is_same(&now, &f->copy_folder)) {
+        copy_delete(f->copy);
+        nodes_file_close(f->copy);
+        f->copy = is_same(&now, &first) ? NULL : nodes_file_open(f->path, err);
+        f->copy_folder = now;
+    }
+    if (f->copy && !replace(f->copy, text, err))
+        copy_delete(f->copy);
+    if (err[0] != '\0')
+        log_warning("Cannot copy cluster-config-file to the new dir: %s. The node can restart "
+                    "only in its original dir",
+                    err);
+}
+
+bool nodes_file_replace(struct nodes_file *f, struct slice text, char err[NODES_FILE_ERROR_SIZE])
+{
+    if (!replace(f, text, err))
+        return false;
+    copy_replace(f, text);
+    return true;
 }

@@ -8,8 +8,8 @@
  * Locking: "<name>.lock", which is never renamed or removed, keeps other nodes of ours away. Stock
  * nodes lock nodes.conf itself, so we do that too, and lock each new file before it gets its name.
  *
- * All paths are kept relative to the folder as it was opened: a later change of directory moves
- * nothing. */
+ * The file stays in the directory in which it was opened. After a change of the working directory,
+ * each replacement also writes a copy there, so that the node can restart in either one. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>

@@ -173,8 +173,17 @@ static void test_moves_with_its_folder_not_with_ours(void **state)
     assert_int_equal(chdir(folder.path), 0);
     struct nodes_file *f = nodes_file_open("nodes.conf", err);
     assert_non_null(f);
-    assert_int_equal(chdir(before), 0);
+    assert_int_equal(mkdir("new", 0700), 0);
+    assert_int_equal(chdir("new"), 0);
     assert_true(nodes_file_replace(f, old, err));
+    struct nodes_file *copy = nodes_file_look("nodes.conf", err);
+    assert_true(holds(copy, old));
+    nodes_file_close(copy);
+    assert_int_equal(chdir(".."), 0);
+    assert_true(nodes_file_replace(f, old, err));
+    assert_int_equal(unlink("new/nodes.conf.lock"), 0);
+    assert_int_equal(rmdir("new"), 0); /* the outdated copy is gone */
+    assert_int_equal(chdir(before), 0);
     nodes_file_close(f);
     f = open_file();
     assert_true(holds(f, old));

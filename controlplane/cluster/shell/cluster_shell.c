@@ -25,6 +25,7 @@
 #define STOP_WAIT_US 200000    /* for the disk, at the end */
 #define SLOW_SAVE_US 200000    /* from here on, a save of nodes.conf is logged */
 #define OWN_REQUEST 0          /* the ID of an admin request that no client has sent */
+#define OWN_SAVE UINT64_MAX    /* the same for SAVECONFIG, whose failure is logged anyway */
 #define PUBLISH_BURST 128      /* messages of clients in a round */
 
 /* ---- actions ---- */
@@ -149,6 +150,8 @@ static struct admin_request **request_place(struct cluster_shell *s, uint64_t id
 
 static void answer(struct cluster_shell *s, struct cluster_action *a)
 {
+    if (a->reply.id == OWN_SAVE)
+        return;
     if (a->reply.id == OWN_REQUEST) {
         if (a->reply.text[0] == '-')
             log_warning("Cannot take over from the primary that has shut down: %.*s",
@@ -519,6 +522,14 @@ static void owed_settle(struct cluster_shell *s)
         bus_port_close(s->port, id);
         on_down(s, id, false);
     }
+}
+
+void cluster_shell_save(struct cluster_shell *s)
+{
+    const struct slice word = slice_str("saveconfig");
+    struct cluster_event event = {.kind = CLUSTER_EVENT_ADMIN,
+                                  .admin = {.id = OWN_SAVE, .argv = &word, .argc = 1}};
+    cluster_shell_step(s, &event);
 }
 
 static void take_over(struct cluster_shell *s)

@@ -69,6 +69,8 @@ void cluster_shell_start(struct cluster_shell *s, struct mailbox *const *lcores,
                          unsigned lcore_count, uint64_t now_us);
 /* Follows the published configuration now, and not with its next tick. */
 void cluster_shell_configure(struct cluster_shell *s);
+/* Starts a save of nodes.conf. */
+void cluster_shell_save(struct cluster_shell *s);
 /* The config_guard (config_apply.h) of CONFIG SET. */
 bool cluster_shell_allows_config(void *shell, const struct config *next,
                                  char reason[CONFIG_ERROR_SIZE]);

@@ -277,6 +277,8 @@ void cluster_shell_config_set(struct cluster_shell *s, const struct slice *words
     int directive = config_option_find(slice_str("sync-replication"));
     int minimum = config_option_find(slice_str("min-sync-replicas"));
     for (uint32_t i = 0; i < count; i += 2) {
+        if (slice_equal_word(words[i], "dir"))
+            cluster_shell_save(s);
         /* With an inherited mode, the state machine would keep the record's minimum. */
         if (config_option_find(words[i]) == minimum && cluster_is_primary(s->cluster))
             y->inherited = false;
