@@ -25,7 +25,7 @@
 #define STOP_WAIT_US 200000    /* for the disk, at the end */
 #define SLOW_SAVE_US 200000    /* from here on, a save of nodes.conf is logged */
 #define OWN_REQUEST 0          /* the ID of an admin request that no client has sent */
-#define OWN_SAVE UINT64_MAX    /* the same for SAVECONFIG, whose failure is logged anyway */
+#define OWN_SAVE INT64_MAX     /* the same for SAVECONFIG, whose failure is logged anyway */
 #define PUBLISH_BURST 128      /* messages of clients in a round */
 
 /* ---- actions ---- */
