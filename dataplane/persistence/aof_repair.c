@@ -96,9 +96,10 @@ bool aof_repair(struct aof *a)
 {
     char marker[AOF_NAME_SIZE + 16];
     unsynced_marker_name(a, marker);
-    struct chunks *c = aligned_alloc(DIRECT_ALIGNMENT, sizeof(*c));
-    if (!c)
+    uint8_t *memory = malloc(sizeof(struct chunks) + DIRECT_ALIGNMENT);
+    if (!memory)
         return false;
+    struct chunks *c = (void *)(memory + -(uintptr_t)memory % DIRECT_ALIGNMENT);
     bool marked = faccessat(a->folder_fd, marker, F_OK, 0) == 0, doubt = marked, durable = true;
     for (size_t i = 0; i < a->manifest.count; i++) {
         const struct aof_file *file = &a->manifest.files[i];
@@ -109,7 +110,7 @@ bool aof_repair(struct aof *a)
         (void)aof_doubt_note(a);
         durable &= file_write_again(a, file, c);
     }
-    free(c);
+    free(memory);
     if (!doubt)
         return true;
     log_warning("A sync of the append-only file has failed, so %s. An AOF rewrite is scheduled",
