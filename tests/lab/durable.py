@@ -27,12 +27,6 @@ def follow(*directives):
     within(20, "its AOF is whole", lambda: field(OTHER, "persistence", "aof_has_dataset") != "0")
 
 
-def restart(action):
-    NODE.lab(action)
-    NODE.forget()
-    NODE.start()
-
-
 def observers():
     boot(NODE, *ALWAYS)
     follow(*PLAIN)
@@ -198,35 +192,6 @@ def full_replica():
     within(10, "the stall ends", lambda: field(NODE, "persistence", "aof_stalled") == "0")
 
 
-def promoted_without_base():
-    """A promoted replica acknowledges no write before its files have the data of its full resync."""
-    for mode in ALWAYS, (*PLAIN, "appendonly yes", "aof-write-before-reply yes"):
-        boot(OTHER, *PLAIN)
-        boot(NODE, *mode)
-        ok(OTHER, "SET", "old", 1)
-        with disk(NODE, "hang_syncs"):
-            ok(NODE, "REPLICAOF", OTHER.host, 6379)
-            within(5, "the resync ends", lambda: field(NODE, "replication", "master_link_status") == "up")
-            ok(NODE, "REPLICAOF", "NO", "ONE")
-            held = {"the first SET": send(NODE, "SET a 1")}
-            time.sleep(0.3)
-            held["a later SET"] = send(NODE, "SET b 1")
-            all_held(held)
-            expect("a read", NODE.call("GET", "old"), b"1")
-        expect("the replies", [reply(client, 2) for client in held.values()], [b"OK"] * 2)
-        restart("power_cut" if mode is ALWAYS else "kill")
-        expect("after the crash", NODE.call("MGET", "old", "a", "b"), [b"1"] * 3)
-
-
-def reloaded():
-    """A write that follows DEBUG RELOAD NOSAVE is not replayed on the replaced data."""
-    boot(NODE, *ALWAYS)
-    NODE.pipeline([("SET", "n", 1), ("SAVE",), ("SET", "n", 10)])
-    expect("INCR", NODE.pipeline([("DEBUG", "RELOAD", "NOSAVE"), ("INCR", "n")]), [b"OK", 2])
-    restart("power_cut")
-    expect("after the power cut", NODE.call("GET", "n"), b"2")
-
-
 def endless_script():
     boot(NODE, *ALWAYS, "busy-reply-threshold 20", "hz 100")
     script = send(NODE, ("EVAL", "redis.call('FLUSHALL'); while true do end", 0))
@@ -299,4 +264,4 @@ def write_before_reply():
 
 
 run_cases(observers, kinds_of_writes, full_resync, stalled, impatient_clients, operator, muted, migrated, demoted,
-          full_replica, promoted_without_base, reloaded, endless_script, power_cuts, overlapping_syncs, write_before_reply)
+          full_replica, endless_script, power_cuts, overlapping_syncs, write_before_reply)

@@ -116,4 +116,23 @@ def moving_slot():
     all_answered(held)
 
 
-run_cases(overlap, replica_is_ahead, handover, no_successor, empty_successor, moving_slot)
+def successor_without_base():
+    """A replica whose AOF lacks its full resync reports that, and a manual failover waits for the base."""
+    primary, replica = pair(*ALWAYS, "repl-backlog-size 16kb")
+    replica.kill()
+    ok(primary, "SET", "k", "new")
+    primary.lab("pause")
+    replica.start()
+    with disk(replica, "hang_syncs"):
+        primary.lab("resume")
+        within(10, "the resync ends", lambda: field(replica, "replication", "master_link_status") == "up")
+        expect("CLUSTER INFO", b"cluster_write_obstacle:its AOF lacks" in replica.call("CLUSTER", "INFO"), True)
+        epoch = replica.call("CLUSTER", "INFO").split(b"cluster_current_epoch:")[1].split()[0]
+        failover = send(replica, "CLUSTER FAILOVER")
+        time.sleep(0.5)
+        expect("no election", b"cluster_current_epoch:%s\r" % epoch in replica.call("CLUSTER", "INFO"), True)
+    expect("CLUSTER FAILOVER", reply(failover, 2), b"OK")
+    await_reply(replica, b"OK", "SET", "k", "newer")
+
+
+run_cases(overlap, replica_is_ahead, handover, no_successor, empty_successor, successor_without_base, moving_slot)

@@ -136,6 +136,27 @@ def sync(node):
     expect("the cause is logged", node.has_logged("incr.aof: Input/output error"), True)
 
 
+def moved(node):
+    """After CONFIG SET dir and a rewrite, a cluster node restarts with its keys and its identity in either directory."""
+    options = "--appendonly", "yes", "--appendfsync", "always", "--cluster-enabled", "yes", "--save", ""
+    client, new = node.start(*options, "--enable-protected-configs", "yes"), os.path.join(node.directory, "new")
+    os.mkdir(new)
+    identity = client.call("CLUSTER", "MYID")
+    client.call("CLUSTER", "ADDSLOTSRANGE", "0", "16383")
+    within(PATIENCE_S, "the cluster is up", lambda: client.call("INCR", "n") == 1)
+    expect("CONFIG SET", client.call("CONFIG", "SET", "dir", new), b"OK")
+    client.call("BGREWRITEAOF")
+    within(PATIENCE_S, "the files move", lambda: node.has_logged("has moved to") and "nodes.conf" in os.listdir(new))
+    for directory in new, node.directory:
+        value = b"%d" % client.call("INCR", "n")
+        node.process.kill()
+        node.process.wait()
+        client = node.start(*options, "--dir", directory)
+        expect("the identity", client.call("CLUSTER", "MYID"), identity)
+        within(PATIENCE_S, "the last write is there", lambda: client.call("GET", "n") == value)
+    node.end()
+
+
 def full(node):
     """Only fdatasync reports the full disk, and the unsynced data is lost: the node writes it again."""
     aof, mark = os.path.join(node.directory, "appendonlydir"), "appendonly.aof.unsynced"
@@ -206,7 +227,7 @@ def second(node):
 
 
 def main():
-    for scenario in (clock, idle, suspend, nfs_directory, sync, full, killed, second):
+    for scenario in (clock, idle, suspend, nfs_directory, sync, moved, full, killed, second):
         with tempfile.TemporaryDirectory(prefix="slotwire-odd-") as place:
             node = Node(place)
             try:

@@ -47,6 +47,7 @@ simulated_labs = {
   'aof_resume_site': ['aof_resume.sh', 'site'],
   'aof_resume_site_async': ['aof_resume.sh', 'site_async'],
   'durable': ['sites.sh', 'durable'],
+  'durable_files': ['sites.sh', 'durable_files'],
   'durable_cluster': ['sites.sh', 'durable_cluster'],
   'crash_files': ['crash_files.sh', ''],
   'data_sets': ['data_sets.sh', ''],

@@ -174,7 +174,15 @@ int os_mkostemp(char *name, int flags)
 ssize_t os_pread(int fd, void *to, size_t len, off_t at)
 {
     system_call();
-    return read_at(open_file_get(fd)->inode, to, len, (size_t)at);
+    const struct open_file *f = open_file_get(fd);
+    const struct text *dropped = &f->inode->dropped, *synced = &f->inode->synced;
+    ssize_t got = read_at(f->inode, to, len, (size_t)at);
+    /* A direct read returns the disk's version of the bytes that a failed sync has dropped. */
+    size_t end = f->file.flags & O_DIRECT && got > 0 ? smaller(at + got, dropped->len) : 0;
+    for (size_t i = (size_t)at; i < end; i++)
+        if (dropped->data[i])
+            ((char *)to)[i - at] = i < synced->len ? synced->data[i] : '\0';
+    return got;
 }
 
 ssize_t os_pwrite(int fd, const void *from, size_t len, off_t at)
@@ -238,6 +246,11 @@ int os_posix_fadvise(int fd, off_t at, off_t len, int advice)
     if (advice == POSIX_FADV_DONTNEED)
         inode_evict(open_file_get(fd)->inode);
     return 0;
+}
+
+int os_sync_file_range(int fd, off_t at, off_t len, unsigned flags)
+{
+    return 0; /* it makes nothing durable */
 }
 
 int os_flock(int fd, int operation)
@@ -343,6 +356,9 @@ static int name_add(int from_directory, const char *from, int directory, const c
     char former[PATH_SIZE], path[PATH_SIZE];
     disk_access(0);
     struct inode *inode = resolve(from_directory, from, former);
+    int fd;
+    if (sscanf(from, "/proc/self/fd/%d", &fd) == 1)
+        inode = open_file_get(fd)->inode;
     const struct inode *replaced = resolve(directory, to, path);
     if (replaced != NULL && inode != NULL && (!moves || replaced->is_directory))
         return refuse(moves ? EISDIR : EEXIST);

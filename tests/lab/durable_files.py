@@ -1,0 +1,143 @@
+#!/usr/bin/env python3
+"""A start from the files has every acknowledged write, also while the files are being replaced, repaired or moved."""
+import shutil
+import time
+
+from cluster import expect, ok, within
+from held import CLOSED, all_held, disk, field, reply, send
+from sites import NODES, boot, run_cases
+
+NODE, OTHER = NODES[:2]
+PLAIN = "cluster-enabled no", "lcores 2", "repl-diskless-sync-delay 0", "enable-protected-configs yes"
+ALWAYS = *PLAIN, "appendonly yes", "appendfsync always"
+WRITTEN = *PLAIN, "appendonly yes", "aof-write-before-reply yes"
+
+
+def restart(action):
+    NODE.lab(action)
+    NODE.forget()
+    NODE.start()
+
+
+def persistence(name):
+    return field(NODE, "persistence", name)
+
+
+def rewrite(command="BGREWRITEAOF"):
+    """Increments n throughout a rewrite, and returns its value."""
+    before = persistence("aof_rewrites")
+    NODE.call(*command.split())
+    for _ in range(5000):
+        if persistence("aof_rewrites") != before:
+            break
+        NODE.call("INCR", "n")
+    expect("the rewrite", (int(persistence("aof_rewrites")), persistence("aof_last_bgrewrite_status")), (int(before) + 1, "ok"))
+    return b"%d" % NODE.call("INCR", "n")
+
+
+def promoted_without_base():
+    """A promoted replica acknowledges no write before its files have the data of its full resync."""
+    for mode in ALWAYS, WRITTEN:
+        boot(OTHER, *PLAIN)
+        boot(NODE, *mode)
+        ok(OTHER, "SET", "old", 1)
+        with disk(NODE, "hang_syncs"):
+            ok(NODE, "REPLICAOF", OTHER.host, 6379)
+            within(5, "the resync ends", lambda: field(NODE, "replication", "master_link_status") == "up")
+            ok(NODE, "REPLICAOF", "NO", "ONE")
+            held = {"the first SET": send(NODE, "SET a 1")}
+            time.sleep(0.3)
+            held["a later SET"] = send(NODE, "SET b 1")
+            all_held(held)
+            expect("a read", NODE.call("GET", "old"), b"1")
+        expect("the replies", [reply(client, 2) for client in held.values()], [b"OK"] * 2)
+        restart("power_cut" if mode is ALWAYS else "kill")
+        expect("after the crash", NODE.call("MGET", "old", "a", "b"), [b"1"] * 3)
+
+
+def reloaded():
+    """A write that follows DEBUG RELOAD NOSAVE is not replayed on the replaced data."""
+    boot(NODE, *ALWAYS)
+    NODE.pipeline([("SET", "n", 1), ("SAVE",), ("SET", "n", 10)])
+    expect("INCR", NODE.pipeline([("DEBUG", "RELOAD", "NOSAVE"), ("INCR", "n")]), [b"OK", 2])
+    restart("power_cut")
+    expect("after the power cut", NODE.call("GET", "n"), b"2")
+
+
+def payload_as_base():
+    """Each kind of payload is a base before any rewrite, which hz 1 delays."""
+    for by_slot, has_keys in ("yes", False), ("no", False), ("no", True):
+        boot(OTHER, *PLAIN, "repl-sync-by-slot " + by_slot)
+        boot(NODE, *ALWAYS, "hz 1")
+        OTHER.pipeline([("SELECT", 3), ("RPUSH", "large", *range(5000)), ("SET", "ttl", 1, "EX", 1000)])
+        if has_keys:
+            ok(NODE, "SET", "stale", 1)
+        ok(NODE, "REPLICAOF", OTHER.host, 6379)
+        within(10, "the base is in place", lambda: OTHER.call("INCR", "n") and
+               field(NODE, "replication", "master_link_status") == "up" and persistence("aof_has_dataset") == "1")
+        ok(NODE, "REPLICAOF", "NO", "ONE")
+        ok(NODE, "SET", "new", 1)
+        expect("rewrites", persistence("aof_rewrites"), "0")
+        digest = NODE.call("DEBUG", "DIGEST")
+        restart("power_cut")
+        expect("after the power cut", NODE.call("DEBUG", "DIGEST"), digest)
+        if by_slot == "yes":
+            within(5, "a base for other programs", lambda: persistence("aof_rewrites") == "1")
+
+
+def failed_sync():
+    """The next process makes the page cache's data durable, also if the marker is missing."""
+    for mode, marked in (ALWAYS, True), (WRITTEN, True), (WRITTEN, False):
+        boot(NODE, *mode)
+        with disk(NODE, "fail_syncs"):
+            expect("SET", reply(send(NODE, ("SET", "unsynced", "u" * 20000)), 3), CLOSED if mode is ALWAYS else b"OK")
+            time.sleep(3)
+        if not marked:
+            NODE.file("appendonlydir/appendonly.aof.unsynced").unlink()
+        NODE.file("appendonlydir/appendonly.aof.1.base.rdb").mkdir()  # no rewrite can succeed
+        restart("kill")
+        seen = NODE.pipeline([("CONFIG", "SET", "appendfsync", "always"), ("SET", "late", 1), ("GET", "unsynced")])[2]
+        expect("the value", seen, None if mode is ALWAYS else b"u" * 20000)
+        expect("the base", persistence("aof_base_size"), "0")
+        restart("power_cut")
+        expect("after the power cut", NODE.call("MGET", "late", "unsynced"), [b"1", seen])
+
+
+def moved():
+    """The configuration file names the old directory at first, and then the new one."""
+    boot(NODE, *ALWAYS)
+    for name in "b", "c":
+        NODE.file(name).mkdir()
+        ok(NODE, "CONFIG", "SET", "dir", "/" + name)
+        value = rewrite()
+    restart("power_cut")
+    expect("in the old directory", NODE.call("GET", "n"), value)
+    value = rewrite()
+    shutil.rmtree(NODE.file("c"))
+    restart("power_cut")
+    ok(NODE, "CONFIG", "SET", "dir", "/b")
+    ok(NODE, "DEBUG", "LOADAOF")
+    expect("after moving back", NODE.call("GET", "n"), value)
+    value = rewrite("CONFIG REWRITE")
+    shutil.rmtree(NODE.file("appendonlydir"))
+    restart("power_cut")
+    expect("in the new directory", NODE.call("GET", "n"), value)
+
+
+def interrupted_move():
+    """Cuts the power at each step of a move."""
+    outcomes = set()
+    for writes in range(0, 60, 2):
+        boot(NODE, *ALWAYS, "hz 500")
+        NODE.file("new").mkdir()
+        NODE.pipeline([("SET", "n", 0), ("CONFIG", "SET", "dir", "/new"), ("BGREWRITEAOF",)])
+        for _ in range(writes):
+            NODE.call("INCR", "n")
+        time.sleep(writes % 8 / 2000)
+        restart("power_cut")
+        expect("after %d writes" % writes, NODE.call("GET", "n"), b"%d" % writes)
+        outcomes.add(NODE.file("appendonlydir/appendonly.aof.manifest").exists())
+    expect("the outcomes", outcomes, {False, True})
+
+
+run_cases(promoted_without_base, reloaded, payload_as_base, failed_sync, moved, interrupted_move)
