@@ -126,14 +126,27 @@ static bool is_suspicious(const struct follower *f, const struct load_result *re
            result->info.keys * 10 + foreign_keys(w) < live_keys(w->ks);
 }
 
-/* In a write barrier. A start would restore neither the primary's slot migrations, nor other JSON
- * rules than those of the payload. */
-static void base_offer(struct follower *f, enum json_rules payload_rules)
+/* Selects the JSON rules of the primary's module. Returns false if a start from the payload would
+ * have other rules. */
+static bool json_rules_adopt(struct keyspace *k, const struct primary_link *link)
+{
+    enum json_rules rules = ks_json_rules(k);
+    unsigned quirks = json_quirks_of(ks_json_version(k));
+    if (link->module == JSON_MODULE_VALKEY) {
+        ks_set_json_rules(k, JSON_RULES_VALKEY);
+    } else if (link->module == JSON_MODULE_REDIS) {
+        ks_set_json_rules(k, JSON_RULES_REDIS);
+        ks_set_json_version(k, link->json_version);
+    }
+    return rules == ks_json_rules(k) && quirks == json_quirks_of(ks_json_version(k));
+}
+
+/* In a write barrier. A start would not restore the primary's slot migrations. */
+static void base_offer(struct follower *f)
 {
     struct follower_load *l = f->load;
     int *fd = l->file >= 0 ? &l->file : &load_result(l->thread)->copy;
-    if (*fd < 0 || l->has_moves || payload_rules != ks_json_rules(f->worker->ks->shared) ||
-        !aof_payload_is_wanted(f->worker->node))
+    if (*fd < 0 || l->has_moves || !aof_payload_is_wanted(f->worker->node))
         return;
     aof_payload_offer(f->worker->node, *fd);
     *fd = -1;
@@ -143,18 +156,13 @@ static void base_offer(struct follower *f, enum json_rules payload_rules)
 static void on_placed(void *arg, uint64_t log_end)
 {
     struct follower *f = arg;
-    enum json_rules payload_rules = ks_json_rules(f->worker->ks->shared);
     f->load->placing = NULL;
-    if (f->link->module != JSON_MODULE_NONE)
-        ks_set_json_rules(f->worker->ks->shared, f->link->module == JSON_MODULE_VALKEY
-                                                     ? JSON_RULES_VALKEY
-                                                     : JSON_RULES_REDIS);
-    if (f->link->module == JSON_MODULE_REDIS)
-        ks_set_json_version(f->worker->ks->shared, f->link->json_version);
+    bool keeps_rules = json_rules_adopt(f->worker->ks->shared, f->link);
     int64_t database = load_result(f->load->thread)->info.repl_database;
     repl_log_restart(f->worker->node->repl_log, f->link->offset,
                      database >= 0 ? (uint16_t)database : 0);
-    base_offer(f, payload_rules);
+    if (keeps_rules)
+        base_offer(f);
     load_state_set(&f->worker->node->load, LOAD_NONE);
     f->load->refuses_clients = false;
     f->load->stage = STAGE_PLACED;
