@@ -24,12 +24,19 @@ static bool size_is_allowed(const void *call, uint64_t added, uint64_t total)
 
 /* ---- new filters ---- */
 
+static enum bloom_result size_check(struct call *c, const struct bloom *b, enum bloom_result result)
+{
+    if (result == BLOOM_DONE && !size_is_allowed(c, b->bits_mem_bytes, b->bits_mem_bytes))
+        return BLOOM_TOO_LARGE;
+    return result;
+}
+
 /* Stores a filter whose construction has had this result, or frees it and replies with an error.
  * invalid is the error for BLOOM_INVALID. */
 static bool filter_store(struct call *c, struct bloom *b, enum bloom_result result,
                          const char *invalid)
 {
-    if (result == BLOOM_DONE && size_is_allowed(c, b->bits_mem_bytes, b->bits_mem_bytes))
+    if (result == BLOOM_DONE)
         return aggregate_store(c, c->keys, OBJ_BLOOM, b);
     if (b)
         object_free(OBJ_BLOOM, b);
@@ -56,7 +63,7 @@ static bool filter_create(struct call *c, const struct bloom_args *args, const s
     struct bloom *b = bloom_new();
     if (b) {
         bloom_configure(b, BLOOM_EXACT_SIZE | BLOOM_HASH_64 | scaling, (uint64_t)args->expansion);
-        result = bloom_start(b, (uint64_t)args->capacity, error_rate(c, args));
+        result = size_check(c, b, bloom_start(b, (uint64_t)args->capacity, error_rate(c, args)));
     }
     if (result == BLOOM_DONE) {
         bloom_header_write(b, header);
@@ -232,7 +239,9 @@ void cmd_bf_loadchunk(struct call *c)
     if (!a.object && iterator == 1) {
         struct bloom *b = bloom_new();
         enum bloom_result result = b ? bloom_header_read(b, c->argv[3]) : BLOOM_NO_MEMORY;
-        if (!filter_store(c, b, result == BLOOM_TOO_LARGE ? BLOOM_INVALID : result, BAD_DATA))
+        if (!filter_store(c, b,
+                          result == BLOOM_TOO_LARGE ? BLOOM_INVALID : size_check(c, b, result),
+                          BAD_DATA))
             return;
     } else if ((error = chunk_load(c, &a, iterator))) {
         reply_error(c->reply, error);
