@@ -70,7 +70,7 @@ commands_dep = declare_dependency(
 
 command_tests = {
   'strings': ['bitmap', 'hyperloglog', 'in_place', 'lcs', 'string', 'string_conditional'],
-  'json': ['json'],
+  'json': ['json', 'json_growth'],
   'keys': ['dump', 'expire_time', 'generic', 'migrate', 'migrate_budget', 'migrate_cluster', 'migrate_link', 'migrate_replicas', 'sort'],
   'hashes': ['field_ttl', 'hash'], 'lists': ['list'], 'sets': ['set'], 'streams': ['stream', 'stream_delete', 'stream_later', 'stream_reclaim'], 'zsets': ['geo', 'zset'],
   'bloom': ['bloom'],

@@ -15,6 +15,7 @@ struct insertion {
     int64_t index;
     struct json *values;
     size_t count, depth;
+    size_t bytes; /* of the values and the commas between them */
 };
 
 static bool insert_edit(struct json_change *change, struct json_draft *d)
@@ -27,7 +28,8 @@ static bool insert_edit(struct json_change *change, struct json_draft *d)
         return json_fail(w, "ERR index out of bounds");
     if (!json_depth_fits(change, 1 + in->depth))
         return json_fail(w, JSON_TOO_DEEP);
-    if (!json_changed_length(change, (size_t)length + in->count))
+    if (!json_growth_check(change, in->bytes) ||
+        !json_changed_length(change, (size_t)length + in->count))
         return false;
     for (size_t i = 0; i < in->count; i++)
         if (!json_spend(w, 300) || !json_draft_insert(w, d, (size_t)index + i, in->values[i]))
@@ -53,11 +55,12 @@ static bool insert(struct json_call *j)
         if (!json_arg_value(j, first + i, JSON_AS_GIVEN, &parsed))
             return false;
         in.values[i] = parsed.value;
+        in.bytes += json_text_bytes(parsed.value) + (i > 0);
         in.depth = parsed.depth > in.depth ? parsed.depth : in.depth;
     }
     struct json_update u = json_update_of(j, in.appends ? &at_end : &at_index, &in);
     u.adds_elements = true;
-    u.change.atomic_growth = in.count == 1 ? json_text_bytes(in.values[0]) + 1 : 0;
+    u.change.atomic_growth = in.count == 1 ? in.bytes + 1 : 0;
     u.no_match = NOT_AN_ARRAY;
     return json_update_run(&u);
 }

@@ -30,9 +30,19 @@ bool json_call_count(struct json_call *j, size_t steps)
 static void work_pause(struct json_work *w, size_t cost)
 {
     struct json_call *j = (struct json_call *)w;
-    json_call_expect(j, cost);
+    int64_t built_bytes = json_node_balance_bytes - j->balance_base_bytes;
+    if (json_call_expect(j, cost) && !j->settled && built_bytes > 0)
+        json_nodes_reserve(w, (size_t)built_bytes);
     if (!call_pace(j->call, (uint32_t)(cost / COST_PER_ELEMENT)) && !j->settled)
         json_fail(w, "ERR the client has disconnected");
+    j->balance_base_bytes = json_node_balance_bytes - built_bytes;
+}
+
+static size_t data_room_bytes(struct json_work *w)
+{
+    const struct call *c = ((struct json_call *)w)->call;
+    uint64_t max = c->worker->config->maxmemory_bytes, used = ks_used_bytes(c->ks->shared);
+    return max == 0 ? SIZE_MAX : max > used ? max - used : 0;
 }
 
 static bool garbage_free_some(void *document, uint32_t budget)
@@ -77,6 +87,8 @@ void json_call_run(struct call *c, bool (*body)(struct json_call *j))
     json_work_init(&j.work);
     memset((uint8_t *)&j + sizeof(j.work), 0, sizeof(j) - sizeof(j.work));
     j.call = c;
+    j.balance_base_bytes = json_node_balance_bytes;
+    j.work.data_room_bytes = data_room_bytes;
     j.work.pause = work_pause;
     j.work.unlimited = call_is_applied(c);
     if (j.work.unlimited)
@@ -87,6 +99,7 @@ void json_call_run(struct call *c, bool (*body)(struct json_call *j))
     json_work_end(&j.work);
     if (j.work.garbage)
         garbage_retire(c, j.work.garbage);
+    json_nodes_release(&j.work);
 }
 
 bool json_call_find(struct json_call *j, const struct key *key, struct aggregate *a,

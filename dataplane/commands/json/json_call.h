@@ -20,6 +20,7 @@ struct json_call {
     size_t cost, steps;
     bool settled; /* it has changed data or begun its reply, so it can neither fail nor restart */
     size_t reply_bytes, document_bytes; /* for the limit on replies */
+    int64_t balance_base_bytes; /* json_node_balance_bytes, less the nodes that it has built */
 
     bool logs_effects; /* see json_effects.h */
     struct json_effect *effects, *last_effect;

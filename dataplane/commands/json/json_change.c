@@ -42,6 +42,17 @@ bool json_depth_fits(const struct json_change *change, size_t depth)
            (!source_skips && json_fail(w, JSON_TOO_DEEP));
 }
 
+bool json_growth_check(const struct json_change *change, size_t bytes)
+{
+    struct json_call *j = change->j;
+    size_t total = j->document_bytes;
+    if (change->match != change->edits)
+        return true;
+    for (struct json_match *m = change->edits; m && json_spend(&j->work, 10); m = m->next_edit)
+        total += bytes;
+    return !j->work.error && json_size_check(j, j->document_bytes, total);
+}
+
 static bool operation_edit(struct json_work *w, struct json_draft *d, void *arg)
 {
     struct json_change *change = arg;

@@ -39,6 +39,9 @@ bool json_change_select(struct json_change *change, struct json root, const stru
 bool json_changed(struct json_change *change, struct json result);
 /* Returns true if a value of that nesting may replace the current match. May fail. */
 bool json_depth_fits(const struct json_change *change, size_t depth);
+/* For edit() in a command with one key, if each edit adds at least that much text. Fails at the
+ * first edit if the document would become too large. */
+bool json_growth_check(const struct json_change *change, size_t bytes);
 /* An editor that assigns a struct json. */
 bool json_assign_edit(struct json_work *w, struct json_draft *d, void *value);
 

@@ -237,7 +237,8 @@ static bool append_edit(struct json_change *change, struct json_draft *d)
     if (json_kind(suffix->value) != JSON_IS_STRING)
         return json_fail(&j->work, JSON_EXPECTED "string");
     size_t length = json_length(json_draft_value(d)) + json_length(suffix->value);
-    return json_changed_length(change, length) && json_draft_append(&j->work, d, suffix->value);
+    return json_growth_check(change, json_text_bytes(suffix->value) - 2) &&
+           json_changed_length(change, length) && json_draft_append(&j->work, d, suffix->value);
 }
 
 static bool strappend(struct json_call *j)

@@ -158,6 +158,21 @@ static bool targets_select(struct set *s, struct json root)
     return json_change_select(change, root, &s->path);
 }
 
+/* Fails before the first edit if replacing the matches would make the document too large. The sum
+ * is exact only for distinct matches that are not nested; the edits check the other cases. */
+static bool replacement_check(const struct set *s, struct json root)
+{
+    struct json_call *j = s->change.j;
+    if (s->path.is_definite || s->path.may_repeat || j->work.unlimited ||
+        (s->merges && (s->path.descends || json_kind(s->parsed.value) == JSON_IS_OBJECT)))
+        return true;
+    size_t total = json_text_bytes(root), bytes = json_text_bytes(s->parsed.value);
+    for (struct json_match *m = s->change.edits; m && json_spend(&j->work, 20); m = m->next_edit)
+        if (json_place_depth(m->place) + s->parsed.depth < JSON_DEPTH_MAX)
+            total += bytes - json_text_bytes(m->value);
+    return !j->work.error && json_size_check(j, json_text_bytes(root), total);
+}
+
 static bool precision_parse(struct json_call *j, struct slice word, enum json_precision *precision)
 {
     static const char *const names[] = {[JSON_F16] = "fp16", "bf16", "fp32", "fp64"};
@@ -247,7 +262,8 @@ static bool set_or_merge(struct json_call *j)
         json_effects_enable(j);
     bool is_whole = !root.text || (!s.path.steps && !s.merges);
     if (is_whole ? !root_set(j, &s, &a)
-                 : !targets_select(&s, root) || !json_change_commit(&s.change, &a))
+                 : !targets_select(&s, root) || !replacement_check(&s, root) ||
+                       !json_change_commit(&s.change, &a))
         return false;
     if (s.change.changed > 0)
         reply_ok(c->reply);
@@ -329,7 +345,8 @@ static void held_drop(struct json_work *w, void *triple)
 static bool triple_apply(struct json_call *j, struct triple *t)
 {
     struct triple *owner = t->owner;
-    if (t == owner && !json_at_end(&j->work, held_drop, t))
+    if (t == owner &&
+        (!replacement_check(&t->set, t->document) || !json_at_end(&j->work, held_drop, t)))
         return false;
     if (j->work.as_valkey) {
         /* The places of an indefinite path borrow their names from the document. */

@@ -2,6 +2,8 @@
 #include <stdlib.h>
 #include "mem.h"
 
+_Thread_local int64_t json_node_balance_bytes;
+
 /* A node takes its whole size class, so that it can grow within it. */
 static size_t allocation_bytes(size_t size)
 {
@@ -11,9 +13,18 @@ static size_t allocation_bytes(size_t size)
 struct json_node *json_node_new(enum json_node_kind kind, size_t size)
 {
     struct json_node *n = size <= UINT32_MAX ? malloc(allocation_bytes(size)) : NULL;
-    if (n)
-        *n = (struct json_node){.references = 1, .size = (uint32_t)size, .kind = kind};
+    if (!n)
+        return NULL;
+    *n = (struct json_node){.references = 1, .size = (uint32_t)size, .kind = kind};
+    json_node_balance_bytes += (int64_t)allocation_bytes(size);
     return n;
+}
+
+void json_node_free(struct json_node *n)
+{
+    if (n)
+        json_node_balance_bytes -= (int64_t)allocation_bytes(n->size);
+    free(n);
 }
 
 struct json_node *json_node_part(const struct json_node *n, size_t offset, size_t size)
@@ -81,7 +92,7 @@ void *json_node_splice(struct json_work *w, struct json_node **n, size_t offset,
         memmove(gap + added, json_node_bytes(from) + offset + removed, size - offset - added);
     to->size = (uint32_t)size;
     if (to != from)
-        free(from);
+        json_node_free(from);
     *n = to;
     return gap;
 }
@@ -91,7 +102,7 @@ void json_node_drop(struct json_node **garbage, struct json_node *n)
     if (!n || atomic_fetch_sub_explicit(&n->references, 1, memory_order_acq_rel) > 1)
         return;
     if (json_node_slots(n) == 0) {
-        free(n);
+        json_node_free(n);
         return;
     }
     n->next_garbage = *garbage;
@@ -105,7 +116,7 @@ bool json_garbage_free(struct json_node **garbage, uint32_t budget)
         *garbage = n->next_garbage;
         for (size_t i = 0; i < json_node_slots(n); i++, done++)
             json_node_drop(garbage, n->slots[i].node);
-        free(n);
+        json_node_free(n);
     }
     return !*garbage;
 }

@@ -75,6 +75,12 @@ static inline struct json_node *json_node_hold(struct json_node *n)
     return n;
 }
 
+/* The bytes of the nodes that this thread has allocated, less those that it has freed. Its change
+ * between two yields belongs to one operation. */
+extern _Thread_local int64_t json_node_balance_bytes;
+
+/* Frees a node without dropping its children. n may be NULL. */
+void json_node_free(struct json_node *n);
 /* Returns a node with one reference and uninitialised content. */
 struct json_node *json_node_new(enum json_node_kind kind, size_t size);
 /* Returns a new node with a part of n's content, and with n's count. */

@@ -1,7 +1,6 @@
 /* Nodes have no fixed capacity. A change therefore takes effect in one step, and rebalancing
  * follows it. If that runs out of memory, the tree is still valid and a later change retries. */
 #include "json_tree.h"
-#include <stdlib.h>
 #include "json_text.h"
 
 #define SLOT sizeof(struct json_slot)
@@ -22,9 +21,9 @@ struct json_node *json_tree_new(enum json_node_kind kind)
     struct json_node *root = json_node_new(NODE_BRANCH, 0);
     struct json_node *index = indexed ? json_node_new(NODE_BUCKET, 0) : NULL;
     if (!tree || !root || (indexed && !index)) {
-        free(tree);
-        free(root);
-        free(index);
+        json_node_free(tree);
+        json_node_free(root);
+        json_node_free(index);
         return NULL;
     }
     tree->slots[0] = json_slot_of(root);
@@ -198,7 +197,7 @@ static void root_rebalance(struct json_work *w, struct json_slot *root)
         *root = json_slot_of(above);
     } else if (n->size == SLOT && n->slots[0].node->kind == NODE_BRANCH) {
         *root = n->slots[0];
-        free(n);
+        json_node_free(n);
     }
 }
 

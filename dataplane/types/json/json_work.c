@@ -8,6 +8,8 @@
 #define BLOCK_FREE_COST 2000
 /* An operation with less scratch memory neither touches the node's total nor fails for it. */
 #define UNCOUNTED_BYTES ((size_t)256 << 10)
+#define NODES_AHEAD_BYTES ((size_t)1 << 20)
+#define ALLOC_HEADER_BYTES 16 /* holds the size, and keeps the alignment of malloc() */
 
 const char JSON_NO_MEMORY[] = "OOM out of memory";
 const char JSON_TOO_LARGE[] = "ERR document exceeds maximum allowed size (json-max-document-size)";
@@ -24,11 +26,19 @@ struct json_cleanup {
 };
 
 /* Of all running operations. Any thread; relaxed, because it orders nothing. */
-static _Atomic(size_t) counted_total;
+static _Atomic(size_t) counted_total, node_total;
 
 static size_t counted(size_t scratch_bytes)
 {
     return scratch_bytes > UNCOUNTED_BYTES ? scratch_bytes : 0;
+}
+
+static void scratch_set(struct json_work *w, size_t bytes)
+{
+    size_t change = counted(bytes) - counted(w->scratch_bytes); /* modulo 2^64 */
+    if (change != 0)
+        atomic_fetch_add_explicit(&counted_total, change, memory_order_relaxed);
+    w->scratch_bytes = bytes;
 }
 
 void json_work_init(struct json_work *w)
@@ -50,9 +60,7 @@ void json_work_end(struct json_work *w)
         free(block);
         json_spend(w, BLOCK_FREE_COST);
     }
-    if (counted(w->scratch_bytes) > 0)
-        atomic_fetch_sub_explicit(&counted_total, w->scratch_bytes, memory_order_relaxed);
-    w->scratch_bytes = 0;
+    scratch_set(w, 0);
 }
 
 bool json_failf(struct json_work *w, const char *format, ...)
@@ -66,20 +74,74 @@ bool json_failf(struct json_work *w, const char *format, ...)
     return json_fail(w, w->message);
 }
 
+static bool total_check(struct json_work *w)
+{
+    size_t total = atomic_load_explicit(&counted_total, memory_order_relaxed);
+    size_t nodes = atomic_load_explicit(&node_total, memory_order_relaxed);
+    if (total + nodes <= JSON_SCRATCH_TOTAL_MAX || w->unlimited)
+        return true;
+    size_t room = w->data_room_bytes ? w->data_room_bytes(w) : SIZE_MAX;
+    return total + (nodes > room ? nodes - room : 0) <= JSON_SCRATCH_TOTAL_MAX ||
+           json_fail(w, "ERR running JSON commands need more than 1 GB of temporary memory; "
+                        "try again later");
+}
+
+bool json_nodes_reserve(struct json_work *w, size_t built_bytes)
+{
+    if (counted(built_bytes) == 0 || built_bytes + NODES_AHEAD_BYTES <= w->node_bytes)
+        return true;
+    size_t added = built_bytes + 2 * NODES_AHEAD_BYTES - w->node_bytes;
+    w->node_bytes += added;
+    atomic_fetch_add_explicit(&node_total, added, memory_order_relaxed);
+    return total_check(w);
+}
+
+void json_nodes_release(struct json_work *w)
+{
+    if (w->node_bytes > 0)
+        atomic_fetch_sub_explicit(&node_total, w->node_bytes, memory_order_relaxed);
+    w->node_bytes = 0;
+}
+
+/* json_work_end() subtracts the bytes, also after a failure. */
+static void *counted_malloc(struct json_work *w, size_t header_bytes, size_t bytes)
+{
+    if (w->scratch_bytes + bytes > JSON_SCRATCH_MAX && !w->unlimited) {
+        json_fail(w, "ERR command needs more than 512 MB of temporary memory");
+        return NULL;
+    }
+    scratch_set(w, w->scratch_bytes + bytes);
+    if (counted(w->scratch_bytes) > 0 && !total_check(w))
+        return NULL;
+    void *p = malloc(header_bytes + bytes);
+    if (!p)
+        json_fail(w, JSON_NO_MEMORY);
+    return p;
+}
+
+void *json_alloc(struct json_work *w, size_t bytes)
+{
+    size_t *header = counted_malloc(w, ALLOC_HEADER_BYTES, bytes);
+    if (!header)
+        return NULL;
+    *header = bytes;
+    return header + ALLOC_HEADER_BYTES / sizeof(size_t);
+}
+
+void json_free(struct json_work *w, void *p)
+{
+    if (!p)
+        return;
+    size_t *header = (size_t *)p - ALLOC_HEADER_BYTES / sizeof(size_t);
+    scratch_set(w, w->scratch_bytes - *header);
+    free(header);
+}
+
 static bool block_add(struct json_work *w, size_t bytes)
 {
-    if (w->scratch_bytes + bytes > JSON_SCRATCH_MAX && !w->unlimited)
-        return json_fail(w, "ERR command needs more than 512 MB of temporary memory");
-    size_t added = counted(w->scratch_bytes + bytes) - counted(w->scratch_bytes);
-    w->scratch_bytes += bytes; /* json_work_end() subtracts it, also after a failure */
-    size_t total =
-        added ? atomic_fetch_add_explicit(&counted_total, added, memory_order_relaxed) : 0;
-    if (total + added > JSON_SCRATCH_TOTAL_MAX && !w->unlimited)
-        return json_fail(w, "ERR running JSON commands need more than 1 GB of temporary memory; "
-                            "try again later");
-    struct json_block *block = malloc(sizeof(*block) + bytes);
+    struct json_block *block = counted_malloc(w, sizeof(*block), bytes);
     if (!block)
-        return json_fail(w, JSON_NO_MEMORY);
+        return false;
     block->next = w->blocks;
     w->blocks = block;
     w->free_at = block->bytes;

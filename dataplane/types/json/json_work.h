@@ -17,6 +17,8 @@ struct json_work {
     const char *error; /* the text of an error reply, or NULL */
     /* Called after about JSON_PAUSE_COST of work. It may yield or set the error. May be NULL. */
     void (*pause)(struct json_work *w, size_t cost);
+    /* Returns the memory that data may still take. NULL stands for any amount. */
+    size_t (*data_room_bytes)(struct json_work *w);
     size_t cost;             /* since the last pause, in estimated nanoseconds */
     bool unlimited;          /* a primary has accepted the command, so local limits do not apply */
     bool as_valkey;          /* that primary may run valkey-json, so its rules apply */
@@ -27,7 +29,7 @@ struct json_work {
     struct json_cleanup *cleanups;
     struct json_block *blocks;
     uint8_t *free_at;
-    size_t free_bytes, scratch_bytes;
+    size_t free_bytes, scratch_bytes, node_bytes;
     char message[160];
     _Alignas(8) uint8_t first_block[6144];
 };
@@ -60,5 +62,13 @@ static inline bool json_spend(struct json_work *w, size_t cost)
 
 /* Returns uninitialised memory that lasts until json_work_end(). */
 void *json_scratch(struct json_work *w, size_t bytes);
+/* The same for memory that the caller frees before then, or in a cleanup. p may be NULL. */
+void *json_alloc(struct json_work *w, size_t bytes);
+void json_free(struct json_work *w, void *p);
+/* Reserves memory for the nodes that the operation has built so far, and for those that it can
+ * build until its next pause. Nodes count towards JSON_SCRATCH_TOTAL_MAX as far as they exceed the
+ * room for data. Release the reservation once they are stored or freed. */
+bool json_nodes_reserve(struct json_work *w, size_t built_bytes);
+void json_nodes_release(struct json_work *w);
 /* Makes json_work_end() call run(w, arg). */
 bool json_at_end(struct json_work *w, void (*run)(struct json_work *w, void *arg), void *arg);
