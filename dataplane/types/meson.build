@@ -3,8 +3,9 @@ inc_types = include_directories('.', 'encodings', 'rdb', 'string', 'list', 'set'
 
 json_sources = files('json/json_cbor.c', 'json/json_draft.c', 'json/json_index.c', 'json/json_node.c',
   'json/json_number.c', 'json/json_parse.c', 'json/json_path.c', 'json/json_regex.c', 'json/json_select.c',
-  'json/json_text.c', 'json/json_token.c', 'json/json_tree.c', 'json/json_value.c', 'json/json_work.c')
-pcre2 = dependency('libpcre2-8')
+  'json/json_text.c', 'json/json_token.c', 'json/json_tree.c', 'json/json_value.c', 'json/json_work.c',
+  'json/regex_backtrack.c', 'json/regex_class.c', 'json/regex_nfa.c', 'json/regex_syntax.c', 'json/regex_work.c')
+pcre2 = dependency('libpcre2-8', version: '>=10.40')
 types_needs = [common_dep, keyspace_dep, crypto, pcre2, cc.find_library('m')]
 types_lib = static_library('types',
   'command_sink.c', 'digest.c', 'frozen.c', 'frozen_table.c', 'object.c', 'object_types.c', 'undo_log.c',
@@ -46,6 +47,10 @@ if cmocka.found()
     executable('types_json_draft_test', 'json/json_draft_test.c', link_args: '-Wl,--wrap=malloc',
                dependencies: [json_tiny_dep, test_helpers]),
     suite: ['unit', 'race-tsan'], timeout: 300)
+  test('types/json_regex',
+    executable('types_json_regex_test', 'json/json_regex_test.c', link_args: '-Wl,--wrap=malloc',
+               dependencies: [json_tiny_dep, test_helpers, cmocka]),
+    suite: 'unit')
   test('types/rdb_json',
     executable('types_rdb_json_test', 'json/rdb_json_test.c', dependencies: [types_dep, cmocka]), suite: 'unit')
 

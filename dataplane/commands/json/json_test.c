@@ -208,10 +208,12 @@ static void test_limits(void **state)
     assert_string_equal(ask("JSON.GET k $%s", times(9, "[?@")),
                         "-ERR path nests more than 8 filters or 64 parentheses");
     SET("k $ ['%s!']", times(60, "a"));
-    IS("GET k $[?@=~'^(a|aa)+$']", "-ERR path takes too many steps to evaluate");
+    IS("GET k $[?@=~'^(a|aa)+$']", "[]");
+    IS("GET k $[?@=~'^(?=a)(a|aa)+$']", "-ERR path takes too many steps to evaluate");
     IS("GET k $[?@=~'(a)\\\\1']", "[]");
     SET("r $ ['%s1%s']", times(19999, "a"), times(19999, "a"));
-    IS("GET r $[?@=~'[a-z]{20000}']", "-ERR path takes too many steps to evaluate");
+    IS("GET r $[?@=~'[a-z]{20000}']", "[]");
+    IS("GET r $[?@=~'(?=a)[a-z]{20000}']", "-ERR path takes too many steps to evaluate");
     SET("r $ %s%s", times(60, "["), times(60, "]"));
     assert_string_equal(ask("JSON.MGET %s$..*..*..x", times(100, "r ")),
                         "-ERR path takes too many steps to evaluate");

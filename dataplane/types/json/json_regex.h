@@ -1,11 +1,9 @@
-/* The =~ operator of filters, on PCRE2. A callout before each item of the pattern counts the work
- * and may yield. Owner: the thread of the context. */
+/* The =~ operator of filters (ADR 50). A pattern in RedisJSON's syntax runs on an automaton, and
+ * any other on PCRE2. Both count their work and may yield. Owner: the thread of the context. */
 #pragma once
 #include "json_value.h"
 
-/* In bytes. Compiling, and scanning for one repeated item, cannot yield. */
-#define JSON_REGEX_PATTERN_MAX 1024
-#define JSON_REGEX_SUBJECT_MAX (1 << 20)
+#define JSON_REGEX_PATTERN_MAX (128 << 10) /* in bytes */
 
 struct json_regex;
 extern const char JSON_TOO_COMPLEX[];

@@ -6,8 +6,8 @@
 
 #define JSON_MATCHES_MAX 5000000
 /* An evaluation may take JSON_STEPS_PER_BYTE steps for each byte of the document. Those of one
- * context share JSON_STEPS_BASE more. A step is a visited value, a tested condition or an item of a
- * regular expression. */
+ * context share JSON_STEPS_BASE more. A step is a visited value, a tested condition or a unit of
+ * work on a regular expression (regex_work.h). */
 #define JSON_STEPS_BASE 2000000
 #define JSON_STEPS_PER_BYTE 16
 
