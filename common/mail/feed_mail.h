@@ -23,6 +23,7 @@ struct feed_job {
     uint16_t port;
     uint64_t slots[SLOTS / 64]; /* those that are moving at either site are left out meanwhile */
     bool functions;             /* this feed supplies the node's function libraries */
+    bool version_1;             /* the source lacks version 2 of feed_wire.h */
     /* NULL for a slotwire source. Otherwise it runs on the lcore and returns a stream that speaks
      * feed_wire.h from its `connected` call on, or NULL. It may set `error` before the stream ends.
      */

@@ -55,6 +55,8 @@ static bool field_take(struct site_remote *r, struct slice name, struct slice va
         r->current = number;
     else if (slice_equal_word(name, "inherited"))
         r->inherited = number;
+    else if (slice_equal_word(name, "feed"))
+        r->feed_version = number;
     else if (slice_equal_word(name, "loading"))
         r->loading |= number != 0;
     else if (slice_equal_word(name, "master_link_status"))

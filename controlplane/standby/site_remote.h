@@ -14,8 +14,9 @@ struct site_remote {
     /* Only for SITE_SLOTWIRE; as in struct site_summary. */
     struct site_record record;
     bool stored, settled;
-    bool current;       /* a switchover to it can start */
-    uint64_t inherited; /* its data descends from the final marks of this generation; 0: none */
+    bool current;          /* a switchover to it can start */
+    uint64_t inherited;    /* its data descends from the final marks of this generation; 0: none */
+    uint64_t feed_version; /* the highest of feed_wire.h; 0 stands for 1 */
     /* From INFO. */
     bool loading; /* or it is a replica whose link is down */
     uint64_t keys, backlog_bytes;

@@ -168,6 +168,7 @@ static void job_start(struct standby_feed *f)
     f->job = (struct feed_job){.port = (uint16_t)f->to.port,
                                .functions =
                                    standby_slots_first(f->slots) == standby_slots_first(s->slots),
+                               .version_1 = f->probe.remote.feed_version < 2,
                                .control = s->cluster.control,
                                .ended.run = on_ended};
     memcpy(f->job.address, f->probe.address, sizeof(f->job.address));

@@ -111,7 +111,7 @@ void standby_siteinfo_print(const struct standby *s, struct text *out)
     unsigned slot = standby_slots_first(s->slots);
     if (slot < SLOTS)
         (void)site_slots_get(s->host.positions(s->host.arg), slot, &at);
-    text_printf(out, "inherited:%" PRIu64 "\r\nrecord:", at.final_generation);
+    text_printf(out, "feed:2\r\ninherited:%" PRIu64 "\r\nrecord:", at.final_generation);
     site_record_encode(out, &s->site->record);
     text_printf(out, "\r\nstored:%d\r\nsettled:%d\r\ncurrent:%d\r\n", s->site->stored,
                 s->site->settled, site_is_current(s->site));

@@ -150,6 +150,18 @@ def differences():
     expect("%d commands are few" % copied, 5 <= copied < 40, True)
 
 
+def similar_databases():
+    """Keys of one name with similar values are not mistaken for each other in a reconciliation."""
+    active, standby = following((1, 0), (1, 0), directives=["cluster-databases 4"], keys=0)
+    for databases, value in ((1, 2), lambda n: 100 + n % 10), ((0, 3), lambda n: 100 + n // 10):
+        with link_down(active, standby):
+            overrun(active, standby)
+            for database in databases:
+                active.nodes[0].pipeline([("SELECT", database), *(("SET", n, value(n)) for n in range(100)), ("SELECT", 0)])
+        settle(active, standby)
+    expect("copied keys", standby.total("site_keys_copied"), 400)
+
+
 def interrupted_copy():
     """A replica that is promoted during a slow reconciliation continues it, under writes to the same keys."""
     active, standby = following((1, 0), (1, 1, "site-copy-rate 300kb"))
@@ -587,4 +599,4 @@ def failed_command():
 run_cases(values, failovers, restarts, differences, interrupted_copy, migrations, flushes, cross_slot, expiry, limits,
           committed_on_replicas, committed_on_disk, stalled, link_user, reversal, busy_slots, new_replica, full_importer,
           shrinking_source, huge_key, shrinking_in_backlog, cross_slot_queues, input_limit, rotation, minority,
-          return_during_stall, failed_command, shrinking_shards)
+          return_during_stall, failed_command, shrinking_shards, similar_databases)

@@ -25,13 +25,18 @@ static bool digest_pace(void *arg, uint32_t cost)
     return !p->export->failed;
 }
 
+bool feed_compares(const struct feed_link *l)
+{
+    return !l->version_1 || ks_databases(l->export.worker->ks->shared) == 1;
+}
+
 /* PRUNE finds a key by its digest, so that must not cover what a standby changes by itself: the
  * records of XADD IDMP. */
 uint64_t feed_key_digest(struct feed_link *l, const struct entry *e, unsigned database,
                          bool may_yield)
 {
     struct pacer pacer = {.export = may_yield ? &l->export : NULL};
-    const struct scrub_hasher hasher = {.seed = l->seed + database,
+    const struct scrub_hasher hasher = {.seed = scrub_seed_derive(l->seed, database),
                                         .pace = digest_pace,
                                         .arg = &pacer,
                                         .extended = true,

@@ -28,7 +28,10 @@
  * splits MSET, DEL and UNLINK. Any other write to slots of both kinds ends the feed. */
 #pragma once
 
-#define FEED_VERSION "1"
+/* VERSION is 1 or 2. They differ only in the digests of keys outside database 0, which in version 1
+ * can equal those of other databases. A node with several databases therefore compares nothing in
+ * version 1: its slots are cleared and copied. */
+
 /* The sender ends a unit at the first opportunity after so many bytes. */
 #define FEED_UNIT_BYTES ((size_t)64 << 10)
 

@@ -187,6 +187,13 @@ static void add_value(struct chain *c, const struct entry *e)
         add_aggregate(c, e);
 }
 
+uint64_t scrub_seed_derive(uint64_t seed, uint64_t number)
+{
+    /* Seeding with `seed` would give the state of a chain that starts with these 8 bytes. */
+    const uint64_t words[] = {seed, number};
+    return number == 0 ? seed : XXH3_64bits(words, sizeof(words));
+}
+
 uint32_t scrub_entry_cost(const struct entry *e)
 {
     enum obj_type type = entry_type(e);

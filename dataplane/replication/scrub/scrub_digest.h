@@ -20,6 +20,9 @@ struct scrub_hasher {
     int64_t horizon_ms;
 };
 
+/* Returns an independent seed for each number, and the seed itself for 0. Never derive seeds by
+ * arithmetic: XXH3 XORs its seed into a short input, so similar seeds cancel similar inputs. */
+uint64_t scrub_seed_derive(uint64_t seed, uint64_t number);
 /* Returns the work of a digest, in units of about 100 ns. Takes constant time. */
 uint32_t scrub_entry_cost(const struct entry *e);
 /* e is NULL for a missing key. */

@@ -1,10 +1,12 @@
 /* Repairs when the n-th allocation fails, for every n: the log gets the whole repair or nothing,
- * and never a gap, which would force a full resync on every replica. */
+ * and never a gap, which would force a full resync on every replica. Also the digests that
+ * decide what needs a repair. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <cmocka.h>
 #include "script_log.h"
@@ -124,8 +126,64 @@ static void a_repair_without_memory_leaves_no_gap(void **state)
     test_node_free(node);
 }
 
+static bool never_stop(void *arg, uint32_t cost)
+{
+    return true;
+}
+
+static int digest_order(const void *a, const void *b)
+{
+    return memcmp(a, b, sizeof(uint64_t));
+}
+
+/* Each family has two numbers. The lengths of the strings select each of XXH3's algorithms. */
+#define FAMILIES(X)                                                                      \
+    X("SET k %x%x")                                                                      \
+    X("SET k 1%x%x") X("SET k %x00%x") X("SET k %04x%04x") X("SET k %06x%06x")           \
+        X("SET k %032x%032x") X("SET k %080x%080x") X("SET k %0200x%0200x")              \
+            X("SET k %x PXAT 41024448000%02u") X("RPUSH k %x %x") X("RPUSH k 10%x 10%x") \
+                X("RPUSH k %x%x") X("SADD k %u 1%02u") X("SADD k a%x b%x")               \
+                    X("SADD k a000%x b000%x") X("HSET k %x %x") X("HSET k a %x b %x")    \
+                        X("ZADD k %u %x") X("ZADD k %u a %u b")                          \
+                            X("HSET k f %x\r\nHPEXPIREAT k 41024448000%02u FIELDS 1 f")  \
+                                X("XADD k 1%u-%u f v") X("XADD k 1-1 %x %x")             \
+                                    X("JSON.SET k $ [%u,%u]")
+
+static void similar_keys_have_different_digests(void **state)
+{
+    enum { MEMBERS = 256, DATABASES = 16 };
+    static uint64_t digests[32 * MEMBERS * DATABASES];
+    struct test_node *node = test_node_new(1);
+    struct test_client *c = test_connect(node, 0);
+    struct ks *ks = test_worker(node, 0)->ks;
+    const struct key key = key_of(slice_str("k"));
+    size_t count = 0;
+    for (unsigned n = 0; n < MEMBERS; n++) {
+        char commands[32][512];
+        unsigned families = 0;
+#define PRINT(form) snprintf(commands[families++], 512, "DEL k\r\n" form "\r\n", n / 16, n % 16);
+        FAMILIES(PRINT)
+        for (unsigned i = 0; i < families; i++) {
+            test_send(c, commands[i], strlen(commands[i]));
+            assert_null(strstr(test_replies(c, NULL), "ERR"));
+            ks_lock(ks, key.slot);
+            for (unsigned database = 0; database < DATABASES; database++) {
+                const struct scrub_hasher h = {
+                    .seed = scrub_seed_derive(46, database), .pace = never_stop, .extended = true};
+                digests[count++] = scrub_key_digest(&h, ks_find(ks, &key, 0));
+            }
+            ks_unlock(ks, key.slot);
+        }
+    }
+    qsort(digests, count, sizeof(*digests), digest_order);
+    for (size_t i = 1; i < count; i++)
+        assert_int_not_equal(digests[i - 1], digests[i]);
+    test_node_free(node);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_repair_without_memory_leaves_no_gap)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(a_repair_without_memory_leaves_no_gap),
+                                       cmocka_unit_test(similar_keys_have_different_digests)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
