@@ -22,7 +22,6 @@ struct feed_job {
     uint8_t address[16]; /* IPv4 as ::ffff:a.b.c.d */
     uint16_t port;
     uint64_t slots[SLOTS / 64]; /* those that are moving at either site are left out meanwhile */
-    bool functions;             /* this feed supplies the node's function libraries */
     bool version_1;             /* the source lacks version 2 of feed_wire.h */
     /* NULL for a slotwire source. Otherwise it runs on the lcore and returns a stream that speaks
      * feed_wire.h from its `connected` call on, or NULL. It may set `error` before the stream ends.
@@ -37,6 +36,7 @@ struct feed_job {
 
     /* w: the lcore, r: any. */
     _Atomic(bool) up;                    /* a mark has been applied */
+    _Atomic(bool) library_conflict;      /* the node lacks a source's function library */
     _Atomic(uint64_t) bytes, wire_bytes; /* received, after and before decompression */
     _Atomic(uint64_t) output_bytes;
     _Atomic(uint64_t) reconciled_slots; /* including first copies */

@@ -168,7 +168,8 @@ static void report(struct standby *s, bool applied)
 {
     const struct standby_progress *p = &s->progress;
     bool current = p->following == p->slots && standby_lag_ms(s) < CURRENT_LAG_MS &&
-                   (!s->primary || standby_feeds_are_up(s)) && has_data(s);
+                   (!s->primary || standby_feeds_are_up(s)) && has_data(s) &&
+                   !standby_feeds_conflict(s);
     bool linked = s->has_source && !s->poll_failed && standby_feeds_are_up(s);
     struct site_report own = {(s->loading ? SITE_AWAITS_DATA : 0) | (linked ? SITE_LINKED : 0),
                               p->data_ms};

@@ -60,6 +60,11 @@ static bool is_up(const struct standby_feed *f)
     return f->runs && !f->obsolete && atomic_load_explicit(&f->job.up, memory_order_relaxed);
 }
 
+static bool has_conflict(const struct standby_feed *f)
+{
+    return is_up(f) && atomic_load_explicit(&f->job.library_conflict, memory_order_relaxed);
+}
+
 /* ---- one feed ---- */
 
 static void retry_later(struct standby_feed *f, const char *problem)
@@ -166,8 +171,6 @@ static void job_start(struct standby_feed *f)
 {
     struct standby *s = f->owner;
     f->job = (struct feed_job){.port = (uint16_t)f->to.port,
-                               .functions =
-                                   standby_slots_first(f->slots) == standby_slots_first(s->slots),
                                .version_1 = f->probe.remote.feed_version < 2,
                                .control = s->cluster.control,
                                .ended.run = on_ended};
@@ -209,6 +212,10 @@ static void backlog_warn(struct standby_feed *f)
 static void feed_round(struct standby_feed *f)
 {
     struct standby *s = f->owner;
+    if (has_conflict(f))
+        standby_complain(s, &f->to,
+                         "the function libraries of the source's shards conflict. Load the same "
+                         "version on all of them");
     if (f->probe.state == QUERY_IDLE && f->runs && s->now_us >= f->rate_us + RATE_PERIOD_US)
         backlog_check(f);
     if (f->probe.state == QUERY_IDLE && !f->runs && s->now_us >= f->due_us) {
@@ -323,6 +330,14 @@ bool standby_feeds_are_up(const struct standby *s)
         if (is_up(f))
             slots_remove(open, f->slots);
     return standby_slots_first(open) == SLOTS;
+}
+
+bool standby_feeds_conflict(const struct standby *s)
+{
+    for (const struct standby_feed *f = s->feeds; f; f = f->next)
+        if (has_conflict(f))
+            return true;
+    return false;
 }
 
 void standby_feeds_free(struct standby *s)

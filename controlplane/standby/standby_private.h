@@ -84,6 +84,8 @@ void standby_feeds_round(struct standby *s, bool wanted);
 unsigned standby_feeds_count(const struct standby *s, struct standby_counts *counts);
 /* Returns true if every slot of this primary has a running feed. */
 bool standby_feeds_are_up(const struct standby *s);
+/* Returns true if this primary cannot hold the function libraries of all its source shards. */
+bool standby_feeds_conflict(const struct standby *s);
 void standby_feeds_free(struct standby *s);
 
 void standby_command_round(struct standby *s);

@@ -4,9 +4,10 @@ import random
 import time
 
 from cluster import Failed, Node, all_agree, await_link, expect, key_slot, ok, promote, within
+from cluster_cli import run
 from resp import Closed, Error
 from sites import is_primary, run_cases
-from standby import Cluster, await_equal, clusters, link_delay, link_down
+from standby import Cluster, await_equal, await_site, clusters, link_delay, link_down
 from standby_traffic import TAGS, traffic
 from stock import info
 
@@ -86,6 +87,40 @@ def values():
             settle(active, cluster)
             expect("the function", set(cluster.each("FCALL_RO", prefix[-5:], 0).values()), {7})
     expect("each slot was copied once", standby.total("site_reconciled_slots"), 16384)
+
+
+def libraries():
+    """A standby node has the libraries of all its source shards, and is not current while they conflict."""
+    active, standby = following((2, 0), (1, 1))
+    one, two = active.nodes
+
+    def await_libraries(cluster, *names):
+        within(30, "the libraries are %r" % (names,), lambda: all(
+            sorted(library[1].decode() for library in reply) == list(names) for reply in cluster.each("FUNCTION", "LIST").values()))
+
+    active.each("FUNCTION", "LOAD", LIBRARY % ("both", "both"))
+    two.call("FUNCTION", "LOAD", LIBRARY % ("second", "second"))
+    ok(one, "FUNCTION", "FLUSH")
+    settle(active, standby)
+    await_libraries(standby, "both", "second")
+    for name, function in ("second", "other"), ("other", "second"):
+        one.call("FUNCTION", "LOAD", LIBRARY % (name, function))
+        await_error(standby.nodes[0], "libraries")
+        await_site(standby, "current", 0)
+        active.fill(20, name)
+        settle(active, standby)
+        ok(one, "FUNCTION", "DELETE", name)
+        await_site(standby, "current", 1)
+        within(30, "the function works", lambda: set(standby.each("FCALL_RO", "second", 0).values()) == {7})
+    expect("reconciled slots", standby.total("site_reconciled_slots"), 16384)
+    with link_down(Cluster([two]), standby):
+        promote(standby.nodes[1])
+        one.call("FUNCTION", "LOAD", LIBRARY % ("first", "first"))
+        ok(two, "FUNCTION", "DELETE", "both")
+        await_libraries(standby, "both", "first", "second")
+    await_libraries(standby, "first", "second")
+    run("switchover", standby.nodes[0], "--yes")
+    await_libraries(active, "first", "second")
 
 
 def failovers():
@@ -599,4 +634,4 @@ def failed_command():
 run_cases(values, failovers, restarts, differences, interrupted_copy, migrations, flushes, cross_slot, expiry, limits,
           committed_on_replicas, committed_on_disk, stalled, link_user, reversal, busy_slots, new_replica, full_importer,
           shrinking_source, huge_key, shrinking_in_backlog, cross_slot_queues, input_limit, rotation, minority,
-          return_during_stall, failed_command, shrinking_shards, similar_databases)
+          return_during_stall, failed_command, shrinking_shards, similar_databases, libraries)

@@ -32,6 +32,8 @@
  * can equal those of other databases. A node with several databases therefore compares nothing in
  * version 1: its slots are cleared and copied. */
 
+/* As FUNCS, it makes the sender list its libraries, because their digest is odd. */
+#define FEED_FUNCTIONS_ALL UINT64_C(2)
 /* The sender ends a unit at the first opportunity after so many bytes. */
 #define FEED_UNIT_BYTES ((size_t)64 << 10)
 

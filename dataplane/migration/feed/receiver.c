@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include "barrier.h"
 #include "cluster_view.h"
-#include "functions.h"
 #include "import_session.h"
 #include "log.h"
 #include "lz4_stream.h"
@@ -101,13 +100,8 @@ static void request_send(struct receiver *r)
 {
     struct export *x = &r->link.export;
     struct outbuf *out = &x->stream->out;
-    struct functions_used used;
     struct site_position p;
     size_t before = out->len;
-    if (!functions_use(x->worker->node->persistence, &used)) {
-        feed_out_of_memory(&r->link);
-        return;
-    }
     out->may_fail = true;
     SLOTS_EACH (slot, &r->owned) {
         struct hash_slot_set range = {0};
@@ -121,8 +115,7 @@ static void request_send(struct receiver *r)
                              p.seal);
     }
     feed_message_put(out, &r->owned, 0, "START %" PRIu64 " %" PRIu64 " %" PRIu64, r->link.seed,
-                     r->copy_rate, r->job->functions ? feed_functions_digest(&used) : 0);
-    functions_unuse(&used);
+                     r->copy_rate, FEED_FUNCTIONS_ALL);
     receiver_sent(r, before);
 }
 
@@ -157,6 +150,7 @@ static bool mark_take(struct receiver *r, const struct slice *words)
         return false;
     if (p.time_ms == 0)
         p.time_ms = receiver_oldest_ms(r, &r->live);
+    receiver_functions_merge(r);
     bool becomes_final =
         generation != 0 &&
         (r->wrote || generation != r->position.final_generation || seal != r->position.seal);
@@ -171,6 +165,7 @@ static bool mark_take(struct receiver *r, const struct slice *words)
         p.local = r->position.local;
     }
     receiver_commit(r, &p);
+    receiver_functions_merged(r);
     if (becomes_final && !x->failed && pause_now(x->worker) == PAUSE_NONE)
         shard_ack_request(x->worker->node);
     r->position = p;
@@ -289,6 +284,7 @@ static void receiver_main(void *export)
         handshake(r);
     if (!x->failed && !r->job->open && receiver_is_full(r))
         source_measure(r);
+    receiver_functions_open(r);
     if (!x->failed)
         request_send(r);
     for (bool needs = false; !x->failed;) {
@@ -355,6 +351,7 @@ static void receiver_end(struct export *x, bool stopped)
 {
     struct receiver *r = receiver_of(x);
     feed_link_fini(&r->link);
+    receiver_functions_close(r);
     if (!stopped)
         mail_post(r->job->control, &r->job->ended);
     free(r);

@@ -4,6 +4,14 @@
 #pragma once
 #include "feed_link.h"
 
+struct receiver_functions {
+    struct function_library *known; /* the source has these */
+    /* It may have these: Redis does not repeat its libraries when a feed resumes. */
+    struct function_library *possible;
+    struct hash_slot_set slots;
+    struct receiver *next;
+};
+
 struct receiver {
     struct feed_link link;
     struct feed_job *job;
@@ -24,6 +32,8 @@ struct receiver {
     bool skips_backlog;
     struct hash_slot_set shrunk;   /* the source has fewer keys, so these slots come first */
     struct hash_slot_set replaced; /* those of them without room for both old and new keys */
+
+    struct receiver_functions functions;
 
     uint64_t database;
     bool wrote;                    /* the unit has a command of the source */
@@ -61,6 +71,16 @@ enum { GROUP_EXCESS_PERCENT = 3, UNIT_EXCESS_PERCENT = 6 };
 void receiver_memory_check(struct receiver *r, unsigned excess_percent);
 /* Outside the fiber: starts the unit's EXEC. */
 void receiver_execute(struct receiver *r);
+
+/* ---- receiver_functions.c ---- */
+void receiver_functions_open(struct receiver *r);
+/* Applies a FUNCTION command to the list of the source's libraries. */
+void receiver_functions_take(struct receiver *r, const struct resp_command *m);
+/* [fiber] At a mark: adds the commands to the unit that update the node's libraries. Call
+ * receiver_functions_merged() after the commit, because other feeds may wait for that. */
+void receiver_functions_merge(struct receiver *r);
+void receiver_functions_merged(struct receiver *r);
+void receiver_functions_close(struct receiver *r);
 
 /* ---- receiver_room.c ---- */
 bool receiver_is_full(const struct receiver *r);

@@ -100,9 +100,8 @@ void receiver_command(struct receiver *r, const struct resp_command *m)
     } else if (!slice_equal_word(m->argv[0], "function")) {
         export_fail(x, "The source has sent '%s', which is not allowed in a feed",
                     command->full_name);
-    } else if (r->job->functions) {
-        r->wrote = true;
-        receiver_queue(r, command, m->argv, m->argc, 0);
+    } else {
+        receiver_functions_take(r, m);
     }
 }
 
