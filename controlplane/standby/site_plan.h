@@ -16,9 +16,9 @@ struct site_address site_plan_supplier(const struct site_remote *source, unsigne
                                        unsigned attempt);
 /* Returns true if the node's history includes this position. */
 bool site_plan_continues(const struct site_remote *node, const char *replid, uint64_t offset);
-/* unrelated_keys: the standby's keys that came from another history than the node's. The threshold
- * is that of a replica (docs/internals/cluster-rules.md, 22). */
-static inline bool site_plan_would_wipe(const struct site_remote *node, uint64_t unrelated_keys)
+/* Compares the source's keys after a break in its history with the standby's from before it. The
+ * threshold is that of a replica (docs/internals/cluster-rules.md, 22). */
+static inline bool site_plan_would_wipe(uint64_t source_keys, uint64_t own_keys)
 {
-    return node->keys < (unrelated_keys + 9) / 10;
+    return source_keys < (own_keys + 9) / 10;
 }

@@ -34,7 +34,8 @@ static void requests_send(struct site_query *q, bool first)
 {
     const struct config *c = config_get();
     struct auth_request auth = auth_request_configured(slice_str(c->site_user), c->site_password);
-    const struct slice site[] = {slice_str("CLUSTER"), slice_str("SITEINFO"), slice_str("ENROL")};
+    const struct slice site[] = {slice_str("CLUSTER"), slice_str("SITEINFO"),
+                                 slice_str(q->requests & SITE_WITH_ENROL ? "ENROL" : "HISTORY")};
     const struct slice nodes[] = {slice_str("CLUSTER"), slice_str("NODES")};
     const struct slice info = slice_str("INFO");
     struct text text = {0};
@@ -42,7 +43,7 @@ static void requests_send(struct site_query *q, bool first)
         q->requests |= SITE_WITH_AUTH;
         request_append(&text, auth.argv, auth.argc);
     }
-    request_append(&text, site, q->requests & SITE_WITH_ENROL ? 3 : 2);
+    request_append(&text, site, q->requests & (SITE_WITH_ENROL | SITE_WITH_HISTORY) ? 3 : 2);
     request_append(&text, nodes, 2);
     request_append(&text, &info, q->requests & SITE_WITH_INFO ? 1 : 0);
     (void)link_send(q->stream, text.data, text.len); /* a failure ends in the timeout */

@@ -3,6 +3,7 @@
 #include "bus_codec.h"
 #include "handover_record.h"
 #include "numbers.h"
+#include "site_slots.h"
 
 #define PEERS_PER_SITE 6
 
@@ -41,10 +42,33 @@ static bool contains(struct slice text, const char *part)
     return memmem(text.data, text.len, part, strlen(part)) != NULL;
 }
 
+bool site_break_take(struct slice *breaks, struct site_break *b)
+{
+    if (breaks->len == 0)
+        return false;
+    struct slice rest = handover_field_take(breaks, ';');
+    b->adoption = slice_equal_word(handover_field_take(&rest, ' '), "adoption");
+    return rest.data && parse_i64(handover_field_take(&rest, ' '), &b->time_ms) && rest.data &&
+           parse_u64(handover_field_take(&rest, ' '), &b->keys) && rest.data &&
+           site_ranges_parse(rest, b->slots);
+}
+
+static bool history_take(struct site_remote *r, struct slice value)
+{
+    struct site_break b;
+    bool valid = parse_i64(handover_field_take(&value, ';'), &r->clock_ms);
+    r->breaks = value;
+    for (unsigned count = 0; valid && value.len > 0; count++)
+        valid = count <= SLOTS && site_break_take(&value, &b);
+    return valid;
+}
+
 static bool field_take(struct site_remote *r, struct slice name, struct slice value)
 {
     uint64_t number = 0;
     (void)parse_u64(value, &number);
+    if (slice_equal_word(name, "history"))
+        return history_take(r, value);
     if (slice_equal_word(name, "record"))
         return site_record_decode(value, &r->record);
     if (slice_equal_word(name, "stored"))

@@ -17,6 +17,9 @@ struct site_remote {
     bool current;          /* a switchover to it can start */
     uint64_t inherited;    /* its data descends from the final marks of this generation; 0: none */
     uint64_t feed_version; /* the highest of feed_wire.h; 0 stands for 1 */
+    /* With SITE_WITH_HISTORY (standby_history.h). */
+    int64_t clock_ms;
+    struct slice breaks; /* points into the replies; empty: the node reports no history */
     /* From INFO. */
     bool loading; /* or it is a replica whose link is down */
     uint64_t keys, backlog_bytes;
@@ -24,7 +27,21 @@ struct site_remote {
     uint64_t replid2_end;
 };
 
-enum site_requests { SITE_WITH_AUTH = 1, SITE_WITH_INFO = 2, SITE_WITH_ENROL = 4 };
+struct site_break {
+    bool adoption; /* otherwise a load */
+    int64_t time_ms;
+    uint64_t keys, slots[SLOTS / 64];
+};
+
+/* Removes the first break from the text. Returns false if there is none, or an invalid one. */
+bool site_break_take(struct slice *breaks, struct site_break *b);
+
+enum site_requests {
+    SITE_WITH_AUTH = 1,
+    SITE_WITH_INFO = 2,
+    SITE_WITH_ENROL = 4,
+    SITE_WITH_HISTORY = 8
+};
 enum site_parsed { SITE_PARSED, SITE_INCOMPLETE, SITE_REFUSED };
 
 /* Parses all replies to these requests (enum site_requests), and replaces r->list, which the caller

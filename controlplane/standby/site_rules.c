@@ -104,7 +104,10 @@ static const char *follow(const struct site_summary *own, const struct site_orde
     next->era++;
     next->role = risks && diverged ? SITE_SAVING : SITE_STANDBY;
     next->generation = related ? greater(now->generation, its->generation) : its->generation;
-    if (writes || !related || (order->consents && diverged))
+    /* A new epoch drops the positions, and with them whatever has stopped a feed. */
+    bool restarts = now->role == SITE_HALTED ||
+                    (order->consents && (diverged || !(own->primaries & SITE_LINKED)));
+    if (writes || !related || restarts)
         next->epoch = greater(now->epoch + 1, order->wall_ms);
     next->forced_ms = its->forced_ms;
     next->data_ms = 0;

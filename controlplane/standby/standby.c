@@ -246,6 +246,7 @@ void standby_round(struct standby *s, uint64_t now_us)
             report(s, false);
         return;
     }
+    standby_history_follow(s);
     if (!view || !record_follow(s)) {
         s->due_us = now_us + HURRIED_ROUND_US;
         return;
@@ -293,6 +294,7 @@ void standby_stop(struct standby *s)
 void standby_free(struct standby *s)
 {
     standby_feeds_free(s);
+    free(s->history.adoptions);
     free(atomic_exchange_explicit(&s->cluster.shared->site, NULL, memory_order_relaxed));
     free(s);
 }

@@ -279,6 +279,9 @@ bool standby_serve(struct standby *s, struct admin_request *request)
         reply(request, "-ERR This node is an arbiter. Use a primary or a replica of its cluster");
     } else if ((enrols || (first && request->word_count > 2)) && !may_create_record(s)) {
         reply(request, "-ERR This node's shard has no slots. Use another node of its cluster");
+    } else if (polls && slice_equal_word(word, "history")) {
+        standby_history_follow(s);
+        reply_text(s, request, standby_history_print);
     } else if (polls) {
         if (enrols)
             enrol(s);

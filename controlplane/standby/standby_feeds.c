@@ -27,6 +27,9 @@ struct standby_feed {
     unsigned attempts, failed_jobs;
     uint64_t due_us;
     uint64_t empty_since_us; /* when the node was found without its data; 0: it was not */
+    /* The source's other primaries are asked for their breaks in the order of their IDs. */
+    enum { SURVEY_NONE, SURVEY_RUNS, SURVEY_DONE } survey;
+    char surveyed[NODE_ID_SIZE];
     uint64_t backlog_bytes, needed_bytes, rate_us;
     struct site_offset rate_from;
 };
@@ -73,6 +76,7 @@ static void retry_later(struct standby_feed *f, const char *problem)
     if (problem[0])
         standby_complain(s, &f->to, problem);
     f->attempts++;
+    f->survey = SURVEY_NONE;
     f->due_us = s->now_us + (s->record.kind == SITE_SLOTWIRE ? RETRY_US : REDIS_RETRY_US);
 }
 
@@ -95,34 +99,16 @@ static void on_ended(struct mail *mail, void *control)
     f->failed_jobs += f->failed_jobs < REDIS_DOUBLINGS;
 }
 
-static uint64_t unrelated_keys(const struct standby_feed *f)
-{
-    const struct standby_host *host = &f->owner->host;
-    uint64_t keys = 0;
-    for (unsigned first = 0, last; first < SLOTS; first = last + 1) {
-        struct site_position at;
-        last = site_slots_get(host->positions(host->arg), first, &at);
-        if (at.state == SITE_SLOT_NONE ||
-            (at.final_generation != 0 && at.final_generation == f->probe.remote.inherited) ||
-            site_plan_continues(&f->probe.remote, at.source.id, at.source.offset))
-            continue;
-        for (unsigned slot = first; slot <= last; slot++)
-            keys += slots_have(f->slots, slot) ? host->slot_key_count(host->arg, slot) : 0;
-    }
-    return keys;
-}
-
-/* New writes do not clear the suspicion, but a failover to a replica with the data does. If none
- * comes in time, the record preserves it. */
+/* Only a failover to a replica with the data clears the suspicion. If none comes in time, the
+ * record preserves it. */
 static bool has_lost_data(struct standby_feed *f)
 {
     struct standby *s = f->owner;
-    uint64_t keys = unrelated_keys(f);
     uint64_t grace_us = ((uint64_t)config_get()->cluster_node_timeout_ms + RESUME_MS) * 1000;
-    if (keys == 0)
+    if (standby_guard_finds_loss(s, &f->probe.remote, f->slots))
+        f->empty_since_us = f->empty_since_us ?: s->now_us;
+    else if (!standby_guard_has_gap(s, &f->probe.remote, f->slots, SITE_SLOT_STALE))
         f->empty_since_us = 0;
-    else if (!f->empty_since_us && site_plan_would_wipe(&f->probe.remote, keys))
-        f->empty_since_us = s->now_us;
     if (f->empty_since_us && s->now_us >= f->empty_since_us + grace_us &&
         s->record.role == SITE_STANDBY) {
         struct site_record next = s->record;
@@ -176,6 +162,7 @@ static void job_start(struct standby_feed *f)
                                .ended.run = on_ended};
     memcpy(f->job.address, f->probe.address, sizeof(f->job.address));
     memcpy(f->job.slots, f->slots, sizeof(f->slots));
+    slots_remove(s->history.orphans, f->slots);
     f->runs = true;
     s->host.feed_start(s->host.arg, &f->job, s->record.kind);
 }
@@ -209,6 +196,50 @@ static void backlog_warn(struct standby_feed *f)
                 f->to.host, f->to.port, (f->needed_bytes >> 20) + 1);
 }
 
+/* Queries the next primary. After the last one, feed_round() probes the owner again. */
+static void survey_continue(struct standby_feed *f)
+{
+    const struct site_remote *source = &f->owner->source;
+    const struct listed_node *nodes = source->list.nodes, *next = NULL;
+    for (const struct listed_node *n = nodes; n < nodes + source->list.count; n++)
+        if (n->primary && !n->failing && !n->arbiter && !n->handshake &&
+            strcmp(n->id, f->surveyed) > 0 && (!next || strcmp(n->id, next->id) < 0))
+            next = n;
+    f->survey = next ? SURVEY_RUNS : SURVEY_DONE;
+    if (!next)
+        return;
+    struct site_address to = site_remote_address(source, (unsigned)(next - nodes));
+    memcpy(f->surveyed, next->id, sizeof(f->surveyed));
+    site_query_start(&f->probe, &to, SITE_WITH_INFO | SITE_WITH_HISTORY, f->owner->now_us);
+}
+
+/* Slots that have moved unobserved may have been lost in a shard that had them in between. Returns
+ * true if a survey has begun. */
+static bool survey_begin(struct standby_feed *f)
+{
+    if (f->survey == SURVEY_DONE || f->probe.remote.breaks.len == 0 ||
+        !standby_guard_has_gap(f->owner, &f->probe.remote, f->slots, SITE_SLOT_FOLLOWS))
+        return false;
+    f->surveyed[0] = '\0';
+    survey_continue(f);
+    return true;
+}
+
+static void survey_round(struct standby_feed *f, enum site_query_state state)
+{
+    struct standby *s = f->owner;
+    const struct site_remote *node = &f->probe.remote;
+    if (state == QUERY_FAILED) {
+        standby_complain(s, &node->address, f->probe.error);
+        retry_later(f, "");
+    } else if (state == QUERY_ANSWERED) {
+        if (node->breaks.len > 0 && site_is_other(&s->record, node) &&
+            standby_guard_finds_loss(s, node, f->slots))
+            f->empty_since_us = s->now_us;
+        survey_continue(f);
+    }
+}
+
 static void feed_round(struct standby_feed *f)
 {
     struct standby *s = f->owner;
@@ -222,9 +253,13 @@ static void feed_round(struct standby_feed *f)
         unsigned primary = site_plan_shard_at(&s->source, &f->to);
         if (primary != NODE_NONE)
             f->to = site_plan_supplier(&s->source, primary, f->attempts);
-        site_query_start(&f->probe, &f->to, SITE_WITH_INFO, s->now_us);
+        site_query_start(&f->probe, &f->to, SITE_WITH_INFO | SITE_WITH_HISTORY, s->now_us);
     }
     enum site_query_state state = site_query_poll(&f->probe, s->cluster.links, s->now_us);
+    if (f->survey == SURVEY_RUNS) {
+        survey_round(f, state);
+        return;
+    }
     if (state == QUERY_FAILED && !f->runs)
         retry_later(f, f->probe.error);
     if (state != QUERY_ANSWERED)
@@ -238,6 +273,8 @@ static void feed_round(struct standby_feed *f)
     }
     if (f->runs)
         backlog_warn(f);
+    else if (survey_begin(f))
+        return;
     else
         job_start(f);
     site_query_close(&f->probe);

@@ -37,6 +37,7 @@ static void redis_identity_follow(struct standby *s, const struct site_remote *r
 
 static void source_take(struct standby *s, struct site_remote *remote)
 {
+    standby_guard_observe(s, remote);
     if (memcmp(s->source.list.owners, remote->list.owners, sizeof(remote->list.owners)) != 0)
         s->source_since_us = s->now_us;
     node_list_free(&s->source.list);

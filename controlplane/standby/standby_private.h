@@ -3,6 +3,7 @@
 #include "site_query.h"
 #include "site_rules.h"
 #include "standby.h"
+#include "standby_history.h"
 
 struct standby_feed;
 struct standby_command;
@@ -51,6 +52,8 @@ struct standby {
     bool replan;
     struct standby_counts ended; /* of the feeds that have ended */
     uint64_t small_backlog_us;   /* until when that warning lasts */
+
+    struct standby_history history;
 
     /* standby_status.c */
     char error[SITE_ERROR_SIZE];

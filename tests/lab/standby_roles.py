@@ -245,6 +245,80 @@ def source_loses_data():
     expect("the copy", standby.data(), data)
 
 
+def move(source, target, slots):
+    run("reshard", source, "--to", target, "--slots", slots, "--batch", 16384, "--yes")
+
+
+def adopt_last_shard(active):
+    """The third shard is lost, and the first one takes its slots."""
+    lost = active.nodes.pop()
+    name = lost.id()
+    lost.kill()
+    for node in active.nodes:
+        ok(node, "CLUSTER", "FORGET", name)
+    ok(active.nodes[0], "CLUSTER", "ADDSLOTSRANGE", 10922, 16383)
+    all_ok(active.nodes)
+
+
+def restart(active, node):
+    node.kill()
+    node.start()
+    all_ok(active.nodes)
+
+
+def unobserved_losses():
+    """New keys, migrations and restarts do not hide a loss from a standby that was cut off."""
+    def moves_on(active):
+        move(active.nodes[0], active.nodes[1], "10922-16383")
+
+    def empty_restart(active):
+        restart(active, active.nodes[2])
+
+    def heir_restarts(active):
+        ok(active.nodes[0], "SAVE")
+        restart(active, active.nodes[0])
+
+    for loss, *later in ((adopt_last_shard,), (adopt_last_shard, moves_on), (adopt_last_shard, heir_restarts), (empty_restart,),
+                         (empty_restart, moves_on)):
+        active, standby = pair((3, 0), (2, 0))
+        data = standby.data()
+        with link_down(active, standby):
+            loss(active)
+            active.fill(300, "later")
+            for step in later:
+                step(active)
+        await_site(standby, "role", "halted")
+        expect("deleted keys", data.keys() - standby.data().keys(), set())
+        follow(standby, active, shows=["diverged-"])
+        await_equal(active, standby)
+
+
+def unobserved_deletions():
+    """Deletions apply although failovers, migrations or a restart have made the positions useless."""
+    active, standby = pair((2, 1), (1, 0, "appendonly yes"))
+    one, two, replica, _ = active.nodes
+
+    def flush():
+        for node in active.primaries():
+            ok(node, "FLUSHALL")
+
+    def failovers():
+        for node, other in (replica, one), (one, replica):
+            promote(node)
+            await_link(other)
+
+    for steps in ((flush, failovers), (flush, lambda: move(one, two, "0-2000")), (lambda: move(two, one, "0-2000"), flush),
+                  (lambda: ok(one, "DEBUG", "RELOAD"), failovers, flush)):
+        standby.nodes[0].stop()
+        for step in steps:
+            step()
+        standby.nodes[0].start()
+        await_equal(active, standby)
+        active.fill(100)
+        await_equal(active, standby)
+        await_site(standby, "current", 1)
+
+
 def flush_while_disconnected():
     active, standby = pair((1, 0), (1, 0, "appendonly yes"))
     standby.nodes[0].stop()
@@ -305,4 +379,4 @@ def small_backlog():
 
 run_cases(clients, expiry, forced_and_failback, wrong_direction, incomplete_copy, mistakes, link_user, source_loses_data,
           flush_while_disconnected, arbiters_and_new_nodes, reset, small_backlog, drill, data_only_on_a_replica,
-          flush_after_switchover, reused_node, reset_and_rejoin)
+          flush_after_switchover, reused_node, reset_and_rejoin, unobserved_losses, unobserved_deletions)

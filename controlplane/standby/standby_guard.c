@@ -1,0 +1,126 @@
+/* Decides whether a feed would delete the last copy of keys that the source has lost. */
+#include "clock.h"
+#include "site_plan.h"
+#include "standby_private.h"
+
+/* ---- the source's list of nodes ---- */
+
+/* Returns true if slots cannot have passed between these owners by a migration or a failover. A
+ * node that disappears while its feed runs has been drained. */
+static bool is_adoption(const struct standby *s, unsigned from, const struct node_list *next,
+                        unsigned to)
+{
+    const struct node_list *last = &s->source.list;
+    if (from == NODE_NONE || to == NODE_NONE)
+        return to != NODE_NONE;
+    const char *id = last->nodes[from].id;
+    unsigned heir = node_list_find(last, next->nodes[to].id), still = node_list_find(next, id);
+    if (heir == from || (heir != NODE_NONE && strcmp(last->nodes[heir].primary_id, id) == 0))
+        return false;
+    return still != NODE_NONE ? next->nodes[still].failing
+                              : last->nodes[from].failing || !standby_feeds_are_up(s);
+}
+
+void standby_guard_observe(struct standby *s, const struct site_remote *next)
+{
+    struct standby_history *h = &s->history;
+    const uint16_t *from = s->source.list.owners, *to = next->list.owners;
+    uint64_t now_ms = (uint64_t)clock_wall_ms(), data_ms = s->progress.data_ms;
+    bool adopted = false;
+    if (!s->has_source || (s->progress.missing == 0 && data_ms > h->orphans_ms))
+        memset(h->orphans, 0, sizeof(h->orphans));
+    for (unsigned slot = 0; s->has_source && next->kind != SITE_REDIS && slot < SLOTS; slot++) {
+        if (slot == 0 || from[slot] != from[slot - 1] || to[slot] != to[slot - 1])
+            adopted = is_adoption(s, from[slot], &next->list, to[slot]);
+        if (!adopted)
+            continue;
+        h->orphans[slot / 64] |= UINT64_C(1) << slot % 64;
+        h->orphans_ms = now_ms > data_ms ? now_ms : data_ms;
+    }
+}
+
+/* ---- breaks ---- */
+
+/* Visits some slots with their positions. */
+struct walk {
+    const struct standby_host *host;
+    const uint64_t *slots;
+    unsigned next, position_end;
+    unsigned slot;
+    uint64_t keys;
+    struct site_position at;
+};
+
+static bool walk_next(struct walk *w)
+{
+    while (w->next < SLOTS && !slots_have(w->slots, w->next))
+        w->next = w->slots[w->next / 64] ? w->next + 1 : (w->next | 63) + 1;
+    if (w->next == SLOTS)
+        return false;
+    w->slot = w->next++;
+    w->keys = w->host->slot_key_count(w->host->arg, w->slot);
+    if (w->slot >= w->position_end)
+        w->position_end = site_slots_get(w->host->positions(w->host->arg), w->slot, &w->at) + 1;
+    return true;
+}
+
+static bool continues(const struct site_remote *node, const struct site_position *at)
+{
+    return (at->final_generation != 0 && at->final_generation == node->inherited) ||
+           site_plan_continues(node, at->source.id, at->source.offset);
+}
+
+static bool break_is_loss(const struct standby *s, const struct site_remote *node,
+                          struct site_break *b, const uint64_t *slots)
+{
+    uint64_t keys = 0;
+    for (unsigned i = 0; i < SLOTS / 64; i++)
+        b->slots[i] &= slots[i];
+    for (struct walk w = {.host = &s->host, .slots = b->slots}; walk_next(&w);) {
+        bool orphan = slots_have(s->history.orphans, w.slot);
+        if (w.at.state == SITE_SLOT_NONE) {
+            /* It has no time, for example after a migration at this site. */
+            keys += orphan && b->adoption ? w.keys : 0;
+            continue;
+        }
+        bool related = continues(node, &w.at), later = b->time_ms > w.at.time_ms;
+        if (!b->adoption && later && !related && orphan && w.keys > 0)
+            return true;
+        /* A node whose clock is behind the position may have dated the break too early. */
+        bool doubtful = !related && node->clock_ms < w.at.time_ms &&
+                        (b->adoption ? orphan : node->keys == b->keys);
+        keys += doubtful || (later && (b->adoption || !related)) ? w.keys : 0;
+    }
+    return site_plan_would_wipe(b->keys, keys);
+}
+
+bool standby_guard_finds_loss(const struct standby *s, const struct site_remote *node,
+                              const uint64_t slots[SLOTS / 64])
+{
+    /* A node that reports no history may have loaded its data just now. */
+    struct site_break b = {.time_ms = INT64_MAX, .keys = node->keys};
+    memset(b.slots, 0xff, sizeof(b.slots));
+    if (node->breaks.len == 0)
+        return break_is_loss(s, node, &b, slots);
+    for (struct slice rest = node->breaks; site_break_take(&rest, &b);)
+        if (break_is_loss(s, node, &b, slots))
+            return true;
+    return false;
+}
+
+bool standby_guard_has_gap(const struct standby *s, const struct site_remote *owner,
+                           const uint64_t slots[SLOTS / 64], enum site_slot_state least)
+{
+    for (struct walk w = {.host = &s->host, .slots = slots}; walk_next(&w);)
+        if (w.keys > 0 && w.at.state >= least && !continues(owner, &w.at))
+            return true;
+    return false;
+}
+
+bool standby_guard_knows(const struct standby *s, const struct site_remote *node)
+{
+    for (struct walk w = {.host = &s->host, .slots = s->slots}; walk_next(&w);)
+        if (w.at.state == SITE_SLOT_FOLLOWS && site_plan_continues(node, w.at.source.id, 0))
+            return true;
+    return false;
+}

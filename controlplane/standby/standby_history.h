@@ -1,0 +1,54 @@
+/* The continuity of each slot's history (docs/internals/standby.md#lost-data).
+ *
+ * A *break* is a moment at which a shard got slots without receiving their data from the previous
+ * holder: the node loaded a dataset, or the shard adopted slots without a migration. Every node
+ * remembers the breaks that it has seen, and a standby asks for them before it starts a feed.
+ *
+ * The field `history` of CLUSTER SITEINFO HISTORY has the node's wall clock in ms, and then
+ * ";load|adoption TIME KEYS RANGES" for each break. KEYS is what the shard had of those slots then.
+ *
+ * Owner: the control thread. Bound: 256 KB from the first adoption on. */
+#pragma once
+#include "site_remote.h"
+#include "site_slots.h"
+
+struct standby;
+
+struct history_break {
+    uint64_t at_us; /* monotonic; 0: none */
+    uint64_t keys;
+};
+
+struct standby_history {
+    /* standby_history.c: this node's shard */
+    struct history_break load, *adoptions; /* [SLOTS], or NULL */
+    uint64_t loads, loaded[SLOTS / 64];
+    uint64_t view_version;
+    bool primary;
+    uint8_t states[SLOTS]; /* in that view */
+
+    /* standby_guard.c: the source's slots that have passed from a lost shard to another one */
+    uint64_t orphans[SLOTS / 64], orphans_ms;
+};
+
+/* ---- standby_history.c ---- */
+
+/* Records the breaks since the last call. */
+void standby_history_follow(struct standby *s);
+void standby_history_print(const struct standby *s, struct text *out);
+
+/* ---- standby_guard.c ---- */
+
+/* Compares a new list of the source's nodes with s->source. This is the only evidence of an
+ * adoption if the source is Redis or an earlier slotwire, or if its node has restarted since. */
+void standby_guard_observe(struct standby *s, const struct site_remote *next);
+/* Returns true if the node's answer shows that the source has lost keys which this shard has in
+ * these slots. */
+bool standby_guard_finds_loss(const struct standby *s, const struct site_remote *node,
+                              const uint64_t slots[SLOTS / 64]);
+/* Returns true if one of the slots has keys, at least that state, and no position in the owner's
+ * replication history. */
+bool standby_guard_has_gap(const struct standby *s, const struct site_remote *owner,
+                           const uint64_t slots[SLOTS / 64], enum site_slot_state least);
+/* Returns true if a slot of this shard has a position in the node's current or previous history. */
+bool standby_guard_knows(const struct standby *s, const struct site_remote *node);
