@@ -9,6 +9,7 @@
 
 struct site_remote {
     struct site_address address; /* set by the caller */
+    bool successor; /* set by the caller: it has the replication history that this site follows */
     enum site_kind kind;
     struct node_list list; /* empty for SITE_REDIS */
     /* Only for SITE_SLOTWIRE; as in struct site_summary. */

@@ -28,7 +28,7 @@ bool site_is_other(const struct site_record *own, const struct site_remote *remo
     if (own->kind != remote->kind)
         return false;
     if (own->kind == SITE_REDIS)
-        return site_peers_has(own->peers, &remote->address);
+        return remote->successor || site_peers_has(own->peers, &remote->address);
     if (own->kind == SITE_REDIS_CLUSTER)
         return node_list_find(&remote->list, own->other) != NODE_NONE;
     return in_group(own, remote) && same(own->other, remote->record.id);

@@ -90,6 +90,7 @@ static bool probe_answered(struct standby *s, struct standby_command *c)
     if (remote->kind != SITE_SLOTWIRE ||
         (enrolled ? remote->settled : c->order.verb != SITE_FOLLOW)) {
         c->remote = *remote;
+        c->remote.successor = standby_guard_knows(s, remote);
         remote->list.nodes = NULL;
         refresh_begin(s, c);
         return false;

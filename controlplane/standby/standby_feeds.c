@@ -295,6 +295,7 @@ static void plan(struct standby *s)
         if (any && unstable && f->runs)
             return;
         f->obsolete |= memcmp(slots, f->slots, sizeof(slots)) != 0;
+        f->obsolete |= s->record.kind == SITE_REDIS && !site_peers_has(s->record.peers, &f->to);
         ending |= f->obsolete;
         slots_remove(open, slots);
     }

@@ -133,6 +133,30 @@ def live_standalone():
         await_values(standby, values(source), 0)
 
 
+def standalone_recovery():
+    """The standby resumes at a promoted replica, and --replace gets past a command that has stopped its feeds."""
+    standby, = clusters((2, 0))
+    with servers(2) as both:
+        old, new = both.nodes
+        source = RedisCluster([new])
+        ok(old, "MSET", "a", 1, "b", 2)
+        ok(new, "REPLICAOF", old.host, old.port)
+        await_link(new)
+        run("follow", standby.nodes[0], "--source", old)
+        ok(old, "CONFIG", "SET", "repl-ping-replica-period", 3600)
+        within(30, "the replica has caught up", lambda: caught_up(old, new))
+        ok(new, "REPLICAOF", "NO", "ONE")
+        new.call("INCR", "a")
+        run("follow", standby.nodes[0], "--source", new)
+        await_values(standby, values(source))
+        expect("full resyncs", full_resyncs(source), 0)
+        ok(new, "RENAME", "a", "b")
+        for node in standby.nodes:
+            within(30, "the feed reports RENAME", lambda: "one shard" in info(node, "site")["site_error"])
+        run("follow", standby.nodes[0], "--source", new, "--replace", "--yes")
+        await_values(standby, values(source))
+
+
 def every_write():
     """A command that failed on the standby would cause a second copy."""
     standby, = clusters((1, 0, "cluster-databases 4"))
@@ -151,4 +175,4 @@ def every_write():
         expect("full resyncs", full_resyncs(source), 2)
 
 
-run_cases(files, live_cluster, live_standalone, every_write)
+run_cases(files, live_cluster, live_standalone, standalone_recovery, every_write)
