@@ -145,14 +145,9 @@ static void starts_print(const struct shard *shard)
 
 static void replacement_advise(const struct shard *shard)
 {
-    const char *id = shard->survey->list.nodes[shard->head].id;
     tool_print("  Cause: none of its nodes answers.");
     starts_print(shard);
-    tool_print("  Else:  restore a backup on a new node, and CLUSTER MEET it. Then:\n"
-               "         with sync-replication, run CLUSTER SYNC ACCEPT-LOSS %s on it;\n"
-               "         without, run CLUSTER FORGET %s, and CLUSTER ADDSLOTSRANGE on it.\n"
-               "  Loses: all writes since the backup.",
-               id, id);
+    tool_print("  Else:  recover its slots from a copy, as shown below.");
 }
 
 static void leader_advise(const struct shard *shard)
@@ -284,6 +279,125 @@ static void shard_advise(const struct shard *shard)
         primary_advise(shard);
 }
 
+/* ---- slots without any copy in this cluster ---- */
+
+#define REDIS_CLI "    redis-cli -h %s -p %u "
+
+/* Returns the reachable primary with the fewest keys, or NULL. */
+static const struct member *heir_choose(const struct survey *s)
+{
+    const struct member *heir = NULL;
+    for (unsigned i = 0; i < s->list.count; i++)
+        if (s->list.nodes[i].slots > 0 && member_shows(&s->members[i], "role", "master") &&
+            (!heir || key_count(&s->members[i]) < key_count(heir)))
+            heir = &s->members[i];
+    return heir;
+}
+
+/* Returns false if this is not an active site. */
+static bool standby_find(const struct survey *s, char name[CLIENT_NAME_SIZE])
+{
+    for (const struct member *m = s->members; m < s->members + s->list.count; m++) {
+        if (!member_shows(m, "site_role", "active"))
+            continue;
+        const char *peers = member_has(m, "site_peers") ? member_field(m, "site_peers") : "STANDBY";
+        snprintf(name, CLIENT_NAME_SIZE, "%.*s", (int)strcspn(peers, ","), peers);
+        return true;
+    }
+    return false;
+}
+
+/* Appends the ranges of an owner, which may be NODE_NONE. Each number follows its separator. */
+static void ranges_append(struct text *to, const struct survey *s, unsigned owner,
+                          const char separators[2])
+{
+    for (unsigned first = 0, end; first < SLOTS; first = end) {
+        for (end = first + 1; end < SLOTS && s->list.owners[end] == s->list.owners[first];)
+            end++;
+        if (s->list.owners[first] == owner)
+            text_printf(to, "%c%u%c%u", separators[0], first, separators[1], end - 1);
+    }
+}
+
+static bool is_lost(const struct survey *s, const struct domain_map *map, uint32_t head)
+{
+    return map->nodes[head].has_slots && !shard_of(s, map, head).best;
+}
+
+/* The slots need an owner before the restore. A new node that starts with their keys would become
+ * a replica of the lost primary. */
+static void adoption_print(const struct survey *s, const struct domain_map *map,
+                           const struct tool_client *heir)
+{
+    struct text ranges = {0};
+    ranges_append(&ranges, s, NODE_NONE, "  ");
+    for (uint32_t head = 0; head < map->count; head++) {
+        const struct shard shard = {.survey = s, .map = map, .head = head};
+        if (!is_lost(s, map, head))
+            continue;
+        if (map->nodes[head].synchronous) {
+            tool_print(
+                "    Start an empty node NEW, and repeat the second command until it succeeds:\n"
+                "    redis-cli -h NEW CLUSTER MEET %s %u\n"
+                "    redis-cli -h NEW CLUSTER SYNC ACCEPT-LOSS %s",
+                heir->host, heir->port, s->list.nodes[head].id);
+            continue;
+        }
+        each_copy (i, &shard) {
+            if (s->explicit_voters && map->nodes[i].voter)
+                tool_print("    Remove the voter %s with CLUSTER VOTERS SET.", s->list.nodes[i].id);
+            tool_print(REDIS_CLI "CLUSTER FORGET %s", heir->host, heir->port, s->list.nodes[i].id);
+        }
+        ranges_append(&ranges, s, head, "  ");
+    }
+    if (ranges.len > 0)
+        tool_print(REDIS_CLI "CLUSTER ADDSLOTSRANGE%s", heir->host, heir->port, ranges.data);
+    free(ranges.data);
+}
+
+/* standby is NULL if there is none. */
+static void restore_print(const struct survey *s, const struct domain_map *map, const char *standby,
+                          const char *ranges)
+{
+    const struct tool_client *heir = &heir_choose(s)->client;
+    tool_print("To recover the slots %s from %s, run ALL of these commands. " SPLIT_WARNING, ranges,
+               standby ? "the standby" : "a backup in the directory BACKUP");
+    if (standby)
+        tool_print("    slotwire cluster backup %s BACKUP", standby);
+    adoption_print(s, map, heir);
+    tool_print("    slotwire cluster restore %s BACKUP --slots %s --replace", heir->name, ranges);
+    if (standby)
+        tool_print("    slotwire cluster follow %s --source %s --replace", standby, heir->name);
+    tool_print("  Loses: %s.",
+               standby
+                   ? "the writes that had not reached the standby; its site-status shows the time"
+                   : "all writes since the backup");
+}
+
+/* One procedure covers all lost shards, because its last step makes the standby drop its copy. */
+static void recovery_advise(const struct survey *s, const struct domain_map *map)
+{
+    char standby[CLIENT_NAME_SIZE];
+    bool has_standby = standby_find(s, standby);
+    struct text ranges = {0};
+    for (uint32_t i = 0; i < map->count; i++)
+        if (is_lost(s, map, i))
+            ranges_append(&ranges, s, i, ",-");
+    bool has_lost_shard = ranges.len > 0;
+    ranges_append(&ranges, s, NODE_NONE, ",-");
+    if (ranges.len > 0 && heir_choose(s))
+        restore_print(s, map, has_standby ? standby : NULL, ranges.data + 1);
+    else if (has_lost_shard)
+        tool_print(
+            "No primary answers. Recover the other shards first. If there are none, promote a "
+            "standby, or create a new cluster and run 'slotwire cluster restore'.");
+    else if (has_standby)
+        tool_print("The standby may have a better copy. Before a step that loses data, run "
+                   "'slotwire cluster backup %s BACKUP'.",
+                   standby);
+    free(ranges.data);
+}
+
 /* ---- the cluster ---- */
 
 static bool serves(const struct member *m)
@@ -342,6 +456,10 @@ static bool site_report(const struct survey *s)
         return false;
     tool_print("This site refuses writes, because its role is %s. For details, run site-status.",
                member_field(m, "site_role"));
+    if (member_shows(m, "site_role", "halted"))
+        tool_print(
+            "It has keys that its source has lost. Back it up, and restore the lost slots at the "
+            "source with 'restore --slots RANGES --replace'. Then repeat 'follow'.");
     return !member_shows(m, "site_role", "standby") || !member_shows(m, "site_promotable", "1");
 }
 
@@ -372,6 +490,7 @@ static enum tool_outcome cluster_report(const struct survey *s, struct domain_ma
         if (member_has(m, "cluster_vote_obstacle"))
             tool_print("%s cannot vote: %s.", m->client.name,
                        member_field(m, "cluster_vote_obstacle"));
+    recovery_advise(s, map);
     tool_print("Take one step, and then run diagnose again.");
     return TOOL_AT_RISK;
 }

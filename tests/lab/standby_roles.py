@@ -1,10 +1,10 @@
 """The roles of a site: what clients see, forced promotion and failback, and the operator's mistakes."""
 import time
 
-from cluster import all_ok, await_link, expect, ok, promote, within
+from cluster import Node, all_ok, await_link, expect, ok, promote, within
 from cluster_cli import AT_RISK, run
 from resp import Client
-from sites import NODES, await_reply, boot, run_cases, site
+from sites import NODES, SYNC, await_reply, boot, run_cases, site
 from standby import Cluster, await_equal, await_site, clusters, link_down, site_field
 
 
@@ -266,6 +266,31 @@ def restart(active, node):
     all_ok(active.nodes)
 
 
+def lost_shard():
+    """The commands that diagnose prints recover a shard from the standby, which keeps its keys meanwhile."""
+    for directives in (), SYNC:
+        active, standby = pair((3, 0, *directives), (2, 0))
+        data, new = active.data(), NODES[-1]
+        active.nodes.pop().kill()
+        time.sleep(5)
+        output = run("diagnose", active.nodes[0], code=AT_RISK, shows=["from the standby"], timeout=())
+        if directives:
+            boot(new, *directives)
+            active.nodes.append(new)
+        output = output.replace("NEW", new.host + " -p 6379").replace("BACKUP", "/lost%d" % len(directives))
+        for program, *words in map(str.split, output.splitlines()):
+            if program == "redis-cli":
+                await_reply(Node(words[1]), b"OK", *words[4:])
+            elif program == "slotwire":
+                if words[1] == "restore":
+                    await_site(standby, "role", "halted")
+                    expect("the copy", standby.data(), data)
+                run(*words[1:], *["--yes"] * (words[1] != "backup"))
+        expect("the recovered data", active.data(), data)
+        await_equal(active, standby)
+        run("diagnose", active.nodes[0], timeout=())
+
+
 def unobserved_losses():
     """New keys, migrations and restarts do not hide a loss from a standby that was cut off."""
     def moves_on(active):
@@ -379,4 +404,4 @@ def small_backlog():
 
 run_cases(clients, expiry, forced_and_failback, wrong_direction, incomplete_copy, mistakes, link_user, source_loses_data,
           flush_while_disconnected, arbiters_and_new_nodes, reset, small_backlog, drill, data_only_on_a_replica,
-          flush_after_switchover, reused_node, reset_and_rejoin, unobserved_losses, unobserved_deletions)
+          flush_after_switchover, reused_node, reset_and_rejoin, unobserved_losses, unobserved_deletions, lost_shard)
