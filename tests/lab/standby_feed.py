@@ -362,6 +362,20 @@ def limits():
     await_error(standby.nodes[0], "cluster-databases")
 
 
+def cache():
+    """With equal limits, the standby of a full cache keeps following in both directions."""
+    active, standby = following((1, 0), (1, 0), directives=["maxmemory 6mb", "maxmemory-policy allkeys-lru"], keys=0)
+    for turn in range(2):
+        for batch in range(20):
+            active.load(("SET", "%d:%d:%d" % (turn, batch, n), "x" * (100 + n * 37)) for n in range(200))
+            time.sleep(0.05)
+        settle(active, standby)
+        expect("the source evicts", int(info(active.nodes[0], "stats")["evicted_keys"]) > 0, True)
+        expect("reconciled slots", reconciled(standby.nodes[0]), 0 if turn else 16384)
+        run("switchover", standby.nodes[0], "--yes")
+        active, standby = standby, active
+
+
 def shrinking_source():
     """A full standby without positions recovers once the data fits again."""
     active, standby = following((1, 0), (1, 0, "maxmemory 6mb"))
@@ -634,4 +648,4 @@ def failed_command():
 run_cases(values, failovers, restarts, differences, interrupted_copy, migrations, flushes, cross_slot, expiry, limits,
           committed_on_replicas, committed_on_disk, stalled, link_user, reversal, busy_slots, new_replica, full_importer,
           shrinking_source, huge_key, shrinking_in_backlog, cross_slot_queues, input_limit, rotation, minority,
-          return_during_stall, failed_command, shrinking_shards, similar_databases, libraries)
+          return_during_stall, failed_command, shrinking_shards, similar_databases, libraries, cache)

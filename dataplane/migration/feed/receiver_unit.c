@@ -252,8 +252,11 @@ static bool transaction_apply(struct receiver *r, const struct site_position *po
             feed_out_of_memory(l);
         free(record.data);
     }
+    /* A full cache exceeds its limit with each write, and evicts before the next one. */
+    bool cache = x->worker->config->maxmemory_policy != POLICY_NOEVICTION;
     if (l->session->transaction->command_flags & CMD_DENYOOM)
-        receiver_memory_check(r, r->groups_ahead > 0 || r->copied ? UNIT_EXCESS_PERCENT : 0);
+        receiver_memory_check(r,
+                              cache || r->groups_ahead > 0 || r->copied ? UNIT_EXCESS_PERCENT : 0);
     if (l->session->flags & SESSION_CLOSING)
         export_fail(x, "The feed's client was closed");
     r->executes = !x->failed;
