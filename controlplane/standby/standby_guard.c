@@ -6,7 +6,7 @@
 /* ---- the source's list of nodes ---- */
 
 /* Returns true if slots cannot have passed between these owners by a migration or a failover. A
- * node that disappears while its feed runs has been drained. */
+ * node that disappears while the link works has been drained. */
 static bool is_adoption(const struct standby *s, unsigned from, const struct node_list *next,
                         unsigned to)
 {
@@ -17,8 +17,9 @@ static bool is_adoption(const struct standby *s, unsigned from, const struct nod
     unsigned heir = node_list_find(last, next->nodes[to].id), still = node_list_find(next, id);
     if (heir == from || (heir != NODE_NONE && strcmp(last->nodes[heir].primary_id, id) == 0))
         return false;
-    return still != NODE_NONE ? next->nodes[still].failing
-                              : last->nodes[from].failing || !standby_feeds_are_up(s);
+    return still != NODE_NONE
+               ? next->nodes[still].failing
+               : last->nodes[from].failing || s->poll_failed || !standby_feeds_are_up(s);
 }
 
 void standby_guard_observe(struct standby *s, const struct site_remote *next)

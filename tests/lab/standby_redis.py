@@ -100,6 +100,24 @@ def live_cluster():
         ok(standby, "SET", "written", "afterwards")
 
 
+def lost_shard():
+    """The standby keeps the keys and the library of a shard whose slots a survivor has adopted."""
+    standby, = clusters((1, 0))
+    node = standby.nodes[0]
+    with servers(2, *CLUSTER) as source:
+        heir, lost = source.form(2).nodes
+        source.load([("SET", "a", 1), ("SET", "b", 2)])
+        lost.call("FUNCTION", "LOAD", LIBRARY % ("second", "second"))
+        run("follow", node, "--source", heir)
+        name = lost.id()
+        lost.kill()
+        within(30, "the feed ends", lambda: info(node, "site")["site_link_up"] == "0")
+        ok(heir, "CLUSTER", "FORGET", name)
+        ok(heir, "CLUSTER", "ADDSLOTSRANGE", 8192, 16383)
+        within(30, "the standby notices", lambda: "lost its data" in info(node, "site")["site_error"])
+        expect("its copy", [node.call("GET", "a"), len(node.call("FUNCTION", "LIST"))], [b"1", 1])
+
+
 def live_standalone():
     standby, = clusters((2, 0, "cluster-databases 3", "site-user link", "site-password secret"))
     one, two = standby.nodes
@@ -175,4 +193,4 @@ def every_write():
         expect("full resyncs", full_resyncs(source), 2)
 
 
-run_cases(files, live_cluster, live_standalone, standalone_recovery, every_write)
+run_cases(files, live_cluster, lost_shard, live_standalone, standalone_recovery, every_write)
