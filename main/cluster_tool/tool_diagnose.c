@@ -329,13 +329,15 @@ static bool is_lost(const struct survey *s, const struct domain_map *map, uint32
 static void adoption_print(const struct survey *s, const struct domain_map *map,
                            const struct tool_client *heir)
 {
+    /* A lost shard cannot report its mode. If that differs, CLUSTER FORGET names the remedy. */
+    bool synchronous = member_number(heir_choose(s), "sync_replication_enabled");
     struct text ranges = {0};
     ranges_append(&ranges, s, NODE_NONE, "  ");
     for (uint32_t head = 0; head < map->count; head++) {
         const struct shard shard = {.survey = s, .map = map, .head = head};
         if (!is_lost(s, map, head))
             continue;
-        if (map->nodes[head].synchronous) {
+        if (synchronous) {
             tool_print(
                 "    Start an empty node NEW, and repeat the second command until it succeeds:\n"
                 "    redis-cli -h NEW CLUSTER MEET %s %u\n"
