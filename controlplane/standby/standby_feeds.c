@@ -27,7 +27,7 @@ struct standby_feed {
     unsigned attempts, failed_jobs;
     uint64_t due_us;
     uint64_t empty_since_us; /* when the node was found without its data; 0: it was not */
-    /* The source's other primaries are asked for their breaks in the order of their IDs. */
+    /* The source's nodes are asked for their breaks in the order of their IDs. */
     enum { SURVEY_NONE, SURVEY_RUNS, SURVEY_DONE } survey;
     char surveyed[NODE_ID_SIZE];
     uint64_t backlog_bytes, needed_bytes, rate_us;
@@ -196,14 +196,14 @@ static void backlog_warn(struct standby_feed *f)
                 f->to.host, f->to.port, (f->needed_bytes >> 20) + 1);
 }
 
-/* Queries the next primary. After the last one, feed_round() probes the owner again. */
+/* Queries the next node. After the last one, feed_round() probes the owner again. */
 static void survey_continue(struct standby_feed *f)
 {
     const struct site_remote *source = &f->owner->source;
     const struct listed_node *nodes = source->list.nodes, *next = NULL;
     for (const struct listed_node *n = nodes; n < nodes + source->list.count; n++)
-        if (n->primary && !n->failing && !n->arbiter && !n->handshake &&
-            strcmp(n->id, f->surveyed) > 0 && (!next || strcmp(n->id, next->id) < 0))
+        if (!n->failing && !n->arbiter && !n->handshake && strcmp(n->id, f->surveyed) > 0 &&
+            (!next || strcmp(n->id, next->id) < 0))
             next = n;
     f->survey = next ? SURVEY_RUNS : SURVEY_DONE;
     if (!next)

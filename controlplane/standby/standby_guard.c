@@ -103,8 +103,9 @@ bool standby_guard_finds_loss(const struct standby *s, const struct site_remote 
     memset(b.slots, 0xff, sizeof(b.slots));
     if (node->breaks.len == 0)
         return break_is_loss(s, node, &b, slots);
+    bool primary = node->list.count == 0 || node->list.nodes[node->list.myself].primary;
     for (struct slice rest = node->breaks; site_break_take(&rest, &b);)
-        if (break_is_loss(s, node, &b, slots))
+        if ((b.adoption || primary) && break_is_loss(s, node, &b, slots))
             return true;
     return false;
 }

@@ -23,6 +23,19 @@ static uint8_t state_of(const struct cluster_view *view, unsigned slot, uint8_t 
     return state;
 }
 
+static void adoption_note(struct standby_history *h, const uint64_t *slots, struct history_break b)
+{
+    if (h->load.at_us == 0 || standby_slots_first(slots) == SLOTS)
+        return;
+    if (!h->adoptions && !(h->adoptions = calloc(SLOTS, sizeof(*h->adoptions)))) {
+        h->load.at_us = 0; /* like a restarted node, it vouches for nothing before now */
+        return;
+    }
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (slots_have(slots, slot) && h->adoptions[slot].at_us <= b.at_us)
+            h->adoptions[slot] = b;
+}
+
 /* A replica does not see every migration, so it takes any slot of a working shard for migrated. */
 static void view_follow(struct standby *s, const struct cluster_view *view)
 {
@@ -41,17 +54,13 @@ static void view_follow(struct standby *s, const struct cluster_view *view)
         if (imported || !(before & ORPHANED))
             adoption.keys += s->host.slot_key_count(s->host.arg, slot);
     }
+    /* A drained primary joins another shard, and the resync will replace its load. */
+    if (h->primary && h->load.keys == 0 && strcmp(h->shard_id, view->shard_id) != 0)
+        adoption_note(h, h->loaded, h->load);
+    memcpy(h->shard_id, view->shard_id, sizeof(h->shard_id));
     h->primary = view->primary;
     h->view_version = view->version;
-    if (h->load.at_us == 0 || standby_slots_first(adopted) == SLOTS)
-        return;
-    if (!h->adoptions && !(h->adoptions = calloc(SLOTS, sizeof(*h->adoptions)))) {
-        h->load.at_us = 0; /* like a restarted node, it vouches for nothing before now */
-        return;
-    }
-    for (unsigned slot = 0; slot < SLOTS; slot++)
-        if (slots_have(adopted, slot))
-            h->adoptions[slot] = adoption;
+    adoption_note(h, adopted, adoption);
 }
 
 void standby_history_follow(struct standby *s)

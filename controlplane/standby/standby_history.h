@@ -24,6 +24,7 @@ struct standby_history {
     struct history_break load, *adoptions; /* [SLOTS], or NULL */
     uint64_t loads, loaded[SLOTS / 64];
     uint64_t view_version;
+    char shard_id[NODE_ID_SIZE];
     bool primary;
     uint8_t states[SLOTS]; /* in that view */
 
