@@ -137,17 +137,21 @@ static int digest_order(const void *a, const void *b)
 }
 
 /* Each family has two numbers. The lengths of the strings select each of XXH3's algorithms. */
-#define FAMILIES(X)                                                                      \
-    X("SET k %x%x")                                                                      \
-    X("SET k 1%x%x") X("SET k %x00%x") X("SET k %04x%04x") X("SET k %06x%06x")           \
-        X("SET k %032x%032x") X("SET k %080x%080x") X("SET k %0200x%0200x")              \
-            X("SET k %x PXAT 41024448000%02u") X("RPUSH k %x %x") X("RPUSH k 10%x 10%x") \
-                X("RPUSH k %x%x") X("SADD k %u 1%02u") X("SADD k a%x b%x")               \
-                    X("SADD k a000%x b000%x") X("HSET k %x %x") X("HSET k a %x b %x")    \
-                        X("ZADD k %u %x") X("ZADD k %u a %u b")                          \
-                            X("HSET k f %x\r\nHPEXPIREAT k 41024448000%02u FIELDS 1 f")  \
-                                X("XADD k 1%u-%u f v") X("XADD k 1-1 %x %x")             \
-                                    X("JSON.SET k $ [%u,%u]")
+// clang-format off
+#define FAMILIES(X) \
+    X("SET k %x%x") X("SET k 1%x%x") \
+    X("SET k %x00%x") X("SET k %04x%04x") \
+    X("SET k %06x%06x") X("SET k %032x%032x") \
+    X("SET k %080x%080x") X("SET k %0200x%0200x") \
+    X("SET k %x PXAT 41024448000%02u") X("RPUSH k %x %x") \
+    X("RPUSH k 10%x 10%x") X("RPUSH k %x%x") \
+    X("SADD k %u 1%02u") X("SADD k a%x b%x") \
+    X("SADD k a000%x b000%x") X("HSET k %x %x") \
+    X("HSET k a %x b %x") X("ZADD k %u %x") \
+    X("ZADD k %u a %u b") X("HSET k f %x\r\nHPEXPIREAT k 41024448000%02u FIELDS 1 f") \
+    X("XADD k 1%u-%u f v") X("XADD k 1-1 %x %x") \
+    X("JSON.SET k $ [%u,%u]")
+// clang-format on
 
 static void similar_keys_have_different_digests(void **state)
 {
