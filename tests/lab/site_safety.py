@@ -137,16 +137,40 @@ def open_move():
     expect("GET", target.call("GET", "key"), b"answered")
 
 
-def missed_removal():
-    """The survivor's bus is cut while the primary removes another replica, and it crashes after the next write."""
-    primary, stale, arbiter = site(*DURABLE)
-    survivor = NODES[3]
-    boot(survivor, *DURABLE)
-    ok(survivor, "CLUSTER", "MEET", primary.host, primary.port)
-    await_reply(survivor, b"OK", "CLUSTER", "REPLICATE", primary.id())
-    await_reply(survivor, b"sync_replication_replicas:2", "INFO", "replication")
+def three_copies(*directives):
+    """Returns a site and a third member of its shard, which has the directives and is no voter."""
+    primary, replica, arbiter = site(*DURABLE)
+    third = NODES[3]
+    boot(third, *DURABLE, *directives)
+    ok(third, "CLUSTER", "MEET", primary.host, primary.port)
+    await_reply(third, b"OK", "CLUSTER", "REPLICATE", primary.id())
+    await_reply(third, b"sync_replication_replicas:2", "INFO", "replication")
     ok(primary, "SET", "key", "old")
     time.sleep(2)
+    return primary, replica, arbiter, third
+
+
+def both_removed():
+    """Neither survivor learns that it has left the in-sync set, but one still receives the next write."""
+    forbidden = "cluster-replica-no-failover yes"
+    for ending, directive in ("kill", ""), ("stop", ""), ("kill", forbidden), (None, forbidden):
+        primary, stale, arbiter, survivor = three_copies(directive)
+        with partition.dropping("bus", [([1, 3], [4])], *partition.BUS), partition.dropping("cut", [([1, 3], [2])]):
+            ok(primary, "SET", "key", "answered")
+            primary.kill()
+            arbiter.kill()
+            if ending:
+                getattr(survivor, ending)()
+                survivor.start()
+            time.sleep(4)
+            await_reply(stale, b"OK", "CLUSTER", "VOTERS", "ACCEPT-LOSS")
+            await_reply(survivor, b"answered", "GET", "key")
+        survivor.kill()
+
+
+def missed_removal():
+    """The survivor's bus is cut while the primary removes another replica, and it crashes after the next write."""
+    primary, stale, arbiter, survivor = three_copies()
     writer = threading.Thread(target=ok, args=(primary, "SET", "key", "answered"))
     with partition.dropping("bus", [([1, 3], [4])], *partition.BUS):
         stale.kill()
@@ -195,4 +219,4 @@ def repeated_command():
 
 
 run_cases(firewall, unfit_successor, full_arbiter, named_dead_arbiter, second_site, restart_across_cut, stale_flag,
-          reset_arbiter, open_move, missed_removal, simultaneous_commands, repeated_command)
+          reset_arbiter, open_move, both_removed, missed_removal, simultaneous_commands, repeated_command)

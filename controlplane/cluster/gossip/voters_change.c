@@ -105,6 +105,8 @@ static void record_take(struct cluster *c, const struct voter_record *record)
     c->voters.appointed &= node_is_survivor(c, c->self);
     if (node_is_survivor(c, c->self))
         survivor_prevail(c);
+    if (cluster_voters_forced(c))
+        sync_compare_reset(c);
     ballot_postpone(c);
     record_log(c);
     cluster_probe_unsettle(c);

@@ -16,7 +16,7 @@ static bool data_is_old(const struct cluster *c)
 enum lead_verdict lead_verdict(const struct cluster *c, enum lead_way way)
 {
     bool primary = node_is_primary(c->self), automatic = way == LEAD_BY_ELECTION && !primary;
-    if (automatic && c->config.replica_no_failover)
+    if (automatic && c->config.replica_no_failover && !sync_compare_must_lead(c))
         return LEAD_FORBIDDEN;
     /* Its final snapshot would not prove the data of a primary, which may be the only member. */
     if (automatic && c->replication.shuts_down)

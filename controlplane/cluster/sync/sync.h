@@ -119,6 +119,13 @@ static inline bool sync_same_id(const char *a, const char *b)
  * another member is ahead. */
 bool sync_defers(const struct cluster *c);
 
+/* ---- sync_compare.c ---- */
+/* Forgets the other members' offsets, so that they are queried again. */
+void sync_compare_reset(struct cluster *c);
+/* Returns true if, after CLUSTER VOTERS ACCEPT-LOSS, all members that would lead by themselves are
+ * behind this one. They wait for it, so it must ignore cluster-replica-no-failover. */
+bool sync_compare_must_lead(const struct cluster *c);
+
 /* ---- sync_spread.c ---- */
 /* This node's link to n is up. */
 void sync_on_linked(struct cluster *c, struct cluster_node *n);
