@@ -468,6 +468,9 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
         has_written(run) ? NULL : admit_within(&call, run->script->flags & SCRIPT_ALLOW_OOM);
     if (refused)
         return reject(run, L, command, refused);
+    if (likely_false(call.worker->write_limits & WRITES_STALLED) && command->flags & CMD_WRITE &&
+        !run->call->paced && work_awaits_disk(run->call))
+        restart_with_whole_keyspace(run, L);
     if (!run->call->paced && is_long(&call))
         switch_to_time_slices(run, L, &call);
     claim_keys_or_end(run, L, &call);

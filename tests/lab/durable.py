@@ -115,6 +115,32 @@ def stalled():
         expect("the later write", reply(later, 0.5), b"OK" if fault == "hang_disk" else HELD)
 
 
+def undeclared_writes():
+    """During a stall, writes without the write flag wait too, and run once. Scripts that only read are answered."""
+    incr = "if ARGV[1] then for i = 1, ARGV[1] do end; redis.call('PUBLISH', 'c', 1); return redis.pcall('INCR', KEYS[1]) end; return 0"
+    boot(NODE, *ALWAYS, "lcores 1")
+    sha = NODE.call("SCRIPT", "LOAD", incr)
+    NODE.pipeline([("SET", "calm", 1), ("PFADD", "{calm}hll", "a"), ("EVAL", incr, 1, "{calm}n")])
+    subscriber = prepared(NODE, "SUBSCRIBE c")
+    with disk(NODE, "hang_syncs"):
+        held = {"SET": send(NODE, "SET k 1")}
+        time.sleep(1)
+        for name, commands in {"EVAL": [("EVAL", incr, 1, "{calm}n", 0)], "EVALSHA": [("EVALSHA", sha, 1, "{calm}n", 0)],
+                               "time-sliced": [("EVAL", incr, 1, "{calm}n", 100000)],
+                               "first run": [("EVAL", incr + " ", 1, "{calm}n", 0)],
+                               "EXEC": ["MULTI", ("EVAL", incr, 1, "{calm}n", 0), "EXEC"]}.items():
+            held[name] = send(NODE, *commands)
+            if name == "EXEC":
+                held[name].read()
+            all_held(held)
+            expect("GET after " + name, reply(send(NODE, "GET calm"), 0.1), b"1")
+        for read, value in (("EVAL", incr, 1, "{calm}n"), 0), ("PFCOUNT {calm}hll", 1), ("GET calm", b"1"):
+            expect(read, reply(send(NODE, read), 0.1), value)
+    all_answered(held)
+    expect("the runs", NODE.call("GET", "{calm}n"), b"5")
+    expect("their messages", [reply(subscriber, 0.1) != HELD for _ in range(6)], [True] * 5 + [False])
+
+
 def impatient_clients():
     """Readers and writers that time out and reconnect leave connections for others."""
     boot(NODE, *ALWAYS, "maxclients 20")
@@ -197,6 +223,7 @@ def endless_script():
     script = send(NODE, ("EVAL", "redis.call('FLUSHALL'); while true do end", 0))
     time.sleep(0.005)
     expect("a write during the script", reply(send(NODE, "SET k 1"), 0.3)[:4], b"BUSY")
+    expect("FUNCTION STATS is held", reply(send(NODE, "FUNCTION STATS"), 0.05) == HELD, False)
     NODE.kill()
     script.close()
 
@@ -263,5 +290,5 @@ def write_before_reply():
     all_answered(held)
 
 
-run_cases(observers, kinds_of_writes, full_resync, stalled, impatient_clients, operator, muted, migrated, demoted,
-          full_replica, endless_script, power_cuts, overlapping_syncs, write_before_reply)
+run_cases(observers, kinds_of_writes, full_resync, stalled, undeclared_writes, impatient_clients, operator, muted,
+          migrated, demoted, full_replica, endless_script, power_cuts, overlapping_syncs, write_before_reply)

@@ -232,7 +232,9 @@ static struct entry *pfcount_build(struct call *c, const struct entry *old, void
         reply_error(c->reply, corrupt);
         return NULL;
     }
-    if (admit_only_reads(c)) { /* a replica's bytes must stay equal to its primary's */
+    /* A replica's bytes must stay equal to its primary's. While the disk is stalled, the change
+     * would make the reads of this slot wait. */
+    if (admit_only_reads(c) || (c->worker->write_limits & WRITES_STALLED && !call_is_applied(c))) {
         reply_i64(c->reply, (int64_t)*count);
         return NULL;
     }

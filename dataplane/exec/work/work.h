@@ -29,7 +29,12 @@ struct lent *call_lend(const struct call *c, struct slice value);
  * turn (admin_ask.h). */
 struct admin_request **work_early_request(struct work *w);
 
-/* For dispatch: takes over a call that needs a claim, and parks its client. */
+/* Returns true if the disk is stalled and the call may write without having declared it, as a
+ * script without a shebang does. It may read under locks, but must stop and request a claim
+ * before its first write, which would make the reads of that slot wait. */
+bool work_awaits_disk(const struct call *c);
+/* For dispatch: takes over a call that needs a claim, and parks its client. If work_awaits_disk(),
+ * it postpones the command instead, which is no longer possible under a claim. */
 void work_start(struct call *c);
 /* Returns the BUSY error if a script has exceeded busy-reply-threshold, otherwise NULL. Any
  * thread. */
@@ -53,8 +58,9 @@ struct call_stack {
     struct work *work; /* set by call_may_continue() */
 };
 /* [locked] Called on that fiber before it first yields; claims the locked keys, or their whole
- * slots. Returns false if a conflicting claim has been granted, if FLUSHALL has run, or when out of
- * memory. The handler must then undo its changes and finish with CALL_NEEDS_CLAIM. */
+ * slots. Returns false if a conflicting claim has been granted, if FLUSHALL has run, if
+ * work_awaits_disk(), or when out of memory. The handler must then undo its changes and finish with
+ * CALL_NEEDS_CLAIM. */
 bool call_may_continue(struct call *c, bool slots);
 /* [locked] For dispatch: takes over a call that returned CALL_CONTINUES and has set
  * worker->exec->stack. */

@@ -199,8 +199,25 @@ static bool work_run_inline(struct work *w)
     return false;
 }
 
+bool work_awaits_disk(const struct call *c)
+{
+    const struct session *s = c->session;
+    /* After a disk error, the write itself is refused. */
+    const unsigned limits = WRITES_STALLED | WRITES_UNWRITTEN | WRITES_REFUSED;
+    if (likely_true((c->worker->write_limits & limits) != WRITES_STALLED) ||
+        s->flags & SESSION_PRIMARY || !repl_is_on(c->worker))
+        return false;
+    if (c->command->flags & CMD_EXEC)
+        return s->flags & SESSION_MULTI && s->transaction->command_flags & CMD_MAY_REPLICATE;
+    return c->command->acl & ACL_SCRIPTING && call_flags(c) & CMD_MAY_REPLICATE;
+}
+
 void work_start(struct call *c)
 {
+    if (work_awaits_disk(c)) {
+        session_pause(c->session);
+        return;
+    }
     struct work *w = work_new(c);
     if (!w) {
         work_refuse(c, REPLY_OOM);
@@ -304,7 +321,7 @@ static struct claim *claim_locked_keys(struct call *c, bool slots)
 /* Everything that work_take_over() needs is allocated here, where the call can still be undone. */
 bool call_may_continue(struct call *c, bool slots)
 {
-    struct claim *claim = claim_locked_keys(c, slots);
+    struct claim *claim = work_awaits_disk(c) ? NULL : claim_locked_keys(c, slots);
     if (!claim)
         return false;
     struct work *w = calloc(1, sizeof(*w));
