@@ -4,6 +4,7 @@ import shutil
 import time
 
 from cluster import expect, key_slot, ok, within
+from cluster_cli import AT_RISK, run
 from held import CLOSED, HELD, all_answered, all_held, disk, field, prepared, reply, send
 from sites import DURABLE, await_reply, is_primary, run_cases, site
 
@@ -135,4 +136,44 @@ def successor_without_base():
     await_reply(replica, b"OK", "SET", "k", "newer")
 
 
-run_cases(overlap, replica_is_ahead, handover, no_successor, empty_successor, successor_without_base, moving_slot)
+def table_requests(rows, key):
+    """Yields the name, the flags, whether it has keys, and a request of the least length for each row of COMMAND."""
+    for name, arity, flags, first_key, *_, subcommands in rows:
+        words = name.decode().split("|")
+        words += [key if i == first_key else 1 for i in range(len(words), abs(arity))]
+        yield from table_requests(subcommands, key)
+        if not subcommands:
+            yield name.decode(), set(flags), first_key > 0 or b"movablekeys" in flags, words
+
+
+def command_table():
+    """During a stall, no command stops the reads of another slot, and only those that show data wait."""
+    primary, replica = pair(*ALWAYS, "cluster-replica-no-failover yes")
+    requests = list(table_requests(primary.call("COMMAND"), "calm"))
+    waiting = set()
+    with disk(primary, "hang_syncs"):
+        held = {"DEL": send(primary, "DEL k")}
+        time.sleep(1)
+        for name, flags, has_keys, words in requests:
+            if b"admin" in flags or name in ("exec", "lolwut", "wait", "waitaof"):
+                continue
+            client = send(primary, words)
+            if reply(client, 0.02) == HELD and not has_keys and b"write" not in flags:
+                waiting.add(name)
+            expect("GET after " + name, reply(send(primary, "GET calm"), 0.1), b"1")
+            client.close()
+        expect("commands without keys that wait", waiting,
+               {"dbsize", "keys", "scan", "randomkey", "cluster|countkeysinslot", "cluster|getkeysinslot",
+                "cluster|slot-stats", "function|list", "function|dump", "function|stats", "memory|stats"})
+        for command in ("CONFIG GET hz", "CONFIG SET hz 10", "CLUSTER FAILOVER", "FAILOVER ABORT", "REPLICAOF NO ONE", "ROLE",
+                        "REPLCONF capa eof", "CLIENT LIST", "CLUSTER VOTERS", "CLUSTER SYNC STATUS", "SLOWLOG GET",
+                        "LATENCY LATEST", "DEBUG SLEEP 0"):
+            expect(command + " is held", reply(send(primary, command), 0.1) == HELD, False)
+        run("check", replica, code=AT_RISK, shows=["replica-no-failover"])
+        held.update({command: send(primary, command) for command in ("DEBUG DIGEST", "DEBUG OBJECT k")})
+        all_held(held)
+    all_answered(held)
+
+
+run_cases(command_table, overlap, replica_is_ahead, handover, no_successor, empty_successor, successor_without_base,
+          moving_slot)

@@ -8,7 +8,6 @@
 #include "cluster_view.h"
 #include "families.h"
 #include "feed.h"
-#include "gate.h"
 #include "hash_slots.h"
 #include "import.h"
 #include "keyhash.h"
@@ -176,7 +175,6 @@ void cmd_cluster_getkeysinslot(struct call *c)
         reply_error(c->reply, "ERR Invalid slot or number of keys");
         return;
     }
-    gate_reveals_keys(c->worker);
     struct ks_hash_slot_scan scan = {c->database, (uint16_t)slot, 0};
     struct ks_database in = c->ks->databases[c->database];
     uint64_t stored = visible_keys(c, scan.hash_slot);

@@ -13,6 +13,7 @@
 #include "debug_tests.h"
 #include "digest.h"
 #include "families.h"
+#include "gate.h"
 #include "job.h"
 #include "log.h"
 #include "numbers.h"
@@ -388,24 +389,25 @@ static const struct {
     const char *name;
     void (*run)(struct call *c);
     uint32_t argc_min, argc_max;
+    enum command_reveals reveals; /* replaces that of the row of DEBUG */
 } debug_commands[] = {
-    {"help", debug_help, 2, 2},
-    {"sleep", debug_sleep, 3, 3},
-    {"object", debug_object, 3, 4},
-    {"populate", debug_populate, 3, 5},
-    {"digest", debug_digest, 2, 2},
-    {"digest-value", debug_digest_value, 2, UINT32_MAX},
-    {"set-active-expire", debug_set_active_expire, 3, 3},
-    {"loadaof", debug_loadaof, 2, 2},
-    {"log", debug_log, 3, 3},
-    {"error", debug_error, 3, 3},
-    {"peer", debug_peer, 4, 4},
-    {"protocol", debug_protocol, 3, 3},
-    {"htstats-key", debug_htstats_key, 3, 4},
-    {"quicklist-packed-threshold", debug_packed_threshold, 3, 3},
-    {"replybuffer", debug_reply_buffer, 4, 4},
-    {"pause-cron", debug_pause_cron, 3, 3},
-    {"reload", debug_reload, 2, 3},
+    {"help", debug_help, 2, 2, REVEALS_NOTHING},
+    {"sleep", debug_sleep, 3, 3, REVEALS_NOTHING},
+    {"object", debug_object, 3, 4, REVEALS_DEFAULT},
+    {"populate", debug_populate, 3, 5, REVEALS_DEFAULT},
+    {"digest", debug_digest, 2, 2, REVEALS_DEFAULT},
+    {"digest-value", debug_digest_value, 2, UINT32_MAX, REVEALS_DEFAULT},
+    {"set-active-expire", debug_set_active_expire, 3, 3, REVEALS_NOTHING},
+    {"loadaof", debug_loadaof, 2, 2, REVEALS_NOTHING},
+    {"log", debug_log, 3, 3, REVEALS_NOTHING},
+    {"error", debug_error, 3, 3, REVEALS_NOTHING},
+    {"peer", debug_peer, 4, 4, REVEALS_NOTHING},
+    {"protocol", debug_protocol, 3, 3, REVEALS_NOTHING},
+    {"htstats-key", debug_htstats_key, 3, 4, REVEALS_DEFAULT},
+    {"quicklist-packed-threshold", debug_packed_threshold, 3, 3, REVEALS_NOTHING},
+    {"replybuffer", debug_reply_buffer, 4, 4, REVEALS_NOTHING},
+    {"pause-cron", debug_pause_cron, 3, 3, REVEALS_NOTHING},
+    {"reload", debug_reload, 2, 3, REVEALS_NOTHING},
 };
 
 /* No argument is declared as one, and DIGEST and POPULATE have many. */
@@ -426,6 +428,8 @@ void cmd_debug(struct call *c)
     for (unsigned i = 0; i < count_of(debug_commands); i++) {
         if (slice_equal_word(c->argv[1], debug_commands[i].name) &&
             c->argc >= debug_commands[i].argc_min && c->argc <= debug_commands[i].argc_max) {
+            if (debug_commands[i].reveals != REVEALS_NOTHING)
+                gate_reveals_keys(c->worker);
             debug_commands[i].run(c);
             return;
         }

@@ -224,6 +224,14 @@ enum command_undo_log {
     UNDO_LOG_POSITIVE_TTL,  /* any other TTL deletes the key */
 };
 
+/* What a command's reply may show, and therefore waits for in the reply gate (gate.h). */
+enum command_reveals {
+    REVEALS_DEFAULT,   /* its keys, or any change if it has none */
+    REVEALS_NOTHING,   /* exempt: it is answered while the disk or a replica stalls */
+    REVEALS_FUNCTIONS, /* the function libraries */
+    REVEALS_SCRIPTS,   /* the script cache, which only synchronous replication logs */
+};
+
 struct command_stats;
 
 struct command {
@@ -236,6 +244,7 @@ struct command {
     uint8_t channels;  /* enum command_channels */
     uint8_t databases; /* enum command_databases */
     uint8_t undo_log;  /* enum command_undo_log */
+    uint8_t reveals;   /* enum command_reveals */
     struct key_spec keys[KEY_SPECS_MAX];
     /* As command_keys(), where the specifications cannot describe it; NULL: they can. All keys are
      * then written. */

@@ -80,7 +80,7 @@ enum gate_verdict {
 /* Notes what the command reveals. flags are its own, or those of its transaction. For GATE_REFUSE,
  * *error is the reply. */
 enum gate_verdict gate_admit(const struct call *c, uint32_t flags, const char **error);
-/* The running command reveals which keys exist, although it is refused or has no such flag. */
+/* The running command reveals which keys exist, although it is refused or its row exempts it. */
 void gate_reveals_keys(struct worker *w);
 /* The admitted command is refused after all, so its reply need not wait. */
 void gate_reveals_nothing(const struct session *s);

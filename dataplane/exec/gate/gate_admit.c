@@ -1,5 +1,4 @@
 /* What a command reveals, and whether the policy refuses it. */
-#include <string.h>
 #include "gate_private.h"
 #include "hash_slots.h"
 #include "park.h"
@@ -36,42 +35,62 @@ const char *gate_write_refusal(const struct worker *w)
 
 /* ---- what a command reveals ---- */
 
-static bool shows_functions(const struct command *command)
+/* Returns true if the command only reports on the data, as CLUSTER COUNTKEYSINSLOT does. Its reply
+ * waits like that of a read, but the policy never refuses it. */
+static bool is_report(const struct command *command)
 {
-    return strcmp(command->full_name, "function|list") == 0 ||
-           strcmp(command->full_name, "function|dump") == 0;
+    return command->reveals == REVEALS_DEFAULT &&
+           !(command->flags & (CMD_READONLY | CMD_WRITE | CMD_MAY_REPLICATE | CMD_EXEC));
 }
 
-/* Their changes enter the log only after the command (commands/scripts/script_log.h). */
-static bool shows_scripts(const struct command *command)
+/* Operators need reports from a node that cannot commit, because it lacks a term or a lease. */
+static bool reports_wait(const struct worker *w)
 {
-    return strncmp(command->full_name, "script|", 7) == 0 && strcmp(command->name, "kill") != 0 &&
-           strcmp(command->name, "help") != 0;
+    const struct gate *g = w->exec->gate;
+    if (sync_refuses_reads(g->policy.refusal))
+        return false;
+    return g->aof == AOF_HOLD_SYNCED ||
+           (g->policy.holds &&
+            w->now_us <
+                atomic_load_explicit(&w->node->cluster->sync_lease_until_us, memory_order_relaxed));
 }
 
-/* Never returns SCOPE_SLOT, which depends on the arguments. */
+/* Returns true if every dependency includes the end of a busy script, as after its FLUSHALL. */
+static bool awaits_busy_script(const struct worker *w)
+{
+    return repl_is_changing_everything(w->repl->log) &&
+           atomic_load_explicit(&w->node->exec->busy_scripts, memory_order_relaxed) > 0;
+}
+
+/* Never returns SCOPE_SLOT, which depends on the arguments. Changes of the script cache enter the
+ * log only after their command (commands/scripts/script_log.h), so they are unplaced. */
 static enum reply_scope scope_of(const struct command *command)
 {
-    bool has_keys = command->keys[0].begin != 0;
-    if (!has_keys &&
-        (command->flags & CMD_READONLY || (command->acl & ACL_SCRIPTING && shows_scripts(command))))
-        return SCOPE_UNPLACED;
-    if (command->flags & (CMD_READONLY | CMD_WRITE | CMD_EXEC) ||
-        (command->acl & ACL_SCRIPTING && (has_keys || shows_functions(command))))
+    if (command->reveals == REVEALS_NOTHING)
+        return SCOPE_NOTHING;
+    if (command->keys[0].begin != 0 || command->reveals == REVEALS_FUNCTIONS ||
+        command->flags & (CMD_WRITE | CMD_EXEC | CMD_ALLOW_BUSY))
         return SCOPE_LOG;
-    return SCOPE_NOTHING;
+    return SCOPE_UNPLACED;
+}
+
+static bool is_exempt_now(const struct worker *w, const struct command *command)
+{
+    const struct sync_policy *policy = &w->exec->gate->policy;
+    if (command->reveals == REVEALS_SCRIPTS)
+        return !policy->holds && !policy->refusal;
+    return is_report(command) &&
+           (!reports_wait(w) || (command->flags & CMD_ALLOW_BUSY && awaits_busy_script(w)));
 }
 
 struct reply_source gate_source_of(const struct worker *w, const struct command *command)
 {
     const struct gate *g = w->exec->gate;
-    /* Only synchronous replication logs the script cache. */
-    if (!command || (command->acl & ACL_SCRIPTING && !g->policy.holds && !g->policy.refusal &&
-                     shows_scripts(command)))
+    if (!command || is_exempt_now(w, command))
         return (struct reply_source){0};
     return (struct reply_source){.scope = (uint8_t)scope_of(command),
                                  .refusal = (uint8_t)g->policy.refusal,
-                                 .writes = !(command->flags & CMD_READONLY),
+                                 .writes = !(command->flags & CMD_READONLY) && !is_report(command),
                                  .hidden = g->hidden,
                                  .hidden_lost = g->hidden_lost};
 }

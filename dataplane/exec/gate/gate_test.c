@@ -66,6 +66,44 @@ static void test_reads_of_an_uncommitted_write_wait(void **state)
     expect_held(other, "GET a\r\n", NIL);
 }
 
+/* A row with a data flag is never exempt. A row without keys waits unless it is exempt. */
+static void row_check(const struct command *row, const char *parent)
+{
+    char request[128];
+    for (const struct command *sub = row->subcommands; sub && sub->name; sub++)
+        row_check(sub, row->name);
+    if (row->reveals == REVEALS_NOTHING)
+        assert_int_equal(row->flags & (CMD_READONLY | CMD_WRITE | CMD_EXEC), 0);
+    if (!row->handler || row->reveals == REVEALS_NOTHING || row->keys[0].begin != 0 ||
+        row->flags & CMD_WRITE)
+        return;
+    int arguments = abs(row->arity) - (parent[0] ? 2 : 1);
+    snprintf(request, sizeof(request), "%s %s%.*s\r\n", parent, row->name, 2 * arguments,
+             " 1 1 1 1");
+    TEST_SAYS(client, "SET a 1\r\n", "");
+    send_text(other, request);
+    if (test_replies(other, NULL)[0] != '\0')
+        fail_msg("%s has not waited", row->full_name);
+    commit();
+    REPLIES(client, OK);
+    assert_true(test_replies(other, NULL)[0] != '\0');
+}
+
+static void test_command_table(void **state)
+{
+    for (unsigned i = 0; i < command_count(); i++)
+        row_check(command_at(i), "");
+}
+
+static void test_reports_need_no_lease_or_term(void **state)
+{
+    lease_set(0);
+    TEST_SAYS(other, "CLUSTER COUNTKEYSINSLOT 1\r\n", ":0\r\n");
+    policy->refusal = SYNC_REFUSAL_NO_TERM;
+    lease_set(UINT64_MAX);
+    TEST_SAYS(other, "CLUSTER COUNTKEYSINSLOT 1\r\n", ":0\r\n");
+}
+
 /* These are placed in the log at their end. */
 static void test_reads_after_late_units_wait(void **state)
 {
@@ -455,6 +493,8 @@ int main(void)
         GATED_TEST(test_run_of_gets_without_memory),
         GATED_TEST(test_order),
         GATED_TEST(test_commands_without_data_do_not_wait),
+        GATED_TEST(test_command_table),
+        GATED_TEST(test_reports_need_no_lease_or_term),
         GATED_TEST(test_lease),
         GATED_TEST(test_lease_is_checked_after_the_command),
         GATED_TEST(test_blocking),
