@@ -11,6 +11,7 @@ from history import APPEND, FAILED, OK, READ, History, Operation
 ANOMALIES = {
     "lost": "acknowledged, but not in the final list",
     "lost_confirmed": "lost, although WAIT had confirmed it for every replica",
+    "lost_unreplaced": "lost, although the node that acknowledged it kept its slot until the end of the episode",
     "emptied": "on every replica before the first fault, but missing from a later read",
     "dirty": "returned by a read, but not in the final list",
     "stale": "in the final list, but missing from a read that started after it was acknowledged or read",
@@ -90,6 +91,23 @@ def _check_key(key, operations, final):
         yield from _check_against_final(read, appends, places, since)
 
 
+def _tag(operation):
+    return operation.key.partition("}")[0]
+
+
+def _lost_unreplaced(history, lost):
+    """A failover excuses the last writes of the primary that it replaces, but not those of its successor."""
+    answered = defaultdict(list)
+    for operation in history.operations:
+        if operation.outcome == OK and operation.node:
+            answered[_tag(operation)].append(operation)
+    for operations in answered.values():
+        for append in (o for o in operations if o.kind == APPEND and (o.key, o.values[0]) in lost):
+            end = min((o.end for o in operations if o.checkpoint and o.start >= append.start), default=math.inf)
+            if all(o.node == append.node for o in operations if append.start < o.end <= end):
+                yield append.key, append.values[0]
+
+
 def check(history):
     """Returns for each name in ANOMALIES the set of (key, value) pairs that show it."""
     by_key = defaultdict(list)
@@ -99,6 +117,7 @@ def check(history):
     for key in by_key.keys() | history.final.keys():
         for name, value in _check_key(key, by_key[key], history.final.get(key, [])):
             found[name].add((key, value))
+    found["lost_unreplaced"].update(_lost_unreplaced(history, found["lost"]))
     return found
 
 

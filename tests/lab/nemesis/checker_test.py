@@ -77,6 +77,15 @@ class CheckerTest(unittest.TestCase):
         history = [append(1, 0, 1), append(2, 2, 3, confirmed=True), append(3, 4, 5)]
         self.assertEqual(anomalies(history, [3]), {"lost": [1, 2], "lost_confirmed": [2]})
 
+    def test_failover_excuses_only_the_old_primary(self):
+        history = [append(1, 0, 1, node=1), append(2, 2, 3, node=2), append(3, 4, 5, node=2, checkpoint=True)]
+        self.assertEqual(anomalies(history, [2, 3]), {"lost": [1]})
+        self.assertEqual(anomalies(history, [3]), {"lost": [1, 2], "lost_unreplaced": [2]})
+
+    def test_failover_excuses_no_earlier_episode(self):
+        history = [append(1, 0, 1, node=1), append(2, 2, 3, node=1, checkpoint=True), append(3, 4, 5, node=2)]
+        self.assertEqual(anomalies(history, [3]), {"lost": [1, 2], "lost_unreplaced": [1, 2]})
+
     def test_key_without_a_final_list_is_lost(self):
         self.assertEqual(anomalies([append(1, 0, 1, key="other")], []), {"lost": [1]})
 

@@ -221,7 +221,7 @@ class Workload:
         if not all(thread.is_alive() for thread in self.threads):
             raise Failed("a client has ended with an exception")
         for tag in self.tags:
-            self._confirmed_append(lambda t=tag: self._key(t, 1))
+            self._confirmed_append(lambda t=tag: self._key(t, 1)).checkpoint = True
 
     def probe(self, tag, lost):
         """Raises unless a node other than the lost ones accepts a write with this tag and answers a read."""

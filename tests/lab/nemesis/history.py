@@ -17,6 +17,7 @@ class Operation:
     values: list  # the one number of an append; the list that a read returned
     confirmed: bool = False  # WAIT reported that every replica has this append
     baseline: bool = False  # every replica had this append before the first fault
+    checkpoint: bool = False  # a confirmed append to a converged cluster, which ends an episode for its hash tag
     node: int = 0  # the node that was tried last
     error: str = ""
 

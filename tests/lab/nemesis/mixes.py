@@ -5,6 +5,8 @@ from checker import ANOMALIES
 
 # Asynchronous replication may drop the end of a list, but it never corrupts one.
 INTEGRITY = ("duplicate", "invented", "reordered")
+# A failover loses only the last writes of the primary that it replaces.
+FAILOVER = INTEGRITY + ("emptied", "lost_unreplaced")
 
 # Nodes stay in their shards, and a replica remains electable however long a busy machine has delayed it.
 # A partition can drop the RST of an aborted connection. Keepalive must end it before with_lab's leak check gives up.
@@ -40,17 +42,17 @@ MIXES = {
     "durable": Mix(("kill", "pause", "partition"), 3, 2,
                    ("appendonly yes", "appendfsync always", "cluster-replica-no-failover yes"), tuple(ANOMALIES)),
     # A node that has lost its files never takes the other copies with it.
-    "wipe": Mix(("wipe",), 1, 3, ("appendonly yes",), INTEGRITY + ("emptied", "lost_confirmed")),
+    "wipe": Mix(("wipe",), 1, 3, ("appendonly yes",), FAILOVER + ("lost_confirmed",)),
     # Whichever node fails during an atomic migration, the slot ends with one owner, which has the confirmed writes.
     "moving": Mix(("kill", "pause", "partition", "failover"), 1, 1, ("appendonly yes", "appendfsync always"),
-                  INTEGRITY + ("emptied", "lost_confirmed"), constant=("atomic",)),
+                  FAILOVER + ("lost_confirmed",), constant=("atomic",)),
     # Neither kind of migration leaves confirmed writes on a primary alone.
     "stranded": Mix(("strand_keys", "strand_slot"), 1, 2,
                     ("appendonly yes", "migrate-replica-timeout 500", "cluster-replica-no-failover yes"),
-                    INTEGRITY + ("emptied", "lost_confirmed")),
+                    FAILOVER + ("lost_confirmed",)),
     # A failover loses the writes that the replica lacks. On the source of a key-by-key move, it can lose confirmed ones.
     "all": Mix(("kill", "pause", "partition", "wipe", "failover", "reshard"), 3, 2,
-               ("appendonly yes", "appendfsync always"), INTEGRITY + ("emptied",)),
+               ("appendonly yes", "appendfsync always"), FAILOVER),
     # With synchronous replication, no answered write or read is undone. A killed node keeps its data.
     "sync": Mix(("kill", "wipe", "pause", "partition", "depose", "failover", "atomic"), 3, 3,
                 ("sync-replication yes", "appendonly yes", "appendfsync always"), tuple(ANOMALIES), varied=True),
@@ -67,6 +69,6 @@ MIXES = {
                 ("sync-replication yes", "min-sync-replicas 0", *SITE_DIRECTIVES), tuple(ANOMALIES), slow=("forget",),
                 varied=True, site=True, alone=ONE_MACHINE + ("disaster",), pause_ms=100),
     # Without synchronous replication, service continues too, but a failover can lose writes.
-    "site_async": Mix(ONE_MACHINE + ("disaster", "failover", "voters"), 1, 4, SITE_DIRECTIVES, INTEGRITY + ("emptied",),
+    "site_async": Mix(ONE_MACHINE + ("disaster", "failover", "voters"), 1, 4, SITE_DIRECTIVES, FAILOVER,
                       site=True, pause_ms=100),
 }
