@@ -1,11 +1,12 @@
 #include "faults.h"
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
-#include "lists.h"
+#include "durable.h"
 
 #define OVERLAP_MAX 3
-#define WEIGHT_MAX 3
+#define WEIGHT_MAX 12
 
 struct rng fault_rng;
 /* In this episode. */
@@ -46,17 +47,16 @@ static void failover_allow(void)
         loss_allow(LOSES_ANYTHING);
 }
 
-/* A primary that returns with old data can make its replicas load that. */
-static void rollback_allow(const struct server *n)
+void rollback_allow(const struct server *n)
 {
-    if (is_clustered() || n == nodes)
+    if (node_may_lead(n))
         loss_allow(LOSES_ANYTHING);
 }
 
 static void crash_allow(const struct server *n)
 {
     failover_allow();
-    if (!has(always))
+    if (!has(always) || n->promised_since_ns == NEVER)
         rollback_allow(n);
 }
 
@@ -69,8 +69,22 @@ static bool may_crash(const struct server *n)
     return !n->lost_log || !has(always) || !has(sync);
 }
 
-static void kill_node(struct server *n, uint64_t ns)
+/* Often delays a crash until the node is replacing its files, which takes only milliseconds. */
+static void crash_aim(const struct server *n)
 {
+    struct client c = {0};
+    uint64_t changes = n->host->name_changes + 1 + below(4), end_ns = now_ns + 300 * MS;
+    if (below(3) > 0 || (!has(aof) && !has(rdb)))
+        return;
+    client_call(&c, n->host, has(aof) ? "BGREWRITEAOF" : "BGSAVE");
+    client_close(&c);
+    while (n->host->name_changes < changes && now_ns < end_ns)
+        sleep_ns(100 * US);
+}
+
+void kill_node(struct server *n, uint64_t ns)
+{
+    crash_aim(n);
     note("%s is killed for %.3f s", n->name, seconds(ns));
     if (has(aof) && has(written))
         failover_allow();
@@ -86,6 +100,7 @@ static void power_cut(struct server *n, uint64_t ns)
     struct server *hit[NODES_MAX] = {n};
     unsigned count = 1;
     uint64_t extent = has(sync) && !has(always) ? 3 : below(4);
+    crash_aim(n);
     each_node (other) {
         if (!other->busy && may_crash(other) &&
             (extent == 0 || (extent == 1 && other->domain == n->domain)))
@@ -113,7 +128,11 @@ static void stop(struct server *n)
         rollback_allow(n);
     if (!node_stop(n))
         fail("no shutdown", "%s is still running after SIGTERM", n->name);
-    if (process_status(n->process) != EXIT_SUCCESS)
+    if (process_status(n->process) == EXIT_SUCCESS)
+        durable_check_shutdown(n);
+    else if (n->may_exit)
+        crash_allow(n);
+    else
         fail("unexpected exit", "%s, with status %d", n->name, process_status(n->process));
 }
 
@@ -157,6 +176,7 @@ static void wipe(struct server *n, uint64_t ns)
         rollback_allow(n);
     failover_allow();
     process_kill(n->process);
+    n->files_replaced = true;
     disk_remove(n->host->disk, "/appendonlydir");
     disk_remove(n->host->disk, "/dump.rdb");
     sleep_ns(ns);
@@ -177,6 +197,7 @@ static void restore(struct server *n, uint64_t ns)
     failover_allow();
     rollback_allow(n);
     process_kill(n->process);
+    n->files_replaced = true;
     if (overwrites)
         disk_remove(backup, "/appendonlydir/appendonly.aof.incarnation");
     for (size_t i = 0; i < count_of(prefixes); i++) {
@@ -212,39 +233,26 @@ static void allocations_fail(struct server *n, uint64_t ns)
     n->host->allocation_fails_one_in = 0;
 }
 
-/* The first write that is acknowledged after the switch back makes the earlier ones durable. */
-static void fsync_relax(struct server *n, uint64_t ns)
+/* Each drop needs a partial resync, at any point of the stream. */
+static void links_drop(struct server *n, uint64_t ns)
 {
     struct client c = {0};
-    if (has(sync) || !n->was_primary)
-        return;
-    note("%s has appendfsync everysec for %.3f s", n->name, seconds(ns + 100 * MS));
-    bool ok = reply_is_good(client_call(&c, n->host, "CONFIG SET appendfsync everysec"));
-    sleep_ns(ns + 100 * MS);
-    while (!reply_is_good(client_call(&c, n->host, "CONFIG SET appendfsync always")) &&
-           node_is_running(n))
-        sleep_ns(10 * MS), ok = false;
+    for (uint64_t left = 1 + below(3); left > 0; left--) {
+        clients_rush(n);
+        sleep_ns(rng_magnitude(&fault_rng, 20 * MS));
+        note("%s drops its replication links", n->name);
+        client_call(&c, n->host, "CLIENT KILL TYPE %s",
+                    n->primary_until_ns == NEVER ? "replica" : "master");
+        sleep_ns(ns / 4);
+    }
     client_close(&c);
-    if (!ok || !lists_append_at(n))
-        loss_allow(LOSES_ANYTHING);
 }
 
-/* A promotion gives the replica another history, so it needs a full resync to follow again. */
-static void resync(struct server *n, uint64_t ns)
+static void rewrite(struct server *n, uint64_t ns)
 {
     struct client c = {0};
-    const struct server *upstream = node_upstream(n);
-    if (is_clustered() || upstream == NULL || upstream == n)
-        return;
-    note("%s is promoted, and then follows %s again", n->name, upstream->name);
-    client_call(&c, n->host, "REPLICAOF NO ONE");
-    if (below(4) > 0) /* with on-empty-db, only an empty replica resyncs by slot */
-        client_call(&c, n->host, "FLUSHALL");
-    while (!reply_is_good(client_call(&c, n->host, "REPLICAOF %s 6379", upstream->host->ip)) &&
-           node_is_running(n))
-        sleep_ns(10 * MS);
+    note("%s: BGREWRITEAOF: %s", n->name, reply_summary(client_call(&c, n->host, "BGREWRITEAOF")));
     client_close(&c);
-    sleep_ns(ns / 4);
 }
 
 /* ---- machines, which a node may leave meanwhile ---- */
@@ -313,6 +321,36 @@ static void slow_link(struct server *n, uint64_t ns)
     host->extra_latency_ns -= latency_ns;
 }
 
+/* Clients are not delayed, so they can see what has not reached the other nodes. */
+static void lag(struct server *n, uint64_t ns)
+{
+    struct host *host = n->host;
+    uint64_t latency_ns = 5 * MS + below(20 * MS);
+    note("%s: packets to nodes take %.3f s longer", n->name, seconds(latency_ns));
+    for (unsigned i = 0; i < node_count; i++)
+        host->latency_to_ns[i] += latency_ns;
+    for (uint64_t end_ns = now_ns + 200 * MS + ns / 8; now_ns < end_ns; sleep_ns(30 * MS))
+        clients_rush(n);
+    for (unsigned i = 0; i < node_count; i++)
+        host->latency_to_ns[i] -= latency_ns;
+}
+
+/* The node restarts without a reboot, so its page cache has data that its disk lacks. */
+static void syncs_fail(struct server *n, uint64_t ns)
+{
+    crash_aim(n);
+    n->host->sync_error = below(2) ? EIO : ENOSPC;
+    ns += has(always) ? 20 * MS : below(SECONDS);
+    note("%s: syncs fail for %.3f s: %s", n->name, seconds(ns), strerror(n->host->sync_error));
+    failover_allow();
+    n->may_exit = true;
+    clients_rush(n);
+    sleep_ns(ns);
+    n->host->sync_error = 0;
+    if (!node_is_running(n))
+        node_revive(n);
+}
+
 static void disk_full(struct server *n, uint64_t ns)
 {
     note("%s: the disk is full for %.3f s", n->name, seconds(ns));
@@ -355,21 +393,59 @@ enum harm {
     DESTROYS
 };
 
+static bool has_replicas(const struct server *n)
+{
+    return plan.replicas > 0;
+}
+
+static bool is_standalone_replica(const struct server *n)
+{
+    return n->upstream != NULL;
+}
+
+static bool may_relax(const struct server *n)
+{
+    return has(aof) && !has(sync) && !n->is_arbiter;
+}
+
+/* nodes.conf would have to move too. */
+static bool may_move(const struct server *n)
+{
+    return has(aof) && !is_clustered();
+}
+
 static const struct fault {
     void (*run)(struct server *n, uint64_t ns);
     enum feature feature;
     enum harm harm;
     unsigned weight; /* up to WEIGHT_MAX; greater if the outcome depends on many draws */
+    bool (*suits)(const struct server *n); /* NULL: any node */
 } faults[] = {
-    {kill_node, F_kill, CRASHES, 1},       {power_cut, F_power, CRASHES, 1},
-    {restart, F_restart, CRASHES, 1},      {wipe, F_wipe, DESTROYS, 2},
-    {restore, F_restore, DESTROYS, 3},     {readdress, F_readdress, CRASHES, 3},
-    {fsync_relax, F_always, OWNS, 2},      {resync, F_replicated, OWNS, 3},
-    {pause_node, F_pause, OWNS, 1},        {allocations_fail, F_allocations, OWNS, 2},
-    {disk_full, F_disk_full, OWNS, 1},     {disk_slow, F_disk_slow, HARMLESS, 1},
-    {clock_step, F_clock, HARMLESS, 1},    {clock_drift, F_clock, HARMLESS, 1},
-    {partition, F_partition, HARMLESS, 2}, {slow_link, F_slow_link, HARMLESS, 1},
-    {commands, F_operator, HARMLESS, 3},   {migration, F_migration, HARMLESS, 2},
+    {kill_node, F_kill, CRASHES, 2, NULL},
+    {power_cut, F_power, CRASHES, 2, NULL},
+    {restart, F_restart, CRASHES, 3, NULL},
+    {wipe, F_wipe, DESTROYS, 2, NULL},
+    {restore, F_restore, DESTROYS, 2, NULL},
+    {readdress, F_readdress, CRASHES, 3, NULL},
+    {syncs_fail, F_failed_syncs, CRASHES, 3, NULL},
+    {fsync_relax, F_always, OWNS, 1, may_relax},
+    {aof_switch, F_reconfigure, OWNS, 2, may_relax},
+    {directory_change, F_reconfigure, OWNS, 1, may_move},
+    {resync, F_replicated, OWNS, 4, is_standalone_replica},
+    {leader_replace, F_promotion, OWNS, 12, is_standalone_replica},
+    {pause_node, F_pause, OWNS, 1, NULL},
+    {allocations_fail, F_allocations, OWNS, 2, NULL},
+    {disk_full, F_disk_full, OWNS, 3, NULL},
+    {disk_slow, F_disk_slow, HARMLESS, 1, NULL},
+    {rewrite, F_aof, HARMLESS, 1, NULL},
+    {clock_step, F_clock, HARMLESS, 1, NULL},
+    {clock_drift, F_clock, HARMLESS, 1, NULL},
+    {partition, F_partition, HARMLESS, 2, NULL},
+    {links_drop, F_partition, HARMLESS, 3, has_replicas},
+    {slow_link, F_slow_link, HARMLESS, 1, NULL},
+    {lag, F_slow_link, HARMLESS, 2, has_replicas},
+    {commands, F_operator, HARMLESS, 3, NULL},
+    {migration, F_migration, HARMLESS, 3, NULL},
 };
 
 struct injection {
@@ -400,11 +476,12 @@ static bool takes_copy(const struct fault *f)
 /* Returns false if no fault is possible. With `again`, it is a crash of that node. */
 static bool injection_start(struct injection *i, bool first, struct server *again)
 {
-    for (unsigned tries = 0; tries < 200; tries++) {
+    for (unsigned tries = 0; tries < 1000; tries++) {
         const struct fault *f = &faults[below(count_of(faults))];
         struct server *n = again != NULL ? again : victim_draw();
         *i = (struct injection){f, n, duration_draw(), false};
         if (plan.features & BIT(f->feature) && below(WEIGHT_MAX) < f->weight &&
+            (f->suits == NULL || f->suits(n)) &&
             (again == NULL || f->run == kill_node || f->run == power_cut) &&
             (f->harm != CRASHES || may_crash(n)) &&
             (f->harm == HARMLESS || (!n->busy && node_is_running(n))) &&
@@ -440,17 +517,21 @@ void faults_run(void)
         sleep_ns(10 * MS);
 }
 
+void node_revive(struct server *n)
+{
+    if (!n->may_exit)
+        fail("unexpected exit", "%s, with status %d", n->name, process_status(n->process));
+    note("%s has exited after a disk error, and is started again", n->name);
+    crash_allow(n);
+    node_start(n);
+}
+
 void nodes_supervise(void *arg)
 {
     for (;; sleep_ns(100 * MS)) {
         each_node (n) {
-            if (n->busy || node_is_running(n))
-                continue;
-            if (!n->may_exit)
-                fail("unexpected exit", "%s, with status %d", n->name, process_status(n->process));
-            note("%s has exited after a disk error, and is started again", n->name);
-            crash_allow(n);
-            node_start(n);
+            if (!n->busy && !node_is_running(n))
+                node_revive(n);
         }
     }
 }

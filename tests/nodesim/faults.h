@@ -11,6 +11,18 @@ extern struct rng fault_rng;
 void faults_run(void);
 /* Starts a node again that has exited because of a disk fault. Any other exit fails the run. */
 void nodes_supervise(void *arg);
+/* The same for a node that the caller's fault owns. */
+void node_revive(struct server *n);
+void kill_node(struct server *n, uint64_t ns);
+/* A primary that returns with old data can make its replicas load that. */
+void rollback_allow(const struct server *n);
+
+/* reconfigure.c: faults that own their node, and last about that long. */
+void fsync_relax(struct server *n, uint64_t ns);
+void aof_switch(struct server *n, uint64_t ns);
+void directory_change(struct server *n, uint64_t ns);
+void resync(struct server *replica, uint64_t ns);
+void leader_replace(struct server *replica, uint64_t ns);
 
 /* scenario.c: makes the clients busy for a moment, because the node is changing its state. */
 void clients_rush(const struct server *n);

@@ -2,42 +2,30 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "durable.h"
 
 #define CLIENTS 3
 #define COMMAND_SIZE 128
 #define PAUSE_MAX_NS (400 * MS)
 #define RUSH_REQUESTS 40
 #define RUSH_SERVED 3 /* of them, once the node answers */
-#define DIGITS 6      /* of a value in a string */
-
-enum result { DONE, REFUSED, UNKNOWN };
-
-struct operation {
-    uint64_t start_ns, end_ns;
-    unsigned value; /* 0: a read */
-    enum result result;
-    size_t length; /* of the list afterwards */
-    uint64_t hash; /* of the values that were read */
-    bool settled;  /* a check has found it on every copy */
-    bool forgiven; /* it precedes a loss that was allowed */
-};
+#define RIVALS 2
 
 struct list_client {
     struct client connections[NODES_MAX];
+    struct client readers[NODES_MAX]; /* these have sent READONLY */
     struct routes routes;
+    struct operation op; /* the last */
+    struct text list;    /* that it has last read */
+    struct evidence evidence;
+    bool busy; /* a rival that is running */
 };
 
-static struct text histories[TAGS]; /* struct operation, in the order of their ends */
 static struct rng rng;
-static struct list_client prober;
+static struct list_client prober, rivals[RIVALS];
 static const bool *active;
 static unsigned *running;
 static unsigned rush_left[NODES_MAX];
-
-static uint64_t hash_next(uint64_t hash, unsigned value)
-{
-    return (hash + value) * 0x9e3779b97f4a7c15u + (hash >> 31);
-}
 
 /* Every other list is stored as a string, whose readers take no lock. */
 static bool is_string(unsigned tag)
@@ -45,17 +33,17 @@ static bool is_string(unsigned tag)
     return tag % 2 == 1;
 }
 
-static size_t length_of(const redisReply *list)
+/* Stores the reply to a read in c->list and in the operation. */
+static void list_take(struct list_client *c, struct operation *op, const redisReply *reply)
 {
-    return list->type == REDIS_REPLY_STRING ? list->len / DIGITS : list->elements;
-}
-
-static unsigned value_at(const redisReply *list, size_t i)
-{
-    char digits[DIGITS + 1] = "";
-    if (list->type == REDIS_REPLY_STRING)
-        return (unsigned)atoi(memcpy(digits, list->str + i * DIGITS, DIGITS));
-    return list->element[i]->str != NULL ? (unsigned)atoi(list->element[i]->str) : 0;
+    c->list.len = 0;
+    if (reply->str != NULL)
+        text_append(&c->list, reply->str, reply->len);
+    for (size_t i = 0; i < reply->elements; i++)
+        text_append(&c->list, reply->element[i]->str, reply->element[i]->len);
+    list_observe(op->node, "a reply", op->tag, &c->list);
+    op->length = c->list.len / DIGITS;
+    op->value = op->length > 0 ? list_value(&c->list, op->length - 1) : 0;
 }
 
 static enum result result_of(const redisReply *reply)
@@ -68,57 +56,218 @@ static enum result result_of(const redisReply *reply)
     return reply_is_good(reply) ? DONE : UNKNOWN;
 }
 
-static void command_print(char to[COMMAND_SIZE], unsigned tag, unsigned value)
+static void command_print(char to[COMMAND_SIZE], const struct operation *op, bool in_script)
 {
-    const char *append = is_string(tag) ? "APPEND" : "RPUSH";
-    int letter = 'a' + (int)tag;
-    if (value == 0)
-        snprintf(to, COMMAND_SIZE, is_string(tag) ? "GET {%c}list" : "LRANGE {%c}list 0 -1",
-                 letter);
-    else if (has(scripts) && rng_below(&rng, 4) == 0)
-        snprintf(to, COMMAND_SIZE,
-                 "EVAL \"return redis.pcall('%s', KEYS[1], ARGV[1])\" 1 {%c}list %0*u", append,
-                 letter, DIGITS, value);
-    else
-        snprintf(to, COMMAND_SIZE, "%s {%c}list %0*u", append, letter, DIGITS, value);
+    static const char *const names[2][2] = {{"LRANGE", "RPUSH"}, {"GET", "APPEND"}};
+    const char *name = names[is_string(op->tag)][op->appends];
+    to += sprintf(
+        to, in_script ? "EVAL \"return redis.pcall('%s', KEYS[1], unpack(ARGV))\" 1" : "%s", name);
+    to += sprintf(to, " {%c}list", 'a' + op->tag);
+    if (op->appends)
+        sprintf(to, " %0*u", DIGITS, op->value);
+    else if (!is_string(op->tag))
+        strcpy(to, " 0 -1");
 }
 
-/* Returns the reply. */
-static const redisReply *operation_run(struct list_client *c, unsigned tag, bool appends)
+/* Returns the reply, and leaves in c->evidence what the disks had when the node sent it. */
+static const redisReply *watched_call(struct list_client *c, struct client *connection,
+                                      const struct operation *op, const char *command)
+{
+    if (connection->to == NULL)
+        return NULL;
+    c->evidence.node = op->node;
+    c->evidence.tag = op->tag;
+    c->evidence.of_rdb = strcmp(command, "SAVE") == 0;
+    tcp_watch(connection->fd, evidence_take, &c->evidence);
+    return client_call(connection, connection->to, "%s", command);
+}
+
+/* Returns the command's own reply, or the first error. */
+static const redisReply *transaction_call(struct list_client *c, struct client *connection,
+                                          const char *command)
+{
+    const redisReply *reply = watched_call(c, connection, &c->op, "MULTI");
+    if (!reply_is_good(reply))
+        return reply;
+    if (!reply_is_good(watched_call(c, connection, &c->op, command))) {
+        if (reply_is_good(watched_call(c, connection, &c->op, "DISCARD")))
+            return watched_call(c, connection, &c->op, command);
+        client_close(connection);
+    }
+    reply = watched_call(c, connection, &c->op, "EXEC");
+    return reply != NULL && reply->elements == 1 ? reply->element[0] : reply;
+}
+
+/* ---- replicas ---- */
+
+/* Reads into c->list. Returns false if the node does not answer. */
+static bool replica_read(struct list_client *c, const struct server *n, unsigned tag)
+{
+    struct client *connection = &c->readers[n - nodes];
+    struct operation op = {.node = n, .tag = tag, .start_ns = now_ns};
+    char command[COMMAND_SIZE];
+    if (connection->to != n->host)
+        client_call(connection, n->host, "READONLY");
+    command_print(command, &op, false);
+    const struct server *primary = leader;
+    const redisReply *reply = watched_call(c, connection, &op, command);
+    if (!reply_is_good(reply))
+        return false;
+    list_take(c, &op, reply);
+    note_traffic("%s: %s, as a replica: length %zu", n->name, command, op.length);
+    if (primary == leader && !leader_changes)
+        durable_check_replica(&c->evidence, &op);
+    return true;
+}
+
+/* Returns true only if the node cannot have had the last operation when its reply arrived. */
+static bool replica_lacks(struct list_client *c, const struct server *n)
+{
+    return replica_read(c, n, c->op.tag) && !list_contains(&c->list, &c->op) &&
+           n->logged_ns < c->op.start_ns && !n->files_replaced && !slots_migrate;
+}
+
+static void wait_check(struct list_client *c, unsigned claimed)
+{
+    unsigned copies = 0;
+    each_node (n) {
+        copies += n != c->op.node && n->shard == c->op.node->shard && !replica_lacks(c, n);
+    }
+    if (copies < claimed)
+        fail("false WAIT", "%s: %s reports %u on %u replicas, but only %u have it",
+             list_subject(c->op.tag), c->op.node->name, c->op.value, claimed, copies);
+    c->op.confirmed = claimed == plan.replicas;
+}
+
+static void members_check(struct list_client *c)
+{
+    unsigned members = c->evidence.members;
+    each_node (n) {
+        if (n != c->op.node && members >> (n - nodes) & 1 && replica_lacks(c, n))
+            fail("reply before a member has the write", "%s: %s has acknowledged %u without %s",
+                 list_subject(c->op.tag), c->op.node->name, c->op.value, n->name);
+    }
+}
+
+/* ---- operations ---- */
+
+/* Sometimes asks where the last append is stored, and checks the answer. */
+static void append_follow_up(struct list_client *c, struct client *connection)
+{
+    char command[COMMAND_SIZE];
+    unsigned kind = (unsigned)rng_below(&rng, 64), timeout_ms = 1 + (unsigned)rng_below(&rng, 60);
+    unsigned replicas = (unsigned)rng_below(&rng, plan.replicas + 1);
+    const redisReply *reply;
+    if (kind < 12 && plan.replicas > 0) {
+        sprintf(command, "WAIT %u %u", replicas, timeout_ms);
+        if (reply_is_good(reply = watched_call(c, connection, &c->op, command)) && reply->integer)
+            wait_check(c, (unsigned)reply->integer);
+    } else if (kind < 22 && has(aof)) {
+        sprintf(command, "WAITAOF %u %u %u", kind % 2, replicas, kind > 19 ? 1000 : timeout_ms);
+        if (reply_is_good(reply = watched_call(c, connection, &c->op, command)))
+            durable_check_claim(&c->evidence, &c->op, reply->element[0]->integer,
+                                (unsigned)reply->element[1]->integer);
+    } else if (kind == 22 && has(rdb)) {
+        const char *directory = c->op.node->next_directory;
+        if (reply_is_good(watched_call(c, connection, &c->op, "SAVE")) && directory == NULL)
+            durable_check_claim(&c->evidence, &c->op, true, 0);
+    } else if (kind > 40 && has(sync) && !has(always)) {
+        members_check(c);
+    }
+}
+
+/* Leaves the outcome in c->op, and returns the reply. */
+static const redisReply *request_run(struct list_client *c, struct server *n, unsigned tag,
+                                     bool appends)
 {
     static unsigned last_value;
-    struct server *n = &nodes[c->routes.node[tag]];
     struct client *connection = &c->connections[n - nodes];
-    struct operation op = {.start_ns = now_ns, .value = appends ? ++last_value : 0};
+    struct operation *op = &c->op;
     char command[COMMAND_SIZE];
-    command_print(command, tag, op.value);
-    bool connected = client_connect(connection, n->host);
-    const redisReply *reply = connected ? client_call(connection, n->host, "%s", command) : NULL;
+    uint64_t form = c == &prober ? 0 : rng_below(&rng, 6);
+    *op =
+        (struct operation){n, tag, now_ns, .appends = appends, .value = appends ? ++last_value : 0};
+    command_print(command, op, form == 1 && has(scripts));
+    bool connected = client_connect(connection, n->host) && connection->to == n->host;
+    const redisReply *reply = !connected ? NULL
+                              : form == 2 && has(transactions)
+                                  ? transaction_call(c, connection, command)
+                                  : watched_call(c, connection, op, command);
     routes_learn(&c->routes, tag, reply);
-    op.end_ns = now_ns;
-    op.result = connected ? result_of(reply) : REFUSED;
-    if (op.result == DONE) {
-        op.length =
-            appends ? (size_t)reply->integer / (is_string(tag) ? DIGITS : 1) : length_of(reply);
-        for (size_t i = 0; !appends && i < op.length; i++)
-            op.hash = hash_next(op.hash, value_at(reply, i));
-    }
-    if (op.result == DONE)
-        note_traffic("%s: %s, since %.6f: length %zu", n->name, command,
-                     (double)op.start_ns / SECONDS, op.length);
-    else if (op.result == UNKNOWN)
-        note_traffic("%s: %s: %s", n->name, command, reply_summary(reply));
-    if (op.result == DONE || (appends && op.result == UNKNOWN))
-        text_append(&histories[tag], (char *)&op, sizeof(op));
     outcome->requests++;
+    op->end_ns = now_ns;
+    op->result = connected ? result_of(reply) : REFUSED;
+    if (op->result == UNKNOWN)
+        note_traffic("%s: %s: %s", n->name, command, reply_summary(reply));
+    if (op->result != DONE)
+        return reply;
+    if (appends)
+        op->length = (size_t)reply->integer / (is_string(tag) ? DIGITS : 1);
+    else
+        list_take(c, op, reply);
+    note_traffic("%s: %s, since %.6f: length %zu", n->name, command, (double)op->start_ns / SECONDS,
+                 op->length);
+    n->resynced &= !appends || n->replaced_ns > op->start_ns;
+    if (!appends && !is_clustered() && (leader_changes || n->replaced_ns > op->start_ns))
+        op->result = UNKNOWN; /* a replica may have answered */
+    else
+        durable_check_reply(&c->evidence, op);
     return reply;
 }
 
-static void list_client_end(struct list_client *c)
+static struct server *route(const struct list_client *c, unsigned tag)
 {
-    for (unsigned i = 0; i < NODES_MAX; i++)
-        client_close(&c->connections[i]);
+    return is_clustered() ? &nodes[c->routes.node[tag]] : leader;
+}
+
+/* Uses a list while another client's append to it waits for a disk or a replica. */
+static void rival_run(void *arg)
+{
+    struct list_client *c = arg;
+    unsigned tag = c->op.tag;
+    const struct server *other = &nodes[rng_below(&rng, node_count)];
+    sleep_ns(rng_below(&rng, route(c, tag)->host->sync_ns));
+    if (other != route(c, tag) && other->shard == route(c, tag)->shard && rng_below(&rng, 2)) {
+        replica_read(c, other, tag);
+    } else {
+        request_run(c, route(c, tag), tag, rng_below(&rng, 2));
+        list_history_add(&c->op);
+    }
+    c->busy = false;
     (*running)--;
+}
+
+/* Returns true if the node has answered, and is not loading. */
+static bool operation_run(struct list_client *c, unsigned tag, bool appends)
+{
+    struct server *n = route(c, tag);
+    for (struct list_client *rival = rivals; rival < rivals + RIVALS; rival++) {
+        if (!appends || rival->busy || !node_is_running(n) || rng_below(&rng, 4) > 0)
+            continue;
+        rival->busy = true;
+        rival->routes = c->routes;
+        rival->op.tag = tag;
+        (*running)++;
+        spawn(rival_run, rival);
+    }
+    const redisReply *reply = request_run(c, n, tag, appends);
+    bool answered = reply != NULL && !reply_is_error(reply, "LOADING");
+    if (appends && c->op.result == DONE)
+        append_follow_up(c, &c->connections[n - nodes]);
+    list_history_add(&c->op);
+    return answered;
+}
+
+/* ---- clients ---- */
+
+static void list_client_free(struct list_client *c)
+{
+    for (unsigned i = 0; i < NODES_MAX; i++) {
+        client_close(&c->connections[i]);
+        client_close(&c->readers[i]);
+    }
+    evidence_free(&c->evidence);
+    free(c->list.data);
 }
 
 static void list_client_run(void *arg)
@@ -128,7 +277,8 @@ static void list_client_run(void *arg)
         operation_run(&c, (unsigned)rng_below(&rng, TAGS), rng_below(&rng, 3) > 0);
         sleep_ns(rng_magnitude(&rng, PAUSE_MAX_NS) + 5 * MS);
     }
-    list_client_end(&c);
+    list_client_free(&c);
+    (*running)--;
 }
 
 void lists_start(const bool *is_active, unsigned *running_count)
@@ -148,17 +298,18 @@ static void rush_run(void *arg)
         tag = (unsigned)rng_below(&rng, TAGS);
     for (; *left > 0; --*left) {
         c.routes.node[tag] = node;
-        const redisReply *reply = operation_run(&c, tag, rng_below(&rng, 4) > 0);
-        if (reply != NULL && !reply_is_error(reply, "LOADING") && *left > RUSH_SERVED)
+        bool answered = operation_run(&c, tag, rng_below(&rng, 4) > 0);
+        if (answered && *left > RUSH_SERVED)
             *left = RUSH_SERVED;
-        sleep_ns(rng_magnitude(&rng, reply != NULL ? 200 * US : 2 * MS));
+        sleep_ns(rng_magnitude(&rng, answered ? 200 * US : 2 * MS));
     }
-    list_client_end(&c);
+    list_client_free(&c);
+    (*running)--;
 }
 
 void lists_rush(const struct server *n)
 {
-    unsigned *left = &rush_left[is_clustered() ? n - nodes : 0]; /* replicas serve stale reads */
+    unsigned *left = &rush_left[n - nodes];
     if (active == NULL || !*active || n->is_arbiter)
         return;
     if (*left == 0) {
@@ -173,8 +324,10 @@ static const redisReply *operation_follow(unsigned tag, bool appends)
     const redisReply *reply = NULL;
     if (rng.s[0] == 0)
         plan_rng(&rng, RNG_LISTS);
-    for (unsigned tries = 0; tries <= node_count && !reply_is_good(reply); tries++)
-        reply = operation_run(&prober, tag, appends);
+    for (unsigned tries = 0; tries <= node_count && !reply_is_good(reply); tries++) {
+        reply = request_run(&prober, route(&prober, tag), tag, appends);
+        list_history_add(&prober.op);
+    }
     return reply;
 }
 
@@ -183,10 +336,10 @@ bool lists_append_at(const struct server *n)
     struct list_client c = {0};
     bool done = false;
     for (unsigned tag = 0; tag < TAGS && !done; tag++) {
-        c.routes.node[tag] = (unsigned)(n - nodes);
-        done = reply_is_good(operation_run(&c, tag, true));
+        done = reply_is_good(request_run(&c, &nodes[n - nodes], tag, true));
+        list_history_add(&c.op);
     }
-    client_close(&c.connections[n - nodes]);
+    list_client_free(&c);
     return done;
 }
 
@@ -200,94 +353,13 @@ const char *lists_probe(void)
     return NULL;
 }
 
-/* ---- the check ---- */
-
-struct check {
-    char key[16];
-    struct operation *ops, *end;
-    unsigned *values; /* of the list as it is now */
-    size_t count;
-};
-
-static _Noreturn void anomaly(const struct check *k, const char *kind, const struct operation *op)
-{
-    failure_subject(k->key);
-    fail(kind, "%s: the %s %u from %.6f to %.6f left %zu elements; the list now has %zu", k->key,
-         op->value ? "append of" : "read", op->value, (double)op->start_ns / SECONDS,
-         (double)op->end_ns / SECONDS, op->length, k->count);
-}
-
-/* Returns the position of the append, from 1, or 0 if the list lacks it. */
-static size_t position_of(const struct check *k, const struct operation *op)
-{
-    size_t position = 0;
-    for (size_t i = 0; op->value != 0 && i < k->count; i++) {
-        if (k->values[i] == op->value && position != 0)
-            anomaly(k, "duplicate write", op);
-        if (k->values[i] == op->value)
-            position = i + 1;
-    }
-    return position;
-}
-
-static void read_check(const struct check *k, const struct operation *op)
-{
-    uint64_t hash = 0;
-    for (size_t i = 0; i < op->length && i < k->count; i++)
-        hash = hash_next(hash, k->values[i]);
-    if (hash != op->hash)
-        anomaly(k, "undone read", op);
-}
-
-/* An operation must see every one that had ended when it started. */
-static void order_check(const struct check *k, const struct operation *op, size_t seen)
-{
-    for (const struct operation *other = k->ops; other->end_ns < op->start_ns; other++)
-        if (other->result == DONE && !other->forgiven && other->length > seen)
-            anomaly(k, op->value ? "reordered write" : "stale read", op);
-}
-
-static void list_check(struct check *k)
-{
-    size_t found = 0;
-    for (struct operation *op = k->ops; op < k->end; op++) {
-        size_t position = position_of(k, op);
-        found += position != 0;
-        op->forgiven |=
-            allowed_loss == LOSES_ANYTHING || (allowed_loss == LOSES_RECENT && !op->settled);
-        if (op->forgiven)
-            continue;
-        if (op->value != 0 && op->result == DONE && position != op->length)
-            anomaly(k, position == 0 ? "lost write" : "moved write", op);
-        if (op->value == 0)
-            read_check(k, op);
-        if (!op->settled && (op->value == 0 || position != 0))
-            order_check(k, op, op->value == 0 ? op->length : position - 1);
-        op->settled = true;
-    }
-    failure_subject(k->key);
-    if (found != k->count)
-        fail("invented write", "%s has %zu elements that no client appended, or that were refused",
-             k->key, k->count - found);
-    failure_subject("");
-    k->end[-1].forgiven = false; /* the read of the final list */
-    k->end[-1].settled = true;
-}
-
 void lists_check(void)
 {
     for (unsigned tag = 0; tag < TAGS; tag++) {
         const redisReply *final = operation_follow(tag, false);
-        struct check k = {0};
-        snprintf(k.key, sizeof(k.key), "{%c}list", 'a' + tag);
         if (!reply_is_good(final))
-            fail("no service", "reading %s: %s", k.key, reply_summary(final));
-        k.ops = (struct operation *)histories[tag].data;
-        k.end = k.ops + histories[tag].len / sizeof(*k.ops);
-        k.values = calloc(length_of(final) + 1, sizeof(*k.values));
-        for (; k.count < length_of(final); k.count++)
-            k.values[k.count] = value_at(final, k.count);
-        list_check(&k);
-        free(k.values);
+            fail("no service", "reading %s: %s", list_subject(tag), reply_summary(final));
+        list_history_check(tag, &prober.list);
+        durable_await(&prober.op);
     }
 }

@@ -13,6 +13,7 @@ simulated_os = static_library('simulated_os',
 
 nodesim_program = executable('nodesim',
   'client.c', 'copies.c', 'faults.c', 'history.c', 'lists.c', 'main.c', 'operator.c', 'plan.c', 'scenario.c', 'traffic.c',
+  'durable.c', 'list_history.c', 'reconfigure.c', 'stored.c', 'votes.c',
   'secrets.c', 'world.c', '../../dataplane/testing/random_command.c',
   c_args: nodesim_args, export_dynamic: true, link_whole: simulated_os, include_directories: ['os', '../../dataplane/testing'],
   dependencies: [commands_dep, dependency('hiredis', include_type: 'system')])

@@ -85,6 +85,7 @@ void operator_migration(void)
 {
     struct server *to = node_upstream(&nodes[below(node_count - has(site))]);
     unsigned slot = slot_draw(), around = (unsigned)below(100);
+    slots_migrate |= plan.shards > 1;
     if (to != NULL && plan.shards > 1)
         tool_run("reshard %s --to %s --slots %u-%u --yes --timeout 3", to->host->ip, to->id,
                  slot - around, slot + around);

@@ -29,7 +29,8 @@ static uint64_t features_draw(struct rng *rng, const struct plan_request *reques
     uint64_t topology = PICK(rng, F_single, F_replicated, F_replicated, F_replicated, F_replicated,
                              F_cluster, F_cluster, F_site, F_site, F_site);
     uint64_t features = (rng_next(rng) & (BIT(FEATURE_COUNT) - 1) & ~TOPOLOGIES) | request->with;
-    uint64_t common = BIT(F_stalls) | BIT(F_ttls) | BIT(F_scripts) | BIT(F_aof) | BIT(F_always);
+    uint64_t common = BIT(F_stalls) | BIT(F_ttls) | BIT(F_scripts) | BIT(F_aof);
+    common |= BIT(F_kill) | BIT(F_power) | BIT(F_restart) | BIT(F_promotion) | BIT(F_reconfigure);
     uint64_t rare = BIT(F_maxmemory) | BIT(F_disk_full) | BIT(F_secret);
     uint64_t costly = BIT(F_commands) | BIT(F_lcores);
     if (!(features & TOPOLOGIES))

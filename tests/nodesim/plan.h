@@ -43,6 +43,9 @@
     X(partition, "cut links, also in one direction") \
     X(slow_link, "added latency") \
     X(disk_full, "ENOSPC") \
+    X(failed_syncs, "syncs fail with EIO or ENOSPC, and drop their data") \
+    X(reconfigure, "the AOF is switched off and on, or moved to another directory") \
+    X(promotion, "a standalone replica replaces its primary") \
     X(disk_slow, "slow or hanging disks") \
     X(allocations, "failed allocations") \
     X(operator, "administrative commands") \

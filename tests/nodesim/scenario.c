@@ -3,10 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include "copies.h"
+#include "durable.h"
 #include "faults.h"
 #include "lists.h"
 #include "secrets.h"
 #include "traffic.h"
+#include "votes.h"
 
 void clients_rush(const struct server *n)
 {
@@ -36,6 +38,9 @@ void on_output(const char *name, const char *line)
         return;
     clients_rush(n); /* a log line marks a change of state */
     resync_check(n, line);
+    n->resynced |= strstr(line, "Full resync complete") != NULL;
+    n->logged_ns = now_ns;
+    n->has_loaded |= strstr(line, "DB loaded") != NULL || episode_start_ns == 0;
     n->lost_log |= strstr(line, "Out of memory for the replication log") != NULL;
     n->refused_exit |= strstr(line, "does not contain the whole dataset, can't exit") != NULL;
     if (strstr(line, "differs on replica") != NULL)
@@ -72,7 +77,7 @@ static const char *node_problem(struct client *c, struct server *n)
     if (!reply_contains(info, "\nloading:0"))
         return "it does not answer, or is loading";
     n->lost_log &= !reply_contains(info, "aof_has_dataset:1");
-    if (n->lost_log && has(aof) && !n->is_arbiter)
+    if (reply_contains(info, "aof_has_dataset:0"))
         return "its AOF is incomplete";
     n->was_primary = reply_contains(info, "role:master") && !n->is_arbiter;
     if (reply_contains(info, "role:slave") && !reply_contains(info, "master_link_status:up"))
@@ -148,6 +153,12 @@ static void episode_run(unsigned number)
     history_episode_begin();
     note("episode %u", number);
     allowed_loss = LOSES_NOTHING;
+    episode_start_ns = now_ns;
+    slots_migrate = false;
+    each_node (n) {
+        n->files_replaced = n->resynced = false;
+        n->may_exit &= !node_is_running(n);
+    }
     lists_start(&active, &clients);
     traffic_start(&active, &clients);
     sleep_ns(rng_below(&fault_rng, 300 * MS));
@@ -168,6 +179,8 @@ static void episode_run(unsigned number)
 void scenario_run(void *arg)
 {
     plan_rng(&fault_rng, RNG_FAULTS);
+    on_name_change = durable_check_files;
+    on_bus_message = votes_check;
     world_create();
     spawn(nodes_supervise, NULL);
     service_await();

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "list_history.h"
 #include "secrets.h"
 
 #define STOP_TIMEOUT_NS (30 * SECONDS)
@@ -11,6 +12,9 @@
 
 struct server nodes[NODES_MAX];
 unsigned node_count;
+struct server *leader = nodes;
+bool leader_changes, slots_migrate;
+uint64_t episode_start_ns;
 enum loss allowed_loss;
 
 void loss_allow(enum loss loss)
@@ -51,10 +55,11 @@ static void node_configure(struct server *n, struct rng *rng)
     else /* otherwise an operator must decide */
         text_printf(&t, "empty-primary-restart serve\ndatabases %d\n", few_databases ? 3 : 16);
     if (!is_clustered() && index > 0)
-        text_printf(&t, "replicaof %s 6379\n", hosts[chained ? index - 1 : 0].ip);
+        n->upstream = &nodes[chained ? index - 1 : 0];
+    node_role_note(n, n->upstream == NULL);
+    n->directory = "";
+    text_printf(&t, "enable-protected-configs yes\n");
     text_printf(&t, "save %s\n", has(rdb) && !n->is_arbiter ? "2 100" : "\"\"");
-    if (has(aof) && !n->is_arbiter)
-        text_printf(&t, "appendonly yes\nappendfsync %s\n", has(always) ? "always" : "everysec");
     if (has(written))
         text_printf(&t, "aof-write-before-reply yes\n");
     if (has(maxmemory))
@@ -76,10 +81,25 @@ static void node_configure(struct server *n, struct rng *rng)
     n->host->sync_ns = 100 * US + rng_magnitude(rng, 8 * MS);
 }
 
+/* The command line has what reconfigure.c changes, because CONFIG REWRITE can run at any time. */
 void node_start(struct server *n)
 {
-    static const char *const argv[] = {"slotwire", "/slotwire.conf", NULL};
-    n->may_exit = n->host->disk_full;
+    // clang-format off
+    const char *const argv[] = {
+        "slotwire", "/slotwire.conf",
+        "--dir", n->directory[0] != '\0' ? n->directory : "/",
+        "--appendonly", has(aof) && !n->is_arbiter ? "yes" : "no",
+        "--appendfsync", has(always) ? "always" : "everysec",
+        is_clustered() ? NULL : "--replicaof",
+        n->upstream != NULL ? n->upstream->host->ip : "no", n->upstream != NULL ? "6379" : "one",
+        NULL};
+    // clang-format on
+    bool has_saved = n->process != NULL && process_status(n->process) == EXIT_SUCCESS &&
+                     n->primary_until_ns == NEVER && (has(aof) || has(rdb));
+    if (!has_saved)
+        list_history_restart(n);
+    n->has_loaded = false;
+    n->may_exit = n->host->disk_full || n->host->sync_error != 0;
     n->stopped_replicating = false;
     n->process =
         process_start(&(struct process_options){n->host, n->name, argv, n->env, n->tiny_slices});
@@ -88,6 +108,28 @@ void node_start(struct server *n)
 bool node_is_running(const struct server *n)
 {
     return process_status(n->process) == STATUS_RUNNING;
+}
+
+bool node_may_lead(const struct server *n)
+{
+    return is_clustered() || n == leader;
+}
+
+void node_role_note(struct server *n, bool is_primary)
+{
+    if (is_primary)
+        n->primary_until_ns = NEVER;
+    else if (n->primary_until_ns == NEVER)
+        n->primary_until_ns = n->replaced_ns = now_ns;
+}
+
+struct server *node_on(const struct host *host)
+{
+    each_node (n) {
+        if (n->host == host)
+            return n;
+    }
+    return NULL;
 }
 
 static bool exit_await(const struct process *p, uint64_t timeout_ns)
@@ -190,9 +232,11 @@ void routes_learn(struct routes *routes, unsigned tag, const redisReply *reply)
 {
     bool moved = reply != NULL && reply_is_error(reply, "MOVED");
     struct server *to = moved ? node_at(strrchr(reply->str, ' ') + 1) : NULL;
+    if (!is_clustered())
+        to = leader;
     if (to != NULL)
         routes->node[tag] = (unsigned)(to - nodes);
-    else if (is_clustered() && (reply == NULL || reply_is_error(reply, "CLUSTERDOWN") ||
-                                reply_is_error(reply, "LOADING")))
+    else if (reply == NULL || reply_is_error(reply, "CLUSTERDOWN") ||
+             reply_is_error(reply, "LOADING"))
         routes->node[tag] = (routes->node[tag] + 1) % node_count;
 }

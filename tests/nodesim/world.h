@@ -6,14 +6,24 @@
 
 #define NODES_MAX 9
 #define SPARE_HOST (&hosts[HOSTS_MAX - 2])
-#define TAGS 6 /* hash tags: "{a}" and so on */
+#define TAGS 6   /* hash tags: "{a}" and so on */
+#define DIGITS 6 /* of a value in a list */
 
 struct server {
     char name[8], id[48];
     struct host *host;
     struct process *process;
     unsigned domain;
-    const struct server *shard; /* its first primary; NULL: not known yet, or no cluster */
+    const struct server *shard;    /* its first primary; NULL: not known yet, or no cluster */
+    const struct server *upstream; /* outside a cluster: as the operator has configured it */
+    const char *directory, *next_directory; /* "" is the root; the next is NULL except in a move */
+    uint64_t primary_until_ns;              /* NEVER: it is a primary */
+    uint64_t replaced_ns;                   /* when it last became a replica */
+    uint64_t promised_since_ns; /* the durability of the plan; NEVER: the operator has lowered it */
+    uint64_t logged_ns;         /* its last log line */
+    bool files_replaced;        /* by a fault of this episode */
+    bool resynced;              /* in this episode, and has acknowledged no write since */
+    bool has_loaded;            /* its files, since it started */
     bool is_arbiter;
     bool was_primary;         /* when the episode began */
     bool busy;                /* a fault owns it, and starts it again */
@@ -28,7 +38,12 @@ extern struct server nodes[NODES_MAX];
 extern unsigned node_count;
 #define each_node(n) for (struct server *n = nodes; n < nodes + node_count; n++)
 
-/* What the manual allows the faults of this episode to lose. */
+extern struct server *leader; /* outside a cluster: the primary */
+extern bool leader_changes;   /* a FAILOVER is running, so `leader` may be a replica */
+extern bool slots_migrate;    /* in this episode */
+extern uint64_t episode_start_ns;
+
+/* The most that the faults of this episode may lose. list_history.c decides for each operation. */
 enum loss { LOSES_NOTHING, LOSES_RECENT, LOSES_ANYTHING };
 extern enum loss allowed_loss;
 void loss_allow(enum loss loss);
@@ -39,6 +54,10 @@ void node_start(struct server *n);
 /* Sends SIGTERM, and returns false if the node keeps running. */
 bool node_stop(struct server *n);
 bool node_is_running(const struct server *n);
+bool node_may_lead(const struct server *n);
+void node_role_note(struct server *n, bool is_primary);
+/* Returns NULL if the host has no node. */
+struct server *node_on(const struct host *host);
 /* Returns the node whose address the text starts with, or NULL. */
 struct server *node_at(const char *address);
 /* Returns the node that this one replicates, the node itself, or NULL if it does not answer. */

@@ -36,6 +36,7 @@ static void text_put(struct text *t, size_t at, const void *bytes, size_t len)
 void inode_write(struct inode *inode, size_t at, const void *bytes, size_t len)
 {
     inode->dirty_from = smaller(inode->dirty_from, smaller(at, inode->data.len));
+    inode->overwrites += at < inode->data.len;
     text_put(&inode->data, at, bytes, len);
     if (at < inode->dropped.len)
         memset(inode->dropped.data + at, 0, smaller(len, inode->dropped.len - at));
@@ -44,6 +45,7 @@ void inode_write(struct inode *inode, size_t at, const void *bytes, size_t len)
 void inode_resize(struct inode *inode, size_t len)
 {
     inode->dirty_from = smaller(inode->dirty_from, smaller(len, inode->data.len));
+    inode->overwrites++;
     inode->truncated |= len < inode->synced.len;
     inode->dropped.len = smaller(inode->dropped.len, len);
     text_resize(&inode->data, len);
@@ -68,6 +70,25 @@ void inode_sync(struct inode *inode, size_t len)
     inode->truncated = false;
 }
 
+/* Returns SIZE_MAX if no byte from that offset on is dropped. */
+static size_t dropped_next(const struct inode *inode, size_t from)
+{
+    const struct text *t = &inode->dropped;
+    const char *at = from < t->len ? memchr(t->data + from, 1, t->len - from) : NULL;
+    return at != NULL ? (size_t)(at - t->data) : SIZE_MAX;
+}
+
+size_t inode_durable_len(const struct inode *inode)
+{
+    size_t max = smaller(inode->data.len, inode->synced.len);
+    if (inode->truncated)
+        max = smaller(max, inode->dirty_from);
+    size_t len = smaller(max, smaller(inode->dirty_from, dropped_next(inode, 0)));
+    while (len < max && inode->data.data[len] == inode->synced.data[len])
+        len++;
+    return len;
+}
+
 void inode_sync_fail(struct inode *inode, int error)
 {
     inode->sync_failures++;
@@ -84,6 +105,7 @@ void inode_evict(struct inode *inode)
         if (inode->dropped.data[i])
             inode->data.data[i] = i < inode->synced.len ? inode->synced.data[i] : '\0';
     inode->dropped.len = 0;
+    inode->overwrites++;
 }
 
 static void inode_power_cut(struct inode *inode)
@@ -93,10 +115,11 @@ static void inode_power_cut(struct inode *inode)
         size_t kept = os_below(2) ? len : from + os_below(len - from + 1);
         if (kept < len && kept < inode->synced.len && !inode->truncated)
             kept -= kept % SECTOR_BYTES; /* a sector is overwritten atomically */
-        inode_sync(inode, kept);
+        inode_sync(inode, smaller(kept, dropped_next(inode, from)));
         if (tuning.zeroes_torn_tails && len > inode->synced.len && os_below(2))
             text_resize(&inode->synced, len);
     }
+    inode->overwrites++;
     inode->data.len = inode->dropped.len = 0;
     text_put(&inode->data, 0, inode->synced.data, inode->synced.len);
     inode->dirty_from = SIZE_MAX;
@@ -136,6 +159,21 @@ struct inode *disk_find(const struct disk *disk, const char *path)
 {
     unsigned i = names_index(&disk->current, path);
     return i < disk->current.count ? disk->current.list[i].inode : NULL;
+}
+
+size_t disk_unsynced_changes(const struct disk *disk)
+{
+    return disk->journal.len / (2 * sizeof(struct name));
+}
+
+struct inode *disk_find_after(const struct disk *disk, size_t changes, const char *path)
+{
+    const struct name *journal = (struct name *)disk->journal.data;
+    for (size_t i = 2 * changes; i-- > 0;)
+        if (strcmp(journal[i].path, path) == 0)
+            return journal[i].inode;
+    unsigned i = names_index(&disk->durable, path);
+    return i < disk->durable.count ? disk->durable.list[i].inode : NULL;
 }
 
 void disk_link(struct disk *disk, const char *path, struct inode *inode, const char *former)
@@ -212,6 +250,11 @@ struct inode *disk_store(struct host *host, struct disk *disk, const char *path,
 void disk_put(struct host *host, const char *path, const char *text)
 {
     disk_store(host, host->disk, path, false, &(struct text){(char *)text, .len = strlen(text)});
+}
+
+void disk_mkdir(struct host *host, const char *path)
+{
+    disk_store(host, host->disk, path, true, &(struct text){0});
 }
 
 void disk_copy(struct host *host, struct disk *to, const struct disk *from, const char *prefix)

@@ -20,6 +20,8 @@ struct inode {
     bool truncated; /* since the last sync */
     int64_t born_ns, modified_ns, changed_ns;
     const void *lock_owner;
+    uint64_t overwrites;   /* counts the changes of `data` other than appends */
+    struct parsed *parsed; /* the scenario's cache */
 };
 
 struct name {
@@ -42,11 +44,16 @@ void inode_write(struct inode *inode, size_t at, const void *bytes, size_t len);
 void inode_resize(struct inode *inode, size_t len);
 /* Makes the first len bytes durable. */
 void inode_sync(struct inode *inode, size_t len);
+/* Returns the length of the prefix of `data` that survives any power cut. */
+size_t inode_durable_len(const struct inode *inode);
 void inode_sync_fail(struct inode *inode, int error);
 /* Evicts the clean pages, so that reads return the disk's version of the dropped bytes. */
 void inode_evict(struct inode *inode);
 
 struct inode *disk_find(const struct disk *disk, const char *path);
+size_t disk_unsynced_changes(const struct disk *disk);
+/* Finds a name as it is after a power cut that keeps so many of the unsynced changes. */
+struct inode *disk_find_after(const struct disk *disk, size_t changes, const char *path);
 /* Gives `path` to the inode, or removes it, and removes `former` too unless that is NULL. */
 void disk_link(struct disk *disk, const char *path, struct inode *inode, const char *former);
 void disk_sync_directory(struct disk *disk, const char *directory);

@@ -351,6 +351,16 @@ int os_access(const char *path, int mode)
 
 /* ---- names ---- */
 
+void (*on_name_change)(const struct host *host);
+
+static void name_change(const char *path, struct inode *inode, const char *former)
+{
+    disk_link(host()->disk, path, inode, former);
+    host()->name_changes++;
+    if (on_name_change != NULL)
+        on_name_change(host());
+}
+
 static int name_add(int from_directory, const char *from, int directory, const char *to, bool moves)
 {
     char former[PATH_SIZE], path[PATH_SIZE];
@@ -366,7 +376,7 @@ static int name_add(int from_directory, const char *from, int directory, const c
         return refuse(ENOENT);
     CHECK(!inode->is_directory);
     inode->changed_ns = host_wall_ns(host());
-    disk_link(host()->disk, path, inode, moves ? former : NULL);
+    name_change(path, inode, moves ? former : NULL);
     return 0;
 }
 
@@ -396,7 +406,7 @@ int os_unlinkat(int directory, const char *name, int flags)
     for (unsigned i = 0; i < names->count; i++)
         if (path_is_in(names->list[i].path, path))
             return refuse(ENOTEMPTY);
-    disk_link(host()->disk, path, NULL, NULL);
+    name_change(path, NULL, NULL);
     return 0;
 }
 

@@ -5,6 +5,7 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <sys/socket.h>
+#include "bus_wire.h"
 #include "kernel.h"
 
 #define BUS_PORT 16379
@@ -22,6 +23,9 @@ struct socket {
     struct host *host, *peer_host;
     uint16_t port, peer_port;
     struct queue unsent, received;
+    struct queue unframed; /* sent on the bus, but not yet a whole message */
+    bool is_encrypted;
+    void (*on_peer_send)(void *arg), *watcher;
     uint64_t rto_ns;
     int error;
     bool fin_queued, fin_received, reset_queued, resets_on_close, closed;
@@ -180,6 +184,23 @@ static ssize_t socket_read(struct file *f, void *to, size_t len)
     return s->fin_received || s->state == DEAD ? 0 : refuse(EAGAIN);
 }
 
+void (*on_bus_message)(const struct host *from, const struct host *to, const uint8_t *message,
+                       size_t len);
+
+static void bus_tap(struct socket *s, const void *bytes, size_t len)
+{
+    text_append(&s->unframed.bytes, bytes, len);
+    while (queue_len(&s->unframed) >= BUS_LIGHT_SIZE) {
+        const uint8_t *message = (uint8_t *)s->unframed.bytes.data + s->unframed.taken;
+        len = bus_load32(message + BUS_AT_TOTLEN);
+        s->is_encrypted = memcmp(message, BUS_SIGNATURE, 4) != 0;
+        if (s->is_encrypted || len > queue_len(&s->unframed))
+            return;
+        on_bus_message(s->host, s->peer_host, message, len);
+        queue_take(&s->unframed, NULL, len);
+    }
+}
+
 static ssize_t socket_write(struct file *f, const void *from, size_t len)
 {
     struct socket *s = (struct socket *)f;
@@ -188,6 +209,11 @@ static ssize_t socket_write(struct file *f, const void *from, size_t len)
     len = smaller(len, tuning.socket_buffer_bytes - queue_len(&s->unsent));
     if (len == 0 || s->state != OPEN)
         return refuse(EAGAIN);
+    if (s->peer->on_peer_send != NULL && !s->peer->closed)
+        s->peer->on_peer_send(s->peer->watcher);
+    if (on_bus_message != NULL && !s->is_encrypted &&
+        (s->port == BUS_PORT || s->peer_port == BUS_PORT))
+        bus_tap(s, from, len);
     text_append(&s->unsent.bytes, from, len);
     transmit(s);
     return (ssize_t)len;
@@ -359,4 +385,11 @@ int tcp_connect(const struct host *to, uint16_t port, uint64_t timeout_ns)
         return fd;
     os_close(fd);
     return -1;
+}
+
+void tcp_watch(int fd, void (*on_send)(void *arg), void *arg)
+{
+    struct socket *s = socket_get(fd);
+    s->on_peer_send = on_send;
+    s->watcher = arg;
 }

@@ -38,6 +38,7 @@ struct host {
     uint64_t extra_latency_ns;           /* for packets from this host */
     uint64_t latency_to_ns[HOSTS_MAX];   /* the same for those to one host */
     struct disk *disk;
+    uint64_t name_changes; /* counts renames and removals */
     bool disk_full;
     int sync_error; /* the errno of every sync; 0: none */
     uint64_t disk_hangs_until_ns, sync_ns;
@@ -107,6 +108,7 @@ void host_power_cut(struct host *host);
 struct disk *disk_new(void);
 /* Creates or replaces a file, durably. Paths are absolute, and processes start in "/". */
 void disk_put(struct host *host, const char *path, const char *text);
+void disk_mkdir(struct host *host, const char *path);
 /* Copies the files whose path starts with the prefix, as cp would. Either disk may be a backup. */
 void disk_copy(struct host *host, struct disk *to, const struct disk *from, const char *prefix);
 void disk_remove(struct disk *disk, const char *prefix);
@@ -117,6 +119,8 @@ void disk_export(const struct disk *disk, const char *directory);
 
 /* Returns a non-blocking descriptor, or -1 if the connection is not established in time. */
 int tcp_connect(const struct host *to, uint16_t port, uint64_t timeout_ns);
+/* Calls the function whenever the peer sends, before the bytes travel. NULL ends that. */
+void tcp_watch(int fd, void (*on_send)(void *arg), void *arg);
 /* Waits for one of poll()'s events. Returns false at the deadline. */
 bool fd_await(int fd, short events, uint64_t deadline_ns);
 ssize_t os_read(int fd, void *to, size_t len);
@@ -125,6 +129,11 @@ int os_close(int fd);
 
 /* ---- provided by the scenario ---- */
 
+/* These two are optional, run on a process's thread, and must not wait. The first follows each
+ * rename and removal. The second receives each bus message that is not encrypted. */
+extern void (*on_name_change)(const struct host *host);
+extern void (*on_bus_message)(const struct host *from, const struct host *to,
+                              const uint8_t *message, size_t len);
 /* Receives each line that a process prints. */
 void on_output(const char *name, const char *line);
 /* Ends the run. `kind` is the same for all failures of one check. */

@@ -1,0 +1,36 @@
+/* What the clients of lists.h have seen, and which losses the manual allows.
+ *
+ * Each value is appended once, so it has the same position and predecessor in every copy, whatever
+ * a fault loses. A list's length and last value therefore identify all of it. */
+#pragma once
+#include "world.h"
+
+enum result { DONE, REFUSED, UNKNOWN };
+
+struct operation {
+    const struct server *node;
+    unsigned tag;
+    uint64_t start_ns, end_ns;
+    bool appends;
+    enum result result;
+    size_t length;  /* of the list afterwards */
+    unsigned value; /* the last of that list */
+    bool confirmed; /* by WAIT, for every replica */
+    bool settled;   /* a check has found it on every copy */
+    bool forgiven;  /* it precedes a loss that was allowed */
+};
+
+/* A list is a text with DIGITS characters for each value. */
+unsigned list_value(const struct text *list, size_t index);
+/* Returns true if the list starts with the one that the operation has left or read. */
+bool list_contains(const struct text *list, const struct operation *op);
+/* Fails if the list contradicts any other that was seen. `where` names its place on the node. */
+void list_observe(const struct server *n, const char *where, unsigned tag, const struct text *list);
+/* Names the list as the subject of the next failure, and returns its key. */
+const char *list_subject(unsigned tag);
+
+void list_history_add(const struct operation *op);
+/* Notes what the files of a node lack that starts after a crash. */
+void list_history_restart(const struct server *n);
+/* Checks the history against the list that its last operation has read. */
+void list_history_check(unsigned tag, const struct text *final);
