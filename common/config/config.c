@@ -184,6 +184,7 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
 
 static _Atomic(struct config *) published;
 static _Atomic(int) published_appendfsync;
+static _Atomic(bool) published_aof_timestamps;
 _Atomic(int) config_published_aof_hold;
 _Atomic(int) compat_published_level;
 
@@ -219,6 +220,8 @@ void config_publish(struct config *config)
         config->version = ++versions;
         config->logs_short_commands = logs_short_commands(config);
         atomic_store_explicit(&published_appendfsync, config->appendfsync, memory_order_release);
+        atomic_store_explicit(&published_aof_timestamps, config->aof_timestamp_enabled,
+                              memory_order_relaxed);
         atomic_store_explicit(&config_published_aof_hold, (int)aof_hold_of(config),
                               memory_order_release);
         atomic_store_explicit(&compat_published_level, config->redis_compatibility,
@@ -232,6 +235,11 @@ void config_publish(struct config *config)
 const struct config *config_get(void)
 {
     return atomic_load_explicit(&published, memory_order_acquire);
+}
+
+bool config_aof_timestamps(void)
+{
+    return atomic_load_explicit(&published_aof_timestamps, memory_order_relaxed);
 }
 
 int config_appendfsync(void)

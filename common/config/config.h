@@ -178,6 +178,8 @@ void config_publish(struct config *config);
 const struct config *config_get(void);
 /* The published value of appendfsync. Any thread may call this, also one that holds no snapshot. */
 int config_appendfsync(void);
+/* Returns aof-timestamp-enabled. Any thread, like config_appendfsync(). */
+bool config_aof_timestamps(void);
 /* What must have happened to a write's AOF record before the write is acknowledged. */
 enum aof_hold { AOF_HOLD_NONE, AOF_HOLD_WRITTEN, AOF_HOLD_SYNCED };
 extern _Atomic(int) config_published_aof_hold;

@@ -119,7 +119,7 @@ static void test_files_with_them(void **state)
     struct config *config = config_new();
     struct config_trace *trace = config_trace_new();
     test_folder_make(&folder);
-    static const char text[] = "port 7000\naof-timestamp-enabled no\ndatabases 16\nappendonly no\n"
+    static const char text[] = "port 7000\naof-disable-auto-gc no\ndatabases 16\nappendonly no\n"
                                "ip 10.0.0.1/24\n";
     const char *path = test_path(&folder, "a.conf");
     test_file_write(path, text, sizeof(text) - 1);
@@ -130,7 +130,7 @@ static void test_files_with_them(void **state)
     config_trace_notes(trace, tell);
     assert_string_equal(
         told,
-        "accepted, without effect: aof-timestamp-enabled: a dedicated thread writes the AOF, "
+        "accepted, without effect: aof-disable-auto-gc: a dedicated thread writes the AOF, "
         "always with an RDB base\n"
         "accepted, without effect: io-threads: use lcores to set the number of threads and their "
         "CPUs\n");

@@ -430,11 +430,11 @@ void boot_aof_again(struct boot_aof *b)
         on_no_base(b);
 }
 
-/* Half of the commands' bytes count: the files also have commands that the primary did not send,
- * such as the SELECT at the start of each. */
+/* Two fifths of the commands' bytes count, because the files also have text that the primary did
+ * not send: a SELECT at the start of each, and at worst a timestamp before each PING. */
 uint64_t boot_aof_offset_least(const struct boot_aof *b)
 {
-    uint64_t offset = b->base_offset + b->applied / 2;
+    uint64_t offset = b->base_offset + b->applied / 5 * 2;
     return offset > 0 ? offset : 1;
 }
 

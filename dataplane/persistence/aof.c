@@ -161,7 +161,10 @@ uint64_t aof_copy(struct aof *a, uint64_t max)
             part.len = (size_t)(cut_at - a->log.offset);
         if (part.len == 0)
             break; /* what follows is for the next file */
-        if (!aof_append(a, part))
+        uint64_t stamped = aof_timestamp_limit(a);
+        if (part.len > stamped)
+            part.len = (size_t)stamped;
+        if (part.len == 0 || !aof_append(a, part))
             break;
         aof_unsynced_log(a, part.len);
         left -= part.len;
@@ -189,6 +192,7 @@ static void open_now(struct aof *a)
 static void thread_sleep(struct aof *a)
 {
     struct pollfd woken = {.fd = a->orders.event_fd, .events = POLLIN};
+    aof_timestamp_idle(a);
     if (!mailbox_sleep_begin(&a->orders))
         return;
     uint64_t now_us = clock_now_us(), due_us = aof_sync_due_us(a);
@@ -296,6 +300,7 @@ bool aof_start(struct aof *a, struct node *node)
     uint64_t position = aof_position_update(a);
     atomic_store_explicit(&a->loaded_position, position ? position + a->torn_bytes : 0,
                           memory_order_relaxed);
+    a->stamp = (struct aof_stamp){.log = log, .restarts = repl_log_restarts(log), .end = end};
     a->turn.state = AOF_SWITCH_ON;
     return thread_start(a);
 }

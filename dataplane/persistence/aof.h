@@ -49,6 +49,14 @@ struct aof_resume {
     uint16_t database; /* that the replication stream has selected at that offset */
 };
 
+/* See aof_timestamp.c. */
+struct aof_stamp {
+    const struct repl_log *log;
+    uint64_t restarts; /* of the log that the file continues */
+    uint64_t end;      /* a boundary of that log; the last timestamp covers the bytes before it */
+    int64_t written_s; /* that timestamp; 0: none */
+};
+
 /* See aof_commit.h for both. */
 struct aof_listeners {
     _Alignas(CACHE_LINE) _Atomic(uint64_t) lcores; /* a bit for each that is to be woken */
@@ -87,6 +95,7 @@ struct aof {
     struct outbuf tail;      /* the unsynced bytes; empty with appendfsync no */
     uint64_t synced_us, told_us;
     uint64_t allocated_size; /* of the last increment, by fallocate() */
+    struct aof_stamp stamp;
     struct aof_syncers syncers;
     uint64_t syncing_size; /* where the newest of their syncs ends */
     uint64_t sync_took_us; /* a moving average */

@@ -95,6 +95,7 @@ bool aof_cut_apply(struct aof *a, struct aof_cut *cut, bool disjoint)
         a->log = cut->log;
         a->rewrite_seq = aof_manifest_seq(&a->manifest, AOF_INCR);
         a->cut_history = cut->history;
+        aof_timestamp_begin(a, cut->restarts);
         select_write(a, cut->database);
         aof_sync_now(a);
         atomic_store_explicit(&a->written, a->log.offset, memory_order_relaxed);

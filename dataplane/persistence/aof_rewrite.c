@@ -199,6 +199,7 @@ static void turn_on(const struct worker *w, struct aof *a)
 {
     struct node *node = w->node;
     log_notice("The append-only file is turned on");
+    a->stamp.log = node->repl_log;
     if (aof_begin(a, config_get()) && !repl_log_on(node->repl_log) &&
         !atomic_load_explicit(&node->follows, memory_order_relaxed))
         repl_log_switch(node->repl_log, true);

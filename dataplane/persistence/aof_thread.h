@@ -42,6 +42,16 @@ bool aof_cut_apply(struct aof *a, struct aof_cut *cut, bool disjoint);
  * and returns false. */
 bool aof_base_install(struct aof *a);
 
+/* ---- aof_timestamp.c ---- */
+/* Starts a new incremental file with a timestamp, so that redis-check-aof refuses a time before its
+ * base. restarts: of the log that the file continues. */
+void aof_timestamp_begin(struct aof *a, uint64_t restarts);
+/* Call it before appending bytes of the log. It writes a timestamp if one is due, and returns how
+ * many bytes may follow, which can be 0. */
+uint64_t aof_timestamp_limit(struct aof *a);
+/* Records a boundary, so that timestamps can begin with the next command after CONFIG SET. */
+void aof_timestamp_idle(struct aof *a);
+
 /* ---- aof_notes.c ---- */
 /* Returns false if out of memory. */
 bool aof_notes_init(struct aof *a);

@@ -6,7 +6,7 @@ foreach name : ['acl', 'bonding', 'cluster-secret', 'caching', 'cluster', 'confi
   example_pages += 'docs/guide/' + name + '.md'
 endforeach
 foreach name : ['adding-a-shard', 'backup-and-restore', 'deploying', 'monitoring', 'packet-capture',
-  'replacing-a-machine', 'scrub', 'sizing-and-tuning', 'standby', 'upgrading']
+  'replacing-a-machine', 'restoring-to-a-time', 'scrub', 'sizing-and-tuning', 'standby', 'upgrading']
   example_pages += 'docs/operations/' + name + '.md'
 endforeach
 

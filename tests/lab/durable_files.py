@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """A start from the files has every acknowledged write, also while the files are being replaced, repaired or moved."""
+import re
 import shutil
 import time
 
@@ -140,4 +141,26 @@ def interrupted_move():
     expect("the outcomes", outcomes, {False, True})
 
 
-run_cases(promoted_without_base, reloaded, payload_as_base, failed_sync, moved, interrupted_move)
+def timestamps():
+    """A truncation at any timestamp removes all later transactions, and leaves the others whole."""
+    boot(NODE, *ALWAYS, "aof-load-truncated no")
+    ok(NODE, "SET", "n", 0)
+    ok(NODE, "CONFIG", "SET", "aof-timestamp-enabled", "yes")
+    spans = []
+    for _ in range(12):
+        replies = NODE.pipeline([("TIME",), ("MULTI",), ("INCR", "n"), ("SET", "large", "v" * 600000), ("EXEC",)])
+        spans.append((int(replies[0][0]), int(NODE.call("TIME")[0])))
+        time.sleep(0.33)
+    incr = "appendonlydir/appendonly.aof.1.incr.aof"
+    data = NODE.file(incr).read_bytes()
+    stamps = list(re.finditer(rb"#TS:(\d+)\r\n", data))
+    expect("one timestamp for each second", len(stamps) in (4, 5), True)
+    for stamp in stamps:
+        NODE.kill()
+        NODE.file(incr).write_bytes(data[:stamp.start()])
+        NODE.start()
+        begun, ended = (sum(second < int(stamp[1]) for second in seconds) for seconds in zip(*spans))
+        expect("the transactions before %s" % stamp[1], ended <= int(NODE.call("GET", "n")) <= begun, True)
+
+
+run_cases(promoted_without_base, reloaded, payload_as_base, failed_sync, moved, interrupted_move, timestamps)

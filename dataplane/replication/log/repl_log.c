@@ -68,6 +68,8 @@ void repl_log_chain_replace(struct repl_log *l, struct byte_chain *chain, uint64
     atomic_store_explicit(&l->end, offset, memory_order_release);
     atomic_store_explicit(&l->times_end, 0, memory_order_release);
     atomic_fetch_add_explicit(&l->restarts, 1, memory_order_release);
+    l->placed_end = offset;
+    atomic_store_explicit(&l->boundary, offset, memory_order_release);
     chain_unlock(l);
     byte_chain_free(old);
     repl_log_select(l);

@@ -67,10 +67,12 @@ struct repl_log {
 
     _Alignas(2 * CACHE_LINE) _Atomic(uint64_t) merged; /* w: the sequencer, r: any */
     _Atomic(uint64_t) end, start;                      /* of chain; the same */
+    _Atomic(uint64_t) boundary;                        /* repl_log_boundary(); the same */
 
     /* Threads that have asked to be the sequencer since there was none. It owns the rest. */
     _Alignas(CACHE_LINE) _Atomic(uint64_t) requests;
     uint64_t placed;        /* bundles up to this one have their offsets */
+    uint64_t placed_end;    /* of that bundle */
     struct repl_part *part; /* the next part of the following bundle; NULL: still in its cell */
     size_t part_done;       /* its bytes that have been placed */
     uint32_t spans_placed, spans_published;
@@ -102,6 +104,12 @@ void repl_log_restart(struct repl_log *l, uint64_t offset, uint16_t database);
 static inline uint64_t repl_log_restarts(const struct repl_log *l)
 {
     return atomic_load_explicit(&l->restarts, memory_order_acquire);
+}
+/* Returns the end of the last whole bundle, which no command or transaction crosses. Read
+ * repl_log_restarts() afterwards, to learn which log it belongs to. */
+static inline uint64_t repl_log_boundary(const struct repl_log *l)
+{
+    return atomic_load_explicit(&l->boundary, memory_order_acquire);
 }
 /* Returns true if the last restart, or one in progress, was caused by a lack of memory. */
 static inline bool repl_log_was_lost(const struct repl_log *l)

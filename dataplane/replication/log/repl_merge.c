@@ -113,6 +113,7 @@ static struct repl_span *span_add(struct repl_log *l, struct repl_part *to_free)
     atomic_store_explicit(&span->copied, false, memory_order_relaxed);
     span->seq = l->placed;
     span->end = byte_chain_reserved_end(l->chain);
+    span->boundary = l->placed_end;
     span->to_free = to_free;
     return span;
 }
@@ -129,6 +130,7 @@ static void span_copy(struct repl_span *span, struct copy *copies, unsigned coun
 static void end_advance(struct repl_log *l, const struct repl_span *span)
 {
     uint64_t keep = atomic_load_explicit(&l->keep_bytes, memory_order_relaxed);
+    atomic_store_explicit(&l->boundary, span->boundary, memory_order_release);
     byte_chain_publish(l->chain, span->end);
     atomic_store_explicit(&l->end, span->end, memory_order_release);
     if (span->end > keep)
@@ -238,8 +240,8 @@ static bool bytes_place(struct repl_log *l, struct merge *m, size_t len)
 
 static void bundle_placed(struct repl_log *l)
 {
-    atomic_store_explicit(&repl_cell_of(l, ++l->placed)->end, byte_chain_reserved_end(l->chain),
-                          memory_order_relaxed);
+    l->placed_end = byte_chain_reserved_end(l->chain);
+    atomic_store_explicit(&repl_cell_of(l, ++l->placed)->end, l->placed_end, memory_order_relaxed);
 }
 
 /* Places the current part, or as much of it as the limit allows. Returns false if it has to wait

@@ -32,6 +32,7 @@ struct repl_cell {
 struct repl_span {
     _Alignas(CACHE_LINE) _Atomic(bool) copied; /* set by that thread */
     uint64_t seq, end;                         /* `merged` and `end` once it is published */
+    uint64_t boundary;                         /* the same for `boundary` */
     struct repl_part *to_free;
 };
 
