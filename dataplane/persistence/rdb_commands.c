@@ -1,6 +1,8 @@
 #include "rdb_commands.h"
 #include "dump_payload.h"
+#include "hash.h"
 #include "request.h"
+#include "zset.h"
 
 #define RESTORE_MAX_BYTES ((size_t)128 << 10)
 #define FREE_BUDGET 256
@@ -69,7 +71,8 @@ static void value_write(struct rdb_commands *c, const struct rdb_value *v, int64
         return;
     }
     size_t bytes = v->big ? bigstr_len(v->big) : object_mem_bytes(v->type, v->object);
-    if (bytes <= RESTORE_MAX_BYTES || !parts_write(sink, v))
+    /* A document has no parts, and JSON.SET is subject to json-max-document-size. */
+    if (bytes <= RESTORE_MAX_BYTES || v->type == OBJ_JSON || !parts_write(sink, v))
         restore_write(c, v, expiry_ms);
     else if (expiry_ms)
         SINK_COMMAND(sink, WORD("PEXPIREAT"), sink->key, SINK_NUMBER(expiry_ms));
@@ -79,6 +82,7 @@ static enum rdb_result key_convert(void *arg, const struct rdb_file *file, struc
 {
     struct rdb_commands *c = arg;
     c->sink.key = file->name;
+    c->value = v;
     c->out = c->route(c, key_slot(file->name), (uint16_t)file->database);
     if (c->out)
         value_write(c, v, file->expiry_ms == EXPIRY_NONE ? 0 : file->expiry_ms + !file->expiry_ms);
@@ -88,6 +92,21 @@ static enum rdb_result key_convert(void *arg, const struct rdb_file *file, struc
         sink_pause(&c->sink);
     sink_pause(&c->sink);
     return c->sink.no_memory ? RDB_NO_MEMORY : c->sink.stopped ? RDB_INVALID : RDB_DONE;
+}
+
+bool rdb_commands_key_expired(const struct rdb_commands *c, int64_t now_ms)
+{
+    const struct rdb_value *v = c->value;
+    if (c->load.file.expiry_ms != EXPIRY_NONE && c->load.file.expiry_ms <= now_ms)
+        return true;
+    const struct zset *ttls = v->type == OBJ_HASH ? hash_ttl(v->object) : NULL;
+    size_t count = ttls ? object_count(OBJ_ZSET, ttls) : 0;
+    if (count == 0 || count < object_count(OBJ_HASH, v->object))
+        return false;
+    struct zset_iter it;
+    struct zset_item latest;
+    zset_iter_init(&it, ttls, count - 1, false);
+    return zset_iter_next(&it, &latest) && (int64_t)latest.score <= now_ms;
 }
 
 void rdb_commands_init(struct rdb_commands *c, const struct config *config, unsigned databases)

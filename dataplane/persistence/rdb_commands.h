@@ -16,6 +16,7 @@ struct rdb_commands {
      * have been queued since the last call. Returns false to make the load fail. */
     bool (*pause)(struct rdb_commands *c, unsigned written);
     struct rdb_load load;
+    const struct rdb_value *value; /* during route(); load.file has its key and expiry time */
 
     /* For rdb_commands.c. */
     struct command_sink sink;
@@ -24,5 +25,7 @@ struct rdb_commands {
     bool in_command;
 };
 
+/* During route(): returns true if the key, or each field of a hash, has expired by that time. */
+bool rdb_commands_key_expired(const struct rdb_commands *c, int64_t now_ms);
 /* The caller has set the callbacks. A key in a database from `databases` on is an error. */
 void rdb_commands_init(struct rdb_commands *c, const struct config *config, unsigned databases);

@@ -1,7 +1,7 @@
 inc_cluster_tool = include_directories('.')
 
 cluster_tool_lib = static_library('cluster_tool',
-  'cluster_tool.c', 'slot_plan.c', 'tool_client.c', 'tool_migrate.c', 'tool_options.c', 'tool_plan.c',
+  'cluster_tool.c', 'restore_limits.c', 'slot_plan.c', 'tool_client.c', 'tool_migrate.c', 'tool_options.c', 'tool_plan.c',
   'tool_survey.c', 'tool_terminal.c', 'create_plan.c', 'tool_check.c', 'tool_create.c', 'tool_join.c',
   'tool_diagnose.c', 'tool_drain.c', 'tool_inspect.c', 'tool_site.c',
   'backup_files.c', 'tool_backup.c', 'tool_restore.c', 'tool_cutover.c',

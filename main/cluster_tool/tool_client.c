@@ -351,6 +351,31 @@ const redisReply *client_call(struct tool_client *c, int type, const char *comma
     return NULL;
 }
 
+bool client_rehearsal_begin(struct tool_client *c)
+{
+    client_close(c);
+    /* The wrong number of arguments makes the transaction fail. */
+    return client_call(c, REDIS_REPLY_STATUS, "MULTI") &&
+           !client_call(c, REDIS_REPLY_STATUS, "ECHO") && c->refused;
+}
+
+bool client_may_run(struct tool_client *c, const char *command)
+{
+    char question[512];
+    bool refused = client_rehearsal_begin(c) && !client_call(c, REDIS_REPLY_STATUS, command) &&
+                   (strstr(c->error, ": NOPERM") || strstr(c->error, "unknown command"));
+    client_close(c);
+    if (refused || c->unreachable)
+        return !refused;
+    /* Some commands are not allowed in a transaction. */
+    snprintf(question, sizeof(question), "ACL DRYRUN %s %s", c->options->user ?: "default",
+             command);
+    const redisReply *denial = client_call(c, REDIS_REPLY_STRING, question);
+    bool allowed = !denial || failed(c, "Permission denied on", denial->str);
+    client_close(c);
+    return allowed;
+}
+
 const redisReply *reply_field(const redisReply *map, const char *name, int type)
 {
     for (size_t i = 0; map && map->type == REDIS_REPLY_ARRAY && i + 1 < map->elements; i += 2)

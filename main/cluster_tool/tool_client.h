@@ -38,9 +38,15 @@ void client_connect_start(struct tool_client *c);
  * until the next call, or NULL unless it has the given REDIS_REPLY_ type. */
 const redisReply *client_call(struct tool_client *c, int type, const char *command);
 /* For pipelines: send encoded commands, and receive one reply, which must not be an error. After a
- * failure, only client_close() may follow. */
+ * failure other than an error reply, which is in c->reply, only client_close() may follow. */
 bool client_send(struct tool_client *c, struct slice bytes);
 bool client_receive(struct tool_client *c);
+/* Reconnects and opens a transaction that has already failed. Until client_close(), the node checks
+ * each command, but neither stores nor executes it. Returns false if MULTI is unavailable. */
+bool client_rehearsal_begin(struct tool_client *c);
+/* Returns false, with the error set, if the node reveals that the command is disabled or forbidden
+ * for this user. It does not execute the command, and closes the connection. */
+bool client_may_run(struct tool_client *c, const char *command);
 /* Reads bytes without parsing them. Returns their number, or 0 after a failure. */
 size_t client_read(struct tool_client *c, char *buffer, int size);
 /* Writes the numeric address of the connected node, or else its host. */

@@ -76,6 +76,7 @@ const char tool_usage[] =
     "  --replace             Accept existing keys; overwrite those of the same name.\n"
     "  --flush               Delete all keys and functions first.\n"
     "  --slots RANGES        Restore and flush only these slots, and no functions.\n"
+    "  --force               Restore even if the data may not fit, or is not checked.\n"
     "\n"
     "follow makes the cluster a standby of another, and site-status shows its state:\n"
     "  --source HOST[:PORT]  A node of the active cluster, or of Redis or Valkey.\n"
@@ -299,7 +300,8 @@ static const char *commands_of(int id)
     if (id >= OPT_SOURCE)
         return id == OPT_SOURCE ? "follow" : id == OPT_ABORT ? "switchover" : "promote";
     if (id == OPT_WAIT || id == OPT_FORCE)
-        return id == OPT_WAIT ? "drain, follow, switchover and promote" : "create and promote";
+        return id == OPT_WAIT ? "drain, follow, switchover and promote"
+                              : "create, restore and promote";
     if (id >= OPT_NODE)
         return "drain";
     if (id >= OPT_REPLICAS)

@@ -5,11 +5,13 @@
 #include <sys/stat.h>
 #include "backup_files.h"
 #include "request.h"
+#include "restore_limits.h"
 #include "tool_backup.h"
 
 /* The replies to a batch fit into the socket buffers, so sending it cannot deadlock. */
 #define BATCH_BYTES ((size_t)64 << 10)
-#define KEEPALIVE_MS 500 /* below any value of the directive timeout */
+#define KEEPALIVE_MS 500                    /* below any value of the directive timeout */
+#define LARGE_BATCH_BYTES ((size_t)1 << 20) /* may exceed a limit on requests */
 #define WORD slice_str
 #define QUEUE(t, ...)                                        \
     (request_put(&(t)->out, (struct slice[]){__VA_ARGS__},   \
@@ -23,6 +25,9 @@ struct target {
     unsigned queued, in_flight; /* commands */
     uint16_t database;
     uint64_t evicted_keys; /* before the restore */
+    int64_t clock_offset_ms;
+    size_t largest_batch;
+    bool was_full; /* in the rehearsal */
 };
 
 struct restore {
@@ -31,14 +36,28 @@ struct restore {
     struct rdb_commands reader;
     struct target *targets, *targets_end, *current, *owners[SLOTS];
     const struct backup_file *sources[SLOTS]; /* the last file with a key in the slot */
-    bool overlaps, has_functions, failed;
+    struct restore_need *needs;               /* by slot */
+    struct text libraries;                    /* their FUNCTION LOAD commands */
+    unsigned library_count;
+    int64_t clock_offset_ms; /* of the node on the command line */
+    bool overlaps, rehearsing, failed;
     uint16_t last_database;
     uint64_t keys, sent_keys, keepalive_ms;
 };
 
+/* Returns the node's Unix time minus tool_now_ms(). The local wall clock may be wrong. */
+static int64_t clock_offset_ms(const struct member *m)
+{
+    return (int64_t)(member_number(m, "server_time_usec") / 1000) - (int64_t)tool_now_ms();
+}
+
 static bool is_wanted(const struct restore *r, unsigned slot)
 {
     const struct tool_options *o = r->survey->options;
+    int64_t offset_ms = r->targets ? r->owners[slot]->clock_offset_ms : r->clock_offset_ms;
+    /* Writing an expired key would delete a live one of the same name. */
+    if (rdb_commands_key_expired(&r->reader, (int64_t)tool_now_ms() + offset_ms))
+        return false;
     /* The keys of an unfinished import are incomplete copies of another node's. */
     for (const struct slot_move *m = r->reader.load.info.moves; m; m = m->next)
         if (!r->file->listed && m->state == SLOT_MOVE_IMPORTING &&
@@ -49,6 +68,18 @@ static bool is_wanted(const struct restore *r, unsigned slot)
 
 /* ---- sending ---- */
 
+static bool reply_accept(const struct restore *r, struct target *t)
+{
+    struct tool_client *c = &t->member->client;
+    if (client_receive(c))
+        return true;
+    /* The flush will free memory. */
+    bool full = r->rehearsing && r->survey->options->flush && c->reply &&
+                strncmp(c->reply->str, "OOM", 3) == 0;
+    t->was_full |= full;
+    return full;
+}
+
 /* Receives the replies to the previous batch, and sends the next. */
 static void batch_send(struct restore *r, struct target *t)
 {
@@ -58,7 +89,9 @@ static void batch_send(struct restore *r, struct target *t)
     if (r->failed)
         return;
     for (; ok && t->in_flight > 0; t->in_flight--)
-        ok = client_receive(c);
+        ok = reply_accept(r, t);
+    if (t->out.len > t->largest_batch)
+        t->largest_batch = t->out.len;
     while (ok && t->out.len > 0)
         ok = client_send(c, slice_from(buffer, outbuf_take(&t->out, buffer, sizeof(buffer))));
     t->in_flight = t->queued;
@@ -66,6 +99,12 @@ static void batch_send(struct restore *r, struct target *t)
     r->failed = !ok;
     if (!ok)
         tool_error("%s", t->out.failed ? "Out of memory" : c->error);
+    bool rejected =
+        c->reply && c->reply->type == REDIS_REPLY_ERROR && !strstr(c->error, "Protocol error");
+    if (!ok && !rejected && t->largest_batch > LARGE_BATCH_BYTES)
+        tool_error("A large value needs a proto-max-bulk-len and a client-query-buffer-limit of at "
+                   "least %zu on %s",
+                   t->largest_batch, c->name);
 }
 
 /* Returns true once all commands have succeeded. */
@@ -156,7 +195,18 @@ static struct outbuf *key_count(struct rdb_commands *c, unsigned slot, uint16_t 
     r->sources[slot] = r->file;
     r->last_database = database > r->last_database ? database : r->last_database;
     r->keys++;
+    restore_need_add(&r->needs[slot], c->load.file.name, c->value,
+                     c->load.file.expiry_ms != EXPIRY_NONE);
     return NULL;
+}
+
+static void libraries_collect(struct restore *r, const struct function_library *f)
+{
+    for (; f; f = f->next, r->library_count++) {
+        struct slice argv[] = {WORD("FUNCTION"), WORD("LOAD"), WORD("REPLACE"),
+                               slice_from(f->code, f->len)};
+        request_append(&r->libraries, argv, count_of(argv));
+    }
 }
 
 /* Only validates the files while there are no targets. */
@@ -165,6 +215,7 @@ static bool files_read(struct restore *r)
     const struct rdb_load_info *info = &r->reader.load.info;
     bool with_code = !r->survey->options->has_slots;
     r->reader.route = r->targets ? key_route : key_count;
+    r->sent_keys = 0;
     r->reader.pause = commands_send;
     for (r->file = r->files; r->file; r->file = r->file->next) {
         const char *cause = backup_file_read(r->file, &r->reader);
@@ -172,7 +223,8 @@ static bool files_read(struct restore *r)
             tool_print("Warning: %s is from a node that is or was a standby. A slot that it was "
                        "copying at the time is incomplete.",
                        r->file->path);
-        r->has_functions |= with_code && info->functions;
+        if (with_code && !r->targets)
+            libraries_collect(r, info->functions);
         for (struct target *t = r->targets; with_code && t < r->targets_end; t++)
             code_queue(t, info);
         rdb_load_fini(&r->reader.load);
@@ -180,7 +232,7 @@ static bool files_read(struct restore *r)
             tool_error("Cannot restore %s: %s", r->file->path, cause);
         if (cause || !batches_finish(r))
             return false;
-        if (r->targets)
+        if (r->targets && !r->rehearsing)
             tool_print("Sent %s (%" PRIu64 " of %" PRIu64 " keys).", r->file->path, r->sent_keys,
                        r->keys);
     }
@@ -202,10 +254,10 @@ static bool target_check(struct restore *r, struct target *t)
     if (member_has(m, "site_source_kind"))
         return TOOL_FAIL("%s belongs to a standby. Restore at the active site (%s)", m->client.name,
                          member_field(m, "site_peers"));
-    t->evicted_keys = member_number(m, "evicted_keys");
+    t->clock_offset_ms = clock_offset_ms(m);
     bool has_keys = memmem(m->report.data, m->report.len, ":keys=", 6) != NULL;
     if (!o->replace && !o->flush &&
-        (has_keys || (r->has_functions && member_number(m, "number_of_libraries") > 0)))
+        (has_keys || (r->library_count > 0 && member_number(m, "number_of_libraries") > 0)))
         return TOOL_FAIL("%s already has %s. Pass --replace to overwrite those of the same names, "
                          "or --flush to delete them first",
                          m->client.name, has_keys ? "keys" : "function libraries");
@@ -213,14 +265,13 @@ static bool target_check(struct restore *r, struct target *t)
     if (!client_call(&m->client, REDIS_REPLY_STATUS, select))
         return TOOL_FAIL("%s. The files need 'cluster-databases %u'", m->client.error,
                          r->last_database + 1u);
-    client_close(&m->client); /* it would be idle during the confirmation */
-    return true;
+    return restore_limits_check(r->survey, (unsigned)(m - r->survey->members), r->needs);
 }
 
 static bool targets_find(struct restore *r)
 {
     struct survey *s = r->survey;
-    if (!survey_discover(s))
+    if (!survey_discover(s) || (s->options->has_slots && !survey_measure(s)))
         return false;
     if (!(r->targets = r->targets_end = calloc(s->list.count, sizeof(*r->targets))))
         return TOOL_FAIL("Out of memory");
@@ -251,34 +302,193 @@ static bool targets_flush(struct restore *r)
     return batches_finish(r);
 }
 
+static void targets_disconnect(struct restore *r)
+{
+    for (struct target *t = r->targets; t < r->targets_end; t++) {
+        client_close(&t->member->client);
+        t->database = 0;
+    }
+}
+
+/* ---- before the first change ---- */
+
+/* Sends the whole restore inside a transaction that is never executed. The nodes apply their own
+ * rules to each command: permissions, renamed commands, limits on requests, and write refusals. */
+static bool rehearse(struct restore *r)
+{
+    const struct tool_options *o = r->survey->options;
+    for (struct target *t = r->targets; t < r->targets_end; t++) {
+        struct tool_client *c = &t->member->client;
+        if (client_rehearsal_begin(c))
+            continue;
+        if (!c->refused)
+            return TOOL_FAIL("%s", c->error);
+        tool_print("Warning: %s. The commands of the restore are not checked.", c->error);
+        return !o->flush || o->force ||
+               TOOL_FAIL("Allow MULTI, or pass --force to flush without that check");
+    }
+    tool_print("Checking that the primaries accept every command.");
+    for (struct target *t = r->targets; t < r->targets_end; t++) {
+        QUEUE(t, WORD("PING"));
+        QUEUE(t, WORD("WAIT"), WORD("0"), WORD("1"));
+    }
+    r->rehearsing = true;
+    bool ok = (!o->flush || targets_flush(r)) && files_read(r);
+    r->rehearsing = false;
+    return ok;
+}
+
+static bool restore_check(struct restore *r)
+{
+    struct survey *s = r->survey;
+    const struct tool_options *o = s->options;
+    if (!(r->needs = calloc(SLOTS, sizeof(*r->needs))))
+        return TOOL_FAIL("Out of memory");
+    for (unsigned i = 0; i < o->path_count; i++)
+        if (!path_add(r, o->paths[i]))
+            return false;
+    if (!survey_list(s))
+        return false;
+    struct member *seed = &s->members[s->list.myself];
+    if (!member_refresh(seed))
+        return TOOL_FAIL("%s", seed->client.error);
+    r->clock_offset_ms = clock_offset_ms(seed);
+    if (!files_read(r))
+        return false;
+    tool_print("The files are valid, and have %" PRIu64 " keys to restore.", r->keys);
+    /* An empty cluster has nothing to lose, and is needed urgently. */
+    bool ok = targets_find(r) && (!(o->flush || o->replace || o->dry_run) || rehearse(r));
+    targets_disconnect(r);
+    return ok;
+}
+
+/* The rehearsal and the confirmation can take long enough for a failover or a migration. */
+static bool owners_are_unchanged(struct restore *r)
+{
+    for (struct target *t = r->targets; t < r->targets_end; t++) {
+        struct node_list view;
+        if (!survey_view(&t->member->client, &view))
+            return TOOL_FAIL("%s", t->member->client.error);
+        bool same = view.nodes[view.myself].primary;
+        for (unsigned slot = 0; slot < SLOTS; slot++)
+            same &= (view.owners[slot] == view.myself) == (r->owners[slot] == t);
+        node_list_free(&view);
+        if (!same)
+            return TOOL_FAIL("The slots of %s have changed. Run the command again",
+                             t->member->client.name);
+        if (!member_refresh(t->member))
+            return TOOL_FAIL("%s", t->member->client.error);
+        t->evicted_keys = member_number(t->member, "evicted_keys");
+    }
+    return true;
+}
+
+/* Only loading the libraries shows whether they compile and whether their function names conflict.
+ * This loads them on one primary, and then puts its own libraries back. */
+static bool libraries_try(struct restore *r)
+{
+    struct target *t = r->targets;
+    while (t < r->targets_end && t->was_full)
+        t++;
+    if (r->library_count == 0 || t == r->targets_end)
+        return true;
+    struct tool_client *c = &t->member->client;
+    if (!client_may_run(c, "FUNCTION RESTORE payload") ||
+        !client_call(c, REDIS_REPLY_STRING, "FUNCTION DUMP")) {
+        tool_print("Warning: %s. The libraries are not checked.", c->error);
+        return true;
+    }
+    struct slice undo[] = {WORD("FUNCTION"), WORD("RESTORE"),
+                           slice_from(c->reply->str, c->reply->len), WORD("FLUSH")};
+    request_append(&r->libraries, undo, count_of(undo));
+    bool loaded = true, connected = client_call(c, REDIS_REPLY_STATUS, "FUNCTION FLUSH") &&
+                                    client_send(c, slice_from(r->libraries.data, r->libraries.len));
+    for (unsigned i = 0; connected && i < r->library_count; i++) {
+        if (!client_receive(c) && c->reply && strncmp(c->reply->str, "OOM", 3) != 0)
+            loaded = TOOL_FAIL("Cannot load a function library. %s", c->error);
+        connected = c->reply != NULL;
+    }
+    if (!connected || (!client_receive(c) && (!loaded || !c->reply)))
+        return TOOL_FAIL("%s. Its function libraries may have changed, but no key has", c->error);
+    return loaded || TOOL_FAIL("Nothing was changed");
+}
+
+/* ---- after the last change ---- */
+
+/* Names the replicas that lack the data. Returns false if one of them is reachable. */
+static bool replicas_confirm(struct survey *s, const struct member *primary, long long copies)
+{
+    long long reachable = 0;
+    for (unsigned i = 0; i < s->list.count; i++) {
+        struct member *m = &s->members[i];
+        if (s->list.nodes[i].failing ||
+            strcmp(s->list.nodes[i].primary_id, s->list.nodes[primary - s->members].id) != 0)
+            continue;
+        if (!member_refresh(m)) {
+            tool_print("Warning: %s. That replica may lack the restored data.", m->client.error);
+            continue;
+        }
+        reachable++;
+        if (!member_shows(m, "master_link_status", "up") ||
+            member_number(m, "master_repl_offset") < member_number(primary, "master_repl_offset"))
+            tool_print("The replica %s is behind its primary.", m->client.name);
+    }
+    return copies >= reachable ||
+           TOOL_FAIL("Only %lld of the %lld reachable replicas of %s have confirmed the data",
+                     copies, reachable, primary->client.name);
+}
+
 /* Acknowledged keys can be lost by eviction or by a failover. WAIT fails on a demoted node. */
-static bool target_confirm(const struct restore *r, struct target *t)
+static bool target_confirm(const struct restore *r, struct target *t, bool *replicated)
 {
     struct member *m = t->member;
     char wait[64];
     snprintf(wait, sizeof(wait), "WAIT %u %u", m->replicas, r->survey->options->timeout_s * 500);
-    const redisReply *copies = client_call(&m->client, REDIS_REPLY_INTEGER, wait);
-    if (copies && copies->integer < m->replicas)
-        tool_print("Warning: only %lld of the %u replicas of %s have the data so far.",
-                   copies->integer, m->replicas, m->client.name);
-    if (!copies || !member_refresh(m))
+    const redisReply *reply = client_call(&m->client, REDIS_REPLY_INTEGER, wait);
+    long long copies = reply ? reply->integer : 0;
+    if (!reply || !member_refresh(m))
         return TOOL_FAIL("%s", m->client.error);
+    if (copies < m->replicas)
+        *replicated &= replicas_confirm(r->survey, m, copies);
     return member_number(m, "evicted_keys") <= t->evicted_keys ||
            TOOL_FAIL("%s has evicted keys during the restore: increase its maxmemory",
                      m->client.name);
 }
 
+/* ---- the command ---- */
+
+static bool restore_write(struct restore *r)
+{
+    const struct tool_options *o = r->survey->options;
+    if (!owners_are_unchanged(r))
+        return TOOL_FAIL("Nothing was changed");
+    if (o->flush && !o->has_slots && !libraries_try(r))
+        return false;
+    bool flushed = o->flush && targets_flush(r), replicated = true;
+    bool ok = flushed == o->flush && files_read(r);
+    for (struct target *t = r->targets; ok && t < r->targets_end; t++)
+        ok = target_confirm(r, t, &replicated);
+    if (!ok)
+        return TOOL_FAIL(
+            "The restore is incomplete: %s. Run it again with %s",
+            flushed    ? "the previous data is deleted, and keys of the files may be missing"
+            : o->flush ? "some primaries may have deleted their data, and no key is restored"
+                       : "some keys may be written, and a large one only in part",
+            o->flush ? "--flush" : "--replace");
+    if (!replicated)
+        return TOOL_FAIL("The primaries have all restored data, and replication continues. A "
+                         "failover before it catches up would lose keys");
+    tool_print("The restore is complete.");
+    return true;
+}
+
 static enum tool_outcome restore_run(struct restore *r)
 {
     const struct tool_options *o = r->survey->options;
-    bool ok = true;
-    for (unsigned i = 0; ok && i < o->path_count; i++)
-        ok = path_add(r, o->paths[i]);
-    if (!ok || !files_read(r))
+    if (!restore_check(r)) {
+        tool_error("Nothing was changed");
         return TOOL_FAILED;
-    tool_print("The files are valid, and have %" PRIu64 " keys to restore.", r->keys);
-    if (!targets_find(r))
-        return TOOL_FAILED;
+    }
     if (o->flush)
         tool_print("All keys %s will be deleted first.",
                    o->has_slots ? "in the given slots" : "and functions of the cluster");
@@ -288,15 +498,7 @@ static enum tool_outcome restore_run(struct restore *r)
     if (consent != TOOL_DONE || o->dry_run)
         return consent;
     tool_catch_signals();
-    ok = (!o->flush || targets_flush(r)) && files_read(r);
-    for (struct target *t = r->targets; ok && t < r->targets_end; t++)
-        ok = target_confirm(r, t);
-    if (ok)
-        tool_print("The restore is complete.");
-    else
-        tool_error("The restore is incomplete. Run it again with %s",
-                   o->flush ? "--flush" : "--replace");
-    return ok ? TOOL_DONE : tool_interrupted() ? TOOL_STOPPED : TOOL_FAILED;
+    return restore_write(r) ? TOOL_DONE : tool_interrupted() ? TOOL_STOPPED : TOOL_FAILED;
 }
 
 enum tool_outcome tool_restore(struct survey *s)
@@ -306,6 +508,8 @@ enum tool_outcome tool_restore(struct survey *s)
     for (struct target *t = r.targets; t < r.targets_end; t++)
         outbuf_clear(&t->out);
     free(r.targets);
+    free(r.needs);
+    free(r.libraries.data);
     backup_files_free(r.files);
     return outcome;
 }

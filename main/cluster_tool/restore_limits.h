@@ -1,0 +1,16 @@
+/* What the keys of a restore need from a primary: memory, and a limit on the length of strings.
+ * A node checks these only as it executes a command, so a rehearsal cannot find them. */
+#pragma once
+#include "rdb_value.h"
+#include "tool_inspect.h"
+
+struct restore_need {
+    uint64_t keys, bytes, longest_string;
+};
+
+/* Adds a key to the needs of its slot. */
+void restore_need_add(struct restore_need *need, struct slice key, const struct rdb_value *v,
+                      bool has_ttl);
+/* Compares the needs of a primary's slots with its limits. Its report must be current, and with
+ * --slots, the survey measured. Returns false after printing an error. */
+bool restore_limits_check(struct survey *s, unsigned index, const struct restore_need needs[SLOTS]);
