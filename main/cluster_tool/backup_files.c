@@ -6,7 +6,9 @@
 #include <stdlib.h>
 #include "config.h"
 #include "node_list.h"
+#include "tool_terminal.h"
 
+#define UTF8_BOM "\xef\xbb\xbf"
 #define MANIFEST_MAX_BYTES ((size_t)8 << 20)
 
 struct backup_file *backup_file_add(struct backup_file **list, const char *directory,
@@ -93,15 +95,30 @@ void backup_manifest_print(struct text *manifest, const struct backup_file *f)
     text_printf(manifest, "\n");
 }
 
+/* Returns the next line that is neither blank nor a comment, or NULL. A transfer or an editor may
+ * have changed the line ends and the white space around them. */
+static char *line_next(char **text)
+{
+    for (char *line; (line = strsep(text, "\r\n"));) {
+        line += strspn(line, " \t");
+        for (size_t len = strlen(line); len > 0 && strchr(" \t", line[len - 1]);)
+            line[--len] = '\0';
+        if (line[0] != '#' && line[0] != '\0')
+            return line;
+    }
+    return NULL;
+}
+
 const char *backup_manifest_parse(char *text, const char *directory, struct backup_file **list)
 {
     bool covered[SLOTS] = {0};
-    if (strncmp(text, BACKUP_MANIFEST_HEAD, strlen(BACKUP_MANIFEST_HEAD)) != 0)
+    if ((uint8_t)text[0] >= 0xfe)
+        return "it has been converted to UTF-16. Convert it back to UTF-8";
+    if (strncmp(text, UTF8_BOM, strlen(UTF8_BOM)) == 0)
+        text += strlen(UTF8_BOM);
+    if (strcmp(line_next(&text) ?: "", BACKUP_MANIFEST_HEAD) != 0)
         return "unknown format or version";
-    for (text += strlen(BACKUP_MANIFEST_HEAD); text;) {
-        char *line = strsep(&text, "\n");
-        if (line[0] == '#' || line[0] == '\0')
-            continue;
+    for (char *line; (line = line_next(&text));) {
         const char *digest = strsep(&line, " "), *name = strsep(&line, " ");
         if (!line || strlen(digest) != BACKUP_DIGEST_SIZE - 1 || strchr(name, '/'))
             return "a line lacks a digest, a file name or slots";
@@ -133,6 +150,10 @@ const char *backup_manifest_read(const char *directory, struct backup_file **lis
     char *text = malloc(MANIFEST_MAX_BYTES + 1);
     if (text)
         text[fread(text, 1, MANIFEST_MAX_BYTES, file)] = '\0';
+    for (const char *at = text ?: ""; (at = strstr(at, BACKUP_MANIFEST_WARNING));) {
+        at += strlen(BACKUP_MANIFEST_WARNING);
+        tool_print("Warning from the backup: %.*s", (int)strcspn(at, "\r\n"), at);
+    }
     const char *cause =
         !text || ferror(file) ? strerror(errno) : backup_manifest_parse(text, directory, list);
     free(text);

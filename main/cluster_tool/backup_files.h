@@ -5,7 +5,8 @@
 #include "text.h"
 
 #define BACKUP_MANIFEST "manifest"
-#define BACKUP_MANIFEST_HEAD "slotwire-backup 1\n"
+#define BACKUP_MANIFEST_HEAD "slotwire-backup 1"
+#define BACKUP_MANIFEST_WARNING "# Warning: "
 #define BACKUP_DIGEST_SIZE 65
 
 struct backup_file {
@@ -27,5 +28,5 @@ const char *backup_file_read(struct backup_file *f, struct rdb_commands *c);
 void backup_manifest_print(struct text *manifest, const struct backup_file *f);
 /* Appends the files to a list, and overwrites the text. Returns NULL, or the cause of a failure. */
 const char *backup_manifest_parse(char *text, const char *directory, struct backup_file **list);
-/* The same for the manifest in a directory. */
+/* The same for the manifest in a directory. It also prints the warnings in it. */
 const char *backup_manifest_read(const char *directory, struct backup_file **list);

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -15,6 +16,14 @@
 
 #define RETRIES 10            /* spread over --timeout, which leaves time for a failover */
 #define SITE_INFO_AGE_MS 1000 /* a standby updates INFO site only periodically */
+#define CURRENT_LAG_MS 5000
+#define TIME_SIZE 32
+
+/* How current a node's data is. */
+struct data_age {
+    char time[TIME_SIZE];                 /* it has all writes up to this time */
+    char warning[CLIENT_NAME_SIZE + 256]; /* empty if it is current */
+};
 
 struct backup {
     struct survey *survey;
@@ -23,16 +32,32 @@ struct backup {
     struct rdb_commands reader;
     struct text manifest;
     bool saved[SLOTS];
-    bool disk_failed;
+    bool disk_failed, outdated;
     unsigned file_count;
     uint64_t keys, file_keys;
 };
 
 /* ---- the directory ---- */
 
-static bool directory_make(const char *path)
+static bool parent_is_writable(const char *path)
 {
-    DIR *directory = mkdir(path, 0700) == 0 || errno == EEXIST ? opendir(path) : NULL;
+    char parent[PATH_MAX];
+    size_t len = strlen(path);
+    while (len > 0 && path[len - 1] == '/')
+        len--;
+    while (len > 0 && path[len - 1] != '/')
+        len--;
+    snprintf(parent, sizeof(parent), "%.*s", (int)len, path);
+    return access(len > 0 ? parent : ".", W_OK | X_OK) == 0;
+}
+
+static bool directory_make(const char *path, bool dry_run)
+{
+    if (dry_run && access(path, F_OK) != 0 && errno == ENOENT && parent_is_writable(path))
+        return true;
+    bool exists =
+        dry_run ? access(path, W_OK | X_OK) == 0 : mkdir(path, 0700) == 0 || errno == EEXIST;
+    DIR *directory = exists ? opendir(path) : NULL;
     if (!directory)
         return TOOL_FAIL("Cannot create %s: %s", path, strerror(errno));
     bool empty = true;
@@ -126,6 +151,28 @@ static bool ownership_read(struct member *m, struct hash_slot_set *slots, char e
            TOOL_FAIL("%s is migrating keys or no longer serves its slots", m->client.name);
 }
 
+static struct data_age data_age_of(const struct member *m)
+{
+    struct data_age age = {.time = "an unknown time"};
+    bool passive = member_has(m, "site_source_kind");
+    bool fenced = member_shows(m, "site_role", "fenced");
+    time_t time_s = (time_t)(passive ? member_number(m, "site_data_time_ms") / 1000
+                                     : member_number(m, "server_time_usec") / 1000000);
+    struct tm parts;
+    if (time_s > 0 && gmtime_r(&time_s, &parts))
+        strftime(age.time, sizeof(age.time), "%FT%TZ", &parts);
+    else if (fenced || member_shows(m, "site_role", "demoted"))
+        snprintf(age.time, sizeof(age.time), "the time of its %s", fenced ? "fencing" : "demotion");
+    if (passive &&
+        !(member_shows(m, "site_role", "standby") && member_shows(m, "site_link_up", "1") &&
+          member_number(m, "site_lag_ms") <= CURRENT_LAG_MS))
+        snprintf(age.warning, sizeof(age.warning),
+                 "%s (site role: %.16s) is not current. It lacks the active site's writes %s %s.",
+                 m->client.name, member_field(m, "site_role"),
+                 fenced ? "since the forced promotion, and has its own up to" : "after", age.time);
+    return age;
+}
+
 static struct outbuf *key_count(struct rdb_commands *c, unsigned slot, uint16_t database)
 {
     struct backup *b = container_from(c, struct backup, reader);
@@ -139,9 +186,9 @@ static bool may_continue(struct rdb_commands *c, unsigned written)
 }
 
 /* Reads the current file back, and adds it to the manifest. */
-static bool file_accept(struct backup *b, const char *node, time_t requested_s)
+static bool file_accept(struct backup *b, const char *node, time_t requested_s,
+                        const struct data_age *age)
 {
-    char when[32];
     b->file_keys = 0;
     const char *cause = backup_file_read(b->file, &b->reader);
     time_t taken_s = b->reader.load.info.written_s;
@@ -151,8 +198,12 @@ static bool file_accept(struct backup *b, const char *node, time_t requested_s)
         cause = "it is older than the request";
     if (cause)
         return TOOL_FAIL("Cannot use the snapshot of %s: %s", node, cause);
-    strftime(when, sizeof(when), "%FT%TZ", gmtime_r(&requested_s, &(struct tm){0}));
-    text_printf(&b->manifest, "# %" PRIu64 " keys from %s at %s\n", b->file_keys, node, when);
+    if (age->warning[0]) {
+        tool_print("Warning: %s", age->warning);
+        text_printf(&b->manifest, BACKUP_MANIFEST_WARNING "%s\n", age->warning);
+        b->outdated = true;
+    }
+    text_printf(&b->manifest, "# %" PRIu64 " keys from %s at %s\n", b->file_keys, node, age->time);
     backup_manifest_print(&b->manifest, b->file);
     for (unsigned slot = 0; slot < SLOTS; slot++)
         b->saved[slot] |= hash_slot_set_has(&b->file->slots, slot);
@@ -173,6 +224,7 @@ static void shard_save(struct backup *b, unsigned index)
     if (hash_slot_set_ranges(&slots) == 0 || !ownership_read(m, &slots, before))
         return;
     time_t requested_s = (time_t)(member_number(m, "server_time_usec") / 1000000);
+    struct data_age age = data_age_of(m);
     snprintf(name, sizeof(name), "shard-%u.rdb", ++b->file_count);
     int fd = file_create(b, name);
     if (fd < 0)
@@ -185,7 +237,7 @@ static void shard_save(struct backup *b, unsigned index)
     ok = ok && ownership_read(m, &b->file->slots, after);
     if (ok && strcmp(before, after) != 0)
         ok = TOOL_FAIL("%s restarted or gained slots during its snapshot", m->client.name);
-    if (!ok || !file_accept(b, m->client.name, requested_s))
+    if (!ok || !file_accept(b, m->client.name, requested_s, &age))
         unlink(b->file->path);
 }
 
@@ -195,6 +247,7 @@ static bool shards_save(struct backup *b)
 {
     struct survey *s = b->survey;
     for (unsigned retries = 0;; retries++) {
+        s->seed_turn++; /* the last seed may be running, but cut off from the cluster */
         bool listed = retries == 0 || survey_discover(s);
         for (unsigned i = 0; listed && i < s->list.count; i++)
             if (!b->disk_failed && !tool_interrupted())
@@ -208,26 +261,52 @@ static bool shards_save(struct backup *b)
     }
 }
 
+/* For a dry run. */
+static bool shards_check(struct survey *s)
+{
+    for (unsigned i = 0; i < s->list.count; i++) {
+        struct member *m = &s->members[i];
+        struct hash_slot_set slots = {0};
+        char era[128];
+        if (s->list.nodes[i].slots == 0)
+            continue;
+        hash_slot_set_add(&slots, 0, SLOTS - 1);
+        if (!ownership_read(m, &slots, era))
+            return false;
+        if (!client_call(&m->client, REDIS_REPLY_STATUS, "REPLCONF rdb-only 1") ||
+            !client_may_run(&m->client, "SYNC"))
+            return TOOL_FAIL("%s", m->client.error);
+        struct data_age age = data_age_of(m);
+        if (age.warning[0])
+            tool_print("Warning: %s", age.warning);
+    }
+    tool_print("The cluster is ready for a backup.");
+    return true;
+}
+
 enum tool_outcome tool_backup(struct survey *s)
 {
     struct backup b = {.survey = s,
                        .directory = s->options->paths[0],
                        .reader = {.route = key_count, .pause = may_continue}};
-    if (!survey_discover(s))
+    struct node_list seeds;
+    if (!survey_discover(s) || !directory_make(b.directory, s->options->dry_run))
         return TOOL_FAILED;
-    if (s->options->dry_run) {
-        tool_print("The cluster is ready for a backup.");
-        return TOOL_DONE;
-    }
-    if (!directory_make(b.directory))
-        return TOOL_FAILED;
+    if (s->options->dry_run)
+        return shards_check(s) ? TOOL_DONE : TOOL_FAILED;
+    if (survey_view(&s->members[s->list.myself].client, &seeds))
+        s->seeds = &seeds;
     tool_catch_signals();
-    text_printf(&b.manifest, BACKUP_MANIFEST_HEAD);
+    text_printf(&b.manifest, BACKUP_MANIFEST_HEAD "\n");
     bool ok = shards_save(&b) && manifest_write(&b);
+    if (s->seeds)
+        node_list_free(&seeds);
+    s->seeds = NULL;
     for (const struct backup_file *f = b.files; f && !ok; f = f->next)
         unlink(f->path);
     if (ok)
-        tool_print("The backup in %s is complete: %" PRIu64 " keys.", b.directory, b.keys);
+        tool_print("The backup in %s is complete: %" PRIu64 " keys.%s", b.directory, b.keys,
+                   b.outdated ? " Its data is not current: see the warnings." : "");
     else
         tool_error("The backup has failed, and its files were deleted");
     backup_files_free(b.files);

@@ -73,10 +73,30 @@ static bool seed_find(struct survey *s, struct tool_client *seed)
     return false;
 }
 
+/* Tries the members of an earlier list, since the node on the command line may have failed. */
+static bool seed_find_again(struct survey *s, struct tool_client *seed)
+{
+    for (unsigned tries = 0; tries < s->seeds->count; tries++, s->seed_turn++) {
+        const struct listed_node *node = &s->seeds->nodes[s->seed_turn % s->seeds->count];
+        if (node->failing || node->handshake)
+            continue;
+        client_address_set(seed, node->ip, node->port);
+        snprintf(seed->certificate_name, NODE_HOST_SIZE, "%s", node->myself ? "" : node->hostname);
+        bool listed = node->myself ? seed_find(s, seed) : seed_read(s, seed);
+        client_close(seed);
+        if (listed && node_list_find(s->seeds, s->list.nodes[s->list.myself].id) != NODE_NONE)
+            return true;
+        if (listed)
+            snprintf(seed->error, sizeof(seed->error), "%s is now another node", seed->name);
+        node_list_free(&s->list);
+    }
+    return false;
+}
+
 static enum health members_list(struct survey *s, char *reason)
 {
     struct tool_client seed = {.options = s->options, .tls = s->tls};
-    if (!seed_find(s, &seed))
+    if (!(s->seeds ? seed_find_again(s, &seed) : seed_find(s, &seed)))
         return VERDICT(BROKEN, reason, "%s", seed.error);
     if (!(s->members = calloc(s->list.count, sizeof(*s->members))))
         return VERDICT(BROKEN, reason, "Out of memory");

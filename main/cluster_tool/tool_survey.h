@@ -26,6 +26,9 @@ struct survey {
     SSL_CTX *tls;
     struct node_list list;  /* as the first node on the command line that answers sees it */
     struct member *members; /* same indexes as the list */
+    /* If set, discovery starts at any of these members, from seed_turn on. The caller owns it. */
+    const struct node_list *seeds;
+    unsigned seed_turn;
     bool explicit_voters;
     bool has_keys; /* keys and bytes are known for all slots */
     uint64_t keys[SLOTS];

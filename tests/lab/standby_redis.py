@@ -44,6 +44,8 @@ def files():
         want = values(source)
         run("restore", source.nodes[0], directory, "--flush", "--yes", code=1, shows=["not a slotwire node"])
         run("follow", source.nodes[0], "--source", node, code=1, shows=["not a slotwire node"])
+        run("backup", node, directory + "/no/parent", "--dry-run", code=1, shows=["Cannot create"])
+        manifest.write_bytes(b"\xef\xbb\xbf" + manifest.read_bytes().replace(b"\n", b" \r\n"))
         run("restore", node, directory, "--flush", "--yes")
         await_values(target, want, 0)
         source.each("SAVE")
