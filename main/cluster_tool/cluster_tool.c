@@ -30,7 +30,7 @@ static enum tool_outcome plan_run(struct tool *t)
     if (!tool_plan_is_supported(&t->survey, &t->plan))
         return TOOL_FAILED;
     if (o->dry_run)
-        return TOOL_DONE;
+        return tool_migrate_check(&t->survey, &t->plan) ? TOOL_DONE : TOOL_FAILED;
     enum tool_outcome consent = tool_consent(o->yes, "Move these slots?", "move the slots");
     if (consent == TOOL_STOPPED)
         tool_print("No slot was moved.");

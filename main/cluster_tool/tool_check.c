@@ -92,6 +92,13 @@ void obstacles_print(const struct survey *s)
                            member_field(m, parts[i][0]));
 }
 
+void absent_nodes_print(const struct survey *s)
+{
+    for (unsigned i = 0; i < s->list.count; i++)
+        if (s->list.nodes[i].failing && s->members[i].report.len == 0)
+            tool_print("%s is flagged as failing, and was not checked.", s->members[i].client.name);
+}
+
 static void exposure_print(const struct survey *s)
 {
     for (const struct member *m = s->members; m < s->members + s->list.count; m++)
@@ -110,8 +117,13 @@ static enum tool_outcome map_report(const struct survey *s, const struct domain_
     bool survives = domains_print(s, map);
     obstacles_print(s);
     exposure_print(s);
+    absent_nodes_print(s);
     for (uint32_t i = 0; i < map->count; i++) {
         const struct member *m = &s->members[i];
+        if (map->nodes[i].has_slots && member_shows(m, "cluster_state", "fail")) {
+            tool_print("%s reports that the cluster is down.", m->client.name);
+            survives = false;
+        }
         if (!map->nodes[i].works || !m->unseen_by)
             continue;
         tool_print("%s does not see %s, which is running. The table assumes that all links work.",

@@ -6,6 +6,8 @@
 enum tool_outcome tool_check(struct survey *s);
 /* Prints what the loss of the domain would stop, and returns true if there is anything. */
 bool risks_print(const struct survey *s, const struct domain_map *map, uint32_t domain);
+/* Names the nodes that were not asked, because the cluster has flagged them as failing. */
+void absent_nodes_print(const struct survey *s);
 /* Prints the obstacles to a failover that the nodes have reported. */
 void obstacles_print(const struct survey *s);
 

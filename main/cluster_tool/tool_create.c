@@ -212,6 +212,20 @@ static bool nodes_fit(struct creation *c)
     return true;
 }
 
+/* For a dry run. The arguments are not evaluated. */
+static bool commands_check(struct creation *c)
+{
+    for (uint32_t i = 0; i < c->map.count; i++) {
+        struct tool_client *client = &c->survey->members[i].client;
+        const struct domain_node *n = &c->map.nodes[i];
+        if ((n->has_slots && !client_may_run(client, "CLUSTER ADDSLOTSRANGE first last")) ||
+            (i > 0 && !client_may_run(client, "CLUSTER MEET ip port")) ||
+            (n->primary != DOMAIN_NONE && !client_may_run(client, "CLUSTER REPLICATE id")))
+            return TOOL_FAIL("%s", client->error);
+    }
+    return true;
+}
+
 /* ---- presentation ---- */
 
 static void plan_print(const struct creation *c)
@@ -279,7 +293,7 @@ static enum tool_outcome creation_run(struct creation *c)
         return TOOL_AT_RISK;
     }
     if (o->dry_run)
-        return TOOL_DONE;
+        return commands_check(c) ? TOOL_DONE : TOOL_FAILED;
     enum tool_outcome consent = tool_consent(o->yes, "Create this cluster?", "create the cluster");
     if (consent == TOOL_STOPPED)
         tool_print("Nothing was changed.");

@@ -12,6 +12,7 @@ struct drain {
     uint64_t until_ms;
     char asked_for[NODE_ID_SIZE]; /* the primary of the last failover */
     uint64_t asked_ms;
+    bool changed; /* a replica may have accepted a failover */
 };
 
 /* Makes the named nodes one failure domain. Returns false after printing an error. */
@@ -64,7 +65,9 @@ static bool failover_request(struct drain *d, uint32_t primary, struct member *s
     d->asked_ms = tool_now_ms();
     tool_print("Failing over from %s to %s.", d->survey->members[primary].client.name,
                successor->client.name);
-    if (client_call(&successor->client, REDIS_REPLY_STATUS, "CLUSTER FAILOVER"))
+    bool accepted = client_call(&successor->client, REDIS_REPLY_STATUS, "CLUSTER FAILOVER") != NULL;
+    d->changed |= !successor->client.refused;
+    if (accepted)
         return true;
     tool_error("%s", successor->client.error);
     return !strstr(successor->client.error, ": NOPERM");
@@ -126,6 +129,10 @@ static enum tool_outcome drain_step(struct drain *d, bool last)
         if (!d->map.nodes[i].has_slots || stays(d, i))
             continue;
         struct member *successor = successor_find(d, i);
+        if (dry_run && !client_may_run(&successor->client, "CLUSTER FAILOVER")) {
+            tool_error("%s", successor->client.error);
+            return TOOL_FAILED;
+        }
         if (dry_run) {
             tool_print("%s would take over from %s.", successor->client.name, name);
         } else if (last && strcmp(d->asked_for, d->survey->list.nodes[i].id) == 0) {
@@ -135,6 +142,7 @@ static enum tool_outcome drain_step(struct drain *d, bool last)
             return failover_request(d, i, successor) ? TOOL_AT_RISK : TOOL_FAILED;
         }
     }
+    absent_nodes_print(d->survey);
     for (uint32_t i = 0; !dry_run && i < d->map.count; i++)
         if (d->map.nodes[i].domain == d->domain)
             tool_print("%s can be stopped.", d->survey->members[i].client.name);
@@ -150,6 +158,18 @@ static bool time_is_up(const struct drain *d)
             (!d->asked_for[0] || now_ms >= d->asked_ms + FAILOVER_MS - POLL_MS));
 }
 
+static void failure_print(const struct drain *d)
+{
+    if (d->changed)
+        tool_print("Completed failovers remain in effect%s.",
+                   tool_now_ms() < d->asked_ms + FAILOVER_MS - POLL_MS
+                       ? ", and the last one may still complete"
+                       : "");
+    else
+        tool_print("Nothing was changed.");
+    tool_print("Do not stop these nodes yet.");
+}
+
 enum tool_outcome tool_drain(struct survey *s)
 {
     struct drain d = {.survey = s, .until_ms = tool_now_ms() + s->options->wait_s * UINT64_C(1000)};
@@ -159,6 +179,8 @@ enum tool_outcome tool_drain(struct survey *s)
         if (outcome == TOOL_DONE)
             outcome = drain_step(&d, last);
         domain_map_free(&d.map);
+        if (outcome == TOOL_FAILED)
+            failure_print(&d);
         if (outcome != TOOL_AT_RISK)
             return outcome;
         if (last && time_is_up(&d))
@@ -170,6 +192,6 @@ enum tool_outcome tool_drain(struct survey *s)
         tool_sleep_ms(POLL_MS);
     }
     obstacles_print(s);
-    tool_print("Do not stop these nodes yet.");
+    failure_print(&d);
     return TOOL_AT_RISK;
 }

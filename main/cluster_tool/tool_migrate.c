@@ -124,7 +124,8 @@ static bool batch_start(struct batch *b)
     uint64_t until_ms = tool_now_ms() + b->survey->options->timeout_s * UINT64_C(1000);
     bool started;
     while (!(started = client_call(source, REDIS_REPLY_STATUS, command.data) != NULL)) {
-        snprintf(b->error, sizeof(b->error), "%s", source->error);
+        snprintf(b->error, sizeof(b->error), "%s%s", source->error,
+                 source->refused ? "" : ". The migration may have started, and may still complete");
         if (!refusal_is_transient(source) || tool_now_ms() >= until_ms || tool_interrupted() ||
             has_failed_over(b, b->from))
             break;
@@ -326,11 +327,63 @@ static bool agreement_await(const struct batch *b, const struct slot_plan *plan)
     return true;
 }
 
+/* Returns true if the node still redirects a moved slot to its source. Names an unreachable one. */
+static bool view_is_outdated(struct survey *s, unsigned index, const uint16_t *sources)
+{
+    struct tool_client *c = &s->members[index].client;
+    struct node_list view;
+    bool outdated = false;
+    client_close(c); /* the node may have closed the idle connection */
+    if (!survey_view(c, &view)) {
+        tool_print("Warning: %s. That node has not confirmed the new owners.", c->error);
+        return false;
+    }
+    client_close(c);
+    for (unsigned slot = 0; slot < SLOTS && !outdated; slot++)
+        outdated = sources[slot] != s->list.owners[slot] && view.owners[slot] != NODE_NONE &&
+                   strcmp(view.nodes[view.owners[slot]].id, s->list.nodes[sources[slot]].id) == 0;
+    node_list_free(&view);
+    return outdated;
+}
+
+/* Replicas and primaries without slots also serve the slot map to clients. */
+static bool others_await(struct survey *s, const uint16_t *sources)
+{
+    bool confirmed[NODE_LIST_MAX] = {false};
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        confirmed[s->list.owners[slot]] = true;
+    for (unsigned i = 0; i < s->list.count; i++) {
+        uint64_t until_ms = tool_now_ms() + s->options->timeout_s * UINT64_C(1000);
+        if (confirmed[i] || s->list.nodes[i].failing || s->list.nodes[i].arbiter)
+            continue;
+        for (unsigned ms = POLL_MIN_MS; view_is_outdated(s, i, sources); ms = backoff(ms))
+            if (tool_now_ms() > until_ms || tool_interrupted())
+                return TOOL_FAIL("All slots have moved, but %s still lists a former owner. It "
+                                 "learns the new ones over the cluster bus: run check",
+                                 s->members[i].client.name);
+    }
+    return true;
+}
+
+bool tool_migrate_check(struct survey *s, const struct slot_plan *plan)
+{
+    bool gives[NODE_LIST_MAX] = {false};
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        gives[s->list.owners[slot]] |= s->list.owners[slot] != plan->owners[slot];
+    for (unsigned i = 0; i < s->list.count; i++)
+        if (gives[i] && !client_may_run(&s->members[i].client,
+                                        "CLUSTER MIGRATESLOTS SLOTSRANGE first last NODE id"))
+            return TOOL_FAIL("%s", s->members[i].client.error);
+    return true;
+}
+
 bool tool_migrate(struct survey *s, const struct slot_plan *plan, unsigned total)
 {
     struct batch b = {.survey = s, .total = total};
     uint64_t since_ms = tool_now_ms();
     bool ok = true;
+    uint16_t sources[SLOTS];
+    memcpy(sources, s->list.owners, sizeof(sources));
     while (ok && b.done < total && !tool_interrupted()) {
         ok = batch_choose(&b, plan) && batch_move(&b);
         if (!ok)
@@ -348,5 +401,5 @@ bool tool_migrate(struct survey *s, const struct slot_plan *plan, unsigned total
     }
     tool_print("Moved %u slot%s in %.1f s.", total, total == 1 ? "" : "s",
                (double)(tool_now_ms() - since_ms) / 1000);
-    return true;
+    return others_await(s, sources);
 }

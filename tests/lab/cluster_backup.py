@@ -8,12 +8,19 @@ from cluster import expect, key_slot, ok, promote, within  # noqa: E402
 from cluster_cli import run, running  # noqa: E402
 from redis_source import LIBRARY, await_values, fill_varied, values  # noqa: E402
 from sites import run_cases  # noqa: E402
-from standby import await_equal, clusters  # noqa: E402
+from standby import await_equal, await_site, clusters, link_down, site_field  # noqa: E402
 from stock import info  # noqa: E402
 
 
 def move(source, target, first, last):
     ok(source, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", first, last, "NODE", target.id())
+
+
+def refused(cluster, path, cause):
+    before = cluster.data(), cluster.each("FUNCTION", "DUMP")
+    for mode in "--dry-run", "--yes":
+        run("restore", cluster.nodes[0], path, "--flush", mode, code=1, shows=[cause, "Nothing was changed"])
+    expect("the data", (cluster.data(), cluster.each("FUNCTION", "DUMP")), before)
 
 
 def other_shape():
@@ -76,10 +83,12 @@ def changing_target():
         memory = info(a, "memory")
         ok(a, "CONFIG", "SET", "maxmemory-policy", policy,
            "maxmemory", int(memory["used_memory"]) - int(memory["mem_not_counted_for_evict"]) + 500000)
-        run("restore", a, "/full", "--flush", "--yes", code=1, shows=[cause, "incomplete"])
+        refused(target, "/full", "its maxmemory")
+        run("restore", a, "/full", "--flush", "--force", "--yes", code=1, shows=[cause, "incomplete", "data is deleted"])
     ok(a, "CONFIG", "SET", "maxmemory", 0)
+    target.each("FLUSHALL")
     ok(b, "CLIENT", "PAUSE", 5000, "WRITE")
-    with running("restore", a, "/full", "--replace", "--yes", code=1, shows=["again with --replace"]):
+    with running("restore", a, "/full", code=1, shows=["again with --replace"]):
         time.sleep(2)
         b.kill()
     within(30, "a failover", lambda: len(target.primaries()) == 3)
@@ -88,4 +97,108 @@ def changing_target():
     await_equal(source, target)
 
 
-run_cases(other_shape, changing_source, changing_target)
+def refusals():
+    source, target, renamed = clusters((1, 0), (2, 0), (1, 0, "rename-command FLUSHALL hidden"))
+    a, b = source.nodes[0], target.owner("large")
+    source.fill(50)
+    for cluster in target, renamed:
+        cluster.fill(20, "live")
+        cluster.each("FUNCTION", "LOAD", LIBRARY % ("live", "live"))
+    a.call("FUNCTION", "LOAD", LIBRARY % ("one", "same"))
+    run("backup", a, "/small")
+    refused(renamed, "/small", "unknown command")
+    for rules in "-flushall", "-restore", "-function|load", "-wait", "-multi":
+        ok(b, "ACL", "SETUSER", "default", rules)
+        refused(target, "/small", "NOPERM")
+        ok(b, "ACL", "SETUSER", "default", "+@all")
+    target.each("ACL", "SETUSER", "default", "resetkeys", "~live*", "~key:?")
+    refused(target, "/small", "NOPERM")
+    target.each("ACL", "SETUSER", "default", "allkeys")
+    ok(b, "CONFIG", "SET", "min-replicas-to-write", 1)
+    refused(target, "/small", "NOREPLICAS")
+    ok(b, "CONFIG", "SET", "min-replicas-to-write", 0)
+
+    ok(a, "FUNCTION", "FLUSH")
+    a.call("FUNCTION", "LOAD", LIBRARY % ("two", "same"))
+    run("backup", a, "/conflict")
+    before = target.data(), target.each("FUNCTION", "DUMP")
+    run("restore", b, "/small", "/conflict", "--flush", "--yes", code=1, shows=["already exists", "Nothing was changed"])
+    expect("the data", (target.data(), target.each("FUNCTION", "DUMP")), before)
+
+    text = '"%s"' % ("x" * 1200000)
+    for command, limit in ((("SET", "large"), "proto-max-bulk-len"), (("RPUSH", "large"), "client-query-buffer-limit"),
+                           (("JSON.SET", "large", "$"), "proto-max-bulk-len")):
+        source.load([("DEL", "large"), (*command, text)])
+        run("backup", a, "/" + command[0])
+        ok(b, "CONFIG", "SET", limit, "1mb")
+        refused(target, "/" + command[0], limit)
+        ok(b, "CONFIG", "SET", limit, "512mb")
+    # A full node accepts a restore that fits after the flush.
+    b.call("SETRANGE", "large", 0, "x" * 3000000)
+    ok(b, "CONFIG", "SET", "maxmemory", "2mb", "json-max-document-size", 1000)
+    run("restore", b, "/JSON.SET", "--flush", "--yes")
+    await_equal(source, target, 0)
+
+
+def expired_keys():
+    cluster, = clusters((1, 0))
+    keys = "string", "list", "fields", "partly"
+    cluster.load([("SET", "string", 1, "EX", 20), ("RPUSH", "list", "x" * 200000), ("EXPIRE", "list", 20),
+                  ("HSET", "fields", "a", 1), ("HSET", "partly", "a", 1, "b", 2),
+                  *(("HEXPIRE", key, 20, "FIELDS", 1, "a") for key in keys[2:])])
+    run("backup", cluster.nodes[0], "/expired", shows=["4 keys"])
+    cluster.load(("SET", key, "live") for key in keys)
+    time.sleep(21)
+    run("restore", cluster.nodes[0], "/expired", "--replace", "--yes", shows=["have 1 keys"])
+    expect("live keys", [cluster.call("GET", key) for key in keys[:3]], [b"live"] * 3)
+    expect("fields", cluster.call("HKEYS", "partly"), [b"b"])
+
+
+def outdated_sites():
+    active, standby = clusters((1, 0), (1, 0))
+    a, b = active.nodes[0], standby.nodes[0]
+    active.fill(10)
+    run("follow", b, "--source", a)
+    await_site(standby, "current", 1)
+    expect("a warning", "Warning" in run("backup", b, "/current"), False)
+    with link_down(active, standby):
+        await_site(standby, "link_up", 0)
+        when = time.strftime("%FT%TZ", time.gmtime(int(site_field(b, "data_time_ms")) // 1000))
+        for mode in ["--dry-run"], []:
+            run("backup", b, "/stale", *mode, shows=["Warning", when])
+        run("promote", b, "--force", "--yes")
+    await_site(active, "role", "fenced")
+    run("backup", a, "/fenced", shows=["Warning", "role: fenced", "complete: 10 keys"])
+    run("restore", b, "/stale", "--flush", "--dry-run", shows=["Warning", when])
+
+
+def exit_status():
+    cluster, = clusters((3, 1))
+    a, b, _, replica_a, replica_b, _ = cluster.nodes
+    cluster.fill(100)
+    for node, command, words in ((b, "sync", ("backup", a, "/named")),
+                                 (a, "cluster|migrateslots", ("reshard", a, "--to", b, "--slots", 0)),
+                                 (replica_a, "cluster|failover", ("drain", a, "--node", a))):
+        run(*words, "--dry-run")
+        ok(node, "ACL", "SETUSER", "default", "-" + command)
+        run(*words, "--dry-run", code=1, shows=[command])
+        ok(node, "ACL", "SETUSER", "default", "+@all")
+    run("reshard", a, "--to", b, "--slots", 0, "--yes")
+    expect("owners", {min(slots)[2][0].decode() for slots in cluster.each("CLUSTER", "SLOTS").values()}, {b.host})
+
+    ok(a, "CONFIG", "SET", "repl-diskless-sync-delay", 3)
+    with running("backup", a, "/named", shows=["complete: 100 keys"]):
+        within(30, "the tool waits for a snapshot", lambda: int(info(a)["connected_slaves"]) > 1)
+        a.kill()
+    run("backup", b, "/named", "--dry-run", code=1, shows=["not empty"])
+    run("check", b, code=4, shows=["%s is flagged as failing" % a])
+
+    restore = "restore", b, "/named", "--flush", "--yes"
+    ok(b, "ACL", "SETUSER", "default", "-psync", "-sync")
+    b.call("CLIENT", "KILL", "TYPE", "replica")
+    run(*restore, code=1, shows=["%s is behind" % replica_b, "replication continues"], timeout=("--timeout", "4"))
+    replica_b.kill()
+    run(*restore, shows=[str(replica_b), "is complete"], timeout=("--timeout", "4"))
+
+
+run_cases(other_shape, changing_source, changing_target, refusals, expired_keys, outdated_sites, exit_status)
