@@ -84,6 +84,16 @@ nodesim = get_option('nodesim')
 if nodesim
   add_project_arguments('-DSW_SANITIZE=1', '-DSW_TINY_SLICES=1', '-U_FORTIFY_SOURCE', '-fno-semantic-interposition',
                         '-fno-omit-frame-pointer', '-include', meson.current_source_dir() / 'tests/nodesim/seams.h', language: 'c')
+  add_project_arguments('-DSW_TINY_THRESHOLDS=1', language: 'c')
+  # Neither sanitizer uses its runtime library. The omitted checks would precede nearly every use of a pointer.
+  add_project_arguments('-fsanitize=undefined', '-fno-sanitize=null,pointer-overflow,object-size',
+                        '-fsanitize-undefined-trap-on-error', language: 'c')
+  shadow_offset = '0x7fff0000' # see tests/nodesim/os/shadow.c
+  if cc.get_id() == 'gcc'
+    add_project_arguments('-fsanitize=kernel-address', '-fno-sanitize-recover=kernel-address',
+                          '-fasan-shadow-offset=' + shadow_offset, '--param=asan-stack=0',
+                          '--param=asan-instrumentation-with-call-threshold=100000', language: 'c')
+  endif
 endif
 
 if cc.get_id() == 'clang'

@@ -16,9 +16,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include "byte_chain.h"
+#include "threshold.h"
 #include "worker.h"
 
-#define SNAPSHOT_ASIDE_BYTES ((size_t)256 << 10)
+#define SNAPSHOT_ASIDE_BYTES THRESHOLD(BUFFERS, (size_t)256 << 10, 256)
 
 struct snapshot;
 

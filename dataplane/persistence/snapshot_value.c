@@ -2,8 +2,9 @@
 #include "check.h"
 #include "persistence_worker.h"
 #include "snapshot_private.h"
+#include "threshold.h"
 
-#define STEP_BYTES 16384 /* encoded per step: some 10 to 50 us */
+#define STEP_BYTES THRESHOLD(STEPS, 16384, 200) /* encoded per step: some 10 to 50 us */
 
 struct snapshot_value *snapshot_value_new(struct snapshot_part *p, uint16_t slot,
                                           const struct entry *e)

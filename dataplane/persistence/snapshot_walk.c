@@ -3,10 +3,11 @@
 #include "clock.h"
 #include "persistence_worker.h"
 #include "snapshot_private.h"
+#include "threshold.h"
 
-#define PORTION_BYTES 65536 /* appended at once */
-#define WAIT_US 1000        /* for readers: looked at again then */
-#define ESTIMATE_US 10      /* spent on duplicated_bytes in each WAIT_US */
+#define PORTION_BYTES THRESHOLD(BUFFERS, 65536, 512) /* appended at once */
+#define WAIT_US 1000                                 /* for readers: looked at again then */
+#define ESTIMATE_US 10                               /* spent on duplicated_bytes in each WAIT_US */
 
 /* ---- what writers keep ---- */
 

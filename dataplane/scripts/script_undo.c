@@ -11,11 +11,12 @@
 #include "reserve.h"
 #include "script_run.h"
 #include "set.h"
+#include "threshold.h"
 #include "undo_log.h"
 #include "zset.h"
 
 /* Aggregates up to this size are copied, which is cheaper than an undo log. */
-#define COPY_BYTES_MAX 4096
+#define COPY_BYTES_MAX THRESHOLD(UNDO, 4096, 0)
 /* Where no undo log is possible, aggregates up to this size are copied, in about 10 us. */
 #define COPY_WHOLE_BYTES_MAX 32768
 /* Limit of one key's undo log. A run that exceeds it restarts with the whole keyspace. */

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include "embedded.h"
 #include "mem.h"
+#include "threshold.h"
 
 enum container_form {
     FORM_LISTPACK = 1,
@@ -19,7 +20,7 @@ enum container_form {
 };
 
 /* Limits of FORM_LISTPACK_TABLE, which bound its linear search. A pair counts as one item. */
-#define LISTPACK_TABLE_ITEMS_MAX 128
+#define LISTPACK_TABLE_ITEMS_MAX THRESHOLD(NODES, 128, 4)
 #define LISTPACK_TABLE_BYTES_MAX 4096
 
 struct container {

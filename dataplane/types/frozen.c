@@ -4,11 +4,13 @@
 #include "frozen_private.h"
 #include "retire_steps.h"
 #include "slot.h"
+#include "threshold.h"
 
 #define STRIPE_BITS 12
-#define TAKEN_MAX 256        /* pieces that the owner takes from the queue in one step */
-#define COMPLETE_BYTES 65536 /* of a large item, copied in one step */
-#define CLOSE_BUDGET 256     /* elements that frozen_close() frees itself */
+#define TAKEN_MAX \
+    THRESHOLD(STEPS, 256, 2) /* pieces that the owner takes from the queue in one step */
+#define COMPLETE_BYTES THRESHOLD(STEPS, 65536, 64) /* of a large item, copied in one step */
+#define CLOSE_BUDGET THRESHOLD(STEPS, 256, 2)      /* elements that frozen_close() frees itself */
 
 /* A value has no space for a lock or a list of views, so it finds both by its mark's address. */
 struct stripe {

@@ -1,9 +1,10 @@
 /* What the files of the frozen views share. Unless noted, all of it is under the value's lock. */
 #pragma once
 #include "object_type.h"
+#include "threshold.h"
 
 /* Work under the lock in one step: bytes copied, plus ITEM_COST for each item. */
-#define FROZEN_STEP_BYTES 16384
+#define FROZEN_STEP_BYTES THRESHOLD(STEPS, 16384, 200)
 #define FROZEN_ITEM_COST 128
 
 /* A private copy of one item. */

@@ -1,13 +1,28 @@
 /* Linked into the node's shared object, for program.c. */
 #include <pthread.h>
 #include <stdio.h>
+#include <unistd.h>
 #include "check.h"
+#include "frozen.h"
 
 extern char __start_thread_locals[], __stop_thread_locals[];
 char *const image_thread_locals[2] = {__start_thread_locals, __stop_thread_locals};
 
 /* Each process has its own streams. */
 FILE *stdin, *stdout, *stderr;
+
+/* From struct process_options. */
+unsigned tiny_thresholds, view_item_us;
+
+enum frozen_step __real_frozen_next(struct frozen *f, struct frozen_item *item);
+enum frozen_step __wrap_frozen_next(struct frozen *f, struct frozen_item *item);
+
+enum frozen_step __wrap_frozen_next(struct frozen *f, struct frozen_item *item)
+{
+    if (view_item_us > 0)
+        usleep(view_item_us);
+    return __real_frozen_next(f, item);
+}
 
 /* Thread-specific data, for OpenSSL. No destructors run, so the values stay in this table, where
  * the leak check finds them. Row 0 is for the threads that have set none. */

@@ -1,14 +1,18 @@
 # The whole-node simulator (ADR 41). This directory is configured only with -Dnodesim=true.
 node_image = shared_module('node', slotwire_sources, 'image.c', name_prefix: '', include_directories: '../../main',
-  link_args: ['-Wl,-Bsymbolic,-z,lazy,-z,norelro', '-Wl,--wrap=cpu_counter_is_invariant',
+  link_args: ['-Wl,-Bsymbolic,-z,lazy,-z,norelro', '-Wl,--wrap=cpu_counter_is_invariant,--wrap=frozen_next',
               '-Wl,--wrap=RAND_bytes,--wrap=RAND_bytes_ex,--wrap=RAND_priv_bytes,--wrap=RAND_priv_bytes_ex'],
   dependencies: [slotwire_deps, dpdk_link_dep])
 
 # The functions os_* have no callers: program.c finds them by name.
-nodesim_args = ['-Wno-missing-prototypes', '-Wno-format-truncation', '-DXXH_INLINE_ALL']
+nodesim_args = ['-Wno-missing-prototypes', '-Wno-format-truncation', '-DXXH_INLINE_ALL', '-O2',
+                '-DSHADOW_OFFSET=' + shadow_offset, '-fno-sanitize=undefined']
+if cc.get_id() == 'gcc'
+  nodesim_args += ['--param=asan-instrument-reads=0', '--param=asan-instrument-writes=0']
+endif
 simulated_os = static_library('simulated_os',
   'os/disk.c', 'os/fd.c', 'os/files.c', 'os/heap.c', 'os/machine.c', 'os/net.c', 'os/process.c', 'os/program.c',
-  'os/openssl.c', 'os/sched.c', 'os/stdio.c', 'os/threads.c',
+  'os/openssl.c', 'os/sched.c', 'os/shadow.c', 'os/stdio.c', 'os/threads.c',
   c_args: nodesim_args, include_directories: '../../dataplane/testing', dependencies: commands_dep)
 
 nodesim_program = executable('nodesim',

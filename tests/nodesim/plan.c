@@ -1,6 +1,7 @@
 #include "plan.h"
 #include <string.h>
 #include "check.h"
+#include "threshold.h"
 
 #define FEATURE_NAME(name, meaning) #name,
 const char *const feature_names[FEATURE_COUNT] = {FEATURES(FEATURE_NAME)};
@@ -137,4 +138,10 @@ void directives_draw(struct text *to, struct rng *rng)
             text_printf(to, "\n");
         }
     }
+}
+
+unsigned thresholds_draw(struct rng *rng)
+{
+    uint64_t bits = rng_next(rng);
+    return (unsigned)(bits | bits >> 32) & ((1 << THRESHOLD_GROUPS) - 1);
 }

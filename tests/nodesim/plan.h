@@ -19,6 +19,7 @@
     X(lcores, "two to four lcores") \
     X(directives, "random values of other directives") \
     X(tiny_slices, "nearly every command is time-sliced") \
+    X(tiny_sizes, "small data reaches frozen views, undo logs and splits") \
     X(maxmemory, "a limit of 3 MB, with or without eviction") \
     X(databases, "three databases") \
     X(stalls, "threads stall for up to 10 ms") \
@@ -90,6 +91,8 @@ enum { RNG_PLAN, RNG_DIRECTIVES, RNG_FAULTS, RNG_TRAFFIC, RNG_LISTS, RNG_SECRETS
 void features_print(struct text *to, uint64_t features);
 /* Appends the directives that one node draws for itself. */
 void directives_draw(struct text *to, struct rng *rng);
+/* Returns the groups of threshold.h that one node shrinks. */
+unsigned thresholds_draw(struct rng *rng);
 /* Appends "NAME VALUE" for a directive that CONFIG SET can change. */
 void directive_draw(struct text *to, struct rng *rng);
 /* Appends one of the choices, which are separated by '|'. */

@@ -76,6 +76,7 @@ static void node_configure(struct server *n, struct rng *rng)
     free(t.data);
     free(drawn.data);
     n->tiny_slices = rng_below(rng, 4) > 0 && has(tiny_slices);
+    n->tiny_thresholds = thresholds_draw(rng) * has(tiny_sizes);
     n->env[0] = rng_below(rng, 2) && has(directives) ? "SLOTWIRE_APPLY_FORCE=1" : "A=";
     n->env[1] = rng_below(rng, 4) == 0 && has(directives) ? "SLOTWIRE_DEFRAG_FORCE=1" : NULL;
     n->host->sync_ns = 100 * US + rng_magnitude(rng, 8 * MS);
@@ -101,8 +102,8 @@ void node_start(struct server *n)
     n->has_loaded = false;
     n->may_exit = n->host->disk_full || n->host->sync_error != 0;
     n->stopped_replicating = false;
-    n->process =
-        process_start(&(struct process_options){n->host, n->name, argv, n->env, n->tiny_slices});
+    n->process = process_start(&(struct process_options){n->host, n->name, argv, n->env,
+                                                         n->tiny_slices, n->tiny_thresholds, 0});
 }
 
 bool node_is_running(const struct server *n)

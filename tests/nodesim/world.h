@@ -32,6 +32,7 @@ struct server {
     bool refused_exit;        /* because its AOF is incomplete */
     bool lost_log;            /* for lack of memory, so its AOF lacks writes until a rewrite */
     bool tiny_slices;
+    unsigned tiny_thresholds;
     const char *env[3];
 };
 extern struct server nodes[NODES_MAX];

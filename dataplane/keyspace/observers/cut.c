@@ -7,11 +7,13 @@
 #include "hot.h"
 #include "observers.h"
 #include "prefetch.h"
+#include "threshold.h"
 
 #define SLOT_PASSED UINT64_MAX /* no bucket begins there */
 #define PIECE_BYTES 8192       /* of strings: what comes after is for another piece */
-#define BUCKETS_AHEAD 8        /* visited under one lock, their entries fetched before */
-#define ENTRY_FETCH_BYTES 192  /* of each: what small values have */
+#define BUCKETS_AHEAD \
+    THRESHOLD(STEPS, 8, 1)    /* visited under one lock, their entries fetched before */
+#define ENTRY_FETCH_BYTES 192 /* of each: what small values have */
 
 struct cut_slot {
     uint64_t passed;       /* hashes below it are done with */

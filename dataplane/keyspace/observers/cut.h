@@ -16,13 +16,14 @@
 #include <stdint.h>
 #include "check.h"
 #include "keyspace.h"
+#include "threshold.h"
 
 struct ks_cut;
 
 /* An aggregate that is accounted with more is large: for a writer, who holds its slot's lock, and
  * for the walk, which comes past all of them. */
-#define CUT_KEEP_BYTES_MAX 8192
-#define CUT_WALK_BYTES_MAX 512
+#define CUT_KEEP_BYTES_MAX THRESHOLD(VIEWS, 8192, 0)
+#define CUT_WALK_BYTES_MAX THRESHOLD(VIEWS, 512, 0)
 
 /* All under the slot's lock; lcore: whose. */
 struct ks_cut_ops {

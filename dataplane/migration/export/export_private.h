@@ -12,12 +12,13 @@
 #include "request.h"
 #include "slot_pause.h"
 #include "stream.h"
+#include "threshold.h"
 
 #define EXPORT_INPUT_SIZE 1024
 /* Output of the snapshot that may wait for TCP. */
 #define EXPORT_WINDOW_BYTES ((size_t)256 << 10)
 /* Values up to this size are sent without yielding, and without a claim of their own. */
-#define EXPORT_SMALL_BYTES 8192
+#define EXPORT_SMALL_BYTES THRESHOLD(VIEWS, 8192, 64)
 #define EXPORT_NO_DATABASE UINT32_MAX
 
 enum export_link_state { LINK_CONNECTING, LINK_AUTHENTICATING, LINK_OPEN };

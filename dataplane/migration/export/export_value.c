@@ -10,9 +10,10 @@
 #include "module_keys.h"
 #include "rdb_crc.h"
 #include "retire_steps.h"
+#include "threshold.h"
 
-#define RESTORE_MAX_BYTES ((size_t)32 << 10)
-#define STRING_PART_BYTES ((size_t)128 << 10)
+#define RESTORE_MAX_BYTES THRESHOLD(VIEWS, (size_t)32 << 10, 256)
+#define STRING_PART_BYTES THRESHOLD(BUFFERS, (size_t)128 << 10, 1000)
 
 #define PUT_TEXT(out, text) outbuf_append(out, text, sizeof(text) - 1)
 

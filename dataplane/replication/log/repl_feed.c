@@ -5,10 +5,11 @@
 #include "numbers.h"
 #include "repl_pending.h"
 #include "stamp.h"
+#include "threshold.h"
 
 /* An lcore merges within a loop iteration when it has submitted this much, which is then still in
  * the cache. */
-#define MERGE_BYTES (16 * 1024)
+#define MERGE_BYTES THRESHOLD(BUFFERS, 16 * 1024, 256)
 /* Writers are held back when an lcore's unmerged blocks, or the large records of all lcores, exceed
  * the first limit, or when an lcore's blocks exceed its share of the second. */
 #define BEHIND_BYTES ((size_t)64 << 20)
@@ -152,7 +153,7 @@ static size_t command_most(const struct slice *argv, uint32_t argc)
     return bytes;
 }
 
-#define COPY_PART (64 * 1024)
+#define COPY_PART THRESHOLD(STEPS, 64 * 1024, 64)
 
 /* Large arguments in parts; the unit may be put aside in between, its record stays where it is. */
 hot_noinline static void argument_write(const struct repl_unit *u, uint8_t *to, struct slice from)

@@ -17,12 +17,13 @@
 #include "propagate.h"
 #include "rdb_read.h"
 #include "repl_pending.h"
+#include "threshold.h"
 
 #define BURST_COMMANDS 32
 #define BURST_SLICES 512
 #define ROUND_COMMANDS 512 /* then clients have their turn */
 #define REFUSED_AGAIN_US 1000000
-#define LONG_BYTES (64 * 1024)
+#define LONG_BYTES THRESHOLD(STEPS, 64 * 1024, 256)
 
 /* ---- bytes ---- */
 

@@ -3,10 +3,11 @@
 #include "check.h"
 #include "mem.h"
 #include "object_defrag.h"
+#include "threshold.h"
 
-#define ROWS_MAX 31 /* 768 bytes */
+#define ROWS_MAX THRESHOLD(NODES, 31, 5) /* 768 bytes */
 #define ROWS_FIRST 4
-#define ROWS_MIN 8 /* fewer: merge with a neighbour if both fit into one */
+#define ROWS_MIN THRESHOLD(NODES, 8, 3) /* fewer: merge with a neighbour if both fit into one */
 #define HEIGHT_MAX 16
 
 /* Leaves are linked. In inner nodes a row's value is a child, its key that child's first. */

@@ -12,12 +12,15 @@
 #pragma once
 #include <stdatomic.h>
 #include "json_work.h"
+#include "threshold.h"
 
 /* Tests define JSON_TINY, so that small documents become deep trees. */
 #ifdef JSON_TINY
 #define JSON_SIZE(usual, tiny) (tiny)
+#define JSON_SIZE_MAX(usual, tiny) (tiny)
 #else
-#define JSON_SIZE(usual, tiny) (usual)
+#define JSON_SIZE(usual, tiny) THRESHOLD(NODES, usual, tiny)
+#define JSON_SIZE_MAX(usual, tiny) (usual)
 #endif
 
 enum json_node_kind {

@@ -9,7 +9,7 @@
 /* A value becomes a tree when its text exceeds this size. */
 #define JSON_FLAT_BYTES JSON_SIZE(4000, 24)
 /* The parser checks that size between tokens, so a flat value can be a little longer. */
-#define JSON_FLAT_MAX (JSON_FLAT_BYTES + 80)
+#define JSON_FLAT_MAX (JSON_SIZE_MAX(4000, 24) + 80)
 
 struct json {
     union {

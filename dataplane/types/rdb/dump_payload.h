@@ -8,11 +8,12 @@
 #include <stdint.h>
 #include "outbuf.h"
 #include "rdb_value.h"
+#include "threshold.h"
 
 #define DUMP_FOOTER_BYTES 10
 #define DUMP_FOOTER_ERROR "ERR DUMP payload version or checksum are wrong"
 /* What one step may do, in terms of rdb_value.h. */
-#define DUMP_STEP_BUDGET 8192
+#define DUMP_STEP_BUDGET THRESHOLD(STEPS, 8192, 256)
 
 struct dump_payload {
     struct outbuf out; /* the payload, complete once step() has said so, unless out.failed */

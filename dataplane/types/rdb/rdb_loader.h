@@ -2,12 +2,13 @@
  * Every reader behaves as rdb_decoder_step(). */
 #pragma once
 #include "rdb_value.h"
+#include "threshold.h"
 
 /* The cost of an element against the budget, in addition to its bytes. */
 #define RDB_ELEMENT_COST 128
 /* A listpack up to this size is validated in one step and kept as it is. A larger one is taken
  * apart incrementally. Those that Redis writes with its default limits are smaller. */
-#define RDB_ADOPT_BYTES_MAX 65536
+#define RDB_ADOPT_BYTES_MAX THRESHOLD(BUFFERS, 65536, 64)
 
 typedef enum rdb_result (*rdb_read_fn)(struct rdb_decoder *d, struct rdb_reader *r);
 

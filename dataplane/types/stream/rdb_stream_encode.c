@@ -1,9 +1,10 @@
 #include "rdb_stream.h"
 #include "rdb_value.h"
+#include "threshold.h"
 #include "xstream_idmp.h"
 
 /* Pending entries that are written at once. */
-#define PENDING_AT_ONCE 16
+#define PENDING_AT_ONCE THRESHOLD(STEPS, 16, 2)
 
 static void id_store(uint8_t *p, struct xstream_id id)
 {

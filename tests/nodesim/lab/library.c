@@ -60,7 +60,7 @@ static struct host *host_at(int index)
 struct process *lab_start(int host, const char *name, const char *const *argv,
                           const char *const *env)
 {
-    return process_start(&(struct process_options){host_at(host), name, argv, env, false});
+    return process_start(&(struct process_options){host_at(host), name, argv, .env = env});
 }
 
 int lab_pid(const struct process *p)

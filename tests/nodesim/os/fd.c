@@ -239,6 +239,7 @@ ssize_t os_read(int fd, void *to, size_t len)
     system_call();
     for (struct file *f; (f = file_get(fd, NULL)) != NULL; fd_await(fd, POLLIN, NEVER)) {
         ssize_t got = f->ops->read(f, to, len);
+        shadow_check_write(to, got > 0 ? (size_t)got : 0);
         if (got >= 0 || errno != EAGAIN || f->flags & O_NONBLOCK)
             return got;
     }
@@ -250,6 +251,7 @@ ssize_t os_write(int fd, const void *from, size_t len)
     system_call();
     for (struct file *f; (f = file_get(fd, NULL)) != NULL; fd_await(fd, POLLOUT, NEVER)) {
         ssize_t put = f->ops->write(f, from, len);
+        shadow_check_read(from, put > 0 ? (size_t)put : 0);
         if (put > 0)
             trace_add(from, (size_t)put);
         if (put >= 0 || errno != EAGAIN || f->flags & O_NONBLOCK)
@@ -266,6 +268,8 @@ ssize_t os_readv(int fd, const struct iovec *vectors, int count)
 ssize_t os_writev(int fd, const struct iovec *vectors, int count)
 {
     struct text all = {0};
+    for (int i = 0; i < count; i++)
+        shadow_check_read(vectors[i].iov_base, vectors[i].iov_len);
     for (int i = 0; i < count; i++)
         text_append(&all, vectors[i].iov_base, vectors[i].iov_len);
     ssize_t put = os_write(fd, all.data, all.len);

@@ -1,16 +1,16 @@
-/* A process's memory, at addresses that depend only on the run. The allocator detects overflows,
- * double frees, writes to freed blocks and leaks. Freed and new blocks are filled with patterns, so
- * that a read of either has visible effects. */
+/* A process's memory, at addresses that depend only on the run. The allocator detects double
+ * frees and leaks, and keeps the shadow memory (shadow.c). Guard bytes and patterns reveal reads of
+ * uninitialised memory, and invalid writes by libraries, which are not instrumented. */
 #include <sys/mman.h>
 #include "kernel.h"
 
-#define FIRST_ADDRESS (1ull << 36)
+#define FIRST_ADDRESS (1ull << 37)
 #define RANGE_BYTES (1ull << 33) /* the first half is for blocks, the second for mappings */
 #define MAPPING_MIN_BITS 16
 #define CALLERS 4
 #define FRAME_WORDS_MAX 4096
 #define CLASSES 128
-#define QUARANTINE 8     /* blocks of one class that stay free */
+#define QUARANTINE 32    /* blocks of one class that stay free */
 #define PATTERN_MAX 2048 /* bytes of a block that get a pattern */
 #define BYTE_NEW 0xaa
 #define BYTE_FREED 0xdd
@@ -57,7 +57,8 @@ struct heap *heap_new(unsigned slot)
 
 void heap_free(struct heap *h)
 {
-    munmap(h->start, RANGE_BYTES);
+    range_map(h);
+    shadow_reset(h->start, RANGE_BYTES);
     free(h->blocks.data);
     for (size_t i = 0; i < count_of(h->unmapped); i++)
         free(h->unmapped[i].data);
@@ -179,13 +180,16 @@ static void *allocate(size_t bytes, bool aligned, bool zeroed)
         return refuse(ENOMEM), NULL;
     unsigned class = class_of(bytes, &capacity);
     struct free_list *list = &h->free[aligned][class];
-    bool reuses = list->count > (bytes <= PATTERN_MAX ? QUARANTINE : 0);
+    bool reuses = list->count > (bytes <= PATTERN_MAX ? QUARANTINE : bytes <= 64 * PATTERN_MAX);
+    size_t untouched = reuses ? 0 : bytes & ~7ul; /* their shadow needs no page yet */
     struct block *b;
     if (reuses) {
         b = block_reuse(list);
     } else {
         uintptr_t mask = aligned ? 2 * CACHE_LINE - 1 : 15;
         b = (struct block *)(((uintptr_t)h->blocks_end + sizeof(*b) + mask) & ~mask) - 1;
+        shadow_forbid(h->blocks_end, (size_t)((char *)b->data - h->blocks_end));
+        shadow_forbid(b->data + untouched, capacity - untouched);
         h->blocks_end = (char *)b->data + capacity;
         CHECK(h->blocks_end <= h->start + RANGE_BYTES / 2);
         text_append(&h->blocks, (char *)&b, sizeof(b));
@@ -197,6 +201,7 @@ static void *allocate(size_t bytes, bool aligned, bool zeroed)
     else if (reuses)
         memset(b->data, 0, bytes);
     b->data[bytes] = BYTE_GUARD;
+    shadow_allow(b->data + untouched, bytes - untouched);
     return b->data;
 }
 
@@ -225,6 +230,7 @@ void os_free(void *memory)
     struct block *b = block_of(memory);
     struct free_list *list = &h->free[b->aligned][b->class];
     b->state = FREE;
+    shadow_forbid(b->data, b->bytes);
     callers_note(b);
     memset(b->data, BYTE_FREED, smaller(b->bytes, PATTERN_MAX));
     *(list->count++ > 0 ? &list->last->next : &list->first) = b;
@@ -277,18 +283,36 @@ size_t os_malloc_usable_size(void *memory)
     return block_of(memory)->bytes;
 }
 
+static struct block *block_around(const struct heap *h, const void *memory)
+{
+    struct block **blocks = (struct block **)h->blocks.data;
+    size_t low = 0, high = h->blocks.len / sizeof(*blocks);
+    while (high - low > 1)
+        *((void *)blocks[(low + high) / 2] <= memory ? &low : &high) = (low + high) / 2;
+    return blocks[low];
+}
+
+void heap_access_fail(const char *kind, const void *memory, size_t bytes)
+{
+    struct text details = {0};
+    if (current == NULL || !is_inside(current->process->heap, memory))
+        process_crash(kind);
+    const struct block *b = block_around(current->process->heap, memory);
+    text_printf(&details, "  %zu bytes at offset %td of a block of %u bytes, %s by\n", bytes,
+                (const unsigned char *)memory - b->data, b->bytes,
+                b->state == FREE ? "freed" : "allocated");
+    image_describe(current->process->image, &details, b->callers, CALLERS);
+    process_crash_with(kind, details.data);
+}
+
 /* ---- leaks ---- */
 
 static void reach(const struct heap *h, const void *from, const void *to, struct block **pending)
 {
-    struct block **blocks = (struct block **)h->blocks.data;
     for (void *const *word = from; (const void *)(word + 1) <= to; word++) {
         if (!is_inside(h, *word))
             continue;
-        size_t low = 0, high = h->blocks.len / sizeof(*blocks);
-        while (high - low > 1)
-            *((void *)blocks[(low + high) / 2] <= *word ? &low : &high) = (low + high) / 2;
-        struct block *b = blocks[low];
+        struct block *b = block_around(h, *word);
         if (b->state == USED) {
             b->state = REACHED;
             b->next = *pending;

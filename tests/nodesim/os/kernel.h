@@ -104,6 +104,7 @@ struct image *image_reset(unsigned slot);
 void *image_symbol(const struct image *image, const char *name);
 /* Fails the run with the stack of the current thread. */
 _Noreturn void process_crash(const char *kind);
+_Noreturn void process_crash_with(const char *kind, const char *details);
 /* Appends the function, file and line of each address. */
 void image_describe(const struct image *image, struct text *to, void *const *addresses, int count);
 
@@ -117,6 +118,19 @@ void heap_unmap(struct heap *heap, void *pages, size_t bytes);
 bool allocation_fails(void);
 /* Fails the run if a block is allocated that the program's variables do not lead to. */
 void heap_check_leaks(struct process *p);
+/* Fails the run, and describes the block at that address. */
+_Noreturn void heap_access_fail(const char *kind, const void *memory, size_t bytes);
+
+/* ---- shadow.c ---- */
+
+/* These take a multiple of 8 as the address. All memory is valid at first. */
+void shadow_allow(const void *memory, size_t bytes);
+void shadow_forbid(const void *memory, size_t bytes);
+/* Makes a heap's whole range valid, and frees its shadow memory. */
+void shadow_reset(const void *memory, size_t bytes);
+/* These fail the run unless every byte is valid. */
+void shadow_check_read(const void *memory, size_t bytes);
+void shadow_check_write(const void *memory, size_t bytes);
 
 /* ---- machine.c ---- */
 

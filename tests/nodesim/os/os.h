@@ -87,6 +87,8 @@ struct process_options {
     const char *const *argv; /* ends with NULL */
     const char *const *env;  /* NAME=VALUE; ends with NULL */
     bool tiny_slices;
+    unsigned tiny_thresholds; /* see threshold.h */
+    unsigned view_item_us; /* to read an item of a frozen view, so that writes meet a small one */
 };
 #define STATUS_RUNNING (-1)
 #define STATUS_KILLED (-2)

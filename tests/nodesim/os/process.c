@@ -3,6 +3,7 @@
 #include "kernel.h"
 
 static struct process *running[PROCESSES_MAX];
+unsigned tiny_thresholds; /* for the node's libraries that the simulator itself links */
 
 struct process *process_new(struct host *host, const char *name)
 {
@@ -81,6 +82,8 @@ struct process *process_start(const struct process_options *options)
     p->argv = words_copy(options->argv);
     p->env = words_copy(options->env);
     *(bool *)image_symbol(p->image, "work_tiny_slices") = options->tiny_slices;
+    *(unsigned *)image_symbol(p->image, "tiny_thresholds") = options->tiny_thresholds;
+    *(unsigned *)image_symbol(p->image, "view_item_us") = options->view_item_us;
     console_open(p);
     snprintf(thread_new(p, process_main, p)->name, sizeof(p->threads->name), "main");
     return p;

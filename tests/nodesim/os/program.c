@@ -19,7 +19,7 @@
 
 /* These depend only on their arguments. The streams of stdio come from os_fopen(). */
 static const char pure[] =
-    "mem[cmprs][!f]* memchr str* *printf *printf_chk __str*_chk __isoc*scanf __ctype_* to[lu]* "
+    "mem[cmprs][!f]* __asan_* str* *printf *printf_chk __str*_chk __isoc*scanf __ctype_* to[lu]* "
     "__errno_location __stack_chk_fail *setjmp __longjmp_chk __tls_get_addr __cxa_finalize _ITM_* "
     "__gmon_start__ __sched_cpucount qsort* localeconv timegm gmtime_r inet_?to? getopt_long opt* "
     "program_invocation_name sigaddset sigemptyset sigfillset getpagesize gai_strerror "
@@ -48,6 +48,7 @@ static const char *image_path;
 static struct image images[PROCESSES_MAX];
 static char *traps; /* inaccessible, one byte for each of trap_names */
 static const char *trap_names[IMPORTS_MAX];
+static const void *trapped_at; /* the instruction of a failed UBSan check */
 
 static bool is_listed(const char *list, const char *name)
 {
@@ -205,15 +206,23 @@ void image_describe(const struct image *image, struct text *to, void *const *add
     free(command.data);
 }
 
-void process_crash(const char *kind)
+void process_crash_with(const char *kind, const char *details)
 {
     void *frames[FRAMES_MAX];
     struct text stack = {0};
     if (current == NULL || current->process->image == NULL)
         fail("simulator", "%s", kind);
-    image_describe(current->process->image, &stack, frames, backtrace(frames, FRAMES_MAX));
-    fail(kind, "%s, thread %s\n%s", current->process->name, current->name,
-         stack.len > 0 ? stack.data : "");
+    int count = backtrace(frames, FRAMES_MAX);
+    for (int i = 0; i < count; i++) /* image_describe() expects return addresses */
+        frames[i] = (char *)frames[i] + (frames[i] == trapped_at);
+    image_describe(current->process->image, &stack, frames, count);
+    fail(kind, "%s, thread %s\n%s%s", current->process->name, current->name,
+         stack.len > 0 ? stack.data : "", details);
+}
+
+void process_crash(const char *kind)
+{
+    process_crash_with(kind, "");
 }
 
 void os_abort(void)
@@ -226,13 +235,17 @@ static void on_signal(int signal, siginfo_t *info, void *context)
     size_t trap = (size_t)((char *)info->si_addr - traps) / 4;
     if (signal == SIGSEGV && trap < IMPORTS_MAX)
         fail("simulator", "the node calls %s(), which is not simulated", trap_names[trap]);
+    if (signal == SIGILL || signal == SIGTRAP) {
+        trapped_at = info->si_addr;
+        process_crash("undefined behaviour");
+    }
     process_crash(signal == SIGXCPU ? "out of CPU time" : strsignal(signal));
 }
 
 void os_load(const char *path)
 {
     static char stack[1 << 18];
-    static const int signals[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGXCPU};
+    static const int signals[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGABRT, SIGXCPU};
     struct sigaction action = {.sa_sigaction = on_signal,
                                .sa_flags = SA_SIGINFO | SA_ONSTACK | (int)SA_RESETHAND};
     void *frame;
