@@ -5,6 +5,7 @@
 #include "check.h"
 
 #define COMMANDS_MAX 512
+#define HOUR_MS 3600000
 
 static void request_add_bytes(struct request *r, struct slice word)
 {
@@ -92,6 +93,8 @@ static void choice_add(struct draw *d, const char *choices)
     "an-element-that-is-too-long-for-the-compact-encoding-of-any-data-type"
 #define JSON_PATHS \
     "$ $.* $.* $.* $.a .a .n .s $.t $.o $.o.new $.o['2'] $.a[-1] $.a[1:4] $..n $.a[?(@.n<3)].*"
+#define INTEGERS "0 1 1 1 2 3 5 -1 -3 150 9000"
+#define DOUBLES "1 2 3 5 1.5"
 #define STREAM_IDS "1-1 2-1 3-1 4-1 7-1 0 5000-1"
 
 /* The first row that matches an argument applies. NULL matches anything. */
@@ -138,8 +141,8 @@ static const struct {
     {NULL, NULL, "milliseconds", NULL, "1 1 2 3 5 8 20 -1"},
     {NULL, NULL, "weight", NULL, "1 2"}, /* the sign of a zero score depends on the encoding */
     {NULL, NULL, NULL, "pattern", "k* k*->1 k*->2 nosort"},
-    {NULL, NULL, NULL, "integer", "0 1 1 1 2 3 5 -1 -3 150 9000"},
-    {NULL, NULL, NULL, "double", "1 2 3 5 1.5"},
+    {NULL, NULL, NULL, "integer", INTEGERS},
+    {NULL, NULL, NULL, "double", DOUBLES},
     {NULL, NULL, NULL, NULL, ELEMENTS},
 };
 
@@ -148,9 +151,53 @@ static bool matches(const char *wanted, const char *actual)
     return !wanted || strcmp(wanted, actual) == 0;
 }
 
+/* Adds a TTL or an expiry time of 1 to 48 hours. Returns false if the argument is neither. */
+static bool lasting_ttl_add(struct draw *d, const struct command_arg *arg)
+{
+    bool in_ms = strstr(arg->name, "milliseconds") || matches("ttl", arg->name);
+    if (!matches("idmp-duration", arg->name) &&
+        (matches("stream", d->command->group) || (!in_ms && !strstr(arg->name, "seconds"))))
+        return false;
+    int64_t ms = HOUR_MS + (int64_t)below(d, 47 * HOUR_MS);
+    ms += matches("unix-time", arg->type) ? d->from->now_ms : 0;
+    request_add_number(d->request, below(d, 12) == 0 ? 0 : in_ms ? ms : ms / 1000);
+    return true;
+}
+
+/* Adds a value at a limit of listpacks, intsets or the RDB format, or one that a mid-sized test
+ * value has. Returns false if the argument has no such values. */
+static bool edge_add(struct draw *d, const char *choices)
+{
+    static const unsigned bits[] = {7, 12, 15, 23, 31, 32, 63};
+    static const unsigned lengths[] = {1, 20, 44, 64, 64, 126, 128, 255, 4096, 16384};
+    if (strcmp(choices, STREAM_IDS) == 0) {
+        choice_add(d, "5-1 6-1 8-1 9-1 12-1 17-1 5000-2 5001-0 9000-70000");
+    } else if (strcmp(choices, DOUBLES) == 0) {
+        choice_add(d, "0 -1 -2.5 0.1 7 12 3.0000000000000004 16777217 1e17 inf -inf");
+    } else if (strcmp(choices, INTEGERS) == 0) {
+        choice_add(d, "4 7 8 12 20 -2 -8 -20 4095 14319 30000 114559");
+    } else if (strcmp(choices, ELEMENTS) != 0) {
+        return false;
+    } else if (below(d, 3) == 0) {
+        choice_add(d, "0 -1 007 -0 +1 1.0 90000000000 120000000000 170000000000");
+    } else if (below(d, 2) == 0) {
+        uint64_t number = (UINT64_C(1) << bits[below(d, count_of(bits))]) - below(d, 2);
+        request_add_number(d->request, (int64_t)(below(d, 2) ? number : ~number));
+    } else {
+        char word[16385];
+        size_t len = lengths[below(d, count_of(lengths))] - 1 + below(d, 3);
+        for (size_t i = 0; i < len; i++)
+            word[i] = (char)('a' + (i + i / 100) % 23);
+        request_add_bytes(d->request, slice_from(word, len));
+    }
+    return true;
+}
+
 static void word_add(struct draw *d, const struct command_arg *arg)
 {
     struct request *r = d->request;
+    if (d->from->lasting_ttls && lasting_ttl_add(d, arg))
+        return;
     if (matches("key", arg->type)) {
         unsigned next = d->keys++;
         request_add(r, d->from->keys[below(d, 8) ? next % RANDOM_KEYS : 0]);
@@ -167,7 +214,8 @@ static void word_add(struct draw *d, const struct command_arg *arg)
                !matches(syntax[i].group, d->command->group) ||
                !matches(syntax[i].name, arg->name) || !matches(syntax[i].type, arg->type))
             i++;
-        choice_add(d, syntax[i].choices);
+        if (!d->from->edge_values || below(d, 3) > 0 || !edge_add(d, syntax[i].choices))
+            choice_add(d, syntax[i].choices);
     }
 }
 

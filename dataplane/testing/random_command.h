@@ -16,6 +16,8 @@ struct random_source {
     const char *keys[RANDOM_KEYS]; /* a command takes its keys from here, in order */
     const char *key_prefix;        /* of the keys that SORT's patterns name; may be NULL */
     bool many_options;             /* most optional arguments are present, instead of few */
+    bool lasting_ttls;             /* TTLs are hours instead of milliseconds */
+    bool edge_values;              /* some arguments are at the limits of the encodings */
     struct slice payload;          /* for RESTORE */
 };
 

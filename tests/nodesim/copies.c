@@ -1,4 +1,5 @@
 #include "copies.h"
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,19 +11,43 @@
 #define KEYS_KEPT 40
 
 /* Everything that a copy must preserve. */
-static const char questions[] = "DEBUG DIGEST-VALUE %1$s\r\nPEXPIRETIME %1$s\r\n"
-                                "HPEXPIRETIME %1$s FIELDS 4 1 2 3 4\r\n"
-                                "XPENDING %1$s g - + 20\r\nXINFO GROUPS %1$s\r\n";
-#define QUESTIONS 5
-#define QUESTION_PENDING 3
+static const char questions[] =
+    "DEBUG DIGEST-VALUE %1$s\r\nPEXPIRETIME %1$s\r\n"
+    "HPEXPIRETIME %1$s FIELDS 9 1 2 3 4 5 6 7 8 new\r\nXINFO STREAM %1$s FULL COUNT 40\r\n";
+#define QUESTIONS 4
+#define QUESTION_STREAM 3
+
+/* Prints a stream, a group or a consumer, without the fields that are local to a node. The digest
+ * covers the entries. Delivery times and idempotent IDs depend on a node's clock. */
+static void stream_print(struct text *to, const redisReply *map, bool with_times)
+{
+    for (size_t i = 0; i + 1 < map->elements; i += 2) {
+        const char *name = map->element[i]->str;
+        const redisReply *value = map->element[i + 1];
+        if (fnmatch("@(radix-*|*-time|entries|iids-added|iids-duplicates)", name, FNM_EXTMATCH) ==
+                0 ||
+            (!with_times && strstr(name, "-tracked") != NULL))
+            continue;
+        text_printf(to, " %s ", name);
+        bool nests = strcmp(name, "groups") == 0 || strcmp(name, "consumers") == 0;
+        for (size_t k = 0; k < value->elements; k++) {
+            const redisReply *item = value->element[k];
+            if (nests)
+                stream_print(to, item, with_times);
+            else if (!with_times)
+                item->element[item->elements - 2]->integer = 0;
+        }
+        if (!nests)
+            reply_print(to, value);
+    }
+}
 
 static int key_compare(const void *a, const void *b)
 {
     return strcmp((*(redisReply *const *)a)->str, (*(redisReply *const *)b)->str);
 }
 
-/* Returns the sorted keys of the database, which the caller frees, or NULL. */
-static redisReply *keys_fetch(struct client *c, const struct host *host, unsigned database)
+redisReply *keys_fetch(struct client *c, const struct host *host, unsigned database)
 {
     if (!reply_is_good(client_call(c, host, "SELECT %u", database)) ||
         !reply_is_good(client_call(c, host, "KEYS *")))
@@ -35,7 +60,7 @@ static redisReply *keys_fetch(struct client *c, const struct host *host, unsigne
 }
 
 static bool database_describe(struct text *to, struct client *c, const struct host *host,
-                              unsigned database)
+                              unsigned database, bool with_times)
 {
     redisReply *keys = keys_fetch(c, host, database);
     struct text request = {0};
@@ -48,10 +73,10 @@ static bool database_describe(struct text *to, struct client *c, const struct ho
         text_printf(to, "%s in database %u:", keys->element[i]->str, database);
         for (unsigned k = 0; k < QUESTIONS; k++) {
             const redisReply *reply = client_receive(c, REPLY_TIMEOUT_NS);
-            for (size_t j = 0; k == QUESTION_PENDING && reply != NULL && j < reply->elements; j++)
-                reply->element[j]->element[2]->integer = 0; /* the idle time */
             text_append(to, " ", 1);
-            if (!reply_is_error(reply, "WRONGTYPE") && !reply_is_error(reply, "NOGROUP"))
+            if (k == QUESTION_STREAM && reply_is_good(reply))
+                stream_print(to, reply, with_times);
+            else if (!reply_is_error(reply, "WRONGTYPE"))
                 reply_print(to, reply);
         }
         text_printf(to, "\n");
@@ -65,16 +90,32 @@ static bool database_describe(struct text *to, struct client *c, const struct ho
 }
 
 /* Returns one line for each key, or a line with the error. */
-static struct text describe(const struct host *host)
+static struct text data_describe(const struct host *host, unsigned databases, bool with_times)
 {
     struct text lines = {0};
     struct client c = {0};
     bool whole = true;
     client_call(&c, host, "READONLY");
-    for (unsigned database = 0; database < (is_clustered() ? DATABASES : 3) && whole; database++)
-        whole = database_describe(&lines, &c, host, database);
+    for (unsigned database = 0; database < databases && whole; database++)
+        whole = database_describe(&lines, &c, host, database, with_times);
     if (!whole)
         text_printf(&lines, "%s: %s\n", host->ip, reply_summary(c.reply));
+    client_close(&c);
+    return lines;
+}
+
+static struct text describe(const struct host *host)
+{
+    return data_describe(host, is_clustered() ? DATABASES : 3, false);
+}
+
+struct text copy_describe(const struct host *host)
+{
+    struct text lines = data_describe(host, 3, true);
+    struct client c = {0};
+    text_printf(&lines, "~ functions ");
+    reply_print(&lines, client_call(&c, host, "FUNCTION LIST WITHCODE"));
+    text_printf(&lines, "\n");
     client_close(&c);
     return lines;
 }
@@ -89,10 +130,11 @@ static struct text offset_describe(const struct host *host)
     return line;
 }
 
-static _Noreturn void difference_report(const char *kind, const char *const names[2], const char *a,
-                                        const char *b)
+void copy_compare(const char *kind, const char *const names[2], const char *a, const char *b)
 {
     char prefix[64];
+    if (strcmp(a, b) == 0)
+        return;
     for (size_t len; len = strcspn(a, "\n") + 1, strncmp(a, b, len) == 0; a += len)
         b += len;
     const char *first = *b == '\0' || (*a != '\0' && strcmp(a, b) < 0) ? a : b;
@@ -102,7 +144,7 @@ static _Noreturn void difference_report(const char *kind, const char *const name
     a = same_key || first == a ? a : "no such key";
     b = same_key || first == b ? b : "no such key";
     fail(kind,
-         "digest, expiry time, expiry times of fields, pending entries, groups\n  %s: %.*s\n  %s: "
+         "digest, expiry time, expiry times of fields, stream metadata\n  %s: %.*s\n  %s: "
          "%.*s",
          names[0], (int)strcspn(a, "\n"), a, names[1], (int)strcspn(b, "\n"), b);
 }
@@ -113,8 +155,8 @@ static void compare(const char *kind, const struct server *n, const struct host 
     for (unsigned tries = 1;; tries++) {
         struct text a = description(n->host), b = description(copy);
         bool equal = strcmp(a.data, b.data) == 0;
-        if (!equal && tries == TRIES)
-            difference_report(kind, (const char *[]){n->name, copy_name}, a.data, b.data);
+        if (tries == TRIES)
+            copy_compare(kind, (const char *[]){n->name, copy_name}, a.data, b.data);
         free(a.data);
         free(b.data);
         if (equal)

@@ -51,6 +51,7 @@ void plan_draw(const struct plan_request *request)
     plan.features = features_draw(&rng, request);
     if (!is_clustered())
         plan.features &= ~(BIT(F_sync) | BIT(F_readdress) | BIT(F_migration) | BIT(F_lose_domain));
+    plan.features |= BIT(F_tiny_sizes) & rng_next(&rng) & ~request->without;
     if (!has(aof))
         plan.features &= ~BIT(F_always);
     uint64_t replicas = PICK(&rng, 0, 1, 1, 1, 2), site_shards = PICK(&rng, 1, 2, 2);
@@ -104,6 +105,12 @@ static const struct {
     {"set-max-listpack-entries", "0|4|128"},
     {"zset-max-listpack-entries", "0|4|128"},
     {"list-max-listpack-size", "1|4|-2"},
+    {"hash-max-listpack-value", "8|64|5000"},
+    {"set-max-listpack-value", "8|64|5000"},
+    {"zset-max-listpack-value", "8|64|5000"},
+    {"stream-node-max-entries", "1|3|100"},
+    {"stream-node-max-bytes", "100|4096"},
+    {"lazyfree-lazy-user-del", "yes|no"},
     {"cluster-slot-stats-enabled", "yes|no"},
     {"slowlog-log-slower-than", "0|10000"},
     {"client-stats-enabled", "yes|no"},

@@ -31,6 +31,7 @@
     X(transactions, "MULTI and WATCH in it") \
     X(ttls, "TTLs of milliseconds in it") \
     X(disconnects, "its clients disconnect at any byte") \
+    X(audit, "exact checks of copies and files, before the episodes") \
     X(wild, "clients that send any other command, such as SUBSCRIBE") \
     /* The faults. */ \
     X(kill, "SIGKILL") \
@@ -86,7 +87,7 @@ extern struct plan plan;
 void plan_draw(const struct plan_request *request);
 /* Seeds a generator for one purpose, so that its numbers do not depend on other draws. */
 void plan_rng(struct rng *rng, unsigned purpose);
-enum { RNG_PLAN, RNG_DIRECTIVES, RNG_FAULTS, RNG_TRAFFIC, RNG_LISTS, RNG_SECRETS };
+enum { RNG_PLAN, RNG_DIRECTIVES, RNG_FAULTS, RNG_TRAFFIC, RNG_LISTS, RNG_SECRETS, RNG_AUDIT };
 /* Appends the names of the features, separated by commas. */
 void features_print(struct text *to, uint64_t features);
 /* Appends the directives that one node draws for itself. */

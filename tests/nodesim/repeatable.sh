@@ -5,7 +5,7 @@ nodesim=$1 lab=$(dirname "$0")/../lab output=$(mktemp -d)
 trap 'rm -r "$output"' EXIT
 pids=()
 for run in 1 2; do
-  "$nodesim" --seeds 3 --episodes 1 --with lcores,stalls,commands,scripts,secret --without large --list --keep-going > "$output/$run" &
+  "$nodesim" --seeds 3 --episodes 1 --with lcores,stalls,commands,scripts,secret --without large,audit --list --keep-going > "$output/$run" &
   pids+=($!)
   SLOTWIRE_SEED=${SLOTWIRE_SEED:-1} SLOTWIRE_NODESIM=$(realpath "$(dirname "$nodesim")") "$lab/nemesis/run.py" all --episodes 1 > "$output/lab-$run" &
   pids+=($!)

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "audit.h"
 #include "copies.h"
 #include "durable.h"
 #include "faults.h"
@@ -181,6 +182,8 @@ void scenario_run(void *arg)
     plan_rng(&fault_rng, RNG_FAULTS);
     on_name_change = durable_check_files;
     on_bus_message = votes_check;
+    if (has(audit))
+        audit_run();
     world_create();
     spawn(nodes_supervise, NULL);
     service_await();

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
-#include "random_command.h"
+#include "invariants.h"
 
 #define CLIENTS 5
 #define SET_KEYS 4 /* the patterns of SORT turn the elements 1 to 4 into their names */
@@ -80,7 +80,7 @@ static uint64_t below(uint64_t limit)
 
 /* ---- requests ---- */
 
-static void request_note(const struct request *r, const char *end)
+void request_note(const char *receiver, const struct request *r)
 {
     struct text t = {0};
     for (char *at = r->words.data; at < r->words.data + r->words.len;) {
@@ -88,8 +88,7 @@ static void request_note(const struct request *r, const char *end)
         text_printf(&t, " %.*s%s", len > 30 ? 12 : (int)len, at + 2, len > 30 ? "..." : "");
         at += len + 4;
     }
-    note_traffic("%s <- #%" PRIu64 "%s%s", nodes[routes.node[group.tag]].name, outcome->requests++,
-                 t.data, end);
+    note_traffic("%s <- #%" PRIu64 "%s", receiver, outcome->requests++, t.data);
     free(t.data);
 }
 
@@ -97,7 +96,7 @@ static void pipeline_add(struct pipeline *p, struct request *r, int command)
 {
     CHECK(p->count < PIPELINE_MAX);
     p->first = outcome->requests - p->count;
-    request_note(r, "");
+    request_note(nodes[routes.node[group.tag]].name, r);
     request_finish(r, &p->bytes);
     p->sets[p->count] = set.number;
     p->commands[p->count++] = command;
@@ -232,31 +231,43 @@ static void request_draw(struct pipeline *p)
         pipeline_addf(p, "EXEC");
     } else if (kind == 5 && has(databases)) {
         message_add(p);
+    } else if (kind == 6 && has(scripts) && below(4) == 0) {
+        invariants_value_add(&r, source.keys[0], true);
+        pipeline_add(p, &r, -1);
     } else {
         pipeline_add(p, &r, command_add(&r));
     }
 }
 
-/* Storing a large value costs as much as hundreds of commands. */
-static const struct test_value *value_draw(void)
+struct test_value traffic_value_draw(struct rng *rng, const struct command *like, bool may_be_large)
 {
-    bool large = has(large) && below(2 + group.sets) == 0;
-    for (;;) {
-        const struct test_value *value = test_value_for(&source.rng, group.like);
-        if (large || value->elements <= SMALL_ELEMENTS_MAX)
-            return value;
-    }
+    struct test_value value = *test_value_for(rng, like);
+    if (may_be_large || (value.elements <= SMALL_ELEMENTS_MAX && rng_below(rng, 2)))
+        return value;
+    value.elements = value.elements > 0 ? 1 + (unsigned)rng_below(rng, SMALL_ELEMENTS_MAX) : 0;
+    if (value.element_bytes > 100 || rng_below(rng, 2))
+        value.element_bytes = 0;
+    if (strcmp(value.kind, "string") == 0 && rng_below(rng, 4) == 0)
+        value.element_bytes = 2000; /* several chunks */
+    return value;
 }
 
-/* Groups with few commands get almost as many turns as those with many. */
-static const struct command *like_draw(void)
+const struct command *traffic_command_draw(struct rng *rng)
+{
+    if (commands == NULL)
+        for (commands = data_commands(); commands[command_total] != NULL;)
+            command_total++;
+    return commands[rng_below(rng, command_total)];
+}
+
+const struct command *traffic_like_draw(struct rng *rng)
 {
     for (;;) {
-        const struct command *like = commands[below(command_total)];
+        const struct command *like = traffic_command_draw(rng);
         unsigned size = 0;
         for (unsigned i = 0; i < command_total; i++)
             size += strcmp(commands[i]->group, like->group) == 0;
-        if (below(size) < 8)
+        if (size > 1 && rng_below(rng, size) < 16)
             return like;
     }
 }
@@ -267,7 +278,9 @@ static void group_begin(void)
     group.sets = below(2) ? 1 : 2 + (unsigned)below(SETS_MAX - 1);
     group.tag = (unsigned)below(TAGS);
     group.database = (unsigned)below(DATABASES);
-    group.like = like_draw();
+    group.like = traffic_like_draw(&source.rng);
+    source.lasting_ttls = below(has(ttls) ? 4 : 2) == 0;
+    source.edge_values = below(4) == 0;
     for (unsigned i = 0; i < FAVOURITES; i++)
         group.favourites[i] = command_draw();
     group.usual_kind = below(KINDS);
@@ -287,13 +300,15 @@ static void group_store(struct pipeline *p)
     for (unsigned i = 0; i < group.sets * SET_KEYS; i++) {
         set_select(i / SET_KEYS);
         const char *key = set.keys[i % SET_KEYS];
-        const struct test_value *value = value_draw();
+        bool large = has(large) && below(2 + group.sets) == 0;
+        struct test_value value = traffic_value_draw(&source.rng, group.like, large);
         if (below(4) == 0)
             continue;
-        test_value_add(&r, key, value, has(ttls) ? 1 + (unsigned)below(20) : 3600000);
+        test_value_add(&r, key, &value,
+                       has(ttls) && !source.lasting_ttls ? 1 + (unsigned)below(20) : 3600000);
         pipeline_add(p, &r, -1);
         /* Any client can damage a structure that is stored in a string. */
-        if (strcmp(value->kind, "hll") == 0 && below(4) == 0)
+        if (strcmp(value.kind, "hll") == 0 && below(4) == 0)
             pipeline_addf(p, "SETRANGE %s %u 1111", key, (unsigned)below(40));
     }
     for (unsigned i = 0; i < group.sets * SET_KEYS && ttl_max_ms > 0; i++) {
@@ -325,6 +340,7 @@ static void pipeline_run(struct client *c, struct pipeline *p, uint64_t timeout_
         snprintf(prefix, sizeof(prefix), "{%c}%u:", 'a' + tag, p->sets[i]);
         note_traffic("%s -> #%" PRIu64 " %s %s", n->name, p->first + i, prefix,
                      reply_summary(reply));
+        invariants_reply_check(n->name, reply);
         if (reply_contains(reply, UNREPEATABLE)) {
             failure_subject(prefix);
             fail(UNREPEATABLE, "%s: %s", n->name, reply->str);
@@ -417,7 +433,7 @@ static void wild_run(void *arg)
         for (uint64_t left = 1 + below(8); left > 0; left--) {
             keys_draw();
             random_command_add(&r, &source, wild_command());
-            request_note(&r, " (or another node)");
+            request_note(n->name, &r);
             request_finish(&r, &bytes);
         }
         uint64_t until_ns = now_ns + 10 * MS + rng_magnitude(&source.rng, SECONDS);
@@ -439,14 +455,10 @@ void traffic_rush(void)
 
 void traffic_start(const bool *is_active, unsigned *running_count)
 {
-    static const char payload[] =
-        "\0\xc0\x07\x0a\0\x74\xcd\x48\xa2\x83\xab\xce\x92"; /* DUMP of 7 */
-    if (commands == NULL) {
+    if (active == NULL) {
         plan_rng(&source.rng, RNG_TRAFFIC);
-        source.payload = slice_from(payload, sizeof(payload) - 1);
+        source.payload = TRAFFIC_PAYLOAD;
         source.key_prefix = set.prefix;
-        for (commands = data_commands(); commands[command_total] != NULL;)
-            command_total++;
     }
     active = is_active;
     running = running_count;

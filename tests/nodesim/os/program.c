@@ -19,7 +19,8 @@
 
 /* These depend only on their arguments. The streams of stdio come from os_fopen(). */
 static const char pure[] =
-    "mem[cmprs][!f]* __asan_* str* *printf *printf_chk __str*_chk __isoc*scanf __ctype_* to[lu]* "
+    "mem[cmprs][!f]* __asan_* __sanitizer_* str* *printf *printf_chk __str*_chk __isoc*scanf "
+    "__ctype_* to[lu]* "
     "__errno_location __stack_chk_fail *setjmp __longjmp_chk __tls_get_addr __cxa_finalize _ITM_* "
     "__gmon_start__ __sched_cpucount qsort* localeconv timegm gmtime_r inet_?to? getopt_long opt* "
     "program_invocation_name sigaddset sigemptyset sigfillset getpagesize gai_strerror "

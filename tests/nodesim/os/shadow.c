@@ -89,6 +89,14 @@ void __asan_handle_no_return(void)
 {
 }
 
+void __sanitizer_start_switch_fiber(void **saved, const void *stack, size_t bytes)
+{
+}
+
+void __sanitizer_finish_switch_fiber(void *saved, const void **stack, size_t *bytes)
+{
+}
+
 /* ---- libc, which is not instrumented ---- */
 
 void *os_memmove(void *to, const void *from, size_t bytes)
