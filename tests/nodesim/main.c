@@ -15,7 +15,7 @@
 #include "scenario.h"
 #include "table.h"
 
-#define EPISODE_CPU_MAX_S 10
+#define EPISODE_CPU_MAX_S 20
 #define FEATURE_HELP(name, meaning) "  " #name ": " meaning "\n"
 
 static const char usage[] =

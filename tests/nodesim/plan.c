@@ -32,6 +32,7 @@ static uint64_t features_draw(struct rng *rng, const struct plan_request *reques
     uint64_t features = (rng_next(rng) & (BIT(FEATURE_COUNT) - 1) & ~TOPOLOGIES) | request->with;
     uint64_t common = BIT(F_stalls) | BIT(F_ttls) | BIT(F_scripts) | BIT(F_aof);
     common |= BIT(F_kill) | BIT(F_power) | BIT(F_restart) | BIT(F_promotion) | BIT(F_reconfigure);
+    common |= BIT(F_audit) | BIT(F_tiny_sizes);
     uint64_t rare = BIT(F_maxmemory) | BIT(F_disk_full) | BIT(F_secret);
     uint64_t costly = BIT(F_commands) | BIT(F_lcores);
     if (!(features & TOPOLOGIES))
@@ -51,7 +52,6 @@ void plan_draw(const struct plan_request *request)
     plan.features = features_draw(&rng, request);
     if (!is_clustered())
         plan.features &= ~(BIT(F_sync) | BIT(F_readdress) | BIT(F_migration) | BIT(F_lose_domain));
-    plan.features |= BIT(F_tiny_sizes) & rng_next(&rng) & ~request->without;
     if (!has(aof))
         plan.features &= ~BIT(F_always);
     uint64_t replicas = PICK(&rng, 0, 1, 1, 1, 2), site_shards = PICK(&rng, 1, 2, 2);

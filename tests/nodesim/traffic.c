@@ -12,7 +12,7 @@
 #define SET_KEYS 4 /* the patterns of SORT turn the elements 1 to 4 into their names */
 #define SETS_MAX 12
 #define PIPELINE_MAX 160
-#define DENSE_SETS 200 /* in an episode; the further ones follow slowly */
+#define DENSE_SETS 120 /* in an episode; the further ones follow slowly */
 #define SMALL_ELEMENTS_MAX 30
 #define FAVOURITES 3
 #define KINDS 8
