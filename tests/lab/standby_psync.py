@@ -71,6 +71,7 @@ def faults():
         source.load([("DEL", "l:6000")] + [("SET", "filler", "x" * 50000)] * 40)
         time.sleep(1)
     await_values(standby, values(source), 90)
+    await_current(source, standby)  # those changes are all in one shard
     expect("full resyncs after a backlog overrun", full_resyncs(source), copies + 2)
 
 
