@@ -5,6 +5,7 @@
 #include "hash_slots.h"
 #include "persistence_worker.h"
 #include "psync.h"
+#include "rdb_save.h"
 #include "repl_log.h"
 #include "site_task.h"
 
@@ -47,7 +48,30 @@ static uint64_t log_end(void *arg, uint64_t *written)
     return repl_log_end(node->repl_log);
 }
 
+/* The lasting refusals of admit(). A replica needs its AOF to confirm the final marks. */
+static const char *obstacle(void *arg, bool primary)
+{
+    struct machine *m = machine_of(arg);
+    const struct config *config = config_get();
+    const struct aof *aof = m->node.persistence->aof;
+    if ((aof_is_on(aof) && atomic_load_explicit(&aof->failed, memory_order_relaxed)) ||
+        aof_has_gap(&m->node) || aof_stalled_us(&m->node) != 0)
+        return "the AOF cannot be written";
+    if (!primary)
+        return NULL;
+    if (rdb_save_stops_writes(&m->node, config))
+        return "the last snapshot has failed, and stop-writes-on-bgsave-error is set";
+    if (atomic_load_explicit(&m->node.repl.good_replicas, memory_order_relaxed) <
+        config->min_replicas_to_write)
+        return "it has fewer replicas than min-replicas-to-write";
+    if (config->maxmemory_bytes && config->maxmemory_policy == POLICY_NOEVICTION &&
+        ks_used_bytes(m->keyspace) > (uint64_t)config->maxmemory_bytes)
+        return "it has reached maxmemory";
+    return NULL;
+}
+
 struct standby_host standby_host_make(struct cluster_seat *seat)
 {
-    return (struct standby_host){seat, positions, slot_key_count, task_start, feed_assign, log_end};
+    return (struct standby_host){seat,        positions, slot_key_count, task_start,
+                                 feed_assign, log_end,   obstacle};
 }

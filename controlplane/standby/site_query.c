@@ -35,7 +35,9 @@ static void requests_send(struct site_query *q, bool first)
     const struct config *c = config_get();
     struct auth_request auth = auth_request_configured(slice_str(c->site_user), c->site_password);
     const struct slice site[] = {slice_str("CLUSTER"), slice_str("SITEINFO"),
-                                 slice_str(q->requests & SITE_WITH_ENROL ? "ENROL" : "HISTORY")};
+                                 slice_str(q->requests & SITE_WITH_ENROL   ? "ENROL"
+                                           : q->requests & SITE_WITH_CHECK ? "CHECK"
+                                                                           : "HISTORY")};
     const struct slice nodes[] = {slice_str("CLUSTER"), slice_str("NODES")};
     const struct slice info = slice_str("INFO");
     struct text text = {0};
@@ -43,7 +45,8 @@ static void requests_send(struct site_query *q, bool first)
         q->requests |= SITE_WITH_AUTH;
         request_append(&text, auth.argv, auth.argc);
     }
-    request_append(&text, site, q->requests & (SITE_WITH_ENROL | SITE_WITH_HISTORY) ? 3 : 2);
+    request_append(&text, site,
+                   q->requests & (SITE_WITH_ENROL | SITE_WITH_HISTORY | SITE_WITH_CHECK) ? 3 : 2);
     request_append(&text, nodes, 2);
     request_append(&text, &info, q->requests & SITE_WITH_INFO ? 1 : 0);
     (void)link_send(q->stream, text.data, text.len); /* a failure ends in the timeout */
@@ -52,7 +55,13 @@ static void requests_send(struct site_query *q, bool first)
 
 static void on_connected(struct stream *stream)
 {
-    requests_send(stream->user, true);
+    struct site_query *q = stream->user;
+    char name[STREAM_NAME_SIZE];
+    unsigned port;
+    stream->ops->name_local(stream, name);
+    if (!node_address_parse(name, q->local_host, &port))
+        q->local_host[0] = '\0';
+    requests_send(q, true);
 }
 
 static void on_readable(struct stream *stream)

@@ -12,6 +12,7 @@ enum site_query_state { QUERY_IDLE, QUERY_BUSY, QUERY_ANSWERED, QUERY_FAILED };
 struct site_query {
     struct site_remote remote;          /* after QUERY_ANSWERED */
     uint8_t address[LINK_ADDRESS_SIZE]; /* the same */
+    char local_host[NODE_HOST_SIZE];    /* the same: this end of the connection */
     char error[SITE_ERROR_SIZE];        /* after QUERY_FAILED */
     enum site_query_state state;
     /* Private. */
@@ -22,7 +23,7 @@ struct site_query {
     struct text replies;
 };
 
-/* requests: SITE_WITH_INFO and SITE_WITH_ENROL. The query must be idle. */
+/* requests: enum site_requests, except SITE_WITH_AUTH. The query must be idle. */
 void site_query_start(struct site_query *q, const struct site_address *to, unsigned requests,
                       uint64_t now_us);
 /* Call it in each round, also in that of the start. It returns a result once, and the query is then

@@ -63,6 +63,15 @@ static bool history_take(struct site_remote *r, struct slice value)
     return valid;
 }
 
+static void printable_append(char out[SITE_ERROR_SIZE], const char *start, struct slice text)
+{
+    size_t len = text.len < 160 ? text.len : 160;
+    char *to = out + snprintf(out, SITE_ERROR_SIZE, "%.100s", start);
+    for (size_t i = 0; i < len; i++)
+        to[i] = text.data[i] >= ' ' && text.data[i] <= '~' ? (char)text.data[i] : '?';
+    to[len] = '\0';
+}
+
 static bool field_take(struct site_remote *r, struct slice name, struct slice value)
 {
     uint64_t number = 0;
@@ -77,6 +86,8 @@ static bool field_take(struct site_remote *r, struct slice name, struct slice va
         r->settled = number;
     else if (slice_equal_word(name, "current"))
         r->current = number;
+    else if (slice_equal_word(name, "obstacle"))
+        printable_append(r->obstacle, "TRYAGAIN The standby cannot take over: ", value);
     else if (slice_equal_word(name, "inherited"))
         r->inherited = number;
     else if (slice_equal_word(name, "feed"))
@@ -112,10 +123,7 @@ static bool fields_take(struct site_remote *r, struct slice text)
 
 static enum site_parsed refuse(struct slice text, char error[SITE_ERROR_SIZE])
 {
-    size_t len = text.len < 160 ? text.len : 160;
-    for (size_t i = 0; i < len; i++)
-        error[i] = text.data[i] >= ' ' && text.data[i] <= '~' ? (char)text.data[i] : '?';
-    error[len] = '\0';
+    printable_append(error, "", text);
     return SITE_REFUSED;
 }
 

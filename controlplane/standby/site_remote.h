@@ -18,6 +18,8 @@ struct site_remote {
     bool current;          /* a switchover to it can start */
     uint64_t inherited;    /* its data descends from the final marks of this generation; 0: none */
     uint64_t feed_version; /* the highest of feed_wire.h; 0 stands for 1 */
+    /* An error reply: why its site cannot take over. May be empty. */
+    char obstacle[SITE_ERROR_SIZE];
     /* With SITE_WITH_HISTORY (standby_history.h). */
     int64_t clock_ms;
     struct slice breaks; /* points into the replies; empty: the node reports no history */
@@ -41,7 +43,8 @@ enum site_requests {
     SITE_WITH_AUTH = 1,
     SITE_WITH_INFO = 2,
     SITE_WITH_ENROL = 4,
-    SITE_WITH_HISTORY = 8
+    SITE_WITH_HISTORY = 8,
+    SITE_WITH_CHECK = 16
 };
 enum site_parsed { SITE_PARSED, SITE_INCOMPLETE, SITE_REFUSED };
 

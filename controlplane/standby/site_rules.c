@@ -1,8 +1,8 @@
 #include "site_rules.h"
+#include "site_addresses.h"
 
 /* A forced promotion must outrank the switchovers that its site has missed. */
 #define FORCED_STEP 1000
-#define PEERS_LEAST 3
 
 #define IN_SWITCHOVER \
     "ERR A switchover is in progress. Wait for it, or run CLUSTER SITE ABORT at the standby"
@@ -17,10 +17,24 @@ static uint64_t greater(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-static bool in_group(const struct site_record *own, const struct site_remote *remote)
+bool site_in_group(const struct site_record *own, const struct site_remote *remote)
 {
     return own->role != SITE_NONE && remote->kind == SITE_SLOTWIRE &&
            same(own->group, remote->record.group);
+}
+
+bool site_is_detached(const struct site_record *own)
+{
+    return own->role == SITE_ACTIVE && same(own->other, own->group) && !own->peers[0];
+}
+
+/* The right to write ends before its loss is saved. A demotion is no such loss yet: the successor
+ * waits until this node has saved it, and an abort may come first. */
+const struct site_record *site_record_in_force(const struct site_summary *own)
+{
+    bool loses = site_role_writes(own->record.role) && !site_role_writes(own->decided.role) &&
+                 own->decided.role != SITE_DEMOTED;
+    return loses ? &own->decided : &own->record;
 }
 
 bool site_is_other(const struct site_record *own, const struct site_remote *remote)
@@ -31,7 +45,7 @@ bool site_is_other(const struct site_record *own, const struct site_remote *remo
         return remote->successor || site_peers_has(own->peers, &remote->address);
     if (own->kind == SITE_REDIS_CLUSTER)
         return node_list_find(&remote->list, own->other) != NODE_NONE;
-    return in_group(own, remote) && same(own->other, remote->record.id);
+    return site_in_group(own, remote) && same(own->other, remote->record.id);
 }
 
 const char *site_source_obstacle(const struct site_record *own, const struct site_remote *remote)
@@ -80,9 +94,12 @@ static const char *follow(const struct site_summary *own, const struct site_orde
 {
     const struct site_record *now = &own->record, *its = &remote->record;
     bool writes = site_role_writes(now->role);
-    bool related = in_group(now, remote) || (!writes && site_is_other(now, remote));
+    bool related = site_in_group(now, remote) || (!writes && site_is_other(now, remote));
     bool risks = own->any & SITE_HAS_KEYS && !order->consents;
-    if (remote->kind == SITE_SLOTWIRE && its->role != SITE_ACTIVE)
+    if (related && now->role == SITE_ACTIVE && its->role == SITE_FENCED)
+        return "ERR The source is not an active site. It is fenced, and should follow this cluster";
+    /* Only a dry run sees a source without a record. */
+    if (remote->kind == SITE_SLOTWIRE && !site_role_writes(its->role))
         return "ERR The source is not an active site";
     if (!related && (now->role == SITE_DEMOTED || now->role == SITE_PROMOTING))
         return IN_SWITCHOVER;
@@ -126,8 +143,12 @@ static const char *demote(const struct site_summary *own, const struct site_orde
         return site_is_other(now, remote) ? NULL : IN_SWITCHOVER;
     if (!site_role_writes(now->role))
         return "ERR This site is not active";
-    if (!in_group(now, remote) || !same(its->other, now->id) || its->role == SITE_ACTIVE)
+    if (!site_in_group(now, remote) || !same(its->other, now->id) || its->role == SITE_ACTIVE)
         return "ERR That node does not belong to a standby of this site";
+    if (order->generation != 0 && its->generation > order->generation)
+        return "ERR The standby has aborted this switchover";
+    if (remote->obstacle[0])
+        return remote->obstacle;
     if (!remote->current || its->generation < now->generation)
         return "TRYAGAIN The standby is not current: see CLUSTER SITE STATUS on its nodes";
     if (own->any & SITE_MOVING || !(own->primaries & SITE_APPLIED))
@@ -137,14 +158,18 @@ static const char *demote(const struct site_summary *own, const struct site_orde
     next->epoch = greater(now->epoch + 1, order->wall_ms);
     next->data_ms = 0;
     other_set(next, order, remote);
+    site_addresses_append(next->peers, now->peers);
     return NULL;
 }
 
-static const char *watch(const struct site_remote *remote, struct site_record *next)
+static const char *watch(const struct site_order *order, const struct site_remote *remote,
+                         struct site_record *next)
 {
+    if (order->checks && site_role_writes(next->role))
+        return NULL; /* the other cluster does not follow yet */
     if (next->role != SITE_ACTIVE)
         return "ERR This is not an active site with a standby";
-    if (remote && !in_group(next, remote))
+    if (remote && !site_in_group(next, remote))
         return "ERR That node does not belong to a standby of this site";
     if (remote && !site_peers_add(next->peers, &remote->address))
         return "ERR Too many addresses. CLUSTER SITE WATCH without an address removes them all";
@@ -171,9 +196,12 @@ static const char *abort_switchover(struct site_record *next)
 static const char *force(const struct site_summary *own, const struct site_order *order,
                          struct site_record *next)
 {
-    if (site_role_writes(next->role))
-        return next->generation > 1 ? NULL : "ERR This site is not a standby";
     bool detaches = order->verb == SITE_DETACH;
+    if (site_is_detached(next))
+        return detaches ? NULL
+                        : "ERR This site is a detached copy, which cannot fence its former source";
+    if (site_role_writes(next->role))
+        return next->generation > 1 && !detaches ? NULL : "ERR This site is not a standby";
     if (detaches &&
         (next->role == SITE_DEMOTED || next->role == SITE_PROMOTING || next->role == SITE_ABORTING))
         return IN_SWITCHOVER;
@@ -194,7 +222,7 @@ static const char *force(const struct site_summary *own, const struct site_order
     next->forced_ms = greater(next->forced_ms + 1, order->wall_ms);
     next->data_ms = own->data_ms;
     if (detaches)
-        next->group[0] = '\0';
+        next->group[0] = next->other[0] = '\0';
     if (detaches || next->kind != SITE_SLOTWIRE)
         next->peers[0] = '\0';
     next->kind = SITE_SLOTWIRE;
@@ -211,7 +239,7 @@ const char *site_rule_command(const struct site_summary *own, const struct site_
     case SITE_DEMOTE:
         return demote(own, order, remote, next);
     case SITE_WATCH:
-        return watch(remote, next);
+        return watch(order, remote, next);
     case SITE_ABORT:
         return abort_switchover(next);
     default:
@@ -269,24 +297,13 @@ static void standby_observe(const struct site_summary *own, const struct site_re
     }
 }
 
-/* Keeps enough addresses for a restart while the source's nodes are replaced. */
-static void peers_renew(const struct site_remote *remote, struct site_record *next)
+static bool is_superseded(const struct site_record *own, const struct site_record *its)
 {
-    char peers[SITE_PEERS_SIZE] = "";
-    struct site_address first;
-    unsigned listed = 0, renewed = 0;
-    if (site_peers_get(next->peers, 0, &first))
-        (void)site_peers_add(peers, &first); /* the operator's, which may be a name */
-    site_remote_peers(remote, peers);
-    for (unsigned i = 0; i < remote->list.count; i++) {
-        struct site_address address = site_remote_address(remote, i);
-        listed += site_peers_has(next->peers, &address);
-        renewed += site_peers_has(peers, &address);
-    }
-    if (listed >= PEERS_LEAST || renewed <= listed)
-        return;
-    memcpy(next->peers, peers, sizeof(peers));
-    next->version++;
+    /* Two standbys can be promoted in the same millisecond. */
+    bool tied = own->forced_ms != 0 && its->forced_ms == own->forced_ms &&
+                own->role == SITE_ACTIVE && its->role == SITE_ACTIVE &&
+                its->generation == own->generation;
+    return its->forced_ms > own->forced_ms || (tied && strcmp(its->id, own->id) > 0);
 }
 
 bool site_rule_observe(const struct site_summary *own, const struct site_remote *remote,
@@ -294,23 +311,22 @@ bool site_rule_observe(const struct site_summary *own, const struct site_remote 
 {
     const struct site_record *now = &own->record, *its = &remote->record;
     *next = *now;
-    if (!own->stored)
+    /* A node that cannot save a newer record still serves, so it must still be fenced. */
+    if (!own->stored && !(own->confirmed && own->decided.era == now->era))
         return false;
-    if ((now->role == SITE_ACTIVE || now->role == SITE_DEMOTED) && in_group(now, remote) &&
-        remote->stored && its->forced_ms > now->forced_ms) {
+    if ((now->role == SITE_ACTIVE || now->role == SITE_DEMOTED) && site_in_group(now, remote) &&
+        remote->stored && is_superseded(now, its)) {
         next->era++;
         next->role = SITE_FENCED;
         next->epoch++;
         return true;
     }
-    if (!site_is_other(now, remote))
+    if (!own->stored || !site_is_other(now, remote))
         return false;
     if (remote->settled && now->role == SITE_DEMOTED)
         demoted_observe(its, next);
     else if (remote->settled && site_role_follows(now->role))
         standby_observe(own, its, next);
-    if (now->role == SITE_STANDBY && site_record_compare(next, now) == 0)
-        peers_renew(remote, next);
     return site_record_compare(next, now) != 0;
 }
 

@@ -13,6 +13,8 @@ struct site_order {
     bool consents;               /* REPLACE or ACCEPT-LOSS */
     char peers[SITE_PEERS_SIZE]; /* the command's addresses */
     uint64_t wall_ms;
+    bool checks;         /* a dry run */
+    uint64_t generation; /* for DEMOTE: the standby must not be beyond it; 0: any */
 };
 
 /* Decides a command, given a fresh summary. remote is the node at one of the order's addresses, or
@@ -24,6 +26,12 @@ bool site_rule_observe(const struct site_summary *own, const struct site_remote 
                        struct site_record *next);
 bool site_rule_advance(const struct site_summary *own, struct site_record *next);
 
+/* Returns true if remote belongs to a site with the same dataset. */
+bool site_in_group(const struct site_record *own, const struct site_remote *remote);
+/* Returns true for a detached copy that has no standby of its own. */
+bool site_is_detached(const struct site_record *own);
+/* Returns the record that the lcores must obey. */
+const struct site_record *site_record_in_force(const struct site_summary *own);
 /* Returns true if remote belongs to the record's source or successor. */
 bool site_is_other(const struct site_record *own, const struct site_remote *remote);
 /* Returns why a standby must not take data from remote, or NULL if it may. */

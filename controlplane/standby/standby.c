@@ -173,6 +173,8 @@ static void report(struct standby *s, bool applied)
     bool linked = s->has_source && !s->poll_failed && standby_feeds_are_up(s);
     struct site_report own = {(s->loading ? SITE_AWAITS_DATA : 0) | (linked ? SITE_LINKED : 0),
                               p->data_ms};
+    if (standby_node_obstacle(s))
+        own.flags |= SITE_UNFIT;
     if (applied)
         own.flags |= SITE_APPLIED | (p->missing == 0 ? SITE_COMPLETE : 0) |
                      (current && s->fenced ? SITE_CURRENT : 0) | (is_ready(s) ? SITE_READY : 0);
@@ -199,7 +201,7 @@ static void incomplete_log(const struct standby *s)
 /* Returns false while the feeds of an obsolete record are ending. */
 static bool record_follow(struct standby *s)
 {
-    const struct site_record *saved = &s->site->record;
+    const struct site_record *saved = site_record_in_force(s->site);
     if (site_record_compare(saved, &s->record) == 0)
         return true;
     if (saved->epoch != s->record.epoch || saved->forced_ms != s->record.forced_ms ||
@@ -211,6 +213,8 @@ static bool record_follow(struct standby *s)
     }
     if (saved->role == SITE_ACTIVE && s->primary && s->progress.missing > 0)
         incomplete_log(s);
+    if (saved->role != s->record.role) /* a site confirms other addresses in each role */
+        s->addresses.added = 0;
     s->saved &= saved->role == SITE_SAVING && saved->epoch == s->record.epoch;
     s->record = *saved;
     s->error[0] = '\0';

@@ -23,6 +23,8 @@ struct standby_host {
     /* Returns the end of the replication log, and stores how much of it survives a restart. Without
      * an AOF, that is UINT64_MAX. */
     uint64_t (*log_end)(void *arg, uint64_t *written);
+    /* Returns why the node could not do its work at an active site, or NULL. */
+    const char *(*obstacle)(void *arg, bool primary);
 };
 
 /* What the cluster shell lends it. */

@@ -1,5 +1,6 @@
 /* CLUSTER SITE. A command that changes the record queries the named node, refreshes the reports of
- * this site's nodes, applies its rule, and replies when the new record has settled. */
+ * this site's nodes, applies its rule, and replies when the new record has settled. CHECK stops
+ * before the change. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -8,6 +9,7 @@
 #include "clock.h"
 #include "config.h"
 #include "log.h"
+#include "numbers.h"
 #include "standby_private.h"
 
 #define PHASE_US 3000000
@@ -16,6 +18,7 @@
 struct standby_command {
     struct admin_request *request;
     struct site_order order;
+    bool takeover; /* CHECK without a command: could this site become active? */
     enum { PROBES, REFRESHES, SETTLES } phase;
     uint64_t until_us, probe_us;
     unsigned peer;
@@ -71,11 +74,21 @@ void standby_command_drop(struct standby *s)
 
 /* ---- the phases; each returns true when it has replied ---- */
 
+/* A change that a node cannot save would stay pending, and take effect at an unknown time. The
+ * commands for an emergency accept that. */
+static bool needs_disks(const struct standby_command *c)
+{
+    return c->takeover || c->order.verb == SITE_FOLLOW || c->order.verb == SITE_DEMOTE ||
+           c->order.verb == SITE_DETACH;
+}
+
 static void refresh_begin(struct standby *s, struct standby_command *c)
 {
     c->phase = REFRESHES;
     c->until_us = s->now_us + PHASE_US;
-    s->cluster.step(s->cluster.arg, &(struct site_event){.refresh = true});
+    s->cluster.step(
+        s->cluster.arg,
+        &(struct site_event){.refresh = true, .tests_disks = needs_disks(c) || c->order.checks});
 }
 
 static bool probe_answered(struct standby *s, struct standby_command *c)
@@ -87,8 +100,11 @@ static bool probe_answered(struct standby *s, struct standby_command *c)
         return true;
     }
     bool enrolled = remote->record.role != SITE_NONE;
-    if (remote->kind != SITE_SLOTWIRE ||
-        (enrolled ? remote->settled : c->order.verb != SITE_FOLLOW)) {
+    bool known = enrolled ? remote->settled : c->order.verb != SITE_FOLLOW || c->order.checks;
+    /* The first query has started a test of the standby's disks. */
+    if (c->order.verb == SITE_DEMOTE && remote->obstacle[0])
+        known = c->probe_us != 0 && s->now_us >= c->until_us;
+    if (remote->kind != SITE_SLOTWIRE || known) {
         c->remote = *remote;
         c->remote.successor = standby_guard_knows(s, remote);
         remote->list.nodes = NULL;
@@ -113,9 +129,11 @@ static bool probe(struct standby *s, struct standby_command *c)
         return false;
     }
     /* Only a node that is known to be of another cluster is enrolled. */
+    unsigned request = c->probe_us                    ? SITE_WITH_ENROL
+                       : c->order.verb == SITE_DEMOTE ? SITE_WITH_CHECK
+                                                      : 0;
     if (c->probe.state == QUERY_IDLE && s->now_us >= c->probe_us)
-        site_query_start(&c->probe, &to, SITE_WITH_INFO | (c->probe_us ? SITE_WITH_ENROL : 0),
-                         s->now_us);
+        site_query_start(&c->probe, &to, SITE_WITH_INFO | request, s->now_us);
     enum site_query_state state = site_query_poll(&c->probe, s->cluster.links, s->now_us);
     if (state == QUERY_ANSWERED)
         return probe_answered(s, c);
@@ -127,11 +145,24 @@ static bool probe(struct standby *s, struct standby_command *c)
 
 static bool decide(struct standby *s, struct standby_command *c)
 {
+    char obstacle[SITE_ERROR_SIZE];
+    if (c->takeover) {
+        if (standby_site_obstacle(s, SITE_UNFIT, obstacle))
+            reply(c->request, "-TRYAGAIN This site cannot take over: %s", obstacle);
+        else
+            reply(c->request, "+OK");
+        return true;
+    }
     c->order.wall_ms = (uint64_t)clock_wall_ms();
     const char *error =
         site_rule_command(s->site, &c->order, c->order.peers[0] ? &c->remote : NULL, &c->next);
     if (error) {
         reply(c->request, "-%s", error);
+        return true;
+    }
+    if (c->order.checks) {
+        reply(c->request, "+%s",
+              c->order.verb == SITE_FOLLOW ? site_kind_names[c->next.kind] : "OK");
         return true;
     }
     c->phase = SETTLES;
@@ -146,7 +177,11 @@ static void conclude(const struct standby *s, struct standby_command *c)
     bool overruled = c->order.verb == SITE_ABORT
                          ? now->role == SITE_ACTIVE
                          : now->epoch != c->next.epoch || now->forced_ms != c->next.forced_ms;
-    if (overruled)
+    bool watches =
+        c->order.peers[0] ? site_peers_has(now->peers, &c->remote.address) : !now->peers[0];
+    if (!overruled && c->order.verb == SITE_WATCH && !watches)
+        reply(c->request, "-TRYAGAIN The addresses have changed concurrently");
+    else if (overruled)
         reply(c->request, "-ERR A concurrent change has prevailed: this site is %s",
               site_role_names[now->role]);
     else if (c->order.verb == SITE_FORCE || c->order.verb == SITE_DETACH)
@@ -155,13 +190,25 @@ static void conclude(const struct standby *s, struct standby_command *c)
         reply(c->request, "+OK");
 }
 
+static bool is_agreed(const struct site_summary *site, const struct standby_command *c, bool late)
+{
+    bool before = c->phase == REFRESHES;
+    if (before && (needs_disks(c) || c->order.checks) && !site->can_store)
+        return false;
+    if (site->any & SITE_UNSAVED && (before ? needs_disks(c) : c->order.verb == SITE_WATCH))
+        return false;
+    /* In an emergency, one silent node must not prevent the promotion. An abort is needed exactly
+     * when a node has not saved the last record. */
+    return (site->settled && site->fresh) ||
+           (site->stored && c->order.verb == SITE_FORCE && late) ||
+           (site->stored && c->order.verb == SITE_ABORT && before && site->fresh);
+}
+
 static bool await_site(struct standby *s, struct standby_command *c)
 {
     const struct site_summary *site = s->site;
-    bool late = s->now_us >= c->until_us;
-    /* In an emergency, one silent node must not prevent the promotion. */
-    bool agreed =
-        (site->settled && site->fresh) || (late && site->stored && c->order.verb == SITE_FORCE);
+    char obstacle[SITE_ERROR_SIZE];
+    bool late = s->now_us >= c->until_us, agreed = is_agreed(site, c, late);
     if (agreed && c->phase == REFRESHES)
         return decide(s, c);
     if (agreed && site->record.role != SITE_ABORTING) {
@@ -171,12 +218,17 @@ static bool await_site(struct standby *s, struct standby_command *c)
     }
     if (!late)
         return false;
-    const char *effect = c->phase == SETTLES ? "The change is pending" : "Nothing has changed";
+    const char *effect = c->phase == SETTLES ? "The change is pending"
+                         : site_record_compare(&site->decided, &site->record) != 0
+                             ? "An earlier change is pending"
+                             : "Nothing has changed";
     if (agreed)
         reply(c->request,
               "-TRYAGAIN %s: a failed node may have completed the promotion. Restart "
               "it, or remove it with CLUSTER FORGET",
               effect);
+    else if (standby_site_obstacle(s, SITE_UNSAVED, obstacle))
+        reply(c->request, "-TRYAGAIN %s: %s", effect, obstacle);
     else if (site->awaited[0])
         reply(c->request,
               "-TRYAGAIN %s: node %s is unreachable, or is Redis, Valkey or an earlier "
@@ -222,6 +274,11 @@ static bool order_parse(const struct slice *words, uint32_t count, struct site_o
     order->consents =
         forms[verb].consent && slice_equal_word(words[count - 1], forms[verb].consent);
     count -= order->consents;
+    if (verb == SITE_DEMOTE && count > 4 && slice_equal_word(words[count - 2], "generation")) {
+        if (!parse_u64(words[count - 1], &order->generation))
+            return false;
+        count -= 2;
+    }
     uint32_t addresses = (count - at) / 2;
     if (addresses < forms[verb].addresses_min || addresses > forms[verb].addresses_max)
         return false;
@@ -234,8 +291,9 @@ static bool order_parse(const struct slice *words, uint32_t count, struct site_o
 
 static void command_begin(struct standby *s, struct admin_request *request)
 {
-    struct site_order order = {0};
-    if (!order_parse(request->words + 1, request->word_count - 1, &order)) {
+    struct site_order order = {.checks = slice_equal_word(request->words[1], "check")};
+    uint32_t first = 1 + order.checks, count = request->word_count - first;
+    if (count > 0 && !order_parse(request->words + first, count, &order)) {
         reply(request, "-ERR syntax error, or an invalid address. Try CLUSTER HELP.");
     } else if (s->command) {
         reply(request, "-TRYAGAIN Another CLUSTER SITE command is running on this node");
@@ -244,6 +302,7 @@ static void command_begin(struct standby *s, struct admin_request *request)
     } else {
         s->command->request = request;
         s->command->order = order;
+        s->command->takeover = count == 0;
         s->due_us = 0;
     }
 }
@@ -286,6 +345,9 @@ bool standby_serve(struct standby *s, struct admin_request *request)
     } else if (polls) {
         if (enrols)
             enrol(s);
+        else if (!first && slice_equal_word(word, "check"))
+            s->cluster.step(s->cluster.arg,
+                            &(struct site_event){.refresh = true, .tests_disks = true});
         reply_text(s, request, standby_siteinfo_print);
     } else if (slice_equal_word(word, "status")) {
         reply_text(s, request, standby_status_print);

@@ -1,5 +1,6 @@
 /* Polls one node of the other site at a time. Replicas do too, so that they can start their feeds
  * as soon as they are elected. */
+#include <stdio.h>
 #include "standby_private.h"
 
 #define POLL_US 500000
@@ -11,7 +12,8 @@ void standby_poll_reset(struct standby *s)
 {
     site_query_close(&s->poll);
     node_list_free(&s->source.list);
-    s->has_source = s->poll_failed = false;
+    s->has_source = s->poll_failed = s->unwatched = false;
+    s->third_peers[0] = s->rival[0] = '\0';
     s->peer = 0;
 }
 
@@ -19,6 +21,95 @@ static void peer_next(struct standby *s)
 {
     s->peer++;
     s->peer_since_us = s->now_us;
+}
+
+/* A standby does not wait for third sites while it looks for a node of its source. */
+static bool peer_choose(struct standby *s, unsigned count, struct site_address *address)
+{
+    while (site_peers_get(s->record.peers, s->peer % count, address)) {
+        if (!site_role_follows(s->record.role) || s->peer % count == 0 ||
+            !site_peers_has(s->third_peers, address))
+            return true;
+        s->peer++;
+    }
+    return false;
+}
+
+static bool has_port(const struct cluster_view_node *n, unsigned port)
+{
+    char end[16];
+    size_t len = (size_t)snprintf(end, sizeof(end), ":%u", port);
+    struct slice other = n->redirect_other[CLUSTER_FAMILY_NONE];
+    return n->port == port ||
+           (other.len >= len && memcmp(other.data + other.len - len, end, len) == 0);
+}
+
+static bool is_own(const struct standby *s, const struct cluster_view *view,
+                   const struct site_address *address)
+{
+    for (uint32_t i = CLUSTER_VIEW_SELF; i < view->node_count; i++)
+        if (has_port(&view->nodes[i], address->port) &&
+            (slice_equal(view->nodes[i].ip, slice_str(address->host)) ||
+             (i == CLUSTER_VIEW_SELF && strcmp(s->poll.local_host, address->host) == 0)))
+            return true;
+    return false;
+}
+
+/* Sorts the addresses that the source polls into this site's and those of third sites. */
+static void source_peers_take(struct standby *s, const char *peers)
+{
+    const struct cluster_view *view = cluster_view_get(s->cluster.shared);
+    struct site_address address;
+    /* A cluster of one node does not know under which name or address it is reached. */
+    s->unwatched = !peers[0] || view->nodes[CLUSTER_VIEW_SELF].ip.len > 0;
+    s->third_peers[0] = '\0';
+    for (unsigned i = 0; site_peers_get(peers, i, &address); i++) {
+        if (is_own(s, view, &address))
+            s->unwatched = false;
+        else
+            (void)site_peers_add(s->third_peers, &address);
+    }
+}
+
+/* Returns false if the record has no room for an address. */
+static bool addresses_follow(struct standby *s, const struct site_remote *remote)
+{
+    struct site_record next = s->site->record;
+    const struct site_record *its = &remote->record;
+    bool fits = true;
+    if (!s->site->stored || site_remote_is_isolated(remote) ||
+        !site_peers_has(next.peers, &remote->address))
+        return true;
+    if (strcmp(its->id, next.id) == 0) {
+        if (next.role == SITE_ACTIVE)
+            site_addresses_remove(next.peers, remote);
+    } else if (next.role == SITE_ACTIVE && site_in_group(&next, remote)) {
+        fits = site_addresses_renew(&s->addresses, remote, "", next.peers);
+    } else if (next.role == SITE_STANDBY && !site_source_obstacle(&next, remote)) {
+        if (next.kind == SITE_SLOTWIRE)
+            source_peers_take(s, its->peers);
+        /* A demoted site of version 0.3 lists only its successor. */
+        if (its->role == SITE_DEMOTED) {
+            site_addresses_append(next.peers, s->third_peers);
+        } else if (!site_addresses_renew(&s->addresses, remote, s->third_peers, next.peers)) {
+            next.peers[0] = '\0';
+            site_remote_peers(remote, next.peers);
+        }
+    }
+    next.version++;
+    if (strcmp(next.peers, s->site->record.peers) != 0)
+        standby_propose(s, &next);
+    return fits;
+}
+
+static void rival_follow(struct standby *s, const struct site_remote *remote)
+{
+    const struct site_record *its = &remote->record;
+    if (its->role == SITE_ACTIVE && remote->stored && site_in_group(&s->record, remote) &&
+        its->forced_ms < s->record.forced_ms)
+        memcpy(s->rival, its->id, sizeof(s->rival));
+    else if (strcmp(s->rival, its->id) == 0)
+        s->rival[0] = '\0';
 }
 
 /* A Redis cluster has no ID, so the record names one of its nodes. If that one has been removed,
@@ -50,12 +141,17 @@ static void source_take(struct standby *s, struct site_remote *remote)
 static const char *answer_take(struct standby *s, struct site_remote *remote)
 {
     struct site_record next;
+    bool fits = addresses_follow(s, remote);
+    rival_follow(s, remote);
     if (site_rule_observe(s->site, remote, &next)) {
         standby_propose(s, &next);
         return NULL;
     }
     if (s->record.role == SITE_DEMOTED && !site_is_other(&s->record, remote))
         return "it does not belong to the successor";
+    if (!fits)
+        return "this site polls too many addresses. Run CLUSTER SITE WATCH without one, and repeat "
+               "'follow' for each standby";
     if (!site_role_follows(s->record.role))
         return NULL;
     redis_identity_follow(s, remote);
@@ -84,7 +180,7 @@ void standby_poll_round(struct standby *s)
             s->peer_since_us = s->now_us;
         else if (s->now_us >= s->peer_since_us + PEER_TURN_US)
             peer_next(s);
-        if (site_peers_get(s->record.peers, s->peer % count, &address))
+        if (peer_choose(s, count, &address))
             site_query_start(&s->poll, &address, 0, s->now_us);
     }
     enum site_query_state state = site_query_poll(&s->poll, s->cluster.links, s->now_us);

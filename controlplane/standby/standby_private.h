@@ -1,5 +1,6 @@
 /* The state that the files behind standby.h share. Owner: the control thread. */
 #pragma once
+#include "site_addresses.h"
 #include "site_query.h"
 #include "site_rules.h"
 #include "standby.h"
@@ -43,6 +44,10 @@ struct standby {
     unsigned peer; /* index into the record's peers */
     uint64_t polled_us, peer_since_us;
     bool poll_failed;
+    struct site_addresses addresses;
+    char third_peers[SITE_PEERS_SIZE]; /* those of the source's other standbys */
+    bool unwatched;                    /* the source polls no node of this site */
+    char rival[NODE_ID_SIZE];  /* a site that this one has replaced was active at its last answer */
     struct site_remote source; /* the last answer that feeds can be planned from */
     bool has_source;
     uint64_t source_since_us; /* the last change of its slots' owners */
@@ -96,6 +101,11 @@ void standby_command_drop(struct standby *s);
 
 /* Shows a problem with a node of the other site in INFO, and logs it at a limited rate. */
 void standby_complain(struct standby *s, const struct site_address *about, const char *problem);
+/* Returns why this node could not do its work at an active site, or NULL. */
+const char *standby_node_obstacle(const struct standby *s);
+/* Returns true, and describes it, if a node of this site reports one of these flags: SITE_UNSAVED,
+ * and optionally SITE_UNFIT. */
+bool standby_site_obstacle(const struct standby *s, unsigned flags, char text[SITE_ERROR_SIZE]);
 void standby_status_publish(struct standby *s);
 /* The replies to CLUSTER SITE STATUS and CLUSTER SITEINFO. */
 void standby_status_print(const struct standby *s, struct text *out);

@@ -23,6 +23,31 @@ void standby_complain(struct standby *s, const struct site_address *about, const
     log_warning("Cannot use the other site's node %s", s->error);
 }
 
+const char *standby_node_obstacle(const struct standby *s)
+{
+    const struct cluster_view *view = cluster_view_get(s->cluster.shared);
+    if (!view || standby_slots_first(s->slots) == SLOTS)
+        return NULL;
+    if (s->primary && view->sync.refusal != SYNC_REFUSAL_NONE && !view->sync.postpones)
+        return "synchronous replication refuses writes: see CLUSTER SYNC STATUS";
+    return s->host.obstacle(s->host.arg, s->primary);
+}
+
+bool standby_site_obstacle(const struct standby *s, unsigned flags, char text[SITE_ERROR_SIZE])
+{
+    const struct cluster_view *view = cluster_view_get(s->cluster.shared);
+    struct slice name = slice_str(s->site->unfit);
+    if (!(s->site->any & flags))
+        return false;
+    for (uint32_t i = CLUSTER_VIEW_SELF; view && i < view->node_count; i++)
+        if (strcmp(view->nodes[i].id, s->site->unfit) == 0 && view->nodes[i].ip.len > 0)
+            name = view->nodes[i].redirect;
+    snprintf(text, SITE_ERROR_SIZE, "node %.*s %s", (int)name.len, name.data,
+             s->site->any & SITE_UNSAVED ? "cannot save its cluster-config-file"
+                                         : "cannot accept writes: see its site_node_error");
+    return true;
+}
+
 static void copy_print(const struct standby *s, struct text *out)
 {
     const struct standby_progress *p = &s->progress;
@@ -63,6 +88,12 @@ static void info_print(const struct standby *s, struct text *out)
                 counts.output_bytes,
                 (unsigned)atomic_load_explicit(&s->host.positions(s->host.arg)->senders,
                                                memory_order_relaxed));
+    const struct cluster_view *view = cluster_view_get(s->cluster.shared);
+    const char *obstacle = standby_node_obstacle(s);
+    text_printf(out, "site_writable:%d\r\n", !s->fenced && view && view->ok);
+    text_printf(out, "site_detached:%d\r\nsite_unfenced:%d\r\nsite_node_error:%s\r\n",
+                site_is_detached(r), r->role == SITE_ACTIVE ? s->rival[0] != '\0' : s->unwatched,
+                obstacle ? obstacle : "");
     text_printf(out, "site_error:%s\r\n", r->role == SITE_HALTED ? HALTED : s->error);
 }
 
@@ -108,11 +139,15 @@ void standby_status_print(const struct standby *s, struct text *out)
 void standby_siteinfo_print(const struct standby *s, struct text *out)
 {
     struct site_position at = {0};
+    char obstacle[SITE_ERROR_SIZE];
+    bool unfit = standby_site_obstacle(s, SITE_UNSAVED | SITE_UNFIT, obstacle);
     unsigned slot = standby_slots_first(s->slots);
     if (slot < SLOTS)
         (void)site_slots_get(s->host.positions(s->host.arg), slot, &at);
     text_printf(out, "feed:2\r\ninherited:%" PRIu64 "\r\nrecord:", at.final_generation);
     site_record_encode(out, &s->site->record);
     text_printf(out, "\r\nstored:%d\r\nsettled:%d\r\ncurrent:%d\r\n", s->site->stored,
-                s->site->settled, site_is_current(s->site));
+                s->site->settled, site_is_current(s->site) && !unfit);
+    if (unfit)
+        text_printf(out, "obstacle:%s\r\n", obstacle);
 }

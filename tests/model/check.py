@@ -101,8 +101,9 @@ CONFIGURATIONS = {
     }),
     # FAULTY is a set of sites: 1 is the old site, 2 the new one.
     "switchover": ({
-        "old_site_fails": {"FAULTS": 2, "FAULTY": 1, "ABORTS": 0},
-        "new_site_fails": {"FAULTS": 2, "FAULTY": 2, "ABORTS": 1},
+        "old_site_fails": {"FAULTS": 2, "FAULTY": 1, "ABORTS": 0, "FULL_DISK": 0},
+        "new_site_fails": {"FAULTS": 2, "FAULTY": 2, "ABORTS": 1, "FULL_DISK": 0},
+        "new_site_cannot_save": {"FAULTS": 1, "FAULTY": 2, "ABORTS": 1, "FULL_DISK": 1},
     }, {}),
     "accept_loss": ({
         "sync_site": site(SYNCHRONOUS=1, RESTARTS=2, RESTORES=1),

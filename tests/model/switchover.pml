@@ -5,7 +5,10 @@
  * site, and 3 to 5 the new one. A bus message or a poll is one step, but its result may be used
  * much later. A node that is down, which includes a partition, is flagged FAIL and does not serve:
  * the timing assumption of every failover. Within a site, replication is synchronous: a replica
- * that has been down is not elected until it has caught up. */
+ * that has been down is not elected until it has caught up.
+ *
+ * With FULL_DISK, node 4 cannot save an abort. It obeys and spreads it, but counts for no quorum,
+ * and forgets it in a restart. */
 
 #include "parameters.pml"
 
@@ -26,6 +29,7 @@ byte stored[6], ready[6]; /* the nodes that have reported this node's record, an
 bit confirmed[6], fenced[6], down[6], in_sync[6];
 bit has_write[6], has_final[6]; /* the one write of the old site, and the final mark */
 byte primary[2], faults;
+byte saved; /* by node 4, with FULL_DISK */
 bit acknowledged, new_site_wrote;
 
 #define SITE(n) ((n) / 3)
@@ -36,7 +40,8 @@ bit acknowledged, new_site_wrote;
 #define DOWN(n) (down[FIRST(n)] | down[FIRST(n) + 1] << 1 | down[FIRST(n) + 2] << 2)
 #define IS_ACTIVE(n) (record[n] == NEW_ACTIVE || (SITE(n) == 0 && record[n] == OLD_ACTIVE))
 #define APPLIED(n) (!HAS_DATA(n) || IS_ACTIVE(n) || fenced[n] || MUTANT(report_before_fence))
-#define QUORUM(n) (stored[n] != 0)
+#define CANNOT_SAVE(r) (FULL_DISK && (r) >= ABORTED && (r) != NEW_ACTIVE)
+#define QUORUM(n) (n >= 3 && CANNOT_SAVE(record[n]) -> n == 3 && (stored[n] & 4) != 0 : stored[n] != 0)
 #define SETTLED(n) \
     (APPLIED(n) && (QUORUM(n) || MUTANT(settle_without_quorum)) && \
      (((stored[n] | BIT(n) | DOWN(n)) & 3) == 3 || MUTANT(settle_on_quorum_alone)))
@@ -50,6 +55,7 @@ bit acknowledged, new_site_wrote;
 inline store(n, next)
 {
     record[n] = next;
+    saved = (FULL_DISK && n == 4 && !CANNOT_SAVE(record[n]) -> record[n] : saved);
     stored[n] = 0;
     ready[n] = 0
 }
@@ -91,6 +97,7 @@ end:
         faults < FAULTS && FAULTY >> SITE(n) & 1 && DOWN(n) == 0 ->
         faults++;
         down[n] = 1;
+        record[n] = (FULL_DISK && n == 4 -> saved : record[n]);
         in_sync[n] = primary[SITE(n)] == n;
         stored[n] = 0;
         ready[n] = 0;
@@ -113,7 +120,7 @@ end:
     /* The operator. Each command first reads the records of the site. */
     :: d_step { n < 3 && !down[n] && record[n] == OLD_ACTIVE && SETTLED(n) -> store(n, DEMOTED) }
     :: d_step {
-        ABORTS && n >= 3 && !down[n] && SETTLED(n) && record[n] <= PROMOTING ->
+        ABORTS && n >= 3 && !down[n] && QUORUM(n) && record[n] <= PROMOTING ->
         store(n, (record[n] == STANDBY -> ABORTED : ABORTING))
     }
     :: d_step {

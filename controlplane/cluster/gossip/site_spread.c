@@ -16,23 +16,91 @@ static uint64_t round_start(struct cluster *c)
     return ++s->round;
 }
 
+/* A fence and an abort only take rights away, so they must not wait for a disk. */
+static bool spreads_unsaved(const struct site_state *s)
+{
+    const struct site_record *saved = &s->summary.record, *next = &s->decided;
+    bool stays = site_role_follows(saved->role) && saved->epoch == next->epoch &&
+                 (next->role == SITE_STANDBY || next->role == SITE_ABORTING);
+    return s->ticket != 0 && (stays || next->role == SITE_FENCED);
+}
+
+/* Version 0.3 ignores the second record, and flags that it does not know. */
 static void message_send(struct cluster *c, const struct cluster_node *to,
                          enum cluster_message type)
 {
     const struct site_state *s = &c->site;
     struct text text = {0};
     text_printf(&text, "%" PRIu64 " %" PRIu64 " %u %" PRIu64 " ", s->round, to->site.round,
-                s->report.flags, s->report.data_ms);
+                s->report.flags | (to->site.answered < s->test_round ? SITE_TESTS : 0),
+                s->report.data_ms);
     site_record_encode(&text, &s->summary.record);
+    if (spreads_unsaved(s)) {
+        text_printf(&text, " ");
+        site_record_encode(&text, &s->decided);
+    }
     cluster_message_send(c, to, type, slice_from(text.data, text.len));
     free(text.data);
 }
 
+static void record_adopt(struct cluster *c)
+{
+    struct site_state *s = &c->site;
+    if (s->decided.role != s->summary.record.role)
+        cluster_log(c, LOG_LEVEL_NOTICE, "Site role changed: %s, generation %" PRIu64,
+                    site_role_names[s->decided.role], s->decided.generation);
+    s->summary.record = s->decided;
+    s->ticket = 0;
+    s->report.flags = 0;
+    for (uint32_t i = 0; i < c->node_count; i++)
+        c->nodes[i]->site.agrees = c->nodes[i]->site.obeys = false;
+    (void)round_start(c);
+}
+
+static bool only_addresses_differ(const struct site_record *a, struct site_record b)
+{
+    b.version = a->version;
+    memcpy(b.peers, a->peers, sizeof(b.peers));
+    return site_record_compare(a, &b) == 0;
+}
+
 static void record_take(struct cluster *c, const struct site_record *record)
 {
-    if (site_record_merge(&c->site.decided, record))
-        c->site.ticket = cluster_persist_now(c);
-    c->site.changed = true;
+    struct site_state *s = &c->site;
+    s->changed = true;
+    if (!site_record_merge(&s->decided, record))
+        return;
+    s->ticket = cluster_persist_now(c);
+    /* Addresses change with the other sites' nodes, which must never cost this one its quorum. */
+    if (only_addresses_differ(&s->summary.record, s->decided)) {
+        unsigned flags = s->report.flags;
+        s->test_ticket = s->ticket;
+        record_adopt(c);
+        s->report.flags = flags | SITE_UNSAVED;
+    } else if (spreads_unsaved(s)) {
+        (void)round_start(c);
+    }
+}
+
+static void disk_test(struct cluster *c)
+{
+    if (c->site.test_ticket <= c->ticket_durable)
+        c->site.test_ticket = cluster_persist_now(c);
+}
+
+static unsigned disk_flag(const struct cluster *c)
+{
+    return c->site.test_ticket > c->ticket_durable || c->persist_retry_us ? SITE_UNSAVED : 0;
+}
+
+static void disk_report(struct cluster *c)
+{
+    struct site_state *s = &c->site;
+    if ((s->report.flags & SITE_UNSAVED) == disk_flag(c))
+        return;
+    s->report.flags ^= SITE_UNSAVED;
+    if (s->round != 0)
+        (void)round_start(c);
 }
 
 static bool shard_has_slots(const struct cluster_node *n)
@@ -61,8 +129,8 @@ static unsigned own_flags(const struct cluster *c, unsigned reported)
 {
     bool keys = c->env.key_count(c->env.ctx) > 0;
     bool moving = c->jobs.active || c->moving_count > 0;
-    return (reported & ~(unsigned)(SITE_HAS_KEYS | SITE_MOVING)) | (keys ? SITE_HAS_KEYS : 0) |
-           (moving ? SITE_MOVING : 0) |
+    return (reported & ~(unsigned)(SITE_HAS_KEYS | SITE_MOVING | SITE_UNSAVED)) | disk_flag(c) |
+           (keys ? SITE_HAS_KEYS : 0) | (moving ? SITE_MOVING : 0) |
            (c->site.summary.record.role == SITE_NONE ? SITE_APPLIED : 0);
 }
 
@@ -86,6 +154,15 @@ void site_message_take(struct cluster *c, struct cluster_node *sender, const str
     sender->site.first_asked_us = 0;
     sender->site.received_us = c->now_us;
     received_take(c, sender, &record);
+    sender->site.obeys = false;
+    if (rest.data && site_record_decode(handover_field_take(&rest, ' '), &record)) {
+        received_take(c, sender, &record);
+        sender->site.obeys =
+            site_role_follows(record.role) && site_record_compare(&record, &s->summary.record) == 0;
+    }
+    if (numbers[FLAGS] & SITE_TESTS)
+        disk_test(c);
+    disk_report(c);
     s->report.flags = own_flags(c, s->report.flags);
     if (m->module.type == SITE_ASK)
         message_send(c, sender, SITE_TELL);
@@ -95,15 +172,19 @@ void site_event_take(struct cluster *c, const struct site_event *event)
 {
     struct site_state *s = &c->site;
     unsigned before = s->report.flags;
+    if (event->tests_disks)
+        disk_test(c);
     if (event->report)
         s->report = *event->report;
     s->report.flags = own_flags(c, s->report.flags);
-    if (s->report.flags & ~before & SITE_APPLIED && !site_role_writes(s->summary.record.role))
+    if (s->report.flags & ~before & SITE_APPLIED && !site_role_writes(s->decided.role))
         c->view_want = CLUSTER_WANT_NOW; /* the lcores then check their blocked clients */
     if (event->refresh)
         s->refresh_round = round_start(c);
     else if ((s->report.flags ^ before) & ~(unsigned)(SITE_HAS_KEYS | SITE_MOVING) && s->round != 0)
         (void)round_start(c);
+    if (event->tests_disks)
+        s->test_round = s->round;
     if (!event->proposal)
         return;
     struct site_record record = *event->proposal;
@@ -111,8 +192,9 @@ void site_event_take(struct cluster *c, const struct site_event *event)
         cluster_id_random(c, record.id);
     if (!record.group[0])
         cluster_id_random(c, record.group);
+    bool detaches = record.role == SITE_ACTIVE && record.forced_ms != 0;
     if (!record.other[0])
-        memcpy(record.other, record.id, sizeof(record.id));
+        memcpy(record.other, detaches ? record.group : record.id, sizeof(record.id));
     record_take(c, &record);
 }
 
@@ -138,14 +220,24 @@ static bool agrees_or_cannot(const struct cluster *c, const struct cluster_node 
            (since_us && n->data_received_us > since_us + cluster_timeout_us(c) / 2 + SECOND);
 }
 
+static bool can_store(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    if (n == c->self)
+        return !disk_flag(c);
+    return n->site.answered >= c->site.refresh_round && !(n->site.report.flags & SITE_UNSAVED);
+}
+
 static void server_add(struct cluster *c, const struct cluster_node *n)
 {
     struct site_summary *sum = &c->site.summary;
     struct site_report report = n == c->self ? c->site.report : n->site.report;
     bool failed = node_has(n, BUS_NODE_FAIL);
-    sum->unanimous &= agrees(c, n, NULL);
-    if (failed || !agrees(c, n, NULL))
-        report = (struct site_report){0};
+    bool obeys = n != c->self && n->site.obeys && n->site.answered >= c->site.confirm_round;
+    sum->unanimous &= agrees(c, n, NULL) || obeys;
+    if (failed || !(agrees(c, n, NULL) || obeys))
+        report = (struct site_report){.flags = report.flags & SITE_UNSAVED};
+    else if (obeys)
+        report.flags &= ~(unsigned)(SITE_CURRENT | SITE_READY);
     if (node_has_slots(n)) {
         sum->primaries &= report.flags;
         if (report.data_ms && (!sum->data_ms || report.data_ms < sum->data_ms))
@@ -156,6 +248,8 @@ static void server_add(struct cluster *c, const struct cluster_node *n)
     bool fresh = n == c->self || n->site.answered >= c->site.refresh_round;
     sum->fresh &= fresh;
     sum->all &= report.flags;
+    if (report.flags & (SITE_UNSAVED | SITE_UNFIT) && !(sum->any & SITE_UNSAVED))
+        memcpy(sum->unfit, n->id, sizeof(n->id));
     sum->any |= report.flags;
     if (!fresh || !(report.flags & SITE_APPLIED))
         memcpy(sum->awaited, n->id, sizeof(n->id));
@@ -169,7 +263,9 @@ static void summarise(struct cluster *c)
     sum->all = ~0u;
     sum->primaries = c->assigned_count == SLOTS ? ~0u : 0;
     sum->data_ms = sum->any = 0;
-    sum->awaited[0] = '\0';
+    sum->awaited[0] = sum->unfit[0] = '\0';
+    sum->decided = s->decided;
+    sum->can_store = cluster_is_quorum(c, can_store, NULL);
     for (uint32_t i = 0; i < c->node_count; i++)
         if (!c->nodes[i]->arbiter && !node_has(c->nodes[i], BUS_NODE_HANDSHAKE))
             server_add(c, c->nodes[i]);
@@ -180,6 +276,7 @@ static void summarise(struct cluster *c)
 
     bool applied = s->report.flags & SITE_APPLIED;
     s->confirmed |= applied && s->ticket == 0 && cluster_is_quorum(c, agrees_or_cannot, NULL);
+    sum->confirmed = s->confirmed;
     bool fenced = applied && !site_role_writes(sum->record.role);
     bool withholds = s->decided.role != SITE_NONE && s->primary && !s->confirmed && !fenced;
     if (withholds != s->withholds)
@@ -188,20 +285,6 @@ static void summarise(struct cluster *c)
 }
 
 /* ---- each step ---- */
-
-static void record_saved(struct cluster *c)
-{
-    struct site_state *s = &c->site;
-    if (s->decided.role != s->summary.record.role)
-        cluster_log(c, LOG_LEVEL_NOTICE, "Site role changed: %s, generation %" PRIu64,
-                    site_role_names[s->decided.role], s->decided.generation);
-    s->summary.record = s->decided;
-    s->ticket = 0;
-    s->report.flags = 0;
-    for (uint32_t i = 0; i < c->node_count; i++)
-        c->nodes[i]->site.agrees = false;
-    (void)round_start(c);
-}
 
 /* CLUSTER RESET closes a node's links and drops its record, but can keep its ID. The node then
  * ignores SITE_ASK until it has met the sender again. */
@@ -224,7 +307,9 @@ static void ask(struct cluster *c, struct cluster_node *n)
         p->first_asked_us = p->asked_round = 0;
         return;
     }
-    bool known = p->answered == c->site.round && p->agrees && !may_lack_record(n);
+    /* A node without a record starts no round when its disk has passed the test. */
+    bool known = p->answered == c->site.round && p->agrees && !may_lack_record(n) &&
+                 !(p->report.flags & SITE_UNSAVED);
     bool repeats = p->asked_round == c->site.round;
     if (known || (repeats && c->now_us < p->asked_us + RETRY_US))
         return;
@@ -250,7 +335,8 @@ void site_advance(struct cluster *c, bool tick)
         s->confirmed &= !doubts;
     }
     if (s->ticket != 0 && s->ticket <= c->ticket_durable)
-        record_saved(c);
+        record_adopt(c);
+    disk_report(c);
     if (!s->changed && !tick && c->view_want != CLUSTER_WANT_NOW)
         return;
     s->changed = false;

@@ -39,9 +39,10 @@ struct site_record {
     enum site_kind kind;           /* of the source */
     char id[BUS_NAME_SIZE + 1];    /* of this cluster */
     char group[BUS_NAME_SIZE + 1]; /* common to all sites with this dataset */
-    /* The source or the successor; of a Redis cluster, one of its nodes. Otherwise equal to id. */
+    /* The source or the successor; of a Redis cluster, one of its nodes. Equal to group after
+     * CLUSTER SITE DETACH, and otherwise to id. */
     char other[BUS_NAME_SIZE + 1];
-    char peers[SITE_PEERS_SIZE]; /* "host:port,host:port": nodes of other sites */
+    char peers[SITE_PEERS_SIZE]; /* "host:port,host:port": nodes of all other sites */
 };
 
 static inline bool site_role_writes(enum site_role role)

@@ -12,7 +12,10 @@ enum site_flags {
     SITE_MOVING = 32,  /* it takes part in a slot migration */
     SITE_LINKED = 64,  /* its feeds run, and the source answers its polls */
     SITE_AWAITS_DATA =
-        128, /* a primary whose data is still in its files, or only on its replicas */
+        128,            /* a primary whose data is still in its files, or only on its replicas */
+    SITE_UNSAVED = 256, /* nodes.conf cannot be written, or a test of that has not finished */
+    SITE_UNFIT = 512,   /* it could not take its part in an active site */
+    SITE_TESTS = 1024,  /* only in messages: asks the receiver to write its nodes.conf */
 };
 
 struct site_report {
@@ -27,11 +30,15 @@ struct site_peer {
     uint64_t asked_round; /* of our last SITE_ASK */
     uint64_t asked_us, first_asked_us, received_us;
     bool agrees; /* it has saved the same record as this node */
+    bool obeys;  /* it has not saved that record yet, but will not be promoted against it */
 };
 
 /* What this node knows about its whole site. A *server* is a node other than an arbiter. */
 struct site_summary {
-    struct site_record record; /* the saved one */
+    struct site_record record;  /* the saved one */
+    struct site_record decided; /* the same, or a newer one that is being saved */
+    bool confirmed;             /* as in struct site_state */
+    bool can_store;             /* a quorum has answered the last refresh without SITE_UNSAVED */
     bool stored;    /* a quorum has it, by answers since this node's start, election or isolation */
     bool settled;   /* also, every server that is not flagged FAIL has applied it */
     bool unanimous; /* also, those that are flagged have it */
@@ -41,12 +48,14 @@ struct site_summary {
     unsigned primaries; /* those of all slots' owners; 0 if a slot has no working owner */
     uint64_t data_ms;   /* the least of those owners; 0: none has one */
     char awaited[BUS_NAME_SIZE + 1]; /* a server that prevents settled or fresh; may be empty */
+    char unfit[BUS_NAME_SIZE + 1];   /* one with SITE_UNSAVED, or else with SITE_UNFIT */
 };
 
 struct site_event {
     const struct site_report *report;   /* NULL: unchanged */
     const struct site_record *proposal; /* NULL: none. An empty id or group gets a new one. */
     bool refresh;                       /* asks every node again */
+    bool tests_disks;                   /* with refresh: each node also writes its nodes.conf */
 };
 
 struct site_state {
@@ -55,7 +64,8 @@ struct site_state {
     uint64_t ticket;            /* that saves it; 0: it is saved */
     struct site_report report;
     uint64_t round; /* 0: this node has nothing to ask */
-    uint64_t refresh_round, confirm_round;
+    uint64_t refresh_round, confirm_round, test_round;
+    uint64_t test_ticket; /* SITE_UNSAVED lasts until it is durable */
     uint64_t minority_us; /* of the cluster's state, at confirm_round */
     bool primary;         /* the same */
     bool confirmed;       /* a record has been stored and applied since then */
