@@ -213,6 +213,9 @@ static bool is_standby(struct survey *s)
             return false;
         if (member_shows(m, "site_role", "active") || member_shows(m, "site_role", "promoting"))
             return TOOL_FAIL("%s has already been promoted", m->client.name);
+        if (s->options->abort && member_shows(m, "site_settled", "0"))
+            return TOOL_FAIL("A promotion may be pending on %s, so the source stays fenced",
+                             m->client.name);
     }
     return true;
 }

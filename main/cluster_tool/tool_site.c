@@ -3,162 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
-#include "tool_cutover.h"
+#include "site_verify.h"
+#include "tool_switchover.h"
 
-#define POLL_MS 50
-#define REVERSE_LINK_MS 3000
-#define PEERS_MAX 16
-#define PEERS_SIZE 1024
 #define TIME_SIZE 64
-
-/* A cluster, and the member that the tool currently talks to. */
-struct site {
-    struct survey *survey;
-    unsigned at;
-    const char *until_role; /* a command is not repeated in this role; may be NULL */
-};
-
-/* The cluster at the addresses that a standby has for its source. */
-struct source {
-    struct site site;
-    struct survey survey;
-    struct tool_options options;
-    char names[PEERS_MAX][CLIENT_NAME_SIZE], *addresses[PEERS_MAX];
-};
-
-static struct member *contact(const struct site *s)
-{
-    return &s->survey->members[s->at];
-}
-
-static bool has_role(const struct site *s, const char *role)
-{
-    return member_shows(contact(s), "site_role", role);
-}
-
-static bool is_server(const struct listed_node *n)
-{
-    return !n->arbiter && !n->failing && !n->handshake && (n->slots > 0 || !n->primary);
-}
-
-static void contact_next(struct site *s)
-{
-    const struct node_list *list = &s->survey->list;
-    for (unsigned i = 0; i < list->count; i++) {
-        s->at = (s->at + 1) % list->count;
-        if (is_server(&list->nodes[s->at]))
-            return;
-    }
-}
-
-/* Reads the INFO of any member. Returns false with the contact's error set. */
-static bool site_refresh(struct site *s)
-{
-    for (unsigned left = s->survey->list.count; !member_refresh(contact(s)); contact_next(s))
-        if (--left == 0)
-            return false;
-    return true;
-}
-
-static bool site_open(struct site *s, struct survey *survey)
-{
-    if (!survey_list(survey))
-        return false;
-    *s = (struct site){.survey = survey, .at = survey->list.myself};
-    if (!is_server(&survey->list.nodes[s->at]))
-        contact_next(s);
-    return site_refresh(s) || TOOL_FAIL("%s", contact(s)->client.error);
-}
-
-static bool source_locate(struct source *source, const struct site *standby)
-{
-    char peers[PEERS_SIZE], host[NODE_HOST_SIZE];
-    unsigned port, count = 0;
-    snprintf(peers, sizeof(peers), "%s", member_field(contact(standby), "site_peers"));
-    for (char *rest = peers; rest && count < PEERS_MAX; count++) {
-        if (!node_address_parse(strsep(&rest, ","), host, &port))
-            return TOOL_FAIL("%s reports no address of its source", contact(standby)->client.name);
-        source->addresses[count] = source->names[count];
-        snprintf(source->names[count], CLIENT_NAME_SIZE, "[%s]:%u", host, port);
-    }
-    source->options = *standby->survey->options;
-    source->options.addresses = source->addresses;
-    source->options.address_count = count;
-    source->survey.options = &source->options;
-    source->survey.tls = standby->survey->tls;
-    return true;
-}
-
-static bool source_open(struct source *source, const struct site *standby)
-{
-    return source_locate(source, standby) && site_open(&source->site, &source->survey);
-}
-
-static uint64_t deadline_ms(const struct site *s)
-{
-    return tool_now_ms() + s->survey->options->wait_s * UINT64_C(1000);
-}
-
-/* Repeats a command until a member accepts or rejects it. Returns NULL with the contact's error. */
-static const redisReply *site_order(struct site *s, int type, const char *command)
-{
-    for (uint64_t until_ms = deadline_ms(s), tries = 0;; tries++) {
-        struct tool_client *c = &contact(s)->client;
-        const redisReply *reply = client_call(c, type, command);
-        if (reply || (c->refused && !strstr(c->error, ": TRYAGAIN")) || tool_now_ms() >= until_ms)
-            return reply;
-        if (tries == 0)
-            tool_print("%s. Retrying.", c->error);
-        contact_next(s);
-        tool_sleep_ms(4 * POLL_MS);
-        if (s->until_role && site_refresh(s) && has_role(s, s->until_role))
-            return NULL;
-    }
-}
-
-static enum tool_outcome order_failed(const struct site *s)
-{
-    tool_error("%s", contact(s)->client.error);
-    return TOOL_FAILED;
-}
-
-/* Sends a command that names up to `most` members of another site. */
-static bool order_about(struct site *s, const char *verb, struct site about, unsigned most)
-{
-    struct text command = {0};
-    text_printf(&command, "CLUSTER SITE %s", verb);
-    for (unsigned i = 0; i < most; i++, contact_next(&about)) {
-        const struct listed_node *n = &about.survey->list.nodes[about.at];
-        text_printf(&command, " %s %u", n->ip[0] ? n->ip : contact(&about)->client.host, n->port);
-    }
-    bool ok = site_order(s, REDIS_REPLY_STATUS, command.data) != NULL;
-    free(command.data);
-    return ok;
-}
-
-/* Returns true once the site has settled in this role, or as a standby above that generation. */
-static bool site_await(struct site *s, const char *role, uint64_t generation)
-{
-    for (uint64_t until_ms = deadline_ms(s);; tool_sleep_ms(POLL_MS)) {
-        bool settled = site_refresh(s) && member_shows(contact(s), "site_settled", "1");
-        if (settled &&
-            (has_role(s, role) ||
-             (has_role(s, "standby") && member_number(contact(s), "site_generation") > generation)))
-            return true;
-        if (tool_now_ms() >= until_ms)
-            return false;
-        if (!settled)
-            contact_next(s);
-    }
-}
-
-static bool await_current(struct site *s, uint64_t until_ms)
-{
-    while (site_refresh(s) && !member_shows(contact(s), "site_current", "1") &&
-           tool_now_ms() < until_ms)
-        tool_sleep_ms(POLL_MS);
-    return member_shows(contact(s), "site_current", "1");
-}
 
 static const char *time_text(char text[TIME_SIZE], uint64_t unix_ms)
 {
@@ -169,13 +17,6 @@ static const char *time_text(char text[TIME_SIZE], uint64_t unix_ms)
     size_t len = strftime(text, TIME_SIZE, "%Y-%m-%d %H:%M:%S", &parts);
     snprintf(text + len, TIME_SIZE - len, ".%03u UTC", (unsigned)(unix_ms % 1000));
     return text;
-}
-
-static bool may_proceed(const struct site *s, const char *question, enum tool_outcome *outcome)
-{
-    const struct tool_options *o = s->survey->options;
-    *outcome = o->dry_run ? TOOL_DONE : tool_consent(o->yes, question, "proceed");
-    return *outcome == TOOL_DONE && !o->dry_run;
 }
 
 /* ---- site-status ---- */
@@ -204,6 +45,15 @@ static bool primary_print(struct member *m, unsigned slots)
     if (member_shows(m, "site_backlog_too_small", "1"))
         tool_print("  Warning: the source's repl-backlog-size is too small; see the log of %s",
                    m->client.name);
+    if (member_has(m, "site_node_error"))
+        tool_print("  %s reports: %s", m->client.name, member_field(m, "site_node_error"));
+    if (member_shows(m, "site_unfenced", "1")) {
+        tool_print("  %s reports: %s", m->client.name,
+                   copies ? "the source does not poll this site, so a promotion would not fence "
+                            "it. Repeat 'follow'"
+                          : "the old site still accepts writes. Repeat 'promote --force'");
+        return false;
+    }
     return copies ? up && !member_has(m, "site_error")
                   : member_number(m, "site_outgoing_feeds") > 0;
 }
@@ -228,12 +78,93 @@ static enum tool_outcome status_print(struct site *s)
     return healthy ? TOOL_DONE : TOOL_AT_RISK;
 }
 
-/* ---- the commands that change a role ---- */
+/* Another command on the node, an earlier version or a user without the command is no finding. */
+static bool could_take_over(struct site *s)
+{
+    struct tool_client *c = &contact(s)->client;
+    if (client_call(c, REDIS_REPLY_STATUS, "CLUSTER SITE CHECK") ||
+        (c->refused &&
+         (!strstr(c->error, ": TRYAGAIN") || strstr(c->error, "Another CLUSTER SITE"))))
+        return true;
+    tool_print("A switchover would be refused. %s", c->error);
+    return false;
+}
+
+static enum tool_outcome status(struct site *s)
+{
+    char role[32];
+    snprintf(role, sizeof(role), "%s", member_field(contact(s), "site_role"));
+    bool healthy = status_print(s) == TOOL_DONE;
+    healthy &= site_verify_role(s, role, 0);
+    if (has_role(s, "standby"))
+        healthy &= could_take_over(s);
+    if (has_role(s, "active") && !member_has(contact(s), "site_peers")) {
+        tool_print("This site %s.", member_shows(contact(s), "site_detached", "1")
+                                        ? "is a detached copy"
+                                        : "polls no standby, and would not notice a promotion");
+        healthy = false;
+    }
+    return healthy ? TOOL_DONE : TOOL_AT_RISK;
+}
+
+/* ---- follow ---- */
+
+/* Makes the source poll the standby, or in a dry run tests that. `source` is NULL if the tool
+ * cannot reach it. */
+static bool watch(struct site *source, const struct site *standby)
+{
+    struct text words = {0};
+    text_printf(&words, "WATCH");
+    site_addresses_print(&words, *standby, 1);
+    bool ok = source && (standby->survey->options->dry_run
+                             ? site_check(source, words.data) != CHECK_FAILED
+                             : site_order(source, REDIS_REPLY_STATUS, words.data) != NULL);
+    free(words.data);
+    if (!ok)
+        tool_print("Warning: the source is not fenced by a promotion of this standby until this "
+                   "command succeeds there. %s%s",
+                   source ? contact(source)->client.error : "The tool cannot reach it",
+                   standby->survey->tls ? "."
+                                        : ". With site-tls, add --tls and use the TLS ports.");
+    return ok;
+}
+
+static enum tool_outcome follow_check(struct site *standby, struct source *source,
+                                      const char *words)
+{
+    enum site_checked checked = site_check(standby, words);
+    if (checked != CHECK_PASSED)
+        return checked == CHECK_FAILED ? site_order_failed(standby) : TOOL_AT_RISK;
+    if (strcmp(contact(standby)->client.reply->str, "slotwire") != 0)
+        return TOOL_DONE;
+    source->options = *standby->survey->options;
+    snprintf(source->names[0], CLIENT_NAME_SIZE, "%s", source->options.source);
+    source->addresses[0] = source->names[0];
+    source->options.addresses = source->addresses;
+    source->options.address_count = 1;
+    source->survey.options = &source->options;
+    source->survey.tls = standby->survey->tls;
+    return watch(site_open(&source->site, &source->survey) ? &source->site : NULL, standby)
+               ? TOOL_DONE
+               : TOOL_AT_RISK;
+}
+
+/* The standby learns with its next poll that the source polls it. */
+static void watch_await(struct site *standby)
+{
+    uint64_t until_ms = site_soon_ms(standby);
+    for (unsigned i = 0; i < standby->survey->list.count; i++) {
+        struct member *m = &standby->survey->members[i];
+        while (member_shows(m, "site_unfenced", "1") && tool_now_ms() < until_ms &&
+               member_refresh(m))
+            tool_sleep_ms(POLL_MS);
+    }
+}
 
 static enum tool_outcome follow(struct site *standby, struct source *source)
 {
     const struct tool_options *o = standby->survey->options;
-    char host[NODE_HOST_SIZE], command[NODE_HOST_SIZE + 64];
+    char host[NODE_HOST_SIZE], words[NODE_HOST_SIZE + 64];
     enum tool_outcome outcome;
     unsigned port;
     if (!tool_address_parse(o->source, host, &port))
@@ -242,182 +173,104 @@ static enum tool_outcome follow(struct site *standby, struct source *source)
                contact(standby)->client.name, o->source);
     if (o->replace)
         tool_print("All of its keys that the source does not have will be deleted.");
-    if ((o->replace || o->dry_run) && !may_proceed(standby, "Overwrite its keys?", &outcome))
+    snprintf(words, sizeof(words), "FOLLOW %s %u%s", host, port, o->replace ? " REPLACE" : "");
+    if (o->dry_run)
+        return follow_check(standby, source, words);
+    if (o->replace && !site_may_proceed(standby, "Overwrite its keys?", &outcome))
         return outcome;
     bool diverged = has_role(standby, "fenced") || has_role(standby, "halted");
-    snprintf(command, sizeof(command), "CLUSTER SITE FOLLOW %s %u%s", host, port,
-             o->replace ? " REPLACE" : "");
-    if (!site_order(standby, REDIS_REPLY_STATUS, command) || !site_refresh(standby))
-        return order_failed(standby);
+    if (!site_order(standby, REDIS_REPLY_STATUS, words))
+        return site_order_failed(standby);
+    if (!site_refresh(standby)) {
+        tool_error("%s. The cluster has become a standby; repeat the command to complete the setup",
+                   contact(standby)->client.error);
+        return TOOL_FAILED;
+    }
     if (!o->replace && (diverged || has_role(standby, "saving")))
         tool_print(
             "Writes that the source lacks are discarded. Each primary first saves its keys as "
             "diverged-*.rdb in its dir.");
-    if (member_shows(contact(standby), "site_source_kind", "slotwire")) {
-        bool open = source_open(source, standby);
-        if (!open || !order_about(&source->site, "WATCH", *standby, 1))
-            tool_print("Warning: the source cannot switch to this standby or notice its promotion "
-                       "until this command succeeds there. %s",
-                       open ? contact(&source->site)->client.error : "");
-    }
-    if (await_current(standby, deadline_ms(standby))) {
-        tool_print("The standby is current.");
-        return TOOL_DONE;
+    bool watched = !member_shows(contact(standby), "site_source_kind", "slotwire") ||
+                   watch(source_open(source, standby) ? &source->site : NULL, standby);
+    if (site_await_current(standby, site_deadline_ms(standby)) &&
+        site_verify_role(standby, "standby", site_soon_ms(standby))) {
+        if (watched)
+            watch_await(standby);
+        tool_print("The standby is current%s.",
+                   watched ? "" : ", but may not be able to fence its source");
+        return watched ? TOOL_DONE : TOOL_AT_RISK;
     }
     (void)status_print(standby);
     tool_print("The standby is not current yet. Watch it with 'slotwire cluster site-status'.");
-    return o->wait_s == 0 ? TOOL_DONE : TOOL_AT_RISK;
+    return o->wait_s == 0 && watched ? TOOL_DONE : TOOL_AT_RISK;
 }
 
-static enum tool_outcome switchover_abort(struct site *standby, struct source *source)
-{
-    if (!site_order(standby, REDIS_REPLY_STATUS, "CLUSTER SITE ABORT") || !site_refresh(standby)) {
-        tool_error("%s. A demoted site stays read-only until the standby aborts or takes over",
-                   contact(standby)->client.error);
-        return TOOL_FAILED;
-    }
-    if ((source->site.survey || source_open(source, standby)) &&
-        site_await(&source->site, "active", UINT64_MAX)) {
-        tool_print("The switchover is aborted, and the old site is active.");
-        return TOOL_DONE;
-    }
-    tool_error("The standby has aborted. The old site resumes when it can reach the standby");
-    return TOOL_FAILED;
-}
+/* ---- promote ---- */
 
-static enum tool_outcome switchover_from_redis(struct site *standby, struct source *source)
+/* The nodes cannot refuse this, because a switchover from Redis ends with the same command. */
+static bool redis_source_allows(const struct site *s)
 {
-    const struct tool_options *o = standby->survey->options;
-    if (!source_locate(source, standby))
-        return TOOL_FAILED;
-    enum tool_outcome outcome = tool_cutover(standby->survey, &source->options);
-    if (outcome != TOOL_DONE || o->abort || o->dry_run)
-        return outcome;
-    standby->at = standby->survey->list.owners[0];
-    if (!site_order(standby, REDIS_REPLY_INTEGER, "CLUSTER SITE PROMOTE FORCE")) {
-        tool_print("The source stays fenced. Run the command again, or add --abort.");
-        return order_failed(standby);
+    bool linked = true;
+    for (unsigned i = 0; i < s->survey->list.count; i++) {
+        const struct member *m = &s->survey->members[i];
+        if (s->survey->list.nodes[i].slots > 0)
+            linked &= member_shows(m, "site_link_up", "1") && !member_has(m, "site_error");
     }
-    bool settled = site_await(standby, "active", UINT64_MAX);
-    tool_print("The switchover is complete%s.", settled ? "" : ", but not every node confirms it");
-    return settled ? TOOL_DONE : TOOL_AT_RISK;
-}
-
-/* Returns true if the switchover has started, which an attempt without a reply may have done. */
-static bool demote(struct site *source, struct site *standby)
-{
-    char error[CLIENT_ERROR_SIZE];
-    source->until_role = "demoted";
-    if (order_about(source, "DEMOTE", *standby, 3))
-        return true;
-    memcpy(error, contact(source)->client.error, sizeof(error));
-    bool demoted = site_refresh(source) && has_role(source, "demoted");
-    bool known = site_refresh(standby);
-    const char *id = member_field(contact(standby), "site_id");
-    if (has_role(standby, "active") ||
-        (demoted && member_shows(contact(source), "site_source_id", id)))
-        return true;
-    if (demoted && !known)
-        return TOOL_FAIL(
-            "The old site is demoted, and the standby is unreachable. If it is lost, run "
-            "'promote --force' at the old site");
-    return TOOL_FAIL("%s", demoted ? "A switchover to another standby is in progress" : error);
-}
-
-static bool site_has_node(const struct site *s, const char *host, unsigned port)
-{
-    const struct node_list *list = &s->survey->list;
-    for (unsigned i = 0; i < list->count; i++)
-        if (list->nodes[i].port == port && (strcmp(list->nodes[i].ip, host) == 0 ||
-                                            strcmp(s->survey->members[i].client.host, host) == 0))
-            return true;
-    return false;
-}
-
-/* A demotion replaces the addresses that a site polls with those of its successor. The active site
- * needs the others again to notice a forced promotion at a third site. */
-static void others_watch(struct site *active, const struct site *successor, char *peers)
-{
-    char host[NODE_HOST_SIZE], command[NODE_HOST_SIZE + 64];
-    unsigned port;
-    while (peers && node_address_parse(strsep(&peers, ","), host, &port)) {
-        if (site_has_node(successor, host, port))
-            continue;
-        snprintf(command, sizeof(command), "CLUSTER SITE WATCH %s %u", host, port);
-        if (!client_call(&contact(active)->client, REDIS_REPLY_STATUS, command))
-            tool_print("Warning: %s. If %s:%u belongs to another standby, repeat 'follow' for it.",
-                       contact(active)->client.error, host, port);
-    }
-}
-
-static enum tool_outcome switchover(struct site *standby, struct source *source)
-{
-    char watched[PEERS_SIZE];
-    enum tool_outcome outcome;
-    if (strstr(member_field(contact(standby), "site_source_kind"), "redis"))
-        return switchover_from_redis(standby, source);
-    if (standby->survey->options->abort)
-        return standby->survey->options->dry_run ? TOOL_DONE : switchover_abort(standby, source);
-    if (has_role(standby, "active")) {
-        tool_print("This site is already active.");
-        return TOOL_DONE;
-    }
-    uint64_t generation = member_number(contact(standby), "site_generation");
-    if (has_role(standby, "fenced")) {
-        tool_error("Another site has replaced this one. Run 'slotwire cluster follow' first");
-        return TOOL_FAILED;
-    }
-    if (!source_open(source, standby)) {
-        tool_error("A switchover needs the active site. If that is lost, use 'promote --force'");
-        return TOOL_FAILED;
-    }
-    tool_print("The cluster of %s will become active, and that of %s its standby.",
-               contact(standby)->client.name, contact(&source->site)->client.name);
-    if (!may_proceed(standby, "Switch over?", &outcome))
-        return outcome;
-    snprintf(watched, sizeof(watched), "%s", member_field(contact(&source->site), "site_peers"));
-    if (!demote(&source->site, standby))
-        return TOOL_FAILED;
-    if (site_refresh(&source->site) && has_role(&source->site, "demoted"))
-        generation = member_number(contact(&source->site), "site_generation") - 1;
-    if (!site_await(standby, "active", generation) && !has_role(standby, "active")) {
-        tool_error("The standby has not taken over in time; aborting");
-        if (switchover_abort(standby, source) == TOOL_DONE)
-            others_watch(&source->site, standby, watched);
-        return TOOL_FAILED;
-    }
-    if (!has_role(standby, "active")) {
-        tool_error("The switchover has been aborted");
-        return TOOL_FAILED;
-    }
-    bool reversed = site_await(&source->site, "standby", UINT64_MAX);
-    if (reversed)
-        (void)await_current(&source->site, tool_now_ms() + REVERSE_LINK_MS);
-    tool_print("The switchover is complete%s.",
-               reversed ? "" : ", but the old site does not follow yet");
-    others_watch(standby, standby, watched);
-    return reversed ? TOOL_DONE : TOOL_AT_RISK;
+    if (linked && !s->survey->options->accept_loss)
+        return TOOL_FAIL("The source is running, and a promotion cannot fence Redis or Valkey. Use "
+                         "a switchover, or --detach for an independent copy");
+    tool_print("Warning: a Redis or Valkey source cannot be fenced, and accepts writes whenever it "
+               "runs. Keep it shut down.");
+    return true;
 }
 
 static enum tool_outcome promote(struct site *s)
 {
-    char time[TIME_SIZE];
+    const struct tool_options *o = s->survey->options;
+    char time[TIME_SIZE], words[64];
     enum tool_outcome outcome;
+    bool from_redis = strstr(member_field(contact(s), "site_source_kind"), "redis") != NULL;
     (void)status_print(s);
-    if (!may_proceed(s, "Make this site writable with that data?", &outcome))
+    if (from_redis && !o->detach && !redis_source_allows(s))
+        return TOOL_FAILED;
+    snprintf(words, sizeof(words), "%s%s", o->detach ? "DETACH" : "PROMOTE FORCE",
+             o->accept_loss ? " ACCEPT-LOSS" : "");
+    if (o->dry_run) {
+        enum site_checked checked = site_check(s, words);
+        if (checked == CHECK_FAILED)
+            return site_order_failed(s);
+        return checked == CHECK_PASSED && site_verify_takeover(s) ? TOOL_DONE : TOOL_AT_RISK;
+    }
+    if (!site_may_proceed(s, "Make this site writable with that data?", &outcome))
         return outcome;
-    bool lossy = s->survey->options->accept_loss;
-    char command[64];
-    snprintf(command, sizeof(command), "CLUSTER SITE %s%s",
-             s->survey->options->detach ? "DETACH" : "PROMOTE FORCE", lossy ? " ACCEPT-LOSS" : "");
-    const redisReply *reply = site_order(s, REDIS_REPLY_INTEGER, command);
+    const redisReply *reply = site_order(s, REDIS_REPLY_INTEGER, words);
     if (!reply)
-        return order_failed(s);
+        return site_order_failed(s);
     tool_print("This site is active.");
     if (reply->integer > 0)
-        tool_print("%s all writes up to %s.", lossy ? "Its complete slots have" : "It has",
+        tool_print("%s all writes up to %s.", o->accept_loss ? "Its complete slots have" : "It has",
                    time_text(time, (uint64_t)reply->integer));
-    return TOOL_DONE;
+    bool sole = site_refresh(s) && site_verify_sole_writer(s);
+    return site_verify_role(s, "active", site_soon_ms(s)) && sole ? TOOL_DONE : TOOL_AT_RISK;
+}
+
+/* Returns why a switchover or promotion of an active site is no repetition of an earlier one, or
+ * NULL. */
+static const char *repetition_obstacle(const struct member *m, bool detaches)
+{
+    /* Version 0.3 does not record a detachment. */
+    bool detached = member_has(m, "site_detached") ? member_shows(m, "site_detached", "1")
+                                                   : !member_has(m, "site_peers");
+    if (member_number(m, "site_generation") == 1)
+        return "This cluster has never been a standby. Name a node of the standby";
+    if (detaches && (!detached || member_number(m, "site_outgoing_feeds") > 0))
+        return "This is the active site, not a copy. Name a node of the standby";
+    if (!detaches && detached && !member_has(m, "site_detached"))
+        return "This site is already active, but polls no other site. It may be a detached copy";
+    if (!detaches && detached)
+        return "This site is a detached copy, and its former source may be active too. Make it a "
+               "standby again with 'follow --replace'";
+    return NULL;
 }
 
 enum tool_outcome tool_site(struct survey *s)
@@ -435,19 +288,21 @@ enum tool_outcome tool_site(struct survey *s)
         tool_error("This cluster neither is nor has a standby; see 'slotwire cluster follow'");
         return TOOL_FAILED;
     }
+    const char *obstacle = repetition_obstacle(contact(&site), s->options->detach);
     if ((command == COMMAND_SWITCHOVER || command == COMMAND_PROMOTE) &&
-        has_role(&site, "active") && member_number(contact(&site), "site_generation") == 1) {
-        tool_error("This cluster has never been a standby. Name a node of the standby");
+        has_role(&site, "active") && obstacle) {
+        tool_error("%s", obstacle);
         return TOOL_FAILED;
     }
     if (command == COMMAND_SITE_STATUS || command == COMMAND_PROMOTE)
-        return command == COMMAND_PROMOTE ? promote(&site) : status_print(&site);
+        return command == COMMAND_PROMOTE ? promote(&site) : status(&site);
     struct source *source = calloc(1, sizeof(*source));
     if (!source) {
         tool_error("Out of memory");
         return TOOL_FAILED;
     }
-    enum tool_outcome outcome = (command == COMMAND_FOLLOW ? follow : switchover)(&site, source);
+    enum tool_outcome outcome =
+        (command == COMMAND_FOLLOW ? follow : tool_switchover)(&site, source);
     survey_free(&source->survey);
     free(source);
     return outcome;

@@ -129,6 +129,8 @@ def live_standalone():
         ok(server, "ACL", "SETUSER", "link", "on", ">secret", "+info", "+cluster|nodes", "+replconf", "+psync")
         run("follow", one, "--source", server)
         await_current(source, standby)
+        run("promote", one, "--force", "--yes", code=1, shows=["cannot fence Redis"])
+        run("promote", one, "--force", "--accept-loss", "--dry-run", shows=["cannot be fenced"])
         server.pipeline([("MSET", "a", 1, "b", 2, "c", 3, "d", 4), ("DEL", "c", "d"), ("RENAME", "b", "c"),
                          ("MULTI",), ("INCR", "a"), ("INCR", "b"), ("EXEC",), ("PFADD", "hll", 1), ("PFCOUNT", "hll")])
         expect("replicas that WAIT counts", server.call("WAIT", 1, 600), 0)

@@ -117,7 +117,13 @@ def wrong_direction():
     old.fill(100)
     new.follow(old)
     await_site(new, "current", 1)
-    run("promote", new.nodes[0], "--force", "--yes", "--accept-loss")
+    with link_down(old, new):
+        run("promote", new.nodes[0], "--force", "--yes", "--accept-loss", code=AT_RISK, shows=["is not being fenced"])
+    follow(new, old, code=1, shows=["should follow this cluster"])
+    await_site(new, "unfenced", 1)
+    run("site-status", new.nodes[0], code=AT_RISK, shows=["still accepts writes"])
+    run("promote", new.nodes[0], "--force", "--yes")
+    refuses(old.nodes[0], b"READONLY", "SET", "a", 1)
     follow(new, old, code=1, shows=["should follow this cluster"])
     follow(old, new)
 
@@ -125,7 +131,13 @@ def wrong_direction():
 def drill():
     active, standby = pair((1, 0), (2, 0))
     run("promote", standby.nodes[0], "--force", "--yes", code=1, shows=["source is running"])
-    run("promote", standby.nodes[0], "--detach", "--yes")
+    run("promote", standby.nodes[0], "--force", "--dry-run", code=1, shows=["source is running"])
+    run("promote", standby.nodes[0], "--detach", "--dry-run")
+    refuses(standby.owner("a"), b"READONLY", "SET", "a", 1)
+    for node in standby.nodes:
+        run("promote", node, "--detach", "--yes")
+    for words in ("switchover", "--yes"), ("switchover", "--dry-run"), ("promote", "--force", "--yes"):
+        run(*words, standby.nodes[0], code=1, shows=["detached copy"])
     standby.load([("SET", "a", "drill")])
     time.sleep(5)
     ok(active.nodes[0], "SET", "b", 1)
@@ -133,6 +145,55 @@ def drill():
     follow(standby, active, "--replace", "--yes")
     await_equal(active, standby)
     run("switchover", standby.nodes[0], "--yes")
+    run("promote", standby.nodes[0], "--detach", "--yes", code=1, shows=["active site"])
+    run("switchover", standby.nodes[0], "--abort", "--dry-run", code=1)
+    refuses(standby.nodes[0], b"not a standby", "CLUSTER", "SITE", "DETACH")
+
+
+def fence_without_disks():
+    """In the last case, only the node with the full disk reaches the promoted site."""
+    for fault, struck, blind in ("fill_disk", 3, 0), ("hang_disk", 1, 0), ("fill_disk", 1, 2):
+        old, new = pair((3, 0), (1, 0))
+        for node in old.nodes[:struck]:
+            node.lab(fault)
+        for node in old.nodes[3 - blind:]:
+            ok(node, "CONFIG", "SET", "site-password", "wrong")
+        with link_down(old, new):
+            time.sleep(4)
+            new.nodes[0].call("CLUSTER", "SITE", "PROMOTE", "FORCE")
+        for node, key in zip(old.nodes, "bca"):
+            await_reply(node, b"READONLY", "SET", key, 1)
+        for node in old.nodes:
+            node.lab("free_disk")
+
+
+def replaced_nodes():
+    """The active site follows the standby's addresses, even with a full disk, and so does a third site."""
+    active, standby, third = pair((1, 0), (1, 0), (1, 0))
+    active.nodes[0].lab("fill_disk")
+    for new in NODES[3:5]:
+        old, old_id = standby.nodes[0], standby.nodes[0].id()
+        boot(new)
+        ok(old, "CLUSTER", "MEET", new.host, 6379)
+        await_reply(new, b"OK", "CLUSTER", "REPLICATE", old_id)
+        await_link(new)
+        await_reply(active.nodes[0], b"%r" % new, "INFO", "site")
+        promote(new)
+        old.kill()
+        ok(new, "CLUSTER", "FORGET", old_id)
+        standby.nodes = [new]
+        await_site(active, "peers", "%r,%r" % (third.nodes[0], new))
+        await_site(third, "peers", "%r,%r" % (active.nodes[0], new))
+        ok(active.nodes[0], "SET", "a", new.number)
+        await_equal(active, standby)
+    active.nodes[0].lab("free_disk")
+    time.sleep(2)
+    active.nodes[0].kill()
+    for promoted in third, standby:
+        run("promote", promoted.nodes[0], "--force", "--yes", "--accept-loss", shows=["%r" % active.nodes[0], "unknown"])
+    active.nodes[0].start()
+    for replaced in active, third:
+        await_site(replaced, "role", "fenced")
 
 
 def data_only_on_a_replica():
@@ -189,7 +250,11 @@ def mistakes():
     refuses(node, b"not a standby", "CLUSTER", "SITE", "PROMOTE", "FORCE")
     refuses(node, b"connection refused", "CLUSTER", "SITE", "FOLLOW", other.nodes[0].host, 1)
     follow(standby, Cluster(standby.nodes[1:]), code=1, shows=["belongs to this cluster"])
+    run("follow", node, "--source", other.nodes[0].host + ":1", "--dry-run", code=1, shows=["connection refused"])
+    follow(standby, active, "--dry-run")
+    expect("a record after the dry run", active.nodes[0].call("INFO", "site"), b"")
     ok(standby.nodes[1], "SET", "a", "unrelated")
+    follow(standby, active, "--dry-run", code=1, shows=["REPLACE"])
     follow(standby, active, code=1, shows=["REPLACE"])
     follow(standby, other, code=1, shows=["swapped"])
     run("switchover", other.nodes[0], "--yes", code=1, shows=["never been a standby"])
@@ -210,7 +275,9 @@ def link_user():
     active, standby = clusters((1, 0), (1, 0), directives=[user, "site-user link", "site-password wrong"])
     follow(standby, active, code=1, shows=["WRONGPASS"])
     standby.configure("site-password", "secret")
-    follow(standby, active, shows=["Warning", "WRONGPASS"])
+    follow(standby, active, "--dry-run", code=AT_RISK, shows=["Warning", "WRONGPASS"])
+    follow(standby, active, code=AT_RISK, shows=["Warning", "WRONGPASS"])
+    run("site-status", standby.nodes[0], code=AT_RISK, shows=["would not fence it"])
     run("switchover", standby.nodes[0], "--yes", code=1, shows=["WRONGPASS"])
     ok(active.nodes[0], "SET", "a", 1)
     active.configure("site-password", "secret")
@@ -404,4 +471,5 @@ def small_backlog():
 
 run_cases(clients, expiry, forced_and_failback, wrong_direction, incomplete_copy, mistakes, link_user, source_loses_data,
           flush_while_disconnected, arbiters_and_new_nodes, reset, small_backlog, drill, data_only_on_a_replica,
-          flush_after_switchover, reused_node, reset_and_rejoin, unobserved_losses, unobserved_deletions, lost_shard)
+          flush_after_switchover, reused_node, reset_and_rejoin, unobserved_losses, unobserved_deletions, lost_shard,
+          fence_without_disks, replaced_nodes)

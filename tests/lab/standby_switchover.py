@@ -8,7 +8,7 @@ import threading
 import time
 
 from cluster import BINARY, Failed, all_ok, await_link, expect, ok, within
-from cluster_cli import run
+from cluster_cli import AT_RISK, run
 from resp import Client, Closed, Error
 from seed import default_seed
 from sites import DURABLE, SYNC, await_reply, run_cases
@@ -185,6 +185,53 @@ def standby_shard_dies():
     expect("the write after the abort", standby.call("GET", "a"), b"1")
 
 
+def refused_in_advance():
+    active, standby = sites((1, 1), (1, 1, "save 3600 1"))
+    primary, replica = standby.nodes
+
+    def refused(node, cause):
+        for option in "--dry-run", "--yes":
+            run("switchover", primary, option, "--wait", 1, code=1, shows=[repr(node), cause, "has not started"])
+        if node in standby.nodes:
+            run("site-status", primary, code=AT_RISK, shows=[repr(node), cause])
+
+    for node, fault in (replica, "fill_disk"), (primary, "hang_syncs"), (active.nodes[0], "fill_disk"), (active.nodes[1], "hang_disk"):
+        node.lab(fault)
+        expect("DEMOTE", active.nodes[0].call("CLUSTER", "SITE", "DEMOTE", primary.host, 6379)[:8], b"TRYAGAIN")
+        refused(node, "cannot save")
+        node.lab("free_disk")
+        time.sleep(2)
+    primary.lab("fill_disk")
+    primary.call("SAVE")
+    primary.call("BGSAVE")
+    await_reply(primary, b"snapshot has failed", "INFO", "site")
+    primary.lab("free_disk")
+    refused(primary, "cannot accept writes")
+    ok(primary, "SAVE")
+    ok(primary, "CONFIG", "SET", "min-replicas-to-write", 2)
+    refused(primary, "cannot accept writes")
+    ok(primary, "CONFIG", "SET", "min-replicas-to-write", 0)
+    expect("the generation", site_field(active.nodes[0], "generation"), "1")
+    ok(primary, "CLUSTER", "SITE", "ABORT")
+    await_reply(active.nodes[0], b"has aborted", "CLUSTER", "SITE", "DEMOTE", primary.host, 6379, "GENERATION", 1)
+    replica.kill()
+    await_reply(primary, b"slave,fail ", "CLUSTER", "NODES")
+    run("switchover", primary, "--yes", shows=["less redundancy"])
+
+
+def disk_fails_after_the_demotion():
+    active, standby = sites((1, 0), (3, 1))
+    writers = Writers(active, standby)
+    for node, fault in (standby.nodes[4], "fill_disk"), (standby.nodes[0], "hang_disk"):
+        demote(active, standby)
+        node.lab(fault)
+        run("switchover", standby.nodes[0], "--yes", "--wait", 8, code=1, shows=["the old site is active"])
+        writers.await_writes()
+        node.lab("free_disk")
+        await_site(standby, "current", 1)
+    writers.finish(active, standby)
+
+
 def demoted_primary_rolls_back():
     """The old site restarts from an old snapshot after its final marks, while the promotion waits for a replica."""
     active, standby = sites((1, 0), (1, 1, "cluster-node-timeout 30000"))
@@ -225,16 +272,19 @@ def three_sites():
     everywhere = sites((2, 0), (1, 1), (3, 0))
     writers = Writers(*everywhere)
     for index in 1, 2, 0, 2:
-        run("switchover", everywhere[index].nodes[0], "--yes")
+        if index == 2:  # the nodes pass the addresses on without the tool
+            demote(next(site for site in everywhere if site_field(site.nodes[0], "role") == "active"), everywhere[index])
+        else:
+            run("switchover", everywhere[index].nodes[0], "--yes")
         for other in everywhere[:index] + everywhere[index + 1:]:
             await_site(other, "source_id", site_field(everywhere[index].nodes[0], "id"))
             await_site(other, "current", 1)
     writers.finish(everywhere[2], *everywhere[:2])
     expect("slots copied in all", sum(site.total("site_reconciled_slots") for site in everywhere), 2 * 16384)
     # The site that took no part in the last switchover is still watched.
-    run("promote", everywhere[1].nodes[0], "--force", "--yes", "--accept-loss")
+    everywhere[1].nodes[0].call("CLUSTER", "SITE", "PROMOTE", "FORCE", "ACCEPT-LOSS")
     await_site(everywhere[2], "role", "fenced")
 
 
 run_cases(without_faults, faults_with_aof, faults_in_memory, aborted, standby_shard_dies, demoted_primary_rolls_back,
-          absent_primary, three_sites)
+          absent_primary, three_sites, refused_in_advance, disk_fails_after_the_demotion)

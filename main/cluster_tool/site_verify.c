@@ -1,0 +1,170 @@
+#include "site_verify.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+#define PATIENCE_S 2 /* for a node that may well be dead */
+
+static bool is_asked(const struct listed_node *n)
+{
+    return !n->arbiter && !n->handshake;
+}
+
+static bool refresh_briefly(struct member *m)
+{
+    const struct tool_options *given = m->client.options;
+    struct tool_options brief = *given;
+    brief.timeout_s = PATIENCE_S;
+    m->client.options = &brief;
+    bool ok = member_refresh(m);
+    m->client.options = given;
+    if (!ok)
+        tool_print("Warning: %s. Its state is unknown.", m->client.error);
+    return ok;
+}
+
+static const char *role_problem(const struct member *m, const char *role)
+{
+    if (!member_shows(m, "site_role", role))
+        return "it has not taken the role of its site";
+    if (strcmp(role, "active") != 0)
+        return member_shows(m, "site_writable", "1") ? "it still accepts writes" : NULL;
+    if (!member_shows(m, "role", "master"))
+        return NULL;
+    if (member_shows(m, "site_writable", "0") || !member_shows(m, "cluster_state", "ok"))
+        return "it does not accept writes yet";
+    return member_has(m, "site_node_error") ? member_field(m, "site_node_error") : NULL;
+}
+
+bool site_verify_role(struct site *s, const char *role, uint64_t until_ms)
+{
+    bool holds = true;
+    for (unsigned i = 0; i < s->survey->list.count; i++) {
+        struct member *m = &s->survey->members[i];
+        while (is_asked(&s->survey->list.nodes[i]) && refresh_briefly(m) && role_problem(m, role)) {
+            if (tool_now_ms() >= until_ms) {
+                tool_print("%s is %s: %s.", m->client.name,
+                           member_has(m, "site_role") ? member_field(m, "site_role")
+                                                      : "without a role",
+                           role_problem(m, role));
+                holds = false;
+                break;
+            }
+            tool_sleep_ms(POLL_MS);
+        }
+        client_close(&m->client);
+    }
+    (void)site_refresh(s);
+    return holds;
+}
+
+/* A node of version 0.3 does not report its obstacles. The user may lack these commands. */
+static bool earlier_version_is_fit(struct member *m)
+{
+    struct tool_client *c = &m->client;
+    if (!client_call(c, REDIS_REPLY_STATUS, "CLUSTER SAVECONFIG") && !strstr(c->error, "NOPERM"))
+        return TOOL_FAIL("%s", c->error);
+    if (member_shows(m, "aof_last_write_status", "err"))
+        return TOOL_FAIL("%s cannot write its AOF", c->name);
+    if (!member_shows(m, "role", "master") || !member_shows(m, "rdb_last_bgsave_status", "err"))
+        return true;
+    const redisReply *set =
+        client_call(c, REDIS_REPLY_ARRAY, "CONFIG GET save stop-writes-on-bgsave-error");
+    return (set && (!reply_text(set, "save")[0] ||
+                    !strcmp(reply_text(set, "stop-writes-on-bgsave-error"), "no"))) ||
+           TOOL_FAIL("%s cannot accept writes, because its last snapshot has failed", c->name);
+}
+
+bool site_verify_takeover(struct site *s)
+{
+    bool fit = site_check(s, "") != CHECK_FAILED || TOOL_FAIL("%s", contact(s)->client.error);
+    for (unsigned i = 0; i < s->survey->list.count; i++) {
+        struct member *m = &s->survey->members[i];
+        if (s->survey->list.nodes[i].failing) {
+            tool_print("Warning: %s is failing, so this site has less redundancy.", m->client.name);
+        } else if (is_asked(&s->survey->list.nodes[i]) && refresh_briefly(m)) {
+            if (member_has(m, "site_node_error"))
+                tool_print("%s reports: %s.", m->client.name, member_field(m, "site_node_error"));
+            if (member_has(m, "site_role") && !member_has(m, "site_writable"))
+                fit &= earlier_version_is_fit(m);
+        }
+        client_close(&m->client);
+    }
+    (void)site_refresh(s);
+    return fit;
+}
+
+/* ---- other sites ---- */
+
+static bool polls(const struct member *m, const struct site *s)
+{
+    char peers[PEERS_SIZE + 2], entry[CLIENT_NAME_SIZE];
+    snprintf(peers, sizeof(peers), ",%s,", member_field(m, "site_peers"));
+    for (unsigned i = 0; i < s->survey->list.count; i++) {
+        const struct listed_node *n = &s->survey->list.nodes[i];
+        snprintf(entry, sizeof(entry), ",%s:%u,",
+                 n->ip[0] ? n->ip : s->survey->members[i].client.host, n->port);
+        if (!n->failing && strstr(peers, entry))
+            return true;
+    }
+    return false;
+}
+
+/* The last site that was asked to poll. Without a link, each such request takes seconds. */
+struct rival {
+    char id[NODE_ID_SIZE], error[CLIENT_ERROR_SIZE];
+    uint64_t until_ms;
+};
+
+static void rival_ask(struct rival *rival, struct member *m, const struct site *active)
+{
+    struct text command = {0};
+    *rival = (struct rival){.until_ms = site_soon_ms(active)};
+    snprintf(rival->id, sizeof(rival->id), "%s", member_field(m, "site_id"));
+    text_printf(&command, "CLUSTER SITE WATCH");
+    site_addresses_print(&command, *active, 1);
+    if (!active->survey->options->dry_run &&
+        !client_call(&m->client, REDIS_REPLY_STATUS, command.data))
+        memcpy(rival->error, m->client.error, sizeof(rival->error));
+    free(command.data);
+}
+
+static bool rival_fence(struct rival *rival, struct member *m, const struct site *active)
+{
+    const char *error = rival->error;
+    if (!member_shows(m, "site_id", rival->id))
+        rival_ask(rival, m, active);
+    bool cut_off = strstr(error, "site-user: timeout") || strstr(error, "site-user: connection");
+    for (; refresh_briefly(m) && member_shows(m, "site_role", "active"); tool_sleep_ms(POLL_MS)) {
+        if (!cut_off && tool_now_ms() < rival->until_ms)
+            continue;
+        bool later = cut_off && polls(m, active);
+        tool_print(
+            "Warning: %s at another site still accepts writes%s. Keep clients away from it. %s",
+            m->client.name, later ? " until it reaches this site" : ", and is not being fenced",
+            error);
+        return later;
+    }
+    return true;
+}
+
+bool site_verify_sole_writer(struct site *active)
+{
+    char peers[PEERS_SIZE], host[NODE_HOST_SIZE];
+    const struct member *own = contact(active);
+    struct rival rival = {0};
+    bool sole = true;
+    unsigned port;
+    snprintf(peers, sizeof(peers), "%s", member_field(own, "site_peers"));
+    for (char *rest = peers; rest && node_address_parse(strsep(&rest, ","), host, &port);) {
+        struct member m = {
+            .client = {.options = active->survey->options, .tls = active->survey->tls}};
+        client_address_set(&m.client, host, port);
+        if (refresh_briefly(&m) && member_shows(&m, "site_role", "active") &&
+            member_shows(&m, "site_group", member_field(own, "site_group")) &&
+            !member_shows(&m, "site_id", member_field(own, "site_id")))
+            sole &= rival_fence(&rival, &m, active);
+        client_close(&m.client);
+        free(m.report.data);
+    }
+    return sole;
+}

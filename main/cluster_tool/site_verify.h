@@ -1,0 +1,12 @@
+/* Asks the nodes themselves whether a command's promise holds. Each function prints the nodes for
+ * which it does not, and those that are unreachable, which do not affect the result. */
+#pragma once
+#include "site_client.h"
+
+/* Waits until every member has this role. At an active site, they must also accept writes. */
+bool site_verify_role(struct site *s, const char *role, uint64_t until_ms);
+/* Returns true if every member can save a new role, and every primary could accept writes. */
+bool site_verify_takeover(struct site *s);
+/* Makes each other active site of the group poll this one, and waits until it is fenced. Returns
+ * false if one stays writable although the sites can talk, or would stay so once they can. */
+bool site_verify_sole_writer(struct site *active);

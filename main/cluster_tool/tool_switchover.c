@@ -1,0 +1,234 @@
+#include "tool_switchover.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include "site_verify.h"
+#include "tool_cutover.h"
+
+#define REVERSE_LINK_MS 3000
+
+static enum tool_outcome not_started(void)
+{
+    tool_error("The switchover has not started");
+    return TOOL_FAILED;
+}
+
+static enum tool_outcome switchover_abort(struct site *standby, struct source *source)
+{
+    if (!site_order(standby, REDIS_REPLY_STATUS, "ABORT")) {
+        (void)site_order_failed(standby);
+        if (!site_refresh(standby) || !has_role(standby, "active"))
+            tool_error("A switchover that has started may still complete. A demoted site stays "
+                       "read-only until the standby aborts or takes over. If the standby is lost, "
+                       "run 'promote --force' at the old site");
+        return TOOL_FAILED;
+    }
+    if ((source->site.survey || (site_refresh(standby) && source_open(source, standby))) &&
+        site_await(&source->site, "active", UINT64_MAX) &&
+        site_verify_role(&source->site, "active", site_soon_ms(standby))) {
+        tool_print("The switchover is aborted, and the old site is active.");
+        return TOOL_DONE;
+    }
+    tool_error("The standby has aborted. The old site resumes when it can reach the standby and "
+               "save its role");
+    return TOOL_FAILED;
+}
+
+static enum tool_outcome abort_check(struct site *standby, struct source *source)
+{
+    if (site_check(standby, "ABORT") == CHECK_FAILED)
+        return site_order_failed(standby);
+    return site_refresh(standby) && source_open(source, standby) ? TOOL_DONE : TOOL_FAILED;
+}
+
+static enum tool_outcome from_redis(struct site *standby, struct source *source)
+{
+    const struct tool_options *o = standby->survey->options;
+    if (!source_locate(source, standby))
+        return TOOL_FAILED;
+    if (!o->abort && !site_verify_takeover(standby)) {
+        tool_error(
+            "This run has not fenced the source. --abort removes the fence of an earlier one");
+        return TOOL_FAILED;
+    }
+    enum tool_outcome outcome = tool_cutover(standby->survey, &source->options);
+    if (outcome != TOOL_DONE || o->abort || o->dry_run)
+        return outcome;
+    standby->at = standby->survey->list.owners[0];
+    if (!site_order(standby, REDIS_REPLY_INTEGER, "PROMOTE FORCE")) {
+        tool_print("The source stays fenced. Run the command again, or add --abort.");
+        return site_order_failed(standby);
+    }
+    bool holds = site_verify_role(standby, "active", site_deadline_ms(standby));
+    tool_print("The switchover is complete%s.", holds ? "" : ", but not every node confirms it");
+    tool_print("A source node that restarts accepts writes again, so shut the source down.");
+    return holds ? TOOL_DONE : TOOL_AT_RISK;
+}
+
+/* ---- between two slotwire sites ---- */
+
+/* An earlier run, or an attempt without a reply, may have started it. */
+static bool has_started(struct site *source, struct site *standby)
+{
+    char id[NODE_ID_SIZE];
+    snprintf(id, sizeof(id), "%s", member_field(contact(standby), "site_id"));
+    bool demoted = site_refresh(source) && !has_role(source, "active") &&
+                   !has_role(source, "fenced") &&
+                   member_shows(contact(source), "site_source_id", id);
+    return (site_refresh(standby) && has_role(standby, "active")) || demoted;
+}
+
+/* Completes the words of DEMOTE. Returns false, after printing why, if it must not be sent. */
+static bool demotion_prepare(struct site *source, struct site *standby, struct text *words)
+{
+    char error[CLIENT_ERROR_SIZE];
+    text_printf(words, "DEMOTE");
+    site_addresses_print(words, *standby, 3);
+    enum site_checked checked = site_check(source, words->data);
+    memcpy(error, contact(source)->client.error, sizeof(error));
+    if (checked == CHECK_FAILED)
+        return TOOL_FAIL("%s",
+                         has_role(source, "demoted") ? "Another switchover is in progress" : error);
+    if (checked == CHECK_UNKNOWN && !site_await_current(standby, site_deadline_ms(standby)))
+        return TOOL_FAIL("The standby is not current");
+    if (!site_verify_takeover(standby))
+        return false;
+    /* An abort then also stops a command that still waits in the socket of a stalled node. */
+    if (checked == CHECK_PASSED)
+        text_printf(words, " GENERATION %" PRIu64,
+                    member_number(contact(standby), "site_generation"));
+    return true;
+}
+
+static bool site_has_node(const struct site *s, const char *host, unsigned port)
+{
+    const struct node_list *list = &s->survey->list;
+    for (unsigned i = 0; i < list->count; i++)
+        if (list->nodes[i].port == port && (strcmp(list->nodes[i].ip, host) == 0 ||
+                                            strcmp(s->survey->members[i].client.host, host) == 0))
+            return true;
+    return false;
+}
+
+/* A site of version 0.3 forgets the third sites in a switchover. */
+static void others_watch(struct site *active, const struct site *successor, char *peers)
+{
+    char host[NODE_HOST_SIZE], command[NODE_HOST_SIZE + 64];
+    unsigned port;
+    for (char *peer; (peer = strsep(&peers, ",")) && node_address_parse(peer, host, &port);) {
+        if (site_has_node(successor, host, port) ||
+            strstr(member_field(contact(active), "site_peers"), peer))
+            continue;
+        snprintf(command, sizeof(command), "CLUSTER SITE WATCH %s %u", host, port);
+        if (!client_call(&contact(active)->client, REDIS_REPLY_STATUS, command))
+            tool_print("Warning: %s. If %s:%u belongs to another standby, repeat 'follow' for it.",
+                       contact(active)->client.error, host, port);
+    }
+}
+
+/* Returns true if the switchover runs or, with source->doubt, may yet start. */
+static bool start(struct site *source, struct site *standby, enum tool_outcome *outcome)
+{
+    struct text words = {0};
+    bool started = has_started(source, standby);
+    source->until_role = "demoted";
+    if (!started && !demotion_prepare(source, standby, &words) &&
+        !(started = has_started(source, standby))) {
+        *outcome = not_started();
+    } else if (!site_may_proceed(standby, "Switch over?", outcome)) {
+        if (started)
+            tool_print("The switchover has already started, and continues.");
+        started = false;
+    } else if (started || site_order(source, REDIS_REPLY_STATUS, words.data)) {
+        started = true;
+        source->doubt[0] = '\0';
+    } else {
+        char error[CLIENT_ERROR_SIZE];
+        memcpy(error, source->doubt[0] ? source->doubt : contact(source)->client.error,
+               sizeof(error));
+        if ((started = has_started(source, standby)))
+            source->doubt[0] = '\0';
+        else
+            tool_error("%s", has_role(source, "demoted")
+                                 ? "A switchover to another standby is in progress"
+                                 : error);
+        if (!started && !source->doubt[0])
+            *outcome = not_started();
+    }
+    free(words.data);
+    return started || source->doubt[0];
+}
+
+static enum tool_outcome finish(struct site *active, struct site *old)
+{
+    bool reversed = site_await(old, "standby", UINT64_MAX);
+    reversed &= site_verify_role(old, "standby", site_soon_ms(old));
+    if (reversed)
+        (void)site_await_current(old, tool_now_ms() + REVERSE_LINK_MS);
+    bool serves = site_verify_role(active, "active", site_deadline_ms(active));
+    tool_print("The switchover is complete%s.", !serves ? ", but not every node confirms it"
+                                                : reversed
+                                                    ? ""
+                                                    : ", but the old site does not follow yet");
+    return serves && reversed ? TOOL_DONE : TOOL_AT_RISK;
+}
+
+static enum tool_outcome between_sites(struct site *standby, struct source *source)
+{
+    char watched[PEERS_SIZE];
+    enum tool_outcome outcome;
+    struct site *old = &source->site;
+    uint64_t generation = member_number(contact(standby), "site_generation");
+    tool_print("The cluster of %s will become active, and that of %s its standby.",
+               contact(standby)->client.name, contact(old)->client.name);
+    snprintf(watched, sizeof(watched), "%s", member_field(contact(old), "site_peers"));
+    if (!start(old, standby, &outcome))
+        return outcome;
+    if (site_refresh(old) && has_role(old, "demoted"))
+        generation = member_number(contact(old), "site_generation") - 1;
+    if (old->doubt[0] ||
+        (!site_await(standby, "active", generation) && !has_role(standby, "active"))) {
+        tool_error("The standby has not taken over in time; aborting");
+        if (switchover_abort(standby, source) == TOOL_DONE)
+            others_watch(old, standby, watched);
+        if (!has_role(standby, "active"))
+            return TOOL_FAILED;
+    }
+    if (!has_role(standby, "active")) {
+        tool_error("The switchover has been aborted");
+        return TOOL_FAILED;
+    }
+    outcome = finish(standby, old);
+    others_watch(standby, standby, watched);
+    return outcome;
+}
+
+enum tool_outcome tool_switchover(struct site *standby, struct source *source)
+{
+    const struct tool_options *o = standby->survey->options;
+    if (strstr(member_field(contact(standby), "site_source_kind"), "redis"))
+        return from_redis(standby, source);
+    if (o->abort)
+        return (o->dry_run ? abort_check : switchover_abort)(standby, source);
+    if (has_role(standby, "active")) {
+        tool_print("This site is already active.");
+        bool sole = site_verify_sole_writer(standby);
+        return site_verify_role(standby, "active", site_deadline_ms(standby)) && sole
+                   ? TOOL_DONE
+                   : TOOL_AT_RISK;
+    }
+    if (has_role(standby, "fenced")) {
+        tool_error("Another site has replaced this one. Run 'slotwire cluster follow' first");
+        return TOOL_FAILED;
+    }
+    if (has_role(standby, "demoted")) {
+        tool_error("A switchover away from this site is in progress. Wait for it, or run --abort "
+                   "at its successor");
+        return TOOL_FAILED;
+    }
+    if (!source_open(source, standby)) {
+        tool_error("A switchover needs the active site. If that is lost, use 'promote --force'");
+        return TOOL_FAILED;
+    }
+    return between_sites(standby, source);
+}
