@@ -18,6 +18,7 @@ from standby_checker import SiteHistory, Snapshot
 TAGS = [tag for sixth in range(6) for tag in tags_in(range(sixth * SLOTS // 6 + 1, (sixth + 1) * SLOTS // 6), 2)]
 APPENDS_PER_GROUP = 16
 BALLAST_KEYS = 300
+LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 1 end)"
 SCRIPT = ("redis.call('APPEND', KEYS[1], ARGV[1] .. ' ') redis.call('INCRBY', KEYS[2], ARGV[1]) "
           "return redis.call('RPUSH', KEYS[3], ARGV[1])")
 
@@ -57,7 +58,8 @@ def tag_of(key):
 
 
 class Traffic:
-    def __init__(self, sites, rng):
+    def __init__(self, sites, rng, databases):
+        self.databases = databases
         self.sites, self.rng = sites, random.Random(rng.getrandbits(32))
         self.values, self.ttls = itertools.count(1000000), rng.random() < 0.7
         with closing(Client(address(1))) as client:
@@ -103,7 +105,15 @@ class Traffic:
         """Writes of all kinds, which only the comparison of the sites checks."""
         rng, self.noise.tag = self.rng, tag
         key = "ballast:%d" % rng.randrange(BALLAST_KEYS)
-        if rng.random() < 0.4:
+        if rng.random() < 0.04:
+            name = "library%d" % rng.randrange(6)
+            commands = [("EXISTS", key), rng.choice([("FUNCTION", "LOAD", LIBRARY % (name, name)), ("FUNCTION", "DELETE", name)])]
+        elif self.databases > 1 and rng.random() < 0.25:
+            # Equal names with similar values are the hard case for digests.
+            commands = [command for database in range(self.databases - 1, -1, -1)
+                        for command in (("SELECT", database), ("SET", key, rng.randint(100, 103)))]
+            commands[1:1] = [("FLUSHDB",)] * (rng.random() < 0.1)
+        elif rng.random() < 0.4:
             commands = [rng.choice([("DEL", key), ("SET", key, rng.randbytes(rng.choice([1, 10, 100, 3000]))),
                                     ("PEXPIRE", key, rng.randint(1, 3000) if self.ttls else 10**9)])]
         elif rng.random() < 0.03:

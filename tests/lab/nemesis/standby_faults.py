@@ -1,4 +1,5 @@
 """The faults that two sites add to those of one, and the operator's changes of sites. They need a simulated lab."""
+import datetime
 import glob
 import math
 import pathlib
@@ -13,6 +14,7 @@ from faults import Atomic, Fault, Kill, ProcessFault
 from partition import dropping
 from shards import UNAVAILABLE, address, call, directory, eventually, fields, require
 from standby import Cluster, link_delay, link_down
+from standby_tool import Tool, servers
 
 ATTEMPT_SECONDS = 5  # for which the operator repeats a refused command
 
@@ -32,10 +34,24 @@ class PowerCut(Kill):
 
 
 class HangSyncs(ProcessFault):
+    action = "hang_syncs"
+
+    def __init__(self, episode):
+        super().__init__(episode)
+        self.seconds = episode.rng.choice([self.seconds, self.seconds, 15])  # which outlasts the tool's patience
+
     def inject(self):
-        Ours(self.node).lab("hang_syncs")
+        Ours(self.node).lab(self.action)
         time.sleep(self.seconds)
         Ours(self.node).lab("free_disk")
+
+
+class HangDisk(HangSyncs):
+    action = "hang_disk"
+
+
+class FullDisk(HangSyncs):
+    action = "fill_disk"
 
 
 class Clock(ProcessFault):
@@ -104,7 +120,8 @@ class Blackout(Fault):
 
 class SiteEpisode(Episode):
     kinds = {**ALL_FAULTS, "restart": Restart, "power_cut": PowerCut, "hang_syncs": HangSyncs, "snapshots": Snapshots,
-             "blackout": Blackout, "atomic": SlowAtomic, "clock": Clock, "allocations": Allocations}
+             "blackout": Blackout, "atomic": SlowAtomic, "clock": Clock, "allocations": Allocations,
+             "hang_disk": HangDisk, "full_disk": FullDisk}
 
     def has_one_fault(self):
         """The other site, the link or a switchover can always interfere."""
@@ -122,11 +139,19 @@ def cluster_of(site):
     return Cluster([Ours(node) for node in site.nodes])
 
 
+def has_role(site, role):
+    for node in servers(site):
+        state = fields(node, "INFO", "site")
+        require((state.get("site_role"), state.get("site_writable")) == (role, "0"), "node %d: %s" % (node, state))
+
+
 class Pair:
     """The methods without a result are events of an episode, each of which runs in a thread of its own."""
 
-    def __init__(self, rng, active, standby):
-        self.rng, self.active, self.standby = rng, active, standby
+    def __init__(self, rng, monitor, active, standby):
+        self.rng, self.monitor, self.active, self.standby = rng, monitor, active, standby
+        self.tool = Tool()
+        self.awaits_fence = False  # before a failback
         self.clusters = cluster_of(active), cluster_of(standby)
         self.delay_ms = rng.choice([0, 5, 25, 25, 80])
         link_delay(*self.clusters, self.delay_ms)
@@ -163,7 +188,7 @@ class Pair:
         eventually("maxmemory is restored", lambda: call(node, "CONFIG", "SET", "maxmemory", 0))
 
     def any_node(self, site):
-        return self.rng.choice([node for members in site.members for node in members])
+        return self.rng.choice(servers(site))
 
     def command(self, site, *words):
         """Returns the reply to CLUSTER SITE, or None. The command cannot take effect later."""
@@ -182,16 +207,38 @@ class Pair:
     def follow(self, site, source):
         return self.command(site, "FOLLOW", *(word for node in source.members[0] for word in (address(node), 6379)))
 
-    def repeat_follow(self):
-        self.follow(self.standby, self.active)
+    def uses_tool(self):
+        return self.rng.random() < 0.5
 
-    def switchover(self):
+    def repeat_follow(self):
+        if self.uses_tool():
+            self.tool.run("follow", self.standby, "--source", address(self.any_node(self.active)))
+        else:
+            self.follow(self.standby, self.active)
+
+    def inspect(self):
+        self.tool.run("site-status", self.rng.choice([self.active, self.standby]))
+        verb, *options = self.rng.choice([("switchover",), ("promote", "--force", "--accept-loss"), ("promote", "--detach")])
+        self.tool.run(verb, self.standby, *options, "--dry-run", wait=1)
+
+    def demote(self):
         self.insist(lambda: self.command(self.active, "DEMOTE", address(self.any_node(self.standby)), 6379))
 
+    def switchover(self):
+        if not self.uses_tool():
+            self.demote()
+            return
+        status, output = self.tool.run("switchover", self.standby, "--yes")
+        if status == 0:
+            self.tool.expect_role(self.active, "standby", output)
+
     def abort(self):
-        self.switchover()
+        self.demote()
         time.sleep(self.rng.choice([0, 0.03, 0.1, 0.3, 1]))
-        self.command(self.standby, "ABORT")
+        if self.uses_tool():
+            self.tool.run("switchover", self.standby, "--abort")
+        else:
+            self.command(self.standby, "ABORT")
 
     def force(self):
         def promote():
@@ -200,11 +247,18 @@ class Pair:
                 self.reported_times.append(reply / 1000 - time.time() + time.monotonic())
             return reply
 
-        if self.rng.random() < 0.5:
-            self.command(self.active, "WATCH", address(self.any_node(self.standby)), 6379)
+        self.awaits_fence = self.rng.random() < 0.7
+        self.monitor.excused.add("two writers")
         with link_down(*self.clusters):
             time.sleep(self.rng.uniform(0, 1))
-            self.insist(promote)
+            if self.uses_tool():
+                time.sleep(2)  # until the standby misses its source
+                output = self.tool.run("promote", self.standby, "--force", "--yes")[1]
+                for text in re.findall("It has all writes up to (.*) UTC", output):
+                    reported = datetime.datetime.fromisoformat(text + "+00:00").timestamp()
+                    self.reported_times.append(reported - time.time() + time.monotonic())
+            else:
+                self.insist(promote)
             time.sleep(self.rng.uniform(0, 1))
         with suppress(*UNAVAILABLE):
             self.settled()  # begins the failback, possibly during other faults
@@ -223,9 +277,12 @@ class Pair:
         states = [{node: fields(node, "INFO", "site") for members in site.members for node in members} for site in sites]
         roles = [{state.get("site_role", "none").replace("none", "active") for state in own.values()} for own in states]
         if roles[0] <= {"active", "fenced"} and roles[1] == {"active"}:
+            if self.awaits_fence:
+                has_role(self.active, "fenced")
             self.follow(self.active, self.standby)
             time.sleep(0.5)
         require({"active"} in roles and {"standby"} in roles, "the roles are %s" % roles)
+        require(all(state.get("site_settled") == "1" for own in states for state in own.values()), "a change is pending")
         at = roles.index({"standby"})
         for node, state in states[at].items():
             require(state["site_promotable"] == "1" and 0 <= int(state["site_lag_ms"]) < 1500, "node %d: %s" % (node, state))

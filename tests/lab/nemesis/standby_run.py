@@ -2,7 +2,8 @@
 """The fault test for an active site and its standby, in a simulated lab (set SLOTWIRE_NODESIM).
 
 The seed gives each site a shape, a mix of faults and directives. In each episode, faults strike both sites and the link,
-and the operator may change sites. Then both must converge and have equal data, and standby_checker.py judges the history."""
+and the operator may change sites. Then both must converge and have equal data, and standby_checker.py judges the history.
+The nodes that remain form a third site. standby_interludes.py has the events between the episodes."""
 import argparse
 import itertools
 import math
@@ -23,15 +24,17 @@ from faults import Reshard  # noqa: E402
 from history import APPEND, OK  # noqa: E402
 from mixes import DIRECTIVES, INTEGRITY, MIXES, Mix  # noqa: E402
 from seed import default_seed  # noqa: E402
-from shards import RECOVERY_SECONDS, UNAVAILABLE, Shards, call, eventually, explain_failure  # noqa: E402
+from shards import RECOVERY_SECONDS, UNAVAILABLE, Shards, address, call, eventually, explain_failure, require  # noqa: E402
 from standby import await_equal  # noqa: E402
 from standby_checker import ANOMALIES, check  # noqa: E402
 from standby_clients import BALLAST_KEYS, TAGS, Traffic  # noqa: E402
 from standby_faults import Pair, SiteEpisode, cluster_of  # noqa: E402
+from standby_interludes import Interludes, ThirdSite  # noqa: E402
+from standby_monitor import Monitor  # noqa: E402
 from two_servers import Site, lab_settings  # noqa: E402
 
 NODES_MAX = 11
-DISK_FAULTS = "restart", "power_cut", "hang_syncs", "snapshots"
+DISK_FAULTS = "restart", "power_cut", "hang_syncs", "hang_disk", "full_disk", "snapshots"
 SITE_MIXES = {
     **{name: replace(MIXES[name], faults=MIXES[name].faults + MIXES[name].constant + DISK_FAULTS + more, alone=("blackout",))
        for name, more in (("operator", ("failover",)), ("all", ("depose",)), ("moving", ()), ("durable", ("atomic",)),
@@ -39,7 +42,7 @@ SITE_MIXES = {
     "sync_memory": MIXES["sync_memory"],
     "memory": Mix(("wipe", "pause", "link", "depose", "failover", "atomic", "reshard"), 1, 0, (), INTEGRITY, site=True),
     "everysec": Mix(("kill", "depose", "atomic", *DISK_FAULTS), 1, 0, ("appendonly yes",), INTEGRITY, site=True),
-    "rdb": Mix(("restart", "snapshots", "failover", "atomic"), 1, 0, ("save 3600 1",), INTEGRITY, site=True),
+    "rdb": Mix(("restart", "snapshots", "full_disk", "failover", "atomic"), 1, 0, ("save 3600 1",), INTEGRITY, site=True),
 }
 CHOICES = {"lcores": (1, 1, 2, 3), "repl-backlog-size": ("16kb", "1mb", "16mb"), "repl-timeout": (3, 10),
            "site-compression": ("lz4", "no"), "site-copy-rate": (0, 0, "1mb"), "repl-ping-replica-period": (1,),
@@ -59,6 +62,7 @@ def parse_options():
     parser.add_argument("--changes", nargs="+", choices=sorted(set(CHANGES)), default=CHANGES, help="the operator's")
     parser.add_argument("--mixes", nargs=2, choices=SITE_MIXES, help="of the first active site, and of its standby")
     parser.add_argument("--faults", nargs="*", choices=SiteEpisode.kinds, help="only these faults within the sites")
+    parser.add_argument("--interludes", nargs="*", choices=Interludes.NAMES, help="one of these follows every episode")
     parser.add_argument("--control", action="store_true",
                         help="judge forced promotions as switchovers; the run then fails unless the checker objects")
     parser.add_argument("--in-lab", action="store_true", help=argparse.SUPPRESS)
@@ -79,14 +83,25 @@ def draw_sites(options):
     return sites
 
 
+def third_nodes(options):
+    first = draw_sites(options)[-1][2].stop
+    return range(first, min(first + 2, NODES_MAX + 1))
+
+
+def draw_databases(options):
+    return random.Random("databases %d" % options.seed).choice([1, 3, 3])
+
+
 def start_lab(options, **output):
-    environment = dict(os.environ, SLOTWIRE_EXTRA=";".join(DIRECTIVES + LINK_USER), SLOTWIRE_SEED=str(options.seed),
+    common = *DIRECTIVES, *LINK_USER, "cluster-databases %d" % draw_databases(options)
+    environment = dict(os.environ, SLOTWIRE_EXTRA=";".join(common), SLOTWIRE_SEED=str(options.seed),
                        SLOTWIRE_APPLY_FORCE="1")
     for name, shards, nodes, directives in draw_sites(options):
         own = lab_settings(shards, "", nodes[0]) if SITE_MIXES[name].site else {}
         for variable in ("SLOTWIRE_EXTRA_%d" % node for node in nodes):
             environment[variable] = ";".join([*SITE_MIXES[name].directives, *directives, own.get(variable, "")])
-    return subprocess.run([os.path.join(LIB, "with_lab"), str(nodes[-1]), "cluster", sys.executable, os.path.abspath(__file__),
+    count = nodes[-1] + len(third_nodes(options))
+    return subprocess.run([os.path.join(LIB, "with_lab"), str(count), "cluster", sys.executable, os.path.abspath(__file__),
                            *sys.argv[1:], "--seed", str(options.seed), "--in-lab"], env=environment, check=False, **output)
 
 
@@ -113,7 +128,13 @@ class Run:
             site = Site(shards, nodes[0]) if SITE_MIXES[name].site else Shards(1, first=nodes[0])
             self.mixes[site] = SITE_MIXES[name]
             site.form()
-        self.pair, self.traffic = Pair(self.rng, *self.mixes), Traffic(list(self.mixes), self.rng)
+        self.third = ThirdSite(*third_nodes(options)) if third_nodes(options) else None
+        self.monitor = Monitor([*self.mixes, *filter(None, [self.third])])
+        self.pair = Pair(self.rng, self.monitor, *self.mixes)
+        self.traffic, self.interludes = Traffic(list(self.mixes), self.rng, draw_databases(options)), Interludes(self)
+
+    def standbys(self):
+        return [site for site in self.monitor.sites if site is not self.pair.active]
 
     def converge(self):
         return {site: eventually("the site of node %d converges" % site.nodes[0], site.converged) for site in self.mixes}
@@ -121,19 +142,52 @@ class Run:
     def write_baseline(self):
         cluster_of(self.pair.active).load(("SET", tag + "baseline", 1) for tag in TAGS)
 
-    def begin(self):
-        """The first copy runs during the faults of the first episode."""
-        self.converge()
+    def fill(self):
         self.write_baseline()
         cluster_of(self.pair.active).fill(BALLAST_KEYS, "ballast")
         time.sleep(2)  # for appendfsync everysec
-        if self.pair.follow(self.pair.standby, self.pair.active) is None:
+
+    def begin(self):
+        """The first copy runs during the faults of the first episode."""
+        pair = self.pair
+        self.converge()
+        self.fill()
+        if self.third:
+            self.third.form()
+            self.interludes.follow(self.third, pair.active)
+        if pair.follow(pair.standby, pair.active) is None:
             raise Failed("FOLLOW was refused")
-        time.sleep(0.1)
+        call(pair.any_node(pair.active), "CLUSTER", "SITE", "WATCH", address(pair.any_node(pair.standby)), 6379)
+        self.monitor.thread.start()
+
+    def compare(self):
+        def libraries(site):
+            return {entry[1] for primary, *_ in site.converged() for entry in call(primary, "FUNCTION", "LIST")}
+
+        def same_libraries(standby):
+            want, got = libraries(self.pair.active), libraries(standby)
+            require(want == got, "node %d has %s instead of %s" % (standby.nodes[0], sorted(got), sorted(want)))
+
+        for standby in self.standbys():
+            await_equal(cluster_of(self.pair.active), cluster_of(standby), RECOVERY_SECONDS)
+            eventually("the functions are equal", lambda s=standby: same_libraries(s))
+        self.pair.tool.judge(self.pair.active)
+        self.monitor.judge()
+
+    def interlude(self):
+        given = self.options.interludes
+        names = [name for name in (Interludes.NAMES if given is None else given) if self.interludes.is_possible(name)]
+        if names and (given or self.rng.random() < 0.3):
+            name = self.rng.choice(names)
+            print("%.3f interlude: %s" % (time.monotonic(), name), flush=True)
+            getattr(self.interludes, name)()
+            self.compare()
+            eventually("the sites settle", self.pair.settled)
+            self.tally[name] += 1
 
     def plan_faults(self, site, roles, change):
-        # "fix" runs redis-cli, and a standby refuses to move slots key by key.
-        omitted = ["fix"] + ["reshard"] * (site is self.pair.standby or change != "none")
+        # "fix" runs redis-cli. A standby refuses to move slots key by key, and that fault moves only database 0.
+        omitted = ["fix"] + ["reshard"] * (site is self.pair.standby or change != "none" or self.traffic.databases > 1)
         # At an active site, a failed allocation can leave a client's transaction incomplete.
         added = ("clock",) + ("allocations",) * 2 * (site is self.pair.standby and change == "none")
         mix, episode = self.mixes[site], SiteEpisode(self.rng, site, roles, self.traffic)
@@ -154,7 +208,10 @@ class Run:
 
         pair, old, new = self.pair, self.pair.active, self.pair.standby
         episodes = {site: self.plan_faults(site, roles, change) for site, roles in self.converge().items()}
-        extras = [pair.cut, pair.cut_some, pair.slow, pair.disconnect] + [pair.fill_memory, pair.repeat_follow] * (change == "none")
+        extras = [pair.cut, pair.cut_some, pair.slow, pair.disconnect]
+        extras += [pair.fill_memory, pair.repeat_follow, pair.inspect] * (change == "none")
+        pair.tool.struck = {node for episode in episodes.values() if any(fault.destroys for fault in episode.faults)
+                            for node in episode.nodes() if node not in episode.free_nodes}
         events = [episode.run for episode in episodes.values() if episode.faults]
         events += self.rng.sample(extras, self.rng.choice([0, 0, 1, 2])) + ([] if change == "none" else [getattr(pair, change)])
         spread = self.rng.choice([0.3, 1.5])
@@ -166,6 +223,7 @@ class Run:
             list(pool.map(run_later, events, delays))
             self.converge()
             pair.active, pair.standby = eventually("the sites settle", pair.settled)
+            self.monitor.excused.discard("two writers")
             self.traffic.expect_progress(pair.active)
         safe = [site for site, mix in self.mixes.items() if "lost" in mix.forbid or not episodes[site].faults]
         history.old, history.lossless = old.nodes, {node for site in safe for node in site.nodes}
@@ -182,7 +240,7 @@ class Run:
                                               for slot, _ in fault.started])
         self.judge(history)
         self.write_baseline()
-        await_equal(cluster_of(pair.active), cluster_of(pair.standby), RECOVERY_SECONDS)
+        self.compare()
 
     def judge(self, history):
         self.tally["writes"] += sum(o.kind == APPEND and o.outcome == OK for o in history.operations)
@@ -197,7 +255,7 @@ class Run:
                                    for name, pairs in sorted(found.items())))
 
     def explain_failure(self):
-        for site in self.mixes:
+        for site in self.monitor.sites:
             for node in site.nodes:
                 with suppress(*UNAVAILABLE):
                     print("--- node %d:" % node, *call(node, "CLUSTER", "SITE", "STATUS", timeout=1).decode().split())
@@ -217,9 +275,13 @@ def main():
             change = run.rng.choice(options.changes)
             print("%.3f episode %d: %s" % (time.monotonic(), number, change), flush=True)
             run.episode(change)
+            run.interlude()
     except Exception:
         run.explain_failure()
         raise
+    finally:
+        run.monitor.stopping = True
+    run.monitor.thread.join()
     for name in ("writes", "standby reads", *["lost", "two_writers"] * options.control):
         if not run.tally[name]:
             raise Failed("the run proves nothing, because it has no %r" % name)
