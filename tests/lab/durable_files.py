@@ -65,6 +65,22 @@ def reloaded():
     expect("after the power cut", NODE.call("GET", "n"), b"2")
 
 
+def reloaded_replica():
+    """DEBUG RELOAD on a replica keeps a write that the replica has confirmed during the save."""
+    boot(OTHER, *PLAIN)
+    boot(NODE, *PLAIN)
+    ok(NODE, "REPLICAOF", OTHER.host, 6379)
+    within(5, "the resync ends", lambda: field(NODE, "replication", "master_link_status") == "up")
+    with disk(NODE, "hang_syncs"):
+        reload = send(NODE, "DEBUG RELOAD")
+        time.sleep(0.3)
+        expect("WAIT", OTHER.pipeline([("SET", "a", 1), ("WAIT", 1, 0)]), [b"OK", 1])
+        OTHER.lab("pause")
+    expect("DEBUG RELOAD", reply(reload, 2), b"OK")
+    expect("the write", NODE.call("GET", "a"), b"1")
+    OTHER.lab("resume")
+
+
 def payload_as_base():
     """Each kind of payload is a base before any rewrite, which hz 1 delays."""
     for by_slot, has_keys in ("yes", False), ("no", False), ("no", True):
@@ -163,4 +179,4 @@ def timestamps():
         expect("the transactions before %s" % stamp[1], ended <= int(NODE.call("GET", "n")) <= begun, True)
 
 
-run_cases(promoted_without_base, reloaded, payload_as_base, failed_sync, moved, interrupted_move, timestamps)
+run_cases(promoted_without_base, reloaded, reloaded_replica, payload_as_base, failed_sync, moved, interrupted_move, timestamps)

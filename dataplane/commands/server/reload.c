@@ -17,6 +17,7 @@
 #include "log.h"
 #include "persistence_worker.h"
 #include "rdb_save.h"
+#include "repl_log.h"
 #include "replication_shared.h"
 #include "reserve.h"
 
@@ -144,14 +145,21 @@ static void on_placed(void *arg, uint64_t log_end)
         reload_advance(r, RELOAD_DONE);
 }
 
-/* In the write barrier. A replica has paused no writes, and after a promotion no resync would bring
- * back those that the file lacks. */
+/* In the write barrier. A replica has paused no writes, so its file may lack some that it has
+ * acknowledged. It keeps its data then, because the stream would continue behind a gap. */
 static bool is_still_wanted(void *arg)
 {
     struct reload *r = arg;
-    if (r->holds || atomic_load_explicit(&r->job.worker->node->follows, memory_order_relaxed))
+    struct node *node = r->job.worker->node;
+    if (r->holds)
         return true;
-    log_warning("DEBUG RELOAD: the file is not loaded, because this replica has become a primary");
+    bool follows = atomic_load_explicit(&node->follows, memory_order_relaxed);
+    const struct rdb_load_info *info = &load_result(r->load)->info;
+    if (follows && (!r->saves || matches_stream(node, info, repl_log_end(node->repl_log))))
+        return true;
+    log_warning("DEBUG RELOAD: the file is not loaded, because this replica %s",
+                follows ? "is no longer at its replication offset" : "has become a primary");
+    r->ok = follows;
     reload_advance(r, RELOAD_DONE);
     return false;
 }
