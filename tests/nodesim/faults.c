@@ -53,10 +53,11 @@ void rollback_allow(const struct server *n)
         loss_allow(LOSES_ANYTHING);
 }
 
+/* After a full resync, the files have the former data until the new base is complete. */
 static void crash_allow(const struct server *n)
 {
     failover_allow();
-    if (!has(always) || n->promised_since_ns == NEVER)
+    if (!has(always) || n->promised_since_ns == NEVER || n->resynced)
         rollback_allow(n);
 }
 

@@ -40,6 +40,7 @@ void on_output(const char *name, const char *line)
     clients_rush(n); /* a log line marks a change of state */
     resync_check(n, line);
     n->resynced |= strstr(line, "Full resync complete") != NULL;
+    n->resynced &= strstr(line, "dataset is the new base") == NULL;
     n->logged_ns = now_ns;
     n->has_loaded |= strstr(line, "DB loaded") != NULL || episode_start_ns == 0;
     n->lost_log |= strstr(line, "Out of memory for the replication log") != NULL;
@@ -111,6 +112,10 @@ static void state_note(void)
 {
     struct client c = {0};
     each_node (n) {
+        if (is_clustered() && reply_is_good(client_call(&c, n->host, "CLUSTER NODES")))
+            for (char *rest = c.reply->str, *line; (line = strsep(&rest, "\n")) != NULL;)
+                if (strstr(line, "fail") != NULL)
+                    note("%s: %s", n->name, line);
         if (has(sync))
             note("%s: %s", n->name, reply_summary(client_call(&c, n->host, "CLUSTER SYNC STATUS")));
     }

@@ -22,7 +22,7 @@ struct server {
     uint64_t promised_since_ns; /* the durability of the plan; NEVER: the operator has lowered it */
     uint64_t logged_ns;         /* its last log line */
     bool files_replaced;        /* by a fault of this episode */
-    bool resynced;              /* in this episode, and has acknowledged no write since */
+    bool resynced;              /* in this episode, and its AOF may still lack the new base */
     bool has_loaded;            /* its files, since it started */
     bool is_arbiter;
     bool was_primary;         /* when the episode began */
