@@ -38,7 +38,7 @@ endforeach
 test('nodesim/repeatable', files('repeatable.sh'), args: nodesim_program, suite: 'nodesim',
   depends: [node_image, lab_library], timeout: 300)
 test('nodesim/mutants', files('mutants.py'), args: meson.project_build_root(), suite: 'nodesim',
-  depends: [node_image, lab_library], timeout: 900)
+  depends: [nodesim_program, node_image, lab_library], timeout: 1800)
 
 # Lab tests on simulated nodes (lab/main.py). Each has a script in tests/lab, and its arguments.
 simulated_labs = {

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """mutants.py BUILD_DIR: builds nodes that release something before the AOF has it. Each must fail a simulated lab test
-that the real node passes."""
+that the real node passes, or one of the default seeds."""
 import json
 import os
 import pathlib
 import shlex
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -15,6 +16,12 @@ IMAGE = "tests/nodesim/node.so"
 
 # The test, the source file, a text in it, and its replacement.
 MUTANTS = (
+    ("seeds", "aof_commit.c", "? &a->synced :", "? &a->written :"),
+    ("seeds", "aof_files.c", "slice_from(text, len)) && fsync(fd) == 0", "slice_from(text, len))"),
+    ("seeds", "nodes_file.c", "else if (fsync(fd) != 0)", "else if (false)"),
+    ("seeds", "cluster_vote.c", "vote->frame, vote->ticket);", "vote->frame, 0);"),
+    ("seeds", "replication_shared.c", "(&shared->replicas[i], offset);", "(&shared->replicas[i], offset / 2);"),
+    ("seeds", "ids.c", "offset <= ids->second_offset", "true"),
     ("durable power_cuts", "aof_commit.c", "? &a->synced :", "? &a->written :"),
     ("durable power_cuts", "aof_sync.c", "sync_end(a, s->point,", "sync_end(a, (struct aof_point){a->fd_size, a->log.offset},"),
     ("durable overlapping_syncs", "aof_syncer.c", "s->point = point;", "s->point = all->ring[all->first].point = point;"),
@@ -38,7 +45,7 @@ def run(command, **options):
 def build(directory, name, text, replacement):
     """The mutated object precedes the libraries, so the linker ignores the original."""
     entry, = (e for e in json.loads((BUILD / "compile_commands.json").read_text())
-              if e["file"].endswith("/" + name) and e["output"].startswith("dataplane/"))
+              if e["file"].endswith("/" + name) and ".a.p/" in e["output"])
     source = (BUILD / entry["file"]).read_text()
     assert text in source, "%s no longer contains %r" % (name, text)
     (directory / name).write_text(source.replace(text, replacement))
@@ -55,9 +62,11 @@ def main():
         with tempfile.TemporaryDirectory() as directory:
             build(pathlib.Path(directory), *mutant)
             os.symlink(BUILD / "tests/nodesim/lab.so", directory + "/lab.so")
-            done = subprocess.run([SITES, *test.split()], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+            program = shutil.copy(BUILD / "tests/nodesim/nodesim", directory)
+            command = [program, "--minutes", "4"] if test == "seeds" else [SITES, *test.split()]
+            done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                                   env={"SLOTWIRE_SEED": "1", **os.environ, "SLOTWIRE_NODESIM": directory})
-        failures = [line for line in done.stdout.splitlines() if line.startswith("cluster.Failed: ")]
+        failures = [line for line in done.stdout.splitlines() if line.startswith(("cluster.Failed: ", "FAILED ("))]
         print("%s: %s\n    %s" % (mutant[0], mutant[2], failures[0] if failures else "SURVIVED"), flush=True)
         survivors += not failures
     sys.exit(survivors)

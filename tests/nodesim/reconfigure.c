@@ -146,8 +146,9 @@ static void promote(struct server *n, uint64_t ns)
     loss_allow(LOSES_RECENT);
     insist(n, "REPLICAOF NO ONE", "OK");
     leader_set(n);
-    if (below(2))
-        lists_append_at(old);
+    if (below(4) > 0) /* both histories grow, so that the old one's offset exists in the new */
+        for (unsigned i = 0; i < 10; i++)
+            lists_append_at(i < 2 ? old : n);
     sleep_ns(ns);
     follow(old, n);
     old->replaced_ns = now_ns;
