@@ -20,12 +20,13 @@ __attribute__((constructor(101))) static void shadow_map(void)
     const int flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE | MAP_FIXED_NOREPLACE;
     int address_bits = 64 - __builtin_clzll((uintptr_t)__builtin_frame_address(0));
     size_t bytes = (1ull << address_bits) / GRANULE;
-    if (mmap(shadow_of(NULL), bytes, PROT_READ | PROT_WRITE, flags, -1, 0) == MAP_FAILED) {
+    void *shadow = mmap(shadow_of(NULL), bytes, PROT_READ | PROT_WRITE, flags, -1, 0);
+    if (shadow == MAP_FAILED) {
         perror("Cannot reserve address space for the simulator's shadow memory");
         _Exit(EXIT_FAILURE);
     }
-    madvise(shadow_of(NULL), bytes, MADV_DONTDUMP);
-    madvise(shadow_of(NULL), bytes, MADV_NOHUGEPAGE);
+    madvise(shadow, bytes, MADV_DONTDUMP);
+    madvise(shadow, bytes, MADV_NOHUGEPAGE);
 }
 
 void shadow_allow(const void *memory, size_t bytes)
