@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include "aof_move.h"
 #include "aof_resume.h"
 #include "aof_rewrite.h"
 #include "barrier_hold.h"
@@ -230,10 +231,16 @@ static void writable_replica_check(const struct run *run)
 
 static void on_configured(void *arg)
 {
+    aof_dir_check(((struct run *)arg)->machine->node.persistence->aof);
     writable_replica_check(arg);
     warn_of_new_lockout(arg);
     resources_check_maxmemory(config_get()->maxmemory_bytes);
     machine_addresses_follow(((struct run *)arg)->machine);
+}
+
+static bool on_will_save(void *arg, const struct config *config)
+{
+    return aof_dir_prepare(((struct run *)arg)->machine->node.persistence->aof, config);
 }
 
 static void on_settled(void *arg)
@@ -487,6 +494,7 @@ static int node_run(const char *config_path, struct config_trace *trace)
                                       .end = {on_save, on_script, on_hold, on_file, on_stays},
                                       .load_file = on_load_file,
                                       .configured = on_configured,
+                                      .will_save = on_will_save,
                                       .settled = on_settled,
                                       .stopping = on_stopping,
                                       .stopped = on_stopped,

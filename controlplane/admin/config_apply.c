@@ -339,9 +339,10 @@ static bool set_take_effect(struct config *next, const struct config *before,
         tls_contexts_publish(&tls);
     config_log_follow(next);
     if (moves && before->appendonly && next->appendonly)
-        log_warning("The append-only file moves to %s only with its next rewrite. Run BGREWRITEAOF "
-                    "before you restart the node in that directory",
-                    next->dir);
+        log_warning(
+            "The append-only file moves to %s only with BGREWRITEAOF or CONFIG REWRITE. Run one "
+            "before you restart the node in that directory",
+            next->dir);
     return true;
 }
 

@@ -141,6 +141,7 @@ struct control *control_new(const struct control_options *options, char err[CONT
     c->server.end =
         (struct control_end){.host = options->end, .arg = options->arg, .mailbox = &c->mailbox};
     c->server.load_file = options->load_file;
+    c->server.will_save = options->will_save;
     c->server.configured = options->configured;
     c->server.settled = options->settled;
     c->server.capture = (struct capture_desk){.ops = options->capture, .arg = options->capture_arg};

@@ -26,6 +26,8 @@ struct repl_host;
 struct replica_seat;
 struct seat_mail;
 
+struct config;
+
 struct control_options {
     const char *config_path; /* of the file that was loaded, absolute; NULL or "": none */
     /* Runs on an lcore for each new local client: lcore_accept_local() of
@@ -39,6 +41,9 @@ struct control_options {
     enum admin_outcome (*load_file)(void *arg, struct admin_request *request);
     /* A CONFIG SET has been published. May be NULL. */
     void (*configured)(void *arg);
+    /* Called on a helper thread before CONFIG REWRITE saves this configuration. Returns false, with
+     * errno, if a start with it would not find the AOF. May be NULL. */
+    bool (*will_save)(void *arg, const struct config *config);
     /* It is in effect everywhere, and its answer has been posted. May be NULL. */
     void (*settled)(void *arg);
     /* Once the end was asked for, on the control thread, with the reason ("SIGTERM", "SHUTDOWN"):

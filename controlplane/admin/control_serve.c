@@ -1,4 +1,5 @@
 #include "control_serve.h"
+#include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,7 +27,7 @@ struct rewrite {
     struct mail mail; /* first */
     pthread_t thread;
     struct mailbox *control;
-    const char *path;
+    const struct control_server *server; /* the helper reads only fields that never change */
     struct config *config; /* a copy: the helper is no RCU reader */
     char *users_text;      /* ACL SAVE */
     struct users_file users; /* ACL LOAD */
@@ -47,12 +48,18 @@ static void rewrite_free(struct rewrite *rewrite)
 static void rewrite_work(struct rewrite *rewrite)
 {
     struct admin_request *request = rewrite->request;
+    const struct control_server *server = rewrite->server;
     if (request->kind == ADMIN_USERS_LOAD)
         users_load(request, rewrite->config, &rewrite->users);
     else if (request->kind == ADMIN_USERS_SAVE)
         users_save(request, rewrite->config, rewrite->users_text);
+    else if (server->config_path[0] != '\0' && server->will_save &&
+             !server->will_save(server->end.arg, rewrite->config))
+        snprintf(request->error, sizeof(request->error),
+                 "ERR Rewriting config file: cannot prepare the new dir for the AOF: %s",
+                 strerror(errno));
     else
-        (void)config_rewrite(rewrite->config, rewrite->path, request->error);
+        (void)config_rewrite(rewrite->config, server->config_path, request->error);
 }
 
 static void *rewrite_main(void *arg)
@@ -113,7 +120,7 @@ static void rewrite_start(struct control_server *server, struct admin_request *r
     struct rewrite *rewrite = must_calloc(1, sizeof(*rewrite));
     rewrite->mail.run = rewrite_done;
     rewrite->control = control_mailbox(server->control);
-    rewrite->path = server->config_path;
+    rewrite->server = server;
     rewrite->config = config_copy(config_get());
     rewrite_take_users(rewrite->config);
     rewrite->users_text = users_print(users_get());

@@ -9,6 +9,7 @@
 #include "capture_serve.h"
 #include "control_end.h"
 
+struct config;
 struct control;
 struct cluster_shell;
 struct links;
@@ -28,6 +29,8 @@ struct control_server {
     enum admin_outcome (*load_file)(void *arg, struct admin_request *request);
     void (*configured)(void *arg); /* control_options; with end.arg */
     void (*settled)(void *arg);    /* the same */
+    /* As in control_options, with end.arg. */
+    bool (*will_save)(void *arg, const struct config *config);
     unsigned peer_lcore_next;        /* the next DEBUG PEER's */
     char *config_path;               /* "": no file */
     bool ending;                     /* requests are dropped: there is nobody to answer */

@@ -215,13 +215,6 @@ static void thread_rest(struct aof *a, uint64_t some)
         rest(SYNCING_REST_US);
 }
 
-static void dir_follow(struct aof *a)
-{
-    if (atomic_load_explicit(&a->dir_saved, memory_order_relaxed) &&
-        atomic_exchange_explicit(&a->dir_saved, false, memory_order_relaxed) && aof_is_elsewhere(a))
-        atomic_store_explicit(&a->scheduled, true, memory_order_relaxed);
-}
-
 static void *thread_main(void *arg)
 {
     struct aof *a = arg;
@@ -233,7 +226,7 @@ static void *thread_main(void *arg)
         uint64_t some = aof_copy(a, stop ? UINT64_MAX : ROUND_BYTES);
         aof_sync_run(a);
         aof_anchor_write(a);
-        dir_follow(a);
+        aof_dir_follow(a);
         if (!stop)
             thread_rest(a, some);
     }
@@ -335,6 +328,7 @@ struct aof *aof_new(void)
     }
     a->fd = a->folder_fd = a->lock_fd = -1;
     pthread_mutex_init(&a->listeners.lock, NULL);
+    pthread_mutex_init(&a->path_lock, NULL);
     outbuf_init(&a->tail);
     atomic_init(&a->cut_at, UINT64_MAX);
     atomic_init(&a->position_fd, -1);
@@ -357,6 +351,7 @@ void aof_free(struct aof *a)
     aof_files_close(a);
     aof_notes_free(a);
     mailbox_fini(&a->orders);
+    pthread_mutex_destroy(&a->path_lock);
     pthread_mutex_destroy(&a->listeners.lock);
     free(a);
 }

@@ -79,6 +79,7 @@ struct aof {
     bool started;
     /* The control thread's, then the thread's. */
     char path[PATH_MAX];     /* of the directory that was opened last; absolute */
+    pthread_mutex_t path_lock; /* for writing it, and for aof_dir_prepare() */
     struct aof *destination; /* aof_move.h; NULL: the running rewrite is no move */
     int folder_fd; /* -1: not open */
     int lock_fd;   /* the same; keeps other nodes away */
@@ -135,7 +136,8 @@ struct aof {
     _Atomic(uint64_t) whole;   /* aof_history() of the base; UINT64_MAX: none yet; the same */
     _Atomic(bool) rewriting;   /* w: the first lcore, then the thread */
     _Atomic(bool) scheduled;   /* w: any */
-    _Atomic(bool) dir_saved;   /* aof_dir_saved(); w: any lcore, then the thread */
+    _Atomic(bool) dir_unchecked; /* aof_dir_check(); w: any, then the thread */
+    _Atomic(bool) may_move; /* BGREWRITEAOF, before `scheduled`; w: any, then the base's writer */
     _Atomic(bool) rewrite_failed;
     _Atomic(uint64_t) rewrites, failures; /* all that ended; the last that failed in a row */
     _Atomic(uint64_t) began_us;           /* the last rewrite */

@@ -570,8 +570,8 @@ static bool directory_open(struct aof *a, const char *path, bool creates,
                  strerror(errno));
         return false;
     }
-    if (!realpath(path, a->path))
-        a->path[0] = '\0';
+    char real[PATH_MAX];
+    aof_path_set(a, realpath(path, real) ? real : "");
     snprintf(error, AOF_ERROR_SIZE,
              "the directory %.128s is in use by another node: set another dir or appenddirname",
              path);
@@ -610,7 +610,8 @@ static bool manifest_open(struct aof *a, enum aof_purpose purpose, char error[AO
     strcpy(path, again ? a->path : a->folder);
     if (!directory_open(a, path, !again, error))
         return false;
-    if (purpose == AOF_TO_LOAD && aof_moved_to(a, path))
+    if (purpose != AOF_TO_DETACH && aof_moved_to(a, path) &&
+        (purpose == AOF_TO_LOAD || access(path, F_OK) == 0))
         return moves_follow(a, path, error);
     return manifest_read(a, error) || (error[0] == '\0' && files_begin(a, purpose, error));
 }

@@ -8,6 +8,7 @@
 #include "aof_files.h"
 #include "aof_repair.h"
 #include "aof_thread.h"
+#include "dir_sync.h"
 #include "file_write.h"
 #include "log.h"
 
@@ -15,7 +16,7 @@
 /* Replies wait for at most this much copying. */
 #define STEP_BYTES ((uint64_t)4 << 20)
 
-/* ---- the reference in the old directory ---- */
+/* ---- references ---- */
 
 static const char *name_with(const struct aof *a, const char *suffix, char name[NAME_SIZE])
 {
@@ -46,31 +47,91 @@ void aof_moved_forget(const struct aof *a)
     (void)unlinkat(a->folder_fd, name_with(a, "moved", name), 0);
 }
 
+/* Replaces the reference atomically and durably. Returns false, with errno, on failure. */
+static bool reference_write(const struct aof *a, const char *path)
+{
+    char name[NAME_SIZE], temporary[NAME_SIZE];
+    int fd = openat(a->folder_fd, name_with(a, "moved.tmp", temporary),
+                    O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
+    if (fd < 0)
+        return false;
+    bool good = file_write_all(fd, slice_str(path)) && file_write_all(fd, slice_str("\n")) &&
+                fsync(fd) == 0;
+    close(fd);
+    return good &&
+           renameat(a->folder_fd, temporary, a->folder_fd, name_with(a, "moved", name)) == 0 &&
+           aof_directory_sync(a);
+}
+
 /* Replaces the old files with a reference to the new ones. */
 static void origin_retire(const struct aof *a, const char *path)
 {
     char name[NAME_SIZE];
-    int fd = openat(a->folder_fd, name_with(a, "moved", name),
-                    O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
-    bool good = fd >= 0 && file_write_all(fd, slice_str(path)) &&
-                file_write_all(fd, slice_str("\n")) && fsync(fd) == 0 && aof_directory_sync(a) &&
+    bool good = reference_write(a, path) &&
                 unlinkat(a->folder_fd, name_with(a, "manifest", name), 0) == 0 &&
                 aof_directory_sync(a);
     if (!good && errno != ENOENT)
         log_warning("Cannot record the move of the append-only file in %s: %s. Run CONFIG REWRITE, "
                     "because the node cannot start from that directory any more",
                     a->path, strerror(errno));
-    if (fd >= 0)
-        close(fd);
     /* Also after a failure: a start must not load outdated files. */
     for (size_t i = 0; i < a->manifest.count; i++)
         aof_file_remove(a, a->manifest.files[i].name);
     (void)aof_directory_sync(a);
 }
 
-/* ---- the new directory ---- */
+/* ---- when to move ---- */
 
-bool aof_is_elsewhere(const struct aof *a)
+void aof_path_set(struct aof *a, const char *path)
+{
+    pthread_mutex_lock(&a->path_lock);
+    snprintf(a->path, sizeof(a->path), "%s", path);
+    pthread_mutex_unlock(&a->path_lock);
+}
+
+bool aof_dir_prepare(struct aof *a, const struct config *config)
+{
+    char folder[PATH_MAX], path[PATH_MAX], name[NAME_SIZE];
+    struct aof to = {.folder_fd = -1};
+    if (!aof_is_on(a) || !atomic_load_explicit(&a->opened, memory_order_acquire))
+        return true;
+    aof_names_set(&to, config);
+    snprintf(folder, sizeof(folder), "%s/%s", config->dir, to.folder);
+    if (access(folder, F_OK) == 0 || (mkdir(folder, 0755) == 0 && dir_sync_of(folder)))
+        to.folder_fd = dir_open(AT_FDCWD, folder);
+    if (to.folder_fd < 0)
+        return false;
+    pthread_mutex_lock(&a->path_lock);
+    memcpy(path, a->path, sizeof(path));
+    pthread_mutex_unlock(&a->path_lock);
+    bool good = faccessat(to.folder_fd, name_with(&to, "manifest", name), F_OK, 0) == 0 ||
+                reference_write(&to, path);
+    close(to.folder_fd);
+    if (good)
+        aof_dir_check(a);
+    return good;
+}
+
+void aof_dir_check(struct aof *a)
+{
+    atomic_store_explicit(&a->dir_unchecked, true, memory_order_release);
+}
+
+static bool dir_has_reference(const struct aof *a)
+{
+    char path[2 * NAME_SIZE];
+    snprintf(path, sizeof(path), "%s/%s.moved", a->folder, a->name);
+    return access(path, F_OK) == 0;
+}
+
+static bool is_deleted(const struct aof *a)
+{
+    struct stat used;
+    return fstat(a->folder_fd, &used) == 0 && used.st_nlink == 0;
+}
+
+/* Returns true if the open directory is not appenddirname in the current dir. */
+static bool is_elsewhere(const struct aof *a)
 {
     struct stat wanted, used;
     return fstat(a->folder_fd, &used) == 0 &&
@@ -78,9 +139,22 @@ bool aof_is_elsewhere(const struct aof *a)
             wanted.st_ino != used.st_ino);
 }
 
+/* A running rewrite may be a move to the previous dir, so the check waits for its end. */
+void aof_dir_follow(struct aof *a)
+{
+    if (atomic_load_explicit(&a->dir_unchecked, memory_order_relaxed) &&
+        !atomic_load_explicit(&a->rewriting, memory_order_relaxed) &&
+        atomic_exchange_explicit(&a->dir_unchecked, false, memory_order_acquire) &&
+        is_elsewhere(a) && dir_has_reference(a))
+        atomic_store_explicit(&a->scheduled, true, memory_order_relaxed);
+}
+
+/* ---- the new directory ---- */
+
 int aof_base_place(struct aof *a, char name[AOF_NAME_SIZE], char error[AOF_ERROR_SIZE])
 {
-    if (!aof_is_elsewhere(a)) {
+    bool requested = atomic_exchange_explicit(&a->may_move, false, memory_order_relaxed);
+    if (!is_elsewhere(a) || !(requested || dir_has_reference(a) || is_deleted(a))) {
         aof_base_name(a, name);
         return a->folder_fd;
     }
@@ -94,6 +168,10 @@ int aof_base_place(struct aof *a, char name[AOF_NAME_SIZE], char error[AOF_ERROR
     if (!aof_files_open(to, AOF_TO_DETACH, error) ||
         !(aof_is_empty(to, 0) || aof_files_keep(to, error)))
         return -1;
+    if (!reference_write(to, a->path)) {
+        snprintf(error, AOF_ERROR_SIZE, "cannot write to %.256s: %s", to->path, strerror(errno));
+        return -1;
+    }
     uint64_t seq = atomic_load_explicit(&a->base_seq, memory_order_relaxed);
     if (seq > atomic_load_explicit(&to->base_seq, memory_order_relaxed))
         atomic_store_explicit(&to->base_seq, seq, memory_order_relaxed);
@@ -160,7 +238,7 @@ static void destination_adopt(struct aof *a, struct aof *to)
     a->lock_fd = to->lock_fd;
     a->manifest = to->manifest;
     a->allocated_size = a->fd_size;
-    memcpy(a->path, to->path, sizeof(a->path));
+    aof_path_set(a, to->path);
     to->fd = to->folder_fd = to->lock_fd = -1;
     to->manifest = (struct aof_manifest){0};
     aof_moved_forget(a);

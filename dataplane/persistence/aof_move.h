@@ -1,18 +1,26 @@
-/* Moves the AOF at the first rewrite after CONFIG SET dir, or after its directory was deleted. The
- * base is written to the new directory, while the old files stay complete. The last incremental
- * file is then copied, and the new manifest takes over.
+/* Moves the AOF by a rewrite, after CONFIG SET dir or after its directory was deleted. The base is
+ * written to the new directory, while the old files stay complete. The last incremental file is
+ * then copied, and the new manifest takes over.
  *
- * The configuration file may still name the old dir. The old directory therefore gets the file
- * <appendfilename>.moved, whose one line is the absolute path of the new one. It counts only in a
- * directory without a manifest.
+ * The configuration file may name either dir. The directory that lacks the files therefore has a
+ * reference: <appendfilename>.moved, whose one line is the absolute path of the other. It counts
+ * only in a directory without a manifest. An automatic rewrite moves the files only to a directory
+ * that has a reference, because a change of dir may be temporary.
  *
  * aof.destination belongs to the thread that writes the base, and from aof_base_done() on to the
  * AOF thread. All functions may block. */
 #pragma once
 #include "aof.h"
 
-/* Returns true if the open directory is not appenddirname in the current dir. */
-bool aof_is_elsewhere(const struct aof *a);
+/* Before CONFIG REWRITE, on any thread: makes dir refer to the AOF if that is elsewhere, and
+ * schedules the move. Returns false, with errno, on failure. */
+bool aof_dir_prepare(struct aof *a, const struct config *config);
+/* After CONFIG SET, on any thread, without blocking: requests aof_dir_follow(). */
+void aof_dir_check(struct aof *a);
+/* The AOF thread: schedules a move if that was requested and dir has a reference. */
+void aof_dir_follow(struct aof *a);
+void aof_path_set(struct aof *a, const char *path);
+
 /* Returns the directory for the next base, which stays open, and sets the name of that base. For a
  * move, it also sets aof.destination. Returns -1, with the reason in error, on failure. */
 int aof_base_place(struct aof *a, char name[AOF_NAME_SIZE], char error[AOF_ERROR_SIZE]);

@@ -150,7 +150,7 @@ static struct aof_switch_input look(const struct worker *w, const struct aof *a)
         .rewriting = rewriting,
         .hindered = snapshot_runs(w->node) || rdb_last_save_runs(w->node) ||
                     atomic_load_explicit(&a->offered, memory_order_relaxed) != 0,
-        .requested = atomic_load_explicit(&a->scheduled, memory_order_relaxed),
+        .requested = atomic_load_explicit(&a->scheduled, memory_order_acquire),
         .whole = aof_is_whole(w->node),
         .grown = has_grown(w, a),
         .failed = has_rewrite_failed(a)};
@@ -168,15 +168,9 @@ bool aof_is_rewritten(const struct worker *w, bool *waits)
 void aof_rewrite_request(const struct worker *w)
 {
     struct aof *a = w->node->persistence->aof;
+    atomic_store_explicit(&a->may_move, true, memory_order_relaxed);
     atomic_store_explicit(w->config->appendonly ? &a->scheduled : &a->detached.requested, true,
-                          memory_order_relaxed);
-}
-
-void aof_dir_saved(const struct node *node)
-{
-    struct aof *a = node->persistence->aof;
-    atomic_store_explicit(&a->dir_saved, true, memory_order_relaxed);
-    mailbox_wake(&a->orders);
+                          memory_order_release);
 }
 
 void aof_spoil(const struct node *node)

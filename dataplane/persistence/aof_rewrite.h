@@ -12,8 +12,6 @@ void aof_cron(struct worker *w);
 bool aof_is_rewritten(const struct worker *w, bool *waits);
 /* Any lcore: asks for a new base. With appendonly no, it is a detached one (aof_detached.h). */
 void aof_rewrite_request(const struct worker *w);
-/* Any lcore, for CONFIG REWRITE: schedules a rewrite if the AOF is still in a previous dir. */
-void aof_dir_saved(const struct node *node);
 /* Any lcore of a replica: the data has changes that the log lacks, such as half a transaction. The
  * files stay as they are, because a full resync usually follows. */
 void aof_spoil(const struct node *node);

@@ -141,13 +141,29 @@ def moved():
     expect("in the new directory", NODE.call("GET", "n"), value)
 
 
+def brief_change():
+    """An automatic rewrite moves nothing, and the files return with dir."""
+    boot(NODE, *ALWAYS)
+    NODE.file("b").mkdir()
+    ok(NODE, "CONFIG", "SET", "dir", "/b")
+    rewrite("CONFIG SET auto-aof-rewrite-min-size 100")
+    ok(NODE, "CONFIG", "SET", "auto-aof-rewrite-percentage", 0)
+    expect("the other directory", list(NODE.file("b").iterdir()), [])
+    time.sleep(1)
+    rewrite()
+    value = rewrite("CONFIG SET dir /")
+    shutil.rmtree(NODE.file("b"))
+    restart("power_cut")
+    expect("after the return", NODE.call("GET", "n"), value)
+
+
 def interrupted_move():
     """Cuts the power at each step of a move."""
     outcomes = set()
     for writes in range(0, 60, 2):
         boot(NODE, *ALWAYS, "hz 500")
         NODE.file("new").mkdir()
-        NODE.pipeline([("SET", "n", 0), ("CONFIG", "SET", "dir", "/new"), ("BGREWRITEAOF",)])
+        NODE.pipeline([("SET", "n", 0), ("CONFIG", "SET", "dir", "/new"), ("BGREWRITEAOF",) if writes % 4 else ("CONFIG", "REWRITE")])
         for _ in range(writes):
             NODE.call("INCR", "n")
         time.sleep(writes % 8 / 2000)
@@ -179,4 +195,4 @@ def timestamps():
         expect("the transactions before %s" % stamp[1], ended <= int(NODE.call("GET", "n")) <= begun, True)
 
 
-run_cases(promoted_without_base, reloaded, reloaded_replica, payload_as_base, failed_sync, moved, interrupted_move, timestamps)
+run_cases(promoted_without_base, reloaded, reloaded_replica, payload_as_base, failed_sync, moved, brief_change, interrupted_move, timestamps)

@@ -1,7 +1,6 @@
 /* CONFIG: reading happens here, changing on the control thread. */
 #include <stdlib.h>
 #include "admin_ask.h"
-#include "aof_rewrite.h"
 #include "call_glob.h"
 #include "check.h"
 #include "config.h"
@@ -78,7 +77,6 @@ void cmd_config_set(struct call *c)
 
 void cmd_config_rewrite(struct call *c)
 {
-    aof_dir_saved(c->worker->node);
     admin_ask(c, ADMIN_CONFIG_REWRITE, NULL, 0);
 }
 
