@@ -20,8 +20,8 @@ struct nodes_file {
     int current_fd;      /* holds the lock of the file itself; -1: there is none yet */
     char path[PATH_MAX]; /* as it was given, for messages */
     char name[NAME_MAX + 1], tmp_name[NAME_MAX + 1], lock_name[NAME_MAX + 1];
-    struct nodes_file *copy; /* in the working directory, if that has changed; NULL: none */
-    struct stat copy_folder; /* of the last attempt to open it */
+    struct nodes_file *copy; /* in the next working directory; NULL: there was none */
+    struct stat refused;     /* the last directory that could not get a copy */
 };
 
 static bool fail(const struct nodes_file *f, char *err, const char *what)
@@ -258,36 +258,82 @@ static bool is_same(const struct stat *a, const struct stat *b)
 /* A start from an outdated copy could vote twice in an epoch, so the copy is deleted. */
 static void copy_delete(const struct nodes_file *copy)
 {
-    if (copy && unlinkat(copy->folder_fd, copy->name, 0) == 0)
+    if (unlinkat(copy->folder_fd, copy->name, 0) == 0)
         (void)dir_sync(copy->folder_fd);
 }
 
-static void copy_replace(struct nodes_file *f, struct slice text)
+static void copy_warn(const char *why)
 {
-    char folder[PATH_MAX], err[NODES_FILE_ERROR_SIZE] = "";
-    struct nodes_file names;
-    struct stat now, first;
-    if (!split_path(&names, f->path, folder) || stat(folder, &now) != 0 ||
-        fstat(f->folder_fd, &first) != 0)
-        return;
-    if (!is_same(&now, &f->copy_folder)) {
-        copy_delete(f->copy);
-        nodes_file_close(f->copy);
-        f->copy = is_same(&now, &first) ? NULL : nodes_file_open(f->path, err);
-        f->copy_folder = now;
+    log_warning(
+        "Cannot copy cluster-config-file to the new dir, so the node cannot restart there: %s",
+        why);
+}
+
+/* Returns the first word of the line with the flag "myself", or an empty slice. */
+static struct slice own_id(struct slice text)
+{
+    const uint8_t *flag = text.len > 0 ? memmem(text.data, text.len, " myself", 7) : NULL;
+    const uint8_t *start = flag, *end = flag;
+    for (; flag && start > text.data && start[-1] != '\n'; start--)
+        if (*start == ' ')
+            end = start;
+    return slice_from(start, (size_t)(end - start));
+}
+
+/* Returns NULL, with the reason in err, if the file cannot be opened or is another node's. */
+static struct nodes_file *copy_open(const char *path, struct slice text, char *err)
+{
+    char *found = NULL;
+    size_t len = 0;
+    struct nodes_file *present = nodes_file_look(path, err);
+    bool ours = present && nodes_file_read(present, &found, &len, err);
+    if (ours && len > 0 && !slice_equal(own_id(slice_from(found, len)), own_id(text))) {
+        snprintf(err, NODES_FILE_ERROR_SIZE, "%.300s belongs to another node", path);
+        ours = false;
     }
-    if (f->copy && !replace(f->copy, text, err))
-        copy_delete(f->copy);
-    if (err[0] != '\0')
-        log_warning("Cannot copy cluster-config-file to the new dir: %s. The node can restart "
-                    "only in its original dir",
-                    err);
+    free(found);
+    nodes_file_close(present);
+    return ours ? nodes_file_open(path, err) : NULL;
+}
+
+/* The copies form a stack, because the data may be in any directory that the node has passed. A
+ * return to one of them removes the later ones. */
+static void copies_follow(struct nodes_file *f, struct slice text)
+{
+    enum { COPIES_MAX = 8 };
+    char folder[PATH_MAX], err[NODES_FILE_ERROR_SIZE] = "dir has changed too often";
+    struct nodes_file names, *last = f;
+    struct stat now, known;
+    unsigned count = 0;
+    if (!split_path(&names, f->path, folder) || stat(folder, &now) != 0)
+        return;
+    for (struct nodes_file *at = f; at; last = at, at = at->copy, count++) {
+        if (fstat(at->folder_fd, &known) != 0 || !is_same(&now, &known))
+            continue;
+        for (const struct nodes_file *later = at->copy; later; later = later->copy)
+            copy_delete(later);
+        nodes_file_close(at->copy);
+        at->copy = NULL;
+        return;
+    }
+    if (count <= COPIES_MAX && (last->copy = copy_open(f->path, text, err)))
+        return;
+    if (!is_same(&now, &f->refused))
+        copy_warn(err);
+    f->refused = now;
 }
 
 bool nodes_file_replace(struct nodes_file *f, struct slice text, char err[NODES_FILE_ERROR_SIZE])
 {
     if (!replace(f, text, err))
         return false;
-    copy_replace(f, text);
+    copies_follow(f, text);
+    for (struct nodes_file *copy = f->copy; copy; copy = copy->copy) {
+        char why[NODES_FILE_ERROR_SIZE];
+        if (!replace(copy, text, why)) {
+            copy_warn(why);
+            copy_delete(copy);
+        }
+    }
     return true;
 }

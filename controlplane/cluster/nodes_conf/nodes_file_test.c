@@ -181,8 +181,19 @@ static void test_moves_with_its_folder_not_with_ours(void **state)
     nodes_file_close(copy);
     assert_int_equal(chdir(".."), 0);
     assert_true(nodes_file_replace(f, old, err));
+    assert_int_not_equal(access("new/nodes.conf", F_OK), 0);
+    const struct slice foreign = slice_str("b2 :0@0 myself,master\n");
+    test_file_write("new/nodes.conf", (const char *)foreign.data, foreign.len);
+    assert_int_equal(chdir("new"), 0);
+    assert_true(nodes_file_replace(f, slice_str("a1 :0@0 myself,master\n"), err));
+    assert_int_equal(chdir(".."), 0);
+    assert_true(nodes_file_replace(f, old, err));
+    copy = nodes_file_look("new/nodes.conf", err);
+    assert_true(holds(copy, foreign));
+    nodes_file_close(copy);
+    assert_int_equal(unlink("new/nodes.conf"), 0);
     assert_int_equal(unlink("new/nodes.conf.lock"), 0);
-    assert_int_equal(rmdir("new"), 0); /* the outdated copy is gone */
+    assert_int_equal(rmdir("new"), 0);
     assert_int_equal(chdir(before), 0);
     nodes_file_close(f);
     f = open_file();
