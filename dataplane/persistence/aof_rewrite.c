@@ -15,6 +15,7 @@
 #include "repl_log.h"
 #include "session.h"
 #include "snapshot.h"
+#include "visit.h"
 
 /* One rewrite; freed when its writer has ended. */
 struct rewrite {
@@ -256,6 +257,22 @@ static uint8_t gap_limit(const struct node *node)
     if (!aof_has_gap(node) || atomic_load_explicit(&node->follows, memory_order_relaxed))
         return 0;
     return aof_fails(node) || repl_log_was_lost(node->repl_log) ? WRITES_UNWRITTEN : WRITES_STALLED;
+}
+
+static void gap_limit_add(struct worker *w)
+{
+    w->write_limits |= gap_limit(w->node);
+}
+
+static void on_limited(struct worker *w, void *arg)
+{
+}
+
+void aof_gap_announce(struct worker *w)
+{
+    gap_limit_add(w);
+    if (gap_limit(w->node) != 0)
+        workers_visit(w, gap_limit_add, on_limited, NULL);
 }
 
 void aof_cron(struct worker *w)

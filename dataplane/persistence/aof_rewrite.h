@@ -18,6 +18,9 @@ void aof_spoil(const struct node *node);
 /* In the write barrier of a promotion: rewrites the AOF if no full resync has followed aof_spoil().
  * Until then, the AOF is not whole. */
 void aof_promote(const struct node *node);
+/* After a promotion or aof_break(): stops writes on all lcores before their next tick, if the AOF
+ * has a gap. A write that ran would make the reads of its slot wait for the new base. */
+void aof_gap_announce(struct worker *w);
 /* Any thread: the files have the data set, but for what waits. */
 bool aof_is_whole(const struct node *node);
 /* Any thread: they cannot be written, or the rewrite that was to give them the data set failed. It

@@ -50,7 +50,7 @@ def promoted_without_base():
             time.sleep(0.3)
             held["a later SET"] = send(NODE, "SET b 1")
             all_held(held)
-            expect("a read", NODE.call("GET", "old"), b"1")
+            expect("a read", NODE.call("MGET", "old", "a"), [b"1", None])
         expect("the replies", [reply(client, 2) for client in held.values()], [b"OK"] * 2)
         restart("power_cut" if mode is ALWAYS else "kill")
         expect("after the crash", NODE.call("MGET", "old", "a", "b"), [b"1"] * 3)

@@ -9,6 +9,7 @@
 #include "admit.h"
 #include "aof_commit.h"
 #include "aof_resume.h"
+#include "aof_rewrite.h"
 #include "blocking.h"
 #include "check.h"
 #include "cluster_view.h"
@@ -137,6 +138,7 @@ static void on_placed(void *arg, uint64_t log_end)
         atomic_store_explicit(&aof->scheduled, true, memory_order_relaxed);
     if (!r->saves || !r->holds)
         aof_break(node);
+    aof_gap_announce(r->job.worker);
     r->ok = true;
     if (atomic_load_explicit(&node->follows, memory_order_relaxed) &&
         !matches_stream(node, &load_result(r->load)->info, log_end))

@@ -38,6 +38,7 @@ static void change(void *arg, uint64_t log_end)
         repl_log_switch(node->repl_log, logs);
     if (promoted) {
         aof_promote(node);
+        aof_gap_announce(c->worker);
         upcalls.promoted(c->worker);
     }
     mail_post(node->control, &news->mail);
