@@ -178,7 +178,7 @@ static void on_gone(struct mail *mail, void *control)
 static void fail_at(struct boot_aof *b, const struct aof_file *file, const char *why,
                     const char *remedy)
 {
-    char text[sizeof(b->link.why) + 256];
+    char text[sizeof(b->link.why) + 320];
     snprintf(text, sizeof(text), "%s, after offset %llu. %s", why,
              (unsigned long long)(b->from + b->link.applied), remedy);
     fail(b, file->name, text);
@@ -247,7 +247,7 @@ static bool file_finish(struct boot_aof *b, const struct aof_file *file)
         fail_at(b, file, b->link.why,
                 "If the file is damaged, restore a backup, or run redis-check-aof --fix on a copy, "
                 "which discards all later writes. Otherwise run BGREWRITEAOF on the server that "
-                "wrote it");
+                "wrote it, with aof-use-rdb-preamble yes");
     else
         return b->from + b->link.applied == b->size || cut_off(b, file);
     return false;
