@@ -27,8 +27,10 @@ void features_print(struct text *to, uint64_t features)
 
 static uint64_t features_draw(struct rng *rng, const struct plan_request *request)
 {
-    uint64_t topology = PICK(rng, F_single, F_replicated, F_replicated, F_replicated, F_replicated,
-                             F_cluster, F_cluster, F_site, F_site, F_site);
+    /* In turn, so that any few consecutive seeds have them all. */
+    static const enum feature turns[] = {F_single,  F_replicated, F_site, F_replicated,
+                                         F_cluster, F_replicated, F_site, F_replicated};
+    uint64_t topology = turns[seed % count_of(turns)];
     uint64_t features = (rng_next(rng) & (BIT(FEATURE_COUNT) - 1) & ~TOPOLOGIES) | request->with;
     uint64_t common = BIT(F_stalls) | BIT(F_ttls) | BIT(F_scripts) | BIT(F_aof);
     common |= BIT(F_kill) | BIT(F_power) | BIT(F_restart) | BIT(F_promotion) | BIT(F_reconfigure);
