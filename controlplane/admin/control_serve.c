@@ -57,7 +57,8 @@ static void rewrite_work(struct rewrite *rewrite)
              !server->will_save(server->end.arg, rewrite->config))
         snprintf(request->error, sizeof(request->error),
                  "ERR Rewriting config file: cannot prepare the new dir for the AOF: %s",
-                 strerror(errno));
+                 errno == EEXIST ? "it has another AOF. Run BGREWRITEAOF to replace that"
+                                 : strerror(errno));
     else
         (void)config_rewrite(rewrite->config, server->config_path, request->error);
 }

@@ -581,7 +581,6 @@ static bool directory_open(struct aof *a, const char *path, bool creates,
 /* Opens the directory to which rewrites have moved the AOF, and reads its manifest. */
 static bool moves_follow(struct aof *a, char path[PATH_MAX], char error[AOF_ERROR_SIZE])
 {
-    enum { MOVES_MAX = 64 };
     char why[AOF_ERROR_SIZE];
     bool opened;
     unsigned moves = 0;
@@ -589,11 +588,12 @@ static bool moves_follow(struct aof *a, char path[PATH_MAX], char error[AOF_ERRO
         (void)aof_directory_sync(a); /* a killed node may have just deleted the manifest */
         aof_files_close(a);
         opened = directory_open(a, path, false, why);
-    } while (opened && ++moves < MOVES_MAX && aof_moved_to(a, path));
+    } while (opened && ++moves < AOF_MOVES_MAX && aof_moved_to(a, path));
     if (opened && manifest_read(a, why)) {
-        log_warning("The append-only file is in %s since a CONFIG SET dir. The next rewrite moves "
-                    "it back to dir",
+        log_warning("The append-only file is in %s since a CONFIG SET dir. Keep that directory "
+                    "until a rewrite has moved it to dir",
                     path);
+        aof_dir_check(a);
         return true;
     }
     snprintf(error, AOF_ERROR_SIZE,
@@ -607,11 +607,13 @@ static bool manifest_open(struct aof *a, enum aof_purpose purpose, char error[AO
     char path[PATH_MAX];
     /* DEBUG LOADAOF loads the files that were in use, even if dir has changed. */
     bool again = purpose == AOF_TO_LOAD && a->path[0] != '\0' && access(a->path, F_OK) == 0;
+    /* At run time, a reference to files that this process has not used may be another node's. */
+    bool follows =
+        purpose == AOF_TO_LOAD || (purpose == AOF_TO_ENABLE && aof_leads_to(a, a->folder, a->path));
     strcpy(path, again ? a->path : a->folder);
     if (!directory_open(a, path, !again, error))
         return false;
-    if (purpose != AOF_TO_DETACH && aof_moved_to(a, path) &&
-        (purpose == AOF_TO_LOAD || access(path, F_OK) == 0))
+    if (follows && aof_moved_to(a, path))
         return moves_follow(a, path, error);
     return manifest_read(a, error) || (error[0] == '\0' && files_begin(a, purpose, error));
 }

@@ -24,12 +24,10 @@ static const char *name_with(const struct aof *a, const char *suffix, char name[
     return name;
 }
 
-bool aof_moved_to(const struct aof *a, char path[PATH_MAX])
+/* Returns false if the file does not exist. The path is empty after any other error. */
+static bool reference_read(int folder_fd, const char *name, char path[PATH_MAX])
 {
-    char name[NAME_SIZE];
-    if (faccessat(a->folder_fd, name_with(a, "manifest", name), F_OK, 0) == 0)
-        return false;
-    int fd = openat(a->folder_fd, name_with(a, "moved", name), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    int fd = openat(folder_fd, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT)
         return false;
     ssize_t len = fd < 0 ? 0 : read(fd, path, PATH_MAX - 1);
@@ -39,6 +37,30 @@ bool aof_moved_to(const struct aof *a, char path[PATH_MAX])
     if (fd >= 0)
         close(fd);
     return true;
+}
+
+bool aof_moved_to(const struct aof *a, char path[PATH_MAX])
+{
+    char name[NAME_SIZE];
+    return faccessat(a->folder_fd, name_with(a, "manifest", name), F_OK, 0) != 0 &&
+           reference_read(a->folder_fd, name_with(a, "moved", name), path);
+}
+
+bool aof_leads_to(const struct aof *a, const char *from, const char *to)
+{
+    char path[PATH_MAX], name[PATH_MAX + NAME_SIZE];
+    struct stat goal, at;
+    if (to[0] == '\0' || stat(to, &goal) != 0)
+        return false;
+    for (unsigned moves = 0; moves < AOF_MOVES_MAX && stat(from, &at) == 0; moves++) {
+        if (at.st_dev == goal.st_dev && at.st_ino == goal.st_ino)
+            return true;
+        snprintf(name, sizeof(name), "%s/%s.moved", from, a->name);
+        if (!reference_read(AT_FDCWD, name, path))
+            break;
+        from = path;
+    }
+    return false;
 }
 
 void aof_moved_forget(const struct aof *a)
@@ -89,26 +111,38 @@ void aof_path_set(struct aof *a, const char *path)
     pthread_mutex_unlock(&a->path_lock);
 }
 
+/* Creates the directory with a reference to path. Fails with EEXIST if it has another AOF. */
+static bool reference_create(struct aof *to, const char *folder, const char *path)
+{
+    char name[NAME_SIZE];
+    if ((mkdir(folder, 0755) != 0 && errno != EEXIST) || !dir_sync_of(folder) ||
+        (to->folder_fd = dir_open(AT_FDCWD, folder)) < 0)
+        return false;
+    bool taken = faccessat(to->folder_fd, name_with(to, "manifest", name), F_OK, 0) == 0 ||
+                 faccessat(to->folder_fd, name_with(to, "moved", name), F_OK, 0) == 0;
+    errno = EEXIST;
+    bool good = !taken && reference_write(to, path);
+    int error = errno;
+    close(to->folder_fd);
+    errno = error;
+    return good;
+}
+
 bool aof_dir_prepare(struct aof *a, const struct config *config)
 {
-    char folder[PATH_MAX], path[PATH_MAX], name[NAME_SIZE];
+    char folder[PATH_MAX], path[PATH_MAX];
     struct aof to = {.folder_fd = -1};
     if (!aof_is_on(a) || !atomic_load_explicit(&a->opened, memory_order_acquire))
         return true;
     aof_names_set(&to, config);
     snprintf(folder, sizeof(folder), "%s/%s", config->dir, to.folder);
-    if (access(folder, F_OK) == 0 || (mkdir(folder, 0755) == 0 && dir_sync_of(folder)))
-        to.folder_fd = dir_open(AT_FDCWD, folder);
-    if (to.folder_fd < 0)
-        return false;
     pthread_mutex_lock(&a->path_lock);
     memcpy(path, a->path, sizeof(path));
     pthread_mutex_unlock(&a->path_lock);
-    bool good = faccessat(to.folder_fd, name_with(&to, "manifest", name), F_OK, 0) == 0 ||
-                reference_write(&to, path);
-    close(to.folder_fd);
-    if (good)
-        aof_dir_check(a);
+    /* The path is outdated if the directory was renamed, or if a move has just ended. */
+    bool good = access(path, F_OK) != 0 || aof_leads_to(&to, folder, path) ||
+                aof_leads_to(&to, path, folder) || reference_create(&to, folder, path);
+    aof_dir_check(a);
     return good;
 }
 
@@ -119,9 +153,7 @@ void aof_dir_check(struct aof *a)
 
 static bool dir_has_reference(const struct aof *a)
 {
-    char path[2 * NAME_SIZE];
-    snprintf(path, sizeof(path), "%s/%s.moved", a->folder, a->name);
-    return access(path, F_OK) == 0;
+    return aof_leads_to(a, a->folder, a->path);
 }
 
 static bool is_deleted(const struct aof *a)

@@ -12,8 +12,10 @@
 #pragma once
 #include "aof.h"
 
+#define AOF_MOVES_MAX 64 /* references that are followed in a row */
+
 /* Before CONFIG REWRITE, on any thread: makes dir refer to the AOF if that is elsewhere, and
- * schedules the move. Returns false, with errno, on failure. */
+ * schedules the move. Returns false, with errno, on failure; EEXIST if dir has another AOF. */
 bool aof_dir_prepare(struct aof *a, const struct config *config);
 /* After CONFIG SET, on any thread, without blocking: requests aof_dir_follow(). */
 void aof_dir_check(struct aof *a);
@@ -33,3 +35,5 @@ bool aof_move_finish(struct aof *a, bool has_base);
 bool aof_moved_to(const struct aof *a, char path[PATH_MAX]);
 /* Deletes that reference. */
 void aof_moved_forget(const struct aof *a);
+/* Returns true if both are the same directory, or references lead from the first to the second. */
+bool aof_leads_to(const struct aof *a, const char *from, const char *to);

@@ -129,7 +129,7 @@ def moved():
         value = rewrite()
     restart("power_cut")
     expect("in the old directory", NODE.call("GET", "n"), value)
-    value = rewrite()
+    within(5, "the files move to dir", lambda: persistence("aof_rewrites") == "1")
     shutil.rmtree(NODE.file("c"))
     restart("power_cut")
     ok(NODE, "CONFIG", "SET", "dir", "/b")
@@ -157,6 +157,25 @@ def brief_change():
     expect("after the return", NODE.call("GET", "n"), value)
 
 
+def foreign_files():
+    """Another node's AOF, and its reference, are neither saved as dir nor replaced unasked."""
+    boot(NODE, *ALWAYS)
+    ok(NODE, "SET", "n", 1)
+    for name in "other", "other/appendonlydir", "vacated", "vacated/appendonlydir":
+        NODE.file(name).mkdir()
+    NODE.file("other/appendonlydir/appendonly.aof.manifest").write_text("file appendonly.aof.1.incr.aof seq 1 type i\n")
+    NODE.file("vacated/appendonlydir/appendonly.aof.moved").write_text("/other/appendonlydir\n")
+    for name in "/other", "/vacated":
+        ok(NODE, "CONFIG", "SET", "dir", name)
+        expect("CONFIG REWRITE", b"it has another AOF" in NODE.call("CONFIG", "REWRITE"), True)
+        time.sleep(1)
+        expect("rewrites", persistence("aof_rewrites"), "0")
+    for value in "no", "yes":
+        ok(NODE, "CONFIG", "SET", "appendonly", value)
+        time.sleep(1)
+    expect("the other AOF", [path.name for path in NODE.file("other/appendonlydir").iterdir()], ["appendonly.aof.manifest"])
+
+
 def interrupted_move():
     """Cuts the power at each step of a move."""
     outcomes = set()
@@ -167,9 +186,9 @@ def interrupted_move():
         for _ in range(writes):
             NODE.call("INCR", "n")
         time.sleep(writes % 8 / 2000)
+        outcomes.add(NODE.file("appendonlydir/appendonly.aof.manifest").exists())
         restart("power_cut")
         expect("after %d writes" % writes, NODE.call("GET", "n"), b"%d" % writes)
-        outcomes.add(NODE.file("appendonlydir/appendonly.aof.manifest").exists())
     expect("the outcomes", outcomes, {False, True})
 
 
@@ -195,4 +214,5 @@ def timestamps():
         expect("the transactions before %s" % stamp[1], ended <= int(NODE.call("GET", "n")) <= begun, True)
 
 
-run_cases(promoted_without_base, reloaded, reloaded_replica, payload_as_base, failed_sync, moved, brief_change, interrupted_move, timestamps)
+run_cases(promoted_without_base, reloaded, reloaded_replica, payload_as_base, failed_sync, moved, brief_change, foreign_files,
+          interrupted_move, timestamps)
