@@ -87,7 +87,8 @@ void cluster_self_follow(struct cluster *c, struct cluster_node *primary)
     }
     cluster_node_link_primary(self, primary);
     c->won_abandoned = false;
-    c->replication = (struct cluster_replication){.contact_us = c->replication.contact_us};
+    c->replication = (struct cluster_replication){.contact_us = c->replication.contact_us,
+                                                  .disk_fails = c->replication.disk_fails};
     self->offset = 0;
     if (primary->shard_id[0])
         cluster_node_set_shard_id(c, self, primary->shard_id);
