@@ -114,12 +114,12 @@ void aof_path_set(struct aof *a, const char *path)
 /* Creates the directory with a reference to path. Fails with EEXIST if it has another AOF. */
 static bool reference_create(struct aof *to, const char *folder, const char *path)
 {
-    char name[NAME_SIZE];
+    char name[NAME_SIZE], other[PATH_MAX];
     if ((mkdir(folder, 0755) != 0 && errno != EEXIST) || !dir_sync_of(folder) ||
         (to->folder_fd = dir_open(AT_FDCWD, folder)) < 0)
         return false;
     bool taken = faccessat(to->folder_fd, name_with(to, "manifest", name), F_OK, 0) == 0 ||
-                 faccessat(to->folder_fd, name_with(to, "moved", name), F_OK, 0) == 0;
+                 (aof_moved_to(to, other) && access(other, F_OK) == 0);
     errno = EEXIST;
     bool good = !taken && reference_write(to, path);
     int error = errno;
