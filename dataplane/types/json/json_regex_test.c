@@ -87,6 +87,10 @@ static const struct {
     {"(?-u)a\\b", "a\u00e9", "ab"},
     {"\\<a\\b{end}", "b a", "ba"},
     {"\\b{start-half}-\\b{end-half}", "-", "-a"},
+    {"(?i)k", "\u212a", "\u00aa"},
+    {"(?i)S", "\u017f", "\u00bf"},
+    {"\\bX", "a a X", "a a aX"},
+    {"(\u00e9b?){1,40}$", "\u10e9\u00e9", "\u00e9\u10e9"},
     {"a$", "a", "a\n"},
     {"(?m)^a$", "b\na\n", "a\r\n"},
     {"(?mR)^a.?$", "b\ra\r\n", "abc\r"},
@@ -196,6 +200,20 @@ static void test_linear_time(void **state)
     assert_in_range(steps, 1, 50000);
 }
 
+static void test_impossible_matches_are_cheap(void **state)
+{
+    static const char *const patterns[] = {"(.|\\n){0,500}X", "(\\w+ ?){1,300}X",
+                                           "(?i)^(\\w+ ?){1,300}X"};
+    for (size_t i = 0; i < count_of(patterns); i++) {
+        assert_int_equal(match(patterns[i], repeated("", 5000, "abc ", "")), NO);
+        assert_in_range(steps, 1, 5000);
+        assert_int_equal(match(patterns[i], "abc X"), YES);
+    }
+    assert_int_equal(
+        match(repeated("", 160, "\\bABC|", "^x"), repeated("", 5000, "ab\u00e9 ", "ABC")), YES);
+    assert_in_range(steps, 1, 5000);
+}
+
 static void test_refusal_precedes_the_work(void **state)
 {
     const char *flag = "\U0001f1e9\U0001f1ea";
@@ -223,6 +241,7 @@ int main(void)
         cmocka_unit_test(test_syntax_with_failed_allocations),
         cmocka_unit_test(test_engines_agree),
         cmocka_unit_test(test_linear_time),
+        cmocka_unit_test(test_impossible_matches_are_cheap),
         cmocka_unit_test(test_refusal_precedes_the_work),
     };
     rng_seed(&rng, test_seed());

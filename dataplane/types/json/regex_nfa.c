@@ -3,6 +3,8 @@
 #include "regex_nfa.h"
 
 #define CACHE_ENTRIES 512
+#define START_ENTRIES 4096
+#define SMALL_STATES 64
 
 /* The threads within a counted repeat of one class. They advance or fail together, so only their
  * entry positions matter. Of those that have reached the minimum, the latest lasts longest. */
@@ -31,13 +33,18 @@ struct regex_nfa {
     uint64_t *counter_words;
     uint32_t state_count, counter_word_count, start;
     bool is_anchored;
+    /* These two take every assertion as true. */
+    bool may_be_empty;
+    struct list first;   /* the states that can consume the first character of a match */
+    uint8_t required[4]; /* every match has one of these bytes, if any; NUL-terminated */
 
     uint64_t position;
     uint32_t before, after; /* the characters around the position */
     struct list pending;    /* reached at this position, but not yet followed */
     struct list waiting;    /* for the next character */
-    bool has_looked;        /* an assertion was tested at this position */
     bool never_starts[256]; /* ASCII characters that are known not to start a match */
+    bool may_start[128];    /* those that are known to be in a class of `first` */
+    uint32_t *start_cache;  /* beyond ASCII: twice the character, plus 1 if it may start a match */
     struct cached {
         const struct regex_node *node;
         uint32_t c;
@@ -110,6 +117,58 @@ static void states_emit(struct regex_nfa *a, struct regex_node *root)
     a->start = emit(a, root, state_add(a, (struct state){.kind = MATCH}));
 }
 
+static inline void reach(struct regex_nfa *a, uint32_t state)
+{
+    if (a->states[state].reached_at == a->position)
+        return;
+    a->states[state].reached_at = a->position;
+    a->pending.states[a->pending.count++] = state;
+}
+
+static void first_find(struct regex_nfa *a)
+{
+    a->position++;
+    reach(a, a->start);
+    while (a->pending.count > 0 && regex_tick(a->work, 1)) {
+        uint32_t state = a->pending.states[--a->pending.count];
+        const struct state *s = &a->states[state];
+        a->may_be_empty |= s->kind == MATCH;
+        if (s->kind == CHAR || s->kind == COUNT)
+            a->first.states[a->first.count++] = state;
+        if (s->kind == SPLIT)
+            reach(a, s->other);
+        if (s->kind == SPLIT || s->kind == LOOK || (s->kind == COUNT && s->node->min == 0))
+            reach(a, s->next);
+    }
+}
+
+/* Records the last UTF-8 byte of each case of a literal. Returns false if they are unknown. */
+static bool required_set(struct regex_nfa *a, const struct regex_class *set)
+{
+    uint32_t c = set->low, lower = c | 0x20;
+    if (set->kind != CLASS_RANGE || c == 0 || (set->caseless && c >= 0x80))
+        return false;
+    a->required[0] = (uint8_t)(c < 0x80 ? c : 0x80 | (c & 0x3f));
+    if (set->caseless && lower >= 'a' && lower <= 'z') {
+        a->required[1] = (uint8_t)(c ^ 0x20);
+        a->required[2] = lower == 'k' ? 0xaa : lower == 's' ? 0xbf : 0; /* U+212A, U+017F */
+    }
+    return true;
+}
+
+/* Finds the last literal that is neither optional nor in an alternative. */
+static bool required_find(struct regex_nfa *a, const struct regex_node *n)
+{
+    if (n->kind == REGEX_CHAR)
+        return required_set(a, &n->set);
+    if (n->kind == REGEX_CHOICE || (n->kind == REGEX_REPEAT && n->min == 0))
+        return false;
+    for (n = n->last_child; n && regex_tick(a->work, 1); n = n->previous)
+        if (required_find(a, n))
+            return true;
+    return false;
+}
+
 struct regex_nfa *regex_nfa_new(struct regex_work *r, const struct regex_tree *tree)
 {
     struct regex_nfa *a = regex_zalloc(r, sizeof(*a));
@@ -117,16 +176,20 @@ struct regex_nfa *regex_nfa_new(struct regex_work *r, const struct regex_tree *t
         return NULL;
     a->work = r;
     states_emit(a, tree->root);
-    a->states = regex_zalloc(r, a->state_count * (sizeof(struct state) + 2 * sizeof(uint32_t)) +
+    a->states = regex_zalloc(r, a->state_count * (sizeof(struct state) + 3 * sizeof(uint32_t)) +
                                     a->counter_word_count * sizeof(uint64_t));
     if (!a->states)
         return a;
     a->counter_words = (uint64_t *)(a->states + a->state_count);
     a->pending.states = (uint32_t *)(a->counter_words + a->counter_word_count);
     a->waiting.states = a->pending.states + a->state_count;
+    a->first.states = a->waiting.states + a->state_count;
     states_emit(a, tree->root);
     const struct state *start = &a->states[a->start];
     a->is_anchored = start->kind == LOOK && start->node->look == LOOK_TEXT_START;
+    first_find(a);
+    if (!a->is_anchored || a->state_count > SMALL_STATES) /* otherwise the search is cheaper */
+        required_find(a, tree->root);
     return a;
 }
 
@@ -136,6 +199,7 @@ void regex_nfa_free(struct regex_work *r, struct regex_nfa *a)
         return;
     json_free(r->work, a->states);
     json_free(r->work, a->cache);
+    json_free(r->work, a->start_cache);
     json_free(r->work, a);
 }
 
@@ -168,7 +232,6 @@ static inline bool has(struct regex_nfa *a, struct regex_node *n, uint32_t c)
 static bool look_holds(struct regex_nfa *a, struct regex_node *n)
 {
     uint32_t before = a->before, after = a->after;
-    a->has_looked = true;
     switch (n->look) {
     case LOOK_TEXT_START:
         return before == REGEX_NO_CHAR;
@@ -199,14 +262,6 @@ static bool look_holds(struct regex_nfa *a, struct regex_node *n)
 }
 
 /* ---- simulation ---- */
-
-static inline void reach(struct regex_nfa *a, uint32_t state)
-{
-    if (a->states[state].reached_at == a->position)
-        return;
-    a->states[state].reached_at = a->position;
-    a->pending.states[a->pending.count++] = state;
-}
 
 static void counter_enter(struct regex_nfa *a, uint32_t state)
 {
@@ -242,7 +297,6 @@ static void counter_advance(struct regex_nfa *a, uint32_t state)
 /* Follows the transitions that need no character. Returns true if they lead to a match. */
 static bool pending_follow(struct regex_nfa *a)
 {
-    a->has_looked = false;
     while (a->pending.count > 0 && regex_tick(a->work, 1)) {
         uint32_t state = a->pending.states[--a->pending.count];
         const struct state *s = &a->states[state];
@@ -291,15 +345,57 @@ static uint32_t char_read(struct json_iter *it, struct slice *part)
     return regex_char_next(&(const char *){bytes});
 }
 
-/* The fast path while there is no thread. No match starts with an assertion if it skips anything,
- * so it need not update a->before. */
+static bool first_has(struct regex_nfa *a, uint32_t c)
+{
+    for (size_t i = 0; i < a->first.count && regex_tick(a->work, 1); i++) {
+        const struct state *s = &a->states[a->first.states[i]];
+        if (has(a, s->kind == CHAR ? s->node : s->node->last_child, c))
+            return true;
+    }
+    return false;
+}
+
+static bool may_start_at(struct regex_nfa *a, uint32_t c)
+{
+    if (a->may_be_empty || c == REGEX_NO_CHAR)
+        return a->may_be_empty;
+    if (c < 0x80) {
+        if (!a->may_start[c] && !a->never_starts[c]) {
+            a->may_start[c] = first_has(a, c);
+            a->never_starts[c] = !a->may_start[c];
+        }
+        return a->may_start[c];
+    }
+    if (a->state_count <= SMALL_STATES) /* not worth a cache */
+        return true;
+    if (!a->start_cache &&
+        !(a->start_cache = regex_zalloc(a->work, START_ENTRIES * sizeof(*a->start_cache))))
+        return false;
+    uint32_t *entry = &a->start_cache[c % START_ENTRIES];
+    if (*entry / 2 != c)
+        *entry = 2 * c + first_has(a, c);
+    return *entry % 2;
+}
+
+static bool has_required(struct regex_nfa *a, struct json subject)
+{
+    struct json_iter it = json_content(subject);
+    struct slice part;
+    while ((part = json_next_decoded(&it)).len > 0 && regex_tick(a->work, 2 + part.len / 16))
+        for (const uint8_t *byte = a->required; *byte; byte++)
+            if (memchr(part.data, *byte, part.len))
+                return true;
+    return false;
+}
+
+/* The fast path while there is no thread. */
 static void idle_skip(struct regex_nfa *a, struct slice *part)
 {
     size_t len = 0;
-    if (!a->has_looked && a->before < 0x80)
-        a->never_starts[a->before] = true;
     while (len < part->len && a->never_starts[part->data[len]])
         len++;
+    if (len > 0)
+        a->before = part->data[len - 1];
     *part = json_text_from(*part, len);
     regex_tick(a->work, len / 4);
 }
@@ -308,12 +404,15 @@ bool regex_nfa_match(struct regex_nfa *a, struct json subject)
 {
     struct json_iter it = json_content(subject);
     struct slice part = {0};
+    if (a->required[0] && !has_required(a, subject))
+        return false;
     a->position++;
     a->pending.count = a->waiting.count = 0;
     a->before = REGEX_NO_CHAR;
     while (regex_tick(a->work, 2)) {
         a->after = char_read(&it, &part);
-        reach(a, a->start);
+        if (may_start_at(a, a->after))
+            reach(a, a->start);
         if (pending_follow(a))
             return true;
         if (a->after == REGEX_NO_CHAR)
