@@ -1,6 +1,7 @@
 #include "json_rules.h"
 #include <stdbool.h>
 #include <stddef.h>
+#include "json_strict.h"
 
 /* For each correction, the first release that has it in each series, ascending. Later series have
  * it from their start. The numbers in the comments are RedisJSON's pull requests. */
@@ -31,6 +32,8 @@ static bool is_corrected(const struct correction *c, uint32_t version)
 
 unsigned json_quirks_of(uint32_t version)
 {
+    if (version == JSON_VERSION_STRICT)
+        return JSON_STRICT_ARGUMENTS;
     if (version <= JSON_VERSION_ANY_2)
         return version == JSON_VERSION_ANY_2 ? JSON_KEEPS_EMPTIED : 0;
     unsigned quirks = 0;

@@ -6,13 +6,16 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include "aof_files.h"
 #include "aof_resume.h"
 #include "barrier.h"
 #include "check.h"
 #include "clock.h"
 #include "config.h"
 #include "follower.h"
+#include "json_strict.h"
 #include "log.h"
+#include "module_keys.h"
 #include "numbers.h"
 #include "persistence_worker.h"
 #include "rdb_save.h"
@@ -40,6 +43,8 @@ static void fail(struct boot_aof *b, const char *name, const char *why)
     log_warning(
         "Fatal error loading the append-only file: %s: %s. The files were not changed. Exiting.",
         name, why);
+    if (b->is_foreign && !b->again) /* if an earlier version runs next, it leaves its own */
+        aof_lock_remove(aof_of(b));
     b->ended = true;
     if (b->begun)
         b->failed(b->arg);
@@ -125,7 +130,9 @@ static void on_started(struct mail *mail, void *control)
     }
     log_notice("DB loaded from append only file: %.3f seconds",
                (double)(clock_now_us() - b->start_us) / 1e6);
-    if (b->base.had_commands) /* other programs cannot load that base */
+    /* Other programs cannot load a base with commands. The result of another server's commands
+     * depends on the version that loads them. */
+    if (b->base.had_commands || ((b->is_foreign || b->is_legacy) && b->applied > 0))
         atomic_store_explicit(&aof_of(b)->scheduled, true, memory_order_relaxed);
     if (b->resume.replid[0] != '\0') {
         memcpy(info.repl_id, b->resume.replid, sizeof(info.repl_id));
@@ -153,6 +160,8 @@ static bool go_on(struct boot_aof *b)
 static void start(void *arg, uint64_t log_end)
 {
     struct boot_aof *b = arg;
+    if (b->is_legacy)
+        ks_set_json_version(b->node->workers[0]->ks->shared, JSON_VERSION_UNKNOWN);
     b->ok = go_on(b);
     rdb_saves_loaded(b->node->workers[0]);
     b->mail.run = on_started;
@@ -178,7 +187,7 @@ static void on_gone(struct mail *mail, void *control)
 static void fail_at(struct boot_aof *b, const struct aof_file *file, const char *why,
                     const char *remedy)
 {
-    char text[sizeof(b->link.why) + 320];
+    char text[sizeof(b->link.why) + 400];
     snprintf(text, sizeof(text), "%s, after offset %llu. %s", why,
              (unsigned long long)(b->from + b->link.applied), remedy);
     fail(b, file->name, text);
@@ -247,7 +256,8 @@ static bool file_finish(struct boot_aof *b, const struct aof_file *file)
         fail_at(b, file, b->link.why,
                 "If the file is damaged, restore a backup, or run redis-check-aof --fix on a copy, "
                 "which discards all later writes. Otherwise run BGREWRITEAOF on the server that "
-                "wrote it, with aof-use-rdb-preamble yes");
+                "wrote it, with aof-use-rdb-preamble yes. To skip commands that fail, start "
+                "once with replica-read-only no");
     else
         return b->from + b->link.applied == b->size || cut_off(b, file);
     return false;
@@ -271,6 +281,8 @@ static void take_run(struct mail *mail, void *worker)
 {
     struct boot_aof *b = container_from(mail, struct boot_aof, mail);
     repl_log_restart(b->node->repl_log, 0, 0); /* each file begins in database 0 */
+    if (b->is_legacy)
+        ks_set_json_version(b->node->workers[0]->ks->shared, JSON_VERSION_STRICT);
     follower_take_file(&b->link, worker, &b->stream, file_read);
 }
 
@@ -333,10 +345,24 @@ static void file_next(struct boot_aof *b)
 
 /* ---- the base ---- */
 
+/* Selects the rules for the commands after another server's base. An earlier version's writes
+ * depend on the results that it had. Only slotwire appends to a plain snapshot, which is a copy of
+ * dbfilename or the payload of a full resync. */
+static void foreign_rules_select(struct boot_aof *b, bool is_snapshot)
+{
+    b->is_legacy = aof_lock_is_legacy(aof_of(b));
+    b->is_foreign = !b->is_legacy && !is_snapshot;
+    if (b->is_legacy)
+        log_notice("An earlier version has used this append-only file, so its rules apply");
+    else if (!aof_lock_mark(aof_of(b)))
+        log_warning("Cannot sync the lock file of the append-only file: %s", strerror(errno));
+}
+
 static void on_base(void *arg, const struct rdb_load_info *info)
 {
     struct boot_aof *b = arg;
-    b->is_foreign = !rdb_load_is_own(info);
+    if (!rdb_load_is_own(info))
+        foreign_rules_select(b, !info->is_aof_base && b->base.size == b->base.end);
     b->base_offset = info->repl_offset > 0 ? (uint64_t)info->repl_offset : 0;
     b->only_seed =
         file_at(b, 0)->seq == 1 && b->base.size == b->base.end && aof_is_empty(aof_of(b), 1);
@@ -371,7 +397,7 @@ static bool base_begin(struct boot_aof *b, const struct aof_file *file)
     }
     if (!is_rdb(fd)) {
         close(fd);
-        b->is_foreign = true;
+        foreign_rules_select(b, false);
         file_next(b);
         return !b->ended;
     }

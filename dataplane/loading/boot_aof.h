@@ -22,7 +22,8 @@ struct boot_aof {
     void *arg;
     /* Private to boot_aof.c. */
     bool again;
-    bool is_foreign; /* another server has written the base */
+    bool is_foreign; /* another server has begun the AOF, and its commands must not fail */
+    bool is_legacy;  /* instead: slotwire 0.3.0 or earlier has continued another server's base */
     struct boot_load base;
     struct mail mail;
     struct primary_link link;

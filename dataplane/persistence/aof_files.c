@@ -366,17 +366,49 @@ void aof_files_close(struct aof *a)
     aof_manifest_free(&a->manifest);
 }
 
+/* ---- the lock file ---- */
+
+bool aof_lock_is_legacy(const struct aof *a)
+{
+    struct stat stat;
+    return a->lock_fd >= 0 && fstat(a->lock_fd, &stat) == 0 && stat.st_size == 0;
+}
+
+bool aof_lock_mark(const struct aof *a)
+{
+    return a->lock_fd < 0 || (ftruncate(a->lock_fd, 1) == 0 && fsync(a->lock_fd) == 0);
+}
+
+void aof_lock_remove(const struct aof *a)
+{
+    char name[AOF_NAME_SIZE + 16];
+    snprintf(name, sizeof(name), "%s.lock", a->name);
+    (void)unlinkat(a->folder_fd, name, 0);
+}
+
+/* Returns the descriptor to lock. Opens the file anew, because its holder may have removed it. */
+static int lock_open(struct aof *a)
+{
+    char name[AOF_NAME_SIZE + 16];
+    snprintf(name, sizeof(name), "%s.lock", a->name);
+    if (a->lock_fd >= 0)
+        close(a->lock_fd);
+    a->lock_fd = openat(a->folder_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+    if (a->lock_fd >= 0)
+        (void)!ftruncate(a->lock_fd, 1);
+    else
+        a->lock_fd = openat(a->folder_fd, name, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+    return a->lock_fd >= 0 ? a->lock_fd : a->folder_fd;
+}
+
 /* Locks the directory, so that two nodes do not write the same files. The lock file is opened for
  * writing because NFS shows only such locks to other machines. Returns false if another process
  * holds the lock; returns true if the file system does not support locks. */
 static bool directory_lock(struct aof *a)
 {
-    char name[AOF_NAME_SIZE + 16];
-    snprintf(name, sizeof(name), "%s.lock", a->name);
-    a->lock_fd = openat(a->folder_fd, name, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0644);
-    int fd = a->lock_fd >= 0 ? a->lock_fd : a->folder_fd;
     unsigned waited_ms = 0;
-    while (flock(fd, LOCK_EX | LOCK_NB) != 0) {
+    a->lock_fd = -1;
+    while (flock(lock_open(a), LOCK_EX | LOCK_NB) != 0) {
         if (errno != EWOULDBLOCK)
             return true;
         if (!startup_retry_wait(&waited_ms))

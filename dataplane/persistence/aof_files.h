@@ -32,6 +32,15 @@ bool aof_files_keep(const struct aof *a, char error[AOF_ERROR_SIZE]);
 /* Bytes in all files of the manifest, and in the base. */
 void aof_sizes_read(struct aof *a);
 
+/* ---- the lock file ---- */
+/* Returns true if slotwire 0.3.0 or earlier has used the directory. Those versions leave an empty
+ * lock file, later ones create it with one byte, and Redis has none. */
+bool aof_lock_is_legacy(const struct aof *a);
+/* Makes aof_lock_is_legacy() false, durably. */
+bool aof_lock_mark(const struct aof *a);
+/* Only for a node that exits without touching the files again. */
+void aof_lock_remove(const struct aof *a);
+
 /* ---- for aof_detached.h ---- */
 #define AOF_FINGERPRINT_UNKNOWN 1 /* the file is missing or unreadable; matches no file */
 /* Returns a non-zero value that identifies the contents of dbfilename, also in a copy of it. */

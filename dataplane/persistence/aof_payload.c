@@ -53,7 +53,8 @@ static void install_run(struct mail *mail, void *receiver)
 {
     struct aof_payload *p = (struct aof_payload *)mail;
     struct aof *a = receiver;
-    if (file_link(a, p->fd)) {
+    /* A snapshot of Redis must not be taken for one that an earlier version has continued. */
+    if ((!aof_lock_is_legacy(a) || aof_lock_mark(a)) && file_link(a, p->fd)) {
         (void)aof_cut_apply(a, &p->cut, true);
         if (aof_base_install(a))
             log_notice("The primary's dataset is the new base of the append-only file");

@@ -21,6 +21,8 @@ from cluster import STOCK_IP, Failed, expect, within  # noqa: E402
 from resp import Client, Error, encode  # noqa: E402
 from writes import some_command  # noqa: E402
 
+LOCK = pathlib.Path(FOLDER, "appendonly.aof.lock")
+
 
 class Writer(threading.Thread):
     """What was sent, and how much of it was acknowledged, until the connection ends."""
@@ -230,6 +232,19 @@ def aof_replace(fields, commands):
         f.write(b"REDIS0009" + head + b"\xff" + bytes(8) + b"".join(encode(line.split()) for line in commands))
 
 
+def continued_by_earlier_version():
+    """Version 0.3.0 deleted k and skipped three commands. Its own writes depend on that."""
+    aof_replace({b"redis-ver": b"7.4.7", b"aof-base": b"1"},
+                ["JSON.SET k $ [1]", "JSON.DEL k [0]", "JSON.SET l $ [1]]", "LSET none 0 1",
+                 "JSON.SET k $ [2] NX", "JSON.SET l $ [3] NX", "JSON.CLEAR l $ $"])
+    os.mkdir(FOLDER)
+    LOCK.touch()
+    lab("start")
+    client = connect()
+    within(60, "the AOF is rewritten", lambda: b"aof_rewrites:1" in client.call("INFO", "persistence"))
+    expect("the documents", restart().call("JSON.MGET", "k", "l", "."), [b"[2]", b"[3]"])
+
+
 def json_rules():
     """The writer of the base decides about an emptied document, and whether a command may fail."""
     commands = ['JSON.SET k $ {"a":1}', "JSON.DEL k a", "JSON.SET l $ [1,2,3]", "JSON.DEL l $[0,0]"]
@@ -240,6 +255,8 @@ def json_rules():
         expect("the documents of %r" % version, connect().call("JSON.MGET", "k", "l", "."), [emptied, b"[3]"])
     aof_replace({b"redis-ver": b"8.10.0"}, commands + ["JSON.DEL l $[?length(@)>1]"])
     start_fails("the command 'json.del' failed")
+    start_fails("replica-read-only no")
+    expect("a lock file after a refused start", LOCK.exists(), False)
     shutil.rmtree(FOLDER, ignore_errors=True)
     pathlib.Path(NODE, "appendonly.aof").unlink(missing_ok=True)
     lab("start")
@@ -281,6 +298,7 @@ def main():
         unknown_subcommand()
         scripts()
         json_rules()
+        continued_by_earlier_version()
         replica_of_redis_stack()
     except Failed as failure:
         sys.exit("aof: %s" % failure)

@@ -10,7 +10,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from aof_node import FOLDER, NODE, connect, lab, restart, rewrite  # noqa: E402
+from aof_node import FOLDER, NODE, connect, lab, restart, rewrite, rewritten  # noqa: E402
 from cluster import Failed, expect  # noqa: E402
 from resp import encode  # noqa: E402
 
@@ -80,6 +80,7 @@ def whole(client, keys):
 
 
 def stays_whole(client, keys):
+    rewritten(client)  # the node schedules a rewrite after loading the commands of Redis
     whole(client, keys)
     rewrite(client)
     whole(restart(), keys)

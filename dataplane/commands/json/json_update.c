@@ -3,6 +3,7 @@
 #include "json_update.h"
 #include "families.h"
 #include "json_store.h"
+#include "json_strict.h"
 
 struct json_update json_update_of(struct json_call *j, const struct json_operation *operation,
                                   void *arg)
@@ -129,8 +130,8 @@ static bool clear(struct json_call *j)
         operation.kinds |= JSON_IS_STRING | JSON_IS_BOOLEAN;
     json_effects_enable(j);
     /* Before 8.6, RedisJSON ignores further paths. */
-    return j->call->argc > 3 && !j->work.unlimited ? json_wrong_arity(j)
-                                                   : counted_run(j, &operation);
+    bool is_strict = !j->work.unlimited || j->work.quirks & JSON_STRICT_ARGUMENTS;
+    return j->call->argc > 3 && is_strict ? json_wrong_arity(j) : counted_run(j, &operation);
 }
 
 void cmd_json_clear(struct call *c)

@@ -1,6 +1,7 @@
 #include "json_parse.h"
 #include "byte_mask.h"
 #include "hot.h"
+#include "json_strict.h"
 #include "json_token.h"
 
 enum state { VALUE, FIRST_VALUE, NAME, FIRST_NAME, COLON, AFTER_VALUE, IN_STRING, IN_NAME };
@@ -297,7 +298,7 @@ static hot_inline bool separator_read(struct cursor *c)
 {
     uint8_t closer = c->frame->closer;
     if (likely_false(closer == 0)) {
-        if (!c->p->work->unlimited)
+        if (!c->p->work->unlimited || c->p->work->quirks & JSON_STRICT_ARGUMENTS)
             return reject(c, "trailing characters", 1);
         c->at = c->end; /* RedisJSON used to ignore this text, and to propagate it */
         return false;
