@@ -405,11 +405,14 @@ static void test_an_incomplete_file_commits_nothing_while_it_is_vouched_for(void
 {
     struct node *shared = test_node_shared(node);
     turn_on();
-    aof_vouch(shared, true);
     repl_log_restart(shared->repl_log, 1000, 0);
+    assert_int_equal(aof_committed(shared, AOF_HOLD_SYNCED), 0); /* a primary never does */
+    atomic_store_explicit(&shared->follows, true, memory_order_relaxed);
+    aof_vouch(shared, true);
     assert_int_equal(aof_committed(shared, AOF_HOLD_SYNCED), 0);
     aof_vouch(shared, false);
     assert_int_equal(aof_committed(shared, AOF_HOLD_SYNCED), UINT64_MAX);
+    atomic_store_explicit(&shared->follows, false, memory_order_relaxed);
     wait_info("aof_has_dataset:1\r\n"); /* the restart has caused a rewrite */
     wait_info("aof_rewrite_in_progress:0\r\n");
 }

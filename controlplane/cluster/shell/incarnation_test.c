@@ -23,7 +23,7 @@ static uint64_t first; /* the value of the first run */
 static const struct incarnation_data always = {.node_id = "node", .aof = true, .aof_always = true};
 static const struct incarnation_data everysec = {.node_id = "node", .aof = true};
 static const struct incarnation_data rdb = {.node_id = "node", .replid = "history", .offset = 90};
-static const struct data_files synced = {true, true, 90, 90, 90, 500, 0, 0, 0};
+static const struct data_files synced = {true, true, false, 90, 90, 90, 500, 0, 0, 0};
 static const struct data_files no_aof = {.log_settled = true, .log_end = 90};
 
 static int setup(void **state)
