@@ -6,31 +6,47 @@
 #include "ks_memory.h"
 #include "object.h"
 
-/* Overheads of the keyspace (entry_layout.h), rounded up. */
-#define ENTRY_HEAD_BYTES 6
-#define ENTRY_LONG_BYTES 3 /* more, for lengths above 127 */
-#define ENTRY_POINTER_BYTES 16
-#define INDEX_KEY_BYTES 20
-#define INDEX_SLOT_BYTES 64
+/* Overheads of the keyspace (entry_layout.h, bucket.h). */
+#define ENTRY_HEAD_BYTES 4
+#define BUCKET_BYTES 64
+#define BUCKET_KEYS 7
+#define KEY_BYTES_LEAST 17 /* the smallest entry, and its part of a full bucket */
+/* These vary, and count only for the upper bound. */
+#define INDEX_SPARE_KEY_BYTES 12
 #define S3FIFO_KEY_BYTES 20
+#define NODE_BYTES ((uint64_t)1 << 20)
 #define BULK_LIMIT_LEAST ((uint64_t)1 << 20) /* of proto-max-bulk-len */
+
+struct bounds {
+    uint64_t least, most;
+};
+
+static size_t with_length(size_t len)
+{
+    return len + (len > INT8_MAX ? 2 : 1);
+}
+
+static size_t key_bytes(struct slice key, const struct rdb_value *v, bool has_ttl)
+{
+    struct embedding embedding;
+    size_t head = ENTRY_HEAD_BYTES + with_length(key.len) + (has_ttl ? sizeof(int64_t) : 0);
+    size_t block = EMBEDDED_POINTER_BYTES, outside = 0;
+    if (!v->object)
+        return v->big ? ks_mem_usable(head + sizeof(void *)) + bigstr_mem_bytes(v->big)
+                      : ks_mem_usable(head + with_length(v->text.len));
+    if (!object_embedding(v->type, v->object, &embedding))
+        outside = object_mem_bytes(v->type, v->object);
+    else if (embedding.block.len > block)
+        block = embedding.block.len;
+    return ks_mem_usable(embedded_offset(head) + block) + outside;
+}
 
 void restore_need_add(struct restore_need *need, struct slice key, const struct rdb_value *v,
                       bool has_ttl)
 {
-    struct embedding embedding;
-    size_t inside = ENTRY_POINTER_BYTES;
-    if (v->object && object_embedding(v->type, v->object, &embedding))
-        inside += embedding.block.len;
-    else if (v->object)
-        need->bytes += object_mem_bytes(v->type, v->object);
-    else if (v->big)
-        need->bytes += bigstr_mem_bytes(v->big);
-    else
-        inside = v->text.len;
-    inside += key.len + (has_ttl ? sizeof(int64_t) : 0);
-    inside += ENTRY_HEAD_BYTES + (inside > INT8_MAX ? ENTRY_LONG_BYTES : 0);
-    need->bytes += ks_mem_usable(inside) + (need->keys++ ? INDEX_KEY_BYTES : INDEX_SLOT_BYTES);
+    size_t bytes = key_bytes(key, v, has_ttl);
+    need->bytes += bytes + (need->keys++ % BUCKET_KEYS ? 0 : BUCKET_BYTES);
+    need->last_bytes += bytes + (need->last_keys++ % BUCKET_KEYS ? 0 : BUCKET_BYTES);
     if (v->big && bigstr_len(v->big) > need->longest_string)
         need->longest_string = bigstr_len(v->big);
 }
@@ -40,28 +56,34 @@ static bool strings_fit(struct tool_client *c, uint64_t longest)
     if (longest <= BULK_LIMIT_LEAST)
         return true;
     const redisReply *values = client_call(c, REDIS_REPLY_ARRAY, "CONFIG GET proto-max-bulk-len");
-    if (!values)
-        return !c->options->flush || c->options->force ||
-               TOOL_FAIL("%s. Pass --force if its proto-max-bulk-len is at least %" PRIu64,
-                         c->error, longest);
+    if (!values && !c->refused)
+        return TOOL_FAIL("%s", c->error);
+    if (!values) {
+        tool_print(
+            "Warning: %s. The restore fails unless its proto-max-bulk-len is at least %" PRIu64 ".",
+            c->error, longest);
+        return true;
+    }
     return strtoull(reply_text(values, "proto-max-bulk-len"), NULL, 10) >= longest ||
            TOOL_FAIL("%s would receive a string of %" PRIu64
                      " bytes: increase its proto-max-bulk-len",
                      c->name, longest);
 }
 
-/* Estimates the part of a primary's memory that is in slots which the restore leaves alone. */
-static uint64_t untouched_bytes(const struct survey *s, unsigned index, uint64_t used)
+/* Returns how much of a primary's memory stays in use. Nodes do not report the size of a slot, and
+ * how many keys --replace overwrites is unknown. */
+static struct bounds kept_bytes(const struct survey *s, unsigned index, uint64_t used)
 {
     uint64_t all = 0, untouched = 0;
     if (!s->options->has_slots)
-        return 0;
+        return (struct bounds){0, s->options->flush ? NODE_BYTES : used};
     for (unsigned slot = 0; slot < SLOTS; slot++) {
         uint64_t keys = s->list.owners[slot] == index ? s->keys[slot] : 0;
         all += keys;
         untouched += s->options->slots[slot] ? 0 : keys;
     }
-    return all ? used / all * untouched : used;
+    return (struct bounds){s->has_keys && untouched == all ? used : untouched * KEY_BYTES_LEAST,
+                           used};
 }
 
 static bool memory_fits(const struct survey *s, unsigned index, struct restore_need need)
@@ -76,11 +98,11 @@ static bool memory_fits(const struct survey *s, unsigned index, struct restore_n
     used -= buffers < used ? buffers : used;
     if (strstr(member_field(m, "maxmemory_policy"), "s3"))
         need.bytes += need.keys * S3FIFO_KEY_BYTES;
-    uint64_t least = need.bytes + untouched_bytes(s, index, used);
-    /* How many keys --replace overwrites is unknown. */
-    uint64_t most = s->options->flush ? least : need.bytes + used;
+    struct bounds kept = kept_bytes(s, index, used);
+    uint64_t least = kept.least + need.last_bytes;
+    uint64_t most = kept.most + need.bytes + need.keys * INDEX_SPARE_KEY_BYTES;
     if (least > limit && !s->options->force)
-        return TOOL_FAIL("%s would need an estimated %s, but its %s is %s. Increase that, or pass "
+        return TOOL_FAIL("%s would need at least %s, but its %s is %s. Increase that, or pass "
                          "--force to risk an incomplete restore",
                          m->client.name, text_size(needed, least), name,
                          text_size(available, limit));
@@ -98,6 +120,7 @@ bool restore_limits_check(struct survey *s, unsigned index, const struct restore
             continue;
         sum.keys += needs[slot].keys;
         sum.bytes += needs[slot].bytes;
+        sum.last_bytes += needs[slot].last_bytes;
         if (needs[slot].longest_string > sum.longest_string)
             sum.longest_string = needs[slot].longest_string;
     }

@@ -6,6 +6,8 @@
 
 struct restore_need {
     uint64_t keys, bytes, longest_string;
+    /* Of the last file with keys in the slot. It may overwrite those of all earlier files. */
+    uint64_t last_keys, last_bytes;
 };
 
 /* Adds a key to the needs of its slot. */

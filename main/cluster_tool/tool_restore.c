@@ -40,6 +40,7 @@ struct restore {
     struct text libraries;                    /* their FUNCTION LOAD commands */
     unsigned library_count;
     int64_t clock_offset_ms; /* of the node on the command line */
+    bool has_strings, has_objects;
     bool overlaps, rehearsing, failed;
     uint16_t last_database;
     uint64_t keys, sent_keys, keepalive_ms;
@@ -192,7 +193,11 @@ static struct outbuf *key_count(struct rdb_commands *c, unsigned slot, uint16_t 
                    "gets its value from the last one.",
                    r->sources[slot]->path, r->file->path, slot);
     }
+    if (r->sources[slot] != r->file)
+        r->needs[slot].last_keys = r->needs[slot].last_bytes = 0;
     r->sources[slot] = r->file;
+    r->has_objects |= c->value->object != NULL;
+    r->has_strings |= c->value->object == NULL;
     r->last_database = database > r->last_database ? database : r->last_database;
     r->keys++;
     restore_need_add(&r->needs[slot], c->load.file.name, c->value,
@@ -312,6 +317,38 @@ static void targets_disconnect(struct restore *r)
 
 /* ---- before the first change ---- */
 
+/* Sends a command with an invalid argument. The error shows whether the command is disabled or
+ * forbidden. Unlike ACL DRYRUN, this needs no other permission. */
+static bool probe(struct tool_client *c, const char *command)
+{
+    return client_call(c, REDIS_REPLY_STATUS, command) ||
+           (c->refused && !strstr(c->error, "permissions to run") &&
+            !strstr(c->error, "unknown command"));
+}
+
+static bool targets_probe(struct restore *r)
+{
+    const struct tool_options *o = r->survey->options;
+    const struct {
+        bool needed;
+        const char *command;
+    } probes[] = {
+        {o->flush && !o->has_slots, "FLUSHALL invalid"},
+        {o->flush && !o->has_slots, "FUNCTION FLUSH invalid"},
+        {o->flush && o->has_slots, "CLUSTER FLUSHSLOT invalid"},
+        {r->library_count > 0, "FUNCTION LOAD invalid"},
+        {r->has_strings, "SET key value invalid"},
+        {r->has_objects, "RESTORE key invalid invalid"},
+        {true, "WAIT invalid invalid"},
+    };
+    targets_disconnect(r);
+    for (struct target *t = r->targets; t < r->targets_end; t++)
+        for (size_t i = 0; i < count_of(probes); i++)
+            if (probes[i].needed && !probe(&t->member->client, probes[i].command))
+                return TOOL_FAIL("%s", t->member->client.error);
+    return true;
+}
+
 /* Sends the whole restore inside a transaction that is never executed. The nodes apply their own
  * rules to each command: permissions, renamed commands, limits on requests, and write refusals. */
 static bool rehearse(struct restore *r)
@@ -323,9 +360,10 @@ static bool rehearse(struct restore *r)
             continue;
         if (!c->refused)
             return TOOL_FAIL("%s", c->error);
-        tool_print("Warning: %s. The commands of the restore are not checked.", c->error);
-        return !o->flush || o->force ||
-               TOOL_FAIL("Allow MULTI, or pass --force to flush without that check");
+        tool_print("Warning: %s. Only the main commands are checked, but not key permissions, "
+                   "request limits or write refusals.",
+                   c->error);
+        return targets_probe(r);
     }
     tool_print("Checking that the primaries accept every command.");
     for (struct target *t = r->targets; t < r->targets_end; t++) {
@@ -393,7 +431,7 @@ static bool libraries_try(struct restore *r)
     if (r->library_count == 0 || t == r->targets_end)
         return true;
     struct tool_client *c = &t->member->client;
-    if (!client_may_run(c, "FUNCTION RESTORE payload") ||
+    if (!probe(c, "FUNCTION RESTORE invalid invalid") ||
         !client_call(c, REDIS_REPLY_STRING, "FUNCTION DUMP")) {
         tool_print("Warning: %s. The libraries are not checked.", c->error);
         return true;

@@ -106,10 +106,13 @@ def refusals():
         cluster.each("FUNCTION", "LOAD", LIBRARY % ("live", "live"))
     a.call("FUNCTION", "LOAD", LIBRARY % ("one", "same"))
     run("backup", a, "/small")
-    refused(renamed, "/small", "unknown command")
-    for rules in "-flushall", "-restore", "-function|load", "-wait", "-multi":
-        ok(b, "ACL", "SETUSER", "default", rules)
-        refused(target, "/small", "NOPERM")
+    for rule in "+multi", "-multi":
+        renamed.each("ACL", "SETUSER", "default", rule)
+        refused(renamed, "/small", "unknown command")
+    for rules in "-flushall", "-restore", "-function|load", "-wait":
+        for rule in rules, "-multi":
+            ok(b, "ACL", "SETUSER", "default", rule)
+            refused(target, "/small", "'%s'" % rules[1:])
         ok(b, "ACL", "SETUSER", "default", "+@all")
     target.each("ACL", "SETUSER", "default", "resetkeys", "~live*", "~key:?")
     refused(target, "/small", "NOPERM")
@@ -138,6 +141,32 @@ def refusals():
     ok(b, "CONFIG", "SET", "maxmemory", "2mb", "json-max-document-size", 1000)
     run("restore", b, "/JSON.SET", "--flush", "--yes")
     await_equal(source, target, 0)
+
+
+def own_backup():
+    """A nearly full node accepts its own backup, also from a restricted user."""
+    cluster, = clusters((1, 0))
+    node = cluster.nodes[0]
+
+    def backup(path, commands):
+        ok(node, "CONFIG", "SET", "maxmemory", 0)
+        cluster.load(commands)
+        run("backup", node, path)
+        memory = info(node, "memory")
+        ok(node, "CONFIG", "SET", "maxmemory", int(memory["used_memory"]) - int(memory["mem_not_counted_for_evict"]) + 200000)
+
+    backup("/sets", (("SADD", "{b}%d" % n, 1, 2) for n in range(30000)))
+    run("restore", node, "/sets", "--flush", "--dry-run")
+    ok(node, "FLUSHALL", "SYNC")
+    backup("/uneven", [("SET", "a", "x" * 4000000), *(("SET", "{b}%d" % n, n) for n in range(100))])
+    for words in ["--slots", key_slot(b"a")], ["/uneven"]:
+        run("restore", node, "/uneven", *words, "--flush", "--dry-run", shows=["may need up to"])
+    data = cluster.data()
+    ok(node, "CONFIG", "SET", "maxmemory", 0)
+    ok(node, "ACL", "SETUSER", "default", "-multi", "-config", "-acl")
+    for mode in "--dry-run", "--yes":
+        run("restore", node, "/uneven", "--flush", mode, shows=["Only the main commands", "proto-max-bulk-len"])
+        expect("the data", cluster.data(), data)
 
 
 def expired_keys():
@@ -201,4 +230,4 @@ def exit_status():
     run(*restore, shows=[str(replica_b), "is complete"], timeout=("--timeout", "4"))
 
 
-run_cases(other_shape, changing_source, changing_target, refusals, expired_keys, outdated_sites, exit_status)
+run_cases(other_shape, changing_source, changing_target, refusals, own_backup, expired_keys, outdated_sites, exit_status)
