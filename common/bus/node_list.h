@@ -17,6 +17,7 @@ struct listed_node {
     char hostname[NODE_HOST_SIZE]; /* empty unless announced */
     unsigned port, bus_port;
     unsigned slots;
+    uint64_t epoch;
     bool myself, primary, failing, handshake, no_failover, connected;
     bool suspected; /* failing, but no majority has confirmed it */
     bool arbiter;   /* this text reveals it only for other nodes */

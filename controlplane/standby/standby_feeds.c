@@ -1,6 +1,7 @@
 /* The feeds of a standby primary. Before each start, a query checks that the node at that address
  * belongs to the source and has not lost its data. */
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include "check.h"
 #include "config.h"
@@ -12,7 +13,6 @@
 #define REDIS_RETRY_US 1000000 /* each start may cost Redis a fork */
 #define REDIS_DOUBLINGS 6
 #define RATE_PERIOD_US 5000000
-#define RESUME_MS 5000 /* after a node timeout: the election, and finding the new primary */
 #define BACKLOG_WARNING_US 600000000
 
 struct standby_feed {
@@ -30,6 +30,8 @@ struct standby_feed {
     /* The source's nodes are asked for their breaks in the order of their IDs. */
     enum { SURVEY_NONE, SURVEY_RUNS, SURVEY_DONE } survey;
     char surveyed[NODE_ID_SIZE];
+    uint64_t started_us;    /* of the last job; 0: none */
+    uint64_t unanswered_us; /* the first failure of a survey since then; 0: none */
     uint64_t backlog_bytes, needed_bytes, rate_us;
     struct site_offset rate_from;
 };
@@ -104,7 +106,7 @@ static void on_ended(struct mail *mail, void *control)
 static bool has_lost_data(struct standby_feed *f)
 {
     struct standby *s = f->owner;
-    uint64_t grace_us = ((uint64_t)config_get()->cluster_node_timeout_ms + RESUME_MS) * 1000;
+    uint64_t grace_us = standby_guard_grace_us();
     if (standby_guard_finds_loss(s, &f->probe.remote, f->slots))
         f->empty_since_us = f->empty_since_us ?: s->now_us;
     else if (!standby_guard_has_gap(s, &f->probe.remote, f->slots, SITE_SLOT_STALE))
@@ -164,6 +166,8 @@ static void job_start(struct standby_feed *f)
     memcpy(f->job.slots, f->slots, sizeof(f->slots));
     slots_remove(s->history.orphans, f->slots);
     f->runs = true;
+    f->started_us = s->now_us;
+    f->unanswered_us = 0;
     s->host.feed_start(s->host.arg, &f->job, s->record.kind);
 }
 
@@ -173,7 +177,7 @@ static void backlog_check(struct standby_feed *f)
     struct standby *s = f->owner;
     struct site_position at;
     (void)site_slots_get(s->host.positions(s->host.arg), standby_slots_first(f->slots), &at);
-    uint64_t outage_ms = (uint64_t)config_get()->cluster_node_timeout_ms + RESUME_MS;
+    uint64_t outage_ms = standby_guard_grace_us() / 1000;
     uint64_t needed = 0;
     if (strcmp(at.source.id, f->rate_from.id) == 0 && at.source.offset > f->rate_from.offset)
         needed = (at.source.offset - f->rate_from.offset) * outage_ms /
@@ -225,13 +229,34 @@ static bool survey_begin(struct standby_feed *f)
     return true;
 }
 
+/* Returns true if the survey can do without the answer of the current node. */
+static bool survey_may_skip(const struct standby_feed *f)
+{
+    const struct standby *s = f->owner;
+    /* A feed is replaced when its slots are seen to move, so these have stayed in their shard. */
+    if (f->started_us && standby_guard_has_watched(s, f->started_us))
+        return true;
+    unsigned node = node_list_find(&s->source.list, f->surveyed);
+    if (node != NODE_NONE && s->source.list.nodes[node].slots > 0)
+        return false;
+    return s->now_us >= f->unanswered_us + standby_guard_grace_us();
+}
+
 static void survey_round(struct standby_feed *f, enum site_query_state state)
 {
     struct standby *s = f->owner;
     const struct site_remote *node = &f->probe.remote;
     if (state == QUERY_FAILED) {
-        standby_complain(s, &node->address, f->probe.error);
-        retry_later(f, "");
+        char problem[SITE_ERROR_SIZE];
+        f->unanswered_us = f->unanswered_us ?: s->now_us;
+        bool skips = survey_may_skip(f);
+        snprintf(problem, sizeof(problem), "%.200s. The check for lost data %s this node",
+                 f->probe.error, skips ? "skips" : "waits for");
+        standby_complain(s, &node->address, problem);
+        if (skips)
+            survey_continue(f);
+        else
+            retry_later(f, "");
     } else if (state == QUERY_ANSWERED) {
         if (node->breaks.len > 0 && site_is_other(&s->record, node) &&
             standby_guard_finds_loss(s, node, f->slots))

@@ -1,9 +1,23 @@
 /* Decides whether a feed would delete the last copy of keys that the source has lost. */
 #include "clock.h"
+#include "config.h"
 #include "site_plan.h"
 #include "standby_private.h"
 
+#define RESUME_MS 5000 /* after a node timeout: the election, and finding the new primary */
+
 /* ---- the source's list of nodes ---- */
+
+uint64_t standby_guard_grace_us(void)
+{
+    return ((uint64_t)config_get()->cluster_node_timeout_ms + RESUME_MS) * 1000;
+}
+
+bool standby_guard_has_watched(const struct standby *s, uint64_t since_us)
+{
+    return s->history.outage_end_us <= since_us &&
+           s->now_us < s->history.listed_us + standby_guard_grace_us();
+}
 
 /* Returns true if slots cannot have passed between these owners by a migration or a failover. A
  * node that disappears while the link works has been drained. */
@@ -17,9 +31,13 @@ static bool is_adoption(const struct standby *s, unsigned from, const struct nod
     unsigned heir = node_list_find(last, next->nodes[to].id), still = node_list_find(next, id);
     if (heir == from || (heir != NODE_NONE && strcmp(last->nodes[heir].primary_id, id) == 0))
         return false;
-    return still != NODE_NONE
-               ? next->nodes[still].failing
-               : last->nodes[from].failing || s->poll_failed || !standby_feeds_are_up(s);
+    if (still != NODE_NONE)
+        return next->nodes[still].failing;
+    /* Stopping a drained node also interrupts its feed and the poll, but only briefly. A migration
+     * leaves its target with the higher epoch. */
+    bool drained = last->nodes[from].connected && standby_guard_has_watched(s, s->now_us) &&
+                   next->nodes[to].epoch > last->nodes[from].epoch;
+    return last->nodes[from].failing || (!drained && (s->poll_failed || !standby_feeds_are_up(s)));
 }
 
 void standby_guard_observe(struct standby *s, const struct site_remote *next)
@@ -38,6 +56,9 @@ void standby_guard_observe(struct standby *s, const struct site_remote *next)
         h->orphans[slot / 64] |= UINT64_C(1) << slot % 64;
         h->orphans_ms = now_ms > data_ms ? now_ms : data_ms;
     }
+    if (!standby_guard_has_watched(s, s->now_us))
+        h->outage_end_us = s->now_us;
+    h->listed_us = s->now_us;
 }
 
 /* ---- breaks ---- */

@@ -30,6 +30,7 @@ struct standby_history {
 
     /* standby_guard.c: the source's slots that have passed from a lost shard to another one */
     uint64_t orphans[SLOTS / 64], orphans_ms;
+    uint64_t listed_us, outage_end_us; /* the last list of nodes, and the last that came late */
 };
 
 /* ---- standby_history.c ---- */
@@ -43,6 +44,10 @@ void standby_history_print(const struct standby *s, struct text *out);
 /* Compares a new list of the source's nodes with s->source. This is the only evidence of an
  * adoption if the source is Redis or an earlier slotwire, or if its node has restarted since. */
 void standby_guard_observe(struct standby *s, const struct site_remote *next);
+/* Returns how long a failover at the source may take. */
+uint64_t standby_guard_grace_us(void);
+/* Returns true if the source's lists of nodes have arrived regularly since that time. */
+bool standby_guard_has_watched(const struct standby *s, uint64_t since_us);
 /* Returns true if the node's answer shows that the source has lost keys which this shard has in
  * these slots. */
 bool standby_guard_finds_loss(const struct standby *s, const struct site_remote *node,

@@ -141,6 +141,11 @@ static void source_take(struct standby *s, struct site_remote *remote)
 static const char *answer_take(struct standby *s, struct site_remote *remote)
 {
     struct site_record next;
+    /* redis-cli resets a node that it removes. The node keeps its ID, but its list must not replace
+     * the source's. */
+    if (remote->kind == SITE_REDIS_CLUSTER && remote->list.count == 1 &&
+        remote->list.nodes[0].slots == 0)
+        return "it has left its cluster";
     bool fits = addresses_follow(s, remote);
     rival_follow(s, remote);
     if (site_rule_observe(s->site, remote, &next)) {

@@ -4,6 +4,7 @@ import pathlib
 import random
 import sys
 import tempfile
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import all_agree, await_link, expect, key_slot, ok, within  # noqa: E402
@@ -120,6 +121,35 @@ def lost_shard():
         expect("its copy", [node.call("GET", "a"), len(node.call("FUNCTION", "LIST"))], [b"1", 1])
 
 
+def scale_in(reset=False):
+    """The polled node is drained, removed and stopped at once. That is not a loss."""
+    standby, = clusters((1, 0))
+    with servers(2, *CLUSTER, "--cluster-allow-replica-migration", "no") as source:
+        heir, drained = source.nodes
+        ok(heir, "CLUSTER", "ADDSLOTSRANGE", 0, 15494, 15496, 16383)
+        ok(drained, "CLUSTER", "ADDSLOTS", 15495)
+        ok(heir, "CLUSTER", "MEET", drained.host, drained.port)
+        within(30, "the cluster is up", lambda: all(b"state:ok" in n.call("CLUSTER", "INFO") for n in source.nodes))
+        ok(drained, "SET", "a", 1)
+        run("follow", standby.nodes[0], "--source", drained)
+        name = drained.id()
+        ok(heir, "CLUSTER", "SETSLOT", 15495, "IMPORTING", name)
+        ok(drained, "CLUSTER", "SETSLOT", 15495, "MIGRATING", heir.id())
+        ok(drained, "MIGRATE", heir.host, heir.port, "a", 0, 5000, "COPY")
+        ok(heir, "CLUSTER", "SETSLOT", 15495, "NODE", heir.id())
+        ok(heir, "CLUSTER", "FORGET", name)
+        if reset:
+            drained.pipeline([("FLUSHALL",), ("CLUSTER", "RESET", "SOFT")])
+            time.sleep(1)
+        drained.kill()
+        ok(heir, "SET", "a", 2)
+        within(30, "the standby follows", lambda: standby.nodes[0].call("GET", "a") == b"2")
+
+
+def scale_in_with_reset():
+    scale_in(reset=True)
+
+
 def live_standalone():
     standby, = clusters((2, 0, "cluster-databases 3", "site-user link", "site-password secret"))
     one, two = standby.nodes
@@ -197,4 +227,4 @@ def every_write():
         expect("full resyncs", full_resyncs(source), 2)
 
 
-run_cases(files, live_cluster, lost_shard, live_standalone, standalone_recovery, every_write)
+run_cases(files, live_cluster, lost_shard, scale_in, scale_in_with_reset, live_standalone, standalone_recovery, every_write)

@@ -411,6 +411,27 @@ def unobserved_deletions():
         await_site(standby, "current", 1)
 
 
+def unanswering_replica():
+    """A source replica that refuses queries does not block a feed, whether or not the standby has watched the slots."""
+    active, standby = pair((2, 1, "appendonly yes"), (1, 0, "appendonly yes"))
+    one, two, replica, other = active.nodes
+    active.nodes.remove(other)
+    name = other.id()
+    other.kill()
+    active.each("CLUSTER", "FORGET", name)
+    ok(replica, "CONFIG", "SET", "maxclients", 1)
+    replica.call("CLIENT", "KILL", "TYPE", "normal")
+    restart(active, two)
+    active.fill(50, "restarted")
+    await_equal(active, standby)
+    standby.nodes[0].stop()
+    for node in one, two:
+        ok(node, "SET", "b" if node is one else "a", 1)
+    restart(active, two)
+    standby.nodes[0].start()
+    await_equal(active, standby)
+
+
 def flush_while_disconnected():
     active, standby = pair((1, 0), (1, 0, "appendonly yes"))
     standby.nodes[0].stop()
@@ -472,4 +493,4 @@ def small_backlog():
 run_cases(clients, expiry, forced_and_failback, wrong_direction, incomplete_copy, mistakes, link_user, source_loses_data,
           flush_while_disconnected, arbiters_and_new_nodes, reset, small_backlog, drill, data_only_on_a_replica,
           flush_after_switchover, reused_node, reset_and_rejoin, unobserved_losses, unobserved_deletions, lost_shard,
-          fence_without_disks, replaced_nodes)
+          fence_without_disks, replaced_nodes, unanswering_replica)
