@@ -284,6 +284,9 @@ void audit_run(void)
         m->server.host = SPARE_HOST - i;
         member_start(m, m != loader);
     }
+    replica_check();
+    audit_traffic_sweep(&primary->server);
+    replica_check();
     for (unsigned i = 0; i < ROUNDS_PER_EPISODE * plan.episodes; i++)
         round_run();
     for (struct member *m = members; m < members + count_of(members); m++) {

@@ -129,7 +129,8 @@ static const struct command *command_draw(uint32_t flag)
     }
 }
 
-static void rollback_add(void)
+/* Rolls back that command, or a few random ones if it is NULL. */
+static void rollback_add(const struct command *cmd)
 {
     static unsigned version;
     char library[sizeof(ROLLBACK_LIBRARY) + 10];
@@ -144,11 +145,20 @@ static void rollback_add(void)
     addf("FCALL undone 1 %s", source.keys[0]);
     for (size_t i = 0; i < count_of(call); i++)
         request_add(&r, call[i]);
-    for (uint64_t left = 1 + below(4); left > 0; left--) {
-        random_command_add(&r, &source, command_draw(CMD_WRITE));
+    for (uint64_t left = cmd ? 1 : 1 + below(4); left > 0; left--) {
+        random_command_add(&r, &source, cmd ? cmd : command_draw(CMD_WRITE));
         request_add(&r, ";");
     }
     add(&r);
+}
+
+/* The next write may then be in another database than both the first and the last of this batch. */
+static void detour_add(bool returns)
+{
+    addf("SELECT %u", (unsigned)below(3));
+    addf("INCR detours");
+    if (returns)
+        addf("SELECT %u", database);
 }
 
 void audit_traffic_write(const struct server *n, const char *first)
@@ -165,15 +175,77 @@ void audit_traffic_write(const struct server *n, const char *first)
         const struct command *cmd = command_draw(CMD_WRITE | CMD_MAY_REPLICATE);
         keys_draw();
         if (!atomic && below(6) == 0)
-            rollback_add();
+            rollback_add(NULL);
         if (below(3) == 0)
             invariants_write_begin(&r, cmd, source.keys[0]);
         random_command_add(&r, &source, cmd);
         add(&r);
+        if (below(8) == 0)
+            detour_add(i < BATCH_WRITES - 1);
     }
     if (atomic)
         addf("EXEC");
     pipeline_run(n, required);
+}
+
+/* ---- every write command ---- */
+
+/* Starts a pipeline that stores values for the command, under keys that nothing else uses. */
+static void operands_add(const struct command *cmd)
+{
+    static unsigned serial;
+    struct request r = {0};
+    keys_draw();
+    pipeline_begin();
+    for (unsigned i = 0; i < RANDOM_KEYS; i++) {
+        snprintf(keys[i], sizeof(keys[i]), "operand%u:", serial++);
+        source.keys[i] = keys[i];
+        struct test_value value = traffic_value_draw(&source.rng, cmd, false);
+        if (i > 0 && (cmd->flags & CMD_ONE_KEY || below(3) == 0))
+            continue;
+        test_value_add(&r, keys[i], &value, DAY_MS);
+        add(&r);
+    }
+}
+
+/* The first key is missing until the command has blocked. */
+static void blocked_run(const struct server *n, const struct command *cmd)
+{
+    struct request r = {0};
+    struct client waiter = {0}, server = {0};
+    operands_add(cmd);
+    addf("RENAME %s awaited", keys[0]);
+    pipeline_run(n, pipeline_count);
+    client_call(&server, n->host, "SELECT %u", database);
+    pipeline_begin();
+    random_command_add(&r, &source, cmd);
+    add(&r);
+    pipeline_send(&waiter, n);
+    sleep_ns(MS / 2);
+    client_call(&server, n->host, "RENAME awaited %s", keys[0]);
+    for (unsigned i = 0; i < pipeline_count; i++)
+        receive(&waiter, n);
+    client_close(&waiter);
+    client_close(&server);
+}
+
+void audit_traffic_sweep(const struct server *n)
+{
+    struct request r = {0};
+    for (const struct command *const *cmd = data_commands(); *cmd != NULL; cmd++) {
+        if (!((*cmd)->flags & CMD_WRITE))
+            continue;
+        for (unsigned i = 0; i < 2 && (*cmd)->flags & CMD_BLOCKING; i++)
+            blocked_run(n, *cmd);
+        operands_add(*cmd);
+        if (below(2)) {
+            rollback_add(*cmd);
+        } else {
+            random_command_add(&r, &source, *cmd);
+            add(&r);
+        }
+        pipeline_run(n, 1);
+    }
 }
 
 /* ---- reads ---- */

@@ -7,6 +7,9 @@ void audit_traffic_seed(uint64_t seed);
 void audit_traffic_store(const struct server *n);
 /* Sends a pipeline of writes, after the command `first` unless that is NULL. */
 void audit_traffic_write(const struct server *n, const char *first);
+/* Runs each write command on values of its own: directly or rolled back, and after blocking if it
+ * can block. Call audit_traffic_store() before the other functions afterwards. */
+void audit_traffic_sweep(const struct server *n);
 /* Checks the invariants of the values. Unless `other` is NULL, random reads must also get the same
  * replies from both nodes. */
 void audit_traffic_read(const struct server *n, const struct server *other);

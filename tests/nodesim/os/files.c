@@ -113,6 +113,9 @@ static ssize_t open_file_read(struct file *file, void *to, size_t len)
 static ssize_t open_file_write(struct file *file, const void *from, size_t len)
 {
     struct open_file *f = (struct open_file *)file;
+    /* A write can also be short without a lasting error. */
+    if (len > 1 && (strstr(f->path, ".aof") || strstr(f->path, ".rdb")) && os_below(32) == 0)
+        len = 1 + os_below(len - 1);
     ssize_t end = write_at(f, from, &len, f->offset);
     if (end < 0)
         return -1;
