@@ -100,7 +100,7 @@ static void test_incomplete_shutdown_proves_nothing(void **state)
 {
     shut_down("history", &(struct data_files){.log_end = 90});
     assert_false(restart(&rdb));
-    shut_down(NULL, &(struct data_files){true, true, 90, 89, 89, 0, 0, 0, 0});
+    shut_down(NULL, &(struct data_files){true, true, false, 90, 89, 89, 0, 0, 0, 0});
     assert_false(restart(&everysec));
 }
 
@@ -120,10 +120,10 @@ static void test_aof_proof_waits_for_earlier_writes(void **state)
 {
     for (unsigned i = 0; i < 3; i++)
         incarnation_aof_follow(&inc, "node", true,
-                               &(struct data_files){true, true, 90, 90, 89, 0, 0, 0, 0});
+                               &(struct data_files){true, true, false, 90, 90, 89, 0, 0, 0, 0});
     assert_false(inc.aof_proven);
     incarnation_aof_follow(&inc, "node", true,
-                           &(struct data_files){true, true, 200, 200, 90, 0, 0, 0, 0});
+                           &(struct data_files){true, true, false, 200, 200, 90, 0, 0, 0, 0});
     assert_true(restart(&always));
 }
 
