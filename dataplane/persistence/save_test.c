@@ -411,6 +411,27 @@ static void test_a_script_changes_large_values(void **state)
     slow_end();
 }
 
+/* The undeclared key stops SMOVE after its first key has got an undo log. */
+static void test_rollback_of_a_command_that_never_ran(void **state)
+{
+    char text[256];
+    for (int moves = 0; moves < 2; moves++) {
+        if (moves)
+            slow_begin();
+        for (int key = 0; key < 8; key++) {
+            snprintf(
+                text, sizeof(text),
+                "EVAL \"if ARGV[1] == '1' then return redis.call('SMOVE', KEYS[1], 'other', 1) end "
+                "for i = 1, 1000 do redis.call('SADD', KEYS[1], i) end return 1 -- %d\" 1 set:%d "
+                "%d\r\n",
+                key, key, moves);
+            test_send(client, text, strlen(text));
+            assert_string_equal(test_replies(client, NULL), ":1\r\n");
+        }
+    }
+    slow_end();
+}
+
 static void on_cut_alone(void *arg, uint64_t log_end)
 {
 }
@@ -696,6 +717,7 @@ int main(void)
         TEST(test_a_failed_save_command_does_not_stop_writes),
         TEST(test_a_slow_reader_holds_it_back),
         TEST(test_a_script_changes_large_values),
+        TEST(test_rollback_of_a_command_that_never_ran),
         TEST(test_it_is_not_far_ahead),
         TEST(test_large_values_among_writers),
         TEST(test_a_snapshot_is_given_up),

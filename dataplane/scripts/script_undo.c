@@ -299,8 +299,11 @@ static void restore_from_log(struct call *c, struct script_undo *u)
         delete_created(c->ks, &u->key);
     CHECK(aggregate_find(c, &u->key, u->type, &a)); /* the type cannot have changed */
     if (a.object) {
-        replay_undo_log(c, u, a.object);
-        aggregate_close(c, &a, true);
+        /* If the command never ran, a snapshot has not preserved the value. */
+        bool changed = u->log.last || (u->type == OBJ_HASH && hash_has_times(a.object));
+        if (changed)
+            replay_undo_log(c, u, a.object);
+        aggregate_close(c, &a, changed);
     } else {
         rebuild(c, u);
     }
