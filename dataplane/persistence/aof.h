@@ -78,11 +78,11 @@ struct aof {
     pthread_t thread;
     bool started;
     /* The control thread's, then the thread's. */
-    char path[PATH_MAX];     /* of the directory that was opened last; absolute */
+    char path[PATH_MAX];       /* of the directory that was opened last; absolute */
     pthread_mutex_t path_lock; /* for writing it, and for aof_dir_prepare() */
-    struct aof *destination; /* aof_move.h; NULL: the running rewrite is no move */
-    int folder_fd; /* -1: not open */
-    int lock_fd;   /* the same; keeps other nodes away */
+    struct aof *destination;   /* aof_move.h; NULL: the running rewrite is no move */
+    int folder_fd;             /* -1: not open */
+    int lock_fd;               /* the same; keeps other nodes away */
     struct aof_manifest manifest;
     int fd;                  /* the last increment; -1: none */
     uint64_t fd_size;        /* whole bytes of the log in it */
@@ -129,13 +129,13 @@ struct aof {
     _Atomic(bool) resume_forbidden; /* w: any */
 
     /* ---- aof_rewrite.c ---- */
-    _Atomic(bool) on;          /* w: in a barrier */
-    struct aof_switch turn;    /* the first lcore's, as snapshot */
-    struct snapshot *snapshot; /* of the rewrite; NULL: none is being taken */
-    _Atomic(uint64_t) follows; /* repl_log_restarts() of the log that it writes; w: the thread */
-    _Atomic(uint64_t) whole;   /* aof_history() of the base; UINT64_MAX: none yet; the same */
-    _Atomic(bool) rewriting;   /* w: the first lcore, then the thread */
-    _Atomic(bool) scheduled;   /* w: any */
+    _Atomic(bool) on;            /* w: in a barrier */
+    struct aof_switch turn;      /* the first lcore's, as snapshot */
+    struct snapshot *snapshot;   /* of the rewrite; NULL: none is being taken */
+    _Atomic(uint64_t) follows;   /* repl_log_restarts() of the log that it writes; w: the thread */
+    _Atomic(uint64_t) whole;     /* aof_history() of the base; UINT64_MAX: none yet; the same */
+    _Atomic(bool) rewriting;     /* w: the first lcore, then the thread */
+    _Atomic(bool) scheduled;     /* w: any */
     _Atomic(bool) dir_unchecked; /* aof_dir_check(); w: any, then the thread */
     _Atomic(bool) may_move; /* BGREWRITEAOF, before `scheduled`; w: any, then the base's writer */
     _Atomic(bool) rewrite_failed;
@@ -143,8 +143,8 @@ struct aof {
     _Atomic(uint64_t) began_us;           /* the last rewrite */
     _Atomic(int64_t) took_s;              /* the same; -1: there was none */
     struct aof_detached detached;
-    _Atomic(uint64_t) breaks;   /* calls of aof_break(); w: in a barrier */
-    _Atomic(uint64_t) spoilt;   /* 1 + repl_log_restarts() at the last aof_spoil(); 0: none */
+    _Atomic(uint64_t) breaks; /* calls of aof_break(); w: in a barrier */
+    _Atomic(uint64_t) spoilt; /* 1 + repl_log_restarts() at the last aof_spoil(); 0: none */
     _Atomic(struct aof_payload *) payload; /* aof_payload.h; NULL: none is offered */
     /* 1 + repl_log_restarts() of that payload, until `rewriting` is set for it; 0: none */
     _Atomic(uint64_t) offered;
