@@ -137,13 +137,14 @@ static void rollback_add(const struct command *cmd)
     struct request r = {0};
     snprintf(library, sizeof(library), ROLLBACK_LIBRARY, version++);
     const char *const load[] = {"FUNCTION", "LOAD", "REPLACE", library};
-    const char *const call[] = {"FCALL",        "undone",       "3",
+    bool one_key = cmd ? cmd->flags & CMD_ONE_KEY : below(2); /* which takes another kind of lock */
+    const char *const call[] = {"FCALL",        "undone",       one_key ? "1" : "3",
                                 source.keys[0], source.keys[1], source.keys[2]};
     for (size_t i = 0; i < count_of(load); i++)
         request_add(&r, load[i]);
     add(&r);
     addf("FCALL undone 1 %s", source.keys[0]);
-    for (size_t i = 0; i < count_of(call); i++)
+    for (size_t i = 0; i < count_of(call) - 2 * one_key; i++)
         request_add(&r, call[i]);
     for (uint64_t left = cmd ? 1 : 1 + below(4); left > 0; left--) {
         random_command_add(&r, &source, cmd ? cmd : command_draw(CMD_WRITE));
@@ -197,8 +198,9 @@ static void operands_add(const struct command *cmd)
     struct request r = {0};
     keys_draw();
     pipeline_begin();
+    const char *tag = below(4) > 0 ? "{o}" : ""; /* a single slot has fast paths */
     for (unsigned i = 0; i < RANDOM_KEYS; i++) {
-        snprintf(keys[i], sizeof(keys[i]), "operand%u:", serial++);
+        snprintf(keys[i], sizeof(keys[i]), "%soperand%u:", tag, serial++);
         source.keys[i] = keys[i];
         struct test_value value = traffic_value_draw(&source.rng, cmd, false);
         if (i > 0 && (cmd->flags & CMD_ONE_KEY || below(3) == 0))
