@@ -621,6 +621,8 @@ static bool moves_follow(struct aof *a, char path[PATH_MAX], char error[AOF_ERRO
         aof_files_close(a);
         opened = directory_open(a, path, false, why);
     } while (opened && ++moves < AOF_MOVES_MAX && aof_moved_to(a, path));
+    if (path[0] == '\0')
+        strcpy(why, "the reference is damaged, or its second line names another directory");
     if (opened && manifest_read(a, why)) {
         log_warning("The append-only file is in %s since a CONFIG SET dir. Keep that directory "
                     "until a rewrite has moved it to dir",

@@ -24,43 +24,51 @@ static const char *name_with(const struct aof *a, const char *suffix, char name[
     return name;
 }
 
-/* Returns false if the file does not exist. The path is empty after any other error. */
-static bool reference_read(int folder_fd, const char *name, char path[PATH_MAX])
+static bool is_directory(int fd, const char *path)
 {
-    int fd = openat(folder_fd, name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    struct stat opened, named;
+    return fstat(fd, &opened) == 0 && stat(path, &named) == 0 && opened.st_dev == named.st_dev &&
+           opened.st_ino == named.st_ino;
+}
+
+/* As aof_moved_to(), for any directory. */
+static bool reference_read(const struct aof *a, int folder_fd, char path[PATH_MAX])
+{
+    char name[NAME_SIZE], text[2 * PATH_MAX] = "", *rest;
+    if (faccessat(folder_fd, name_with(a, "manifest", name), F_OK, 0) == 0)
+        return false;
+    int fd = openat(folder_fd, name_with(a, "moved", name), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT)
         return false;
-    ssize_t len = fd < 0 ? 0 : read(fd, path, PATH_MAX - 1);
-    while (len > 0 && (path[len - 1] == '\n' || path[len - 1] == '\r'))
-        len--;
-    path[len > 0 ? len : 0] = '\0';
-    if (fd >= 0)
+    if (fd >= 0) {
+        (void)!read(fd, text, sizeof(text) - 1);
         close(fd);
+    }
+    const char *target = strtok_r(text, "\r\n", &rest), *own = strtok_r(NULL, "\r\n", &rest);
+    /* A node that started from a copy of the directory would take the files from their owner. */
+    bool valid = target && (!own || is_directory(folder_fd, own));
+    snprintf(path, PATH_MAX, "%s", valid ? target : "");
     return true;
 }
 
 bool aof_moved_to(const struct aof *a, char path[PATH_MAX])
 {
-    char name[NAME_SIZE];
-    return faccessat(a->folder_fd, name_with(a, "manifest", name), F_OK, 0) != 0 &&
-           reference_read(a->folder_fd, name_with(a, "moved", name), path);
+    return reference_read(a, a->folder_fd, path);
 }
 
 bool aof_leads_to(const struct aof *a, const char *from, const char *to)
 {
-    char path[PATH_MAX], name[PATH_MAX + NAME_SIZE];
-    struct stat goal, at;
-    if (to[0] == '\0' || stat(to, &goal) != 0)
-        return false;
-    for (unsigned moves = 0; moves < AOF_MOVES_MAX && stat(from, &at) == 0; moves++) {
-        if (at.st_dev == goal.st_dev && at.st_ino == goal.st_ino)
-            return true;
-        snprintf(name, sizeof(name), "%s/%s.moved", from, a->name);
-        if (!reference_read(AT_FDCWD, name, path))
-            break;
-        from = path;
+    char path[PATH_MAX];
+    bool arrived = false, moved = to[0] != '\0';
+    for (unsigned moves = 0; moves < AOF_MOVES_MAX && moved; moves++, from = path) {
+        int fd = dir_open(AT_FDCWD, from);
+        if (fd < 0)
+            return false;
+        arrived = is_directory(fd, to);
+        moved = !arrived && reference_read(a, fd, path);
+        close(fd);
     }
-    return false;
+    return arrived;
 }
 
 void aof_moved_forget(const struct aof *a)
@@ -77,8 +85,9 @@ static bool reference_write(const struct aof *a, const char *path)
                     O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
     if (fd < 0)
         return false;
-    bool good = file_write_all(fd, slice_str(path)) && file_write_all(fd, slice_str("\n")) &&
-                fsync(fd) == 0;
+    char text[2 * PATH_MAX + 2];
+    snprintf(text, sizeof(text), "%s\n%s\n", path, a->path);
+    bool good = file_write_all(fd, slice_str(text)) && fsync(fd) == 0;
     close(fd);
     return good &&
            renameat(a->folder_fd, temporary, a->folder_fd, name_with(a, "moved", name)) == 0 &&
@@ -120,6 +129,7 @@ static bool reference_create(struct aof *to, const char *folder, const char *pat
         return false;
     bool taken = faccessat(to->folder_fd, name_with(to, "manifest", name), F_OK, 0) == 0 ||
                  (aof_moved_to(to, other) && access(other, F_OK) == 0);
+    strcpy(to->path, folder);
     errno = EEXIST;
     bool good = !taken && reference_write(to, path);
     int error = errno;
@@ -165,10 +175,7 @@ static bool is_deleted(const struct aof *a)
 /* Returns true if the open directory is not appenddirname in the current dir. */
 static bool is_elsewhere(const struct aof *a)
 {
-    struct stat wanted, used;
-    return fstat(a->folder_fd, &used) == 0 &&
-           (stat(a->folder, &wanted) != 0 || wanted.st_dev != used.st_dev ||
-            wanted.st_ino != used.st_ino);
+    return a->folder_fd >= 0 && !is_directory(a->folder_fd, a->folder);
 }
 
 /* A running rewrite may be a move to the previous dir, so the check waits for its end. */

@@ -3,9 +3,9 @@
  * then copied, and the new manifest takes over.
  *
  * The configuration file may name either dir. The directory that lacks the files therefore has a
- * reference: <appendfilename>.moved, whose one line is the absolute path of the other. It counts
- * only in a directory without a manifest. An automatic rewrite moves the files only to a directory
- * that has a reference, because a change of dir may be temporary.
+ * reference: <appendfilename>.moved, with the absolute paths of the other directory and of its own,
+ * one on each line. It counts only in a directory without a manifest. An automatic rewrite moves
+ * the files only to a directory that has a reference, because a change of dir may be temporary.
  *
  * aof.destination belongs to the thread that writes the base, and from aof_base_done() on to the
  * AOF thread. All functions may block. */
@@ -31,7 +31,7 @@ int aof_base_place(struct aof *a, char name[AOF_NAME_SIZE], char error[AOF_ERROR
 bool aof_move_finish(struct aof *a, bool has_base);
 
 /* Returns true, and sets path, if the open directory refers to another one. The path is empty if
- * the reference cannot be read. */
+ * the reference cannot be read, or was copied from another directory. */
 bool aof_moved_to(const struct aof *a, char path[PATH_MAX]);
 /* Deletes that reference. */
 void aof_moved_forget(const struct aof *a);

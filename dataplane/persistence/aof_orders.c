@@ -146,6 +146,8 @@ static bool base_take(struct aof *a)
 static void whole_publish(struct aof *a)
 {
     a->disjoint = false;
+    if (aof_lock_is_legacy(a)) /* no command of that version is left */
+        (void)aof_lock_mark(a);
     if (config_aof_hold() != AOF_HOLD_NONE &&
         atomic_load_explicit(&a->whole, memory_order_relaxed) != a->cut_history) {
         (void)aof_copy(a, AOF_BEHIND_BYTES);

@@ -165,6 +165,8 @@ def foreign_files():
         NODE.file(name).mkdir()
     NODE.file("other/appendonlydir/appendonly.aof.manifest").write_text("file appendonly.aof.1.incr.aof seq 1 type i\n")
     NODE.file("vacated/appendonlydir/appendonly.aof.moved").write_text("/other/appendonlydir\n")
+    # An unfinished move has left this one, which a start would ignore.
+    NODE.file("other/appendonlydir/appendonly.aof.moved").write_text("/appendonlydir\n")
     for name in "/other", "/vacated":
         ok(NODE, "CONFIG", "SET", "dir", name)
         expect("CONFIG REWRITE", b"it has another AOF" in NODE.call("CONFIG", "REWRITE"), True)
@@ -173,7 +175,7 @@ def foreign_files():
     for value in "no", "yes":
         ok(NODE, "CONFIG", "SET", "appendonly", value)
         time.sleep(1)
-    expect("the other AOF", [path.name for path in NODE.file("other/appendonlydir").iterdir()], ["appendonly.aof.manifest"])
+    expect("the other AOF", {path.suffix for path in NODE.file("other/appendonlydir").iterdir()}, {".manifest", ".moved"})
 
 
 def interrupted_move():

@@ -1,6 +1,7 @@
 """Runs a node whose system calls behave like those of unusual kernels, file systems and disks (odd_kernel.c)."""
 import errno
 import os
+import shutil
 import struct
 import subprocess
 import sys
@@ -147,6 +148,8 @@ def moved(node):
     expect("CONFIG SET", client.call("CONFIG", "SET", "dir", new), b"OK")
     client.call("BGREWRITEAOF")
     within(PATIENCE_S, "the files move", lambda: node.has_logged("has moved to") and "nodes.conf" in os.listdir(new))
+    copy = os.path.join(node.directory, "copy")
+    shutil.copytree(os.path.join(node.directory, "appendonlydir"), os.path.join(copy, "appendonlydir"))
     for directory in new, node.directory:
         value = b"%d" % client.call("INCR", "n")
         node.process.kill()
@@ -155,6 +158,8 @@ def moved(node):
         expect("the identity", client.call("CLUSTER", "MYID"), identity)
         within(PATIENCE_S, "the last write is there", lambda: client.call("GET", "n") == value)
     node.end()
+    expect("a start from a copied reference", node.start(*options, "--dir", copy), None)
+    expect("the cause is logged", node.has_logged("names another directory"), True)
 
 
 def full(node):
