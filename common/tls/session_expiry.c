@@ -38,7 +38,7 @@ bool session_expiry_is_unknown(SSL_SESSION *session)
 
 void session_expiry_apply(SSL_SESSION *session)
 {
-    int64_t expiry_s, start_s = SSL_SESSION_get_time(session);
+    int64_t expiry_s, start_s = SSL_SESSION_get_time_ex(session);
     if (!record_read(session, &expiry_s) || start_s + SSL_SESSION_get_timeout(session) < expiry_s)
         return;
     /* OpenSSL accepts a session during the second in which it ends, but not a certificate. */
@@ -46,7 +46,7 @@ void session_expiry_apply(SSL_SESSION *session)
     /* A handshake can outlast the certificate, and OpenSSL reads a timeout of 0 as 3 seconds. */
     if (start_s >= last_s)
         start_s = last_s - 1;
-    SSL_SESSION_set_time(session, start_s);
+    SSL_SESSION_set_time_ex(session, start_s);
     SSL_SESSION_set_timeout(session, last_s - start_s);
 }
 

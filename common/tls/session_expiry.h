@@ -10,6 +10,12 @@
 #include <openssl/ssl.h>
 #include <stdbool.h>
 
+/* OpenSSL 3.3 adds these functions, and 3.4 deprecates their predecessors. */
+#if OPENSSL_VERSION_NUMBER < 0x30300000
+#define SSL_SESSION_get_time_ex SSL_SESSION_get_time
+#define SSL_SESSION_set_time_ex SSL_SESSION_set_time
+#endif
+
 /* Installs the verification and ticket callbacks of a server context. */
 void session_expiry_enforce(SSL_CTX *server);
 /* Shortens the timeout again, because a new ticket restarts it. A ticket callback that replaces

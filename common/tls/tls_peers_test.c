@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/time.h>
 #include <unistd.h>
+#include "session_expiry.h"
 #include "log.h"
 #include "test_folder.h"
 #include "test_tls.h"
@@ -363,7 +364,7 @@ static void expect_session_until(SSL_CTX *ctx, int version, time_t expiry_s)
     for (size_t i = 0; i < count_of(left_s); i++) {
         SSL_SESSION *session = outcome.session;
         now_s = expiry_s - left_s[i];
-        SSL_SESSION_set_time(session, now_s); /* the peer ignores the ticket's lifetime */
+        SSL_SESSION_set_time_ex(session, now_s); /* the peer ignores the ticket's lifetime */
         outcome = handshake(ctx, &below, version, session);
         SSL_SESSION_free(session);
         assert_int_equal(outcome.resumed, left_s[i] > 0);
@@ -411,7 +412,7 @@ static void test_a_shared_ticket_carries_its_expiry(void **state)
         assert_true(keys_fetch());
         assert_int_equal(resumes(node.server, session), !from_older_node);
         now_s += 100;
-        SSL_SESSION_set_time(session, now_s);
+        SSL_SESSION_set_time_ex(session, now_s);
         assert_false(resumes(node.server, session));
         SSL_SESSION_free(session);
     }
