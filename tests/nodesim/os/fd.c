@@ -282,8 +282,10 @@ ssize_t os_sendfile(int to, int from, off_t *offset, size_t max)
     char bytes[16384];
     CHECK(offset == NULL);
     ssize_t got = os_read(from, bytes, smaller(max, sizeof(bytes)));
-    ssize_t put = got > 0 ? os_write(to, bytes, (size_t)got) : got;
-    return put >= 0 && put < got ? refuse(ENOSPC) : put;
+    for (ssize_t done = 0, put; done < got; done += put)
+        if ((put = os_write(to, bytes + done, (size_t)(got - done))) < 0)
+            return -1;
+    return got;
 }
 
 int os_fcntl(int fd, int command, ...)
