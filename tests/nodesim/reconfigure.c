@@ -137,7 +137,7 @@ static void leader_set(struct server *n)
     clients_rush(n);
 }
 
-/* The old primary accepts writes until it is told of its successor. */
+/* The old primary accepts writes until it learns of its successor. */
 static void promote(struct server *n, uint64_t ns)
 {
     struct server *old = leader;

@@ -119,7 +119,7 @@ void votes_check(const struct host *from, const struct host *to, const uint8_t *
     const struct server *n = node_on(from);
     const char *conf = stored_nodes_conf(n, AFTER_POWER_CUT);
     unsigned long epoch = bus_load64(message + BUS_AT_CURRENT_EPOCH);
-    if (type == BUS_AUTH_REQUEST) /* an epoch that it has only heard of is saved lazily */
+    if (type == BUS_AUTH_REQUEST) /* an epoch that it has only received is saved lazily */
         require(n, "election epoch", epoch, strtoul(after(conf, " currentEpoch "), NULL, 10));
     if (bus_load16(message + BUS_AT_FLAGS) & BUS_NODE_MASTER)
         claim_check(n, conf, message);

@@ -148,7 +148,7 @@ static void on_placed(void *arg, uint64_t log_end)
 }
 
 /* In the write barrier. A replica has paused no writes, so its file may lack some that it has
- * acknowledged. It keeps its data then, because the stream would continue behind a gap. */
+ * acknowledged. It keeps its data then, because the stream would continue after a gap. */
 static bool is_still_wanted(void *arg)
 {
     struct reload *r = arg;

@@ -17,7 +17,7 @@ struct json_work {
     const char *error; /* the text of an error reply, or NULL */
     /* Called after about JSON_PAUSE_COST of work. It may yield or set the error. May be NULL. */
     void (*pause)(struct json_work *w, size_t cost);
-    /* Returns the memory that data may still take. NULL stands for any amount. */
+    /* Returns the memory that data may still take. NULL means no limit. */
     size_t (*data_room_bytes)(struct json_work *w);
     size_t cost;             /* since the last pause, in estimated nanoseconds */
     bool unlimited;          /* a primary has accepted the command, so local limits do not apply */
