@@ -1,4 +1,5 @@
 #include "ticket_fetch.h"
+#include <stdio.h>
 #include "check.h"
 #include "follower.h"
 #include "ip_addr.h"
@@ -20,7 +21,10 @@ void ticket_fetch_cancel(struct ticket_fetch *f)
 static void fail(struct ticket_fetch *f, const char *why)
 {
     metric_inc(tls_ticket_fetches_failed);
-    if (f->worker->now_us >= f->log_due_us) {
+    /* A transient failure must not hide a different one that persists. */
+    bool repeated = strncmp(why, f->logged, sizeof(f->logged) - 1) == 0;
+    if (!repeated || f->worker->now_us >= f->log_due_us) {
+        snprintf(f->logged, sizeof(f->logged), "%.*s", (int)sizeof(f->logged) - 1, why);
         f->log_due_us = f->worker->now_us + TICKET_FETCH_LOG_INTERVAL_US;
         log_warning("Cannot fetch the TLS ticket keys of the primary %s: %s. After a failover, its "
                     "clients may need full handshakes",

@@ -10,7 +10,7 @@
 #include "worker.h"
 
 #define TICKET_FETCH_INTERVAL_US 10000000
-#define TICKET_FETCH_LOG_INTERVAL_US 600000000
+#define TICKET_FETCH_LOG_INTERVAL_US 600000000 /* between warnings with the same cause */
 
 /* Initially zero. */
 struct ticket_fetch {
@@ -18,6 +18,7 @@ struct ticket_fetch {
     struct stream *stream; /* NULL: no fetch is running */
     uint64_t due_us, log_due_us;
     char primary[STREAM_NAME_SIZE]; /* of the last fetch; empty: there is no link */
+    char logged[64];                /* the start of the last logged cause */
     bool awaits_auth;
     size_t line_len;
     char line[1 + TICKET_TEXT_MAX];

@@ -73,6 +73,11 @@ assert admins[1].call("CONFIG", "SET", "tls-ca-cert-file", tls.path("both.crt"))
 wait_for("the warning", lambda: "differ from this node's" in logs())
 assert visit(1, tickets)[1] == 0
 
+print("the replica also logs a second cause")
+assert admins[0].call("ACL", "SETUSER", "copy", "off") == b"OK"
+wait_for("the second warning", lambda: "7000: WRONGPASS" in logs())
+assert admins[0].call("ACL", "SETUSER", "copy", "on") == b"OK"
+
 print("a peer that was verified before a reload gets no later keys")
 assert admins[0].call("CONFIG", "SET", "tls-cert-file", tls.path("client.crt"), "tls-key-file", tls.path("client.key")) == b"OK"
 assert peer.call(*REQUEST).startswith(b"ERR ticket keys require")
