@@ -40,7 +40,7 @@ struct restore {
     struct text libraries;                    /* their FUNCTION LOAD commands */
     unsigned library_count;
     int64_t clock_offset_ms; /* of the node on the command line */
-    bool has_strings, has_objects;
+    bool has_strings, has_objects, has_libraries;
     bool overlaps, rehearsing, failed;
     uint16_t last_database;
     uint64_t keys, sent_keys, keepalive_ms;
@@ -228,6 +228,7 @@ static bool files_read(struct restore *r)
             tool_print("Warning: %s is from a node that is or was a standby. A slot that it was "
                        "copying at the time is incomplete.",
                        r->file->path);
+        r->has_libraries |= info->functions != NULL;
         if (with_code && !r->targets)
             libraries_collect(r, info->functions);
         for (struct target *t = r->targets; with_code && t < r->targets_end; t++)
@@ -266,6 +267,10 @@ static bool target_check(struct restore *r, struct target *t)
         return TOOL_FAIL("%s already has %s. Pass --replace to overwrite those of the same names, "
                          "or --flush to delete them first",
                          m->client.name, has_keys ? "keys" : "function libraries");
+    if (o->has_slots && r->has_libraries && member_number(m, "number_of_libraries") == 0)
+        tool_print("Warning: %s has no function libraries, and --slots does not restore those of "
+                   "the files. Copy them from another shard with FUNCTION DUMP and RESTORE.",
+                   m->client.name);
     snprintf(select, sizeof(select), "SELECT %u", r->last_database);
     if (!client_call(&m->client, REDIS_REPLY_STATUS, select))
         return TOOL_FAIL("%s. The files need 'cluster-databases %u'", m->client.error,

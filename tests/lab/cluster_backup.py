@@ -122,6 +122,7 @@ def refusals():
     ok(b, "CONFIG", "SET", "min-replicas-to-write", 0)
 
     ok(a, "FUNCTION", "FLUSH")
+    run("restore", a, "/small", "--slots", "0-99", "--flush", "--dry-run", shows=["has no function libraries"])
     a.call("FUNCTION", "LOAD", LIBRARY % ("two", "same"))
     run("backup", a, "/conflict")
     before = target.data(), target.each("FUNCTION", "DUMP")
