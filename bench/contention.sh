@@ -40,7 +40,7 @@ HELP
 need_packages "${build_packages[@]}"
 build_targets=(bench/contention/contention-model)
 [ $how != plot ] || build_targets+=(bench/engine/engine-bench)
-build_node
+build_bench
 model=$build_dir/bench/contention/contention-model
 if [ $how = plot ]; then
   warn_if_busy

@@ -69,10 +69,10 @@ HELP
 
 # engine_build CHECKOUT BUILD_DIRECTORY: builds the benchmark and sets $binary.
 engine_build() {
-  local root=$1 build_dir=$2 build_targets=("bench/engine/engine-$bench$quick") march=()
-  if [ $how = count ]; then build_targets=("bench/engine/engine-count$quick") march=(-Dmarch=x86-64-v3); fi
+  local root=$1 build_dir=$2 build_targets=("bench/engine/engine-$bench$quick")
+  if [ $how = count ]; then build_targets=("bench/engine/engine-count$quick"); fi
   say "Building ${build_targets[*]} in $build_dir"
-  build_node "${march[@]}"
+  if [ $how = count ]; then build_node -Dmarch=x86-64-v3; else build_bench; fi
   binary=$build_dir/${build_targets[0]}
 }
 

@@ -12,7 +12,7 @@ lines=${LINES_OF_CLIENTS:-1 1000000 40 20 600 0 0
 1 1000000 0.2 1000 100 0 0}
 # shellcheck disable=SC2034  # build_node reads them
 build_targets=(bench/tcp-shared-bench)
-build_node
+build_bench
 
 printf '%7s%9s%5s%8s%9s%7s%8s %-6s%8s%8s%7s%7s%8s%9s\n' clients bytes ms Mbit/s 'queue KB' 'loss %' others TCP reply p95 PING p95 'retx %' 'others %'
 while read -r clients bytes rtt mbit queue loss others; do

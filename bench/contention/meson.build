@@ -21,5 +21,5 @@ endforeach
 contention_model = executable('contention-model', 'cores.c', 'hooks.c', 'lines.c', 'model.c', engine_node_sources,
   objects: contention_node.extract_all_objects(recursive: false), include_directories: '../engine',
   c_args: contention_args, link_args: contention_link_args, link_with: [clients, histogram],
-  dependencies: quick_deps, build_by_default: false)
+  dependencies: quick_deps, pie: false, build_by_default: false)
 test('bench/contention', find_program('check.py'), args: contention_model, suite: 'unit', timeout: 120)
