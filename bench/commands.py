@@ -11,11 +11,6 @@ import sys
 FIRST = 1000000
 VALUE = "v" * 32
 SCRIPTS = {
-    "get": "return redis.call('GET', KEYS[1])",
-    "limit": """local count = redis.call('INCR', KEYS[1])
-if count == 1 then redis.call('EXPIRE', KEYS[1], ARGV[2]) end
-if count > tonumber(ARGV[1]) then return 0 end
-return 1""",
     # They change a few elements of a large value.
     "field": "return redis.call('HSET', KEYS[1], ARGV[1], ARGV[2])",
     "window": """redis.call('ZADD', KEYS[1], ARGV[1], ARGV[1])
@@ -27,26 +22,13 @@ return redis.call('INCR', KEYS[1] .. ':changes')""",
 }
 SHA = {name: hashlib.sha1(text.encode()).hexdigest() for name, text in SCRIPTS.items()}
 COMMANDS = (
-    ("strings", f"SET key:# {VALUE}", "GET key:#", "INCR count:#", "SETRANGE key:# 4 abcd", "GETRANGE key:# 4 11", "GETSET key:# " + VALUE,
-     "MGET" + " key:#" * 10, "MSET" + f" key:# {VALUE}" * 10),
-    ("keys", "EXISTS key:#", "EXPIRE key:# 100000", "TTL key:#", "TYPE hash:#", "UNLINK nothing:#", "OBJECT ENCODING hash:#"),
-    ("bitmaps", "SETBIT bits:# 4000 1", "GETBIT bits:# 4000", "BITCOUNT bits:#", "BITPOS bits:# 1", "BITFIELD bits:# INCRBY u16 96 7",
-     "BITOP AND bits:to bits:# bits:#"),
-    ("hyperloglog", "PFADD hll:# # # #", "PFCOUNT hll:#", "PFCOUNT hll:# hll:#", "PFMERGE hll:to hll:# hll:#"),
-    ("lists", f"RPUSH queue:# {VALUE}", "LMOVE queue:# queue:# LEFT RIGHT", "LPOP queue:#", "LINDEX list:# 5", "LRANGE list:# 0 -1", "LPOS list:# 107",
-     "LSET list:# 3 106"),
-    ("hashes", f"HSET hash:# field3 {VALUE}", "HGET hash:# field3", "HMGET hash:# field1 field5 field9", "HGETALL hash:#", "HINCRBY hash:# count 3"),
-    ("sets", "SADD set:# 104", "SADD large:set #", "SISMEMBER large:set #", "SMEMBERS set:#", "SINTER set:# set:#", "SRANDMEMBER large:set"),
-    ("sorted sets", "ZADD zset:# 5 member3", "ZADD large:zset # member#", "ZSCORE large:zset member#", "ZRANK large:zset member#",
-     "ZINCRBY large:zset 7 member#", "ZRANGE zset:# 0 -1 WITHSCORES", "ZRANGEBYSCORE large:zset # +inf LIMIT 0 10"),
-    ("geo", "GEOADD large:geo #e-5 #e-5 place#", "GEOPOS large:geo place#", "GEODIST large:geo place# place#",
+    ("keys", "TYPE hash:#", "OBJECT ENCODING hash:#"),
+    ("lists", "LMOVE list:# list:# LEFT RIGHT"),
+    ("geo", "GEOADD large:geo #e-5 #e-5 place#", "GEODIST large:geo place# place#",
      "GEOSEARCH large:geo FROMLONLAT #e-5 #e-5 BYRADIUS 500 m ASC COUNT 10"),
-    ("streams", f"XADD stream:# MAXLEN ~ 100 * field {VALUE}", "XRANGE stream:# - + COUNT 10", "XREVRANGE stream:# + - COUNT 1", "XLEN stream:#",
-     "XREAD COUNT 5 STREAMS stream:# 0"),
-    ("sort", "SORT list:#", "SORT list:# BY nosort GET key:1000*", "SORT set:# LIMIT 0 3 DESC"),
-    ("messages", f"PUBLISH channel:# {VALUE}"),
-    ("scripts", f"EVALSHA {SHA['get']} 1 key:#", f"EVALSHA {SHA['limit']} 1 limit:# 1000 60",
-     f"EVALSHA {SHA['field']} 1 large:hash field# {VALUE}", f"EVALSHA {SHA['window']} 1 large:zset #",
+    ("streams", "XRANGE stream:# - + COUNT 10", "XLEN stream:#"),
+    ("sort", "SORT list:# BY nosort GET key:1000*", "SORT set:# LIMIT 0 3 DESC"),
+    ("scripts", f"EVALSHA {SHA['field']} 1 large:hash field# {VALUE}", f"EVALSHA {SHA['window']} 1 large:zset #",
      f"EVALSHA {SHA['undeclared']} 1 key:# {VALUE}"),
 )
 
@@ -60,14 +42,10 @@ def data(keys):
         yield "SCRIPT", "LOAD", text
     for i in range(FIRST, FIRST + keys):
         yield "SET", f"key:{i}", VALUE
-        yield "SET", f"bits:{i}", ("%08d" % (i % 9973)) * 128
-        yield "PFADD", f"hll:{i}", *range(i, i + 20)
         yield "RPUSH", f"list:{i}", *range(109, 99, -1)
         yield "HSET", f"hash:{i}", *(w for f in range(10) for w in (f"field{f}", VALUE))
         yield "SADD", f"set:{i}", *range(100, 110)
-        yield "ZADD", f"zset:{i}", *(w for m in range(10) for w in (m, f"member{m}"))
         yield "HSET", "large:hash", f"field{i}", VALUE
-        yield "SADD", "large:set", i
         yield "ZADD", "large:zset", i, f"member{i}"
         yield "GEOADD", "large:geo", f"{(i - FIRST) * 7 % keys + FIRST}e-5", f"{i}e-5", f"place{i}"
         for e in range(1, 11):

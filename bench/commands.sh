@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Throughput per core of each command family at pipeline depth 16: slotwire and Redis with the same client
+# Throughput per core of commands that the suite lacks, at pipeline depth 16: slotwire and Redis with the same client
 . "$root/bench/lib.sh"
 
 # The client is slotwire-loadgen on core 1, the server has core 0. To the node it speaks by virtio-user and vhost, to Redis
@@ -55,7 +55,7 @@ for who in node redis; do
 done
 
 python3 "$root/bench/commands.py" list | grep -E "$only" > "$work/list" ||
-  die "no command matches ONLY='$only'"
+  die "no command matches ONLY='$only'; scripts/bench suite measures the other commands"
 for ((r = 1; r <= rounds; r++)); do
   while read -r family command; do
     node=$(rate node "$command") && redis=$(rate redis "$command") || continue # it has said why

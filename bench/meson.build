@@ -27,6 +27,7 @@ executable('snapshot-bench', 'snapshot_bench.c', dependencies: test_node_dep)
 executable('log-bench', 'log_bench.c', dependencies: test_node_dep)
 executable('slice-bench', 'slice_bench.c', '../dataplane/lcore/defrag_cycle.c', include_directories: inc_lcore,
   link_with: histogram, dependencies: test_node_dep)
+test('bench/suite', find_program('suite/suite_test.py'), suite: 'unit')
 test('bench/hit_ratio', find_program('hit_ratio/hit_ratio_test.py'), suite: 'unit')
 subdir('workloads')
 subdir('engine')
