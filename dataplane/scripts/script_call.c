@@ -30,7 +30,6 @@
 #include "script_undo.h"
 #include "slot_pause.h"
 #include "stats.h"
-#include "undo_log.h"
 
 #define ARGS_INLINE 32
 /* Arguments converted between yield points: about 50 us if they are numbers, which cost
@@ -269,19 +268,6 @@ static const char *refusal_of_keys(struct script_run *run, lua_State *L, struct 
                : NULL;
 }
 
-static enum script_reach reach_of(const struct call *c, const struct key *key)
-{
-    enum script_reach reach = REACH_ANY;
-    for (uint32_t i = 0; i < c->key_count; i++) {
-        if (c->keys[i].slot != key->slot)
-            continue;
-        if (c->keys[i].hash == key->hash)
-            return REACH_KEYS;
-        reach = REACH_SLOTS;
-    }
-    return reach;
-}
-
 /* Builds the key for name. Most scripts work on their first declared key, whose hash and slot are
  * reused, unless SELECT or SWAPDB has put that slot outside the current database. */
 static struct key key_named(const struct script_run *run, const struct call *call,
@@ -311,6 +297,8 @@ static bool holds_key(struct script_run *run, const struct key *key, enum script
     struct ks *ks = run->call->ks;
     if (reach == REACH_ANY)
         return false;
+    if (reach == REACH_KEYS && !call_is_nested(run->call))
+        return true;
     if (!ks_holds(ks, key->slot))
         return ks_claim_covers(ks, key, writes);
     run->waits = reach == REACH_SLOTS && !ks_claim_allows(ks, key, writes);
@@ -332,7 +320,7 @@ static enum script_kept claim_keys(struct script_run *run, struct call *call)
     bool writes = changes_keys(call);
     bool any = call->command->flags & CMD_LOCK_ALL || call->command->other_database ||
                (call->command->any_key && call->command->any_key(call->argv, call->argc));
-    bool whole = run->call->paced && ks_claim_covers_all(ks);
+    bool whole = run->whole;
     bool written[KS_LOCK_MANY_MAX],
         some = call->key_count > 1 && call->key_count <= KS_LOCK_MANY_MAX;
     if (writes && some)
@@ -343,7 +331,7 @@ static enum script_kept claim_keys(struct script_run *run, struct call *call)
         return SCRIPT_NOT_KEPT;
     for (uint32_t i = 0; i < call->key_count; i++) {
         const struct key *key = &call->keys[i];
-        enum script_reach reach = reach_of(run->call, key);
+        enum script_reach reach = declared_keys_reach(&run->declared, run->call, key);
         enum script_kept kept = SCRIPT_KEPT;
         if (reach > run->reach)
             run->reach = (uint8_t)reach;
@@ -361,6 +349,8 @@ static enum script_kept claim_keys(struct script_run *run, struct call *call)
 
 static void claim_keys_or_end(struct script_run *run, lua_State *L, struct call *call)
 {
+    if (likely_false(run->undo_in_call != NULL)) /* the previous command was refused */
+        script_undo_called(run);
     enum script_kept kept = claim_keys(run, call);
     script_run_resumed(run, L);
     if (kept == SCRIPT_NOT_KEPT)
@@ -489,8 +479,7 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
         claim_keys_or_end(run, L, &call);
         run_command(run, &call);
     }
-    if (undo_logs_any())
-        script_undo_called(run);
+    script_undo_called(run);
     if (likely_false(call.verdict == CALL_NEEDS_WHOLE))
         restart_with_whole_keyspace(run, L);
     if (monitor_is_on(call.worker))

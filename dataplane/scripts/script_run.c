@@ -1,6 +1,7 @@
 #include "script_run.h"
 #include <lauxlib.h>
 #include <stdlib.h>
+#include "claim.h"
 #include "compat.h"
 #include "exec_worker.h"
 #include "fiber.h"
@@ -314,6 +315,7 @@ static void run_script(struct script_run *run, struct arguments *a)
         publish_monitor_lines(run);
     if (likely_false(run->monitor_lines.data != NULL))
         free(run->monitor_lines.data);
+    declared_keys_free(&run->declared);
     note_keys(run);
     script_run_end(run);
     if (run->held)
@@ -339,6 +341,7 @@ static struct script_run run_new(const struct arguments *a)
         .script = script,
         .database = c->database,
         .read_only = a->read_only,
+        .whole = c->paced && ks_claim_covers_all(c->ks),
         .reach = REACH_KEYS,
         .settled = c->key_count > 0 && redirect_owns(c, c->keys, true),
         .running = {.function = script->flags & SCRIPT_FUNCTION, .applied = call_is_applied(c)},

@@ -13,6 +13,7 @@
  * Owner: the lcore of the client. */
 #pragma once
 #include "command.h"
+#include "declared_keys.h"
 #include "lua_values.h"
 #include "scratch.h"
 #include "script_running.h"
@@ -50,6 +51,7 @@ struct script_run {
     struct script_running running;
     bool muted; /* redis.set_repl() has turned propagation off */
     bool read_only;
+    bool whole;            /* holds the whole keyspace */
     uint8_t reach;         /* enum script_reach, of this run */
     bool waits;            /* the restart claims only its keys or slots */
     uint8_t end;           /* enum script_end */
@@ -58,8 +60,10 @@ struct script_run {
     struct reply reply;    /* receives the reply of each redis.call() */
     struct outbuf own_out; /* its buffer, if another run has borrowed the state's */
     struct lua_result result;
-    struct script_undo *undo;
-    uint32_t undo_count;
+    struct declared_keys declared;
+    /* The undo records: all of them, those of the current command, and a hash table by key. */
+    struct script_undo *undo, *undo_in_call, **undo_buckets;
+    uint32_t undo_count, undo_bucket_count;
     struct scratch undo_scratch; /* memory of the undo records */
     struct deferred_messages deferred;
     struct text monitor_lines; /* MONITOR lines, deferred because the run may be restarted */

@@ -2,53 +2,66 @@
 #include <string.h>
 #include "aggregate.h"
 #include "check.h"
-#include "claim.h"
+#include "cut.h"
 #include "entry.h"
-#include "hash.h"
+#include "hash_undo.h"
+#include "in_place.h"
 #include "object_type.h"
 #include "object.h"
 #include "repl_feed.h"
 #include "reserve.h"
 #include "script_run.h"
-#include "set.h"
 #include "threshold.h"
 #include "undo_log.h"
-#include "zset.h"
+#include "value_keeper.h"
+#include "xstream_undo.h"
 
 /* Aggregates up to this size are copied, which is cheaper than an undo log. */
-#define COPY_BYTES_MAX THRESHOLD(UNDO, 4096, 0)
+#define COPY_BYTES_MAX THRESHOLD(UNDO, 1024, 0)
 /* Where no undo log is possible, aggregates up to this size are copied, in about 10 us. */
-#define COPY_WHOLE_BYTES_MAX 32768
+#define COPY_WHOLE_BYTES_MAX 4096
 /* Limit of one key's undo log. A run that exceeds it restarts with the whole keyspace. */
 #define LOG_BYTES_MAX (64u << 20)
-/* The same for the number of changed keys, whose records are searched linearly. */
+/* The same for the number of changed keys. */
 #define KEYS_MAX 1024
+#define BUCKETS_MIN 8
 
 /* The undo record of one key. */
 struct script_undo {
-    struct script_undo *next;
-    struct key key;    /* key.name points to name[] */
-    struct entry *old; /* NULL if the key did not exist, or if logged is set */
+    struct script_undo *next, *next_in_bucket;
+    struct script_undo *next_in_call; /* valid if in_call is set */
+    struct key key;                   /* key.name points to name[] */
+    struct entry *old;                /* NULL if the key did not exist */
     /* If borrowed is set, old belongs to the keyspace, and state is its entry_state() at
      * that time. A write replaces a string's entry, and the old entry stays valid until this lcore
      * is quiescent, so no copy is needed until the run yields. An aggregate changes in place, so
-     * object is a copy of it. */
-    bool borrowed;
+     * object is a copy of it, or the aggregate itself if it has a log. */
+    bool borrowed, in_call;
     uint32_t state;
     void *object;
-    bool logged; /* uses an undo log; the next four fields are valid only then */
-    bool gone;   /* the script emptied the value; a later value is a new object */
-    enum obj_type type;
-    int64_t expiry_ms;
-    struct undo_log log;
+    struct logged_value *logged;  /* of the old value, or NULL */
+    struct logged_value *current; /* of the key's present value, which RENAME may have brought */
     uint8_t name[];
 };
 
+struct logged_value {
+    struct undo_log log;
+    enum obj_type type;
+    void *object;
+    struct entry *unlinked; /* its last entry, once it has left the keyspace (value_keeper.h) */
+};
+
+static struct script_undo **bucket_of(const struct script_run *run, const struct key *key)
+{
+    return &run->undo_buckets[key->hash & (run->undo_bucket_count - 1)];
+}
+
 static struct script_undo *undo_find(const struct script_run *run, const struct key *key)
 {
-    struct script_undo *u = run->undo;
-    while (u && (u->key.hash != key->hash || u->key.slot != key->slot))
-        u = u->next;
+    struct script_undo *u = run->undo ? *bucket_of(run, key) : NULL;
+    while (u && (u->key.hash != key->hash || u->key.slot != key->slot ||
+                 !slice_equal(u->key.name, key->name)))
+        u = u->next_in_bucket;
     return u;
 }
 
@@ -60,7 +73,7 @@ static bool has_changed(void *arg, const struct key *key)
 void script_undo_begin(struct script_run *run)
 {
     const struct call *c = run->call;
-    if (c->paced && ks_claim_covers_all(c->ks))
+    if (run->whole)
         return;
     run->deferred = (struct deferred_messages){.has_changed = has_changed, .arg = run};
     defer_messages(c->worker, &run->deferred);
@@ -68,33 +81,32 @@ void script_undo_begin(struct script_run *run)
 
 /* ---- large aggregates ---- */
 
-/* Returns true if XADD or XTRIM may change idempotent IDs or consumer groups. A field or value that
- * equals such an option only costs time. */
-static bool changes_more_than_entries(const struct call *c)
+/* Returns true if XADD may change idempotent IDs. A field or value that equals such an option only
+ * costs time. */
+static bool has_idmp_option(const struct call *c)
 {
     for (uint32_t i = 2; i < c->argc && !(c->argv[i].len == 1 && c->argv[i].data[0] == '*'); i++) {
         struct slice word = c->argv[i];
         if ((word.len == 4 && slice_equal_word(word, "idmp")) ||
-            (word.len == 8 && slice_equal_word(word, "idmpauto")) ||
-            (word.len == 6 && slice_equal_word(word, "delref")))
+            (word.len == 8 && slice_equal_word(word, "idmpauto")))
             return true;
     }
     return false;
 }
 
-/* Returns true if the undo log can record all changes of the command, element by element. */
-static bool is_loggable(const struct call *c)
+/* Returns true if the undo log can record all changes that the command makes in place. */
+static bool is_loggable(const struct call *c, enum obj_type type, const void *object)
 {
-    int64_t ttl;
+    uint64_t count;
     switch (c->command->undo_log) {
     case UNDO_LOG_ALWAYS:
         return true;
-    case UNDO_LOG_WITHOUT_COUNT:
-        return c->argc == 2;
-    case UNDO_LOG_ENTRIES_ONLY:
-        return !changes_more_than_entries(c);
-    case UNDO_LOG_POSITIVE_TTL:
-        return parse_i64(c->argv[2], &ttl) && ttl > 0;
+    case UNDO_LOG_UP_TO_HALF:
+        return c->argc == 2 ||
+               (parse_u64(c->argv[2], &count) &&
+                (count <= object_count(type, object) / 2 || count >= object_count(type, object)));
+    case UNDO_LOG_WITHOUT_IDMP:
+        return !has_idmp_option(c);
     default:
         return false;
     }
@@ -103,12 +115,12 @@ static bool is_loggable(const struct call *c)
 /* The log copies the elements that a command removes, and must not run out of memory halfway.
  * Returns false if the process might lack the memory for a command that removes every element. A
  * probe costs two system calls, so its result is cached briefly. */
-static bool log_fits(const struct call *c, const struct entry *e)
+static bool log_fits(const struct call *c, size_t value_bytes)
 {
     enum { STEP_BYTES_PER_BYTE = 32, UNCHECKED_BYTES = 4 << 20, PROBE_LASTS_US = 10000 };
     static _Thread_local size_t probed_bytes;
     static _Thread_local uint64_t probed_until_us;
-    size_t bytes = STEP_BYTES_PER_BYTE * object_mem_bytes(entry_type(e), entry_object(e));
+    size_t bytes = STEP_BYTES_PER_BYTE * value_bytes;
     if (bytes <= UNCHECKED_BYTES || (bytes <= probed_bytes && c->worker->now_us < probed_until_us))
         return true;
     if (!reserve_can_map(2 * bytes))
@@ -118,15 +130,33 @@ static bool log_fits(const struct call *c, const struct entry *e)
     return true;
 }
 
-static enum script_kept watch(struct script_undo *u, const struct call *c, struct entry *e)
+/* Returns the entry's value if a log watches it, and otherwise NULL. */
+static struct logged_value *watched_value(const struct entry *e)
 {
-    undo_log_unwatch(&u->log);
-    u->gone |= !e;
-    if (u->gone)
-        return SCRIPT_KEPT;
-    if (!is_loggable(c) || u->log.bytes > LOG_BYTES_MAX || !log_fits(c, e))
+    struct undo_log *l = undo_logs_any() ? undo_log_of(entry_object(e)) : NULL;
+    return l ? container_from(l, struct logged_value, log) : NULL;
+}
+
+static bool keep_unlinked(struct entry *e)
+{
+    struct logged_value *v = watched_value(e);
+    if (v)
+        v->unlinked = e;
+    return v;
+}
+
+static void watch(struct logged_value *v)
+{
+    ks_value_keeper = keep_unlinked;
+    undo_log_watch(&v->log, v->object);
+}
+
+static enum script_kept watch_again(struct logged_value *v, const struct call *c)
+{
+    if (!is_loggable(c, v->type, v->object) || v->log.bytes > LOG_BYTES_MAX ||
+        !log_fits(c, object_mem_bytes(v->type, v->object)))
         return SCRIPT_NOT_KEPT;
-    undo_log_watch(&u->log, entry_object(e));
+    watch(v);
     return SCRIPT_KEPT;
 }
 
@@ -139,37 +169,90 @@ static bool is_compact(const struct entry *e)
            t->block(entry_object(e), &(struct embedding){0});
 }
 
-static bool can_log(const struct entry *e, const struct call *c)
+static bool records_steps(enum obj_type type)
 {
-    bool has_field_ttls = entry_type(e) == OBJ_HASH && hash_has_times(entry_object(e));
-    return !has_field_ttls && is_loggable(c) && log_fits(c, e);
+    return type == OBJ_HASH || type == OBJ_LIST || type == OBJ_SET || type == OBJ_ZSET ||
+           type == OBJ_STREAM;
+}
+
+/* Returns the watched value under the key, even if a replica hides it as expired. */
+static struct logged_value *watched_under(struct ks *ks, const struct key *key)
+{
+    bool applying = ks->applying;
+    ks->applying = true;
+    const struct entry *e = ks_find_open(ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+    ks->applying = applying;
+    return e && entry_type(e) != OBJ_STRING ? watched_value(e) : NULL;
 }
 
 void script_undo_called(struct script_run *run)
 {
-    for (struct script_undo *u = run->undo; u; u = u->next)
-        if (u->logged)
-            undo_log_unwatch(&u->log);
+    struct script_undo *first = run->undo_in_call;
+    /* A command with several keys may have moved a value to another one. */
+    bool may_have_moved = first && first->next_in_call && undo_logs_any();
+    for (struct script_undo *u = first; u; u = u->next_in_call) {
+        if (u->current && u->current->unlinked) {
+            undo_log_unwatch(&u->current->log);
+            u->current = NULL;
+        }
+        if (may_have_moved)
+            u->current = watched_under(run->call->ks, &u->key);
+    }
+    for (struct script_undo *u = first; u; u = u->next_in_call) {
+        if (u->current)
+            undo_log_unwatch(&u->current->log);
+        u->in_call = false;
+    }
+    run->undo_in_call = NULL;
 }
 
 /* ---- saving old values ---- */
+
+static void call_add(struct script_run *run, struct script_undo *u)
+{
+    u->in_call = true;
+    u->next_in_call = run->undo_in_call;
+    run->undo_in_call = u;
+}
+
+static void bucket_add(struct script_run *run, struct script_undo *u)
+{
+    struct script_undo **bucket = bucket_of(run, &u->key);
+    u->next_in_bucket = *bucket;
+    *bucket = u;
+}
+
+static void buckets_resize(struct script_run *run, uint32_t count)
+{
+    size_t bytes = count * sizeof(*run->undo_buckets);
+    run->undo_buckets = memset(scratch_alloc(&run->undo_scratch, bytes), 0, bytes);
+    run->undo_bucket_count = count;
+    for (struct script_undo *u = run->undo; u; u = u->next)
+        bucket_add(run, u);
+}
 
 static struct script_undo *undo_new(struct script_run *run, const struct key *key)
 {
     if (!run->undo) {
         run->undo_scratch = run->state->undo_scratch;
         run->state->undo_scratch = (struct scratch){0};
+        buckets_resize(run, BUCKETS_MIN);
+    } else if (run->undo_count == 2 * run->undo_bucket_count) {
+        buckets_resize(run, 8 * run->undo_bucket_count);
     }
     struct script_undo *u = scratch_alloc(&run->undo_scratch, sizeof(*u) + key->name.len);
     u->next = run->undo;
     u->key = *key;
     u->key.name.data = u->name;
     u->old = u->object = NULL;
-    u->borrowed = u->logged = false;
+    u->borrowed = false;
+    u->logged = u->current = NULL;
     if (key->name.len > 0)
         memcpy(u->name, key->name.data, key->name.len);
     run->undo = u;
     run->undo_count++;
+    bucket_add(run, u);
+    call_add(run, u);
     return u;
 }
 
@@ -186,8 +269,7 @@ void script_undo_own(struct script_run *run)
         copy_if_borrowed(run->call->ks, u);
 }
 
-/* Saves the entry e, which is NULL for a missing key. object is the copy of an aggregate, or
- * NULL. */
+/* Saves the entry e, which is NULL for a missing key. object is NULL for a string. */
 static void keep_entry(struct script_run *run, const struct key *key, struct entry *e, void *object)
 {
     struct script_undo *u = undo_new(run, key);
@@ -213,27 +295,34 @@ static enum script_kept keep_copy(struct script_run *run, const struct key *key,
 
 static void keep_log(struct script_run *run, const struct key *key, struct entry *e)
 {
-    struct script_undo *u = undo_new(run, key);
-    u->logged = true;
-    u->gone = false;
-    u->log = (struct undo_log){.scratch = &run->undo_scratch};
-    u->type = entry_type(e);
-    u->expiry_ms = entry_expiry_ms(e);
-    undo_log_watch(&u->log, entry_object(e));
+    keep_entry(run, key, e, entry_object(e));
+    struct logged_value *v = scratch_alloc(&run->undo_scratch, sizeof(*v));
+    *v = (struct logged_value){
+        .log.scratch = &run->undo_scratch, .type = entry_type(e), .object = entry_object(e)};
+    run->undo->logged = run->undo->current = v;
+    watch(v);
+    if (v->type == OBJ_HASH)
+        hash_undo_begin(v->object);
+    else if (v->type == OBJ_STREAM)
+        xstream_undo_begin(v->object);
 }
 
 enum script_kept script_undo_keep(struct script_run *run, const struct call *call,
                                   const struct key *key)
 {
     struct script_undo *u = undo_find(run, key);
-    if (u && !u->logged)
+    if (u && u->in_call)
         return SCRIPT_KEPT;
+    if (u) {
+        if (u->current && watch_again(u->current, call) != SCRIPT_KEPT)
+            return SCRIPT_NOT_KEPT;
+        call_add(run, u);
+        return SCRIPT_KEPT;
+    }
     /* An expired key is deleted before it is recorded, so that a rollback keeps its DEL. */
     call->ks->writes = true;
     struct entry *e = ks_find(call->ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
     call->ks->writes = false;
-    if (u)
-        return watch(u, call, e);
     if (run->undo_count == KEYS_MAX)
         return SCRIPT_NOT_KEPT;
     if (!e || entry_type(e) == OBJ_STRING) {
@@ -244,7 +333,8 @@ enum script_kept script_undo_keep(struct script_run *run, const struct call *cal
     if (bytes <= COPY_BYTES_MAX || is_compact(e) ||
         object_type(entry_type(e))->flags & OBJECT_SHARES_PARTS)
         return keep_copy(run, key, e);
-    if (can_log(e, call)) {
+    if (records_steps(entry_type(e)) && is_loggable(call, entry_type(e), entry_object(e)) &&
+        log_fits(call, bytes)) {
         keep_log(run, key, e);
         return SCRIPT_KEPT;
     }
@@ -253,32 +343,28 @@ enum script_kept script_undo_keep(struct script_run *run, const struct call *cal
 
 /* ---- rollback and commit ---- */
 
-static void replay_undo_log(struct call *c, struct script_undo *u, void *object)
+/* If the command never ran, a snapshot has not preserved the value yet, and may be reading it. */
+static void snapshot_keep(struct ks *ks, const struct key *key)
 {
-    const struct type_limits limits = call_type_limits(c);
-    const struct pace pace = call_pacer(c);
-    if (u->type == OBJ_HASH)
-        hash_ttl_forget(object);
-    undo_log_rollback(&u->log, object, &limits, &pace);
+    bool held = ks_holds(ks, key->slot);
+    if (!held)
+        ks_lock(ks, key->slot);
+    ks_cut_keep(ks, key);
+    if (!held)
+        ks_unlock(ks, key->slot);
 }
 
-/* Recreates, from the undo log, an aggregate that the script emptied and thereby deleted. */
-static void rebuild(struct call *c, struct script_undo *u)
+static void logs_replay(struct script_run *run)
 {
-    void *object;
-    struct entry *e;
-    MUST(object = object_type(u->type)->create());
-    /* It may have too few elements to outgrow the compact encoding again. */
-    if (u->type == OBJ_HASH)
-        MUST(hash_convert(object));
-    else if (u->type == OBJ_SET)
-        MUST(set_convert(object));
-    else if (u->type == OBJ_ZSET)
-        MUST(zset_convert(object));
-    replay_undo_log(c, u, object);
-    enum obj_encoding encoding = object_encoding(u->type, object);
-    MUST(e = ks_entry_object(c->ks, &u->key, u->type, encoding, object, EXPIRY_NONE));
-    ks_put(c->ks, &u->key, e);
+    const struct type_limits limits = call_type_limits(run->call);
+    const struct pace pace = call_pacer(run->call);
+    for (struct script_undo *u = run->undo; u; u = u->next) {
+        if (!u->logged)
+            continue;
+        if (ks_cut_lives(run->call->ks))
+            snapshot_keep(run->call->ks, &u->key);
+        undo_log_rollback(&u->logged->log, u->object, &limits, &pace);
+    }
 }
 
 /* Deletes a value that the script has created. Its TTL may have passed, but it has never existed
@@ -291,34 +377,18 @@ static void delete_created(struct ks *ks, const struct key *key)
     ks->applying = applying;
 }
 
-static void restore_from_log(struct call *c, struct script_undo *u)
-{
-    struct aggregate a;
-    undo_log_unwatch(&u->log);
-    if (u->gone)
-        delete_created(c->ks, &u->key);
-    CHECK(aggregate_find(c, &u->key, u->type, &a)); /* the type cannot have changed */
-    if (a.object) {
-        /* If the command never ran, a snapshot has not preserved the value. */
-        bool changed = u->log.last || (u->type == OBJ_HASH && hash_has_times(a.object));
-        if (changed)
-            replay_undo_log(c, u, a.object);
-        aggregate_close(c, &a, changed);
-    } else {
-        rebuild(c, u);
-    }
-    MUST(ks_set_expiry(c->ks, &u->key, u->expiry_ms));
-}
-
+/* A logged value under the key is unlinked but not freed: an old entry refers to it. */
 static void restore(struct call *c, struct script_undo *u)
 {
     copy_if_borrowed(c->ks, u);
-    if (u->logged)
-        restore_from_log(c, u);
-    else if (u->old)
+    if (u->current)
+        watch(u->current);
+    if (u->old)
         ks_put_back(c->ks, &u->key, u->old);
     else
         delete_created(c->ks, &u->key);
+    if (u->current)
+        undo_log_unwatch(&u->current->log);
 }
 
 /* Releases the undo records, and caches their memory for the next run. */
@@ -336,11 +406,18 @@ static void scratch_release(struct script_run *run)
 void script_undo_rollback(struct script_run *run)
 {
     struct call *c = run->call;
-    while (run->undo) {
-        restore(c, run->undo);
-        ks_watch_settle(c->ks, &run->undo->key, false);
-        run->undo = run->undo->next;
+    script_undo_called(run);
+    logs_replay(run);
+    for (struct script_undo *u = run->undo; u; u = u->next) {
+        restore(c, u);
+        ks_watch_settle(c->ks, &u->key, false);
         call_pace(c, 4);
+    }
+    for (; run->undo; run->undo = run->undo->next) {
+        const struct logged_value *v = run->undo->logged;
+        CHECK(!v || v->unlinked);
+        if (v)
+            ks_kept_retire(c->ks, v->unlinked, false);
     }
     scratch_release(run);
     if (repl_is_on(c->worker) && run->end == SCRIPT_NODE_ENDS)
@@ -353,9 +430,9 @@ void script_undo_rollback(struct script_run *run)
 
 static void drop(struct call *c, struct script_undo *u)
 {
-    if (u->logged)
-        undo_log_unwatch(&u->log);
-    if (u->object)
+    if (u->logged && u->logged->unlinked)
+        ks_kept_retire(c->ks, u->logged->unlinked, true);
+    if (u->object && !u->logged)
         call_object_free(c, entry_type(u->old), u->object);
     if (u->old && !u->borrowed)
         ks_entry_discard(c->ks, u->old);
@@ -364,6 +441,7 @@ static void drop(struct call *c, struct script_undo *u)
 void script_undo_commit(struct script_run *run)
 {
     if (run->undo) {
+        script_undo_called(run);
         for (; run->undo; run->undo = run->undo->next) {
             ks_watch_settle(run->call->ks, &run->undo->key, true);
             drop(run->call, run->undo);

@@ -22,7 +22,7 @@ enum script_kept {
  * key. */
 enum script_kept script_undo_keep(struct script_run *run, const struct call *call,
                                   const struct key *key);
-/* Stops recording to the undo logs. Call it when that command has returned. */
+/* Stops recording to the undo logs. Call it when that command has returned or was refused. */
 void script_undo_called(struct script_run *run);
 /* Copies the old entries that the run has only borrowed. Call it before a run under locks yields:
  * the lcore may then become quiescent, which lets the keyspace free replaced entries. */

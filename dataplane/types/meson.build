@@ -17,10 +17,10 @@ types_lib = static_library('types',
   'list/frozen_list.c', 'list/list.c', 'list/list_type.c', 'list/quicklist.c',
   'set/intset.c', 'set/set.c', 'set/set_type.c',
   'zset/geo.c', 'zset/skiplist.c', 'zset/zset.c', 'zset/zset_compact.c', 'zset/zset_range.c', 'zset/zset_type.c',
-  'hash/hash.c', 'hash/hash_ttl.c', 'hash/hash_type.c', 'hash/rdb_hash.c',
+  'hash/hash.c', 'hash/hash_ttl.c', 'hash/hash_type.c', 'hash/hash_undo.c', 'hash/rdb_hash.c',
   'stream/frozen_groups.c', 'stream/frozen_stream.c', 'stream/rdb_stream.c', 'stream/rdb_stream_encode.c',
   'stream/xstream.c', 'stream/xstream_commands.c', 'stream/xstream_defrag.c', 'stream/xstream_group.c',
-  'stream/xstream_idmp.c', 'stream/xstream_node.c', 'stream/xstream_type.c',
+  'stream/xstream_idmp.c', 'stream/xstream_node.c', 'stream/xstream_type.c', 'stream/xstream_undo.c',
   include_directories: inc_types,
   dependencies: types_needs)
 

@@ -2,10 +2,9 @@
  * watched, the functions that modify it record one step per changed element. A rollback undoes the
  * steps in reverse order.
  *
- * Only changes of elements are logged (hash_set(), zset_remove(), quicklist_push(), ...). Replacing
- * or freeing a whole value records nothing. If undo_logs_any() is true, a command that modifies
- * elements (KEY_RW) must therefore do so element by element, even where it could drop the whole
- * value. Hash field TTLs and stream consumer groups are not logged.
+ * Only changes in place are logged (hash_set(), zset_remove(), quicklist_push(), ...). The owner of
+ * the log must keep a value that is deleted or replaced. A stream's idempotent IDs, and the
+ * deletion of a group or consumer, are not logged.
  *
  * Owner: one thread, which also owns the watched value. Steps are allocated from scratch memory
  * (common/scratch.h), which the owner of the log frees as a whole. */

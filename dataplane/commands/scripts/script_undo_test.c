@@ -285,8 +285,9 @@ static void reload(struct fixture *f)
 /* Returns everything observable about the value, as a string that the caller frees. */
 static char *describe(struct fixture *f, bool stream)
 {
-    char *all = strdup(
-        request(f, "DEBUG DIGEST-VALUE k\r\nPEXPIRETIME k\r\nTYPE k\r\nOBJECT ENCODING k\r\n"));
+    char *all =
+        strdup(request(f, "DEBUG DIGEST-VALUE k\r\nPEXPIRETIME k\r\nTYPE k\r\nOBJECT ENCODING k\r\n"
+                          "EXISTS to\r\nHPEXPIRETIME k FIELDS 3 f1 f7 f399\r\n"));
     const char *more = stream ? request(f, "XINFO STREAM k FULL COUNT 0\r\n") : "";
     all = realloc(all, strlen(all) + strlen(more) + 1);
     return strcat(all, more);
@@ -342,7 +343,9 @@ static void undo_all(struct fixture *f, const char *make, const char *const *com
     for (unsigned round = 0; round < 60; round++) {
         char *before = describe(f, stream);
         reload(f);
-        size_t len = (size_t)snprintf(text, sizeof(text), "FCALL f 1 k");
+        if (stream) /* so that a delivery changes the times */
+            test_node_advance(f->node, 1);
+        size_t len = (size_t)snprintf(text, sizeof(text), "FCALL f 2 k to");
         /* First each command alone, then random sequences. */
         for (uint64_t i = round < count ? 1 : 1 + rng_below(&rng, 30); i > 0; i--) {
             const char *command = commands[round < count ? round : rng_below(&rng, count)];
@@ -410,8 +413,8 @@ static void small_values_have_their_elements_again(void **state)
     undo_all(*state, "SADD k 0", set);
 }
 
-/* The first list is embedded and copied. The second has an undo log, and must not be embedded when
- * it becomes small. */
+/* The first list is embedded and copied. The second has an undo log, and is embedded when it
+ * becomes small. */
 static void lists_are_restored_across_the_limit_of_embedding(void **state)
 {
     static const char *const list[] = {"RPUSH @ x%0100d", "LTRIM @ 0 3",   "LPOP @ %d", "LPUSH @ a",
@@ -516,6 +519,55 @@ static void streams_have_their_entries_again(void **state)
     undo_all(*state, "XADD k %u-1 field value-%u", commands);
 }
 
+static void groups_have_their_state_again(void **state)
+{
+    static const char *const commands[] = {"XREADGROUP GROUP g c%d COUNT 3 STREAMS @ >",
+                                           "XREADGROUP GROUP g c COUNT 3 STREAMS @ %d",
+                                           "XREADGROUP GROUP new c COUNT 2 STREAMS @ >",
+                                           "XACK @ g %d-1 5-1",
+                                           "XCLAIM @ g d 0 %d-1 5-1 FORCE",
+                                           "XAUTOCLAIM @ g c 0 %d COUNT 4",
+                                           "XNACK @ g FAIL IDS 2 %d-1 5-1",
+                                           "XACKDEL @ g DELREF IDS 1 %d-1",
+                                           "XTRIM @ MINID %d DELREF",
+                                           "XGROUP CREATE @ new %d",
+                                           "XGROUP SETID @ g %d",
+                                           "XSETID @ 9999%d ENTRIESADDED 500",
+                                           "XADD @ * f %d",
+                                           "long",
+                                           NULL};
+    undo_all(*state, "XADD k %u-1 f %u\r\nXGROUP CREATE k g 0\r\nXREADGROUP GROUP g c STREAMS k >",
+             commands);
+}
+
+static void fields_have_their_ttls_again(void **state)
+{
+    static const char *const commands[] = {"HSET @ f%d other",
+                                           "HSET @ f1 %070d",
+                                           "HDEL @ f%d f7",
+                                           "HINCRBY @ f%d 5",
+                                           "HPERSIST @ FIELDS 2 f1 f%d",
+                                           "HEXPIRE @ 1%d FIELDS 2 f7 f399",
+                                           "HSETEX @ EX 5 FIELDS 1 f%d 1",
+                                           "HEXPIRE @ 0 FIELDS 1 f399",
+                                           "long",
+                                           NULL};
+    struct fixture *f = *state;
+    for (int compact = 0; compact < 2; compact++) {
+        test_node_config(f->node, "hash-max-listpack-entries", compact ? "512" : "8");
+        undo_all(f, "HSETEX k EX 9%u FIELDS 1 f%u 1", commands);
+    }
+}
+
+static void a_log_follows_a_renamed_value(void **state)
+{
+    static const char *const commands[] = {
+        "RENAME @ to",    "RENAME to @",   "SREM @ m%d", "SREM to m%d",
+        "SADD to new%d",  "SPOP to 2",     "DEL to",     "SUNIONSTORE @ to",
+        "SMOVE @ to m%d", "EXPIRE to 1%d", "long",       NULL};
+    undo_all(*state, "SADD k m%u", commands);
+}
+
 /* Returns the number of STRLEN calls so far. */
 static unsigned strlens(struct fixture *f)
 {
@@ -524,28 +576,60 @@ static unsigned strlens(struct fixture *f)
     return at ? (unsigned)strtoul(at + strlen("cmdstat_strlen:calls="), NULL, 10) : 0;
 }
 
-/* A large value that is removed as a whole is not saved for undo. The script restarts exactly once,
- * with the whole keyspace. */
-static void removing_a_large_value_restarts_once(void **state)
+/* A large value is never copied, so a script that runs only once has used an undo log. */
+static void large_values_need_no_restart(void **state)
 {
+    static const char zset[] = "ZADD k %u m%u", set[] = "SADD k member-%u",
+                      stream[] = "XADD k %u-1 f %u\r\nXGROUP CREATE k g 0";
+    static const struct {
+        const char *make, *command;
+        unsigned runs;
+    } cases[] = {
+        {zset, "DEL k", 1},
+        {zset, "RENAME k l", 1},
+        {zset, "SET k 1", 1},
+        {zset, "EXPIREAT k 4000000000", 1},
+        {zset, "EXPIRE k 0", 1},
+        {zset, "ZUNIONSTORE k 1 l", 1},
+        {set, "SPOP k 2", 1},
+        {set, "SPOP k 399", 2},
+        {"HSETEX k EX 9%u FIELDS 1 f%u 1", "HINCRBY k f1 1", 1},
+        {stream, "XREADGROUP GROUP g c COUNT 1 STREAMS k >", 1},
+        {stream, "XGROUP DESTROY k g", 2},
+    };
     struct fixture *f = *state;
-    static const char *const removals[] = {"'DEL', KEYS[1]", "'RENAME', KEYS[1], KEYS[2]"};
-    for (unsigned i = 0; i < 2; i++) {
-        char text[512];
+    for (unsigned i = 0; i <= count_of(cases); i++) {
+        char text[256];
         snprintf(text, sizeof(text),
-                 "EVAL \"redis.call('STRLEN', KEYS[3]) redis.call(%s) return 1\" 3 k l s\r\n",
-                 removals[i]);
-        for (unsigned bytes = 1; bytes <= 40000; bytes += 39999) {
-            char make[128];
-            snprintf(make, sizeof(make),
-                     "EVAL \"redis.call('HSET', KEYS[1], 1, ('x'):rep(%u))\" 1 k\r\n", bytes);
-            test_send(f->c, make, strlen(make));
-            test_replies(f->c, NULL);
-            unsigned before = strlens(f);
-            test_send(f->c, text, strlen(text));
-            assert_string_equal(test_replies(f->c, NULL), ":1\r\n");
-            assert_int_equal(strlens(f) - before, bytes == 1 ? 1 : 2);
-        }
+                 "EVAL \"redis.call('STRLEN', KEYS[3]) redis.call(unpack(ARGV)) return 1\" 3 k l s "
+                 "%s\r\n",
+                 cases[i % count_of(cases)].command); /* the very first run needs no undo log */
+        fill(f, cases[i % count_of(cases)].make);
+        unsigned before = strlens(f);
+        assert_string_equal(request(f, text), ":1\r\n");
+        assert_int_equal(strlens(f) - before, cases[i % count_of(cases)].runs);
+    }
+}
+
+/* So many keys have an index. Only an undeclared key restarts the script. */
+static void many_declared_keys_are_found(void **state)
+{
+    static const char *const others[] = {"k0", "k0", "{k99}x", "undeclared"};
+    struct fixture *f = *state;
+    for (unsigned i = 0; i < count_of(others); i++) {
+        char text[1024];
+        size_t len =
+            (size_t)snprintf(text, sizeof(text),
+                             "EVAL \"redis.call('STRLEN', KEYS[1]) local n = 0 for i = 0, 199 do "
+                             "n = n + redis.call('INCR', KEYS[i %% 100 + 1]) end redis.call('GET', "
+                             "ARGV[1]) return n\" 100");
+        for (unsigned k = 0; k < 100; k++)
+            len += (size_t)snprintf(text + len, sizeof(text) - len, " k%u", k);
+        snprintf(text + len, sizeof(text) - len, " %s\r\n", others[i]);
+        unsigned before = strlens(f);
+        assert_int_equal(strtol(request(f, text) + 1, NULL, 10), 100 * (4 * i + 3));
+        if (i != 2) /* a run under a claim on its keys restarts for that one, too */
+            assert_int_equal(strlens(f) - before, i == 3 ? 2 : 1);
     }
 }
 
@@ -578,7 +662,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(sorted_sets_have_their_members_again, setup, teardown),
         cmocka_unit_test_setup_teardown(lists_have_their_elements_again, setup, teardown),
         cmocka_unit_test_setup_teardown(streams_have_their_entries_again, setup, teardown),
-        cmocka_unit_test_setup_teardown(removing_a_large_value_restarts_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(groups_have_their_state_again, setup, teardown),
+        cmocka_unit_test_setup_teardown(fields_have_their_ttls_again, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_log_follows_a_renamed_value, setup, teardown),
+        cmocka_unit_test_setup_teardown(large_values_need_no_restart, setup, teardown),
+        cmocka_unit_test_setup_teardown(many_declared_keys_are_found, setup, teardown),
     };
     return cmocka_run_group_tests_name("script_undo", tests, NULL, NULL);
 }

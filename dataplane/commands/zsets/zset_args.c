@@ -1,7 +1,6 @@
 #include "zset_args.h"
 #include <math.h>
 #include <stdlib.h>
-#include "undo_log.h"
 
 /* A bound is a short number; a longer text is none. */
 #define BOUND_TEXT_MAX 4096
@@ -107,7 +106,7 @@ void span_remove(struct call *c, struct aggregate *a, struct zset_span span, con
     struct pace pace = call_pacer(c);
     if (span.count == 0)
         return;
-    if (span.count == zset_count(a->object) && !undo_logs_any()) {
+    if (span.count == zset_count(a->object)) {
         ks_delete(c->ks, a->key);
         call_notify(c, NOTIFY_ZSET, event, a->key);
         call_notify_del(c, a->key);

@@ -214,14 +214,13 @@ enum command_databases {
 };
 
 /* When a script may roll back a command's changes to a large aggregate from an undo log
- * (types/undo_log.h), instead of copying the value first. The command must change the value in
- * place, element by element, and may delete the key only by removing its last element. */
+ * (types/undo_log.h). The command may delete, replace or rename the value, and change it through
+ * the functions that record steps. */
 enum command_undo_log {
-    UNDO_LOG_NEVER, /* always correct */
     UNDO_LOG_ALWAYS,
-    UNDO_LOG_WITHOUT_COUNT, /* with a count, it may replace the whole value */
-    UNDO_LOG_ENTRIES_ONLY,  /* unless an option changes a stream's groups or idempotent IDs */
-    UNDO_LOG_POSITIVE_TTL,  /* any other TTL deletes the key */
+    UNDO_LOG_NEVER,        /* always correct */
+    UNDO_LOG_UP_TO_HALF,   /* a count of most elements rebuilds the value from the others */
+    UNDO_LOG_WITHOUT_IDMP, /* unless an option changes a stream's idempotent IDs */
 };
 
 /* What a command's reply may show, and therefore waits for in the reply gate (gate.h). */

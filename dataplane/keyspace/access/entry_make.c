@@ -4,6 +4,7 @@
 #include "ks_access.h"
 #include "plain.h"
 #include "reserve.h"
+#include "value_keeper.h"
 
 static struct entry *entry_make(struct ks *ks, struct entry_spec *spec)
 {
@@ -136,8 +137,9 @@ void *ks_embed(struct ks *ks, const struct key *key, const struct embedding *val
                                    entry_object_bytes(old));
         index_replace(&place, key->hash, e);
         ks->p->found.entry = NULL;
-        retire_item(ks, RETIRE_ENTRY_VALUE, (uint64_t)(uintptr_t)old, 0,
-                    entry_mem_bytes(old) + (size_t)entry_object_bytes(old));
+        if (!ks_value_is_kept(old))
+            retire_item(ks, RETIRE_ENTRY_VALUE, (uint64_t)(uintptr_t)old, 0,
+                        entry_mem_bytes(old) + (size_t)entry_object_bytes(old));
     }
     section_end(ks, key->slot, begun);
     return e ? entry_object(e) : NULL;

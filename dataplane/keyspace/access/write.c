@@ -7,6 +7,9 @@
 #include "plain.h"
 #include "read_copy.h"
 #include "shield.h"
+#include "value_keeper.h"
+
+_Thread_local bool (*ks_value_keeper)(struct entry *e);
 
 /* Returns the last lookup of this locked section if it was for key and nothing has changed since.
  * Most writes come back to their key: they look at the old value, and then replace or change it. */
@@ -53,6 +56,11 @@ static void entry_retire(struct ks *ks, struct entry *e, bool with_value, size_t
         ks_used_add(ks, -value_bytes);
     }
     retire_item(ks, kind, (uint64_t)(uintptr_t)e, size, bytes);
+}
+
+void ks_kept_retire(struct ks *ks, struct entry *e, bool with_value)
+{
+    entry_retire(ks, e, with_value, 0);
 }
 
 /* Retires an inline string on the path that returns its memory soonest, for the write that its
@@ -109,7 +117,7 @@ hot_noinline hot_flatten bool entry_drop(struct ks *ks, const struct key *key, s
                                          : WATCH_CHANGED);
     if (reason == DROP_EVICTED && head_is_inline(entry_head(e)))
         entry_recycle(ks, e);
-    else
+    else if (reason == DROP_DETACH || !ks_value_is_kept(e))
         entry_retire(ks, e, reason != DROP_DETACH, 0);
     return true;
 }
@@ -268,7 +276,7 @@ static hot_noinline hot_flatten void put(struct ks *ks, const struct key *key, s
         ks->on_add(ks->hook_arg, key);
     if (likely_false(wait_any(ks->shared, key->slot)))
         wait_put(ks, key, old, e);
-    if (old && !plain)
+    if (old && !plain && (same_value || !ks_value_is_kept(old)))
         entry_retire(ks, old, !same_value, value_shared_bytes(old, e));
     watch_touch(ks, key, WATCH_CHANGED);
     section_end(ks, key->slot, begun);

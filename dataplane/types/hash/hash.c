@@ -2,10 +2,9 @@
 #include <stdlib.h>
 #include "check.h"
 #include "frozen_hooks.h"
+#include "hash_undo.h"
 #include "listpack.h"
 #include "listpack_pairs.h"
-#include "reserve.h"
-#include "undo_log.h"
 #include "zset.h"
 
 /* Bytes that a listpack adds to a field and its value. */
@@ -164,33 +163,11 @@ static bool pair_make_room(struct hash *h, struct slice field, struct slice valu
     return serves_as_table(c.body, bytes) ? hash_convert(h) : listpack_to_dict(h);
 }
 
-/* ---- what takes a change back ---- */
-
-static void field_undo(void *object, const struct undo_step *step, const struct type_limits *limits)
-{
-    if (step->number)
-        MUST(hash_set_value(object, step->name, step->value, limits) != HASH_NO_MEMORY);
-    else
-        (void)hash_delete(object, step->name);
-}
-
-/* Before the field changes, or goes. */
-static void field_note(const struct hash *h, struct slice field)
-{
-    struct undo_log *l = undo_log_of(h);
-    char text[NUMBER_TEXT_SIZE];
-    struct undo_step step = {.undo = field_undo, .name = field};
-    if (!l)
-        return;
-    step.number = hash_get(h, field, &step.value, text);
-    undo_log_add(l, &step);
-}
-
 enum hash_result hash_set_value(struct hash *h, struct slice field, struct slice value,
                                 const struct type_limits *limits)
 {
     if (undo_logs_any())
-        field_note(h, field);
+        hash_undo_field(h, field);
     if (!pair_make_room(h, field, value, limits))
         return HASH_NO_MEMORY;
     struct container c = container_get(h);
@@ -302,7 +279,7 @@ static bool pair_delete(struct hash *h, struct slice field)
 bool hash_delete(struct hash *h, struct slice field)
 {
     if (undo_logs_any())
-        field_note(h, field);
+        hash_undo_field(h, field);
     bool deleted = pair_delete(h, field);
     if (hash_has_times(h) && deleted)
         hash_time_set(h, field, EXPIRY_NONE, NULL);

@@ -104,8 +104,6 @@ int64_t hash_time_first(const struct hash *h);
 /* field is there and gets a time, 0 to HASH_TIME_MAX, or EXPIRY_NONE. False: no memory. */
 bool hash_time_set(struct hash *h, struct slice field, int64_t when_ms,
                    const struct type_limits *limits);
-/* No field has one any more. */
-void hash_ttl_forget(struct hash *h);
 /* Deletes the count fields whose times are the earliest. */
 void hash_delete_first(struct hash *h, uint64_t count);
 /* to, which has the same fields, gets the times of from, which has some. False: no memory. */

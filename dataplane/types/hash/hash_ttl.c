@@ -1,5 +1,6 @@
 #include "frozen_hooks.h"
 #include "hash.h"
+#include "hash_undo.h"
 #include "zset.h"
 
 struct zset *hash_ttl(const struct hash *h)
@@ -49,18 +50,6 @@ static const struct frozen_mark *mark_if_frozen(const struct hash *h)
     return c.form == FORM_TABLE && frozen_any(dict_mark(c.body)) ? dict_mark(c.body) : NULL;
 }
 
-/* The TTLs are newer than any frozen view, which has therefore saved their fields. */
-void hash_ttl_forget(struct hash *h)
-{
-    const struct frozen_mark *mark = mark_if_frozen(h);
-    if (mark)
-        frozen_lock(mark);
-    if (hash_has_times(h))
-        times_drop(h);
-    if (mark)
-        frozen_unlock(mark);
-}
-
 static void time_remove(struct hash *h, struct slice field)
 {
     struct zset *times = hash_ttl(h);
@@ -76,8 +65,14 @@ void hash_delete_first(struct hash *h, uint64_t count)
     struct zset_iter it;
     struct zset_item item;
     zset_iter_init(&it, times, 0, false);
-    for (uint64_t i = 0; i < count; i++)
-        CHECK(zset_iter_next(&it, &item) && hash_delete((struct hash *)&view, item.member));
+    for (uint64_t i = 0; i < count; i++) {
+        CHECK(zset_iter_next(&it, &item));
+        if (undo_logs_any()) {
+            hash_undo_field(h, item.member);
+            hash_undo_time(h, item.member);
+        }
+        CHECK(hash_delete((struct hash *)&view, item.member));
+    }
     const struct frozen_mark *mark = mark_if_frozen((struct hash *)&view);
     if (mark)
         frozen_lock(mark);
@@ -116,6 +111,8 @@ bool hash_time_set(struct hash *h, struct slice field, int64_t when_ms,
                    const struct type_limits *limits)
 {
     const struct frozen_mark *mark = mark_if_frozen(h);
+    if (undo_logs_any())
+        hash_undo_time(h, field);
     if (!mark)
         return time_set(h, field, when_ms, limits);
     frozen_element_begin(mark, field, FROZEN_UPDATE);

@@ -76,9 +76,8 @@ bool list_should_refit(const void *object)
 {
     if (is_embedded(object))
         return embedded_room(object) > 2 * embedded_bytes(object) + SPARE_BYTES_KEPT;
-    /* An undo log follows the list by its address. */
     const uint8_t *lp = list_listpack(object);
-    return lp && listpack_bytes(lp) <= REFIT_BYTES_MAX && !undo_log_of(object);
+    return lp && listpack_bytes(lp) <= REFIT_BYTES_MAX;
 }
 
 static void outgrown_undo(void *object, const struct undo_step *step,

@@ -85,7 +85,7 @@ static uint8_t *nodes_remove(struct xstream *s, struct xstream_id id)
     return lp;
 }
 
-/* ---- what takes a change back: whole nodes, which are small, and the numbers ---- */
+/* ---- undo steps for nodes; xstream_undo.h has the others ---- */
 
 static void node_undo(void *object, const struct undo_step *step, const struct type_limits *limits)
 {
@@ -113,33 +113,32 @@ static void node_note(const struct xstream *s, struct xstream_id id, const uint8
                                             .value = slice_from(lp, lp ? listpack_bytes(lp) : 0)});
 }
 
-struct numbers {
-    uint64_t length, entries_added;
-    struct xstream_id last_id, first_id, max_deleted_id;
-};
-
-static void numbers_undo(void *object, const struct undo_step *step,
-                         const struct type_limits *limits)
+/* An append changes the node's header and first counter, which the step has saved, and adds bytes
+ * after the step->number that follow them. */
+static void append_undo(void *object, const struct undo_step *step,
+                        const struct type_limits *limits)
 {
     struct xstream *s = object;
-    struct numbers n;
-    memcpy(&n, step->value.data, sizeof(n));
-    s->length = n.length;
-    s->entries_added = n.entries_added;
-    s->last_id = n.last_id;
-    s->first_id = n.first_id;
-    s->max_deleted_id = n.max_deleted_id;
+    struct ordered_pos at = ordered_map_last(&s->nodes);
+    uint8_t *now = ordered_row(at)->value;
+    size_t head = step->value.len, kept = (size_t)step->number, bytes = listpack_bytes(now);
+    uint8_t *lp = must_malloc(head + kept + 1);
+    memcpy(lp, step->value.data, head);
+    memcpy(lp + head, listpack_next(listpack_first(now)), kept);
+    lp[head + kept] = now[bytes - 1];
+    node_save(s, xstream_key_id(ordered_row(at)->key), now);
+    node_changed(s, at, lp, bytes);
+    free(now);
 }
 
-/* Before any change. */
-static void numbers_note(const struct xstream *s)
+static void append_note(const struct xstream *s, const uint8_t *lp)
 {
     struct undo_log *l = undo_log_of(s);
-    const struct numbers n = {s->length, s->entries_added, s->last_id, s->first_id,
-                              s->max_deleted_id};
+    size_t head = (size_t)(listpack_next(listpack_first(lp)) - lp);
     if (l)
-        undo_log_add(l,
-                     &(struct undo_step){.undo = numbers_undo, .value = slice_from(&n, sizeof(n))});
+        undo_log_add(l, &(struct undo_step){.undo = append_undo,
+                                            .number = (int64_t)(listpack_bytes(lp) - head - 1),
+                                            .value = slice_from(lp, head)});
 }
 
 static void row_note(const struct xstream *s, struct ordered_pos at)
@@ -354,7 +353,7 @@ static bool append_to_tail(struct xstream *s, uint8_t *lp, const struct xstream_
 {
     size_t before = listpack_bytes(lp);
     if (undo_logs_any())
-        node_note(s, n->id, lp);
+        append_note(s, lp);
     node_save(s, n->id, lp);
     bool appended = xstream_node_append(&lp, n, a->id, a->pairs, a->pace);
     node_changed(s, ordered_map_last(&s->nodes), lp, before);
@@ -373,8 +372,6 @@ enum xstream_result xstream_append(struct xstream *s, struct xstream_id id,
     addition_measure(&a);
     if (a.packed_bytes > LISTPACK_BYTES_MAX)
         return XSTREAM_TOO_LARGE;
-    if (undo_logs_any())
-        numbers_note(s);
     uint8_t *lp = tail_with_room(s, &a, &n);
     if (!(lp ? append_to_tail(s, lp, &n, &a) : append_new_node(s, &a)))
         return XSTREAM_NO_MEMORY;
@@ -393,10 +390,8 @@ enum xstream_result xstream_delete(struct xstream *s, struct xstream_id id, cons
     struct xstream_entry e;
     if (!entry_find(s, id, pace, &it, &e))
         return XSTREAM_ABSENT;
-    if (undo_logs_any()) {
-        numbers_note(s);
+    if (undo_logs_any())
         row_note(s, it.at);
-    }
     if (it.node.live == 1) {
         node_remove(s, it.at);
     } else {
@@ -461,8 +456,6 @@ static uint64_t trim_node(struct xstream *s, const struct xstream_trim *trim, st
 uint64_t xstream_trim(struct xstream *s, const struct xstream_trim *trim, const struct pace *pace)
 {
     uint64_t deleted = 0;
-    if (undo_logs_any())
-        numbers_note(s);
     for (;;) {
         struct ordered_pos at = ordered_map_first(&s->nodes);
         struct xstream_node n;

@@ -3,12 +3,15 @@
 #include "frozen_hooks.h"
 #include "xstream.h"
 #include "xstream_idmp.h"
+#include "xstream_undo.h"
 
 /* ---- groups and consumers ---- */
 
 void xstream_consumer_touch(const struct xstream *s, const struct xstream_group *g,
                             const struct xstream_consumer *consumer)
 {
+    if (undo_logs_any())
+        xstream_undo_consumer(s, g, consumer, false);
     if (frozen_any(&s->mark))
         frozen_consumer_save(&s->mark, g, consumer);
 }
@@ -16,6 +19,8 @@ void xstream_consumer_touch(const struct xstream *s, const struct xstream_group 
 void xstream_nack_touch(const struct xstream *s, const struct xstream_group *g,
                         struct xstream_id id, const struct xstream_nack *nack)
 {
+    if (undo_logs_any())
+        xstream_undo_nack(s, g, id, nack);
     if (frozen_any(&s->mark))
         frozen_nack_save(&s->mark, g, id, nack);
 }
@@ -23,6 +28,8 @@ void xstream_nack_touch(const struct xstream *s, const struct xstream_group *g,
 struct xstream_group *xstream_group_find(const struct xstream *s, struct slice name)
 {
     struct xstream_group *g = ordered_map_find(&s->groups, ordered_key_name(name));
+    if (undo_logs_any() && g)
+        xstream_undo_group(s, g, false);
     if (frozen_any(&s->mark) && g)
         frozen_group_save(&s->mark, g);
     return g;
@@ -55,6 +62,8 @@ struct xstream_group *xstream_group_new(struct xstream *s, struct slice name,
         free(g);
         return NULL;
     }
+    if (undo_logs_any())
+        xstream_undo_group(s, g, true);
     s->mem_bytes += group_bytes(g);
     return g;
 }
@@ -88,6 +97,8 @@ struct xstream_consumer *xstream_consumer_new(struct xstream *s, struct xstream_
         free(consumer);
         return NULL;
     }
+    if (undo_logs_any())
+        xstream_undo_consumer(s, g, consumer, true);
     s->mem_bytes += consumer_bytes(consumer);
     return consumer;
 }
@@ -119,6 +130,8 @@ struct xstream_nack *xstream_nack_new(struct xstream *s, struct xstream_group *g
         nack_free(s, nack);
         return NULL;
     }
+    if (undo_logs_any())
+        xstream_undo_nack(s, g, id, NULL);
     g->released++;
     s->released++;
     if (consumer && !xstream_nack_assign(s, g, nack, id, consumer)) {
@@ -173,6 +186,8 @@ bool xstream_nack_delete(struct xstream *s, struct xstream_group *g, struct xstr
     struct xstream_nack *nack = frozen_part_remove(&s->mark, &g->pending, xstream_key(id));
     if (!nack)
         return false;
+    if (undo_logs_any())
+        xstream_undo_nack(s, g, id, nack);
     nack_detach(s, g, nack, id);
     nack_free(s, nack);
     return true;

@@ -1,0 +1,66 @@
+#include "declared_keys.h"
+#include <stdlib.h>
+#include "handler.h"
+#include "threshold.h"
+
+#define SEARCHED_KEYS_MAX THRESHOLD(UNDO, 24, 1)
+#define KEYS_PER_PACE 64
+
+static enum script_reach search(const struct call *c, const struct key *key)
+{
+    enum script_reach reach = REACH_ANY;
+    for (uint32_t i = 0; i < c->key_count; i++) {
+        if (c->keys[i].slot != key->slot)
+            continue;
+        if (c->keys[i].hash == key->hash)
+            return REACH_KEYS;
+        reach = REACH_SLOTS;
+    }
+    return reach;
+}
+
+/* Returns the cell of the key or of its slot, or the empty cell where it belongs. */
+static inline uint32_t *cell_of(const struct declared_keys *d, const struct call *c,
+                                const struct key *key, bool by_slot)
+{
+    uint32_t *table = by_slot ? d->cells + d->mask + 1 : d->cells;
+    size_t at = by_slot ? key->slot * UINT64_C(0x9e3779b97f4a7c15) >> 32 : key->hash;
+    for (; table[at & d->mask] != 0; at++) {
+        const struct key *other = &c->keys[table[at & d->mask] - 1];
+        if (other->slot == key->slot && (by_slot || other->hash == key->hash))
+            break;
+    }
+    return &table[at & d->mask];
+}
+
+static bool index_build(struct declared_keys *d, struct call *c)
+{
+    size_t size = 2;
+    while (size < 2 * (size_t)c->key_count)
+        size *= 2;
+    d->cells = calloc(2 * size, sizeof(*d->cells));
+    d->mask = size - 1;
+    for (uint32_t i = 0; d->cells && i < c->key_count; i++) {
+        *cell_of(d, c, &c->keys[i], false) = i + 1;
+        *cell_of(d, c, &c->keys[i], true) = i + 1;
+        if (i % KEYS_PER_PACE == KEYS_PER_PACE - 1)
+            call_pace(c, KEYS_PER_PACE);
+    }
+    return d->cells;
+}
+
+enum script_reach declared_keys_reach(struct declared_keys *d, struct call *c,
+                                      const struct key *key)
+{
+    if (c->key_count <= SEARCHED_KEYS_MAX || (!d->cells && !index_build(d, c)))
+        return search(c, key);
+    if (*cell_of(d, c, key, false))
+        return REACH_KEYS;
+    return *cell_of(d, c, key, true) ? REACH_SLOTS : REACH_ANY;
+}
+
+void declared_keys_free(struct declared_keys *d)
+{
+    if (likely_false(d->cells != NULL))
+        free(d->cells);
+}
