@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#define XXH_INLINE_ALL
+#include <xxhash.h>
 #include "backup_files.h"
 #include "request.h"
 #include "restore_limits.h"
@@ -30,6 +32,10 @@ struct target {
     bool was_full; /* in the rehearsal */
 };
 
+struct library_digest {
+    uint64_t name, code;
+};
+
 struct restore {
     struct survey *survey;
     struct backup_file *files, *file;
@@ -38,6 +44,7 @@ struct restore {
     const struct backup_file *sources[SLOTS]; /* the last file with a key in the slot */
     struct restore_need *needs;               /* by slot */
     struct text libraries;                    /* their FUNCTION LOAD commands */
+    struct text library_digests;              /* a struct library_digest for each */
     unsigned library_count;
     int64_t clock_offset_ms; /* of the node on the command line */
     bool has_strings, has_objects, has_libraries;
@@ -205,12 +212,35 @@ static struct outbuf *key_count(struct rdb_commands *c, unsigned slot, uint16_t 
     return NULL;
 }
 
+/* Warns if the previous file with this library has another version of it. */
+static void library_compare(struct restore *r, const struct function_library *f)
+{
+    char line[256];
+    snprintf(line, sizeof(line), "%.*s", (int)(f->len < sizeof(line) ? f->len : sizeof(line) - 1),
+             (const char *)f->code);
+    const char *name = strcasestr(line, "name=") ?: line;
+    size_t len = strcspn(name, " \t\r\n");
+    struct library_digest own = {XXH3_64bits(name, len), XXH3_64bits(f->code, f->len)}, other;
+    for (size_t end = r->library_digests.len; end > 0; end -= sizeof(other)) {
+        memcpy(&other, r->library_digests.data + end - sizeof(other), sizeof(other));
+        if (other.name != own.name)
+            continue;
+        if (other.code != own.code)
+            tool_print("Warning: %s has another version of the library with %.*s than an earlier "
+                       "file. Every shard gets the last version.",
+                       r->file->path, (int)len, name);
+        break;
+    }
+    text_append(&r->library_digests, (const char *)&own, sizeof(own));
+}
+
 static void libraries_collect(struct restore *r, const struct function_library *f)
 {
     for (; f; f = f->next, r->library_count++) {
         struct slice argv[] = {WORD("FUNCTION"), WORD("LOAD"), WORD("REPLACE"),
                                slice_from(f->code, f->len)};
         request_append(&r->libraries, argv, count_of(argv));
+        library_compare(r, f);
     }
 }
 
@@ -553,6 +583,7 @@ enum tool_outcome tool_restore(struct survey *s)
     free(r.targets);
     free(r.needs);
     free(r.libraries.data);
+    free(r.library_digests.data);
     backup_files_free(r.files);
     return outcome;
 }

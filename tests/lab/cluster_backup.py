@@ -125,6 +125,10 @@ def refusals():
     run("restore", a, "/small", "--slots", "0-99", "--flush", "--dry-run", shows=["has no function libraries"])
     a.call("FUNCTION", "LOAD", LIBRARY % ("two", "same"))
     run("backup", a, "/conflict")
+    a.call("FUNCTION", "LOAD", "REPLACE", LIBRARY % ("two", "changed"))
+    run("backup", a, "/changed")
+    for first, differs in ("/conflict", True), ("/changed", False):
+        expect("a warning", "name=two" in run("restore", b, first, "/changed", "--flush", "--dry-run"), differs)
     before = target.data(), target.each("FUNCTION", "DUMP")
     run("restore", b, "/small", "/conflict", "--flush", "--yes", code=1, shows=["already exists", "Nothing was changed"])
     expect("the data", (target.data(), target.each("FUNCTION", "DUMP")), before)
