@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include "standby_search.h"
 
 #define LOSES_NEWER "the writes that this copy lacks; the other copies are overwritten"
 #define SPLIT_WARNING \
@@ -294,19 +295,6 @@ static const struct member *heir_choose(const struct survey *s)
     return heir;
 }
 
-/* Returns false if this is not an active site. */
-static bool standby_find(const struct survey *s, char name[CLIENT_NAME_SIZE])
-{
-    for (const struct member *m = s->members; m < s->members + s->list.count; m++) {
-        if (!member_shows(m, "site_role", "active"))
-            continue;
-        const char *peers = member_has(m, "site_peers") ? member_field(m, "site_peers") : "STANDBY";
-        snprintf(name, CLIENT_NAME_SIZE, "%.*s", (int)strcspn(peers, ","), peers);
-        return true;
-    }
-    return false;
-}
-
 /* Appends the ranges of an owner, which may be NODE_NONE. Each number follows its separator. */
 static void ranges_append(struct text *to, const struct survey *s, unsigned owner,
                           const char separators[2])
@@ -362,25 +350,34 @@ static void restore_print(const struct survey *s, const struct domain_map *map, 
                           const char *ranges)
 {
     const struct tool_client *heir = &heir_choose(s)->client;
-    tool_print("To recover the slots %s from %s, run ALL of these commands. " SPLIT_WARNING, ranges,
-               standby ? "the standby" : "a backup in the directory BACKUP");
+    tool_print("To recover the slots %s from %s, run these commands in order, and STOP if one "
+               "fails. " SPLIT_WARNING,
+               ranges,
+               standby ? "the standby, through a new directory BACKUP"
+                       : "a backup in the directory BACKUP");
     if (standby)
         tool_print("    slotwire cluster backup %s BACKUP", standby);
     adoption_print(s, map, heir);
     tool_print("    slotwire cluster restore %s BACKUP --slots %s --replace", heir->name, ranges);
     if (standby)
-        tool_print("    slotwire cluster follow %s --source %s --replace", standby, heir->name);
+        tool_print("    Wait until the site-status of the standby shows the role halted.\n"
+                   "    slotwire cluster follow %s --source %s",
+                   standby, heir->name);
     tool_print("  Loses: %s.",
-               standby
-                   ? "the writes that had not reached the standby; its site-status shows the time"
-                   : "all writes since the backup");
+               standby ? "the writes that had not reached the standby (see its site-status), and "
+                         "function libraries that only those shards had"
+                       : "all writes since the backup");
 }
 
 /* One procedure covers all lost shards, because its last step makes the standby drop its copy. */
-static void recovery_advise(const struct survey *s, const struct domain_map *map)
+static void recovery_advise(const struct survey *s, const struct domain_map *map,
+                            const struct found_standby *found)
 {
-    char standby[CLIENT_NAME_SIZE];
-    bool has_standby = standby_find(s, standby);
+    const char *standby = found->name[0] ? found->name : "STANDBY";
+    if (found->expected && !found->name[0])
+        tool_print("No standby of this site has answered; with site-tls, that needs --tls. STANDBY "
+                   "means a node whose site-status shows the role standby or halted. Without one, "
+                   "use your last backup.");
     struct text ranges = {0};
     for (uint32_t i = 0; i < map->count; i++)
         if (is_lost(s, map, i))
@@ -388,12 +385,14 @@ static void recovery_advise(const struct survey *s, const struct domain_map *map
     bool has_lost_shard = ranges.len > 0;
     ranges_append(&ranges, s, NODE_NONE, ",-");
     if (ranges.len > 0 && heir_choose(s))
-        restore_print(s, map, has_standby ? standby : NULL, ranges.data + 1);
+        restore_print(s, map, found->expected ? standby : NULL, ranges.data + 1);
     else if (has_lost_shard)
         tool_print(
             "No primary answers. Recover the other shards first. If there are none, promote a "
             "standby, or create a new cluster and run 'slotwire cluster restore'.");
-    else if (has_standby)
+    else if (found->halted && heir_choose(s))
+        restore_print(s, map, standby, "RANGES");
+    else if (found->expected)
         tool_print("The standby may have a better copy. Before a step that loses data, run "
                    "'slotwire cluster backup %s BACKUP'.",
                    standby);
@@ -459,13 +458,12 @@ static bool site_report(const struct survey *s)
     tool_print("This site refuses writes, because its role is %s. For details, run site-status.",
                member_field(m, "site_role"));
     if (member_shows(m, "site_role", "halted"))
-        tool_print(
-            "It has keys that its source has lost. Back it up, and restore the lost slots at the "
-            "source with 'restore --slots RANGES --replace'. Then repeat 'follow'.");
+        tool_print("It has keys that its source has lost. Back it up, and run diagnose at the "
+                   "source, which shows the slots and the steps to restore them.");
     return !member_shows(m, "site_role", "standby") || !member_shows(m, "site_promotable", "1");
 }
 
-static enum tool_outcome cluster_report(const struct survey *s, struct domain_map *map)
+static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map)
 {
     unsigned stopped = rivals_report(s), unowned = SLOTS;
     for (uint32_t i = 0; i < map->count; i++) /* such a node is silent on the bus */
@@ -483,7 +481,14 @@ static enum tool_outcome cluster_report(const struct survey *s, struct domain_ma
                    "ADDSLOTSRANGE.",
                    unowned, name_of(s, s->list.myself));
     stopped += site_report(s);
-    if (stopped + unowned == 0) {
+    struct found_standby standby = standby_search(s);
+    if (standby.halted) {
+        tool_print(
+            "The standby %s has halted, because this site has lost data. Restore only the RANGES "
+            "of the shard that was lost or has restarted; elsewhere, this site's data is newer.",
+            standby.name);
+        standby_surplus_print(s, &standby);
+    } else if (stopped + unowned == 0) {
         tool_print(
             "Every shard serves. To see whether the cluster survives a further loss, run check.");
         return TOOL_DONE;
@@ -492,7 +497,9 @@ static enum tool_outcome cluster_report(const struct survey *s, struct domain_ma
         if (member_has(m, "cluster_vote_obstacle"))
             tool_print("%s cannot vote: %s.", m->client.name,
                        member_field(m, "cluster_vote_obstacle"));
-    recovery_advise(s, map);
+    recovery_advise(s, map, &standby);
+    if (s->tls || s->options->password)
+        tool_print("Add your options for TLS and authentication to each command.");
     tool_print("Take one step, and then run diagnose again.");
     return TOOL_AT_RISK;
 }

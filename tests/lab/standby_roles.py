@@ -336,7 +336,9 @@ def restart(active, node):
 def lost_shard():
     """The commands that diagnose prints recover a shard from the standby, which keeps its keys meanwhile."""
     for directives in (), SYNC:
-        active, standby = pair((3, 0, *directives), (2, 0))
+        active, drill, standby = pair((3, 0, *directives), (1, 0), (2, 0))
+        run("promote", drill.nodes[0], "--detach", "--yes")
+        drill.each("FLUSHALL")
         data, new = active.data(), NODES[-1]
         active.nodes.pop().kill()
         time.sleep(5)
@@ -352,7 +354,8 @@ def lost_shard():
                 if words[1] == "restore":
                     await_site(standby, "role", "halted")
                     expect("the copy", standby.data(), data)
-                run(*words[1:], *["--yes"] * (words[1] != "backup"))
+                    run("diagnose", active.nodes[0], code=AT_RISK, shows=["has halted", "-16383 have"], timeout=())
+                run(*words[1:], *["--yes"] * (words[1] == "restore"))
         expect("the recovered data", active.data(), data)
         await_equal(active, standby)
         run("diagnose", active.nodes[0], timeout=())
