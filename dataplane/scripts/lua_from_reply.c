@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "lua_layout.h"
 #include "lua_values.h"
 #include "script_pace.h"
 
@@ -94,7 +95,7 @@ static void push_array(struct reading *r)
     lua_createtable(r->L, (int)count, 0);
     for (int64_t i = 1; i <= count; i++) {
         push_value(r);
-        lua_rawseti(r->L, -2, (int)i);
+        layout_element_set(r->L, (uint32_t)(i - 1));
         script_pace(r->L, 8);
     }
 }

@@ -24,9 +24,11 @@ struct layout_string {
 
 struct layout_table {
     void *next;
-    uint8_t type, color;
+    uint8_t type, color, flags, node_bits;
     struct layout_table *metatable;
     struct layout_value *array;
+    struct layout_value
+        *first_node; /* of the 2^node_bits outside the array; starts with its value */
 };
 
 struct layout_value {
@@ -74,6 +76,13 @@ static inline const struct layout_string *layout_string_at(lua_State *L, int ind
 {
     const struct layout_value *value = layout_at(L, index);
     return value->type == LUA_TSTRING ? value->object : NULL;
+}
+
+/* Returns false if the table at index certainly has no key outside its array. */
+static inline bool layout_may_have_fields(lua_State *L, int index)
+{
+    const struct layout_table *table = layout_at(L, index)->object;
+    return table->node_bits > 0 || table->first_node->type != LUA_TNIL;
 }
 
 /* Stores a value in a slot of the table. The collector must visit a black table again. */

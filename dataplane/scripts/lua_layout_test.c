@@ -21,6 +21,15 @@ static void values_are_read_as_by_the_api(void **state)
     lua_close(L);
 }
 
+static void fields_outside_the_array_are_detected(void **state)
+{
+    lua_State *L = luaL_newstate();
+    assert_int_equal(luaL_dostring(L, "return {}, {1, 2}, {ok = false}, {1, a = 1, err = 'e'}"), 0);
+    for (int i = 1; i <= 4; i++)
+        assert_int_equal(layout_may_have_fields(L, i), i > 2);
+    lua_close(L);
+}
+
 /* The stack of the test below. */
 enum { WEAK = 1, HOLDER, NAME, LIST };
 enum { ELEMENTS = 200 };
@@ -77,6 +86,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(values_are_read_as_by_the_api),
+        cmocka_unit_test(fields_outside_the_array_are_detected),
         cmocka_unit_test(stored_values_survive_collection),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

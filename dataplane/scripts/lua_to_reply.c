@@ -1,6 +1,7 @@
 /* Converts a script's return value to a RESP reply. */
 #include <lauxlib.h>
 #include <string.h>
+#include "lua_layout.h"
 #include "lua_values.h"
 #include "number_cast.h"
 #include "script_pace.h"
@@ -242,7 +243,10 @@ static void reply_value(lua_State *L, struct lua_result *to)
         break;
     case LUA_TTABLE:
         count(L, to, 0);
-        reply_table(L, to);
+        if (layout_may_have_fields(L, layout_top(L)))
+            reply_table(L, to);
+        else
+            reply_array_of(L, to);
         break;
     default:
         count(L, to, 0);

@@ -3,13 +3,13 @@ inc_scripts = include_directories('.', 'lib')
 lua_headers = dependency('lua5.1', version: '==5.1.5').partial_dependency(compile_args: true, includes: true)
 lua = declare_dependency(dependencies: [lua_headers, cc.find_library('lua5.1', static: true), cc.find_library('m')],
   link_args: ['-Wl,--wrap=luaS_newlstr', '-Wl,-u,__wrap_luaS_newlstr'])
-# The sandbox and its libraries. From the rest of the node they need only script_pace() and protected_calls_open().
+# The sandbox and its libraries. From the rest of the node they need only common/, script_pace() and protected_calls_open().
 sandbox_lib = static_library('sandbox',
   'collector.c', 'lib/json_decode.c', 'lib/json_encode.c', 'lib/lib_base.c', 'lib/lib_bit.c', 'lib/lib_cjson.c', 'lib/lib_cmsgpack.c',
   'lib/lib_math.c', 'lib/lib_string.c', 'lib/lib_struct.c', 'lib/lib_table.c', 'lib/pattern.c', 'sandbox.c', 'lib/script_buffer.c',
   'lib/string_format.c', 'string_table.c',
   include_directories: [inc_scripts, include_directories('../../common/cpu')],
-  dependencies: [lua, xxhash])
+  dependencies: [common_dep, lua, xxhash])
 sandbox_dep = declare_dependency(include_directories: inc_scripts, link_with: sandbox_lib, dependencies: lua)
 
 scripts_sources = files('declared_keys.c', 'function_env.c', 'function_register.c', 'lua_from_reply.c', 'lua_to_reply.c',

@@ -94,13 +94,24 @@ static size_t number_format(lua_State *L, char text[NUMBER_TEXT_SIZE], lua_Numbe
     return format_double_shortest(text, number == 0 ? 0 : number); /* Redis 7.4 passes -0 as 0 */
 }
 
-/* Reads the argument at that stack index, converting a number to a string in place, with full
- * precision. Returns false if it is neither a string nor a number. */
-static bool argument(lua_State *L, int at, struct slice *out)
+/* Stack space for the arguments of one call. */
+struct argument_storage {
+    struct slice argv[ARGS_INLINE];
+    char numbers[ARGS_INLINE][NUMBER_TEXT_SIZE];
+};
+
+/* Reads the argument at that stack index. A number is formatted with full precision, in storage or
+ * else in place. Returns false if it is neither a string nor a number. */
+static bool argument(lua_State *L, int at, struct argument_storage *storage, struct slice *out)
 {
     if (likely_false(layout_at(L, at)->type == LUA_TNUMBER)) {
-        char text[NUMBER_TEXT_SIZE];
-        lua_pushlstring(L, text, number_format(L, text, lua_tonumber(L, at)));
+        char spare[NUMBER_TEXT_SIZE], *text = at <= ARGS_INLINE ? storage->numbers[at - 1] : spare;
+        size_t len = number_format(L, text, lua_tonumber(L, at));
+        if (at <= ARGS_INLINE) {
+            *out = slice_from(storage->numbers[at - 1], len);
+            return true;
+        }
+        lua_pushlstring(L, text, len);
         lua_replace(L, at);
     }
     const struct layout_string *string = layout_string_at(L, at);
@@ -268,16 +279,28 @@ static const char *refusal_of_keys(struct script_run *run, lua_State *L, struct 
                : NULL;
 }
 
-/* Builds the key for name. Most scripts work on their first declared key, whose hash and slot are
- * reused, unless SELECT or SWAPDB has put that slot outside the current database. */
-static struct key key_named(const struct script_run *run, const struct call *call,
-                            struct slice name)
+/* Returns the length of name up to the end of its hash tag, or SIZE_MAX if it has no tag. */
+static size_t tag_end_of(struct slice name)
 {
-    const struct call *c = run->call;
+    const uint8_t *open = name.len ? memchr(name.data, '{', name.len) : NULL;
+    const uint8_t *close = open ? memchr(open, '}', name.len - (size_t)(open - name.data)) : NULL;
+    return close && close > open + 1 ? (size_t)(close - name.data) + 1 : SIZE_MAX;
+}
+
+/* Builds the key for name. Most scripts work on their first declared key, or on keys with its hash
+ * tag. Its slot is reused, unless SELECT or SWAPDB has put it outside the current database. */
+static struct key key_named(struct script_run *run, const struct call *call, struct slice name)
+{
+    const struct key *first = run->call->keys;
     struct ks_database in = call->ks->databases[call->database];
-    if (likely_true(c->key_count > 0 && (uint16_t)(c->keys[0].slot - in.first) <= in.mask &&
-                    slice_equal(name, c->keys[0].name)))
-        return (struct key){name, c->keys[0].hash, c->keys[0].slot};
+    if (run->call->key_count == 0 || (uint16_t)(first->slot - in.first) > in.mask)
+        return call_key(call, name);
+    if (slice_equal(name, first->name))
+        return (struct key){name, first->hash, first->slot};
+    if (run->tag_end == 0)
+        run->tag_end = tag_end_of(first->name);
+    if (run->tag_end <= name.len && memcmp(name.data, first->name.data, run->tag_end) == 0)
+        return (struct key){name, key_hash(name), first->slot};
     return call_key(call, name);
 }
 
@@ -491,9 +514,9 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
 /* Reads the count values on L's stack into storage, or into a userdata that it pushes. Returns
  * NULL, with an error pushed, if they are not valid command arguments. */
 static inline struct slice *arguments_read(lua_State *L, int count,
-                                           struct slice storage[ARGS_INLINE])
+                                           struct argument_storage *storage)
 {
-    struct slice *argv = storage;
+    struct slice *argv = storage->argv;
     if (count == 0) {
         lua_push_error(L, "Please specify at least one argument for this redis lib call");
         return NULL;
@@ -501,7 +524,7 @@ static inline struct slice *arguments_read(lua_State *L, int count,
     if (count > ARGS_INLINE) /* Lua guarantees a C function some free stack slots */
         argv = lua_newuserdata(L, (size_t)count * sizeof(*argv));
     for (int i = 0; i < count; i++) {
-        if (!argument(L, i + 1, &argv[i])) {
+        if (!argument(L, i + 1, storage, &argv[i])) {
             lua_push_error(L, "Lua redis lib command arguments must be strings or integers");
             return NULL;
         }
@@ -543,7 +566,8 @@ static bool is_permitted(const struct script_run *run, const struct command *com
 bool script_acl_check(struct script_run *run, lua_State *L)
 {
     int count = layout_top(L);
-    struct slice storage[ARGS_INLINE], *argv = arguments_read(L, count, storage);
+    struct argument_storage storage;
+    struct slice *argv = arguments_read(L, count, &storage);
     if (!argv)
         return true;
     const struct command *command = command_find(run, argv, count);
@@ -558,7 +582,8 @@ bool script_acl_check(struct script_run *run, lua_State *L)
 bool script_call(struct script_run *run, lua_State *L)
 {
     int count = layout_top(L);
-    struct slice storage[ARGS_INLINE], *argv = arguments_read(L, count, storage);
+    struct argument_storage storage;
+    struct slice *argv = arguments_read(L, count, &storage);
     if (!argv)
         return true; /* counts as an error of the script, not of a command */
     const struct command *command = command_find(run, argv, count);

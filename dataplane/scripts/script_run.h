@@ -61,6 +61,7 @@ struct script_run {
     struct outbuf own_out; /* its buffer, if another run has borrowed the state's */
     struct lua_result result;
     struct declared_keys declared;
+    size_t tag_end; /* of the first declared key; 0 until key_named() needs it */
     /* The undo records: all of them, those of the current command, and a hash table by key. */
     struct script_undo *undo, *undo_in_call, **undo_buckets;
     uint32_t undo_count, undo_bucket_count;

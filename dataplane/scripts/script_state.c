@@ -71,8 +71,8 @@ static hot_noinline void *allocate_slow(struct script_state *state, void *old, s
         state->refused = true;
         return NULL;
     }
-    void *memory =
-        old ? realloc(old, small_block_size(bytes)) : small_blocks_alloc(&state->small, bytes);
+    void *memory = old ? small_blocks_resize(&state->small, old, old_bytes, bytes)
+                       : small_blocks_alloc(&state->small, bytes);
     if (likely_false(!memory) && bytes <= old_bytes)
         memory = old; /* Lua shrinks blocks where it cannot handle an error */
     if (likely_false(!memory)) {
@@ -96,7 +96,7 @@ static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
     if (likely_true(used >= state->level_from && used < state->level_until &&
                     used <= state->limit_bytes)) {
         void *memory = old ? NULL : small_blocks_take(&state->small, bytes);
-        if (memory || (bytes == 0 && small_blocks_keep(&state->small, old, old_bytes))) {
+        if (memory || (bytes == 0 && (!old || small_blocks_keep(&state->small, old, old_bytes)))) {
             state->used_bytes = used;
             return memory;
         }
@@ -363,7 +363,7 @@ struct compiled_script *script_compiled_sha(struct script_state *state, struct s
 struct compiled_script *script_compiled_text(struct script_state *state, struct slice text)
 {
     char sha[SCRIPT_SHA_LEN + 1];
-    struct compiled_script **recent = &state->recent_text[text.len % SCRIPTS_RECENT];
+    struct compiled_script **recent = &state->recent_text[text.len % count_of(state->recent_text)];
     if (likely_true(*recent && (*recent)->script->len == text.len &&
                     memcmp((*recent)->script->text, text.data, text.len) == 0))
         return *recent;

@@ -32,7 +32,7 @@ struct script_state {
     struct chain_table compiled;
     /* Lookup caches for compiled, indexed by the digest's first character and by the text's
      * length. */
-    struct compiled_script *recent_sha[SCRIPTS_RECENT], *recent_text[SCRIPTS_RECENT];
+    struct compiled_script *recent_sha[SCRIPTS_RECENT], *recent_text[16 * SCRIPTS_RECENT];
     struct chain_table forgotten; /* invalidated scripts, freed incrementally */
     uint32_t forgotten_at;
     uint64_t generation;                /* the store generation that compiled belongs to */

@@ -1,4 +1,4 @@
-/* Free lists for the small blocks, mostly strings, that Lua allocates for each script and frees
+/* Free lists for the small blocks, strings and tables, that Lua allocates for each script and frees
  * during garbage collection.
  *
  * Owner: the lcore of the state. Bound: SMALL_KEPT_BYTES; further blocks return to the heap. */
@@ -6,9 +6,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdlib.h>
+#include <string.h>
 #include "check.h"
 
-#define SMALL_BYTES_MAX 128
+#define SMALL_BYTES_MAX 512
 #define SMALL_STEP 16
 #ifdef SW_SANITIZE
 #define SMALL_KEPT_BYTES 0 /* so that the sanitizers detect use after free */
@@ -68,6 +69,19 @@ static inline void small_blocks_free(struct small_blocks *b, void *memory, size_
 {
     if (!small_blocks_keep(b, memory, bytes))
         free(memory);
+}
+
+/* As realloc(), for bytes above 0. Without this, the blocks of grown tables would fill the free
+ * lists and never be taken. */
+static inline void *small_blocks_resize(struct small_blocks *b, void *old, size_t old_bytes,
+                                        size_t bytes)
+{
+    void *memory = small_blocks_take(b, bytes);
+    if (!memory)
+        return realloc(old, small_block_size(bytes));
+    memcpy(memory, old, old_bytes < bytes ? old_bytes : bytes);
+    small_blocks_free(b, old, old_bytes);
+    return memory;
 }
 
 static inline void small_blocks_clear(struct small_blocks *b)

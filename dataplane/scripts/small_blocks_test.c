@@ -32,6 +32,19 @@ static void a_freed_block_is_reused(void **state)
     small_blocks_clear(&b);
 }
 
+static void a_resized_block_keeps_its_bytes(void **state)
+{
+    struct small_blocks b = {0};
+    small_blocks_free(&b, take(&b, 64), 64);
+    char *text = small_blocks_resize(&b, strcpy(take(&b, 5), "text"), 5, 64);
+    assert_string_equal(text, "text");
+    assert_int_equal(b.kept_bytes, SMALL_KEPT_BYTES ? 16 : 0);
+    text = small_blocks_resize(&b, text, 64, 5);
+    assert_string_equal(text, "text");
+    small_blocks_free(&b, text, 5);
+    small_blocks_clear(&b);
+}
+
 static void large_and_excess_blocks_return_to_the_heap(void **state)
 {
     enum { COUNT = 10000 };
@@ -53,6 +66,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_freed_block_is_reused),
+        cmocka_unit_test(a_resized_block_keeps_its_bytes),
         cmocka_unit_test(large_and_excess_blocks_return_to_the_heap),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

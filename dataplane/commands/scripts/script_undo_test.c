@@ -633,6 +633,21 @@ static void many_declared_keys_are_found(void **state)
     }
 }
 
+/* A key takes the first declared key's slot only if it has the same hash tag. */
+static void similar_keys_get_their_own_slots(void **state)
+{
+    static const char *const names[] = {"{a}1", "{a}2", "{ab}", "{a",     "{}1",
+                                        "{}2",  "}{a}", "}{b}", "{}{a}1", "{}{a}2"};
+    for (unsigned i = 0; i < count_of(names) * count_of(names); i++) {
+        char text[128];
+        const char *name = names[i % count_of(names)];
+        snprintf(text, sizeof(text),
+                 "EVAL \"return redis.call('INCR', ARGV[1])\" 1 %s %s\r\nDEL %s\r\n",
+                 names[i / count_of(names)], name, name);
+        assert_string_equal(request(*state, text), ":1\r\n:1\r\n");
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -666,6 +681,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(fields_have_their_ttls_again, setup, teardown),
         cmocka_unit_test_setup_teardown(a_log_follows_a_renamed_value, setup, teardown),
         cmocka_unit_test_setup_teardown(large_values_need_no_restart, setup, teardown),
+        cmocka_unit_test_setup_teardown(similar_keys_get_their_own_slots, setup, teardown),
         cmocka_unit_test_setup_teardown(many_declared_keys_are_found, setup, teardown),
     };
     return cmocka_run_group_tests_name("script_undo", tests, NULL, NULL);

@@ -1,5 +1,6 @@
 #include "json.h"
 #include "number_cast.h"
+#include "numbers.h"
 #include "script_buffer.h"
 #include "script_pace.h"
 #include <lauxlib.h>
@@ -87,7 +88,12 @@ static void add_number(struct encoder *e, int index)
         return;
     }
     char *to = script_buffer_end(&e->out, 32);
-    e->out.length += (size_t)snprintf(to, 32, "%.*g", e->settings->precision, n);
+    /* "%g" writes an integer within the precision as its digits, but takes much longer. */
+    bool integer = (double)number_to_i64(n) == n && (n != 0 || !signbit(n));
+    size_t len = integer ? format_i64(to, number_to_i64(n)) : 0;
+    if (!integer || len > (size_t)e->settings->precision)
+        len = (size_t)snprintf(to, 32, "%.*g", e->settings->precision, n);
+    e->out.length += len;
 }
 
 /* ---- tables ---- */

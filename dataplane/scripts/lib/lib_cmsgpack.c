@@ -1,4 +1,5 @@
 #include "lib_cmsgpack.h"
+#include "lua_layout.h"
 #include "number_cast.h"
 #include "script_buffer.h"
 #include "script_pace.h"
@@ -298,8 +299,9 @@ static void read_typed(struct reader *r, int type)
 static void read_one(struct reader *r)
 {
     int type = *take(r, 1);
-    luaL_checkstack(r->L, 1,
-                    "too many return values at once; use unpack_one or unpack_limit instead.");
+    if (layout_top(r->L) >= LUA_MINSTACK) /* a C function starts with that many free slots */
+        luaL_checkstack(r->L, 1,
+                        "too many return values at once; use unpack_one or unpack_limit instead.");
     if (type < FIX_MAP || type >= FIX_NEGATIVE)
         lua_pushinteger(r->L, (int8_t)type);
     else if (type < FIX_STRING)
