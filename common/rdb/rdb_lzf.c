@@ -38,7 +38,7 @@ static unsigned token_size(uint8_t first)
     return first >> 5 == 7 ? 3 : 2;
 }
 
-static void token_read(struct rdb_unlzf *u, const uint8_t *token)
+static inline void token_read(struct rdb_unlzf *u, const uint8_t *token)
 {
     if (token[0] < LITERAL_MAX) {
         u->literal_left = token[0] + 1u;
@@ -92,7 +92,10 @@ static void copy_back(uint8_t *to, size_t distance, size_t len)
 
 static void copy_chunks(uint8_t *to, const uint8_t *from, size_t len)
 {
-    for (size_t i = 0; i < len; i += CHUNK)
+    /* Most runs fit into two chunks, so the loop's branch becomes predictable. */
+    memcpy(to, from, CHUNK);
+    memcpy(to + CHUNK, from + CHUNK, CHUNK);
+    for (size_t i = 2 * CHUNK; i < len; i += CHUNK)
         memcpy(to + i, from + i, CHUNK);
 }
 
@@ -105,15 +108,18 @@ static size_t expand_chunks(struct slice *in, uint8_t *out, size_t at, size_t si
         struct rdb_unlzf token = {0};
         token_read(&token, p);
         size_t len = token.literal_left + token.copy_left;
-        if (len + CHUNK > size - at)
+        if (len + 2 * CHUNK > size - at)
             break;
         if (token.literal_left > 0) {
             copy_chunks(out + at, p + 1, len);
             p += 1 + len;
         } else {
-            if (token.distance < CHUNK || token.distance > at)
+            if (token.distance > at)
                 break;
-            copy_chunks(out + at, out + at - token.distance, len);
+            if (token.distance < CHUNK)
+                copy_back(out + at, token.distance, len);
+            else
+                copy_chunks(out + at, out + at - token.distance, len);
             p += token_size(p[0]);
         }
         at += len;
