@@ -2,18 +2,7 @@
 #include <math.h>
 #include <stdlib.h>
 #include <string.h>
-#include "check.h"
-
-/* std::to_chars(char *, char *, double, std::chars_format) of libstdc++ 11 and later, which
- * implements Ryu. It neither allocates nor throws. The Itanium C++ ABI fixes its symbol and passes
- * these types as C does, so calling it needs no C++ compiler (ADR 0023). */
-struct to_chars_result {
-    char *end;
-    int error;
-};
-enum { CHARS_FORMAT_SCIENTIFIC = 1 };
-struct to_chars_result std_to_chars(char *first, char *last, double value,
-                                    int format) __asm__("_ZSt8to_charsPcS_dSt12chars_format");
+#include "charconv.h"
 
 /* Redis prints integers up to this magnitude exactly. */
 #define INTEGER_MAX 0x1p62
@@ -33,15 +22,15 @@ static struct decimal decimal_of(double value)
 {
     struct decimal d = {0};
     char text[NUMBER_TEXT_SIZE];
-    struct to_chars_result result =
-        std_to_chars(text, text + sizeof(text) - 1, value, CHARS_FORMAT_SCIENTIFIC);
-    CHECK(result.error == 0);
-    *result.end = '\0';
+    const char *end =
+        text + charconv_print(text, sizeof(text), value, CHARCONV_SCIENTIFIC, CHARCONV_SHORTEST);
     const char *at = text;
     for (; *at != 'e'; at++)
         if (*at != '.')
             d.digits[d.count++] = *at;
-    d.exponent = (int)strtol(at + 1, NULL, 10);
+    int sign = at[1] == '-' ? -1 : 1;
+    for (at += 2; at < end; at++)
+        d.exponent = d.exponent * 10 + sign * (*at - '0');
     return d;
 }
 
@@ -70,12 +59,37 @@ static bool needs_exponent(const struct decimal *d)
     return decimals > FIXED_DECIMALS_MAX && abs(d->exponent) > FIXED_EXPONENT_MAX;
 }
 
+/* Writes a fraction with up to 15 digits and FIXED_DECIMALS_MAX decimals, such as a price. Returns
+ * NULL for other values. Ryu is slowest for these, because it removes unneeded digits in a loop.
+ * The division rounds as parsing does, and no other text of up to 15 digits has the same value. */
+static char *put_short_fraction(char *to, double value)
+{
+    enum { SCALE = 1000000 };
+    if (value >= 1e15 / SCALE)
+        return NULL;
+    int64_t scaled = (int64_t)(value * SCALE + 0.5);
+    if ((double)scaled / SCALE != value)
+        return NULL;
+    char *point = to + format_u64(to, (uint64_t)scaled / SCALE);
+    to = point + format_u64(point, SCALE + (uint64_t)scaled % SCALE);
+    *point = '.'; /* replaces the 1 that has kept the leading zeros */
+    while (to[-1] == '0')
+        to--;
+    return to;
+}
+
 static char *put_positive(char *to, double value)
 {
     if (isinf(value))
         return mempcpy(to, "inf", 3);
     if (value <= INTEGER_MAX && value == (double)(int64_t)value)
         return to + format_i64(to, (int64_t)value);
+    char *end = put_short_fraction(to, value);
+    if (end)
+        return end;
+    if (value >= 1e-3 && value < 1e4) /* within FIXED_EXPONENT_MAX, whatever the digits are */
+        return to +
+               charconv_print(to, NUMBER_TEXT_SIZE - 1, value, CHARCONV_FIXED, CHARCONV_SHORTEST);
     struct decimal d = decimal_of(value);
     if (!needs_exponent(&d))
         return put_number(to, &d, d.exponent);

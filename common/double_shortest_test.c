@@ -4,6 +4,7 @@
 #include <setjmp.h>
 #include <cmocka.h>
 #include <math.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include "double_shortest.h"
@@ -51,10 +52,33 @@ static void test_every_magnitude_parses_back(void **state)
     }
 }
 
+/* Without an exponent, the text is the shortest "%.*f" that parses back. */
+static void test_fixed_notation_against_libc(void **state)
+{
+    uint64_t bits = 1;
+    for (int i = 0; i < 10000; i++) {
+        char want[64];
+        bits = bits * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
+        snprintf(want, sizeof(want), "%.*fe%d", i % 17, 1 + (double)bits * 0x1p-61, i % 7 - 3);
+        if (i % 2) /* up to six decimals, at every magnitude */
+            snprintf(want, sizeof(want), "%llue-%d", (unsigned long long)bits >> (11 + i % 53),
+                     i % 7);
+        double value = strtod(want, NULL);
+        int decimals = 0;
+        do
+            snprintf(want, sizeof(want), "%.*f", decimals++, value);
+        while (strtod(want, NULL) != value);
+        assert_string_equal(shortest(value), want);
+    }
+    assert_string_equal(shortest(9.999999999999998e-4), "9.999999999999998e-4");
+    assert_string_equal(shortest(10000.000000000002), "1.0000000000000002e+4");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_notation),
+        cmocka_unit_test(test_fixed_notation_against_libc),
         cmocka_unit_test(test_every_magnitude_parses_back),
     };
     return cmocka_run_group_tests_name("double_shortest", tests, NULL, NULL);

@@ -9,7 +9,7 @@ isal = dependency('libisal')
 # The link to a standby site.
 lz4 = dependency('liblz4')
 
-# For std::to_chars() in double_shortest.c. The versioned name needs no development package.
+# For charconv.h. The versioned name needs no development package.
 stdcxx = declare_dependency(link_args: '-l:libstdc++.so.6')
 if not cc.has_function('_ZSt8to_charsPcS_dSt12chars_format', dependencies: stdcxx)
   error('libstdc++.so.6 of GCC 11 or later is required')

@@ -1,6 +1,7 @@
 #include "numbers.h"
 #include <math.h>
 #include <stdio.h>
+#include "charconv.h"
 #include "check.h"
 
 static size_t digit_count(uint64_t value)
@@ -55,9 +56,17 @@ size_t format_double(char *buf, double value)
      * way. Zero goes the long way for the sake of "-0". */
     if (value > -1e15 && value < 1e15 && value != 0 && value == (double)(int64_t)value)
         return format_i64(buf, (int64_t)value);
-    int len = snprintf(buf, DOUBLE_TEXT_SIZE, "%.17g", value);
+    return charconv_print(buf, DOUBLE_TEXT_SIZE, value, CHARCONV_GENERAL, 17);
+}
+
+/* "%.17Lf". libstdc++ is faster than libc only for values that are doubles, such as coordinates. */
+static size_t format_17_decimals(char *buf, long double value)
+{
+    if (fabsl(value) <= DBL_MAX && value == (double)value)
+        return charconv_print(buf, LONG_DOUBLE_TEXT_SIZE, (double)value, CHARCONV_FIXED, 17);
+    int len = snprintf(buf, LONG_DOUBLE_TEXT_SIZE, "%.17Lf", value);
     CHECK(len > 0);
-    CHECK(len < DOUBLE_TEXT_SIZE);
+    CHECK(len < LONG_DOUBLE_TEXT_SIZE);
     return (size_t)len;
 }
 
@@ -65,10 +74,7 @@ size_t format_long_double_human(char *buf, long double value)
 {
     if (isinf(value))
         return format_infinity(buf, value < 0);
-    int printed = snprintf(buf, LONG_DOUBLE_TEXT_SIZE, "%.17Lf", value);
-    CHECK(printed > 0);
-    CHECK(printed < LONG_DOUBLE_TEXT_SIZE);
-    size_t len = (size_t)printed;
+    size_t len = format_17_decimals(buf, value);
     if (memchr(buf, '.', len)) {
         while (buf[len - 1] == '0')
             len--;

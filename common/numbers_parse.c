@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <math.h>
 #include <stdlib.h>
+#include "charconv.h"
 #include "check.h"
 #include "reserve.h"
 
@@ -85,9 +86,11 @@ bool parse_double(struct slice s, double *out)
 {
     int64_t integer;
     if (parse_i64(s, &integer) && integer < DOUBLE_INTEGER_MAX && integer > -DOUBLE_INTEGER_MAX) {
-        *out = (double)integer; /* the usual score, without a copy for strtod() */
+        *out = (double)integer;
         return true;
     }
+    if (charconv_parse(s, out))
+        return true;
     if (s.len == 0 || is_blank(s.data[0]))
         return false;
     char stack[DOUBLE_STACK_SIZE];

@@ -4,9 +4,13 @@
 #include <stdint.h>
 #include <setjmp.h>
 #include <cmocka.h>
+#include <errno.h>
 #include <math.h>
+#include "charconv.h"
 #include "check.h"
 #include "numbers.h"
+#include "rng.h"
+#include "testing/test_size.h"
 
 static void expect_i64(const char *text, int64_t want)
 {
@@ -294,6 +298,124 @@ static void test_words(void **state)
     assert_false(slice_equal_word(slice_str("@"), "`"));
 }
 
+/* ---- differential tests against libc ---- */
+
+static void expect_parsed_as_libc(const char *text)
+{
+    char *end;
+    errno = 0;
+    double want = strtod(text, &end), got;
+    bool in_range = errno == 0;
+    bool valid = *text > ' ' && !*end && !isnan(want) && (in_range || (want != 0 && !isinf(want)));
+    if (parse_double(slice_str(text), &got) != valid || (valid && memcmp(&got, &want, sizeof(got))))
+        fail_msg("parse_double(\"%s\")", text);
+    if (charconv_parse(slice_str(text), &got) && (!valid || !in_range || got != want))
+        fail_msg("charconv_parse(\"%s\")", text);
+}
+
+static void expect_printed_as_libc(double value)
+{
+    char got[LONG_DOUBLE_TEXT_SIZE], want[LONG_DOUBLE_TEXT_SIZE];
+    snprintf(want, sizeof(want), "%.17g", value);
+    got[format_double(got, value)] = '\0';
+    assert_string_equal(got, want);
+    expect_parsed_as_libc(want);
+
+    snprintf(want, sizeof(want), "%.4f", value);
+    got[charconv_print(got, sizeof(got) - 1, value, CHARCONV_FIXED, 4)] = '\0';
+    assert_string_equal(got, want);
+
+    int len = snprintf(want, sizeof(want), "%.17f", value);
+    while (want[len - 1] == '0')
+        len--;
+    want[len - (want[len - 1] == '.')] = '\0';
+    got[format_long_double_human(got, value)] = '\0';
+    assert_string_equal(got, strcmp(want, "-0") == 0 ? "0" : want);
+}
+
+static double double_of(uint64_t bits)
+{
+    double value;
+    memcpy(&value, &bits, sizeof(value));
+    return value;
+}
+
+/* Also parses a text close to the midpoint to the next double, which is the hardest to round. */
+static void expect_neighbours_as_libc(double value, struct rng *rng)
+{
+    char text[80];
+    uint64_t bits;
+    memcpy(&bits, &value, sizeof(bits));
+    for (uint64_t i = 0; i < 3; i++)
+        expect_printed_as_libc(double_of(bits - 1 + i));
+    snprintf(text, sizeof(text), "%.*Lg", (int)rng_below(rng, 64),
+             ((long double)value + double_of(bits + 1)) / 2);
+    expect_parsed_as_libc(text);
+}
+
+static void test_values_against_libc(void **state)
+{
+    const double limits[] = {0, -0.0, DBL_MIN, DBL_MAX, -INFINITY, NAN, 0x1p53, 0x1p63};
+    struct rng rng;
+    rng_seed(&rng, 80);
+    for (size_t i = 0; i < count_of(limits); i++)
+        expect_neighbours_as_libc(limits[i], &rng);
+    for (int exponent = -324; exponent <= 308; exponent++) {
+        char text[16];
+        snprintf(text, sizeof(text), "1e%d", exponent);
+        expect_neighbours_as_libc(strtod(text, NULL), &rng);
+    }
+    for (unsigned i = test_size(3000, 100000); i > 0; i--) {
+        int64_t digits = (int64_t)rng_next(&rng) >> rng_below(&rng, 64);
+        expect_neighbours_as_libc(double_of(rng_next(&rng)), &rng);
+        expect_neighbours_as_libc((double)digits / 1e5, &rng);
+        /* Short binary fractions are exact ties for the rounding of the last digit. */
+        expect_neighbours_as_libc((double)digits / (double)(UINT64_C(1) << i % 64), &rng);
+    }
+}
+
+static void test_spellings_against_libc(void **state)
+{
+    static const char *const parts[] = {"0",
+                                        "1",
+                                        "5",
+                                        "9",
+                                        "00",
+                                        ".",
+                                        ".",
+                                        "-",
+                                        "+",
+                                        "e",
+                                        "E",
+                                        " ",
+                                        ",",
+                                        "0x",
+                                        "p",
+                                        "inf",
+                                        "inity",
+                                        "nan",
+                                        "()",
+                                        "e-1",
+                                        "e308",
+                                        "e-308",
+                                        "e-324",
+                                        "4294967296",
+                                        "9007199254740993",
+                                        "2.2250738585072012",
+                                        "1.797693134862315"};
+    struct rng rng;
+    rng_seed(&rng, 80);
+    for (unsigned i = test_size(100000, 5000000); i > 0; i--) {
+        char text[128] = "", *end = text;
+        for (uint64_t n = rng_below(&rng, 7); n > 0; n--)
+            end = stpcpy(end, parts[rng_below(&rng, count_of(parts))]);
+        expect_parsed_as_libc(text);
+    }
+    double value;
+    assert_true(charconv_parse(slice_from("-1.55", 4), &value) && value == -1.5);
+    assert_false(parse_double(slice_from("1.5", 4), &value)); /* with its NUL */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -303,6 +425,8 @@ int main(void)
         cmocka_unit_test(test_doubles_in),
         cmocka_unit_test(test_doubles_out),
         cmocka_unit_test(test_long_doubles_out),
+        cmocka_unit_test(test_values_against_libc),
+        cmocka_unit_test(test_spellings_against_libc),
         cmocka_unit_test(test_memory),
         cmocka_unit_test(test_glob),
         cmocka_unit_test(test_glob_odd_patterns),

@@ -1,6 +1,7 @@
 #include <errno.h>
 #include <math.h>
 #include <stdlib.h>
+#include "charconv.h"
 #include "compat.h"
 #include "families.h"
 #include "keyhash.h"
@@ -184,6 +185,8 @@ bool sort_score(struct slice text, double *score)
         *score = (double)whole;
         return true;
     }
+    if (charconv_parse(text, score))
+        return true;
     if (text.len > SCORE_TEXT_MAX)
         return false;
     memcpy(copy, text.data, text.len);

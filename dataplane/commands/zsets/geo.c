@@ -1,8 +1,8 @@
 /* Places as members of sorted sets: adding, distances, coordinates. Searches stand in geo_search.c.
  */
 #include "geo.h"
-#include <stdio.h>
 #include <stdlib.h>
+#include "charconv.h"
 #include "families.h"
 #include "geo_args.h"
 #include "propagate.h"
@@ -34,8 +34,8 @@ bool arg_geo_unit(struct call *c, struct slice name, double *unit_m)
 void reply_geo_distance(struct call *c, double distance)
 {
     char text[DISTANCE_TEXT_SIZE];
-    int len = snprintf(text, sizeof(text), "%.4f", distance);
-    reply_bulk(c->reply, slice_from(text, (size_t)len));
+    size_t len = charconv_print(text, sizeof(text), distance, CHARCONV_FIXED, 4);
+    reply_bulk(c->reply, slice_from(text, len));
 }
 
 void reply_geo_point(struct call *c, struct geo_point p)

@@ -1,6 +1,7 @@
 #include "json_number.h"
 #include <math.h>
 #include <stdlib.h>
+#include "charconv.h"
 #include "check.h"
 #include "double_shortest.h"
 
@@ -9,6 +10,9 @@ struct json_number json_number_of(struct slice text)
     int64_t integer;
     if (parse_i64(text, &integer))
         return (struct json_number){true, integer, (double)integer};
+    double real;
+    if (charconv_parse(text, &real))
+        return (struct json_number){.real = real};
     char terminated[JSON_NUMBER_MAX + 1];
     CHECK(text.len <= JSON_NUMBER_MAX);
     *(char *)mempcpy(terminated, text.data, text.len) = '\0';

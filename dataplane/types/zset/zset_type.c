@@ -1,6 +1,5 @@
 /* The operations of sorted sets (object_type.h). */
 #include <math.h>
-#include <stdio.h>
 #include "command_sink.h"
 #include "digest_sink.h"
 #include "listpack_pairs.h"
@@ -74,8 +73,6 @@ static void command_add(struct command_batch *b, const struct frozen_item *item)
         return;
     }
     size_t len = format_double(text, item->score);
-    if (len > NUMBER_TEXT_SIZE)
-        len = (size_t)snprintf(text, sizeof(text), "%.17g", item->score);
     command_batch_add(b, slice_from(text, len), &item->name);
 }
 

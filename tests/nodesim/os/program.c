@@ -28,7 +28,7 @@ static const char pure[] =
     "fputs fread fwrite getc putc ungetc setvbuf a[cst]*[ns] atan2 cbrtf cos* sin* tan* exp floor "
     "fm[aio]* frexp ldexp llround log log10 modf pow sqrt _ZSt8to_chars* crc64_* lzf_* __mem*_chk "
     "__xpg_strerror_r __isoc*_strto* fseek ftell redisReader* freeReplyObject per_lcore_* "
-    "rte_eth_fp_ops LZ4_initStream LZ4_*_continue "
+    "_ZSt10from_chars* rte_eth_fp_ops LZ4_initStream LZ4_*_continue "
     "pcre2_* rint round "
     "rte_mempool_ops_table rte_ring_init rte_ring_get_memsize* rte_net_crc_* rte_log_register*";
 
