@@ -13,10 +13,13 @@ struct found {
     double distance_m;
 };
 
+/* With COUNT, there is room for only a multiple of that count. Whenever it is full, the best places
+ * stay, and the last of them bounds the rest of the search. */
 struct results {
     struct found *found;
-    const void **sorted; /* pointers to them, in the order of the reply */
-    uint64_t count;
+    const void **sorted; /* pointers to them, in the order of the reply; then to discarded ones */
+    uint64_t count, room;
+    const struct found *bound; /* NULL until places are discarded */
 };
 
 /* ---- searching ---- */
@@ -39,13 +42,34 @@ static void reach_find(const struct zset *z, const struct geo_shape *shape, stru
     }
 }
 
-static void found_keep(struct results *results, const struct zset_item *item)
+static int compare_distance(const void *arg, const void *a, const void *b)
 {
-    struct found *f = &results->found[results->count];
-    f->item = *item;
-    if (item->member.data == (const uint8_t *)item->text)
+    const enum geo_sort *sort = arg;
+    const struct found *x = a, *y = b;
+    int order = (x->distance_m > y->distance_m) - (x->distance_m < y->distance_m);
+    return *sort == GEO_SORT_DESC ? -order : order;
+}
+
+/* Sorts the places, and discards those beyond COUNT. Returns false when out of memory. */
+static bool results_trim(struct call *c, const struct geo_search *s, struct results *r)
+{
+    const struct call_order order = {compare_distance, &s->sort};
+    if (s->sort != GEO_SORT_NONE && !call_sort(c, r->sorted, r->count, &order))
+        return false;
+    if (s->limit > 0 && r->count > s->limit) {
+        r->count = s->limit;
+        r->bound = r->sorted[r->count - 1];
+    }
+    return true;
+}
+
+static void found_keep(struct results *r, const struct found *place)
+{
+    struct found *f = r->bound ? (void *)(uintptr_t)r->sorted[r->count] : &r->found[r->count];
+    *f = *place;
+    if (place->item.member.data == (const uint8_t *)place->item.text)
         f->item.member.data = (const uint8_t *)f->item.text;
-    results->sorted[results->count++] = f;
+    r->sorted[r->count++] = f;
 }
 
 /* Returns the extra cost, in elements, of testing one place against the polygon. */
@@ -54,23 +78,29 @@ static uint32_t polygon_cost(const struct geo_search *s)
     return s->polygon.count / 32;
 }
 
-/* With ANY the search ends as soon as there are enough. */
-static void span_search(struct call *c, const struct geo_search *s, const struct zset *z,
-                        struct zset_span span, struct results *results)
+/* With ANY the search ends as soon as there are enough. Returns false when out of memory. */
+static bool reach_search(struct call *c, const struct geo_search *s, const struct zset *z,
+                         const struct reach *reach, struct results *r)
 {
     uint64_t enough = s->any ? s->limit : UINT64_MAX;
     struct geo_sieve sieve = geo_sieve_make(&s->shape);
     struct zset_iter it;
-    struct zset_item item;
-    zset_iter_init(&it, z, span.first, false);
-    for (; span.count > 0 && results->count < enough; span.count--) {
-        struct found *f = &results->found[results->count];
-        zset_iter_next(&it, &item);
-        f->point = geo_point_of(item.score);
-        if (geo_sieve_takes(&sieve, f->point, &f->distance_m))
-            found_keep(results, &item);
-        call_pace(c, 2 + polygon_cost(s));
+    struct found place;
+    for (const struct zset_span *span = reach->spans; span < reach->spans + reach->count; span++) {
+        for (uint64_t i = 0; i < span->count && r->count < enough; i++) {
+            if (i == 0)
+                zset_iter_init(&it, z, span->first, false);
+            CHECK(zset_iter_next(&it, &place.item));
+            place.point = geo_point_of(place.item.score);
+            if (geo_sieve_takes(&sieve, place.point, &place.distance_m) &&
+                (!r->bound || compare_distance(&s->sort, &place, r->bound) < 0))
+                found_keep(r, &place);
+            if (r->count == r->room && !results_trim(c, s, r))
+                return false;
+            call_pace(c, 2 + polygon_cost(s));
+        }
     }
+    return true;
 }
 
 static void results_free(struct results *results)
@@ -83,22 +113,14 @@ static void results_free(struct results *results)
 static bool results_find(struct call *c, const struct geo_search *s, const struct zset *z,
                          const struct reach *reach, struct results *results)
 {
-    uint64_t room = 1 + (s->any && s->limit < reach->members ? s->limit : reach->members);
-    *results = (struct results){malloc(room * sizeof(*results->found)),
-                                malloc(room * sizeof(*results->sorted)), 0};
-    if (!results->found || !results->sorted)
-        return false;
-    for (unsigned i = 0; i < reach->count; i++)
-        span_search(c, s, z, reach->spans[i], results);
-    return true;
-}
-
-static int compare_distance(const void *arg, const void *a, const void *b)
-{
-    const enum geo_sort *sort = arg;
-    const struct found *x = a, *y = b;
-    int order = (x->distance_m > y->distance_m) - (x->distance_m < y->distance_m);
-    return *sort == GEO_SORT_DESC ? -order : order;
+    uint64_t factor = s->any ? 1 : 4;
+    bool is_limited = s->limit > 0 && s->limit < reach->members / factor;
+    uint64_t room = 1 + (is_limited ? factor * s->limit : reach->members);
+    *results = (struct results){.found = malloc(room * sizeof(*results->found)),
+                                .sorted = malloc(room * sizeof(*results->sorted)),
+                                .room = room};
+    return results->found && results->sorted && reach_search(c, s, z, reach, results) &&
+           results_trim(c, s, results);
 }
 
 /* ---- results ---- */
@@ -188,18 +210,9 @@ static void search(struct call *c, const struct geo_search *s, const struct zset
     reach_find(z, &s->shape, &reach);
     if (call_is_long(c, reach.members * (1 + polygon_cost(s))))
         return;
-    bool done = results_find(c, s, z, &reach, &results);
-    if (done && s->sort != GEO_SORT_NONE)
-        done = call_sort(c, results.sorted, results.count,
-                         &(struct call_order){compare_distance, &s->sort});
-    if (!done) {
+    if (!results_find(c, s, z, &reach, &results))
         reply_error(c->reply, REPLY_OOM);
-        results_free(&results);
-        return;
-    }
-    if (s->limit > 0 && results.count > s->limit)
-        results.count = s->limit;
-    if (s->store)
+    else if (s->store)
         results_store(c, s, &results);
     else
         results_reply(c, s, &results);

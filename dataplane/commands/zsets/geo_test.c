@@ -174,6 +174,37 @@ static void large_searches_run_in_pieces(void **state)
     SAYS("zcard h", ":2500\r\n");
 }
 
+/* Returns the reply's elements. */
+static const char *nearest(const char *order, unsigned count)
+{
+    char text[100];
+    snprintf(text, sizeof(text), "georadius g 3 2 900 km %s count %u\r\n", order, count);
+    test_send(client, text, strlen(text));
+    const char *reply = test_replies(client, NULL);
+    assert_int_equal(atoi(reply + 1), count);
+    return strchr(reply, '\n');
+}
+
+/* Many distances tie, and the listpack stores the names as integers. */
+static void count_returns_a_prefix_of_the_full_order(void **state)
+{
+    enum { PLACES = 120 };
+    char text[2000];
+    for (unsigned i = 0; i < PLACES; i++) {
+        snprintf(text, sizeof(text), "geoadd g %u %u %u\r\n", i % 7, i % 5, i);
+        test_send(client, text, strlen(text));
+        assert_string_equal(test_replies(client, NULL), ":1\r\n");
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        const char *order = i ? "desc" : "asc";
+        snprintf(text, sizeof(text), "%s", nearest(order, PLACES));
+        for (unsigned count = 1; count < PLACES; count++) {
+            const char *first = nearest(order, count);
+            assert_memory_equal(first, text, strlen(first));
+        }
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup_sicily, teardown)
 
 int main(void)
@@ -186,6 +217,7 @@ int main(void)
         TEST(results_are_stored),
         TEST(errors_have_the_words_of_redis),
         TEST(coordinates_are_doubles_in_resp3),
+        TEST(count_returns_a_prefix_of_the_full_order),
         TEST(large_searches_run_in_pieces),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -71,7 +71,8 @@ static double coordinate_at(double index, double max, unsigned step)
     return -max + (index * 1.0 / (double)(UINT64_C(1) << step)) * (max - -max);
 }
 
-static struct geo_area cell_area(struct cell c)
+/* Inline, so that a constant step turns the divisions into multiplications. */
+static inline struct geo_area cell_area(struct cell c)
 {
     double lon = c.lon, lat = c.lat;
     return (struct geo_area){
