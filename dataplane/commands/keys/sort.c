@@ -185,6 +185,7 @@ static void load_zset(struct sorting *w, size_t first, size_t end)
     struct zset_item item;
     bool back = goes_back(w);
     zset_iter_init(&it, w->source, back ? w->source_count - 1 - first : first, back);
+    it.skips_scores = true;
     for (size_t i = first; i < end && zset_iter_next(&it, &item); i++)
         item_add(w, item.member, item.text);
 }

@@ -297,6 +297,24 @@ static struct zset *result_give_up(struct call *c, struct zset *result)
     return NULL;
 }
 
+/* Adds a member, or does what combined() does, with one lookup. False: no memory. */
+static bool result_merge(const struct algebra *a, struct zset *result, struct slice member,
+                         double score)
+{
+    static const unsigned flags[] = {[AGGREGATE_SUM] = ZSET_INCR,
+                                     [AGGREGATE_MIN] = ZSET_LT,
+                                     [AGGREGATE_MAX] = ZSET_GT,
+                                     [AGGREGATE_COUNT] = ZSET_INCR};
+    struct zset_change change = {flags[a->aggregate], score};
+    enum zset_result outcome = zset_add(result, member, &change, &a->type_limits);
+    if (outcome == ZSET_NAN)
+        return result_add(a, result, member, 0);
+    if (outcome != ZSET_SAME || change.score != 0)
+        return outcome != ZSET_NO_MEMORY;
+    zset_remove(result, member); /* zset_add() does not replace -0 with 0 */
+    return result_add(a, result, member, change.score);
+}
+
 /* False: no memory. */
 static bool union_add(struct call *c, const struct algebra *a, struct zset *result,
                       const struct source *s)
@@ -305,14 +323,7 @@ static bool union_add(struct call *c, const struct algebra *a, struct zset *resu
     struct zset_item item;
     source_iter_init(&it, s);
     while (source_iter_next(&it, &item)) {
-        double score = weighted(a, s, item.score), before;
-        if (zset_score(result, item.member, &before)) {
-            score = combined(a->aggregate, before, score);
-            /* To zset_add() 0 is no other score than -0. */
-            if (score == 0 && before == 0)
-                zset_remove(result, item.member);
-        }
-        if (!result_add(a, result, item.member, score))
+        if (!result_merge(a, result, item.member, weighted(a, s, item.score)))
             return false;
         call_pace(c, 2 * work_cost(item.member.len));
     }

@@ -12,6 +12,8 @@ static bool score_parse(struct slice text, double *score)
     char copy[BOUND_TEXT_MAX], *end;
     if (text.len >= sizeof(copy))
         return false;
+    if (parse_double(text, score))
+        return true;
     if (text.len > 0)
         memcpy(copy, text.data, text.len);
     copy[text.len] = '\0';
@@ -94,6 +96,7 @@ void reply_span(struct call *c, const struct zset *z, struct zset_span span, boo
     struct zset_item item;
     reply_members_header(c, span.count, with_scores);
     zset_iter_init(&it, z, reverse ? span.first + span.count - 1 : span.first, reverse);
+    it.skips_scores = !with_scores;
     for (; span.count > 0 && zset_iter_next(&it, &item); span.count--) {
         reply_member(c, &item, with_scores);
         if (!call_pace(c, work_cost(item.member.len)))

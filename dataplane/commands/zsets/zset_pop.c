@@ -121,8 +121,11 @@ static void reply_walked(struct call *c, const struct zset *z, uint64_t count, b
     struct zset_item item;
     reply_members_header(c, count, with_scores);
     zset_iter_init(&it, z, 0, false);
-    while (picker.wanted > 0 && zset_iter_next(&it, &item)) {
-        if (random_picker_take(&picker, &c->worker->rng))
+    while (picker.wanted > 0) {
+        bool taken = random_picker_take(&picker, &c->worker->rng);
+        it.skips_scores = !taken || !with_scores;
+        CHECK(zset_iter_next(&it, &item));
+        if (taken)
             reply_member(c, &item, with_scores);
         if (!call_pace(c, work_cost(item.member.len)))
             break;

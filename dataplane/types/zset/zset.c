@@ -195,8 +195,8 @@ static uint8_t *members_to_listpack(const struct zset *z, const struct type_limi
     zset_iter_init(&it, z, 0, false);
     while (done && zset_iter_next(&it, &item)) {
         done = item.member.len <= (uint64_t)limits->zset_listpack_value_bytes &&
-               listpack_fits(lp, compact_pair_bytes(item.member, item.score)) &&
-               compact_insert(&lp, item.member, item.score);
+               listpack_fits(lp, compact_pair_bytes(item.member)) &&
+               compact_append(&lp, item.member, item.score);
         pace_step(pace, 1);
     }
     if (done)
@@ -275,12 +275,11 @@ static enum zset_result frozen_table_add(struct zset_table *t, struct slice memb
     return result;
 }
 
-static bool pair_fits(const struct zset *z, struct slice member, double score,
-                      const struct type_limits *limits)
+static bool pair_fits(const struct zset *z, struct slice member, const struct type_limits *limits)
 {
     return zset_count(z) < (uint64_t)limits->zset_listpack_entries &&
            member.len <= (uint64_t)limits->zset_listpack_value_bytes &&
-           listpack_fits(zset_body(z), compact_pair_bytes(member, score));
+           listpack_fits(zset_body(z), compact_pair_bytes(member));
 }
 
 static enum zset_result compact_add(struct zset *z, struct slice member, struct zset_change *change,
@@ -290,7 +289,7 @@ static enum zset_result compact_add(struct zset *z, struct slice member, struct 
     const uint8_t *pair = compact_find(lp, member, NULL);
     enum zset_result result = change_decide(change, pair, pair ? compact_score(pair) : 0);
     bool done = true;
-    if (result == ZSET_ADDED && !pair_fits(z, member, change->score, limits))
+    if (result == ZSET_ADDED && !pair_fits(z, member, limits))
         return zset_convert(z) && table_insert(zset_body(z), member, change->score) ? ZSET_ADDED
                                                                                : ZSET_NO_MEMORY;
     if (result == ZSET_ADDED)
@@ -461,7 +460,8 @@ bool zset_iter_next(struct zset_iter *it, struct zset_item *item)
         return false;
     if (is_compact(it->zset)) {
         const uint8_t *lp = zset_body(it->zset), *pair = it->at;
-        pair_read(pair, item);
+        item->member = compact_member(pair, item->text);
+        item->score = it->skips_scores ? 0 : compact_score(pair);
         const uint8_t *score = it->reverse ? listpack_prev(lp, pair) : NULL;
         if (it->reverse)
             it->at = score ? listpack_prev(lp, score) : NULL;

@@ -92,6 +92,7 @@ struct zset_iter {
     const struct zset *zset;
     const void *at; /* a pair or a node; NULL: the end */
     bool reverse;
+    bool skips_scores; /* the caller may set it if it ignores item->score, to save the parsing */
 };
 void zset_iter_init(struct zset_iter *it, const struct zset *z, uint64_t rank, bool reverse);
 /* False: the end. item lives until the next call or change. */

@@ -1,5 +1,6 @@
 #include "zset_compact.h"
 #include <math.h>
+#include <stdlib.h>
 #include "check.h"
 
 /* Up to here Redis stores whole scores as integers, not as text: -0 is 0 then. */
@@ -54,6 +55,49 @@ static bool pair_before(const uint8_t *pair, double score, struct slice member)
     return slice_compare(compact_member(pair, text), member) < 0;
 }
 
+/* Tests the last pair of each run, and bisects the run that fails. The runs start short, so that a
+ * near result needs no long walk. */
+uint64_t compact_skip_while(const uint8_t **pair, compact_test test, const void *arg)
+{
+    enum { RUN_MAX = 16 };
+    const uint8_t *run[RUN_MAX], *p = *pair;
+    uint64_t skipped = 0;
+    for (unsigned size = 1; p; size = size < RUN_MAX ? 4 * size : RUN_MAX) {
+        unsigned count = 0;
+        do {
+            run[count++] = p;
+            p = compact_next(p);
+        } while (p && count < size);
+        if (test(arg, run[count - 1])) {
+            skipped += count;
+            continue;
+        }
+        unsigned low = 0, high = count - 1;
+        while (low < high) {
+            unsigned middle = (low + high) / 2;
+            if (test(arg, run[middle]))
+                low = middle + 1;
+            else
+                high = middle;
+        }
+        *pair = run[low];
+        return skipped + low;
+    }
+    *pair = NULL;
+    return skipped;
+}
+
+struct seek_target {
+    double score;
+    struct slice member;
+};
+
+static bool before_target(const void *arg, const uint8_t *pair)
+{
+    const struct seek_target *target = arg;
+    return pair_before(pair, target->score, target->member);
+}
+
 /* The first pair that is not before (score, member). The end is tried first, since scores often
  * ascend. */
 static const uint8_t *pair_seek(const uint8_t *lp, double score, struct slice member)
@@ -62,23 +106,44 @@ static const uint8_t *pair_seek(const uint8_t *lp, double score, struct slice me
     if (!last || pair_before(listpack_prev(lp, last), score, member))
         return NULL;
     const uint8_t *p = listpack_first(lp);
-    while (p && pair_before(p, score, member))
-        p = compact_next(p);
+    compact_skip_while(&p, before_target, &(struct seek_target){score, member});
     return p;
 }
 
-size_t compact_pair_bytes(struct slice member, double score)
+size_t compact_pair_bytes(struct slice member)
+{
+    return listpack_entry_bytes(member) + NUMBER_TEXT_SIZE; /* a score has up to 24 characters */
+}
+
+static bool pair_insert(uint8_t **lp, const uint8_t *at, struct slice member, double score)
 {
     char text[DOUBLE_TEXT_SIZE];
     struct slice score_text = slice_from(text, compact_score_format(text, score));
-    return listpack_entry_bytes(member) + listpack_entry_bytes(score_text);
+    return listpack_insert_pair(lp, at, member, score_text);
 }
 
 bool compact_insert(uint8_t **lp, struct slice member, double score)
 {
-    char text[DOUBLE_TEXT_SIZE];
-    struct slice score_text = slice_from(text, compact_score_format(text, score));
-    return listpack_insert_pair(lp, pair_seek(*lp, score, member), member, score_text);
+    return pair_insert(lp, pair_seek(*lp, score, member), member, score);
+}
+
+bool compact_append(uint8_t **lp, struct slice member, double score)
+{
+    return pair_insert(lp, NULL, member, score);
+}
+
+/* Moves a pair in front of another pair or of the end marker. spare has room for the pair. */
+static void pair_rotate(uint8_t *pair, uint8_t *to, uint8_t *spare)
+{
+    size_t size = (size_t)(listpack_skip(listpack_skip(pair)) - pair);
+    memcpy(spare, pair, size);
+    if (to < pair) {
+        memmove(to + size, to, (size_t)(pair - to));
+    } else {
+        to -= size;
+        memmove(pair, pair + size, (size_t)(to - pair));
+    }
+    memcpy(to, spare, size);
 }
 
 bool compact_move(uint8_t **lp, const uint8_t *pair, struct slice member, double score)
@@ -88,15 +153,18 @@ bool compact_move(uint8_t **lp, const uint8_t *pair, struct slice member, double
     const uint8_t *at = pair_seek(*lp, score, member);
     if (at == pair || at == compact_next(pair))
         return listpack_replace(lp, listpack_next(pair), score_text);
-    /* Inserted first, so that nothing is lost without memory. */
-    size_t from = (size_t)(pair - *lp), size = listpack_bytes(*lp);
-    bool forward = !at || at > pair;
-    if (!listpack_insert_pair(lp, at, member, score_text))
-        return false;
-    if (!forward)
-        from += listpack_bytes(*lp) - size;
-    listpack_delete(lp, *lp + from, 2);
-    return true;
+    /* The block is not resized unless the score's length changes. */
+    size_t bytes = listpack_bytes(*lp), from = (size_t)(pair - *lp);
+    size_t to = at ? (size_t)(at - *lp) : bytes - 1;
+    const uint8_t *old_score = listpack_next(pair);
+    size_t room = (size_t)(old_score - pair) + listpack_entry_bytes(score_text);
+    uint8_t stack[256], *spare = room <= sizeof(stack) ? stack : malloc(room);
+    bool done = spare && listpack_replace(lp, old_score, score_text);
+    if (done)
+        pair_rotate(*lp + from, *lp + (to < from ? to : to + listpack_bytes(*lp) - bytes), spare);
+    if (spare != stack)
+        free(spare);
+    return done;
 }
 
 void compact_delete(uint8_t **lp, const uint8_t *pair, size_t pairs)

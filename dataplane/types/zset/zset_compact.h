@@ -18,10 +18,17 @@ static inline const uint8_t *compact_next(const uint8_t *pair)
 /* The pair of a member; rank (may be NULL): pairs before it. */
 const uint8_t *compact_find(const uint8_t *lp, struct slice member, uint64_t *rank);
 
+typedef bool (*compact_test)(const void *arg, const uint8_t *pair);
+/* Advances *pair to the first pair that fails the test, or to NULL, and returns the distance. All
+ * later pairs must fail it too. Only a few pairs are tested, because a test may parse a score. */
+uint64_t compact_skip_while(const uint8_t **pair, compact_test test, const void *arg);
+
 /* ---- changing: false: no memory, nothing was changed ---- */
 /* Bytes that a pair takes, at most. */
-size_t compact_pair_bytes(struct slice member, double score);
+size_t compact_pair_bytes(struct slice member);
 bool compact_insert(uint8_t **lp, struct slice member, double score);
+/* Like compact_insert(), for a pair that belongs at the end. */
+bool compact_append(uint8_t **lp, struct slice member, double score);
 /* The pair, which is member's, gets another score. */
 bool compact_move(uint8_t **lp, const uint8_t *pair, struct slice member, double score);
 /* Does not fail. */

@@ -14,24 +14,6 @@ static struct zset_span table_span(const struct zset_table *t, member_test befor
     return (struct zset_span){first, end > first ? end - first : 0};
 }
 
-static bool pair_test(member_test test, const void *range, const uint8_t *pair)
-{
-    char text[NUMBER_TEXT_SIZE];
-    return test(range, compact_score(pair), compact_member(pair, text));
-}
-
-static struct zset_span compact_span(const uint8_t *lp, member_test before,
-                                     member_test inside_or_before, const void *range)
-{
-    struct zset_span span = {0, 0};
-    const uint8_t *p = listpack_first(lp);
-    for (; p && pair_test(before, range, p); p = compact_next(p))
-        span.first++;
-    for (; p && pair_test(inside_or_before, range, p); p = compact_next(p))
-        span.count++;
-    return span;
-}
-
 /* ---- scores ---- */
 
 static bool score_before(const void *arg, double score, struct slice member)
@@ -46,13 +28,30 @@ static bool score_not_behind(const void *arg, double score, struct slice member)
     return r->max_exclusive ? score < r->max : score <= r->max;
 }
 
+static bool pair_before(const void *range, const uint8_t *pair)
+{
+    return score_before(range, compact_score(pair), slice_from(NULL, 0));
+}
+
+static bool pair_not_behind(const void *range, const uint8_t *pair)
+{
+    return score_not_behind(range, compact_score(pair), slice_from(NULL, 0));
+}
+
+static struct zset_span compact_score_span(const uint8_t *lp, const struct zset_score_range *range)
+{
+    const uint8_t *p = listpack_first(lp);
+    uint64_t first = compact_skip_while(&p, pair_before, range);
+    return (struct zset_span){first, compact_skip_while(&p, pair_not_behind, range)};
+}
+
 struct zset_span zset_score_span(const struct zset *z, const struct zset_score_range *range)
 {
     bool exclusive = range->min_exclusive || range->max_exclusive;
     if (range->min > range->max || (range->min == range->max && exclusive))
         return (struct zset_span){0, 0};
     if (zset_encoding(z) == ENC_LISTPACK)
-        return compact_span(zset_body(z), score_before, score_not_behind, range);
+        return compact_score_span(zset_body(z), range);
     return table_span(zset_body(z), score_before, score_not_behind, range);
 }
 
@@ -92,6 +91,24 @@ static bool lex_is_empty(const struct zset_lex_range *r)
     int order = slice_compare(min->text, max->text);
     bool exclusive = min->kind == ZSET_LEX_EXCLUSIVE || max->kind == ZSET_LEX_EXCLUSIVE;
     return order > 0 || (order == 0 && exclusive);
+}
+
+static bool pair_test(member_test test, const void *range, const uint8_t *pair)
+{
+    char text[NUMBER_TEXT_SIZE];
+    return test(range, 0, compact_member(pair, text));
+}
+
+/* Tests every member, because they are out of order if their scores differ. */
+static struct zset_span compact_span(const uint8_t *lp, const struct zset_lex_range *range)
+{
+    struct zset_span span = {0, 0};
+    const uint8_t *p = listpack_first(lp);
+    for (; p && pair_test(member_before, range, p); p = compact_next(p))
+        span.first++;
+    for (; p && pair_test(member_not_behind, range, p); p = compact_next(p))
+        span.count++;
+    return span;
 }
 
 /* As compact_span(), looked for from the end. */
@@ -134,5 +151,5 @@ struct zset_span zset_lex_span(const struct zset *z, const struct zset_lex_range
         return (struct zset_span){0, 0};
     if (reverse)
         return compact_span_reverse(zset_body(z), range);
-    return compact_span(zset_body(z), member_before, member_not_behind, range);
+    return compact_span(zset_body(z), range);
 }

@@ -9,6 +9,7 @@
 #include "keyhash.h"
 #include "listpack.h"
 #include "zset.h"
+#include "zset_compact.h"
 
 static const struct type_limits limits = {.zset_listpack_entries = 8,
                                           .zset_listpack_value_bytes = 16};
@@ -491,6 +492,54 @@ static void everyone_is_met_and_drawn(void **state)
     scans_and_draws_meet_everyone(100);
 }
 
+static unsigned scores_tested;
+
+static bool is_below(const void *bound, const uint8_t *pair)
+{
+    scores_tested++;
+    return compact_score(pair) < *(const double *)bound;
+}
+
+static void a_search_parses_few_scores(void **state)
+{
+    uint8_t *lp = listpack_new();
+    for (unsigned count = 0; count <= 128; count++) {
+        for (unsigned rank = 0; rank <= count; rank++) {
+            const uint8_t *p = listpack_first(lp);
+            scores_tested = 0;
+            assert_int_equal(compact_skip_while(&p, is_below, &(double){rank}), rank);
+            assert_ptr_equal(p, listpack_seek(lp, 2 * rank));
+            assert_in_range(scores_tested, 0, 7 + rank / 16);
+        }
+        assert_true(compact_append(&lp, slice_str("m"), count + 0.1));
+    }
+    free(lp);
+}
+
+/* Scores change their length and tie, and members have up to 400 bytes. */
+static void moved_pairs_equal_a_packed_table(void **state)
+{
+    const struct type_limits wide = {.zset_listpack_entries = 50, .zset_listpack_value_bytes = 400};
+    static const char name[400];
+    struct zset *compact = zset_new(), *table = zset_new();
+    struct rng rng;
+    rng_seed(&rng, 80);
+    assert_true(zset_convert(table));
+    for (unsigned i = 0; i < 1000; i++) {
+        struct slice member = slice_from(name, 8 * rng_below(&rng, 50));
+        struct zset_change change = {.score = (double)rng_below(&rng, 60) / 6 - 5};
+        assert_int_equal(zset_add(compact, member, &change, &wide),
+                         zset_add(table, member, &change, &wide));
+        struct zset *packed = zset_copy(table, NULL);
+        zset_pack(packed, &wide, NULL);
+        assert_memory_equal(zset_body(compact), zset_body(packed),
+                            listpack_bytes(zset_body(packed)));
+        zset_free(packed);
+    }
+    zset_free(compact);
+    zset_free(table);
+}
+
 int main(void)
 {
     key_hash_seed_set(43);
@@ -499,6 +548,8 @@ int main(void)
         cmocka_unit_test(conditions_decide_what_is_added),
         cmocka_unit_test(scores_are_stored_as_redis_does),
         cmocka_unit_test(scores_keep_their_value),
+        cmocka_unit_test(a_search_parses_few_scores),
+        cmocka_unit_test(moved_pairs_equal_a_packed_table),
         cmocka_unit_test(random_changes_against_a_model),
         cmocka_unit_test(members_are_found_by_range),
         cmocka_unit_test(unequal_scores_in_a_listpack_are_walked),
