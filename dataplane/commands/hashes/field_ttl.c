@@ -73,7 +73,7 @@ static bool expire_field(struct call *c, struct hash *h, struct slice field,
     if (!hash_get(h, field, &value, text))
         return true;
     *result = FIELD_REFUSED;
-    if (!expire_allowed(o->conditions, hash_time(h, field), o->when_ms))
+    if (o->conditions && !expire_allowed(o->conditions, hash_time(h, field), o->when_ms))
         return true;
     if (field_is_expired(c, o->when_ms)) {
         *result = FIELD_DELETED;

@@ -98,47 +98,35 @@ static bool string_header(const uint8_t *p, unsigned *header, size_t *len)
 }
 
 /* Length of an integer's encoding; 0: not an integer. */
-static unsigned integer_size(uint8_t first)
+static inline unsigned integer_size(uint8_t first)
 {
     if ((first & INT7_MASK) == INT7)
         return 1;
     if ((first & INT13_MASK) == INT13)
         return 2;
-    switch (first) {
-    case INT16:
-        return 3;
-    case INT24:
-        return 4;
-    case INT32:
-        return 5;
-    case INT64:
+    if (first == INT64)
         return 9;
-    default:
-        return 0;
-    }
+    return first >= INT16 && first <= INT32 ? 3u + first - INT16 : 0;
 }
 
-/* Encoding and data, without the back-length. */
+/* A string's encoding and data, without the back-length. */
 static size_t body_size(const uint8_t *p)
 {
     unsigned header;
     size_t len;
-    if (string_header(p, &header, &len))
-        return header + len;
-    unsigned size = integer_size(p[0]);
-    CHECK(size > 0);
-    return size;
+    CHECK(string_header(p, &header, &len));
+    return header + len;
 }
 
-/* The same for the most frequent ones, whose back-length is one byte: small integers and strings up
- * to 63 bytes. 0: another one. */
-static size_t short_body(uint8_t first)
+/* The same for the most frequent ones, whose back-length is one byte: integers and strings up to
+ * 63 bytes. 0: another one. */
+static inline size_t short_body(uint8_t first)
 {
     if ((first & INT7_MASK) == INT7)
         return 1;
     if ((first & STR6_MASK) == STR6)
         return 1 + (size_t)(first & 0x3F);
-    return (first & INT13_MASK) == INT13 ? 2 : 0;
+    return integer_size(first);
 }
 
 static inline size_t entry_size(const uint8_t *p)
@@ -593,15 +581,10 @@ size_t listpack_entry_check(const uint8_t *p, size_t room)
     if (short_size > 0)
         return short_size < room && p[short_size] == short_size ? short_size + 1 : 0;
     unsigned header = (p[0] & STR12_MASK) == STR12 ? 2 : p[0] == STR32 ? 5 : 1;
-    size_t body = integer_size(p[0]);
-    if (header > room)
+    size_t len;
+    if (header > room || !string_header(p, &header, &len))
         return 0;
-    if (body == 0) {
-        size_t len;
-        if (!string_header(p, &header, &len))
-            return 0;
-        body = header + len;
-    }
+    size_t body = header + len;
     unsigned back = backlen_size(body);
     if (body > room || back > room - body)
         return 0;

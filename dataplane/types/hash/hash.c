@@ -297,7 +297,7 @@ void hash_iter_init_seen(struct hash_iter *it, const struct hash *h, int64_t now
     struct container c = container_get(h);
     it->hash = h;
     it->pace = pace;
-    it->now_ms = hash_has_times(h) ? now_ms : HASH_SEE_ALL;
+    it->now_ms = hash_has_times(h) && hash_time_first(h) < now_ms ? now_ms : HASH_SEE_ALL;
     it->p = c.form == FORM_TABLE ? NULL : listpack_first(c.body);
     dict_iter_init(&it->dict, c.form == FORM_TABLE ? c.body : NULL);
 }

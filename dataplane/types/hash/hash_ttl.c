@@ -2,6 +2,7 @@
 #include "hash.h"
 #include "hash_undo.h"
 #include "zset.h"
+#include "zset_compact.h"
 
 struct zset *hash_ttl(const struct hash *h)
 {
@@ -33,6 +34,8 @@ int64_t hash_time_first(const struct hash *h)
     struct zset_item first;
     if (!hash_has_times(h))
         return INT64_MAX;
+    if (zset_encoding(hash_ttl(h)) == ENC_LISTPACK) /* cheap enough to ask for each field */
+        return (int64_t)compact_score(listpack_first(zset_body(hash_ttl(h))));
     zset_iter_init(&it, hash_ttl(h), 0, false);
     return zset_iter_next(&it, &first) ? (int64_t)first.score : INT64_MAX;
 }
@@ -124,14 +127,14 @@ bool hash_time_set(struct hash *h, struct slice field, int64_t when_ms,
 uint64_t hash_passed(const struct hash *h, int64_t now_ms)
 {
     const struct zset_score_range passed = {.min = 0, .max = (double)now_ms, .max_exclusive = true};
-    if (!hash_has_times(h) || now_ms <= 0)
+    if (hash_time_first(h) >= now_ms)
         return 0;
     return zset_score_span(hash_ttl(h), &passed).count;
 }
 
 bool hash_field_passed(const struct hash *h, struct slice field, int64_t now_ms)
 {
-    int64_t when_ms = now_ms == HASH_SEE_ALL ? EXPIRY_NONE : hash_time(h, field);
+    int64_t when_ms = hash_time_first(h) >= now_ms ? EXPIRY_NONE : hash_time(h, field);
     return when_ms != EXPIRY_NONE && when_ms < now_ms;
 }
 

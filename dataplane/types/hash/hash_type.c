@@ -2,6 +2,7 @@
 #include "command_sink.h"
 #include "digest_sink.h"
 #include "rdb_hash.h"
+#include "zset_compact.h"
 
 #define TTL_BATCH_FIELDS 32
 
@@ -19,6 +20,18 @@ static const char *encoding_name(enum obj_encoding encoding)
     return encoding == ENC_LISTPACK ? "listpack" : "hashtable";
 }
 
+/* Like hash_time(), without a linear search for each field. */
+static int64_t field_expiry_ms(struct object_iter *it, struct slice field)
+{
+    const struct zset *times = hash_ttl(it->object);
+    if (zset_encoding(times) != ENC_LISTPACK)
+        return hash_time(it->object, field);
+    if (!it->started)
+        listpack_index_build(&it->ttls, zset_body(times));
+    const uint8_t *pair = listpack_index_find(&it->ttls, zset_body(times), field);
+    return pair ? (int64_t)compact_score(pair) : EXPIRY_NONE;
+}
+
 static bool next(struct object_iter *it, struct frozen_item *item)
 {
     if (!it->started)
@@ -27,7 +40,7 @@ static bool next(struct object_iter *it, struct frozen_item *item)
         return false;
     item->name = it->field.field;
     item->value = it->field.value;
-    item->expiry_ms = hash_has_times(it->object) ? hash_time(it->object, item->name) : EXPIRY_NONE;
+    item->expiry_ms = hash_has_times(it->object) ? field_expiry_ms(it, item->name) : EXPIRY_NONE;
     return true;
 }
 
