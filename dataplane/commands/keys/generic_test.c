@@ -228,6 +228,40 @@ static void test_scan_filters(void **state)
     SAYS("KEYS ?c", "*1\r\n$2\r\nac\r\n");
 }
 
+/* A scan of all slots would need hundreds of calls. Database 1 has several hash slots in a slot. */
+static void test_a_hash_tag_limits_the_scan(void **state)
+{
+    enum { TAGGED = 40 };
+    for (int database = 0; database < 2; database++) {
+        bool seen[TAGGED] = {false};
+        char cursor[32] = "0", text[128];
+        int calls = 0, found = 0;
+        SAYS("EVAL \"for i=0,4999 do redis.call('set',(i<40 and 'x{a}key:' or 'o')..i,1) end\" 0",
+             NIL);
+        do {
+            int len = snprintf(text, sizeof(text), "SCAN %s MATCH x{a}* COUNT 1\r\n", cursor);
+            test_send(client, text, (size_t)len);
+            const char *reply = test_replies(client, NULL);
+            assert_int_equal(sscanf(reply, "*2\r\n$%*d\r\n%31[0-9]\r\n", cursor), 1);
+            found += mark(reply, seen, TAGGED);
+            assert_true(++calls <= TAGGED + 1);
+        } while (strcmp(cursor, "0") != 0);
+        assert_int_equal(found, TAGGED);
+        assert_null(memchr(seen, false, TAGGED));
+        test_stream_push(client->stream, "KEYS x{a}*\r\n", 12);
+        test_node_job_budget(node, 0);
+        test_lcore_run(node, 0);
+        assert_false(test_is_waiting(client));
+        assert_int_equal(mark(test_replies(client, NULL), seen, TAGGED), TAGGED);
+        /* These patterns do not determine the tag. */
+        SAYS("MSET {b}{c} 1 {}{d}1 1", OK);
+        SAYS("KEYS *{c}", "*1\r\n$6\r\n{b}{c}\r\n");
+        SAYS("KEYS {[b]}*", "*1\r\n$6\r\n{b}{c}\r\n");
+        SAYS("KEYS {}{d}*", "*1\r\n$6\r\n{}{d}1\r\n");
+        SAYS("SELECT 1", OK);
+    }
+}
+
 /* KEYS runs in pieces; what the same client sends behind it waits for its turn. */
 static void test_keys_of_many(void **state)
 {
@@ -346,6 +380,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_object, setup, teardown),
         cmocka_unit_test_setup_teardown(test_scan_returns_all, setup, teardown),
         cmocka_unit_test_setup_teardown(test_scan_filters, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_hash_tag_limits_the_scan, setup, teardown),
         cmocka_unit_test_setup_teardown(test_scans_return_about_count_elements, setup, teardown),
         cmocka_unit_test_setup_teardown(test_keys_of_many, setup, teardown),
         cmocka_unit_test_setup_teardown(test_patterns_that_take_long, setup, teardown),

@@ -238,11 +238,42 @@ void scan_reply(struct call *c, const struct scan_options *options, struct scan_
     reply_defer_end(c->reply, &keys, '*', count);
 }
 
+/* The part of the keyspace that can have matching keys. */
+struct scan_range {
+    struct ks_database in;
+    int hash_slot; /* -1: any */
+};
+
+/* A longer pattern is not searched for a hash tag, because that is not time-sliced. */
+#define TAGGED_PATTERN_BYTES_MAX 4096
+
+static struct scan_range range_of(const struct call *c, struct slice pattern)
+{
+    return (struct scan_range){
+        .in = c->ks->databases[c->database],
+        .hash_slot = pattern.len <= TAGGED_PATTERN_BYTES_MAX ? scan_pattern_slot(pattern) : -1};
+}
+
+/* Visits one bucket of the range and returns the next cursor. That is a cursor of ks_scan() for the
+ * whole database, because a client may change its pattern during a scan. */
+static uint64_t bucket_scan(struct ks *ks, const struct scan_range *range, uint64_t cursor,
+                            void (*each)(void *arg, const struct entry *e), void *arg)
+{
+    if (range->hash_slot < 0)
+        return ks_scan(ks, range->in, cursor, 1, each, arg);
+    uint16_t slot = ks_slot_in(range->in, (uint16_t)range->hash_slot);
+    uint64_t wanted = (uint64_t)(slot - range->in.first), reached = cursor & range->in.mask;
+    if (reached > wanted)
+        return 0;
+    cursor = ks_scan_slot(ks, slot, reached == wanted ? cursor : 0, 1, each, arg);
+    return cursor ? cursor | wanted : 0;
+}
+
 /* ---- SCAN ---- */
 
 struct database_walk {
     struct scan_walk walk; /* first */
-    struct ks_database in;
+    struct scan_range range;
     uint64_t cursor;
 };
 
@@ -250,7 +281,7 @@ static bool database_step(struct call *c, struct scan_walk *walk,
                           void (*each)(void *arg, const struct entry *e), void *arg)
 {
     struct database_walk *w = (struct database_walk *)walk;
-    w->cursor = ks_scan(c->ks, w->in, w->cursor, 1, each, arg);
+    w->cursor = bucket_scan(c->ks, &w->range, w->cursor, each, arg);
     return w->cursor != 0;
 }
 
@@ -263,8 +294,7 @@ static size_t database_cursor_format(const struct scan_walk *walk, char text[SCA
 void cmd_scan(struct call *c)
 {
     struct scan_options options = SCAN_OPTIONS_DEFAULT;
-    struct database_walk w = {.walk = {database_step, database_cursor_format},
-                              .in = c->ks->databases[c->database]};
+    struct database_walk w = {.walk = {database_step, database_cursor_format}};
     if (!scan_cursor_parse(c->argv[1], &w.cursor)) {
         reply_error(c->reply, "ERR invalid cursor");
         return;
@@ -272,6 +302,7 @@ void cmd_scan(struct call *c)
     for (uint32_t i = 2; i < c->argc; i += 2)
         if (!scan_option_parse(c, i, &options))
             return;
+    w.range = range_of(c, options.pattern);
     scan_reply(c, &options, &w.walk);
 }
 
@@ -279,7 +310,7 @@ void cmd_scan(struct call *c)
 
 struct keys_job {
     struct job job;
-    struct ks_database in;
+    struct scan_range range;
     struct scan_found found;
     uint64_t cursor, count;
     struct outbuf text; /* the elements of the reply so far */
@@ -313,7 +344,7 @@ static void keys_some(struct keys_job *k, struct reply *elements)
     f->count = 0;
     unsigned buckets = 0;
     do {
-        k->cursor = ks_scan(k->job.ks, k->in, k->cursor, 1, scan_collect, f);
+        k->cursor = bucket_scan(k->job.ks, &k->range, k->cursor, scan_collect, f);
     } while (++buckets < KEYS_BUCKETS_PER_STEP && k->cursor != 0 && f->steps < STEPS_PER_PIECE);
     for (size_t i = 0; i < f->count; i++)
         reply_bulk(elements, entry_key(f->entry[i]));
@@ -352,7 +383,7 @@ void cmd_keys(struct call *c)
     }
     memcpy(pattern, c->argv[1].data, c->argv[1].len);
     k->pattern = slice_from(pattern, c->argv[1].len);
-    k->in = c->ks->databases[c->database];
+    k->range = range_of(c, k->pattern);
     k->found.type = -1;
     k->found.moves = moves_of(c);
     k->found.pattern = is_star(k->pattern) ? slice_from(NULL, 0) : k->pattern;
