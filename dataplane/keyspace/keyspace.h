@@ -345,9 +345,10 @@ struct ks_watch {
     uint16_t slot;
     bool expired_at_watch; /* was logically expired then: its later deletion does not count */
     bool withheld;         /* changed, but that may be taken back: ks_watch_settle() */
+    bool rest_dirty;       /* this watch and all later ones are dirty, so changes skip them */
     uint8_t *name;         /* copy of the key */
     size_t name_len;
-    _Atomic(bool) *dirty; /* set when the key changes: the watching session's flag */
+    _Atomic(bool) *dirty; /* the session's flag: set by a change, cleared after ks_unwatch() */
 };
 void ks_watch(struct ks *ks, const struct key *key, struct ks_watch *w, _Atomic(bool) *dirty);
 void ks_unwatch(struct ks *ks, struct ks_watch *w);

@@ -470,6 +470,35 @@ static void test_many_watch_one_key(void **state)
     free(w);
 }
 
+/* Clearing a flag shows whether a change visits its watch again. Only the first may be visited. */
+static void test_dirty_watches_are_skipped(void **state)
+{
+    enum { COUNT = 8, ROUNDS = 500 };
+    struct ks *ks = ks_of(state);
+    struct key key = test_key("watched");
+    struct ks_watch w[COUNT];
+    _Atomic(bool) dirty[COUNT];
+    struct rng rng;
+    rng_seed(&rng, 1);
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        uint64_t renewed = round == 0 ? UINT64_MAX : rng_below(&rng, 1 << COUNT);
+        for (unsigned i = 0; i < COUNT; i++) {
+            dirty[i] = false;
+            if (!(renewed >> i & 1))
+                continue;
+            if (round > 0)
+                ks_unwatch(ks, &w[i]);
+            w[i] = (struct ks_watch){.name = (uint8_t *)"watched", .name_len = 7};
+            ks_watch(ks, &key, &w[i], &dirty[i]);
+        }
+        test_set(ks, key, "x", EXPIRY_NONE);
+        for (unsigned i = 0; i < COUNT; i++)
+            assert_int_equal(dirty[i], (renewed >> i & 1) || !w[i].prev);
+    }
+    for (unsigned i = 0; i < COUNT; i++)
+        ks_unwatch(ks, &w[i]);
+}
+
 static void test_watch_and_expiry(void **state)
 {
     struct ks *ks = ks_of(state);
@@ -570,6 +599,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_watch_and_what_is_taken_back, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_many_watches, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_many_watch_one_key, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(test_dirty_watches_are_skipped, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_watch_and_expiry, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_watch_and_expiry_behind_swapdb, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_watch_and_flush, ks_setup, ks_teardown),

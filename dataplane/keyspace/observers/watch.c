@@ -38,12 +38,14 @@ static void table_add(struct keyspace *k, struct ks_watch *w)
         atomic_store_explicit(&k->writes[w->slot].watches, t, memory_order_relaxed);
         k->writes[w->slot].heard |= HEARD_WATCHES;
     }
+    w->rest_dirty = false;
     w->prev = watch_first(t, w->node.hash, slice_from(w->name, w->name_len));
     w->next = w->prev ? w->prev->next : NULL;
     if (w->next)
         w->next->prev = w;
     if (w->prev) {
         w->prev->next = w;
+        w->prev->rest_dirty = false;
         return;
     }
     MUST(chain_table_add(t, &w->node));
@@ -77,10 +79,28 @@ static void watch_hit(struct ks_watch *w)
     atomic_store_explicit(w->dirty, true, memory_order_release);
 }
 
+/* Returns the next watch that a change can still affect, or NULL. New watches directly follow the
+ * first, so the dirty ones collect at the end of the list. */
+static struct ks_watch *watch_next(const struct ks_watch *w)
+{
+    return w->next && !w->next->rest_dirty ? w->next : NULL;
+}
+
+/* Takes the dirty watches at the end of the list out of later walks. first may be NULL. */
+static void dirty_watches_skip(struct ks_watch *first)
+{
+    struct ks_watch *w = first;
+    while (w && watch_next(w))
+        w = w->next;
+    for (; w != first && atomic_load_explicit(w->dirty, memory_order_relaxed); w = w->prev)
+        w->rest_dirty = true;
+}
+
 static void watchers_tell(struct ks *ks, const struct key *key, enum watch_event event)
 {
     const struct chain_table *t = table_of(ks->shared, key->slot);
-    for (struct ks_watch *w = watch_first(t, key->hash, key->name); w; w = w->next) {
+    struct ks_watch *first = watch_first(t, key->hash, key->name);
+    for (struct ks_watch *w = first; w; w = watch_next(w)) {
         if (event == WATCH_EXPIRED && w->expired_at_watch)
             w->expired_at_watch = false; /* it was gone already; the next change counts */
         else if (event == WATCH_CHANGED && ks->withholds)
@@ -88,6 +108,7 @@ static void watchers_tell(struct ks *ks, const struct key *key, enum watch_event
         else
             watch_hit(w);
     }
+    dirty_watches_skip(first);
 }
 
 hot_noinline void watch_tell(struct ks *ks, const struct key *key, enum watch_event event)
@@ -108,7 +129,7 @@ void ks_watch_settle(struct ks *ks, const struct key *key, bool stay)
         ks_lock(ks, key->slot);
     const struct chain_table *t = table_of(ks->shared, key->slot);
     struct ks_watch *w = t ? watch_first(t, key->hash, key->name) : NULL;
-    for (; w; w = w->next) {
+    for (; w; w = watch_next(w)) {
         if (w->withheld && stay)
             watch_hit(w);
         w->withheld = false;
@@ -122,7 +143,7 @@ static void watch_flushed(struct ks_watch *first, uint64_t root)
     struct place place;
     if (!index_find(root, first->node.hash, slice_from(first->name, first->name_len), &place))
         return;
-    for (struct ks_watch *w = first; w; w = w->next) {
+    for (struct ks_watch *w = first; w; w = watch_next(w)) {
         if (w->expired_at_watch)
             w->expired_at_watch = false;
         else

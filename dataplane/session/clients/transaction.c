@@ -128,6 +128,8 @@ bool transaction_unwatch_some(struct session *s, uint32_t budget)
 
 void transactions_follow_databases(struct worker *w)
 {
+    if (atomic_load_explicit(&w->sessions->watchers, memory_order_relaxed) == 0)
+        return;
     for (struct session *s = w->sessions->first; s; s = s->next)
         for (struct watched_key *k = s->transaction ? s->transaction->watched : NULL; k;
              k = k->next)
