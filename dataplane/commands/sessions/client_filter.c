@@ -212,6 +212,24 @@ static bool word_parse(struct call *c, uint32_t *at, struct client_filter *f)
     return false;
 }
 
+static int id_compare(const void *a, const void *b)
+{
+    const uint64_t *x = a, *y = b;
+    return (*x > *y) - (*x < *y);
+}
+
+static void ids_sort(struct client_term *t)
+{
+    uint32_t distinct = 1;
+    if (t->id_count < 2)
+        return;
+    qsort(t->ids, t->id_count, sizeof(*t->ids), id_compare);
+    for (uint32_t i = 1; i < t->id_count; i++)
+        if (t->ids[i] != t->ids[distinct - 1])
+            t->ids[distinct++] = t->ids[i];
+    t->id_count = distinct;
+}
+
 bool client_filter_parse(struct call *c, uint32_t first, struct client_filter *f)
 {
     for (uint32_t at = first; at < c->argc; at++) {
@@ -222,6 +240,8 @@ bool client_filter_parse(struct call *c, uint32_t first, struct client_filter *f
         if (!word_parse(c, &at, f))
             return false;
     }
+    ids_sort(&f->terms[FILTER_ID][0]);
+    ids_sort(&f->terms[FILTER_ID][1]);
     return true;
 }
 
@@ -237,11 +257,7 @@ static int64_t type_of(const struct session *s)
 
 static bool id_matches(const struct client_term *t, uint64_t id)
 {
-    for (uint32_t i = 0; i < t->id_count; i++) {
-        if (t->ids[i] == id)
-            return true;
-    }
-    return false;
+    return bsearch(&id, t->ids, t->id_count, sizeof(id), id_compare) != NULL;
 }
 
 static bool address_matches(const struct session *s, struct slice want, bool local, bool with_port)

@@ -2,8 +2,7 @@
 #pragma once
 #include "command.h"
 
-/* Bounds the work: arguments are parsed without yielding, and each ID is compared with every
- * client. */
+/* Bounds the work: arguments are parsed without yielding. */
 #define CLIENT_FILTER_ARGS_MAX 1024
 
 enum client_filter_by {
@@ -29,7 +28,7 @@ struct client_term {
     int64_t number;
     char *text; /* owned by the term */
     size_t text_len;
-    uint64_t *ids; /* owned by the term */
+    uint64_t *ids; /* owned by the term; ascending and distinct */
     uint32_t id_count;
 };
 

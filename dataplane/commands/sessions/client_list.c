@@ -19,6 +19,13 @@ static bool args_fit(struct call *c)
     return false;
 }
 
+static void filtered_gather(struct call *c, struct gather *g, const struct client_filter *f)
+{
+    g->ids = f->terms[FILTER_ID][0].ids;
+    g->id_count = f->terms[FILTER_ID][0].id_count;
+    call_gather(c, g);
+}
+
 /* ---- LIST ---- */
 
 struct list_gather {
@@ -87,7 +94,7 @@ void cmd_client_list(struct call *c)
     struct list_gather *l = must_calloc(1, sizeof(*l));
     l->gather = (struct gather){.each = list_each, .reply = list_reply, .free = list_free};
     l->filter = filter;
-    call_gather(c, &l->gather);
+    filtered_gather(c, &l->gather, &l->filter);
 }
 
 void cmd_client_info(struct call *c)
@@ -166,5 +173,5 @@ void cmd_client_kill(struct call *c)
     k->gather = (struct gather){.each = kill_each, .reply = kill_reply, .free = kill_free};
     k->filter = filter;
     k->old_form = c->argc == 3;
-    call_gather(c, &k->gather);
+    filtered_gather(c, &k->gather, &k->filter);
 }

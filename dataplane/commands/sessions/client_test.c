@@ -466,6 +466,30 @@ static void the_smallest_limit_lets_clients_in(void **state)
     assert_true(test_is_closed(a));
 }
 
+static void clients_are_looked_up_by_id(void **state)
+{
+    enum { CLIENTS = 1000, ROUNDS = 4 }; /* a walk takes a round for 64 clients */
+    static const char *const cases[][2] = {
+        {"CLIENT UNBLOCK 900\r\n", ":0\r\n"},
+        {"CLIENT LIST ID 900 5 900 NOT-ID 7 6 5\r\n", "\r\nid=900 "},
+        {"CLIENT TRACKING ON BCAST\r\n", "+OK\r\n"},
+        {"CLIENT TRACKING ON BCAST REDIRECT 900\r\n", "+OK\r\n"},
+        {"CLIENT KILL ID 900 5 9999 900\r\n", ":2\r\n"},
+    };
+    for (unsigned i = 0; i < CLIENTS; i++)
+        (void)test_connect(node, 0);
+    for (size_t i = 0; i < count_of(cases); i++) {
+        unsigned lcores = test_node_shared(node)->lcore_count;
+        test_stream_push(a->stream, cases[i][0], strlen(cases[i][0]));
+        for (unsigned turn = 0; turn < ROUNDS * lcores; turn++)
+            (void)test_lcore_run(node, turn % lcores);
+        assert_false(test_is_waiting(a));
+        const char *found = strstr(test_replies(a, NULL), cases[i][1]);
+        assert_non_null(found);
+        assert_null(strstr(found + 2, "\nid="));
+    }
+}
+
 static void selecting_and_unblocking(void **state)
 {
     TEST_SAYS(a, "SELECT 0\r\nSELECT 1\r\nSELECT -1\r\nSELECT x\r\n",
@@ -574,6 +598,7 @@ int main(void)
         WITH_NODE(soft_limits_take_their_time),
         WITH_NODE(the_smallest_limit_lets_clients_in),
         WITH_NODE(selecting_and_unblocking),
+        WITH_NODE(clients_are_looked_up_by_id),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

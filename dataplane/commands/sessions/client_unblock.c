@@ -19,7 +19,7 @@ static void unblock_each(struct gather *g, struct session *s)
 {
     struct unblock *u = container_from(g, struct unblock, gather);
     const char *error = u->error ? "UNBLOCKED client unblocked via CLIENT UNBLOCK" : NULL;
-    if (s->id == u->id && session_is_blocked(s))
+    if (session_is_blocked(s))
         u->done = s->park_reason->unblock(s, error);
 }
 
@@ -53,6 +53,8 @@ void cmd_client_unblock(struct call *c)
     struct unblock *u = must_calloc(1, sizeof(*u));
     u->gather = (struct gather){.each = unblock_each, .reply = unblock_reply, .free = unblock_free};
     u->id = (uint64_t)id;
+    u->gather.ids = &u->id;
+    u->gather.id_count = 1;
     u->error = error;
     call_gather(c, &u->gather);
 }

@@ -229,8 +229,6 @@ static void request_reply(struct gather *g, struct session *s)
 static void request_find_target(struct gather *g, struct session *s)
 {
     struct tracking_request *a = container_from(g, struct tracking_request, gather);
-    if (s->id != a->state.redirect)
-        return;
     a->found = true;
     a->state.redirect_to = s->worker;
 }
@@ -258,6 +256,8 @@ void cmd_client_tracking(struct call *c)
     if (broadcasts)
         prefixes_hold(c->worker, a);
     if (broadcasts || a->state.redirect) {
+        a->gather.ids = &a->state.redirect;
+        a->gather.id_count = a->state.redirect != 0;
         call_gather(c, &a->gather);
     } else {
         a->gather.to = c->reply;

@@ -5,6 +5,7 @@
 static void walk_begin(struct gather *g, struct session_list *l)
 {
     g->walking = true;
+    g->ids_done = 0;
     g->walk.next = l->first;
     g->walk.link = l->walks;
     l->walks = &g->walk;
@@ -19,6 +20,21 @@ static void walk_end(struct gather *g, struct session_list *l)
     g->walking = false;
 }
 
+static bool walk_has_more(const struct gather *g)
+{
+    return g->ids ? g->ids_done < g->id_count : g->walk.next && g->walk.next->id < g->id_end;
+}
+
+/* Returns NULL if this lcore has no session with the next ID. */
+static struct session *walk_next(struct gather *g)
+{
+    if (g->ids)
+        return session_by_id(g->at, g->ids[g->ids_done++]);
+    struct session *s = g->walk.next;
+    g->walk.next = s->next;
+    return s;
+}
+
 /* At most budget sessions of the lcore that g is on; true: that was the last. */
 static bool gather_walk(struct gather *g, uint32_t budget)
 {
@@ -26,13 +42,12 @@ static bool gather_walk(struct gather *g, uint32_t budget)
     if (!g->walking)
         walk_begin(g, l);
     g->round = l->rounds;
-    while (budget-- > 0 && g->walk.next && g->walk.next->id < g->id_end) {
-        struct session *s = g->walk.next;
-        g->walk.next = s->next;
-        if (!(s->flags & SESSION_CLOSING))
+    while (budget-- > 0 && walk_has_more(g)) {
+        struct session *s = walk_next(g);
+        if (s && s->id < g->id_end && !(s->flags & SESSION_CLOSING))
             g->each(g, s);
     }
-    if (g->walk.next && g->walk.next->id < g->id_end)
+    if (walk_has_more(g))
         return false;
     walk_end(g, l);
     return true;

@@ -31,7 +31,12 @@ struct gather {
     /* NULL: the session is parked meanwhile. Else somebody waits for this call, which comes in the
      * place of the last two, from a later round of the loop. */
     void (*gathered)(struct gather *g);
+    /* If not NULL, each() gets only the sessions with these IDs, which are looked up. The IDs are
+     * distinct, and valid as long as g. Every lcore is visited even if id_count is 0. */
+    const uint64_t *ids;
+    uint32_t id_count;
     /* Set by gather_start(). */
+    uint32_t ids_done; /* on the current lcore */
     struct worker *home, *at;
     struct reply *to; /* when reply() is called */
     uint64_t session_id;
