@@ -81,6 +81,11 @@ static struct mail *mailbox_take(struct mailbox *box)
     return head;
 }
 
+bool mailbox_next_runs(const struct mailbox *box, void (*run)(struct mail *mail, void *receiver))
+{
+    return box->head != &box->stub && box->head->run == run; /* mailbox_take() has acquired it */
+}
+
 uint32_t mailbox_run(struct mailbox *box, void *receiver, uint32_t max)
 {
     uint32_t count = 0;

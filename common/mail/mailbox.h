@@ -46,6 +46,10 @@ void mailbox_wake(struct mailbox *box);
  * sender is between its two steps is left for the next call. */
 uint32_t mailbox_run(struct mailbox *box, void *receiver, uint32_t max);
 
+/* Receiver only: returns true if the next mail has arrived and has this function, so that the
+ * running mail can leave work to it. May return false for a mail that has just arrived. */
+bool mailbox_next_runs(const struct mailbox *box, void (*run)(struct mail *mail, void *receiver));
+
 /* Receiver only, around a wait: true = nothing is queued, go to sleep on event_fd; false = look
  * again. After waking call mailbox_sleep_end(), which drains the eventfd. */
 bool mailbox_sleep_begin(struct mailbox *box);

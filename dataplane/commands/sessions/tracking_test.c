@@ -241,6 +241,69 @@ static void test_broadcast(void **state)
     TEST_SAYS(far, "", OLD("a"));
 }
 
+/* One command changes more keys than a batch holds, and one of them is longer than a batch. Each
+ * client gets its keys in order, within far fewer iterations than one visit per key would take. */
+static void test_broadcast_in_batches(void **state)
+{
+    enum { CLIENTS = 600, KEYS = 150, LONG_KEY = 70, ITERATIONS = 40, SIZE = 32768 };
+    static struct test_client *clients[CLIENTS];
+    static char command[SIZE], want[2][SIZE];
+    char *at = command + sprintf(command, "MSET"), *ends[] = {want[0], want[1]};
+    for (unsigned i = 0; i < KEYS; i++) {
+        int digits = i == LONG_KEY ? INVALIDATION_TEXT_BYTES : 3;
+        at += sprintf(at, " %c%0*u 1", "abc"[i % 3], digits, i);
+        for (unsigned k = 0; k < (i % 3 == 2 ? 1u : 2u); k++)
+            ends[k] += sprintf(ends[k], ">2\r\n$10\r\ninvalidate\r\n*1\r\n$%d\r\n%c%0*u\r\n",
+                               digits + 1, "abc"[i % 3], digits, i);
+    }
+    at += sprintf(at, "\r\n");
+    TEST_SAYS(far, "ACL SETUSER u on nopass +@all ~a* ~b*\r\nAUTH u x\r\n", "+OK\r\n+OK\r\n");
+    TEST_SAYS(far, "CLIENT TRACKING on BCAST\r\n", "+OK\r\n");
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        clients[i] = test_connect(node, 0);
+        HELLO3(clients[i]);
+        if (i % 2)
+            TEST_SAYS(clients[i], "CLIENT TRACKING on BCAST PREFIX a PREFIX b\r\n", "+OK\r\n");
+        else
+            TEST_SAYS(clients[i], "CLIENT TRACKING on BCAST\r\n", "+OK\r\n");
+    }
+    test_stream_push(other->stream, command, (size_t)(at - command));
+    for (unsigned i = 0; i < ITERATIONS; i++)
+        (void)test_lcore_run(node, 2);
+    (void)test_lcore_run(node, 0);
+    const struct invalidations *q = &test_worker(node, 0)->tracking->queue;
+    assert_false(LIST_EMPTY(&q->due));
+    struct session *leaver = LIST_FIRST(&q->due)->session;
+    tracking_end(leaver);
+    for (unsigned i = 0; i < ITERATIONS; i++)
+        (void)test_lcore_run(node, 0);
+    assert_null(q->first);
+    for (unsigned i = 0; i < CLIENTS; i++)
+        assert_string_equal(test_replies(clients[i], NULL),
+                            clients[i]->stream->stream.user == leaver ? "" : want[i % 2]);
+    test_node_run(node);
+    assert_string_equal(test_replies(far, NULL), want[1]);
+}
+
+/* The first reader is stored in the key, and may leave before the others. */
+static void test_readers_of_one_lcore(void **state)
+{
+    const struct tracking *t = test_worker(node, 0)->tracking;
+    struct test_client *second = test_connect(node, 0);
+    HELLO3(second);
+    TEST_SAYS(near, "CLIENT TRACKING on\r\nGET k\r\n", "+OK\r\n_\r\n");
+    assert_int_equal(t->interests.count, 0);
+    TEST_SAYS(second, "CLIENT TRACKING on NOLOOP\r\nGET k\r\n", "+OK\r\n_\r\n");
+    TEST_SAYS(near, "CLIENT TRACKING off\r\n", "+OK\r\n");
+    TEST_SAYS(second, "GET k\r\n", "_\r\n");
+    assert_totals(1, 1, 1);
+    TEST_SAYS(near, "CLIENT TRACKING on\r\nGET k\r\n", "+OK\r\n_\r\n");
+    TEST_SAYS(second, "SET k 1\r\n", "+OK\r\n");
+    TEST_SAYS(near, "SET k 2\r\n", OLD("k") "+OK\r\n");
+    TEST_SAYS(second, "", OLD("k"));
+    assert_totals(2, 0, 0);
+}
+
 /* The shared table stores only the start of a long prefix. */
 static void test_long_prefixes(void **state)
 {
@@ -544,6 +607,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_optin_and_optout, setup, teardown),
         cmocka_unit_test_setup_teardown(test_flush, setup, teardown),
         cmocka_unit_test_setup_teardown(test_broadcast, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_broadcast_in_batches, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_readers_of_one_lcore, setup, teardown),
         cmocka_unit_test_setup_teardown(test_long_prefixes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_redirect, setup, teardown),
         cmocka_unit_test_setup_teardown(test_reset, setup, teardown),

@@ -13,6 +13,7 @@
 #define UNITS_PER_ITERATION 512
 #define UNIT_BYTES 2048
 #define UNIT_MATCHED_BYTES 128
+#define MESSAGE_FRAMING_BYTES 40 /* at most, around a key that fits into a batch */
 
 struct invalidation {
     struct mail mail;
@@ -47,29 +48,67 @@ static bool may_read(const struct session *s, const struct users_row *user, uint
 
 /* ---- the message ---- */
 
+static void message_encode(struct reply *r, const struct slice *key)
+{
+    if (r->protocol > 2) {
+        reply_push(r, 2);
+        reply_bulk_str(r, "invalidate");
+    } else {
+        reply_array(r, 3);
+        reply_bulk_str(r, "message");
+        reply_bulk_str(r, "__redis__:invalidate");
+    }
+    if (key) {
+        reply_array(r, 1);
+        reply_bulk(r, *key);
+    } else {
+        reply_null(r);
+    }
+}
+
 static void message_write(struct session *s, bool redirected, const struct slice *key)
 {
     if (s->flags & SESSION_REPLICA)
         return; /* a replica receives only the replication stream */
+    if (s->reply.protocol < 3 && !(redirected && s->flags & SESSION_PUBSUB))
+        return; /* RESP2 can push messages only to subscribers */
     struct reply r = {.out = session_out(s), .protocol = s->reply.protocol};
     size_t before = r.out->len;
-    if (r.protocol > 2) {
-        reply_push(&r, 2);
-        reply_bulk_str(&r, "invalidate");
-    } else if (redirected && s->flags & SESSION_PUBSUB) {
-        reply_array(&r, 3);
-        reply_bulk_str(&r, "message");
-        reply_bulk_str(&r, "__redis__:invalidate");
-    } else {
-        return; /* RESP2 can push messages only to subscribers */
-    }
-    if (key) {
-        reply_array(&r, 1);
-        reply_bulk(&r, *key);
-    } else {
-        reply_null(&r);
-    }
+    message_encode(&r, key);
     session_flush_push(s, r.out->len - before);
+}
+
+static void batch_encode(struct invalidation_batch *b)
+{
+    struct outbuf out = {0};
+    struct reply r = {.out = &out, .protocol = 3};
+    for (unsigned i = 0; i < b->count; i++) {
+        message_encode(&r, &b->names[i]);
+        b->starts[i + 1] = (uint16_t)out.len;
+    }
+    CHECK(out.len <= sizeof(b->text));
+    (void)outbuf_take(&out, b->text, out.len);
+    outbuf_clear(&out);
+    b->encoded = true;
+}
+
+/* Sends the messages for a set of the batch's keys. Returns the cost in budget units. */
+static uint32_t batch_write(struct session *s, struct invalidation_batch *b, uint64_t keys)
+{
+    struct outbuf *out = session_out(s);
+    size_t before = out->len;
+    if (!b->encoded)
+        batch_encode(b);
+    while (keys) {
+        uint64_t rest = keys & (keys + (keys & -keys)); /* without the lowest run of bits */
+        size_t from = b->starts[__builtin_ctzll(keys)];
+        size_t to = b->starts[64 - __builtin_clzll(keys ^ rest)];
+        outbuf_append(out, b->text + from, to - from);
+        keys = rest;
+    }
+    size_t bytes = out->len - before;
+    session_flush_push(s, bytes);
+    return (uint32_t)(bytes / UNIT_BYTES);
 }
 
 static void redirect_broke(struct tracker *c)
@@ -224,17 +263,63 @@ static uint32_t matching_units(const struct rules *rules, struct slice key)
     return units < UNITS_PER_ITERATION ? (uint32_t)units : UNITS_PER_ITERATION;
 }
 
-/* As client_notify(), for a BCAST client, whose user may not be allowed to see the key. */
-static uint32_t client_broadcast(struct tracker *c, const struct invalidation *m)
+/* Returns true if client_notify() would write a RESP3 message to the client itself. */
+static bool takes_encoded(const struct tracker *c)
 {
-    const struct users_row *user = session_user(c->session);
-    if (!user)
-        return 1; /* the user was deleted, so the client is about to be closed */
-    uint32_t units = matching_units(user->rules, m->key.name);
-    if (may_read(c->session, user, m->database, m->key.name))
-        return units + client_notify(c, &m->key.name, m->database);
-    if (!c->user_changed && c->keys_version == user->rules->keys_version)
-        return units + 1;
+    const struct session *s = c->session;
+    return !c->state.redirect && s->reply.protocol > 2 && s->stream &&
+           !(s->flags & (SESSION_CLOSING | SESSION_REPLICA)) && !is_busy(s);
+}
+
+/* As client_notify(), for a set of the batch's keys. */
+static uint32_t client_notify_keys(struct tracker *c, struct invalidation_batch *b, uint64_t keys)
+{
+    uint32_t units = 0;
+    if (keys && !b->too_long && takes_encoded(c))
+        return batch_write(c->session, b, keys);
+    for (; keys; keys &= keys - 1) {
+        const struct invalidation *m = b->changes[__builtin_ctzll(keys)];
+        units += client_notify(c, &m->key.name, m->database);
+    }
+    return units;
+}
+
+/* Removes a set of keys from those that are due, and returns it. */
+static uint64_t due_take(struct tracker *c, uint64_t keys)
+{
+    c->due &= ~keys;
+    if (!c->due)
+        LIST_REMOVE(c, due_link);
+    return keys;
+}
+
+/* Notifies a BCAST client of at least one key that is due, unless its user may not see the key.
+ * Returns the cost in budget units. */
+static uint32_t client_broadcast(struct tracker *c, struct invalidations *q)
+{
+    const struct session *s = c->session;
+    const struct users_row *user = session_user(s); /* NULL: the client is about to be closed */
+    if (!user || s->id == q->first->spared) {
+        (void)due_take(c, c->due);
+        return 1;
+    }
+    if (user->rules->everything && !session_needs_auth(s))
+        return 1 + client_notify_keys(c, &q->batch, due_take(c, c->due));
+    uint64_t readable = 0;
+    uint32_t units = 0;
+    bool flushes = false;
+    while (c->due && !flushes && units < q->units_left) {
+        uint64_t key = due_take(c, c->due & -c->due);
+        const struct invalidation *m = q->batch.changes[__builtin_ctzll(key)];
+        units += 1 + matching_units(user->rules, m->key.name);
+        if (may_read(s, user, m->database, m->key.name))
+            readable |= key;
+        else
+            flushes = c->user_changed || c->keys_version != user->rules->keys_version;
+    }
+    units += client_notify_keys(c, &q->batch, readable);
+    if (!flushes)
+        return units;
     c->user_changed = false;
     c->keys_version = user->rules->keys_version;
     return units + client_notify(c, NULL, 0);
@@ -242,17 +327,34 @@ static uint32_t client_broadcast(struct tracker *c, const struct invalidation *m
 
 /* ---- to an lcore's clients ---- */
 
-static void begin(struct tracking *t, const struct invalidation *m)
+/* The changes of a batch spare the same client. An invalidation of all keys has its own batch. */
+static void batch_fill(struct invalidation_batch *b, const struct invalidation *first)
+{
+    const struct invalidation *m = first;
+    size_t bytes = MESSAGE_FRAMING_BYTES + m->key.name.len;
+    b->too_long = bytes > sizeof(b->text);
+    b->encoded = false;
+    do {
+        b->changes[b->count] = m;
+        b->names[b->count++] = m->key.name;
+        m = m->next;
+        if (!m || first->everything || m->everything || m->spared != first->spared)
+            return;
+        bytes += MESSAGE_FRAMING_BYTES + m->key.name.len;
+    } while (b->count < INVALIDATION_BATCH && bytes <= sizeof(b->text));
+}
+
+static void begin(struct tracking *t)
 {
     struct invalidations *q = &t->queue;
-    q->begun = true;
-    if (m->everything) {
+    batch_fill(&q->batch, q->first);
+    if (q->first->everything) {
         (void)atomic_exchange_explicit(&t->overflowed, false, memory_order_seq_cst);
         q->client = LIST_FIRST(&t->all);
         t->era++;
         return;
     }
-    q->key = tracked_key_take(t, &m->key, m->spared);
+    q->keys_taken = 0;
     q->prefix = LIST_FIRST(&t->prefixes);
 }
 
@@ -269,24 +371,34 @@ static uint32_t step_everything(struct tracking *t)
     return client_notify(c, NULL, 0);
 }
 
-/* Performs one step of delivering m. Returns its cost in budget units, or 0 when all clients have
- * been notified. */
-static uint32_t step(struct tracking *t, const struct invalidation *m)
+/* Notifies the next client that has read a key of the batch. Returns as step() does. */
+static uint32_t step_readers(struct tracking *t)
 {
     struct invalidations *q = &t->queue;
     struct tracker *c = NULL;
-    if (m->everything)
-        return step_everything(t);
-    if (q->key) {
-        if (!tracked_key_next(t, q->key, &c))
-            q->key = NULL;
-    } else if (!prefixes_next(t, m->key.name, &c) && !c) {
+    while (!q->key && q->keys_taken < q->batch.count)
+        q->key = tracked_key_take(t, &q->batch.changes[q->keys_taken++]->key, q->first->spared);
+    if (!q->key)
         return 0;
-    }
-    if (!c || c->session->id == m->spared)
-        return 1;
-    return c->state.mode & TRACKING_BCAST ? client_broadcast(c, m)
-                                          : client_notify(c, &m->key.name, m->database);
+    if (!tracked_key_next(t, q->key, &c))
+        q->key = NULL;
+    const struct invalidation *m = q->batch.changes[q->keys_taken - 1];
+    return c && c->session->id != m->spared ? client_notify(c, &m->key.name, m->database) : 1;
+}
+
+/* Performs one step of delivering the batch. Returns its cost in budget units, or 0 when all
+ * clients have been notified. */
+static uint32_t step(struct tracking *t)
+{
+    struct invalidations *q = &t->queue;
+    if (q->first->everything)
+        return step_everything(t);
+    uint32_t units = step_readers(t);
+    if (units == 0)
+        units = prefixes_collect(q);
+    if (units == 0 && !LIST_EMPTY(&q->due))
+        units = client_broadcast(LIST_FIRST(&q->due), q);
+    return units;
 }
 
 static size_t mail_bytes(const struct invalidation *m)
@@ -299,7 +411,7 @@ static void first_done(struct tracking *t)
     struct invalidations *q = &t->queue;
     struct invalidation *m = q->first;
     q->first = m->next;
-    q->begun = false;
+    q->length--;
     atomic_fetch_sub_explicit(&t->in_flight_bytes, mail_bytes(m), memory_order_relaxed);
     free(m);
 }
@@ -312,10 +424,10 @@ static void deliver_some(struct tracking *t)
         q->units_left = UNITS_PER_ITERATION;
     q->round = round;
     while (q->first && q->units_left > 0) {
-        if (!q->begun)
-            begin(t, q->first);
-        uint32_t units = step(t, q->first);
-        if (units == 0)
+        if (q->batch.count == 0)
+            begin(t);
+        uint32_t units = step(t);
+        for (; units == 0 && q->batch.count > 0; q->batch.count--)
             first_done(t);
         q->units_left -= units < q->units_left ? units : q->units_left;
     }
@@ -347,6 +459,7 @@ void invalidations_drop(struct tracking *t)
     while (t->queue.key && tracked_key_next(t, t->queue.key, &c)) {
     }
     t->queue.key = NULL;
+    t->queue.batch.count = 0;
     while (t->queue.first)
         first_done(t);
 }
@@ -356,14 +469,14 @@ static void arrived(struct mail *mail, void *receiver)
     struct invalidation *m = container_from(mail, struct invalidation, mail);
     struct worker *w = receiver;
     struct invalidations *q = &w->tracking->queue;
-    bool waits = q->first != NULL;
     m->next = NULL;
-    if (waits)
+    if (q->first)
         q->last->next = m;
     else
         q->first = m;
     q->last = m;
-    if (!waits)
+    /* Only consecutive mails form a batch, which keeps their order with replies sent by mail. */
+    if (++q->length >= INVALIDATION_BATCH || !mailbox_next_runs(&w->mailbox, arrived))
         deliver_some(w->tracking);
 }
 

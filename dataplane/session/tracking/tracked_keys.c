@@ -36,13 +36,15 @@ static struct tracked_key *key_find(const struct tracking *t, const struct key *
 /* Returns NULL if there is no memory. */
 static struct tracked_key *key_add(struct tracking *t, const struct key *key)
 {
-    struct tracked_key *k = malloc(sizeof(*k) + key->name.len);
+    size_t bytes = offsetof(struct tracked_key, name) + key->name.len;
+    struct tracked_key *k = malloc(bytes > sizeof(*k) ? bytes : sizeof(*k));
     if (!k)
         return NULL;
     k->node.hash = key->hash;
+    k->reader = NULL;
     LIST_INIT(&k->interests);
     k->slot = key->slot;
-    k->len = key->name.len;
+    k->len = key->name.len & ((UINT64_C(1) << 48) - 1);
     if (k->len > 0)
         memcpy(k->name, key->name.data, k->len);
     MUST(chain_table_add(&t->keys, &k->node));
@@ -76,24 +78,47 @@ static struct interest *interest_find(const struct tracking *t, const struct tra
     return NULL;
 }
 
+static bool has_read(const struct tracking *t, const struct tracked_key *k, const struct reads *r)
+{
+    return k->reader == r || (!LIST_EMPTY(&k->interests) && interest_find(t, k, r));
+}
+
+/* Returns NULL if the key has no reader left. */
+static struct reads *any_reader(const struct tracked_key *k)
+{
+    return LIST_EMPTY(&k->interests) ? k->reader : LIST_FIRST(&k->interests)->reads;
+}
+
 static void interest_add(struct tracking *t, struct tracked_key *k, struct reads *r)
 {
+    tracking_count(&t->item_count, 1);
+    if (!k->reader) {
+        k->reader = r;
+        LIST_INSERT_HEAD(&r->keys, k, reader_link);
+        return;
+    }
     struct interest *i = must_malloc(sizeof(*i));
     *i = (struct interest){.key = k, .reads = r};
     i->node.hash = interest_hash(k, r);
     MUST(chain_table_add(&t->interests, &i->node));
     LIST_INSERT_HEAD(&k->interests, i, key_link);
     LIST_INSERT_HEAD(&r->interests, i, client_link);
-    tracking_count(&t->item_count, 1);
 }
 
-static void interest_remove(struct tracking *t, struct interest *i)
+static void interest_remove(struct tracking *t, struct tracked_key *k, const struct reads *r)
 {
+    tracking_count(&t->item_count, -1);
+    if (k->reader == r) {
+        k->reader = NULL;
+        LIST_REMOVE(k, reader_link);
+        return;
+    }
+    struct interest *i = interest_find(t, k, r);
+    CHECK(i);
     chain_table_remove(&t->interests, &i->node);
     LIST_REMOVE(i, key_link);
     LIST_REMOVE(i, client_link);
     free(i);
-    tracking_count(&t->item_count, -1);
 }
 
 /* ---- reading ---- */
@@ -200,7 +225,7 @@ void tracking_read(struct session *s, const struct key *key)
         if (over_limit(t) > 0)
             trim_post(t);
     }
-    if (!interest_find(t, k, c->reads))
+    if (!has_read(t, k, c->reads))
         interest_add(t, k, c->reads);
 }
 
@@ -218,14 +243,13 @@ struct tracked_key *tracked_key_take(struct tracking *t, const struct key *key, 
 {
     struct tracked_key *k = key_find(t, key);
     struct tracker *c = spared ? tracker_find(t, spared) : NULL;
-    struct interest *noloop_interest = c && k ? interest_find(t, k, c->reads) : NULL;
     if (k)
         chain_table_remove(&t->keys, &k->node);
-    if (noloop_interest) {
+    if (c && k && has_read(t, k, c->reads)) {
         struct tracked_key *again;
         MUST(again = key_add(t, key));
         again->era = k->era;
-        interest_remove(t, noloop_interest);
+        interest_remove(t, k, c->reads);
         interest_add(t, again, c->reads);
     } else if (spared) {
         ks_untrack(t->worker->ks, key); /* the registration was kept for the NOLOOP client */
@@ -235,13 +259,13 @@ struct tracked_key *tracked_key_take(struct tracking *t, const struct key *key, 
 
 bool tracked_key_next(struct tracking *t, struct tracked_key *k, struct tracker **client)
 {
-    struct interest *i = LIST_FIRST(&k->interests);
-    if (!i) {
+    const struct reads *r = any_reader(k);
+    if (!r) {
         key_free(t, k);
         return false;
     }
-    *client = i->reads->client;
-    interest_remove(t, i);
+    *client = r->client;
+    interest_remove(t, k, r);
     return true;
 }
 
@@ -249,11 +273,10 @@ bool tracked_key_next(struct tracking *t, struct tracked_key *k, struct tracker 
 
 /* Frees an interest. The key is freed with its last interest, unless its invalidation is being
  * delivered. */
-static void interest_free(struct tracking *t, struct interest *i)
+static void interest_free(struct tracking *t, struct tracked_key *k, const struct reads *r)
 {
-    struct tracked_key *k = i->key;
-    interest_remove(t, i);
-    if (LIST_FIRST(&k->interests) || k == t->queue.key)
+    interest_remove(t, k, r);
+    if (any_reader(k) || k == t->queue.key)
         return;
     const struct key key = {slice_from(k->name, k->len), k->node.hash, k->slot};
     chain_table_remove(&t->keys, &k->node);
@@ -267,7 +290,9 @@ void reads_free_some(struct tracking *t, uint32_t *budget)
         struct reads *r = t->dropped;
         --*budget;
         if (LIST_FIRST(&r->interests)) {
-            interest_free(t, LIST_FIRST(&r->interests));
+            interest_free(t, LIST_FIRST(&r->interests)->key, r);
+        } else if (LIST_FIRST(&r->keys)) {
+            interest_free(t, LIST_FIRST(&r->keys), r);
         } else {
             t->dropped = r->next;
             free(r);

@@ -120,6 +120,9 @@ static void listener_free(struct tracking *t, struct prefix_client *l)
 
 void prefixes_drop(struct tracking *t, struct tracker *c)
 {
+    if (c->due)
+        LIST_REMOVE(c, due_link);
+    c->due = 0;
     while (c->prefixes) {
         struct prefix_client *l = c->prefixes;
         c->prefixes = l->client_next;
@@ -142,22 +145,37 @@ static bool prefix_matches(const struct prefix *p, struct slice key)
     return p->len <= key.len && (p->len == 0 || memcmp(p->name, key.data, p->len) == 0);
 }
 
-#define PREFIXES_PER_STEP 16
+#define VISITS_PER_UNIT 16 /* comparisons or clients */
 
-bool prefixes_next(struct tracking *t, struct slice key, struct tracker **client)
+static void listener_collect(struct invalidations *q)
 {
-    struct invalidations *q = &t->queue;
-    *client = NULL;
-    if (q->listener) {
-        *client = q->listener->client;
-        q->listener = LIST_NEXT(q->listener, link);
-        return true;
+    struct tracker *c = q->listener->client;
+    q->listener = LIST_NEXT(q->listener, link);
+    if (!c->due)
+        LIST_INSERT_HEAD(&q->due, c, due_link);
+    c->due |= q->matching;
+}
+
+static void prefix_compare(struct invalidations *q)
+{
+    const struct prefix *p = q->prefix;
+    q->prefix = LIST_NEXT(p, link);
+    q->matching = 0;
+    for (unsigned i = 0; i < q->batch.count; i++)
+        q->matching |= (uint64_t)prefix_matches(p, q->batch.names[i]) << i;
+    if (q->matching)
+        q->listener = LIST_FIRST(&p->clients);
+}
+
+uint32_t prefixes_collect(struct invalidations *q)
+{
+    uint32_t visits = 0;
+    while (visits < VISITS_PER_UNIT && (q->listener || q->prefix)) {
+        visits += q->listener ? 1 : q->batch.count;
+        if (q->listener)
+            listener_collect(q);
+        else
+            prefix_compare(q);
     }
-    for (unsigned i = 0; i < PREFIXES_PER_STEP && q->prefix && !q->listener; i++) {
-        const struct prefix *p = q->prefix;
-        q->prefix = LIST_NEXT(p, link);
-        if (prefix_matches(p, key))
-            q->listener = LIST_FIRST(&p->clients);
-    }
-    return q->listener || q->prefix;
+    return (visits + VISITS_PER_UNIT - 1) / VISITS_PER_UNIT;
 }

@@ -11,9 +11,10 @@ struct prefix_client;
 /* The keys that a client may have cached. It is freed incrementally, so it outlives the client and
  * an invalidation of all keys. */
 struct reads {
-    struct tracker *client; /* NULL: dropped */
-    LIST_HEAD(interest_list, interest) interests;
-    struct reads *next; /* in tracking->dropped */
+    struct tracker *client;                        /* NULL: dropped */
+    LIST_HEAD(tracked_key_list, tracked_key) keys; /* those whose reader it is */
+    LIST_HEAD(interest_list, interest) interests;  /* in the other keys */
+    struct reads *next;                            /* in tracking->dropped */
 };
 
 /* An invalidation that is held until the client's pending reply has been written. */
@@ -37,19 +38,23 @@ struct tracker {
     /* BCAST: the cache holds only keys that this rules.keys_version allows, unless user_changed. */
     bool user_changed;
     uint32_t keys_version;
+    uint64_t due;                 /* BCAST: a bit for each key of the batch that it still gets */
+    LIST_ENTRY(tracker) due_link; /* in queue.due, unless due is 0 */
 };
 
-/* A key that clients of this lcore may have cached. */
+/* A key that clients of this lcore may have cached. Most have one client, which is stored here. */
 struct tracked_key {
     struct chain_node node; /* by the key's hash */
-    struct interest_list interests;
-    uint16_t slot;
+    struct reads *reader;   /* may be NULL */
+    LIST_ENTRY(tracked_key) reader_link;
+    struct interest_list interests; /* of the other clients */
+    uint64_t slot : 16;
+    uint64_t len : 48;
     uint32_t era; /* tracking->era at the last ks_track() for this key */
-    size_t len;
     uint8_t name[];
 };
 
-/* Records that one client has read one key. */
+/* Records that a further client has read a key. */
 struct interest {
     struct chain_node node; /* in tracking->interests, hashed by key and reads */
     struct tracked_key *key;
@@ -57,16 +62,35 @@ struct interest {
     LIST_ENTRY(interest) key_link, client_link;
 };
 
+#define INVALIDATION_BATCH 64 /* keys; a set of them is one word */
+#define INVALIDATION_TEXT_BYTES 8192
+
+/* Consecutive changes that are delivered together, so that a BCAST client is visited once for all
+ * of them and their messages are encoded once for all clients. */
+struct invalidation_batch {
+    unsigned count; /* 0: no delivery is in progress */
+    const struct invalidation *changes[INVALIDATION_BATCH];
+    struct slice names[INVALIDATION_BATCH];
+    bool too_long;                           /* the only key does not fit into text */
+    bool encoded;                            /* starts and text are valid */
+    uint16_t starts[INVALIDATION_BATCH + 1]; /* of each key's message in text */
+    uint8_t text[INVALIDATION_TEXT_BYTES];   /* RESP3 */
+};
+
 /* The lcore's queue of invalidations, in arrival order (invalidate.c). */
 struct invalidations {
     struct invalidation *first, *last;
-    bool begun;              /* delivery of first has begun; the next four fields are its cursor */
+    size_t length;
+    struct invalidation_batch batch; /* begins with first; the fields up to client are its cursor */
+    unsigned keys_taken;             /* so many have been looked up in tracking->keys */
     struct tracked_key *key; /* removed from the table; its remaining interests are pending */
     struct prefix *prefix;   /* the next prefix to compare */
-    struct prefix_client *listener; /* the next client of a matching prefix */
-    struct tracker *client;         /* the next client, when all keys are invalidated */
-    uint64_t round;                 /* the loop iteration that units_left belongs to */
-    uint32_t units_left;            /* remaining budget */
+    struct prefix_client *listener;   /* the next client of a matching prefix */
+    uint64_t matching;                /* the keys that have that prefix */
+    LIST_HEAD(due_list, tracker) due; /* the BCAST clients to notify */
+    struct tracker *client;           /* the next client, when all keys are invalidated */
+    uint64_t round;                   /* the loop iteration that units_left belongs to */
+    uint32_t units_left;              /* remaining budget */
     bool turn_posted;
     struct mail turn; /* posted to this lcore while work is left */
 };
@@ -124,9 +148,9 @@ bool tracked_key_next(struct tracking *t, struct tracked_key *k, struct tracker 
 /* Returns the bitmap of lcores that may have a prefix matching the key. */
 uint64_t prefixes_lcores(const struct node *node, struct slice key);
 void prefixes_drop(struct tracking *t, struct tracker *c);
-/* Takes one step through the BCAST clients of the key. Sets *client to a client to notify, or to
- * NULL if this step found none. Returns true if there may be more. */
-bool prefixes_next(struct tracking *t, struct slice key, struct tracker **client);
+/* Takes one step of collecting the BCAST clients of the batch in queue.due. Returns its cost in
+ * budget units, or 0 if all have been collected. */
+uint32_t prefixes_collect(struct invalidations *q);
 
 /* ---- invalidate.c ---- */
 /* Schedules pending deliveries and frees. */
