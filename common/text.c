@@ -1,10 +1,10 @@
 #include "text.h"
 #include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
 #include "reserve.h"
+#include "text_format.h"
 
 bool text_grow(struct text *t, size_t len, bool may_fail)
 {
@@ -39,7 +39,7 @@ static void text_vprintf(struct text *t, bool may_fail, const char *format, va_l
     for (size_t want = 128; text_grow(t, want, may_fail);) {
         va_list copy;
         va_copy(copy, args);
-        int len = vsnprintf(t->data + t->len, t->size - t->len, format, copy);
+        int len = text_vformat(t->data + t->len, t->size - t->len, format, copy);
         va_end(copy);
         CHECK(len >= 0);
         want = (size_t)len;
@@ -77,12 +77,12 @@ const char *text_size(char buf[TEXT_SIZE_ROOM], unsigned long long bytes)
     static const char units[] = "KMGTP";
     double value = (double)bytes;
     if (bytes < 1024) {
-        snprintf(buf, TEXT_SIZE_ROOM, "%lluB", bytes);
+        text_format(buf, TEXT_SIZE_ROOM, "%lluB", bytes);
         return buf;
     }
     unsigned unit = 0;
     for (value /= 1024; value >= 1024 && unit + 2 < sizeof(units); unit++)
         value /= 1024;
-    snprintf(buf, TEXT_SIZE_ROOM, "%.2f%c", value, units[unit]);
+    text_format(buf, TEXT_SIZE_ROOM, "%.2f%c", value, units[unit]);
     return buf;
 }

@@ -9,6 +9,7 @@
 #include "machine_info.h"
 #include "reserve.h"
 #include "tcp_report.h"
+#include "text.h"
 
 #define TCP_EVERY_US 60000000
 
@@ -89,7 +90,7 @@ static void info_port(FILE *out, const struct machine *m)
             health.interrupt_fallbacks, of(&s->driver_blocked_ms));
 }
 
-static void info_net_stats(FILE *out, const struct machine *m)
+static void info_net_stats(struct text *out, const struct machine *m)
 {
     struct net_stats sum = {0};
     for (unsigned i = 0; i < m->lcore_count; i++) {
@@ -98,35 +99,29 @@ static void info_net_stats(FILE *out, const struct machine *m)
         NET_STATS
 #undef X
     }
-#define X(name) fprintf(out, "net_" #name ":%lu\r\n", sum.name);
+#define X(name) text_printf(out, "net_" #name ":%lu\r\n", sum.name);
     NET_STATS
 #undef X
 }
 
-static void info_tcp_stats(FILE *out, const struct machine *m)
+static void info_tcp_stats(struct text *out, const struct machine *m)
 {
     struct tcp_stats sum;
     tcp_stats_sum(m, &sum);
-#define X(name) fprintf(out, "tcp_" #name ":%lu\r\n", sum.name);
+#define X(name) text_printf(out, "tcp_" #name ":%lu\r\n", sum.name);
     TCP_STATS
 #undef X
 }
 
 /* Returns NULL if there is no memory. */
-static char *network_lines(const struct machine *m, size_t *len)
+static char *port_lines(const struct machine *m, size_t *len)
 {
     char *lines = NULL;
     FILE *out = open_memstream(&lines, len);
     if (out == NULL)
         return NULL;
-    if (m->port == NULL) {
-        fputs("port:kernel\r\nport_driver:kernel\r\n", out);
-    } else {
-        info_port(out, m);
-        machine_autoconf_info(out, m);
-        info_net_stats(out, m);
-        info_tcp_stats(out, m);
-    }
+    info_port(out, m);
+    machine_autoconf_info(out, m);
     bool whole = !ferror(out);
     if (fclose(out) == 0 && whole)
         return lines;
@@ -137,11 +132,18 @@ static char *network_lines(const struct machine *m, size_t *len)
 void machine_info_network(struct node *node, char **text, size_t *len)
 {
     const struct machine *m = container_from(node, struct machine, node);
-    char *lines;
-    size_t lines_len = 0;
-    MUST(lines = network_lines(m, &lines_len));
-    *text = must_realloc(*text, *len + lines_len + 1);
-    memcpy(*text + *len, lines, lines_len + 1);
-    *len += lines_len;
-    free(lines);
+    struct text t = {.data = *text, .len = *len, .size = *len};
+    if (m->port == NULL) {
+        text_printf(&t, "port:kernel\r\nport_driver:kernel\r\n");
+    } else {
+        char *lines;
+        size_t lines_len = 0;
+        MUST(lines = port_lines(m, &lines_len));
+        text_append(&t, lines, lines_len);
+        free(lines);
+        info_net_stats(&t, m);
+        info_tcp_stats(&t, m);
+    }
+    *text = t.data;
+    *len = t.len;
 }

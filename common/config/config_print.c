@@ -1,9 +1,9 @@
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include "check.h"
 #include "config_table.h"
 #include "reserve.h"
+#include "text_format.h"
 
 static char *text_copy(const char *data, size_t len)
 {
@@ -17,8 +17,8 @@ static char *print_int(const struct config *config, const struct option *option)
 {
     char text[32];
     int64_t value = *(const int64_t *)option_value(config, option);
-    int len = option->flags & OCTAL ? snprintf(text, sizeof(text), "%" PRIo64, (uint64_t)value)
-                                    : snprintf(text, sizeof(text), "%" PRId64, value);
+    int len = option->flags & OCTAL ? text_format(text, sizeof(text), "%" PRIo64, (uint64_t)value)
+                                    : text_format(text, sizeof(text), "%" PRId64, value);
     return text_copy(text, (size_t)len);
 }
 
@@ -30,7 +30,7 @@ const char *memory_text(char text[MEMORY_TEXT_SIZE], uint64_t bytes, bool for_fi
         bytes /= 1024;
         unit++;
     }
-    snprintf(text, MEMORY_TEXT_SIZE, "%" PRIu64 "%s", bytes, units[unit]);
+    text_format(text, MEMORY_TEXT_SIZE, "%" PRIu64 "%s", bytes, units[unit]);
     return text;
 }
 
@@ -39,7 +39,7 @@ static char *print_mem(const struct config *config, const struct option *option,
     char text[MEMORY_TEXT_SIZE];
     uint64_t value = *(const uint64_t *)option_value(config, option);
     if (option->flags & PERCENT && value & CONFIG_PERCENT)
-        snprintf(text, sizeof(text), "%d%%", (int)(value & ~CONFIG_PERCENT));
+        text_format(text, sizeof(text), "%d%%", (int)(value & ~CONFIG_PERCENT));
     else
         memory_text(text, value, for_file);
     return text_copy(text, strlen(text));

@@ -1,6 +1,5 @@
 #include "local_stream.h"
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -11,6 +10,7 @@
 #include "log.h"
 #include "metrics.h"
 #include "reserve.h"
+#include "text_format.h"
 
 #define EVENTS_MAX 128
 #define VECTORS_MAX 64
@@ -399,7 +399,7 @@ static void on_abort(struct stream *s)
 static void on_name_local(const struct stream *s, char *buf)
 {
     const struct local_socket *socket = ((const struct local_stream *)s)->socket;
-    snprintf(buf, STREAM_NAME_SIZE, s->kind == STREAM_UNIX ? "%s:0" : "%s", socket->name);
+    text_format(buf, STREAM_NAME_SIZE, s->kind == STREAM_UNIX ? "%s:0" : "%s", socket->name);
 }
 
 static void on_name_peer(const struct stream *s, char *buf)
@@ -407,7 +407,7 @@ static void on_name_peer(const struct stream *s, char *buf)
     if (s->kind == STREAM_UNIX)
         on_name_local(s, buf);
     else
-        snprintf(buf, STREAM_NAME_SIZE, "%s", ((const struct local_stream *)s)->socket->peer);
+        text_format(buf, STREAM_NAME_SIZE, "%s", ((const struct local_stream *)s)->socket->peer);
 }
 
 static uint32_t on_send_position(const struct stream *s)
@@ -558,8 +558,8 @@ struct stream *local_streams_connect(struct local_streams *set, const struct ip_
         return NULL;
     (void)kernel_socket_scope_take(shown.b);
     ip_addr_format(&shown, host);
-    snprintf(socket->peer, sizeof(socket->peer), ip_addr_is4(address) ? "%s:%u" : "[%s]:%u", host,
-             port);
+    text_format(socket->peer, sizeof(socket->peer), ip_addr_is4(address) ? "%s:%u" : "[%s]:%u",
+                host, port);
     bool has_source = ip_addr_parse(config->bind_source_addr, &source, NULL);
     socket->fd = kernel_socket_connect(address, port, has_source ? &source : NULL);
     if (socket->fd < 0) {

@@ -1,10 +1,10 @@
 /* What a user does to a TCP stream (stream.h), and what it can ask about it. A stream that has
  * ended but has not had its last callback takes every call without effect. */
-#include <stdio.h>
 #include "tcp_engine.h"
 #include "tcp_ooo.h"
 #include "tcp_pace.h"
 #include "tcp_scoreboard.h"
+#include "text_format.h"
 
 static void stream_kick(struct stream *s)
 {
@@ -53,7 +53,7 @@ static void name_format(const struct ip_addr *a, uint16_t port, char *buf)
 {
     char text[IP_ADDR_TEXT_SIZE];
     ip_addr_format(a, text);
-    snprintf(buf, STREAM_NAME_SIZE, ip_addr_is4(a) ? "%s:%u" : "[%s]:%u", text, port);
+    text_format(buf, STREAM_NAME_SIZE, ip_addr_is4(a) ? "%s:%u" : "[%s]:%u", text, port);
 }
 
 static void stream_name_peer(const struct stream *s, char *buf)

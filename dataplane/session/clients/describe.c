@@ -1,5 +1,4 @@
 #include "session.h"
-#include <stdio.h>
 #include <stdlib.h>
 #include "check.h"
 #include "client_names.h"
@@ -11,6 +10,7 @@
 #include "session_private.h"
 #include "rules.h"
 #include "subscribe.h"
+#include "text_format.h"
 #include "tracking.h"
 #include "transaction.h"
 
@@ -99,9 +99,9 @@ static void totals_text(const struct session *s, char text[TOTALS_SIZE])
     struct client_totals totals = client_stats_get(s);
     text[0] = '\0';
     if (s->worker->config->client_stats_enabled)
-        snprintf(text, TOTALS_SIZE, " tot-net-in=%llu tot-net-out=%llu tot-cmds=%llu",
-                 (unsigned long long)totals.bytes_in, (unsigned long long)totals.bytes_out,
-                 (unsigned long long)totals.commands);
+        text_format(text, TOTALS_SIZE, " tot-net-in=%llu tot-net-out=%llu tot-cmds=%llu",
+                    (unsigned long long)totals.bytes_in, (unsigned long long)totals.bytes_out,
+                    (unsigned long long)totals.commands);
 }
 
 /* Some client libraries reject a line with a field that they do not know. So capa is shown only for
@@ -111,7 +111,7 @@ static char *describe(const struct session *s, bool redacted)
     char watch[32] = "";
     uint32_t watched = s->transaction ? s->transaction->watched_table.count : 0;
     if (watched > 0 || compat(COMPAT_ZERO_FIELDS))
-        snprintf(watch, sizeof(watch), " watch=%u", watched);
+        text_format(watch, sizeof(watch), " watch=%u", watched);
     char peer[STREAM_NAME_SIZE] = "?:0", local[STREAM_NAME_SIZE] = "?:0";
     char flags[SESSION_FLAGS_TEXT_SIZE], totals[TOTALS_SIZE];
     totals_text(s, totals);
@@ -138,7 +138,7 @@ static char *describe(const struct session *s, bool redacted)
         text = must_malloc(size);
     }
     uint32_t age_s = (uint32_t)(s->worker->now_us / 1000000) - s->created_s;
-    snprintf(
+    text_format(
         text, size,
         "id=%llu addr=%s laddr=%s fd=-1 name=%s age=%u idle=%llu flags=%s db=%u sub=%u psub=%u "
         "ssub=%u multi=%d%s qbuf=%zu qbuf-free=%zu argv-mem=%zu multi-mem=%zu rbs=0 rbp=0 obl=%zu "
