@@ -51,8 +51,9 @@ const struct option *option_resolve(int index)
 
 int config_option_find(struct slice name)
 {
+    int initial = name.len > 0 ? name.data[0] | 0x20 : 0; /* in lower case, if it is a letter */
     for (int i = 0; i < config_option_count(); i++) {
-        if (slice_equal_word(name, options[i].name))
+        if ((options[i].name[0] | 0x20) == initial && slice_equal_word(name, options[i].name))
             return i;
     }
     return -1;

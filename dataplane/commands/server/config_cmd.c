@@ -5,9 +5,11 @@
 #include "check.h"
 #include "config.h"
 #include "families.h"
+#include "reserve.h"
 
 /* A long one fits no name either way; as a pattern it is looked at in pieces. */
 #define PLAIN_NAME_MAX 4096
+#define NAME_LOOKUP_COST 16 /* in elements (work.h) */
 
 static bool has_glob(struct slice pattern)
 {
@@ -20,24 +22,29 @@ static bool has_glob(struct slice pattern)
     return false;
 }
 
-static bool config_matches(struct call *c, struct slice pattern, int option)
+/* Sets wanted_by to the argument's index for each directive that it is the first to match. Returns
+ * their number. */
+static uint32_t directives_select(struct call *c, uint32_t argument, uint32_t *wanted_by)
 {
-    const char *name = config_option_name(option);
-    call_pace(c, work_cost(pattern.len < PLAIN_NAME_MAX ? pattern.len : PLAIN_NAME_MAX));
-    if (!has_glob(pattern))
-        return slice_equal_word(pattern, name);
-    return !(config_option_flags(option) & HIDDEN) && call_glob(c, pattern, slice_str(name));
-}
-
-/* The first pattern that wants an option; 0: none does. A plain name comes back as it was written.
- */
-static uint32_t config_wanted_by(struct call *c, int option)
-{
-    for (uint32_t i = 2; i < c->argc; i++) {
-        if (config_matches(c, c->argv[i], option))
-            return i;
+    struct slice pattern = c->argv[argument];
+    uint32_t count = 0;
+    if (!has_glob(pattern)) {
+        int o = config_option_find(pattern);
+        call_pace(c, NAME_LOOKUP_COST + work_cost(pattern.len));
+        if (o < 0 || wanted_by[o] != 0)
+            return 0;
+        wanted_by[o] = argument;
+        return 1;
     }
-    return 0;
+    for (int o = 0; o < config_option_count(); o++) {
+        call_pace(c, work_cost(pattern.len < PLAIN_NAME_MAX ? pattern.len : PLAIN_NAME_MAX));
+        if (wanted_by[o] == 0 && !(config_option_flags(o) & HIDDEN) &&
+            call_glob(c, pattern, slice_str(config_option_name(o)))) {
+            wanted_by[o] = argument;
+            count++;
+        }
+    }
+    return count;
 }
 
 void cmd_config_get(struct call *c)
@@ -47,13 +54,17 @@ void cmd_config_get(struct call *c)
         bytes += c->argv[i].len;
     if (bytes > CALL_GLOB_SHORT_BYTES && call_is_long(c, UINT64_MAX))
         return;
-    for (int o = 0; o < config_option_count(); o++)
-        count += config_wanted_by(c, o) != 0;
+    uint32_t *wanted_by = must_calloc((size_t)config_option_count(), sizeof(*wanted_by));
+    for (uint32_t i = 2; i < c->argc; i++)
+        count += directives_select(c, i, wanted_by);
     reply_map(c->reply, count);
-    for (int o = 0; o < config_option_count(); o++) {
-        uint32_t by = config_wanted_by(c, o);
+    for (int o = 0; count > 0; o++) {
+        uint32_t by = wanted_by[o];
         if (by == 0)
             continue;
+        count--;
+        call_pace(c, 1);
+        /* A plain name is returned as the client wrote it. */
         if (has_glob(c->argv[by]))
             reply_bulk_str(c->reply, config_option_name(o));
         else
@@ -64,6 +75,7 @@ void cmd_config_get(struct call *c)
         reply_bulk(c->reply, slice_from(value, len));
         free(value);
     }
+    free(wanted_by);
 }
 
 void cmd_config_set(struct call *c)
