@@ -6,6 +6,11 @@ struct metrics metrics_lcore[LCORES_MAX];
  * but nothing else is. */
 _Thread_local struct metrics *metrics_mine = &metrics_lcore[LCORES_MAX - 1];
 
+/* A bit for each block that a thread has attached. Relaxed, like the counts: a thread sets its bit
+ * before it counts. */
+static _Atomic(uint64_t) blocks_used = UINT64_C(1) << (LCORES_MAX - 1);
+_Static_assert(LCORES_MAX <= 64, "a bit per block");
+
 static _Atomic(uint64_t) metric_base[METRIC_COUNT]; /* w: metrics_reset(), r: any */
 
 static const struct {
@@ -24,7 +29,9 @@ _Static_assert(sizeof(struct metrics) < METRIC_COUNT * sizeof(uint64_t) + 128, "
 static uint64_t metric_total(enum metric_id id)
 {
     uint64_t total = 0;
-    for (int i = 0; i < LCORES_MAX; i++) {
+    uint64_t blocks = atomic_load_explicit(&blocks_used, memory_order_relaxed);
+    for (; blocks; blocks &= blocks - 1) {
+        int i = __builtin_ctzll(blocks);
         const _Atomic(uint64_t) *row = (const _Atomic(uint64_t) *)&metrics_lcore[i];
         total += atomic_load_explicit(&row[id], memory_order_relaxed);
     }
@@ -61,5 +68,6 @@ void metrics_attach(int index)
 {
     CHECK(index >= 0);
     CHECK(index < LCORES_MAX);
+    atomic_fetch_or_explicit(&blocks_used, UINT64_C(1) << index, memory_order_relaxed);
     metrics_mine = &metrics_lcore[index];
 }

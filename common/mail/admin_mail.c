@@ -7,6 +7,7 @@ struct admin_text *admin_text_new(char *data, size_t len)
 {
     struct admin_text *text = must_malloc(sizeof(*text));
     atomic_init(&text->refs, 1);
+    atomic_init(&text->current, false);
     text->data = data;
     text->len = len;
     return text;

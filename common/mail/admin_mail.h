@@ -36,12 +36,16 @@ enum admin_kind {
 
 #define ADMIN_ERROR_SIZE 512
 
-/* A reply in RESP that several requests share. It never changes. The count is decremented with
+/* A reply in RESP that several requests share. Its bytes never change. refs is decremented with
  * acquire and release, so that all reads precede the free. */
 struct admin_text {
     _Atomic(size_t) refs;
     char *data; /* malloc */
     size_t len;
+    /* While it is set, an lcore may answer the same request with this text. The control thread
+     * clears it before any change of the state. Relaxed: a client can learn of that change only
+     * through a later release, such as a mail or a published view. */
+    _Atomic(bool) current;
 };
 
 /* Takes data over. The result has one reference. */

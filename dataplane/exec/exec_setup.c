@@ -10,6 +10,7 @@
 #include "gate.h"
 #include "hotkeys.h"
 #include "job.h"
+#include "kept_replies.h"
 #include "latency.h"
 #include "local_expiry.h"
 #include "notify.h"
@@ -86,6 +87,7 @@ void exec_worker_free(struct worker *w)
     gate_free(w);
     field_expiry_free(e->field_expiry);
     local_expiry_free(w);
+    kept_replies_free(w);
     blocking_free(e->blocking);
     free(e->slots_found);
     free(e->lookups);

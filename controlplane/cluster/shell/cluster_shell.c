@@ -317,6 +317,7 @@ void cluster_shell_step(struct cluster_shell *s, struct cluster_event *event)
     CHECK(!s->stepping);
     s->stepping = true;
     s->steps++;
+    reply_cache_expire(&s->reply_cache);
     if (event->kind == CLUSTER_EVENT_TICK || event->kind == CLUSTER_EVENT_ADMIN)
         counts_take(s);
     cluster_step(s->cluster, event, &s->actions);

@@ -16,8 +16,22 @@ static const char *const commands[REPLY_CACHE_COMMANDS] = {
     "links",
 };
 
+static void text_set_current(struct reply_cache_entry *e, bool current)
+{
+    if (e->text != NULL)
+        atomic_store_explicit(&e->text->current, current, memory_order_relaxed);
+}
+
+void reply_cache_expire(struct reply_cache *cache)
+{
+    for (unsigned i = 0; cache->any_current && i < REPLY_CACHE_ENTRIES; i++)
+        text_set_current(&cache->entries[i], false);
+    cache->any_current = false;
+}
+
 static void text_drop(struct reply_cache_entry *e)
 {
+    text_set_current(e, false);
     admin_text_put(e->text);
     e->text = NULL;
 }
@@ -74,7 +88,8 @@ static void serve_next_entry(struct cluster_shell *s)
     uint64_t end_us = clock_now_us(), pause_us = PAUSE_FACTOR * (end_us - start_us);
     cache->pause_until_us = end_us + (pause_us < PAUSE_MAX_US ? pause_us : PAUSE_MAX_US);
 
-    e->checked_step = s->steps;
+    text_set_current(e, keep);
+    cache->any_current |= keep;
     for (struct admin_request *request; (request = e->first) != NULL;) {
         e->first = request->next;
         answer(e, request);
@@ -96,7 +111,7 @@ bool reply_cache_serve(struct cluster_shell *s, struct admin_request *request)
     CHECK(request->family < CLUSTER_ASKERS);
     struct reply_cache_entry *e =
         &cache->entries[command * VARIANTS + request->family * 2u + request->resp3];
-    if (e->text != NULL && e->checked_step == s->steps) {
+    if (e->text != NULL && atomic_load_explicit(&e->text->current, memory_order_relaxed)) {
         answer(e, request);
         return true;
     }

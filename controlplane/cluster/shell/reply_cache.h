@@ -5,7 +5,8 @@
  * share one text, which is never older than the request:
  *
  * - SLOTS, SHARDS and NODES are kept. After any step of the state machine, the text is used again
- *   only if its fingerprint (cluster_fingerprint.h) is unchanged.
+ *   only if its fingerprint (cluster_fingerprint.h) is unchanged. Between steps it is marked as
+ *   current, and the lcores reuse it without a request (exec/admin/kept_replies.h).
  * - INFO and LINKS also show counters outside the state, so their text serves only the requests
  *   that were waiting when it was built.
  *
@@ -29,10 +30,10 @@ struct reply_cache {
     struct reply_cache_entry {
         struct admin_text *text; /* may be NULL */
         struct cluster_fingerprint fingerprint;
-        uint64_t checked_step; /* the text is current while the shell has taken this many steps */
-        bool used;             /* since the last sweep */
+        bool used;                          /* since the last sweep */
         struct admin_request *first, *last; /* waiting */
     } entries[REPLY_CACHE_ENTRIES];
+    bool any_current; /* a text has been checked or built since the last step */
     unsigned waiting_entries;
     unsigned turn; /* the entry that was served last */
     uint64_t pause_until_us, sweep_us;
@@ -42,6 +43,8 @@ struct reply_cache {
 /* Takes the request and answers it now or in a later round. Returns false, without taking it, if it
  * is another subcommand. Not from within a step. */
 bool reply_cache_serve(struct cluster_shell *s, struct admin_request *request);
+/* Marks all texts as no longer current. Call it before each step. */
+void reply_cache_expire(struct reply_cache *cache);
 /* Serves one entry that has waiting requests, unless it pauses. Not from within a step. */
 void reply_cache_round(struct cluster_shell *s, uint64_t now_us);
 /* Returns the time at which waiting requests need a round, or UINT64_MAX. */

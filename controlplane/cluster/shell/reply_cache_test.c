@@ -152,6 +152,38 @@ static void a_text_lasts_until_its_contents_change(void **state)
     assert_ptr_not_equal(reply("info", false, CLUSTER_FAMILY_IP4), first);
 }
 
+static _Atomic(bool) change_announced;
+
+static void *await_change(void *arg)
+{
+    const struct admin_text *text = arg;
+    bool announced, current;
+    do {
+        (void)poll(NULL, 0, 0);
+        announced = atomic_load_explicit(&change_announced, memory_order_acquire);
+        current = atomic_load_explicit(&text->current, memory_order_relaxed);
+    } while (!announced);
+    return current ? arg : NULL;
+}
+
+static void a_text_is_current_only_until_the_next_step(void **state)
+{
+    assert_false(reply("info", false, CLUSTER_FAMILY_IP4)->current);
+    const struct admin_text *text = reply("slots", false, CLUSTER_FAMILY_IP4);
+    assert_true(text->current);
+    pthread_t lcore;
+    void *stale;
+    assert_int_equal(pthread_create(&lcore, NULL, await_change, answered[1]->shared), 0);
+    configure();
+    atomic_store_explicit(&change_announced, true, memory_order_release);
+    assert_int_equal(pthread_join(lcore, &stale), 0);
+    assert_null(stale);
+    assert_ptr_equal(reply("slots", false, CLUSTER_FAMILY_IP4), text);
+    assert_true(text->current);
+    reply_cache_clear(&shell->reply_cache);
+    assert_false(text->current);
+}
+
 static void each_kind_of_client_has_its_own_text(void **state)
 {
     for (unsigned i = 0; i < 2; i++) {
@@ -197,6 +229,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_storm_takes_one_step),
         TEST(a_text_lasts_until_its_contents_change),
+        TEST(a_text_is_current_only_until_the_next_step),
         TEST(each_kind_of_client_has_its_own_text),
         TEST(entries_take_turns_with_pauses),
         TEST(an_unused_text_is_dropped),

@@ -3,6 +3,7 @@
 #include "command_history.h"
 #include "families.h"
 #include "introspect.h"
+#include "kept_replies.h"
 
 static uint64_t arg_count(const struct command_arg *args)
 {
@@ -83,14 +84,19 @@ static void reply_docs(struct reply *r, const struct command *cmd)
     }
 }
 
+static void reply_all_docs(struct reply *r)
+{
+    reply_map(r, callable_count());
+    for (unsigned i = 0; i < command_count(); i++) {
+        if (!command_is_hidden(command_at(i)))
+            reply_docs(r, command_at(i));
+    }
+}
+
 void cmd_command_docs(struct call *c)
 {
     if (c->argc == 2) {
-        reply_map(c->reply, callable_count());
-        for (unsigned i = 0; i < command_count(); i++) {
-            if (!command_is_hidden(command_at(i)))
-                reply_docs(c->reply, command_at(i));
-        }
+        kept_table_reply(c, KEPT_COMMAND_DOCS, reply_all_docs);
         return;
     }
     uint64_t known = 0;

@@ -24,15 +24,11 @@ static bool some_commands(const struct worker *w, struct text *t, struct info_pl
                           bool (*write)(const struct worker *w, struct text *t,
                                         const struct command *cmd))
 {
-    const struct command *cmd = NULL;
-    unsigned lines = 0;
-    for (unsigned i = 0; i < COMMANDS_PER_PIECE && lines < LINES_PER_PIECE; i++) {
-        cmd = command_walk_next(&at->walk);
-        if (!cmd)
-            return true;
-        lines += write(w, t, cmd);
-    }
-    return false;
+    unsigned count = command_id_count(), lines = 0, *id = &at->walk.id;
+    unsigned end = count - *id < COMMANDS_PER_PIECE ? count : *id + COMMANDS_PER_PIECE;
+    while (lines < LINES_PER_PIECE && (*id = command_stats_next_used(w->node, *id, end)) < end)
+        lines += write(w, t, command_by_id((*id)++));
+    return *id == count;
 }
 
 static bool command_line(const struct worker *w, struct text *t, const struct command *cmd)

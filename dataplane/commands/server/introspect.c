@@ -7,6 +7,7 @@
 #include "check.h"
 #include "command_revisions.h"
 #include "families.h"
+#include "kept_replies.h"
 #include "modules.h"
 
 struct flag_name {
@@ -215,14 +216,9 @@ uint64_t subcommand_count(const struct command *cmd)
 
 const struct command *command_walk_next(struct command_walk *walk)
 {
-    if (walk->index == command_count())
-        return NULL;
-    const struct command *parent = command_at(walk->index);
-    const struct command *cmd = walk->sub ? &parent->subcommands[walk->sub - 1] : parent;
-    if (walk->sub++ == subcommand_count(parent)) {
-        walk->sub = 0;
-        walk->index++;
-    }
+    const struct command *cmd = NULL;
+    while (!cmd && walk->id < command_id_count())
+        cmd = command_by_id(walk->id++);
     return cmd;
 }
 
@@ -264,18 +260,18 @@ unsigned callable_count(void)
     return count;
 }
 
-static void reply_all_commands(struct call *c)
+static void reply_all_commands(struct reply *r)
 {
-    reply_array(c->reply, callable_count());
+    reply_array(r, callable_count());
     for (unsigned i = 0; i < command_count(); i++) {
         if (!command_is_hidden(command_at(i)))
-            reply_command(c->reply, command_at(i));
+            reply_command(r, command_at(i));
     }
 }
 
 void cmd_command(struct call *c)
 {
-    reply_all_commands(c);
+    kept_table_reply(c, KEPT_COMMAND_INFO, reply_all_commands);
 }
 
 void cmd_command_count(struct call *c)
@@ -296,7 +292,7 @@ const struct command *command_lookup_full(struct slice name)
 void cmd_command_info(struct call *c)
 {
     if (c->argc == 2) {
-        reply_all_commands(c);
+        cmd_command(c);
         return;
     }
     reply_array(c->reply, c->argc - 2);

@@ -8,8 +8,7 @@ void reply_key_flags(struct reply *r, uint32_t flags);
 uint64_t subcommand_count(const struct command *cmd);
 /* The table's commands, each followed by its subcommands; begins all zero. NULL: that was all. */
 struct command_walk {
-    unsigned index;
-    uint64_t sub;
+    unsigned id; /* the next one */
 };
 const struct command *command_walk_next(struct command_walk *walk);
 /* How many commands can be called; the others are left out of every list. */

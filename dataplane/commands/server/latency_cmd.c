@@ -177,6 +177,7 @@ struct histograms_job {
     uint64_t found;
     bool all;
     struct command_walk walk;
+    uint64_t sub; /* within a named command: 0 is the command itself */
     uint32_t asked_next, asked_count;
     const struct command *asked[];
 };
@@ -196,9 +197,9 @@ static const struct command *histograms_next(struct histograms_job *h)
     if (h->asked_next == h->asked_count)
         return NULL;
     const struct command *parent = h->asked[h->asked_next];
-    const struct command *cmd = h->walk.sub ? &parent->subcommands[h->walk.sub - 1] : parent;
-    if (h->walk.sub++ == subcommand_count(parent)) {
-        h->walk.sub = 0;
+    const struct command *cmd = h->sub ? &parent->subcommands[h->sub - 1] : parent;
+    if (h->sub++ == subcommand_count(parent)) {
+        h->sub = 0;
         h->asked_next++;
     }
     return cmd;

@@ -24,6 +24,7 @@ struct fake_control {
     enum admin_kind kind; /* of the last request */
     char words[256];
     const char *error; /* to answer with */
+    struct admin_text *shared;
     bool silent;
     unsigned served;
 };
@@ -43,6 +44,7 @@ static enum admin_outcome fake_serve(struct admin_server *server, struct admin_r
                                (int)request->words[i].len, (const char *)request->words[i].data);
     if (f->error)
         snprintf(request->error, sizeof(request->error), "%s", f->error);
+    request->shared = f->shared ? admin_text_get(f->shared) : NULL;
     f->served++;
     return f->silent ? ADMIN_NEVER : ADMIN_DONE;
 }
@@ -431,6 +433,57 @@ static void test_renamed_commands(void **state)
     SAYS("COMMAND LIST FILTERBY PATTERN config*", "*0\r\n");
 }
 
+/* EXEC encodes the reply each time. */
+static void test_kept_command_table_is_current(void **state)
+{
+    for (unsigned i = 0; i < 8; i++) {
+        const char *command = i & 1 ? "COMMAND DOCS\r\n" : "COMMAND\r\n";
+        (void)ask(i & 2 ? "HELLO 3\r\nMULTI\r\n" : "HELLO 2\r\nMULTI\r\n");
+        if (i % 4 == 0)
+            test_node_config(node, "redis-compatibility", i ? "7.0" : "7.4");
+        (void)ask(command);
+        char *encoded = strdup(ask("EXEC\r\n") + strlen("*1\r\n"));
+        assert_true(strcmp(ask(command), encoded) == 0);
+        assert_true(strcmp(ask(command), encoded) == 0);
+        free(encoded);
+    }
+}
+
+/* Returns true if the command needed the control thread. */
+static bool topology_is_requested(const char *command)
+{
+    unsigned served = control.served;
+    test_send(client, command, strlen(command));
+    control_run_once();
+    assert_string_equal(test_replies(client, NULL), "*0\r\n");
+    return control.served > served;
+}
+
+static void test_topology_is_kept_while_it_is_current(void **state)
+{
+    static struct cluster_shared shared;
+    struct admin_text *slots = admin_text_new(strdup("*0\r\n"), 4);
+    test_node_shared(node)->cluster = &shared;
+    slots->current = true;
+    control.shared = slots;
+    assert_true(topology_is_requested("CLUSTER SLOTS\r\n"));
+    control.shared = admin_text_new(strdup("*0\r\n"), 4);
+    assert_true(topology_is_requested("CLUSTER SHARDS\r\n"));
+    assert_true(topology_is_requested("CLUSTER SHARDS\r\n"));
+    (void)ask("HELLO 3\r\n");
+    assert_true(topology_is_requested("CLUSTER SLOTS\r\n"));
+    (void)ask("HELLO 2\r\n");
+    client->stream->stream.tls = true;
+    assert_true(topology_is_requested("CLUSTER SLOTS\r\n"));
+    client->stream->stream.tls = false;
+    assert_false(topology_is_requested("CLUSTER slots\r\n"));
+    slots->current = false;
+    assert_true(topology_is_requested("CLUSTER SLOTS\r\n"));
+    admin_text_put(slots);
+    admin_text_put(control.shared);
+    test_node_shared(node)->cluster = NULL;
+}
+
 /* ---- SLOWLOG ---- */
 
 static void test_slowlog(void **state)
@@ -659,6 +712,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_command_getkeys, setup, teardown),
         cmocka_unit_test_setup_teardown(test_command_getkeys_of_bitfield, setup, teardown),
         cmocka_unit_test_setup_teardown(test_command_info, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_kept_command_table_is_current, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_topology_is_kept_while_it_is_current, setup, teardown),
         cmocka_unit_test_setup_teardown(test_slowlog, setup, teardown),
         cmocka_unit_test_setup_teardown(test_debug_is_gated, setup, teardown),
         cmocka_unit_test_setup_teardown(test_debug_sleep_holds_its_client_only, setup, teardown),

@@ -8,6 +8,7 @@
 #include "exec_worker.h"
 #include "acl_recheck.h"
 #include "job.h"
+#include "kept_replies.h"
 #include "latency.h"
 #include "park.h"
 #include "redirect.h"
@@ -37,18 +38,6 @@ static bool answers_in_resp(enum admin_kind kind)
     return kind == ADMIN_CLUSTER || kind == ADMIN_REPLICAOF || kind == ADMIN_USERS_DELETE;
 }
 
-/* Queues a large text by reference, so that a storm of CLUSTER SLOTS copies nothing. Its last line
- * end is copied, as after any other reference in a reply. */
-static void reply_shared(struct reply *r, struct admin_text *text)
-{
-    enum { REFERENCE_BYTES_MIN = 16384 };
-    size_t referenced = r->muted || text->len < REFERENCE_BYTES_MIN ? 0 : text->len - 2;
-    if (referenced > 0)
-        outbuf_append_ref(r->out, (const uint8_t *)text->data, referenced, admin_text_put,
-                          admin_text_get(text));
-    reply_raw(r, slice_from(text->data + referenced, text->len - referenced));
-}
-
 static void ask_answer(struct reply *r, const struct admin_request *request)
 {
     if (request->error[0])
@@ -76,6 +65,7 @@ static struct admin_request *answered(struct mail *mail, struct worker *w)
         statistics_reset(w->node);
     if (changes_users(request->kind) && !request->error[0])
         clients_recheck_acl(w);
+    kept_cluster_store(w, request);
     return request;
 }
 
@@ -213,6 +203,8 @@ void admin_ask(struct call *c, enum admin_kind kind, const struct slice *words, 
         ask_in_exec(c, request);
         return;
     }
+    if (kind == ADMIN_CLUSTER && word_count == 1 && kept_cluster_reply(c, words[0]))
+        return;
     request = ask_new(c, kind, words, word_count);
     if (!request) {
         reply_error(c->reply, REPLY_OOM);

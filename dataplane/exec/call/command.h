@@ -298,6 +298,9 @@ const struct command *command_at(unsigned index);
 unsigned command_count(void);
 /* Ids in use, subcommands included: how many statistics there are. After command_table_set(). */
 unsigned command_id_count(void);
+/* Ids follow the table, with each command before its subcommands. Returns NULL for a subcommand
+ * that exists only in ACL rules. */
+const struct command *command_by_id(unsigned id);
 
 /* ---- keys.c ---- */
 #define COMMAND_KEYS_INLINE 16

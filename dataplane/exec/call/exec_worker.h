@@ -22,6 +22,7 @@ struct field_expiry;
 struct gate;
 struct hotkeys;
 struct jobs;
+struct kept_replies;
 struct latency;
 struct local_expiry;
 struct script_running;
@@ -86,6 +87,7 @@ struct exec_worker {
     bool apply_held_now; /* it has held a client back in this loop iteration */
     struct time_slice slice;
     struct local_expiry *local_expiry; /* NULL until a client writes on a replica */
+    struct kept_replies *kept_replies; /* kept_replies.h; NULL until one is kept */
 };
 
 struct exec_node {

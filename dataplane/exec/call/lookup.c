@@ -83,10 +83,12 @@ static void command_number(struct command *cmd, const char *parent)
 
 /* The command table in the form that ACL rules use. */
 static struct rules_command rules_commands[RULES_COMMANDS_MAX];
+static const struct command *by_id[RULES_COMMANDS_MAX];
 
 static void rules_command_add(const struct command *cmd, uint16_t parent)
 {
     CHECK(cmd->id < RULES_COMMANDS_MAX);
+    by_id[cmd->id] = cmd;
     rules_commands[cmd->id] = (struct rules_command){cmd->full_name, cmd->acl, parent};
     for (const struct command *sub = cmd->subcommands; sub && sub->name; sub++)
         rules_command_add(sub, cmd->id);
@@ -109,6 +111,7 @@ void command_table_set(struct command *commands, unsigned count)
 {
     CHECK(count * 2 * 4 <= LOOKUP_SIZE);
     memset(lookup, 0, sizeof(lookup));
+    memset(by_id, 0, sizeof(by_id));
     command_ids = 0;
     rename_count = 0;
     table = commands;
@@ -120,6 +123,12 @@ void command_table_set(struct command *commands, unsigned count)
         absent_subcommands_add(commands[i].name, commands[i].id);
     }
     rules_commands_set(rules_commands, command_ids);
+}
+
+const struct command *command_by_id(unsigned id)
+{
+    CHECK(id < command_ids);
+    return by_id[id];
 }
 
 unsigned command_count(void)

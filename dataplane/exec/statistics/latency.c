@@ -176,11 +176,14 @@ static void summary_widen(struct latency_summary *s, const struct histogram *g)
 /* Samples that widened the range meanwhile are left to the next time. */
 static void summary_add(struct latency_summary *s, const struct histogram *g)
 {
-    for (uint32_t b = s->first; b < s->size; b++) {
-        uint64_t n = atomic_load_explicit(&g->bucket[b], memory_order_relaxed);
-        s->bucket[b - s->first] += n;
-        s->count += n;
+    const _Atomic(uint64_t) *from = &g->bucket[s->first];
+    uint64_t *to = s->bucket, count = 0;
+    for (size_t b = 0, size = s->size - s->first; b < size; b++) {
+        uint64_t n = atomic_load_explicit(&from[b], memory_order_relaxed);
+        to[b] += n;
+        count += n;
     }
+    s->count += count;
 }
 
 bool latency_summarise(struct latency *l, const struct command *cmd, struct latency_summary *out)

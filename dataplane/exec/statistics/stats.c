@@ -58,6 +58,19 @@ struct command_totals command_stats_sum(const struct node *node, const struct co
     };
 }
 
+unsigned command_stats_next_used(const struct node *node, unsigned first, unsigned end)
+{
+    for (unsigned i = 0; i < node->lcore_count; i++) {
+        const struct command_stats *rows = node->workers[i]->exec->command_stats;
+        unsigned id = first;
+        while (id < end &&
+               (load(&rows[id].calls) | load(&rows[id].rejected) | load(&rows[id].failed)) == 0)
+            id++;
+        end = id;
+    }
+    return end;
+}
+
 /* ---- errors ---- */
 
 /* Finds the place of code among the totals, which are in alphabetical order; true: it is there. */

@@ -23,6 +23,9 @@ struct command_totals {
     uint64_t calls, usec, rejected, failed;
 };
 struct command_totals command_stats_sum(const struct node *node, const struct command *cmd);
+/* Returns the first id from first on whose command has ever been counted, or end if no id below end
+ * has. */
+unsigned command_stats_next_used(const struct node *node, unsigned first, unsigned end);
 /* CONFIG RESETSTAT: sums of commands and errors count from here. Control thread or one lcore at a
  * time. */
 void command_stats_reset(const struct node *node);
