@@ -61,8 +61,9 @@ static const char *obstacle(void *arg, bool primary)
         return NULL;
     if (rdb_save_stops_writes(&m->node, config))
         return "the last snapshot has failed, and stop-writes-on-bgsave-error is set";
-    if (atomic_load_explicit(&m->node.repl.good_replicas, memory_order_relaxed) <
-        config->min_replicas_to_write)
+    if (config->min_replicas_max_lag_s > 0 &&
+        atomic_load_explicit(&m->node.repl.good_replicas, memory_order_relaxed) <
+            config->min_replicas_to_write)
         return "it has fewer replicas than min-replicas-to-write";
     if (config->maxmemory_bytes && config->maxmemory_policy == POLICY_NOEVICTION &&
         ks_used_bytes(m->keyspace) > (uint64_t)config->maxmemory_bytes)

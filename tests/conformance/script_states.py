@@ -160,7 +160,9 @@ def main():
         paused(sides)
         sides.do("CONFIG", "SET", "min-replicas-to-write", "1")
         sides.check("NOREPLICAS")
-        sides.do("CONFIG", "SET", "min-replicas-to-write", "0")
+        sides.do("CONFIG", "SET", "min-replicas-max-lag", "0")
+        sides.check("min-replicas-max-lag 0")
+        sides.do("CONFIG", "SET", "min-replicas-to-write", "0", "min-replicas-max-lag", "10")
         disk_refuses(sides, (os.path.join(os.environ["LAB_DIR"], "node-1"), stock.folder.name))
         sides.do("CONFIG", "SET", "maxmemory", "1")
         for c in sides.both:

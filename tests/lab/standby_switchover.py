@@ -210,13 +210,14 @@ def refused_in_advance():
     ok(primary, "SAVE")
     ok(primary, "CONFIG", "SET", "min-replicas-to-write", 2)
     refused(primary, "cannot accept writes")
-    ok(primary, "CONFIG", "SET", "min-replicas-to-write", 0)
+    ok(primary, "CONFIG", "SET", "min-replicas-max-lag", 0)  # disables min-replicas-to-write
     expect("the generation", site_field(active.nodes[0], "generation"), "1")
     ok(primary, "CLUSTER", "SITE", "ABORT")
     await_reply(active.nodes[0], b"has aborted", "CLUSTER", "SITE", "DEMOTE", primary.host, 6379, "GENERATION", 1)
     replica.kill()
     await_reply(primary, b"slave,fail ", "CLUSTER", "NODES")
     run("switchover", primary, "--yes", shows=["less redundancy"])
+    ok(primary, "SET", "a", 1)
 
 
 def disk_fails_after_the_demotion():

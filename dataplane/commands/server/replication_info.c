@@ -164,7 +164,7 @@ static void info_replicas(const struct worker *w, struct text *t)
     for (unsigned i = 0; i < places(w); i++)
         count += replica_see(w, i, &seen) && !seen.card->rdb_channel;
     text_printf(t, "connected_slaves:%u\r\n", count);
-    if (w->config->min_replicas_to_write > 0)
+    if (w->config->min_replicas_to_write > 0 && w->config->min_replicas_max_lag_s > 0)
         text_printf(t, "min_slaves_good_slaves:%u\r\n",
                     atomic_load_explicit(&w->node->repl.good_replicas, memory_order_relaxed));
     replica_lines(w, t, false, &line);

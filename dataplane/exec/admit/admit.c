@@ -445,7 +445,8 @@ bool admit_has_replicas(const struct call *c)
 {
     struct repl_shared *repl = &c->worker->node->repl;
     int64_t good = atomic_load_explicit(&repl->good_replicas, memory_order_relaxed);
-    return good >= c->worker->config->min_replicas_to_write || repl_is_replica(repl);
+    return good >= c->worker->config->min_replicas_to_write ||
+           c->worker->config->min_replicas_max_lag_s == 0 || repl_is_replica(repl);
 }
 
 bool admit_is_oom(const struct call *c)
