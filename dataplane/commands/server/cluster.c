@@ -283,7 +283,7 @@ void cmd_cluster_help(struct call *c)
         "    Return the site's state. WATCH stops writes if that standby is promoted by force.",
         "SITE CHECK [<action> [<argument> ...]]",
         "    Test whether the action would be accepted, or whether this site could take over.",
-        "SITEINFO [ENROL|CHECK]",
+        "SITEINFO [ENROL|CHECK|HISTORY]",
         "    Internal: return the site's role to another site.",
         "VOTERS [SET <node-id> [<node-id> ...]|IMPLICIT|ACCEPT-LOSS [EMPTY]]",
         "    Return the nodes that vote. SET lists them, and IMPLICIT returns to the primaries",
