@@ -252,6 +252,20 @@ def demoted_primary_rolls_back():
     await_equal(standby, active)
 
 
+def late_library():
+    """A library arrives with the final marks. The switchover completes only if all shards have the same version."""
+    active, standby = sites((2, 0), (1, 0))
+    code = "#!lua name=lib\nredis.register_function('f', function() return %d end)"
+    active.each("FUNCTION", "LOAD", code % 1)
+    for node, status in (active.nodes[1], 1), (active.nodes[0], 0):
+        time.sleep(1)
+        node.call("FUNCTION", "LOAD", "REPLACE", code % 2)
+        if status:
+            ok(node, "CLUSTER", "SITE", "DEMOTE", standby.nodes[0].host, 6379)
+        run("switchover", standby.nodes[0], "--yes", "--wait", 3, code=status)
+    expect("the version", standby.nodes[0].call("FCALL", "f", 0), 2)
+
+
 def absent_primary():
     """A primary that has missed the switchover restarts in isolation, with the role "active" in its nodes.conf."""
     active, standby = sites((3, 1, "appendonly yes", "cluster-node-timeout 5000"), (1, 0))
@@ -288,4 +302,4 @@ def three_sites():
 
 
 run_cases(without_faults, faults_with_aof, faults_in_memory, aborted, standby_shard_dies, demoted_primary_rolls_back,
-          absent_primary, three_sites, refused_in_advance, disk_fails_after_the_demotion)
+          absent_primary, three_sites, refused_in_advance, disk_fails_after_the_demotion, late_library)

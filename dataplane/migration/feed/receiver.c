@@ -156,6 +156,14 @@ static bool mark_take(struct receiver *r, const struct slice *words)
         (r->wrote || generation != r->position.final_generation || seal != r->position.seal);
     if (becomes_final) {
         receiver_commit(r, &p);
+        receiver_functions_merged(r);
+    }
+    /* A promotion would lose the library that could not be installed. */
+    if (atomic_load_explicit(&r->job->library_conflict, memory_order_relaxed)) {
+        generation = 0;
+        becomes_final = false;
+    }
+    if (becomes_final) {
         write_barrier(x->worker, local_in_barrier, r);
         export_await(x);
     }
