@@ -145,7 +145,10 @@ static bool ownership_read(struct member *m, struct hash_slot_set *slots, char e
             slots->words[slot / 64] &= ~(UINT64_C(1) << slot % 64);
     bool serves = view.open_slot == SLOTS && member_shows(m, "cluster_state", "ok");
     node_list_free(&view);
-    if (member_number(m, "site_slots_missing") > 0)
+    /* A fenced or halted site drops all positions when it is told to follow, but not its data. */
+    bool intact =
+        member_shows(m, "site_role", "saving") && member_number(m, "site_data_time_ms") == 0;
+    if (member_number(m, "site_slots_missing") > 0 && !intact)
         return TOOL_FAIL("%s is a standby without a complete copy", m->client.name);
     return (serves && hash_slot_set_ranges(slots) > 0) ||
            TOOL_FAIL("%s is migrating keys or no longer serves its slots", m->client.name);
