@@ -10,6 +10,7 @@ import types
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import tls  # noqa: E402
 from cluster import Failed, end_with, expect, ok, within  # noqa: E402
+from cluster_cli import AT_RISK, run  # noqa: E402
 from resp import Client, Error  # noqa: E402
 from sites import boot  # noqa: E402
 from standby import await_equal, clusters  # noqa: E402
@@ -82,6 +83,19 @@ def access(active, standby):
     user.close()
 
 
+def tool_without_tls(active, standby):
+    """The standby follows, but the tool can make the source poll it only through the TLS ports."""
+    source, node = active.nodes[0], standby.nodes[0]
+    words = "--source", "%s:%d" % (source.host, TLS_PORT)
+    active.configure("site-tls", "yes")
+    for options in ["--dry-run"], []:
+        run("follow", node, *words, *options, code=AT_RISK, shows=["not fenced", "add --tls"], timeout=())
+    expect("the polled addresses", info(source, "site")["site_peers"], "")
+    run("follow", "%s:%d" % (node.host, TLS_PORT), *words, "--tls", "--cacert", tls.path("ca.crt"),
+        "--cert", tls.path("client.crt"), "--key", tls.path("client.key"))
+    expect("the polled addresses", info(source, "site")["site_peers"], "%s:%d" % (node.host, TLS_PORT))
+
+
 def transport(active, standby):
     active.load(("SET", "text:%d" % n, "a value that repeats, %d; " % n * 5000) for n in range(40))
     await_equal(active, standby)
@@ -126,6 +140,7 @@ def main():
     active.fill(2000)
     access(active, standby)
     transport(active, standby)
+    tool_without_tls(active, standby)
     client_choice(active, standby)
     # with_lab then checks that the active site has closed its feeds and polls.
     ok(active.nodes[0], "CLUSTER", "SITE", "WATCH")

@@ -3,7 +3,7 @@
 
 The seed gives each site a shape, a mix of faults and directives. In each episode, faults strike both sites and the link,
 and the operator may change sites. Then both must converge and have equal data, and standby_checker.py judges the history.
-The nodes that remain form a third site. standby_interludes.py has the events between the episodes."""
+The nodes that remain form a third site with faults of its own. standby_interludes.py has the events between episodes."""
 import argparse
 import itertools
 import math
@@ -25,7 +25,7 @@ from history import APPEND, OK  # noqa: E402
 from mixes import DIRECTIVES, INTEGRITY, MIXES, Mix  # noqa: E402
 from seed import default_seed  # noqa: E402
 from shards import RECOVERY_SECONDS, UNAVAILABLE, Shards, address, call, eventually, explain_failure, require  # noqa: E402
-from standby import await_equal  # noqa: E402
+from standby import await_equal, link_down  # noqa: E402
 from standby_checker import ANOMALIES, check  # noqa: E402
 from standby_clients import BALLAST_KEYS, TAGS, Traffic  # noqa: E402
 from standby_faults import Pair, SiteEpisode, cluster_of  # noqa: E402
@@ -44,6 +44,7 @@ SITE_MIXES = {
     "everysec": Mix(("kill", "depose", "atomic", *DISK_FAULTS), 1, 0, ("appendonly yes",), INTEGRITY, site=True),
     "rdb": Mix(("restart", "snapshots", "full_disk", "failover", "atomic"), 1, 0, ("save 3600 1",), INTEGRITY, site=True),
 }
+THIRD_FAULTS = "kill", "pause", "clock", *DISK_FAULTS
 CHOICES = {"lcores": (1, 1, 2, 3), "repl-backlog-size": ("16kb", "1mb", "16mb"), "repl-timeout": (3, 10),
            "site-compression": ("lz4", "no"), "site-copy-rate": (0, 0, "1mb"), "repl-ping-replica-period": (1,),
            "rdbcompression": ("no",),  # the checker searches the saved files
@@ -100,6 +101,9 @@ def start_lab(options, **output):
         own = lab_settings(shards, "", nodes[0]) if SITE_MIXES[name].site else {}
         for variable in ("SLOTWIRE_EXTRA_%d" % node for node in nodes):
             environment[variable] = ";".join([*SITE_MIXES[name].directives, *directives, own.get(variable, "")])
+    for node in third_nodes(options):
+        environment["SLOTWIRE_EXTRA_%d" % node] = random.Random("third %d" % options.seed).choice(
+            ["appendonly yes", "save 3600 1", 'save ""'])
     count = nodes[-1] + len(third_nodes(options))
     return subprocess.run([os.path.join(LIB, "with_lab"), str(count), "cluster", sys.executable, os.path.abspath(__file__),
                            *sys.argv[1:], "--seed", str(options.seed), "--in-lab"], env=environment, check=False, **output)
@@ -200,6 +204,20 @@ class Run:
             print("  %s site:\n%s" % ("active" if site is self.pair.active else "standby", episode), flush=True)
         return episode
 
+    def cut_third(self):
+        with link_down(cluster_of(self.third), self.rng.choice(self.pair.clusters)):
+            self.pair.hold()
+
+    def plan_third(self):
+        """Returns the events of the third site."""
+        names = [name for name in THIRD_FAULTS if self.options.faults is None or name in self.options.faults]
+        if not self.third or not names or self.rng.random() < 0.25:
+            return []
+        episode = SiteEpisode(self.rng, self.third, self.third.members, self.traffic)
+        episode.add(self.rng.choice(names))
+        print("  third site:\n%s" % episode, flush=True)
+        return [episode.run] + [self.cut_third] * (self.rng.random() < 0.3)
+
     def episode(self, change):
         def run_later(event, delay):
             time.sleep(delay)
@@ -212,7 +230,7 @@ class Run:
         extras += [pair.fill_memory, pair.repeat_follow, pair.inspect] * (change == "none")
         pair.tool.struck = {node for episode in episodes.values() if any(fault.destroys for fault in episode.faults)
                             for node in episode.nodes() if node not in episode.free_nodes}
-        events = [episode.run for episode in episodes.values() if episode.faults]
+        events = [episode.run for episode in episodes.values() if episode.faults] + self.plan_third()
         events += self.rng.sample(extras, self.rng.choice([0, 0, 1, 2])) + ([] if change == "none" else [getattr(pair, change)])
         spread = self.rng.choice([0.3, 1.5])
         delays = [0.2 + self.rng.uniform(0, spread) for _ in events]
