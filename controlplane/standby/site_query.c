@@ -30,6 +30,15 @@ static void fail(struct site_query *q, const char *why)
     q->state = awaited ? QUERY_FAILED : QUERY_IDLE;
 }
 
+static void watch_append(const struct site_query *q, struct text *text)
+{
+    char port[24];
+    snprintf(port, sizeof(port), "%u", q->own.port);
+    const struct slice watch[] = {slice_str("CLUSTER"), slice_str("SITE"), slice_str("WATCH"),
+                                  slice_str(q->own.host), slice_str(port)};
+    request_append(text, watch, 5);
+}
+
 static void requests_send(struct site_query *q, bool first)
 {
     const struct config *c = config_get();
@@ -49,6 +58,8 @@ static void requests_send(struct site_query *q, bool first)
                    q->requests & (SITE_WITH_ENROL | SITE_WITH_HISTORY | SITE_WITH_CHECK) ? 3 : 2);
     request_append(&text, nodes, 2);
     request_append(&text, &info, q->requests & SITE_WITH_INFO ? 1 : 0);
+    if (q->requests & SITE_WITH_WATCH)
+        watch_append(q, &text);
     (void)link_send(q->stream, text.data, text.len); /* a failure ends in the timeout */
     free(text.data);
 }

@@ -14,9 +14,11 @@ struct site_query {
     uint8_t address[LINK_ADDRESS_SIZE]; /* the same */
     char local_host[NODE_HOST_SIZE];    /* the same: this end of the connection */
     char error[SITE_ERROR_SIZE];        /* after QUERY_FAILED */
+    struct site_address own;            /* set by the caller for SITE_WITH_WATCH */
     enum site_query_state state;
+    unsigned requests;
     /* Private. */
-    unsigned requests, lookups;
+    unsigned lookups;
     uint64_t until_us;
     struct name_lookup *lookup;
     struct stream *stream;

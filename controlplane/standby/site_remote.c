@@ -1,4 +1,5 @@
 #include "site_remote.h"
+#include <inttypes.h>
 #include <stdio.h>
 #include "bus_codec.h"
 #include "handover_record.h"
@@ -42,14 +43,28 @@ static bool contains(struct slice text, const char *part)
     return memmem(text.data, text.len, part, strlen(part)) != NULL;
 }
 
+static const char *const break_names[BREAK_KINDS] = {"load", "restart", "adoption"};
+
+void site_break_print(struct text *out, const struct site_break *b)
+{
+    text_printf(out, "%s/%" PRId64 "/%" PRIu64 "/%" PRId64 "/%" PRIu64 "/", break_names[b->kind],
+                b->time_ms, b->keys, b->snapshot_ms, b->snapshot_offset);
+    site_ranges_print(out, b->slots);
+    text_printf(out, ";");
+}
+
 bool site_break_take(struct slice *breaks, struct site_break *b)
 {
     if (breaks->len == 0)
         return false;
-    struct slice rest = handover_field_take(breaks, ';');
-    b->adoption = slice_equal_word(handover_field_take(&rest, ' '), "adoption");
-    return rest.data && parse_i64(handover_field_take(&rest, ' '), &b->time_ms) && rest.data &&
-           parse_u64(handover_field_take(&rest, ' '), &b->keys) && rest.data &&
+    struct slice rest = handover_field_take(breaks, ';'), name = handover_field_take(&rest, '/');
+    b->kind = BREAK_LOAD;
+    while (b->kind < BREAK_ADOPTION && !slice_equal_word(name, break_names[b->kind]))
+        b->kind++; /* an unknown kind gets the strictest check */
+    return rest.data && parse_i64(handover_field_take(&rest, '/'), &b->time_ms) && rest.data &&
+           parse_u64(handover_field_take(&rest, '/'), &b->keys) && rest.data &&
+           parse_i64(handover_field_take(&rest, '/'), &b->snapshot_ms) && rest.data &&
+           parse_u64(handover_field_take(&rest, '/'), &b->snapshot_offset) && rest.data &&
            site_ranges_parse(rest, b->slots);
 }
 
@@ -58,6 +73,7 @@ static bool history_take(struct site_remote *r, struct slice value)
     struct site_break b;
     bool valid = parse_i64(handover_field_take(&value, ';'), &r->clock_ms);
     r->breaks = value;
+    r->loading |= !contains(value, "load/"); /* INFO may be answered after the load has ended */
     for (unsigned count = 0; valid && value.len > 0; count++)
         valid = count <= SLOTS && site_break_take(&value, &b);
     return valid;
@@ -96,6 +112,8 @@ static bool field_take(struct site_remote *r, struct slice name, struct slice va
         r->loading |= number != 0;
     else if (slice_equal_word(name, "master_link_status"))
         r->loading |= !slice_equal_word(value, "up");
+    else if (slice_equal_word(name, "number_of_libraries"))
+        r->libraries = number;
     else if (slice_equal_word(name, "repl_backlog_size"))
         r->backlog_bytes = number;
     else if (slice_equal_word(name, "second_repl_offset"))
@@ -146,6 +164,9 @@ enum site_parsed site_remote_parse(struct site_remote *r, struct slice replies, 
         if (got[i].error && !lacks)
             return refuse(got[i].text, error);
     }
+    struct remote_reply watch;
+    if (requests & SITE_WITH_WATCH && reply_take(&replies, &watch) == SITE_INCOMPLETE)
+        return SITE_INCOMPLETE;
     node_list_free(&r->list);
     *r = (struct site_remote){.address = r->address};
     r->kind = got[NODES].error ? SITE_REDIS : got[SITE].error ? SITE_REDIS_CLUSTER : SITE_SLOTWIRE;

@@ -25,17 +25,28 @@ struct site_remote {
     struct slice breaks; /* points into the replies; empty: the node reports no history */
     /* From INFO. */
     bool loading; /* or it is a replica whose link is down */
-    uint64_t keys, backlog_bytes;
+    uint64_t keys, libraries, backlog_bytes;
     char replid[NODE_ID_SIZE], replid2[NODE_ID_SIZE];
     uint64_t replid2_end;
 };
 
+enum site_break_kind {
+    BREAK_LOAD,    /* of the node's present dataset; it counts only while the node is a primary */
+    BREAK_RESTART, /* a load whose data the node has served as a primary */
+    BREAK_ADOPTION,
+    BREAK_KINDS
+};
+
 struct site_break {
-    bool adoption; /* otherwise a load */
+    enum site_break_kind kind;
     int64_t time_ms;
+    int64_t snapshot_ms; /* these two as in struct standby_snapshot */
+    uint64_t snapshot_offset;
     uint64_t keys, slots[SLOTS / 64];
 };
 
+/* Appends "KIND/TIME/KEYS/SNAPSHOT-TIME/SNAPSHOT-OFFSET/RANGES;". */
+void site_break_print(struct text *out, const struct site_break *b);
 /* Removes the first break from the text. Returns false if there is none, or an invalid one. */
 bool site_break_take(struct slice *breaks, struct site_break *b);
 
@@ -44,7 +55,8 @@ enum site_requests {
     SITE_WITH_INFO = 2,
     SITE_WITH_ENROL = 4,
     SITE_WITH_HISTORY = 8,
-    SITE_WITH_CHECK = 16
+    SITE_WITH_CHECK = 16,
+    SITE_WITH_WATCH = 32 /* then CLUSTER SITE WATCH for this node, whose reply is ignored */
 };
 enum site_parsed { SITE_PARSED, SITE_INCOMPLETE, SITE_REFUSED };
 

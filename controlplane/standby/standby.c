@@ -64,6 +64,9 @@ static struct standby_progress progress_measure(const struct standby *s)
 {
     struct standby_progress p = {0};
     uint64_t awaited = s->record.generation + (s->record.role != SITE_PROMOTING);
+    /* A fence by version 0.3 leaves the time of the site's own promotion in the record. */
+    if (s->record.role == SITE_FENCED && s->record.data_ms > s->record.forced_ms)
+        p.data_ms = s->record.data_ms;
     if (site_role_writes(s->record.role) || s->record.role == SITE_DEMOTED ||
         s->record.role == SITE_FENCED)
         return p; /* the data is this site's own */
@@ -94,9 +97,9 @@ static void task_done(struct mail *mail, void *control)
     if (s->task.kind != SITE_TASK_SAVE) {
         s->fenced = s->task.kind == SITE_TASK_FENCE;
     } else if (s->task.ok) {
-        s->saved = s->record.role == SITE_SAVING;
+        s->saved_us = s->save_started_us;
         s->error[0] = '\0';
-        log_warning("Saved this shard's data, including the writes that the active site lacks, "
+        log_warning("Saved this shard's data, including any writes that the active site lacks, "
                     "to %s",
                     s->task.file);
     } else {
@@ -113,7 +116,15 @@ static void task_start(struct standby *s, enum site_task_kind kind)
     snprintf(s->task.file, sizeof(s->task.file), "diverged-%" PRId64 "-%.8s.rdb", clock_wall_ms(),
              view->nodes[CLUSTER_VIEW_SELF].id);
     s->task_runs = true;
+    s->save_started_us = s->now_us;
     s->host.task_start(s->host.arg, &s->task);
+}
+
+bool standby_copy_save(struct standby *s, uint64_t since_us)
+{
+    if (s->saved_us < since_us && !s->task_runs && s->now_us >= s->save_due_us)
+        task_start(s, SITE_TASK_SAVE);
+    return s->saved_us >= since_us;
 }
 
 static bool has_data(const struct standby *s)
@@ -129,8 +140,8 @@ static bool role_apply(struct standby *s)
     bool writes = site_role_writes(r->role);
     if (r->role != SITE_DEMOTED)
         site_slots_set_sealing(positions, writes ? 0 : SITE_SUPERSEDED);
-    if (s->task_runs)
-        return s->task.kind == SITE_TASK_SAVE && !writes;
+    if (s->task_runs && (s->task.kind != SITE_TASK_SAVE || writes))
+        return false;
     site_slots_set_epoch(positions, s->fenced ? r->epoch : 0);
     if (writes == s->fenced) {
         /* A promotion that no quorum has could be forgotten after the first write. */
@@ -141,8 +152,10 @@ static bool role_apply(struct standby *s)
     bool acts = s->site->settled && s->site->serves && has_data(s) && !s->feeds;
     if (r->role == SITE_DEMOTED && acts)
         site_slots_set_sealing(positions, r->generation);
-    if (r->role == SITE_SAVING && acts && s->primary && !s->saved && s->now_us >= s->save_due_us)
-        task_start(s, SITE_TASK_SAVE);
+    if (r->role == SITE_SAVING && acts && s->primary && !s->saved) {
+        s->saving_since_us = s->saving_since_us ?: s->now_us;
+        s->saved = standby_copy_save(s, s->saving_since_us);
+    }
     return true;
 }
 
@@ -172,7 +185,7 @@ static void report(struct standby *s, bool applied)
                    !standby_feeds_conflict(s);
     bool linked = s->has_source && !s->poll_failed && standby_feeds_are_up(s);
     struct site_report own = {(s->loading ? SITE_AWAITS_DATA : 0) | (linked ? SITE_LINKED : 0),
-                              p->data_ms};
+                              p->slots > 0 ? p->data_ms : 0};
     if (standby_node_obstacle(s))
         own.flags |= SITE_UNFIT;
     if (applied)
@@ -215,7 +228,10 @@ static bool record_follow(struct standby *s)
         incomplete_log(s);
     if (saved->role != s->record.role) /* a site confirms other addresses in each role */
         s->addresses.added = 0;
-    s->saved &= saved->role == SITE_SAVING && saved->epoch == s->record.epoch;
+    if (saved->role != SITE_SAVING || saved->epoch != s->record.epoch) {
+        s->saved = false;
+        s->saving_since_us = 0;
+    }
     s->record = *saved;
     s->error[0] = '\0';
     s->due_us = s->polled_us = 0;
@@ -251,6 +267,7 @@ void standby_round(struct standby *s, uint64_t now_us)
         return;
     }
     standby_history_follow(s);
+    standby_history_save(s);
     if (!view || !record_follow(s)) {
         s->due_us = now_us + HURRIED_ROUND_US;
         return;
@@ -282,6 +299,7 @@ struct standby *standby_new(const struct standby_host *host, const struct standb
     s->host = *host;
     s->cluster = *cluster;
     s->site = cluster->summary;
+    standby_history_init(s);
     s->fenced = !site_role_writes(s->site->record.role) && !config_get()->cluster_arbiter;
     atomic_store_explicit(&cluster->shared->site_read_only, s->fenced, memory_order_relaxed);
     return s;
@@ -298,7 +316,6 @@ void standby_stop(struct standby *s)
 void standby_free(struct standby *s)
 {
     standby_feeds_free(s);
-    free(s->history.adoptions);
     free(atomic_exchange_explicit(&s->cluster.shared->site, NULL, memory_order_relaxed));
     free(s);
 }

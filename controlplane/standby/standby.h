@@ -13,6 +13,12 @@
 #include "site_slots.h"
 #include "site_state.h"
 
+/* Where an RDB file ends in its node's history. */
+struct standby_snapshot {
+    int64_t time_ms; /* rounded down to a second; 0: there is no such file */
+    uint64_t offset; /* in the replication stream; UINT64_MAX: unknown */
+};
+
 /* What the data plane does for it. */
 struct standby_host {
     void *arg;
@@ -25,6 +31,10 @@ struct standby_host {
     uint64_t (*log_end)(void *arg, uint64_t *written);
     /* Returns why the node could not do its work at an active site, or NULL. */
     const char *(*obstacle)(void *arg, bool primary);
+    /* Returns the RDB file from which the node has started, unless it has loaded other data since.
+     */
+    struct standby_snapshot (*snapshot)(void *arg);
+    uint64_t (*library_count)(void *arg);
 };
 
 /* What the cluster shell lends it. */

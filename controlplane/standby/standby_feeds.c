@@ -232,14 +232,13 @@ static bool survey_begin(struct standby_feed *f)
 /* Returns true if the survey can do without the answer of the current node. */
 static bool survey_may_skip(const struct standby_feed *f)
 {
-    const struct standby *s = f->owner;
+    struct standby *s = f->owner;
     /* A feed is replaced when its slots are seen to move, so these have stayed in their shard. */
     if (f->started_us && standby_guard_has_watched(s, f->started_us))
         return true;
-    unsigned node = node_list_find(&s->source.list, f->surveyed);
-    if (node != NODE_NONE && s->source.list.nodes[node].slots > 0)
-        return false;
-    return s->now_us >= f->unanswered_us + standby_guard_grace_us();
+    /* That node may be the only one that knows of a loss. */
+    return s->now_us >= f->unanswered_us + standby_guard_grace_us() &&
+           standby_copy_save(s, f->unanswered_us);
 }
 
 static void survey_round(struct standby_feed *f, enum site_query_state state)

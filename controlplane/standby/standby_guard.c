@@ -92,9 +92,30 @@ static bool continues(const struct site_remote *node, const struct site_position
            site_plan_continues(node, at->source.id, at->source.offset);
 }
 
+/* Returns true if the position has writes that the loaded snapshot lacks. Within the second in
+ * which the snapshot was taken, only the offsets show the order. */
+static bool is_after_snapshot(const struct site_break *b, const struct site_position *at)
+{
+    if (b->snapshot_ms <= 0 || at->time_ms < b->snapshot_ms)
+        return false;
+    if (at->source.offset < b->snapshot_offset)
+        return at->time_ms - b->snapshot_ms >= 1000;
+    return at->source.offset > b->snapshot_offset;
+}
+
+/* A shard without keys can still lose its function libraries. Without a history, such a shard
+ * cannot be told from a new one, unless it is the only one. */
+static bool lacks_libraries(const struct standby *s, const struct site_remote *node,
+                            const struct site_break *b)
+{
+    return b->keys == 0 && (node->breaks.len > 0 || node->list.count <= 1) &&
+           node->libraries < s->host.library_count(s->host.arg);
+}
+
 static bool break_is_loss(const struct standby *s, const struct site_remote *node,
                           struct site_break *b, const uint64_t *slots)
 {
+    bool adoption = b->kind == BREAK_ADOPTION, bare = lacks_libraries(s, node, b);
     uint64_t keys = 0;
     for (unsigned i = 0; i < SLOTS / 64; i++)
         b->slots[i] &= slots[i];
@@ -102,16 +123,17 @@ static bool break_is_loss(const struct standby *s, const struct site_remote *nod
         bool orphan = slots_have(s->history.orphans, w.slot);
         if (w.at.state == SITE_SLOT_NONE) {
             /* It has no time, for example after a migration at this site. */
-            keys += orphan && b->adoption ? w.keys : 0;
+            keys += orphan && adoption ? w.keys : 0;
             continue;
         }
         bool related = continues(node, &w.at), later = b->time_ms > w.at.time_ms;
-        if (!b->adoption && later && !related && orphan && w.keys > 0)
+        if (!adoption && later && !related &&
+            (bare || (w.keys > 0 && (orphan || is_after_snapshot(b, &w.at)))))
             return true;
         /* A node whose clock is behind the position may have dated the break too early. */
         bool doubtful = !related && node->clock_ms < w.at.time_ms &&
-                        (b->adoption ? orphan : node->keys == b->keys);
-        keys += doubtful || (later && (b->adoption || !related)) ? w.keys : 0;
+                        (adoption ? orphan : node->keys == b->keys);
+        keys += doubtful || (later && (adoption || !related)) ? w.keys : 0;
     }
     return site_plan_would_wipe(b->keys, keys);
 }
@@ -126,7 +148,7 @@ bool standby_guard_finds_loss(const struct standby *s, const struct site_remote 
         return break_is_loss(s, node, &b, slots);
     bool primary = node->list.count == 0 || node->list.nodes[node->list.myself].primary;
     for (struct slice rest = node->breaks; site_break_take(&rest, &b);)
-        if ((b.adoption || primary) && break_is_loss(s, node, &b, slots))
+        if ((b.kind != BREAK_LOAD || primary) && break_is_loss(s, node, &b, slots))
             return true;
     return false;
 }

@@ -1,6 +1,8 @@
 /* Polls one node of the other site at a time. Replicas do too, so that they can start their feeds
  * as soon as they are elected. */
 #include <stdio.h>
+#include "clock.h"
+#include "config.h"
 #include "standby_private.h"
 
 #define POLL_US 500000
@@ -12,7 +14,7 @@ void standby_poll_reset(struct standby *s)
 {
     site_query_close(&s->poll);
     node_list_free(&s->source.list);
-    s->has_source = s->poll_failed = s->unwatched = false;
+    s->has_source = s->poll_failed = s->unwatched = s->invites = false;
     s->third_peers[0] = s->rival[0] = '\0';
     s->peer = 0;
 }
@@ -20,6 +22,7 @@ void standby_poll_reset(struct standby *s)
 static void peer_next(struct standby *s)
 {
     s->peer++;
+    s->invites = false;
     s->peer_since_us = s->now_us;
 }
 
@@ -44,15 +47,17 @@ static bool has_port(const struct cluster_view_node *n, unsigned port)
            (other.len >= len && memcmp(other.data + other.len - len, end, len) == 0);
 }
 
-static bool is_own(const struct standby *s, const struct cluster_view *view,
-                   const struct site_address *address)
+/* Returns the node of this site that has the address, or NULL. */
+static const struct cluster_view_node *own_find(const struct standby *s,
+                                                const struct cluster_view *view,
+                                                const struct site_address *address)
 {
     for (uint32_t i = CLUSTER_VIEW_SELF; i < view->node_count; i++)
         if (has_port(&view->nodes[i], address->port) &&
             (slice_equal(view->nodes[i].ip, slice_str(address->host)) ||
              (i == CLUSTER_VIEW_SELF && strcmp(s->poll.local_host, address->host) == 0)))
-            return true;
-    return false;
+            return &view->nodes[i];
+    return NULL;
 }
 
 /* Sorts the addresses that the source polls into this site's and those of third sites. */
@@ -64,7 +69,7 @@ static void source_peers_take(struct standby *s, const char *peers)
     s->unwatched = !peers[0] || view->nodes[CLUSTER_VIEW_SELF].ip.len > 0;
     s->third_peers[0] = '\0';
     for (unsigned i = 0; site_peers_get(peers, i, &address); i++) {
-        if (is_own(s, view, &address))
+        if (own_find(s, view, &address))
             s->unwatched = false;
         else
             (void)site_peers_add(s->third_peers, &address);
@@ -102,14 +107,38 @@ static bool addresses_follow(struct standby *s, const struct site_remote *remote
     return fits;
 }
 
+/* Unless the rival polls a working node of this site, the next query asks it to poll this node. Its
+ * ACL decides whether site-user may do that (ADR 47). */
+static void rival_invite(struct standby *s, const char *its_peers)
+{
+    const struct cluster_view *view = cluster_view_get(s->cluster.shared);
+    const struct config *c = config_get();
+    struct site_address address, *own = &s->poll.own;
+    for (unsigned i = 0; site_peers_get(its_peers, i, &address); i++) {
+        const struct cluster_view_node *n = own_find(s, view, &address);
+        if (n && !(n->flags & BUS_NODE_FAIL))
+            return;
+    }
+    struct slice ip = view->nodes[CLUSTER_VIEW_SELF].ip;
+    if (ip.len == 0)
+        ip = slice_str(s->poll.local_host);
+    snprintf(own->host, sizeof(own->host), "%.*s", (int)ip.len, ip.data);
+    own->port = (unsigned)(c->site_tls ? c->cluster_announce_tls_port ?: c->tls_port
+                                       : c->cluster_announce_port ?: c->port);
+    s->invites = s->record.role == SITE_ACTIVE && s->site->stored;
+}
+
 static void rival_follow(struct standby *s, const struct site_remote *remote)
 {
     const struct site_record *its = &remote->record;
     if (its->role == SITE_ACTIVE && remote->stored && site_in_group(&s->record, remote) &&
-        its->forced_ms < s->record.forced_ms)
+        its->forced_ms < s->record.forced_ms) {
         memcpy(s->rival, its->id, sizeof(s->rival));
-    else if (strcmp(s->rival, its->id) == 0)
+        if (!(s->poll.requests & SITE_WITH_WATCH)) /* that answer precedes the command */
+            rival_invite(s, its->peers);
+    } else if (strcmp(s->rival, its->id) == 0) {
         s->rival[0] = '\0';
+    }
 }
 
 /* A Redis cluster has no ID, so the record names one of its nodes. If that one has been removed,
@@ -149,6 +178,8 @@ static const char *answer_take(struct standby *s, struct site_remote *remote)
     bool fits = addresses_follow(s, remote);
     rival_follow(s, remote);
     if (site_rule_observe(s->site, remote, &next)) {
+        if (next.role == SITE_FENCED)
+            next.data_ms = (uint64_t)clock_wall_ms();
         standby_propose(s, &next);
         return NULL;
     }
@@ -183,10 +214,11 @@ void standby_poll_round(struct standby *s)
         /* A node that answers may still be the wrong one to ask. */
         if ((follows && !searches && !hurries) || s->polled_us == 0)
             s->peer_since_us = s->now_us;
-        else if (s->now_us >= s->peer_since_us + PEER_TURN_US)
+        else if (s->now_us >= s->peer_since_us + PEER_TURN_US && !s->invites)
             peer_next(s);
         if (peer_choose(s, count, &address))
-            site_query_start(&s->poll, &address, 0, s->now_us);
+            site_query_start(&s->poll, &address, s->invites ? SITE_WITH_WATCH : 0, s->now_us);
+        s->invites = false;
     }
     enum site_query_state state = site_query_poll(&s->poll, s->cluster.links, s->now_us);
     if (state != QUERY_ANSWERED && state != QUERY_FAILED)

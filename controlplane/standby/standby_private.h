@@ -36,8 +36,10 @@ struct standby {
     uint64_t final_offset; /* the log's end when all final marks were seen; 0: they are not there */
     struct site_task task;
     bool task_runs, fenced;
-    bool saved; /* during SITE_SAVING */
-    uint64_t save_due_us;
+    bool saved;               /* during SITE_SAVING */
+    uint64_t saving_since_us; /* the same: when the feeds had ended; 0: not yet */
+    uint64_t save_due_us, save_started_us;
+    uint64_t saved_us; /* the start of the last successful save */
 
     /* standby_poll.c */
     struct site_query poll;
@@ -47,7 +49,8 @@ struct standby {
     struct site_addresses addresses;
     char third_peers[SITE_PEERS_SIZE]; /* those of the source's other standbys */
     bool unwatched;                    /* the source polls no node of this site */
-    char rival[NODE_ID_SIZE];  /* a site that this one has replaced was active at its last answer */
+    char rival[NODE_ID_SIZE]; /* a site that this one has replaced was active at its last answer */
+    bool invites;             /* the last answer was from that site, which does not poll this one */
     struct site_remote source; /* the last answer that feeds can be planned from */
     bool has_source;
     uint64_t source_since_us; /* the last change of its slots' owners */
@@ -77,6 +80,9 @@ unsigned standby_slots_first(const uint64_t *slots);
 /* Returns how many of the slots are in the range. */
 unsigned standby_slots_within(const uint64_t *slots, unsigned first, unsigned last);
 void standby_propose(struct standby *s, const struct site_record *record);
+/* Returns true if this primary has saved a diverged-*.rdb since that time. Otherwise it starts a
+ * save if it can, and the caller tries again later. */
+bool standby_copy_save(struct standby *s, uint64_t since_us);
 /* Returns true if a switchover is waiting for this site. */
 bool standby_hurries(const struct standby *s);
 /* Returns the age of the oldest copy in this shard, or -1 if a slot has none. */

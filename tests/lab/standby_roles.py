@@ -5,7 +5,9 @@ from cluster import Node, all_ok, await_link, expect, ok, promote, within
 from cluster_cli import AT_RISK, run
 from resp import Client
 from sites import NODES, SYNC, await_reply, boot, run_cases, site
-from standby import Cluster, await_equal, await_site, clusters, link_down, site_field
+from standby import Cluster, await_equal, await_site, clusters, link_delay, link_down, site_field
+
+LINK_USER = "user link on >secret %R~* +info +cluster|nodes +cluster|siteinfo +cluster|sitefeed", "site-user link"
 
 
 def follow(standby, active, *options, **expected):
@@ -112,8 +114,8 @@ def forced_and_failback():
 
 
 def wrong_direction():
-    """The old site does not watch its standby here, so both are active."""
-    old, new = clusters((1, 0), (1, 0))
+    """The old site does not watch its standby here, and the link's user cannot change that, so both are active."""
+    old, new = clusters((1, 0), (1, 0), directives=[*LINK_USER, "site-password secret"])
     old.fill(100)
     new.follow(old)
     await_site(new, "current", 1)
@@ -121,6 +123,7 @@ def wrong_direction():
         run("promote", new.nodes[0], "--force", "--yes", "--accept-loss", code=AT_RISK, shows=["is not being fenced"])
     follow(new, old, code=1, shows=["should follow this cluster"])
     await_site(new, "unfenced", 1)
+    time.sleep(3)
     run("site-status", new.nodes[0], code=AT_RISK, shows=["still accepts writes"])
     run("promote", new.nodes[0], "--force", "--yes")
     refuses(old.nodes[0], b"READONLY", "SET", "a", 1)
@@ -194,6 +197,44 @@ def replaced_nodes():
     active.nodes[0].start()
     for replaced in active, third:
         await_site(replaced, "role", "fenced")
+
+
+def replaced_while_away():
+    """The old site knows no node of the promoted one. It reports the time of its fence, also after a restart."""
+    old, new = pair((1, 0, "appendonly yes"), (1, 0))
+    (node,), (first,), second = old.nodes, new.nodes, NODES[2]
+    node.stop()
+    run("promote", first, "--force", "--yes", "--accept-loss")
+    boot(second)
+    ok(first, "CLUSTER", "MEET", second.host, 6379)
+    await_reply(second, b"OK", "CLUSTER", "REPLICATE", first.id())
+    await_link(second)
+    promote(second)
+    first.kill()
+    node.start()
+    before_s = int(node.call("TIME")[0])
+    await_site(old, "role", "fenced")
+    fenced_ms = int(site_field(node, "data_time_ms"))
+    expect("the time of the fence", before_s <= fenced_ms // 1000 <= int(node.call("TIME")[0]), True)
+    restart(old, node)
+    await_site(old, "data_time_ms", fenced_ms)
+    run("backup", node, "/fenced", shows=[time.strftime("its own up to %FT%TZ", time.gmtime(fenced_ms // 1000))])
+
+
+def backup_while_saving():
+    """A fenced site has no room for its diverged-*.rdb."""
+    old, new = pair((2, 0), (1, 0))
+    node, client = old.nodes[0], Client(old.nodes[0].host)
+    run("promote", new.nodes[0], "--force", "--yes", "--accept-loss")
+    link_delay(Cluster([node]), Cluster(old.nodes[1:]), 200)
+    client.send("CLUSTER", "SITE", "FOLLOW", new.nodes[0].host, 6379)
+    await_reply(node, b"site_role:saving", "INFO", "site")
+    node.lab("fill_disk")
+    await_reply(node, b"cannot save diverged", "INFO", "site")
+    run("backup", node, "/saving", shows=["site role: saving", "100 keys"])
+    link_delay(Cluster([node]), Cluster(old.nodes[1:]), 0)
+    node.lab("free_disk")
+    await_site(old, "current", 1)
 
 
 def data_only_on_a_replica():
@@ -271,8 +312,7 @@ def mistakes():
 
 
 def link_user():
-    user = "user link on >secret %R~* +info +cluster|nodes +cluster|siteinfo +cluster|sitefeed"
-    active, standby = clusters((1, 0), (1, 0), directives=[user, "site-user link", "site-password wrong"])
+    active, standby = clusters((1, 0), (1, 0), directives=[*LINK_USER, "site-password wrong"])
     follow(standby, active, code=1, shows=["WRONGPASS"])
     standby.configure("site-password", "secret")
     follow(standby, active, "--dry-run", code=AT_RISK, shows=["Warning", "WRONGPASS"])
@@ -382,10 +422,89 @@ def unobserved_losses():
             active.fill(300, "later")
             for step in later:
                 step(active)
-        await_site(standby, "role", "halted")
-        expect("deleted keys", data.keys() - standby.data().keys(), set())
+        expect_halt(standby, data)
         follow(standby, active, shows=["diverged-"])
         await_equal(active, standby)
+
+
+def expect_halt(standby, data):
+    await_site(standby, "role", "halted")
+    expect("deleted keys", data.keys() - standby.data().keys(), set())
+
+
+def losses_across_restarts():
+    """Neither site has the loss in memory. The second run has more restarts than a node keeps apart."""
+    for loss, shards, restarts in (adopt_last_shard, 3, 1), (lambda active: restart(active, active.nodes[0]), 1, 18):
+        active, standby = pair((shards, 0, 'save ""'), (1, 0, "appendonly yes"))
+        data = standby.data()
+        standby.nodes[0].stop()
+        loss(active)
+        active.fill(300, "later")
+        time.sleep(1)
+        for _ in range(restarts):
+            ok(active.nodes[0], "SAVE")
+            restart(active, active.nodes[0])
+        standby.nodes[0].start()
+        expect_halt(standby, data)
+
+
+def older_snapshot():
+    """A snapshot with all writes is followed. One that lacks a single key is not, even if it is replaced afterwards."""
+    active, standby = pair((1, 0, "save 3600 1"), (1, 0))
+    source = active.nodes[0]
+    for pause in 0, 2:
+        active.fill(10, "saved")
+        with link_down(active, standby):
+            for _ in range(2):
+                source.stop()
+                source.start()
+        for _ in range(2):
+            time.sleep(4)
+            await_site(standby, "current", 1)
+            restart(active, source)
+        ok(source, "SAVE")
+        time.sleep(pause)
+        ok(source, "SET", "unsaved", 1)
+        await_equal(active, standby)
+        data = standby.data()
+        with link_down(active, standby):
+            restart(active, source)
+            if pause:
+                source.stop()
+                source.start()
+        expect_halt(standby, data)
+        follow(standby, active, shows=["diverged-"])
+        await_equal(active, standby)
+
+
+def only_libraries():
+    active, standby = pair((1, 0), (1, 0), keys=0)
+    active.each("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() end)")
+    within(30, "the library", lambda: standby.nodes[0].call("FUNCTION", "LIST"))
+    restart(active, active.nodes[0])
+    await_site(standby, "role", "halted")
+    expect("libraries", len(standby.nodes[0].call("FUNCTION", "LIST")), 1)
+
+
+def unanswering_primary():
+    """Only an unreachable primary knows that moved slots were lost. Their feed starts once the copy has been saved."""
+    active, standby = pair((2, 0), (1, 0, "appendonly yes", "rdbcompression no"))
+    (one, two), (node,) = active.nodes, standby.nodes
+    ok(two, "SET", "a", "the last copy")
+    await_equal(active, standby)
+    node.stop()
+    restart(active, two)
+    move(two, one, "15000-16383")
+    with link_down(Cluster([two]), standby):
+        node.start()
+        time.sleep(3)
+        node.lab("fill_disk")
+        time.sleep(20)
+        expect("the key while nothing can be saved", node.call("GET", "a"), b"the last copy")
+        node.lab("free_disk")
+        ok(one, "SET", "a", "new")
+        await_reply(node, b"new", "GET", "a")
+        expect("the files", [b"the last copy" in path.read_bytes() for path in node.file("").glob("diverged-*.rdb")], [True])
 
 
 def unobserved_deletions():
@@ -496,4 +615,5 @@ def small_backlog():
 run_cases(clients, expiry, forced_and_failback, wrong_direction, incomplete_copy, mistakes, link_user, source_loses_data,
           flush_while_disconnected, arbiters_and_new_nodes, reset, small_backlog, drill, data_only_on_a_replica,
           flush_after_switchover, reused_node, reset_and_rejoin, unobserved_losses, unobserved_deletions, lost_shard,
-          fence_without_disks, replaced_nodes, unanswering_replica)
+          fence_without_disks, replaced_nodes, unanswering_replica, replaced_while_away, losses_across_restarts,
+          older_snapshot, only_libraries, unanswering_primary, backup_while_saving)

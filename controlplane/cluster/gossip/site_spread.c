@@ -172,6 +172,11 @@ void site_event_take(struct cluster *c, const struct site_event *event)
 {
     struct site_state *s = &c->site;
     unsigned before = s->report.flags;
+    if (event->breaks) {
+        free(s->summary.breaks);
+        s->summary.breaks = text_copy(event->breaks, strlen(event->breaks));
+        (void)cluster_persist_now(c);
+    }
     if (event->tests_disks)
         disk_test(c);
     if (event->report)
@@ -200,6 +205,7 @@ void site_event_take(struct cluster *c, const struct site_event *event)
 
 void site_reset(struct cluster *c)
 {
+    free(c->site.summary.breaks);
     memset(&c->site, 0, sizeof(c->site));
     c->view_want = CLUSTER_WANT_NOW;
 }

@@ -523,6 +523,14 @@ static bool read_site(struct reader *r, struct slice value)
            refuse(r, "invalid site entry");
 }
 
+static bool read_breaks(struct reader *r, struct slice value)
+{
+    if (r->conf->site_breaks)
+        return refuse(r, "duplicate site-breaks entry");
+    r->conf->site_breaks = text_copy(value.data, value.len);
+    return true;
+}
+
 static bool read_var(struct reader *r, struct slice name, struct slice value, struct vars *seen)
 {
     if (seen->checksum)
@@ -549,6 +557,8 @@ static bool read_var(struct reader *r, struct slice name, struct slice value, st
         return read_voters(r, value);
     if (word_is(name, "site"))
         return read_site(r, value);
+    if (word_is(name, "site-breaks"))
+        return read_breaks(r, value);
     size_t prefix = strlen(NODES_CONF_SHARD_VAR);
     if (starts_with(name, NODES_CONF_SHARD_VAR))
         return read_shard(r, slice_from(name.data + prefix, name.len - prefix), value);
@@ -644,5 +654,6 @@ void nodes_conf_free(struct nodes_conf *conf)
     free(conf->nodes);
     free(conf->handovers);
     free(conf->registers);
+    free(conf->site_breaks);
     free(conf);
 }

@@ -119,12 +119,14 @@ void nodes_conf_print_handover(struct text *out, const struct handover_record *r
     text_printf(out, "\n");
 }
 
-void nodes_conf_print_site(struct text *out, const struct site_record *record)
+void nodes_conf_print_site(struct text *out, const struct site_record *record, const char *breaks)
 {
     if (record->role == SITE_NONE)
         return;
     text_printf(out, "%ssite ", record->role == SITE_ACTIVE ? "vars " : "");
     site_record_encode(out, record);
+    if (breaks)
+        text_printf(out, "\nvars site-breaks %s", breaks);
     text_printf(out, "\n");
 }
 
@@ -197,6 +199,6 @@ void nodes_conf_print(struct text *out, const struct nodes_conf *conf)
     for (uint32_t i = 0; i < conf->register_count; i++)
         nodes_conf_print_register(out, &conf->registers[i]);
     nodes_conf_print_voters(out, &conf->voters);
-    nodes_conf_print_site(out, &conf->site);
+    nodes_conf_print_site(out, &conf->site, conf->site_breaks);
     nodes_conf_print_vars(out, conf->current_epoch, conf->last_vote_epoch, conf->has_checksum);
 }

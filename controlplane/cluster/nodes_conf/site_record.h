@@ -33,11 +33,11 @@ struct site_record {
     enum site_role role;
     uint64_t version;
 
-    uint64_t epoch;                /* of the slots' positions (site_slots.h) */
-    uint64_t forced_ms;            /* the last forced promotion in the data's history; 0: none */
-    uint64_t data_ms;              /* that promotion had the writes up to this time; 0: unknown */
-    enum site_kind kind;           /* of the source */
-    char id[BUS_NAME_SIZE + 1];    /* of this cluster */
+    uint64_t epoch;             /* of the slots' positions (site_slots.h) */
+    uint64_t forced_ms;         /* the last forced promotion in the data's history; 0: none */
+    uint64_t data_ms;           /* the time of that promotion's data, or of the fence; 0: unknown */
+    enum site_kind kind;        /* of the source */
+    char id[BUS_NAME_SIZE + 1]; /* of this cluster */
     char group[BUS_NAME_SIZE + 1]; /* common to all sites with this dataset */
     /* The source or the successor; of a Redis cluster, one of its nodes. Equal to group after
      * CLUSTER SITE DETACH, and otherwise to id. */

@@ -49,11 +49,13 @@ struct site_summary {
     uint64_t data_ms;   /* the least of those owners; 0: none has one */
     char awaited[BUS_NAME_SIZE + 1]; /* a server that prevents settled or fresh; may be empty */
     char unfit[BUS_NAME_SIZE + 1];   /* one with SITE_UNSAVED, or else with SITE_UNFIT */
+    char *breaks; /* this node's, as in nodes.conf (standby_history.h); NULL: none */
 };
 
 struct site_event {
     const struct site_report *report;   /* NULL: unchanged */
     const struct site_record *proposal; /* NULL: none. An empty id or group gets a new one. */
+    const char *breaks;                 /* copied, and saved in the background; NULL: unchanged */
     bool refresh;                       /* asks every node again */
     bool tests_disks;                   /* with refresh: each node also writes its nodes.conf */
 };

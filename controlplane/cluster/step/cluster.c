@@ -73,6 +73,7 @@ void cluster_free(struct cluster *c)
     free(c->migrating);
     free(c->importing);
     free(c->before);
+    free(c->site.summary.breaks);
     cluster_links_free(c);
     cluster_nodes_free(c);
     free(c);
