@@ -49,10 +49,30 @@ static bool index_build(struct declared_keys *d, struct call *c)
     return d->cells;
 }
 
+/* Scripts with many keys usually loop over them. Returns true if key continues such a loop, and
+ * then prefetches for the keys that follow. */
+static bool is_next(struct declared_keys *d, const struct call *c, const struct key *key)
+{
+    const struct key *next = &c->keys[d->next];
+    if (next->hash != key->hash || next->slot != key->slot)
+        return false;
+    if (d->next + 3 < c->key_count) {
+        ks_prefetch_slot(c->ks, next + 3, true);
+        ks_prefetch_bucket(c->ks, next + 2);
+        (void)ks_prefetch_entry(c->ks, next + 1);
+    }
+    d->next = d->next + 1 < c->key_count ? d->next + 1 : 0;
+    return true;
+}
+
 enum script_reach declared_keys_reach(struct declared_keys *d, struct call *c,
                                       const struct key *key)
 {
-    if (c->key_count <= SEARCHED_KEYS_MAX || (!d->cells && !index_build(d, c)))
+    if (c->key_count <= SEARCHED_KEYS_MAX)
+        return search(c, key);
+    if (is_next(d, c, key))
+        return REACH_KEYS;
+    if (!d->cells && !index_build(d, c))
         return search(c, key);
     if (*cell_of(d, c, key, false))
         return REACH_KEYS;

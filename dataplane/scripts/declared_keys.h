@@ -12,9 +12,10 @@ struct declared_keys {
      * into the call's keys, or 0. */
     uint32_t *cells;
     size_t mask;
+    uint32_t next; /* the key that a loop over KEYS would use next */
 };
 
-/* c is the EVAL or FCALL. The first lookup builds the index, and may yield if c is time-sliced. */
+/* c is the EVAL or FCALL. A lookup may build the index, which yields if c is time-sliced. */
 enum script_reach declared_keys_reach(struct declared_keys *d, struct call *c,
                                       const struct key *key);
 void declared_keys_free(struct declared_keys *d);

@@ -618,11 +618,11 @@ static void many_declared_keys_are_found(void **state)
     struct fixture *f = *state;
     for (unsigned i = 0; i < count_of(others); i++) {
         char text[1024];
-        size_t len =
-            (size_t)snprintf(text, sizeof(text),
-                             "EVAL \"redis.call('STRLEN', KEYS[1]) local n = 0 for i = 0, 199 do "
-                             "n = n + redis.call('INCR', KEYS[i %% 100 + 1]) end redis.call('GET', "
-                             "ARGV[1]) return n\" 100");
+        size_t len = (size_t)snprintf(
+            text, sizeof(text),
+            "EVAL \"redis.call('STRLEN', KEYS[1]) local n = 0 for i = 0, 199 do "
+            "n = n + redis.call('INCR', KEYS[i * 7 %% 100 + 1]) end redis.call('GET', "
+            "ARGV[1]) return n\" 100");
         for (unsigned k = 0; k < 100; k++)
             len += (size_t)snprintf(text + len, sizeof(text) - len, " k%u", k);
         snprintf(text + len, sizeof(text) - len, " %s\r\n", others[i]);
