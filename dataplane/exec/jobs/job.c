@@ -333,7 +333,7 @@ bool jobs_run(struct worker *w, uint32_t budget_us)
 uint64_t jobs_next_us(const struct worker *w)
 {
     uint64_t next_us = UINT64_MAX;
-    for (const struct job *j = w->exec->jobs->head; j; j = j->next)
+    for (const struct job *j = w->exec->jobs->head; j && next_us > 0; j = j->next)
         next_us = j->due_us < next_us ? j->due_us : next_us;
     return next_us;
 }

@@ -145,6 +145,7 @@ void ks_claim_begin(struct ks *ks, struct claim *claim)
     slot_lock(&ks->shared->claims.lock);
     CHECK(claim->state == CLAIM_GRANTED);
     claim->later = false;
+    claim_queue_update_active(&ks->shared->claims, claim);
     slot_unlock(&ks->shared->claims.lock);
 }
 
@@ -170,6 +171,7 @@ static bool parts_enter(struct keyspace *k, struct claim *claim)
     }
     bool at_once = claim->closed_parts == 0;
     claim->state = at_once ? CLAIM_GRANTED : CLAIM_QUEUED;
+    claim_queue_update_active(&k->claims, claim);
     return at_once;
 }
 
@@ -199,8 +201,10 @@ static struct claim *parts_remove(struct keyspace *k, struct claim *claim)
         claim_queue_remove(&k->claims, &claim->parts[i], &granted);
     }
     claim->state = CLAIM_IDLE;
-    for (struct claim *g = granted; g; g = g->granted_next)
+    for (struct claim *g = granted; g; g = g->granted_next) {
         g->state = CLAIM_GRANTED;
+        claim_queue_update_active(&k->claims, g);
+    }
     return granted;
 }
 

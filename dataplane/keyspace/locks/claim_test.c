@@ -546,6 +546,85 @@ static void test_whole_opens_few_slots_and_many(void **state)
     }
 }
 
+/* ---- long queues ---- */
+
+/* Writers only, or readers and then writers, with a claim of the whole keyspace after them. */
+static void test_waiters_are_not_visited(void **state)
+{
+    enum { WAITERS = 1000 };
+    static struct asker queue[WAITERS];
+    struct ks *ks = ks_of(state);
+    for (unsigned readers = 0; readers < WAITERS; readers += WAITERS / 2) {
+        ks->shared->claims.visits = 0;
+        for (unsigned i = 0; i < WAITERS; i++) {
+            queue[i] = claim_of(ks, i < readers ? "a" : "A");
+            claim_begin_later(queue[i].claim);
+            queue[i].granted = ks_claim(ks, queue[i].claim, on_granted, &queue[i]);
+        }
+        struct asker ahead = claim_of(ks, "A"), all = claim_scope(ks, -1, true);
+        claim_go_ahead(ahead.claim);
+        for (unsigned i = 0; readers == 0 && i < 100; i++) {
+            assert_false(ks_claim(ks, ahead.claim, on_granted, &ahead));
+            assert_true(ks_claim_cancel(ks, ahead.claim));
+        }
+        claim_free(ahead.claim);
+        ask(ks, &all);
+        for (unsigned i = 0; i < WAITERS; i++) {
+            GRANTED(queue[i]);
+            assert_true(may(ks, "a", true));
+            ks_claim_begin(ks, queue[i].claim);
+            assert_false(may(ks, "a", true));
+            ks_claim_release(ks, queue[i].claim);
+            claim_free(queue[i].claim);
+        }
+        release(ks, &all);
+        assert_in_range(ks->shared->claims.visits, 1, 4 * WAITERS);
+    }
+}
+
+/* The validation recomputes each queue's summary. The model decides who stops a write of "a". */
+static void test_random_queues(void **state)
+{
+    static const char *const names[] = {"a", "A", "aB", "Ab", "b", "B"};
+    struct ks *ks = ks_of(state);
+    struct {
+        struct asker asker;
+        bool has_a, ahead, later;
+    } all[12] = {0};
+    struct rng rng;
+    rng_seed(&rng, 80);
+    for (unsigned step = 0, live = 0; step < 30000 || live > 0; step++) {
+        size_t i = rng_below(&rng, count_of(all)), kind = rng_below(&rng, 9);
+        struct asker *a = &all[i].asker;
+        if (!a->claim && step < 30000) {
+            int slot = kind == 6 ? -1 : test_key("a").slot;
+            *a = kind < 6 ? claim_of(ks, names[kind]) : claim_scope(ks, slot, rng_below(&rng, 2));
+            all[i].has_a = kind != 4 && kind != 5;
+            if ((all[i].ahead = rng_below(&rng, 6) == 0))
+                claim_go_ahead(a->claim);
+            if ((all[i].later = rng_below(&rng, 4) > 0))
+                claim_begin_later(a->claim);
+            a->granted = ks_claim(ks, a->claim, on_granted, a);
+            live++;
+        } else if (a->claim && a->granted && all[i].later) {
+            ks_claim_begin(ks, a->claim);
+            all[i].later = false;
+        } else if (a->claim && (a->granted || kind < 2)) {
+            if (!ks_claim_cancel(ks, a->claim))
+                ks_claim_release(ks, a->claim);
+            claim_free(a->claim);
+            a->claim = NULL;
+            live--;
+        }
+        bool stopped = false;
+        for (i = 0; i < count_of(all); i++)
+            stopped |= all[i].asker.claim && all[i].has_a &&
+                       (all[i].ahead || (all[i].asker.granted && !all[i].later));
+        assert_int_equal(may(ks, "a", true), !stopped);
+        assert_in_range(claim_queues_validate(&ks->shared->claims), live, 5 * live);
+    }
+}
+
 /* ---- several lcores ---- */
 
 #define RACERS 3
@@ -698,6 +777,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_open_waits_for_who_was_there, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_noted_slots_of_the_whole, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_whole_opens_few_slots_and_many, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(test_waiters_are_not_visited, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(test_random_queues, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_claims_exclude_each_other, ks_setup, ks_teardown),
     };
     return cmocka_run_group_tests_name("claim", tests, NULL, NULL);

@@ -6,11 +6,16 @@
  * conflicts; a claim is granted when all its parts are. Since all parts of a claim enter their
  * queues at one instant, their order is the same everywhere and claims never wait in a circle. One
  * that goes ahead enters all of them behind those that are granted or go ahead, too, and before the
- * others: the order stays the same everywhere. */
+ * others: the order stays the same everywhere.
+ *
+ * A claim is active once it is granted and has begun, or from its request on if it goes ahead. Only
+ * active claims stop short commands. A second table has their parts, so that a short command does
+ * not visit the waiting ones, which can be as many as there are clients. */
 #pragma once
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 struct claim;
 struct slot_set;
@@ -18,6 +23,12 @@ struct slot_set;
 enum claim_scope { CLAIM_ALL, CLAIM_SLOT, CLAIM_KEY };
 /* Intention to read or change a part of it; read or change all of it. */
 enum claim_mode { CLAIM_READ_PART, CLAIM_CHANGE_PART, CLAIM_READ, CLAIM_CHANGE, CLAIM_MODES };
+
+/* The summary of a queue, which its first part stores. */
+struct claim_summary {
+    uint32_t counts[CLAIM_MODES], open_counts[CLAIM_MODES]; /* parts by mode */
+    struct claim_part *closed;                              /* the first closed part, or NULL */
+};
 
 struct claim_part {
     struct claim_part *chain; /* of first parts: the next queue in the bucket */
@@ -28,7 +39,9 @@ struct claim_part {
     uint16_t slot;
     uint8_t scope, mode; /* enum claim_scope, enum claim_mode */
     bool open;
-    uint32_t counts[CLAIM_MODES]; /* of first parts: parts in the queue by mode */
+    bool active;
+    LIST_ENTRY(claim_part) active_link;
+    struct claim_summary queue; /* of first parts */
 };
 
 enum claim_state { CLAIM_IDLE, CLAIM_QUEUED, CLAIM_GRANTED };
@@ -61,6 +74,9 @@ struct claim {
 struct claim_queues {
     _Atomic(uint32_t) lock; /* slot_lock.c; taken after slots' locks */
     struct claim_part *buckets[CLAIM_BUCKETS];
+    LIST_HEAD(claim_part_list, claim_part) active[CLAIM_BUCKETS]; /* by place and mode */
+    uint64_t
+        visits; /* parts that releases, insertions and short commands have visited; for tests */
 };
 
 /* All under the lock. */
@@ -68,6 +84,8 @@ struct claim_queues {
 void claim_queue_add(struct claim_queues *q, struct claim_part *part);
 /* The same for a claim that goes ahead: before all parts of claims that are queued and do not. */
 void claim_queue_add_ahead(struct claim_queues *q, struct claim_part *part);
+/* Call it after a claim has entered its queues, was granted or has begun. */
+void claim_queue_update_active(struct claim_queues *q, struct claim *claim);
 /* Takes it out; claims that have no closed part any more are put before *granted. */
 void claim_queue_remove(struct claim_queues *q, struct claim_part *part, struct claim **granted);
 /* A granted claim but `but`, which has begun, has a part in the queue that conflicts with like;
