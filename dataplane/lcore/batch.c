@@ -21,7 +21,7 @@ struct batch *batch_new(void)
 {
     struct batch *b = calloc(1, sizeof(*b));
     if (b != NULL)
-        b->ahead = BATCH_COMMANDS;
+        b->ahead = b->ahead_max = BATCH_COMMANDS;
     return b;
 }
 
@@ -91,7 +91,19 @@ static void batch_ahead_set(struct batch *b, uint64_t commands)
 {
     if (commands < BATCH_AHEAD_MIN)
         commands = BATCH_AHEAD_MIN;
-    b->ahead = commands < BATCH_COMMANDS ? (uint32_t)commands : BATCH_COMMANDS;
+    b->ahead = commands < b->ahead_max ? (uint32_t)commands : b->ahead_max;
+}
+
+/* The commands after one that parks its client are parsed again too. A pipeline of long or blocking
+ * commands would pay for a whole burst each time, so bursts shrink if half of one was wasted, and
+ * grow again with each command that runs. */
+static hot_noinline void batch_ahead_limit(struct batch *b, uint32_t executed)
+{
+    uint32_t wasted = b->late ? 0 : b->item_count - executed;
+    uint32_t most = wasted > 0 && wasted >= executed ? executed : b->ahead_max + executed;
+    most = most < BATCH_AHEAD_MIN ? BATCH_AHEAD_MIN : most;
+    b->ahead_max = most < BATCH_COMMANDS ? most : BATCH_COMMANDS;
+    batch_ahead_set(b, b->ahead);
 }
 
 /* Expects the rest of the iteration to run at the rate of the burst that ended at end_tsc, which is
@@ -173,6 +185,8 @@ static uint32_t batch_execute(struct lcore *l, struct batch *b)
     if (likely_false(l->worker.config->client_stats_enabled))
         batch_count_clients(b);
     b->late |= l->worker.tsc > b->until_tsc;
+    if (likely_false(executed < b->item_count || b->ahead_max < BATCH_COMMANDS))
+        batch_ahead_limit(b, executed);
     batch_ahead_follow(b, executed, l->worker.tsc);
     b->item_count = 0;
     b->slice_count = 0;

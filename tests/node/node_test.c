@@ -12,7 +12,7 @@
 #include <rte_mbuf.h>
 #include "addresses.h"
 #include "barrier.h"
-#include "batch.h"
+#include "batch_private.h"
 #include "claim.h"
 #include "clock.h"
 #include "config.h"
@@ -184,6 +184,27 @@ static void test_large_values(void **state)
     free(value);
     free(reply);
     peer_close(p);
+}
+
+static void test_bursts_shrink_while_a_pipeline_parks(void **state)
+{
+    static const char ping[] = "*1\r\n$4\r\nPING\r\n";
+    char request[1200] = "*3\r\n$5\r\nBLPOP\r\n$1\r\nq\r\n$1\r\n0\r\n";
+    char replies[600] = "*2\r\n$1\r\nq\r\n$1\r\nx\r\n";
+    const struct batch *b = container_from(node_worker(*state, 0), struct lcore, worker)->batch;
+    struct peer *waiter = peer_open(*state), *pusher = peer_open(*state);
+    for (int i = 0; i < BATCH_COMMANDS; i++) {
+        strcat(request, ping);
+        strcat(replies, "+PONG\r\n");
+    }
+    peer_send(waiter, request, strlen(request));
+    peer_rounds(waiter, 20);
+    assert_int_equal(b->ahead, BATCH_AHEAD_MIN);
+    PEER_SAYS(pusher, "LPUSH q x\r\n", ":1\r\n");
+    peer_expect(waiter, replies);
+    assert_int_equal(b->ahead_max, BATCH_COMMANDS);
+    peer_close(waiter);
+    peer_close(pusher);
 }
 
 /* CLIENT KILL of others while their commands are in the same burst. */
@@ -417,6 +438,8 @@ int main(void)
                                         node_teardown),
         cmocka_unit_test_setup_teardown(test_bytes_one_by_one, node_setup_one, node_teardown),
         cmocka_unit_test_setup_teardown(test_long_pipeline_is_fair, node_setup_one, node_teardown),
+        cmocka_unit_test_setup_teardown(test_bursts_shrink_while_a_pipeline_parks, node_setup_one,
+                                        node_teardown),
         cmocka_unit_test_setup_teardown(test_who_had_no_turn_is_told_of, node_setup_one,
                                         node_teardown),
         cmocka_unit_test_setup_teardown(test_large_values, node_setup_one, node_teardown),
