@@ -49,7 +49,8 @@ static inline void list_close_shrunk(struct call *c, struct aggregate *a, const 
     aggregate_close_event(c, a, true, NOTIFY_LIST, event);
 }
 
-/* Nodes to walk from the nearer end to an element: an estimate, for call_is_long(). */
+/* Estimates the cost of the walk from the nearer end to an element, for call_is_long(). Passing a
+ * node, which is one load, costs half an element. */
 static inline uint64_t list_distance(const struct quicklist *q, int64_t index)
 {
     uint64_t count = q->count;
@@ -57,7 +58,7 @@ static inline uint64_t list_distance(const struct quicklist *q, int64_t index)
     if (from_head >= count)
         return 0; /* it is not there */
     uint64_t elements = from_head < count / 2 ? from_head : count - from_head;
-    return (uint64_t)((unsigned __int128)elements * q->node_count / count);
+    return (uint64_t)((unsigned __int128)elements * q->node_count / count) / 2;
 }
 
 /* As quicklist_seek(), in pieces; the list does not change meanwhile. */
@@ -90,17 +91,5 @@ void list_mpop_key(struct call *c, struct aggregate *a, const struct list_mpop *
 
 /* count elements from position first on, backwards if not forward, as an array. They must be there.
  */
-static inline void list_reply_range(struct call *c, const struct quicklist *q, int64_t first,
-                                    uint64_t count, bool forward)
-{
-    char text[NUMBER_TEXT_SIZE];
-    struct quicklist_pos at = list_seek(c, q, first);
-    reply_array(c->reply, count);
-    for (; count > 0; count--) {
-        struct slice value = quicklist_get(at, text);
-        reply_bulk(c->reply, value);
-        if (!call_pace(c, work_cost(value.len)))
-            return;
-        at = forward ? quicklist_next(at) : quicklist_prev(at);
-    }
-}
+void list_reply_range(struct call *c, const struct quicklist *q, int64_t first, uint64_t count,
+                      bool forward);

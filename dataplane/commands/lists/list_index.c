@@ -5,6 +5,20 @@
 
 /* ---- by position ---- */
 
+/* Each step through a listpack depends on the previous one, so the walk to an element would take
+ * its cache misses one at a time. This assumes that the elements have similar sizes. */
+static void node_prefetch(const struct quicklist_node *n, size_t index)
+{
+    enum { LINE = 64, PREFETCHES_MAX = 40 };
+    size_t each = n->bytes / n->count, step = each > LINE ? each : LINE;
+    bool backwards = index > n->count / 2;
+    size_t bytes = (backwards ? n->count - index : index) * each;
+    for (size_t at = 0; at <= bytes && at < PREFETCHES_MAX * step; at += step)
+        __builtin_prefetch(n->data + (backwards ? n->bytes - at : at));
+}
+
+#define SEEK_RUN_NODES WORK_LIMIT(32, 1) /* between two yield points */
+
 struct quicklist_pos list_seek(struct call *c, const struct quicklist *q, int64_t index)
 {
     int64_t count = (int64_t)q->count;
@@ -12,20 +26,47 @@ struct quicklist_pos list_seek(struct call *c, const struct quicklist *q, int64_
         return (struct quicklist_pos){NULL, NULL};
     if (index < 0)
         index += count;
-    struct quicklist_node *n;
-    int64_t in_node; /* negative: from its end */
-    if (index < count / 2) {
-        for (n = q->head, in_node = index; in_node >= n->count; n = n->next) {
-            in_node -= n->count;
-            call_pace(c, 1);
-        }
-    } else {
-        for (n = q->tail, in_node = index - count; - in_node > n->count; n = n->prev) {
-            in_node += n->count;
-            call_pace(c, 1);
-        }
+    bool forward = index < count / 2;
+    struct quicklist_node *n = forward ? q->head : q->tail;
+    size_t skip = (size_t)(forward ? index : count - 1 - index);
+    while (skip >= n->count) {
+        uint32_t nodes = 0;
+        if (forward)
+            for (; nodes < SEEK_RUN_NODES && skip >= n->count; n = n->next, nodes++)
+                skip -= n->count;
+        else
+            for (; nodes < SEEK_RUN_NODES && skip >= n->count; n = n->prev, nodes++)
+                skip -= n->count;
+        call_pace(c, nodes);
     }
-    return (struct quicklist_pos){n, n->plain ? NULL : listpack_seek(n->data, in_node)};
+    if (n->plain)
+        return (struct quicklist_pos){n, NULL};
+    size_t in_node = forward ? skip : n->count - 1 - skip;
+    if (q->node_count > 1)
+        node_prefetch(n, in_node);
+    return (struct quicklist_pos){n, listpack_seek(n->data, (int64_t)in_node)};
+}
+
+void list_reply_range(struct call *c, const struct quicklist *q, int64_t first, uint64_t count,
+                      bool forward)
+{
+    char text[NUMBER_TEXT_SIZE];
+    struct quicklist_pos at = list_seek(c, q, first);
+    reply_array(c->reply, count);
+    while (count > 0) {
+        if (forward && !at.node->plain) {
+            if ((count -= reply_listpack(c, at.p, count)) == 0)
+                return;
+            at.p = listpack_last(at.node->data);
+        } else {
+            struct slice value = quicklist_get(at, text);
+            reply_bulk(c->reply, value);
+            count--;
+            if (!call_pace(c, work_cost(value.len)))
+                return;
+        }
+        at = forward ? quicklist_next(at) : quicklist_prev(at);
+    }
 }
 
 /* Elements per step: a few nodes, as a rule. */
@@ -168,6 +209,86 @@ void cmd_ltrim(struct call *c)
 
 /* ---- by value ---- */
 
+/* A search for a value. It costs what it visits, so the call becomes long only on the way. */
+struct search {
+    struct call *call;
+    struct listpack_needle needle;
+    struct quicklist_pos at;
+    bool forward;
+    uint32_t skipped_per_cost;
+    uint64_t skipped, matches;
+    uint64_t visits_max;
+};
+
+/* Skipping elements of up to this mean size takes less than one cache miss each. */
+#define SMALL_ELEMENT_BYTES 48
+
+static struct search search_begin(struct call *c, const struct quicklist *q, struct slice value,
+                                  bool forward)
+{
+    bool small = q->mem_bytes <= q->count * SMALL_ELEMENT_BYTES;
+    return (struct search){.call = c,
+                           .needle = listpack_needle(value),
+                           .at = quicklist_seek(q, forward ? 0 : -1),
+                           .forward = forward,
+                           .skipped_per_cost = small ? WORK_LIMIT(4, 1) : 1,
+                           .visits_max = q->count};
+}
+
+/* call_is_long() for a search that cannot end early. */
+static bool search_of_all_is_long(const struct search *s)
+{
+    return call_is_long(s->call, s->visits_max / s->skipped_per_cost);
+}
+
+/* Moves to the first match from s->at on. Returns false if there is none, if the call is deferred,
+ * or if it may stop (call_pace()). */
+static bool search_find(struct search *s)
+{
+    const uint32_t run = WORK_LIMIT(16, 1) * s->skipped_per_cost;
+    bool found = false;
+    while (!found && s->skipped + s->matches < s->visits_max) {
+        uint64_t left = s->visits_max - s->skipped - s->matches;
+        uint32_t most = left < run ? (uint32_t)left : run;
+        uint32_t skipped = quicklist_skip_unequal(&s->at, &s->needle, s->forward, most);
+        found = skipped < most;
+        s->skipped += skipped;
+        s->matches += found;
+        if (call_is_long(s->call, s->skipped / s->skipped_per_cost + s->matches) ||
+            !call_pace(s->call, skipped + found))
+            return false;
+    }
+    return found;
+}
+
+/* The same, after the match at s->at. */
+static bool search_find_next(struct search *s)
+{
+    s->at = s->forward ? quicklist_next(s->at) : quicklist_prev(s->at);
+    return search_find(s);
+}
+
+/* Removes up to `most` matches and returns their number, which is 0 if the call is deferred. */
+static uint64_t search_remove(struct search *s, struct quicklist *q, uint64_t most)
+{
+    if ((most >= q->count && search_of_all_is_long(s)) || !search_find(s))
+        return 0;
+    /* The call cannot be deferred after a removal, so a dry run takes the same steps first. */
+    if (!call_is_held_to_end(s->call)) {
+        struct search dry = *s;
+        while (dry.matches < most && search_find_next(&dry))
+            continue;
+        if (call_is_deferred(s->call))
+            return 0;
+        most = dry.matches;
+    }
+    do
+        s->at = quicklist_delete(q, s->at, s->forward);
+    while (s->matches < most && search_find(s));
+    CHECK(!call_is_deferred(s->call));
+    return s->matches;
+}
+
 void cmd_lrem(struct call *c)
 {
     struct aggregate a;
@@ -177,23 +298,13 @@ void cmd_lrem(struct call *c)
     if (!arg_range(c, c->argv[2], least, INT64_MAX, NULL, &count) || !list_find(c, &c->keys[0], &a))
         return;
     uint64_t removed = 0;
-    if (call_is_long(c, (uint64_t)length_of(&a)))
-        return;
     if (a.object) {
-        bool forward = count >= 0;
-        uint64_t wanted = forward ? (uint64_t)count : 0 - (uint64_t)count;
-        struct listpack_needle needle = listpack_needle(c->argv[3]);
+        uint64_t most = count == 0 ? UINT64_MAX : count > 0 ? (uint64_t)count : 0 - (uint64_t)count;
         struct quicklist *q = elements_of(&a);
-        struct quicklist_pos at = quicklist_seek(q, forward ? 0 : -1);
-        while (at.node && (wanted == 0 || removed < wanted)) {
-            if (quicklist_equal(at, &needle)) {
-                at = quicklist_delete(q, at, forward);
-                removed++;
-            } else {
-                at = forward ? quicklist_next(at) : quicklist_prev(at);
-            }
-            call_pace(c, 1);
-        }
+        struct search s = search_begin(c, q, c->argv[3], count >= 0);
+        removed = search_remove(&s, q, most);
+        if (call_is_deferred(c))
+            return;
         if (removed > 0)
             list_close_shrunk(c, &a, "lrem");
     }
@@ -214,24 +325,22 @@ void cmd_linsert(struct call *c)
         reply_i64(c->reply, 0);
         return;
     }
-    if (call_is_long(c, (uint64_t)length_of(&a)))
+    struct search s = search_begin(c, elements_of(&a), c->argv[3], true);
+    bool found = search_find(&s), embedded = is_embedded(a.object);
+    if (call_is_deferred(c))
         return;
     if (!list_grow(c, &a, &c->argv[4], 1, 0)) {
         reply_error(c->reply, REPLY_OOM);
         return;
     }
     aggregate_converted(c, &a);
-    struct listpack_needle needle = listpack_needle(c->argv[3]);
-    struct quicklist_pos at = quicklist_seek(elements_of(&a), 0);
-    while (at.node && !quicklist_equal(at, &needle)) {
-        at = quicklist_next(at);
-        call_pace(c, 1);
-    }
-    if (!at.node) {
+    if (!found) {
         reply_i64(c->reply, -1);
         return;
     }
-    bool inserted = quicklist_insert(elements_of(&a), at, c->argv[4], after, list_fill(c));
+    if (embedded)
+        s.at = quicklist_seek(elements_of(&a), (int64_t)s.skipped);
+    bool inserted = quicklist_insert(elements_of(&a), s.at, c->argv[4], after, list_fill(c));
     aggregate_close_event(c, &a, inserted, NOTIFY_LIST, "linsert");
     if (inserted)
         reply_i64(c->reply, length_of(&a));
@@ -277,28 +386,24 @@ static bool parse_pos(struct call *c, struct pos_args *p)
     return true;
 }
 
-/* Replies with the positions of matches; how many. */
+/* Replies with the positions of matches and returns their number. It may defer the call. */
 static uint64_t reply_positions(struct call *c, const struct quicklist *q, const struct pos_args *p)
 {
     bool forward = p->rank > 0;
     uint64_t skip = (uint64_t)(forward ? p->rank : -p->rank) - 1;
     uint64_t wanted = p->count < 0 ? 1 : p->count > 0 ? (uint64_t)p->count : UINT64_MAX;
-    uint64_t looked_max = p->length_max ? (uint64_t)p->length_max : UINT64_MAX;
     uint64_t replied = 0;
-    struct listpack_needle needle = listpack_needle(c->argv[2]);
-    struct quicklist_pos at = quicklist_seek(q, forward ? 0 : -1);
-    for (uint64_t i = 0; at.node && i < looked_max && replied < wanted; i++) {
-        if (quicklist_equal(at, &needle)) {
-            if (skip > 0) {
-                skip--;
-            } else {
-                reply_i64(c->reply, (int64_t)(forward ? i : q->count - 1 - i));
-                replied++;
-            }
-        }
-        at = forward ? quicklist_next(at) : quicklist_prev(at);
-        if (!call_pace(c, 1))
-            break;
+    struct search s = search_begin(c, q, c->argv[2], forward);
+    if (p->length_max > 0 && (uint64_t)p->length_max < s.visits_max)
+        s.visits_max = (uint64_t)p->length_max;
+    if (p->count == 0 && search_of_all_is_long(&s))
+        return 0;
+    for (bool found = search_find(&s); found; found = replied < wanted && search_find_next(&s)) {
+        uint64_t before = s.skipped + s.matches - 1;
+        if (s.matches <= skip)
+            continue;
+        reply_i64(c->reply, (int64_t)(forward ? before : q->count - 1 - before));
+        replied++;
     }
     return replied;
 }
@@ -309,18 +414,16 @@ void cmd_lpos(struct call *c)
     struct pos_args p;
     if (!parse_pos(c, &p) || !list_find(c, &c->keys[0], &a))
         return;
-    uint64_t looked = (uint64_t)length_of(&a);
-    if (p.length_max > 0 && (uint64_t)p.length_max < looked)
-        looked = (uint64_t)p.length_max;
-    if (call_is_long(c, looked))
-        return;
     if (p.count < 0) {
-        if (!a.object || reply_positions(c, elements_of(&a), &p) == 0)
+        if (!a.object || (reply_positions(c, elements_of(&a), &p) == 0 && !call_is_deferred(c)))
             reply_null(c->reply);
         return;
     }
     struct reply_deferred positions;
     reply_defer_begin(c->reply, &positions);
     uint64_t count = a.object ? reply_positions(c, elements_of(&a), &p) : 0;
-    reply_defer_end(c->reply, &positions, '*', count);
+    if (call_is_deferred(c))
+        reply_defer_cancel(c->reply, &positions);
+    else
+        reply_defer_end(c->reply, &positions, '*', count);
 }

@@ -183,45 +183,67 @@ void call_object_free(struct call *c, enum obj_type type, void *object)
         call_pace(c, WORK_SLICE);
 }
 
-/* Writes a bulk string of less than 10,000 bytes. Returns its end. */
+enum { BULK_SHORT_BYTES = 1000, BULK_FRAME_BYTES = sizeof("$999\r\n\r\n") - 1 };
+
+/* Writes a bulk string of less than BULK_SHORT_BYTES. Returns its end. */
 static inline uint8_t *bulk_write(uint8_t *to, struct slice text)
 {
-    size_t high = text.len / 100, low = text.len % 100;
+    size_t low = text.len;
     *to++ = '$';
-    if (high >= 10)
-        *to++ = (uint8_t)reply_two_digits[2 * high];
-    if (high > 0)
-        *to++ = (uint8_t)reply_two_digits[2 * high + 1];
-    if (text.len >= 10)
-        *to++ = (uint8_t)reply_two_digits[2 * low];
-    *to++ = (uint8_t)reply_two_digits[2 * low + 1];
+    if (likely_false(low >= 100)) {
+        *to++ = (uint8_t)('0' + low / 100);
+        low %= 100;
+    }
+    size_t one_digit = text.len < 10;
+    memcpy(to, reply_two_digits + 2 * low + one_digit, 2);
+    to += 2 - one_digit;
     memcpy(to, "\r\n", 2);
     bytes_copy(to + 2, text.data, text.len);
     memcpy(to + 2 + text.len, "\r\n", 2);
     return to + text.len + 4;
 }
 
+#define REPLY_RUN_ELEMENTS WORK_LIMIT(16, 1) /* between two yield points */
+
+uint64_t reply_listpack(struct call *c, const uint8_t *p, uint64_t most)
+{
+    char number[NUMBER_TEXT_SIZE];
+    uint64_t left = most;
+    while (left > 0 && !listpack_is_end(p)) {
+        uint32_t run = left < REPLY_RUN_ELEMENTS ? (uint32_t)left : REPLY_RUN_ELEMENTS;
+        uint32_t count = 0, extra_cost = 0;
+        struct reply_bulks bulks;
+        if (c->reply->muted)
+            return most;
+        reply_bulks_begin(&bulks, c->reply);
+        for (; count < run && !listpack_is_end(p); count++) {
+            struct slice text = listpack_take(&p, number);
+            if (likely_true(text.len < BULK_SHORT_BYTES &&
+                            text.len + BULK_FRAME_BYTES <= (size_t)(bulks.room_end - bulks.at))) {
+                bulks.at = bulk_write(bulks.at, text);
+                continue;
+            }
+            reply_bulks_end(&bulks);
+            reply_bulk(c->reply, text);
+            reply_bulks_begin(&bulks, c->reply);
+            if ((extra_cost = work_cost(text.len) - 1) > 0)
+                run = 0; /* a yield point follows each large element */
+        }
+        reply_bulks_end(&bulks);
+        left -= count;
+        if (!call_pace(c, count + extra_cost))
+            return most;
+    }
+    return most - left;
+}
+
 bool reply_listpack_object(struct call *c, const void *object)
 {
-    /* An element grows most if it is a 64-bit integer: from 10 bytes to 27. */
-    enum { GROWTH_MAX = 17, REPLY_BYTES_MAX = 2048 };
-    _Static_assert(REPLY_BYTES_MAX <= OUTBUF_EXACT_MAX, "the reply is contiguous");
     struct container o = container_get(object);
-    if (o.form == FORM_TABLE || o.form == FORM_INTSET || o.times_at != 0 || c->reply->muted)
+    if (o.form == FORM_TABLE || o.form == FORM_INTSET || o.times_at != 0)
         return false;
     listpack_prefetch(o.body);
-    unsigned count = listpack_count_up_to(o.body);
-    size_t most = listpack_bytes(o.body) + GROWTH_MAX * count;
-    uint8_t *start = most <= REPLY_BYTES_MAX ? outbuf_reserve_exact(c->reply->out, most) : NULL;
-    if (!start)
-        return false;
-    char text[NUMBER_TEXT_SIZE];
-    const uint8_t *p = listpack_first(o.body);
-    uint8_t *to = start;
-    for (unsigned i = 0; i < count; i++)
-        to = bulk_write(to, listpack_take(&p, text));
-    outbuf_commit(c->reply->out, (size_t)(to - start));
-    call_pace(c, count);
+    reply_listpack(c, (const uint8_t *)o.body + LISTPACK_HEADER_BYTES, UINT64_MAX);
     return true;
 }
 

@@ -59,7 +59,10 @@ void call_object_free(struct call *c, enum obj_type type, void *object);
 /* call_pace() for what types/ does at length. */
 struct pace call_pacer(struct call *c);
 
-/* Replies with all elements of a short hash or set that is one listpack, without an array header.
+/* Replies with up to `most` elements of a listpack from p on, without an array header; it may
+ * yield. Returns their number, or `most` if nobody will read the reply. */
+uint64_t reply_listpack(struct call *c, const uint8_t *p, uint64_t most);
+/* Replies with all elements of a hash or set that is one listpack, without an array header.
  * Returns false, with no reply, for any other object. */
 bool reply_listpack_object(struct call *c, const void *object);
 

@@ -343,10 +343,12 @@ const uint8_t *listpack_skip(const uint8_t *p)
     return p + entry_size(p);
 }
 
-static const uint8_t *before(const uint8_t *lp, const uint8_t *p)
+static inline const uint8_t *before(const uint8_t *lp, const uint8_t *p)
 {
     if (p == lp + LISTPACK_HEADER_BYTES)
         return NULL;
+    if (likely_true(p[-1] <= 127))
+        return p - 1 - p[-1];
     unsigned size;
     uint64_t body = backlen_read(p - 1, (size_t)(p - lp), &size);
     CHECK(size > 0);
@@ -423,8 +425,12 @@ bool listpack_equal(const uint8_t *p, const struct listpack_needle *needle)
 /* Returns false if the element cannot equal the needle. Names often differ only at their end. */
 static inline bool may_equal(const uint8_t *p, const struct listpack_needle *needle)
 {
-    if ((p[0] & STR6_MASK) != STR6)
-        return true;
+    if ((p[0] & STR6_MASK) != STR6) {
+        if ((p[0] & STR12_MASK) == STR12 || p[0] == STR32)
+            return true;
+        uint8_t low_byte = (p[0] & INT7_MASK) == INT7 ? p[0] : p[1];
+        return low_byte == (uint8_t)needle->number;
+    }
     size_t len = p[0] & 0x3F;
     return len == needle->text.len && (len == 0 || p[len] == needle->text.data[len - 1]);
 }
@@ -439,6 +445,25 @@ const uint8_t *listpack_find(const uint8_t *p, const struct listpack_needle *nee
             p += entry_size(p);
     }
     return NULL;
+}
+
+uint32_t listpack_skip_unequal(const uint8_t *lp, const uint8_t **p,
+                               const struct listpack_needle *needle, bool forward, uint32_t most)
+{
+    const uint8_t *at = *p;
+    uint32_t skipped = 0;
+    for (; at && skipped < most; skipped++) {
+        if (may_equal(at, needle) && listpack_equal(at, needle))
+            break;
+        if (forward) {
+            at += entry_size(at);
+            at = *at == END ? NULL : at;
+        } else {
+            at = before(lp, at);
+        }
+    }
+    *p = at;
+    return skipped;
 }
 
 /* Replaces old bytes at offset by new_len bytes that the caller writes; NULL: no memory. Only a

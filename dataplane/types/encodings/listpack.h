@@ -58,6 +58,10 @@ const uint8_t *listpack_last(const uint8_t *lp);
 const uint8_t *listpack_next(const uint8_t *p);
 /* Like listpack_next(), but returns the end marker after the last element. */
 const uint8_t *listpack_skip(const uint8_t *p);
+static inline bool listpack_is_end(const uint8_t *p)
+{
+    return *p == 0xFF;
+}
 const uint8_t *listpack_prev(const uint8_t *lp, const uint8_t *p);
 /* Element index, negative from the end; walks from the nearer side when the count is known. */
 const uint8_t *listpack_seek(const uint8_t *lp, int64_t index);
@@ -95,6 +99,10 @@ bool listpack_equal(const uint8_t *p, const struct listpack_needle *needle);
 /* The first element from p on that equals; skip elements are passed over after each comparison (1
  * for the fields of field-value pairs). p may be NULL. */
 const uint8_t *listpack_find(const uint8_t *p, const struct listpack_needle *needle, unsigned skip);
+/* Moves *p past at most `most` elements that differ from the needle, and returns their number. *p
+ * becomes NULL at the end of lp. */
+uint32_t listpack_skip_unequal(const uint8_t *lp, const uint8_t **p,
+                               const struct listpack_needle *needle, bool forward, uint32_t most);
 
 /* ---- changing: false: no memory, nothing was changed ---- */
 /* Before the element at `at` (NULL: at the end). */

@@ -240,11 +240,24 @@ struct slice quicklist_get(struct quicklist_pos at, char buf[NUMBER_TEXT_SIZE])
     return listpack_get(at.p, buf);
 }
 
-bool quicklist_equal(struct quicklist_pos at, const struct listpack_needle *needle)
+uint32_t quicklist_skip_unequal(struct quicklist_pos *at, const struct listpack_needle *needle,
+                                bool forward, uint32_t most)
 {
-    if (at.node->plain)
-        return slice_equal(slice_from(at.node->data, at.node->bytes), needle->text);
-    return listpack_equal(at.p, needle);
+    uint32_t skipped = 0;
+    while (at->node && skipped < most) {
+        const struct quicklist_node *n = at->node;
+        if (n->plain) {
+            if (slice_equal(slice_from(n->data, n->bytes), needle->text))
+                break;
+            skipped++;
+        } else {
+            skipped += listpack_skip_unequal(n->data, &at->p, needle, forward, most - skipped);
+            if (at->p)
+                break;
+        }
+        *at = forward ? node_first(n->next) : node_last(n->prev);
+    }
+    return skipped;
 }
 
 /* ---- what takes a change back ---- */

@@ -57,7 +57,10 @@ struct quicklist_pos quicklist_next(struct quicklist_pos at);
 struct quicklist_pos quicklist_prev(struct quicklist_pos at);
 /* The element's bytes: in the list, or in buf. */
 struct slice quicklist_get(struct quicklist_pos at, char buf[NUMBER_TEXT_SIZE]);
-bool quicklist_equal(struct quicklist_pos at, const struct listpack_needle *needle);
+/* Moves *at past at most `most` elements that differ from the needle, and returns their number. If
+ * they are fewer, *at is an equal element, or none. */
+uint32_t quicklist_skip_unequal(struct quicklist_pos *at, const struct listpack_needle *needle,
+                                bool forward, uint32_t most);
 
 /* The limits of one node for a list-max-listpack-size. */
 size_t quicklist_node_bytes_max(int fill);
