@@ -93,19 +93,26 @@ static void store_result(struct call *c, struct set *result, const char *event)
         reply_i64(c->reply, count);
 }
 
-/* False: no memory. */
-static bool add_members(struct call *c, struct set *to, const struct set *from)
+/* Fills an empty set with the members of count sets, which may be NULL. Returns false when out of
+ * memory. */
+static bool add_members(struct call *c, struct set *to, const struct set *const *from,
+                        uint32_t count)
 {
-    struct type_limits limits = call_type_limits(c);
-    struct set_iter it;
-    struct slice member;
-    set_iter_init(&it, from);
-    while (set_iter_next(&it, &member)) {
-        if (set_add(to, member, &limits) == SET_NO_MEMORY)
-            return false;
-        call_pace(c, work_cost(member.len));
+    struct set_builder b;
+    set_builder_init(&b, to, call_type_limits(c));
+    for (uint32_t i = 0; i < count; i++) {
+        struct set_iter it;
+        struct slice member;
+        if (!from[i])
+            continue;
+        set_iter_init(&it, from[i]);
+        while (set_iter_next(&it, &member)) {
+            if (!set_builder_add(&b, member))
+                return false;
+            call_pace(c, work_cost(member.len));
+        }
     }
-    return true;
+    return set_builder_flush(&b);
 }
 
 /* ---- intersection ---- */
@@ -137,6 +144,7 @@ struct intersection {
     struct call *call;
     const struct sources *sources;
     struct set_iter it;
+    uint64_t steps; /* so far */
 };
 
 static void intersection_init(struct intersection *x, struct call *c, struct sources *s)
@@ -145,12 +153,18 @@ static void intersection_init(struct intersection *x, struct call *c, struct sou
     sources_order_smallest(s);
     x->call = c;
     x->sources = s;
+    x->steps = 0;
     set_iter_init(&x->it, s->set[0]);
 }
 
+/* Returns false at the end, or if the call is deferred. That cannot happen if sources_steps() has
+ * passed call_is_long(). */
 static bool intersection_next(struct intersection *x, struct slice *member)
 {
     while (set_iter_next(&x->it, member)) {
+        x->steps += x->sources->count;
+        if (call_is_long(x->call, x->steps))
+            return false;
         call_pace(x->call, x->sources->count);
         if (in_all_others(x->sources, *member))
             return true;
@@ -213,7 +227,7 @@ static struct set *intset_if_possible(struct call *c, struct set *s)
     struct set *integers = set_new();
     if (!integers)
         return s;
-    bool done = add_members(c, integers, s);
+    bool done = add_members(c, integers, &(const struct set *){s}, 1);
     call_object_free(c, OBJ_SET, done ? s : integers);
     return done ? integers : s;
 }
@@ -222,7 +236,7 @@ static struct set *intset_if_possible(struct call *c, struct set *s)
 static struct set *intersection_of(struct call *c, struct sources *s)
 {
     struct set *result = set_new();
-    struct type_limits limits = call_type_limits(c);
+    struct set_builder b;
     struct intersection x;
     struct slice member;
     if (!result || s->absent)
@@ -232,11 +246,13 @@ static struct set *intersection_of(struct call *c, struct sources *s)
     bool ordered = compat(COMPAT_SET_LISTPACK) && set_encoding(s->set[0]) != ENC_INTSET;
     if (ordered)
         set_start_listpack(result);
-    while (intersection_next(&x, &member)) {
-        if (set_add(result, member, &limits) == SET_NO_MEMORY) {
-            call_object_free(c, OBJ_SET, result);
-            return NULL;
-        }
+    set_builder_init(&b, result, call_type_limits(c));
+    bool added = true;
+    while (added && intersection_next(&x, &member))
+        added = set_builder_add(&b, member);
+    if (!added || !set_builder_flush(&b)) {
+        call_object_free(c, OBJ_SET, result);
+        return NULL;
     }
     return ordered ? intset_if_possible(c, result) : result;
 }
@@ -279,11 +295,10 @@ void cmd_sintercard(struct call *c)
     uint64_t limit, count = 0;
     if (!parse_intercard(c, &limit) || !sources_find(c, 0, &s))
         return;
-    if (call_is_long(c, sources_steps(&s, true))) {
-        sources_free(&s);
-        return;
-    }
-    if (!s.absent) {
+    uint64_t steps_min = sources_steps(&s, true);
+    if (limit > 0 && limit < steps_min / s.count)
+        steps_min = limit * s.count;
+    if (!s.absent && !call_is_long(c, steps_min)) {
         struct intersection x;
         struct slice member;
         intersection_init(&x, c, &s);
@@ -291,7 +306,8 @@ void cmd_sintercard(struct call *c)
             count++;
     }
     sources_free(&s);
-    reply_i64(c->reply, (int64_t)count);
+    if (!call_is_deferred(c))
+        reply_i64(c->reply, (int64_t)count);
 }
 
 /* ---- union ---- */
@@ -300,11 +316,9 @@ void cmd_sintercard(struct call *c)
 static struct set *union_of(struct call *c, const struct sources *s)
 {
     struct set *result = set_new();
-    for (uint32_t i = 0; result && i < s->count; i++) {
-        if (s->set[i] && !add_members(c, result, s->set[i])) {
-            call_object_free(c, OBJ_SET, result);
-            return NULL;
-        }
+    if (result && !add_members(c, result, s->set, s->count)) {
+        call_object_free(c, OBJ_SET, result);
+        return NULL;
     }
     return result;
 }
@@ -343,22 +357,23 @@ static bool in_any_other(const struct sources *s, struct slice member)
 /* Adds the members of the first set that no other has. False: no memory. */
 static bool add_unmatched(struct call *c, struct set *result, const struct sources *s)
 {
-    struct type_limits limits = call_type_limits(c);
+    struct set_builder b;
     struct set_iter it;
     struct slice member;
+    set_builder_init(&b, result, call_type_limits(c));
     set_iter_init(&it, s->set[0]);
     while (set_iter_next(&it, &member)) {
-        if (!in_any_other(s, member) && set_add(result, member, &limits) == SET_NO_MEMORY)
+        if (!in_any_other(s, member) && !set_builder_add(&b, member))
             return false;
         call_pace(c, s->count);
     }
-    return true;
+    return set_builder_flush(&b);
 }
 
 /* Adds the first set, then removes the members of the others. False: no memory. */
 static bool add_then_remove(struct call *c, struct set *result, const struct sources *s)
 {
-    if (!add_members(c, result, s->set[0]))
+    if (!add_members(c, result, s->set, 1))
         return false;
     for (uint32_t i = 1; i < s->count && set_count(result) > 0; i++) {
         struct set_iter it;
@@ -411,12 +426,21 @@ static struct set *difference_of(struct call *c, const struct sources *s)
     return result;
 }
 
+/* A small first set is only looked up in the others, however large they are. */
+static uint64_t difference_steps(const struct sources *s)
+{
+    if (!s->set[0])
+        return 0;
+    uint64_t lookups = set_count(s->set[0]) * s->count, members = sources_steps(s, false);
+    return lookups < members ? lookups : members;
+}
+
 void cmd_sdiff(struct call *c)
 {
     struct sources s;
     if (!sources_find(c, 0, &s))
         return;
-    if (!call_is_long(c, sources_steps(&s, false)))
+    if (!call_is_long(c, difference_steps(&s)))
         reply_result(c, difference_of(c, &s));
     sources_free(&s);
 }
@@ -426,7 +450,7 @@ void cmd_sdiffstore(struct call *c)
     struct sources s;
     if (!sources_find(c, 1, &s))
         return;
-    if (!call_is_long(c, sources_steps(&s, false)))
+    if (!call_is_long(c, difference_steps(&s)))
         store_result(c, difference_of(c, &s), "sdiffstore");
     sources_free(&s);
 }

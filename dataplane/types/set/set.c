@@ -1,9 +1,11 @@
 #include "set.h"
 #include <stdlib.h>
+#include "bytes_copy.h"
 #include "check.h"
 #include "frozen_hooks.h"
 #include "intset.h"
 #include "listpack.h"
+#include "murmur.h"
 #include "reserve.h"
 #include "undo_log.h"
 
@@ -334,6 +336,64 @@ struct set *set_copy(const struct set *s, const struct pace *pace)
     return (struct set *)copy;
 }
 
+void set_builder_init(struct set_builder *b, struct set *s, struct type_limits limits)
+{
+    CHECK(set_count(s) == 0);
+    b->set = s;
+    b->limits = limits;
+    b->count = 0;
+    b->bytes = 0;
+    memset(b->filter, 0, sizeof(b->filter));
+}
+
+bool set_builder_flush(struct set_builder *b)
+{
+    if (b->count == 0)
+        return true;
+    uint8_t *lp = container_get(b->set).body;
+    if (!listpack_append_many(&lp, b->batch, b->count, 1))
+        return false;
+    container_body_set(b->set, lp);
+    b->count = 0;
+    b->bytes = 0;
+    return true;
+}
+
+/* Returns true if the member is certainly new. A collision only costs a search. */
+static bool builder_filter_add(struct set_builder *b, struct slice member)
+{
+    uint64_t bit = murmur64(member, 0, NULL) % SET_FILTER_BITS;
+    uint8_t mask = (uint8_t)(1u << bit % 8), old = b->filter[bit / 8];
+    b->filter[bit / 8] |= mask;
+    return !(old & mask);
+}
+
+/* Returns true if the set is a listpack that keeps its form with the batch and one more member. */
+static bool builder_keeps_form(const struct set_builder *b, struct container c, size_t len,
+                               size_t added_bytes)
+{
+    if (!is_listpack(c))
+        return false;
+    unsigned count = listpack_count_up_to(c.body) + b->count;
+    if (c.form == FORM_LISTPACK)
+        return listpack_takes(count, len, &b->limits) && listpack_fits(c.body, added_bytes);
+    return count < LISTPACK_TABLE_ITEMS_MAX &&
+           listpack_bytes(c.body) + added_bytes <= LISTPACK_TABLE_BYTES_MAX;
+}
+
+bool set_builder_add(struct set_builder *b, struct slice member)
+{
+    struct container c = container_get(b->set);
+    size_t bytes = b->bytes + listpack_entry_bytes(member);
+    if (c.form == FORM_TABLE || member.len > SET_BATCH_MEMBER_BYTES ||
+        !builder_filter_add(b, member) || !builder_keeps_form(b, c, member.len, bytes))
+        return set_builder_flush(b) && set_add(b->set, member, &b->limits) != SET_NO_MEMORY;
+    bytes_copy(b->copies[b->count], member.data, member.len);
+    b->batch[b->count] = slice_from(b->copies[b->count], member.len);
+    b->bytes = bytes;
+    return ++b->count < SET_BATCH_MEMBERS || set_builder_flush(b);
+}
+
 void set_iter_init(struct set_iter *it, const struct set *s)
 {
     it->set = container_get(s);
@@ -353,10 +413,9 @@ bool set_iter_next(struct set_iter *it, struct slice *member)
         return true;
     }
     if (is_listpack(it->set)) {
-        if (!it->p)
+        if (!it->p || listpack_is_end(it->p))
             return false;
-        *member = listpack_get(it->p, it->text);
-        it->p = listpack_next(it->p);
+        *member = listpack_take(&it->p, it->text);
         return true;
     }
     if (it->index == intset_count(it->set.body))

@@ -40,6 +40,24 @@ void set_expect(struct set *s, struct slice first, uint64_t count,
 /* A copy; NULL: no memory. */
 struct set *set_copy(const struct set *s, const struct pace *pace);
 
+/* Fills a new set, with the same result as set_add() for each member. While the set is a listpack,
+ * a Bloom filter saves most searches, and members are appended in batches. */
+enum { SET_BATCH_MEMBERS = 32, SET_BATCH_MEMBER_BYTES = 64, SET_FILTER_BITS = 4096 };
+struct set_builder {
+    struct set *set;
+    struct type_limits limits;
+    unsigned count; /* of the batch */
+    size_t bytes;   /* that the batch adds to the listpack, at most */
+    uint8_t filter[SET_FILTER_BITS / 8];
+    struct slice batch[SET_BATCH_MEMBERS];
+    uint8_t copies[SET_BATCH_MEMBERS][SET_BATCH_MEMBER_BYTES];
+};
+/* s is empty and in no keyspace. Nothing else may use it before the final flush. */
+void set_builder_init(struct set_builder *b, struct set *s, struct type_limits limits);
+/* Both return false when out of memory. The set can then only be freed. */
+bool set_builder_add(struct set_builder *b, struct slice member);
+bool set_builder_flush(struct set_builder *b);
+
 /* All members, ascending in an intset; the member lives until the next call or change. */
 struct set_iter {
     struct container set;

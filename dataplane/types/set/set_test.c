@@ -1,6 +1,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 #include <cmocka.h>
 #include "check.h"
 #include "intset.h"
@@ -160,6 +161,39 @@ static void test_takes_a_validated_intset_over(void **state)
     set_free(s);
 }
 
+static void test_builder_equals_single_additions(void **state)
+{
+    struct rng rng;
+    rng_seed(&rng, 80);
+    for (unsigned round = 0; round < 600; round++) {
+        const struct type_limits small = {.set_intset_entries = 16,
+                                          .set_listpack_entries = round % 3 * 70,
+                                          .set_listpack_value_bytes = round % 2 ? 64 : 30};
+        struct set *built = set_new(), *added = set_new();
+        struct set_builder b;
+        uint64_t width_max = 1 + rng_below(&rng, 80);
+        set_builder_init(&b, built, small);
+        for (uint64_t left = rng_below(&rng, 260); left > 0; left--) {
+            char text[96];
+            unsigned n = (unsigned)rng_below(&rng, 300);
+            snprintf(text, sizeof(text), "%0*u", (int)(n % width_max % 80), n);
+            assert_true(set_builder_add(&b, slice_str(text)));
+            assert_int_not_equal(set_add(added, slice_str(text), &small), SET_NO_MEMORY);
+        }
+        assert_true(set_builder_flush(&b));
+        assert_int_equal(container_get(built).form, container_get(added).form);
+        assert_int_equal(set_count(built), set_count(added));
+        struct set_iter x, y;
+        struct slice got, want;
+        set_iter_init(&x, built);
+        set_iter_init(&y, added);
+        while (set_iter_next(&y, &want))
+            assert_true(set_iter_next(&x, &got) && slice_equal(got, want));
+        set_free(built);
+        set_free(added);
+    }
+}
+
 int main(void)
 {
     key_hash_seed_set(44);
@@ -169,6 +203,7 @@ int main(void)
         cmocka_unit_test(test_a_large_listpack_keeps_its_order_and_then_becomes_a_dict),
         cmocka_unit_test(test_random_member_is_fair_in_an_intset),
         cmocka_unit_test(test_takes_a_validated_intset_over),
+        cmocka_unit_test(test_builder_equals_single_additions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
