@@ -201,10 +201,16 @@ static void limit_resolve(struct sorting *w)
         w->last = w->first + (size_t)s->count;
 }
 
-/* Of a list or sorted set that keeps its order only what is asked for. False: out of memory. */
+/* Of a list or sorted set that keeps its order, only the requested elements are loaded. */
+static bool loads_part(const struct sorting *w)
+{
+    return w->sort.keep_order && w->type != OBJ_SET;
+}
+
+/* Returns false when out of memory. */
 static bool items_load(struct sorting *w)
 {
-    bool part = w->sort.keep_order && w->type != OBJ_SET;
+    bool part = loads_part(w);
     size_t first = part ? w->first : 0, end = part ? w->last : w->source_count;
     w->items = malloc((end - first + 1) * sizeof(*w->items));
     w->order = malloc((end - first + 1) * sizeof(struct sort_item *));
@@ -424,7 +430,6 @@ static bool source_find(struct sorting *w, unsigned flags)
 static void sort_run(struct sorting *w)
 {
     struct call *c = w->call;
-    limit_resolve(w);
     if (!items_load(w)) {
         reply_error(c->reply, REPLY_OOM);
         return;
@@ -464,7 +469,6 @@ static bool name_found(struct sorting *w, const struct sort_pattern *p, struct s
 static bool names_find(struct sorting *w)
 {
     const struct sort *s = &w->sort;
-    limit_resolve(w);
     bool fits = w->last - w->first <= KS_LOCK_MANY_MAX && items_load(w);
     call_find_begin(w->call);
     for (size_t i = 0; i < w->count && fits; i++) {
@@ -501,7 +505,8 @@ static void sort_command(struct call *c, bool read_only)
             w.sort.keep_order = w.sort.by_pattern = false;
             w.sort.alpha = true;
         }
-        bool is_long = call_is_long(c, w.source_count * 2);
+        limit_resolve(&w);
+        bool is_long = call_is_long(c, 2 * (loads_part(&w) ? w.last : w.source_count));
         if (!is_long && !first)
             sort_run(&w);
         else if (!is_long && !names_find(&w))

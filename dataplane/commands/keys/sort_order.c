@@ -24,8 +24,7 @@ static int compare(const struct sort *s, const struct sort_item *a, const struct
 {
     int order;
     if (!s->alpha)
-        order = a->score != b->score ? (a->score > b->score) - (a->score < b->score)
-                                     : compare_bytes(a->value, b->value);
+        order = compare_bytes(a->value, b->value); /* their scores are equal */
     else if (!s->by_pattern)
         order = compare_texts(s, a->value, b->value);
     else if (!a->by.data || !b->by.data)
@@ -35,30 +34,80 @@ static int compare(const struct sort *s, const struct sort_item *a, const struct
     return s->descending ? -order : order;
 }
 
-/* One pair of runs: from[0 … middle) and from[middle … end). */
-static void merge(struct call *c, const struct sort *s, struct sort_item **from,
-                  struct sort_item **to, size_t middle, size_t end)
+static inline bool in_order(const struct sort *s, const struct sort_item *a,
+                            const struct sort_item *b)
+{
+    if (!s->alpha && a->score != b->score)
+        return (a->score < b->score) != s->descending;
+    return compare(s, a, b) <= 0;
+}
+
+/* A yield point costs more than a comparison of numbers, so costs add up to this before one. */
+#define PACE_COST WORK_LIMIT(32, 1)
+#define MOVES_PER_COST 8 /* of pointers, without a comparison */
+
+struct merging {
+    struct call *call;
+    const struct sort *sort;
+    uint32_t cost; /* since the last yield point */
+};
+
+static inline void merging_pace(struct merging *m, uint32_t cost)
+{
+    m->cost += cost;
+    if (m->cost >= PACE_COST) {
+        call_pace(m->call, m->cost);
+        m->cost = 0;
+    }
+}
+
+static inline bool merging_compare(struct merging *m, const struct sort_item *a,
+                                   const struct sort_item *b)
+{
+    bool ordered = in_order(m->sort, a, b);
+    const struct sort_item *first = ordered ? a : b;
+    merging_pace(m, m->sort->alpha ? work_cost(first->value.len + first->by.len) : 1);
+    return ordered;
+}
+
+static inline void merging_move(struct merging *m, struct sort_item **to,
+                                struct sort_item *const *from, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        to[i] = from[i];
+        if (i % MOVES_PER_COST == MOVES_PER_COST - 1)
+            merging_pace(m, 1);
+    }
+}
+
+/* One pair of runs: from[0 … middle) and from[middle … end). Lists of IDs or times are often sorted
+ * already, which one comparison detects. */
+static void merge(struct merging *m, struct sort_item **from, struct sort_item **to, size_t middle,
+                  size_t end)
 {
     size_t a = 0, b = middle;
-    for (size_t i = 0; i < end; i++) {
-        if (b == end || (a < middle && compare(s, from[a], from[b]) <= 0))
-            to[i] = from[a++];
-        else
-            to[i] = from[b++];
-        call_pace(c, s->alpha ? work_cost(to[i]->value.len + to[i]->by.len) : 1);
-    }
+    if (middle == 1 || middle == end || !merging_compare(m, from[middle - 1], from[middle]))
+        while (a < middle && b < end) {
+            bool ordered = merging_compare(m, from[a], from[b]);
+            *to++ = from[ordered ? a : b];
+            a += ordered;
+            b += !ordered;
+        }
+    merging_move(m, to, from + a, middle - a);
+    merging_move(m, to + (middle - a), from + b, end - b);
 }
 
 bool sort_order(struct call *c, const struct sort *s, struct sort_item **item, size_t count)
 {
     struct sort_item **other = malloc((count + 1) * sizeof(*other));
     struct sort_item **from = item, **to = other;
+    struct merging m = {.call = c, .sort = s};
     if (!other)
         return false;
     for (size_t run = 1; run < count; run *= 2) {
         for (size_t at = 0; at < count; at += 2 * run) {
             size_t end = count - at < 2 * run ? count - at : 2 * run;
-            merge(c, s, from + at, to + at, run < end ? run : end, end);
+            merge(&m, from + at, to + at, run < end ? run : end, end);
         }
         struct sort_item **swap = from;
         from = to;
