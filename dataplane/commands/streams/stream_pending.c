@@ -86,6 +86,7 @@ static void reply_pending(struct call *c, const struct ordered_map *pending,
 {
     struct reply_deferred rows;
     int64_t count = 0, now = c->ks->now_ms;
+    uint64_t cost = 0;
     reply_defer_begin(c->reply, &rows);
     for (struct ordered_pos at = ordered_map_seek(pending, xstream_key(p->start));
          at.leaf && count < p->count; at = ordered_next(at)) {
@@ -94,6 +95,10 @@ static void reply_pending(struct call *c, const struct ordered_map *pending,
         int64_t idle = (int64_t)((uint64_t)now - (uint64_t)nack->delivered_ms);
         if (xstream_id_compare(id, p->end) > 0)
             break;
+        if (call_is_long(c, cost += 4)) {
+            reply_defer_cancel(c->reply, &rows);
+            return;
+        }
         call_pace(c, 4);
         if (nack->consumer && p->idle_ms != 0 && idle < p->idle_ms)
             continue;
@@ -135,10 +140,11 @@ void cmd_xpending(struct call *c)
         }
         pending = &consumer->pending;
     }
-    uint64_t most = pending->count;
-    if (p.idle_ms == 0 && (uint64_t)p.count < most)
-        most = (uint64_t)p.count;
-    if (!call_is_long(c, 4 * most))
+    /* Any other range may end early, so reply_pending() finds out what it costs. */
+    bool unbounded = xstream_id_compare(p.start, XSTREAM_ID_ZERO) == 0 &&
+                     xstream_id_compare(p.end, XSTREAM_ID_MAX) == 0;
+    uint64_t rows = (uint64_t)p.count < pending->count ? (uint64_t)p.count : pending->count;
+    if (!unbounded || !call_is_long(c, 4 * rows))
         reply_pending(c, pending, &p);
 }
 
@@ -445,6 +451,22 @@ static void autoclaim(struct call *c, struct claimer *by, const struct autoclaim
     free(w.gone);
 }
 
+/* Returns how many pending entries autoclaim_walk() visits at most, up to what is long anyway. */
+static uint64_t autoclaim_visits(const struct call *c, const struct xstream_group *g,
+                                 const struct autoclaim_args *args)
+{
+    int64_t visits = 0, idle = 0;
+    for (struct ordered_pos at = ordered_map_seek(&g->pending, xstream_key(args->start));
+         at.leaf && idle < args->count && visits < args->count * ATTEMPTS_PER_ENTRY &&
+         visits * STREAM_LOOKUP_COST <= WORK_ELEMENTS_MAX;
+         at = ordered_next(at), visits++) {
+        const struct xstream_nack *nack = ordered_row(at)->value;
+        int64_t idle_ms = (int64_t)((uint64_t)c->ks->now_ms - (uint64_t)nack->delivered_ms);
+        idle += idle_ms >= args->claim.idle_ms;
+    }
+    return (uint64_t)visits;
+}
+
 void cmd_xautoclaim(struct call *c)
 {
     struct aggregate a;
@@ -454,10 +476,7 @@ void cmd_xautoclaim(struct call *c)
     struct xstream_group *g = group_find(c, &a);
     if (!g)
         return;
-    uint64_t most = g->pending.count;
-    if ((uint64_t)args.count < most / ATTEMPTS_PER_ENTRY)
-        most = (uint64_t)args.count * ATTEMPTS_PER_ENTRY;
-    if (call_is_long(c, stream_lookups_cost(a.object, most)))
+    if (call_is_long(c, stream_lookups_cost(a.object, autoclaim_visits(c, g, &args))))
         return;
     struct claimer by = {&a, g, NULL, &args.claim, false};
     autoclaim(c, &by, &args);

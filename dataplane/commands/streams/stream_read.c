@@ -340,7 +340,8 @@ static bool look_at_all(struct call *c, const struct read_args *r, uint64_t *cos
         const struct xstream_group *g = r->of_group ? xstream_group_find(s, r->group) : NULL;
         uint64_t more;
         if (g && !from.is_new) {
-            uint64_t most = g->pending.count;
+            const struct xstream_consumer *consumer = xstream_consumer_find(g, r->consumer);
+            uint64_t most = consumer ? consumer->pending.count : 0;
             more = stream_lookups_cost(s, range.count && range.count < most ? range.count : most);
         } else {
             if (g)

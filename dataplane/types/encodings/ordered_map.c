@@ -54,7 +54,8 @@ static int name_compare(struct slice a, struct slice b)
     return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
 }
 
-static int key_compare(const struct ordered_map *m, struct ordered_key a, struct ordered_key b)
+static inline int key_compare(const struct ordered_map *m, struct ordered_key a,
+                              struct ordered_key b)
 {
     if (m->by_name)
         return name_compare(ordered_name(a), ordered_name(b));
@@ -68,6 +69,13 @@ static unsigned rows_up_to(const struct ordered_map *m, const struct ordered_nod
                            struct ordered_key key)
 {
     unsigned low = 0, high = n->count;
+    /* Streams grow at one end and are acknowledged and trimmed at the other. */
+    if (!m->by_name && high > 2) {
+        if (key_compare(m, n->rows[high - 1].key, key) <= 0)
+            return high;
+        if (key_compare(m, n->rows[1].key, key) > 0)
+            high = 1;
+    }
     while (low < high) {
         unsigned middle = (low + high) / 2;
         if (key_compare(m, n->rows[middle].key, key) <= 0)
