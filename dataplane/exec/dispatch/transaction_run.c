@@ -6,16 +6,16 @@
 #include "check.h"
 #include "claim.h"
 #include "dispatch.h"
-#include "field_expiry.h"
 #include "gate.h"
-#include "in_place.h"
-#include "object.h"
 #include "permit.h"
 #include "propagate.h"
+#include "queued_cost.h"
 #include "session.h"
 #include "transaction.h"
 
 #define UNWATCH_PIECE 64
+#define EXEC_COMMANDS_MAX 256
+#define EXEC_KEYS_MAX 512
 
 void call_unwatch(struct call *c)
 {
@@ -48,19 +48,21 @@ static bool may_change(const struct transaction *t)
     return t->command_flags & (CMD_WRITE | CMD_LOCK_ALL | CMD_ADMIN);
 }
 
-/* The slots that EXEC must hold. False: too many, or unknown ones, or it takes long anyway. */
-struct slot_list {
+/* The keys of a transaction that runs without time slices, hashed once, and the slots to lock. */
+struct key_list {
+    unsigned key_count, slot_count;
     uint16_t slots[KS_LOCK_MANY_MAX];
-    unsigned count;
+    uint16_t key_counts[EXEC_COMMANDS_MAX]; /* by command */
+    struct key keys[EXEC_KEYS_MAX];         /* of all commands, in order */
 };
 
-static bool slot_list_add(struct slot_list *l, uint16_t slot)
+static bool key_list_add_slot(struct key_list *l, uint16_t slot)
 {
-    if (l->count > 0 && l->slots[l->count - 1] == slot)
+    if (l->slot_count > 0 && l->slots[l->slot_count - 1] == slot)
         return true;
-    if (l->count == KS_LOCK_MANY_MAX)
+    if (l->slot_count == KS_LOCK_MANY_MAX)
         return false;
-    l->slots[l->count++] = slot;
+    l->slots[l->slot_count++] = slot;
     return true;
 }
 
@@ -74,26 +76,38 @@ static bool may_take_long(const struct channels *channels, const struct queued_c
            (q->command->flags & CMD_ADMIN || !(q->command->acl & ACL_CONNECTION));
 }
 
-static bool slot_list_add_command(struct slot_list *l, const struct call *c,
-                                  const struct queued_command *q)
+static bool key_list_add_command(struct key_list *l, const struct call *c,
+                                 const struct queued_command *q)
 {
     uint32_t at[KS_LOCK_MANY_MAX];
-    int count = command_keys(q->command, q->argv, q->argc, at, KS_LOCK_MANY_MAX);
-    bool fits = count <= KS_LOCK_MANY_MAX && !keys_unknown(c->ks, q) &&
-                !may_take_long(c->worker->node->channels, q);
-    for (int i = 0; i < count && fits; i++)
-        fits = slot_list_add(l, key_in(c->ks->databases[q->database], q->argv[at[i]]).slot);
+    int count = 1;
+    if (q->command->flags & CMD_ONE_KEY)
+        at[0] = (uint32_t)q->command->keys[0].begin;
+    else
+        count = command_keys(q->command, q->argv, q->argc, at, KS_LOCK_MANY_MAX);
+    bool fits = count <= KS_LOCK_MANY_MAX && count <= (int)(EXEC_KEYS_MAX - l->key_count) &&
+                !keys_unknown(c->ks, q) && !may_take_long(c->worker->node->channels, q);
+    for (int i = 0; i < count && fits; i++) {
+        struct key *key = &l->keys[l->key_count++];
+        *key = key_in(c->ks->databases[q->database], q->argv[at[i]]);
+        fits = key_list_add_slot(l, key->slot);
+    }
     return fits;
 }
 
-static bool slot_list_fill(struct slot_list *l, const struct call *c, const struct transaction *t)
+/* Returns false if the keys are too many or unknown, or if the transaction is long anyway. */
+static bool key_list_fill(struct key_list *l, const struct call *c, const struct transaction *t)
 {
     bool fits = true;
-    l->count = 0;
-    for (const struct queued_command *q = t->first; q && fits; q = q->next)
-        fits = slot_list_add_command(l, c, q);
+    uint16_t *key_count = l->key_counts;
+    l->key_count = l->slot_count = 0;
+    for (const struct queued_command *q = t->first; q && fits; q = q->next) {
+        unsigned before = l->key_count;
+        fits = key_list_add_command(l, c, q);
+        *key_count++ = (uint16_t)(l->key_count - before);
+    }
     for (struct watched_key *k = t->watched; k && fits; k = k->next)
-        fits = slot_list_add(l, k->key.slot);
+        fits = key_list_add_slot(l, k->key.slot);
     return fits;
 }
 
@@ -148,16 +162,26 @@ static bool may_run(struct call *c)
     return false;
 }
 
-static void exec_queue(struct call *c, const struct transaction *t)
+/* l is NULL in a time-sliced EXEC, where SWAPDB may move the keys. */
+static void exec_queue(struct call *c, const struct transaction *t, struct key_list *l)
 {
+    unsigned index = 0, first_key = 0;
     struct worker *w = c->worker;
     uint64_t start_tsc = w->tsc;
     c->reply->failed_within = false;
     reply_array(c->reply, t->count);
     for (const struct queued_command *q = t->first; q; q = exec_next(c, q)) {
         struct call nested = call_within(c, q->command, q->argv, q->argc, q->database);
-        if (may_run(&nested))
+        unsigned key_count = l ? l->key_counts[index++] : 0;
+        bool permitted = may_run(&nested);
+        if (permitted && l && !q->command->other_database) {
+            nested.keys = l->keys + first_key;
+            nested.key_count = key_count;
+            command_call_keyed(&nested);
+        } else if (permitted) {
             command_call_nested(&nested);
+        }
+        first_key += key_count;
         c->tracks = nested.tracks; /* CLIENT TRACKING and CACHING hold for those behind them */
         c->reply->failed_within |= c->reply->failed && q->command->flags & CMD_WRITE;
         reply_follow_session(c);
@@ -167,11 +191,11 @@ static void exec_queue(struct call *c, const struct transaction *t)
     c->reply->failed = false;
 }
 
-static void exec_held(struct call *c, struct transaction *t)
+static void exec_held(struct call *c, struct transaction *t, struct key_list *l)
 {
     if (exec_is_clean(c, t)) {
         call_unwatch(c);
-        exec_queue(c, t);
+        exec_queue(c, t, l);
     } else {
         gate_reveals_keys(c->worker);
         reply_null_array(c->reply);
@@ -179,8 +203,6 @@ static void exec_held(struct call *c, struct transaction *t)
 }
 
 /* ---- EXEC in pieces ---- */
-
-#define EXEC_COMMANDS_MAX 256
 
 /* Calls each() for the keys of all queued commands and the watched ones until it returns false.
  * False: it did, or some keys are unknown, or a command has more than KS_LOCK_MANY_MAX. */
@@ -217,115 +239,38 @@ static bool key_allowed(void *arg, const struct queued_command *q, const struct 
              : ks_claim_allows(c->ks, key, false);
 }
 
-struct exec_size {
-    struct call *c;
-    uint64_t elements;
-};
-
-/* They delete its expired fields first. */
-static bool changes_hash(const struct queued_command *q)
+/* [locked] */
+static bool exec_is_long(struct call *c, const struct transaction *t, const struct key_list *l)
 {
-    return q->command->acl & ACL_HASH && q->command->flags & CMD_WRITE;
-}
-
-/* It compares them, or has their digest. */
-static bool looks_through(const struct queued_command *q)
-{
-    return q->command->looks_through != 0 && q->argc >= q->command->looks_through;
-}
-
-/* O(1) commands do not care how large a value is. Of those that Redis counts among them, popping
- * and removing takes as long as is asked for. */
-static bool size_matters(const struct queued_command *q)
-{
-    uint32_t flags = q->command->flags;
-    if (q->command->acl & (ACL_STRING | ACL_HYPERLOGLOG))
-        return q->command->acl & ACL_HYPERLOGLOG || looks_through(q);
-    return !(flags & CMD_FAST) || (flags & (CMD_WRITE | CMD_DENYOOM)) == CMD_WRITE ||
-           changes_hash(q);
-}
-
-/* As hyperloglog.c and bitmap.c count them; PFADD's elements as those of a sparse one. */
-#define PFADD_COST 16
-#define BLOOM_ADD_COST 32 /* the first items of a large filter allocate its pages */
-static uint64_t string_elements(const struct queued_command *q, const struct entry *e)
-{
-    if (q->command->acl & ACL_HYPERLOGLOG)
-        return q->command->flags & CMD_FAST ? (uint64_t)q->argc * PFADD_COST : WORK_HLL_COST;
-    if (q->command->acl & ACL_BLOOM)
-        return (uint64_t)q->argc * BLOOM_ADD_COST;
-    return e && (q->command->acl & ACL_BITMAP || looks_through(q))
-               ? entry_string_len(e) / WORK_BYTES_PER_ELEMENT
-               : 0;
-}
-
-/* Returns true if a JSON command may have many matches or a formatted reply. Its work can then far
- * exceed the size of the document. */
-static bool json_may_be_long(const struct queued_command *q)
-{
-    /* The commands that take values have a path only directly after a key. */
-    for (uint32_t i = 2; i < q->argc; i += q->command->flags & CMD_DENYOOM ? 3 : 1) {
-        struct slice word = q->argv[i];
-        bool after_bracket = false;
-        if (word.len > 256 || i > 32 || slice_equal_word(word, "indent"))
+    const struct key *key = l->keys;
+    const uint16_t *key_count = l->key_counts;
+    uint64_t elements = 0;
+    for (const struct queued_command *q = t->first; q; q = q->next, key_count++) {
+        for (unsigned i = 0; i < *key_count; i++)
+            elements += queued_cost(c, q, key++);
+        if (elements > WORK_ELEMENTS_MAX || queued_may_be_long(q))
             return true;
-        for (size_t at = 0; at < word.len; at++) {
-            uint8_t byte = word.data[at];
-            after_bracket |= byte == '[';
-            if (byte == '*' || (byte == '.' && at > 0 && word.data[at - 1] == '.') ||
-                (after_bracket && (byte == '?' || byte == ',' || byte == ':')))
-                return true;
-        }
     }
     return false;
-}
-
-static bool key_measure(void *arg, const struct queued_command *q, const struct key *key,
-                        bool written)
-{
-    struct exec_size *size = arg;
-    if (!q || !size_matters(q))
-        return true;
-    const struct entry *e = ks_find_open(size->c->ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
-    if (!e || entry_type(e) == OBJ_STRING)
-        size->elements += string_elements(q, e);
-    else if (entry_type(e) == OBJ_HASH && changes_hash(q))
-        size->elements += hash_passed(entry_object(e), hash_now(size->c));
-    else
-        size->elements += object_count(entry_type(e), entry_object(e));
-    return size->elements <= WORK_ELEMENTS_MAX;
-}
-
-/* [locked] */
-static bool exec_is_long(struct call *c, const struct transaction *t)
-{
-    struct exec_size size = {.c = c};
-    bool may = false;
-    for (const struct queued_command *q = t->first; q; q = q->next) {
-        if (q->command->acl & ACL_JSON && json_may_be_long(q))
-            return true;
-        may = may || size_matters(q);
-    }
-    return may && !exec_each_key(c->ks, t, key_measure, &size);
 }
 
 /* In one go, under the locks of its slots, or not at all: then verdict says why. */
 static void exec_at_once(struct call *c, struct transaction *t)
 {
-    struct slot_list l;
+    struct key_list l;
     if (t->count > EXEC_COMMANDS_MAX || t->arg_count > WORK_ARGS_MAX ||
         t->command_flags & CMD_PARKS || t->queue_bytes > WORK_BYTES_MAX ||
-        !slot_list_fill(&l, c, t)) {
+        !key_list_fill(&l, c, t)) {
         c->verdict = CALL_NEEDS_CLAIM;
         return;
     }
-    bool claimed = ks_lock_many(c->ks, l.slots, l.count, false);
+    bool claimed = ks_lock_many(c->ks, l.slots, l.slot_count, false);
     if (claimed && !exec_each_key(c->ks, t, key_allowed, c))
         c->verdict = CALL_NEEDS_CLAIM;
-    else if (exec_is_long(c, t))
+    else if (exec_is_long(c, t, &l))
         c->verdict = CALL_NEEDS_CLAIM;
     else
-        exec_held(c, t);
+        exec_held(c, t, &l);
     call_log_end(c);
     blocking_serve(c->worker);
     ks_unlock_many(c->ks);
@@ -390,7 +335,7 @@ void transaction_run(struct call *c)
         exec_at_once(c, t);
     else if (!(t->command_flags & CMD_WRITE) || ks_claim_covers_all(c->ks) ||
              exec_each_key(c->ks, t, key_allowed, c))
-        exec_held(c, t);
+        exec_held(c, t, NULL);
     else
         call_restart(c); /* a write must delete an expired key that has another reader */
 }

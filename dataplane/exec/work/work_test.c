@@ -758,12 +758,126 @@ static void test_a_queue_at_one_key_ends(void **state)
     test_node_run(n);
 }
 
+/* ---- short commands on large values ---- */
+
+static void make_large_values(void)
+{
+    make_list("l");
+    fill("SADD s", "m%d", 0, MANY);
+    fill("SADD t", "m%d", 0, 3);
+    fill("ZADD z", "%d m%d", 0, 1000);
+    for (int i = 1; i <= 600; i++)
+        fill("XADD x", "%d-0 f %d", i, i + 1);
+    fill("XGROUP CREATE x g", "%d", 0, 1);
+    fill("XREADGROUP GROUP g c", "COUNT %d STREAMS x >", 600, 601);
+}
+
+/* Runs a command, which must succeed, and checks whether it was time-sliced. */
+static void expect_sliced(const char *command, bool in_exec, bool sliced)
+{
+    struct text t = {0};
+    uint64_t before = metric_sum(METRIC_long_commands);
+    text_add(&t, in_exec ? "MULTI\r\n%s\r\nEXEC\r\n" : "%s\r\n", command);
+    send_text(a, &t);
+    const char *got = test_replies(a, NULL);
+    if (got[0] == '-' || strstr(got, "\n-") || metric_sum(METRIC_long_commands) - before != sliced)
+        fail_msg("%s should %sbe sliced; its reply: %.100s", command, sliced ? "" : "not ", got);
+}
+
+static void test_short_work_needs_no_claim(void **state)
+{
+    static const char *const commands[] = {"LREM l 1 e3",
+                                           "LREM l -1 e4990",
+                                           "LPOS l e1500",
+                                           "LPOS l e4900 RANK -1 COUNT 1",
+                                           "LINSERT l AFTER e9 x",
+                                           "SINTERCARD 2 s s LIMIT 10",
+                                           "SDIFF t s",
+                                           "SDIFFSTORE d t s",
+                                           "SORT l BY nosort LIMIT 0 10 GET k*",
+                                           "XPENDING x g 5 7 1000",
+                                           "XAUTOCLAIM x g d 0 0 COUNT 5",
+                                           "XREADGROUP GROUP g d STREAMS x 0"};
+    make_large_values();
+    for (size_t i = 0; i < count_of(commands); i++)
+        expect_sliced(commands[i], false, false);
+}
+
+/* Each command finds something before it becomes long, which must not count twice. */
+static void test_becoming_long_leaves_no_trace(void **state)
+{
+    make_large_values();
+    TEST_SAYS(a, "LSET l 1 x\r\nLSET l 4000 x\r\nLSET l 4500 x\r\n", "+OK\r\n+OK\r\n+OK\r\n");
+    LONG_SAYS("LPOS l x COUNT 2", 4000, "*2\r\n:1\r\n:4000\r\n");
+    TEST_SAYS(a, "EVAL \"return redis.call('LPOS', KEYS[1], 'x', 'COUNT', 2)\" 1 l\r\n",
+              "*2\r\n:1\r\n:4000\r\n");
+    LONG_SAYS("LREM l 2 x", 4000, ":2\r\n");
+    LONG_SAYS("LPOS l x", 4000, ":4498\r\n");
+    fill("SADD u", "m%d", MANY - 5, 2 * MANY);
+    LONG_SAYS("SINTERCARD 2 s u LIMIT 6", MANY, ":5\r\n");
+    const char *got = run_long(state, "XPENDING x g 101 + 1000", 500);
+    assert_memory_equal(got, "*500\r\n", 6);
+    assert_int_equal(occurrences(got, "*4\r\n"), 500);
+    expect_sliced("XAUTOCLAIM x g d 99999999 0 COUNT 5", false, true);
+    expect_sliced("XREADGROUP GROUP g c STREAMS x 0", false, true);
+}
+
+static void test_exec_costs_what_it_touches(void **state)
+{
+    static const char *const long_ones[] = {
+        "LRANGE l 0 -1",        "LRANGE l 0 999",     "LRANGE l -999 -1",
+        "LPOP l 600",           "LTRIM l 600 9999",   "LTRIM l 0 2999",
+        "ZRANGE z 0 9 BYSCORE", "SRANDMEMBER s -600", "RENAME l l"};
+    static const char *const short_ones[] = {"LTRIM l 0 2990",
+                                             "LTRIM l -2980 -1",
+                                             "LPOP l",
+                                             "RPOP l 5",
+                                             "BLPOP l 0",
+                                             "BRPOP l 0",
+                                             "LMOVE l l LEFT LEFT",
+                                             "BLMOVE l l LEFT LEFT 0",
+                                             "RPOPLPUSH l l",
+                                             "BRPOPLPUSH l l 0",
+                                             "LINDEX l -3",
+                                             "LSET l 3 x",
+                                             "LRANGE l -9 -1",
+                                             "SPOP s",
+                                             "SRANDMEMBER s -5",
+                                             "SREM s m9",
+                                             "SMOVE s t m8",
+                                             "ZREM z m7",
+                                             "ZPOPMIN z",
+                                             "ZPOPMAX z 2",
+                                             "BZPOPMIN z 0",
+                                             "BZPOPMAX z 0",
+                                             "ZRANDMEMBER z",
+                                             "ZRANGE z 0 9",
+                                             "ZREVRANGE z 0 9 WITHSCORES",
+                                             "ZREMRANGEBYRANK z 0 3",
+                                             "XACK x g 1-0",
+                                             "EXPIRE l 999",
+                                             "PEXPIRE l 999999",
+                                             "EXPIREAT l 9999999999",
+                                             "PEXPIREAT l 9999999999999",
+                                             "PERSIST l",
+                                             "DEL l",
+                                             "UNLINK s"};
+    make_large_values();
+    for (size_t i = 0; i < count_of(long_ones); i++)
+        expect_sliced(long_ones[i], true, true);
+    for (size_t i = 0; i < count_of(short_ones); i++)
+        expect_sliced(short_ones[i], true, false);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_lrange),
         TEST(test_short_copy_in_exec),
         TEST(test_lists_by_value),
+        TEST(test_short_work_needs_no_claim),
+        TEST(test_becoming_long_leaves_no_trace),
+        TEST(test_exec_costs_what_it_touches),
         TEST(test_lists_are_cut),
         TEST(test_far_away_in_a_list),
         TEST(test_whole_hashes),
