@@ -24,7 +24,7 @@ RULES = [
     ("System calls", r":syscall return$"),
     ("libc", r"/libc\.so"),
     ("Allocation", r"libjemalloc|keyspace/\w+/(ks_memory|retire|reclaim|recycle|stock|crowded)\.|qsbr|liburcu"),
-    ("Eviction", r"keyspace/\w+/(evict|s3fifo|sample|slot_pick|ghost|expire|record_queue|reservation|due)"),
+    ("Eviction", r"keyspace/\w+/(evict|s3fifo|sample|slot_pick|ghost|expir|deadlines|slot_due|record_queue|reservation|due)"),
     ("Log", r"dataplane/(replication|persistence)/.*\.c:|byte_chain|effects/propagate\.c"),
     ("Lookup", r"keyspace/(key|access/prefetch|access/read)\.c|keyhash|xxhash|command_prefetch\.c"),
     ("Parsing", r"resp/(parse|short_command)|batch_parse"),

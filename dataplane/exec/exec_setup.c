@@ -6,7 +6,6 @@
 #include "command.h"
 #include "command_prefetch.h"
 #include "exec_worker.h"
-#include "field_expiry.h"
 #include "gate.h"
 #include "hotkeys.h"
 #include "job.h"
@@ -60,7 +59,6 @@ bool exec_worker_new(struct worker *w)
         return false;
     e->blocking = blocking_new(work_start_handed);
     e->jobs = jobs_new();
-    e->field_expiry = field_expiry_new();
     e->gate = gate_new();
     e->slots_found = malloc(sizeof(*e->slots_found));
     e->lookups = malloc(COMMAND_PREFETCH_KEYS * sizeof(*e->lookups));
@@ -73,8 +71,7 @@ bool exec_worker_new(struct worker *w)
     notify_init(w);
     w->ks->on_ready = blocking_note_ready;
     w->databases_moved = databases_moved;
-    return e->blocking && e->jobs && e->field_expiry && e->gate && e->slots_found && e->lookups &&
-           e->applier;
+    return e->blocking && e->jobs && e->gate && e->slots_found && e->lookups && e->applier;
 }
 
 void exec_worker_free(struct worker *w)
@@ -85,7 +82,6 @@ void exec_worker_free(struct worker *w)
     apply_lcore_free(e->applier);
     jobs_free(e->jobs);
     gate_free(w);
-    field_expiry_free(e->field_expiry);
     local_expiry_free(w);
     kept_replies_free(w);
     blocking_free(e->blocking);

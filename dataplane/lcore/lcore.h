@@ -72,6 +72,7 @@ struct lcore {
     uint64_t wall_read_us;
     uint64_t keepalive_s;   /* as last told to TCP */
     uint64_t expire_due_us; /* the next piece of expiry; UINT64_MAX: the next background round */
+    uint64_t expire_paid_us; /* when its share of the time will have covered the slices so far */
     uint32_t expire_pieces; /* of this background round that are still to come */
     uint64_t stage_tsc;     /* end of the last stage of this round */
     bool link_up;           /* as last seen */

@@ -5,6 +5,7 @@
 #include "blocking.h"
 #include "bus_auth.h"
 #include "clock.h"
+#include "due.h"
 #include "export.h"
 #include "field_expiry.h"
 #include "feed.h"
@@ -53,7 +54,9 @@
 #define TIMER_BURST 256
 #define WALL_READ_US 500     /* the wall clock is read when this much has passed */
 #define EXPIRE_BUDGET 192    /* per piece of expiry: some 25 us */
-#define EXPIRE_PRODUCTIVE 16 /* a piece that deletes so many keys is followed by another */
+#define EXPIRE_PRODUCTIVE 16 /* a slice that drops so many local notes is followed by another */
+#define EXPIRE_WINDOW_US 400000
+#define EXPIRE_PAUSE_MAX_US 10000 /* a slice seems long if the thread was descheduled */
 #define SESSION_CRON_BUDGET 64
 #define JOB_BUDGET_MIN_US 20
 #define SNAPSHOT_BUDGET_US 50
@@ -193,14 +196,14 @@ static void lcore_tell_left(struct lcore *l)
         tcp_orphan_reset(l->tcp, &l->config.left[l->left_told++ % l->config.left_count]);
 }
 
-/* Of the lcore's time while there is much to expire, as Redis. */
+/* Of the lcore's time while there is much to expire. */
 static uint64_t expire_percent(const struct config *config)
 {
-    return 25 + 2 * ((uint64_t)config->active_expire_effort - 1);
+    return 33 + 4 * ((uint64_t)config->active_expire_effort - 1);
 }
 
-/* A piece of active expiry. While pieces find much they follow each other, at their share of the
- * lcore's time; else there are as many of them in a background round as the effort says. */
+/* Runs a slice of active expiry. Slices are paced to their share of the lcore's time, but may use
+ * what is left of that share from the last EXPIRE_WINDOW_US without a pause. */
 static bool lcore_expire(struct lcore *l)
 {
     uint64_t now_us = l->worker.now_us;
@@ -211,17 +214,18 @@ static bool lcore_expire(struct lcore *l)
         return false;
     }
     uint64_t start = clock_tsc();
-    uint32_t deleted = ks_expire_cycle(l->worker.ks, EXPIRE_BUDGET);
-    deleted += field_expiry_cycle(&l->worker, EXPIRE_BUDGET);
-    deleted += local_expiry_cycle(&l->worker, EXPIRE_BUDGET);
+    (void)field_expiry_cycle(&l->worker, EXPIRE_BUDGET);
+    uint32_t dropped = local_expiry_cycle(&l->worker, EXPIRE_BUDGET);
     uint64_t took_us = (clock_tsc() - start) * 1000000 / clock_tsc_hz() + 1;
-    bool productive = deleted >= EXPIRE_PRODUCTIVE;
+    bool productive = ks_due_is_behind(l->worker.ks) || dropped >= EXPIRE_PRODUCTIVE;
     if (!productive && l->expire_pieces > 0)
         l->expire_pieces--;
-    uint64_t percent = expire_percent(l->worker.config);
-    l->expire_due_us = productive || l->expire_pieces > 0
-                           ? now_us + took_us * (100 - percent) / percent
-                           : UINT64_MAX;
+    if (l->expire_paid_us + EXPIRE_WINDOW_US < now_us)
+        l->expire_paid_us = now_us - EXPIRE_WINDOW_US;
+    l->expire_paid_us += took_us * 100 / expire_percent(l->worker.config);
+    if (l->expire_paid_us > now_us + EXPIRE_PAUSE_MAX_US)
+        l->expire_paid_us = now_us + EXPIRE_PAUSE_MAX_US;
+    l->expire_due_us = productive || l->expire_pieces > 0 ? l->expire_paid_us : UINT64_MAX;
     return productive;
 }
 

@@ -2,6 +2,7 @@
  * 1700000000000 ms. */
 #include "one_client.h"
 #include "exec_worker.h"
+#include "due.h"
 #include "field_expiry.h"
 #include "repl_feed.h"
 #include "test_log.h"
@@ -262,7 +263,6 @@ static void ttl_flag_clears_on_a_replica(void **state)
 static void a_replica_gets_past_a_crowded_bucket(void **state)
 {
     struct worker *w = test_worker(node, 0);
-    struct ks_due_walk walk = {0};
     char name[32], text[64];
     for (unsigned i = 0, found = 0; found < 40; i++) {
         snprintf(name, sizeof(name), "{h}%u", i);
@@ -277,8 +277,25 @@ static void a_replica_gets_past_a_crowded_bucket(void **state)
     test_node_advance(node, 2);
     assert_int_equal(field_expiry_cycle(w, 1000), 0);
     test_node_advance(node, 200);
-    assert_true(ks_due_next(w->ks, &walk)); /* the cycle has rescheduled the slot */
+    assert_int_equal(field_expiry_cycle(w, 1000), 0);
+    assert_false(ks_due_is_behind(w->ks));
     ks_follow(w->ks->shared, false);
+    assert_int_equal(field_expiry_cycle(w, 1000), 40);
+}
+
+static void active_expiry_skips_later_fields(void **state)
+{
+    char text[64];
+    for (unsigned i = 0; i < 5000; i++) {
+        test_send(client, text,
+                  (size_t)snprintf(text, sizeof(text), "hsetex {h}%u px %u fields 1 a 1\r\n", i,
+                                   i % 1000 ? 100000000 : 1));
+        assert_string_equal(test_replies(client, NULL), ":1\r\n");
+    }
+    test_node_advance(node, 700000);
+    struct worker *w = test_worker(node, 0);
+    assert_int_equal(field_expiry_cycle(w, 192), 5);
+    assert_false(ks_due_is_behind(w->ks));
 }
 
 static void propagation_suits_redis_74(void **state)
@@ -398,6 +415,7 @@ int main(void)
         TEST(a_field_is_gone_when_its_time_has_passed),
         TEST(a_hash_is_gone_with_its_last_field),
         TEST(active_expiry_is_incremental),
+        TEST(active_expiry_skips_later_fields),
         TEST(active_expiry_drains_a_large_hash),
         TEST(ttl_flag_clears_after_the_last_ttl),
         TEST(ttl_flag_clears_on_a_replica),

@@ -1,10 +1,9 @@
 /* Deletion of expired hash fields.
  *
  * Reads skip expired fields (hash.h). A write to a hash deletes them first. Each lcore also runs
- * active expiry (ks_due_next() in keyspace.h), which deletes a hash when its last field expires.
+ * active expiry (due.h), which deletes a hash when its last field expires.
  * Deletions reach replicas and the AOF as HDEL, and subscribers as "hexpired". A replica deletes
- * fields only on its primary's command, but still scans the slots so that ks_may_have_times() can
- * return to false.
+ * fields only on its primary's command.
  *
  * Owner: the lcore of the worker. */
 #pragma once
@@ -14,18 +13,12 @@
 #include "hash.h"
 #include "worker.h"
 
-struct field_expiry;
-
 /* Returns the time to pass to the hash functions that end in _seen. Commands from the primary see
  * every field until the primary deletes it. */
 static inline int64_t hash_now(const struct call *c)
 {
     return call_is_applied(c) ? HASH_SEE_ALL : c->ks->now_ms;
 }
-
-/* Returns NULL when out of memory. */
-struct field_expiry *field_expiry_new(void);
-void field_expiry_free(struct field_expiry *e);
 
 /* [locked] Deletes up to 32 expired fields, and the key if the hash becomes empty. Returns the
  * number of fields deleted. */
@@ -39,5 +32,5 @@ enum expired_step {
 /* Deletes the key if it has expired, or else some of its expired fields. No lock may be held. */
 enum expired_step expired_delete_step(struct worker *w, const struct key *key);
 
-/* Runs active expiry for about budget steps. Returns the number of fields deleted. */
+/* Runs ks_due_cycle() for fields, keys and streams. Returns the number of deletions. */
 uint32_t field_expiry_cycle(struct worker *w, uint32_t budget);

@@ -1,3 +1,4 @@
+#include "deadlines.h"
 #include "hot.h"
 #include "ks_access.h"
 #include "module_keys.h"
@@ -28,6 +29,7 @@ static void index_detach(struct ks *ks, uint16_t slot, uint64_t root, bool stale
     k->stale_parts++;
     slot_unlock(&k->flush_lock);
     slot_root_set(k, slot, 0);
+    deadlines_reset(k, slot, NULL);
     uint32_t epoch = atomic_load_explicit(&k->reads[slot].epoch, memory_order_relaxed);
     if (!cut_lives(k) || !cut_flush(ks, slot, root))
         retire_index(ks, root, epoch);

@@ -12,8 +12,21 @@ enum drop_reason { DROP_COMMAND, DROP_DETACH, DROP_EXPIRED, DROP_EVICTED, DROP_E
  * expired or is to be evicted, but is claimed or shielded. That never stops a write (ks->writes).
  */
 bool entry_drop(struct ks *ks, const struct key *key, struct place *place, enum drop_reason reason);
-/* What an entry that is stored in slot adds to the used bytes; and to what is due there. */
-void entry_account(struct ks *ks, uint16_t slot, struct entry *e);
+/* Adds an entry that is being stored to the used bytes. */
+void entry_account(struct ks *ks, struct entry *e);
+
+/* [locked] Updates the slot's counts and deadlines after e has entered the index, in the place of
+ * old unless that is NULL. */
+static inline void entry_stored(struct ks *ks, const struct key *key, const struct entry *old,
+                                const struct entry *e)
+{
+    uint32_t was = old ? entry_head(old) : 0, is = entry_head(e);
+    if (likely_true(!((was | is) & HEAD_COUNTED)))
+        return;
+    slot_counted(ks, key->slot, was, is);
+    if ((was | is) & (HEAD_EXPIRY | ENC_TIMES << HEAD_ENC_SHIFT))
+        due_note_entry(ks, key, old, e);
+}
 
 /* ---- entry_make.c ---- */
 /* A copy of e with another expiry, that takes over its value; NULL: no memory. */

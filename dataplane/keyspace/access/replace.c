@@ -1,5 +1,6 @@
 #include "replace.h"
 #include "config.h"
+#include "deadlines.h"
 #include "hot.h"
 #include "observers.h"
 #include "plain.h"
@@ -151,7 +152,7 @@ static struct entry *entry_make_with_expiry(const struct ks_replaces *r, struct 
 }
 
 static bool replace_any_locked(struct ks *ks, const struct ks_replaces *r, const struct key *key,
-                               struct entry *e)
+                               struct entry *e, int64_t expiry_ms)
 {
     const struct keyspace *k = ks->shared;
     struct slot_write *slot = &k->writes[key->slot];
@@ -161,7 +162,10 @@ static bool replace_any_locked(struct ks *ks, const struct ks_replaces *r, const
         return false;
     const struct entry *old = index_find(root, key->hash, key->name, &place);
     size_t from = old && head_is_inline(entry_head(old)) ? entry_alloc_bytes(old) : SIZE_MAX;
-    if (from > KS_MEM_SMALL_MAX || entry_expired(old, ks_now(ks)))
+    if (from > KS_MEM_SMALL_MAX)
+        return false;
+    int64_t old_ms = entry_expiry_ms(old);
+    if (old_ms != EXPIRY_NONE && old_ms < ks_now(ks))
         return false;
     /* The rest is the same as without a TTL, except that the bucket word records whether its entry
      * has one. */
@@ -173,6 +177,7 @@ static bool replace_any_locked(struct ks *ks, const struct ks_replaces *r, const
     if (!replace_at(ks, r, slot, at, word | (entry_has_expiry(e) ? WORD_VOLATILE : 0), swap))
         return false;
     slot_counted(ks, key->slot, was, is);
+    deadlines_key_stored(ks->shared, key, old_ms, expiry_ms);
     return true;
 }
 
@@ -188,7 +193,7 @@ hot_flatten hot_noinline bool ks_replace_with_expiry(struct ks *ks, const struct
     struct entry *e = entry_make_with_expiry(r, key->name, value, expiry_ms);
     bool replaced = false;
     if (likely_true(e && section_lock_try(ks->p, lock))) {
-        replaced = replace_any_locked(ks, r, key, e);
+        replaced = replace_any_locked(ks, r, key, e, expiry_ms);
         slot_unlock(lock);
     }
     if (likely_false(!replaced))

@@ -168,22 +168,19 @@ bool ks_write_may_read(struct ks *ks, const struct key *key)
 }
 
 /* Of an aggregate. */
-static void object_account(struct ks *ks, uint16_t slot, struct entry *e)
+static void object_account(struct ks *ks, struct entry *e)
 {
     enum obj_type type = entry_type(e);
-    enum obj_encoding enc = entry_encoding(e);
     if (entry_object_bytes(e) == 0)
         entry_object_bytes_set(e, (int64_t)ks->shared->ops[type]->mem_bytes(entry_object(e)));
-    if (likely_false(encoding_has_times(enc)))
-        due_note_object(ks, slot, type, entry_object(e));
 }
 
-void entry_account(struct ks *ks, uint16_t slot, struct entry *e)
+void entry_account(struct ks *ks, struct entry *e)
 {
     int64_t value_bytes = 0;
     if (!head_is_inline(entry_head(e))) {
         if (entry_type(e) != OBJ_STRING)
-            object_account(ks, slot, e);
+            object_account(ks, e);
         value_bytes = entry_value_bytes(e);
     }
     ks_used_add(ks, (int64_t)entry_mem_bytes(e) + value_bytes);
@@ -261,17 +258,17 @@ static hot_noinline hot_flatten void put(struct ks *ks, const struct key *key, s
     } else if (!old) {
         index_make_room(ks, key->slot, key->hash);
         stock_release(&p->stock);
-        entry_account(ks, key->slot, e);
+        entry_account(ks, e);
         slot_count_key(ks, key, 1);
         index_insert(ks, key->slot, key->hash, e);
     } else {
         stock_release(&p->stock);
         if (same_value && entry_type(e) != OBJ_STRING && entry_type(old) == entry_type(e))
             entry_object_bytes_set(e, entry_object_bytes(old));
-        entry_account(ks, key->slot, e);
+        entry_account(ks, e);
         index_replace(&place, key->hash, e);
     }
-    slot_counted(ks, key->slot, old ? entry_head(old) : 0, entry_head(e));
+    entry_stored(ks, key, old, e);
     if (!old && ks->on_add)
         ks->on_add(ks->hook_arg, key);
     if (likely_false(wait_any(ks->shared, key->slot)))
@@ -412,7 +409,7 @@ void ks_changed(struct ks *ks, const struct key *key, enum obj_encoding enc, int
     section_change(ks, key->slot);
     encoding_change(ks, key->slot, e, enc);
     if (likely_false(encoding_has_times(enc)))
-        due_note_object(ks, key->slot, entry_type(e), entry_object(e));
+        due_note_parts(ks, key, e);
     entry_object_bytes_set(e, entry_object_bytes(e) + mem_delta);
     ks_used_add(ks, mem_delta);
     if (likely_false(s3fifo_is_on(ks->shared)))
@@ -429,6 +426,8 @@ void ks_resized(struct ks *ks, const struct key *key, int64_t mem_delta)
     CHECK(e);
     CHECK_DEBUG(!cut_lives(ks->shared) || cut_settled(ks, key));
     section_change(ks, key->slot);
+    if (likely_false(encoding_has_times(entry_encoding(e))))
+        due_note_parts(ks, key, e);
     entry_object_bytes_set(e, entry_object_bytes(e) + mem_delta);
     ks_used_add(ks, mem_delta);
     section_end(ks, key->slot, begun);

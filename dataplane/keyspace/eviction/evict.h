@@ -28,9 +28,3 @@ static inline void entry_header_prefetch(const struct entry *e)
     __builtin_prefetch(e);
     __builtin_prefetch((const char *)e + 31);
 }
-
-/* Returns the first hash prefix after the bucket at this depth, or 0 after the slot's last one. */
-static inline uint64_t prefix_after(uint64_t prefix, unsigned depth)
-{
-    return (prefix | UINT64_MAX >> depth) + 1;
-}

@@ -5,10 +5,10 @@
  * keeps its entry's address only for comparison, because the key may be gone and the address reused
  * by the time it is evicted.
  *
- * Volatile policies sample only slots and bucket words that are marked as having a TTL, so they
+ * Volatile policies sample only slots, chains and words that are marked as having a TTL, so they
  * find eligible keys even if nearly all others are not. */
 #include <stdlib.h>
-#include "directory.h"
+#include "deadlines.h"
 #include "evict.h"
 #include "section.h"
 
@@ -17,9 +17,12 @@
 #define BATCH_SAMPLES 160
 #define BATCHES_PER_EVICTION 4
 #define STEPS_PER_CHAIN 2
-/* With so few keys, most slots are empty and slot_pick() has to count its bitmap. */
+/* With so few keys, most slots are empty and slots_pick() has to count its bitmap. */
 #define SPARSE_KEYS (SLOTS / 2)
-#define STEPS_PER_SPARSE_PICK 14
+#define STEPS_PER_SPARSE_PICK 4
+#define STEPS_PER_EMPTY_SAMPLE 16
+/* If at most one in so many keys of a slot has a TTL, most random chains have none. */
+#define RARE_TTL 8
 /* Counting the keys reads a cache line of every lcore. The result is therefore used for one batch
  * per KEYS_PER_REUSE keys, within the following limits. */
 #define KEYS_PER_REUSE 64
@@ -40,9 +43,6 @@ struct evict_pool {
     unsigned best_count;
     struct sample batch[BATCH_SAMPLES];
     unsigned batch_next, batch_count;
-    bool searching; /* slot_search() has not finished its slot */
-    uint16_t search_slot;
-    uint64_t search_prefix;
     uint64_t sums[KS_DATABASES_MAX]; /* running totals of eligible keys, by slot range */
     uint64_t sums_reuses;            /* batches that may still use them */
     int64_t sums_ms;
@@ -120,20 +120,50 @@ static uint64_t sums_update(struct ks *ks, struct evict_pool *pool)
     return sum;
 }
 
-/* Chooses a database by its number of keys, not of slots, and returns its slots. */
-static struct slot_span span_pick(struct ks *ks, const struct evict_pool *pool, uint64_t keys)
+/* Chooses a database by its number of keys, not of slots. */
+static unsigned range_pick(struct ks *ks, const struct evict_pool *pool, uint64_t keys)
 {
-    const struct keyspace *k = ks->shared;
     if (likely_true(pool->sums[0] == keys))
-        return (struct slot_span){0, SLOTS};
+        return 0;
     uint64_t nth = rng_below(&ks->p->rng, keys);
     unsigned range = 0;
     while (pool->sums[range] <= nth)
         range++;
-    if (range == 0)
-        return (struct slot_span){0, SLOTS};
-    uint32_t first = SLOTS + ((range - 1) << k->range_bits);
-    return (struct slot_span){first, first + (1u << k->range_bits)};
+    return range;
+}
+
+/* Picks up to BATCH_CHAINS slots with eligible keys, and returns their number. */
+static unsigned batch_slots(struct ks *ks, const struct evict_pool *pool, uint64_t keys,
+                            uint16_t *slots)
+{
+    _Atomic(uint64_t) *map = eligible_slots(ks->shared, pool->policy);
+    unsigned ranges[BATCH_CHAINS], n = 0;
+    for (unsigned i = 0; i < BATCH_CHAINS; i++)
+        ranges[i] = range_pick(ks, pool, keys);
+    for (unsigned i = 0, run; i < BATCH_CHAINS; i += run) {
+        for (run = 1; i + run < BATCH_CHAINS && ranges[i + run] == ranges[i];)
+            run++;
+        n += slots_pick(ks, map, range_span(ks->shared, ranges[i]), slots + n, run);
+    }
+    return n;
+}
+
+/* Where TTLs are rare, replaces a random chain with one that has a key with a TTL. */
+static void pick_aim(struct ks *ks, struct sample *pick)
+{
+    const struct slot_write *w = &ks->shared->writes[pick->slot];
+    uint64_t hash;
+    if (atomic_load_explicit(&w->expiring, memory_order_relaxed) >
+        atomic_load_explicit(&w->count, memory_order_relaxed) / RARE_TTL)
+        return;
+    ks_lock(ks, pick->slot);
+    if (deadlines_pick(ks, pick->slot, &hash)) {
+        unsigned depth;
+        pick->prefix = (uint32_t)(hash >> 32);
+        __builtin_prefetch(index_locate(slot_root(ks->shared, pick->slot), hash, &depth));
+    }
+    ks_unlock(ks, pick->slot);
+    ks->p->evict_steps -= STEPS_PER_CHAIN;
 }
 
 /* Replaces the batch with the keys of random chains. Each loop prefetches for the next one. */
@@ -143,17 +173,21 @@ static void batch_fill(struct ks *ks, struct evict_pool *pool)
     struct sample picks[BATCH_CHAINS];
     const struct bucket *chains[BATCH_CHAINS];
     uint64_t keys = sums_update(ks, pool);
-    unsigned n = 0;
-    for (uint16_t slot; n < BATCH_CHAINS; n++) {
-        if (!slot_pick(ks, eligible_slots(k, pool->policy), span_pick(ks, pool, keys), &slot))
-            break;
-        picks[n] = (struct sample){.slot = slot, .prefix = (uint32_t)rng_next(&ks->p->rng)};
-    }
+    uint16_t slots[BATCH_CHAINS];
+    unsigned n = batch_slots(ks, pool, keys, slots);
+    for (unsigned i = 0; i < n; i++)
+        picks[i] = (struct sample){.slot = slots[i], .prefix = (uint32_t)rng_next(&ks->p->rng)};
     if (n < BATCH_CHAINS) /* a database has lost its last eligible key */
         pool->sums_reuses = 0;
     for (unsigned i = 0; i < n; i++) {
         __builtin_prefetch(&k->reads[picks[i].slot]);
         __builtin_prefetch(&k->writes[picks[i].slot]); /* most chains yield a victim */
+    }
+    if (eviction_is_volatile(pool->policy)) {
+        for (unsigned i = 0; i < n; i++)
+            __builtin_prefetch(&k->cold[picks[i].slot]);
+        for (unsigned i = 0; i < n; i++)
+            pick_aim(ks, &picks[i]);
     }
     for (unsigned i = 0; i < n; i++) {
         uint64_t root = slot_root_at(k, picks[i].slot, ks_epoch(k));
@@ -162,9 +196,10 @@ static void batch_fill(struct ks *ks, struct evict_pool *pool)
     }
     for (unsigned i = 0; i < n; i++)
         __builtin_prefetch(chains[i]);
+    uint64_t needed = eviction_is_volatile(pool->policy) ? WORD_CHAIN | WORD_VOLATILE : UINT64_MAX;
     for (unsigned i = 0; i < n; i++) { /* the last word is an entry, or the chain's next bucket */
-        const void *last = chains[i] ? word_entry(bucket_word(chains[i], BUCKET_LAST)) : NULL;
-        __builtin_prefetch(last ? last : pool);
+        uint64_t last = chains[i] ? bucket_word(chains[i], BUCKET_LAST) : 0;
+        __builtin_prefetch(last & needed ? (void *)word_entry(last) : pool);
     }
     pool->batch_next = pool->batch_count = 0;
     for (unsigned i = 0; i < n; i++)
@@ -247,33 +282,6 @@ static bool candidate_evict(struct ks *ks, const struct sample *candidate, int p
     return evicted;
 }
 
-/* Where eligible keys are too rare for sampling, searches a slot that has some bucket by bucket,
- * and leaves them in the batch. A long search continues in the next call. */
-static enum evict_result slot_search(struct ks *ks, struct evict_pool *pool)
-{
-    struct keyspace *k = ks->shared;
-    _Atomic(uint64_t) *map = eligible_slots(k, pool->policy);
-    if (!pool->searching || !bitmap_has(map, pool->search_slot)) {
-        if (!slot_pick(ks, map, (struct slot_span){0, k->slots}, &pool->search_slot))
-            return EVICT_NONE;
-        pool->search_prefix = 0;
-    }
-    pool->batch_next = pool->batch_count = 0;
-    do {
-        ks->p->evict_steps -= STEPS_PER_CHAIN;
-        uint64_t root = slot_root_at(k, pool->search_slot, ks_epoch(k));
-        struct sample where = {.slot = pool->search_slot,
-                               .prefix = (uint32_t)(pool->search_prefix >> 32)};
-        unsigned depth = 0;
-        if (root)
-            chain_sample(pool, index_locate(root, pool->search_prefix, &depth), where);
-        pool->search_prefix = prefix_after(pool->search_prefix, depth);
-        pool->searching = pool->search_prefix != 0;
-    } while (pool->searching && pool->batch_count == 0 && ks->p->evict_steps > 0);
-    batch_score(ks, pool);
-    return EVICT_AGAIN;
-}
-
 /* The next victim is the best remaining candidate or one of the next samples. */
 static void victim_prefetch(const struct keyspace *k, const struct evict_pool *pool)
 {
@@ -294,11 +302,13 @@ enum evict_result evict_pool_step(struct ks *ks, int policy)
         pool->sums_reuses = 0;
         pool->policy = policy;
     }
-    /* Sampling again could use up every slice before an unfinished search has advanced. */
-    if (!pool->searching || pool->batch_count > 0 || pool->best_count > 0)
-        pool_fill(ks, pool);
-    if (pool->best_count == 0)
-        return slot_search(ks, pool);
+    pool_fill(ks, pool);
+    if (pool->best_count == 0) {
+        struct slot_span all = {0, ks->shared->slots};
+        if (map_count(eligible_slots(ks->shared, policy), all) == 0)
+            return EVICT_NONE;
+        ks->p->evict_steps -= STEPS_PER_EMPTY_SAMPLE;
+    }
     while (pool->best_count > 0 && !candidate_evict(ks, &pool->best[--pool->best_count], policy)) {
     }
     victim_prefetch(ks->shared, pool);

@@ -1,4 +1,5 @@
 /* Eviction by every policy, and active expiry. */
+#include "due.h"
 #include "ks_test.h"
 
 #define KEYS 4000
@@ -392,45 +393,36 @@ static void test_cycle_deletes_in_pieces(void **state)
     assert_int_equal(ks_count(ks->shared), 0);
 }
 
-/* With nothing to do it costs little: a bounded number of buckets per tick. */
+/* With nothing to do a whole pass fits in the smallest budget. */
 static void test_cycle_is_bounded(void **state)
 {
     struct ks *ks = ks_of(state);
     for (unsigned i = 0; i < KEYS; i++)
         test_set(ks, test_key_in(3, "key:%u", i), "v", ks->now_ms + 1000000);
-    assert_int_equal(ks_expire_cycle(ks, UINT32_MAX), 0);
-    assert_int_equal(ks->p->expire_credit, 0);
-    ks->now_ms += 50;
-    assert_int_equal(ks_expire_cycle(ks, UINT32_MAX), 0);
-    assert_int_equal(ks->p->expire_credit, 0);
-    ks->now_ms += 60; /* the next tick */
-    assert_int_equal(ks_expire_cycle(ks, 5), 0);
-    assert_true(ks->p->expire_credit > 0);
+    assert_int_equal(ks_due_cycle(ks, 1, NULL, NULL), 0);
+    assert_false(ks_due_is_behind(ks));
 }
 
-/* INFO tells of them. It goes round for as long as it may, so that it meets some keys once more
- * than others. */
+static struct ks_expiry_means means_after(struct ks *ks, int64_t ms)
+{
+    ks->now_ms += ms;
+    ks_due_cycle(ks, 100000, NULL, NULL);
+    return ks_expiry_means(ks->shared, 0);
+}
+
 static void test_cycle_knows_what_it_has_met(void **state)
 {
     struct ks *ks = ks_of(state);
-    for (unsigned i = 0; i < 100; i++)
-        test_set(ks, test_key("key:%u", i), "v", ks->now_ms + (i % 4 ? 60000 : 40000));
-    ks_expire_cycle(ks, 100000);
-    assert_true(ks_expiry_means(ks->shared, 0).ttl_ms == 0);
-    ks->now_ms += 41000;
-    ks_expire_cycle(ks, 100000); /* the first tick is over */
-    double first_ms = ks_expiry_means(ks->shared, 0).ttl_ms;
-    assert_true(first_ms > 54000 && first_ms < 56000);
-    assert_true(ks_expiry_means(ks->shared, 0).stale == 0);
-    ks->now_ms += 1000;
-    ks_expire_cycle(ks, 100000);
-    double then_ms = ks_expiry_means(ks->shared, 0).ttl_ms;
-    assert_true(then_ms < first_ms && then_ms > 50000);
-    assert_true(ks_expiry_means(ks->shared, 0).stale > 0);
+    assert_true(means_after(ks, 0).ttl_ms == 0);
+    for (unsigned i = 0; i < 4; i++) /* in one chain, so that every sample has all of them */
+        test_set(ks, test_key_in(3, "key:%u", i), "v", ks->now_ms + (i ? 60100 : 40100));
+    struct ks_expiry_means means = means_after(ks, 100);
+    assert_true(means.ttl_ms == 55000 && means.stale == 0);
+    means = means_after(ks, 41000);
+    assert_true(means.ttl_ms < 55000 && means.ttl_ms > 50000 && means.stale > 0);
     ks_flush_all(ks);
-    ks->now_ms += 1000;
-    ks_expire_cycle(ks, 100000);
-    assert_true(ks_expiry_means(ks->shared, 0).ttl_ms == 0);
+    means = means_after(ks, 1000);
+    assert_true(means.ttl_ms == 0 && means.stale == 0);
 }
 
 static void test_cycle_keeps_off_on_replicas(void **state)
@@ -442,8 +434,8 @@ static void test_cycle_keeps_off_on_replicas(void **state)
     assert_int_equal(ks_count(ks->shared), 1);
 }
 
-/* Few expired keys among many that live on: what stays is about the tenth that is tolerated. */
-static void test_cycle_tolerates_a_tenth(void **state)
+/* Few expired keys among many that live on. */
+static void test_cycle_leaves_none(void **state)
 {
     struct ks *ks = ks_of(state);
     for (unsigned i = 0; i < KEYS; i++)
@@ -454,7 +446,7 @@ static void test_cycle_tolerates_a_tenth(void **state)
         ks_expire_cycle(ks, 1000);
         ks->now_ms += 100;
     }
-    assert_true(ks_count(ks->shared) <= KEYS * 2 / 3 + KEYS / 8);
+    assert_int_equal(ks_count(ks->shared), KEYS * 2 / 3);
 }
 
 int main(void)
@@ -484,7 +476,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_cycle_is_bounded, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_cycle_knows_what_it_has_met, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_cycle_keeps_off_on_replicas, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(test_cycle_tolerates_a_tenth, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(test_cycle_leaves_none, ks_setup, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -59,9 +59,6 @@ void s3fifo_resized(struct ks *ks, int64_t delta_bytes)
 
 void s3fifo_store(struct ks *ks, const struct key *key, struct entry *e, const struct entry *old)
 {
-    if (entry_has_expiry(e))
-        expired_first_note(ks->shared->s3fifo->expired, &ks->p->s3fifo->expiries, key->slot,
-                           entry_expiry_ms(e));
     if (!old) {
         ks->p->s3fifo->added_bytes += key_bytes(e);
         ks->p->s3fifo->added_count++;
@@ -163,7 +160,7 @@ static void record_process(struct ks *ks, uint64_t record, enum record_route que
 
 hot_flatten bool s3fifo_evict_step(struct ks *ks)
 {
-    if (expired_first_step(ks, ks->shared->s3fifo->expired, &ks->p->s3fifo->expiries))
+    if (expired_first_step(ks, &ks->p->s3fifo->expiries))
         return true;
     enum record_route queue = ks->p->s3fifo->small_excess >= 0 ? ROUTE_SMALL : ROUTE_MAIN;
     uint64_t record;

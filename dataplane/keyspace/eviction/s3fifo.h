@@ -24,7 +24,7 @@
 
 /* The shared state and an lcore's. They return NULL when out of memory; free() releases the
  * lcore's. */
-struct s3fifo *s3fifo_new(uint32_t slots);
+struct s3fifo *s3fifo_new(void);
 void s3fifo_free(struct s3fifo *s);
 struct s3fifo_lcore *s3fifo_lcore_new(unsigned index);
 

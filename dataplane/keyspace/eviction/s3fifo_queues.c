@@ -16,7 +16,7 @@
 
 /* Mapped like the keyspace that points to it, so that a leak checker treats them alike when the
  * node exits without freeing either. */
-struct s3fifo *s3fifo_new(uint32_t slots)
+struct s3fifo *s3fifo_new(void)
 {
     struct s3fifo *s =
         mmap(NULL, sizeof(*s), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
@@ -24,11 +24,7 @@ struct s3fifo *s3fifo_new(uint32_t slots)
         return NULL;
     for (unsigned queue = 0; queue < QUEUES; queue++)
         record_queue_init(&s->queues[queue]);
-    s->expired = expired_first_new(slots);
-    if (s->expired)
-        return s;
-    munmap(s, sizeof(*s));
-    return NULL;
+    return s;
 }
 
 static void ghost_free(struct ghost *g)
@@ -46,7 +42,6 @@ void s3fifo_free(struct s3fifo *s)
         record_queue_fini(&s->queues[queue]);
     ghost_free(atomic_load_explicit(&s->ghost, memory_order_relaxed));
     ghost_free(s->upkeep.rising);
-    expired_first_free(s->expired);
     munmap(s, sizeof(*s));
 }
 
@@ -56,7 +51,6 @@ struct s3fifo_lcore *s3fifo_lcore_new(unsigned index)
     if (!l)
         return NULL;
     l->tag_state = index * 0x9e3779b9u;
-    expired_first_lcore_init(&l->expiries, index);
     return l;
 }
 

@@ -69,7 +69,6 @@ struct s3fifo_tuning {
 };
 
 struct s3fifo {
-    struct expired_first *expired;
     _Atomic(struct ghost *) ghost; /* or NULL; w: the holder of upkeep.lock */
     _Atomic(bool) wants_ghost;     /* a key was evicted while there was no ghost set */
     _Atomic(bool) rescan;          /* s3fifo_rescan(); relaxed */
@@ -105,7 +104,7 @@ struct s3fifo_lcore {
     int64_t upkeep_ms;
     int upkeep_policy;
     bool upkeep_due;
-    struct expired_first_lcore expiries;
+    struct expired_first expiries;
     uint64_t outgoing[OUTGOING_MAX];
     uint8_t routes[OUTGOING_MAX];
     struct s3fifo_batch staged[QUEUES], incoming[QUEUES];

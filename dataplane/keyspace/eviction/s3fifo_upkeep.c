@@ -56,9 +56,6 @@ static int chain_enqueue(struct ks *ks, const struct bucket *b, uint16_t slot)
                 continue;
             struct entry *e = word_entry(bucket_word(b, i));
             struct key key = key_of_entry(e, slot);
-            if (entry_has_expiry(e))
-                expired_first_note(ks->shared->s3fifo->expired, &ks->p->s3fifo->expiries, slot,
-                                   entry_expiry_ms(e));
             s3fifo_enqueue(ks, &key, e, ROUTE_MAIN, 0);
             steps += STEPS_PER_KEY;
         }
@@ -237,7 +234,6 @@ bool s3fifo_upkeep(struct ks *ks)
         queues_flush(ks);
     if (likely_true(!ticked && !changed && !l->upkeep_due))
         return false;
-    expired_first_flush(s->expired, &l->expiries);
     bool on = s3fifo_is_on(ks->shared);
     if (ticked && on) {
         l->mean_bytes = atomic_load_explicit(&s->mean_bytes, memory_order_relaxed);

@@ -1,17 +1,20 @@
-/* Active expiry, as the higher layers of the keyspace use it. Owner: the lcore of ks. */
+/* Expiry, as the higher layers of the keyspace use it. Owner: the lcore of ks. */
 #pragma once
 #include "ks_access.h"
 
-/* Deletes the expired keys of a chain, where the slot's lock is free. No lock is held. */
-struct chain_expired {
-    uint32_t seen; /* with an expiry */
-    uint32_t stale, deleted;
-    double ttl_ms;    /* of the others, together */
-    int64_t first_ms; /* earliest expiry time of the keys that remain, or INT64_MAX */
-};
-struct chain_expired chain_expire(struct ks *ks, const struct bucket *b, uint16_t slot);
-/* The same for a reader that has met one, unless a lock is held: deleting takes one. */
+/* ---- expire.c ---- */
+/* [locked] Deletes the key if it exists and has expired. Returns true if it was deleted. */
+bool key_expire(struct ks *ks, const struct key *key);
+/* For a reader that has met an expired key: deletes those of its chain, unless a lock is held or
+ * the slot's lock is taken. */
 void chain_tidy(struct ks *ks, const struct bucket *b, uint16_t slot);
 
+/* ---- due.c ---- */
 /* All of the slot came from another keyspace. */
 void due_take_slot(struct ks *ks, const struct keyspace *from, uint16_t slot);
+/* Lets ks_may_have_times() become false if no value has expiring parts. */
+void due_times_settle(struct ks *ks);
+
+/* ---- expiry_means.c ---- */
+/* Updates ks_expiry_means() from a few random keys. No lock may be held. */
+void expiry_means_update(struct ks *ks);

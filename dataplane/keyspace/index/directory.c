@@ -1,4 +1,5 @@
 #include "directory.h"
+#include "deadlines.h"
 #include "hot.h"
 #include "ks_internal.h"
 
@@ -25,7 +26,7 @@ void segment_retire(struct ks *ks, uint16_t slot, struct bucket *segment, unsign
 
 void directory_retire(struct ks *ks, _Atomic(uint64_t) *directory, unsigned bits)
 {
-    size_t size = sizeof(uint64_t) << bits;
+    size_t size = directory_bytes(bits);
     retire_item(ks, RETIRE_MEMORY, (uint64_t)(uintptr_t)directory, size, ks_mem_usable(size));
 }
 
@@ -52,7 +53,10 @@ static bool segment_double(struct ks *ks, uint16_t slot, uint64_t root)
         return false;
     }
     segment_published(ks, slot, grown, bits + 1);
+    struct deadline_summary taken = DEADLINES_NONE;
+    deadlines_detach(ks->shared, slot, 0, &taken);
     slot_root_set(ks->shared, slot, root_of_segment(grown, bits + 1));
+    deadlines_attach(ks, slot, 0, taken);
     segment_retire(ks, slot, old, bits);
     return true;
 }
@@ -72,7 +76,7 @@ static _Atomic(uint64_t) *directory_double(struct ks *ks, uint64_t root)
                              : directory_word_make(segment_pointer(root), 0);
         atomic_init(&doubled[i], word);
     }
-    ks_used_add(ks, (int64_t)ks_mem_usable(sizeof(uint64_t) << (bits + 1)));
+    ks_used_add(ks, (int64_t)ks_mem_usable(directory_bytes(bits + 1)));
     return doubled;
 }
 
@@ -93,13 +97,18 @@ static bool split_publish(struct ks *ks, uint16_t slot, uint64_t hash, unsigned 
     }
     unsigned new_bits = bits + larger;
     uint64_t prefix = hash_prefix(hash, local) << 1;
+    struct deadline_summary taken = DEADLINES_NONE;
+    deadlines_detach(k, slot, hash, &taken);
     directory_fill(directory, new_bits, prefix, directory_word_make(halves[0], local + 1));
     directory_fill(directory, new_bits, prefix | 1, directory_word_make(halves[1], local + 1));
     if (larger) {
         slot_root_set(k, slot, root_of_directory(directory, new_bits));
+        deadlines_move(k, slot, root);
         if (bits)
             directory_retire(ks, root_directory(root), bits);
     }
+    for (unsigned i = 0; i < 2; i++)
+        deadlines_attach(ks, slot, (prefix | i) << (63 - local), taken);
     return true;
 }
 

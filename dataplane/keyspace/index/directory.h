@@ -79,6 +79,12 @@ static inline uint64_t hash_prefix(uint64_t hash, unsigned bits)
     return bits ? hash >> (64 - bits) : 0;
 }
 
+/* Returns the first hash prefix after the bucket at this depth, or 0 after the slot's last one. */
+static inline uint64_t prefix_after(uint64_t prefix, unsigned depth)
+{
+    return (prefix | UINT64_MAX >> depth) + 1;
+}
+
 /* Of a single segment. How many buckets a small slot has is as good as random, so there is no
  * branch: with one bucket the first six bits of the hash stand below a bucket's size. */
 static inline struct bucket *segment_bucket(uint64_t root, uint64_t hash)

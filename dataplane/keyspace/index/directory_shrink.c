@@ -1,4 +1,5 @@
 #include "directory.h"
+#include "deadlines.h"
 #include "hot.h"
 #include "ks_internal.h"
 
@@ -27,6 +28,7 @@ static hot_noinline void index_end(struct ks *ks, uint16_t slot)
     struct keyspace *k = ks->shared;
     uint64_t root = slot_root(k, slot);
     slot_root_set(k, slot, 0);
+    deadlines_reset(k, slot, NULL);
     unsigned bits = root_directory_bits(root);
     if (bits == 0) {
         segment_retire(ks, slot, segment_pointer(root), root_segment_bits(root));
@@ -54,7 +56,10 @@ static hot_noinline void segment_halve(struct ks *ks, uint16_t slot, uint64_t ro
         return;
     }
     segment_published(ks, slot, halved, bits);
+    struct deadline_summary taken = DEADLINES_NONE;
+    deadlines_detach(ks->shared, slot, 0, &taken);
     slot_root_set(ks->shared, slot, root_of_segment(halved, bits));
+    deadlines_attach(ks, slot, 0, taken);
     segment_retire(ks, slot, old, bits + 1);
 }
 
@@ -81,10 +86,11 @@ static void directory_shrink(struct ks *ks, uint16_t slot)
             return; /* readers do not mind; the next merge tries again */
         for (uint64_t i = 0; i < UINT64_C(1) << needed; i++)
             atomic_init(&shrunk[i], directory_word(old, i << (bits - needed)));
-        ks_used_add(ks, (int64_t)ks_mem_usable(sizeof(uint64_t) << needed));
+        ks_used_add(ks, (int64_t)ks_mem_usable(directory_bytes(needed)));
         shrunk_root = root_of_directory(shrunk, needed);
     }
     slot_root_set(k, slot, shrunk_root);
+    deadlines_move(k, slot, root);
     directory_retire(ks, old, bits);
 }
 
@@ -114,7 +120,11 @@ static hot_noinline void segments_merge(struct ks *ks, uint16_t slot, uint64_t h
         return;
     }
     segment_published(ks, slot, merged, SEGMENT_BITS_MAX);
+    struct deadline_summary taken = DEADLINES_NONE;
+    for (unsigned i = 0; i < 2; i++)
+        deadlines_detach(ks->shared, slot, (path << 1 | i) << (64 - local), &taken);
     directory_fill(directory, bits, path, directory_word_make(merged, local - 1));
+    deadlines_attach(ks, slot, hash, taken);
     segment_retire(ks, slot, from[0], SEGMENT_BITS_MAX);
     segment_retire(ks, slot, from[1], SEGMENT_BITS_MAX);
     directory_shrink(ks, slot);
@@ -123,7 +133,10 @@ static hot_noinline void segments_merge(struct ks *ks, uint16_t slot, uint64_t h
 void index_remove(struct ks *ks, uint16_t slot, uint64_t hash, const struct place *place)
 {
     struct slot_write *write = &ks->shared->writes[slot];
+    bool had_ttl = bucket_word(place->at, place->index) & WORD_VOLATILE;
     bucket_store(place->head, place->at, place->index, 0);
+    if (had_ttl)
+        deadlines_key_gone(ks->shared, slot, hash);
     if (place->at != place->head)
         chain_unlink_empty(ks, place);
     uint32_t count = atomic_load_explicit(&write->count, memory_order_relaxed);
@@ -177,7 +190,7 @@ bool index_free_some(struct index_walk *walk, void (*each)(void *arg, struct ent
     walk->next += UINT64_C(1) << (bits - directory_word_depth(word));
     *freed_bytes = segment_free_entries(segment_pointer(word), SEGMENT_BITS_MAX, each, arg);
     if (walk->next == UINT64_C(1) << bits) {
-        size_t size = sizeof(uint64_t) << bits;
+        size_t size = directory_bytes(bits);
         *freed_bytes += ks_mem_usable(size);
         ks_mem_free(directory, size);
         walk->root = 0;

@@ -26,10 +26,10 @@ static bool fill_one(struct ks *ks, const struct key *key, struct entry *e)
         return false;
     index_make_room(ks, key->slot, key->hash);
     stock_release(&ks->p->stock);
-    entry_account(ks, key->slot, e);
+    entry_account(ks, e);
     slot_count_key(ks, key, 1);
-    slot_counted(ks, key->slot, 0, entry_head(e));
     index_insert(ks, key->slot, key->hash, e);
+    entry_stored(ks, key, NULL, e);
     return true;
 }
 

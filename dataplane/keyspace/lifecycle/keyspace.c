@@ -90,9 +90,9 @@ static struct keyspace *keyspace_make(const struct object_ops *const ops[OBJ_TYP
         k->hash_slot_counts = pages_new(hash_slot_counts_bytes(k));
         laid = k->hash_slot_counts != NULL;
     }
-    k->due_ms = pages_new(k->slots * sizeof(*k->due_ms));
-    k->s3fifo = s3fifo_new(k->slots);
-    if (!slots_new(k) || !laid || !k->due_ms || !k->s3fifo) {
+    k->due_slots = pages_new(k->slots * sizeof(*k->due_slots));
+    k->s3fifo = s3fifo_new();
+    if (!slots_new(k) || !laid || !k->due_slots || !k->s3fifo) {
         keyspace_free(k);
         return NULL;
     }
@@ -122,8 +122,8 @@ void keyspace_free(struct keyspace *k)
         track_free(k);
     if (k->slot_pages)
         munmap(k->slot_pages, k->slot_pages_bytes);
-    if (k->due_ms)
-        munmap(k->due_ms, k->slots * sizeof(*k->due_ms));
+    if (k->due_slots)
+        munmap(k->due_slots, k->slots * sizeof(*k->due_slots));
     if (k->tallies)
         munmap(k->tallies, tallies_bytes(k));
     if (k->databases)

@@ -1,3 +1,4 @@
+#include "deadlines.h"
 #include "directory.h"
 #include "section.h"
 
@@ -86,4 +87,5 @@ void ks_validate_slot(struct ks *ks, uint16_t slot)
     CHECK((root != 0) == (v.count != 0)); /* empty slots hold no memory */
     CHECK(bitmap_has(k->occupied, slot) == (v.count != 0));
     CHECK(bitmap_has(k->volatiles, slot) == (v.expiring != 0));
+    deadlines_validate(ks, slot);
 }

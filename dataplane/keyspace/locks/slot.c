@@ -371,7 +371,8 @@ void slot_timed_add(struct ks *ks, uint16_t slot, int delta)
 {
     struct keyspace *k = ks->shared;
     k->cold[slot].timed += (uint32_t)delta;
-    atomic_fetch_add_explicit(&k->timed[slot_range(k, slot)].count, delta, memory_order_relaxed);
+    /* seq_cst for ks_may_have_times() */
+    atomic_fetch_add_explicit(&k->timed[slot_range(k, slot)].count, delta, memory_order_seq_cst);
 }
 
 void slot_counted_change(struct ks *ks, uint16_t slot, uint32_t was, uint32_t is)

@@ -24,7 +24,7 @@
 
 struct bucket {
     _Atomic(uint32_t) version; /* w: lock holder; of the head of a chain */
-    uint32_t snapshot_epoch;   /* 0: not part of a snapshot; only the snapshot's walker sets it */
+    uint32_t deadline;         /* deadlines.h; lock holder; of the head of a chain */
     _Atomic(uint64_t) words[BUCKET_WORDS];
 };
 _Static_assert(sizeof(struct bucket) == CACHE_LINE, "a bucket is one cache line");

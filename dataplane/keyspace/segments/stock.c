@@ -25,7 +25,7 @@ void stock_fini(struct stock *stock)
         while (stock->count[bits])
             stock_drop(stock, bits);
     if (stock->directory)
-        ks_mem_free(stock->directory, sizeof(uint64_t) << stock->directory_bits);
+        ks_mem_free(stock->directory, directory_bytes(stock->directory_bits));
     stock->directory = NULL;
 }
 
@@ -51,7 +51,7 @@ hot_noinline bool stock_refill(struct stock *stock)
         if (!stock_fill(stock, bits, bits == SEGMENT_BITS_MAX ? 2 : 1))
             stock->low = true;
     if (stock->directory_bits && !stock->directory) {
-        stock->directory = ks_mem_alloc(sizeof(uint64_t) << stock->directory_bits);
+        stock->directory = ks_mem_alloc(directory_bytes(stock->directory_bits));
         if (!stock->directory)
             stock->low = true;
     }
@@ -91,7 +91,7 @@ void stock_give(struct stock *stock, struct bucket *segment, unsigned bits)
 
 _Atomic(uint64_t) *stock_take_directory(struct stock *stock, unsigned bits)
 {
-    size_t size = sizeof(uint64_t) << bits;
+    size_t size = directory_bytes(bits);
     _Atomic(uint64_t) *directory = stock->directory;
     stock->low = true;
     if (directory && stock->directory_bits == bits) {
@@ -100,7 +100,7 @@ _Atomic(uint64_t) *stock_take_directory(struct stock *stock, unsigned bits)
         return directory;
     }
     if (directory) {
-        ks_mem_free(directory, sizeof(uint64_t) << stock->directory_bits);
+        ks_mem_free(directory, directory_bytes(stock->directory_bits));
         stock->directory = NULL;
     }
     stock->directory_bits = (uint8_t)bits;

@@ -9,6 +9,14 @@
 #include <stdint.h>
 #include "segment.h"
 
+/* A directory's allocation has this much for each word, after the words, for deadlines.h. */
+#define DIRECTORY_NODE_BYTES 24
+
+static inline size_t directory_bytes(unsigned bits)
+{
+    return (sizeof(uint64_t) + DIRECTORY_NODE_BYTES) << bits;
+}
+
 struct spare {
     struct spare *next;
 };

@@ -42,12 +42,12 @@ struct ks_timed {
 struct keyspace {
     char *slot_pages; /* of the next three; zeroed memory that is not touched before it is used */
     size_t slot_pages_bytes;
-    struct slot_read *reads;   /* [slots] */
-    struct slot_write *writes; /* [slots] */
-    struct slot_cold *cold;    /* [slots] */
-    _Atomic(int64_t) *due_ms;  /* [slots]; ks_due_next(); 0: nothing; w, r: all */
-    uint32_t slots;            /* a multiple of 64 */
-    unsigned range_bits;       /* of slots of a database but the first */
+    struct slot_read *reads;     /* [slots] */
+    struct slot_write *writes;   /* [slots] */
+    struct slot_cold *cold;      /* [slots] */
+    _Atomic(int64_t) *due_slots; /* [slots]; slot_due.h */
+    uint32_t slots;              /* a multiple of 64 */
+    unsigned range_bits;         /* of slots of a database but the first */
     unsigned database_count;
     _Atomic(struct ks_database) *databases; /* by number */
     uint32_t swaps;                         /* of them; both: w: ks_swap(), ks_replace_all() … */
@@ -83,12 +83,11 @@ struct keyspace {
         watch_count; /* and waiting keys: slots that FLUSHALL must visit */
     /* For ks_interest(); w: the holder of the key's slot lock, r: any, relaxed. */
     _Atomic(uint32_t) watched_keys, waited_keys, waited_keys_also_gone;
-    _Alignas(CACHE_LINE) _Atomic(uint32_t)
-        expire_next;               /* bitmap word that active expiry takes next */
-    _Atomic(int64_t) due_first_ms; /* of all slots; 0: of none, or somebody sees to it: … */
-    _Atomic(uint32_t) due_walks;   /* … so many do */
-    _Atomic(double) *mean_ttl_ms;  /* [database_count], where they lie: ks_expiry_means() … */
-    _Atomic(double) mean_stale;    /* … w: any lcore, some times per tick */
+    _Alignas(CACHE_LINE) _Atomic(int64_t) due_groups[BITMAP_WORDS]; /* slot_due.h */
+    _Atomic(uint64_t) due_streams[BITMAP_WORDS]; /* slots with DEADLINE_STREAM; the same */
+    _Atomic(int64_t) times_until_ms;             /* due.c */
+    _Atomic(double) *mean_ttl_ms; /* [database_count], where they lie: ks_expiry_means() … */
+    _Atomic(double) mean_stale;   /* … w: any lcore, some times per tick */
     /* Slots that have entries, and that have entries with an expiry (of an index that FLUSHALL
      * passed over, too); w: the slot's lock holder, relaxed: hints to others. */
     _Alignas(CACHE_LINE) _Atomic(uint64_t) occupied[BITMAP_WORDS];
@@ -124,6 +123,20 @@ struct found {
     uint64_t hash;
     uint16_t slot;
 };
+
+/* The position of a pass over the deadlines (expiry_pass.c). */
+struct expiry_pass {
+    int64_t begun_ms;
+    uint32_t group, groups_left;
+    uint64_t slots;         /* left of the group */
+    uint64_t from;          /* the hash at which the first of them continues */
+    unsigned lock_failures; /* in a row */
+};
+
+static inline bool expiry_pass_is_open(const struct expiry_pass *pass)
+{
+    return pass->groups_left > 0 || pass->slots != 0;
+}
 
 struct ks_private {
     struct keyspace *k;
@@ -162,14 +175,11 @@ struct ks_private {
     uint32_t flush_slot;
     uint32_t flush_epoch;
 
-    uint64_t expire_slots; /* left of the bitmap word taken */
-    uint32_t expire_word;
-    uint32_t expire_seen, expire_stale; /* in the slot at hand */
+    struct expiry_pass active_pass, renewal_pass; /* of ks_due_cycle() */
+    struct expiry_pass keys_pass;                 /* of ks_expire_cycle() */
+    bool renewing;                                /* the next slice continues renewal_pass */
     int64_t expire_tick_ms;
-    uint32_t expire_credit;
-    unsigned met_range;            /* the database that was looked at last */
-    uint32_t met_alive, met_stale; /* there in this tick, with an expiry … */
-    double met_ttl_ms;             /* … those alive, together */
+    unsigned means_range; /* the database that was sampled last */
 
     struct evict_pool *evict_pool;
     struct s3fifo_lcore *s3fifo;
@@ -339,6 +349,13 @@ void hash_slot_counts_set(struct keyspace *k, uint16_t slot, const struct keyspa
 struct slot_span {
     uint32_t first, end;
 };
+
+static inline struct slot_span range_span(const struct keyspace *k, unsigned range)
+{
+    uint32_t end = SLOTS + (range << k->range_bits);
+    return (struct slot_span){range ? end - (1u << k->range_bits) : 0, end};
+}
+
 static inline uint64_t map_word(const _Atomic(uint64_t) *map, unsigned i)
 {
     return atomic_load_explicit(&map[i], memory_order_relaxed);
@@ -354,6 +371,9 @@ static inline uint32_t map_count(const _Atomic(uint64_t) *map, struct slot_span 
 
 /* A random slot of the bitmap; false: none. */
 bool slot_pick(struct ks *ks, _Atomic(uint64_t) *map, struct slot_span in, uint16_t *slot);
+/* Makes several independent picks. Returns their number, which is lower only if no slot is left. */
+unsigned slots_pick(struct ks *ks, _Atomic(uint64_t) *map, struct slot_span in, uint16_t *slots,
+                    unsigned wanted);
 
 /* ---- totals.c ---- */
 /* The keys of a database, by the position of its slots, with and without flushed ones. */

@@ -7,8 +7,12 @@
  * next holder of the lock. */
 void flush_sync(struct ks *ks, uint16_t slot, uint32_t epoch);
 
-/* expiry/due.c: an object with an encoding of ENC_…_TIMES was stored or has changed. */
-void due_note_object(struct ks *ks, uint16_t slot, enum obj_type type, const void *object);
+/* expiry/due.c: records the deadlines of e, which has replaced old or, if that is NULL, was added.
+ * Call it after slot_counted(). */
+void due_note_entry(struct ks *ks, const struct key *key, const struct entry *old,
+                    const struct entry *e);
+/* The same after a value with an encoding of ENC_…_TIMES has changed in place. */
+void due_note_parts(struct ks *ks, const struct key *key, const struct entry *e);
 
 /* eviction/s3fifo.c, only while s3fifo_is_on(). Sets the clock of e before it is published, and
  * queues the key if it is new. old is the entry that e replaces, or NULL. */

@@ -12,6 +12,7 @@
 #pragma once
 #include <stdatomic.h>
 #include "check.h"
+#include "deadline_node.h"
 #include "keyhash.h"
 #include "keyspace.h"
 
@@ -56,11 +57,11 @@ enum slot_heard {
 };
 _Static_assert(sizeof(struct slot_write) == CACHE_LINE, "a writer touches one line of the slot");
 
-/* A slot's state that ordinary commands do not touch. */
+/* A slot's state that commands on ordinary keys without a TTL rarely touch. */
 struct slot_cold {
-    _Atomic(uint32_t) expire_at; /* top of the hash prefix where active expiry continues; a hint */
-    uint32_t timed;              /* hashes that have fields with a TTL; lock holder */
-    uint32_t module_keys;        /* module_keys.h; lock holder */
+    struct deadline_node deadlines; /* the root of deadlines.h; lock holder */
+    uint32_t timed;                 /* hashes that have fields with a TTL; lock holder */
+    uint32_t module_keys;           /* module_keys.h; lock holder */
 };
 
 /* The lock. Acquire on taking, release on giving up. Bounded spinning, then yields, then a futex:
