@@ -141,6 +141,8 @@ struct ks {
     void *hook_arg;
     _Atomic(struct ks_cut *) *cut; /* of all lcores: cut.h */
     struct ks_private *p;
+    /* Like on_tracked, for a key that ks_track_drop() has chosen. Its name is not known here. */
+    void (*on_track_dropped)(void *arg, uint16_t slot, uint64_t fingerprint, uint64_t lcores);
 };
 enum ks_delete_why { KS_DELETE_EXPIRED, KS_DELETE_EVICTED };
 
@@ -361,6 +363,12 @@ bool ks_watch_has_expired(struct ks *ks, const struct ks_watch *w);
 void ks_watch_move(struct ks *ks, struct ks_watch *w, uint16_t slot);
 
 /* ---- tracking: a per-slot table under the slot's lock ---- */
+/* The table stores no names: keys with the same slot and fingerprint count as one key. */
+#define KS_FINGERPRINT_BITS 58
+static inline uint64_t ks_fingerprint(const struct key *key)
+{
+    return key->hash & ((UINT64_C(1) << KS_FINGERPRINT_BITS) - 1);
+}
 /* Before a client reads the key to keep it in a cache of its own: the handle's lcore hears of the
  * next change. Only of that one; then it is to be called again.
  *

@@ -304,6 +304,68 @@ static void test_readers_of_one_lcore(void **state)
     assert_totals(2, 0, 0);
 }
 
+/* Any subset of a key's readers may leave; the others are notified once. */
+static void test_readers_leave_in_any_position(void **state)
+{
+    enum { READERS = 5 };
+    struct test_client *readers[READERS];
+    for (unsigned i = 0; i < READERS; i++) {
+        readers[i] = test_connect(node, 0);
+        HELLO3(readers[i]);
+    }
+    for (unsigned leavers = 0; leavers < 1u << READERS; leavers++) {
+        for (unsigned i = 0; i < READERS; i++)
+            TEST_SAYS(readers[i], "CLIENT TRACKING on\r\nGET k\r\n", "+OK\r\n_\r\n");
+        for (unsigned i = 0; i < READERS; i++) {
+            if (leavers >> i & 1)
+                TEST_SAYS(readers[i], "CLIENT TRACKING off\r\n", "+OK\r\n");
+            TEST_SAYS(readers[i], "GET k\r\n", "_\r\n");
+        }
+        TEST_SAYS(other, "SET k 1\r\nDEL k\r\n", "+OK\r\n:1\r\n");
+        for (unsigned i = 0; i < READERS; i++)
+            assert_string_equal(test_replies(readers[i], NULL), leavers >> i & 1 ? "" : OLD("k"));
+    }
+}
+
+/* No change is missed, and no client learns a name that it has not read. */
+static void test_colliding_fingerprints(void **state)
+{
+    struct key twin = key_of(slice_str("k"));
+    twin.name = slice_str("t");
+    TEST_SAYS(near, "CLIENT TRACKING on NOLOOP\r\nGET k\r\n", "+OK\r\n_\r\n");
+    TEST_SAYS(far, "CLIENT TRACKING on\r\n", "+OK\r\n");
+    tracking_read(near->stream->stream.user, &twin);
+    tracking_read(far->stream->stream.user, &twin);
+    TEST_SAYS(near, "SET k 1\r\n", "+OK\r\n");
+    TEST_SAYS(far, "", OLD("t"));
+    TEST_SAYS(other, "SET k 2\r\n", "+OK\r\n");
+    TEST_SAYS(near, "", ALL_OLD);
+    assert_totals(2, 0, 0);
+}
+
+/* A dropped key has not changed, so only its readers are notified. */
+static void test_dropped_keys_keep_their_names(void **state)
+{
+    static const int lengths[] = {0, 1, 254, 255, 256, 900};
+    char text[1000];
+    struct test_client *listener = test_connect(node, 0);
+    HELLO3(listener);
+    TEST_SAYS(listener, "CLIENT TRACKING on BCAST\r\n", "+OK\r\n");
+    TEST_SAYS(near, "CLIENT TRACKING on\r\n", "+OK\r\n");
+    for (size_t i = 0; i < sizeof(lengths) / sizeof(lengths[0]); i++) {
+        int len = lengths[i];
+        test_send(near, text, (size_t)snprintf(text, sizeof(text), "GET \"%.*d\"\r\n", len, 0));
+        assert_true(ks_track_drop(test_worker(node, 1)->ks));
+        tracking_changed(test_worker(node, 1), &(struct key){.name = slice_str("b")}, 0);
+        test_node_run(node);
+        assert_true(snprintf(text, sizeof(text),
+                             "_\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$%d\r\n%.*d\r\n", len, len,
+                             0) < (int)sizeof(text));
+        assert_string_equal(test_replies(near, NULL), text);
+        TEST_SAYS(listener, "", OLD("b"));
+    }
+}
+
 /* The shared table stores only the start of a long prefix. */
 static void test_long_prefixes(void **state)
 {
@@ -609,6 +671,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_broadcast, setup, teardown),
         cmocka_unit_test_setup_teardown(test_broadcast_in_batches, setup, teardown),
         cmocka_unit_test_setup_teardown(test_readers_of_one_lcore, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_readers_leave_in_any_position, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_colliding_fingerprints, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_dropped_keys_keep_their_names, setup, teardown),
         cmocka_unit_test_setup_teardown(test_long_prefixes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_redirect, setup, teardown),
         cmocka_unit_test_setup_teardown(test_reset, setup, teardown),

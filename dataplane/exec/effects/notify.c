@@ -128,5 +128,6 @@ void notify_init(struct worker *w)
     w->ks->on_change = on_change;
     w->ks->on_miss = on_miss;
     w->ks->on_tracked = tracking_changed;
+    w->ks->on_track_dropped = tracking_dropped;
     w->ks->is_paused = is_paused;
 }

@@ -1,86 +1,168 @@
 #include <stdlib.h>
 #include "observers.h"
 #include "reserve.h"
+#include "threshold.h"
 
-/* A key with the set of lcores whose clients cache it. Each lcore records the individual clients
- * (session/tracking/tracking.h). */
-struct tracked {
-    struct chain_node node; /* in the slot's table, by the key's hash */
-    uint64_t lcores;
-    size_t len;
-    uint8_t name[];
+/* Which lcores have clients that cache a key. Each lcore records the name and the individual
+ * clients (session/tracking/tracking.h), so a registration here is one word: the key's fingerprint
+ * and the lcore.
+ *
+ * A slot's words are in a hash trie with unsorted leaves. Most slots have a single leaf without
+ * spare capacity, and a slot with millions of keys still grows one leaf at a time. */
+#define LCORE_BITS (64 - KS_FINGERPRINT_BITS)
+#define BRANCH_BITS 2
+#define BRANCHES (1u << BRANCH_BITS)
+#define LEAF_WORDS THRESHOLD(NODES, 64u, 2u)
+_Static_assert(LCORES_MAX <= 1 << LCORE_BITS, "an lcore fits into a word");
+
+/* An empty trie is NULL. */
+struct track_node {
+    size_t words; /* 0: an inner node, whose items are BRANCHES children */
+    union track_item {
+        uint64_t word;
+        struct track_node *child;
+    } items[];
 };
-_Static_assert(LCORES_MAX <= 64, "a bit per lcore");
 
-static struct tracked *tracked_of(struct chain_node *node)
+static size_t node_bytes(size_t items)
 {
-    return container_from(node, struct tracked, node);
+    return sizeof(struct track_node) + items * sizeof(union track_item);
 }
 
-static struct tracked *tracked_find(const struct chain_table *t, const struct key *key)
+static uint64_t word_fingerprint(uint64_t word)
 {
-    for (struct chain_node *n = chain_first(t, key->hash); n; n = chain_next(n)) {
-        struct tracked *x = tracked_of(n);
-        if (slice_equal(slice_from(x->name, x->len), key->name))
-            return x;
+    return word >> LCORE_BITS;
+}
+
+static uint64_t word_lcore_bit(uint64_t word)
+{
+    return UINT64_C(1) << word % (1u << LCORE_BITS);
+}
+
+/* Returns the lcores that are registered for the fingerprint. */
+static uint64_t trie_find(const struct track_node *n, uint64_t fingerprint)
+{
+    uint64_t lcores = 0;
+    for (uint64_t path = fingerprint; n && n->words == 0; path >>= BRANCH_BITS)
+        n = n->items[path % BRANCHES].child;
+    for (size_t i = 0; n && i < n->words; i++)
+        if (word_fingerprint(n->items[i].word) == fingerprint)
+            lcores |= word_lcore_bit(n->items[i].word);
+    return lcores;
+}
+
+/* shift is the number of the fingerprint's bits that lead to *at. */
+static void trie_add(struct track_node **at, unsigned shift, uint64_t word)
+{
+    for (; *at && (*at)->words == 0; shift += BRANCH_BITS)
+        at = &(*at)->items[(word_fingerprint(word) >> shift) % BRANCHES].child;
+    size_t words = *at ? (*at)->words + 1 : 1;
+    struct track_node *leaf = must_realloc(*at, node_bytes(words));
+    leaf->words = words;
+    leaf->items[words - 1].word = word;
+    *at = leaf;
+    if (words <= LEAF_WORDS || shift >= KS_FINGERPRINT_BITS)
+        return;
+    *at = must_calloc(1, node_bytes(BRANCHES));
+    for (size_t i = 0; i < words; i++)
+        trie_add(at, shift, leaf->items[i].word);
+    free(leaf);
+}
+
+/* This and the next two functions return the node that replaces n. */
+static struct track_node *leaf_remove(struct track_node *n, uint64_t fingerprint, uint64_t lcores)
+{
+    for (size_t i = n->words; i-- > 0;) {
+        uint64_t word = n->items[i].word;
+        if (word_fingerprint(word) == fingerprint && word_lcore_bit(word) & lcores)
+            n->items[i] = n->items[--n->words];
     }
-    return NULL;
+    if (n->words == 0) {
+        free(n);
+        return NULL;
+    }
+    struct track_node *smaller = realloc(n, node_bytes(n->words));
+    return smaller ? smaller : n;
 }
 
-static struct chain_table *table_make(struct keyspace *k, uint16_t slot)
+/* Frees an inner node that has at most one leaf left. */
+static struct track_node *inner_collapse(struct track_node *n)
+{
+    struct track_node *only = NULL;
+    for (unsigned i = 0; i < BRANCHES; i++) {
+        struct track_node *child = n->items[i].child;
+        if (!child)
+            continue;
+        if (only || child->words == 0)
+            return n;
+        only = child;
+    }
+    free(n);
+    return only;
+}
+
+/* The fingerprint must be in the trie. */
+static struct track_node *trie_remove(struct track_node *n, unsigned shift, uint64_t fingerprint,
+                                      uint64_t lcores)
+{
+    if (n->words > 0)
+        return leaf_remove(n, fingerprint, lcores);
+    struct track_node **child = &n->items[(fingerprint >> shift) % BRANCHES].child;
+    *child = trie_remove(*child, shift + BRANCH_BITS, fingerprint, lcores);
+    return inner_collapse(n);
+}
+
+/* Returns a random fingerprint. The trie must not be empty. */
+static uint64_t trie_pick(const struct track_node *n, struct rng *rng)
+{
+    while (n->words == 0) {
+        uint64_t i = rng_below(rng, BRANCHES);
+        while (!n->items[i].child)
+            i = (i + 1) % BRANCHES;
+        n = n->items[i].child;
+    }
+    return word_fingerprint(n->items[rng_below(rng, n->words)].word);
+}
+
+static void trie_free(struct track_node *n)
+{
+    for (unsigned i = 0; n && n->words == 0 && i < BRANCHES; i++)
+        trie_free(n->items[i].child);
+    free(n);
+}
+
+/* Unregisters lcores. Returns all lcores that were registered before. */
+static uint64_t tracked_take(struct keyspace *k, uint16_t slot, uint64_t fingerprint,
+                             uint64_t lcores)
 {
     struct slot_write *write = &k->writes[slot];
-    if (write->tracked)
-        return write->tracked;
-    write->tracked = must_calloc(1, sizeof(*write->tracked));
-    write->heard |= HEARD_TRACKED;
-    bitmap_set(k->tracked, slot);
-    return write->tracked;
-}
-
-static void table_free_empty(struct keyspace *k, uint16_t slot)
-{
-    struct slot_write *write = &k->writes[slot];
-    if (write->tracked->count > 0)
-        return;
-    free(write->tracked);
-    write->tracked = NULL;
-    write->heard &= ~(uint32_t)HEARD_TRACKED;
-    bitmap_clear(k->tracked, slot);
-}
-
-static struct tracked *tracked_add(struct keyspace *k, struct chain_table *t, const struct key *key)
-{
-    struct tracked *x = must_malloc(sizeof(*x) + key->name.len);
-    x->node.hash = key->hash;
-    x->lcores = 0;
-    x->len = key->name.len;
-    if (x->len > 0)
-        memcpy(x->name, key->name.data, x->len);
-    MUST(chain_table_add(t, &x->node));
-    atomic_fetch_add_explicit(&k->tracked_count, 1, memory_order_relaxed);
-    return x;
-}
-
-/* Removes lcores from the key's set, and frees the record when the set is empty. */
-static void tracked_take(struct keyspace *k, uint16_t slot, struct tracked *x, uint64_t lcores)
-{
-    x->lcores &= ~lcores;
-    if (x->lcores)
-        return;
-    chain_table_remove(k->writes[slot].tracked, &x->node);
-    free(x);
-    atomic_fetch_sub_explicit(&k->tracked_count, 1, memory_order_relaxed);
-    table_free_empty(k, slot);
+    uint64_t before = trie_find(write->tracked, fingerprint);
+    if (!(before & lcores))
+        return before;
+    write->tracked = trie_remove(write->tracked, 0, fingerprint, lcores);
+    if (!(before & ~lcores))
+        atomic_fetch_sub_explicit(&k->tracked_count, 1, memory_order_relaxed);
+    if (!write->tracked) {
+        write->heard &= ~(uint32_t)HEARD_TRACKED;
+        bitmap_clear(k->tracked, slot);
+    }
+    return before;
 }
 
 void track_add(struct ks *ks, const struct key *key, unsigned lcore)
 {
-    struct chain_table *t = table_make(ks->shared, key->slot);
-    struct tracked *x = tracked_find(t, key);
-    if (!x)
-        x = tracked_add(ks->shared, t, key);
-    x->lcores |= UINT64_C(1) << lcore;
+    struct keyspace *k = ks->shared;
+    struct slot_write *write = &k->writes[key->slot];
+    uint64_t before = trie_find(write->tracked, ks_fingerprint(key));
+    if (before >> lcore & 1)
+        return;
+    if (!write->tracked) {
+        write->heard |= HEARD_TRACKED;
+        bitmap_set(k->tracked, key->slot);
+    }
+    trie_add(&write->tracked, 0, ks_fingerprint(key) << LCORE_BITS | lcore);
+    if (!before)
+        atomic_fetch_add_explicit(&k->tracked_count, 1, memory_order_relaxed);
 }
 
 void ks_untrack(struct ks *ks, const struct key *key)
@@ -88,10 +170,7 @@ void ks_untrack(struct ks *ks, const struct key *key)
     bool nested = ks_holds(ks, key->slot);
     if (!nested)
         ks_lock(ks, key->slot);
-    const struct chain_table *t = ks->shared->writes[key->slot].tracked;
-    struct tracked *x = t ? tracked_find(t, key) : NULL;
-    if (x)
-        tracked_take(ks->shared, key->slot, x, UINT64_C(1) << ks->p->index);
+    (void)tracked_take(ks->shared, key->slot, ks_fingerprint(key), UINT64_C(1) << ks->p->index);
     if (!nested)
         ks_unlock(ks, key->slot);
 }
@@ -102,13 +181,10 @@ void track_touch(struct ks *ks, const struct key *key, bool by_command)
     if (!by_command)
         ks->keeps_tracked = 0;
     struct slot_write *write = &ks->shared->writes[key->slot];
-    struct tracked *x = write->tracked ? tracked_find(write->tracked, key) : NULL;
-    uint64_t lcores = x ? x->lcores : 0;
+    uint64_t lcores = tracked_take(ks->shared, key->slot, ks_fingerprint(key), ~ks->keeps_tracked);
     bool all = write->heard & HEARD_ALL;
     write->heard &= ~(uint32_t)HEARD_ALL;
-    if (x)
-        tracked_take(ks->shared, key->slot, x, ~ks->keeps_tracked);
-    if ((x || all) && ks->on_tracked)
+    if ((lcores || all) && ks->on_tracked)
         ks->on_tracked(ks->hook_arg, key, lcores);
     ks->keeps_tracked = keeps;
 }
@@ -118,15 +194,6 @@ uint64_t ks_tracked(const struct keyspace *k)
     return (uint64_t)atomic_load_explicit(&k->tracked_count, memory_order_relaxed);
 }
 
-/* Returns a key from a random bucket, or from the next non-empty one. */
-static struct tracked *tracked_pick(struct ks *ks, const struct chain_table *t)
-{
-    uint32_t at = (uint32_t)rng_below(&ks->p->rng, t->size);
-    while (!*chain_bucket_at(t, at))
-        at = (at + 1) % t->size;
-    return tracked_of(*chain_bucket_at(t, at));
-}
-
 bool ks_track_drop_slot(struct ks *ks, uint16_t slot, uint32_t most)
 {
     struct keyspace *k = ks->shared;
@@ -134,10 +201,9 @@ bool ks_track_drop_slot(struct ks *ks, uint16_t slot, uint32_t most)
         return false;
     ks_lock(ks, slot);
     for (; most > 0 && k->writes[slot].tracked; most--) {
-        struct tracked *x = tracked_pick(ks, k->writes[slot].tracked);
-        const struct key key = {slice_from(x->name, x->len), x->node.hash, slot};
-        ks->on_tracked(ks->hook_arg, &key, x->lcores);
-        tracked_take(k, slot, x, ~UINT64_C(0));
+        uint64_t fingerprint = trie_pick(k->writes[slot].tracked, &ks->p->rng);
+        uint64_t lcores = tracked_take(k, slot, fingerprint, ~UINT64_C(0));
+        ks->on_track_dropped(ks->hook_arg, slot, fingerprint, lcores);
     }
     bool more = k->writes[slot].tracked;
     ks_unlock(ks, slot);
@@ -155,14 +221,7 @@ bool ks_track_drop(struct ks *ks)
 
 void track_free(struct keyspace *k)
 {
-    for (uint32_t slot = 0; slot < k->slots; slot++) {
-        if (!bitmap_has(k->tracked, (uint16_t)slot))
-            continue;
-        struct chain_table *t = k->writes[slot].tracked;
-        uint32_t at = UINT32_MAX;
-        struct chain_node *n;
-        while ((n = chain_table_take(t, &at)))
-            free(tracked_of(n));
-        free(t);
-    }
+    for (uint32_t slot = 0; slot < k->slots; slot++)
+        if (bitmap_has(k->tracked, (uint16_t)slot))
+            trie_free(k->writes[slot].tracked);
 }

@@ -15,12 +15,20 @@ static void on_tracked(void *arg, const struct key *key, uint64_t lcores)
     snprintf(h->name, sizeof(h->name), "%.*s", (int)key->name.len, (const char *)key->name.data);
 }
 
+static void on_dropped(void *arg, uint16_t slot, uint64_t fingerprint, uint64_t lcores)
+{
+    struct notifications *h = arg;
+    h->count++;
+    h->lcores = lcores;
+}
+
 static struct ks *listen(void **state, struct notifications *h)
 {
     struct ks *ks = ((struct ks_fixture *)*state)->ks;
     *h = (struct notifications){0};
     ks->hook_arg = h;
     ks->on_tracked = on_tracked;
+    ks->on_track_dropped = on_dropped;
     return ks;
 }
 
@@ -141,7 +149,7 @@ static void test_dropped_at_random(void **state)
 
 static void test_dropped_by_slot(void **state)
 {
-    enum { KEYS = 50, BATCH = 20 };
+    enum { KEYS = 500, BATCH = 200 };
     struct notifications h;
     struct ks *ks = listen(state, &h);
     for (unsigned i = 0; i < KEYS; i++) {
@@ -157,6 +165,42 @@ static void test_dropped_by_slot(void **state)
     assert_int_equal(ks_tracked(ks->shared), KEYS);
 }
 
+/* The trie splits and collapses. A few keys are tracked by all lcores, and fill a leaf each. */
+static void test_one_slot_against_a_model(void **state)
+{
+    enum { KEYS = 2000, STEPS = 20000, SLOT = 7 };
+    static uint64_t model[KEYS];
+    struct notifications h;
+    struct ks *ks = listen(state, &h);
+    struct rng rng;
+    uint64_t tracked = 0;
+    rng_seed(&rng, 1);
+    for (unsigned step = 0; step < STEPS + KEYS; step++) {
+        unsigned i = step < STEPS ? (unsigned)rng_below(&rng, KEYS) : step - STEPS;
+        uint64_t action = step < STEPS ? rng_below(&rng, 5) : 0;
+        struct key key = test_key_in(SLOT, "key:%u", i);
+        tracked -= model[i] != 0;
+        if (action == 0) {
+            h.lcores = 0;
+            test_set(ks, key, "1", EXPIRY_NONE);
+            assert_int_equal(h.lcores, model[i]);
+            model[i] = 0;
+        } else if (action == 1) {
+            ks_untrack(ks, &key);
+            model[i] &= ~UINT64_C(1);
+        }
+        for (unsigned lcore = 0; action > 1 && lcore < LCORES_MAX; lcore++) {
+            if (i % 100 == 0 || lcore == action - 2) {
+                ks_track_for(ks, &key, lcore);
+                model[i] |= UINT64_C(1) << lcore;
+            }
+        }
+        tracked += model[i] != 0;
+        assert_int_equal(ks_tracked(ks->shared), tracked);
+    }
+    assert_null(ks->shared->writes[SLOT].tracked);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -167,6 +211,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_all_keys, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_dropped_at_random, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_dropped_by_slot, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(test_one_slot_against_a_model, ks_setup, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -48,7 +48,7 @@ struct slot_write {
     uint32_t several;                      /* claims between open and close; lock holder */
     _Atomic(uint64_t) stamp;               /* stamp.h */
     _Atomic(struct ks_wait_table *) waits; /* w: lock holder, r: flush; NULL: nobody waits */
-    struct chain_table *tracked;           /* track.c; lock holder; NULL: no key is */
+    struct track_node *tracked;            /* track.c; lock holder; NULL: no key is */
 };
 enum slot_heard {
     HEARD_WATCHES = 1,

@@ -21,6 +21,7 @@ struct invalidation {
     struct worker *to;
     uint64_t spared;   /* id of the NOLOOP client that made the change; 0: none */
     bool everything;   /* invalidates all keys; key is unused */
+    bool dropped;      /* from the table, without a change; key has no name */
     uint32_t database; /* at the time of the change: SWAPDB may precede the delivery */
     struct key key;    /* its name points into bytes */
     uint8_t bytes[];
@@ -327,7 +328,11 @@ static uint32_t client_broadcast(struct tracker *c, struct invalidations *q)
 
 /* ---- to an lcore's clients ---- */
 
-/* The changes of a batch spare the same client. An invalidation of all keys has its own batch. */
+static bool may_share_batch(const struct invalidation *a, const struct invalidation *b)
+{
+    return !a->everything && !b->everything && a->spared == b->spared && a->dropped == b->dropped;
+}
+
 static void batch_fill(struct invalidation_batch *b, const struct invalidation *first)
 {
     const struct invalidation *m = first;
@@ -338,7 +343,7 @@ static void batch_fill(struct invalidation_batch *b, const struct invalidation *
         b->changes[b->count] = m;
         b->names[b->count++] = m->key.name;
         m = m->next;
-        if (!m || first->everything || m->everything || m->spared != first->spared)
+        if (!m || !may_share_batch(first, m))
             return;
         bytes += MESSAGE_FRAMING_BYTES + m->key.name.len;
     } while (b->count < INVALIDATION_BATCH && bytes <= sizeof(b->text));
@@ -355,7 +360,7 @@ static void begin(struct tracking *t)
         return;
     }
     q->keys_taken = 0;
-    q->prefix = LIST_FIRST(&t->prefixes);
+    q->prefix = q->first->dropped ? NULL : LIST_FIRST(&t->prefixes);
 }
 
 /* Invalidates all keys for the next client. Its earlier reads are dropped; later ones are tracked
@@ -380,10 +385,16 @@ static uint32_t step_readers(struct tracking *t)
         q->key = tracked_key_take(t, &q->batch.changes[q->keys_taken++]->key, q->first->spared);
     if (!q->key)
         return 0;
-    if (!tracked_key_next(t, q->key, &c))
+    if (!tracked_key_next(t, q->key, &c)) {
         q->key = NULL;
+        return 1;
+    }
     const struct invalidation *m = q->batch.changes[q->keys_taken - 1];
-    return c && c->session->id != m->spared ? client_notify(c, &m->key.name, m->database) : 1;
+    if (!c || c->session->id == m->spared)
+        return 1;
+    /* The mail has no name, or possibly that of a colliding key, which the client may not see. */
+    const struct slice name = tracked_key_name(q->key);
+    return client_notify(c, q->key->ambiguous ? NULL : &name, m->database);
 }
 
 /* Performs one step of delivering the batch. Returns its cost in budget units, or 0 when all
@@ -517,13 +528,14 @@ static void post_or_keep(struct served_changes *changes, struct invalidation *m)
     changes->last = m;
 }
 
-static void post(struct worker *from, struct worker *to, const struct key *key)
+static void post(struct worker *from, struct worker *to, const struct key *key, bool dropped)
 {
     size_t len = key ? key->name.len : 0;
     struct invalidation *m = must_malloc(sizeof(*m) + len);
     *m = (struct invalidation){.mail.run = arrived, .to = to, .everything = !key};
     if (key) {
-        m->spared = from->ks->keeps_tracked ? from->changes_spare : 0;
+        m->dropped = dropped;
+        m->spared = !dropped && from->ks->keeps_tracked ? from->changes_spare : 0;
         m->database = ks_database_of(from->ks->shared, key->slot);
         m->key = (struct key){slice_from(m->bytes, len), key->hash, key->slot};
         if (len > 0)
@@ -536,14 +548,15 @@ static void post(struct worker *from, struct worker *to, const struct key *key)
 /* When an lcore's backlog reaches IN_FLIGHT_MAX, a single "invalidate everything" mail replaces the
  * mails for all changes that do not fit, until it is processed. A writer that finds overflowed set
  * has modified its key before that processing starts (seq_cst, here and in begin()). */
-static void post_changed(struct worker *from, struct worker *to, const struct key *key)
+static void post_changed(struct worker *from, struct worker *to, const struct key *key,
+                         bool dropped)
 {
     struct tracking *t = to->tracking;
     size_t bytes = atomic_load_explicit(&t->in_flight_bytes, memory_order_relaxed);
     if (likely_true(bytes + key->name.len < IN_FLIGHT_MAX))
-        post(from, to, key);
+        post(from, to, key, dropped);
     else if (!atomic_exchange_explicit(&t->overflowed, true, memory_order_seq_cst))
-        post(from, to, NULL);
+        post(from, to, NULL, false);
 }
 
 void tracking_changed(void *arg, const struct key *key, uint64_t lcores)
@@ -551,11 +564,19 @@ void tracking_changed(void *arg, const struct key *key, uint64_t lcores)
     struct worker *w = arg;
     lcores |= prefixes_lcores(w->node, key->name);
     for (; lcores; lcores &= lcores - 1)
-        post_changed(w, w->node->workers[__builtin_ctzll(lcores)], key);
+        post_changed(w, w->node->workers[__builtin_ctzll(lcores)], key, false);
+}
+
+void tracking_dropped(void *arg, uint16_t slot, uint64_t fingerprint, uint64_t lcores)
+{
+    struct worker *w = arg;
+    const struct key key = {.hash = fingerprint, .slot = slot};
+    for (; lcores; lcores &= lcores - 1)
+        post_changed(w, w->node->workers[__builtin_ctzll(lcores)], &key, true);
 }
 
 void tracking_flush(struct worker *w)
 {
     for (unsigned i = 0; i < w->node->lcore_count; i++)
-        post(w, w->node->workers[i], NULL);
+        post(w, w->node->workers[i], NULL, false);
 }

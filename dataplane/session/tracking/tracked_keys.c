@@ -23,11 +23,25 @@ void reads_drop(struct tracking *t, struct reads *r)
 
 /* ---- keys ---- */
 
+struct slice tracked_key_name(const struct tracked_key *k)
+{
+    size_t len = k->len;
+    if (len < UINT8_MAX)
+        return slice_from(k->name, len);
+    memcpy(&len, k->name, sizeof(len));
+    return slice_from(k->name + sizeof(len), len);
+}
+
+static struct key key_of_tracked(const struct tracked_key *k)
+{
+    return (struct key){tracked_key_name(k), k->node.hash, k->slot};
+}
+
 static struct tracked_key *key_find(const struct tracking *t, const struct key *key)
 {
-    for (struct chain_node *n = chain_first(&t->keys, key->hash); n; n = chain_next(n)) {
+    for (struct chain_node *n = chain_first(&t->keys, ks_fingerprint(key)); n; n = chain_next(n)) {
         struct tracked_key *k = container_from(n, struct tracked_key, node);
-        if (k->slot == key->slot && slice_equal(slice_from(k->name, k->len), key->name))
+        if (k->slot == key->slot)
             return k;
     }
     return NULL;
@@ -36,26 +50,26 @@ static struct tracked_key *key_find(const struct tracking *t, const struct key *
 /* Returns NULL if there is no memory. */
 static struct tracked_key *key_add(struct tracking *t, const struct key *key)
 {
-    size_t bytes = offsetof(struct tracked_key, name) + key->name.len;
-    struct tracked_key *k = malloc(bytes > sizeof(*k) ? bytes : sizeof(*k));
+    size_t len = key->name.len, prefix = len < UINT8_MAX ? 0 : sizeof(len);
+    struct tracked_key *k = malloc(sizeof(*k) + prefix + len);
     if (!k)
         return NULL;
-    k->node.hash = key->hash;
-    k->reader = NULL;
-    LIST_INIT(&k->interests);
-    k->slot = key->slot;
-    k->len = key->name.len & ((UINT64_C(1) << 48) - 1);
-    if (k->len > 0)
-        memcpy(k->name, key->name.data, k->len);
+    *k = (struct tracked_key){.node.hash = ks_fingerprint(key),
+                              .slot = key->slot,
+                              .len = (uint8_t)(prefix ? UINT8_MAX : len)};
+    if (prefix)
+        memcpy(k->name, &len, sizeof(len));
+    if (len > 0)
+        memcpy(k->name + prefix, key->name.data, len);
     MUST(chain_table_add(&t->keys, &k->node));
-    t->name_bytes += k->len;
+    t->name_bytes += len;
     return k;
 }
 
 /* Frees a key that has been removed from the table. */
 static void key_free(struct tracking *t, struct tracked_key *k)
 {
-    t->name_bytes -= k->len;
+    t->name_bytes -= tracked_key_name(k).len;
     free(k);
 }
 
@@ -66,27 +80,52 @@ static uint64_t interest_hash(const struct tracked_key *k, const struct reads *r
     return ((uintptr_t)k * 0x9e3779b97f4a7c15u ^ (uintptr_t)r) * 0xff51afd7ed558ccdu >> 16;
 }
 
-static struct interest *interest_find(const struct tracking *t, const struct tracked_key *k,
-                                      const struct reads *r)
+static const struct reads *hashed_reads(const struct interest *i)
 {
-    for (struct chain_node *n = chain_first(&t->interests, interest_hash(k, r)); n;
+    return i->prev ? i->reads : NULL;
+}
+
+static void interest_index(struct tracking *t, struct interest *i)
+{
+    i->node.hash = interest_hash(i->key, hashed_reads(i));
+    MUST(chain_table_add(&t->interests, &i->node));
+}
+
+static struct interest *interest_lookup(const struct tracking *t, const struct tracked_key *k,
+                                        const struct reads *hashed)
+{
+    for (struct chain_node *n = chain_first(&t->interests, interest_hash(k, hashed)); n;
          n = chain_next(n)) {
         struct interest *i = container_from(n, struct interest, node);
-        if (i->key == k && i->reads == r)
+        if (i->key == k && hashed_reads(i) == hashed)
             return i;
     }
     return NULL;
 }
 
-static bool has_read(const struct tracking *t, const struct tracked_key *k, const struct reads *r)
+static struct interest *interest_first(const struct tracking *t, const struct tracked_key *k)
 {
-    return k->reader == r || (!LIST_EMPTY(&k->interests) && interest_find(t, k, r));
+    return k->has_interests ? interest_lookup(t, k, NULL) : NULL;
 }
 
-/* Returns NULL if the key has no reader left. */
-static struct reads *any_reader(const struct tracked_key *k)
+static struct interest *interest_find(const struct tracking *t, const struct tracked_key *k,
+                                      const struct reads *r)
 {
-    return LIST_EMPTY(&k->interests) ? k->reader : LIST_FIRST(&k->interests)->reads;
+    struct interest *first = interest_first(t, k);
+    return !first || first->reads == r ? first : interest_lookup(t, k, r);
+}
+
+static bool has_read(const struct tracking *t, const struct tracked_key *k, const struct reads *r)
+{
+    return k->reader == r || interest_find(t, k, r);
+}
+
+/* Returns NULL if the key has no reader left. The first interest is chosen after the others,
+ * because its removal rehashes the second. */
+static struct reads *any_reader(const struct tracking *t, const struct tracked_key *k)
+{
+    const struct interest *first = interest_first(t, k);
+    return first ? (first->next ? first->next : first)->reads : k->reader;
 }
 
 static void interest_add(struct tracking *t, struct tracked_key *k, struct reads *r)
@@ -98,10 +137,14 @@ static void interest_add(struct tracking *t, struct tracked_key *k, struct reads
         return;
     }
     struct interest *i = must_malloc(sizeof(*i));
-    *i = (struct interest){.key = k, .reads = r};
-    i->node.hash = interest_hash(k, r);
-    MUST(chain_table_add(&t->interests, &i->node));
-    LIST_INSERT_HEAD(&k->interests, i, key_link);
+    struct interest *first = interest_first(t, k);
+    *i = (struct interest){.key = k, .reads = r, .prev = first, .next = first ? first->next : NULL};
+    if (i->prev)
+        i->prev->next = i;
+    if (i->next)
+        i->next->prev = i;
+    interest_index(t, i);
+    k->has_interests = true;
     LIST_INSERT_HEAD(&r->interests, i, client_link);
 }
 
@@ -115,8 +158,17 @@ static void interest_remove(struct tracking *t, struct tracked_key *k, const str
     }
     struct interest *i = interest_find(t, k, r);
     CHECK(i);
+    if (i->next)
+        i->next->prev = i->prev;
+    if (i->prev) {
+        i->prev->next = i->next;
+    } else if (i->next) {
+        chain_table_remove(&t->interests, &i->next->node);
+        interest_index(t, i->next);
+    } else {
+        k->has_interests = false;
+    }
     chain_table_remove(&t->interests, &i->node);
-    LIST_REMOVE(i, key_link);
     LIST_REMOVE(i, client_link);
     free(i);
 }
@@ -214,6 +266,8 @@ void tracking_read(struct session *s, const struct key *key)
     struct tracker *c = tracker_find(t, s->id);
     struct tracked_key *k = key_find(t, key);
     bool is_registered = k && k->era == t->era;
+    if (k && !slice_equal(tracked_key_name(k), key->name))
+        k->ambiguous = true;
     if (!k && !(k = key_add(t, key))) {
         ks_untrack(s->worker->ks, key);
         session_out_of_memory(s, "a tracked key"); /* closing makes the client drop its cache */
@@ -247,7 +301,9 @@ struct tracked_key *tracked_key_take(struct tracking *t, const struct key *key, 
         chain_table_remove(&t->keys, &k->node);
     if (c && k && has_read(t, k, c->reads)) {
         struct tracked_key *again;
-        MUST(again = key_add(t, key));
+        const struct key same = key_of_tracked(k);
+        MUST(again = key_add(t, &same));
+        again->ambiguous = k->ambiguous;
         again->era = k->era;
         interest_remove(t, k, c->reads);
         interest_add(t, again, c->reads);
@@ -259,7 +315,7 @@ struct tracked_key *tracked_key_take(struct tracking *t, const struct key *key, 
 
 bool tracked_key_next(struct tracking *t, struct tracked_key *k, struct tracker **client)
 {
-    const struct reads *r = any_reader(k);
+    const struct reads *r = any_reader(t, k);
     if (!r) {
         key_free(t, k);
         return false;
@@ -276,9 +332,9 @@ bool tracked_key_next(struct tracking *t, struct tracked_key *k, struct tracker 
 static void interest_free(struct tracking *t, struct tracked_key *k, const struct reads *r)
 {
     interest_remove(t, k, r);
-    if (any_reader(k) || k == t->queue.key)
+    if (k->reader || k->has_interests || k == t->queue.key)
         return;
-    const struct key key = {slice_from(k->name, k->len), k->node.hash, k->slot};
+    const struct key key = key_of_tracked(k);
     chain_table_remove(&t->keys, &k->node);
     ks_untrack(t->worker->ks, &key);
     key_free(t, k);

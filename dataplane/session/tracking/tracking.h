@@ -15,6 +15,9 @@
  * in Redis, a client's own changes are reported after the reply to its command. So are all changes
  * made while its command runs in time slices.
  *
+ * Keys are identified by slot and ks_fingerprint(). If clients of an lcore read two names that
+ * collide, a change of either sends those clients an invalidation of all keys.
+ *
  * BCAST names only keys that the client's user may read at the time of delivery. The client may
  * have cached other keys under earlier permissions, so the first change that is withheld after a
  * change of permissions invalidates all keys. A redirect target that may not read the key gets that
@@ -94,8 +97,9 @@ void tracking_read_for(struct worker *w, struct session *s, const struct key *ke
  * notified of that command's changes. */
 void tracking_set_noloop_client(struct worker *w, const struct session *s);
 
-/* The keyspace's on_tracked hook. arg is the worker. */
+/* The keyspace's on_tracked and on_track_dropped hooks. arg is the worker. */
 void tracking_changed(void *arg, const struct key *key, uint64_t lcores);
+void tracking_dropped(void *arg, uint16_t slot, uint64_t fingerprint, uint64_t lcores);
 /* Invalidates all keys for all clients. Call it after a change to most or all of the data. */
 void tracking_flush(struct worker *w);
 

@@ -44,22 +44,27 @@ struct tracker {
 
 /* A key that clients of this lcore may have cached. Most have one client, which is stored here. */
 struct tracked_key {
-    struct chain_node node; /* by the key's hash */
+    struct chain_node node; /* by ks_fingerprint() */
     struct reads *reader;   /* may be NULL */
     LIST_ENTRY(tracked_key) reader_link;
-    struct interest_list interests; /* of the other clients */
-    uint64_t slot : 16;
-    uint64_t len : 48;
     uint32_t era; /* tracking->era at the last ks_track() for this key */
+    uint16_t slot;
+    bool has_interests : 1; /* of further clients */
+    bool ambiguous : 1;     /* another name with this slot and fingerprint was read too */
+    uint8_t len;            /* UINT8_MAX: a size_t with the length precedes the name */
     uint8_t name[];
 };
+_Static_assert(sizeof(struct tracked_key) == 48, "a name of 16 bytes fits the size class of 64");
 
 /* Records that a further client has read a key. */
 struct interest {
-    struct chain_node node; /* in tracking->interests, hashed by key and reads */
+    /* In tracking->interests, hashed by key and reads. The first of a key's list is hashed by the
+     * key alone, so that the key needs no pointer to it. */
+    struct chain_node node;
     struct tracked_key *key;
     struct reads *reads;
-    LIST_ENTRY(interest) key_link, client_link;
+    struct interest *prev, *next; /* of the same key */
+    LIST_ENTRY(interest) client_link;
 };
 
 #define INVALIDATION_BATCH 64 /* keys; a set of them is one word */
@@ -137,8 +142,10 @@ struct reads *reads_new(struct tracker *client);
 void reads_drop(struct tracking *t, struct reads *r);
 /* Frees at most *budget interests and decrements *budget accordingly. */
 void reads_free_some(struct tracking *t, uint32_t *budget);
+struct slice tracked_key_name(const struct tracked_key *k);
 /* Removes a changed key from the table and returns it, or NULL if it is not tracked here. The
- * interest of the client with id spared (0: none) stays in the table. */
+ * interest of the client with id spared (0: none) stays in the table. The name in key is not used.
+ */
 struct tracked_key *tracked_key_take(struct tracking *t, const struct key *key, uint64_t spared);
 /* Removes the key's next interest and sets *client to its client, or to NULL if its reads were
  * dropped. Returns false, and frees the key, if no interest is left. */
