@@ -10,6 +10,7 @@
 #include "entry_copy.h"
 #include "families.h"
 #include "hash_slots.h"
+#include "in_place.h"
 #include "notify.h"
 #include "numbers.h"
 #include "object.h"
@@ -45,7 +46,7 @@ static void count_keys(struct call *c, unsigned flags)
 {
     struct call_entries found;
     int64_t count = 0;
-    if (!call_get_all(c, &found, flags))
+    if (!call_get_all(c, &found, flags | KS_READ_NO_SEAL))
         return;
     for (uint32_t i = 0; i < c->key_count; i++)
         count += found.at[i] != NULL;
@@ -69,7 +70,7 @@ void cmd_touch(struct call *c)
 
 void cmd_type(struct call *c)
 {
-    const struct entry *e = ks_get(c->ks, &c->keys[0], KS_READ_NO_TOUCH);
+    const struct entry *e = ks_get(c->ks, &c->keys[0], KS_READ_NO_TOUCH | KS_READ_NO_SEAL);
     reply_status(c->reply, e ? object_type_name(entry_type(e)) : "none");
 }
 

@@ -20,8 +20,8 @@ struct field_op {
 };
 
 #define FIELD_OPS_INLINE 16
+#define FIELD_OPS_IN_PLACE 256 /* an edit in place cannot yield */
 struct bitfield {
-    struct field_op inline_room[FIELD_OPS_INLINE];
     struct field_op *op;
     uint32_t count;
     bool writes;
@@ -116,7 +116,7 @@ struct field_string {
     size_t len;
     uint8_t *room;
     struct bigstr *big;
-    struct ks_edit *edit; /* not NULL: old changes in place, and has the spans of all fields */
+    struct ks_edit *edit; /* not NULL: old changes in place, and all written fields are reserved */
     bool only_one; /* operation */
     bool changed;
 };
@@ -138,6 +138,10 @@ static void field_load(const struct field_string *s, size_t at, uint8_t bytes[BI
         struct slice piece = field_peek(s, at + done);
         if (piece.len == 0)
             return;
+        if (likely_true(done == 0 && piece.len >= BITS_FIELD_BYTES)) {
+            memcpy(bytes, piece.data, BITS_FIELD_BYTES);
+            return;
+        }
         size_t take = piece.len < BITS_FIELD_BYTES - done ? piece.len : BITS_FIELD_BYTES - done;
         memcpy(bytes + done, piece.data, take);
         done += take;
@@ -152,7 +156,7 @@ static bool field_store(struct field_string *s, size_t at, struct slice bytes)
         return true;
     }
     if (s->edit) {
-        memcpy(ks_edit_span(s->edit, at, bytes.len), bytes.data, bytes.len);
+        ks_edit_write(s->edit, at, bytes);
         return true;
     }
     if (s->big)
@@ -283,11 +287,9 @@ static struct entry *bitfield_build(struct call *c, const struct entry *old, voi
     return NULL;
 }
 
-static void bitfield_read(struct call *c, struct bitfield *b)
+static void bitfield_read(struct call *c, const struct entry *e, void *arg)
 {
-    const struct entry *e = ks_get(c->ks, &c->keys[0], 0);
-    if (call_met_claim(c) || !string_check_type(c, e))
-        return;
+    struct bitfield *b = arg;
     struct field_string s = {.old = e, .len = e ? entry_string_len(e) : 0};
     ops_run(c, b, &s);
     ops_reply(c, b);
@@ -299,8 +301,10 @@ static enum edit_result bitfield_edit(struct call *c, struct ks_edit *string, vo
     for (uint32_t i = 0; i < b->count; i++) {
         const struct field_op *op = &b->op[i];
         size_t len = (op->offset % 8 + op->type.width + 7) / 8;
-        if (op->kind != FIELD_GET && !ks_edit_span(string, op->offset / 8, len))
+        if (op->kind != FIELD_GET && !ks_edit_reserve(string, op->offset / 8, len))
             return EDIT_DECLINED;
+        if (op->kind == FIELD_GET && string->big) /* overlaps the cache misses of all fields */
+            __builtin_prefetch(bigstr_peek(string->big, op->offset / 8).data);
     }
     struct field_string s = {
         .old = string->entry, .edit = string, .changed = b->end_bytes > string->len};
@@ -314,7 +318,7 @@ static enum edit_result bitfield_edit(struct call *c, struct ks_edit *string, vo
 static void bitfield_write(struct call *c, struct bitfield *b)
 {
     enum edit_result edited =
-        b->count <= FIELD_OPS_INLINE ? string_edit(c, "setbit", bitfield_edit, b) : EDIT_DECLINED;
+        b->count <= FIELD_OPS_IN_PLACE ? string_edit(c, "setbit", bitfield_edit, b) : EDIT_DECLINED;
     if (edited != EDIT_DECLINED) {
         if (edited != EDIT_DEFERRED)
             ops_reply(c, b);
@@ -330,22 +334,22 @@ static void bitfield_write(struct call *c, struct bitfield *b)
 
 static void bitfield_run(struct call *c, bool read_only)
 {
-    struct bitfield b = {.count = 0};
+    struct field_op inline_ops[FIELD_OPS_INLINE];
+    struct bitfield b = {.op = inline_ops};
     uint32_t ops_max = c->argc / 3;
-    b.op = b.inline_room;
     if (ops_max > FIELD_OPS_INLINE && !(b.op = malloc(ops_max * sizeof(*b.op)))) {
         reply_error(c->reply, REPLY_OOM);
         return;
     }
     if (bitfield_parse(c, &b)) {
         if (!b.writes)
-            bitfield_read(c, &b);
+            string_read(c, bitfield_read, &b);
         else if (read_only)
             reply_error(c->reply, "ERR BITFIELD_RO only supports the GET subcommand");
         else
             bitfield_write(c, &b);
     }
-    if (b.op != b.inline_room)
+    if (b.op != inline_ops)
         free(b.op);
 }
 

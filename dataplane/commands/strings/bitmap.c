@@ -29,14 +29,17 @@ static uint8_t byte_at(const struct entry *e, uint64_t at)
     return e && at < entry_string_len(e) ? string_peek(e, at).data[0] : 0;
 }
 
+static void getbit_read(struct call *c, const struct entry *e, void *arg)
+{
+    const uint64_t *offset = arg;
+    reply_i64(c->reply, byte_at(e, *offset / 8) >> (7 - *offset % 8) & 1);
+}
+
 void cmd_getbit(struct call *c)
 {
     uint64_t offset;
-    if (!bit_offset_parse(c, c->argv[2], 0, &offset))
-        return;
-    const struct entry *e = ks_get(c->ks, &c->keys[0], 0);
-    if (string_check_type(c, e))
-        reply_i64(c->reply, byte_at(e, offset / 8) >> (7 - offset % 8) & 1);
+    if (bit_offset_parse(c, c->argv[2], 0, &offset))
+        string_read(c, getbit_read, &offset);
 }
 
 struct setbit {
@@ -191,15 +194,10 @@ static bool is_inverted(const struct bit_range *range)
     return range->last < 0 && range->first < 0 && range->first > range->last;
 }
 
-void cmd_bitcount(struct call *c)
+static void bitcount_read(struct call *c, const struct entry *e, void *arg)
 {
-    struct bit_range range;
+    struct bit_range range = *(const struct bit_range *)arg;
     uint64_t count = 0;
-    if (!bitcount_parse(c, &range))
-        return;
-    const struct entry *e = ks_get(c->ks, &c->keys[0], 0);
-    if (!string_check_type(c, e))
-        return;
     if (e && !is_inverted(&range) && range_resolve(&range, entry_string_len(e))) {
         if (call_is_long(c, range_steps(&range)))
             return;
@@ -211,6 +209,13 @@ void cmd_bitcount(struct call *c)
         }
     }
     reply_i64(c->reply, (int64_t)count);
+}
+
+void cmd_bitcount(struct call *c)
+{
+    struct bit_range range;
+    if (bitcount_parse(c, &range))
+        string_read(c, bitcount_read, &range);
 }
 
 /* False: an error was replied. */
@@ -228,6 +233,10 @@ static bool bitpos_parse(struct call *c, struct bit_range *range)
     return c->argc <= 4 || string_parse_i64(c, c->argv[4], &range->last);
 }
 
+/* A search may end early, so it covers this many bits before it asks for time slices. */
+#define BITPOS_PROBE_BITS WORK_LIMIT(8u * 64 * 1024, 0u)
+
+/* The result is meaningless if the call has been deferred. */
 static int64_t bitpos_find(struct call *c, const struct entry *e, const struct bit_range *range,
                            bool bit)
 {
@@ -236,6 +245,9 @@ static int64_t bitpos_find(struct call *c, const struct entry *e, const struct b
         size_t found = bits_find_range(w.piece, w.piece_first, w.piece_last, bit);
         if (found <= w.piece_last)
             return (int64_t)(w.piece_at + found);
+        if (w.at - (uint64_t)range->first > BITPOS_PROBE_BITS &&
+            call_is_long(c, range_steps(range)))
+            break;
         if (!call_pace(c, work_cost(w.piece.len)))
             break;
     }
@@ -243,29 +255,28 @@ static int64_t bitpos_find(struct call *c, const struct entry *e, const struct b
     return !bit && c->argc < 5 ? range->last + 1 : -1;
 }
 
+struct bitpos {
+    struct bit_range range;
+    int64_t bit;
+};
+
+static void bitpos_read(struct call *c, const struct entry *e, void *arg)
+{
+    struct bitpos *search = arg;
+    int64_t found = e || search->bit ? -1 : 0;
+    if (e && range_resolve(&search->range, entry_string_len(e)))
+        found = bitpos_find(c, e, &search->range, search->bit);
+    if (!call_is_deferred(c))
+        reply_i64(c->reply, found);
+}
+
 void cmd_bitpos(struct call *c)
 {
-    struct bit_range range;
-    int64_t bit, found = -1;
-    if (!string_parse_i64(c, c->argv[2], &bit))
+    struct bitpos search;
+    if (!string_parse_i64(c, c->argv[2], &search.bit))
         return;
-    if (bit != 0 && bit != 1) {
+    if (search.bit != 0 && search.bit != 1)
         reply_error(c->reply, "ERR The bit argument must be 1 or 0.");
-        return;
-    }
-    if (!bitpos_parse(c, &range))
-        return;
-    const struct entry *e = ks_get(c->ks, &c->keys[0], 0);
-    if (!e) {
-        reply_i64(c->reply, bit ? -1 : 0);
-        return;
-    }
-    if (!string_check_type(c, e))
-        return;
-    if (range_resolve(&range, entry_string_len(e))) {
-        if (call_is_long(c, range_steps(&range)))
-            return;
-        found = bitpos_find(c, e, &range, bit);
-    }
-    reply_i64(c->reply, found);
+    else if (bitpos_parse(c, &search.range))
+        string_read(c, bitpos_read, &search);
 }

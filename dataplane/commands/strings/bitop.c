@@ -76,7 +76,7 @@ static bool bitop_find(struct call *c, struct bitop *b)
         return false;
     }
     for (uint32_t i = 0; i < b->count; i++) {
-        const struct entry *e = b->source[i] = ks_find(c->ks, &c->keys[i + 1], 0);
+        const struct entry *e = b->source[i] = ks_find_open(c->ks, &c->keys[i + 1], 0);
         size_t len = e && entry_type(e) == OBJ_STRING ? entry_string_len(e) : 0;
         b->bytes += len;
         b->len = len > b->len ? len : b->len;
@@ -106,9 +106,13 @@ struct bitop_part {
 static void source_apply(const struct entry *e, const struct bitop_part *p, enum bits_op op,
                          bool begins)
 {
-    size_t done = 0, source_len = e ? entry_string_len(e) : 0;
+    struct slice value = {0};
+    bool inside = !e || entry_string_inside(e, &value);
+    size_t done = 0, source_len = inside ? value.len : entry_string_len(e);
     while (done < p->len && p->at + done < source_len) {
-        struct slice piece = string_peek(e, p->at + done);
+        size_t at = p->at + done;
+        struct slice piece =
+            inside ? slice_from(value.data + at, value.len - at) : string_peek(e, at);
         size_t take = piece.len < p->len - done ? piece.len : p->len - done;
         if (p->again)
             bits_count_up(p->to + done, p->again + done, piece.data, take);

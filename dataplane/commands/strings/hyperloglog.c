@@ -1,6 +1,7 @@
 /* HyperLogLogs: strings whose bytes are those of Redis (hll.h). */
 #include <stdio.h>
 #include "admit.h"
+#include "bits.h"
 #include "families.h"
 #include "hll.h"
 #include "notify.h"
@@ -79,7 +80,18 @@ static struct entry *entry_of(struct call *c, const struct hll *h, const struct 
                                           old ? entry_expiry_ms(old) : EXPIRY_NONE);
     if (!e)
         reply_error(c->reply, REPLY_OOM);
+    else if (entry_big(e))
+        bigstr_open(entry_big(e));
     return e;
+}
+
+/* Returns the bytes of a valid dense string for writing, or NULL. */
+static uint8_t *dense_span(struct ks_edit *string)
+{
+    uint8_t *bytes =
+        string->len == HLL_DENSE_BYTES ? ks_edit_span(string, 0, HLL_DENSE_BYTES) : NULL;
+    struct slice hll = slice_from(bytes, HLL_DENSE_BYTES);
+    return bytes && hll_is_valid(hll, hll.len) && hll_is_dense(hll) ? bytes : NULL;
 }
 
 /* ---- PFADD ---- */
@@ -159,25 +171,17 @@ static struct entry *pfadd_build(struct call *c, const struct entry *old, void *
         return NULL;
     }
     hll_cache_invalidate(&h); /* a new one, too */
-    struct entry *e = entry_of(c, &h, old);
-    if (e && entry_big(e))
-        bigstr_open(entry_big(e));
-    return e;
+    return entry_of(c, &h, old);
 }
 
 static enum edit_result pfadd_edit(struct call *c, struct ks_edit *string, void *arg)
 {
-    uint8_t *bytes =
-        string->len == HLL_DENSE_BYTES ? ks_edit_span(string, 0, HLL_DENSE_BYTES) : NULL;
-    struct slice hll = slice_from(bytes, HLL_DENSE_BYTES);
-    if (!bytes || !hll_is_valid(hll, hll.len) || !hll_is_dense(hll))
+    uint8_t *bytes = dense_span(string);
+    if (!bytes)
         return EDIT_DECLINED;
     bool changed = false;
     for (uint32_t i = 2; i < c->argc; i++)
         changed |= hll_dense_raise(bytes, hll_element(c->argv[i]));
-    /* Most additions to a large set change nothing. On a sealed string, those need no lock. */
-    if (!changed && !call_is_applied(c))
-        bigstr_seal(string->big);
     return changed ? EDIT_CHANGED : EDIT_UNCHANGED;
 }
 
@@ -245,6 +249,31 @@ static struct entry *pfcount_build(struct call *c, const struct entry *old, void
     return e;
 }
 
+/* In elements. A dense string takes 1 to 2 µs, and a sparse one is decoded run by run. */
+static uint32_t merge_cost(const struct entry *e)
+{
+    enum { DENSE_COST = 16, SPARSE_BYTES_PER_ELEMENT = 24 };
+    size_t len = e && entry_type(e) == OBJ_STRING ? entry_string_len(e) : 0;
+    struct slice head = len == HLL_DENSE_BYTES ? string_peek(e, 0) : slice_from("", 0);
+    if (hll_is_too_long(len) || (hll_is_valid(head, len) && hll_is_dense(head)))
+        return DENSE_COST;
+    return 4 + (uint32_t)len / SPARSE_BYTES_PER_ELEMENT;
+}
+
+/* call_is_long() for the union of the call's keys, and for counting or storing it. */
+static bool merge_is_long(struct call *c)
+{
+    uint64_t cost = WORK_HLL_COST;
+    unsigned flags = KS_READ_NO_STATS | KS_READ_NO_TOUCH;
+    if (!ks_holds_none(c->ks))
+        flags |= KS_READ_NO_SEAL;
+    if (call_is_held_to_end(c))
+        return false;
+    for (uint32_t i = 0; i < c->key_count && cost <= WORK_ELEMENTS_MAX; i++)
+        cost += merge_cost(ks_get(c->ks, &c->keys[i], flags));
+    return call_is_long(c, cost);
+}
+
 /* The union. False: an error was replied. */
 static bool pfcount_add(struct call *c, const struct entry *e, uint8_t registers[HLL_REGISTERS])
 {
@@ -257,16 +286,16 @@ static bool pfcount_add(struct call *c, const struct entry *e, uint8_t registers
         reply_error(c->reply, corrupt);
         return false;
     }
-    call_pace(c, WORK_HLL_COST);
+    call_pace(c, merge_cost(e));
     return true;
 }
 
 static void pfcount_many(struct call *c)
 {
     struct call_entries found;
-    uint8_t registers[HLL_REGISTERS] = {0};
+    _Alignas(64) uint8_t registers[HLL_REGISTERS] = {0};
     bool good = true;
-    if (call_is_long(c, (uint64_t)c->key_count * WORK_HLL_COST) || !call_get_all(c, &found, 0))
+    if (merge_is_long(c) || !call_get_all(c, &found, 0))
         return;
     for (uint32_t i = 0; i < c->key_count && good; i++)
         good = pfcount_add(c, found.at[i], registers);
@@ -296,13 +325,14 @@ static bool pfmerge_read(struct call *c, uint8_t registers[HLL_REGISTERS], bool 
     memset(registers, 0, HLL_REGISTERS);
     *dense = false;
     for (uint32_t i = 0; i < c->key_count; i++) {
-        const struct entry *e = ks_find(c->ks, &c->keys[i], 0);
+        const struct entry *e = ks_find_open(c->ks, &c->keys[i], 0);
         if (!pfcount_add(c, e, registers))
             return false;
         uint8_t head[HLL_HEADER_BYTES];
-        if (e)
-            copy_bytes(e, head, sizeof(head));
-        *dense |= e && hll_is_dense(slice_from(head, sizeof(head)));
+        if (!e || *dense)
+            continue;
+        copy_bytes(e, head, sizeof(head));
+        *dense = hll_is_dense(slice_from(head, sizeof(head)));
     }
     return true;
 }
@@ -311,24 +341,35 @@ static void pfmerge_write(struct call *c, struct hll *h, const uint8_t registers
 {
     size_t sparse_max = c->worker->config->hll_sparse_max_bytes;
     for (uint32_t i = 0; i < HLL_REGISTERS && !hll_is_dense(slice_from(h->bytes, h->len)); i++) {
-        if (registers[i] > 0)
+        i += (uint32_t)(bits_find(slice_from(registers + i, HLL_REGISTERS - i), true) / 8);
+        if (i < HLL_REGISTERS)
             hll_raise(h, (struct hll_element){i, registers[i]}, sparse_max);
-        if (i % 128 == 0)
-            call_pace(c, WORK_HLL_COST / 8);
+        call_pace(c, 1);
     }
     if (hll_is_dense(slice_from(h->bytes, h->len)))
-        hll_set_registers(h, registers); /* its own are among them */
+        hll_dense_set_registers(h->bytes, registers); /* its own are among them */
     hll_cache_invalidate(h);
+}
+
+static enum edit_result pfmerge_edit(struct call *c, struct ks_edit *string, void *registers)
+{
+    uint8_t *bytes = dense_span(string);
+    if (bytes)
+        hll_dense_set_registers(bytes, registers);
+    return bytes ? EDIT_CHANGED : EDIT_DECLINED;
 }
 
 void cmd_pfmerge(struct call *c)
 {
-    uint8_t registers[HLL_REGISTERS];
+    _Alignas(64) uint8_t registers[HLL_REGISTERS];
     struct hll h;
     bool dense;
-    if (call_is_long(c, (uint64_t)(c->key_count + 1) * WORK_HLL_COST) ||
-        !pfmerge_read(c, registers, &dense))
+    if (merge_is_long(c) || !pfmerge_read(c, registers, &dense))
         return;
+    if (dense && string_edit_held(c, "pfadd", pfmerge_edit, registers) == EDIT_CHANGED) {
+        reply_ok(c->reply);
+        return;
+    }
     const struct entry *old = ks_find(c->ks, &c->keys[0], KS_READ_NO_STATS);
     if (old) {
         hll_begin(&h, entry_string_len(old));

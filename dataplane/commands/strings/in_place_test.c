@@ -8,7 +8,9 @@
 #include <string.h>
 #include <cmocka.h>
 #include "in_place.h"
+#include "metrics.h"
 #include "one_lcore.h"
+#include "qsbr.h"
 #include "rng.h"
 #include "test_node.h"
 #include "test_size.h"
@@ -55,6 +57,12 @@ static struct bigstr *version(void)
     return b;
 }
 
+static bool is_open(void)
+{
+    struct key key = key_of(slice_str("k"));
+    return ks_is_editable(ks, &key);
+}
+
 static void test_edits_keep_the_version(void **state)
 {
     run("SETBIT k 800000 1");
@@ -66,8 +74,81 @@ static void test_edits_keep_the_version(void **state)
     assert_string_equal(run("MULTI\r\nSETBIT k 9 0\r\nEXEC"), "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
     assert_ptr_equal(version(), b);
     assert_string_equal(run("GETBIT k 9\r\nTTL k"), ":0\r\n:100\r\n");
-    run("SETBIT k 9 1");
+    run("GET k\r\nSETBIT k 9 1");
     assert_ptr_not_equal(version(), b);
+}
+
+static void test_reads_leave_it_open(void **state)
+{
+    static const char *const reads[][2] = {
+        {"GETBIT k 8000000", ":1\r\n"},
+        {"GETRANGE k 14319 14320", "$2\r\nab\r\n"},
+        {"STRLEN k", ":1000001\r\n"},
+        {"BITCOUNT k 0 20000", ":6\r\n"},
+        {"BITCOUNT k", ":7\r\n"},
+        {"BITPOS k 1 20000", ":8000000\r\n"},
+        {"BITFIELD_RO k GET u8 #14320", "*1\r\n:98\r\n"},
+        {"BITOP NOT other k", ":1000001\r\n"},
+        {"EXISTS k\r\nTYPE k", ":1\r\n+string\r\n"},
+        {"MULTI\r\nGETBIT k 0\r\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n:0\r\n"},
+        {"EVAL \"return redis.call('GETBIT', 'k', 0)\" 1 k", ":0\r\n"},
+        {"CLIENT TRACKING ON\r\nGETBIT k 0", "+OK\r\n:0\r\n"},
+    };
+    run("SETBIT k 8000000 1");
+    const struct bigstr *b = version();
+    run("BITFIELD k SET u16 %d %d", 8 * (BIGSTR_CHUNK - 1), 'a' << 8 | 'b'); /* in two chunks */
+    for (size_t i = 0; i < count_of(reads); i++) {
+        assert_string_equal(run("%s", reads[i][0]), reads[i][1]);
+        assert_ptr_equal(version(), b);
+        assert_true(is_open());
+    }
+}
+
+/* A string that is no longer written returns to lock-free reads. */
+static void test_a_series_of_reads_seals(void **state)
+{
+    run("SETBIT k 800000 1");
+    for (int i = 0; i < 300; i++) {
+        run("SETBIT k %d 1\r\nGETBIT k 0", i);
+        assert_true(is_open());
+    }
+    for (int i = 0; i < 300; i++)
+        run("GETBIT k 0");
+    assert_false(is_open());
+}
+
+static void test_short_work_takes_no_claim(void **state)
+{
+    test_node_config(node, "hll-sparse-max-bytes", "0");
+    run("SETBIT k 100000000 0\r\nSETBIT k 31 1\r\nPFADD h a");
+    uint64_t claims = metric_sum(METRIC_long_commands);
+    assert_string_equal(run("BITPOS k 1\r\nPFMERGE u h h h h h h h\r\nPFCOUNT u h h h h h h"),
+                        ":31\r\n+OK\r\n:1\r\n");
+    assert_int_equal(metric_sum(METRIC_long_commands), claims);
+    assert_string_equal(run("BITPOS k 1 4"), ":-1\r\n");
+    assert_int_equal(metric_sum(METRIC_long_commands), claims + 1);
+}
+
+/* Writes that do copy a chunk bring the budget for freeing the old one. */
+static void test_freeing_keeps_up_with_copies(void **state)
+{
+    enum { CHUNKS = 189, VERSION_BYTES = 1536 }; /* three full nodes; two nodes and a short chunk */
+    struct key key = key_of(slice_str("k"));
+    for (int i = 0; i < CHUNKS; i++)
+        run("SETRANGE k %d ab", i * BIGSTR_CHUNK);
+    for (size_t i = 0; i < 2000; i++) {
+        const struct bigstr *old = entry_big(ks_get(ks, &key, 0));
+        struct bigstr *b = bigstr_write(old, i % CHUNKS * BIGSTR_CHUNK, slice_str("cd"));
+        struct entry *e = ks_entry_big(ks, &key, b, EXPIRY_NONE);
+        ks_lock(ks, key.slot);
+        ks_put(ks, &key, e);
+        ks_unlock(ks, key.slot);
+        if (i % 50 == 0) {
+            ks_reclaim(ks, true, 1);
+            qsbr_quiescent();
+        }
+    }
+    assert_in_range(ks_retired_bytes(ks->shared), 0, 200 * VERSION_BYTES);
 }
 
 static void test_hyperloglog(void **state)
@@ -79,6 +160,11 @@ static void test_hyperloglog(void **state)
     assert_ptr_equal(version(), b);
     assert_string_equal(run("PFADD k d\r\nPFCOUNT k\r\nPFADD k e\r\nPFADD k f\r\nPFCOUNT k"),
                         ":0\r\n:4\r\n:1\r\n:1\r\n:6\r\n");
+    b = version();
+    run("PFADD more x y\r\nWATCH k");
+    assert_string_equal(run("PFMERGE k more\r\nMULTI\r\nEXEC"), "+OK\r\n+OK\r\n*-1\r\n");
+    assert_ptr_equal(version(), b);
+    assert_string_equal(run("PFCOUNT k"), ":8\r\n");
     run("SETRANGE k 0 NONE");
     assert_non_null(strstr(run("PFADD k g"), "WRONGTYPE"));
 }
@@ -223,6 +309,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_edits_keep_the_version, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_reads_leave_it_open, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_series_of_reads_seals, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_short_work_takes_no_claim, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_freeing_keeps_up_with_copies, setup, teardown),
         cmocka_unit_test_setup_teardown(test_hyperloglog, setup, teardown),
         cmocka_unit_test_setup_teardown(test_an_edit_is_a_change, setup, teardown),
         cmocka_unit_test_setup_teardown(test_random_edits, setup, teardown),

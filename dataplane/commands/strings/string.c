@@ -35,11 +35,14 @@ void cmd_get(struct call *c)
         reply_old(c, e);
 }
 
+static void strlen_read(struct call *c, const struct entry *e, void *arg)
+{
+    reply_i64(c->reply, e ? (int64_t)entry_string_len(e) : 0);
+}
+
 void cmd_strlen(struct call *c)
 {
-    const struct entry *e = ks_get(c->ks, &c->keys[0], 0);
-    if (string_check_type(c, e))
-        reply_i64(c->reply, e ? (int64_t)entry_string_len(e) : 0);
+    string_read(c, strlen_read, NULL);
 }
 
 /* Replies with the value of each entry that is a string, and with null for the others. */

@@ -31,21 +31,23 @@ static bool range_resolve(int64_t start, int64_t end, size_t len_bytes, size_t *
     return true;
 }
 
-void cmd_getrange(struct call *c)
+static void getrange_read(struct call *c, const struct entry *e, void *arg)
 {
-    int64_t start, end;
+    const int64_t *ends = arg;
     size_t first, count;
-    if (!string_parse_i64(c, c->argv[2], &start) || !string_parse_i64(c, c->argv[3], &end))
-        return;
-    const struct entry *e = ks_get(c->ks, &c->keys[0], 0);
-    if (!string_check_type(c, e))
-        return;
-    if (e && range_resolve(start, end, entry_string_len(e), &first, &count)) {
+    if (e && range_resolve(ends[0], ends[1], entry_string_len(e), &first, &count)) {
         if (!string_reply_is_long(c, e, count))
             string_reply_range(c, e, first, count);
         return;
     }
     reply_bulk(c->reply, slice_from("", 0));
+}
+
+void cmd_getrange(struct call *c)
+{
+    int64_t ends[2];
+    if (string_parse_i64(c, c->argv[2], &ends[0]) && string_parse_i64(c, c->argv[3], &ends[1]))
+        string_read(c, getrange_read, ends);
 }
 
 /* ---- writing into a string ---- */
@@ -73,17 +75,10 @@ static enum edit_result edit_in_place(struct call *c, struct ks_edit *string, vo
     struct edit *edit = arg;
     struct slice data = edit->data;
     size_t offset = edit->append ? string->len : edit->offset;
-    if (data.len == 0 || data.len > BIGSTR_CHUNK || offset + data.len > call_string_max(c))
+    if (data.len == 0 || data.len >= WORK_BYTES_MAX || offset + data.len > call_string_max(c) ||
+        !ks_edit_reserve(string, offset, data.len))
         return EDIT_DECLINED;
-    size_t head = BIGSTR_CHUNK - offset % BIGSTR_CHUNK;
-    head = head < data.len ? head : data.len;
-    uint8_t *first = ks_edit_span(string, offset, head);
-    uint8_t *rest =
-        first && head < data.len ? ks_edit_span(string, offset + head, data.len - head) : first;
-    if (!rest)
-        return EDIT_DECLINED;
-    memcpy(first, data.data, head);
-    memcpy(rest, data.data + head, data.len - head);
+    ks_edit_write(string, offset, data);
     ks_edit_extend(string, offset + data.len);
     edit->len = string->len;
     return EDIT_CHANGED;

@@ -1,6 +1,7 @@
 /* Several lcores change the same strings at once: nothing may be lost, whether the new value was
  * built without the lock or under it. */
 #include <pthread.h>
+#include <sched.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -81,6 +82,19 @@ static struct slice round_text(const struct lcore *l, int round, char text[16])
     return slice_from(text, (size_t)len);
 }
 
+static void pair_compare(struct call *c, const struct entry *e, void *arg)
+{
+    uint8_t first = string_peek(e, 0).data[0];
+    if (first % 16 == 0)
+        sched_yield();
+    c->reply->failed |= string_peek(e, 20000).data[0] != first;
+}
+
+static void pair_read_open(struct call *c)
+{
+    string_read(c, pair_compare, NULL);
+}
+
 /* Edits in place never show in a version that a reader has found. The two counters are in
  * different chunks, and always change together. */
 static void pair_edit_and_read(struct lcore *l, int round)
@@ -92,6 +106,7 @@ static void pair_edit_and_read(struct lcore *l, int round)
     struct key keys[] = {key_of(edit[1]), key_of(slice_str("bits"))};
     const struct entry *found[2];
     run(l, cmd_bitfield, edit, count_of(edit));
+    run(l, pair_read_open, edit, 2);
     if (round % 4 > 0)
         return;
     if (round % 8 == 0)
@@ -147,8 +162,8 @@ static void expect_bits(struct lcore *l)
     struct key field = key_of(slice_str("field")), bits = key_of(slice_str("bits"));
     const struct entry *e = ks_get(l->ks, &field, 0);
     assert_non_null(e);
-    uint8_t bytes[4];
-    for (size_t i = 0; i < sizeof(bytes); i++)
+    uint8_t bytes[BITS_FIELD_BYTES] = {0};
+    for (size_t i = 0; i < 4; i++)
         bytes[i] = string_peek(e, 20000 + i).data[0];
     assert_int_equal(bits_field_get(bytes, 0, 32), LCORES * ROUNDS);
     e = ks_get(l->ks, &bits, 0);

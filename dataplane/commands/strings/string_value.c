@@ -5,6 +5,7 @@
 #include "exec_worker.h"
 #include "notify.h"
 #include "numbers.h"
+#include "threshold.h"
 #include "work.h"
 
 static void chunk_release(void *arg)
@@ -103,11 +104,29 @@ void string_reply(struct call *c, const struct entry *e)
         big_reply_range(c, b, 0, bigstr_len(b));
 }
 
+/* A reference seals the string, so that the next edit copies a chunk. Copying a range of up to this
+ * many bytes costs less. */
+#define RANGE_COPY_MAX THRESHOLD(BUFFERS, 16384u, 64u)
+
+static void big_reply_copy(struct reply *r, const struct bigstr *b, size_t offset, size_t len)
+{
+    reply_bulk_begin(r, len);
+    for (size_t end = offset + len; offset < end;) {
+        struct slice piece = bigstr_peek(b, offset);
+        size_t take = piece.len < end - offset ? piece.len : end - offset;
+        reply_raw(r, slice_from(piece.data, take));
+        offset += take;
+    }
+    reply_bulk_end(r);
+}
+
 void string_reply_range(struct call *c, const struct entry *e, size_t offset, size_t len)
 {
     struct bigstr *b = entry_big(e);
     CHECK_DEBUG(offset + len <= entry_string_len(e));
-    if (b)
+    if (b && len <= RANGE_COPY_MAX)
+        big_reply_copy(c->reply, b, offset, len);
+    else if (b)
         big_reply_range(c, b, offset, len);
     else
         reply_bulk(c->reply, slice_from(entry_string(e).data + offset, len));
@@ -286,14 +305,11 @@ bool string_update(struct call *c, const struct key *key, const char *event, str
     return string_update_locked(c, key, event, build, arg);
 }
 
-enum edit_result string_edit(struct call *c, const char *event, string_editor editor, void *arg)
+enum edit_result string_edit_held(struct call *c, const char *event, string_editor editor,
+                                  void *arg)
 {
     const struct key *key = &c->keys[0];
     struct ks_edit string;
-    if (!ks_is_editable(c->ks, key))
-        return EDIT_DECLINED;
-    if (!call_enter(c))
-        return EDIT_DEFERRED;
     bool held = ks_holds(c->ks, key->slot);
     if (!held)
         ks_lock(c->ks, key->slot);
@@ -303,11 +319,24 @@ enum edit_result string_edit(struct call *c, const char *event, string_editor ed
     if (result == EDIT_CHANGED) {
         ks_edit_end(&string, key);
         c->worker->exec->burst.unedited &= string.big != NULL;
+    } else if (result == EDIT_UNCHANGED && string.big && !call_is_applied(c)) {
+        /* Most additions to a large HyperLogLog change nothing. Once sealed, it needs no lock. */
+        ks_count_open_read(c->ks, string.big);
     }
     if (!held)
         ks_unlock(c->ks, key->slot);
     if (result == EDIT_CHANGED)
         call_notify(c, NOTIFY_STRING, event, key);
+    return result;
+}
+
+enum edit_result string_edit(struct call *c, const char *event, string_editor editor, void *arg)
+{
+    if (!ks_is_editable(c->ks, &c->keys[0]))
+        return EDIT_DECLINED;
+    if (!call_enter(c))
+        return EDIT_DEFERRED;
+    enum edit_result result = string_edit_held(c, event, editor, arg);
     call_leave(c);
     return result;
 }

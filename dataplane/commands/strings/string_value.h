@@ -42,6 +42,21 @@ bool string_fill(struct call *c, struct bigstr *b, size_t offset, struct slice d
 
 /* True when e is NULL or a string; else replies WRONGTYPE. */
 bool string_check_type(struct call *c, const struct entry *e);
+/* Replies from e, the string of the call's key or NULL. It must not use e after it has returned. */
+typedef void (*string_reader)(struct call *c, const struct entry *e, void *arg);
+/* Runs reader(), unless the key has another type or the call is deferred. Unlike ks_get(), it lets
+ * later commands change a large string in place (in_place.h). */
+static inline void string_read(struct call *c, string_reader reader, void *arg)
+{
+    const struct key *key = &c->keys[0];
+    bool held = call_is_time_sliced(c) || call_is_nested(c), locked = false;
+    const struct entry *e =
+        held ? ks_get(c->ks, key, KS_READ_NO_SEAL) : ks_get_open(c->ks, key, &locked);
+    if (!call_met_claim(c) && string_check_type(c, e))
+        reader(c, e, arg);
+    if (locked)
+        ks_unlock(c->ks, key->slot);
+}
 /* The whole number in e, 0 for NULL. False: an error was replied. */
 bool string_parse_i64(struct call *c, struct slice text, int64_t *out);
 
@@ -76,6 +91,9 @@ enum edit_result {
 typedef enum edit_result (*string_editor)(struct call *c, struct ks_edit *string, void *arg);
 /* Runs editor() under the lock of the call's key, if its string can be changed in place. */
 enum edit_result string_edit(struct call *c, const char *event, string_editor editor, void *arg);
+/* The same for a call that already holds its keys. It never defers. */
+enum edit_result string_edit_held(struct call *c, const char *event, string_editor editor,
+                                  void *arg);
 
 /* Storing over a key uses it, which only LFU remembers. */
 static inline void string_note_use(struct call *c, const struct key *key)

@@ -4,9 +4,12 @@
 #include "ks_access.h"
 #include "ks_memory.h"
 #include "mover.h"
+#include "threshold.h"
 
 /* A shorter string is quick to copy. From 128 bytes on, its length always takes two bytes. */
 #define INLINE_BYTES_MIN 256
+/* Bounds the time for which an edit holds the slot lock. */
+#define ACQUIRED_CHUNKS_MAX THRESHOLD(STEPS, 32, 2)
 
 static bool is_editable(const struct ks *ks, const struct entry *e)
 {
@@ -57,23 +60,6 @@ bool ks_edit_integer(struct ks *ks, const struct key *key, struct entry *e, stru
     return true;
 }
 
-/* Returns the chunk at offset if it exists and no other version can reach it. */
-static struct part *own_chunk(const struct bigstr *b, size_t offset)
-{
-    size_t index = offset / BIGSTR_CHUNK;
-    unsigned path[HEIGHT_MAX];
-    for (unsigned level = 0; level < b->height; level++, index /= FANOUT)
-        path[level] = (unsigned)(index % FANOUT);
-    struct part *part = index == 0 ? b->root : NULL;
-    for (unsigned level = b->height; part; part = ((struct node *)part)->child[path[--level]]) {
-        if (atomic_load_explicit(&part->refs, memory_order_acquire) != 1)
-            return NULL;
-        if (level == 0)
-            break;
-    }
-    return part;
-}
-
 /* Gives b its own chunk at base, with at least end bytes. The chunk fills its size class, so that
  * the next appends find room. Returns false when out of memory. */
 static bool chunk_acquire(struct ks *ks, struct bigstr *b, size_t base, size_t end)
@@ -82,25 +68,29 @@ static bool chunk_acquire(struct ks *ks, struct bigstr *b, size_t base, size_t e
     size_t last = base + (room < BIGSTR_CHUNK ? room : BIGSTR_CHUNK) - 1;
     size_t len = b->len, mem_bytes = b->mem_bytes;
     uint8_t byte = last < len ? bigstr_peek(b, last).data[0] : 0;
+    bool shared = chunk_find(b, base, true) != chunk_find(b, base, false);
     bool done = bigstr_write_own(b, last, slice_from(&byte, 1));
     int64_t delta = (int64_t)b->mem_bytes - (int64_t)mem_bytes;
     b->len = len;
     ks_used_add(ks, delta);
+    ks->p->retire.due += shared ? PATH_FREE_COST : 0;
     if (likely_false(s3fifo_is_on(ks->shared)))
         s3fifo_resized(ks, delta);
     return done;
 }
 
-static uint8_t *chunk_span(struct ks *ks, struct bigstr *b, size_t offset, size_t len)
+static uint8_t *chunk_span(struct ks_edit *edit, size_t offset, size_t len)
 {
+    struct bigstr *b = edit->big;
     size_t at = offset % BIGSTR_CHUNK;
     if (len > BIGSTR_CHUNK - at)
         return NULL;
-    struct part *chunk = own_chunk(b, offset);
+    struct part *chunk = chunk_find(b, offset, true);
     if (likely_false(!chunk || chunk_len(chunk) < at + len)) {
-        if (!chunk_acquire(ks, b, offset - at, at + len))
+        if (++edit->acquired > ACQUIRED_CHUNKS_MAX ||
+            !chunk_acquire(edit->ks, b, offset - at, at + len))
             return NULL;
-        chunk = own_chunk(b, offset);
+        chunk = chunk_find(b, offset, true);
     }
     return chunk_data(chunk) + at;
 }
@@ -121,7 +111,36 @@ static uint8_t *entry_span(struct ks_edit *edit, size_t offset, size_t len)
 
 uint8_t *ks_edit_span(struct ks_edit *edit, size_t offset, size_t len)
 {
-    return edit->big ? chunk_span(edit->ks, edit->big, offset, len) : entry_span(edit, offset, len);
+    return edit->big ? chunk_span(edit, offset, len) : entry_span(edit, offset, len);
+}
+
+/* Returns how many of len bytes at offset are in the first chunk. */
+static size_t span_len(size_t offset, size_t len)
+{
+    size_t rest = BIGSTR_CHUNK - offset % BIGSTR_CHUNK;
+    return len < rest ? len : rest;
+}
+
+bool ks_edit_reserve(struct ks_edit *edit, size_t offset, size_t len)
+{
+    for (size_t done = 0, step; done < len; done += step) {
+        step = span_len(offset + done, len - done);
+        const uint8_t *span = ks_edit_span(edit, offset + done, step);
+        if (!span)
+            return false;
+        __builtin_prefetch(span, 1);
+    }
+    return true;
+}
+
+void ks_edit_write(struct ks_edit *edit, size_t offset, struct slice data)
+{
+    for (size_t done = 0, step; done < data.len; done += step) {
+        step = span_len(offset + done, data.len - done);
+        uint8_t *span = ks_edit_span(edit, offset + done, step);
+        CHECK(span);
+        bytes_copy(span, data.data + done, step);
+    }
 }
 
 void ks_edit_extend(struct ks_edit *edit, size_t len)
@@ -141,6 +160,8 @@ void ks_edit_extend(struct ks_edit *edit, size_t len)
 
 void ks_edit_end(struct ks_edit *edit, const struct key *key)
 {
+    if (edit->big)
+        edit->big->reads = 0;
     section_change(edit->ks, key->slot);
     watch_touch(edit->ks, key, WATCH_CHANGED);
 }

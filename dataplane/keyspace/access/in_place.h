@@ -1,9 +1,10 @@
 /* Changing a string in place, although strings are read without a lock.
  *
- * A command that edits a large string publishes the new version as open, which means that no reader
- * has seen it. Later edits change an open version in place, under the slot lock. A lookup that
- * finds an open version seals it under that lock, and a sealed version never changes. The next edit
- * then copies what it changes. bigstr_get() and a snapshot's walk also seal.
+ * A command that edits a large string publishes the new version as open, which means that it is
+ * accessed like an aggregate: only under the slot lock or a claim. Later edits change an open
+ * version in place. A lookup whose caller may keep the value seals it under that lock, and a sealed
+ * version never changes. The next edit then copies what it changes. bigstr_get() and a snapshot's
+ * walk also seal. So does a long series of reads, after which the lcores read without a lock again.
  *
  * A string inside its entry has no such flag. It is edited in place only on a node with one lcore,
  * which has no concurrent readers (one_lcore.h).
@@ -14,6 +15,17 @@
 #pragma once
 #include "bigstr.h"
 #include "keyspace.h"
+
+/* A further flag for ks_get() and ks_get_many(), which leaves a string open. The caller either
+ * holds the key while it uses the value, or uses only the type, the encoding and the expiry time.
+ */
+#define KS_READ_NO_SEAL 0x100u
+
+/* [read] Like ks_get(), but leaves a string open. If it sets *locked, the caller must unlock the
+ * key's slot once it has read the value. */
+const struct entry *ks_get_open(struct ks *ks, const struct key *key, bool *locked);
+/* [locked] Counts an access that does not change an open version, and may seal it. */
+void ks_count_open_read(struct ks *ks, struct bigstr *b);
 
 /* [locked] Like ks_find(), but leaves a string open. Its value must not be used after the lock is
  * released, or after a further command on the key. */
@@ -31,6 +43,7 @@ struct ks_edit {
     uint8_t *bytes;
     struct entry *entry;
     size_t zeroed; /* the bytes from len up to here */
+    unsigned acquired; /* chunks that it has allocated or copied */
 };
 
 /* [read] A hint: returns true if ks_edit_begin() would probably succeed. */
@@ -38,10 +51,14 @@ bool ks_is_editable(struct ks *ks, const struct key *key);
 /* Returns false if the key holds no string that can be changed in place. The caller holds the slot
  * lock until the edit is complete, even under a claim. */
 bool ks_edit_begin(struct ks *ks, const struct key *key, struct ks_edit *edit);
-/* Returns len bytes at offset for writing, which are zeros beyond the string's end. It changes
- * neither the value nor earlier spans. Returns NULL if the bytes are in two chunks, do not fit the
- * entry, or need memory that is not available. len is not 0. */
+/* Returns len bytes at offset for writing, which are zeros beyond the string's end. It does not
+ * change the value, but may move earlier spans. Returns NULL if the bytes are in two chunks, do not
+ * fit the entry, or need memory that is unavailable or too much for one edit. len is not 0. */
 uint8_t *ks_edit_span(struct ks_edit *edit, size_t offset, size_t len);
+/* The same for bytes in any number of chunks. If it returns true, ks_edit_write() may write them
+ * until the edit ends. */
+bool ks_edit_reserve(struct ks_edit *edit, size_t offset, size_t len);
+void ks_edit_write(struct ks_edit *edit, size_t offset, struct slice data);
 /* Makes the string at least len bytes long. A span must have reached that far. */
 void ks_edit_extend(struct ks_edit *edit, size_t len);
 /* Reports that the key's string has changed. */

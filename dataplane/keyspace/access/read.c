@@ -5,8 +5,11 @@
 #include "in_place.h"
 #include "ks_access.h"
 #include "prefetch.h"
+#include "threshold.h"
 
 #define READ_TRIES 3
+/* So many locked reads cost more than the copy that sealing causes for the next edit. */
+#define OPEN_READS_MAX THRESHOLD(STEPS, 256, 3)
 #define VERSIONS_MAX (1u << 20) /* more keys are read under the locks */
 
 /* What a lock-free lookup found out. */
@@ -89,16 +92,26 @@ hot_flatten bool read_unlocked(struct ks *ks, const struct key *key, struct entr
     return read_try(ks->shared, key, found) != READ_DISTURBED;
 }
 
-static hot_noinline struct entry *read_locked(struct ks *ks, const struct key *key)
+void ks_count_open_read(struct ks *ks, struct bigstr *b)
+{
+    if (!ks->p->alone && ++b->reads >= OPEN_READS_MAX)
+        bigstr_seal(b);
+}
+
+static hot_noinline struct entry *read_locked(struct ks *ks, const struct key *key, unsigned flags)
 {
     struct place place;
     struct entry *e = index_find(section_root(ks, key->slot), key->hash, key->name, &place);
-    if (e && entry_is_open(e))
+    if (!e || !entry_is_open(e))
+        return e;
+    if (flags & KS_READ_NO_SEAL)
+        ks_count_open_read(ks, entry_big(e));
+    else
         bigstr_seal(entry_big(e));
     return e;
 }
 
-static hot_noinline struct entry *read_again(struct ks *ks, const struct key *key)
+static hot_noinline struct entry *read_again(struct ks *ks, const struct key *key, unsigned flags)
 {
     struct entry *e;
     metric_inc(read_retries);
@@ -106,21 +119,23 @@ static hot_noinline struct entry *read_again(struct ks *ks, const struct key *ke
         if (read_try(ks->shared, key, &e) != READ_DISTURBED)
             return e;
     ks_lock(ks, key->slot);
-    e = section_may_read(ks, key) ? read_locked(ks, key) : NULL;
+    e = section_may_read(ks, key) ? read_locked(ks, key, flags) : NULL;
     ks_unlock(ks, key->slot);
     return e;
 }
 
 /* The entry, expired or not; without a lock if that works. */
-static inline struct entry *read_entry(struct ks *ks, const struct key *key)
+static inline struct entry *read_entry(struct ks *ks, const struct key *key, unsigned flags)
 {
     struct entry *e;
     if (likely_false(ks->p->many || ks->p->held != NO_SLOT)) {
         CHECK(ks_holds(ks, key->slot)); /* waiting for another slot here could be a deadlock */
-        return read_locked(ks, key);
+        return read_locked(ks, key, flags);
     }
     changes_show(ks);
-    return likely_true(read_try(ks->shared, key, &e) != READ_DISTURBED) ? e : read_again(ks, key);
+    return likely_true(read_try(ks->shared, key, &e) != READ_DISTURBED)
+               ? e
+               : read_again(ks, key, flags);
 }
 
 /* A reader that met an expired key deletes it if that needs no waiting. A write that has claimed
@@ -151,10 +166,11 @@ static bool none_held(const struct ks *ks)
 
 /* Whoever has the slot's lock may go by an earlier time, find the key, and change others for it. So
  * nobody says that it has expired before he is done. */
-static hot_noinline struct entry *read_behind_holder(struct ks *ks, const struct key *key)
+static hot_noinline struct entry *read_behind_holder(struct ks *ks, const struct key *key,
+                                                     unsigned flags)
 {
     ks_lock(ks, key->slot);
-    struct entry *e = section_may_read(ks, key) ? read_locked(ks, key) : NULL;
+    struct entry *e = section_may_read(ks, key) ? read_locked(ks, key, flags) : NULL;
     ks_unlock(ks, key->slot);
     return e;
 }
@@ -186,10 +202,27 @@ int64_t ks_time_renew(struct ks *ks)
 
 hot_flatten const struct entry *ks_get(struct ks *ks, const struct key *key, unsigned flags)
 {
-    struct entry *e = read_entry(ks, key);
+    struct entry *e = read_entry(ks, key, flags);
     if (e && likely_false(ks_expired(ks, e)) && none_held(ks))
-        e = read_behind_holder(ks, key);
+        e = read_behind_holder(ks, key, flags);
     return read_finish(ks, key, e, flags);
+}
+
+const struct entry *ks_get_open(struct ks *ks, const struct key *key, bool *locked)
+{
+    struct entry *e;
+    *locked = false;
+    if (!none_held(ks))
+        return ks_get(ks, key, KS_READ_NO_SEAL);
+    /* For an expired key, see read_behind_holder(). */
+    if (!read_unlocked(ks, key, &e) || (e && ks_expired(ks, e))) {
+        ks_lock(ks, key->slot);
+        e = section_may_read(ks, key) ? read_locked(ks, key, KS_READ_NO_SEAL) : NULL;
+        *locked = e && entry_is_open(e);
+        if (!*locked)
+            ks_unlock(ks, key->slot);
+    }
+    return read_finish(ks, key, e, 0);
 }
 
 static bool versions_reserve(struct ks_private *p, unsigned n)
@@ -255,14 +288,14 @@ static bool read_many_try(struct ks *ks, const struct key *keys, unsigned n,
 }
 
 static void read_many_locked(struct ks *ks, const struct key *keys, unsigned n,
-                             const struct entry **out)
+                             const struct entry **out, unsigned flags)
 {
     section_begin_keys(ks, keys, n);
     bool may = true;
     for (unsigned i = 0; i < n && may; i++)
         may = section_may_read(ks, &keys[i]);
     for (unsigned i = 0; i < n; i++)
-        out[i] = may ? read_locked(ks, &keys[i]) : NULL;
+        out[i] = may ? read_locked(ks, &keys[i], flags) : NULL;
     ks_unlock_many(ks);
 }
 
@@ -289,7 +322,7 @@ hot_flatten void ks_get_many(struct ks *ks, const struct key *keys, unsigned n,
     bool read = false;
     if (many_held(ks, keys, n)) {
         for (unsigned i = 0; i < n; i++)
-            out[i] = read_locked(ks, &keys[i]);
+            out[i] = read_locked(ks, &keys[i], flags);
         read = true;
     } else if (versions_reserve(ks->p, n)) {
         changes_show(ks);
@@ -302,7 +335,7 @@ hot_flatten void ks_get_many(struct ks *ks, const struct key *keys, unsigned n,
         read = read && !any_expired(ks, out, n); /* see read_behind_holder() */
     }
     if (!read)
-        read_many_locked(ks, keys, n, out);
+        read_many_locked(ks, keys, n, out, flags);
     for (unsigned i = 0; i < n; i++)
         out[i] = read_finish(ks, &keys[i], (struct entry *)(uintptr_t)out[i], flags);
 }
@@ -344,7 +377,7 @@ void ks_track_for(struct ks *ks, const struct key *key, unsigned lcore)
         ks_lock(ks, key->slot);
     /* Delete an expired key first. Otherwise the read that follows would delete it and consume the
      * registration. */
-    (void)ks_find(ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+    (void)ks_find_open(ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
     track_add(ks, key, lcore);
     if (!nested)
         ks_unlock(ks, key->slot);

@@ -51,6 +51,8 @@ static void entry_retire(struct ks *ks, struct entry *e, bool with_value, size_t
         kind = RETIRE_ENTRY_VALUE;
         int64_t kept = value_bytes > (int64_t)shared ? (int64_t)shared : value_bytes;
         ks_used_add(ks, -kept);
+        if (shared > 0)
+            ks->p->retire.due += PATH_FREE_COST;
         bytes += (size_t)(value_bytes - kept);
     } else {
         ks_used_add(ks, -value_bytes);

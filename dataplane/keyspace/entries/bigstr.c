@@ -4,9 +4,6 @@
 #include "hot.h"
 #include "ks_memory.h"
 
-/* In elements of an aggregate. A slab holds two chunks, so every second one frees a slab too. */
-#define PART_FREE_COST 4u
-
 static size_t version_bytes(unsigned patch_count)
 {
     return sizeof(struct bigstr) + patch_count * sizeof(uint64_t);
@@ -49,10 +46,12 @@ static void part_free(struct part *part, unsigned height)
     ks_mem_free(part, height ? sizeof(struct node) : chunk_bytes(part));
 }
 
-/* Takes one part out of a tree whose root is owned alone (count 0). True: nothing is left. */
+/* Frees one part of a tree whose root is owned alone (count 0), or drops some shared ones. Returns
+ * true if nothing is left. */
 static bool tree_dismantle_one(struct part **root, unsigned height)
 {
     struct part **at = root;
+    unsigned dropped = 0;
     while (height > 0) {
         struct node *node = (struct node *)*at;
         while (node->part.left > 0 && !node->child[node->part.left - 1])
@@ -63,7 +62,9 @@ static bool tree_dismantle_one(struct part **root, unsigned height)
         /* Count 0: it became ours in an earlier round. */
         if (atomic_load_explicit(&(*child)->refs, memory_order_acquire) != 0 && !part_put(*child)) {
             *child = NULL;
-            return false;
+            if (++dropped == SHARED_PARTS_PER_STEP)
+                return false;
+            continue;
         }
         at = child;
         height--;

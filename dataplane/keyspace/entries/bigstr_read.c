@@ -50,14 +50,8 @@ bool bigstr_is_shared(const struct bigstr *b)
 
 static struct slice tree_peek(const struct bigstr *b, size_t offset)
 {
-    struct part *part = offset < span_of(b->height) ? b->root : NULL;
-    size_t in = offset;
-    for (unsigned height = b->height; part && height > 0; height--) {
-        size_t span = span_below(height);
-        part = ((struct node *)part)->child[in / span];
-        in %= span;
-    }
-    in = offset % BIGSTR_CHUNK;
+    struct part *part = chunk_find(b, offset, false);
+    size_t in = offset % BIGSTR_CHUNK;
     size_t rest = BIGSTR_CHUNK - in;
     if (rest > b->len - offset)
         rest = b->len - offset;

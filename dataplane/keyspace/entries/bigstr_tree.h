@@ -14,6 +14,14 @@
 #define FANOUT 63 /* a node is 512 bytes */
 #define HEIGHT_MAX 6
 
+/* The cost of freeing, in elements of an aggregate. A slab holds two chunks, so every second one
+ * frees a slab too. Dropping the references to several shared parts costs as much. */
+#define PART_FREE_COST 4u
+#define SHARED_PARTS_PER_STEP 16
+/* More than the cost of freeing a chunk and the three nodes above it. A write that copies them adds
+ * this to the lcore's budget for freeing, so that old versions go faster than they come. */
+#define PATH_FREE_COST (20 * PART_FREE_COST)
+
 struct part {
     _Atomic(uint32_t) refs;
     uint32_t left; /* node being freed: children to go; chunk: bytes used, and CHUNK_LENT */
@@ -47,6 +55,7 @@ struct bigstr {
     /* Bytes that are not what the tree says, in ascending order: position << 8 | byte. */
     uint32_t patch_count;
     _Atomic(bool) open; /* in_place.h */
+    uint16_t reads;     /* of an open version since its last change; under the slot lock */
     uint64_t patch[];
 };
 #define PATCHES_MAX 32
@@ -87,6 +96,25 @@ static inline size_t span_below(unsigned height)
 static inline size_t span_of(unsigned height)
 {
     return height == 0 ? BIGSTR_CHUNK : span_below(height) * FANOUT;
+}
+
+/* Returns the chunk at offset, or NULL if there is none. With only_own, it also returns NULL if
+ * another version can reach the chunk. All divisors are constants. */
+static inline struct part *chunk_find(const struct bigstr *b, size_t offset, bool only_own)
+{
+    size_t index = offset / BIGSTR_CHUNK;
+    uint64_t path = 0; /* a byte for each level; the root's is the lowest */
+    for (unsigned level = 0; level < b->height; level++, index /= FANOUT)
+        path = path << 8 | index % FANOUT;
+    struct part *part = index == 0 ? b->root : NULL;
+    for (unsigned level = b->height; part; level--, path >>= 8) {
+        if (only_own && atomic_load_explicit(&part->refs, memory_order_acquire) != 1)
+            return NULL;
+        if (level == 0)
+            break;
+        part = ((struct node *)part)->child[path & 255];
+    }
+    return part;
 }
 
 /* Index of the first patch at offset or behind it. */

@@ -1,4 +1,5 @@
 #include "bits.h"
+#include "byte_vector.h"
 #include "check.h"
 
 static uint64_t load64(const uint8_t *at)
@@ -13,12 +14,35 @@ static void store64(uint8_t *at, uint64_t word)
     memcpy(at, &word, sizeof(word));
 }
 
+#define PREFETCH_BYTES 2048
+
+/* The hardware prefetcher stops at each page. The address may lie beyond the string. */
+static inline void prefetch_ahead(const uint8_t *at)
+{
+    __builtin_prefetch((const void *)((uintptr_t)at + PREFETCH_BYTES));
+}
+
 uint64_t bits_count(struct slice bytes)
 {
     const uint8_t *at = bytes.data, *end = bytes.data + bytes.len;
     uint64_t a = 0, b = 0, c = 0, d = 0;
+#ifdef BYTE_VECTOR_POPCOUNT
+    enum { STEP = 16 * BYTE_BLOCK }; /* a byte counter reaches at most 128 */
+    for (; end - at >= STEP; at += STEP) {
+        byte_vector counts = {0};
+#pragma GCC unroll 16
+        for (size_t i = 0; i < STEP; i += BYTE_BLOCK) {
+            if (i % 64 == 0)
+                prefetch_ahead(at + i);
+            counts += byte_vector_popcount(byte_vector_load(at + i));
+        }
+        a += byte_vector_sum(counts);
+    }
+#endif
     /* Sums of their own, so that no count waits for the one before it. */
     for (; end - at >= 32; at += 32) {
+        if (bytes.len > PREFETCH_BYTES)
+            prefetch_ahead(at);
         a += (uint64_t)__builtin_popcountll(load64(at));
         b += (uint64_t)__builtin_popcountll(load64(at + 8));
         c += (uint64_t)__builtin_popcountll(load64(at + 16));
@@ -30,7 +54,7 @@ uint64_t bits_count(struct slice bytes)
 }
 
 /* The bits of a byte from first to last. */
-static uint8_t byte_mask(unsigned first, unsigned last)
+static uint8_t bit_span(unsigned first, unsigned last)
 {
     return (uint8_t)(0xffu >> first & 0xffu << (7 - last));
 }
@@ -40,16 +64,29 @@ uint64_t bits_count_range(struct slice bytes, size_t first, size_t last)
     size_t begin = first / 8, end = last / 8;
     CHECK_DEBUG(first <= last && end < bytes.len);
     if (begin == end)
-        return (uint64_t)__builtin_popcount(bytes.data[begin] & byte_mask(first % 8, last % 8));
+        return (uint64_t)__builtin_popcount(bytes.data[begin] & bit_span(first % 8, last % 8));
     return bits_count(slice_from(bytes.data + begin + 1, end - begin - 1)) +
-           (uint64_t)__builtin_popcount(bytes.data[begin] & byte_mask(first % 8, 7)) +
-           (uint64_t)__builtin_popcount(bytes.data[end] & byte_mask(0, last % 8));
+           (uint64_t)__builtin_popcount(bytes.data[begin] & bit_span(first % 8, 7)) +
+           (uint64_t)__builtin_popcount(bytes.data[end] & bit_span(0, last % 8));
+}
+
+#define FIND_STEP (4 * BYTE_BLOCK)
+
+/* Returns true if FIND_STEP bytes all equal `byte`. */
+static inline bool all_equal(const uint8_t *at, uint8_t byte)
+{
+    return byte_vector_is_zero((byte_vector_load(at) ^ byte) |
+                               (byte_vector_load(at + BYTE_BLOCK) ^ byte) |
+                               (byte_vector_load(at + 2 * BYTE_BLOCK) ^ byte) |
+                               (byte_vector_load(at + 3 * BYTE_BLOCK) ^ byte));
 }
 
 size_t bits_find(struct slice bytes, bool value)
 {
     uint64_t flip = value ? 0 : UINT64_MAX;
     size_t at = 0;
+    while (bytes.len - at >= FIND_STEP && all_equal(bytes.data + at, (uint8_t)flip))
+        at += FIND_STEP;
     while (bytes.len - at >= 8 && (load64(bytes.data + at) ^ flip) == 0)
         at += 8;
     for (; at < bytes.len; at++) {
@@ -79,15 +116,21 @@ bool bits_none_set(struct slice bytes)
     return bits_find(bytes, true) == bytes.len * 8;
 }
 
-#define COMBINE(expression64, expression8)                     \
-    do {                                                       \
-        for (; len - i >= 8; i += 8) {                         \
-            uint64_t a = load64(to + i), b = load64(from + i); \
-            (void)a;                                           \
-            store64(to + i, expression64);                     \
-        }                                                      \
-        for (; i < len; i++)                                   \
-            to[i] = (uint8_t)(expression8);                    \
+/* expression combines a, which is from `to`, with b. */
+#define COMBINE(expression)                                                           \
+    do {                                                                              \
+        for (; len - i >= BYTE_BLOCK; i += BYTE_BLOCK) {                              \
+            byte_vector a = byte_vector_load(to + i), b = byte_vector_load(from + i); \
+            byte_vector_store(to + i, expression);                                    \
+        }                                                                             \
+        for (; len - i >= 8; i += 8) {                                                \
+            uint64_t a = load64(to + i), b = load64(from + i);                        \
+            store64(to + i, expression);                                              \
+        }                                                                             \
+        for (; i < len; i++) {                                                        \
+            uint8_t a = to[i], b = from[i];                                           \
+            to[i] = (uint8_t)(expression);                                            \
+        }                                                                             \
     } while (0)
 
 void bits_combine(enum bits_op op, uint8_t *to, const uint8_t *from, size_t len)
@@ -95,26 +138,32 @@ void bits_combine(enum bits_op op, uint8_t *to, const uint8_t *from, size_t len)
     size_t i = 0;
     switch (op) {
     case BITS_AND:
-        COMBINE(a & b, to[i] & from[i]);
+        COMBINE(a & b);
         break;
     case BITS_OR:
-        COMBINE(a | b, to[i] | from[i]);
+        COMBINE(a | b);
         break;
     case BITS_XOR:
-        COMBINE(a ^ b, to[i] ^ from[i]);
+        COMBINE(a ^ b);
         break;
     case BITS_NOT:
-        COMBINE(~b, ~from[i]);
+        COMBINE(((void)a, ~b));
         break;
     case BITS_AND_NOT:
-        COMBINE(a & ~b, to[i] & ~from[i]);
+        COMBINE(a & ~b);
         break;
     }
 }
 
 void bits_count_up(uint8_t *once, uint8_t *again, const uint8_t *from, size_t len)
 {
-    for (size_t i = 0; i < len; i++) {
+    size_t i = 0;
+    for (; len - i >= BYTE_BLOCK; i += BYTE_BLOCK) {
+        byte_vector seen = byte_vector_load(once + i), more = byte_vector_load(from + i);
+        byte_vector_store(again + i, byte_vector_load(again + i) | (seen & more));
+        byte_vector_store(once + i, seen | more);
+    }
+    for (; i < len; i++) {
         again[i] |= once[i] & from[i];
         once[i] |= from[i];
     }
@@ -125,21 +174,16 @@ void bits_count_up(uint8_t *once, uint8_t *again, const uint8_t *from, size_t le
 uint64_t bits_field_get(const uint8_t *bytes, unsigned first, unsigned width)
 {
     CHECK_DEBUG(first < 8 && width >= 1 && width <= 64);
-    unsigned __int128 all = 0;
-    unsigned used = (first + width + 7) / 8;
-    for (unsigned i = 0; i < used; i++)
-        all = all << 8 | bytes[i];
-    return (uint64_t)(all >> (used * 8 - first - width)) & UINT64_MAX >> (64 - width);
+    uint64_t all = __builtin_bswap64(load64(bytes)) << first | (uint64_t)bytes[8] >> (8 - first);
+    return all >> (64 - width);
 }
 
 void bits_field_set(uint8_t *bytes, unsigned first, unsigned width, uint64_t value)
 {
     CHECK_DEBUG(first < 8 && width >= 1 && width <= 64);
-    unsigned used = (first + width + 7) / 8, shift = used * 8 - first - width;
-    unsigned __int128 mask = (unsigned __int128)(UINT64_MAX >> (64 - width)) << shift;
-    unsigned __int128 all = (unsigned __int128)value << shift & mask;
-    for (unsigned i = used; i-- > 0; all >>= 8, mask >>= 8)
-        bytes[i] = (uint8_t)((bytes[i] & ~(unsigned)(uint8_t)mask) | (unsigned)(uint8_t)all);
+    uint64_t flips = (bits_field_get(bytes, first, width) ^ value) << (64 - width);
+    store64(bytes, load64(bytes) ^ __builtin_bswap64(flips >> first));
+    bytes[8] ^= (uint8_t)(flips << (8 - first));
 }
 
 int64_t bits_value(struct bits_type type, uint64_t field)

@@ -32,9 +32,9 @@ static void test_count_and_find(void **state)
 {
     struct rng rng;
     rng_seed(&rng, 1);
-    uint8_t bytes[120];
+    uint8_t bytes[1200];
     for (int round = 0; round < 20000; round++) {
-        size_t len = rng_below(&rng, sizeof(bytes)) + 1;
+        size_t len = rng_below(&rng, round % 16 ? 120 : sizeof(bytes)) + 1;
         fill(&rng, bytes, len);
         struct slice s = slice_from(bytes, len);
         size_t first = rng_below(&rng, len * 8), last = first + rng_below(&rng, len * 8 - first);
@@ -83,6 +83,16 @@ static void test_count_up(void **state)
         bits_count_up(once, again, bytes[i], 2);
     assert_memory_equal(once, ((uint8_t[]){0x7f, 0x03}), 2);
     assert_memory_equal(again, ((uint8_t[]){0x17, 0x01}), 2);
+    uint8_t from[3][75], seen[75] = {0}, twice[75] = {0};
+    for (size_t i = 0; i < sizeof(from); i++)
+        from[i % 3][i / 3] = (uint8_t)(i * 151);
+    for (int i = 0; i < 3; i++)
+        bits_count_up(seen, twice, from[i], sizeof(seen));
+    for (size_t i = 0; i < sizeof(seen); i++) {
+        assert_int_equal(seen[i], from[0][i] | from[1][i] | from[2][i]);
+        assert_int_equal(twice[i],
+                         (from[0][i] & from[1][i]) | ((from[0][i] | from[1][i]) & from[2][i]));
+    }
 }
 
 static void test_fields(void **state)

@@ -1,6 +1,7 @@
 #include "hll.h"
 #include <math.h>
 #include <string.h>
+#include "byte_vector.h"
 #include "check.h"
 #include "murmur.h"
 
@@ -87,53 +88,53 @@ static void dense_set(uint8_t *bytes, uint32_t index, uint8_t value)
         at[1] = (uint8_t)((at[1] & ~(mask >> 8)) | bits >> 8);
 }
 
-/* Eight registers of six bits each become one in each byte, and the other way. */
-#ifdef __BMI2__
-static uint64_t bits_apart(uint64_t x)
+/* Bytes that hold the registers of a lane and of a vector. Loads and stores reach up to four bytes
+ * further, so the last vector of a string passes through a buffer. */
+#define LANE_PACKED 12
+#define VECTOR_PACKED (VECTOR_LANES * LANE_PACKED)
+#define LAST_VECTOR (HLL_REGISTERS - BYTE_BLOCK)
+
+/* Raises BYTE_BLOCK registers to those that are packed from at on. The load starts four bytes
+ * earlier, which puts the bytes for a second lane into that lane. */
+static inline void vector_merge(uint8_t *registers, const uint8_t *at)
 {
-    return __builtin_ia32_pdep_di(x, 0x3F3F3F3F3F3F3F3F);
+    static const uint8_t spread[32] = {4, 5, 5, 6, 7, 8, 8, 9, 10, 11, 11, 12, 13, 14, 14, 15,
+                                       0, 1, 1, 2, 3, 4, 4, 5, 6,  7,  7,  8,  9,  10, 10, 11};
+    u16_vector pairs =
+        (u16_vector)byte_vector_lookup(byte_vector_load(at - 4), byte_vector_load(spread));
+    /* Shifts every other pair of registers, so that all are in bits 4 to 15. */
+    pairs *= (u16_vector)BYTE_VECTOR_LANE(16, 0, 1, 0, 16, 0, 1, 0, 16, 0, 1, 0, 16, 0, 1, 0);
+    byte_vector more = (byte_vector)((pairs >> 4 & 0x003f) | (pairs >> 2 & 0x3f00));
+    byte_vector_store(registers, byte_vector_max(byte_vector_load(registers), more));
 }
 
-static uint64_t bits_together(uint64_t x)
+static void dense_merge(uint8_t registers[HLL_REGISTERS], const uint8_t *bytes)
 {
-    return __builtin_ia32_pext_di(x, 0x3F3F3F3F3F3F3F3F);
-}
-#else
-static uint64_t bits_apart(uint64_t x)
-{
-    x = (x & 0x0000000000FFFFFF) | (x & 0x0000FFFFFF000000) << 8;
-    x = (x & 0x00000FFF00000FFF) | (x & 0x00FFF00000FFF000) << 4;
-    return (x & 0x003F003F003F003F) | (x & 0x0FC00FC00FC00FC0) << 2;
-}
-
-static uint64_t bits_together(uint64_t x)
-{
-    x = (x & 0x003F003F003F003F) | (x & 0x3F003F003F003F00) >> 2;
-    x = (x & 0x00000FFF00000FFF) | (x & 0x0FFF00000FFF0000) >> 4;
-    return (x & 0x0000000000FFFFFF) | (x & 0x00FFFFFF00000000) >> 8;
-}
-#endif
-
-static void dense_unpack(const uint8_t *bytes, uint8_t registers[HLL_REGISTERS])
-{
-    const uint8_t *at = bytes + HLL_HEADER_BYTES - 2; /* so that no load reaches beyond the end */
-    for (uint32_t i = 0; i < HLL_REGISTERS; i += 8, at += 6) {
-        uint64_t x;
-        memcpy(&x, at, 8);
-        x = bits_apart(x >> 16);
-        memcpy(registers + i, &x, 8);
-    }
+    const uint8_t *at = bytes + HLL_HEADER_BYTES;
+    uint8_t last[BYTE_BLOCK] = {0};
+#pragma GCC unroll 4
+    for (size_t i = 0; i < LAST_VECTOR; i += BYTE_BLOCK, at += VECTOR_PACKED)
+        vector_merge(registers + i, at);
+    memcpy(last + 4, at, VECTOR_PACKED);
+    vector_merge(registers + LAST_VECTOR, last + 4);
 }
 
-static void dense_pack(uint8_t *bytes, const uint8_t registers[HLL_REGISTERS])
+static inline void vector_pack(uint8_t *at, const uint8_t *registers)
 {
-    uint8_t *at = bytes + HLL_HEADER_BYTES;
-    for (uint32_t i = 0; i < HLL_REGISTERS; i += 8, at += 6) {
-        uint64_t x;
-        memcpy(&x, registers + i, 8);
-        x = bits_together(x);
-        memcpy(at, &x, 6);
-    }
+    const byte_vector used = BYTE_VECTOR_LANE(0, 1, 2, 4, 5, 6, 8, 9, 10, 12, 13, 14, 3, 3, 3, 3);
+    byte_vector groups = byte_vector_pack_six_bits(byte_vector_load(registers));
+    byte_vector_store_lanes(at, LANE_PACKED, byte_vector_lookup(groups, used));
+}
+
+void hll_dense_set_registers(uint8_t *bytes, const uint8_t registers[HLL_REGISTERS])
+{
+    uint8_t *at = bytes + HLL_HEADER_BYTES, last[BYTE_BLOCK];
+#pragma GCC unroll 4
+    for (size_t i = 0; i < LAST_VECTOR; i += BYTE_BLOCK, at += VECTOR_PACKED)
+        vector_pack(at, registers + i);
+    vector_pack(last, registers + LAST_VECTOR);
+    memcpy(at, last, VECTOR_PACKED);
+    cache_invalidate(bytes);
 }
 
 /* ---- sparse ---- */
@@ -269,13 +270,6 @@ bool hll_make_dense(struct hll *h)
     return true;
 }
 
-void hll_set_registers(struct hll *h, const uint8_t registers[HLL_REGISTERS])
-{
-    CHECK(hll_is_dense(hll_slice(h)));
-    dense_pack(h->bytes, registers);
-    hll_cache_invalidate(h);
-}
-
 bool hll_dense_raise(uint8_t *bytes, struct hll_element element)
 {
     if (hll_dense_register(bytes, element.index) >= element.value)
@@ -329,17 +323,17 @@ static enum hll_result sparse_raise(struct hll *h, struct hll_element element, s
     }
     if (!found)
         return HLL_CORRUPT;
+    /* The run two ahead stays where it is, even if runs are joined. */
+    if (p.before2) {
+        h->resume_at = (uint32_t)p.before2;
+        h->resume_register = p.before2_register;
+    }
     if (p.run.value >= element.value)
         return HLL_UNCHANGED;
     if (!sparse_split(h, &p, element, bytes_max < sizeof(h->bytes) ? bytes_max : sizeof(h->bytes)))
         return sparse_leave(h, element);
     sparse_join(h, p.before ? p.before : HLL_HEADER_BYTES);
     hll_cache_invalidate(h);
-    /* Joining has left the run two ahead where it was. */
-    if (p.before2) {
-        h->resume_at = (uint32_t)p.before2;
-        h->resume_register = p.before2_register;
-    }
     return HLL_CHANGED;
 }
 
@@ -384,34 +378,38 @@ struct histogram {
     uint32_t of[64];
 };
 
-#define LANES 64
-typedef uint8_t lanes __attribute__((vector_size(LANES)));
-#define ROUNDS_MAX 128 /* that a lane can count */
+#define COUNT_STEP (128 * BYTE_BLOCK) /* registers after which no byte counter has overflowed */
 
-static uint32_t registers_equal(const uint8_t registers[HLL_REGISTERS], uint8_t value)
+/* Adds the number of registers that equal first + i to counts[i]. */
+static void count_four_values(const uint8_t *registers, uint8_t first, uint32_t counts[4])
 {
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < HLL_REGISTERS;) {
-        lanes found = {0};
-        for (unsigned round = 0; round < ROUNDS_MAX; round++, i += LANES) {
-            lanes some;
-            memcpy(&some, registers + i, sizeof(some));
-            found -= (lanes)(some == value);
+    const byte_vector value = (byte_vector){0} + first;
+    for (size_t step = 0; step < HLL_REGISTERS; step += COUNT_STEP) {
+        byte_vector a = {0}, b = {0}, c = {0}, d = {0};
+#pragma GCC unroll 2
+        for (size_t i = 0; i < COUNT_STEP; i += BYTE_BLOCK) {
+            byte_vector some = byte_vector_load(registers + step + i);
+            a -= (byte_vector)(some == value);
+            b -= (byte_vector)(some == value + 1);
+            c -= (byte_vector)(some == value + 2);
+            d -= (byte_vector)(some == value + 3);
         }
-        for (unsigned lane = 0; lane < LANES; lane++)
-            count += found[lane];
+        counts[0] += byte_vector_sum(a);
+        counts[1] += byte_vector_sum(b);
+        counts[2] += byte_vector_sum(c);
+        counts[3] += byte_vector_sum(d);
     }
-    return count;
 }
 
-/* Value by value over all registers, many at a time: there are few that occur, the small ones. */
+/* Only about 20 small values occur, so a few vector passes cost less than one scalar pass. */
 static struct histogram histogram_make(const uint8_t registers[HLL_REGISTERS])
 {
     struct histogram h = {{0}};
     uint32_t left = HLL_REGISTERS;
-    for (uint8_t value = 0; left > 0; value++) {
-        h.of[value] = registers_equal(registers, value);
-        left -= h.of[value];
+    for (unsigned first = 0; first < 64 && left > 0; first += 4) {
+        uint32_t *counts = h.of + first;
+        count_four_values(registers, (uint8_t)first, counts);
+        left -= counts[0] + counts[1] + counts[2] + counts[3];
     }
     return h;
 }
@@ -472,8 +470,8 @@ bool hll_count(struct slice hll, uint64_t *cardinality)
 {
     struct histogram h;
     if (hll_is_dense(hll)) {
-        uint8_t registers[HLL_REGISTERS];
-        dense_unpack(hll.data, registers);
+        _Alignas(64) uint8_t registers[HLL_REGISTERS] = {0};
+        dense_merge(registers, hll.data);
         h = histogram_make(registers);
     } else if (!histogram_sparse(hll, &h)) {
         return false;
@@ -491,10 +489,7 @@ uint64_t hll_count_registers(const uint8_t registers[HLL_REGISTERS])
 bool hll_merge(uint8_t registers[HLL_REGISTERS], struct slice hll)
 {
     if (hll_is_dense(hll)) {
-        uint8_t more[HLL_REGISTERS];
-        dense_unpack(hll.data, more);
-        for (uint32_t i = 0; i < HLL_REGISTERS; i++)
-            registers[i] = more[i] > registers[i] ? more[i] : registers[i];
+        dense_merge(registers, hll.data);
         return true;
     }
     struct hll_run run;

@@ -66,8 +66,8 @@ enum hll_result hll_raise(struct hll *h, struct hll_element element, size_t spar
 bool hll_dense_raise(uint8_t *bytes, struct hll_element element);
 /* False: it is corrupt. */
 bool hll_make_dense(struct hll *h);
-/* All registers of a dense one. */
-void hll_set_registers(struct hll *h, const uint8_t registers[HLL_REGISTERS]);
+/* Overwrites all registers of a valid dense string, and invalidates its cached cardinality. */
+void hll_dense_set_registers(uint8_t *bytes, const uint8_t registers[HLL_REGISTERS]);
 void hll_cache_invalidate(struct hll *h);
 
 /* Estimates. False: corrupt. */
