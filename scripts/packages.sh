@@ -8,6 +8,8 @@ uses_apt() { [ -f /etc/debian_version ] && command -v apt-get > /dev/null; }
 package_content() {
   case $1 in
     libc6-dev) echo header stdio.h ;;
+    gcc-aarch64-linux-gnu | libc6-dev-arm64-cross) echo program aarch64-linux-gnu-gcc ;;
+    gcc-x86-64-linux-gnu | libc6-dev-amd64-cross) echo program x86_64-linux-gnu-gcc ;;
     libcmocka-dev) echo library cmocka ;;
     libhiredis-dev) echo library hiredis ;;
     libjansson-dev) echo library jansson ;;

@@ -58,6 +58,7 @@ def scripts(work: Path) -> list[Job]:
     tree = {"SLOTWIRE_LABS": "", "SLOTWIRE_PLATFORMS_DIR": os.environ.get("SLOTWIRE_PLATFORMS_DIR") or str(work / "platforms")}
     return [
         Job("script", "check/sources", ("check",), (str(ROOT / "scripts/check"),), alone=True),
+        Job("script", "check/vector_code", ("check",), (str(ROOT / "tests/vector_code.sh"),), alone=True),
         Job("script", "check/self_test", ("check",), (str(ROOT / "tests/check.sh"),), alone=True),
         Job("script", "debian13/start", ("debian13",), (platforms, "--start-only", "optimised"), tree, compiles=True),
         # It starts later because it runs alone, and reuses that build.
