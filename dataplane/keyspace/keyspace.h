@@ -458,25 +458,12 @@ void ks_reuse(struct ks *ks);
  * evict), with the steps that commands have left of this round, some 50 us in all; gives them those
  * of the next. True: there is more to evict at once. */
 bool ks_evict(struct ks *ks);
-/* Active expiry: at most budget buckets, where a key that is deleted counts as two more, and one
- * chain may go beyond it; keys deleted. Lcores share the slots among them. */
+/* Runs a slice of a pass that deletes expired keys, and returns their number. A bucket chain and a
+ * deletion each cost about two of the budget. due.h has the version that includes hash fields. */
 uint32_t ks_expire_cycle(struct ks *ks, uint32_t budget_buckets);
-/* Parts of values that expire: fields of hashes (due.c). Each slot knows when the first one does;
- * it may turn out to be earlier than any. Whoever looks at a slot takes that away first, so that no
- * two lcores do, and notes what is left behind it. */
-struct ks_due_walk {
-    bool begun;
-    uint32_t slot;
-    int64_t next_ms; /* of slots that were passed */
-};
-/* The next slot in which something is due: walk->slot, which is to be looked at whole before the
- * next call. False: none is, for now. All zero before the first call. */
-bool ks_due_next(struct ks *ks, struct ks_due_walk *walk);
-void ks_due_note(struct ks *ks, uint16_t slot, int64_t when_ms);
-/* False: no value has such parts, or had some in the last ten minutes. Any thread. */
+/* Returns true while a value has expiring parts, and for up to ten minutes more. Any thread. */
 bool ks_may_have_times(const struct keyspace *k);
-/* What it has met among the keys with an expiry, the last seconds above all; 0 without such keys.
- * Any thread. */
+/* Estimates from recent samples of the keys with a TTL; 0 without such keys. Any thread. */
 struct ks_expiry_means {
     double ttl_ms; /* of the database */
     double stale;  /* of all: 0 to 1: had expired */

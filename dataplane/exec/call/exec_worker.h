@@ -18,7 +18,6 @@ struct call;
 struct call_stack;
 struct command;
 struct command_stats;
-struct field_expiry;
 struct gate;
 struct hotkeys;
 struct jobs;
@@ -61,7 +60,6 @@ struct exec_worker {
     struct blocking *blocking; /* blocking.h */
     struct jobs *jobs;         /* job.h */
     struct call_stack *stack;  /* work.h: of the call that returned CALL_CONTINUES */
-    struct field_expiry *field_expiry;
     struct slots_found *slots_found;
     struct ks_lookup *lookups;                    /* command_prefetch.h */
     struct command_stats *command_stats;          /* stats.h; by command id; w: the lcore, r: any */
