@@ -13,7 +13,7 @@ from resp import Client, Closed, Error
 from seed import default_seed
 from sites import DURABLE, SYNC, await_reply, run_cases
 from size import test_size
-from standby import await_equal, await_site, clusters, link_delay, link_down, site_field
+from standby import Cluster, await_equal, await_site, clusters, link_delay, link_down, site_field
 
 KEYS = "b", "c", "a"  # in each third of the slots
 
@@ -252,6 +252,29 @@ def demoted_primary_rolls_back():
     await_equal(standby, active)
 
 
+def shutdown_during_demotion():
+    """The demotion settles during a primary's final snapshot. Its restart is no loss."""
+    active, standby = sites((2, 0, "save 3600 1"), (1, 0))
+    node, other = active.nodes
+    link_delay(Cluster([node]), Cluster([other]), 200)
+    client, stopper = Client(node.host), threading.Thread(target=node.stop)
+    client.send("CLUSTER", "SITE", "DEMOTE", standby.nodes[0].host, 6379)
+    await_reply(node, b"site_role:demoted", "INFO", "site")
+    ok(standby.nodes[0], "CLUSTER", "SITE", "ABORT")
+    with link_down(Cluster([other]), standby):
+        node.lab("hang_syncs")
+        ok(node, "CONFIG", "SET", "site-password", "wrong")
+        standby.nodes[0].call("CLIENT", "KILL", "TYPE", "normal")  # so that the site stays demoted
+        stopper.start()
+        time.sleep(1.5)
+        node.lab("free_disk")
+        stopper.join()
+    link_delay(Cluster([node]), Cluster([other]), 0)
+    node.start()
+    await_reply(node, b"OK", "SET", "b", 1)
+    await_equal(active, standby)
+
+
 def late_library():
     """A library arrives with the final marks. The switchover completes only if all shards have the same version."""
     active, standby = sites((2, 0), (1, 0))
@@ -302,4 +325,5 @@ def three_sites():
 
 
 run_cases(without_faults, faults_with_aof, faults_in_memory, aborted, standby_shard_dies, demoted_primary_rolls_back,
-          absent_primary, three_sites, refused_in_advance, disk_fails_after_the_demotion, late_library)
+          absent_primary, three_sites, refused_in_advance, disk_fails_after_the_demotion, late_library,
+          shutdown_during_demotion)

@@ -4,6 +4,7 @@
 #include "cluster_view.h"
 #include "feed_link.h"
 #include "pause.h"
+#include "rdb_save.h"
 #include "repl_log.h"
 #include "reserve.h"
 #include "site_record_log.h"
@@ -94,7 +95,8 @@ static uint64_t seal_due(const struct worker *w, const struct hash_slot_set *slo
     struct site_slots *table = feed_table(w);
     struct site_position p;
     uint64_t generation = atomic_load_explicit(&table->sealing, memory_order_acquire);
-    if (generation == SITE_SUPERSEDED)
+    /* A standby that is ahead of the final snapshot would take the restart for a loss. */
+    if (generation == SITE_SUPERSEDED || rdb_last_save_runs(w->node))
         return 0;
     if (generation == 0 || !feed_node_leads(w) || pause_now(w) != PAUSE_NONE || !slots_any(slots))
         return 0;

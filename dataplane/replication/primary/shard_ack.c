@@ -1,5 +1,6 @@
 #include "shard_ack.h"
 #include "cluster_view.h"
+#include "rdb_save.h"
 #include "repl_log.h"
 #include "replication_shared.h"
 #include "worker.h"
@@ -25,6 +26,8 @@ void shard_ack_request(struct node *node)
 {
     const struct repl_view *view = repl_view_get(&node->repl);
     bool in_failover = view && view->failover != REPL_FAILOVER_NONE;
-    if (!in_failover && !repl_is_replica(&node->repl) && repl_replicas_count(&node->repl) > 0)
+    /* A shutdown makes its own request, and the log must end at its final snapshot. */
+    if (!in_failover && !repl_is_replica(&node->repl) && repl_replicas_count(&node->repl) > 0 &&
+        !rdb_last_save_runs(node))
         repl_log_append(node->repl_log, slice_str(getack_command), REPL_SAME_DATABASE);
 }
