@@ -199,10 +199,56 @@ struct sparse_place {
     uint32_t before2_register;
 };
 
+/* Marks the bytes that look like the first byte of a two-byte run. */
+static inline byte_vector long_run_marks(const uint8_t *at)
+{
+    return (byte_vector)((byte_block)byte_vector_load(at) >= 0x40);
+}
+
+/* Adds the lengths of the runs that begin in the vector at `at` to *registers, and returns the
+ * number of their bytes. A run begins at `at`, two bytes of runs precede it, and one follows the
+ * vector. Returns 0 for adjacent two-byte runs that it cannot tell apart, which PFADD never makes.
+ */
+static size_t vector_of_runs(const uint8_t *at, uint32_t *registers)
+{
+    byte_vector bytes = byte_vector_load(at), marks = long_run_marks(at);
+    byte_vector marks1 = long_run_marks(at - 1), marks2 = long_run_marks(at - 2);
+    if (!byte_vector_is_zero(marks & marks1 & marks2))
+        return 0;
+    byte_vector first = marks & ~marks1, single = ~(first | (marks1 & ~marks2));
+    byte_vector len_bits = (byte_vector)((byte_block)bytes >= 0) | 3;
+    byte_vector low = (bytes & len_bits & single) | (byte_vector_load(at + 1) & first);
+    *registers += byte_vector_sum(low) + byte_vector_sum((single | first) & 1) +
+                  (byte_vector_sum(bytes & first & 63) << 8);
+    return BYTE_BLOCK + (first[BYTE_BLOCK - 1] & 1u);
+}
+
+/* Moves p->at towards the register. It stays a vector short, because the runs before the register's
+ * are needed too. */
+static void sparse_skip(struct slice hll, uint32_t index, struct sparse_place *p)
+{
+    struct hll_run run;
+    size_t at = p->at;
+    uint32_t first = p->first;
+    while (at < HLL_HEADER_BYTES + 2 && hll_run_next(hll, &at, &run))
+        first += run.len;
+    while (at + BYTE_BLOCK < hll.len) {
+        uint32_t end = first;
+        size_t bytes = vector_of_runs(hll.data + at, &end);
+        if (bytes == 0 || end > index)
+            return;
+        p->at = at;
+        p->first = first;
+        at += bytes;
+        first = end;
+    }
+}
+
 /* False: the runs do not reach that far. */
 static bool sparse_find(struct slice hll, uint32_t index, struct sparse_place *p)
 {
     uint32_t before_register = 0;
+    sparse_skip(hll, index, p);
     for (size_t next = p->at; hll_run_next(hll, &next, &p->run); p->at = next) {
         if (index < p->first + p->run.len)
             return true;

@@ -119,6 +119,36 @@ static void test_dense_vectors(void **state)
     }
 }
 
+/* The vector search against a walk, on any sequence of runs that a client can store. */
+static void test_sparse_search(void **state)
+{
+    static struct hll h;
+    struct rng rng;
+    rng_seed(&rng, 7);
+    for (int round = 0; round < 200; round++) {
+        struct hll_run run;
+        uint32_t index = 0;
+        hll_init(&h);
+        hll_cache_bytes(h.bytes + HLL_CACHE_OFFSET, rng_next(&rng));
+        for (h.len = HLL_HEADER_BYTES; h.len < 400;) {
+            uint8_t byte = (uint8_t)rng_next(&rng);
+            if (rng_below(&rng, 4 + round % 32) == 0)
+                h.bytes[h.len++] = (uint8_t)(0x40 + rng_below(&rng, 3));
+            else if ((byte & 0xc0) == 0x40)
+                continue;
+            h.bytes[h.len++] = byte;
+        }
+        struct slice hll = bytes_of(&h);
+        for (size_t at = HLL_HEADER_BYTES; hll_run_next(hll, &at, &run); index += run.len) {
+            struct hll_element e = {index + (round % 2 ? run.len - 1 : 0), run.value};
+            assert_int_equal(hll_look(hll, e), HLL_UNCHANGED);
+            e.value++;
+            assert_int_equal(hll_look(hll, e), HLL_CHANGED);
+        }
+        assert_int_equal(hll_look(hll, (struct hll_element){index, 1}), HLL_CORRUPT);
+    }
+}
+
 static void test_cache(void **state)
 {
     struct hll h;
@@ -203,9 +233,10 @@ static void test_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_bytes),   cmocka_unit_test(test_model),
-        cmocka_unit_test(test_cache),   cmocka_unit_test(test_garbage),
-        cmocka_unit_test(test_refused), cmocka_unit_test(test_dense_vectors),
+        cmocka_unit_test(test_bytes),         cmocka_unit_test(test_model),
+        cmocka_unit_test(test_cache),         cmocka_unit_test(test_garbage),
+        cmocka_unit_test(test_refused),       cmocka_unit_test(test_dense_vectors),
+        cmocka_unit_test(test_sparse_search),
     };
     return cmocka_run_group_tests_name("hll", tests, NULL, NULL);
 }
