@@ -136,6 +136,19 @@ static void a_transaction_runs_to_its_end(void **state)
     }
 }
 
+/* LREM and LINSERT share their search with LPOS, which stops when its client is gone. */
+static void a_search_that_writes_runs_to_its_end(void **state)
+{
+    TEST_SAYS(observer, "EVAL \"for i = 701, 5000 do redis.call('RPUSH', 'l', i) end\" 0\r\n",
+              "$-1\r\n");
+    for (enum loss loss = 0; loss < LOSSES; loss++) {
+        run_and_lose("LINSERT l AFTER 5000 x\r\n", loss);
+        TEST_SAYS(observer, "LPUSH l x\r\n", ":5002\r\n");
+        run_and_lose("LREM l 2 x\r\n", loss);
+        TEST_SAYS(observer, "LLEN l\r\n", ":5000\r\n");
+    }
+}
+
 static void reply_off_silences_a_long_command_that_has_waited(void **state)
 {
     struct test_client *c = test_connect(node, 0);
@@ -170,6 +183,7 @@ int main(void)
         WITH_NODE(a_script_in_a_transaction_gets_complete_replies),
         WITH_NODE(a_read_only_script_gets_complete_replies),
         WITH_NODE(a_transaction_runs_to_its_end),
+        WITH_NODE(a_search_that_writes_runs_to_its_end),
         WITH_NODE(reply_off_silences_a_long_command_that_has_waited),
         WITH_NODE(a_transaction_that_the_shutdown_aborts_stays_out_of_the_log),
     };

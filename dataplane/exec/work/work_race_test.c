@@ -19,6 +19,8 @@
 #define ROUNDS ((int)test_size(20, 60))
 #define SIZE 1300 /* elements: long, whatever is done with them */
 #define KEYS 300  /* more than a claim names */
+/* Padded, because a search of this many small list elements needs no time slices. */
+#define ELEMENT "e%050d"
 
 struct racer {
     struct test_node *node;
@@ -115,7 +117,8 @@ static void list_game(struct racer *r, struct rng *rng)
     char text[200];
     int e = (int)rng_below(rng, 10);
     if (rng_below(rng, 2)) {
-        snprintf(text, sizeof(text), "MULTI\r\nLREM l 1 e%d\r\nRPUSH l e%d\r\nEXEC\r\n", e, e);
+        snprintf(text, sizeof(text),
+                 "MULTI\r\nLREM l 1 " ELEMENT "\r\nRPUSH l " ELEMENT "\r\nEXEC\r\n", e, e);
         ask_for(r, text, "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:1300\r\n");
     } else if (rng_below(rng, 2)) {
         ask_for(r, "LLEN l\r\n", ":1300\r\n");
@@ -222,8 +225,8 @@ static void prepare(struct racer *r)
     push_many(r, "MSET", " k%d v%d", KEYS, 7);
     push_many(r, "RPUSH few", " %d", 4, 0);
     for (int i = 0; i < SIZE; i++) {
-        char text[32];
-        int len = snprintf(text, sizeof(text), "RPUSH l e%d\r\n", i % 10);
+        char text[80];
+        int len = snprintf(text, sizeof(text), "RPUSH l " ELEMENT "\r\n", i % 10);
         test_stream_push(r->client->stream, text, (size_t)len);
     }
     free(test_await(r->client));
