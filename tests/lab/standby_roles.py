@@ -477,6 +477,27 @@ def older_snapshot():
         await_equal(active, standby)
 
 
+def slow_shutdown():
+    """Neither a PING to the replica nor the time that passes puts the standby ahead of the final snapshot."""
+    for period_s, options in (1, ["NOW"]), (3600, []):
+        active, standby = pair((1, 1, "save 3600 1", "repl-ping-replica-period %d" % period_s), (1, 0))
+        source = active.nodes[0]
+        ok(source, "SET", "a", 1)
+        await_equal(active, standby)
+        source.lab("hang_syncs")
+        client = Client(source.host)
+        client.send("SHUTDOWN", *options)
+        time.sleep(2.5)
+        with link_down(active, standby):
+            source.lab("free_disk")
+            for _ in range(2):
+                source.stop()
+                source.start()
+                all_ok(active.nodes)
+        ok(source, "SET", "a", 2)
+        await_equal(active, standby)
+
+
 def only_libraries():
     active, standby = pair((1, 0), (1, 0), keys=0)
     active.each("FUNCTION", "LOAD", "#!lua name=lib\nredis.register_function('f', function() end)")
@@ -616,4 +637,4 @@ run_cases(clients, expiry, forced_and_failback, wrong_direction, incomplete_copy
           flush_while_disconnected, arbiters_and_new_nodes, reset, small_backlog, drill, data_only_on_a_replica,
           flush_after_switchover, reused_node, reset_and_rejoin, unobserved_losses, unobserved_deletions, lost_shard,
           fence_without_disks, replaced_nodes, unanswering_replica, replaced_while_away, losses_across_restarts,
-          older_snapshot, only_libraries, unanswering_primary, backup_while_saving)
+          older_snapshot, only_libraries, unanswering_primary, backup_while_saving, slow_shutdown)

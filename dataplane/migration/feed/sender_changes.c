@@ -4,6 +4,7 @@
 #include "cluster_view.h"
 #include "log.h"
 #include "numbers.h"
+#include "rdb_save.h"
 #include "repl_log.h"
 #include "sender.h"
 #include "short_command.h"
@@ -27,7 +28,9 @@ void sender_mark(struct sender *s)
     const struct repl_view *view = repl_view_get(&w->node->repl);
     uint64_t before = sender_bytes(s), end = repl_log_end(w->node->repl_log);
     sender_view_follow(s); /* the mark's time does not hold for a slot that has left */
-    if (x->changes.reader.offset >= s->probe_offset && sender_has_majority(s)) {
+    /* With a time after the final snapshot, the standby could take the restart for a loss. */
+    if (x->changes.reader.offset >= s->probe_offset && sender_has_majority(s) &&
+        !rdb_last_save_runs(w->node)) {
         s->time_ms = x->changes.reader.offset == end ? w->now_ms : s->probe_ms;
         s->probe_offset = end;
         s->probe_ms = w->now_ms;
@@ -213,6 +216,9 @@ static void other_take(struct sender *s, const struct command *command,
     } else if (strcmp(command->name, "replconf") == 0) {
         s->advances = false; /* or each GETACK would cause a mark, and that the next GETACK */
     }
+    /* Heartbeats and scrubs can follow the final snapshot, and the restarted node lacks them. */
+    if (command->role == ROLE_PING && rdb_last_save_runs(x->worker->node))
+        s->advances = false;
 }
 
 void sender_change(struct export *x, const struct resp_command *r, const uint8_t *bytes)
