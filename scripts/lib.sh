@@ -114,6 +114,8 @@ mirror() {
 
 # For the build that the quick start and the tests share: -O2 without LTO, and line numbers for stack traces.
 test_build=(-Dbuildtype=debugoptimized -Dc_args=-g1)
+# The growth test runs this build under Valgrind, which cannot execute AVX-512. The packages do not use it either.
+if grep -qsw avx512f /proc/cpuinfo && [ "$(uname -m)" = x86_64 ]; then test_build+=(-Dmarch=x86-64-v3); fi
 
 # build_node [meson options]: configures once, and again when packages have come; builds what changed: everything,
 # build_targets, or what the tests of the meson suites in build_suites need. SLOTWIRE_MESON_OPTIONS adds options to

@@ -25,7 +25,9 @@ for package in "${build_packages[@]}" "${run_packages[@]}"; do
 done
 dpkg --add-architecture arm64
 need_packages "${packages[@]}" "${test_packages[@]}"
-build_node "${test_build[@]}" --cross-file "$root/configs/arm64-cross.ini"
+options=()
+for option in "${test_build[@]}"; do [[ $option == -Dmarch=* ]] || options+=("$option"); done # the cross file has its own
+build_node "${options[@]}" --cross-file "$root/configs/arm64-cross.ini"
 # with_arm64 has no network, so the npm packages of interop/clients are installed first.
 SLOTWIRE_BUILD=$build_dir bash -e "$root/tests/interop/packages.sh"
 

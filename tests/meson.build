@@ -9,6 +9,7 @@ failing_allocator = shared_module('failing_allocator', 'lib/failing_allocator.c'
   dependencies: threads, override_options: 'b_sanitize=none')
 
 subdir('docs')
+subdir('growth')
 subdir('node')
 subdir('sim')
 subdir('value_type')
