@@ -262,20 +262,31 @@ uint32_t quicklist_skip_unequal(struct quicklist_pos *at, const struct listpack_
 
 /* ---- what takes a change back ---- */
 
+/* Counts from the nearer end of the node, so that a pop does not walk it. */
+static int64_t index_in_node(struct quicklist_pos at)
+{
+    const struct quicklist_node *n = at.node;
+    int64_t steps = 0;
+    if (n->plain)
+        return 0;
+    if ((size_t)(at.p - n->data) < n->bytes / 2) {
+        for (const uint8_t *p = at.p; (p = listpack_prev(n->data, p));)
+            steps++;
+        return steps;
+    }
+    for (const uint8_t *p = at.p; p; p = listpack_next(p))
+        steps++;
+    return n->count - steps;
+}
+
 /* Of an element that is nearer to the tail: from the end, as quicklist_seek() takes it. */
 static int64_t index_of(const struct quicklist *q, struct quicklist_pos at)
 {
-    int64_t index = 0;
-    if (at.node == q->tail) {
-        while (at = quicklist_next(at), at.node)
-            index++;
-        return -1 - index;
-    }
+    int64_t index = index_in_node(at);
+    if (at.node == q->tail)
+        return index - at.node->count;
     for (const struct quicklist_node *n = at.node->prev; n; n = n->prev)
         index += n->count;
-    if (!at.node->plain)
-        for (const uint8_t *p = at.p; (p = listpack_prev(at.node->data, p));)
-            index++;
     return index;
 }
 
