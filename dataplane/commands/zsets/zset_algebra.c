@@ -413,7 +413,12 @@ static void algebra_command(struct call *c, unsigned flags, algebra_fn result_of
     struct algebra a;
     if (!algebra_begin(c, &a, flags))
         return;
-    if (!call_is_long(c, algebra_steps(&a, result_of == intersection_of))) {
+    uint64_t steps = algebra_steps(&a, result_of == intersection_of);
+    /* A difference looks up each member of the first source in the others, and may add it. */
+    uint64_t difference_steps = (uint64_t)a.sources[0].count * (a.count + 1);
+    if (result_of == difference_of && difference_steps < steps)
+        steps = difference_steps;
+    if (!call_is_long(c, steps)) {
         struct zset *result = result_of(c, &a);
         if (!result) {
             reply_error(c->reply, REPLY_OOM);
@@ -460,18 +465,20 @@ void cmd_zdiffstore(struct call *c)
     algebra_command(c, ALGEBRA_STORE, difference_of);
 }
 
+/* Defers the call if it turns out long. */
 static uint64_t intersection_count(struct call *c, struct algebra *a)
 {
     struct source_iter it;
     struct zset_item item;
-    uint64_t count = 0;
+    uint64_t count = 0, steps = 0;
     if (!a->sources[0].object)
         return 0;
     source_iter_init(&it, &a->sources[0]);
     while ((a->limit == 0 || count < a->limit) && source_iter_next(&it, &item)) {
         double score;
         count += intersect(a, &item, &score);
-        if (!call_pace(c, a->count))
+        steps += a->count;
+        if (call_is_long(c, steps) || !call_pace(c, a->count))
             break;
     }
     return count;
@@ -482,11 +489,16 @@ void cmd_zintercard(struct call *c)
     struct algebra a;
     if (!algebra_begin(c, &a, ALGEBRA_LIMIT))
         return;
-    if (!call_is_long(c, algebra_steps(&a, true))) {
-        if (sources_sort(c, &a))
-            reply_i64(c->reply, (int64_t)intersection_count(c, &a));
-        else
+    uint64_t steps_min = algebra_steps(&a, true);
+    if (a.limit > 0 && a.limit < steps_min / a.count)
+        steps_min = a.limit * a.count;
+    if (!call_is_long(c, steps_min)) {
+        bool sorted = sources_sort(c, &a);
+        uint64_t count = sorted ? intersection_count(c, &a) : 0;
+        if (!sorted)
             reply_error(c->reply, REPLY_OOM);
+        else if (!call_is_deferred(c))
+            reply_i64(c->reply, (int64_t)count);
     }
     sources_free(&a);
 }

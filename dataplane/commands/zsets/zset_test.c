@@ -390,6 +390,13 @@ static void long_commands_run_in_pieces(void **state)
     TEST_SEND(client, "zpopmin d 4000\r\n");
     test_replies(client, &len);
     SAYS("zcard d", ":1000\r\n");
+    /* A small limit, which the command reaches only after it has turned out long. */
+    SAYS("zrangestore low z 0 999", ":1000\r\n");
+    SAYS("zrangestore high z 997 -1", ":4003\r\n");
+    SAYS("zintercard 2 low high limit 2", ":2\r\n");
+    for (int run = 0; run < 2; run++) /* a script's first run is always time-sliced */
+        SAYS("eval \"return redis.call('zintercard', 2, 'low', 'high', 'limit', 5)\" 2 low high",
+             ":3\r\n");
     TEST_SEND(client, "zrandmember z 1500 withscores\r\n");
     assert_memory_equal(test_replies(client, &len), "*3000\r\n", 7);
     SAYS("zremrangebyscore z -inf inf", ":5000\r\n");
