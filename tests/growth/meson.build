@@ -16,6 +16,6 @@ else
       '-L' + valgrind.get_variable('libdir') / 'valgrind', '-lcoregrind-amd64-linux', '-lvex-amd64-linux', '-lgcc',
       '-lgcc-sup-amd64-linux'])
   growth_args = [growth_counter, executable('probe', 'probe.c', build_by_default: false,
-    link_args: '-Wl,--wrap=session_cron,--wrap=session_validate', dependencies: [test_node_dep, test_program])]
+    link_args: '-Wl,--wrap=mallctl,--wrap=session_cron,--wrap=session_validate', dependencies: [test_node_dep, test_program])]
 endif
 test('commands/growth', files('run.py'), args: growth_args, suite: 'unit', timeout: 300)

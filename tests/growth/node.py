@@ -1,5 +1,8 @@
 """Runs probe.c under counter.c. The former describes the requests."""
+import os
+import socket
 import subprocess
+import tempfile
 from collections import namedtuple
 
 Result = namedtuple("Result", "work logged reply")
@@ -8,7 +11,6 @@ Command = namedtuple("Command", "in_scripts writes complexity")
 ENVIRONMENT = {
     "VALGRIND_LAUNCHER": "valgrind",  # a tool requires the variable, but uses it only for child processes
     "LD_BIND_NOW": "1",
-    "MALLOC_CONF": "background_thread:false",
     # "rep movsb" would count once per byte, which looks like a jump at the size where libc switches to it.
     "GLIBC_TUNABLES": "glibc.cpu.x86_rep_movsb_threshold=0x40000000:glibc.cpu.x86_rep_stosb_threshold=0x40000000",
 }
@@ -24,8 +26,12 @@ def resp(words):
 
 class Node:
     def __init__(self, counter, probe):
+        self.input, self.input_bytes = tempfile.TemporaryFile(), 0
+        self.socket, other_end = socket.socketpair()
+        self.output = self.socket.makefile("rb")
         self.process = subprocess.Popen([counter, "--tool=counter", "-q", "--vgdb=no", "--command-line-only=yes", probe],
-                                        env=ENVIRONMENT, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+                                        env=ENVIRONMENT, stdin=self.input, stdout=other_end)
+        other_end.close()
         idle = {result.work for result in self.run([request("send")] * 8)[4:]}
         assert len(idle) == 1 and 0 not in idle, f"the counter is not exact: an idle node costs {idle}"
         self.ping_work = min(result.work for result in self.run([request("send", 0, resp(["PING"]))] * 8))
@@ -33,16 +39,19 @@ class Node:
         self.table = {name: Command(scripts == "1", writes == "1", text) for name, scripts, writes, text in rows}
 
     def run(self, requests):
-        self.process.stdin.write(b"".join(requests) + request("flush"))
-        self.process.stdin.flush()
+        batch = b"".join(requests) + request("flush")
+        written = os.pwrite(self.input.fileno(), batch, self.input_bytes)
+        assert written == len(batch), "the temporary directory is full"
+        self.input_bytes += written
+        self.socket.sendall(b".")
         results = []
         for _ in requests:
-            line = self.process.stdout.readline()
+            line = self.output.readline()
             assert line, f"the node has exited during {[text[:80] for text in requests[:4]]}"
             work, logged, length = map(int, line.split())
-            results.append(Result(work, logged, self.process.stdout.read(length).decode("latin-1")))
+            results.append(Result(work, logged, self.output.read(length).decode("latin-1")))
         return results
 
     def close(self):
-        self.process.stdin.close()
+        self.socket.shutdown(socket.SHUT_WR)
         assert self.process.wait() == 0, "the node has failed"

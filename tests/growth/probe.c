@@ -9,12 +9,16 @@
  *   cluster     makes the node the primary of all slots, or standalone if NUMBER is 0
  *   disconnect  closes all clients
  *   table       lists the commands: name, allowed in scripts, writes, complexity
- *   flush       prints the results of the preceding requests, and has none itself
+ *   flush       ends a batch of requests, and has no result
  *
- * A result is a line "WORK LOGGED_BYTES LENGTH", followed by the reply. */
+ * A result is a line "WORK LOGGED_BYTES LENGTH", followed by the reply.
+ *
+ * stdin is a file, because the short reads of a pipe would change the count, and with it the clock.
+ * stdout is a socket, on which the driver sends one byte when it has appended a batch. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>
+#include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 #include "cluster_view.h"
@@ -32,12 +36,25 @@ static struct test_node *node;
 static struct test_client *clients[CLIENTS_MAX];
 static struct cluster_shared cluster = {.lease_until_us = UINT64_MAX};
 
-/* These three replace libc's functions, also for the allocator, so that every run is the same. */
+/* These replace libc's functions, also for the allocator, so that every run is the same. */
 int clock_gettime(clockid_t id, struct timespec *now)
 {
     uint64_t ns = cpu_counter() / WORK_PER_NS;
     *now = id == CLOCK_REALTIME ? (struct timespec){WALL_CLOCK_S, 0}
                                 : (struct timespec){ns / 1000000000, ns % 1000000000};
+    return 0;
+}
+
+time_t time(time_t *now)
+{
+    if (now)
+        *now = WALL_CLOCK_S;
+    return WALL_CLOCK_S;
+}
+
+int getrusage(__rusage_who_t who, struct rusage *usage)
+{
+    memset(usage, 0, sizeof(*usage));
     return 0;
 }
 
@@ -52,6 +69,16 @@ ssize_t getrandom(void *to, size_t len, unsigned flags)
     for (size_t i = 0; i < len; i++)
         ((uint8_t *)to)[i] = (uint8_t)rand_r(&seed);
     return (ssize_t)len;
+}
+
+/* jemalloc's background thread would run at random times. */
+int __real_mallctl(const char *name, void *old, size_t *old_len, void *value, size_t len);
+int __wrap_mallctl(const char *name, void *old, size_t *old_len, void *value, size_t len);
+int __wrap_mallctl(const char *name, void *old, size_t *old_len, void *value, size_t len)
+{
+    if (value && strcmp(name, "background_thread") == 0)
+        return 0;
+    return __real_mallctl(name, old, old_len, value, len);
 }
 
 /* Unlike an lcore, the test node visits its clients with these two in every loop iteration. */
@@ -149,15 +176,11 @@ static void serve(FILE *out, const char *verb, unsigned number, char *bytes, siz
     fwrite(reply, 1, reply_len, out);
 }
 
-/* Holds the results until "flush", because the driver does not read while it writes. Returns false
- * at the end of the input. */
-static bool serve_batch(FILE *driver)
+static void serve_batch(FILE *out)
 {
-    char verb[16], *results;
+    char verb[16];
     unsigned number;
-    size_t len, results_len;
-    FILE *out = open_memstream(&results, &results_len);
-    CHECK(out);
+    size_t len;
     while (scanf("%15s %u %zu%*c", verb, &number, &len) == 3 && strcmp(verb, "flush") != 0) {
         char *bytes = calloc(1, len + 1);
         CHECK(bytes && fread(bytes, 1, len, stdin) == len);
@@ -167,10 +190,7 @@ static bool serve_batch(FILE *driver)
             serve(out, verb, number, bytes, len);
         free(bytes);
     }
-    CHECK(fclose(out) == 0);
-    fwrite(results, 1, results_len, driver);
-    free(results);
-    return fflush(driver) == 0 && !feof(stdin);
+    CHECK(fflush(out) == 0);
 }
 
 int main(void)
@@ -180,7 +200,7 @@ int main(void)
     node = test_node_new(1);
     repl_log_restart(test_node_shared(node)->repl_log, 0, 0);
     repl_log_switch(test_node_shared(node)->repl_log, true);
-    while (serve_batch(driver))
-        ;
+    for (char go; read(fileno(driver), &go, 1) == 1;)
+        serve_batch(driver);
     return 0;
 }
