@@ -60,7 +60,7 @@ static void breaks_merge(struct standby_history *h)
     unsigned adoptions = 0, at[2] = {0};
     for (unsigned i = 0; i < h->count; i++)
         adoptions += h->kept[i].what.kind == BREAK_ADOPTION;
-    for (unsigned i = 0, found = 0; found < 2; i++)
+    for (unsigned i = 0, found = 0; found < 2 && i < h->count; i++)
         if ((h->kept[i].what.kind == BREAK_ADOPTION) == (2 * adoptions > h->count))
             at[found++] = i;
     struct site_break *from = &h->kept[at[0]].what, *to = &h->kept[at[1]].what;

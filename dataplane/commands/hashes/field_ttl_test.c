@@ -289,7 +289,7 @@ static void active_expiry_skips_later_fields(void **state)
     for (unsigned i = 0; i < 5000; i++) {
         test_send(client, text,
                   (size_t)snprintf(text, sizeof(text), "hsetex {h}%u px %u fields 1 a 1\r\n", i,
-                                   i % 1000 ? 100000000 : 1));
+                                   i % 1000 ? 100000000u : 1u));
         assert_string_equal(test_replies(client, NULL), ":1\r\n");
     }
     test_node_advance(node, 700000);

@@ -42,7 +42,7 @@ struct ks_edit {
     struct bigstr *big; /* NULL: the string is in the entry, at bytes */
     uint8_t *bytes;
     struct entry *entry;
-    size_t zeroed; /* the bytes from len up to here */
+    size_t zeroed;     /* the bytes from len up to here */
     unsigned acquired; /* chunks that it has allocated or copied */
 };
 
