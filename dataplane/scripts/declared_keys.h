@@ -1,4 +1,4 @@
-/* Tells in constant time whether a script has declared a key, or another key in its slot.
+/* Checks in constant time whether a script has declared a key, or another key in its slot.
  *
  * Owner: the run. Bound: 32 bytes for each declared key. A few keys get no index, and without
  * memory for one the keys are searched linearly. */

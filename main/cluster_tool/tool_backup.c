@@ -145,7 +145,7 @@ static bool ownership_read(struct member *m, struct hash_slot_set *slots, char e
             slots->words[slot / 64] &= ~(UINT64_C(1) << slot % 64);
     bool serves = view.open_slot == SLOTS && member_shows(m, "cluster_state", "ok");
     node_list_free(&view);
-    /* A fenced or halted site drops all positions when it is told to follow, but not its data. */
+    /* A fenced or halted site drops all positions on CLUSTER SITE FOLLOW, but not its data. */
     bool intact =
         member_shows(m, "site_role", "saving") && member_number(m, "site_data_time_ms") == 0;
     if (member_number(m, "site_slots_missing") > 0 && !intact)

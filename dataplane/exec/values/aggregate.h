@@ -60,7 +60,7 @@ void call_object_free(struct call *c, enum obj_type type, void *object);
 struct pace call_pacer(struct call *c);
 
 /* Replies with up to `most` elements of a listpack from p on, without an array header; it may
- * yield. Returns their number, or `most` if nobody will read the reply. */
+ * yield. Returns their number, or `most` if the reply is discarded. */
 uint64_t reply_listpack(struct call *c, const uint8_t *p, uint64_t most);
 /* Replies with all elements of a hash or set that is one listpack, without an array header.
  * Returns false, with no reply, for any other object. */

@@ -26,7 +26,7 @@ void bits_count_up(uint8_t *once, uint8_t *again, const uint8_t *from, size_t le
 /* ---- numbers of 1 to 64 bits at any position ---- */
 #define BITS_FIELD_BYTES 9 /* that a field of 64 bits may lie in */
 
-/* The field of width bits, first bits behind the start of bytes (0 to 7). Both functions access
+/* The field has `width` bits, and starts at bit offset `first` (0 to 7). Both functions access
  * BITS_FIELD_BYTES bytes. */
 uint64_t bits_field_get(const uint8_t *bytes, unsigned first, unsigned width);
 void bits_field_set(uint8_t *bytes, unsigned first, unsigned width, uint64_t value);
