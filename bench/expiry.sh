@@ -5,18 +5,4 @@
 # shellcheck source=bench/lib.sh
 . "$root/bench/lib.sh"
 
-servers=()
-for server in ${SERVERS:-slotwire valkey-9.1 redis-8.8}; do
-  program=$node_binary
-  if [ "$server" != slotwire ]; then
-    program=$("$root/tests/lib/with_peer" "$server" sh -c 'command -v redis-server') || die "cannot find $server: $program"
-  fi
-  servers+=("$server=$program")
-done
-
-ns=swbench-$$
-ip netns add "$ns"
-namespaces=("$ns")
-ip -n "$ns" link set lo up
-TMPDIR=$work PYTHONPATH=$root/tests/lib ip netns exec "$ns" python3 -B -u "$root/bench/expiry.py" \
-  "${KEYS:-10000000}" "${ONLY:-.}" "${servers[@]}"
+with_servers "${SERVERS:-slotwire valkey-9.1 redis-8.8}" python3 -B -u "$root/bench/expiry.py" "${KEYS:-10000000}" "${ONLY:-.}"

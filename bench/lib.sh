@@ -41,6 +41,22 @@ find_valkey() {
     --override-channels -c conda-forge valkey-server=9.1 > /dev/null || die "cannot install valkey-server from conda-forge"
 }
 
+# with_servers "NAME..." COMMAND...: runs the command in a new network namespace, and appends NAME=PROGRAM for each server.
+with_servers() {
+  local server program servers=() ns=swbench-$$
+  for server in $1; do
+    program=$node_binary
+    if [ "$server" != slotwire ]; then
+      program=$("$root/tests/lib/with_peer" "$server" sh -c 'command -v redis-server') || die "cannot find $server: $program"
+    fi
+    servers+=("$server=$program")
+  done
+  ip netns add "$ns"
+  namespaces+=("$ns")
+  ip -n "$ns" link set lo up
+  TMPDIR=$work PYTHONPATH=$root/tests/lib ip netns exec "$ns" "${@:2}" "${servers[@]}"
+}
+
 # ratio A B: A/B with two digits.
 ratio() { awk -v a="$1" -v b="$2" 'BEGIN {printf "%.2f", (b > 0 ? a / b : 0)}'; }
 figure() { printf '%s %s %s %s\n' "$name" "$1" "$2" "$3"; }
