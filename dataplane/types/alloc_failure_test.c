@@ -222,7 +222,7 @@ static const struct change changes[] = {
     {OBJ_SET, 3, set_add_text, 1},         {OBJ_SET, 16, set_add_text, 1},
     {OBJ_SET, 3, set_copies, 0},           {OBJ_SET, 9, set_copies, 0},
     {OBJ_ZSET, 3, zset_put_last, 1},       {OBJ_ZSET, 3, zset_put_first, 1},
-    {OBJ_ZSET, 4, zset_put_first, 1},      {OBJ_ZSET, 16, zset_put_first, 1},
+    {OBJ_ZSET, 4, zset_put_first, 1},      {OBJ_ZSET, 32, zset_put_first, 1},
     {OBJ_ZSET, 3, zset_put_long, 1},       {OBJ_ZSET, 3, zset_change_in_place, 0},
     {OBJ_ZSET, 3, zset_change_forward, 0}, {OBJ_ZSET, 3, zset_change_backward, 0},
     {OBJ_ZSET, 3, zset_copies, 0},         {OBJ_ZSET, 9, zset_copies, 0},

@@ -3,7 +3,7 @@
  * The views of a value share a spinlock, which is taken after any slot lock. Their owners read the
  * live value only under it. A writer first saves the old state of the part that it changes, after
  * which no view reads that part. It holds the lock during the change only if it also changes a
- * structure that views traverse: a dict, a skiplist or an ordered map. No fiber yields under it. */
+ * structure that views traverse: a dict, a B+ tree or an ordered map. No fiber yields under it. */
 #pragma once
 #include "dict.h"
 #include "entry.h"
@@ -11,7 +11,7 @@
 #include "ordered_map.h"
 #include "xstream_node.h"
 
-/* For struct object_type. The first is for hashes, sets and sorted sets. */
+/* For struct object_type. The first is for hashes and sets. */
 extern const struct frozen_ops frozen_table_ops, frozen_list_ops, frozen_stream_ops;
 
 void frozen_lock(const struct frozen_mark *mark);
@@ -22,7 +22,7 @@ bool frozen_has_view(enum obj_type type, const void *object);
 /* Call before freeing a value. Returns true if it has views, the last of which will free it. */
 bool frozen_adopt(enum obj_type type, const void *object);
 
-/* ---- hashes, sets and sorted sets ---- */
+/* ---- hashes and sets ---- */
 
 enum frozen_change {
     FROZEN_PUT,    /* the element is added or replaced */

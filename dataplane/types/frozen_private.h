@@ -47,8 +47,7 @@ struct frozen {
      */
     struct dict *notes;
     union {
-        uint64_t cursor;                    /* hashes and sets */
-        const struct skiplist_node *member; /* sorted sets: the next one, in descending order */
+        uint64_t cursor; /* hashes, sets and sorted sets */
         struct {
             const struct quicklist_node *next;
             struct dict_iter freeing;

@@ -5,6 +5,8 @@ json_sources = files('json/json_cbor.c', 'json/json_draft.c', 'json/json_index.c
   'json/json_number.c', 'json/json_parse.c', 'json/json_path.c', 'json/json_regex.c', 'json/json_select.c',
   'json/json_text.c', 'json/json_token.c', 'json/json_tree.c', 'json/json_value.c', 'json/json_work.c',
   'json/regex_backtrack.c', 'json/regex_class.c', 'json/regex_nfa.c', 'json/regex_syntax.c', 'json/regex_work.c')
+zset_sources = files('zset/frozen_zset.c', 'zset/zset.c', 'zset/zset_directory.c', 'zset/zset_index.c',
+  'zset/zset_range.c', 'zset/zset_search.c', 'zset/zset_tree.c')
 pcre2 = dependency('libpcre2-8', version: '>=10.40')
 types_needs = [common_dep, keyspace_dep, crypto, pcre2, cc.find_library('m')]
 types_lib = static_library('types',
@@ -16,7 +18,7 @@ types_lib = static_library('types',
   'string/bits.c', 'string/hll.c',
   'list/frozen_list.c', 'list/list.c', 'list/list_type.c', 'list/quicklist.c',
   'set/intset.c', 'set/set.c', 'set/set_type.c',
-  'zset/geo.c', 'zset/skiplist.c', 'zset/zset.c', 'zset/zset_compact.c', 'zset/zset_range.c', 'zset/zset_type.c',
+  'zset/geo.c', zset_sources, 'zset/zset_compact.c', 'zset/zset_type.c',
   'hash/hash.c', 'hash/hash_ttl.c', 'hash/hash_type.c', 'hash/hash_undo.c', 'hash/rdb_hash.c',
   'stream/frozen_groups.c', 'stream/frozen_stream.c', 'stream/rdb_stream.c', 'stream/rdb_stream_encode.c',
   'stream/xstream.c', 'stream/xstream_commands.c', 'stream/xstream_defrag.c', 'stream/xstream_group.c',
@@ -39,7 +41,20 @@ if get_option('fuzz')
   fuzzers += executable('types_json_fuzz', 'testing/json_fuzz.c', dependencies: [json_tiny_dep, libfuzzer])
 endif
 
+# The fuzz target selects tiny nodes and steps at run time, as the simulator does.
+zset_fuzz_dep = declare_dependency(
+  sources: [zset_sources, files('frozen.c', 'testing/zset_fuzz.c')],
+  compile_args: '-DSW_TINY_THRESHOLDS=1',
+  link_args: '-Wl,--wrap=malloc,--wrap=calloc,--wrap=key_hash',
+  dependencies: types_dep)
+if get_option('fuzz')
+  fuzzers += executable('types_zset_fuzz', dependencies: [zset_fuzz_dep, libfuzzer])
+endif
+
 if cmocka.found()
+  test('types/zset_fuzz',
+    executable('types_zset_fuzz_test', fuzz_random, dependencies: [zset_fuzz_dep, test_helpers]),
+    args: '150', suite: 'unit')
   test('types/json_fuzz',
     executable('types_json_fuzz_test', fuzz_random, 'testing/json_fuzz.c', dependencies: [json_tiny_dep, test_helpers]),
     args: '3000', suite: 'unit')

@@ -97,7 +97,7 @@ bool container_move_parts(void *object, struct mover_cursor *cursor, struct move
         return true;
     }
     struct dict *dict = c->body;
-    bool done = dict_defrag(&dict, NULL, cursor, m);
+    bool done = dict_defrag(&dict, cursor, m);
     c->body = dict;
     return done;
 }

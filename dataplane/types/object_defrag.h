@@ -14,15 +14,9 @@ struct dict;
 struct ordered_map;
 struct ordered_row;
 struct quicklist;
-struct skiplist;
 
-/* *d may change. If order is not NULL, its nodes borrow the keys of the dict, whose values are
- * their scores. */
-bool dict_defrag(struct dict **d, struct skiplist *order, struct mover_cursor *c, struct mover *m);
-bool skiplist_defrag(struct skiplist *s, struct mover_cursor *c, struct mover *m);
-/* The node of (score, member) borrows the bytes of member from now on. Its old copy of the member
- * must still be readable. */
-void skiplist_member_moved(struct skiplist *s, double score, struct slice member);
+/* *d may change. */
+bool dict_defrag(struct dict **d, struct mover_cursor *c, struct mover *m);
 bool quicklist_defrag(struct quicklist *q, struct mover_cursor *c, struct mover *m);
 /* For a map by number. row_move, if not NULL, is called for each row and may replace its value. */
 bool ordered_map_defrag(struct ordered_map *map, struct mover_cursor *c, struct mover *m,

@@ -71,7 +71,7 @@ def fill(primary):
     fill_strings(primary, "key:", 20000)
     fill_strings(primary, "{tag}", TAGGED)
     many = range(20000)
-    for name in "abcdefgh":  # with unequal scores, these ranges depend on the shape of each node's skiplist
+    for name in "abcdefgh":  # with unequal scores, these ranges depend on the shape of each node's tree
         run_all(primary, [["ZADD", "lex:" + name, *(word for i in range(300) for word in (i * 7 % 300, name + str(i)))],
                           ["ZRANGESTORE", "range:" + name, "lex:" + name, "[%s2" % name, "+", "BYLEX"],
                           ["ZREMRANGEBYLEX", "lex:" + name, "-", "[%s2" % name]])

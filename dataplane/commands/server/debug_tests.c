@@ -138,7 +138,7 @@ static uint64_t buckets_of(const struct entry *e)
 {
     enum obj_type type = entry_type(e);
     if (type == OBJ_ZSET && entry_encoding(e) == ENC_SKIPLIST)
-        return dict_buckets(((const struct zset_table *)zset_body(entry_object(e)))->scores);
+        return zset_index_slots(entry_object(e));
     if ((type != OBJ_HASH && type != OBJ_SET) || entry_encoding(e) != ENC_HASHTABLE)
         return 0;
     struct container c = container_get(entry_object(e));

@@ -147,10 +147,10 @@ static const struct {
     bool embedded; /* a small value is part of its entry */
 } kinds[] = {
     {"HSET k f%u v", NULL, 1, true},
-    {"HSET k f%u v", "HEXPIRE k 1000 FIELDS 1 f%u", 3, false},
+    {"HSET k f%u v", "HEXPIRE k 1000 FIELDS 1 f%u", 1, false},
     {"SADD k %u", NULL, 1, true},
     {"SADD k m%u", NULL, 1, true},
-    {"ZADD k 1 m%u", NULL, 2, true},
+    {"ZADD k 1 m%u" PAD PAD, NULL, 1, false},
     {"RPUSH k a b c %u", NULL, 2, true},
     {"XADD k %u-1 f v", "XREADGROUP GROUP g c%u STREAMS k >", 1, false},
     {"SETRANGE k %u0000 x", NULL, 0, false},
@@ -171,6 +171,17 @@ static void test_all_blocks_of_each_type_move(void **state)
         }
         assert_in_range(pass_run(600 + 400 * kinds[kind].blocks), 100, 10000);
     }
+}
+
+static void test_all_nodes_of_a_sorted_set_move(void **state)
+{
+    enum { KEY = 3, TREE = 1, LEAVES = 2048 / 32, INNER = 5, DIRECTORY = 4, INDEX = 17 };
+    for (unsigned i = 1; i <= 2048; i++) {
+        run("ZADD k %u m%u", i, i);
+        if (i == 3)
+            pass_run(2);
+    }
+    assert_in_range(pass_run(KEY + TREE + LEAVES + INNER + DIRECTORY + INDEX), 5, 10000);
 }
 
 static void test_a_move_is_not_a_change(void **state)
@@ -268,6 +279,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_filters_and_documents_move_unless_shared, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_all_blocks_of_each_type_move, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_all_nodes_of_a_sorted_set_move, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_move_is_not_a_change, setup, teardown),
         cmocka_unit_test_setup_teardown(test_values_may_change_between_steps, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_key_may_be_replaced_between_steps, setup, teardown),

@@ -147,8 +147,9 @@ void zset_add_pairs(struct call *c, const struct zset_pairs *pairs)
         return;
     if (a.object) {
         members_add(c, a.object, pairs, &out);
-        if (pairs->count > c->worker->config->zset_max_listpack_entries &&
-            compat(COMPAT_ENCODING_BY_ARGUMENTS) && zset_convert(a.object))
+        bool converted = pairs->count > c->worker->config->zset_max_listpack_entries &&
+                         compat(COMPAT_ENCODING_BY_ARGUMENTS) && zset_convert(a.object);
+        if (converted || out.last == ZSET_NO_MEMORY) /* a failed addition may have split a node */
             aggregate_converted(c, &a);
         if (!aggregate_close_event(c, &a, out.added + out.updated > 0, NOTIFY_ZSET,
                                    pairs->flags & ZSET_INCR ? "zincr" : "zadd"))

@@ -112,8 +112,8 @@ static struct zset_span range_span(const struct zset *z, const struct range_args
     }
 }
 
-/* With unequal scores, a range of members depends on the encoding and on the random shape of the
- * skiplist. Returns true in that case, in which a write must be propagated with ranks. */
+/* With unequal scores, a range of members depends on the encoding and on the shape of the
+ * tree. Returns true in that case, in which a write must be propagated with ranks. */
 static bool span_is_arbitrary(const struct zset *z, const struct range_args *r)
 {
     struct zset_iter it;

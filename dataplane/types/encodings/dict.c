@@ -539,27 +539,18 @@ bool dict_iter_next(struct dict_iter *it, struct dict_item *item)
     return true;
 }
 
-static void element_defrag(const struct dict *d, chain_link *at, struct skiplist *order,
-                           struct mover *m)
+static void element_defrag(chain_link *at, struct mover *m)
 {
     struct element *old = link_target(*at);
     struct element *e = mover_wants(m, old) ? mover_copy(m, old) : NULL;
     if (!e)
         return;
-    if (order) {
-        struct dict_item item = element_item(d, e);
-        double score;
-        memcpy(&score, item.value.data, sizeof(score));
-        skiplist_member_moved(order, score, item.key);
-        m->budget -= 2 * (int32_t)log2_floor(d->count);
-    }
     *at = link_make(e, *at);
     mover_release(old);
 }
 
 /* c->at: the buckets below it are still to do. */
-bool dict_defrag(struct dict **dict, struct skiplist *order, struct mover_cursor *c,
-                 struct mover *m)
+bool dict_defrag(struct dict **dict, struct mover_cursor *c, struct mover *m)
 {
     if (!c->begun) {
         struct dict *d = *dict = mover_move(m, *dict);
@@ -574,7 +565,7 @@ bool dict_defrag(struct dict **dict, struct skiplist *order, struct mover_cursor
         c->at = d->bucket_count;
     while (c->at > 0) {
         for (chain_link *at = bucket_at(d, --c->at); *at; at = &link_target(*at)->next)
-            element_defrag(d, at, order, m);
+            element_defrag(at, m);
         if (--m->budget <= 0)
             break;
     }

@@ -3,91 +3,10 @@
 #include <stdlib.h>
 #include "check.h"
 #include "frozen_hooks.h"
-#include "keyhash.h"
 #include "reserve.h"
 #include "undo_log.h"
 #include "zset_compact.h"
-
-/* ---- the table ---- */
-
-static struct zset_table *table_new(void)
-{
-    struct zset_table *t = malloc(sizeof(*t));
-    if (!t)
-        return NULL;
-    skiplist_init(&t->order);
-    t->scores = dict_new(true);
-    if (!t->scores) {
-        free(t);
-        return NULL;
-    }
-    return t;
-}
-
-static bool table_free_some(struct zset_table *t, uint32_t budget)
-{
-    /* One call may end the first structure and begin the second. */
-    uint32_t half = budget - budget / 2;
-    if (!skiplist_free_some(&t->order, half) || !dict_free_some(t->scores, half))
-        return false;
-    free(t);
-    return true;
-}
-
-static struct slice score_bytes(const double *score)
-{
-    return slice_from(score, sizeof(*score));
-}
-
-static double score_stored(const struct dict_item *item)
-{
-    double score;
-    CHECK_DEBUG(item->value.len == sizeof(score));
-    memcpy(&score, item->value.data, sizeof(score));
-    return score;
-}
-
-/* member: not there yet. False: no memory. */
-static bool table_insert(struct zset_table *t, struct slice member, double score)
-{
-    struct dict_item item;
-    CHECK(member.len <= DICT_SLICE_MAX);
-    /* The height of a tower comes from the secret hash, so that no client can choose it. */
-    struct skiplist_node *n = skiplist_node_new(skiplist_height(key_hash(member)));
-    if (!n)
-        return false;
-    enum dict_result result = dict_put_item(t->scores, member, score_bytes(&score), &item);
-    if (result == DICT_NO_MEMORY) {
-        free(n);
-        return false;
-    }
-    CHECK(result == DICT_ADDED);
-    n->score = score;
-    n->member = item.key.data;
-    n->member_len = (uint32_t)item.key.len;
-    skiplist_insert(&t->order, n);
-    return true;
-}
-
-static void table_move(struct zset_table *t, struct slice member, double from, double to)
-{
-    skiplist_move(&t->order, from, member, to);
-    CHECK(dict_put(t->scores, member, score_bytes(&to)) == DICT_UPDATED);
-}
-
-/* The node was taken out of the list. */
-static void table_drop(struct zset_table *t, struct skiplist_node *n)
-{
-    CHECK(dict_delete(t->scores, skiplist_member(n)));
-    free(n);
-}
-
-static void frozen_table_remove(struct zset_table *t, double score, struct slice member)
-{
-    frozen_element_begin(dict_mark(t->scores), member, FROZEN_REMOVE);
-    table_drop(t, skiplist_take(&t->order, score, member));
-    frozen_unlock(dict_mark(t->scores));
-}
+#include "zset_tree.h"
 
 /* ---- the set ---- */
 
@@ -112,7 +31,7 @@ bool zset_free_some(struct zset *z, uint32_t budget)
         return true;
     if (is_compact(z))
         free(c->body);
-    else if (!table_free_some(c->body, budget))
+    else if (!zset_tree_free_some(c->body, budget))
         return false;
     free(c);
     return true;
@@ -132,13 +51,13 @@ size_t zset_count(const struct zset *z)
 {
     if (is_compact(z))
         return listpack_count(zset_body(z)) / 2;
-    const struct zset_table *t = zset_body(z);
-    return t->order.count;
+    return zset_tree_count(zset_body(z));
 }
 
-static size_t table_mem_bytes(const struct zset_table *t)
+size_t zset_index_slots(const struct zset *z)
 {
-    return mem_class_bytes(sizeof(*t)) + dict_mem_bytes(t->scores) + t->order.mem_bytes;
+    const struct zset_tree *t = zset_body(z);
+    return t->index.mem_bytes / sizeof(struct zset_slot);
 }
 
 size_t zset_mem_bytes(const struct zset *z)
@@ -146,22 +65,28 @@ size_t zset_mem_bytes(const struct zset *z)
     const struct container *c = container_allocated(z);
     if (!c)
         return 0;
-    size_t body = is_compact(z) ? listpack_mem_bytes(c->body) : table_mem_bytes(c->body);
+    size_t body = is_compact(z) ? listpack_mem_bytes(c->body) : zset_tree_mem_bytes(c->body);
     return mem_class_bytes(sizeof(*c)) + body;
 }
 
-/* A table with all members of z, or NULL. */
-static struct zset_table *members_to_table(const struct zset *z, const struct pace *pace)
+static bool table_insert(struct zset_tree *t, struct slice member, double score)
 {
-    struct zset_table *t = table_new();
+    return zset_tree_insert(t, member, member_hash(member), score);
+}
+
+/* A table with all members of z, or NULL. */
+static struct zset_tree *members_to_table(const struct zset *z, const struct pace *pace)
+{
+    struct zset_tree *t = zset_tree_new();
     struct zset_iter it;
     struct zset_item item;
     if (!t)
         return NULL;
+    zset_index_expect(&t->index, zset_count(z));
     zset_iter_init(&it, z, 0, false);
     while (zset_iter_next(&it, &item)) {
         if (!table_insert(t, item.member, item.score)) {
-            CHECK(table_free_some(t, UINT32_MAX));
+            CHECK(zset_tree_free_some(t, UINT32_MAX));
             return NULL;
         }
         pace_step(pace, 2);
@@ -173,12 +98,26 @@ bool zset_convert(struct zset *z)
 {
     if (!is_compact(z))
         return true;
-    struct zset_table *t = members_to_table(z, NULL);
+    struct zset_tree *t = members_to_table(z, NULL);
     if (t && container_replace(z, t, FORM_TABLE))
         return true;
     if (t)
-        CHECK(table_free_some(t, UINT32_MAX));
+        CHECK(zset_tree_free_some(t, UINT32_MAX));
     return false;
+}
+
+bool zset_expect(struct zset *z, uint64_t count)
+{
+    if (!zset_convert(z))
+        return false;
+    zset_index_expect(&((struct zset_tree *)zset_body(z))->index, count);
+    return true;
+}
+
+bool zset_build(struct zset *z, struct slice member, double score)
+{
+    CHECK_DEBUG(!is_compact(z));
+    return table_insert(zset_body(z), member, score);
 }
 
 /* Elements freed between two steps. */
@@ -212,7 +151,7 @@ void zset_pack(struct zset *z, const struct type_limits *limits, const struct pa
     uint8_t *lp = members_to_listpack(z, limits, pace);
     if (!lp)
         return;
-    while (!table_free_some(zset_body(z), PACK_PIECE))
+    while (!zset_tree_free_some(zset_body(z), PACK_PIECE))
         pace_step(pace, PACK_PIECE);
     container_body_set(z, lp);
     container_form_set(z, FORM_LISTPACK);
@@ -251,27 +190,32 @@ static enum zset_result change_decide(struct zset_change *change, bool found, do
     return score == old ? ZSET_SAME : ZSET_UPDATED;
 }
 
-static enum zset_result table_add(struct zset_table *t, struct slice member,
+static enum zset_result table_add(struct zset_tree *t, struct slice member,
                                   struct zset_change *change)
 {
-    struct dict_item item;
-    bool found = dict_find(t->scores, member, &item);
-    double old = found ? score_stored(&item) : 0;
-    enum zset_result result = change_decide(change, found, old);
-    if (result == ZSET_ADDED && !table_insert(t, member, change->score))
+    uint32_t hash = member_hash(member);
+    struct zset_place p = zset_tree_find(t, member, hash);
+    enum zset_result result = change_decide(change, p.leaf, p.leaf ? place_score(p) : 0);
+    if ((result == ZSET_ADDED && !zset_tree_insert(t, member, hash, change->score)) ||
+        (result == ZSET_UPDATED && !zset_tree_update(t, p, hash, change->score)))
         return ZSET_NO_MEMORY;
-    if (result == ZSET_UPDATED)
-        table_move(t, member, old, change->score);
     return result;
 }
 
-static enum zset_result frozen_table_add(struct zset_table *t, struct slice member,
+static enum zset_result frozen_table_add(struct zset_tree *t, struct slice member,
                                          struct zset_change *change)
 {
-    frozen_element_begin(dict_mark(t->scores), member,
-                         change->flags & ZSET_XX ? FROZEN_UPDATE : FROZEN_PUT);
+    uint32_t hash = member_hash(member);
+    struct zset_place old = zset_tree_find(t, member, hash);
+    uint64_t old_rank = old.leaf ? zset_place_rank(old) : 0;
+    double old_score = old.leaf ? place_score(old) : 0;
+    frozen_lock(&t->mark);
     enum zset_result result = table_add(t, member, change);
-    frozen_unlock(dict_mark(t->scores));
+    if (result == ZSET_UPDATED)
+        frozen_zset_remove(t, old_rank, member, old_score);
+    if (result == ZSET_UPDATED || result == ZSET_ADDED)
+        frozen_zset_insert(t, zset_place_rank(zset_tree_find(t, member, hash)), member);
+    frozen_unlock(&t->mark);
     return result;
 }
 
@@ -290,8 +234,9 @@ static enum zset_result compact_add(struct zset *z, struct slice member, struct 
     enum zset_result result = change_decide(change, pair, pair ? compact_score(pair) : 0);
     bool done = true;
     if (result == ZSET_ADDED && !pair_fits(z, member, limits))
-        return zset_convert(z) && table_insert(zset_body(z), member, change->score) ? ZSET_ADDED
-                                                                               : ZSET_NO_MEMORY;
+        return zset_convert(z) && table_insert(zset_body(z), member, change->score)
+                   ? ZSET_ADDED
+                   : ZSET_NO_MEMORY;
     if (result == ZSET_ADDED)
         done = compact_insert(&lp, member, change->score);
     else if (result == ZSET_UPDATED)
@@ -340,16 +285,23 @@ enum zset_result zset_add(struct zset *z, struct slice member, struct zset_chang
         member_note(z, member);
     if (is_compact(z))
         return compact_add(z, member, change, limits);
-    struct zset_table *t = zset_body(z);
-    return frozen_any(dict_mark(t->scores)) ? frozen_table_add(t, member, change)
-                                            : table_add(t, member, change);
+    struct zset_tree *t = zset_body(z);
+    return frozen_any(&t->mark) ? frozen_table_add(t, member, change)
+                                : table_add(t, member, change);
 }
 
 /* ---- single members ---- */
 
+static void frozen_table_remove(struct zset_tree *t, struct zset_place p)
+{
+    frozen_lock(&t->mark);
+    frozen_zset_remove(t, zset_place_rank(p), place_member(p), place_score(p));
+    zset_tree_remove(t, p, place_hash(p));
+    frozen_unlock(&t->mark);
+}
+
 bool zset_remove(struct zset *z, struct slice member)
 {
-    double score;
     if (undo_logs_any())
         member_note(z, member);
     if (is_compact(z)) {
@@ -360,42 +312,52 @@ bool zset_remove(struct zset *z, struct slice member)
         container_body_set(z, lp);
         return pair;
     }
-    struct zset_table *t = zset_body(z);
-    if (!zset_score(z, member, &score))
+    struct zset_tree *t = zset_body(z);
+    uint32_t hash = member_hash(member);
+    struct zset_place p = zset_tree_find(t, member, hash);
+    if (!p.leaf)
         return false;
-    if (frozen_any(dict_mark(t->scores)))
-        frozen_table_remove(t, score, member);
+    if (frozen_any(&t->mark))
+        frozen_table_remove(t, p);
     else
-        table_drop(t, skiplist_take(&t->order, score, member));
+        zset_tree_remove(t, p, hash);
     return true;
 }
 
 bool zset_score(const struct zset *z, struct slice member, double *score)
 {
-    struct dict_item item;
     if (is_compact(z)) {
         const uint8_t *pair = compact_find(zset_body(z), member, NULL);
         if (pair)
             *score = compact_score(pair);
         return pair;
     }
-    const struct zset_table *t = zset_body(z);
-    if (!dict_find(t->scores, member, &item))
-        return false;
-    *score = score_stored(&item);
-    return true;
+    struct zset_place p = zset_tree_find(zset_body(z), member, member_hash(member));
+    if (p.leaf)
+        *score = place_score(p);
+    return p.leaf;
+}
+
+void zset_scores(const struct zset *z, const struct slice *members, unsigned count, double *scores)
+{
+    CHECK(count <= ZSET_BATCH);
+    if (!is_compact(z)) {
+        zset_tree_scores(zset_body(z), members, count, scores);
+        return;
+    }
+    for (unsigned i = 0; i < count; i++)
+        if (!zset_score(z, members[i], &scores[i]))
+            scores[i] = NAN;
 }
 
 bool zset_rank(const struct zset *z, struct slice member, uint64_t *rank)
 {
-    double score;
     if (is_compact(z))
         return compact_find(zset_body(z), member, rank);
-    const struct zset_table *t = zset_body(z);
-    if (!zset_score(z, member, &score))
-        return false;
-    *rank = skiplist_rank(&t->order, score, member);
-    return true;
+    struct zset_place p = zset_tree_find(zset_body(z), member, member_hash(member));
+    if (p.leaf)
+        *rank = zset_place_rank(p);
+    return p.leaf;
 }
 
 static void span_note(const struct zset *z, struct zset_span span, const struct pace *pace)
@@ -422,30 +384,37 @@ void zset_remove_span(struct zset *z, struct zset_span span, const struct pace *
         container_body_set(z, lp);
         return;
     }
-    struct zset_table *t = zset_body(z);
-    for (uint64_t i = 0; i < span.count; i++) {
-        if (frozen_any(dict_mark(t->scores))) {
-            const struct skiplist_node *n = skiplist_at(&t->order, span.first);
-            frozen_table_remove(t, n->score, skiplist_member(n));
-        } else {
-            table_drop(t, skiplist_take_at(&t->order, span.first));
-        }
-        pace_step(pace, 2);
+    struct zset_tree *t = zset_body(z);
+    while (span.count > 0) {
+        struct zset_place p = zset_tree_at(t, span.first);
+        uint32_t removed = 1;
+        if (frozen_any(&t->mark))
+            frozen_table_remove(t, p);
+        else
+            removed = zset_tree_remove_run(t, p, span.count);
+        span.count -= removed;
+        pace_step(pace, 2 * removed);
     }
 }
 
 /* ---- walking ---- */
 
+static void iter_set(struct zset_iter *it, struct zset_place p)
+{
+    it->leaf = p.leaf;
+    it->index = p.at;
+    it->offset = p.offset;
+}
+
 void zset_iter_init(struct zset_iter *it, const struct zset *z, uint64_t rank, bool reverse)
 {
     *it = (struct zset_iter){.zset = z, .reverse = reverse};
-    const struct zset_table *t = zset_body(z);
     if (rank >= zset_count(z))
         return;
     if (is_compact(z))
         it->at = listpack_seek(zset_body(z), (int64_t)rank * 2);
     else
-        it->at = rank == 0 ? t->order.head[0].next : skiplist_at(&t->order, rank);
+        iter_set(it, zset_tree_at(zset_body(z), rank));
 }
 
 static void pair_read(const uint8_t *pair, struct zset_item *item)
@@ -454,39 +423,57 @@ static void pair_read(const uint8_t *pair, struct zset_item *item)
     item->score = compact_score(pair);
 }
 
+static bool pair_next(struct zset_iter *it, struct zset_item *item)
+{
+    const uint8_t *pair = it->at;
+    if (!pair)
+        return false;
+    item->member = compact_member(pair, item->text);
+    item->score = it->skips_scores ? 0 : compact_score(pair);
+    if (it->reverse) {
+        const uint8_t *lp = zset_body(it->zset), *score = listpack_prev(lp, pair);
+        it->at = score ? listpack_prev(lp, score) : NULL;
+    } else {
+        it->at = compact_next(pair);
+    }
+    return true;
+}
+
 bool zset_iter_next(struct zset_iter *it, struct zset_item *item)
 {
-    if (!it->at)
-        return false;
-    if (is_compact(it->zset)) {
-        const uint8_t *lp = zset_body(it->zset), *pair = it->at;
-        item->member = compact_member(pair, item->text);
-        item->score = it->skips_scores ? 0 : compact_score(pair);
-        const uint8_t *score = it->reverse ? listpack_prev(lp, pair) : NULL;
-        if (it->reverse)
-            it->at = score ? listpack_prev(lp, score) : NULL;
-        else
-            it->at = compact_next(pair);
-        return true;
+    struct zset_place p = {it->leaf, it->index, it->offset};
+    if (!p.leaf)
+        return pair_next(it, item);
+    item->member = place_member(p);
+    item->score = place_score(p);
+    if (p.at == (it->reverse ? 0 : p.leaf->node.count - 1u)) {
+        struct zset_leaf *next = zset_leaf_next(p.leaf, it->reverse);
+        iter_set(it,
+                 next && it->reverse ? leaf_place(next, next->node.count - 1u) : leaf_first(next));
+    } else if (it->reverse) {
+        it->offset -= leaf_record_bytes(p.leaf, --it->index);
+    } else {
+        it->offset += leaf_record_bytes(p.leaf, it->index++);
     }
-    const struct skiplist_node *n = it->at;
-    item->member = skiplist_member(n);
-    item->score = n->score;
-    it->at = it->reverse ? n->back : n->links[0].next;
     return true;
+}
+
+void zset_items_at(const struct zset *z, const uint32_t *ranks, unsigned count,
+                   struct zset_item *items)
+{
+    CHECK(count <= ZSET_BATCH);
+    if (!is_compact(z)) {
+        zset_tree_items_at(zset_body(z), ranks, count, items);
+        return;
+    }
+    for (unsigned i = 0; i < count; i++)
+        pair_read(listpack_seek(zset_body(z), (int64_t)ranks[i] * 2), &items[i]);
 }
 
 void zset_random(const struct zset *z, struct rng *rng, struct zset_item *item)
 {
-    if (is_compact(z)) {
-        uint64_t rank = rng_below(rng, zset_count(z));
-        pair_read(listpack_seek(zset_body(z), (int64_t)rank * 2), item);
-        return;
-    }
-    const struct zset_table *t = zset_body(z);
-    struct dict_item drawn = dict_random(t->scores, rng);
-    item->member = drawn.key;
-    item->score = score_stored(&drawn);
+    uint32_t rank = (uint32_t)rng_below(rng, zset_count(z));
+    zset_items_at(z, &rank, 1, item);
 }
 
 struct scan_text {
@@ -494,21 +481,20 @@ struct scan_text {
     void *arg;
 };
 
-static void scan_element(void *arg, const struct dict_item *item)
+static void scan_element(void *arg, struct zset_place p)
 {
     const struct scan_text *s = arg;
     char text[DOUBLE_TEXT_SIZE];
-    size_t len = format_double(text, score_stored(item));
-    s->each(s->arg, &(struct dict_item){item->key, slice_from(text, len)});
+    size_t len = format_double(text, place_score(p));
+    s->each(s->arg, &(struct dict_item){place_member(p), slice_from(text, len)});
 }
 
 uint64_t zset_scan(const struct zset *z, uint64_t cursor,
                    void (*each)(void *arg, const struct dict_item *item), void *arg)
 {
-    if (!is_compact(z)) {
-        const struct zset_table *t = zset_body(z);
-        return dict_scan(t->scores, cursor, scan_element, &(struct scan_text){each, arg});
-    }
+    if (!is_compact(z))
+        return zset_tree_scan(zset_body(z), (uint32_t)cursor, scan_element,
+                              &(struct scan_text){each, arg});
     char member[NUMBER_TEXT_SIZE], score[NUMBER_TEXT_SIZE];
     for (const uint8_t *p = listpack_first(zset_body(z)); p; p = compact_next(p))
         each(arg,
@@ -523,14 +509,5 @@ void zset_validate(const struct zset *z)
         return;
     }
     CHECK(container_get(z).form == FORM_TABLE);
-    const struct zset_table *t = zset_body(z);
-    dict_validate(t->scores);
-    skiplist_validate(&t->order);
-    CHECK(dict_count(t->scores) == t->order.count);
-    for (const struct skiplist_node *n = t->order.head[0].next; n; n = n->links[0].next) {
-        struct dict_item item;
-        CHECK(dict_find(t->scores, skiplist_member(n), &item));
-        CHECK(item.key.data == n->member);
-        CHECK(score_stored(&item) == n->score);
-    }
+    zset_tree_validate(zset_body(z));
 }

@@ -1,26 +1,20 @@
 /* A sorted set: members with scores, in the order of (score, bytes of the member). While it is
- * small a listpack (zset_compact.h), else a dict from members to scores beside a skiplist. The
+ * small a listpack (zset_compact.h), else a table, which is a B+ tree (zset_tree.h). The
  * limits are Redis' (zset-max-listpack-entries, zset-max-listpack-value); a sorted set never goes
  * back to a listpack.
  *
  * Scores are never NaN. In large sets everything about one member costs O(log n), its score O(1).
- * Owner: whoever holds the key's lock. Slices and iterators are void after a change. */
+ * Owner: whoever holds the key's lock. Reads do not write. Any attempt to change the set
+ * invalidates all its slices and iterators, so a member to add must not lie in it. */
 #pragma once
 #include "container.h"
 #include "dict.h"
 #include "numbers.h"
 #include "object.h"
-#include "skiplist.h"
-
-/* Members lie in the dict's elements, scores in both. */
-struct zset_table {
-    struct dict *scores;
-    struct skiplist order;
-};
 
 struct zset; /* see container.h */
 
-/* Returns a listpack or a struct zset_table. */
+/* Returns a listpack or a struct zset_tree. */
 static inline void *zset_body(const struct zset *z)
 {
     return container_get(z).body;
@@ -40,6 +34,8 @@ bool zset_free_some(struct zset *z, uint32_t budget);
 enum obj_encoding zset_encoding(const struct zset *z);
 size_t zset_count(const struct zset *z);
 size_t zset_mem_bytes(const struct zset *z);
+/* Returns the approximate number of slots in the member index of a table. */
+size_t zset_index_slots(const struct zset *z);
 
 enum zset_flags {
     ZSET_NX = 1 << 0,
@@ -70,10 +66,21 @@ bool zset_negate_zero(struct zset *z, struct slice member);
 bool zset_remove(struct zset *z, struct slice member);
 /* False: no member. */
 bool zset_score(const struct zset *z, struct slice member, double *score);
+#define ZSET_BATCH 16u
+/* Looks up at most ZSET_BATCH members, with overlapping cache misses. An absent one gets NaN. */
+void zset_scores(const struct zset *z, const struct slice *members, unsigned count, double *scores);
+/* Reads the members at up to ZSET_BATCH ranks, which must exist, in the same way. */
+void zset_items_at(const struct zset *z, const uint32_t *ranks, unsigned count,
+                   struct zset_item *items);
 /* Members before it; false: no member. */
 bool zset_rank(const struct zset *z, struct slice member, uint64_t *rank);
 /* Becomes a table (nothing to do when it is one). False: no memory. */
 bool zset_convert(struct zset *z);
+/* The same for an empty set that is about to get count members. */
+bool zset_expect(struct zset *z, uint64_t count);
+/* Adds an absent member to a table that no key holds yet. Ascending or descending input needs no
+ * search. Returns false when out of memory. */
+bool zset_build(struct zset *z, struct slice member, double score);
 /* Becomes a listpack if the limits allow it: for results, which are built as tables. Without memory
  * it stays as it is. */
 void zset_pack(struct zset *z, const struct type_limits *limits, const struct pace *pace);
@@ -90,12 +97,14 @@ void zset_remove_span(struct zset *z, struct zset_span span, const struct pace *
 /* Members from a rank on, in order, or backwards. */
 struct zset_iter {
     const struct zset *zset;
-    const void *at; /* a pair or a node; NULL: the end */
+    const void *at;         /* the next pair of a listpack, or NULL */
+    struct zset_leaf *leaf; /* the leaf of a table's next member, or NULL */
+    uint32_t index, offset; /* within the leaf */
     bool reverse;
     bool skips_scores; /* the caller may set it if it ignores item->score, to save the parsing */
 };
 void zset_iter_init(struct zset_iter *it, const struct zset *z, uint64_t rank, bool reverse);
-/* False: the end. item lives until the next call or change. */
+/* False: the end. The member lies in the set or in item->text. */
 bool zset_iter_next(struct zset_iter *it, struct zset_item *item);
 
 /* A member, each as likely as any other. Not empty. */

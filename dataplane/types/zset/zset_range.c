@@ -1,16 +1,13 @@
+#include <math.h>
 #include "check.h"
 #include "zset.h"
 #include "zset_compact.h"
+#include "zset_tree.h"
 
 typedef bool (*member_test)(const void *arg, double score, struct slice member);
 
-/* The span between the members before it and those before its end, which a large set finds by
- * descending twice. */
-static struct zset_span table_span(const struct zset_table *t, member_test before,
-                                   member_test inside_or_before, const void *range)
+static struct zset_span span_between(uint64_t first, uint64_t end)
 {
-    uint64_t first = skiplist_count_before(&t->order, before, range);
-    uint64_t end = skiplist_count_before(&t->order, inside_or_before, range);
     return (struct zset_span){first, end > first ? end - first : 0};
 }
 
@@ -45,6 +42,25 @@ static struct zset_span compact_score_span(const uint8_t *lp, const struct zset_
     return (struct zset_span){first, compact_skip_while(&p, pair_not_behind, range)};
 }
 
+/* Returns the lowest double above a score that is not +inf. */
+static double score_successor(double score)
+{
+    uint64_t bits;
+    memcpy(&bits, &score, sizeof(bits));
+    bits = score == 0 ? 1 : score > 0 ? bits + 1 : bits - 1;
+    memcpy(&score, &bits, sizeof(bits));
+    return score;
+}
+
+/* Counts the members with a lower score, and with or_equal also those with the same. */
+static uint64_t score_rank(const struct zset_tree *t, double score, bool or_equal)
+{
+    if (score == (or_equal ? HUGE_VAL : -HUGE_VAL))
+        return or_equal ? zset_tree_count(t) : 0;
+    struct zset_key key = {.score = or_equal ? score_successor(score) : score};
+    return zset_place_rank(zset_tree_seek(t, &key));
+}
+
 struct zset_span zset_score_span(const struct zset *z, const struct zset_score_range *range)
 {
     bool exclusive = range->min_exclusive || range->max_exclusive;
@@ -52,7 +68,8 @@ struct zset_span zset_score_span(const struct zset *z, const struct zset_score_r
         return (struct zset_span){0, 0};
     if (zset_encoding(z) == ENC_LISTPACK)
         return compact_score_span(zset_body(z), range);
-    return table_span(zset_body(z), score_before, score_not_behind, range);
+    return span_between(score_rank(zset_body(z), range->min, range->min_exclusive),
+                        score_rank(zset_body(z), range->max, !range->max_exclusive));
 }
 
 /* ---- members ---- */
@@ -140,13 +157,25 @@ static bool compact_may_reach(const uint8_t *lp, const struct zset_lex_range *ra
            pair_test(member_not_behind, range, first);
 }
 
+/* Counts the members before a bound, and an equal member if the bound is of the kind `after`. */
+static uint64_t lex_rank(const struct zset_tree *t, const struct zset_lex_bound *bound,
+                         enum zset_lex_kind after)
+{
+    if (bound->kind == ZSET_LEX_LOWEST || bound->kind == ZSET_LEX_HIGHEST)
+        return bound->kind == ZSET_LEX_LOWEST ? 0 : zset_tree_count(t);
+    struct zset_key key = {
+        .member = bound->text, .ignores_scores = true, .is_after = bound->kind == after};
+    return zset_place_rank(zset_tree_seek(t, &key));
+}
+
 struct zset_span zset_lex_span(const struct zset *z, const struct zset_lex_range *range,
                                bool reverse)
 {
     if (lex_is_empty(range))
         return (struct zset_span){0, 0};
     if (zset_encoding(z) != ENC_LISTPACK)
-        return table_span(zset_body(z), member_before, member_not_behind, range);
+        return span_between(lex_rank(zset_body(z), &range->min, ZSET_LEX_EXCLUSIVE),
+                            lex_rank(zset_body(z), &range->max, ZSET_LEX_INCLUSIVE));
     if (!compact_may_reach(zset_body(z), range))
         return (struct zset_span){0, 0};
     if (reverse)

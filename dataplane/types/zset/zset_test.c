@@ -429,6 +429,59 @@ static void ranks_of_a_million_are_quick(void **state)
     zset_free(z);
 }
 
+static struct slice typical_member(char text[32], unsigned n)
+{
+    return slice_from(text, (size_t)snprintf(text, 32, "%0*u", (int)(10 + n % 21), n));
+}
+
+static void memory_follows_the_members(void **state)
+{
+    struct rng rng;
+    char text[32];
+    rng_seed(&rng, 81);
+    for (unsigned count = 1000; count <= 30000; count *= 30) {
+        struct zset *z = zset_new();
+        for (unsigned i = 0; i < count; i++) {
+            struct zset_change change = {0, (double)rng_next(&rng)};
+            assert_int_equal(zset_add(z, typical_member(text, i), &change, &limits), ZSET_ADDED);
+        }
+        assert_in_range(zset_mem_bytes(z), 0, 50 * count);
+        for (unsigned i = count / 10; i < count; i++)
+            assert_true(zset_remove(z, typical_member(text, i)));
+        zset_validate(z);
+        assert_in_range(zset_mem_bytes(z), 0, 75 * count / 10);
+        zset_free(z);
+    }
+}
+
+static void add_scanned(void *z, const struct dict_item *item)
+{
+    assert_int_equal(zset_add(z, item->key, &(struct zset_change){0, 1}, &limits), ZSET_ADDED);
+}
+
+/* The members arrive in the order of their hashes. Validation bounds the size of index tables. */
+static void a_scan_can_fill_another_set(void **state)
+{
+    struct zset *from = zset_new(), *to = zset_new();
+    char text[32];
+    assert_true(zset_expect(from, 30000));
+    for (unsigned i = 0; i < 30000; i++)
+        assert_true(zset_build(from, typical_member(text, i), -(double)i));
+    assert_in_range(zset_mem_bytes(from), 0, 48 * 30000);
+    for (uint64_t cursor = 0, steps = 0; (cursor = zset_scan(from, cursor, add_scanned, to));)
+        if (++steps == 1000)
+            zset_validate(to);
+    assert_int_equal(zset_count(to), 30000);
+    for (unsigned i = 0; i < 40000; i += 100) {
+        struct slice members[] = {slice_str("absent"), typical_member(text, i)};
+        double scores[2];
+        zset_scores(from, members, 2, scores);
+        assert_true(isnan(scores[0]) && (i < 30000 ? scores[1] == -(double)i : isnan(scores[1])));
+    }
+    zset_free(from);
+    zset_free(to);
+}
+
 static void count_free_steps(unsigned count, uint32_t budget, unsigned *steps)
 {
     struct zset *z = zset_new();
@@ -445,7 +498,7 @@ static void freeing_goes_in_pieces(void **state)
 {
     unsigned steps;
     count_free_steps(1000, 100, &steps);
-    assert_in_range(steps, 40, 60); /* two structures, half of the budget */
+    assert_in_range(steps, 8, 10); /* whole leaves */
     count_free_steps(5, 1, &steps);
     assert_int_equal(steps, 1);
 }
@@ -555,6 +608,8 @@ int main(void)
         cmocka_unit_test(unequal_scores_in_a_listpack_are_walked),
         cmocka_unit_test(a_large_set_knows_its_ranks),
         cmocka_unit_test(ranks_of_a_million_are_quick),
+        cmocka_unit_test(memory_follows_the_members),
+        cmocka_unit_test(a_scan_can_fill_another_set),
         cmocka_unit_test(freeing_goes_in_pieces),
         cmocka_unit_test(everyone_is_met_and_drawn),
     };

@@ -3,9 +3,9 @@
 #include "command_sink.h"
 #include "digest_sink.h"
 #include "listpack_pairs.h"
-#include "object_defrag.h"
 #include "rdb_loader.h"
 #include "zset_compact.h"
+#include "zset_tree.h"
 
 OBJECT_ADAPTERS(zset, OBJ_ZSET)
 
@@ -25,21 +25,15 @@ static bool next(struct object_iter *it, struct frozen_item *item)
     return true;
 }
 
-/* Phase 0 is the dict, and phase 1 the skiplist. */
 static bool move_parts(void *object, struct mover_cursor *c, struct mover *m)
 {
     struct container *z = object;
     if (z->form != FORM_TABLE)
         return container_move_parts(z, c, m);
-    if (c->phase == 0) {
-        if (!c->begun)
-            z->body = mover_move(m, z->body);
-        struct zset_table *t = z->body;
-        if (!dict_defrag(&t->scores, &t->order, c, m))
-            return false;
-        mover_next_phase(c);
-    }
-    return skiplist_defrag(&((struct zset_table *)z->body)->order, c, m);
+    struct zset_tree *t = z->body;
+    bool done = zset_tree_defrag(&t, c, m);
+    z->body = t;
+    return done;
 }
 
 static void digest(const void *object, struct digest_sink *sink)
@@ -143,7 +137,7 @@ static enum rdb_result load_add(struct rdb_decoder *d, struct slice member, stru
 
 static bool load_expect(struct rdb_decoder *d, uint64_t count)
 {
-    return count <= (uint64_t)d->limits.zset_listpack_entries || zset_convert(d->object);
+    return count <= (uint64_t)d->limits.zset_listpack_entries || zset_expect(d->object, count);
 }
 
 /* A listpack that is out of order is rebuilt. */
@@ -198,7 +192,7 @@ OBJECT_TYPE(zset_type,
     .should_refit = NULL,
     .item_count = op_count,
     .next = next,
-    .view = &frozen_table_ops,
+    .view = &frozen_zset_ops,
     .private_bytes = NULL,
     .relocate = object_relocate_plain,
     .move_parts = move_parts,
