@@ -59,11 +59,40 @@ size_t format_double(char *buf, double value)
     return charconv_print(buf, DOUBLE_TEXT_SIZE, value, CHARCONV_GENERAL, 17);
 }
 
-/* "%.17Lf". libstdc++ is faster than libc only for values that are doubles, such as coordinates. */
+/* "%.17Lf" in exact fixed-point arithmetic, with ties to even. Returns 0 unless the value is below
+ * 10^18 and a multiple of 2^-126. */
+static size_t format_fixed_point(char *buf, long double value)
+{
+    const uint64_t scale = 100000000000000000, half = UINT64_C(1) << 63;
+    uint64_t parts[3]; /* the integer, and twice 63 bits of the fraction */
+    long double rest = fabsl(value);
+    if (!(rest < 1e18L))
+        return 0;
+    for (size_t i = 0; i < count_of(parts); i++) {
+        int64_t part = (int64_t)rest;
+        parts[i] = (uint64_t)part;
+        rest = (rest - (long double)part) * 0x1p63L;
+    }
+    if (rest != 0)
+        return 0;
+    unsigned __int128 low = (unsigned __int128)parts[2] * (4 * scale);
+    unsigned __int128 high = (unsigned __int128)parts[1] * (2 * scale) + (low >> 64);
+    bool tie_goes_up = (uint64_t)low != 0 || (high >> 64 & 1);
+    uint64_t decimals = (uint64_t)((high + half - 1 + tie_goes_up) >> 64);
+    size_t len = value < 0;
+    buf[0] = '-';
+    len += format_u64(buf + len, parts[0] + (decimals == scale));
+    /* The point replaces a leading digit, which preserves the fraction's leading zeros. */
+    size_t fraction_len = format_u64(buf + len, scale + decimals);
+    buf[len] = '.';
+    return len + fraction_len;
+}
+
 static size_t format_17_decimals(char *buf, long double value)
 {
-    if (fabsl(value) <= DBL_MAX && value == (double)value)
-        return charconv_print(buf, LONG_DOUBLE_TEXT_SIZE, (double)value, CHARCONV_FIXED, 17);
+    size_t fixed_len = format_fixed_point(buf, value);
+    if (fixed_len > 0)
+        return fixed_len;
     int len = snprintf(buf, LONG_DOUBLE_TEXT_SIZE, "%.17Lf", value);
     CHECK(len > 0);
     CHECK(len < LONG_DOUBLE_TEXT_SIZE);

@@ -58,9 +58,36 @@ static bool is_blank(uint8_t c)
 /* Redis keeps 5 KB for the text of a long double and refuses longer ones. */
 #define FLOAT_TEXT_SIZE 5120
 
+/* Parses up to 19 digits with an optional point. A long double holds both the digits and the power
+ * of ten exactly, so one division rounds as strtold() does (Clinger, 1990). */
+static bool parse_short_decimal(struct slice s, long double *out)
+{
+    _Static_assert(LDBL_MANT_DIG >= 64, "a long double holds any uint64_t");
+    bool negative = s.len > 0 && s.data[0] == '-', point = false;
+    uint64_t digits = 0, scale = 1, count = 0;
+    for (size_t i = negative; i < s.len; i++) {
+        uint64_t digit = (uint64_t)s.data[i] - '0';
+        if (s.data[i] == '.' && !point) {
+            point = true;
+            continue;
+        }
+        if (digit > 9 || ++count == DIGITS_MAX)
+            return false;
+        digits = digits * 10 + digit;
+        scale *= point ? 10 : 1;
+    }
+    if (count == 0)
+        return false;
+    long double value = (long double)digits / (long double)scale;
+    *out = negative ? -value : value;
+    return true;
+}
+
 bool parse_long_double(struct slice s, long double *out)
 {
     char text[FLOAT_TEXT_SIZE];
+    if (parse_short_decimal(s, out))
+        return true;
     if (s.len == 0 || s.len >= sizeof(text) || is_blank(s.data[0]))
         return false;
     memcpy(text, s.data, s.len);

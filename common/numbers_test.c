@@ -313,6 +313,44 @@ static void expect_parsed_as_libc(const char *text)
         fail_msg("charconv_parse(\"%s\")", text);
 }
 
+static void expect_long_parsed_as_libc(const char *text)
+{
+    char *end;
+    errno = 0;
+    long double got, want = strtold(text, &end);
+    bool valid = end > text && *end == '\0' && text[0] != ' ' && !isnan(want) &&
+                 !(errno == ERANGE && (isinf(want) || want == 0));
+    assert_int_equal(parse_long_double(slice_str(text), &got), valid);
+    assert_true(!valid || (got == want && !signbit(got) == !signbit(want)));
+}
+
+static void expect_long_printed_as_libc(long double value)
+{
+    char got[LONG_DOUBLE_TEXT_SIZE], want[LONG_DOUBLE_TEXT_SIZE];
+    int len = snprintf(want, sizeof(want), "%.17Lf", value);
+    while (want[len - 1] == '0')
+        len--;
+    want[len - (want[len - 1] == '.')] = '\0';
+    got[format_long_double_human(got, value)] = '\0';
+    assert_string_equal(got, strcmp(want, "-0") == 0 ? "0" : want);
+    expect_long_parsed_as_libc(want);
+}
+
+static void test_long_doubles_against_libc(void **state)
+{
+    struct rng rng;
+    rng_seed(&rng, 80);
+    for (unsigned i = test_size(5000, 1000000); i > 0; i--) {
+        long double digits = (long double)((int64_t)rng_next(&rng) >> rng_below(&rng, 64));
+        long double power = (long double)(UINT64_C(1) << i % 64);
+        expect_long_printed_as_libc(digits / 100);
+        expect_long_printed_as_libc(digits / power / power / 3);
+        expect_long_printed_as_libc(digits / 0x1p18L);        /* odd ones are ties */
+        expect_long_printed_as_libc((digits + 0.5L) / 1e17L); /* nearly ties */
+        expect_long_printed_as_libc(i % 11 - 1 / power);      /* may carry into the integer */
+    }
+}
+
 static void expect_printed_as_libc(double value)
 {
     char got[LONG_DOUBLE_TEXT_SIZE], want[LONG_DOUBLE_TEXT_SIZE];
@@ -325,12 +363,7 @@ static void expect_printed_as_libc(double value)
     got[charconv_print(got, sizeof(got) - 1, value, CHARCONV_FIXED, 4)] = '\0';
     assert_string_equal(got, want);
 
-    int len = snprintf(want, sizeof(want), "%.17f", value);
-    while (want[len - 1] == '0')
-        len--;
-    want[len - (want[len - 1] == '.')] = '\0';
-    got[format_long_double_human(got, value)] = '\0';
-    assert_string_equal(got, strcmp(want, "-0") == 0 ? "0" : want);
+    expect_long_printed_as_libc(value);
 }
 
 static double double_of(uint64_t bits)
@@ -410,6 +443,7 @@ static void test_spellings_against_libc(void **state)
         for (uint64_t n = rng_below(&rng, 7); n > 0; n--)
             end = stpcpy(end, parts[rng_below(&rng, count_of(parts))]);
         expect_parsed_as_libc(text);
+        expect_long_parsed_as_libc(text);
     }
     double value;
     assert_true(charconv_parse(slice_from("-1.55", 4), &value) && value == -1.5);
@@ -425,6 +459,7 @@ int main(void)
         cmocka_unit_test(test_doubles_in),
         cmocka_unit_test(test_doubles_out),
         cmocka_unit_test(test_long_doubles_out),
+        cmocka_unit_test(test_long_doubles_against_libc),
         cmocka_unit_test(test_values_against_libc),
         cmocka_unit_test(test_spellings_against_libc),
         cmocka_unit_test(test_memory),

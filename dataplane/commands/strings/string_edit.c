@@ -224,7 +224,7 @@ void cmd_decrby(struct call *c)
 
 struct float_counter {
     struct slice by;
-    char text[LONG_DOUBLE_TEXT_SIZE]; /* out */
+    char *text; /* out: LONG_DOUBLE_TEXT_SIZE bytes */
     size_t len;
 };
 
@@ -257,7 +257,8 @@ static struct entry *float_build(struct call *c, const struct entry *old, void *
 
 void cmd_incrbyfloat(struct call *c)
 {
-    struct float_counter counter = {.by = c->argv[2]};
+    char text[LONG_DOUBLE_TEXT_SIZE];
+    struct float_counter counter = {.by = c->argv[2], .text = text};
     if (string_update(c, &c->keys[0], "incrbyfloat", float_build, &counter)) {
         struct slice sum = slice_from(counter.text, counter.len);
         call_says(c, SAY("SET"), c->argv[1], sum, SAY("KEEPTTL"));
