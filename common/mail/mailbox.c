@@ -11,6 +11,7 @@ bool mailbox_init(struct mailbox *box)
     box->stub.run = NULL;
     atomic_init(&box->tail, &box->stub);
     box->head = &box->stub;
+    box->rings_unread = 0;
     atomic_init(&box->sleeping, 0);
     box->event_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     return box->event_fd >= 0;
@@ -108,11 +109,12 @@ static bool mailbox_is_empty(struct mailbox *box)
 
 static void mailbox_awake(struct mailbox *box)
 {
-    atomic_exchange_explicit(&box->sleeping, 0, memory_order_acq_rel);
+    box->rings_unread -= atomic_exchange_explicit(&box->sleeping, 0, memory_order_acq_rel);
 }
 
 bool mailbox_sleep_begin(struct mailbox *box)
 {
+    box->rings_unread++;
     atomic_store_explicit(&box->sleeping, 1, memory_order_relaxed);
     /* Orders that store before the load of tail, and before the caller's last check for work. A
      * seq_cst exchange would order only the seq_cst loads that follow it. */
@@ -126,7 +128,10 @@ bool mailbox_sleep_begin(struct mailbox *box)
 void mailbox_sleep_end(struct mailbox *box)
 {
     mailbox_awake(box);
-    uint64_t count;
+    if (box->rings_unread == 0)
+        return;
+    uint64_t count = 0;
     while (read(box->event_fd, &count, sizeof(count)) < 0 && errno == EINTR)
         ;
+    box->rings_unread -= count;
 }

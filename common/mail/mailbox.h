@@ -28,6 +28,9 @@ struct mailbox {
     _Alignas(64) _Atomic(struct mail *) tail; /* w: senders */
     _Alignas(64) struct mail *head;           /* w: receiver */
     struct mail stub;
+    /* w: receiver. Sleeps that a sender has ended or may end, and whose write to event_fd has not
+     * been read. That write can arrive after the sleep. */
+    uint64_t rings_unread;
     _Alignas(64) _Atomic(uint32_t) sleeping; /* w: receiver, r: senders */
     int event_fd;                            /* readable when woken; -1 until mailbox_init() */
 };

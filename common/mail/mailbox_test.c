@@ -6,6 +6,7 @@
 #include <poll.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <unistd.h>
 #include "mailbox.h"
 #include "check.h"
 
@@ -93,6 +94,23 @@ static void test_mail_may_be_posted_from_run(void **state)
     struct letter letter = {.mail.run = repost};
     mail_post(&box, &letter.mail);
     assert_int_equal(mailbox_run(&box, &box, 7), 7);
+    mailbox_fini(&box);
+}
+
+static void test_only_a_ring_is_read_even_if_late(void **state)
+{
+    const uint64_t one = 1;
+    struct mailbox box;
+    assert_true(mailbox_init(&box));
+    assert_true(mailbox_sleep_begin(&box));
+    atomic_store(&box.sleeping, 0); /* a sender stalls before its write */
+    mailbox_sleep_end(&box);
+    for (int rung = 1; rung >= 0; rung--) {
+        assert_true(mailbox_sleep_begin(&box));
+        assert_int_equal(write(box.event_fd, &one, sizeof(one)), sizeof(one));
+        mailbox_sleep_end(&box);
+        assert_int_equal(is_readable(box.event_fd), !rung);
+    }
     mailbox_fini(&box);
 }
 
@@ -227,6 +245,7 @@ int main(void)
         cmocka_unit_test(test_order_and_limit),
         cmocka_unit_test(test_run_may_come_late),
         cmocka_unit_test(test_mail_may_be_posted_from_run),
+        cmocka_unit_test(test_only_a_ring_is_read_even_if_late),
         cmocka_unit_test(test_sleep_only_when_empty),
         cmocka_unit_test(test_race_of_many_senders),
         cmocka_unit_test(test_race_of_wake_without_mail),

@@ -143,7 +143,10 @@ static void idle_sleep(struct idle *i, uint64_t timeout_us)
     if (!port_wakes)
         timeout_us = timeout_us < q->idle_max_us ? timeout_us : q->idle_max_us;
     /* A frame may have come between the last poll and the arming: poll again. */
-    if (rte_ring_empty(l->steered) && !lcore_round(l) && timeout_us > 0) {
+    l->local.sleep_follows = true;
+    bool has_work = !rte_ring_empty(l->steered) || lcore_round(l);
+    l->local.sleep_follows = false;
+    if (!has_work && timeout_us > 0) {
         metric_inc(lcore_sleeps);
         bool timed_out = idle_wait(i, timeout_us, port_wakes);
         if (clock_now_us() - l->worker.now_us >= i->short_sleep_us)

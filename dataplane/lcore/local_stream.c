@@ -608,8 +608,10 @@ static void set_poll(struct local_streams *set)
 static bool poll_is_due(const struct local_streams *set)
 {
     uint64_t now_us = set->worker->now_us, since_us = now_us - set->polled_us;
-    return since_us >= LOCAL_POLL_MAX_US || since_us >= (now_us - set->active_us) / POLL_BACKOFF ||
-           !list_is_empty(&set->read_next) || set->sweep_events > 0;
+    if (!list_is_empty(&set->read_next) || set->sweep_events > 0)
+        return true;
+    return since_us >= LOCAL_POLL_MAX_US ||
+           (!set->sleep_follows && since_us >= (now_us - set->active_us) / POLL_BACKOFF);
 }
 
 /* Reads the streams of the list within one budget. Returns true if it has read any. */

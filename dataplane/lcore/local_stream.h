@@ -53,6 +53,7 @@ struct local_streams {
      */
     uint64_t sweep_us;     /* start of the current or last sweep */
     uint32_t sweep_events; /* reported by the current sweep; 0: it is complete */
+    bool sleep_follows;    /* the lcore is about to wait on the epoll set, which replaces a poll */
     uint64_t served_us;    /* start of the last sweep whose sockets have all been read */
 };
 

@@ -347,6 +347,16 @@ static void test_silent_clients_are_polled_rarely(void **state)
     assert_true(local_streams_receive(&f.set));
 }
 
+static void test_a_sleep_replaces_a_poll(void **state)
+{
+    struct client *c = client_new();
+    client_send(c, "a");
+    f.set.sleep_follows = true;
+    assert_false(local_streams_receive(&f.set));
+    f.set.sleep_follows = false;
+    assert_true(local_streams_receive(&f.set));
+}
+
 static void test_an_iteration_is_bounded_and_fair(void **state)
 {
     uint64_t before_us = f.worker.now_us++;
@@ -618,6 +628,7 @@ int main(void)
         TEST(test_a_large_argument_bypasses_the_buffer_after_a_pause),
         TEST(test_half_close),
         TEST(test_silent_clients_are_polled_rarely),
+        TEST(test_a_sleep_replaces_a_poll),
         TEST(test_an_iteration_is_bounded_and_fair),
         TEST(test_replies_leave_only_in_the_send_stage),
         TEST(test_a_short_tail_is_written_with_the_reply),
