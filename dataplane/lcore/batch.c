@@ -89,8 +89,8 @@ batch_execute_one(struct lcore *l, struct batch *b, struct batch_item *item, boo
  * a burst has only as many as are expected to run in time. */
 static void batch_ahead_set(struct batch *b, uint64_t commands)
 {
-    if (commands < BATCH_AHEAD_MIN)
-        commands = BATCH_AHEAD_MIN;
+    if (commands == 0)
+        commands = 1;
     b->ahead = commands < b->ahead_max ? (uint32_t)commands : b->ahead_max;
 }
 

@@ -11,7 +11,7 @@
 #include "lcore.h"
 
 #define BATCH_COMMANDS 64
-#define BATCH_AHEAD_MIN 4 /* shortest burst, if commands are slow or the iteration is nearly over */
+#define BATCH_AHEAD_MIN 4 /* parked clients shorten a burst to no fewer commands */
 #define BATCH_SLICES 1024
 /* A burst also ends after this many arguments, so that the keys that it has prefetched are still in
  * the cache when they are used. The rest of the table is for its last command. */

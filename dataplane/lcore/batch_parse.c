@@ -64,8 +64,8 @@ static void batch_parse_any(struct batch *b, struct batch_input *in)
     struct batch_item *item = b->items + b->item_count, *items_end = b->items + b->ahead;
     struct slice *argv = b->slices + b->slice_count, *slices_end = b->slices + BATCH_SLICES_FULL;
     size_t parsed = in->parsed;
+    uint32_t argc;
     do {
-        uint32_t argc;
         size_t bytes = short_command_parse(slice_from(data.data + parsed, data.len - parsed), head,
                                            argv, BATCH_SLICES - BATCH_SLICES_FULL, &argc);
         if (bytes == 0)
@@ -73,7 +73,7 @@ static void batch_parse_any(struct batch *b, struct batch_input *in)
         batch_item_set(item++, in, parsed, argv, argc, head->again);
         argv += argc;
         parsed += bytes;
-    } while (head->argc > 3 && parsed < data.len && item < items_end && argv <= slices_end);
+    } while (argc != 2 && argc != 3 && parsed < data.len && item < items_end && argv <= slices_end);
     b->item_count = (uint32_t)(item - b->items);
     b->slice_count = (uint32_t)(argv - b->slices);
     in->parsed = parsed;

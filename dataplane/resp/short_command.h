@@ -129,7 +129,8 @@ static inline void short_head_set(struct short_head *head, const uint8_t *at,
     head->len = 0;
     if (len < SHORT_HEAD_MIN || len > SHORT_HEAD_MAX)
         return;
-    memcpy(head->bytes, at, len);
+    memcpy(head->bytes, at, SHORT_HEAD_MIN);
+    memcpy(head->bytes + len - SHORT_HEAD_MIN, at + len - SHORT_HEAD_MIN, SHORT_HEAD_MIN);
     head->len = (uint32_t)len;
     head->argc = argc;
     head->name_at = (uint32_t)(argv[0].data - at);
