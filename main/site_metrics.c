@@ -133,7 +133,7 @@ static void histogram_add(struct prometheus_page *page, const struct node *node,
     uint64_t count = 0;
     uint32_t at = s.first;
     for (size_t i = 0; i < count_of(bounds); i++) {
-        uint32_t last = latency_bucket_of_ns(bounds[i].us * 1000ull);
+        uint32_t last = latency_bucket_of_us(bounds[i].us);
         for (; at <= last && at < s.size; at++)
             count += s.bucket[at - s.first];
         bucket_add(page, bounds[i].text, count);

@@ -155,7 +155,7 @@ static void histogram_reply(struct reply *r, const struct latency_summary *s)
     reply_bulk_str(r, "histogram_usec");
     reply_defer_begin(r, &map);
     for (uint64_t edge_ns = 1024; seen < s->count; edge_ns *= 2) {
-        uint64_t top_ns = latency_bucket_top_ns(latency_bucket_of_ns(edge_ns));
+        uint64_t top_ns = latency_round_ns(edge_ns);
         for (; at < s->size && latency_bucket_top_ns(at) <= top_ns; at++)
             seen += s->bucket[at - s->first];
         if (seen == shown)

@@ -296,14 +296,23 @@ static inline bool burst_args_are_short(const struct call *c)
                                       argv[3].len + argv[argc - 2].len <= BURST_WRITE_MAX)));
 }
 
+/* Some commands without CMD_ONE_KEY are flagged as fast, but change the client's state, visit
+ * subscribers or reach other databases. */
+static inline bool burst_command_is_short(const struct call *c)
+{
+    const uint32_t flags = c->command->flags, apart = CMD_NOSCRIPT | CMD_PUBSUB | CMD_LOCK_ALL;
+    if (likely_true(flags & CMD_ONE_KEY))
+        return flags & (CMD_FAST | CMD_LOCK_SELF);
+    return (flags & (CMD_FAST | apart)) == CMD_FAST && c->key_count <= 1;
+}
+
 /* Called after a call. Returns true if the call has joined the pending timing group, false if the
  * caller must account for it. */
 static inline bool burst_counts(const struct call *c, size_t reply_bytes)
 {
     struct burst *b = &c->worker->exec->burst;
-    uint32_t flags = c->command->flags;
-    bool is_short = flags & CMD_ONE_KEY && flags & (CMD_FAST | CMD_LOCK_SELF) &&
-                    reply_bytes <= BURST_WRITE_MAX && burst_args_are_short(c);
+    bool is_short =
+        burst_command_is_short(c) && reply_bytes <= BURST_WRITE_MAX && burst_args_are_short(c);
     if (!b->open || !is_short || c->nested || c->reply->failed || b->count >= BURST_TIMED_MAX - 1 ||
         monitor_is_on(c->worker) || c->worker->config->logs_short_commands)
         return false;

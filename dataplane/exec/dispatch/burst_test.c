@@ -78,6 +78,20 @@ static void each_call_counts(void **state)
     latency_summary_free(&s);
 }
 
+static void fast_commands_with_at_most_one_key_are_grouped(void **state)
+{
+    static const char *const names[] = {"echo", "exists", "watch"};
+    struct worker *w = test_worker(node, 0);
+    for (size_t i = 0; i < count_of(names); i++) {
+        command_burst_begin(w);
+        run(names[i], "k");
+        run(names[i], "k");
+        assert_int_equal(w->exec->burst.count, strcmp(names[i], "watch") == 0 ? 0 : 2);
+        command_burst_end(w);
+        assert_int_equal(totals(names[i]).calls, 2);
+    }
+}
+
 static void another_command_flushes_the_timing_group(void **state)
 {
     struct worker *w = test_worker(node, 0);
@@ -415,6 +429,7 @@ int main(void)
 #define WITH_NODE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
         WITH_NODE(each_call_counts),
+        WITH_NODE(fast_commands_with_at_most_one_key_are_grouped),
         WITH_NODE(another_command_flushes_the_timing_group),
         WITH_NODE(short_writes_count_together),
         WITH_NODE(the_slow_log_shows_the_right_arguments),

@@ -27,8 +27,9 @@ static void note_duration(struct call *c, uint32_t calls, uint64_t cycles)
     struct worker *w = c->worker;
     const struct config *config = w->config;
     uint64_t us = cycles_to_us(cycles);
+    /* A division is slow, and most calls are alone or shorter than a microsecond. */
     if (config->latency_tracking)
-        latency_sample(w, c->command, us / calls, calls);
+        latency_sample(w, c->command, us < calls ? 0 : calls > 1 ? us / calls : us, calls);
     if (likely_false(us >= (uint64_t)config->slowlog_log_slower_than_us)) /* -1: never */
         slowlog_note(c, SLOWLOG_SLOW, us);
     if (likely_false(config->latency_monitor_threshold_ms > 0 &&

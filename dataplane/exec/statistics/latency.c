@@ -11,12 +11,14 @@
 
 /* ---- histograms ---- */
 
-/* Values below 256 ns have buckets of their own; above, each power of two has 128. Up to 1 s. */
-#define EXACT_BUCKETS 256
+/* Samples are whole microseconds. Each one up to EXACT_US has its own bucket, so that a fast
+ * command uses one cache line. Above, each power of two of nanoseconds has STEPS, up to 1 s. */
+#define EXACT_US 131
 #define STEPS 128
-#define VALUE_MAX_NS 1000000000u
-#define EXPONENT_MIN 8 /* of the first power of two that is split: 256 */
+#define VALUE_MAX_US 1000000u
+#define EXPONENT_MIN 17 /* 2^17 ns lies between EXACT_US and the next microsecond */
 #define EXPONENT_MAX 29
+#define EXACT_BUCKETS (EXACT_US + 1)
 #define BUCKETS (EXACT_BUCKETS + (EXPONENT_MAX - EXPONENT_MIN + 1) * STEPS)
 
 struct histogram {
@@ -36,10 +38,16 @@ struct latency {
     struct histograms lcores[LCORES_MAX];
 };
 
-uint32_t latency_bucket_of_ns(uint64_t ns)
+uint64_t latency_round_ns(uint64_t ns)
 {
-    if (ns < EXACT_BUCKETS)
-        return (uint32_t)ns;
+    return ns == 0 ? 1 : ns | (UINT64_MAX >> __builtin_clzll(ns)) / (2 * STEPS);
+}
+
+uint32_t latency_bucket_of_us(uint64_t us)
+{
+    if (likely_true(us <= EXACT_US))
+        return (uint32_t)us;
+    uint64_t ns = 1000 * (us < VALUE_MAX_US ? us : VALUE_MAX_US);
     unsigned exponent = 63 - (unsigned)__builtin_clzll(ns);
     return EXACT_BUCKETS + (exponent - EXPONENT_MIN) * STEPS +
            (uint32_t)((ns >> (exponent - 7)) - STEPS);
@@ -48,7 +56,7 @@ uint32_t latency_bucket_of_ns(uint64_t ns)
 uint64_t latency_bucket_top_ns(uint32_t i)
 {
     if (i < EXACT_BUCKETS)
-        return i;
+        return latency_round_ns(1000 * (uint64_t)i);
     unsigned shift = (i - EXACT_BUCKETS) / STEPS + EXPONENT_MIN - 7;
     uint64_t step = (i - EXACT_BUCKETS) % STEPS + STEPS;
     return ((step + 1) << shift) - 1;
@@ -137,12 +145,11 @@ void latency_sample(struct worker *w, const struct command *cmd, uint64_t durati
     struct histogram *g = histogram_of(h, cmd->id);
     if (likely_false(!g))
         return;
-    uint64_t ns = duration_us < VALUE_MAX_NS / 1000 ? duration_us * 1000 : VALUE_MAX_NS;
-    uint32_t at = latency_bucket_of_ns(ns ? ns : 1);
-    histogram_widen(g, at);
-    _Atomic(uint64_t) *bucket = &g->bucket[at];
-    atomic_store_explicit(bucket, atomic_load_explicit(bucket, memory_order_relaxed) + count,
-                          memory_order_relaxed);
+    uint32_t at = latency_bucket_of_us(duration_us);
+    uint64_t before = atomic_load_explicit(&g->bucket[at], memory_order_relaxed);
+    if (likely_false(before == 0))
+        histogram_widen(g, at);
+    atomic_store_explicit(&g->bucket[at], before + count, memory_order_relaxed);
 }
 
 void latency_histograms_reset(struct latency *l)

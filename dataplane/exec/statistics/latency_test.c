@@ -15,8 +15,10 @@
 static void test_buckets_follow_each_other(void **state)
 {
     uint32_t last = 0;
-    for (uint64_t ns = 1; ns < 1000000000; ns += 1 + ns / 300) {
-        uint32_t bucket = latency_bucket_of_ns(ns);
+    for (uint64_t us = 0; us < 1000000; us += 1 + us / 300) {
+        uint64_t ns = 1000 * us;
+        uint32_t bucket = latency_bucket_of_us(us);
+        assert_int_equal(latency_bucket_top_ns(bucket), latency_round_ns(ns));
         assert_true(bucket >= last);
         assert_true(latency_bucket_top_ns(bucket) >= ns);
         assert_true(bucket == 0 || latency_bucket_top_ns(bucket - 1) < ns);
@@ -31,7 +33,8 @@ static void test_resolution_is_that_of_redis(void **state)
                                        {66000, 66047},   {100000, 100351},  {132000, 132095},
                                        {311000, 311295}, {1080000, 1081343}};
     for (unsigned i = 0; i < sizeof(seen) / sizeof(seen[0]); i++)
-        assert_int_equal(latency_bucket_top_ns(latency_bucket_of_ns(seen[i][0])), seen[i][1]);
+        assert_int_equal(latency_bucket_top_ns(latency_bucket_of_us(seen[i][0] / 1000)),
+                         seen[i][1]);
 }
 
 static void test_sums_over_lcores_and_reset(void **state)
