@@ -287,16 +287,18 @@ static size_t tag_end_of(struct slice name)
     return close && close > open + 1 ? (size_t)(close - name.data) + 1 : SIZE_MAX;
 }
 
-/* Builds the key for name. Most scripts work on their first declared key, or on keys with its hash
- * tag. Its slot is reused, unless SELECT or SWAPDB has put it outside the current database. */
+/* Builds the key for name. Most scripts work on their first declared key, on keys with its hash
+ * tag, or on all declared keys in order. The declared slot is reused, unless SELECT or SWAPDB has
+ * put it outside the current database. */
 static struct key key_named(struct script_run *run, const struct call *call, struct slice name)
 {
     const struct key *first = run->call->keys;
     struct ks_database in = call->ks->databases[call->database];
     if (run->call->key_count == 0 || (uint16_t)(first->slot - in.first) > in.mask)
         return call_key(call, name);
-    if (slice_equal(name, first->name))
-        return (struct key){name, first->hash, first->slot};
+    const struct key *next = &first[run->declared.next];
+    if (slice_equal(name, next->name))
+        return (struct key){name, next->hash, next->slot};
     if (run->tag_end == 0)
         run->tag_end = tag_end_of(first->name);
     if (run->tag_end <= name.len && memcmp(name.data, first->name.data, run->tag_end) == 0)
@@ -491,7 +493,7 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
     refused = refusal_of_keys(run, L, &call);
     if (refused)
         return reject(run, L, command, refused);
-    if (command->flags & CMD_WRITE && !script_running_writes(&run->running)) {
+    if (command->flags & CMD_WRITE && !has_written(run) && !script_running_writes(&run->running)) {
         run->end = SCRIPT_KILLED;
         script_run_check(run, L);
     }
