@@ -14,7 +14,7 @@ sandbox_dep = declare_dependency(include_directories: inc_scripts, link_with: sa
 
 scripts_sources = files('declared_keys.c', 'function_env.c', 'function_register.c', 'lua_from_reply.c', 'lua_to_reply.c',
   'protected_calls.c', 'redis_api.c', 'registry.c', 'script_call.c', 'script_flags.c', 'script_libraries.c',
-  'script_run.c', 'script_running.c', 'script_state.c', 'script_store.c', 'script_yield.c', 'script_undo.c')
+  'script_run.c', 'script_running.c', 'script_state.c', 'script_store.c', 'script_yield.c', 'script_undo.c', 'small_blocks.c')
 scripts_lib = static_library('scripts', scripts_sources,
   include_directories: inc_scripts,
   dependencies: [exec_dep, lua])
@@ -31,5 +31,6 @@ if cmocka.found()
   test('scripts/lua_layout',
     executable('scripts_lua_layout_test', 'lua_layout_test.c', dependencies: [sandbox_dep, cmocka]), suite: 'unit')
   test('scripts/small_blocks',
-    executable('scripts_small_blocks_test', 'small_blocks_test.c', dependencies: [common_dep, cmocka]), suite: 'unit')
+    executable('scripts_small_blocks_test', 'small_blocks_test.c', 'small_blocks.c',
+      dependencies: [common_dep, cmocka]), suite: 'unit')
 endif

@@ -61,7 +61,7 @@ static hot_noinline void *allocate_slow(struct script_state *state, void *old, s
                                         size_t bytes)
 {
     if (bytes == 0) {
-        small_blocks_free(&state->small, old, old_bytes);
+        small_blocks_free(&state->small, old);
         state->used_bytes -= old_bytes;
         collector_tune(state); /* a cycle ends with frees; the next pause must match the new size */
         return NULL;
@@ -96,7 +96,7 @@ static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
     if (likely_true(used >= state->level_from && used < state->level_until &&
                     used <= state->limit_bytes)) {
         void *memory = old ? NULL : small_blocks_take(&state->small, bytes);
-        if (memory || (bytes == 0 && (!old || small_blocks_keep(&state->small, old, old_bytes)))) {
+        if (memory || (bytes == 0 && (!old || small_blocks_keep(&state->small, old)))) {
             state->used_bytes = used;
             return memory;
         }
@@ -176,6 +176,9 @@ struct script_state *script_state_new(void)
         return NULL;
     state->limit_bytes = LIMIT_BYTES;
     state->collect_at_bytes = LIMIT_BYTES / 2;
+#ifndef SW_SANITIZE /* the sanitizers cannot detect a use after free in the arena */
+    small_blocks_init(&state->small);
+#endif
     state->L = lua_newstate(allocate, state);
     if (state->L)
         lua_atpanic(state->L, panic);
@@ -281,7 +284,7 @@ void script_state_free(struct script_state *state)
         forgotten_drop(state, UINT32_MAX);
         lua_close(state->L);
     }
-    small_blocks_clear(&state->small);
+    small_blocks_fini(&state->small);
     outbuf_clear(&state->out);
     scratch_free(&state->undo_scratch);
     free(state);

@@ -6,68 +6,78 @@
 #include <stdint.h>
 #include <string.h>
 #include <cmocka.h>
+#include "rng.h"
 
-static void *take(struct small_blocks *b, size_t bytes)
+struct block {
+    uint8_t *memory;
+    size_t bytes;
+    uint8_t fill;
+};
+
+/* Checks the block's bytes and gives it a new size, which may be 0, as Lua's allocator does. */
+static void change(struct small_blocks *b, struct block *k, size_t bytes, uint8_t fill)
 {
-    void *memory = small_blocks_alloc(b, bytes);
-    assert_non_null(memory);
-    memset(memory, 0xa5, bytes);
-    return memory;
+    uint8_t want[2 * SMALL_BYTES_MAX];
+    memset(want, k->fill, k->bytes);
+    assert_true(k->bytes == 0 || memcmp(k->memory, want, k->bytes) == 0);
+    if (bytes == 0) {
+        if (!small_blocks_keep(b, k->memory))
+            small_blocks_free(b, k->memory);
+        *k = (struct block){0};
+        return;
+    }
+    uint8_t *memory = k->memory ? small_blocks_resize(b, k->memory, k->bytes, bytes)
+                                : small_blocks_alloc(b, bytes);
+    assert_int_equal(memcmp(memory, want, bytes < k->bytes ? bytes : k->bytes), 0);
+    *k = (struct block){memset(memory, fill, bytes), bytes, fill};
 }
 
-/* Sanitizer builds cache no blocks. */
-static void a_freed_block_is_reused(void **state)
+/* The blocks exceed the arena. The first ones precede it. */
+static void blocks_keep_their_bytes(void **state)
 {
-    struct small_blocks b = {0};
-    void *first = take(&b, 20);
-    small_blocks_free(&b, first, 20);
-    assert_int_equal(b.kept_bytes, SMALL_KEPT_BYTES ? 32 : 0);
-    void *other = take(&b, 33), *next = take(&b, 32);
-    assert_ptr_not_equal(other, next);
-    if (SMALL_KEPT_BYTES)
-        assert_ptr_equal(next, first);
-    assert_int_equal(b.kept_bytes, 0);
-    small_blocks_free(&b, other, 33);
-    small_blocks_free(&b, next, 32);
-    small_blocks_clear(&b);
+    static struct small_blocks b;
+    static struct block blocks[16000];
+    struct rng rng;
+    rng_seed(&rng, 80);
+    for (int i = 0; i < 100000; i++) {
+        if (i == 1000)
+            small_blocks_init(&b);
+        size_t bytes = rng_below(&rng, 4) ? rng_below(&rng, SMALL_BYTES_MAX + 20) : 0;
+        change(&b, &blocks[rng_below(&rng, count_of(blocks))], bytes, (uint8_t)i);
+    }
+    assert_true(b.slabs[SMALL_SLABS - 1].all != 0);
+    for (size_t i = 0; i < count_of(blocks); i++)
+        change(&b, &blocks[i], 0, 0);
+    small_blocks_fini(&b);
 }
 
-static void a_resized_block_keeps_its_bytes(void **state)
+static void each_size_can_fill_the_arena_in_order(void **state)
 {
-    struct small_blocks b = {0};
-    small_blocks_free(&b, take(&b, 64), 64);
-    char *text = small_blocks_resize(&b, strcpy(take(&b, 5), "text"), 5, 64);
-    assert_string_equal(text, "text");
-    assert_int_equal(b.kept_bytes, SMALL_KEPT_BYTES ? 16 : 0);
-    text = small_blocks_resize(&b, text, 64, 5);
-    assert_string_equal(text, "text");
-    small_blocks_free(&b, text, 5);
-    small_blocks_clear(&b);
-}
-
-static void large_and_excess_blocks_return_to_the_heap(void **state)
-{
-    enum { COUNT = 10000 };
-    static void *blocks[COUNT];
-    struct small_blocks b = {0};
-    small_blocks_free(&b, take(&b, SMALL_BYTES_MAX + 1), SMALL_BYTES_MAX + 1);
-    small_blocks_free(&b, NULL, 0);
-    assert_int_equal(b.kept_bytes, 0);
-    for (int i = 0; i < COUNT; i++)
-        blocks[i] = take(&b, SMALL_BYTES_MAX);
-    for (int i = 0; i < COUNT; i++)
-        small_blocks_free(&b, blocks[i], SMALL_BYTES_MAX);
-    assert_int_equal(b.kept_bytes, SMALL_KEPT_BYTES);
-    small_blocks_clear(&b);
-    assert_int_equal(b.kept_bytes, 0);
+    static struct small_blocks b;
+    static void *blocks[64 * SMALL_SLABS + 1];
+    small_blocks_init(&b);
+    for (size_t bytes = SMALL_STEP; bytes <= SMALL_BYTES_MAX; bytes += SMALL_STEP) {
+        size_t per_slab = SMALL_SLAB_BYTES / bytes, count = per_slab * SMALL_SLABS;
+        for (size_t i = 0; i < count; i++) {
+            blocks[i] = small_blocks_alloc(&b, bytes);
+            assert_int_equal(small_offset_of(&b, blocks[i]),
+                             i / per_slab * SMALL_SLAB_BYTES + i % per_slab * bytes);
+        }
+        blocks[count] = small_blocks_alloc(&b, bytes);
+        assert_true(blocks[count] && small_offset_of(&b, blocks[count]) >= b.arena_bytes);
+        small_blocks_free(&b, blocks[count / 2]);
+        assert_ptr_equal(small_blocks_alloc(&b, bytes), blocks[count / 2]);
+        for (size_t i = 0; i <= count; i++)
+            change(&b, &(struct block){.memory = blocks[i]}, 0, 0);
+    }
+    small_blocks_fini(&b);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_freed_block_is_reused),
-        cmocka_unit_test(a_resized_block_keeps_its_bytes),
-        cmocka_unit_test(large_and_excess_blocks_return_to_the_heap),
+        cmocka_unit_test(blocks_keep_their_bytes),
+        cmocka_unit_test(each_size_can_fill_the_arena_in_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

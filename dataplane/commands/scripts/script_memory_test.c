@@ -47,7 +47,9 @@ __attribute__((used)) void *__wrap_realloc(void *old, size_t bytes)
 static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
 {
     struct script_state *scripts = arg;
-    small_blocks_clear(&scripts->small);
+    /* Leaves no free block in the arena. */
+    memset(scripts->small.classes, 0, sizeof(scripts->small.classes));
+    memset(scripts->small.usable_words, 0, sizeof(scripts->small.usable_words));
     failing = bytes > 0 && allowed == 0;
     has_failed |= failing;
     allowed -= bytes > 0 && allowed > 0;
