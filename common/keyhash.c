@@ -201,7 +201,12 @@ static inline bool has_open_brace(const uint8_t *data, size_t len)
 static inline size_t byte_find(struct slice key, size_t from, uint8_t byte)
 {
     const uint64_t ones = UINT64_C(0x0101010101010101), low = 0x7f * ones;
-    if (key.len < 8 || key.len > 32) {
+    if (key.len < 8) {
+        while (from < key.len && key.data[from] != byte)
+            from++;
+        return from;
+    }
+    if (key.len > 32) {
         const uint8_t *found = memchr(key.data + from, byte, key.len - from);
         return found ? (size_t)(found - key.data) : key.len;
     }

@@ -3,6 +3,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include "bytes_copy.h"
 #include "numbers.h"
 
 #define DECIMALS_MAX 3 /* a mantissa times 1000 fits into 63 bits */
@@ -21,7 +22,7 @@ static inline bool put_bytes(struct output *o, const char *bytes, size_t len)
 {
     if (!has_room(o, len))
         return false;
-    memcpy(o->at, bytes, len);
+    bytes_copy((uint8_t *)o->at, (const uint8_t *)bytes, len);
     o->at += len;
     return true;
 }

@@ -403,8 +403,10 @@ uint32_t subscriptions_count(const struct session *s, enum channel_kind kind)
 size_t subscriptions_all(const struct session *s)
 {
     size_t count = 0;
+    if (!s->subscriptions) /* in the loop, this becomes a slow masked load from address 0 */
+        return 0;
     for (int k = 0; k < CHANNEL_KINDS; k++)
-        count += subscriptions_count(s, (enum channel_kind)k);
+        count += s->subscriptions->count[k];
     return count;
 }
 
