@@ -136,6 +136,8 @@ static void info_free(struct job *j)
     free(i);
 }
 
+#define SECTION_BYTES_TYPICAL 640
+
 void cmd_info(struct call *c)
 {
     struct info_job *i = must_calloc(1, sizeof(*i));
@@ -144,6 +146,8 @@ void cmd_info(struct call *c)
         i->wanted |= (uint32_t)wanted << s;
         i->has_stats |= wanted && sections[s].write == info_stats;
     }
+    /* A line that does not fit is formatted three times. */
+    text_grow(&i->text, SECTION_BYTES_TYPICAL * (size_t)__builtin_popcount(i->wanted), false);
     i->job.step = info_step;
     i->job.free = info_free;
     job_start(c, &i->job);
