@@ -202,7 +202,7 @@ static void active_expiry_is_incremental(void **state)
     SAYS("dbsize", ":0\r\n");
 }
 
-/* Active expiry stays on a large hash, instead of visiting it once per scan of its slot. */
+/* Active expiry returns to a large hash without visiting the other keys of its slot. */
 static void active_expiry_drains_a_large_hash(void **state)
 {
     char text[128];
@@ -221,6 +221,23 @@ static void active_expiry_drains_a_large_hash(void **state)
         n = field_expiry_cycle(w, 192);
     assert_int_equal(deleted, 3000);
     SAYS("exists {h}", ":0\r\n");
+}
+
+static void a_large_hash_delays_no_key(void **state)
+{
+    struct worker *w = test_worker(node, 0);
+    SAYS("eval \"for i = 1, 3000 do redis.call('hsetex', 'h', 'px', 1, 'fields', 1, i, 1) end\" 0",
+         "$-1\r\n");
+    SAYS("msetex 6 a 1 b 1 c 1 {h}a 1 {h}b 1 {h}c 1 px 10", ":1\r\n");
+    test_node_advance(node, 2);
+    uint32_t deleted = field_expiry_cycle(w, 192);
+    test_node_advance(node, 20);
+    for (unsigned i = 0; i < 2; i++)
+        deleted += field_expiry_cycle(w, 192);
+    assert_int_equal(ks_count(w->ks->shared), 1);
+    while (ks_due_is_behind(w->ks))
+        deleted += field_expiry_cycle(w, 192);
+    assert_int_equal(deleted, 3006);
 }
 
 /* The flag is cleared regardless of how long the removed TTLs were. */
@@ -417,6 +434,7 @@ int main(void)
         TEST(active_expiry_is_incremental),
         TEST(active_expiry_skips_later_fields),
         TEST(active_expiry_drains_a_large_hash),
+        TEST(a_large_hash_delays_no_key),
         TEST(ttl_flag_clears_after_the_last_ttl),
         TEST(ttl_flag_clears_on_a_replica),
         TEST(a_replica_gets_past_a_crowded_bucket),

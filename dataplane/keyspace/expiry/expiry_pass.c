@@ -24,10 +24,11 @@ struct expiry_slice {
     int64_t budget;
     uint32_t deleted;
     uint32_t chains, blocked_chains;
+    bool parts_deleted; /* in the current chain */
 };
 
 /* [locked] Returns the number of keys or parts deleted. */
-static uint32_t entry_visit(struct ks *ks, const struct expiry_slice *x, const struct entry *e,
+static uint32_t entry_visit(struct ks *ks, struct expiry_slice *x, const struct entry *e,
                             uint16_t slot)
 {
     bool expired = entry_expired(e, ks_now(ks));
@@ -43,7 +44,9 @@ static uint32_t entry_visit(struct ks *ks, const struct expiry_slice *x, const s
     if (!ks_claim_allows(ks, &key, true) || parts_deadline_ms(ks, e) >= ks_now(ks) ||
         (!is_local && ks_is_shielded(ks->shared, &key)))
         return 0;
-    return x->expire_parts(x->arg, &key);
+    uint32_t deleted = x->expire_parts(x->arg, &key);
+    x->parts_deleted |= deleted > 0;
+    return deleted;
 }
 
 /* [locked] Returns true if anything was deleted. A deletion may replace the segment, but the old
@@ -56,6 +59,7 @@ static bool chain_visit(struct ks *ks, struct expiry_slice *x, const struct buck
     uint32_t before = x->deleted;
     x->budget -= COST_OF_CHAIN;
     x->chains++;
+    x->parts_deleted = false;
     for (; b; b = bucket_next(b)) {
         for (unsigned i = 0; i < BUCKET_WORDS; i++) {
             uint64_t word = bucket_word(b, i);
@@ -82,12 +86,18 @@ static bool slot_step(struct ks *ks, struct expiry_slice *x, uint16_t slot)
     x->budget -= s.cost;
     if (chain) {
         bool deleted = chain_visit(ks, x, chain, slot);
-        if (deadlines_renew(ks, slot, s.from) < s.before_ms && !deleted) {
+        /* One value can have millions of expired parts. It gets the rest of this slice, and the
+         * pass returns to it after a full circle. */
+        bool postpones = x->parts_deleted && x->budget <= 0;
+        if (deadlines_renew(ks, slot, s.from) < s.before_ms && (!deleted || postpones)) {
             unsigned depth;
             (void)index_locate(slot_root(ks->shared, slot), s.from, &depth);
             s.from = prefix_after(s.from, depth);
             s.ended = s.from == 0;
-            x->blocked_chains++;
+            if (postpones)
+                x->pass->groups_left = ks->shared->slots / 64;
+            else
+                x->blocked_chains++;
         }
     }
     x->pass->from = s.from;
