@@ -112,7 +112,7 @@ void cmd_persist(struct call *c)
 /* -2: no key; -1: no expiry. False: replied. */
 static bool expiry_of_key(struct call *c, int64_t *expiry_ms)
 {
-    const struct entry *e = ks_get(c->ks, &c->keys[0], KS_READ_NO_TOUCH);
+    const struct entry *e = ks_get(c->ks, &c->keys[0], KS_READ_NO_TOUCH | KS_READ_NO_SEAL);
     if (!e) {
         reply_i64(c->reply, -2);
         return false;

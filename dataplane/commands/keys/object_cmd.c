@@ -1,6 +1,7 @@
 /* OBJECT: how a value is held. */
 #include "eviction_policy.h"
 #include "families.h"
+#include "in_place.h"
 #include "metrics.h"
 #include "numbers.h"
 #include "object.h"
@@ -11,7 +12,8 @@
 /* NULL: replied. Counts as a read, but a miss sends no event. */
 static const struct entry *object_find(struct call *c)
 {
-    const struct entry *e = ks_get(c->ks, &c->keys[0], KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+    const struct entry *e =
+        ks_get(c->ks, &c->keys[0], KS_READ_NO_TOUCH | KS_READ_NO_STATS | KS_READ_NO_SEAL);
     if (e) {
         metric_inc(keyspace_hits);
     } else {

@@ -2,6 +2,7 @@
 #include "admin_ask.h"
 #include "families.h"
 #include "functions.h"
+#include "in_place.h"
 #include "info.h"
 #include "script_store.h"
 #include "string_value.h"
@@ -21,7 +22,7 @@ void cmd_memory_usage(struct call *c)
             return;
         }
     }
-    const struct entry *e = ks_find(c->ks, &c->keys[0], KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+    const struct entry *e = ks_find_open(c->ks, &c->keys[0], KS_READ_NO_TOUCH | KS_READ_NO_STATS);
     if (!e) {
         reply_null(c->reply);
         return;

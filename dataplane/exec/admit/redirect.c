@@ -6,6 +6,7 @@
 #include "cluster_view.h"
 #include "gate.h"
 #include "hash_slots.h"
+#include "in_place.h"
 #include "session.h"
 #include "site_admit.h"
 #include "slot_drop.h"
@@ -180,7 +181,7 @@ static void look_presence(struct route *r, struct slice name, const struct key *
     struct key key = known != NULL ? *known : key_of(name);
     key_move(&key, ks->databases[r->database]);
     ks->met_claim = false;
-    if (ks_get(ks, &key, KS_READ_NO_TOUCH | KS_READ_NO_STATS) != NULL)
+    if (ks_get(ks, &key, KS_READ_NO_TOUCH | KS_READ_NO_STATS | KS_READ_NO_SEAL) != NULL)
         r->existing++;
     else if (ks->met_claim)
         r->met = true;

@@ -7,6 +7,7 @@
 #include "claim.h"
 #include "dispatch.h"
 #include "gate.h"
+#include "in_place.h"
 #include "permit.h"
 #include "propagate.h"
 #include "queued_cost.h"
@@ -117,7 +118,7 @@ static bool exec_is_clean(struct call *c, struct transaction *t)
 {
     bool expired = false;
     for (struct watched_key *k = t->watched; k; k = k->next) {
-        if (!ks_find(c->ks, &k->key, KS_READ_NO_TOUCH | KS_READ_NO_STATS))
+        if (!ks_find_open(c->ks, &k->key, KS_READ_NO_TOUCH | KS_READ_NO_STATS))
             expired |= ks_watch_has_expired(c->ks, &k->watch);
         call_pace(c, 1);
     }

@@ -5,6 +5,7 @@
 #include "chain_table.h"
 #include "claim.h"
 #include "exec_worker.h"
+#include "in_place.h"
 #include "metrics.h"
 #include "notify.h"
 #include "transaction.h"
@@ -95,7 +96,7 @@ static bool key_visit(struct worker *w, const struct key *key, bool claimed)
     if (claimed && !ks_claim_allows(ks, key, true))
         return true;
     ks->applying = true; /* makes an expired key visible */
-    const struct entry *e = ks_find(ks, key, KS_READ_NO_STATS | KS_READ_NO_TOUCH);
+    const struct entry *e = ks_find_open(ks, key, KS_READ_NO_STATS | KS_READ_NO_TOUCH);
     int64_t expiry_ms = e ? entry_expiry_ms(e) : EXPIRY_NONE;
     bool expired = expiry_ms != EXPIRY_NONE && expiry_ms < ks->now_ms;
     if (expired && ks_delete(ks, key)) {

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include "aof.h"
 #include "follower_private.h"
+#include "in_place.h"
 #include "numbers.h"
 #include "persistence_worker.h"
 #include "rdb_read.h"
@@ -71,7 +72,8 @@ static void note_add(struct follower *f, struct slice name, uint16_t database, u
     struct worker *w = f->worker;
     struct key key = key_in(w->ks->databases[database], name);
     w->ks->applying = true;
-    const struct entry *e = ks_get(w->ks, &key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+    const struct entry *e =
+        ks_get(w->ks, &key, KS_READ_NO_TOUCH | KS_READ_NO_STATS | KS_READ_NO_SEAL);
     w->ks->applying = false;
     int64_t expiry_ms = e ? entry_expiry_ms(e) : EXPIRY_NONE;
     char number[NUMBER_TEXT_SIZE], *text = malloc(name.len + 256);
