@@ -69,7 +69,7 @@ bool queued_may_be_long(const struct queued_command *q)
     return q->command->acl & ACL_JSON && json_may_be_long(q);
 }
 
-/* ---- commands that touch a part of an aggregate ---- */
+/* ---- commands that touch a part of a value ---- */
 
 enum bound {
     BOUND_ARGUMENTS, /* at most one element for each argument */
@@ -84,22 +84,23 @@ static const struct bounded_command {
     const char *name;
     enum bound bound;
 } bounded_commands[] = {
-    {"blmove", BOUND_ARGUMENTS},   {"blpop", BOUND_ARGUMENTS},
-    {"brpop", BOUND_ARGUMENTS},    {"brpoplpush", BOUND_ARGUMENTS},
-    {"bzpopmax", BOUND_ARGUMENTS}, {"bzpopmin", BOUND_ARGUMENTS},
-    {"del", BOUND_ARGUMENTS},      {"expire", BOUND_ARGUMENTS},
-    {"expireat", BOUND_ARGUMENTS}, {"lindex", BOUND_NUMBER},
-    {"lmove", BOUND_ARGUMENTS},    {"lpop", BOUND_NUMBER},
-    {"lrange", BOUND_RANGE},       {"lset", BOUND_NUMBER},
-    {"ltrim", BOUND_REST},         {"persist", BOUND_ARGUMENTS},
-    {"pexpire", BOUND_ARGUMENTS},  {"pexpireat", BOUND_ARGUMENTS},
-    {"rpop", BOUND_NUMBER},        {"rpoplpush", BOUND_ARGUMENTS},
-    {"smove", BOUND_ARGUMENTS},    {"spop", BOUND_NUMBER},
-    {"srandmember", BOUND_NUMBER}, {"srem", BOUND_ARGUMENTS},
-    {"unlink", BOUND_ARGUMENTS},   {"xack", BOUND_ARGUMENTS},
-    {"zpopmax", BOUND_NUMBER},     {"zpopmin", BOUND_NUMBER},
-    {"zrandmember", BOUND_NUMBER}, {"zrange", BOUND_RANGE},
-    {"zrem", BOUND_ARGUMENTS},     {"zremrangebyrank", BOUND_RANGE},
+    {"bitfield", BOUND_ARGUMENTS},   {"blmove", BOUND_ARGUMENTS},
+    {"blpop", BOUND_ARGUMENTS},      {"brpop", BOUND_ARGUMENTS},
+    {"brpoplpush", BOUND_ARGUMENTS}, {"bzpopmax", BOUND_ARGUMENTS},
+    {"bzpopmin", BOUND_ARGUMENTS},   {"del", BOUND_ARGUMENTS},
+    {"expire", BOUND_ARGUMENTS},     {"expireat", BOUND_ARGUMENTS},
+    {"lindex", BOUND_NUMBER},        {"lmove", BOUND_ARGUMENTS},
+    {"lpop", BOUND_NUMBER},          {"lrange", BOUND_RANGE},
+    {"lset", BOUND_NUMBER},          {"ltrim", BOUND_REST},
+    {"persist", BOUND_ARGUMENTS},    {"pexpire", BOUND_ARGUMENTS},
+    {"pexpireat", BOUND_ARGUMENTS},  {"rpop", BOUND_NUMBER},
+    {"rpoplpush", BOUND_ARGUMENTS},  {"setbit", BOUND_ARGUMENTS},
+    {"smove", BOUND_ARGUMENTS},      {"spop", BOUND_NUMBER},
+    {"srandmember", BOUND_NUMBER},   {"srem", BOUND_ARGUMENTS},
+    {"unlink", BOUND_ARGUMENTS},     {"xack", BOUND_ARGUMENTS},
+    {"zpopmax", BOUND_NUMBER},       {"zpopmin", BOUND_NUMBER},
+    {"zrandmember", BOUND_NUMBER},   {"zrange", BOUND_RANGE},
+    {"zrem", BOUND_ARGUMENTS},       {"zremrangebyrank", BOUND_RANGE},
     {"zrevrange", BOUND_RANGE},
 };
 
@@ -137,7 +138,7 @@ static uint64_t elements_touched(const struct queued_command *q, enum bound boun
     return reach < size ? size - reach : 0;
 }
 
-static uint64_t aggregate_elements(const struct queued_command *q, uint64_t size)
+static uint64_t bounded_elements(const struct queued_command *q, uint64_t size)
 {
     if (size <= TOUCH_COST)
         return size;
@@ -154,8 +155,8 @@ uint64_t queued_cost(struct call *exec, const struct queued_command *q, const st
         return 0;
     const struct entry *e = ks_find_open(exec->ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
     if (!e || entry_type(e) == OBJ_STRING)
-        return string_elements(q, e);
+        return bounded_elements(q, string_elements(q, e));
     if (entry_type(e) == OBJ_HASH && changes_hash(q))
         return hash_passed(entry_object(e), hash_now(exec));
-    return aggregate_elements(q, object_count(entry_type(e), entry_object(e)));
+    return bounded_elements(q, object_count(entry_type(e), entry_object(e)));
 }
