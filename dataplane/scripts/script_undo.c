@@ -11,6 +11,7 @@
 #include "repl_feed.h"
 #include "reserve.h"
 #include "script_run.h"
+#include "string_undo.h"
 #include "threshold.h"
 #include "undo_log.h"
 #include "value_keeper.h"
@@ -24,6 +25,8 @@
 #define LOG_BYTES_MAX (64u << 20)
 /* The same for the number of changed keys. */
 #define KEYS_MAX 1024
+/* Only a run's first keys can have a string's undo log, whose rollback may allocate 1 MB. */
+#define EDITED_KEYS_MAX 8
 #define BUCKETS_MIN 8
 
 /* The undo record of one key. */
@@ -41,6 +44,7 @@ struct script_undo {
     void *object;
     struct logged_value *logged;  /* of the old value, or NULL */
     struct logged_value *current; /* of the key's present value, which RENAME may have brought */
+    struct undo_log *edits;       /* of the large string in old, or NULL */
     uint8_t name[];
 };
 
@@ -172,7 +176,7 @@ static bool is_compact(const struct entry *e)
 static bool records_steps(enum obj_type type)
 {
     return type == OBJ_HASH || type == OBJ_LIST || type == OBJ_SET || type == OBJ_ZSET ||
-           type == OBJ_STREAM;
+           type == OBJ_STREAM || type == OBJ_BLOOM;
 }
 
 /* Returns the watched value under the key, even if a replica hides it as expired. */
@@ -201,6 +205,8 @@ void script_undo_called(struct script_run *run)
     for (struct script_undo *u = first; u; u = u->next_in_call) {
         if (u->current)
             undo_log_unwatch(&u->current->log);
+        if (u->edits)
+            undo_log_unwatch(u->edits);
         u->in_call = false;
     }
     run->undo_in_call = NULL;
@@ -247,6 +253,7 @@ static struct script_undo *undo_new(struct script_run *run, const struct key *ke
     u->old = u->object = NULL;
     u->borrowed = false;
     u->logged = u->current = NULL;
+    u->edits = NULL;
     if (key->name.len > 0)
         memcpy(u->name, key->name.data, key->name.len);
     run->undo = u;
@@ -283,6 +290,22 @@ static void keep_entry(struct script_run *run, const struct key *key, struct ent
         copy_if_borrowed(run->call->ks, u);
 }
 
+/* A large string stays open while its entry is borrowed. Copying the entry seals it. */
+static void keep_string(struct script_run *run, const struct key *key, struct entry *e)
+{
+    keep_entry(run, key, e, NULL);
+    struct script_undo *u = run->undo;
+    if (!u->borrowed || !entry_big(e))
+        return;
+    if (run->undo_count > EDITED_KEYS_MAX) {
+        bigstr_seal(entry_big(e));
+        return;
+    }
+    u->edits = scratch_alloc(&run->undo_scratch, sizeof(*u->edits));
+    *u->edits = (struct undo_log){.scratch = &run->undo_scratch};
+    undo_log_watch(u->edits, entry_big(e));
+}
+
 static enum script_kept keep_copy(struct script_run *run, const struct key *key, struct entry *e)
 {
     const struct pace pace = call_pacer(run->call);
@@ -316,29 +339,32 @@ enum script_kept script_undo_keep(struct script_run *run, const struct call *cal
     if (u) {
         if (u->current && watch_again(u->current, call) != SCRIPT_KEPT)
             return SCRIPT_NOT_KEPT;
+        if (u->edits)
+            undo_log_watch(u->edits, entry_big(u->old));
         call_add(run, u);
         return SCRIPT_KEPT;
     }
     /* An expired key is deleted before it is recorded, so that a rollback keeps its DEL. */
     call->ks->writes = true;
-    struct entry *e = ks_find(call->ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+    struct entry *e = ks_find_open(call->ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
     call->ks->writes = false;
     if (run->undo_count == KEYS_MAX)
         return SCRIPT_NOT_KEPT;
     if (!e || entry_type(e) == OBJ_STRING) {
-        keep_entry(run, key, e, NULL);
+        keep_string(run, key, e);
         return SCRIPT_KEPT;
     }
     size_t bytes = object_mem_bytes(entry_type(e), entry_object(e));
-    if (bytes <= COPY_BYTES_MAX || is_compact(e) ||
-        object_type(entry_type(e))->flags & OBJECT_SHARES_PARTS)
+    if (bytes <= COPY_BYTES_MAX || is_compact(e))
         return keep_copy(run, key, e);
     if (records_steps(entry_type(e)) && is_loggable(call, entry_type(e), entry_object(e)) &&
         log_fits(call, bytes)) {
         keep_log(run, key, e);
         return SCRIPT_KEPT;
     }
-    return bytes > COPY_WHOLE_BYTES_MAX ? SCRIPT_NOT_KEPT : keep_copy(run, key, e);
+    if (bytes <= COPY_WHOLE_BYTES_MAX || object_type(entry_type(e))->flags & OBJECT_SHARES_PARTS)
+        return keep_copy(run, key, e);
+    return SCRIPT_NOT_KEPT;
 }
 
 /* ---- rollback and commit ---- */
@@ -377,10 +403,23 @@ static void delete_created(struct ks *ks, const struct key *key)
     ks->applying = applying;
 }
 
+/* Replaces the saved entry, whose string has been edited in place, by one with the old value. */
+static void edits_revert(struct call *c, struct script_undo *u)
+{
+    const struct pace pace = call_pacer(c);
+    struct entry *edited = u->old;
+    struct bigstr *old = string_undo_rollback(u->edits, entry_big(edited), &pace);
+    MUST(u->old = ks_entry_big(c->ks, &u->key, old, entry_expiry_ms(edited)));
+    entry_past_copy(u->old, edited);
+    ks_entry_discard(c->ks, edited);
+}
+
 /* A logged value under the key is unlinked but not freed: an old entry refers to it. */
 static void restore(struct call *c, struct script_undo *u)
 {
     copy_if_borrowed(c->ks, u);
+    if (u->edits && u->edits->last)
+        edits_revert(c, u);
     if (u->current)
         watch(u->current);
     if (u->old)

@@ -21,6 +21,7 @@
 struct fixture {
     struct test_node *node;
     struct test_client *c, *other, *listener;
+    const char *prepare; /* sent before each run of undo_all(); may be NULL */
 };
 
 static int setup(void **state)
@@ -30,6 +31,7 @@ static int setup(void **state)
     f.c = test_connect(f.node, 0);
     f.other = test_connect(f.node, 1);
     f.listener = test_connect(f.node, 1);
+    f.prepare = NULL;
     *state = &f;
     return 0;
 }
@@ -344,6 +346,8 @@ static void undo_all(struct fixture *f, const char *make, const char *const *com
     for (unsigned round = 0; round < 60; round++) {
         char *before = describe(f, stream);
         reload(f);
+        if (f->prepare)
+            request(f, f->prepare);
         if (stream) /* so that a delivery changes the times */
             test_node_advance(f->node, 1);
         size_t len = (size_t)snprintf(text, sizeof(text), "FCALL f 2 k to");
@@ -402,6 +406,45 @@ static void strings_have_their_values_again(void **state)
 static void large_strings_have_their_values_again(void **state)
 {
     undo_all(*state, "SETRANGE k 5%u0 value-%u", string_commands);
+}
+
+static void edits_in_place_are_undone(void **state)
+{
+    /* One of the edits spans two chunks. */
+    static const char *const commands[] = {
+        "APPEND @ more%d",
+        "SETBIT @ %d 1",
+        "SETBIT @ 9%d000 1",
+        "SETRANGE @ 14319 ab%d",
+        "BITFIELD @ INCRBY u8 #%d 3 INCRBY u16 0 1 INCRBY u8 4 1 SET i64 9 -1",
+        "PEXPIRE @ %d9",
+        "COPY @ to",
+        "RENAME @ to",
+        "long",
+        NULL};
+    struct fixture *f = *state;
+    f->prepare = "SETRANGE k 50000 ab\r\n"; /* opens the string */
+    undo_all(f, "SETRANGE k 50000 ab", commands);
+    TEST_SAYS(f->c, "SETBIT k 9999999 0\r\nBITCOUNT k\r\n", ":0\r\n:6\r\n");
+    f->prepare = NULL;
+    reload(f);
+    char text[4096] = "FCALL f 1 k";
+    for (unsigned i = 0; i < 100; i++) /* more than the log holds */
+        sprintf(text + strlen(text), " SETBIT @ %u 1 ;", i * 99999);
+    assert_string_equal(request(f, strcat(text, "\r\nBITCOUNT k\r\n")), "$6\r\nundone\r\n:6\r\n");
+}
+
+static void filters_have_their_bits_again(void **state)
+{
+    static const char *const commands[] = {"BF.ADD @ new%d",
+                                           "BF.MADD @ a b c d e %d",
+                                           "COPY @ to",
+                                           "BF.INSERT @ ITEMS x%d",
+                                           "BF.LOADCHUNK @ 9 abcd",
+                                           "RENAME @ to",
+                                           "long",
+                                           NULL};
+    undo_all(*state, "BF.INSERT k CAPACITY 403 ERROR 1e-20 ITEMS %u", commands); /* nearly full */
 }
 
 static void small_values_have_their_elements_again(void **state)
@@ -669,6 +712,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(numbers_have_their_values_again, setup, teardown),
         cmocka_unit_test_setup_teardown(strings_have_their_values_again, setup, teardown),
         cmocka_unit_test_setup_teardown(large_strings_have_their_values_again, setup, teardown),
+        cmocka_unit_test_setup_teardown(edits_in_place_are_undone, setup, teardown),
+        cmocka_unit_test_setup_teardown(filters_have_their_bits_again, setup, teardown),
         cmocka_unit_test_setup_teardown(small_values_have_their_elements_again, setup, teardown),
         cmocka_unit_test_setup_teardown(lists_are_restored_across_the_limit_of_embedding, setup,
                                         teardown),

@@ -73,6 +73,12 @@ static void test_edits_keep_the_version(void **state)
     assert_string_equal(run("BITFIELD k INCRBY u8 8 1 GET u8 8"), "*2\r\n:65\r\n:65\r\n");
     assert_string_equal(run("MULTI\r\nSETBIT k 9 0\r\nEXEC"), "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
     assert_ptr_equal(version(), b);
+    for (int i = 0; i < 2; i++) { /* only the second run prepares a rollback */
+        run("EVAL \"redis.call('APPEND', 'k', 'z') redis.call('SETBIT', 'k', ARGV[1], 1)\" 1 k %d",
+            i);
+        assert_int_equal(bigstr_len(version()), 100004 + i);
+        assert_ptr_equal(version(), b);
+    }
     assert_string_equal(run("GETBIT k 9\r\nTTL k"), ":0\r\n:100\r\n");
     run("GET k\r\nSETBIT k 9 1");
     assert_ptr_not_equal(version(), b);
@@ -90,6 +96,9 @@ static void test_reads_leave_it_open(void **state)
         {"BITFIELD_RO k GET u8 #14320", "*1\r\n:98\r\n"},
         {"BITOP NOT other k", ":1000001\r\n"},
         {"EXISTS k\r\nTYPE k", ":1\r\n+string\r\n"},
+        {"TTL k\r\nOBJECT ENCODING k", ":-1\r\n$3\r\nraw\r\n"},
+        {"EVAL \"redis.call('MEMORY', 'USAGE', 'k')\" 1 k", "$-1\r\n"},
+        {"WATCH k\r\nMULTI\r\nEXEC", "+OK\r\n+OK\r\n*0\r\n"},
         {"MULTI\r\nGETBIT k 0\r\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n:0\r\n"},
         {"EVAL \"return redis.call('GETBIT', 'k', 0)\" 1 k", ":0\r\n"},
         {"CLIENT TRACKING ON\r\nGETBIT k 0", "+OK\r\n:0\r\n"},
@@ -124,6 +133,8 @@ static void test_short_work_takes_no_claim(void **state)
     uint64_t claims = metric_sum(METRIC_long_commands);
     assert_string_equal(run("BITPOS k 1\r\nPFMERGE u h h h h h h h\r\nPFCOUNT u h h h h h h"),
                         ":31\r\n+OK\r\n:1\r\n");
+    assert_string_equal(run("MULTI\r\nSETBIT k 0 0\r\nBITFIELD k SET u8 0 0\r\nEXEC"),
+                        "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:0\r\n*1\r\n:0\r\n");
     assert_int_equal(metric_sum(METRIC_long_commands), claims);
     assert_string_equal(run("BITPOS k 1 4"), ":-1\r\n");
     assert_int_equal(metric_sum(METRIC_long_commands), claims + 1);
@@ -178,7 +189,6 @@ static void test_an_edit_is_a_change(void **state)
     run("SETRANGE k 0 ab");
     assert_ptr_equal(version(), b);
     TEST_SAYS(other, "MULTI\r\nEXEC\r\n", "+OK\r\n*-1\r\n");
-    run("SETRANGE k 0 ab"); /* opens it again */
     uint64_t changes = ks_changes(ks->shared);
     run("SETBIT k 800000 1\r\nBITFIELD k SET u8 0 97");
     assert_int_equal(ks_changes(ks->shared), changes);

@@ -5,6 +5,7 @@
 #include "exec_worker.h"
 #include "notify.h"
 #include "numbers.h"
+#include "string_undo.h"
 #include "threshold.h"
 #include "work.h"
 
@@ -313,8 +314,10 @@ enum edit_result string_edit_held(struct call *c, const char *event, string_edit
     bool held = ks_holds(c->ks, key->slot);
     if (!held)
         ks_lock(c->ks, key->slot);
-    /* The rollback of a script needs the old entry. It has sealed a large string itself. */
+    /* The rollback of a script needs the old entry, or the old bytes of a large string. */
     bool begun = ks_edit_begin(c->ks, key, &string) && (string.big || !call_is_of_script(c));
+    if (begun && string.big && undo_logs_any())
+        string.save = string_undo_save;
     enum edit_result result = begun ? editor(c, &string, arg) : EDIT_DECLINED;
     if (result == EDIT_CHANGED) {
         ks_edit_end(&string, key);

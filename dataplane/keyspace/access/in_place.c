@@ -109,9 +109,17 @@ static uint8_t *entry_span(struct ks_edit *edit, size_t offset, size_t len)
     return edit->bytes + offset;
 }
 
-uint8_t *ks_edit_span(struct ks_edit *edit, size_t offset, size_t len)
+static uint8_t *span_find(struct ks_edit *edit, size_t offset, size_t len)
 {
     return edit->big ? chunk_span(edit, offset, len) : entry_span(edit, offset, len);
+}
+
+uint8_t *ks_edit_span(struct ks_edit *edit, size_t offset, size_t len)
+{
+    uint8_t *span = span_find(edit, offset, len);
+    if (likely_false(edit->save) && span && !edit->save(edit->big, offset, slice_from(span, len)))
+        return NULL;
+    return span;
 }
 
 /* Returns how many of len bytes at offset are in the first chunk. */
@@ -137,7 +145,7 @@ void ks_edit_write(struct ks_edit *edit, size_t offset, struct slice data)
 {
     for (size_t done = 0, step; done < data.len; done += step) {
         step = span_len(offset + done, data.len - done);
-        uint8_t *span = ks_edit_span(edit, offset + done, step);
+        uint8_t *span = span_find(edit, offset + done, step);
         CHECK(span);
         bytes_copy(span, data.data + done, step);
     }

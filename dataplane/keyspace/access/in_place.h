@@ -44,6 +44,8 @@ struct ks_edit {
     struct entry *entry;
     size_t zeroed;     /* the bytes from len up to here */
     unsigned acquired; /* chunks that it has allocated or copied */
+    /* If set, it receives the old bytes of each span of a large string, and may refuse the span. */
+    bool (*save)(const struct bigstr *b, size_t offset, struct slice old);
 };
 
 /* [read] A hint: returns true if ks_edit_begin() would probably succeed. */

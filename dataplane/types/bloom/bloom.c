@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include "mem.h"
 #include "murmur.h"
+#include "reserve.h"
+#include "undo_log.h"
 
 /* Sizes depend on the last digit of these, so they are rounded as in RedisBloom. */
 #define LN_2 0.693147180559945
@@ -148,6 +150,48 @@ bool bloom_contains(const struct bloom *b, struct bloom_hash hash)
     return false;
 }
 
+/* The step's name is the item's hash, and its value has the old byte at each position. */
+static void add_undo(void *object, const struct undo_step *step, const struct type_limits *limits)
+{
+    struct bloom *b = object;
+    struct bloom_part *p = &b->parts[b->count - 1];
+    struct bloom_hash hash;
+    memcpy(&hash, step->name.data, sizeof(hash));
+    for (uint64_t i = 0; i < p->hashes; i++) {
+        uint8_t *byte;
+        MUST(byte = page_tree_own(&p->bits, position(p, hash, i) / 8));
+        *byte = step->value.data[i];
+    }
+    p->items--;
+    b->items--;
+}
+
+static void add_log(struct undo_log *l, const struct bloom_part *p, struct bloom_hash hash)
+{
+    uint8_t old[BLOOM_HASHES_MAX];
+    for (uint64_t i = 0; i < p->hashes; i++)
+        old[i] = page_tree_peek(&p->bits, position(p, hash, i) / 8).data[0];
+    undo_log_add(l, &(struct undo_step){.undo = add_undo,
+                                        .name = slice_from(&hash, sizeof(hash)),
+                                        .value = {old, p->hashes}});
+}
+
+static void last_part_drop(struct bloom *b)
+{
+    struct page_tree *bits = &b->parts[--b->count].bits;
+    b->bits_mem_bytes -= page_tree_mem_bytes(bits);
+    page_tree_free_some(bits, &(uint32_t){UINT32_MAX});
+}
+
+/* The step's number is the old count of parts. A failed addition has dropped its part already. */
+static void growth_undo(void *object, const struct undo_step *step,
+                        const struct type_limits *limits)
+{
+    struct bloom *b = object;
+    if (b->count > step->number)
+        last_part_drop(b);
+}
+
 static enum bloom_result add_to_last(struct bloom *b, struct bloom_hash hash)
 {
     struct bloom_part *p = &b->parts[b->count - 1];
@@ -161,6 +205,8 @@ static enum bloom_result add_to_last(struct bloom *b, struct bloom_hash hash)
         __builtin_prefetch(bytes[i], 1);
         masks[i] = (uint8_t)(1u << bit % 8);
     }
+    if (undo_logs_any() && undo_log_of(b))
+        add_log(undo_log_of(b), p, hash);
     for (uint64_t i = 0; i < hashes; i++)
         *bytes[i] |= masks[i];
     p->items++;
@@ -175,15 +221,15 @@ static enum bloom_result add_to_new(struct bloom *b, struct bloom_hash hash,
     uint64_t capacity, before = b->bits_mem_bytes;
     if (__builtin_mul_overflow(last->capacity, b->expansion, &capacity))
         return BLOOM_TOO_LARGE;
+    if (undo_logs_any() && undo_log_of(b))
+        undo_log_add(undo_log_of(b), &(struct undo_step){.undo = growth_undo, .number = b->count});
     enum bloom_result result = append_sized(b, capacity, last->error / 2);
     if (result != BLOOM_DONE)
         return result;
     bool fits = !limit || limit->allows(limit->arg, b->bits_mem_bytes - before, b->bits_mem_bytes);
     result = fits ? add_to_last(b, hash) : BLOOM_TOO_LARGE;
-    if (result != BLOOM_DONE) {
-        page_tree_free_some(&b->parts[--b->count].bits, &(uint32_t){UINT32_MAX});
-        b->bits_mem_bytes = before;
-    }
+    if (result != BLOOM_DONE)
+        last_part_drop(b);
     return result;
 }
 
