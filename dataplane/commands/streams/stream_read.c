@@ -17,6 +17,7 @@ struct read_args {
     bool claims;        /* CLAIM: what others left pending for idle_ms, too */
     int64_t idle_ms;
     struct slice group, consumer;
+    uint32_t group_at;   /* index of the group */
     uint32_t streams_at; /* index of the first key */
     uint32_t stream_count;
 };
@@ -80,6 +81,7 @@ static bool parse_read_option(struct call *c, struct read_args *r, uint32_t *at)
             return fail(c, "ERR The GROUP option is only supported by XREADGROUP. You called XREAD "
                            "instead.");
         r->has_group = true;
+        r->group_at = *at + 1;
         r->group = c->argv[*at + 1];
         r->consumer = c->argv[*at + 2];
         *at += 2;
@@ -382,6 +384,13 @@ static uint64_t serve_all(struct call *c, struct read_args *r)
 /* What is pending gets old by itself: who waits with CLAIM looks again and again. */
 #define CLAIM_AGAIN_MS 100
 
+static bool group_is_drained(const void *stream, struct slice group)
+{
+    const struct xstream *s = stream;
+    const struct xstream_group *g = xstream_group_find(s, group);
+    return g && xstream_id_compare(s->last_id, g->last_id) <= 0;
+}
+
 /* The ids behind which the client waits, for every stream; "$" is what it was when it came. */
 static void wait_for_all(struct call *c, const struct read_args *r)
 {
@@ -398,6 +407,7 @@ static void wait_for_all(struct call *c, const struct read_args *r)
         after[i] = from.after;
         call_pace(c, 1);
     }
+    bool only_new = r->of_group && !r->claims;
     call_block(c, &(struct block_on){.type = OBJ_STREAM,
                                      .keys = c->keys,
                                      .key_count = r->stream_count,
@@ -405,7 +415,9 @@ static void wait_for_all(struct call *c, const struct read_args *r)
                                      .also_gone = r->of_group,
                                      .again_ms = r->claims ? CLAIM_AGAIN_MS : 0,
                                      .state = after,
-                                     .state_free = free});
+                                     .state_free = free,
+                                     .is_drained = only_new ? group_is_drained : NULL,
+                                     .group_at = r->group_at});
 }
 
 static void wait_on(struct call *c, const struct read_args *r)

@@ -4,6 +4,7 @@
 #include <sys/queue.h>
 #include "claim.h"
 #include "command.h"
+#include "database_index.h"
 #include "mailbox.h"
 #include "session.h"
 #include "tracking_served.h"
@@ -22,6 +23,9 @@ struct block_place {
     struct block_wait *owner;
     uint32_t key; /* index into the owner's keys */
     bool stopped; /* [locked] who came to serve the queue stopped here: the owner is handed over */
+    /* [locked] All places from this sequence up to this place have the same group. */
+    uint64_t group_from;
+    int64_t refreshed_ms; /* [locked] when it blocked, or last ran although its group was drained */
 };
 
 struct block_wait {
@@ -35,6 +39,9 @@ struct block_wait {
     bool also_gone, parked, shown /* by MONITOR */;
     void *state;
     void (*state_free)(void *state);
+    bool (*is_drained)(const void *object, struct slice group);
+    struct slice group; /* in args */
+    struct database_member in_database;
     LIST_ENTRY(block_wait) link;    /* all of the worker */
     uint64_t deadline_us;           /* 0: none */
     uint64_t end_us;                /* of the wait, where it is also called again before; 0: none */
@@ -79,6 +86,7 @@ struct blocking {
     uint64_t view_version;
     bool lease_before;
     bool followed; /* node->follows, as those who wait were told */
+    struct database_index by_database; /* of waits */
 };
 
 /* ---- blocking.c: the wait itself ---- */

@@ -21,6 +21,7 @@
 #include "call_tracking.h"
 #include "handler.h"
 #include "slowlog.h"
+#include "wait_queue.h"
 
 struct blocking *blocking_new(void (*run_long)(struct call *c, struct claim *claim))
 {
@@ -96,6 +97,8 @@ static struct block_wait *wait_new(struct call *c, const struct block_on *on)
     }
     wait->type = on->type;
     wait->also_gone = on->also_gone;
+    wait->is_drained = on->is_drained;
+    wait->group = wait->args.argv[on->group_at];
     wait->state = on->state;
     wait->state_free = on->state_free;
     wait->deadline_us = deadline_of(c->worker, on->timeout_ms);
@@ -122,6 +125,22 @@ void block_free(struct block_wait *wait)
     free(wait);
 }
 
+/* [locked] Returns false when out of memory. */
+static bool place_enter(struct ks *ks, const struct key *key, struct block_place *p)
+{
+    const struct block_wait *wait = p->owner;
+    const struct ks_wait *first = wait->is_drained ? ks_wait_first(ks, key, wait->type) : NULL;
+    const struct block_place *last =
+        first ? container_from(ks_wait_last(first), struct block_place, wait) : NULL;
+    if (!ks_wait_add(ks, key, wait->type, &p->wait))
+        return false;
+    bool same_group = last && last->owner->is_drained == wait->is_drained &&
+                      slice_equal(last->owner->group, wait->group);
+    p->group_from = same_group ? last->group_from : p->wait.sequence;
+    p->refreshed_ms = ks->now_ms;
+    return true;
+}
+
 static bool places_enter(struct ks *ks, struct block_wait *wait, uint32_t first, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
@@ -131,7 +150,7 @@ static bool places_enter(struct ks *ks, struct block_wait *wait, uint32_t first,
         p->key = first + i;
         p->wait.also_gone = wait->also_gone;
         bool locked = block_slot_enter(ks, key->slot);
-        bool added = ks_wait_add(ks, key, wait->type, &p->wait);
+        bool added = place_enter(ks, key, p);
         if (locked)
             ks_unlock(ks, key->slot);
         if (!added)
@@ -199,6 +218,7 @@ static void wait_link(struct block_wait *wait)
     struct blocking *b = wait->call.worker->exec->blocking;
     wait->parked = true;
     LIST_INSERT_HEAD(&b->waits, wait, link);
+    database_index_add(&b->by_database, wait->call.database, &wait->in_database);
     block_deadline_add(b, wait);
     count_add(b, 1);
     /* The node may be a primary too briefly for follow_role() to notice. */
@@ -213,6 +233,7 @@ static void wait_unlink(struct block_wait *wait)
         return;
     wait->parked = false;
     LIST_REMOVE(wait, link);
+    database_index_remove(&wait->in_database);
     block_deadline_remove(b, wait);
     count_add(b, UINT32_MAX);
 }
@@ -356,8 +377,9 @@ void blocking_follow_user(struct session *s)
 }
 
 /* Whether a key is there is for the command to find out: it is run again. */
-static void places_move(struct worker *w, struct block_wait *wait)
+static void places_move(struct worker *w, struct database_member *member)
 {
+    struct block_wait *wait = container_from(member, struct block_wait, in_database);
     for (uint32_t i = 0; i < wait->place_count; i++) {
         struct block_place *p = &wait->places[i];
         struct key *key = &wait->call.keys[p->key];
@@ -372,9 +394,7 @@ static void places_move(struct worker *w, struct block_wait *wait)
 
 void blocking_follow_databases(struct worker *w)
 {
-    struct block_wait *wait = LIST_FIRST(&w->exec->blocking->waits);
-    for (; wait; wait = LIST_NEXT(wait, link))
-        places_move(w, wait);
+    database_index_follow(&w->exec->blocking->by_database, w, places_move);
 }
 
 /* ---- in a cluster ---- */

@@ -55,6 +55,11 @@ struct block_on {
      * Not looked at when the command was called again. */
     void *state;
     void (*state_free)(void *state);
+    /* For clients that compete within a group, which argv[group_at] names; otherwise NULL. Returns
+     * true if the value has nothing for the group. In a long queue, such a client's command then
+     * runs again only a few times per second. */
+    bool (*is_drained)(const void *object, struct slice group);
+    uint32_t group_at;
 };
 
 /* False: inside EXEC. */

@@ -11,9 +11,15 @@
 #include "reserve.h"
 #include "call_tracking.h"
 #include "object_type.h"
+#include "threshold.h"
+#include "wait_queue.h"
 
 /* Served under one lock; who is behind them is handed over and goes on from there. */
 #define SERVE_AT_ONCE 64
+/* A command that finds nothing still has effects: XREADGROUP resets its consumer's idle time. So
+ * every client of a short queue runs, as in Redis, and those of a long one at this interval. */
+#define SHORT_QUEUE_MAX THRESHOLD(STEPS, 8, 1)
+#define REFRESH_MS 100
 
 /* ---- the end of a command that was run for somebody ---- */
 
@@ -183,6 +189,29 @@ static bool may_not_write(const struct worker *w, const struct block_wait *wait)
            wait->call.command->flags & CMD_WRITE;
 }
 
+/* [locked] Returns true if the client's command need not run, because its group is drained. */
+static bool place_skip(struct ks *ks, const struct ready_key *r, struct block_place *p)
+{
+    const struct block_wait *wait = p->owner;
+    if (!wait->is_drained || ks_wait_count(&p->wait) <= SHORT_QUEUE_MAX ||
+        !ks_claim_allows(ks, &r->key, true))
+        return false;
+    const struct entry *e = ks_find(ks, &r->key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+    if (!e || entry_type(e) != r->type || !wait->is_drained(entry_object(e), wait->group))
+        return false;
+    if ((uint64_t)(ks->now_ms - p->refreshed_ms) < REFRESH_MS)
+        return true;
+    p->refreshed_ms = ks->now_ms;
+    return false;
+}
+
+/* [locked] Returns true if all later places of the queue have the group of p. */
+static bool rest_has_same_group(const struct block_place *p)
+{
+    return container_from(ks_wait_last(&p->wait), struct block_place, wait)->group_from <=
+           p->wait.sequence;
+}
+
 /* [locked] Serves those who wait for r. */
 static void serve_key(struct worker *w, const struct ready_key *r)
 {
@@ -191,6 +220,11 @@ static void serve_key(struct worker *w, const struct ready_key *r)
     for (struct block_place *p = place_first(w->ks, r); p; p = next) {
         struct block_wait *wait = p->owner;
         next = r->alone ? NULL : place_next(p);
+        if (place_skip(w->ks, r, p)) {
+            if (rest_has_same_group(p))
+                break;
+            continue;
+        }
         if (may_not_write(w, wait))
             continue;
         ks_time_renew(w->ks); /* the command that made the key ready may have begun long ago */

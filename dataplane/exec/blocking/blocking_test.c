@@ -494,6 +494,50 @@ static void test_two_wait_behind_swapdb(void **state)
     expect(f->c[2], "*1\r\n*2\r\n$1\r\ns\r\n*1\r\n*2\r\n$3\r\n7-1\r\n*2\r\n$1\r\nf\r\n$1\r\nv\r\n");
 }
 
+static void test_swapdb_with_one_lcore(void **state)
+{
+    struct test_node *node = test_node_new(1);
+    struct test_client *writer = test_connect(node, 0), *c = test_connect(node, 0);
+    TEST_SAYS(c, "SELECT 1\r\nWATCH w\r\nBLPOP k 0\r\n", "+OK\r\n+OK\r\n");
+    TEST_SAYS(writer, "SET w 1\r\nRPUSH k a\r\nSWAPDB 0 2\r\nGET w\r\n",
+              "+OK\r\n:1\r\n+OK\r\n$-1\r\n");
+    assert_true(test_is_waiting(c));
+    TEST_SAYS(writer, "SWAPDB 1 2\r\nSELECT 1\r\nLLEN k\r\n", "+OK\r\n+OK\r\n:0\r\n");
+    expect(c, "*2\r\n$1\r\nk\r\n$1\r\na\r\n");
+    TEST_SAYS(c, "MULTI\r\nEXEC\r\n", "+OK\r\n*-1\r\n");
+    test_node_free(node);
+}
+
+static void test_long_queue_of_consumers(void **state)
+{
+    static const char groups[] = "aaaabaaaaaabaaaa";
+    struct fixture *f = *state;
+    struct test_client *c[sizeof(groups) - 1];
+    test_node_config(f->node, "redis-compatibility", "7.4");
+    TEST_SAYS(f->writer, "XGROUP CREATE s a 0 MKSTREAM\r\nXGROUP CREATE s b 0\r\n",
+              "+OK\r\n+OK\r\n");
+    for (unsigned i = 0; i < count_of(c); i++) {
+        char text[80];
+        c[i] = test_connect(f->node, i % LCORES);
+        snprintf(text, sizeof(text), "XREADGROUP GROUP %c c%u BLOCK 0 STREAMS s >\r\n", groups[i],
+                 i);
+        test_send(c[i], text, strlen(text));
+    }
+    TEST_SAYS(f->c[0], "XREAD BLOCK 0 STREAMS s 0\r\n", "");
+    TEST_SAYS(f->writer, "XADD s 1 f v\r\nXADD s 2 f v\r\n", "$3\r\n1-0\r\n$3\r\n2-0\r\n");
+    for (unsigned i = 0; i < count_of(c); i++)
+        assert_int_equal(test_is_waiting(c[i]), i >= 2 && groups[i] == 'a');
+    expect_blocked(f, 12);
+    test_node_advance(f->node, 150);
+    TEST_SEND(f->writer, "XADD s 3 f v\r\nXINFO CONSUMERS s a\r\n");
+    assert_non_null(strstr(test_replies(f->writer, NULL),
+                           "c15\r\n$7\r\npending\r\n:0\r\n$4\r\nidle\r\n:0\r\n"));
+    expect_blocked(f, 11);
+    TEST_SAYS(f->writer, "XGROUP DESTROY s a\r\n", ":1\r\n");
+    test_node_config(f->node, "redis-compatibility", "7.0");
+    expect_blocked(f, 0);
+}
+
 static void test_never_waits_in_exec(void **state)
 {
     struct fixture *f = *state;
@@ -681,6 +725,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_timeouts, setup, teardown),
         cmocka_unit_test_setup_teardown(test_order_behind_swapdb, setup, teardown),
         cmocka_unit_test_setup_teardown(test_two_wait_behind_swapdb, setup, teardown),
+        cmocka_unit_test(test_swapdb_with_one_lcore),
+        cmocka_unit_test_setup_teardown(test_long_queue_of_consumers, setup, teardown),
         cmocka_unit_test_setup_teardown(test_never_waits_in_exec, setup, teardown),
         cmocka_unit_test_setup_teardown(test_errors, setup, teardown),
         cmocka_unit_test_setup_teardown(test_gone_while_waiting, setup, teardown),

@@ -4,6 +4,7 @@
 #include "hot.h"
 #include "observers.h"
 #include "reserve.h"
+#include "wait_queue.h"
 
 /* Queues of a slot in a hash table of its own, which is there while somebody waits and which its
  * lock holder alone looks into. FLUSHALL looks at the pointer only, as at the watches. */
@@ -11,6 +12,7 @@
 struct ks_wait_queue {
     struct chain_node node;
     struct ks_wait *first, *last;
+    size_t count;
     uint64_t sequence;  /* the highest */
     uint32_t swaps;     /* ks_swaps() when one moved here last */
     uint32_t also_gone; /* waiters with that flag */
@@ -129,6 +131,7 @@ static void queue_append(struct ks_wait_queue *q, struct ks_wait *w)
 static void queue_enter(struct keyspace *k, struct ks_wait_queue *q, struct ks_wait *w)
 {
     queue_append(q, w);
+    q->count++;
     if (w->also_gone && q->also_gone++ == 0)
         atomic_fetch_add_explicit(&k->waited_keys_also_gone, 1, memory_order_relaxed);
 }
@@ -162,6 +165,7 @@ void ks_wait_remove(struct ks *ks, uint16_t slot, struct ks_wait *w)
     else
         q->last = w->prev;
     w->queue = NULL;
+    q->count--;
     atomic_fetch_sub_explicit(&k->watch_count, 1, memory_order_relaxed);
     if (w->also_gone && --q->also_gone == 0)
         atomic_fetch_sub_explicit(&k->waited_keys_also_gone, 1, memory_order_relaxed);
@@ -273,6 +277,16 @@ struct ks_wait *ks_wait_first(struct ks *ks, const struct key *key, enum obj_typ
     if (q && q->mixed)
         queue_sort(q);
     return q ? q->first : NULL;
+}
+
+struct ks_wait *ks_wait_last(const struct ks_wait *w)
+{
+    return w->queue->last;
+}
+
+size_t ks_wait_count(const struct ks_wait *w)
+{
+    return w->queue->count;
 }
 
 hot_noinline void wait_tell(struct ks *ks, const struct key *key, enum obj_type type)

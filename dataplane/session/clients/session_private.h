@@ -1,5 +1,6 @@
 /* What the files of session/ share. */
 #pragma once
+#include "database_index.h"
 #include "held_replies.h"
 #include "meter.h"
 #include "park.h"
@@ -30,6 +31,7 @@ struct session_list {
     struct chain_table stats; /* client_stats.h */
     struct held_table held_replies;
     struct meter_table meters;
+    struct database_index watched_keys;
 };
 
 /* Changes a counter of the calling lcore's list. */

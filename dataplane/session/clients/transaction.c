@@ -99,6 +99,7 @@ void transaction_watch(struct session *s, const struct key *key)
         session_count_add(&s->worker->sessions->watchers, 1);
     k->next = t->watched;
     t->watched = k;
+    database_index_add(&s->worker->sessions->watched_keys, k->database, &k->in_database);
 }
 
 /* False: none is left. */
@@ -110,6 +111,7 @@ static bool unwatch_some(struct transaction *t, uint32_t *budget)
         if (!t->watched)
             session_count_add(&t->worker->sessions->watchers, -1);
         chain_table_remove(&t->watched_table, &k->node);
+        database_index_remove(&k->in_database);
         ks_unwatch(t->worker->ks, &k->watch);
         free(k->watch.name);
         free(k);
@@ -126,15 +128,16 @@ bool transaction_unwatch_some(struct session *s, uint32_t budget)
     return false;
 }
 
+static void watched_key_move(struct worker *w, struct database_member *member)
+{
+    struct watched_key *k = container_from(member, struct watched_key, in_database);
+    if (key_move(&k->key, w->ks->databases[k->database]))
+        ks_watch_move(w->ks, &k->watch, k->key.slot);
+}
+
 void transactions_follow_databases(struct worker *w)
 {
-    if (atomic_load_explicit(&w->sessions->watchers, memory_order_relaxed) == 0)
-        return;
-    for (struct session *s = w->sessions->first; s; s = s->next)
-        for (struct watched_key *k = s->transaction ? s->transaction->watched : NULL; k;
-             k = k->next)
-            if (key_move(&k->key, w->ks->databases[k->database]))
-                ks_watch_move(w->ks, &k->watch, k->key.slot);
+    database_index_follow(&w->sessions->watched_keys, w, watched_key_move);
 }
 
 static struct queued_command *queue_shift(struct transaction *t)

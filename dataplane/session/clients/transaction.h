@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include "chain_table.h"
+#include "database_index.h"
 #include "keyspace.h"
 #include "session.h"
 #include "slice.h"
@@ -31,6 +32,7 @@ struct watched_key {
     struct ks_watch watch;
     struct key key;           /* name points into watch */
     struct watched_key *next; /* of the session */
+    struct database_member in_database;
     uint16_t database;
 };
 
