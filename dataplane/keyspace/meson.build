@@ -4,7 +4,7 @@ inc_keyspace = include_directories('.', 'access', 'defrag', 'entries', 'eviction
 
 keyspace_sources = files('key.c',
   'access/entry_make.c', 'access/flush.c', 'access/in_place.c', 'access/prefetch.c', 'access/read.c',
-  'access/read_copy.c', 'access/replace.c', 'access/shield.c', 'access/write.c',
+  'access/replace.c', 'access/shared_read.c', 'access/shield.c', 'access/write.c',
   'defrag/bigstr_defrag.c', 'defrag/defrag.c', 'defrag/defrag_status.c',
   'entries/bigstr.c', 'entries/bigstr_read.c', 'entries/entry.c',
   'eviction/evict.c', 'eviction/evict_pool.c', 'eviction/expired_first.c', 'eviction/ghost.c',

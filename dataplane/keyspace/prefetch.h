@@ -12,7 +12,7 @@ enum ks_lookup_use {
     LOOKUP_READ,
     LOOKUP_READ_MANY, /* ks_get_many() will also read the slot's version */
     LOOKUP_WRITE,     /* the slot's lock will be taken */
-    LOOKUP_READ_COPY, /* the same, unless the lcore has a copy of the key (read_copy.h) */
+    LOOKUP_SHARED,    /* the same, perhaps in shared mode (shared_read.h) */
 };
 
 struct ks_lookup {

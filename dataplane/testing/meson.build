@@ -20,6 +20,7 @@ node_test_options = {
   'effects/propagate': ['-Wl,--wrap=malloc,--wrap=mallocx'],
   'persistence/aof': ['-Wl,--wrap=fsync'],
   'gate/gate_limits': ['-Wl,--wrap=malloc,--wrap=calloc'],
+  'dispatch/hot_read': ['-Wl,--wrap=mover_wants,--wrap=mover_move'],
   'effects/expiry_order': racing_lcore,
   'effects/replay_random': racing_lcore,
   'sessions/client_attrs': ['-Wl,--wrap=malloc'],

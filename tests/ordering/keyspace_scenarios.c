@@ -8,9 +8,10 @@
 #include "model.h"
 #include "prefetch.h"
 #include "qsbr.h"
-#include "read_copy.h"
 #include "record_queue.h"
 #include "replace.h"
+#include "shared_read.h"
+#include "stamp.h"
 
 #define ABSENT 0
 #define OLD 'o'
@@ -294,27 +295,29 @@ static void mset_under_claim(void)
     ks_claim_release(first, claim);
 }
 
-/* ---- an lcore's copy of an aggregate whose only byte changes in place ---- */
+/* ---- shared reads of an aggregate whose only byte changes in place ---- */
 
 static uint8_t *block_find(struct ks *ks)
 {
     return entry_object(ks_find(ks, &a, KS_READ_NO_TOUCH));
 }
 
+/* The scenario slot_lock covers the exclusive lock that follows a failure. */
 static int aggregate_get(struct ks *ks)
 {
-    enum ks_copy_state state = ks_copy_begin(ks, &a);
-    if (state == KS_COPY_SERVES) {
-        int value = *block_find(ks);
-        ks_copy_end(ks);
-        return value;
-    }
-    model_assume(!ks_lock(ks, a.slot));
-    if (state == KS_COPY_WANTED)
-        ks_copy_keep(ks, &a, ks_find(ks, &a, KS_READ_NO_TOUCH), block_find(ks));
+    model_assume(ks_lock_shared(ks, &a, 1));
     int value = *block_find(ks);
-    ks_unlock(ks, a.slot);
+    ks_unlock_shared(ks);
     return value;
+}
+
+/* Makes the slot shared, and earns the credit to do so again after a write. */
+static void share(struct ks *ks, const struct key *key)
+{
+    for (unsigned i = 0; i < 200; i++)
+        if (ks_lock_shared(ks, key, 1))
+            ks_unlock_shared(ks);
+    CHECK(ks->shared->writes[key->slot].lock == LOCK_SHARED);
 }
 
 static size_t no_bytes(const void *object)
@@ -322,31 +325,83 @@ static size_t no_bytes(const void *object)
     return 0;
 }
 
-static void setup_copy(void)
+static void setup_shared(void)
 {
     static const struct object_ops ops = {.mem_bytes = no_bytes};
     struct embedding value = {
         .type = OBJ_HASH, .encoding = ENC_LISTPACK, .form = 1, .block = slice_str("o")};
-    enum ks_copy_state state = KS_COPY_NONE;
     setup();
     first->shared->ops[OBJ_HASH] = &ops;
     ks_lock(first, a.slot);
     ks_put(first, &a, ks_entry_embedded(first, &a, &value, EXPIRY_NONE));
     ks_unlock(first, a.slot);
-    while (state != KS_COPY_SERVES) {
-        state = ks_copy_begin(second, &a);
-        ks_copy_end(second);
-        ks_lock(second, a.slot);
-        if (state == KS_COPY_WANTED)
-            ks_copy_keep(second, &a, ks_find(second, &a, 0), block_find(second));
-        ks_unlock(second, a.slot);
-    }
+    share(first, &a);
+    share(second, &a);
+    share(second, &alone);
 }
 
 static void aggregate_change(void)
 {
     *block_find(first) = NEW;
     ks_changed(first, &a, ENC_LISTPACK, 0);
+}
+
+static void change_aggregate(void)
+{
+    ks_lock(first, a.slot);
+    aggregate_change();
+    ks_unlock(first, a.slot);
+}
+
+/* The other reader may find the lock shared both before and after the write. */
+static void change_and_read_aggregate(void)
+{
+    change_aggregate();
+    CHECK(aggregate_get(first) == NEW);
+}
+
+static void change_aggregate_in_background(void)
+{
+    model_assume(section_try(first, a.slot));
+    aggregate_change();
+    ks_unlock(first, a.slot);
+}
+
+/* The stamp's lock holder changes no value, but the next one finds the lock free. */
+static void stamp_then_change_aggregate(void)
+{
+    CHECK(ks_stamp_raise(first, a.slot, 1));
+    change_aggregate();
+}
+
+static void setup_shared_and_claim(void)
+{
+    setup_shared();
+    claim = claim_new(1);
+    claim_add_key(claim, &a, true);
+}
+
+static void change_aggregate_under_claim(void)
+{
+    CHECK(ks_claim(first, claim, NULL, NULL));
+    ks_claim_enter(first, claim, 0);
+    uint8_t *block = block_find(first); /* takes the lock once, like ks_claim_open() */
+    *block = ABSENT;
+    *block = NEW;
+    ks_claim_leave(first);
+    ks_claim_release(first, claim);
+}
+
+static void aggregate_is_complete(void)
+{
+    CHECK(aggregate_get(second) != ABSENT);
+}
+
+/* The writer may see only the second announcement. */
+static void read_aggregate_then_other_slot(void)
+{
+    aggregate_is_complete();
+    CHECK(ks_lock_shared(second, &alone, 1));
 }
 
 static void set_b_and_aggregate(void)
@@ -365,9 +420,7 @@ static void aggregate_is_as_new_as_b(void)
 
 static void change_aggregate_get_b(void)
 {
-    ks_lock(first, a.slot);
-    aggregate_change();
-    ks_unlock(first, a.slot);
+    change_aggregate();
     results[0] = get(first, &b);
 }
 
@@ -390,6 +443,12 @@ static void setup_blocked_client(void)
     ks_unlock(first, alone.slot);
     claim = claim_new(1);
     claim_add_all(claim, true);
+}
+
+static void setup_blocked_client_shared(void)
+{
+    setup_blocked_client();
+    share(second, &alone);
 }
 
 static void push_begins(void)
@@ -484,6 +543,8 @@ static void get_a_in_two_iterations(void)
     a_is_present();
 }
 
+#define READER_SPINS .spin_function = "lock_make_shared", .spin_max = 2
+
 const struct model_scenario keyspace_scenarios[] = {
     {"get_during_set", setup, .threads = {set_a, a_is_present},
      .mutants = {"bucket_store store", "bucket_word load"}},
@@ -512,11 +573,29 @@ const struct model_scenario keyspace_scenarios[] = {
      .threads = {mset_under_claim, b_is_as_new_as_a}, .mutants = {"tx_step store"}},
     {"mget_during_claimed_mset", setup_claim_of_both, .threads = {mset_under_claim, mget_is_equal},
      .mutants = {"version_settle store"}},
-    {"copy_during_exec", setup_copy, .threads = {set_b_and_aggregate, aggregate_is_as_new_as_b},
-     .spin_function = "slot_is_quiet", .spin_max = 2},
-    {"change_then_read_copy", setup_copy, .threads = {change_aggregate_get_b, set_b_get_aggregate},
-     .finish = one_read_is_new, .spin_function = "slot_is_quiet", .spin_max = 2,
-     .mutants = {"changes_show_slowly fence"}},
+    {"shared_read", setup_shared, .threads = {change_aggregate, read_aggregate_then_other_slot},
+     READER_SPINS,
+     .mutants = {"reader_enter store", "reader_enter fence", "reader_leave store",
+                 "readers_await fence", "slot_reader_is_in load", "slot_unlock store"}},
+    {"shared_again", setup_shared, .threads = {change_and_read_aggregate, aggregate_is_complete},
+     READER_SPINS, .mutants = {"reader_enter load"}},
+    {"shared_read_during_try", setup_shared,
+     .threads = {change_aggregate_in_background, aggregate_is_complete}, READER_SPINS,
+     .mutants = {"readers_await fence"}},
+    {"shared_read_during_stamp", setup_shared,
+     .threads = {stamp_then_change_aggregate, aggregate_is_complete}, READER_SPINS,
+     .mutants = {"readers_await fence"}},
+    {"shared_read_during_claim", setup_shared_and_claim,
+     .threads = {change_aggregate_under_claim, aggregate_is_complete}, READER_SPINS,
+     .mutants = {"part_count store", "section_claimed load"}},
+    {"shared_read_during_exec", setup_shared,
+     .threads = {set_b_and_aggregate, aggregate_is_as_new_as_b}, READER_SPINS,
+     .mutants = {"readers_await fence"}},
+    {"change_then_shared_read", setup_shared,
+     .threads = {change_aggregate_get_b, set_b_get_aggregate}, .finish = one_read_is_new,
+     READER_SPINS, .mutants = {"reader_enter fence"}},
+    {"claim_during_push_to_shared", setup_blocked_client_shared,
+     .threads = {push_begins, claim_everything}, .finish = push_or_claim_waits},
     {"claim_during_push", setup_blocked_client, .threads = {push_begins, claim_everything},
      .finish = push_or_claim_waits, .mutants = {"slot_try_lock rmw"}},
     {"watch_during_flush", setup, .threads = {flush, watch_then_get},

@@ -20,7 +20,7 @@ ordering_others = static_library('ordering_others',
   dependencies: ordering_needs, build_by_default: false)
 
 ordering_wraps = []
-foreach name : ['malloc', 'calloc', 'aligned_alloc', 'realloc', 'free', 'check_failed', 'slot_lock_wait']
+foreach name : ['malloc', 'calloc', 'aligned_alloc', 'realloc', 'free', 'check_failed', 'slot_lock_wait', 'slot_reader_wait']
   ordering_wraps += '-Wl,--wrap=' + name
 endforeach
 # As objects, the instrumented files take precedence over their ordinary builds in the libraries.

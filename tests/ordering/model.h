@@ -10,8 +10,8 @@
  *   - As in RC11, a load never reads a store that follows it through program order and reads-from
  *     (load buffering). The order of seq_cst operations agrees with those two relations too.
  *   - A weak compare-and-swap does not fail spuriously.
- *   - Executions in which a thread waits for a slot lock are dropped. Each is equivalent to one in
- *     which the thread's first attempt comes later and succeeds. */
+ *   - Executions in which a thread waits for a slot lock or its readers are dropped. Each is
+ *     equivalent to one in which the thread's first attempt comes later and succeeds. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>

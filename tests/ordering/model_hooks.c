@@ -123,7 +123,13 @@ void __wrap_check_failed(const char *file, int line, const char *expression)
     search_fail("%s:%d: check failed: %s", file, line, expression);
 }
 
-void __wrap_slot_lock_wait(void *lock)
+bool __wrap_slot_lock_wait(void *lock)
+{
+    model_assume(false);
+    return false;
+}
+
+void __wrap_slot_reader_wait(void *reader, uint16_t slot)
 {
     model_assume(false);
 }

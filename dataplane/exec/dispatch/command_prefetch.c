@@ -17,6 +17,11 @@ static void lookup_prepare(struct command_hint *hint, struct ks_lookup *lookup, 
     lookup->use = (uint8_t)use;
 }
 
+static inline enum ks_lookup_use lookup_use_locked(const struct command *cmd)
+{
+    return command_reads_aggregate(cmd) ? LOOKUP_SHARED : LOOKUP_WRITE;
+}
+
 /* The lookups of a burst's multi-key commands. */
 struct key_pool {
     struct ks_lookup *lookups; /* [COMMAND_PREFETCH_KEYS] */
@@ -33,7 +38,7 @@ static hot_noinline void lookups_prepare(struct command_hint *hint, struct key_p
         !command_arity_fits(cmd, hint->argc))
         return;
     int count = command_keys(cmd, hint->argv, hint->argc, at, WORK_ARGS_MAX);
-    enum ks_lookup_use use = cmd->flags & CMD_LOCK_NONE ? LOOKUP_READ_MANY : LOOKUP_WRITE;
+    enum ks_lookup_use use = cmd->flags & CMD_LOCK_NONE ? LOOKUP_READ_MANY : lookup_use_locked(cmd);
     if (count == 1)
         lookup_prepare(hint, &hint->first, at[0], use);
     if (count <= 1 || count > WORK_ARGS_MAX || pool->count + count > COMMAND_PREFETCH_KEYS)
@@ -79,11 +84,6 @@ static inline const struct command *command_of(const struct command_hint *hint,
         return lookup_renamed(hint);
     *before = (struct name_cache){word, name.len, found};
     return found;
-}
-
-static inline enum ks_lookup_use lookup_use_locked(const struct command *cmd)
-{
-    return command_reads_aggregate(cmd) ? LOOKUP_READ_COPY : LOOKUP_WRITE;
 }
 
 static inline void hint_fill(struct command_hint *hint, struct name_cache *before,

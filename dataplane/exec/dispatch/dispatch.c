@@ -99,6 +99,8 @@ static void run_locking_many(struct call *c)
         c->verdict = CALL_NEEDS_CLAIM;
         return;
     }
+    if (command_reads_aggregate(c->command) && c->worker->node->lcore_count > 1 && hot_read_run(c))
+        return;
     for (uint32_t i = 0; i < c->key_count; i++)
         slots[i] = c->keys[i].slot;
     run_locking_slots(c, slots, c->key_count);

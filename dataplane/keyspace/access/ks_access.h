@@ -5,6 +5,19 @@
 #include "observers.h"
 #include "section.h"
 
+/* [locked] Returns the key's entry, expired or not, and remembers it for the section's next lookup.
+ */
+static inline struct entry *section_lookup(struct ks *ks, const struct key *key,
+                                           struct place *place)
+{
+    struct ks_private *p = ks->p;
+    struct entry *e = index_find(section_root(ks, key->slot), key->hash, key->name, place);
+    int64_t changes = atomic_load_explicit(&p->share->changes, memory_order_relaxed);
+    if (e)
+        p->found = (struct found){e, *place, changes, key->name.data, key->hash, key->slot};
+    return e;
+}
+
 /* ---- write.c ---- */
 /* Why an entry goes. */
 enum drop_reason { DROP_COMMAND, DROP_DETACH, DROP_EXPIRED, DROP_EVICTED, DROP_EVICTED_SHIELDED };

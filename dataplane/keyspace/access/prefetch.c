@@ -3,7 +3,6 @@
 #include "embedded.h"
 #include "hot.h"
 #include "ks_access.h"
-#include "read_copy.h"
 
 void ks_prefetch_bucket(const struct ks *ks, const struct key *key)
 {
@@ -115,8 +114,8 @@ static inline void slot_prefetch(const struct ks *ks, struct ks_lookup *lookup)
         return;
     const struct slot_write *write = &ks->shared->writes[lookup->key.slot];
     if (lookup->use == LOOKUP_WRITE ||
-        (lookup->use == LOOKUP_READ_COPY &&
-         (ks->p->alone || !read_copy_is_likely(&ks->p->copies, place.hash)))) {
+        (lookup->use == LOOKUP_SHARED &&
+         (ks->p->alone || !shared_read_is_likely(&ks->p->shared_reads, lookup->key.slot)))) {
         cpu_prefetch_to_write(write);
         cpu_prefetch_l2(write);
     } else if (!ks->p->alone) {

@@ -5,7 +5,6 @@
 #include "in_place.h"
 #include "ks_access.h"
 #include "plain.h"
-#include "read_copy.h"
 #include "shield.h"
 #include "value_keeper.h"
 
@@ -25,17 +24,12 @@ static inline const struct found *found_again(const struct ks_private *p, const 
 static hot_flatten struct entry *section_find(struct ks *ks, const struct key *key,
                                               struct place *place)
 {
-    struct ks_private *p = ks->p;
-    const struct found *f = found_again(p, key);
+    const struct found *f = found_again(ks->p, key);
     if (f) {
         *place = f->place;
         return f->entry;
     }
-    struct entry *e = index_find(section_root(ks, key->slot), key->hash, key->name, place);
-    int64_t changes = atomic_load_explicit(&p->share->changes, memory_order_relaxed);
-    if (e)
-        p->found = (struct found){e, *place, changes, key->name.data, key->hash, key->slot};
-    return e;
+    return section_lookup(ks, key, place);
 }
 
 /* Objects are accounted by deltas whose sum may be wrong, even negative: exactly what was added is
@@ -126,8 +120,6 @@ hot_noinline hot_flatten bool entry_drop(struct ks *ks, const struct key *key, s
 
 static inline struct entry *find(struct ks *ks, const struct key *key, unsigned flags, bool seals)
 {
-    if (likely_false(ks->p->held != key->slot) && ks->p->copies.serving)
-        return read_copy_find(ks, key, flags);
     bool begun = section_begin(ks, key->slot);
     struct place place;
     struct entry *e = section_find(ks, key, &place);

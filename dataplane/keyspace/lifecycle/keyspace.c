@@ -6,7 +6,6 @@
 #include "hash_slots.h"
 #include "huge_pages.h"
 #include "numa_policy.h"
-#include "read_copy.h"
 #include "reclaim.h"
 #include "reservation.h"
 #include "s3fifo.h"
@@ -270,7 +269,6 @@ void ks_free(struct ks *ks)
     CHECK(!p->many);
     while (flush_walk(ks, ks->shared->slots)) {
     }
-    read_copies_drop(ks);
     retire_fini(ks);
     reservation_resize(p, 0);
     stock_fini(&p->stock);

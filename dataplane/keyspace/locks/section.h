@@ -13,7 +13,10 @@ static inline bool section_lock_try(const struct ks_private *p, _Atomic(uint32_t
     atomic_store_explicit(lock, LOCK_TAKEN, memory_order_relaxed);
     return true;
 }
-/* Takes the lock if nobody holds it; detaches an index that FLUSHALL has passed over. */
+/* Takes the lock after section_lock_try() has failed, and waits for its shared readers. */
+void section_lock_wait(struct keyspace *k, uint16_t slot);
+/* Takes the lock unless it has an exclusive holder; detaches an index that FLUSHALL has passed
+ * over. It waits for shared readers, because a hot slot may never be without one. */
 bool section_try(struct ks *ks, uint16_t slot);
 /* The slot's version odd, which sends readers of several keys to the lock, though nothing in it has
  * changed yet. */

@@ -109,6 +109,33 @@ void ks_declare_alone(struct ks *ks)
     ks->p->alone = true;
 }
 
+/* The caller has taken the lock out of shared mode; shared_read.h has the memory ordering. */
+static void readers_await(struct keyspace *k, uint16_t slot)
+{
+    atomic_thread_fence(memory_order_seq_cst);
+    unsigned lcores = atomic_load_explicit(&k->lcores, memory_order_relaxed);
+    for (unsigned i = 0; i < lcores; i++)
+        __builtin_prefetch(&k->readers[i]);
+    for (unsigned i = 0; i < lcores; i++)
+        if (slot_reader_is_in(&k->readers[i], slot))
+            slot_reader_wait(&k->readers[i], slot);
+}
+
+/* Takes the lock if it is shared, and waits for its readers. */
+static hot_noinline bool section_revoke(struct keyspace *k, uint16_t slot)
+{
+    if (!slot_try_revoke(&k->writes[slot].lock))
+        return false;
+    readers_await(k, slot);
+    return true;
+}
+
+hot_noinline void section_lock_wait(struct keyspace *k, uint16_t slot)
+{
+    if (!section_revoke(k, slot) && slot_lock_wait(&k->writes[slot].lock))
+        readers_await(k, slot);
+}
+
 /* Returns how long to stay away from a lock that was found taken; 0 unless its slot is hot. */
 static uint32_t backoff_next(struct ks_private *p, uint16_t slot)
 {
@@ -131,15 +158,18 @@ static uint32_t backoff_next(struct ks_private *p, uint16_t slot)
 static hot_noinline void section_lock_contended(struct ks_private *p, uint16_t slot)
 {
     _Atomic(uint32_t) *lock = &p->k->writes[slot].lock;
+    if (section_revoke(p->k, slot))
+        return;
     uint32_t ns = backoff_next(p, slot);
     for (unsigned i = 0; ns > 0 && i < BACKOFF_TRIES; i++) {
         uint64_t start = clock_tsc(), cycles = ns * clock_tsc_hz() / 1000000000;
         while (clock_tsc() - start < cycles)
             cpu_relax();
-        if (slot_try_lock(lock))
+        if (slot_try_lock(lock) || section_revoke(p->k, slot))
             return;
     }
-    slot_lock_wait(lock);
+    if (slot_lock_wait(lock))
+        readers_await(p->k, slot);
 }
 
 hot_inline bool ks_lock(struct ks *ks, uint16_t slot)
@@ -167,7 +197,7 @@ bool section_try(struct ks *ks, uint16_t slot)
     struct ks_private *p = ks->p;
     CHECK(p->held == NO_SLOT && !p->many);
     section_refill(p);
-    if (!section_lock_try(p, &p->k->writes[slot].lock))
+    if (!section_lock_try(p, &p->k->writes[slot].lock) && !section_revoke(p->k, slot))
         return false;
     p->held = slot;
     p->tried = true;
@@ -210,7 +240,7 @@ static void many_lock(struct ks *ks, uint16_t slot)
         if (slot == ks->p->many_one)
             section_lock_contended(ks->p, slot);
         else /* a back-off would prolong the hold of the other locks */
-            slot_lock_wait(lock);
+            section_lock_wait(ks->shared, slot);
     }
     ks->p->many_claimed |= section_claimed(ks->shared, slot);
 }

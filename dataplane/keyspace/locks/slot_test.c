@@ -1,5 +1,10 @@
 /* Sections: what they hold, what readers see of them, and the stock that fills up outside them. */
+#include <pthread.h>
+#include <sched.h>
 #include "ks_test.h"
+#include "section.h"
+#include "shared_read.h"
+#include "stamp.h"
 
 static struct ks *ks_of(void **state)
 {
@@ -123,6 +128,75 @@ static void test_disturbed_reads(void **state)
     assert_int_equal(metric_sum(METRIC_read_retries), 4);
 }
 
+enum taker { BY_LOCK, BY_TRY, BY_MANY, BY_STAMP, TAKERS };
+
+struct writer {
+    struct ks *ks;
+    enum taker taker;
+    atomic_bool entered;
+};
+
+static void *writer_main(void *arg)
+{
+    struct writer *w = arg;
+    metrics_attach(1);
+    if (w->taker == BY_MANY) {
+        ks_lock_many(w->ks, (uint16_t[]){4, 5}, 2, false);
+        ks_unlock_many(w->ks);
+    } else if (w->taker == BY_STAMP) {
+        CHECK(ks_stamp_raise(w->ks, 5, *ks_stamp(w->ks->shared, 5) + 1));
+    } else {
+        CHECK(w->taker == BY_TRY ? section_try(w->ks, 5) : !ks_lock(w->ks, 5));
+        ks_unlock(w->ks, 5);
+    }
+    w->entered = true;
+    return NULL;
+}
+
+static void writer_await_sleep(const struct writer *w, uint64_t sleeps)
+{
+    while (metric_sum(METRIC_slot_lock_sleeps) < sleeps && !w->entered)
+        sched_yield();
+    assert_false(w->entered);
+}
+
+/* With queued, the writer first sleeps for an earlier holder, and wakes up to a shared lock. */
+static void check_writer_waits(struct ks *reader, struct ks *late, struct writer *w, bool queued)
+{
+    struct key key = test_key_in(5, "k");
+    _Atomic(uint32_t) *lock = &reader->shared->writes[5].lock;
+    uint64_t sleeps = metric_sum(METRIC_slot_lock_sleeps);
+    pthread_t thread;
+    *lock = LOCK_SHARED;
+    assert_true(ks_lock_shared(reader, &key, 1) && ks_lock_shared(late, &key, 1));
+    ks_unlock_shared(late);
+    if (queued)
+        *lock = LOCK_TAKEN;
+    assert_int_equal(pthread_create(&thread, NULL, writer_main, w), 0);
+    if (queued) {
+        writer_await_sleep(w, ++sleeps);
+        *lock = LOCK_SHARED;
+    }
+    writer_await_sleep(w, ++sleeps);
+    assert_false(ks_lock_shared(late, &key, 1));
+    ks_unlock_shared(reader);
+    pthread_join(thread, NULL);
+    assert_int_equal(*lock, LOCK_FREE);
+}
+
+static void test_a_writer_waits_only_for_earlier_readers(void **state)
+{
+    struct ks *ks = ks_of(state);
+    struct ks *other = ks_new(ks->shared, 1, 1), *late = ks_new(ks->shared, 2, 2);
+    for (enum taker taker = 0; taker < TAKERS; taker++) {
+        check_writer_waits(ks, late, &(struct writer){other, taker, false}, false);
+        if (taker != BY_TRY)
+            check_writer_waits(ks, late, &(struct writer){other, taker, false}, true);
+    }
+    ks_free(other);
+    ks_free(late);
+}
+
 static void test_stock_keeps_promises(void **state)
 {
     struct stock stock;
@@ -184,6 +258,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_whole_keyspace, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_reads_within_sections, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_disturbed_reads, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(test_a_writer_waits_only_for_earlier_readers, ks_setup,
+                                        ks_teardown),
         cmocka_unit_test(test_stock_keeps_promises),
         cmocka_unit_test(test_stock_directories),
     };

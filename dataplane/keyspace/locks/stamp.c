@@ -62,14 +62,15 @@ bool ks_stamp_raise(struct ks *ks, uint16_t slot, uint64_t stamp)
 {
     if (stamp_get(ks, slot) >= stamp)
         return true;
-    if (ks_holds(ks, slot)) {
+    if (ks_holds(ks, slot) && !ks->p->held_shared) {
         stamp_set(ks, slot, stamp);
         return true;
     }
     if (!ks_holds_none(ks))
         return false;
     /* Not ks_lock(), which may detach a flushed index and call hooks. */
-    slot_lock(&ks->shared->writes[slot].lock);
+    if (!slot_try_lock(&ks->shared->writes[slot].lock))
+        section_lock_wait(ks->shared, slot);
     if (stamp_get(ks, slot) < stamp)
         stamp_set(ks, slot, stamp);
     slot_unlock(&ks->shared->writes[slot].lock);

@@ -244,11 +244,13 @@ bool ks_wait_any(struct ks *ks, uint16_t slot)
 
 /* Rewrites a free lock with release, so that its next holder sees this thread's claim. A load is
  * not enough: taking a lock is only an acquire, so on arm64 the holder may read the claim counts
- * before other CPUs see the lock as taken. Returns false if the lock is taken. */
+ * before other CPUs see the lock as taken. Returns false if the lock is taken. A shared lock counts
+ * as free, because its readers push nothing. */
 static bool lock_is_free(_Atomic(uint32_t) *lock)
 {
-    uint32_t expected = LOCK_FREE;
-    return atomic_compare_exchange_strong_explicit(lock, &expected, LOCK_FREE, memory_order_acq_rel,
+    uint32_t state = atomic_load_explicit(lock, memory_order_relaxed);
+    return (state == LOCK_FREE || state == LOCK_SHARED) &&
+           atomic_compare_exchange_strong_explicit(lock, &state, state, memory_order_acq_rel,
                                                    memory_order_relaxed);
 }
 

@@ -6,7 +6,6 @@
 #include "embedded.h"
 #include "hot.h"
 #include "qsbr.h"
-#include "read_copy.h"
 
 /* A batch goes at the end of a round: soon, so that what it frees is still in the cache when the
  * next round wants memory; but not for a few items, since all readers look at each grace period. */
@@ -304,7 +303,6 @@ enum ks_reclaimed ks_reclaim(struct ks *ks, bool idle, uint32_t budget)
                                     ? run_after_flush(ks, idle, budget)
                                     : retire_run(ks, idle, budget);
     if (likely_false((uint64_t)(ks->now_ms - ks->p->retire.tidied_ms) >= TIDY_MS)) {
-        read_copies_drop(ks);
         if (ks_mem_tidy())
             ks->p->retire.tidied_ms = ks->now_ms;
         else

@@ -9,7 +9,6 @@
 #include "ks_memory.h"
 #include "ks_upcalls.h"
 #include "metrics.h"
-#include "read_copies.h"
 #include "retire.h"
 #include "rng.h"
 #include "slot.h"
@@ -99,6 +98,7 @@ struct keyspace {
     _Atomic(uint8_t) json_rules;             /* the same */
     _Atomic(uint32_t) json_version;          /* the same */
     struct ks_share shares[LCORES_MAX];
+    struct slot_reader readers[LCORES_MAX];
     struct claim_queues claims;
     _Alignas(CACHE_LINE) _Atomic(int32_t) shields; /* shield.h: the number of sets */
     _Atomic(uint64_t) shielded[SLOTS / 64];
@@ -138,6 +138,18 @@ static inline bool expiry_pass_is_open(const struct expiry_pass *pass)
     return pass->groups_left > 0 || pass->slots != 0;
 }
 
+/* What an lcore knows for its choice between a shared and an exclusive lock (shared_read.c). */
+struct shared_reads {
+    uint64_t credit;          /* shared reads that have not yet paid for a return to shared mode */
+    uint64_t exclusive_reads; /* towards the next trial */
+    uint64_t slots[BITMAP_WORDS]; /* whose last read by this lcore was shared */
+};
+
+static inline bool shared_read_is_likely(const struct shared_reads *r, uint16_t slot)
+{
+    return r->slots[slot / 64] >> slot % 64 & 1;
+}
+
 struct ks_private {
     struct keyspace *k;
     struct ks_share *share;
@@ -147,7 +159,8 @@ struct ks_private {
     int64_t reserve_unused, reserve_window; /* reservation.h; 0 <= unused <= window */
 
     bool alone; /* one_lcore.h */
-    int held;   /* by ks_lock() or section_try(), or NO_SLOT */
+    bool held_shared;
+    int held;   /* by ks_lock(), ks_lock_shared() or section_try(), or NO_SLOT */
     bool tried; /* the lock was taken by section_try(), not for a command */
     bool many;  /* inside ks_lock_many() */
     bool many_all;
@@ -201,7 +214,7 @@ struct ks_private {
     int64_t contended_changes;
     uint32_t backoff_ns;
 
-    struct read_copies copies;
+    struct shared_reads shared_reads;
 };
 
 static inline int64_t ks_now(const struct ks *ks)

@@ -64,11 +64,25 @@ struct slot_cold {
     uint32_t module_keys;           /* module_keys.h; lock holder */
 };
 
+/* An lcore's announcement that it reads under a shared lock (shared_read.h). Two cache lines,
+ * because processors fetch them in pairs. */
+struct slot_reader {
+    _Alignas(2 * CACHE_LINE) _Atomic(uint32_t) slot; /* plus one, or 0; w: the lcore, r: writers */
+};
+/* Waits until the reader has left the slot. */
+void slot_reader_wait(struct slot_reader *reader, uint16_t slot);
+
+static inline bool slot_reader_is_in(const struct slot_reader *reader, uint16_t slot)
+{
+    return atomic_load_explicit(&reader->slot, memory_order_acquire) == slot + 1u;
+}
+
 /* The lock. Acquire on taking, release on giving up. Bounded spinning, then yields, then a futex:
- * the holder may have been descheduled. */
-enum { LOCK_FREE, LOCK_TAKEN, LOCK_WAITED_FOR };
-/* The slow halves. */
-void slot_lock_wait(_Atomic(uint32_t) *lock);
+ * the holder may have been descheduled. Only the slots of a keyspace that serves clients can be
+ * LOCK_SHARED; lock those through section.h, which waits for their readers. */
+enum { LOCK_FREE, LOCK_TAKEN, LOCK_WAITED_FOR, LOCK_SHARED };
+/* The slow halves. The first returns true if it has taken the lock out of shared mode. */
+bool slot_lock_wait(_Atomic(uint32_t) *lock);
 void slot_lock_wake(_Atomic(uint32_t) *lock);
 
 static inline bool slot_try_lock(_Atomic(uint32_t) *lock)
@@ -78,10 +92,19 @@ static inline bool slot_try_lock(_Atomic(uint32_t) *lock)
                                                    memory_order_acquire, memory_order_relaxed);
 }
 
+/* Takes the lock if it is shared. Readers may still be in the slot. */
+static inline bool slot_try_revoke(_Atomic(uint32_t) *lock)
+{
+    uint32_t state = atomic_load_explicit(lock, memory_order_relaxed);
+    return state == LOCK_SHARED &&
+           atomic_compare_exchange_strong_explicit(lock, &state, LOCK_TAKEN, memory_order_acquire,
+                                                   memory_order_relaxed);
+}
+
 static inline void slot_lock(_Atomic(uint32_t) *lock)
 {
     if (likely_false(!slot_try_lock(lock)))
-        slot_lock_wait(lock);
+        (void)slot_lock_wait(lock);
 }
 
 /* Who begins to sleep right between the two is not woken, but looks again soon (slot_lock_wait()).

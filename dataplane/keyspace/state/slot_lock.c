@@ -13,29 +13,56 @@
 #define YIELDS 20
 #define SLEEP_NS 100000 /* at most: nobody may have seen that one sleeps */
 
-static bool slot_lock_seen_free(_Atomic(uint32_t) *lock)
+static void pause_before(unsigned attempt)
 {
-    return atomic_load_explicit(lock, memory_order_relaxed) == LOCK_FREE && slot_try_lock(lock);
+    if (attempt < SPINS)
+        cpu_relax();
+    else
+        sched_yield();
 }
 
-hot_noinline void slot_lock_wait(_Atomic(uint32_t) *lock)
+static void sleep_while(_Atomic(uint32_t) *word, uint32_t value)
 {
-    for (unsigned i = 0; i < SPINS; i++) {
-        cpu_relax();
-        if (slot_lock_seen_free(lock))
-            return;
-    }
-    for (unsigned i = 0; i < YIELDS; i++) {
-        sched_yield();
-        if (slot_lock_seen_free(lock))
-            return;
+    const struct timespec most = {.tv_nsec = SLEEP_NS};
+    (void)syscall(SYS_futex, word, FUTEX_WAIT_PRIVATE, value, &most, NULL, 0);
+}
+
+static bool is_available(uint32_t state)
+{
+    return state == LOCK_FREE || state == LOCK_SHARED;
+}
+
+hot_noinline bool slot_lock_wait(_Atomic(uint32_t) *lock)
+{
+    for (unsigned i = 0; i < SPINS + YIELDS; i++) {
+        pause_before(i);
+        uint32_t state = atomic_load_explicit(lock, memory_order_relaxed);
+        if (is_available(state) &&
+            atomic_compare_exchange_strong_explicit(lock, &state, LOCK_TAKEN, memory_order_acquire,
+                                                    memory_order_relaxed))
+            return state == LOCK_SHARED;
     }
     metric_inc(slot_lock_sleeps);
     /* From here on the lock is taken as waited for: others may sleep, so that giving it up wakes.
      */
-    const struct timespec most = {.tv_nsec = SLEEP_NS};
-    while (atomic_exchange_explicit(lock, LOCK_WAITED_FOR, memory_order_acquire) != LOCK_FREE)
-        (void)syscall(SYS_futex, lock, FUTEX_WAIT_PRIVATE, LOCK_WAITED_FOR, &most, NULL, 0);
+    for (;;) {
+        uint32_t state = atomic_exchange_explicit(lock, LOCK_WAITED_FOR, memory_order_acquire);
+        if (is_available(state))
+            return state == LOCK_SHARED;
+        sleep_while(lock, LOCK_WAITED_FOR);
+    }
+}
+
+hot_noinline void slot_reader_wait(struct slot_reader *reader, uint16_t slot)
+{
+    for (unsigned i = 0; i < SPINS + YIELDS; i++) {
+        pause_before(i);
+        if (!slot_reader_is_in(reader, slot))
+            return;
+    }
+    metric_inc(slot_lock_sleeps);
+    while (slot_reader_is_in(reader, slot)) /* a reader sends no wake-up */
+        sleep_while(&reader->slot, slot + 1u);
 }
 
 hot_noinline void slot_lock_wake(_Atomic(uint32_t) *lock)
