@@ -17,7 +17,8 @@ Runs the lcore loop on simulated cores, in cluster mode with the replication log
 of cache lines between the cores. The results are modelled, not measured; see docs/performance/contention.md.
 
   --workload LIST   get, set, incr, sessions, cache-aside, inserts-lru, inserts-s3fifo, script, hot-get, hot-hget,
-                    hot-zscore, hot-zrange, hot-incr, publish or spublish; all by default
+                    hot-zscore, hot-zrange, hot-incr, big-hash, big-hash-mixed, big-zset, big-zset-mixed, publish or
+                    spublish; all by default
   --lcores 32       a list of numbers from 1 to 62
   --lines 0         also print this many of the hottest lines, with the code that accesses them
   --requests N      requests to count on each lcore

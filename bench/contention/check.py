@@ -16,7 +16,7 @@ CACHE = ["--keys", "30000", "--maxmemory", "6mb"]
 WORKLOADS: dict[str, list[str]] = {
     "get": ["--keys", "8000"], "set": ["--keys", "8000"], "incr": ["--keys", "8000"],
     "sessions": ["--keys", "4000"], "inserts-lru": CACHE, "inserts-s3fifo": CACHE, "script": ["--keys", "8000"],
-    "hot-hget": [], "spublish": [],
+    "hot-hget": [], "big-zset": ["--keys", "1000"], "spublish": [],
     # Short iterations on more lcores, for the lines that each iteration accesses, such as those of RCU.
     "set unpipelined": ["--keys", "8000", "--lcores", "12", "--pipeline", "1", "--requests", "1000"]}
 MARGIN, SLACK = 1.3, 0.1

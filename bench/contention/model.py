@@ -20,7 +20,8 @@ WORKLOADS = {
     "inserts-lru": ["--workload", "inserts"],
     "inserts-s3fifo": ["--workload", "inserts", "--policy", "allkeys-s3fifo"],
     **{name: ["--workload", name, *UNREACHED] for name in (
-        "script", "hot-get", "hot-hget", "hot-zscore", "hot-zrange", "hot-incr", "publish", "spublish")},
+        "script", "hot-get", "hot-hget", "hot-zscore", "hot-zrange", "hot-incr", "publish", "spublish",
+        "big-hash", "big-hash-mixed", "big-zset", "big-zset-mixed")},
 }
 CONTENDED = 0.01  # transfers per request above which a line counts as contended
 

@@ -22,6 +22,7 @@ printf '%s\n' \
   dataplane/exec/statistics/stats.c dataplane/exec/statistics/slot_stats.c dataplane/exec/gate/gate_policy.c \
   dataplane/scripts/script_*.c dataplane/commands/scripts/eval.c dataplane/commands/scripts/script_*.c \
   dataplane/types/hash/hash.c dataplane/types/encodings/listpack*.c dataplane/types/object.c dataplane/types/zset/zset*.c \
+  dataplane/types/encodings/dict*.c \
   dataplane/commands/strings/string.c dataplane/commands/strings/string_value.c dataplane/commands/hashes/hash.c \
   dataplane/commands/keys/expire.c dataplane/commands/keys/generic.c dataplane/commands/zsets/zset.c \
   dataplane/commands/zsets/zset_range_cmd.c dataplane/commands/sessions/pubsub.c \

@@ -7,6 +7,7 @@
 #define SESSION_FIELDS 8
 #define RECORD_FIELDS 10
 #define HOT_FIELDS 8
+#define LARGE_ELEMENTS 5000
 #define SCRIPT "return redis.call('INCR',KEYS[1])"
 #define MGET_KEYS 10
 #define MGET_GROUP 100 /* keys per hash tag */
@@ -439,6 +440,73 @@ static void run_hot_zrange(struct workload *w, struct connection *c)
     expect(c, REPLY_MEMBERS, 0, HOT_FIELDS);
 }
 
+/* The elements of a large hot key are named like keys, and all connections fill it. */
+static void send_large_hset(struct workload *w, struct connection *c, uint32_t field)
+{
+    PUT(w, "*4\r\n$4\r\nHSET\r\n");
+    put_key(w, 0);
+    put_key(w, field);
+    put_value(w, field);
+    expect(c, REPLY_INTEGER, 0, w->phase == WORKLOAD_FILL);
+}
+
+static bool fill_large_hash(struct workload *w, struct connection *c)
+{
+    uint32_t field;
+    if (!next_to_fill(w, c, &field))
+        return false;
+    send_large_hset(w, c, field);
+    return true;
+}
+
+static void run_large_hash(struct workload *w, struct connection *c)
+{
+    uint32_t field = random_key(w);
+    if (is_write(w)) {
+        send_large_hset(w, c, field);
+        return;
+    }
+    PUT(w, "*3\r\n$4\r\nHGET\r\n");
+    put_key(w, 0);
+    put_key(w, field);
+    expect(c, REPLY_VALUE, field, 0);
+}
+
+/* An even member keeps its last digit as its score, so that reads of it can be verified. An odd one
+ * moves to a random place. */
+static void send_large_zadd(struct workload *w, struct connection *c, uint32_t member)
+{
+    PUT(w, "*4\r\n$4\r\nZADD\r\n");
+    put_key(w, 0);
+    PUT(w, "$1\r\n");
+    put_digits(w, member % 2 ? random_below(w, 10) : member, 1);
+    PUT(w, "\r\n");
+    put_key(w, member);
+    expect(c, REPLY_INTEGER, 0, w->phase == WORKLOAD_FILL);
+}
+
+static bool fill_large_zset(struct workload *w, struct connection *c)
+{
+    uint32_t member;
+    if (!next_to_fill(w, c, &member))
+        return false;
+    send_large_zadd(w, c, member);
+    return true;
+}
+
+static void run_large_zset(struct workload *w, struct connection *c)
+{
+    uint32_t member = 2 * random_below(w, w->options.keys / 2);
+    if (is_write(w)) {
+        send_large_zadd(w, c, member + 1);
+        return;
+    }
+    PUT(w, "*3\r\n$6\r\nZSCORE\r\n");
+    put_key(w, 0);
+    put_key(w, member);
+    expect(c, REPLY_SCORE, 0, member % 10);
+}
+
 static void run_hot_incr(struct workload *w, struct connection *c)
 {
     send_incr(w, c, 0);
@@ -477,6 +545,12 @@ static const struct definition sharing_definitions[] = {
     {"hot-zscore", fill_hot_zset, run_hot_zscore, .keys = 100000},
     {"hot-zrange", fill_hot_zset, run_hot_zrange, .keys = 100000},
     {"hot-incr", fill_nothing, run_hot_incr, .keys = 100000},
+    {"big-hash", fill_large_hash, run_large_hash, .keys = LARGE_ELEMENTS, .value_bytes = 24},
+    {"big-hash-mixed", fill_large_hash, run_large_hash, .keys = LARGE_ELEMENTS, .value_bytes = 24,
+     .write_one_in = 100},
+    {"big-zset", fill_large_zset, run_large_zset, .keys = LARGE_ELEMENTS},
+    {"big-zset-mixed", fill_large_zset, run_large_zset, .keys = LARGE_ELEMENTS,
+     .write_one_in = 100},
     {"publish", fill_subscriber, run_publisher, .keys = 100000, .value_bytes = 32,
      .channels = CHANNELS},
     {"spublish", fill_subscriber, run_publisher, .keys = 100000, .value_bytes = 32,
