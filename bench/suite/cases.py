@@ -34,6 +34,11 @@ def take(words: list[str], *names: str) -> list[str]:
     return values
 
 
+def pipelined(words: list[str]) -> list[str]:
+    depth = max([LEAST_DEPTH, *map(int, take(words, "--pipeline"))])
+    return [*words, "--pipeline", str(depth)]
+
+
 def client_arguments(given: list[str], seconds: int) -> list[str]:
     """A case with a request count consumes its data, so it keeps that count and its connections."""
     words = list(given)
@@ -42,8 +47,7 @@ def client_arguments(given: list[str], seconds: int) -> list[str]:
         take(words, "-c", "--clients", "-t", "--threads")
         words += ["--test-time", str(seconds), "-c", str(CONNECTIONS), "-t", "1"]
     if not any(word.startswith(("--scan-incremental-iteration", "--reconnect-interval")) for word in words):
-        depth = max([LEAST_DEPTH, *map(int, take(words, "--pipeline"))])
-        words += ["--pipeline", str(depth)]
+        return pipelined(words)
     return words
 
 
@@ -73,5 +77,5 @@ def parse(spec: dict[str, Any], seconds: int) -> Case:
     setup += [["EVAL", script, "0"] for script in listed(database.get("init_lua"))]
     client = client_arguments(arguments(spec["clientconfig"]), seconds)
     commands = {command.split()[0].strip("\"'").lower() for command in take(list(client), "--command")}
-    preload = arguments(database["preload_tool"]) if "preload_tool" in database else []
+    preload = pipelined(arguments(database["preload_tool"])) if "preload_tool" in database else []
     return Case(directives, preload, setup, client, commands or {"get", "set", "setex"})
