@@ -506,7 +506,8 @@ static void sort_command(struct call *c, bool read_only)
             w.sort.alpha = true;
         }
         limit_resolve(&w);
-        bool is_long = call_is_long(c, 2 * (loads_part(&w) ? w.last : w.source_count));
+        size_t skipped = w.type == OBJ_ZSET ? w.first : 0; /* a list is walked from its end */
+        bool is_long = call_is_long(c, 2 * (loads_part(&w) ? w.last - skipped : w.source_count));
         if (!is_long && !first)
             sort_run(&w);
         else if (!is_long && !names_find(&w))

@@ -5,6 +5,7 @@
 #include "geo_args.h"
 #include "geo_parse.h"
 #include "propagate_stored.h"
+#include "zset_rows.h"
 
 /* A place that was found. */
 struct found {
@@ -78,16 +79,20 @@ static uint32_t polygon_cost(const struct geo_search *s)
     return s->polygon.count / 32;
 }
 
-/* With ANY the search ends as soon as there are enough. Returns false when out of memory. */
+/* With ANY the search ends as soon as there are enough, and defers the call if it turns out
+ * long. Returns false when out of memory. */
 static bool reach_search(struct call *c, const struct geo_search *s, const struct zset *z,
                          const struct reach *reach, struct results *r)
 {
-    uint64_t enough = s->any ? s->limit : UINT64_MAX;
+    uint64_t enough = s->any ? s->limit : UINT64_MAX, steps = 0;
     struct geo_sieve sieve = geo_sieve_make(&s->shape);
     struct zset_iter it;
     struct found place;
     for (const struct zset_span *span = reach->spans; span < reach->spans + reach->count; span++) {
         for (uint64_t i = 0; i < span->count && r->count < enough; i++) {
+            steps += 1 + polygon_cost(s);
+            if (call_is_long(c, steps))
+                return true;
             if (i == 0)
                 zset_iter_init(&it, z, span->first, false);
             CHECK(zset_iter_next(&it, &place.item));
@@ -120,7 +125,7 @@ static bool results_find(struct call *c, const struct geo_search *s, const struc
                                 .sorted = malloc(room * sizeof(*results->sorted)),
                                 .room = room};
     return results->found && results->sorted && reach_search(c, s, z, reach, results) &&
-           results_trim(c, s, results);
+           (call_is_deferred(c) || results_trim(c, s, results));
 }
 
 /* ---- results ---- */
@@ -153,24 +158,20 @@ static void results_reply(struct call *c, const struct geo_search *s, const stru
 static struct zset *results_to_zset(struct call *c, const struct geo_search *s,
                                     const struct results *r)
 {
-    struct type_limits limits = call_type_limits(c);
-    struct zset *z = zset_new();
-    bool done = z && zset_convert(z);
+    struct zset_rows rows = {.call = c, .expected = r->count};
+    bool done = true;
     for (uint64_t i = 0; done && i < r->count; i++) {
         const struct found *f = r->sorted[i];
-        struct zset_change change = {0, s->store_distance ? f->distance_m / s->shape.unit_m
-                                                          : f->item.score};
-        done = zset_add(z, f->item.member, &change, &limits) != ZSET_NO_MEMORY;
-        call_pace(c, 2);
+        double score = s->store_distance ? f->distance_m / s->shape.unit_m : f->item.score;
+        double *stored = zset_rows_merge(&rows, &f->item); /* the ranges may overlap */
+        if (stored)
+            *stored = score;
+        done = stored;
+        call_pace(c, work_cost(f->item.member.len));
     }
-    if (done) {
-        struct pace pace = call_pacer(c);
-        zset_pack(z, &limits, &pace);
-        return z;
-    }
-    if (z)
-        call_object_free(c, OBJ_ZSET, z);
-    return NULL;
+    struct zset *z = done ? zset_rows_build(&rows) : NULL;
+    zset_rows_free(&rows);
+    return z;
 }
 
 /* A member whose name looks like a number only costs a longer record. */
@@ -208,13 +209,14 @@ static void search(struct call *c, const struct geo_search *s, const struct zset
     struct reach reach;
     struct results results;
     reach_find(z, &s->shape, &reach);
-    if (call_is_long(c, reach.members * (1 + polygon_cost(s))))
+    uint64_t least = s->any && s->limit < reach.members ? s->limit : reach.members;
+    if (call_is_long(c, least * (1 + polygon_cost(s))))
         return;
     if (!results_find(c, s, z, &reach, &results))
         reply_error(c->reply, REPLY_OOM);
-    else if (s->store)
+    else if (!call_is_deferred(c) && s->store)
         results_store(c, s, &results);
-    else
+    else if (!call_is_deferred(c))
         results_reply(c, s, &results);
     results_free(&results);
 }

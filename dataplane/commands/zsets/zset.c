@@ -1,6 +1,7 @@
 /* Commands on the members of single sorted sets. Ranges stand in zset_range_cmd.c, what takes
  * members out or draws them in zset_pop.c, commands on several sets in zset_algebra.c. */
 #include "zset.h"
+#include <math.h>
 #include <stdlib.h>
 #include "compat.h"
 #include "double_shortest.h"
@@ -251,8 +252,20 @@ void cmd_zmscore(struct call *c)
     if (!zset_find(c, &c->keys[0], &a))
         return;
     reply_array(c->reply, c->argc - 2);
-    for (uint32_t i = 2; i < c->argc && call_pace(c, 1); i++)
-        reply_score(c, a.object, c->argv[i]);
+    for (uint32_t at = 2; at < c->argc; at += ZSET_BATCH) {
+        double scores[ZSET_BATCH] = {0};
+        uint32_t count = c->argc - at < ZSET_BATCH ? c->argc - at : ZSET_BATCH;
+        if (a.object)
+            zset_scores(a.object, c->argv + at, count, scores);
+        for (uint32_t i = 0; i < count; i++) {
+            if (a.object && !isnan(scores[i]))
+                reply_double(c->reply, scores[i]);
+            else
+                reply_null(c->reply);
+            if (!call_pace(c, work_cost(c->argv[at + i].len)))
+                return;
+        }
+    }
 }
 
 static void rank_command(struct call *c, bool reverse)

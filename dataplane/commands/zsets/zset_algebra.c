@@ -7,7 +7,7 @@
 #include "families.h"
 #include "propagate_stored.h"
 #include "set.h"
-#include "zset_args.h"
+#include "zset_rows.h"
 
 /* One input. Absent keys are empty. */
 struct source {
@@ -30,13 +30,12 @@ enum algebra_flags {
 
 struct algebra {
     bool unportable; /* a weight: number_is_portable() */
-    unsigned flags; /* enum algebra_flags */
+    unsigned flags;  /* enum algebra_flags */
     struct source *sources;
     uint32_t count;
     enum aggregate_by aggregate;
     bool with_scores;
     uint64_t limit; /* 0: none */
-    struct type_limits type_limits;
     struct source inline_sources[SOURCES_INLINE];
 };
 
@@ -62,17 +61,23 @@ static bool source_iter_next(struct source_iter *it, struct zset_item *item)
     if (!it->is_set)
         return zset_iter_next(&it->zset, item);
     item->score = 1;
-    return set_iter_next(&it->set, &item->member);
+    if (!set_iter_next(&it->set, &item->member))
+        return false;
+    if (item->member.data == (const uint8_t *)it->set.text)
+        item->member.data = memcpy(item->text, it->set.text, item->member.len);
+    return true;
 }
 
-static bool source_find(const struct source *s, struct slice member, double *score)
+/* As zset_scores(). */
+static void source_scores(const struct source *s, const struct slice *members, unsigned count,
+                          double *scores)
 {
-    if (!s->object)
-        return false;
-    if (!s->is_set)
-        return zset_score(s->object, member, score);
-    *score = 1;
-    return set_contains(s->object, member);
+    if (s->object && !s->is_set) {
+        zset_scores(s->object, members, count, scores);
+        return;
+    }
+    for (unsigned i = 0; i < count; i++)
+        scores[i] = s->object && set_contains(s->object, members[i]) ? 1 : NAN;
 }
 
 static bool source_lookup(struct call *c, const struct key *key, struct source *s)
@@ -199,7 +204,7 @@ static uint32_t option_parse(struct call *c, struct algebra *a, uint32_t i)
 /* False: an error was replied; else sources_free(). */
 static bool algebra_begin(struct call *c, struct algebra *a, unsigned flags)
 {
-    *a = (struct algebra){.flags = flags, .type_limits = call_type_limits(c)};
+    *a = (struct algebra){.flags = flags};
     uint32_t at = flags & ALGEBRA_STORE ? 2 : 1;
     if (!key_count_parse(c, a, at) || !sources_find(c, a))
         return false;
@@ -270,142 +275,98 @@ static double combined(enum aggregate_by by, double a, double b)
     }
 }
 
-/* ---- results: NULL: no memory ---- */
+/* ---- results: these return false when out of memory ---- */
 
-/* A table, since a listpack has no -0. */
-static struct zset *result_new(void)
-{
-    struct zset *result = zset_new();
-    if (result && !zset_convert(result)) {
-        zset_free(result);
-        return NULL;
-    }
-    return result;
-}
-
-/* Adds a member, or gives it another score. False: no memory. */
-static bool result_add(const struct algebra *a, struct zset *result, struct slice member,
-                       double score)
-{
-    struct zset_change change = {0, score};
-    return zset_add(result, member, &change, &a->type_limits) != ZSET_NO_MEMORY;
-}
-
-static struct zset *result_give_up(struct call *c, struct zset *result)
-{
-    call_object_free(c, OBJ_ZSET, result);
-    return NULL;
-}
-
-/* Adds a member, or does what combined() does, with one lookup. False: no memory. */
-static bool result_merge(const struct algebra *a, struct zset *result, struct slice member,
-                         double score)
-{
-    static const unsigned flags[] = {[AGGREGATE_SUM] = ZSET_INCR,
-                                     [AGGREGATE_MIN] = ZSET_LT,
-                                     [AGGREGATE_MAX] = ZSET_GT,
-                                     [AGGREGATE_COUNT] = ZSET_INCR};
-    struct zset_change change = {flags[a->aggregate], score};
-    enum zset_result outcome = zset_add(result, member, &change, &a->type_limits);
-    if (outcome == ZSET_NAN)
-        return result_add(a, result, member, 0);
-    if (outcome != ZSET_SAME || change.score != 0)
-        return outcome != ZSET_NO_MEMORY;
-    zset_remove(result, member); /* zset_add() does not replace -0 with 0 */
-    return result_add(a, result, member, change.score);
-}
-
-/* False: no memory. */
-static bool union_add(struct call *c, const struct algebra *a, struct zset *result,
-                      const struct source *s)
+static bool union_of(struct call *c, struct algebra *a, struct zset_rows *rows)
 {
     struct source_iter it;
     struct zset_item item;
-    source_iter_init(&it, s);
-    while (source_iter_next(&it, &item)) {
-        if (!result_merge(a, result, item.member, weighted(a, s, item.score)))
-            return false;
-        call_pace(c, 2 * work_cost(item.member.len));
+    if (!sources_sort(c, a))
+        return false;
+    const struct source *last = &a->sources[a->count - 1];
+    rows->expected = last->count + (a->count > 1 ? last[-1].count : 0);
+    for (const struct source *s = a->sources; s <= last; s++) {
+        if (!s->object)
+            continue;
+        for (source_iter_init(&it, s); source_iter_next(&it, &item);) {
+            double score = weighted(a, s, item.score), *total = zset_rows_merge(rows, &item);
+            if (!total)
+                return false;
+            *total = isnan(*total) ? score : combined(a->aggregate, *total, score);
+            call_pace(c, work_cost(item.member.len));
+        }
     }
     return true;
 }
 
-static struct zset *union_of(struct call *c, struct algebra *a)
+/* Members of the first source, which are looked up together in each of the others. */
+struct candidates {
+    struct source_iter iter;
+    struct zset_item items[ZSET_BATCH], *kept[ZSET_BATCH];
+    unsigned read, count; /* of items and of kept */
+    bool intersects; /* keeps the members that all others have; otherwise those that none has */
+};
+
+/* Reads and filters up to max members. Returns false if there were none. */
+static bool candidates_next(struct call *c, const struct algebra *a, struct candidates *b,
+                            uint64_t max)
 {
-    struct zset *result = sources_sort(c, a) ? result_new() : NULL;
-    for (uint32_t i = 0; result && i < a->count; i++) {
-        if (a->sources[i].object && !union_add(c, a, result, &a->sources[i]))
-            return result_give_up(c, result);
+    struct slice members[ZSET_BATCH];
+    double scores[ZSET_BATCH];
+    uint32_t cost = 0;
+    for (b->read = 0; b->read < max && cost < ZSET_BATCH; b->read++) {
+        struct zset_item *item = b->kept[b->read] = &b->items[b->read];
+        if (!source_iter_next(&b->iter, item))
+            break;
+        item->score = weighted(a, &a->sources[0], item->score);
+        members[b->read] = item->member;
+        cost += work_cost(item->member.len);
     }
-    return result;
+    b->count = b->read;
+    call_pace(c, cost);
+    for (const struct source *s = a->sources + 1; s < a->sources + a->count && b->count > 0; s++) {
+        unsigned count = 0;
+        source_scores(s, members, b->count, scores);
+        for (unsigned i = 0; i < b->count; i++) {
+            struct zset_item *item = b->kept[i];
+            if ((bool)isnan(scores[i]) == b->intersects)
+                continue;
+            if (b->intersects)
+                item->score = combined(a->aggregate, item->score, weighted(a, s, scores[i]));
+            members[count] = item->member;
+            b->kept[count++] = item;
+        }
+        b->count = count;
+        call_pace(c, cost);
+    }
+    return b->read > 0;
 }
 
-/* Whether all sources have the member; its score. */
-static bool intersect(const struct algebra *a, const struct zset_item *item, double *score)
+static bool filter(struct call *c, const struct algebra *a, struct zset_rows *rows, bool intersects)
 {
-    *score = weighted(a, &a->sources[0], item->score);
-    for (uint32_t i = 1; i < a->count; i++) {
-        double other;
-        if (!source_find(&a->sources[i], item->member, &other))
-            return false;
-        *score = combined(a->aggregate, *score, weighted(a, &a->sources[i], other));
-    }
+    struct candidates b = {.intersects = intersects};
+    if (!a->sources[0].object)
+        return true;
+    for (source_iter_init(&b.iter, &a->sources[0]); candidates_next(c, a, &b, UINT64_MAX);)
+        for (unsigned i = 0; i < b.count; i++)
+            if (!zset_rows_add(rows, b.kept[i]))
+                return false;
     return true;
 }
 
-static struct zset *intersection_of(struct call *c, struct algebra *a)
+static bool intersection_of(struct call *c, struct algebra *a, struct zset_rows *rows)
 {
-    struct zset *result = sources_sort(c, a) ? result_new() : NULL;
-    struct source_iter it;
-    struct zset_item item;
-    if (!result || !a->sources[0].object)
-        return result;
-    source_iter_init(&it, &a->sources[0]);
-    while (source_iter_next(&it, &item)) {
-        double score;
-        if (intersect(a, &item, &score) && !result_add(a, result, item.member, score))
-            return result_give_up(c, result);
-        call_pace(c, a->count + work_cost(item.member.len));
-    }
-    return result;
+    return sources_sort(c, a) && filter(c, a, rows, true);
 }
 
-static bool in_any_other(const struct algebra *a, struct slice member)
+static bool difference_of(struct call *c, struct algebra *a, struct zset_rows *rows)
 {
-    double score;
-    for (uint32_t i = 1; i < a->count; i++) {
-        if (source_find(&a->sources[i], member, &score))
-            return true;
-    }
-    return false;
-}
-
-static struct zset *difference_of(struct call *c, struct algebra *a)
-{
-    struct zset *result = result_new();
-    struct source_iter it;
-    struct zset_item item;
-    if (!result || !a->sources[0].object)
-        return result;
-    source_iter_init(&it, &a->sources[0]);
-    while (source_iter_next(&it, &item)) {
-        if (!in_any_other(a, item.member) && !result_add(a, result, item.member, item.score))
-            return result_give_up(c, result);
-        call_pace(c, a->count + work_cost(item.member.len));
-    }
-    return result;
+    return filter(c, a, rows, false);
 }
 
 /* ---- commands ---- */
 
-typedef struct zset *(*algebra_fn)(struct call *c, struct algebra *a);
-
-/* Takes result over. */
-static void result_reply(struct call *c, const struct algebra *a, struct zset *result)
-{
-    reply_span(c, result, (struct zset_span){0, zset_count(result)}, false, a->with_scores);
-    call_object_free(c, OBJ_ZSET, result);
-}
+typedef bool (*algebra_fn)(struct call *c, struct algebra *a, struct zset_rows *rows);
 
 /* Of a STORE command the event is its name. */
 static void algebra_command(struct call *c, unsigned flags, algebra_fn result_of)
@@ -419,18 +380,21 @@ static void algebra_command(struct call *c, unsigned flags, algebra_fn result_of
     if (result_of == difference_of && difference_steps < steps)
         steps = difference_steps;
     if (!call_is_long(c, steps)) {
-        struct zset *result = result_of(c, &a);
-        if (!result) {
-            reply_error(c->reply, REPLY_OOM);
-        } else if (flags & ALGEBRA_STORE) {
-            struct pace pace = call_pacer(c);
-            zset_pack(result, &a.type_limits, &pace);
-            if (zset_store(c, &c->keys[0], result, c->command->name) &&
-                (a.aggregate == AGGREGATE_COUNT || a.unportable))
-                propagate_stored(c, &c->keys[0]);
-        } else {
-            result_reply(c, &a, result);
+        struct zset_rows rows = {.call = c};
+        struct zset *result = NULL;
+        bool done = result_of(c, &a, &rows);
+        if (done && flags & ALGEBRA_STORE) {
+            result = zset_rows_build(&rows);
+            done = result;
+        } else if (done) {
+            done = zset_rows_reply(&rows, a.with_scores);
         }
+        zset_rows_free(&rows);
+        if (!done)
+            reply_error(c->reply, REPLY_OOM);
+        else if (result && zset_store(c, &c->keys[0], result, c->command->name) &&
+                 (a.aggregate == AGGREGATE_COUNT || a.unportable))
+            propagate_stored(c, &c->keys[0]);
     }
     sources_free(&a);
 }
@@ -468,17 +432,14 @@ void cmd_zdiffstore(struct call *c)
 /* Defers the call if it turns out long. */
 static uint64_t intersection_count(struct call *c, struct algebra *a)
 {
-    struct source_iter it;
-    struct zset_item item;
-    uint64_t count = 0, steps = 0;
+    struct candidates b = {.intersects = true};
+    uint64_t count = 0, steps = 0, limit = a->limit > 0 ? a->limit : UINT64_MAX;
     if (!a->sources[0].object)
         return 0;
-    source_iter_init(&it, &a->sources[0]);
-    while ((a->limit == 0 || count < a->limit) && source_iter_next(&it, &item)) {
-        double score;
-        count += intersect(a, &item, &score);
-        steps += a->count;
-        if (call_is_long(c, steps) || !call_pace(c, a->count))
+    for (source_iter_init(&b.iter, &a->sources[0]); candidates_next(c, a, &b, limit - count);) {
+        count += b.count;
+        steps += (uint64_t)b.read * a->count;
+        if (call_is_long(c, steps) || !call_pace(c, 1))
             break;
     }
     return count;

@@ -1,4 +1,5 @@
 /* ZPOPMIN, ZPOPMAX, ZMPOP and ZRANDMEMBER. */
+#include <stdlib.h>
 #include "block_any.h"
 #include "families.h"
 #include "propagate.h"
@@ -101,15 +102,42 @@ void cmd_zmpop(struct call *c)
 
 /* ---- drawing ---- */
 
-static void reply_repeated(struct call *c, const struct zset *z, uint64_t count, bool with_scores)
+/* The ranks that were drawn, plus one, in a hash table with linear probing. */
+struct drawn {
+    uint32_t *slots;
+    size_t size;
+};
+
+/* Returns false if the rank was drawn before. Random ranks need no hash function. */
+static bool drawn_add(const struct drawn *d, uint32_t rank)
 {
-    struct zset_item item;
+    size_t i = rank & (d->size - 1);
+    for (; d->slots[i]; i = (i + 1) & (d->size - 1))
+        if (d->slots[i] == rank + 1)
+            return false;
+    d->slots[i] = rank + 1;
+    return true;
+}
+
+/* Members may repeat if drawn is NULL. */
+static void reply_random(struct call *c, const struct zset *z, uint64_t count, bool with_scores,
+                         const struct drawn *drawn)
+{
+    struct zset_item items[ZSET_BATCH];
+    uint32_t ranks[ZSET_BATCH];
+    uint64_t size = zset_count(z);
     reply_members_header(c, count, with_scores);
-    for (; count > 0; count--) {
-        zset_random(z, &c->worker->rng, &item);
-        reply_member(c, &item, with_scores);
-        if (!call_pace(c, work_cost(item.member.len)))
-            break;
+    for (unsigned batch; count > 0; count -= batch) {
+        for (batch = 0; batch < ZSET_BATCH && batch < count;) {
+            ranks[batch] = (uint32_t)rng_below(&c->worker->rng, size);
+            batch += !drawn || drawn_add(drawn, ranks[batch]);
+        }
+        zset_items_at(z, ranks, batch, items);
+        for (unsigned i = 0; i < batch; i++) {
+            reply_member(c, &items[i], with_scores);
+            if (!call_pace(c, work_cost(items[i].member.len)))
+                return;
+        }
     }
 }
 
@@ -135,23 +163,21 @@ static void reply_walked(struct call *c, const struct zset *z, uint64_t count, b
 /* Distinct members drawn until there are enough. */
 static void reply_drawn(struct call *c, const struct zset *z, uint64_t count, bool with_scores)
 {
-    struct type_limits limits = call_type_limits(c);
-    struct zset *drawn = zset_new();
-    struct zset_item item;
-    /* A table, since a listpack has no -0. */
-    enum zset_result result = drawn && zset_convert(drawn) ? ZSET_SAME : ZSET_NO_MEMORY;
-    while (result != ZSET_NO_MEMORY && zset_count(drawn) < count) {
-        zset_random(z, &c->worker->rng, &item);
-        struct zset_change change = {0, item.score};
-        result = zset_add(drawn, item.member, &change, &limits);
-        call_pace(c, 2 * work_cost(item.member.len));
-    }
-    if (result == ZSET_NO_MEMORY)
+    enum { SLOTS_MIN = 64 };
+    struct drawn drawn = {.size = SLOTS_MIN};
+    while (drawn.size < 2 * count)
+        drawn.size *= 2;
+    drawn.slots = malloc(drawn.size * sizeof(*drawn.slots));
+    if (!drawn.slots) {
         reply_error(c->reply, REPLY_OOM);
-    else
-        reply_span(c, drawn, (struct zset_span){0, count}, false, with_scores);
-    if (drawn)
-        call_object_free(c, OBJ_ZSET, drawn);
+        return;
+    }
+    for (size_t i = 0; i < drawn.size; i += SLOTS_MIN) {
+        memset(drawn.slots + i, 0, SLOTS_MIN * sizeof(*drawn.slots));
+        call_pace(c, 1);
+    }
+    reply_random(c, z, count, with_scores, &drawn);
+    free(drawn.slots);
 }
 
 static void reply_distinct(struct call *c, const struct zset *z, uint64_t count, bool with_scores)
@@ -193,7 +219,7 @@ void cmd_zrandmember(struct call *c)
     else if (call_is_long(c, random_steps(count, zset_count(a.object))))
         return;
     else if (count < 0)
-        reply_repeated(c, a.object, (uint64_t)-count, with_scores);
+        reply_random(c, a.object, (uint64_t)-count, with_scores, NULL);
     else
         reply_distinct(c, a.object, (uint64_t)count, with_scores);
 }

@@ -192,7 +192,7 @@ static struct zset *span_copy(struct call *c, const struct zset *z, struct zset_
     struct zset *copy = zset_new();
     struct zset_iter it;
     struct zset_item item;
-    if (!copy || (large && !zset_convert(copy))) {
+    if (!copy || (large && !zset_expect(copy, span.count))) {
         if (copy)
             zset_free(copy);
         return NULL;
@@ -200,7 +200,9 @@ static struct zset *span_copy(struct call *c, const struct zset *z, struct zset_
     zset_iter_init(&it, z, span.first, false);
     for (; span.count > 0 && zset_iter_next(&it, &item); span.count--) {
         struct zset_change change = {0, item.score};
-        if (zset_add(copy, item.member, &change, &limits) == ZSET_NO_MEMORY) {
+        large = large || zset_encoding(copy) != ENC_LISTPACK;
+        if (large ? !zset_build(copy, item.member, item.score)
+                  : zset_add(copy, item.member, &change, &limits) == ZSET_NO_MEMORY) {
             call_object_free(c, OBJ_ZSET, copy);
             return NULL;
         }

@@ -766,6 +766,7 @@ static void make_large_values(void)
     fill("SADD s", "m%d", 0, MANY);
     fill("SADD t", "m%d", 0, 3);
     fill("ZADD z", "%d m%d", 0, 1000);
+    fill("GEOADD g", "13 52 m%d", 0, 1000);
     for (int i = 1; i <= 600; i++)
         fill("XADD x", "%d-0 f %d", i, i + 1);
     fill("XGROUP CREATE x g", "%d", 0, 1);
@@ -795,6 +796,8 @@ static void test_short_work_needs_no_claim(void **state)
                                            "SDIFF t s",
                                            "SDIFFSTORE d t s",
                                            "SORT l BY nosort LIMIT 0 10 GET k*",
+                                           "SORT z BY nosort LIMIT 900 10",
+                                           "GEOSEARCH g FROMMEMBER m1 BYRADIUS 1 km COUNT 5 ANY",
                                            "XPENDING x g 5 7 1000",
                                            "XAUTOCLAIM x g d 0 0 COUNT 5",
                                            "XREADGROUP GROUP g d STREAMS x 0"};

@@ -194,6 +194,8 @@ static enum zset_result table_add(struct zset_tree *t, struct slice member,
                                   struct zset_change *change)
 {
     uint32_t hash = member_hash(member);
+    if (zset_tree_count(t) > TREE_CACHED_MAX && !(change->flags & ZSET_INCR))
+        zset_tree_prefetch(t, hash, change->score);
     struct zset_place p = zset_tree_find(t, member, hash);
     enum zset_result result = change_decide(change, p.leaf, p.leaf ? place_score(p) : 0);
     if ((result == ZSET_ADDED && !zset_tree_insert(t, member, hash, change->score)) ||

@@ -53,9 +53,11 @@ bool zset_index_free_some(struct zset_index *x, int64_t budget);
 bool zset_index_defrag(struct zset_index *x, struct mover_cursor *c, struct mover *m);
 void zset_index_validate(const struct zset_index *x);
 
-/* Prefetches bytes that may exceed their block. gcc would remove a call that is not inlined. */
+/* Prefetches bytes that may exceed their block. The empty asm statement is a side effect, without
+ * which gcc removes the calls of functions that only prefetch. */
 __attribute__((always_inline)) static inline void zset_prefetch(const void *block, size_t bytes)
 {
+    __asm__ volatile("");
 #pragma GCC unroll 16
     for (size_t i = 0; i < bytes; i += 64)
         __builtin_prefetch((const void *)((uintptr_t)block + i)); // NOLINT(*-no-int-to-ptr)

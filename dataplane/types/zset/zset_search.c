@@ -216,7 +216,7 @@ static uint32_t ties_bisect(struct zset_node *n, uint32_t low, uint32_t high,
 }
 
 /* Returns the last child whose first member precedes the key, or else the first child. */
-static uint32_t inner_seek(struct zset_inner *inner, const struct zset_key *key)
+static inline uint32_t inner_seek(struct zset_inner *inner, const struct zset_key *key)
 {
     uint32_t at = 0, count = inner->node.count;
     if (key->ignores_scores)
@@ -229,7 +229,8 @@ static uint32_t inner_seek(struct zset_inner *inner, const struct zset_key *key)
     return end == at + 1 ? at : ties_bisect(&inner->node, at + 1, end, key) - 1;
 }
 
-struct zset_place zset_tree_seek(const struct zset_tree *t, const struct zset_key *key)
+__attribute__((always_inline)) static inline struct zset_node *leaf_seek(const struct zset_tree *t,
+                                                                         const struct zset_key *key)
 {
     struct zset_node *n = t->root;
     for (unsigned level = n->level; level > 0; level--) {
@@ -238,6 +239,18 @@ struct zset_place zset_tree_seek(const struct zset_tree *t, const struct zset_ke
             zset_prefetch(n, sizeof(struct zset_inner));
     }
     zset_prefetch(n, LEAF_PREFETCH_BYTES);
+    return n;
+}
+
+void zset_tree_prefetch(const struct zset_tree *t, uint32_t hash, double score)
+{
+    zset_index_prefetch(&t->index, hash);
+    (void)leaf_seek(t, &(struct zset_key){.score = score});
+}
+
+struct zset_place zset_tree_seek(const struct zset_tree *t, const struct zset_key *key)
+{
+    struct zset_node *n = leaf_seek(t, key);
     if (key->ignores_scores)
         return leaf_place(as_leaf(n), ties_bisect(n, 0, n->count, key));
     struct zset_place p = leaf_first(as_leaf(n));

@@ -65,6 +65,9 @@ struct zset_key {
 };
 /* Returns the place after the last member that precedes the key, in that member's leaf. */
 struct zset_place zset_tree_seek(const struct zset_tree *t, const struct zset_key *key);
+/* Starts to fetch the index slot and the leaf that an insertion needs, so that their misses
+ * overlap. */
+void zset_tree_prefetch(const struct zset_tree *t, uint32_t hash, double score);
 
 /* As zset_scores(), zset_items_at(), zset_scan() and zset_validate(). */
 void zset_tree_scores(const struct zset_tree *t, const struct slice *members, unsigned count,
