@@ -68,6 +68,18 @@ static inline byte_vector byte_vector_max(byte_vector a, byte_vector b)
 #endif
 }
 
+static inline u16_vector u16_vector_max(u16_vector a, u16_vector b)
+{
+#ifdef __clang__
+    return __builtin_elementwise_max(a, b);
+#elif defined(__x86_64__)
+    typedef short shorts __attribute__((vector_size(BYTE_BLOCK)));
+    return (u16_vector)VECTOR_BUILTIN(pmaxuw)((shorts)a, (shorts)b);
+#else
+    return (u16_vector)vmaxq_u16((uint16x8_t)a, (uint16x8_t)b);
+#endif
+}
+
 /* Packs each group of four bytes, which must be below 64, into its low 24 bits. */
 static inline byte_vector byte_vector_pack_six_bits(byte_vector v)
 {

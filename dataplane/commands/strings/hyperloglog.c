@@ -274,15 +274,33 @@ static bool merge_is_long(struct call *c)
     return call_is_long(c, cost);
 }
 
+/* Dense strings that are not in the union's registers yet. They point into the keys' entries. */
+struct dense_batch {
+    const uint8_t *strings[HLL_MERGE_MAX];
+    unsigned count;
+};
+
+static void batch_merge(struct dense_batch *b, uint8_t registers[HLL_REGISTERS])
+{
+    hll_merge_dense(registers, b->strings, b->count);
+    b->count = 0;
+}
+
 /* The union. False: an error was replied. */
-static bool pfcount_add(struct call *c, const struct entry *e, uint8_t registers[HLL_REGISTERS])
+static bool pfcount_add(struct call *c, const struct entry *e, uint8_t registers[HLL_REGISTERS],
+                        struct dense_batch *batch)
 {
     struct hll_view v;
     if (!e)
         return true;
     if (!view_open_whole(c, e, &v))
         return false;
-    if (rejects_truncated(c, v.bytes) || !hll_merge(registers, v.bytes)) {
+    if (hll_is_dense(v.bytes)) {
+        batch->strings[batch->count++] = v.bytes.data;
+        /* No pointer is kept to this frame, or across a yield. */
+        if (batch->count == HLL_MERGE_MAX || v.bytes.data == v.room || c->paced)
+            batch_merge(batch, registers);
+    } else if (rejects_truncated(c, v.bytes) || !hll_merge(registers, v.bytes)) {
         reply_error(c->reply, corrupt);
         return false;
     }
@@ -294,11 +312,13 @@ static void pfcount_many(struct call *c)
 {
     struct call_entries found;
     _Alignas(64) uint8_t registers[HLL_REGISTERS] = {0};
+    struct dense_batch batch = {.count = 0};
     bool good = true;
     if (merge_is_long(c) || !call_get_all(c, &found, 0))
         return;
     for (uint32_t i = 0; i < c->key_count && good; i++)
-        good = pfcount_add(c, found.at[i], registers);
+        good = pfcount_add(c, found.at[i], registers, &batch);
+    batch_merge(&batch, registers);
     if (good)
         reply_i64(c->reply, (int64_t)hll_count_registers(registers));
     call_entries_free(&found);
@@ -322,11 +342,12 @@ void cmd_pfcount(struct call *c)
 /* The union of all, destination included. False: an error was replied. */
 static bool pfmerge_read(struct call *c, uint8_t registers[HLL_REGISTERS], bool *dense)
 {
+    struct dense_batch batch = {.count = 0};
     memset(registers, 0, HLL_REGISTERS);
     *dense = false;
     for (uint32_t i = 0; i < c->key_count; i++) {
         const struct entry *e = ks_find_open(c->ks, &c->keys[i], 0);
-        if (!pfcount_add(c, e, registers))
+        if (!pfcount_add(c, e, registers, &batch))
             return false;
         uint8_t head[HLL_HEADER_BYTES];
         if (!e || *dense)
@@ -334,6 +355,7 @@ static bool pfmerge_read(struct call *c, uint8_t registers[HLL_REGISTERS], bool 
         copy_bytes(e, head, sizeof(head));
         *dense = hll_is_dense(slice_from(head, sizeof(head)));
     }
+    batch_merge(&batch, registers);
     return true;
 }
 

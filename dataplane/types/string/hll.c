@@ -94,29 +94,55 @@ static void dense_set(uint8_t *bytes, uint32_t index, uint8_t value)
 #define VECTOR_PACKED (VECTOR_LANES * LANE_PACKED)
 #define LAST_VECTOR (HLL_REGISTERS - BYTE_BLOCK)
 
-/* Raises BYTE_BLOCK registers to those that are packed from at on. The load starts four bytes
- * earlier, which puts the bytes for a second lane into that lane. */
-static inline void vector_merge(uint8_t *registers, const uint8_t *at)
+/* Raises BYTE_BLOCK registers to those that each string has from offset on. A load starts four
+ * bytes earlier, which puts the bytes for a second lane into that lane. */
+__attribute__((always_inline)) static inline void
+vector_merge(uint8_t *registers, const uint8_t *const *strings, unsigned count, size_t offset)
 {
     static const uint8_t spread[32] = {4, 5, 5, 6, 7, 8, 8, 9, 10, 11, 11, 12, 13, 14, 14, 15,
                                        0, 1, 1, 2, 3, 4, 4, 5, 6,  7,  7,  8,  9,  10, 10, 11};
-    u16_vector pairs =
-        (u16_vector)byte_vector_lookup(byte_vector_load(at - 4), byte_vector_load(spread));
-    /* Shifts every other pair of registers, so that all are in bits 4 to 15. */
-    pairs *= (u16_vector)BYTE_VECTOR_LANE(16, 0, 1, 0, 16, 0, 1, 0, 16, 0, 1, 0, 16, 0, 1, 0);
-    byte_vector more = (byte_vector)((pairs >> 4 & 0x003f) | (pairs >> 2 & 0x3f00));
+    u16_vector low = {0}, high = {0};
+#pragma GCC unroll 4
+    for (unsigned i = 0; i < count; i++) {
+        u16_vector pairs = (u16_vector)byte_vector_lookup(byte_vector_load(strings[i] + offset - 4),
+                                                          byte_vector_load(spread));
+        /* Shifts every other pair of registers, so that all are in bits 4 to 15. */
+        pairs *= (u16_vector)BYTE_VECTOR_LANE(16, 0, 1, 0, 16, 0, 1, 0, 16, 0, 1, 0, 16, 0, 1, 0);
+        low = i == 0 ? pairs & 0x03f0 : u16_vector_max(low, pairs & 0x03f0);
+        high = i == 0 ? pairs : u16_vector_max(high, pairs);
+    }
+    byte_vector more = (byte_vector)(low >> 4 | (high >> 2 & 0x3f00));
     byte_vector_store(registers, byte_vector_max(byte_vector_load(registers), more));
 }
 
-static void dense_merge(uint8_t registers[HLL_REGISTERS], const uint8_t *bytes)
+__attribute__((always_inline)) static inline void
+dense_merge(uint8_t *registers, const uint8_t *const *strings, unsigned count)
 {
-    const uint8_t *at = bytes + HLL_HEADER_BYTES;
+    const uint8_t *own[HLL_MERGE_MAX]; /* stores to the registers cannot alias this copy */
     uint8_t last[BYTE_BLOCK] = {0};
-#pragma GCC unroll 4
-    for (size_t i = 0; i < LAST_VECTOR; i += BYTE_BLOCK, at += VECTOR_PACKED)
-        vector_merge(registers + i, at);
-    memcpy(last + 4, at, VECTOR_PACKED);
-    vector_merge(registers + LAST_VECTOR, last + 4);
+    size_t offset = HLL_HEADER_BYTES;
+    memcpy(own, strings, count * sizeof(*own));
+#pragma GCC unroll 2
+    for (size_t i = 0; i < LAST_VECTOR; i += BYTE_BLOCK, offset += VECTOR_PACKED)
+        vector_merge(registers + i, own, count, offset);
+    for (unsigned i = 0; i < count; i++) {
+        memcpy(last + 4, strings[i] + offset, VECTOR_PACKED);
+        vector_merge(registers + LAST_VECTOR, (const uint8_t *[]){last}, 1, 4);
+    }
+}
+
+void hll_merge_dense(uint8_t registers[HLL_REGISTERS], const uint8_t *const *strings,
+                     unsigned count)
+{
+    /* A constant count removes the inner loop. */
+    if (count == 1)
+        dense_merge(registers, strings, 1);
+    else if (count == 2)
+        dense_merge(registers, strings, 2);
+    else if (count == 3)
+        dense_merge(registers, strings, 3);
+    else if (count == HLL_MERGE_MAX)
+        dense_merge(registers, strings, HLL_MERGE_MAX);
 }
 
 static inline void vector_pack(uint8_t *at, const uint8_t *registers)
@@ -517,7 +543,7 @@ bool hll_count(struct slice hll, uint64_t *cardinality)
     struct histogram h;
     if (hll_is_dense(hll)) {
         _Alignas(64) uint8_t registers[HLL_REGISTERS] = {0};
-        dense_merge(registers, hll.data);
+        hll_merge_dense(registers, &hll.data, 1);
         h = histogram_make(registers);
     } else if (!histogram_sparse(hll, &h)) {
         return false;
@@ -535,7 +561,7 @@ uint64_t hll_count_registers(const uint8_t registers[HLL_REGISTERS])
 bool hll_merge(uint8_t registers[HLL_REGISTERS], struct slice hll)
 {
     if (hll_is_dense(hll)) {
-        dense_merge(registers, hll.data);
+        hll_merge_dense(registers, &hll.data, 1);
         return true;
     }
     struct hll_run run;

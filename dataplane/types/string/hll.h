@@ -74,6 +74,10 @@ void hll_cache_invalidate(struct hll *h);
 bool hll_count(struct slice hll, uint64_t *cardinality);
 /* registers[i] = the larger of it and hll's. False: corrupt, and registers are garbage. */
 bool hll_merge(uint8_t registers[HLL_REGISTERS], struct slice hll);
+/* The same for 0 to HLL_MERGE_MAX valid dense strings, in one pass over the registers. */
+#define HLL_MERGE_MAX 4
+void hll_merge_dense(uint8_t registers[HLL_REGISTERS], const uint8_t *const *strings,
+                     unsigned count);
 uint64_t hll_count_registers(const uint8_t registers[HLL_REGISTERS]);
 /* Of a dense one. */
 uint8_t hll_dense_register(const uint8_t *bytes, uint32_t index);

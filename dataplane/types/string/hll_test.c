@@ -230,12 +230,36 @@ static void test_refused(void **state)
     assert_true(hll_is_too_long(HLL_SPARSE_BYTES_MAX + 1));
 }
 
+static void test_several_dense_strings_merge_in_one_pass(void **state)
+{
+    static uint8_t bytes[HLL_MERGE_MAX][HLL_DENSE_BYTES], got[HLL_REGISTERS], want[HLL_REGISTERS];
+    const uint8_t *strings[HLL_MERGE_MAX];
+    struct rng rng;
+    rng_seed(&rng, 9);
+    memset(want, 5, sizeof(want));
+    for (unsigned n = 0; n < HLL_MERGE_MAX; n++) {
+        strings[n] = bytes[n];
+        for (size_t i = HLL_HEADER_BYTES; i < HLL_DENSE_BYTES; i++)
+            bytes[n][i] = (uint8_t)rng_next(&rng);
+        for (uint32_t i = 0; i < HLL_REGISTERS; i++)
+            if (want[i] < hll_dense_register(bytes[n], i))
+                want[i] = hll_dense_register(bytes[n], i);
+        memset(got, 5, sizeof(got));
+        hll_merge_dense(got, strings, n + 1);
+        assert_memory_equal(got, want, sizeof(want));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_bytes),         cmocka_unit_test(test_model),
-        cmocka_unit_test(test_cache),         cmocka_unit_test(test_garbage),
-        cmocka_unit_test(test_refused),       cmocka_unit_test(test_dense_vectors),
+        cmocka_unit_test(test_several_dense_strings_merge_in_one_pass),
+        cmocka_unit_test(test_bytes),
+        cmocka_unit_test(test_model),
+        cmocka_unit_test(test_cache),
+        cmocka_unit_test(test_garbage),
+        cmocka_unit_test(test_refused),
+        cmocka_unit_test(test_dense_vectors),
         cmocka_unit_test(test_sparse_search),
     };
     return cmocka_run_group_tests_name("hll", tests, NULL, NULL);
