@@ -348,8 +348,10 @@ static bool look_at_all(struct call *c, const struct read_args *r, uint64_t *cos
         } else {
             if (g)
                 range = range_after(r, g->last_id);
+            /* A key that is named twice would claim beyond the first COUNT entries. */
+            uint64_t max = r->stream_count == 1 ? range.count : 0;
             more = stream_range_cost(s, &range) +
-                   (r->claims ? stream_reclaim_cost(c, s, g, r->idle_ms) : 0);
+                   (r->claims ? stream_reclaim_cost(c, s, g, r->idle_ms, max) : 0);
         }
         *cost = more > UINT64_MAX - *cost ? UINT64_MAX : *cost + more;
     }
@@ -446,7 +448,7 @@ static void read_ready(struct call *c, struct read_args *r)
     if (g)
         from.after = g->last_id;
     if (g && r->claims) {
-        if (call_is_long(c, stream_reclaim_cost(c, a.object, g, r->idle_ms)))
+        if (call_is_long(c, stream_reclaim_cost(c, a.object, g, r->idle_ms, (uint64_t)r->count)))
             return;
         from.may_claim =
             stream_reclaim_find(c, a.object, g, r->idle_ms, &from.claim_first);

@@ -14,9 +14,29 @@ static bool may_have_idle(const struct call *c, const struct xstream_group *g, i
 }
 
 uint64_t stream_reclaim_cost(struct call *c, const struct xstream *s, const struct xstream_group *g,
-                             int64_t idle_ms)
+                             int64_t idle_ms, uint64_t max)
 {
-    return may_have_idle(c, g, idle_ms) ? stream_lookups_cost(s, g->pending.count) : 0;
+    if (!may_have_idle(c, g, idle_ms))
+        return 0;
+    uint64_t all = stream_lookups_cost(s, g->pending.count), cost = 0;
+    if (all <= WORK_ELEMENTS_MAX || max == 0 || call_is_held_to_end(c) ||
+        stream_lookups_cost(s, max) > WORK_ELEMENTS_MAX)
+        return all;
+    /* The scan ends after max entries, so a bounded dry run tells whether it is short. */
+    int64_t oldest_ms = c->ks->now_ms;
+    struct ordered_pos at = ordered_map_first(&g->pending);
+    for (; at.leaf && max > 0 && cost <= WORK_ELEMENTS_MAX; at = ordered_next(at), cost++) {
+        const struct xstream_nack *nack = ordered_row(at)->value;
+        bool idle = idle_of(c, nack) >= idle_ms;
+        if (!idle && nack->delivered_ms >= oldest_ms)
+            continue;
+        cost += stream_lookups_cost(s, 1);
+        if (xstream_contains(s, xstream_key_id(ordered_row(at)->key), NULL)) {
+            max -= idle;
+            oldest_ms = nack->delivered_ms;
+        }
+    }
+    return cost;
 }
 
 bool stream_reclaim_find(struct call *c, const struct xstream *s, struct xstream_group *g,

@@ -8,9 +8,9 @@
  * the last scan. */
 bool stream_reclaim_find(struct call *c, const struct xstream *s, struct xstream_group *g,
                          int64_t idle_ms, struct xstream_id *first);
-/* Returns the cost of stream_reclaim_find(), to be passed to call_is_long() beforehand. */
+/* Returns the cost of finding and claiming up to max entries (0: no limit), for call_is_long(). */
 uint64_t stream_reclaim_cost(struct call *c, const struct xstream *s, const struct xstream_group *g,
-                             int64_t idle_ms);
+                             int64_t idle_ms, uint64_t max);
 /* stream_reclaim() claims up to max entries (0: no limit) for consumer, starting at first. It
  * replies with each entry, its idle time and its previous delivery count, and returns the number of
  * entries claimed. */
