@@ -164,3 +164,10 @@ bool rdb_unlzf(struct rdb_unlzf *u, struct slice *in, uint8_t *out, size_t size,
     *filled = at;
     return valid;
 }
+
+void rdb_lzf_expand(struct slice in, uint8_t *out, size_t size)
+{
+    struct rdb_unlzf u = {0};
+    size_t filled = 0;
+    CHECK(rdb_unlzf(&u, &in, out, size, &filled) && filled == size);
+}

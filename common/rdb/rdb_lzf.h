@@ -35,6 +35,8 @@ struct rdb_unlzf {
  * out[0 … *filled) is what came before: all of it, or at least the last RDB_LZF_WINDOW bytes.
  * False: the stream is invalid. */
 bool rdb_unlzf(struct rdb_unlzf *u, struct slice *in, uint8_t *out, size_t size, size_t *filled);
+/* Expands a whole stream that this process has made from size bytes. */
+void rdb_lzf_expand(struct slice in, uint8_t *out, size_t size);
 /* Whether the stream may end here. */
 static inline bool rdb_unlzf_at_end(const struct rdb_unlzf *u)
 {

@@ -70,7 +70,7 @@ static void value_write(struct rdb_commands *c, const struct rdb_value *v, int64
         sink_write(sink, argv, expiry_ms ? 5 : 3, 0);
         return;
     }
-    size_t bytes = v->big ? bigstr_len(v->big) : object_mem_bytes(v->type, v->object);
+    size_t bytes = v->big ? bigstr_len(v->big) : object_expanded_bytes(v->type, v->object);
     /* A document has no parts, and JSON.SET is subject to json-max-document-size. */
     if (bytes <= RESTORE_MAX_BYTES || v->type == OBJ_JSON || !parts_write(sink, v))
         restore_write(c, v, expiry_ms);

@@ -158,7 +158,7 @@ static void watch(struct logged_value *v)
 static enum script_kept watch_again(struct logged_value *v, const struct call *c)
 {
     if (!is_loggable(c, v->type, v->object) || v->log.bytes > LOG_BYTES_MAX ||
-        !log_fits(c, object_mem_bytes(v->type, v->object)))
+        !log_fits(c, object_expanded_bytes(v->type, v->object)))
         return SCRIPT_NOT_KEPT;
     watch(v);
     return SCRIPT_KEPT;
@@ -354,7 +354,7 @@ enum script_kept script_undo_keep(struct script_run *run, const struct call *cal
         keep_string(run, key, e);
         return SCRIPT_KEPT;
     }
-    size_t bytes = object_mem_bytes(entry_type(e), entry_object(e));
+    size_t bytes = object_expanded_bytes(entry_type(e), entry_object(e));
     if (bytes <= COPY_BYTES_MAX || is_compact(e))
         return keep_copy(run, key, e);
     if (records_steps(entry_type(e)) && is_loggable(call, entry_type(e), entry_object(e)) &&

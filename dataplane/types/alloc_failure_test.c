@@ -356,7 +356,7 @@ static void viewed_change(enum obj_type type, void *object)
         assert_true(zset_remove(object, one));
     } else if (type == OBJ_LIST) {
         struct quicklist *q = &((struct list *)object)->elements;
-        quicklist_delete(q, quicklist_seek(q, 1), true);
+        quicklist_delete(q, quicklist_seek(q, 1));
     } else {
         struct xstream_trim trim = {.by = XSTREAM_TRIM_LENGTH};
         assert_true(xstream_nack_delete(object, xstream_group_find(object, slice_str("f")),

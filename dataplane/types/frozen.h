@@ -41,7 +41,10 @@ struct frozen_item {
     union {
         int64_t expiry_ms; /* of a hash field, or EXPIRY_NONE */
         double score;
-        bool plain;           /* name is one large list element, not a listpack */
+        struct {
+            bool plain;              /* name is one large list element, not a listpack */
+            uint32_t expanded_bytes; /* if not 0, name is the LZF form of this many bytes */
+        };
         struct xstream_id id; /* of a stream node */
     };
 };

@@ -40,6 +40,7 @@ bool frozen_dict_delete(struct dict *d, struct slice key);
 /* ---- lists ---- */
 
 struct quicklist_node;
+struct frozen_item frozen_list_item(const struct quicklist_node *n);
 enum frozen_node_change {
     FROZEN_NODE_ADD,
     FROZEN_NODE_LINK, /* only its pointer to the next node changes */

@@ -16,7 +16,7 @@ types_lib = static_library('types',
   'bloom/bloom.c', 'bloom/bloom_chunks.c', 'bloom/bloom_type.c', 'bloom/page_tree.c', 'bloom/rdb_bloom.c',
   json_sources, 'json/json_type.c', 'json/rdb_json.c',
   'string/bits.c', 'string/hll.c', 'string/string_undo.c',
-  'list/frozen_list.c', 'list/list.c', 'list/list_type.c', 'list/quicklist.c',
+  'list/frozen_list.c', 'list/list.c', 'list/list_type.c', 'list/quicklist.c', 'list/quicklist_compress.c',
   'set/intset.c', 'set/set.c', 'set/set_type.c',
   'zset/geo.c', zset_sources, 'zset/zset_compact.c', 'zset/zset_type.c',
   'hash/hash.c', 'hash/hash_ttl.c', 'hash/hash_type.c', 'hash/hash_undo.c', 'hash/rdb_hash.c',
@@ -118,6 +118,14 @@ if cmocka.found()
       executable('types_rdb_alloc_test', 'rdb/rdb_alloc_test.c', dependencies: [types_dep, test_helpers]),
       args: rdb_seeds, suite: 'unit')
   endif
+endif
+
+list_fuzz = declare_dependency(sources: files('testing/quicklist_fuzz.c'), dependencies: types_dep,
+  link_args: '-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc')
+test('types/quicklist_fuzz',
+  executable('types_quicklist_fuzz_test', fuzz_random, dependencies: [list_fuzz, test_helpers]), args: '50', suite: 'unit')
+if get_option('fuzz')
+  fuzzers += executable('types_quicklist_fuzz', dependencies: [list_fuzz, libfuzzer])
 endif
 
 node_race_tests += {'types/page_tree_race': files('bloom/page_tree_race_test.c')}

@@ -2,6 +2,7 @@
 #include "compat.h"
 #include "config.h"
 #include "intset.h"
+#include "list.h"
 #include "object_defrag.h"
 #include "object_type.h"
 
@@ -20,6 +21,11 @@ size_t object_count(enum obj_type type, const void *object)
 size_t object_mem_bytes(enum obj_type type, const void *object)
 {
     return object_type(type)->keyspace.mem_bytes(object);
+}
+
+size_t object_expanded_bytes(enum obj_type type, const void *object)
+{
+    return type == OBJ_LIST ? list_expanded_bytes(object) : object_mem_bytes(type, object);
 }
 
 enum obj_encoding object_encoding(enum obj_type type, const void *object)

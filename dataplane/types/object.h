@@ -14,7 +14,7 @@ struct type_limits {
     int64_t hash_listpack_entries, hash_listpack_value_bytes;
     int64_t set_intset_entries;
     int64_t set_listpack_entries, set_listpack_value_bytes;
-    int list_listpack_size;
+    int list_listpack_size, list_compress_depth;
     uint64_t stream_node_bytes; /* 0: no limit, of entries too */
     int64_t stream_node_entries;
     int64_t zset_listpack_entries, zset_listpack_value_bytes;
@@ -29,6 +29,8 @@ extern const struct object_ops *const object_ops[OBJ_TYPES];
 const char *object_type_name(unsigned type);
 size_t object_count(enum obj_type type, const void *object);
 size_t object_mem_bytes(enum obj_type type, const void *object);
+/* Returns an upper bound of the same without compression, to estimate the work of reading it. */
+size_t object_expanded_bytes(enum obj_type type, const void *object);
 enum obj_encoding object_encoding(enum obj_type type, const void *object);
 /* Returns the name that clients see at the node's compatibility level. */
 const char *object_encoding_name(enum obj_type type, enum obj_encoding encoding);

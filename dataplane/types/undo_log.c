@@ -30,7 +30,7 @@ void undo_log_rollback(struct undo_log *l, void *object, const struct type_limit
         struct undo_step *step = l->last;
         step->undo(object, step, limits);
         l->last = step->before;
-        pace_step(pace, 2);
+        pace_step(pace, 2 + (uint32_t)(step->value.len / 128)); /* a list may compress the value */
     }
 }
 

@@ -42,7 +42,7 @@ static uint64_t value_bytes(const struct entry *e)
 {
     if (entry_type(e) == OBJ_STRING)
         return entry_string_len(e);
-    return object_mem_bytes(entry_type(e), entry_object(e));
+    return object_expanded_bytes(entry_type(e), entry_object(e));
 }
 
 static void dump_value(struct call *c, const struct entry *e)

@@ -18,6 +18,24 @@ static const char *pop_event(bool at_head)
 
 /* ---- push ---- */
 
+static uint32_t push_cost(const struct call *c, struct slice value)
+{
+    return list_depth(c) ? 1 + (uint32_t)(value.len / QUICKLIST_BYTES_PER_COST)
+                         : work_cost(value.len);
+}
+
+/* call_is_long() for the compression of the nodes that a push fills. One value fills at most one.
+ */
+static inline bool push_is_long(struct call *c)
+{
+    uint64_t cost = 0;
+    if (likely_true(!list_depth(c)))
+        return false;
+    for (uint32_t i = 3; i < c->argc && cost <= WORK_ELEMENTS_MAX; i++)
+        cost += push_cost(c, c->argv[i]);
+    return call_is_long(c, cost);
+}
+
 /* Pushes argv[2 …] to a's list and replies with its length. */
 static void push_all(struct call *c, struct aggregate *a, bool at_head)
 {
@@ -26,7 +44,7 @@ static void push_all(struct call *c, struct aggregate *a, bool at_head)
     struct quicklist *q = elements_of(a);
     for (uint32_t i = 2; i < c->argc && pushed; i++) {
         pushed = quicklist_push(q, c->argv[i], at_head, fill);
-        call_pace(c, work_cost(c->argv[i].len));
+        call_pace(c, push_cost(c, c->argv[i]));
     }
     int64_t length = (int64_t)q->count;
     if (!aggregate_close_event(c, a, true, NOTIFY_LIST, push_event(at_head)))
@@ -40,14 +58,14 @@ static void push_all(struct call *c, struct aggregate *a, bool at_head)
 static void push(struct call *c, bool at_head)
 {
     struct aggregate a;
-    if (aggregate_open(c, &c->keys[0], OBJ_LIST, &a))
+    if (!push_is_long(c) && aggregate_open(c, &c->keys[0], OBJ_LIST, &a))
         push_all(c, &a, at_head);
 }
 
 static void push_existing(struct call *c, bool at_head)
 {
     struct aggregate a;
-    if (!list_find(c, &c->keys[0], &a))
+    if (push_is_long(c) || !list_find(c, &c->keys[0], &a))
         return;
     if (a.object)
         push_all(c, &a, at_head);
@@ -77,6 +95,11 @@ void cmd_rpushx(struct call *c)
 
 /* ---- pop ---- */
 
+static struct quicklist_pos end_read(const struct quicklist *q, bool at_head, uint8_t *buffer)
+{
+    return quicklist_node_read(at_head ? q->head : q->tail, at_head ? 0 : -1, buffer);
+}
+
 static uint64_t pop_count(const struct aggregate *a, uint64_t count)
 {
     return count < list_count(a->object) ? count : list_count(a->object);
@@ -94,9 +117,10 @@ void list_pop_one(struct call *c, struct aggregate *a, bool at_head)
 {
     char text[NUMBER_TEXT_SIZE];
     struct quicklist *q = elements_of(a);
-    struct quicklist_pos at = quicklist_seek(q, at_head ? 0 : -1);
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
+    struct quicklist_pos at = end_read(q, at_head, buffer);
     reply_bulk(c->reply, quicklist_get(at, text));
-    quicklist_delete(q, at, true);
+    quicklist_delete(q, at);
     list_close_shrunk(c, a, pop_event(at_head));
 }
 
@@ -120,7 +144,7 @@ static void pop(struct call *c, bool at_head)
             reply_null(c->reply);
     } else if (counted) {
         count = pop_count(&a, count);
-        if (!call_is_long(c, count))
+        if (!call_is_long(c, count * quicklist_read_cost(elements_of(&a))))
             list_pop_many(c, &a, at_head, count);
     } else {
         list_pop_one(c, &a, at_head);
@@ -155,7 +179,7 @@ bool list_parse_mpop(struct call *c, uint32_t first, struct list_mpop *m)
 void list_mpop_key(struct call *c, struct aggregate *a, const struct list_mpop *m)
 {
     uint64_t count = pop_count(a, (uint64_t)m->count);
-    if (call_is_long(c, count))
+    if (call_is_long(c, count * quicklist_read_cost(elements_of(a))))
         return;
     reply_array(c->reply, 2);
     reply_bulk(c->reply, a->key->name);
@@ -179,10 +203,11 @@ void cmd_lmpop(struct call *c)
 /* ---- move ---- */
 
 /* A copy of the element that is to move: its list changes meanwhile. */
-static uint8_t *element_copy(struct quicklist_pos at, struct slice *value)
+static uint8_t *element_copy(const struct quicklist *q, bool at_head, struct slice *value)
 {
     char text[NUMBER_TEXT_SIZE];
-    struct slice old = quicklist_get(at, text);
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
+    struct slice old = quicklist_get(end_read(q, at_head, buffer), text);
     uint8_t *copy = malloc(old.len + 1);
     if (copy)
         memcpy(copy, old.data, old.len);
@@ -192,7 +217,7 @@ static uint8_t *element_copy(struct quicklist_pos at, struct slice *value)
 
 static void remove_end(struct quicklist *q, bool at_head)
 {
-    quicklist_delete(q, quicklist_seek(q, at_head ? 0 : -1), true);
+    quicklist_trim(q, at_head, 1, NULL);
 }
 
 /* Between the ends of one list. */
@@ -205,8 +230,9 @@ static bool rotate(struct call *c, struct aggregate *a, struct slice value, bool
     /* Pushed first, so that nothing is lost without memory. */
     if (!quicklist_push(q, value, to_head, list_fill(c)))
         return false;
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
     if (from_head == to_head)
-        quicklist_delete(q, quicklist_seek(q, from_head ? 1 : -2), true);
+        quicklist_delete(q, quicklist_read(q, from_head ? 1 : -2, buffer));
     else
         remove_end(q, from_head);
     list_encoding_shrink(a->object, list_fill(c));
@@ -245,7 +271,7 @@ bool list_move(struct call *c, bool from_head, bool to_head)
         return true;
     if (!from.object)
         return false;
-    uint8_t *copy = element_copy(quicklist_seek(elements_of(&from), from_head ? 0 : -1), &value);
+    uint8_t *copy = element_copy(elements_of(&from), from_head, &value);
     bool same = slice_equal(c->keys[0].name, c->keys[1].name);
     bool replied = copy && (same ? rotate(c, &from, value, from_head, to_head)
                                  : move_across(c, &from, value, from_head, to_head));

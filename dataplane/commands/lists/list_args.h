@@ -25,6 +25,11 @@ static inline int list_fill(const struct call *c)
     return (int)c->worker->config->list_max_listpack_size;
 }
 
+static inline int64_t list_depth(const struct call *c)
+{
+    return call_type_limits(c).list_compress_depth;
+}
+
 /* Makes sure that an embedded list can take count values, which replace replaced_bytes of it. It
  * gets a larger entry, or becomes a struct list; all positions in it are then invalid. Returns
  * false, with no change, when out of memory. */
@@ -37,8 +42,10 @@ static inline bool list_grow(struct call *c, struct aggregate *a, const struct s
 {
     if (is_embedded(a->object) && !list_reserve(c, a, values, count, replaced_bytes))
         return false;
-    if (!is_embedded(a->object)) /* a list that stays embedded is too small to outgrow a node */
-        list_encoding_grow(a->object, values, count, list_fill(c));
+    if (is_embedded(a->object)) /* a list that stays embedded is too small to outgrow a node */
+        return true;
+    list_encoding_grow(a->object, values, count, list_fill(c));
+    quicklist_set_depth(elements_of(a), list_depth(c));
     return true;
 }
 
@@ -60,9 +67,6 @@ static inline uint64_t list_distance(const struct quicklist *q, int64_t index)
     uint64_t elements = from_head < count / 2 ? from_head : count - from_head;
     return (uint64_t)((unsigned __int128)elements * q->node_count / count) / 2;
 }
-
-/* As quicklist_seek(), in pieces; the list does not change meanwhile. */
-struct quicklist_pos list_seek(struct call *c, const struct quicklist *q, int64_t index);
 
 /* Removes count elements from one end, in pieces. */
 void list_cut(struct call *c, struct quicklist *q, bool at_head, uint64_t count);

@@ -17,13 +17,15 @@ static void node_prefetch(const struct quicklist_node *n, size_t index)
         __builtin_prefetch(n->data + (backwards ? n->bytes - at : at));
 }
 
-#define SEEK_RUN_NODES WORK_LIMIT(32, 1) /* between two yield points */
+#define SEEK_STEPS WORK_LIMIT(32, 1) /* between two yield points */
 
-struct quicklist_pos list_seek(struct call *c, const struct quicklist *q, int64_t index)
+/* Like quicklist_read(), with yield points. */
+static struct quicklist_pos list_seek(struct call *c, const struct quicklist *q, int64_t index,
+                                      uint8_t *buffer)
 {
     int64_t count = (int64_t)q->count;
     if (index < -count || index >= count)
-        return (struct quicklist_pos){NULL, NULL};
+        return (struct quicklist_pos){0};
     if (index < 0)
         index += count;
     bool forward = index < count / 2;
@@ -31,55 +33,55 @@ struct quicklist_pos list_seek(struct call *c, const struct quicklist *q, int64_
     size_t skip = (size_t)(forward ? index : count - 1 - index);
     while (skip >= n->count) {
         uint32_t nodes = 0;
-        if (forward)
-            for (; nodes < SEEK_RUN_NODES && skip >= n->count; n = n->next, nodes++)
-                skip -= n->count;
-        else
-            for (; nodes < SEEK_RUN_NODES && skip >= n->count; n = n->prev, nodes++)
-                skip -= n->count;
+        for (; nodes < SEEK_STEPS && skip >= n->count; nodes++)
+            n = quicklist_node_pass(n, &skip, forward);
         call_pace(c, nodes);
     }
-    if (n->plain)
-        return (struct quicklist_pos){n, NULL};
-    size_t in_node = forward ? skip : n->count - 1 - skip;
-    if (q->node_count > 1)
+    size_t in_node = forward ? skip : n->count - 1u - skip;
+    if (q->node_count > 1 && !n->compressed_bytes)
         node_prefetch(n, in_node);
-    return (struct quicklist_pos){n, listpack_seek(n->data, (int64_t)in_node)};
+    return quicklist_node_read(n, (int64_t)in_node, buffer);
 }
 
 void list_reply_range(struct call *c, const struct quicklist *q, int64_t first, uint64_t count,
                       bool forward)
 {
     char text[NUMBER_TEXT_SIZE];
-    struct quicklist_pos at = list_seek(c, q, first);
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
+    struct quicklist_pos at = list_seek(c, q, first, buffer);
     reply_array(c->reply, count);
     while (count > 0) {
         if (forward && !at.node->plain) {
             if ((count -= reply_listpack(c, at.p, count)) == 0)
                 return;
-            at.p = listpack_last(at.node->data);
+            at.p = listpack_last(quicklist_data(at));
         } else {
             struct slice value = quicklist_get(at, text);
             reply_bulk(c->reply, value);
-            count--;
-            if (!call_pace(c, work_cost(value.len)))
+            if (!call_pace(c, work_cost(value.len)) || --count == 0)
                 return;
         }
+        const struct quicklist_node *before = at.node;
         at = forward ? quicklist_next(at) : quicklist_prev(at);
+        if (at.node != before && at.node->compressed_bytes)
+            call_pace(c, (uint32_t)(at.node->bytes / QUICKLIST_BYTES_PER_COST));
     }
 }
 
-/* Elements per step: a few nodes, as a rule. */
-#define CUT_ELEMENTS (4 * WORK_SLICE)
-
 void list_cut(struct call *c, struct quicklist *q, bool at_head, uint64_t count)
 {
-    while (count > 0) {
-        uint64_t step = count < CUT_ELEMENTS ? count : CUT_ELEMENTS;
-        quicklist_delete_range(q, quicklist_seek(q, at_head ? 0 : -(int64_t)step), step);
-        count -= step;
-        call_pace(c, WORK_SLICE);
-    }
+    struct pace pace = call_pacer(c);
+    if (count > 0)
+        quicklist_trim(q, at_head, count, &pace);
+}
+
+/* Replies to a change that has failed, but may have compressed or expanded nodes. */
+static void change_failed(struct call *c, const struct aggregate *a)
+{
+    int64_t delta = (int64_t)list_mem_bytes(a->object) - (int64_t)a->mem_bytes_before;
+    if (delta != 0)
+        ks_converted(c->ks, a->key, list_encoding(a->object), delta);
+    reply_error(c->reply, REPLY_OOM);
 }
 
 void cmd_llen(struct call *c)
@@ -100,9 +102,11 @@ void cmd_lindex(struct call *c)
         reply_null(c->reply);
         return;
     }
-    if (!arg_i64(c, c->argv[2], &index) || call_is_long(c, list_distance(elements_of(&a), index)))
+    const struct quicklist *q = elements_of(&a);
+    if (!arg_i64(c, c->argv[2], &index) || call_is_long(c, list_distance(q, index)))
         return;
-    struct quicklist_pos at = list_seek(c, elements_of(&a), index);
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
+    struct quicklist_pos at = list_seek(c, q, index, buffer);
     if (at.node)
         reply_bulk(c->reply, quicklist_get(at, text));
     else
@@ -119,16 +123,19 @@ void cmd_lset(struct call *c)
         reply_error(c->reply, REPLY_NO_KEY);
         return;
     }
-    if (!arg_i64(c, c->argv[2], &index) || call_is_long(c, list_distance(elements_of(&a), index)))
+    const struct quicklist *q = elements_of(&a);
+    if (!arg_i64(c, c->argv[2], &index) || call_is_long(c, list_distance(q, index)))
         return;
-    struct quicklist_pos at = list_seek(c, elements_of(&a), index);
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
+    struct quicklist_pos at = list_seek(c, q, index, buffer);
     bool embedded = is_embedded(a.object);
+    const void *before = a.object;
     size_t replaced_bytes = embedded && at.node ? (size_t)(listpack_skip(at.p) - at.p) : 0;
     if (!list_grow(c, &a, &c->argv[3], 1, replaced_bytes)) {
         reply_error(c->reply, REPLY_OOM);
         return;
     }
-    if (embedded)
+    if (a.object != before)
         at = quicklist_seek(elements_of(&a), index);
     aggregate_converted(c, &a);
     if (!at.node) {
@@ -137,7 +144,7 @@ void cmd_lset(struct call *c)
     }
     bool replaced = quicklist_replace(elements_of(&a), at, c->argv[3], list_fill(c));
     if (!replaced) {
-        reply_error(c->reply, REPLY_OOM);
+        change_failed(c, &a);
         return;
     }
     list_close_shrunk(c, &a, "lset");
@@ -169,10 +176,13 @@ void cmd_lrange(struct call *c)
     if (!parse_range(c, &start, &stop) || !list_find(c, &c->keys[0], &a))
         return;
     uint64_t count = range_clamp(&start, stop, length_of(&a));
-    if (count == 0)
+    if (count == 0) {
         reply_array(c->reply, 0);
-    else if (!call_is_long(c, count + list_distance(elements_of(&a), start)))
-        list_reply_range(c, elements_of(&a), start, count, true);
+        return;
+    }
+    const struct quicklist *q = elements_of(&a);
+    if (!call_is_long(c, count * quicklist_read_cost(q) + list_distance(q, start)))
+        list_reply_range(c, q, start, count, true);
 }
 
 /* Nodes that so many elements stand in, about. */
@@ -212,11 +222,9 @@ void cmd_ltrim(struct call *c)
 /* A search for a value. It costs what it visits, so the call becomes long only on the way. */
 struct search {
     struct call *call;
-    struct listpack_needle needle;
-    struct quicklist_pos at;
-    bool forward;
-    uint32_t skipped_per_cost;
-    uint64_t skipped, matches;
+    struct quicklist_search in;
+    uint32_t skipped_per_cost, read_cost;
+    uint64_t matches;
     uint64_t visits_max;
 };
 
@@ -224,13 +232,14 @@ struct search {
 #define SMALL_ELEMENT_BYTES 48
 
 static struct search search_begin(struct call *c, const struct quicklist *q, struct slice value,
-                                  bool forward)
+                                  bool forward, uint8_t *buffer)
 {
-    bool small = q->mem_bytes <= q->count * SMALL_ELEMENT_BYTES;
+    bool small = !q->expanded_kb && q->mem_bytes <= q->count * SMALL_ELEMENT_BYTES;
     return (struct search){.call = c,
-                           .needle = listpack_needle(value),
-                           .at = quicklist_seek(q, forward ? 0 : -1),
-                           .forward = forward,
+                           .in.needle = listpack_needle(value),
+                           .in.at = quicklist_read(q, forward ? 0 : -1, buffer),
+                           .in.forward = forward,
+                           .read_cost = quicklist_read_cost(q),
                            .skipped_per_cost = small ? WORK_LIMIT(4, 1) : 1,
                            .visits_max = q->count};
 }
@@ -238,33 +247,34 @@ static struct search search_begin(struct call *c, const struct quicklist *q, str
 /* call_is_long() for a search that cannot end early. */
 static bool search_of_all_is_long(const struct search *s)
 {
-    return call_is_long(s->call, s->visits_max / s->skipped_per_cost);
+    return call_is_long(s->call, s->visits_max / s->skipped_per_cost * s->read_cost);
 }
 
-/* Moves to the first match from s->at on. Returns false if there is none, if the call is deferred,
- * or if it may stop (call_pace()). */
+/* Moves to the first match from s->in.at on. Returns false if there is none, if the call is
+ * deferred, or if it may stop (call_pace()). */
 static bool search_find(struct search *s)
 {
-    const uint32_t run = WORK_LIMIT(16, 1) * s->skipped_per_cost;
+    const uint32_t run = s->read_cost > 16 ? 1 : WORK_LIMIT(16, 1) * s->skipped_per_cost;
     bool found = false;
-    while (!found && s->skipped + s->matches < s->visits_max) {
-        uint64_t left = s->visits_max - s->skipped - s->matches;
+    while (!found && s->in.skipped + s->matches < s->visits_max) {
+        uint64_t left = s->visits_max - s->in.skipped - s->matches;
         uint32_t most = left < run ? (uint32_t)left : run;
-        uint32_t skipped = quicklist_skip_unequal(&s->at, &s->needle, s->forward, most);
+        uint32_t skipped = quicklist_skip_unequal(&s->in.at, &s->in.needle, s->in.forward, most);
         found = skipped < most;
-        s->skipped += skipped;
+        s->in.skipped += skipped;
         s->matches += found;
-        if (call_is_long(s->call, s->skipped / s->skipped_per_cost + s->matches) ||
-            !call_pace(s->call, skipped + found))
+        if (call_is_long(s->call,
+                         (s->in.skipped / s->skipped_per_cost + s->matches) * s->read_cost) ||
+            !call_pace(s->call, (skipped + found) * s->read_cost))
             return false;
     }
     return found;
 }
 
-/* The same, after the match at s->at. */
+/* The same, after the match at s->in.at. */
 static bool search_find_next(struct search *s)
 {
-    s->at = s->forward ? quicklist_next(s->at) : quicklist_prev(s->at);
+    s->in.at = s->in.forward ? quicklist_next(s->in.at) : quicklist_prev(s->in.at);
     return search_find(s);
 }
 
@@ -282,9 +292,12 @@ static uint64_t search_remove(struct search *s, struct quicklist *q, uint64_t mo
             return 0;
         most = dry.matches;
     }
-    do
-        s->at = quicklist_delete(q, s->at, s->forward);
-    while (s->matches < most && search_find(s));
+    do {
+        uint64_t left = most - s->matches + 1, skipped = s->in.skipped;
+        uint32_t removed = quicklist_delete_equal(q, &s->in, left);
+        s->matches += removed - 1;
+        call_pace(s->call, (2 * removed + (uint32_t)(s->in.skipped - skipped)) * s->read_cost);
+    } while (s->matches < most && search_find(s));
     CHECK(!call_is_deferred(s->call));
     return s->matches;
 }
@@ -301,7 +314,8 @@ void cmd_lrem(struct call *c)
     if (a.object) {
         uint64_t most = count == 0 ? UINT64_MAX : count > 0 ? (uint64_t)count : 0 - (uint64_t)count;
         struct quicklist *q = elements_of(&a);
-        struct search s = search_begin(c, q, c->argv[3], count >= 0);
+        uint8_t *buffer = QUICKLIST_BUFFER(q);
+        struct search s = search_begin(c, q, c->argv[3], count >= 0, buffer);
         removed = search_remove(&s, q, most);
         if (call_is_deferred(c))
             return;
@@ -325,7 +339,9 @@ void cmd_linsert(struct call *c)
         reply_i64(c->reply, 0);
         return;
     }
-    struct search s = search_begin(c, elements_of(&a), c->argv[3], true);
+    const struct quicklist *q = elements_of(&a);
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
+    struct search s = search_begin(c, q, c->argv[3], true, buffer);
     bool found = search_find(&s), embedded = is_embedded(a.object);
     if (call_is_deferred(c))
         return;
@@ -339,13 +355,13 @@ void cmd_linsert(struct call *c)
         return;
     }
     if (embedded)
-        s.at = quicklist_seek(elements_of(&a), (int64_t)s.skipped);
-    bool inserted = quicklist_insert(elements_of(&a), s.at, c->argv[4], after, list_fill(c));
+        s.in.at = quicklist_seek(elements_of(&a), (int64_t)s.in.skipped);
+    bool inserted = quicklist_insert(elements_of(&a), s.in.at, c->argv[4], after, list_fill(c));
     aggregate_close_event(c, &a, inserted, NOTIFY_LIST, "linsert");
     if (inserted)
         reply_i64(c->reply, length_of(&a));
     else
-        reply_error(c->reply, REPLY_OOM);
+        change_failed(c, &a);
 }
 
 struct pos_args {
@@ -393,13 +409,14 @@ static uint64_t reply_positions(struct call *c, const struct quicklist *q, const
     uint64_t skip = (uint64_t)(forward ? p->rank : -p->rank) - 1;
     uint64_t wanted = p->count < 0 ? 1 : p->count > 0 ? (uint64_t)p->count : UINT64_MAX;
     uint64_t replied = 0;
-    struct search s = search_begin(c, q, c->argv[2], forward);
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
+    struct search s = search_begin(c, q, c->argv[2], forward, buffer);
     if (p->length_max > 0 && (uint64_t)p->length_max < s.visits_max)
         s.visits_max = (uint64_t)p->length_max;
     if (p->count == 0 && search_of_all_is_long(&s))
         return 0;
     for (bool found = search_find(&s); found; found = replied < wanted && search_find_next(&s)) {
-        uint64_t before = s.skipped + s.matches - 1;
+        uint64_t before = s.in.skipped + s.matches - 1;
         if (s.matches <= skip)
             continue;
         reply_i64(c->reply, (int64_t)(forward ? before : q->count - 1 - before));

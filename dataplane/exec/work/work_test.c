@@ -218,7 +218,13 @@ static void test_lists_are_cut(void **state)
 static void test_far_away_in_a_list(void **state)
 {
     test_node_config(*state, "list-max-listpack-size", "1");
-    make_list("l");
+    /* Pushed nodes would form runs, which shorten the walk. */
+    TEST_SAYS(a, "RPUSH l e0 e4999\r\n", ":2\r\n");
+    struct text t = {0};
+    for (int i = MANY - 2; i > 0; i--)
+        text_add(&t, "LINSERT l AFTER e0 e%d\r\n", i);
+    send_text(a, &t);
+    test_replies(a, NULL);
     LONG_SAYS("LINDEX l 2400", 2400, "$5\r\ne2400\r\n");
     LONG_SAYS("LINDEX l -2400", 2399, "$5\r\ne2600\r\n");
     LONG_SAYS("LSET l 2500 x", 2499, "+OK\r\n");
@@ -228,6 +234,24 @@ static void test_far_away_in_a_list(void **state)
     uint64_t before = pieces();
     TEST_SAYS(a, "LINDEX l 1\r\nLINDEX l 2\r\n", "$5\r\ne2001\r\n$-1\r\n");
     assert_int_equal(pieces(), before);
+}
+
+static void test_a_claim_costs_what_it_scans(void **state)
+{
+    struct text t = {0};
+    for (int i = 1; i <= 1000; i++)
+        text_add(&t, "XADD s %d f v\r\n", i);
+    text_add(&t, "XGROUP CREATE s g 0\r\nXREADGROUP GROUP g c STREAMS s >\r\n");
+    send_text(a, &t);
+    test_replies(a, NULL);
+    test_node_advance(*state, 10);
+    uint64_t before = pieces();
+    TEST_SEND(a, "XREADGROUP GROUP g d COUNT 10 CLAIM 10 STREAMS s >\r\n");
+    assert_non_null(strstr(test_replies(a, NULL), "\n10-0"));
+    assert_int_equal(pieces(), before);
+    run_long(state, "XREADGROUP GROUP g d COUNT 900 CLAIM 10 STREAMS s >", 900);
+    const char *got = run_long(state, "XREADGROUP GROUP g d COUNT 1 CLAIM 10 STREAMS s >", 900);
+    assert_non_null(strstr(got, "\n911-0"));
 }
 
 /* ---- hashes ---- */
@@ -883,6 +907,7 @@ int main(void)
         TEST(test_exec_costs_what_it_touches),
         TEST(test_lists_are_cut),
         TEST(test_far_away_in_a_list),
+        TEST(test_a_claim_costs_what_it_scans),
         TEST(test_whole_hashes),
         TEST(test_parts_of_hashes),
         TEST(test_reading_past_passed_fields),

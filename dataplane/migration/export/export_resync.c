@@ -104,7 +104,7 @@ static bool key_send(struct export *x, const struct entry *e, unsigned database)
     bool is_string = entry_type(e) == OBJ_STRING;
     if (entry_key(e).len > EXPORT_SMALL_BYTES ||
         (is_string ? entry_big(e) != NULL
-                   : object_mem_bytes(entry_type(e), entry_object(e)) > EXPORT_SMALL_BYTES))
+                   : object_expanded_bytes(entry_type(e), entry_object(e)) > EXPORT_SMALL_BYTES))
         return false;
     commands_wrap(r);
     if (r->records_database != database)

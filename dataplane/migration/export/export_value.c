@@ -99,7 +99,7 @@ static bool is_restorable(const struct export *x, const struct entry *e, size_t 
     if (rdb_value_version(&value) > RDB_VERSION_WRITTEN &&
         (!x->extended || rdb_value_is_lossy(&value)))
         return false;
-    return object_mem_bytes(value.type, value.object) <= max_bytes;
+    return object_expanded_bytes(value.type, value.object) <= max_bytes;
 }
 
 bool export_small_value(struct export *x, const struct entry *e)

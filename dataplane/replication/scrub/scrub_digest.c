@@ -201,8 +201,8 @@ uint32_t scrub_entry_cost(const struct entry *e)
     if (type == OBJ_STRING)
         cost += entry_string_len(e) / BYTES_PER_COST + (may_be_hll(e) ? HLL_COST : 0);
     else
-        cost += object_count(type, entry_object(e)) +
-                object_mem_bytes(type, entry_object(e)) / object_type(type)->digest_bytes_per_cost;
+        cost += object_count(type, entry_object(e)) + object_expanded_bytes(type, entry_object(e)) /
+                                                          object_type(type)->digest_bytes_per_cost;
     return cost < UINT32_MAX ? (uint32_t)cost : UINT32_MAX;
 }
 

@@ -584,6 +584,21 @@ const uint8_t *listpack_delete(uint8_t **lp, const uint8_t *p, size_t n)
     return *place == END ? NULL : place;
 }
 
+void listpack_delete_equal(uint8_t **lp, const uint8_t *p, const struct listpack_needle *needle,
+                           size_t n)
+{
+    uint8_t *to = *lp + (p - *lp);
+    for (size_t i = 0; i < n; i++) {
+        const uint8_t *match = listpack_find(p, needle, 0);
+        CHECK(match);
+        memmove(to, p, (size_t)(match - p));
+        to += match - p;
+        p = match + entry_size(match);
+    }
+    splice(lp, (size_t)(to - *lp), (size_t)(p - to), 0);
+    count_add(*lp, -(int64_t)n);
+}
+
 bool listpack_append_from(uint8_t **lp, const uint8_t *from, const uint8_t *first)
 {
     if (!first)

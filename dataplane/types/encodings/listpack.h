@@ -116,6 +116,9 @@ bool listpack_replace(uint8_t **lp, const uint8_t *p, struct slice value);
 /* Removes n elements from p on (fewer when it ends before); what follows, or NULL at the end. Does
  * not fail: when the block cannot be made smaller it keeps its room. */
 const uint8_t *listpack_delete(uint8_t **lp, const uint8_t *p, size_t n);
+/* Removes the first n elements from p on that equal the needle, in one pass. They must exist. */
+void listpack_delete_equal(uint8_t **lp, const uint8_t *p, const struct listpack_needle *needle,
+                           size_t n);
 /* Appends the elements of from, starting at the element `first` of it (NULL: none). */
 bool listpack_append_from(uint8_t **lp, const uint8_t *from, const uint8_t *first);
 

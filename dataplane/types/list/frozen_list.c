@@ -27,9 +27,11 @@ static void note_set(struct frozen *f, const void *node, struct node_note note)
     frozen_note(f, slice_from(&node, sizeof(node)), slice_from(&note, sizeof(note)));
 }
 
-static struct frozen_item item_of(const struct quicklist_node *n)
+struct frozen_item frozen_list_item(const struct quicklist_node *n)
 {
-    return (struct frozen_item){.name = slice_from(n->data, n->bytes), .plain = n->plain};
+    return (struct frozen_item){.name = quicklist_node_stored(n),
+                                .plain = n->plain,
+                                .expanded_bytes = n->compressed_bytes ? (uint32_t)n->bytes : 0};
 }
 
 static struct frozen_mark *mark_of(enum obj_type type, void *object)
@@ -54,7 +56,7 @@ static void walk(struct frozen *f)
         if (note.piece) {
             frozen_queue(f, note.piece);
         } else {
-            struct frozen_item item = item_of(n);
+            struct frozen_item item = frozen_list_item(n);
             frozen_read(f, &item);
         }
         note_set(f, n, (struct node_note){.ignored = true});
@@ -77,7 +79,7 @@ static bool node_save(struct frozen *f, const struct quicklist_node *n,
         (void)dict_delete(f->notes, slice_from(&address, sizeof(address)));
     if (f->failed || note.ignored || note.piece || change == FROZEN_NODE_LINK)
         return false;
-    struct frozen_item item = item_of(n);
+    struct frozen_item item = frozen_list_item(n);
     note.piece = may_adopt ? frozen_piece_adopt(f, &item) : frozen_piece_copy(f, &item);
     note_set(f, n, note); /* replaces a note of the same size, which cannot fail */
     return may_adopt && note.piece;

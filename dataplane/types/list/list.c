@@ -45,6 +45,13 @@ size_t list_mem_bytes(const void *object)
     return mem_class_bytes(sizeof(*l)) + l->elements.mem_bytes;
 }
 
+size_t list_expanded_bytes(const void *object)
+{
+    struct list_view view;
+    const struct quicklist *q = list_elements(object, &view);
+    return list_mem_bytes(object) + (size_t)q->node_count * q->expanded_kb * 1024;
+}
+
 struct list *list_copy(const void *object, const struct pace *pace)
 {
     struct list_view view;
@@ -69,7 +76,7 @@ const uint8_t *list_listpack(const void *object)
     if (is_embedded(object))
         return object;
     const struct quicklist *q = &((const struct list *)object)->elements;
-    return !q->outgrown && is_one_listpack(q) ? q->head->data : NULL;
+    return !q->outgrown && is_one_listpack(q) && !q->head->compressed_bytes ? q->head->data : NULL;
 }
 
 bool list_should_refit(const void *object)

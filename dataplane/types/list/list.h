@@ -31,7 +31,7 @@ static inline struct quicklist *list_elements(const void *object, struct list_vi
         return &((struct list *)data)->elements;
     struct quicklist_node *n = &view->node;
     *n = (struct quicklist_node){
-        .data = data, .bytes = listpack_bytes(data), .count = (uint32_t)listpack_count(data)};
+        .data = data, .bytes = listpack_bytes(data), .count = (uint16_t)listpack_count_up_to(data)};
     view->elements = (struct quicklist){.head = n, .tail = n, .count = n->count, .node_count = 1};
     return &view->elements;
 }
@@ -49,6 +49,7 @@ static inline size_t list_count(const void *object)
 
 size_t list_node_count(const void *object);
 size_t list_mem_bytes(const void *object);
+size_t list_expanded_bytes(const void *object); /* see object_expanded_bytes() */
 /* A copy; NULL: no memory. */
 struct list *list_copy(const void *object, const struct pace *pace);
 

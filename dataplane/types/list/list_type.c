@@ -31,7 +31,7 @@ static bool next(struct object_iter *it, struct frozen_item *item)
         it->started ? it->node : ((const struct list *)it->object)->elements.head;
     it->node = n ? n->next : NULL;
     if (n)
-        *item = (struct frozen_item){.name = slice_from(n->data, n->bytes), .plain = n->plain};
+        *item = frozen_list_item(n);
     return n != NULL;
 }
 
@@ -44,20 +44,27 @@ static void digest(const void *object, struct digest_sink *sink)
 {
     char text[NUMBER_TEXT_SIZE];
     struct list_view view;
-    for (struct quicklist_pos at = quicklist_seek(list_elements(object, &view), 0);
-         at.node && !sink->stopped; at = quicklist_next(at))
+    const struct quicklist *q = list_elements(object, &view);
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
+    for (struct quicklist_pos at = quicklist_read(q, 0, buffer); at.node && !sink->stopped;
+         at = quicklist_next(at))
         sink->bytes(sink, quicklist_get(at, text));
 }
 
 static void command_add(struct command_batch *b, const struct frozen_item *node)
 {
     char text[NUMBER_TEXT_SIZE];
+    uint8_t buffer[QUICKLIST_BUFFER_BYTES];
+    struct slice data = node->name;
+    if (node->expanded_bytes) {
+        rdb_lzf_expand(data, buffer, node->expanded_bytes);
+        data = slice_from(buffer, node->expanded_bytes);
+    }
     if (node->plain) {
-        command_batch_add(b, node->name, NULL);
+        command_batch_add(b, data, NULL);
         return;
     }
-    for (const uint8_t *p = listpack_first(node->name.data); p && !b->sink->stopped;
-         p = listpack_next(p))
+    for (const uint8_t *p = listpack_first(data.data); p && !b->sink->stopped; p = listpack_next(p))
         command_batch_add(b, listpack_get(p, text), NULL);
 }
 
@@ -79,6 +86,10 @@ static bool rdb_write(struct rdb_encoder *e, struct rdb_writer *w)
     if (!e->has_item)
         return more;
     struct rdb_text *text = rdb_encoder_push(e, e->item.name);
+    if (e->item.expanded_bytes) {
+        text->compressed_bytes = (uint32_t)text->body.len;
+        text->body.len = e->item.expanded_bytes;
+    }
     /* Redis has plain nodes only from 1 GB on, so a smaller one is written as a listpack. */
     text->framed = e->item.plain && text->body.len < LISTPACK_BYTES_MAX - 32;
     if (text->framed)
@@ -104,7 +115,8 @@ static enum rdb_result node_adopt(struct rdb_decoder *d, struct rdb_reader *r, s
     struct list *l = d->object;
     if (!listpack_validate(slice_from(d->blob, len), &count))
         return RDB_INVALID;
-    r->budget -= (int64_t)(len + RDB_ELEMENT_COST);
+    r->budget -= (int64_t)((d->limits.list_compress_depth ? 3 : 1) * len + RDB_ELEMENT_COST);
+    quicklist_set_depth(&l->elements, d->limits.list_compress_depth);
     if (count == 0)
         free(d->blob);
     else if (!quicklist_append_listpack(&l->elements, d->blob))
@@ -151,6 +163,7 @@ static enum rdb_result read_nodes(struct rdb_decoder *d, struct rdb_reader *r)
 static enum rdb_result load_add(struct rdb_decoder *d, struct slice element, struct slice unused)
 {
     struct list *l = d->object;
+    quicklist_set_depth(&l->elements, d->limits.list_compress_depth);
     bool done = quicklist_push(&l->elements, element, false, d->limits.list_listpack_size);
     return done ? RDB_DONE : RDB_NO_MEMORY;
 }

@@ -6,7 +6,10 @@
 #include "mem.h"
 #include "object.h"
 #include "object_defrag.h"
+#include "quicklist_compress.h"
+#include "rdb_lzf.h"
 #include "reserve.h"
+#include "threshold.h"
 #include "undo_log.h"
 
 #define COUNTED_NODE_BYTES_MAX 8192
@@ -15,6 +18,9 @@
        */
 #define NODE_COUNT_MAX 65000
 #define NODE_COPY_BYTES_PER_STEP 1024 /* that cost about as much as one element elsewhere */
+#define NODE_FREE_COST 8
+#define MATCH_VISITS_MAX THRESHOLD(STEPS, 128u, 3u)
+#define RUN_NODES THRESHOLD(NODES, 16u, 2u)
 
 size_t quicklist_node_bytes_max(int fill)
 {
@@ -41,11 +47,6 @@ static bool node_has_room(const struct quicklist_node *n, struct slice value, in
     if (!n || n->plain || n->count >= quicklist_node_count_max(fill))
         return false;
     return n->bytes + value.len + ELEMENT_OVERHEAD <= quicklist_node_bytes_max(fill);
-}
-
-static size_t node_mem(const struct quicklist_node *n)
-{
-    return mem_class_bytes(sizeof(*n)) + mem_class_bytes(n->bytes ? n->bytes : 1);
 }
 
 /* A node with one element. */
@@ -90,9 +91,42 @@ static inline void node_save(const struct quicklist *q, struct quicklist_node *n
         frozen_list_save(&q->mark, n, change);
 }
 
+/* Groups the nodes next to a new end node, if enough of them are in no run. */
+static void run_form(struct quicklist_node *end)
+{
+    bool forward = !end->prev;
+    struct quicklist_node *first = forward ? end->next : end->prev, *last = end;
+    uint32_t count = 0;
+    for (unsigned i = 0; i < RUN_NODES; i++) {
+        last = forward ? last->next : last->prev;
+        if (last->run_count || (count += last->count) > UINT16_MAX)
+            return;
+    }
+    for (struct quicklist_node *n = last; n != end; n = forward ? n->prev : n->next)
+        n->run_count = (uint16_t)count;
+    first->run_end = last;
+    last->run_end = first;
+}
+
+static void run_dissolve(struct quicklist_node *n)
+{
+    while (!n->run_end)
+        n = n->prev;
+    struct quicklist_node *first = n, *last = n->run_end;
+    /* An end does not know which one it is, so this looks for the other one after it. */
+    for (unsigned i = 1; n && i < RUN_NODES; i++)
+        n = n->next;
+    n = n == last ? first : last;
+    first->run_end = last->run_end = NULL;
+    for (unsigned i = 0; i < RUN_NODES; i++, n = n->next)
+        n->run_count = 0;
+}
+
 /* Puts n behind after (NULL: at the head) and counts it. */
 static void node_link(struct quicklist *q, struct quicklist_node *n, struct quicklist_node *after)
 {
+    if (after && after->run_count)
+        run_dissolve(after);
     node_save(q, after, FROZEN_NODE_LINK);
     node_save(q, n, FROZEN_NODE_ADD);
     n->prev = after;
@@ -107,12 +141,16 @@ static void node_link(struct quicklist *q, struct quicklist_node *n, struct quic
         q->tail = n;
     q->node_count++;
     q->count += n->count;
-    q->mem_bytes += node_mem(n);
+    q->mem_bytes += quicklist_node_mem(n);
+    if (q->node_count > 2 * RUN_NODES && (!n->prev || !n->next))
+        run_form(n);
 }
 
 /* Only node_free() may follow. */
 static void node_unlink(struct quicklist *q, struct quicklist_node *n)
 {
+    if (n->run_count)
+        run_dissolve(n);
     node_save(q, n->prev, FROZEN_NODE_LINK);
     node_save(q, n, FROZEN_NODE_FREE);
     if (n->prev)
@@ -127,17 +165,24 @@ static void node_unlink(struct quicklist *q, struct quicklist_node *n)
         q->defrag_next = n->prev;
     q->node_count--;
     q->count -= n->count;
-    q->mem_bytes -= node_mem(n);
+    q->mem_bytes -= quicklist_node_mem(n);
+}
+
+static inline void node_resized(struct quicklist *q, struct quicklist_node *n, size_t bytes)
+{
+    q->mem_bytes += mem_class_bytes(bytes) - mem_class_bytes(n->bytes);
+    n->bytes = bytes;
+    n->incompressible = false;
 }
 
 /* After n's listpack was changed, with what it counted before. */
 static void node_changed(struct quicklist *q, struct quicklist_node *n, int64_t count_delta)
 {
-    q->mem_bytes -= node_mem(n);
-    n->bytes = listpack_bytes(n->data);
-    n->count = (uint32_t)((int64_t)n->count + count_delta);
+    if (n->run_count && count_delta != 0)
+        run_dissolve(n);
+    node_resized(q, n, listpack_bytes(n->data));
+    n->count = (uint16_t)((int64_t)n->count + count_delta);
     q->count = (size_t)((int64_t)q->count + count_delta);
-    q->mem_bytes += node_mem(n);
 }
 
 void quicklist_init(struct quicklist *q)
@@ -166,20 +211,25 @@ void quicklist_clear(struct quicklist *q)
 static struct quicklist_node *node_copy(const struct quicklist_node *from)
 {
     struct quicklist_node *n = malloc(sizeof(*n));
-    uint8_t *data = malloc(from->bytes);
+    struct slice stored = quicklist_node_stored(from);
+    uint8_t *data = malloc(stored.len);
     if (!n || !data) {
         free(n);
         free(data);
         return NULL;
     }
     *n = *from;
+    n->run_end = NULL;
+    n->run_count = 0;
     n->data = data;
-    memcpy(data, from->data, from->bytes);
+    memcpy(data, stored.data, stored.len);
     return n;
 }
 
 bool quicklist_copy(const struct quicklist *from, struct quicklist *q, const struct pace *pace)
 {
+    q->depth = from->depth;
+    q->expanded_kb = from->expanded_kb;
     for (const struct quicklist_node *at = from->head; at; at = at->next) {
         struct quicklist_node *n = node_copy(at);
         if (!n)
@@ -190,54 +240,30 @@ bool quicklist_copy(const struct quicklist *from, struct quicklist *q, const str
     return true;
 }
 
-static struct quicklist_pos node_first(struct quicklist_node *n)
+struct quicklist_pos quicklist_node_read(struct quicklist_node *n, int64_t index, uint8_t *buffer)
 {
-    return (struct quicklist_pos){n, !n || n->plain ? NULL : listpack_first(n->data)};
+    struct quicklist_pos at = {n, NULL, buffer};
+    if (n && n->compressed_bytes)
+        rdb_lzf_expand(quicklist_node_stored(n), buffer, n->bytes);
+    if (n && !n->plain)
+        at.p = listpack_seek(quicklist_data(at), index);
+    return at;
 }
 
-static struct quicklist_pos node_last(struct quicklist_node *n)
+struct quicklist_pos quicklist_read(const struct quicklist *q, int64_t index, uint8_t *buffer)
 {
-    return (struct quicklist_pos){n, !n || n->plain ? NULL : listpack_last(n->data)};
-}
-
-struct quicklist_pos quicklist_seek(const struct quicklist *q, int64_t index)
-{
-    struct quicklist_pos none = {NULL, NULL};
+    struct quicklist_pos none = {0};
     int64_t count = (int64_t)q->count;
     if (index < 0)
         index += count;
     if (index < 0 || index >= count)
         return none;
-    struct quicklist_node *n;
-    if (index < count / 2) {
-        for (n = q->head; index >= n->count; n = n->next)
-            index -= n->count;
-    } else {
-        int64_t from_end = count - 1 - index;
-        for (n = q->tail; from_end >= n->count; n = n->prev)
-            from_end -= n->count;
-        index = (int64_t)n->count - 1 - from_end;
-    }
-    return (struct quicklist_pos){n, n->plain ? NULL : listpack_seek(n->data, index)};
-}
-
-struct quicklist_pos quicklist_next(struct quicklist_pos at)
-{
-    const uint8_t *p = at.node->plain ? NULL : listpack_next(at.p);
-    return p ? (struct quicklist_pos){at.node, p} : node_first(at.node->next);
-}
-
-struct quicklist_pos quicklist_prev(struct quicklist_pos at)
-{
-    const uint8_t *p = at.node->plain ? NULL : listpack_prev(at.node->data, at.p);
-    return p ? (struct quicklist_pos){at.node, p} : node_last(at.node->prev);
-}
-
-struct slice quicklist_get(struct quicklist_pos at, char buf[NUMBER_TEXT_SIZE])
-{
-    if (at.node->plain)
-        return slice_from(at.node->data, at.node->bytes);
-    return listpack_get(at.p, buf);
+    bool forward = index < count / 2;
+    struct quicklist_node *n = forward ? q->head : q->tail;
+    size_t skip = (size_t)(forward ? index : count - 1 - index);
+    while (skip >= n->count)
+        n = quicklist_node_pass(n, &skip, forward);
+    return quicklist_node_read(n, forward ? (int64_t)skip : -1 - (int64_t)skip, buffer);
 }
 
 uint32_t quicklist_skip_unequal(struct quicklist_pos *at, const struct listpack_needle *needle,
@@ -246,16 +272,17 @@ uint32_t quicklist_skip_unequal(struct quicklist_pos *at, const struct listpack_
     uint32_t skipped = 0;
     while (at->node && skipped < most) {
         const struct quicklist_node *n = at->node;
+        const uint8_t *data = quicklist_data(*at);
         if (n->plain) {
-            if (slice_equal(slice_from(n->data, n->bytes), needle->text))
+            if (slice_equal(slice_from(data, n->bytes), needle->text))
                 break;
             skipped++;
         } else {
-            skipped += listpack_skip_unequal(n->data, &at->p, needle, forward, most - skipped);
+            skipped += listpack_skip_unequal(data, &at->p, needle, forward, most - skipped);
             if (at->p)
                 break;
         }
-        *at = forward ? node_first(n->next) : node_last(n->prev);
+        *at = quicklist_node_read(forward ? n->next : n->prev, forward ? 0 : -1, at->buffer);
     }
     return skipped;
 }
@@ -269,8 +296,8 @@ static int64_t index_in_node(struct quicklist_pos at)
     int64_t steps = 0;
     if (n->plain)
         return 0;
-    if ((size_t)(at.p - n->data) < n->bytes / 2) {
-        for (const uint8_t *p = at.p; (p = listpack_prev(n->data, p));)
+    if ((size_t)(at.p - quicklist_data(at)) < n->bytes / 2) {
+        for (const uint8_t *p = at.p; (p = listpack_prev(quicklist_data(at), p));)
             steps++;
         return steps;
     }
@@ -279,7 +306,7 @@ static int64_t index_in_node(struct quicklist_pos at)
     return n->count - steps;
 }
 
-/* Of an element that is nearer to the tail: from the end, as quicklist_seek() takes it. */
+/* Of an element that is nearer to the tail: from the end, as quicklist_read() takes it. */
 static int64_t index_of(const struct quicklist *q, struct quicklist_pos at)
 {
     int64_t index = index_in_node(at);
@@ -293,14 +320,16 @@ static int64_t index_of(const struct quicklist *q, struct quicklist_pos at)
 static void added_undo(void *object, const struct undo_step *step, const struct type_limits *limits)
 {
     struct quicklist *q = object;
-    quicklist_delete(q, quicklist_seek(q, step->number), true);
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
+    quicklist_delete(q, quicklist_read(q, step->number, buffer));
 }
 
 static void replaced_undo(void *object, const struct undo_step *step,
                           const struct type_limits *limits)
 {
     struct quicklist *q = object;
-    MUST(quicklist_replace(q, quicklist_seek(q, step->number), step->value,
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
+    MUST(quicklist_replace(q, quicklist_read(q, step->number, buffer), step->value,
                            limits->list_listpack_size));
 }
 
@@ -309,11 +338,27 @@ static void deleted_undo(void *object, const struct undo_step *step,
                          const struct type_limits *limits)
 {
     struct quicklist *q = object;
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
     bool from_end = step->number < 0;
     struct quicklist_pos at; /* sought again for each attempt: a failed one may split a node */
-    MUST((at = quicklist_seek(q, step->number)).node
+    MUST((at = quicklist_read(q, step->number, buffer)).node
              ? quicklist_insert(q, at, step->value, from_end, limits->list_listpack_size)
              : quicklist_push(q, step->value, from_end, limits->list_listpack_size));
+}
+
+/* The same if the next step restores an element of the same node. That step compresses the node,
+ * so that it is not compressed again for each element. */
+static void deleted_more_undo(void *object, const struct undo_step *step,
+                              const struct type_limits *limits)
+{
+    struct quicklist *q = object;
+    uint8_t depth = q->depth;
+    uint32_t node_count = q->node_count;
+    q->depth = 0;
+    deleted_undo(q, step, limits);
+    q->depth = depth;
+    if (depth && q->node_count != node_count)
+        quicklist_compress_ends(q);
 }
 
 typedef void (*undo_fn)(void *object, const struct undo_step *step,
@@ -333,16 +378,73 @@ static void element_note(const struct quicklist *q, undo_fn undo, int64_t index,
                                .value = at.node ? quicklist_get(at, text) : slice_from(NULL, 0)});
 }
 
-/* n elements from at on are going to be deleted one after the other. */
-static void range_note(const struct quicklist *q, struct quicklist_pos at, size_t n)
+/* Before count elements of n, which is at that end of the list, are trimmed. */
+static void trim_note(const struct quicklist *q, struct quicklist_node *n, bool at_head,
+                      size_t count)
 {
-    if (!undo_log_of(q))
-        return;
-    int64_t index = index_of(q, at);
-    for (; at.node && n > 0; at = quicklist_next(at), n--) {
+    int64_t index = at_head ? 0 : -1;
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
+    struct quicklist_pos at = quicklist_node_read(n, index, buffer);
+    element_note(q, deleted_undo, index, at);
+    while (--count > 0) {
+        at = at_head ? quicklist_next(at) : quicklist_prev(at);
         element_note(q, deleted_undo, index, at);
-        index += index < 0; /* fewer are behind the next one */
     }
+}
+
+/* ---- compression around a change ---- */
+
+/* Makes n->data writable. Returns false when out of memory. */
+static inline bool node_open(struct quicklist *q, struct quicklist_node *n)
+{
+    return likely_true(!n->compressed_bytes) || quicklist_node_expand(q, n);
+}
+
+/* The same for a position in a listpack, which moves from its buffer into the node. */
+static inline bool pos_open(struct quicklist *q, struct quicklist_pos *at)
+{
+    if (likely_true(!at->node->compressed_bytes) || !at->p)
+        return true;
+    if (!quicklist_node_expand(q, at->node))
+        return false;
+    at->p = at->node->data + (at->p - at->buffer);
+    return true;
+}
+
+/* Prepares a removal from n's listpack. Returns true if it needed the reserve. */
+static inline bool removal_begin(struct quicklist *q, struct quicklist_node *n)
+{
+    bool reserve = !node_open(q, n);
+    if (reserve)
+        MUST(node_open(q, n));
+    node_save(q, n, FROZEN_NODE_DATA);
+    return reserve;
+}
+
+/* Memory from the reserve is returned even at an end, or pops from many lists would exhaust it. */
+static inline void removal_end(struct quicklist *q, struct quicklist_node *n, size_t count,
+                               bool reserve)
+{
+    node_changed(q, n, -(int64_t)count);
+    if (reserve)
+        quicklist_node_compress(q, n);
+    else if (q->depth)
+        quicklist_compress_inner(q, n, 1);
+}
+
+static inline void ends_update(struct quicklist *q)
+{
+    if (quicklist_uses_compression(q))
+        quicklist_compress_ends(q);
+}
+
+/* After an insertion or a replacement in the node after prev, which is NULL for the head. That node
+ * may have become three, and its neighbours may have been opened. */
+static inline void neighbours_update(struct quicklist *q, struct quicklist_node *prev)
+{
+    if (q->depth)
+        quicklist_compress_inner(q, prev ? prev : q->head, 5);
+    ends_update(q);
 }
 
 /* ---- changes ---- */
@@ -361,12 +463,13 @@ static bool node_insert(struct quicklist *q, struct quicklist_node *n, const uin
 static bool push(struct quicklist *q, struct slice value, bool at_head, int fill)
 {
     struct quicklist_node *end = at_head ? q->head : q->tail;
-    if (node_has_room(end, value, fill))
+    if (node_has_room(end, value, fill) && !end->compressed_bytes)
         return node_insert(q, end, at_head ? listpack_first(end->data) : NULL, value);
     struct quicklist_node *n = node_new(value, fill);
     if (!n)
         return false;
     node_link(q, n, at_head ? NULL : q->tail);
+    ends_update(q);
     return true;
 }
 
@@ -385,8 +488,9 @@ bool quicklist_append_listpack(struct quicklist *q, uint8_t *lp)
         return false;
     n->data = lp;
     n->bytes = listpack_bytes(lp);
-    n->count = (uint32_t)listpack_count(lp);
+    n->count = (uint16_t)listpack_count(lp);
     node_link(q, n, q->tail);
+    ends_update(q);
     return true;
 }
 
@@ -403,7 +507,7 @@ static bool node_split(struct quicklist *q, struct quicklist_node *n, const uint
         return false;
     }
     rest->bytes = listpack_bytes(rest->data);
-    rest->count = (uint32_t)listpack_count(rest->data);
+    rest->count = (uint16_t)listpack_count(rest->data);
     node_save(q, n, FROZEN_NODE_DATA);
     listpack_delete(&n->data, p, rest->count);
     node_changed(q, n, -(int64_t)rest->count);
@@ -417,7 +521,8 @@ static void node_merge_next(struct quicklist *q, struct quicklist_node *n, int f
     struct quicklist_node *next = n ? n->next : NULL;
     if (!next || n->plain || next->plain ||
         n->bytes + next->bytes > quicklist_node_bytes_max(fill) ||
-        n->count + next->count > quicklist_node_count_max(fill))
+        (uint32_t)n->count + next->count > quicklist_node_count_max(fill) || !node_open(q, n) ||
+        !node_open(q, next))
         return;
     node_save(q, n, FROZEN_NODE_DATA);
     if (!listpack_append_from(&n->data, next->data, listpack_first(next->data)))
@@ -440,9 +545,10 @@ static bool insert(struct quicklist *q, struct quicklist_pos at, struct slice va
     bool at_start = !after && (n->plain || p == listpack_first(n->data));
     bool at_end = after && (n->plain || !p);
     if (at_end && node_has_room(n->next, value, fill))
-        return node_insert(q, n->next, listpack_first(n->next->data), value);
+        return node_open(q, n->next) &&
+               node_insert(q, n->next, listpack_first(n->next->data), value);
     if (at_start && node_has_room(n->prev, value, fill))
-        return node_insert(q, n->prev, NULL, value);
+        return node_open(q, n->prev) && node_insert(q, n->prev, NULL, value);
     struct quicklist_node *added = node_new(value, fill);
     if (!added)
         return false;
@@ -461,7 +567,9 @@ bool quicklist_insert(struct quicklist *q, struct quicklist_pos at, struct slice
 {
     bool noted = undo_logs_any() && undo_log_of(q);
     int64_t index = noted ? index_of(q, at) : 0;
-    bool done = insert(q, at, value, after, fill);
+    struct quicklist_node *prev = at.node->prev;
+    bool done = pos_open(q, &at) && insert(q, at, value, after, fill);
+    neighbours_update(q, prev);
     if (noted && done)
         element_note(q, added_undo, index < 0 ? index - !after : index + after,
                      (struct quicklist_pos){0});
@@ -502,11 +610,23 @@ static bool replace_by_node(struct quicklist *q, struct quicklist_pos at, struct
     return true;
 }
 
-bool quicklist_replace(struct quicklist *q, struct quicklist_pos at, struct slice value, int fill)
+static bool plain_replace(struct quicklist *q, struct quicklist_node *n, struct slice value)
+{
+    uint8_t *data = realloc(n->data, value.len);
+    if (!data)
+        return false;
+    n->data = memcpy(data, value.data, value.len);
+    node_resized(q, n, value.len);
+    return true;
+}
+
+static bool replace(struct quicklist *q, struct quicklist_pos at, struct slice value, int fill)
 {
     struct quicklist_node *n = at.node;
-    if (undo_logs_any() && undo_log_of(q))
-        element_note(q, replaced_undo, index_of(q, at), at);
+    /* A view takes over a replaced node's data, but would have to copy it for a change in place. */
+    if (n->plain && !n->compressed_bytes && value_is_large(value, fill) && !frozen_any(&q->mark) &&
+        mem_class_bytes(value.len) == mem_class_bytes(n->bytes))
+        return plain_replace(q, n, value);
     /* Within twice its limit a node takes a longer value in place. */
     if (n->plain || value_is_large(value, fill) ||
         n->bytes + value.len + ELEMENT_OVERHEAD > 2 * quicklist_node_bytes_max(fill))
@@ -518,56 +638,122 @@ bool quicklist_replace(struct quicklist *q, struct quicklist_pos at, struct slic
     return true;
 }
 
-struct quicklist_pos quicklist_delete(struct quicklist *q, struct quicklist_pos at, bool forward)
+bool quicklist_replace(struct quicklist *q, struct quicklist_pos at, struct slice value, int fill)
+{
+    struct quicklist_node *prev = at.node->prev;
+    if (undo_logs_any() && undo_log_of(q))
+        element_note(q, replaced_undo, index_of(q, at), at);
+    bool done = pos_open(q, &at) && replace(q, at, value, fill);
+    neighbours_update(q, prev);
+    return done;
+}
+
+void quicklist_delete(struct quicklist *q, struct quicklist_pos at)
 {
     struct quicklist_node *n = at.node;
-    if (undo_logs_any())
-        range_note(q, at, 1);
+    if (undo_logs_any() && undo_log_of(q))
+        element_note(q, deleted_undo, index_of(q, at), at);
     if (n->count == 1) {
-        struct quicklist_pos next = forward ? node_first(n->next) : node_last(n->prev);
         node_delete(q, n);
-        return next;
+        ends_update(q);
+        return;
     }
-    node_save(q, n, FROZEN_NODE_DATA);
-    const uint8_t *p = listpack_delete(&n->data, at.p, 1);
-    node_changed(q, n, -1);
-    if (forward)
-        return p ? (struct quicklist_pos){n, p} : node_first(n->next);
-    p = p ? listpack_prev(n->data, p) : listpack_last(n->data);
-    return p ? (struct quicklist_pos){n, p} : node_last(n->prev);
+    ptrdiff_t offset = at.p - quicklist_data(at);
+    bool reserve = removal_begin(q, n);
+    listpack_delete(&n->data, n->data + offset, 1);
+    removal_end(q, n, 1, reserve);
 }
 
-void quicklist_delete_range(struct quicklist *q, struct quicklist_pos at, size_t n)
+void quicklist_trim(struct quicklist *q, bool at_head, size_t count, const struct pace *pace)
 {
-    if (undo_logs_any() && at.node && n > 0)
-        range_note(q, at, n);
-    while (at.node && n > 0) {
-        struct quicklist_node *node = at.node;
-        struct quicklist_pos next = node_first(node->next);
-        bool whole = node->plain || at.p == listpack_first(node->data);
-        if (whole && n >= node->count) {
-            n -= node->count;
-            node_delete(q, node);
-        } else {
-            uint32_t before = node->count;
-            node_save(q, node, FROZEN_NODE_DATA);
-            listpack_delete(&node->data, at.p, n);
-            uint32_t left = (uint32_t)listpack_count(node->data);
-            n -= before - left;
-            node_changed(q, node, (int64_t)left - before);
+    uint32_t node_count = q->node_count;
+    while (count > 0) {
+        struct quicklist_node *n = at_head ? q->head : q->tail;
+        uint32_t some = count < n->count ? (uint32_t)count : n->count, cost = NODE_FREE_COST;
+        if (undo_logs_any() && undo_log_of(q)) {
+            trim_note(q, n, at_head, some);
+            cost += some * quicklist_read_cost(q);
         }
-        at = next;
+        if (some == n->count) {
+            node_delete(q, n);
+        } else {
+            bool reserve = removal_begin(q, n);
+            listpack_delete(&n->data, listpack_seek(n->data, at_head ? 0 : n->count - some), some);
+            removal_end(q, n, some, reserve);
+        }
+        count -= some;
+        pace_step(pace, cost);
     }
+    if (q->node_count != node_count)
+        ends_update(q);
 }
 
-static void node_validate(const struct quicklist_node *n)
+static void match_note(const struct quicklist *q, const struct quicklist_search *s, undo_fn undo)
+{
+    struct undo_log *l = undo_logs_any() ? undo_log_of(q) : NULL;
+    int64_t index = s->forward ? (int64_t)s->skipped : -1 - (int64_t)s->skipped;
+    if (l)
+        undo_log_add(l,
+                     &(struct undo_step){.undo = undo, .number = index, .value = s->needle.text});
+}
+
+/* Removes the matches of quicklist_delete_equal() from a listpack, unless they are the whole node,
+ * and returns their number. *resume is the offset of the next element to compare, or 0. */
+static uint32_t matches_delete(struct quicklist *q, struct quicklist_search *s, uint64_t most,
+                               size_t *resume)
+{
+    struct quicklist_node *n = s->at.node;
+    /* A compressed node is converted as a whole, so shorter steps would only repeat that. */
+    uint32_t visits = n->compressed_bytes ? n->count : MATCH_VISITS_MAX;
+    ptrdiff_t offset = s->at.p - quicklist_data(s->at);
+    bool reserve = removal_begin(q, n);
+    const uint8_t *p = n->data + offset, *lowest = p;
+    uint32_t count = 0;
+    while (p && visits > 0) {
+        match_note(q, s, count == 0 ? deleted_undo : deleted_more_undo);
+        lowest = p < lowest ? p : lowest;
+        p = s->forward ? listpack_next(p) : listpack_prev(n->data, p);
+        if (++count == most)
+            break;
+        uint32_t skipped = listpack_skip_unequal(n->data, &p, &s->needle, s->forward, visits - 1);
+        s->skipped += skipped;
+        visits -= 1 + skipped;
+    }
+    if (count == n->count)
+        return count;
+    *resume = p ? (size_t)(p - n->data) : 0;
+    listpack_delete_equal(&n->data, lowest, &s->needle, count);
+    if (*resume && s->forward)
+        *resume -= n->bytes - listpack_bytes(n->data);
+    removal_end(q, n, count, reserve);
+    return count;
+}
+
+uint32_t quicklist_delete_equal(struct quicklist *q, struct quicklist_search *s, uint64_t most)
+{
+    struct quicklist_node *n = s->at.node, *next = s->forward ? n->next : n->prev;
+    uint32_t before = n->count, count = 1;
+    size_t resume = 0;
+    if (before > 1)
+        count = matches_delete(q, s, most, &resume);
+    else
+        match_note(q, s, deleted_undo);
+    if (count == before) {
+        node_delete(q, n);
+        ends_update(q);
+    }
+    s->at = quicklist_node_read(resume ? n : next, s->forward ? 0 : -1, s->at.buffer);
+    if (resume)
+        s->at.p = quicklist_data(s->at) + resume;
+    return count;
+}
+
+static void node_validate(struct quicklist_node *n, uint8_t *buffer)
 {
     size_t found = 1;
     CHECK(n->count > 0);
-    if (!n->plain) {
-        CHECK(listpack_validate(slice_from(n->data, n->bytes), &found));
-        CHECK(listpack_bytes(n->data) == n->bytes);
-    }
+    const uint8_t *data = quicklist_data(quicklist_node_read(n, 0, buffer));
+    CHECK(n->plain || listpack_validate(slice_from(data, n->bytes), &found));
     CHECK(found == n->count);
 }
 
@@ -584,6 +770,8 @@ bool quicklist_defrag(struct quicklist *q, struct mover_cursor *c, struct mover 
         struct quicklist_node *n = mover_move(m, q->defrag_next);
         *(n->prev ? &n->prev->next : &q->head) = n;
         *(n->next ? &n->next->prev : &q->tail) = n;
+        if (n->run_end)
+            n->run_end->run_end = n;
         n->data = mover_move(m, n->data);
         q->defrag_next = n->prev;
         c->at--;
@@ -593,16 +781,36 @@ bool quicklist_defrag(struct quicklist *q, struct mover_cursor *c, struct mover 
     return !q->defrag_next || c->at == 0;
 }
 
+static void runs_validate(const struct quicklist *q)
+{
+    for (const struct quicklist_node *n = q->head; n; n = n->next) {
+        const struct quicklist_node *first = n;
+        uint32_t count = n->count;
+        if (!n->run_count && !n->run_end)
+            continue;
+        for (unsigned i = 1; i < RUN_NODES; i++) {
+            CHECK(n->next && (n == first || !n->run_end));
+            n = n->next;
+            CHECK(n->run_count == first->run_count);
+            count += n->count;
+        }
+        CHECK(first->run_end == n && n->run_end == first && count == n->run_count);
+    }
+}
+
 void quicklist_validate(const struct quicklist *q)
 {
+    runs_validate(q);
     size_t count = 0, mem = 0;
     uint32_t nodes = 0;
     const struct quicklist_node *prev = NULL;
-    for (const struct quicklist_node *n = q->head; n; prev = n, n = n->next) {
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
+    for (struct quicklist_node *n = q->head; n; prev = n, n = n->next) {
         CHECK(n->prev == prev);
-        node_validate(n);
+        CHECK(!n->compressed_bytes || n->bytes <= (size_t)q->expanded_kb * 1024);
+        node_validate(n, buffer);
         count += n->count;
-        mem += node_mem(n);
+        mem += quicklist_node_mem(n);
         nodes++;
     }
     CHECK(q->tail == prev);

@@ -89,19 +89,12 @@ static void step_delete(struct model *m, struct quicklist *q, struct rng *rng)
     size_t at = rng_below(rng, m->count);
     if (rng_below(rng, 3) == 0) {
         size_t n = 1 + rng_below(rng, m->count / 4 + 1);
-        quicklist_delete_range(q, quicklist_seek(q, (int64_t)at), n);
-        model_delete(m, at, n < m->count - at ? n : m->count - at);
+        quicklist_trim(q, at % 2, n, NULL);
+        model_delete(m, at % 2 ? 0 : m->count - n, n);
         return;
     }
-    char buf[NUMBER_TEXT_SIZE];
-    bool forward = rng_below(rng, 2);
-    struct quicklist_pos next = quicklist_delete(q, quicklist_seek(q, (int64_t)at), forward);
+    quicklist_delete(q, quicklist_seek(q, (int64_t)at));
     model_delete(m, at, 1);
-    size_t expected = forward ? at : at - 1;
-    if (expected < m->count)
-        assert_true(slice_equal(quicklist_get(next, buf), m->values[expected]));
-    else
-        assert_null(next.node);
 }
 
 static void test_random_changes_against_a_model(void **state)
@@ -187,6 +180,54 @@ static void test_copy_is_equal_and_apart(void **state)
     model_clear(&m);
 }
 
+static void test_a_search_by_index_passes_runs(void **state)
+{
+    struct quicklist q;
+    quicklist_init(&q);
+    for (unsigned i = 0; i < 2000; i++)
+        assert_true(quicklist_push(&q, slice_str("x"), i % 2, 1));
+    for (unsigned forward = 0; forward < 2; forward++) {
+        size_t skip = 1999, steps = 0;
+        const struct quicklist_node *n = forward ? q.head : q.tail;
+        for (; skip > 0; steps++)
+            n = quicklist_node_pass(n, &skip, forward);
+        assert_ptr_equal(n, forward ? q.tail : q.head);
+        assert_in_range(steps, 1, 200);
+    }
+    quicklist_clear(&q);
+}
+
+static void test_only_inner_nodes_are_compressed(void **state)
+{
+    static uint8_t zeros[300], buffer[QUICKLIST_BUFFER_BYTES];
+    struct slice value = slice_from(zeros, sizeof(zeros));
+    struct quicklist q;
+    struct rng rng;
+    rng_seed(&rng, 50);
+    quicklist_init(&q);
+    quicklist_set_depth(&q, 2);
+    for (unsigned i = 0; i < 1000; i++) {
+        uint64_t op = q.count < 4 ? 0 : rng_below(&rng, 8);
+        struct quicklist_pos at =
+            quicklist_read(&q, op ? (int64_t)rng_below(&rng, q.count) : 0, buffer);
+        if (op < 3)
+            assert_true(quicklist_push(&q, value, i % 2, 3));
+        else if (op < 5)
+            assert_true(quicklist_insert(&q, at, value, i % 2, 3));
+        else if (op == 5)
+            assert_true(quicklist_replace(&q, at, value, 3));
+        else if (op == 6)
+            quicklist_delete(&q, at);
+        else
+            quicklist_trim(&q, i % 2, 3, NULL);
+        uint32_t index = 0;
+        for (const struct quicklist_node *n = q.head; n; n = n->next, index++)
+            assert_int_equal(n->compressed_bytes > 0, index >= 2 && index + 2 < q.node_count);
+    }
+    assert_true(q.node_count > 20);
+    quicklist_clear(&q);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -194,6 +235,8 @@ int main(void)
         cmocka_unit_test(test_nodes_keep_to_their_limits),
         cmocka_unit_test(test_clearing_goes_in_bounded_pieces),
         cmocka_unit_test(test_copy_is_equal_and_apart),
+        cmocka_unit_test(test_a_search_by_index_passes_runs),
+        cmocka_unit_test(test_only_inner_nodes_are_compressed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

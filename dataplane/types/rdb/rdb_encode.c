@@ -105,6 +105,18 @@ static bool text_write(struct rdb_encoder *e, struct rdb_writer *w, const struct
     return !e->in_long;
 }
 
+/* Writes the whole text in one step, so that the encoder needs no buffer. */
+__attribute__((noinline)) static void text_write_expanded(struct rdb_encoder *e,
+                                                          struct rdb_writer *w, struct rdb_text *t)
+{
+    uint8_t buffer[QUICKLIST_BUFFER_BYTES];
+    rdb_lzf_expand(slice_from(t->body.data, t->compressed_bytes), buffer, t->body.len);
+    t->body.data = buffer;
+    while (!text_write(e, w, t))
+        continue;
+    t->body.data = NULL;
+}
+
 /* ---- values ---- */
 
 static bool string_write(struct rdb_encoder *e, struct rdb_writer *w)
@@ -150,8 +162,14 @@ bool rdb_encoder_step(struct rdb_encoder *e, struct rdb_writer *w, int64_t budge
             budget -= e->pauses ? budget : RDB_ELEMENT_COST;
             continue; /* perhaps there was no text */
         }
-        const struct rdb_text *t = &e->texts[e->text_at];
+        struct rdb_text *t = &e->texts[e->text_at];
         size_t len = text_len(t);
+        if (t->compressed_bytes) {
+            text_write_expanded(e, w, t);
+            budget -= (int64_t)len;
+            e->text_at++;
+            continue;
+        }
         budget -= (int64_t)(len < RDB_LZF_PIECE ? len : RDB_LZF_PIECE);
         e->text_at += text_write(e, w, t);
     }

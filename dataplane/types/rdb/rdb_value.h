@@ -53,6 +53,7 @@ struct rdb_text {
     struct slice (*peek)(const void *source, size_t offset); /* if set, body.data is the source */
     struct listpack_frame frame;
     bool framed;
+    uint32_t compressed_bytes; /* if not 0, body.data is a compressed list node of this size */
 };
 
 struct rdb_encoder {

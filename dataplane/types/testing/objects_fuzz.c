@@ -145,11 +145,12 @@ static void list_change(struct quicklist *q, struct row *r, const struct operati
         CHECK(quicklist_replace(q, pos, name_of(op->value), fill));
         r->of[at] = op->value;
     } else if (op->what % 8 == 4) {
-        quicklist_delete(q, pos, op->value % 2);
+        quicklist_delete(q, pos);
         row_delete(r, at, 1);
     } else {
-        quicklist_delete_range(q, pos, some);
-        row_delete(r, at, some < left ? some : left);
+        some = some < left ? some : left;
+        quicklist_trim(q, at % 2, some, NULL);
+        row_delete(r, at % 2 ? 0 : r->count - some, some);
     }
 }
 
