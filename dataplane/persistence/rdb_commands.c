@@ -99,14 +99,8 @@ bool rdb_commands_key_expired(const struct rdb_commands *c, int64_t now_ms)
     const struct rdb_value *v = c->value;
     if (c->load.file.expiry_ms != EXPIRY_NONE && c->load.file.expiry_ms <= now_ms)
         return true;
-    const struct zset *ttls = v->type == OBJ_HASH ? hash_ttl(v->object) : NULL;
-    size_t count = ttls ? object_count(OBJ_ZSET, ttls) : 0;
-    if (count == 0 || count < object_count(OBJ_HASH, v->object))
-        return false;
-    struct zset_iter it;
-    struct zset_item latest;
-    zset_iter_init(&it, ttls, count - 1, false);
-    return zset_iter_next(&it, &latest) && (int64_t)latest.score <= now_ms;
+    return v->type == OBJ_HASH && hash_has_times(v->object) &&
+           hash_passed(v->object, now_ms + 1) == hash_count(v->object);
 }
 
 void rdb_commands_init(struct rdb_commands *c, const struct config *config, unsigned databases)

@@ -83,14 +83,23 @@ static bool hash_add_long(void *object)
     return hash_set(object, slice_str("f"), slice_from(long_value, 100), &limits) != HASH_NO_MEMORY;
 }
 
-static bool hash_update(void *object)
+static bool hash_change(void *object)
 {
     return hash_set(object, slice_str("1"), slice_str("longer"), &limits) != HASH_NO_MEMORY;
 }
 
 static bool hash_give_time(void *object)
 {
-    return hash_time_set(object, slice_str("1"), 1000, &limits);
+    return hash_expire(object, slice_str("1"), 1000) == HASH_UPDATED;
+}
+
+/* A short element needs no allocation if its bucket has space. */
+static bool hash_update_timed(void *object)
+{
+    const struct dict_item pair = {slice_str("1"), slice_from(long_value, 200), 1000};
+    bool done = hash_store(object, &pair, &limits) != HASH_NO_MEMORY;
+    assert_int_equal(hash_time(object, pair.key), done ? 1000 : EXPIRY_NONE);
+    return done;
 }
 
 static bool hash_copies_times(void *object)
@@ -214,8 +223,8 @@ static bool list_copies(void *object)
 static const struct change changes[] = {
     {OBJ_HASH, 2, hash_add_short, 1},      {OBJ_HASH, 4, hash_add_short, 1},
     {OBJ_HASH, 3, hash_add_long, 1},       {OBJ_HASH, 9, hash_add_long, 1},
-    {OBJ_HASH, 16, hash_add_short, 1},     {OBJ_HASH, 3, hash_update, 0},
-    {OBJ_HASH, 9, hash_update, 0},         {OBJ_HASH, 3, hash_copies, 0},
+    {OBJ_HASH, 16, hash_add_short, 1},     {OBJ_HASH, 3, hash_change, 0},
+    {OBJ_HASH, 9, hash_change, 0},         {OBJ_HASH, 3, hash_copies, 0},
     {OBJ_HASH, 9, hash_copies, 0},         {OBJ_HASH, 3, hash_give_time, 0},
     {OBJ_HASH, 3, hash_copies_times, 0},   {OBJ_HASH, 9, hash_copies_times, 0},
     {OBJ_SET, 2, set_add_number, 1},       {OBJ_SET, 4, set_add_number, 1},
@@ -230,9 +239,9 @@ static const struct change changes[] = {
     {OBJ_LIST, 6, list_insert_long, 1},    {OBJ_LIST, 200, list_insert_middle, 1},
     {OBJ_LIST, 6, list_replace_long, 0},   {OBJ_LIST, 6, list_copies, 0},
     {OBJ_HASH, 129, hash_add_short, 1},    {OBJ_HASH, 256, hash_add_short, 1},
-    {OBJ_HASH, 130, hash_update, 0},       {OBJ_HASH, 130, hash_copies_times, 0},
+    {OBJ_HASH, 130, hash_update_timed, 0}, {OBJ_HASH, 130, hash_copies_times, 0},
     {OBJ_SET, 128, set_add_text, 1},       {OBJ_SET, 256, set_add_text, 1},
-    {OBJ_SET, 130, set_copies, 0},
+    {OBJ_SET, 130, set_copies, 0},         {OBJ_HASH, 3, hash_update_timed, 0},
 };
 
 /* Moves an object into a buffer with less than 8 spare bytes, if an entry could embed it. A list

@@ -127,7 +127,7 @@ static void test_values_have_the_digests_of_redis(void **state)
     struct hash *hash = hash_new();
     hash_set(hash, slice_str("a"), slice_str("1"), &limits);
     hash_set(hash, slice_str("b"), slice_str("2"), &limits);
-    assert_true(hash_time_set(hash, slice_str("a"), FAR_MS, &limits));
+    assert_true(hash_expire(hash, slice_str("a"), FAR_MS) == HASH_UPDATED);
     put_object(d->ks, "times", OBJ_HASH, hash);
     for (size_t i = 0; i < count_of(rows); i++) {
         char text[DIGEST_TEXT_SIZE];

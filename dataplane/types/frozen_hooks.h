@@ -33,8 +33,8 @@ enum frozen_change {
 void frozen_element_begin(const struct frozen_mark *mark, struct slice name,
                           enum frozen_change change);
 
-/* dict_put() and dict_delete() for the dict of a hash or set that has views. */
-enum dict_result frozen_dict_put(struct dict *d, struct slice key, struct slice value);
+/* dict_store() and dict_delete() for the dict of a hash or set that has views. */
+enum dict_result frozen_dict_store(struct dict *d, const struct dict_item *item);
 bool frozen_dict_delete(struct dict *d, struct slice key);
 
 /* ---- lists ---- */

@@ -29,7 +29,7 @@ static struct frozen_item item_of(const struct frozen *f, const struct dict_item
     struct frozen_item item = {.name = element->key};
     if (f->info.type == OBJ_HASH) {
         item.value = element->value;
-        item.expiry_ms = hash_time(f->object, element->key);
+        item.expiry_ms = element->expiry_ms;
     }
     return item;
 }
@@ -55,7 +55,7 @@ static void element_read(void *arg, const struct dict_item *element)
 static void walk(struct frozen *f)
 {
     while (f->left > 0 && f->budget > 0 && !f->failed) {
-        f->cursor = dict_scan_once(dict_of(f), f->cursor, element_read, f);
+        f->cursor = dict_scan(dict_of(f), f->cursor, element_read, f);
         f->budget -= FROZEN_ITEM_COST;
         CHECK(f->cursor != 0 || f->left == 0 || f->failed);
     }
@@ -91,10 +91,10 @@ void frozen_element_begin(const struct frozen_mark *mark, struct slice name,
         element_save(f, name, change);
 }
 
-enum dict_result frozen_dict_put(struct dict *d, struct slice key, struct slice value)
+enum dict_result frozen_dict_store(struct dict *d, const struct dict_item *item)
 {
-    frozen_element_begin(dict_mark(d), key, FROZEN_PUT);
-    enum dict_result result = dict_put(d, key, value);
+    frozen_element_begin(dict_mark(d), item->key, FROZEN_PUT);
+    enum dict_result result = dict_store(d, item);
     frozen_unlock(dict_mark(d));
     return result;
 }

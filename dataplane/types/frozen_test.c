@@ -349,7 +349,7 @@ static void test_memory_does_not_grow_with_the_writes(void **state)
     char script[512];
     node_open();
     for (size_t i = 0; i < count_of(cases); i++) {
-        snprintf(script, sizeof(script), "DEL k\r\nEVAL \"for i = 1, 700 do %s end\" 1 k",
+        snprintf(script, sizeof(script), "DEL k\r\nEVAL \"for i = 1, 1200 do %s end\" 1 k",
                  cases[i].family->fill);
         command_run(script);
         reader_open(&f.readers[0]);

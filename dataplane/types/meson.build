@@ -7,11 +7,13 @@ json_sources = files('json/json_cbor.c', 'json/json_draft.c', 'json/json_index.c
   'json/regex_backtrack.c', 'json/regex_class.c', 'json/regex_nfa.c', 'json/regex_syntax.c', 'json/regex_work.c')
 zset_sources = files('zset/frozen_zset.c', 'zset/zset.c', 'zset/zset_directory.c', 'zset/zset_index.c',
   'zset/zset_range.c', 'zset/zset_search.c', 'zset/zset_tree.c')
+dict_sources = files('encodings/dict.c', 'encodings/dict_bucket.c', 'encodings/dict_directory.c',
+  'encodings/dict_times.c', 'encodings/dict_walk.c')
 pcre2 = dependency('libpcre2-8', version: '>=10.40')
 types_needs = [common_dep, keyspace_dep, crypto, pcre2, cc.find_library('m')]
 types_lib = static_library('types',
   'command_sink.c', 'digest.c', 'frozen.c', 'frozen_table.c', 'object.c', 'object_types.c', 'undo_log.c',
-  'encodings/dict.c', 'encodings/listpack.c', 'encodings/listpack_index.c', 'encodings/listpack_pairs.c', 'encodings/ordered_map.c',
+  dict_sources, 'encodings/listpack.c', 'encodings/listpack_pairs.c', 'encodings/ordered_map.c',
   'rdb/dump_payload.c', 'rdb/rdb_decode.c', 'rdb/rdb_encode.c', 'rdb/rdb_module.c', 'rdb/rdb_walk.c',
   'bloom/bloom.c', 'bloom/bloom_chunks.c', 'bloom/bloom_type.c', 'bloom/page_tree.c', 'bloom/rdb_bloom.c',
   json_sources, 'json/json_type.c', 'json/rdb_json.c',
@@ -19,7 +21,7 @@ types_lib = static_library('types',
   'list/frozen_list.c', 'list/list.c', 'list/list_type.c', 'list/quicklist.c', 'list/quicklist_compress.c',
   'set/intset.c', 'set/set.c', 'set/set_type.c',
   'zset/geo.c', zset_sources, 'zset/zset_compact.c', 'zset/zset_type.c',
-  'hash/hash.c', 'hash/hash_ttl.c', 'hash/hash_type.c', 'hash/hash_undo.c', 'hash/rdb_hash.c',
+  'hash/hash.c', 'hash/hash_ttl.c', 'hash/hash_type.c', 'hash/hash_undo.c', 'hash/pair_times.c', 'hash/rdb_hash.c',
   'stream/frozen_groups.c', 'stream/frozen_stream.c', 'stream/rdb_stream.c', 'stream/rdb_stream_encode.c',
   'stream/xstream.c', 'stream/xstream_commands.c', 'stream/xstream_defrag.c', 'stream/xstream_group.c',
   'stream/xstream_idmp.c', 'stream/xstream_node.c', 'stream/xstream_type.c', 'stream/xstream_undo.c',
@@ -37,7 +39,12 @@ json_tiny_dep = declare_dependency(
   link_with: static_library('json_tiny', json_sources, c_args: '-DJSON_TINY', dependencies: [common_dep, pcre2],
                             build_by_default: false),
   dependencies: [common_dep, pcre2, dependency('jansson'), cc.find_library('m')])
+dict_fuzz_dep = declare_dependency(
+  sources: [dict_sources, files('testing/dict_fuzz.c')], include_directories: inc_types,
+  compile_args: '-DSW_TINY_THRESHOLDS', link_args: '-Wl,--wrap=malloc,--wrap=realloc',
+  dependencies: [common_dep, keyspace_dep])
 if get_option('fuzz')
+  fuzzers += executable('types_dict_fuzz', dependencies: [dict_fuzz_dep, libfuzzer])
   fuzzers += executable('types_json_fuzz', 'testing/json_fuzz.c', dependencies: [json_tiny_dep, libfuzzer])
 endif
 
@@ -58,6 +65,9 @@ if cmocka.found()
   test('types/json_fuzz',
     executable('types_json_fuzz_test', fuzz_random, 'testing/json_fuzz.c', dependencies: [json_tiny_dep, test_helpers]),
     args: '3000', suite: 'unit')
+  test('types/dict_fuzz',
+    executable('types_dict_fuzz_test', fuzz_random, dependencies: [dict_fuzz_dep, test_helpers]),
+    args: '50', suite: 'unit')
   test('types/json_draft',
     executable('types_json_draft_test', 'json/json_draft_test.c', link_args: '-Wl,--wrap=malloc',
                dependencies: [json_tiny_dep, test_helpers]),

@@ -8,7 +8,7 @@
 #include "frozen.h"
 #include "frozen_hooks.h"
 #include "hash.h"
-#include "listpack_index.h"
+#include "listpack.h"
 #include "mover.h"
 #include "notify_class.h"
 #include "set.h"
@@ -163,7 +163,6 @@ struct object_iter {
         struct {
             struct hash_iter fields;
             struct hash_item field;
-            struct listpack_index ttls;
         };
         struct {
             struct zset_iter scores;

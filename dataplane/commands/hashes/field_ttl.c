@@ -66,21 +66,19 @@ bool field_is_expired(const struct call *c, int64_t when_ms)
 static bool expire_field(struct call *c, struct hash *h, struct slice field,
                          const struct field_options *o, int8_t *result)
 {
-    struct type_limits limits = call_type_limits(c);
-    struct slice value;
-    char text[NUMBER_TEXT_SIZE];
-    *result = FIELD_ABSENT;
-    if (!hash_get(h, field, &value, text))
+    struct hash_item old;
+    if (o->conditions && hash_lookup(h, field, &old) &&
+        !expire_allowed(o->conditions, old.expiry_ms, o->when_ms)) {
+        *result = FIELD_REFUSED;
         return true;
-    *result = FIELD_REFUSED;
-    if (o->conditions && !expire_allowed(o->conditions, hash_time(h, field), o->when_ms))
-        return true;
-    if (field_is_expired(c, o->when_ms)) {
-        *result = FIELD_DELETED;
-        return hash_delete(h, field);
     }
-    *result = FIELD_SET;
-    return hash_time_set(h, field, o->when_ms, &limits);
+    if (field_is_expired(c, o->when_ms)) {
+        *result = hash_delete(h, field) ? FIELD_DELETED : FIELD_ABSENT;
+        return true;
+    }
+    enum hash_result outcome = hash_expire(h, field, o->when_ms);
+    *result = outcome == HASH_ABSENT ? FIELD_ABSENT : FIELD_SET;
+    return outcome != HASH_NO_MEMORY;
 }
 
 bool fields_expire_at(struct call *c, struct aggregate *a, const struct field_options *o,
@@ -89,13 +87,15 @@ bool fields_expire_at(struct call *c, struct aggregate *a, const struct field_op
     bool done = true;
     uint32_t deleted, set;
     for (uint32_t i = 0; i < o->fields.count && done; i++) {
-        done = expire_field(c, a->object, field_at(c, &o->fields, i), o, &r->at[i]);
+        done = expire_field(c, a->object, field_next(c, a->object, &o->fields, i), o, &r->at[i]);
         if (!done)
             memset(r->at + i, FIELD_REFUSED, o->fields.count - i);
         call_pace(c, 1);
     }
     set = results_count(r, o->fields.count, FIELD_SET);
     deleted = results_count(r, o->fields.count, FIELD_DELETED);
+    if (!done && set == 0)
+        aggregate_converted(c, a);
     if (set > 0)
         call_notify(c, NOTIFY_HASH, "hexpire", a->key);
     if (deleted > 0)
@@ -161,14 +161,13 @@ void cmd_hpexpireat(struct call *c)
 bool fields_persist(struct call *c, struct aggregate *a, const struct field_args *f,
                     struct field_results *r)
 {
-    struct slice value;
-    char text[NUMBER_TEXT_SIZE];
     for (uint32_t i = 0; i < f->count; i++) {
-        struct slice field = field_at(c, f, i);
-        bool found = hash_get(a->object, field, &value, text);
-        bool timed = hash_time(a->object, field) != EXPIRY_NONE;
-        r->at[i] = !found ? FIELD_ABSENT : timed ? FIELD_SET : FIELD_NO_TTL;
-        hash_time_set(a->object, field, EXPIRY_NONE, NULL);
+        struct slice field = field_next(c, a->object, f, i);
+        struct hash_item old;
+        bool found = hash_lookup(a->object, field, &old);
+        r->at[i] = !found ? FIELD_ABSENT : old.expiry_ms != EXPIRY_NONE ? FIELD_SET : FIELD_NO_TTL;
+        if (r->at[i] == FIELD_SET)
+            (void)hash_expire(a->object, field, EXPIRY_NONE);
         call_pace(c, 1);
     }
     bool changed = results_count(r, f->count, FIELD_SET) > 0;
@@ -201,16 +200,16 @@ static void reply_ttls(struct call *c, bool seconds, int64_t from_ms)
 {
     struct aggregate a;
     struct field_args f;
-    struct slice value;
-    char text[NUMBER_TEXT_SIZE];
+    struct hash_item item;
     if (!hash_find(c, &a) || !field_args_only(c, &f))
         return;
     reply_array(c->reply, f.count);
     for (uint32_t i = 0; i < f.count && call_pace(c, 1); i++) {
-        struct slice field = field_at(c, &f, i);
+        struct slice field = field_next(c, a.object, &f, i);
         int64_t left = FIELD_ABSENT;
-        if (a.object && hash_get_seen(a.object, hash_now(c), field, &value, text))
-            left = hash_time(a.object, field);
+        if (a.object && hash_lookup(a.object, field, &item) &&
+            !dict_is_due(item.expiry_ms, hash_now(c)))
+            left = item.expiry_ms;
         if (left >= 0)
             left = seconds ? (left - from_ms + 999) / 1000 : left - from_ms;
         reply_i64(c->reply, left);

@@ -3,6 +3,14 @@
 #include "field_args.h"
 #include "hash_call.h"
 
+/* Like field_at(), for a loop over all fields that accesses them in h, which may be NULL. */
+static inline struct slice field_next(const struct call *c, const struct hash *h,
+                                      const struct field_args *f, uint32_t i)
+{
+    table_prefetch(h, c->argv + f->first, i, f->count, f->width);
+    return field_at(c, f, i);
+}
+
 /* The result for one field. The values are Redis's reply codes. */
 enum field_result {
     FIELD_ABSENT = -2,

@@ -370,6 +370,36 @@ static void events_are_those_of_redis(void **state)
     assert_string_equal(test_replies(listener, NULL), EVENT("hexpired", "8") EVENT("del", "3"));
 }
 
+/* Every other field expires, so that they are counted in time slices. The numbers of the logged
+ * fields have five digits. */
+static void a_large_hash_hides_and_logs_what_has_expired(void **state)
+{
+    enum { FIELDS = 5000 };
+    char text[400];
+    for (unsigned i = 10000; i < 10000 + FIELDS; i++) {
+        int len = snprintf(text, sizeof(text), "hsetex h px %u fields 1 %u %s\r\n",
+                           i % 2 ? 1000 : 100000, i, i % 2 ? "gone" : "kept");
+        test_send(client, text, (size_t)len);
+        assert_string_equal(test_replies(client, NULL), ":1\r\n");
+    }
+    struct test_log *log = test_log_new(node);
+    test_node_advance(node, 2000);
+    SAYS("hlen h", ":2500\r\n");
+    TEST_SEND(client, "hrandfield h 100 withvalues\r\nhrandfield h -99 withvalues\r\nhvals h\r\n"
+                      "hscan h 0 count 100\r\n");
+    const char *replies = test_replies(client, NULL);
+    assert_true(strstr(replies, "*200\r\n") && strstr(replies, "*2500\r\n"));
+    assert_null(strstr(replies, "gone"));
+    assert_string_equal(test_log_take(log), "");
+    SAYS("hdel h none", ":0\r\n");
+    uint8_t logged[FIELDS] = {0};
+    for (const char *at = test_log_take(log); (at = strstr(at, " 1")); at++)
+        logged[atoi(at) - 10000]++;
+    for (unsigned i = 0; i < FIELDS; i++)
+        assert_int_equal(logged[i], i % 2);
+    test_log_free(log);
+}
+
 static void assert_keyspace(const char *lines)
 {
     char text[256];
@@ -440,6 +470,7 @@ int main(void)
         TEST(a_replica_gets_past_a_crowded_bucket),
         TEST(propagation_suits_redis_74),
         TEST(events_are_those_of_redis),
+        TEST(a_large_hash_hides_and_logs_what_has_expired),
         TEST(info_counts_hashes_with_ttls),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -21,7 +21,7 @@ static void reply_values(struct call *c, const struct hash *h, const struct fiel
 {
     reply_array(c->reply, f->count);
     for (uint32_t i = 0; i < f->count; i++) {
-        reply_value(c, h, field_at(c, f, i));
+        reply_value(c, h, field_next(c, h, f, i));
         call_pace(c, 1);
     }
 }
@@ -32,9 +32,10 @@ static bool fields_delete(struct call *c, struct aggregate *a, const struct fiel
 {
     bool any = false;
     for (uint32_t i = 0; i < f->count; i++) {
+        struct slice field = field_next(c, a->object, f, i);
         if (with_reply)
-            reply_value(c, a->object, field_at(c, f, i));
-        bool deleted = a->object && hash_delete(a->object, field_at(c, f, i));
+            reply_value(c, a->object, field);
+        bool deleted = a->object && hash_delete(a->object, field);
         r->at[i] = deleted ? FIELD_DELETED : FIELD_ABSENT;
         any |= deleted;
         call_pace(c, 1);
@@ -117,16 +118,15 @@ static bool conditions_hold(struct call *c, const struct hash *h, const struct f
 static bool fields_set(struct call *c, struct hash *h, const struct field_options *o)
 {
     struct type_limits limits = call_type_limits(c);
+    struct dict_item pair = {.expiry_ms = o->expire == FIELD_EXPIRE_AT ? o->when_ms : EXPIRY_NONE};
+    if (o->expire == FIELD_EXPIRE_KEEP)
+        pair.expiry_ms = HASH_TIME_KEEP;
     for (uint32_t i = 0; i < o->fields.count; i++) {
-        const struct slice *pair = &c->argv[o->fields.first + 2 * i];
-        enum hash_result result = o->expire == FIELD_EXPIRE_KEEP
-                                      ? hash_set_value(h, pair[0], pair[1], &limits)
-                                      : hash_set(h, pair[0], pair[1], &limits);
-        if (result == HASH_NO_MEMORY)
+        pair.key = field_next(c, h, &o->fields, i);
+        pair.value = c->argv[o->fields.first + 2 * i + 1];
+        if (hash_store(h, &pair, &limits) == HASH_NO_MEMORY)
             return false;
-        if (o->expire == FIELD_EXPIRE_AT && !hash_time_set(h, pair[0], o->when_ms, &limits))
-            return false;
-        call_pace(c, work_cost(pair[1].len));
+        call_pace(c, work_cost(pair.value.len));
     }
     return true;
 }

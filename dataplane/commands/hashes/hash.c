@@ -51,6 +51,7 @@ static bool set_fields(struct call *c, int64_t *added)
     if (a.fresh && hash_fill(a.object, c->argv + 2, c->argc / 2 - 1, &limits))
         *added = c->argc / 2 - 1;
     for (uint32_t i = 2 + 2 * (uint32_t)*added; i < c->argc && result != HASH_NO_MEMORY; i += 2) {
+        table_prefetch(a.object, c->argv + 2, i / 2 - 1, c->argc / 2 - 1, 2);
         result = hash_set(a.object, c->argv[i], c->argv[i + 1], &limits);
         *added += result == HASH_ADDED;
         call_pace(c, work_cost(c->argv[i + 1].len));
@@ -83,6 +84,8 @@ static bool set_one(struct call *c, struct aggregate *a, struct slice value, con
 {
     struct type_limits limits = call_type_limits(c);
     enum hash_result result = hash_set_value(a->object, c->argv[2], value, &limits);
+    if (result == HASH_NO_MEMORY)
+        aggregate_converted(c, a);
     if (!aggregate_close_event(c, a, result != HASH_NO_MEMORY, NOTIFY_HASH, event))
         return false;
     if (result == HASH_NO_MEMORY)
@@ -128,8 +131,10 @@ void cmd_hmget(struct call *c)
     if (!hash_find(c, &a))
         return;
     reply_array(c->reply, c->argc - 2);
-    for (uint32_t i = 2; i < c->argc && call_pace(c, 1); i++)
+    for (uint32_t i = 2; i < c->argc && call_pace(c, 1); i++) {
+        table_prefetch(a.object, c->argv + 2, i - 2, c->argc - 2, 1);
         reply_field(c, a.object, c->argv[i]);
+    }
 }
 
 void cmd_hdel(struct call *c)
@@ -140,6 +145,7 @@ void cmd_hdel(struct call *c)
         return;
     if (a.object) {
         for (uint32_t i = 2; i < c->argc; i++) {
+            table_prefetch(a.object, c->argv + 2, i - 2, c->argc - 2, 1);
             deleted += hash_delete(a.object, c->argv[i]);
             call_pace(c, 1);
         }
@@ -148,11 +154,37 @@ void cmd_hdel(struct call *c)
     reply_i64(c->reply, deleted);
 }
 
-void cmd_hlen(struct call *c)
+/* The fields of a hash that have not expired at one time. */
+struct seen {
+    const struct hash *hash; /* NULL for a missing key */
+    int64_t now_ms;
+    uint64_t count;
+};
+
+/* If it returns false, the handler must return. */
+static inline bool seen_find(struct call *c, struct seen *s)
 {
     struct aggregate a;
-    if (hash_find(c, &a))
-        reply_i64(c->reply, a.object ? (int64_t)hash_count_seen(a.object, hash_now(c)) : 0);
+    if (!hash_find(c, &a))
+        return false;
+    *s = (struct seen){a.object, hash_now(c), a.object ? hash_count(a.object) : 0};
+    uint64_t passed = a.object && hash_has_times(a.object) ? hash_passed(a.object, s->now_ms) : 0;
+    if (likely_true(passed != HASH_PASSED_MANY)) {
+        s->count -= passed;
+        return true;
+    }
+    if (call_is_long(c, passed))
+        return false;
+    struct pace pace = call_pacer(c);
+    s->count = hash_count_seen(s->hash, s->now_ms, &pace);
+    return true;
+}
+
+void cmd_hlen(struct call *c)
+{
+    struct seen s;
+    if (seen_find(c, &s))
+        reply_i64(c->reply, (int64_t)s.count);
 }
 
 void cmd_hstrlen(struct call *c)
@@ -180,22 +212,23 @@ enum get_all { GET_FIELDS = 1, GET_VALUES = 2 };
 
 static void get_all(struct call *c, unsigned what)
 {
-    struct aggregate a;
-    if (!hash_find(c, &a))
+    struct seen s;
+    bool pairs = what == (GET_FIELDS | GET_VALUES);
+    if (!seen_find(c, &s))
         return;
-    if (a.object && call_is_long(c, hash_count(a.object)))
+    uint64_t stored = s.hash ? hash_count(s.hash) : 0;
+    if (call_is_long(c, stored))
         return;
-    uint64_t count = a.object ? hash_count_seen(a.object, hash_now(c)) : 0;
-    if (what == (GET_FIELDS | GET_VALUES))
-        reply_map(c->reply, count);
+    if (pairs)
+        reply_map(c->reply, s.count);
     else
-        reply_array(c->reply, count);
-    if (!a.object || (what == (GET_FIELDS | GET_VALUES) && reply_listpack_object(c, a.object)))
+        reply_array(c->reply, s.count);
+    if (s.count == 0 || (pairs && s.count == stored && reply_listpack_object(c, s.hash)))
         return;
     struct pace pace = call_pacer(c);
     struct hash_iter it;
     struct hash_item item;
-    hash_iter_init_seen(&it, a.object, hash_now(c), &pace);
+    hash_iter_init_seen(&it, s.hash, s.now_ms, &pace);
     while (hash_iter_next(&it, &item)) {
         if (what & GET_FIELDS)
             reply_bulk(c->reply, item.field);
@@ -299,13 +332,13 @@ void cmd_hincrbyfloat(struct call *c)
 
 /* ---- HRANDFIELD, HSCAN ---- */
 
-static void reply_pair(struct call *c, const struct hash_item *item, bool with_values)
+static void reply_pair(struct call *c, struct slice field, struct slice value, bool with_values)
 {
     if (with_values && c->reply->protocol >= 3)
         reply_array(c->reply, 2);
-    reply_bulk(c->reply, item->field);
+    reply_bulk(c->reply, field);
     if (with_values)
-        reply_bulk(c->reply, item->value);
+        reply_bulk(c->reply, value);
 }
 
 static void reply_pairs_header(struct call *c, uint64_t count, bool with_values)
@@ -313,95 +346,84 @@ static void reply_pairs_header(struct call *c, uint64_t count, bool with_values)
     reply_array(c->reply, with_values && c->reply->protocol < 3 ? count * 2 : count);
 }
 
-static void reply_random_repeated(struct call *c, const struct hash *h, uint64_t count,
+static void reply_random_repeated(struct call *c, const struct seen *s, uint64_t count,
                                   bool with_values)
 {
     struct hash_item item;
     reply_pairs_header(c, count, with_values);
     for (uint64_t i = 0; i < count; i++) {
-        hash_random_seen(h, hash_now(c), &c->worker->rng, &item);
-        reply_pair(c, &item, with_values);
+        hash_random_seen(s->hash, s->now_ms, &c->worker->rng, &item);
+        reply_pair(c, item.field, item.value, with_values);
         if (!call_pace(c, work_cost(item.value.len)))
             break;
     }
 }
 
 /* Distinct pairs in the order of the hash, whose table is not large compared with their number. */
-static void reply_random_walk(struct call *c, const struct hash *h, uint64_t count,
+static void reply_random_walk(struct call *c, const struct seen *s, uint64_t count,
                               bool with_values)
 {
-    struct random_picker picker = {.left = hash_count_seen(h, hash_now(c)), .wanted = count};
+    struct random_picker picker = {.left = s->count, .wanted = count};
     struct pace pace = call_pacer(c);
     struct hash_iter it;
     struct hash_item item;
     reply_pairs_header(c, count, with_values);
-    hash_iter_init_seen(&it, h, hash_now(c), &pace);
+    hash_iter_init_seen(&it, s->hash, s->now_ms, &pace);
     while (picker.wanted > 0 && hash_iter_next(&it, &item)) {
         if (random_picker_take(&picker, &c->worker->rng))
-            reply_pair(c, &item, with_values);
+            reply_pair(c, item.field, item.value, with_values);
         if (!call_pace(c, work_cost(item.value.len)))
             break;
     }
 }
 
 /* Distinct fields drawn until there are enough. */
-static void reply_random_drawn(struct call *c, const struct hash *h, uint64_t count,
+static void reply_random_drawn(struct call *c, const struct seen *s, uint64_t count,
                                bool with_values)
 {
-    struct dict *drawn = dict_new(true);
-    struct hash_item item;
-    enum dict_result result = drawn ? DICT_ADDED : DICT_NO_MEMORY;
-    while (result != DICT_NO_MEMORY && dict_count(drawn) < count) {
-        hash_random_seen(h, hash_now(c), &c->worker->rng, &item);
-        result = dict_put(drawn, item.field, with_values ? item.value : slice_from(NULL, 0));
-        call_pace(c, work_cost(item.value.len));
-    }
-    if (result == DICT_NO_MEMORY) {
+    struct pace pace = call_pacer(c);
+    struct dict_sample *sample = dict_sample_new(container_get(s->hash).body, count, &pace);
+    struct dict_item pair;
+    if (!sample) {
         reply_error(c->reply, REPLY_OOM);
-    } else {
-        struct dict_iter it;
-        struct dict_item pair;
-        reply_pairs_header(c, count, with_values);
-        dict_iter_init(&it, drawn);
-        while (dict_iter_next(&it, &pair)) {
-            item.field = pair.key;
-            item.value = pair.value;
-            reply_pair(c, &item, with_values);
-            call_pace(c, work_cost(item.value.len));
-        }
+        return;
     }
-    while (drawn && !dict_free_some(drawn, WORK_SLICE))
-        call_pace(c, WORK_SLICE);
+    reply_pairs_header(c, count, with_values);
+    while (dict_sample_next(sample, &c->worker->rng, s->now_ms, &pair)) {
+        reply_pair(c, pair.key, pair.value, with_values);
+        if (!call_pace(c, work_cost(pair.value.len)))
+            break;
+    }
+    free(sample);
 }
 
-static void reply_random_distinct(struct call *c, const struct hash *h, uint64_t count,
+static void reply_random_distinct(struct call *c, const struct seen *s, uint64_t count,
                                   bool with_values)
 {
-    uint64_t seen = hash_count_seen(h, hash_now(c));
-    if (count > seen)
-        count = seen;
-    if (!hash_is_compact(h) && count <= seen / RANDOM_DRAW_SHARE)
-        reply_random_drawn(c, h, count, with_values);
+    if (count > s->count)
+        count = s->count;
+    if (container_get(s->hash).form == FORM_TABLE && count <= s->count / RANDOM_DRAW_SHARE)
+        reply_random_drawn(c, s, count, with_values);
     else
-        reply_random_walk(c, h, count, with_values);
+        reply_random_walk(c, s, count, with_values);
 }
 
 /* Without a count: one field. */
-static void reply_random(struct call *c, const struct hash *h, int64_t count, bool with_values)
+static void reply_random(struct call *c, const struct seen *s, int64_t count, bool with_values)
 {
     struct hash_item item;
     if (count < 0) {
-        reply_random_repeated(c, h, (uint64_t)-count, with_values);
+        reply_random_repeated(c, s, (uint64_t)-count, with_values);
     } else if (c->argc > 2) {
-        reply_random_distinct(c, h, (uint64_t)count, with_values);
+        reply_random_distinct(c, s, (uint64_t)count, with_values);
     } else {
-        hash_random_seen(h, hash_now(c), &c->worker->rng, &item);
+        hash_random_seen(s->hash, s->now_ms, &c->worker->rng, &item);
         reply_bulk(c->reply, item.field);
     }
 }
 
 /* The fields that are seen; NULL: no memory. */
-static struct hash *copy_seen(struct call *c, const struct hash *h, bool with_values)
+static struct hash *copy_seen(struct call *c, const struct seen *s, bool with_values)
 {
     struct type_limits limits = call_type_limits(c);
     struct pace pace = call_pacer(c);
@@ -409,7 +431,7 @@ static struct hash *copy_seen(struct call *c, const struct hash *h, bool with_va
     bool done = seen && hash_convert(seen);
     struct hash_iter it;
     struct hash_item item;
-    hash_iter_init_seen(&it, h, hash_now(c), &pace);
+    hash_iter_init_seen(&it, s->hash, s->now_ms, &pace);
     while (done && hash_iter_next(&it, &item)) {
         struct slice value = with_values ? item.value : slice_from(NULL, 0);
         done = hash_set(seen, item.field, value, &limits) != HASH_NO_MEMORY;
@@ -422,40 +444,40 @@ static struct hash *copy_seen(struct call *c, const struct hash *h, bool with_va
 }
 
 /* Most fields have passed their time: the others are looked for once, not with each draw. */
-static void reply_random_few(struct call *c, const struct hash *h, int64_t count, bool with_values)
+static void reply_random_few(struct call *c, const struct seen *s, int64_t count, bool with_values)
 {
-    struct hash *seen = copy_seen(c, h, with_values);
+    struct hash *seen = copy_seen(c, s, with_values);
     if (!seen) {
         reply_error(c->reply, REPLY_OOM);
         return;
     }
-    reply_random(c, seen, count, with_values);
+    reply_random(c, &(struct seen){seen, s->now_ms, s->count}, count, with_values);
     call_object_free(c, OBJ_HASH, seen);
 }
 
 void cmd_hrandfield(struct call *c)
 {
-    struct aggregate a;
+    struct seen s;
     int64_t count = 0;
     bool with_values = false;
     if (c->argc > 2 && !arg_random_count(c, "withvalues", &count, &with_values))
         return;
-    if (!hash_find(c, &a))
+    if (!seen_find(c, &s))
         return;
-    uint64_t seen = a.object ? hash_count_seen(a.object, hash_now(c)) : 0;
-    bool few = seen > 0 && seen < hash_count(a.object) / 2;
+    uint64_t seen = s.count;
+    bool few = seen > 0 && seen < hash_count(s.hash) / 2;
     if (c->argc == 2 && seen == 0)
         reply_null(c->reply);
     else if (c->argc > 2 && (seen == 0 || count == 0))
         reply_array(c->reply, 0);
     else if (count < -RANDOM_REPEATS_MAX)
         reply_error(c->reply, "ERR value is out of range");
-    else if (call_is_long(c, random_steps(count, seen) + (few ? hash_count(a.object) : 0)))
+    else if (call_is_long(c, random_steps(count, seen) + (few ? hash_count(s.hash) : 0)))
         return;
     else if (few)
-        reply_random_few(c, a.object, count, with_values);
+        reply_random_few(c, &s, count, with_values);
     else
-        reply_random(c, a.object, count, with_values);
+        reply_random(c, &s, count, with_values);
 }
 
 static uint64_t hash_scan_step(const void *object, uint64_t cursor,

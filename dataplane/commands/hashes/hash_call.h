@@ -6,6 +6,7 @@
 #include "field_expiry.h"
 #include "gate.h"
 #include "hash.h"
+#include "table_prefetch.h"
 
 /* Like aggregate_find(), for reading. */
 static inline bool hash_find(struct call *c, struct aggregate *a)

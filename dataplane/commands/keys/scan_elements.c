@@ -4,7 +4,7 @@
 #include "hash.h"
 #include "numbers.h"
 
-/* Redis gives up after ten buckets per element asked for; a table has at most two. */
+/* Redis gives up after ten buckets per element asked for. */
 #define BUCKETS_PER_ELEMENT 10
 
 /* Steps of glob_step(), of 1 to 2 ns, of a piece. */
@@ -46,7 +46,7 @@ static void element_reply(void *arg, const struct dict_item *item)
 {
     struct elements *e = arg;
     e->met++;
-    if (likely_false(e->times) && hash_field_passed(e->times, item->key, e->call->ks->now_ms))
+    if (likely_false(e->times) && dict_is_due(item->expiry_ms, e->call->ks->now_ms))
         return;
     if (e->pattern.data && !element_matches(e, item->key))
         return;
@@ -142,9 +142,12 @@ void scan_elements(struct call *c, enum obj_type type, scan_step step, bool with
         count > INT64_MAX / BUCKETS_PER_ELEMENT ? INT64_MAX : (uint64_t)count * BUCKETS_PER_ELEMENT;
     struct reply_deferred elements;
     reply_defer_begin(c->reply, &elements);
+    uint64_t met_before;
     do {
+        met_before = e.met;
         cursor = step(a.object, cursor, element_reply, &e);
-    } while (call_pace(c, 2) && cursor != 0 && --buckets > 0 && e.met < (uint64_t)count);
+    } while (call_pace(c, 1 + (uint32_t)(e.met - met_before)) && cursor != 0 && --buckets > 0 &&
+             e.met < (uint64_t)count);
     if (call_is_deferred(c)) {
         outbuf_clear(&elements.inner);
         c->reply->out = elements.outer;

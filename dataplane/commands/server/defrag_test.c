@@ -146,10 +146,8 @@ static const struct {
     unsigned blocks;
     bool embedded; /* a small value is part of its entry */
 } kinds[] = {
-    {"HSET k f%u v", NULL, 1, true},
-    {"HSET k f%u v", "HEXPIRE k 1000 FIELDS 1 f%u", 1, false},
-    {"SADD k %u", NULL, 1, true},
-    {"SADD k m%u", NULL, 1, true},
+    {"HSET k f%u v" PAD PAD, NULL, 1, true},
+    {"SADD k m%u" PAD PAD, NULL, 1, true},
     {"ZADD k 1 m%u" PAD PAD, NULL, 1, false},
     {"RPUSH k a b c %u", NULL, 2, true},
     {"XADD k %u-1 f v", "XREADGROUP GROUP g c%u STREAMS k >", 1, false},
@@ -182,6 +180,22 @@ static void test_all_nodes_of_a_sorted_set_move(void **state)
             pass_run(2);
     }
     assert_in_range(pass_run(KEY + TREE + LEAVES + INNER + DIRECTORY + INDEX), 5, 10000);
+}
+
+static void test_all_buckets_of_a_table_move(void **state)
+{
+    enum { KEY = 3, DICT = 2, SEGMENTS = 5, BUCKETS = 125, EMPTY_MAX = 3 };
+    static const char *const formats[] = {"HSETEX k EX 1000 FIELDS 1 f%u v", "HSET k f%u v",
+                                          "SADD k %u", "SADD k m%u"};
+    for (unsigned kind = 0; kind < count_of(formats); kind++) {
+        run("FLUSHALL");
+        for (unsigned i = 1; i <= 1000; i++) {
+            run(formats[kind], i);
+            if (i == 3)
+                pass_run(kind == 0 ? KEY + 2 : 2);
+        }
+        assert_in_range(pass_run(KEY + DICT + SEGMENTS + BUCKETS - EMPTY_MAX), 10, 10000);
+    }
 }
 
 static void test_a_move_is_not_a_change(void **state)
@@ -280,6 +294,7 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_all_blocks_of_each_type_move, setup, teardown),
         cmocka_unit_test_setup_teardown(test_all_nodes_of_a_sorted_set_move, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_all_buckets_of_a_table_move, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_move_is_not_a_change, setup, teardown),
         cmocka_unit_test_setup_teardown(test_values_may_change_between_steps, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_key_may_be_replaced_between_steps, setup, teardown),

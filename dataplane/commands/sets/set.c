@@ -4,6 +4,7 @@
 #include "compat.h"
 #include "families.h"
 #include "scan_elements.h"
+#include "table_prefetch.h"
 
 static bool set_find(struct call *c, struct aggregate *a)
 {
@@ -22,6 +23,7 @@ void cmd_sadd(struct call *c)
     if (expects)
         set_expect(a.object, c->argv[2], c->argc - 2, &limits);
     for (uint32_t i = 2; i < c->argc && result != SET_NO_MEMORY; i++) {
+        table_prefetch(a.object, c->argv + 2, i - 2, c->argc - 2, 1);
         result = set_add(a.object, c->argv[i], &limits);
         added += result == SET_ADDED;
         call_pace(c, work_cost(c->argv[i].len));
@@ -44,6 +46,7 @@ void cmd_srem(struct call *c)
         return;
     if (a.object) {
         for (uint32_t i = 2; i < c->argc; i++) {
+            table_prefetch(a.object, c->argv + 2, i - 2, c->argc - 2, 1);
             removed += set_remove(a.object, c->argv[i]);
             call_pace(c, 1);
         }
@@ -65,8 +68,10 @@ void cmd_smismember(struct call *c)
     if (!set_find(c, &a))
         return;
     reply_array(c->reply, c->argc - 2);
-    for (uint32_t i = 2; i < c->argc && call_pace(c, 1); i++)
+    for (uint32_t i = 2; i < c->argc && call_pace(c, 1); i++) {
+        table_prefetch(a.object, c->argv + 2, i - 2, c->argc - 2, 1);
         reply_i64(c->reply, a.object && set_contains(a.object, c->argv[i]));
+    }
 }
 
 void cmd_scard(struct call *c)
@@ -84,6 +89,8 @@ static void move_member(struct call *c, struct aggregate *from, struct slice mem
         return;
     /* Added first, so that nothing is lost without memory. */
     enum set_result result = set_add(to.object, member, &limits);
+    if (result == SET_NO_MEMORY)
+        aggregate_converted(c, &to);
     if (!aggregate_close(c, &to, result == SET_ADDED))
         return;
     if (result == SET_NO_MEMORY) {

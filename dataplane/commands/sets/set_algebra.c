@@ -56,6 +56,32 @@ static void sources_free(struct sources *s)
         free(s->set);
 }
 
+/* Walks a set whose members are accessed in other sets, and overlaps those cache misses. */
+struct probe {
+    struct set_iter it;
+    const struct set *const *others; /* each may be NULL */
+    uint32_t other_count, taken;
+};
+
+static void probe_init(struct probe *p, const struct set *s, const struct set *const *others,
+                       uint32_t count)
+{
+    enum { OTHERS_MAX = 2 }; /* most members never reach the later ones */
+    set_iter_init(&p->it, s);
+    p->others = others;
+    p->other_count = count < OTHERS_MAX ? count : OTHERS_MAX;
+    p->taken = 0;
+}
+
+static inline bool probe_next(struct probe *p, struct slice *member)
+{
+    for (uint32_t i = 0; p->taken % DICT_BATCH == 0 && i < p->other_count; i++)
+        if (p->others[i])
+            set_iter_prefetch(&p->it, p->others[i]);
+    p->taken++;
+    return set_iter_next(&p->it, member);
+}
+
 static void reply_members(struct call *c, const struct set *s)
 {
     struct set_iter it;
@@ -101,12 +127,12 @@ static bool add_members(struct call *c, struct set *to, const struct set *const 
     struct set_builder b;
     set_builder_init(&b, to, call_type_limits(c));
     for (uint32_t i = 0; i < count; i++) {
-        struct set_iter it;
+        struct probe p;
         struct slice member;
         if (!from[i])
             continue;
-        set_iter_init(&it, from[i]);
-        while (set_iter_next(&it, &member)) {
+        probe_init(&p, from[i], &(const struct set *){to}, 1);
+        while (probe_next(&p, &member)) {
             if (!set_builder_add(&b, member))
                 return false;
             call_pace(c, work_cost(member.len));
@@ -143,7 +169,7 @@ static bool in_all_others(const struct sources *s, struct slice member)
 struct intersection {
     struct call *call;
     const struct sources *sources;
-    struct set_iter it;
+    struct probe probe;
     uint64_t steps; /* so far */
 };
 
@@ -154,14 +180,14 @@ static void intersection_init(struct intersection *x, struct call *c, struct sou
     x->call = c;
     x->sources = s;
     x->steps = 0;
-    set_iter_init(&x->it, s->set[0]);
+    probe_init(&x->probe, s->set[0], s->set + 1, s->count - 1);
 }
 
 /* Returns false at the end, or if the call is deferred. That cannot happen if sources_steps() has
  * passed call_is_long(). */
 static bool intersection_next(struct intersection *x, struct slice *member)
 {
-    while (set_iter_next(&x->it, member)) {
+    while (probe_next(&x->probe, member)) {
         x->steps += x->sources->count;
         if (call_is_long(x->call, x->steps))
             return false;
@@ -358,11 +384,11 @@ static bool in_any_other(const struct sources *s, struct slice member)
 static bool add_unmatched(struct call *c, struct set *result, const struct sources *s)
 {
     struct set_builder b;
-    struct set_iter it;
+    struct probe p;
     struct slice member;
     set_builder_init(&b, result, call_type_limits(c));
-    set_iter_init(&it, s->set[0]);
-    while (set_iter_next(&it, &member)) {
+    probe_init(&p, s->set[0], s->set + 1, s->count - 1);
+    while (probe_next(&p, &member)) {
         if (!in_any_other(s, member) && !set_builder_add(&b, member))
             return false;
         call_pace(c, s->count);
@@ -376,12 +402,12 @@ static bool add_then_remove(struct call *c, struct set *result, const struct sou
     if (!add_members(c, result, s->set, 1))
         return false;
     for (uint32_t i = 1; i < s->count && set_count(result) > 0; i++) {
-        struct set_iter it;
+        struct probe p;
         struct slice member;
         if (!s->set[i])
             continue;
-        set_iter_init(&it, s->set[i]);
-        while (set_iter_next(&it, &member)) {
+        probe_init(&p, s->set[i], &(const struct set *){result}, 1);
+        while (probe_next(&p, &member)) {
             set_remove(result, member);
             call_pace(c, 1);
         }

@@ -194,14 +194,20 @@ static void reply_distinct(struct call *c, const struct set *s, uint64_t count)
         reply_walked(c, s, count);
         return;
     }
-    struct set *drawn = draw_members(c, s, count);
-    if (!drawn) {
+    struct pace pace = call_pacer(c);
+    struct dict_sample *sample = dict_sample_new(container_get(s).body, count, &pace);
+    struct dict_item item;
+    if (!sample) {
         reply_error(c->reply, REPLY_OOM);
         return;
     }
     reply_array(c->reply, count);
-    reply_members(c, drawn);
-    call_object_free(c, OBJ_SET, drawn);
+    while (dict_sample_next(sample, &c->worker->rng, INT64_MIN, &item)) {
+        reply_bulk(c->reply, item.key);
+        if (!call_pace(c, work_cost(item.key.len)))
+            break;
+    }
+    free(sample);
 }
 
 void cmd_srandmember(struct call *c)

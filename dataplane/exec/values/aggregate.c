@@ -128,9 +128,9 @@ bool aggregate_store(struct call *c, const struct key *key, enum obj_type type, 
 void aggregate_converted(struct call *c, struct aggregate *a)
 {
     enum obj_encoding encoding = object_encoding(a->type, a->object);
-    if (a->fresh || encoding == entry_encoding(a->entry))
-        return;
     size_t bytes = object_mem_bytes(a->type, a->object);
+    if (a->fresh || (encoding == entry_encoding(a->entry) && bytes == a->mem_bytes_before))
+        return;
     ks_converted(c->ks, a->key, encoding, (int64_t)bytes - (int64_t)a->mem_bytes_before);
     a->mem_bytes_before = bytes;
 }
@@ -240,7 +240,7 @@ uint64_t reply_listpack(struct call *c, const uint8_t *p, uint64_t most)
 bool reply_listpack_object(struct call *c, const void *object)
 {
     struct container o = container_get(object);
-    if (o.form == FORM_TABLE || o.form == FORM_INTSET || o.times_at != 0)
+    if (o.form == FORM_TABLE || o.form == FORM_INTSET)
         return false;
     listpack_prefetch(o.body);
     reply_listpack(c, (const uint8_t *)o.body + LISTPACK_HEADER_BYTES, UINT64_MAX);

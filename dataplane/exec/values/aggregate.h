@@ -43,7 +43,7 @@ bool aggregate_close(struct call *c, struct aggregate *a, bool changed);
  * one is none. */
 bool aggregate_close_event(struct call *c, struct aggregate *a, bool changed,
                            enum notify_class class, const char *event);
-/* Records a change of the object's encoding, if there was one. Needed only if aggregate_close() may
+/* Records a change of the object's encoding or memory, if any. Needed only if aggregate_close() may
  * be told that nothing has changed. */
 void aggregate_converted(struct call *c, struct aggregate *a);
 /* Stores object under key, whatever was there, without expiry; an empty one deletes the key. Takes
@@ -63,7 +63,7 @@ struct pace call_pacer(struct call *c);
  * yield. Returns their number, or `most` if the reply is discarded. */
 uint64_t reply_listpack(struct call *c, const uint8_t *p, uint64_t most);
 /* Replies with all elements of a hash or set that is one listpack, without an array header.
- * Returns false, with no reply, for any other object. */
+ * That includes expired fields. Returns false, with no reply, for any other object. */
 bool reply_listpack_object(struct call *c, const void *object);
 
 /* The limits of the configuration in force. */

@@ -21,30 +21,30 @@ static void notify_event(struct worker *w, const char *event, enum notify_class 
 }
 
 /* Propagates HDEL first, so that it precedes the effects of the running command in the log. */
-static void propagate_hdel(struct worker *w, const struct key *key, const struct hash *h,
-                           uint32_t count)
+static void propagate_hdel(struct worker *w, const struct key *key, const struct hash *h)
 {
-    struct slice words[2 + FIELDS_MAX] = {slice_str("HDEL"), key->name};
-    struct zset_item items[FIELDS_MAX];
-    struct zset_iter it;
+    struct slice words[2 + HASH_PASSED_BATCH] = {slice_str("HDEL"), key->name};
+    struct hash_item items[HASH_PASSED_BATCH];
+    struct hash_iter it;
+    uint32_t count = 0;
     if (!repl_is_on(w) || !ks_is_own(w->ks))
         return;
-    zset_iter_init(&it, hash_ttl(h), 0, false);
-    for (uint32_t i = 0; i < count && zset_iter_next(&it, &items[i]); i++)
-        words[2 + i] = items[i].member;
+    hash_iter_init(&it, h);
+    for (; count < HASH_PASSED_BATCH && hash_iter_next_passed(&it, w->ks->now_ms, &items[count]);
+         count++)
+        words[2 + count] = items[count].field;
     repl_beside(w, key, words, 2 + count);
 }
 
 uint32_t fields_expire(struct worker *w, const struct key *key, struct hash *h)
 {
-    uint64_t passed = hash_passed(h, w->ks->now_ms);
-    uint32_t count = passed < FIELDS_MAX ? (uint32_t)passed : FIELDS_MAX;
-    if (count == 0)
+    int64_t now_ms = w->ks->now_ms;
+    if (hash_time_first(h) >= now_ms)
         return 0;
     int64_t before = (int64_t)hash_mem_bytes(h);
     bool changed = repl_has_changed(w);
-    propagate_hdel(w, key, h, count);
-    hash_delete_first(h, count);
+    propagate_hdel(w, key, h);
+    uint32_t count = hash_delete_passed(h, now_ms);
     metric_add(expired_fields, count);
     bool empty = hash_count(h) == 0;
     if (empty)

@@ -1,184 +1,16 @@
-#include "dict.h"
+/* A dict's life, and the operations on single elements. */
 #include <stdlib.h>
-#include "check.h"
+#include "bytes_copy.h"
+#include "dict_private.h"
 #include "keyhash.h"
 #include "ks_memory.h"
-#include "mem.h"
 #include "object_defrag.h"
 
-#define BUCKETS_MIN 4
-#define BUCKETS_MIN_LOG2 2
-#define POINTER_BITS 48
-#define POINTER_MASK (((uint64_t)1 << POINTER_BITS) - 1)
-#define MERGES_PER_DELETE 2
-#define LENGTH_MAX_BYTES 5
-#define PREFETCH_BUCKETS_MIN 16384 /* the elements of a smaller table are likely to be cached */
-#define PREFETCH_AHEAD 8
-
-/* 16 bits of the target's hash, 48 bits of pointer; 0: the end of a chain. */
-typedef uint64_t chain_link;
-
-struct element {
-    chain_link next;
-    uint8_t bytes[]; /* key length, value length (if there are values), key, value */
-};
-
-/* Bucket b of n: with 2^level <= n < 2^(level + 1), hashes use level + 1 bits, or level bits where
- * that bucket does not exist yet. Segment 0 holds the first BUCKETS_MIN buckets, each later one as
- * many as all before it. */
-struct dict {
-    size_t count, mem_bytes;
-    uint64_t bucket_count;
-    chain_link **segments;
-    uint32_t chain_max; /* no chain is longer: dict_random() */
-    uint8_t segment_count;
-    bool with_values;
-    struct frozen_mark mark;
-    uint64_t free_bucket; /* dict_free_some(): the next to empty */
-};
-
-static struct element *link_target(chain_link l)
-{
-    return (struct element *)(uintptr_t)(l & POINTER_MASK);
-}
-
-static uint64_t hash_tag(uint64_t hash)
-{
-    return hash & ~POINTER_MASK;
-}
-
-static chain_link link_make(const struct element *e, uint64_t hash)
-{
-    return (uint64_t)(uintptr_t)e | hash_tag(hash);
-}
-
-static unsigned length_size(uint64_t len)
-{
-    unsigned size = 1;
-    for (; len > 127; len >>= 7)
-        size++;
-    return size;
-}
-
-static uint8_t *length_write(uint8_t *p, uint64_t len)
-{
-    for (; len > 127; len >>= 7)
-        *p++ = (uint8_t)(len | 128);
-    *p++ = (uint8_t)len;
-    return p;
-}
-
-static const uint8_t *length_read(const uint8_t *p, size_t *len)
-{
-    unsigned shift = 0;
-    *len = 0;
-    for (; *p & 128; shift += 7)
-        *len |= (size_t)(*p++ & 127) << shift;
-    *len |= (size_t)*p++ << shift;
-    return p;
-}
-
-static struct dict_item element_item(const struct dict *d, const struct element *e)
-{
-    struct dict_item item = {.value = slice_from(NULL, 0)};
-    size_t key_len, value_len = 0;
-    const uint8_t *p = length_read(e->bytes, &key_len);
-    if (d->with_values)
-        p = length_read(p, &value_len);
-    item.key = slice_from(p, key_len);
-    if (d->with_values)
-        item.value = slice_from(p + key_len, value_len);
-    return item;
-}
-
-static struct slice element_key(const struct dict *d, const struct element *e)
-{
-    return element_item(d, e).key;
-}
-
-static size_t element_size(bool with_values, size_t key_len, size_t value_len)
-{
-    size_t size = sizeof(struct element) + length_size(key_len) + key_len;
-    return with_values ? size + length_size(value_len) + value_len : size;
-}
-
-static size_t element_mem(const struct dict *d, const struct element *e)
-{
-    struct dict_item item = element_item(d, e);
-    return mem_class_bytes(element_size(d->with_values, item.key.len, item.value.len));
-}
-
-static struct element *element_new(const struct dict *d, struct slice key, struct slice value)
-{
-    if (key.len > DICT_SLICE_MAX || value.len > DICT_SLICE_MAX)
-        return NULL; /* proto-max-bulk-len may be larger */
-    struct element *e = malloc(element_size(d->with_values, key.len, value.len));
-    if (!e)
-        return NULL;
-    CHECK_DEBUG(((uintptr_t)e & ~POINTER_MASK) == 0);
-    uint8_t *p = length_write(e->bytes, key.len);
-    if (d->with_values)
-        p = length_write(p, value.len);
-    if (key.len > 0)
-        memcpy(p, key.data, key.len);
-    if (d->with_values && value.len > 0)
-        memcpy(p + key.len, value.data, value.len);
-    return e;
-}
-
-static unsigned log2_floor(uint64_t n)
-{
-    return 63 - (unsigned)__builtin_clzll(n);
-}
-
-static size_t segment_size(unsigned segment)
-{
-    return segment == 0 ? BUCKETS_MIN : (size_t)BUCKETS_MIN << (segment - 1);
-}
-
-static chain_link *bucket_at(const struct dict *d, uint64_t bucket)
-{
-    if (bucket < BUCKETS_MIN)
-        return &d->segments[0][bucket];
-    unsigned level = log2_floor(bucket);
-    return &d->segments[level - BUCKETS_MIN_LOG2 + 1][bucket - ((uint64_t)1 << level)];
-}
-
-static uint64_t bucket_of(const struct dict *d, uint64_t hash)
-{
-    uint64_t low = (uint64_t)1 << log2_floor(d->bucket_count);
-    uint64_t bucket = hash & (2 * low - 1);
-    return bucket < d->bucket_count ? bucket : bucket & (low - 1);
-}
-
-/* One more segment at the end; false: no memory. */
-static bool segment_add(struct dict *d)
-{
-    size_t bytes = segment_size(d->segment_count) * sizeof(chain_link);
-    chain_link *segment = malloc(bytes);
-    if (!segment)
-        return false;
-    chain_link **segments = realloc(d->segments, (d->segment_count + 1u) * sizeof(*segments));
-    if (!segments) {
-        free(segment);
-        return false;
-    }
-    d->mem_bytes -= d->segment_count ? mem_class_bytes(d->segment_count * sizeof(*segments)) : 0;
-    d->segments = segments;
-    d->segments[d->segment_count++] = segment;
-    d->mem_bytes += mem_class_bytes(d->segment_count * sizeof(*segments)) + mem_class_bytes(bytes);
-    return true;
-}
-
-/* The table of segment pointers keeps its size: it is a few words. */
-static void segment_drop_last(struct dict *d)
-{
-    d->segment_count--;
-    free(d->segments[d->segment_count]);
-    d->mem_bytes -= mem_class_bytes(segment_size(d->segment_count) * sizeof(chain_link));
-    d->mem_bytes -= mem_class_bytes((d->segment_count + 1u) * sizeof(*d->segments));
-    d->mem_bytes += mem_class_bytes(d->segment_count * sizeof(*d->segments));
-}
+/* Elements per root: the table grows above this, and shrinks below half of it. */
+#define LOAD_MAX (size_t) THRESHOLD(NODES, 8, 2)
+#define LARGE_BYTES THRESHOLD(NODES, 512u << 10, 512u) /* a smaller table is likely to be cached \
+                                                        */
+#define SLOTS_AHEAD 4
 
 struct dict *dict_new(bool with_values)
 {
@@ -187,44 +19,64 @@ struct dict *dict_new(bool with_values)
         return NULL;
     d->with_values = with_values;
     d->mem_bytes = mem_class_bytes(sizeof(*d));
-    if (!segment_add(d)) {
-        free(d);
-        return NULL;
-    }
-    d->bucket_count = BUCKETS_MIN;
-    memset(d->segments[0], 0, BUCKETS_MIN * sizeof(chain_link));
-    return d;
+    d->times = DICT_NO_TIMES;
+    d->roots = 1;
+    if (dict_slot_add(d))
+        return d;
+    dict_free(d);
+    return NULL;
 }
 
-static void dict_dispose(struct dict *d)
+struct dict *dict_copy(const struct dict *d, const struct pace *pace)
 {
-    for (unsigned i = 0; i < d->segment_count; i++)
-        free(d->segments[i]);
-    free(d->segments);
-    free(d);
+    struct dict *copy = dict_new(d->with_values);
+    if (!copy)
+        return NULL;
+    for (uint32_t slot = 0; slot < d->slots; slot++) {
+        uint64_t word = *slot_at(d, slot);
+        if (slot + SLOTS_AHEAD < d->slots)
+            bucket_prefetch(bucket_in(*slot_at(d, slot + SLOTS_AHEAD)));
+        if ((slot > 0 && !dict_slot_add(copy)) ||
+            (bucket_in(word) && !bucket_copy(word, &word, pace))) {
+            while (!dict_free_some(copy, BUCKET_ELEMENTS_MAX))
+                pace_step(pace, BUCKET_ELEMENTS_MAX);
+            return NULL;
+        }
+        *slot_at(copy, slot) = word;
+        if (d->with_values && slot % GROUP_SLOTS == 0)
+            *group_at(copy, slot / GROUP_SLOTS) = *group_at(d, slot / GROUP_SLOTS);
+    }
+    copy->roots = d->roots;
+    copy->count = d->count;
+    copy->times = d->times;
+    copy->mem_bytes =
+        d->mem_bytes - (size_t)(d->segments_capacity - copy->segments_capacity) * sizeof(void *);
+    return copy;
 }
 
 bool dict_free_some(struct dict *d, uint32_t budget)
 {
-    enum { FREE_AHEAD = 8 };
-    uint32_t done = 0;
-    for (; d->free_bucket < d->bucket_count; d->free_bucket++) {
-        chain_link *head = bucket_at(d, d->free_bucket);
-        if (d->free_bucket + FREE_AHEAD < d->bucket_count)
-            __builtin_prefetch(link_target(*bucket_at(d, d->free_bucket + FREE_AHEAD)));
-        while (*head) {
-            if (done >= budget)
+    for (uint64_t done = 0; d->slots > 0; dict_slot_drop_last(d)) {
+        uint64_t *at = slot_at(d, d->slots - 1);
+        if (d->slots > SLOTS_AHEAD)
+            __builtin_prefetch(bucket_rows(bucket_in(*slot_at(d, d->slots - 1 - SLOTS_AHEAD))));
+        if (!bucket_in(*at)) {
+            if (d->slots % GROUP_SLOTS == 0 && done++ > budget)
                 return false;
-            struct element *e = link_target(*head);
-            *head = e->next;
-            ks_mem_free_one_of(e, d->count);
-            done += d->count > KS_MEM_CACHED_BLOCKS ? 2 : 1;
+            continue;
         }
-        /* Empty buckets cost a little, too. */
-        if (d->free_bucket % 8 == 0)
-            done++;
+        for (unsigned i = bucket_count(*at); i-- > 0; *at -= BUCKET_ONE) {
+            if (done++ >= budget)
+                return false;
+            if (bucket_is_long(*at, i)) {
+                ks_mem_free_one_of(bucket_long(*at, i)->bytes, d->count);
+                done += d->count > KS_MEM_CACHED_BLOCKS;
+            }
+        }
+        ks_mem_free_one_of(bucket_rows(*at), d->roots);
     }
-    dict_dispose(d);
+    free(d->segments);
+    free(d);
     return true;
 }
 
@@ -240,7 +92,7 @@ struct frozen_mark *dict_mark(struct dict *d)
 
 uint64_t dict_buckets(const struct dict *d)
 {
-    return d->bucket_count;
+    return d->slots;
 }
 
 size_t dict_count(const struct dict *d)
@@ -253,319 +105,165 @@ size_t dict_mem_bytes(const struct dict *d)
     return d->mem_bytes;
 }
 
-/* The link that points at key's element, or NULL. */
-static chain_link *find_link(const struct dict *d, struct slice key, uint64_t hash)
-{
-    chain_link *at = bucket_at(d, bucket_of(d, hash));
-    while (*at) {
-        struct element *e = link_target(*at);
-        if ((*at & ~POINTER_MASK) == hash_tag(hash) && slice_equal(element_key(d, e), key))
-            return at;
-        at = &e->next;
-    }
-    return NULL;
-}
+/* ---- lookups ---- */
 
 bool dict_find(const struct dict *d, struct slice key, struct dict_item *item)
 {
-    chain_link *at = find_link(d, key, key_hash(key));
-    if (!at)
+    uint64_t hash = key_hash(key);
+    dict_bucket b = place_of(d, hash).word;
+    unsigned i = bucket_find(b, key, hash);
+    if (i == bucket_count(b))
         return false;
     if (item)
-        *item = element_item(d, link_target(*at));
+        bucket_read(b, i, item);
     return true;
 }
 
-/* Chains grow only by insertion and by merging. */
-static void chain_measure(struct dict *d, chain_link head)
+bool dict_is_large(const struct dict *d)
 {
-    uint32_t length = 0;
-    for (; head; head = link_target(head)->next)
-        length++;
-    if (length > d->chain_max)
-        d->chain_max = length;
+    return d->mem_bytes > LARGE_BYTES;
 }
 
-/* One more bucket: takes its share from the one that it splits off. Without memory for a new
- * segment chains just stay longer. */
-static void bucket_split(struct dict *d)
+void dict_prefetch(const struct dict *d, const struct slice *keys, size_t count, size_t stride)
 {
-    uint64_t added = d->bucket_count;
-    unsigned level = log2_floor(added);
-    if (level - BUCKETS_MIN_LOG2 + 1 >= d->segment_count && !segment_add(d))
-        return;
-    chain_link *from = bucket_at(d, added - ((uint64_t)1 << level));
-    chain_link *to = bucket_at(d, added);
-    d->bucket_count++;
-    *to = 0;
-    while (*from) {
-        struct element *e = link_target(*from);
-        if (bucket_of(d, key_hash(element_key(d, e))) == added) {
-            *to = *from;
-            *from = e->next;
-            to = &e->next;
-            *to = 0;
-        } else {
-            from = &e->next;
-        }
+    const uint64_t *roots[DICT_BATCH];
+    unsigned found = 0;
+    for (size_t i = 0; i < count && i < DICT_BATCH; i++) {
+        if (keys[i * stride].len > DICT_PACKED_MAX)
+            continue; /* hashing it twice would cost more than the miss */
+        roots[found] = slot_at(d, root_of(d, key_hash(keys[i * stride])));
+        __builtin_prefetch(roots[found++]);
     }
+    for (unsigned i = 0; i < found; i++)
+        bucket_prefetch(bucket_in(*roots[i]));
+    __asm__ volatile(""); /* or gcc finds no effect, and removes the calls with LTO */
 }
 
-/* One bucket less: the last one's chain joins the bucket that it was split from. */
-static void bucket_merge(struct dict *d)
-{
-    uint64_t last = d->bucket_count - 1;
-    unsigned level = log2_floor(last);
-    chain_link *first = bucket_at(d, last - ((uint64_t)1 << level));
-    chain_link *end = first;
-    while (*end)
-        end = &link_target(*end)->next;
-    *end = *bucket_at(d, last);
-    d->bucket_count--;
-    chain_measure(d, *first);
-    if (last == (uint64_t)1 << level)
-        segment_drop_last(d);
-}
+/* ---- changes ---- */
 
-/* A value of the same length, or none at all, needs no new element. */
-static bool value_overwrite(const struct dict *d, struct element *e, struct slice value)
+static enum dict_result element_add(struct dict *d, struct dict_place p, struct dict_item item,
+                                    uint64_t hash)
 {
-    if (!d->with_values)
-        return true;
-    struct dict_item item = element_item(d, e);
-    if (item.value.len != value.len)
-        return false;
-    if (value.len > 0)
-        memcpy(e->bytes + (item.value.data - e->bytes), value.data, value.len);
-    return true;
-}
-
-/* *stored: the element that has it now. */
-static enum dict_result element_put(struct dict *d, struct slice key, struct slice value,
-                                    const struct element **stored)
-{
-    uint64_t hash = key_hash(key);
-    chain_link *at = find_link(d, key, hash);
-    if (at && value_overwrite(d, link_target(*at), value)) {
-        *stored = link_target(*at);
-        return DICT_UPDATED;
-    }
-    struct element *e = element_new(d, key, value);
-    *stored = e;
-    if (!e)
+    for (; likely_false(bucket_count(p.word) == BUCKET_ELEMENTS_MAX); p = place_of(d, hash))
+        if (!dict_fork(d, hash))
+            return DICT_NO_MEMORY;
+    bool needs_slot = p.forked && p.slot == 0;
+    unsigned i = bucket_count(p.word);
+    if (item.expiry_ms == DICT_EXPIRY_KEEP)
+        item.expiry_ms = DICT_EXPIRY_NONE;
+    if (!bucket_write(&p.word, i, &item, hash))
         return DICT_NO_MEMORY;
-    d->mem_bytes += element_mem(d, e);
-    if (at) {
-        struct element *old = link_target(*at);
-        d->mem_bytes -= element_mem(d, old);
-        e->next = old->next;
-        *at = link_make(e, hash);
-        free(old);
-        return DICT_UPDATED;
+    if (likely_false(needs_slot)) {
+        p.slot = d->slots;
+        if (!dict_slot_add(d)) {
+            bucket_remove(&p.word, i);
+            return DICT_NO_MEMORY;
+        }
+        dict_fork_link(d, &p, hash, p.slot);
     }
-    if (d->count >= d->bucket_count)
-        bucket_split(d);
-    at = bucket_at(d, bucket_of(d, hash));
-    e->next = *at;
-    *at = link_make(e, hash);
-    d->count++;
-    chain_measure(d, *at);
+    dict_slot_set(d, p.slot, p.word);
+    d->mem_bytes += bucket_long_mem(p.word, i);
+    if (item.expiry_ms != DICT_EXPIRY_NONE)
+        dict_times_change(d, p.slot, DICT_EXPIRY_NONE, item.expiry_ms);
+    if (++d->count > LOAD_MAX * d->roots)
+        dict_grow(d);
     return DICT_ADDED;
 }
 
-enum dict_result dict_put(struct dict *d, struct slice key, struct slice value)
+enum dict_result dict_store(struct dict *d, const struct dict_item *item)
 {
-    const struct element *stored;
-    return element_put(d, key, value, &stored);
+    CHECK_DEBUG(d->with_values || (item->value.len == 0 && item->expiry_ms < 0));
+    uint64_t hash = key_hash(item->key);
+    struct dict_place p = place_of(d, hash);
+    dict_bucket b = p.word;
+    unsigned i = bucket_find(b, item->key, hash);
+    if (i == bucket_count(b))
+        return element_add(d, p, *item, hash);
+    struct dict_item old;
+    bucket_read(b, i, &old);
+    int64_t expiry_ms = item->expiry_ms == DICT_EXPIRY_KEEP ? old.expiry_ms : item->expiry_ms;
+    if (old.value.len == item->value.len && old.expiry_ms == expiry_ms) {
+        bytes_copy((uint8_t *)(uintptr_t)old.value.data, item->value.data, item->value.len);
+        return DICT_UPDATED;
+    }
+    size_t old_mem = bucket_long_mem(b, i);
+    if (!bucket_write(&b, i, &(struct dict_item){item->key, item->value, expiry_ms}, hash))
+        return DICT_NO_MEMORY;
+    dict_slot_set(d, p.slot, b);
+    d->mem_bytes += bucket_long_mem(b, i) - old_mem;
+    if (old.expiry_ms != expiry_ms)
+        dict_times_change(d, p.slot, old.expiry_ms, expiry_ms);
+    return DICT_UPDATED;
 }
 
-enum dict_result dict_put_item(struct dict *d, struct slice key, struct slice value,
-                               struct dict_item *item)
+enum dict_result dict_expire(struct dict *d, struct slice key, int64_t expiry_ms)
 {
-    const struct element *stored;
-    enum dict_result result = element_put(d, key, value, &stored);
-    if (result != DICT_NO_MEMORY)
-        *item = element_item(d, stored);
-    return result;
+    CHECK_DEBUG(d->with_values);
+    uint64_t hash = key_hash(key);
+    struct dict_place p = place_of(d, hash);
+    unsigned i = bucket_find(p.word, key, hash);
+    if (i == bucket_count(p.word))
+        return DICT_ABSENT;
+    int64_t old_ms = bucket_expiry_ms(p.word, i);
+    if (old_ms == expiry_ms)
+        return DICT_UPDATED;
+    if (!bucket_expire(&p.word, i, expiry_ms))
+        return DICT_NO_MEMORY;
+    dict_slot_set(d, p.slot, p.word);
+    dict_times_change(d, p.slot, old_ms, expiry_ms);
+    return DICT_UPDATED;
 }
 
 bool dict_delete(struct dict *d, struct slice key)
 {
-    chain_link *at = find_link(d, key, key_hash(key));
-    if (!at)
+    uint64_t hash = key_hash(key);
+    struct dict_place p = place_of(d, hash);
+    unsigned i = bucket_find(p.word, key, hash);
+    if (i == bucket_count(p.word))
         return false;
-    struct element *e = link_target(*at);
-    *at = e->next;
-    d->mem_bytes -= element_mem(d, e);
+    int64_t old_ms = bucket_expiry_ms(p.word, i);
+    d->mem_bytes -= bucket_long_mem(p.word, i);
     d->count--;
-    free(e);
-    for (unsigned i = 0; i < MERGES_PER_DELETE; i++) {
-        if (d->bucket_count > BUCKETS_MIN && d->count < d->bucket_count / 2)
-            bucket_merge(d);
-    }
+    bucket_remove(&p.word, i);
+    dict_slot_set(d, p.slot, p.word);
+    if (old_ms != DICT_EXPIRY_NONE)
+        dict_times_change(d, p.slot, old_ms, DICT_EXPIRY_NONE);
+    if (p.forked)
+        dict_unfork(d, hash);
+    if (d->roots > 1 && d->count < LOAD_MAX / 2 * d->roots)
+        dict_shrink(d);
     return true;
 }
 
-/* Buckets looked at together, so that their cache misses overlap. */
-#define PROBES 8
+/* ---- maintenance ---- */
 
-/* The element at a depth of a chain, or NULL. */
-static const struct element *chain_at(chain_link head, uint64_t depth)
-{
-    for (; head && depth > 0; depth--)
-        head = link_target(head)->next;
-    return link_target(head);
-}
-
-struct dict_item dict_random(const struct dict *d, struct rng *rng)
-{
-    CHECK(d->count > 0);
-    CHECK(d->chain_max > 0);
-    /* A bucket and a depth at random, until there is an element: each has the same chance, where
-     * picking a bucket and then one of its elements would favour those in short chains. */
-    for (;;) {
-        const chain_link *heads[PROBES];
-        for (unsigned i = 0; i < PROBES; i++) {
-            heads[i] = bucket_at(d, rng_below(rng, d->bucket_count));
-            __builtin_prefetch(heads[i]);
-        }
-        for (unsigned i = 0; i < PROBES; i++) {
-            const struct element *e = chain_at(*heads[i], rng_below(rng, d->chain_max));
-            if (e)
-                return element_item(d, e);
-        }
-    }
-}
-
-static uint64_t reverse_bits(uint64_t v)
-{
-    v = (v >> 1 & 0x5555555555555555u) | (v & 0x5555555555555555u) << 1;
-    v = (v >> 2 & 0x3333333333333333u) | (v & 0x3333333333333333u) << 2;
-    v = (v >> 4 & 0x0F0F0F0F0F0F0F0Fu) | (v & 0x0F0F0F0F0F0F0F0Fu) << 4;
-    return __builtin_bswap64(v);
-}
-
-/* Returns the bits that all hashes in the bucket share. */
-static uint64_t bucket_mask(const struct dict *d, uint64_t bucket)
-{
-    uint64_t low = (uint64_t)1 << log2_floor(d->bucket_count);
-    /* Buckets that exist at the higher level, and those that were split already, use one bit more.
-     */
-    bool split = (bucket & (low - 1)) + low < d->bucket_count;
-    return split ? 2 * low - 1 : low - 1;
-}
-
-/* The cursor counts in reversed bits. A bucket is the set of hashes that share its low bits, one
- * range of reversed cursors, and splitting or merging buckets splits or joins ranges; the next
- * cursor is the start of the range that follows, so nothing before it was missed. */
-uint64_t dict_scan(const struct dict *d, uint64_t cursor,
-                   void (*each)(void *arg, const struct dict_item *item), void *arg)
-{
-    uint64_t bucket = bucket_of(d, cursor), mask = bucket_mask(d, bucket);
-    for (chain_link l = *bucket_at(d, bucket); l; l = link_target(l)->next) {
-        struct dict_item item = element_item(d, link_target(l));
-        each(arg, &item);
-    }
-    return reverse_bits(reverse_bits(cursor | ~mask) + 1);
-}
-
-bool dict_scan_has_passed(uint64_t cursor, struct slice key)
-{
-    return reverse_bits(key_hash(key)) < reverse_bits(cursor);
-}
-
-/* Fetches a bucket that a scan reaches later, the first element of a nearer one and the second
- * element of the nearest. It must be inlined, like buckets_prefetch(). */
-__attribute__((always_inline)) static inline void scan_prefetch(const struct dict *d,
-                                                                uint64_t cursor)
-{
-    if (d->bucket_count < PREFETCH_BUCKETS_MIN)
-        return;
-    uint64_t at = reverse_bits(cursor);
-    uint64_t distance = (uint64_t)PREFETCH_AHEAD << (63 - log2_floor(d->bucket_count));
-    __builtin_prefetch(bucket_at(d, bucket_of(d, reverse_bits(at + 3 * distance))));
-    __builtin_prefetch(link_target(*bucket_at(d, bucket_of(d, reverse_bits(at + 2 * distance)))));
-    const struct element *first =
-        link_target(*bucket_at(d, bucket_of(d, reverse_bits(at + distance))));
-    if (first)
-        __builtin_prefetch(link_target(first->next));
-}
-
-uint64_t dict_scan_once(const struct dict *d, uint64_t cursor,
-                        void (*each)(void *arg, const struct dict_item *item), void *arg)
-{
-    uint64_t bucket = bucket_of(d, cursor), mask = bucket_mask(d, bucket);
-    bool merged = (cursor & ~mask) != 0; /* with a bucket that the scan has visited */
-    scan_prefetch(d, cursor);
-    for (chain_link l = *bucket_at(d, bucket); l; l = link_target(l)->next) {
-        struct dict_item item = element_item(d, link_target(l));
-        if (!merged || !dict_scan_has_passed(cursor, item.key))
-            each(arg, &item);
-    }
-    return reverse_bits(reverse_bits(cursor | ~mask) + 1);
-}
-
-void dict_iter_init(struct dict_iter *it, const struct dict *d)
-{
-    *it = (struct dict_iter){.dict = d};
-}
-
-/* Overlaps the cache misses of an iteration: fetches the first element of a later bucket, and the
- * second element of a nearer one, whose first has arrived by now. gcc would remove the call of a
- * function that only prefetches, so it must be inlined. */
-__attribute__((always_inline)) static inline void buckets_prefetch(const struct dict *d,
-                                                                   uint64_t bucket)
-{
-    if (d->bucket_count < PREFETCH_BUCKETS_MIN || bucket + 2 * PREFETCH_AHEAD >= d->bucket_count)
-        return;
-    __builtin_prefetch(link_target(*bucket_at(d, bucket + 2 * PREFETCH_AHEAD)));
-    const struct element *first = link_target(*bucket_at(d, bucket + PREFETCH_AHEAD));
-    if (first)
-        __builtin_prefetch(link_target(first->next));
-}
-
-bool dict_iter_next(struct dict_iter *it, struct dict_item *item)
-{
-    const struct element *e = it->element;
-    e = e ? link_target(e->next) : NULL;
-    while (!e && it->bucket < it->dict->bucket_count) {
-        buckets_prefetch(it->dict, it->bucket);
-        e = link_target(*bucket_at(it->dict, it->bucket++));
-    }
-    it->element = e;
-    if (!e)
-        return false;
-    *item = element_item(it->dict, e);
-    return true;
-}
-
-static void element_defrag(chain_link *at, struct mover *m)
-{
-    struct element *old = link_target(*at);
-    struct element *e = mover_wants(m, old) ? mover_copy(m, old) : NULL;
-    if (!e)
-        return;
-    *at = link_make(e, *at);
-    mover_release(old);
-}
-
-/* c->at: the buckets below it are still to do. */
+/* c->at: the slots below it are still to do. c->at_low: the next element in the last of those. */
 bool dict_defrag(struct dict **dict, struct mover_cursor *c, struct mover *m)
 {
     if (!c->begun) {
         struct dict *d = *dict = mover_move(m, *dict);
         d->segments = mover_move(m, d->segments);
-        for (unsigned i = 0; i < d->segment_count; i++)
+        for (unsigned i = 0; i <= segment_of(d->slots - 1); i++)
             d->segments[i] = mover_move(m, d->segments[i]);
         c->begun = true;
-        c->at = d->bucket_count;
+        c->at = d->slots;
     }
-    struct dict *d = *dict;
-    if (c->at > d->bucket_count)
-        c->at = d->bucket_count;
+    if (c->at > (*dict)->slots)
+        c->at = (*dict)->slots;
     while (c->at > 0) {
-        for (chain_link *at = bucket_at(d, --c->at); *at; at = &link_target(*at)->next)
-            element_defrag(at, m);
+        uint64_t *at = slot_at(*dict, (uint32_t)c->at - 1);
+        dict_bucket b = bucket_in(*at);
+        while (c->at_low < bucket_count(b) && !bucket_is_long(b, (unsigned)c->at_low))
+            c->at_low++;
+        if (c->at_low < bucket_count(b)) {
+            struct long_cell *cell = bucket_long(b, (unsigned)c->at_low++);
+            cell->bytes = mover_move(m, cell->bytes);
+        } else {
+            if (b)
+                *at = bucket_moved(b, mover_move(m, bucket_rows(b)));
+            c->at--;
+            c->at_low = 0;
+        }
         if (--m->budget <= 0)
             break;
     }
@@ -574,25 +272,30 @@ bool dict_defrag(struct dict **dict, struct mover_cursor *c, struct mover *m)
 
 void dict_validate(const struct dict *d)
 {
-    size_t count = 0, mem = mem_class_bytes(sizeof(*d));
-    mem += mem_class_bytes(d->segment_count * sizeof(*d->segments));
-    for (unsigned i = 0; i < d->segment_count; i++)
-        mem += mem_class_bytes(segment_size(i) * sizeof(chain_link));
-    for (uint64_t b = 0; b < d->bucket_count; b++) {
-        uint32_t length = 0;
-        for (chain_link l = *bucket_at(d, b); l; l = link_target(l)->next) {
-            const struct element *e = link_target(l);
-            uint64_t hash = key_hash(element_key(d, e));
-            CHECK(bucket_of(d, hash) == b);
-            CHECK(hash_tag(hash) == (l & ~POINTER_MASK));
-            mem += element_mem(d, e);
-            length++;
+    size_t count = 0, children = 0;
+    size_t mem = mem_class_bytes(sizeof(*d)) + d->segments_capacity * sizeof(*d->segments);
+    for (uint32_t slot = 0; slot < d->slots; slot++) {
+        uint64_t word = *slot_at(d, slot);
+        dict_bucket b = bucket_in(word);
+        bool timed = false;
+        CHECK(word != SLOT_FORK && (word || slot < d->roots));
+        CHECK(bucket_count(b) <= BUCKET_ELEMENTS_MAX && (!b || bucket_count(b) > 0));
+        for (unsigned side = 0; word & SLOT_FORK && side < 2; side++)
+            children += fork_child(word, side) != 0;
+        for (unsigned i = 0; i < bucket_count(b); i++) {
+            struct dict_item item;
+            bucket_read(b, i, &item);
+            uint64_t hash = key_hash(item.key);
+            CHECK(hash == bucket_hash(b, i) && place_of(d, hash).word == b);
+            CHECK(bucket_find(b, item.key, hash) == i);
+            timed |= item.expiry_ms != DICT_EXPIRY_NONE;
+            mem += bucket_long_mem(b, i);
         }
-        CHECK(length <= d->chain_max);
-        count += length;
+        CHECK(timed == ((word & BUCKET_TIMED) != 0));
+        count += bucket_count(b);
+        mem += bucket_capacity(b) + (slot % segment_slots(slot) ? 0 : dict_segment_bytes(d, slot));
     }
-    CHECK(count == d->count);
-    CHECK(mem == d->mem_bytes);
-    CHECK(d->bucket_count >= BUCKETS_MIN);
-    CHECK(d->segment_count >= 1);
+    CHECK(count == d->count && mem == d->mem_bytes && d->roots + children == d->slots);
+    if (d->with_values)
+        dict_times_validate(d);
 }

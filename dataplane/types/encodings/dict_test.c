@@ -1,3 +1,4 @@
+/* The costs and statistics of a dict. testing/dict_fuzz.c compares it with a model. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -31,44 +32,6 @@ static struct dict *dict_of(unsigned count)
 }
 
 #define KEYS 3000
-
-/* Grows and shrinks over and over; the model is the value's length per key, -1: absent. */
-static void test_random_changes_against_a_model(void **state)
-{
-    static int lengths[KEYS];
-    static uint8_t bytes[300];
-    memset(lengths, -1, sizeof(lengths));
-    memset(bytes, 'b', sizeof(bytes));
-    struct rng rng;
-    rng_seed(&rng, 5);
-    struct dict *d = dict_new(true);
-    size_t count = 0;
-    for (unsigned i = 0; i < 60000; i++) {
-        char text[32];
-        unsigned n = (unsigned)rng_below(&rng, KEYS);
-        struct slice key = key_n(text, n);
-        bool grow = i / 10000 % 2 == 0;
-        if (rng_below(&rng, 10) < (grow ? 8 : 2)) {
-            int len = (int)rng_below(&rng, sizeof(bytes));
-            enum dict_result expected = lengths[n] < 0 ? DICT_ADDED : DICT_UPDATED;
-            assert_int_equal(dict_put(d, key, slice_from(bytes, (size_t)len)), expected);
-            count += lengths[n] < 0;
-            lengths[n] = len;
-        } else {
-            assert_int_equal(dict_delete(d, key), lengths[n] >= 0);
-            count -= lengths[n] >= 0;
-            lengths[n] = -1;
-        }
-        struct dict_item item;
-        assert_int_equal(dict_find(d, key, &item), lengths[n] >= 0);
-        if (lengths[n] >= 0)
-            assert_int_equal(item.value.len, lengths[n]);
-        assert_int_equal(dict_count(d), count);
-        if (i % 500 == 0)
-            dict_validate(d);
-    }
-    dict_free(d);
-}
 
 static void test_iteration_meets_every_element_once(void **state)
 {
@@ -193,6 +156,90 @@ static void test_random_is_fair(void **state)
     dict_free(d);
 }
 
+static unsigned largest_scan_step(const struct dict *d)
+{
+    unsigned largest = 0, all = 0;
+    uint64_t cursor = 0;
+    do {
+        unsigned met = 0;
+        cursor = dict_scan(d, cursor, count_items, &met);
+        largest = met > largest ? met : largest;
+        all += met;
+    } while (cursor != 0);
+    assert_int_equal(all, dict_count(d));
+    return largest;
+}
+
+/* A client gets such keys from a part of a scan. */
+static void test_colliding_keys_keep_buckets_small(void **state)
+{
+    struct dict *d = dict_new(false);
+    for (unsigned n = 0; n < 1000; n++) {
+        char text[32] = {0};
+        key_n(text, n);
+        for (uint32_t i = 0; key_hash(slice_from(text, 16)) % 256 != 0; i++)
+            memcpy(text + 12, &i, sizeof(i));
+        assert_int_equal(dict_put(d, slice_from(text, 16), slice_from(NULL, 0)), DICT_ADDED);
+    }
+    dict_validate(d);
+    assert_in_range(largest_scan_step(d), 1, 32);
+    assert_in_range(dict_buckets(d), 125, 250);
+    assert_fair(d);
+    dict_free(d);
+}
+
+static void test_scan_takes_large_elements_in_small_steps(void **state)
+{
+    static const char value[20000];
+    struct dict *d = dict_new(true);
+    char text[32];
+    for (unsigned i = 0; i < 64; i++)
+        dict_put(d, key_n(text, i), slice_from(value, sizeof(value)));
+    assert_in_range(largest_scan_step(d), 1, 5);
+    dict_free(d);
+}
+
+static void test_due_elements_are_counted_without_the_others(void **state)
+{
+    enum { TIMED = 20000 };
+    struct dict *d = dict_of(2 * TIMED);
+    char text[32];
+    for (unsigned i = 0; i < TIMED; i++)
+        assert_int_equal(dict_expire(d, key_n(text, i), i), DICT_UPDATED);
+    dict_validate(d);
+    assert_int_equal(dict_count_due(d, 0, 0, NULL), 0);
+    assert_int_equal(dict_count_due(d, 3, 30, NULL), 3);
+    assert_int_equal(dict_count_due(d, TIMED - 3, 30, NULL), TIMED - 3);
+    assert_int_equal(dict_count_due(d, TIMED, 0, NULL), TIMED);
+    assert_int_equal(dict_count_due(d, TIMED / 2, 30, NULL), UINT64_MAX);
+    assert_int_equal(dict_count_due(d, TIMED / 2, UINT64_MAX, NULL), TIMED / 2);
+    dict_free(d);
+}
+
+/* Keys and values have 10 to 30 bytes. The limits also hold after 90 % have been deleted. */
+static void test_bytes_per_element(void **state)
+{
+    static const struct {
+        bool with_values;
+        int64_t expiry_ms;
+        size_t bytes_max;
+    } rows[] = {{false, DICT_EXPIRY_NONE, 32}, {true, DICT_EXPIRY_NONE, 55}, {true, 1, 62}};
+    for (size_t r = 0; r < count_of(rows); r++) {
+        struct dict *d = dict_new(rows[r].with_values);
+        uint32_t bytes[8] = {0};
+        for (uint32_t i = 0; i < 10000; bytes[0] = ++i) {
+            struct slice value = slice_from(bytes, rows[r].with_values ? 10 + i / 21 % 21 : 0);
+            dict_store(
+                d, &(struct dict_item){slice_from(bytes, 10 + i % 21), value, rows[r].expiry_ms});
+        }
+        assert_in_range(dict_mem_bytes(d), 1, 10000 * rows[r].bytes_max);
+        for (bytes[0] = 1000; bytes[0] < 10000; bytes[0]++)
+            assert_true(dict_delete(d, slice_from(bytes, 10 + bytes[0] % 21)));
+        assert_in_range(dict_mem_bytes(d), 1, 1000 * rows[r].bytes_max);
+        dict_free(d);
+    }
+}
+
 static void test_freeing_goes_in_bounded_pieces(void **state)
 {
     struct dict *d = dict_of(1000);
@@ -234,7 +281,10 @@ int main(void)
 {
     key_hash_seed_set(42);
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random_changes_against_a_model),
+        cmocka_unit_test(test_colliding_keys_keep_buckets_small),
+        cmocka_unit_test(test_scan_takes_large_elements_in_small_steps),
+        cmocka_unit_test(test_due_elements_are_counted_without_the_others),
+        cmocka_unit_test(test_bytes_per_element),
         cmocka_unit_test(test_iteration_meets_every_element_once),
         cmocka_unit_test(test_scan_keeps_its_promise_through_resizes),
         cmocka_unit_test(test_scan_of_a_still_table_meets_each_once),

@@ -4,7 +4,6 @@
 #include <cmocka.h>
 #include "keyhash.h"
 #include "listpack.h"
-#include "listpack_index.h"
 #include "check.h"
 #include "test_values.h"
 
@@ -248,34 +247,9 @@ static void test_damaged_blocks_are_refused(void **state)
     free(lp);
 }
 
-/* The listpack outgrows the index by its count or, with long values, by its bytes. */
-static void test_index_finds_what_a_search_finds(void **state)
-{
-    static const char value[1000];
-    char names[140][16];
-    key_hash_seed_set(43);
-    for (unsigned i = 0; i < count_of(names); i++)
-        snprintf(names[i], sizeof(names[i]), "%s%u", i % 2 ? "f" : "", i);
-    for (size_t len = 0; len <= sizeof(value); len += sizeof(value)) {
-        uint8_t *lp = listpack_new();
-        for (unsigned count = 0; count < count_of(names); count++) {
-            struct listpack_index index;
-            listpack_index_build(&index, lp);
-            assert_int_equal(index.is_built, count >= 8 && count <= (len ? 65 : 128));
-            for (unsigned i = 0; i <= count; i++)
-                assert_ptr_equal(listpack_index_find(&index, lp, slice_str(names[i])),
-                                 listpack_seek(lp, 2 * i));
-            assert_true(
-                listpack_insert_pair(&lp, NULL, slice_str(names[count]), slice_from(value, len)));
-        }
-        free(lp);
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_index_finds_what_a_search_finds),
         cmocka_unit_test(test_entries_have_the_bytes_of_the_format),
         cmocka_unit_test(test_string_lengths_around_each_limit),
         cmocka_unit_test(test_find_tells_numbers_from_text),

@@ -3,9 +3,12 @@
 #include "check.h"
 #include "frozen_hooks.h"
 #include "hash_undo.h"
+#include "hot.h"
 #include "listpack.h"
 #include "listpack_pairs.h"
-#include "zset.h"
+#include "pair_times.h"
+
+_Static_assert(DICT_EXPIRY_NONE == EXPIRY_NONE, "expiry times are passed on unchanged");
 
 /* Bytes that a listpack adds to a field and its value. */
 #define PAIR_OVERHEAD_MAX 20
@@ -29,11 +32,8 @@ bool hash_free_some(struct hash *h, uint32_t budget)
     struct container *c = container_allocated(h);
     if (!c)
         return true;
-    if (hash_has_times(h)) {
-        if (!zset_free_some(hash_ttl(h), budget))
-            return false;
-        c->times_at = 0;
-    }
+    if (c->times_at)
+        pair_times_free(c);
     if (c->form != FORM_TABLE)
         free(c->body);
     else if (!dict_free_some(c->body, budget))
@@ -67,33 +67,23 @@ size_t hash_mem_bytes(const struct hash *h)
         return 0;
     size_t body = c->form == FORM_TABLE ? dict_mem_bytes(c->body) : listpack_mem_bytes(c->body);
     return mem_class_bytes(sizeof(*c)) + body +
-           (hash_has_times(h) ? zset_mem_bytes(hash_ttl(h)) : 0);
-}
-
-/* A dict with all pairs of h, or NULL. */
-static struct dict *pairs_to_dict(const struct hash *h, const struct pace *pace)
-{
-    struct dict *d = dict_new(true);
-    if (!d)
-        return NULL;
-    struct hash_iter it;
-    struct hash_item item;
-    hash_iter_init(&it, h);
-    while (hash_iter_next(&it, &item)) {
-        if (dict_put(d, item.field, item.value) == DICT_NO_MEMORY) {
-            dict_free(d);
-            return NULL;
-        }
-        pace_step(pace, 1);
-    }
-    return d;
+           (c->times_at ? mem_class_bytes(pair_times_block(*c).len) : 0);
 }
 
 static bool listpack_to_dict(struct hash *h)
 {
-    struct dict *d = pairs_to_dict(h, NULL);
-    if (d && container_replace(h, d, FORM_TABLE))
+    struct dict *d = dict_new(true);
+    struct hash_iter it;
+    struct hash_item item;
+    bool done = d != NULL;
+    hash_iter_init(&it, h);
+    while (done && hash_iter_next(&it, &item))
+        done = dict_store(d, &(struct dict_item){item.field, item.value, item.expiry_ms}) !=
+               DICT_NO_MEMORY;
+    if (done && container_replace(h, d, FORM_TABLE)) {
+        pair_times_free(container_allocated(h));
         return true;
+    }
     if (d)
         dict_free(d);
     return false;
@@ -123,12 +113,12 @@ struct hash *hash_copy(const struct hash *h, const struct pace *pace)
     struct container *copy = container_new(NULL, c.form);
     if (!copy)
         return NULL;
-    copy->body = c.form == FORM_TABLE ? (void *)pairs_to_dict(h, pace) : listpack_copy(c.body);
+    copy->body = c.form == FORM_TABLE ? (void *)dict_copy(c.body, pace) : listpack_copy(c.body);
     if (!copy->body) {
         free(copy);
         return NULL;
     }
-    if (!hash_has_times(h) || hash_ttl_copy((struct hash *)copy, h, pace))
+    if (pair_times_copy(copy, pair_times_block(c)))
         return (struct hash *)copy;
     hash_free((struct hash *)copy);
     return NULL;
@@ -142,12 +132,39 @@ static const uint8_t *pair_find(const uint8_t *lp, struct slice field)
     return listpack_find(listpack_first(lp), &needle, 1);
 }
 
-static enum hash_result pair_set(uint8_t **lp, struct slice field, struct slice value)
+static size_t pair_offset(const void *lp, const uint8_t *p)
 {
-    const uint8_t *p = pair_find(*lp, field);
-    if (!p)
-        return listpack_insert_pair(lp, NULL, field, value) ? HASH_ADDED : HASH_NO_MEMORY;
-    return listpack_replace(lp, listpack_next(p), value) ? HASH_UPDATED : HASH_NO_MEMORY;
+    return (size_t)(p - (const uint8_t *)lp);
+}
+
+/* p is the field's element, or NULL. */
+static inline enum hash_result pair_set(struct hash *h, uint8_t *lp, const uint8_t *p,
+                                        const struct dict_item *pair)
+{
+    if (p ? !listpack_replace(&lp, listpack_next(p), pair->value)
+          : !listpack_insert_pair(&lp, NULL, pair->key, pair->value))
+        return HASH_NO_MEMORY;
+    container_body_set(h, lp);
+    return p ? HASH_UPDATED : HASH_ADDED;
+}
+
+/* A new TTL is set before the value and an old one is removed after it, so that a failure can be
+ * undone without memory. */
+static enum hash_result pair_set_timed(struct hash *h, const struct dict_item *pair)
+{
+    struct container *c = container_detach(h);
+    if (!c)
+        return HASH_NO_MEMORY;
+    const uint8_t *p = pair_find(c->body, pair->key);
+    size_t bytes = listpack_bytes(c->body), offset = p ? pair_offset(c->body, p) : bytes - 1;
+    int64_t old_ms = p ? pair_times_get(pair_times_of(*c), offset) : EXPIRY_NONE;
+    if (pair->expiry_ms >= 0 && !pair_times_set(c, offset, pair->expiry_ms))
+        return HASH_NO_MEMORY;
+    enum hash_result result = pair_set(h, c->body, p, pair);
+    pair_times_shift(pair_times_of(*c), offset, (ptrdiff_t)(listpack_bytes(c->body) - bytes));
+    if (result == HASH_NO_MEMORY || (pair->expiry_ms == EXPIRY_NONE && old_ms != EXPIRY_NONE))
+        CHECK(pair_times_set(c, offset, result == HASH_NO_MEMORY ? old_ms : EXPIRY_NONE));
+    return result;
 }
 
 /* Converts a listpack that must not take the pair as it is. Returns false when out of memory. */
@@ -163,43 +180,48 @@ static bool pair_make_room(struct hash *h, struct slice field, struct slice valu
     return serves_as_table(c.body, bytes) ? hash_convert(h) : listpack_to_dict(h);
 }
 
-enum hash_result hash_set_value(struct hash *h, struct slice field, struct slice value,
-                                const struct type_limits *limits)
+enum hash_result hash_store(struct hash *h, const struct dict_item *pair,
+                            const struct type_limits *limits)
 {
     if (undo_logs_any())
-        hash_undo_field(h, field);
-    if (!pair_make_room(h, field, value, limits))
+        hash_undo_field(h, pair->key);
+    if (!pair_make_room(h, pair->key, pair->value, limits))
         return HASH_NO_MEMORY;
     struct container c = container_get(h);
-    if (c.form != FORM_TABLE) {
-        uint8_t *lp = c.body;
-        enum hash_result result = pair_set(&lp, field, value);
-        container_body_set(h, lp);
-        /* Also for a field that was there: the limit may be a lower one by now. Without memory for
-         * a table it stays compact until the next change. */
-        if (result != HASH_NO_MEMORY &&
-            listpack_count(lp) / 2 > (uint64_t)limits->hash_listpack_entries)
-            (void)!hash_convert(h);
-        return result;
-    }
-    switch (frozen_any(dict_mark(c.body)) ? frozen_dict_put(c.body, field, value)
-                                          : dict_put(c.body, field, value)) {
-    case DICT_ADDED:
-        return HASH_ADDED;
-    case DICT_UPDATED:
-        return HASH_UPDATED;
-    default:
-        return HASH_NO_MEMORY;
-    }
+    if (c.form == FORM_TABLE)
+        return (enum hash_result)(frozen_any(dict_mark(c.body)) ? frozen_dict_store(c.body, pair)
+                                                                : dict_store(c.body, pair));
+    enum hash_result result = c.times_at || pair->expiry_ms >= 0
+                                  ? pair_set_timed(h, pair)
+                                  : pair_set(h, c.body, pair_find(c.body, pair->key), pair);
+    /* Also for a field that was there: the limit may be a lower one by now. Without memory for a
+     * table it stays compact until the next change. */
+    if (result != HASH_NO_MEMORY &&
+        listpack_count(container_get(h).body) / 2 > (uint64_t)limits->hash_listpack_entries)
+        (void)!hash_convert(h);
+    return result;
 }
 
-enum hash_result hash_set(struct hash *h, struct slice field, struct slice value,
-                          const struct type_limits *limits)
+enum hash_result hash_expire(struct hash *h, struct slice field, int64_t expiry_ms)
 {
-    enum hash_result result = hash_set_value(h, field, value, limits);
-    if (result == HASH_UPDATED && hash_has_times(h))
-        hash_time_set(h, field, EXPIRY_NONE, limits);
-    return result;
+    struct container c = container_get(h);
+    if (c.form != FORM_TABLE) {
+        const uint8_t *p = pair_find(c.body, field);
+        if (!p || (expiry_ms == EXPIRY_NONE && !c.times_at))
+            return p ? HASH_UPDATED : HASH_ABSENT;
+        struct container *own = container_detach(h);
+        return own && pair_times_set(own, pair_offset(c.body, p), expiry_ms) ? HASH_UPDATED
+                                                                             : HASH_NO_MEMORY;
+    }
+    if (undo_logs_any())
+        hash_undo_time(h, field);
+    bool frozen = frozen_any(dict_mark(c.body));
+    if (frozen)
+        frozen_element_begin(dict_mark(c.body), field, FROZEN_UPDATE);
+    enum dict_result result = dict_expire(c.body, field, expiry_ms);
+    if (frozen)
+        frozen_unlock(dict_mark(c.body));
+    return (enum hash_result)result;
 }
 
 /* Compares a field with the earlier ones only if one of them has the same bit in a small filter. */
@@ -243,26 +265,59 @@ bool hash_fill(struct hash *h, const struct slice *pairs, size_t count,
     return true;
 }
 
-bool hash_get(const struct hash *h, struct slice field, struct slice *value,
-              char text[NUMBER_TEXT_SIZE])
+static inline void item_of(const struct dict_item *element, struct hash_item *item)
+{
+    item->field = slice_from(element->key.data, element->key.len);
+    item->value = slice_from(element->value.data, element->value.len);
+    item->expiry_ms = element->expiry_ms;
+}
+
+/* Does not set found->key. */
+static hot_inline bool field_find(const struct hash *h, struct slice field, struct dict_item *found,
+                                  char text[NUMBER_TEXT_SIZE])
 {
     struct container c = container_get(h);
-    if (c.form == FORM_TABLE) {
-        struct dict_item item;
-        if (!dict_find(c.body, field, &item))
-            return false;
-        *value = item.value;
-        return true;
-    }
+    if (c.form == FORM_TABLE)
+        return dict_find(c.body, field, found);
     const uint8_t *p = pair_find(c.body, field);
     if (!p)
         return false;
-    *value = listpack_get(listpack_next(p), text);
+    found->value = listpack_get(listpack_next(p), text);
+    found->expiry_ms =
+        c.times_at ? pair_times_get(pair_times_of(c), pair_offset(c.body, p)) : EXPIRY_NONE;
     return true;
 }
 
-static bool pair_delete(struct hash *h, struct slice field)
+bool hash_lookup(const struct hash *h, struct slice field, struct hash_item *item)
 {
+    struct dict_item found;
+    if (!field_find(h, field, &found, item->value_text))
+        return false;
+    item->value = found.value;
+    item->expiry_ms = found.expiry_ms;
+    return true;
+}
+
+bool hash_get_seen(const struct hash *h, int64_t now_ms, struct slice field, struct slice *value,
+                   char text[NUMBER_TEXT_SIZE])
+{
+    struct dict_item found;
+    if (!field_find(h, field, &found, text) || dict_is_due(found.expiry_ms, now_ms))
+        return false;
+    *value = slice_from(found.value.data, found.value.len);
+    return true;
+}
+
+int64_t hash_time(const struct hash *h, struct slice field)
+{
+    struct hash_item item;
+    return hash_has_times(h) && hash_lookup(h, field, &item) ? item.expiry_ms : EXPIRY_NONE;
+}
+
+bool hash_delete(struct hash *h, struct slice field)
+{
+    if (undo_logs_any())
+        hash_undo_field(h, field);
     struct container c = container_get(h);
     if (c.form == FORM_TABLE)
         return frozen_any(dict_mark(c.body)) ? frozen_dict_delete(c.body, field)
@@ -271,19 +326,16 @@ static bool pair_delete(struct hash *h, struct slice field)
     const uint8_t *p = pair_find(lp, field);
     if (!p)
         return false;
+    if (c.times_at) {
+        struct container *own = container_allocated(h);
+        CHECK(pair_times_set(own, pair_offset(lp, p), EXPIRY_NONE));
+        if (own->times_at)
+            pair_times_shift(pair_times_of(*own), pair_offset(lp, p),
+                             p - listpack_skip(listpack_skip(p)));
+    }
     listpack_delete(&lp, p, 2);
     container_body_set(h, lp);
     return true;
-}
-
-bool hash_delete(struct hash *h, struct slice field)
-{
-    if (undo_logs_any())
-        hash_undo_field(h, field);
-    bool deleted = pair_delete(h, field);
-    if (hash_has_times(h) && deleted)
-        hash_time_set(h, field, EXPIRY_NONE, NULL);
-    return deleted;
 }
 
 void hash_iter_init(struct hash_iter *it, const struct hash *h)
@@ -295,59 +347,65 @@ void hash_iter_init_seen(struct hash_iter *it, const struct hash *h, int64_t now
                          const struct pace *pace)
 {
     struct container c = container_get(h);
-    it->hash = h;
     it->pace = pace;
-    it->now_ms = hash_has_times(h) && hash_time_first(h) < now_ms ? now_ms : HASH_SEE_ALL;
-    it->p = c.form == FORM_TABLE ? NULL : listpack_first(c.body);
+    it->now_ms = now_ms;
+    it->lp = c.body;
+    it->p = it->lp + LISTPACK_HEADER_BYTES;
+    it->times = pair_times_of(c);
+    it->time_index = 0;
     dict_iter_init(&it->dict, c.form == FORM_TABLE ? c.body : NULL);
 }
 
-/* Reads the pair at p; the element after it. */
-static const uint8_t *pair_read(const uint8_t *p, struct hash_item *item)
+/* Reads the pair at p, without its TTL. Returns the position after it. */
+static inline const uint8_t *pair_read(const uint8_t *p, struct hash_item *item)
 {
     item->field = listpack_take(&p, item->field_text);
-    item->value = listpack_get(p, item->value_text);
-    return listpack_next(p);
+    item->value = listpack_take(&p, item->value_text);
+    return p;
 }
 
-static bool pair_next(struct hash_iter *it, struct hash_item *item)
+static inline bool pair_next(struct hash_iter *it, struct hash_item *item)
 {
     if (it->dict.dict) {
-        struct dict_item pair;
-        if (!dict_iter_next(&it->dict, &pair))
+        struct dict_item element;
+        if (!dict_iter_next(&it->dict, &element))
             return false;
-        item->field = pair.key;
-        item->value = pair.value;
+        item_of(&element, item);
         return true;
     }
-    if (!it->p)
+    if (listpack_is_end(it->p))
         return false;
+    const struct pair_times *t = it->times;
+    bool timed = t && it->time_index < t->count &&
+                 t->rows[it->time_index].offset == pair_offset(it->lp, it->p);
+    item->expiry_ms = timed ? t->rows[it->time_index++].expiry_ms : EXPIRY_NONE;
     it->p = pair_read(it->p, item);
     return true;
 }
 
 bool hash_iter_next(struct hash_iter *it, struct hash_item *item)
 {
-    bool found = pair_next(it, item);
-    while (likely_false(it->now_ms != HASH_SEE_ALL) && found &&
-           hash_field_passed(it->hash, item->field, it->now_ms)) {
+    while (pair_next(it, item)) {
+        if (likely_true(!dict_is_due(item->expiry_ms, it->now_ms)))
+            return true;
         pace_step(it->pace, 1);
-        found = pair_next(it, item);
     }
-    return found;
+    return false;
 }
 
-void hash_random(const struct hash *h, struct rng *rng, struct hash_item *item)
+void hash_random_seen(const struct hash *h, int64_t now_ms, struct rng *rng, struct hash_item *item)
 {
     struct container c = container_get(h);
-    if (c.form == FORM_TABLE) {
-        struct dict_item pair = dict_random(c.body, rng);
-        item->field = pair.key;
-        item->value = pair.value;
-        return;
-    }
-    uint64_t index = rng_below(rng, hash_count(h));
-    pair_read(listpack_seek(c.body, (int64_t)index * 2), item);
+    do {
+        if (c.form == FORM_TABLE) {
+            struct dict_item element = dict_random(c.body, rng);
+            item_of(&element, item);
+        } else {
+            const uint8_t *p = listpack_seek(c.body, (int64_t)rng_below(rng, hash_count(h)) * 2);
+            pair_read(p, item);
+            item->expiry_ms = pair_times_get(pair_times_of(c), pair_offset(c.body, p));
+        }
+    } while (dict_is_due(item->expiry_ms, now_ms));
 }
 
 uint64_t hash_scan(const struct hash *h, uint64_t cursor,
@@ -360,24 +418,21 @@ uint64_t hash_scan(const struct hash *h, uint64_t cursor,
     struct hash_item item;
     hash_iter_init(&it, h);
     while (hash_iter_next(&it, &item))
-        each(arg, &(struct dict_item){item.field, item.value});
+        each(arg, &(struct dict_item){item.field, item.value, item.expiry_ms});
     return 0;
 }
 
 static void times_validate(const struct hash *h)
 {
-    const struct zset *times = hash_ttl(h);
-    struct zset_iter it;
-    struct zset_item item;
-    struct slice value;
-    char text[NUMBER_TEXT_SIZE];
-    zset_validate(times);
-    CHECK(zset_count(times) > 0);
-    zset_iter_init(&it, times, 0, false);
-    while (zset_iter_next(&it, &item)) {
-        CHECK(hash_get(h, item.member, &value, text));
-        CHECK(item.score >= 0 && item.score <= (double)HASH_TIME_MAX);
+    struct hash_iter it;
+    struct hash_item item;
+    int64_t first_ms = INT64_MAX;
+    for (hash_iter_init(&it, h); hash_iter_next(&it, &item);) {
+        CHECK(item.expiry_ms >= EXPIRY_NONE && item.expiry_ms <= HASH_TIME_MAX);
+        first_ms = dict_is_due(item.expiry_ms, first_ms) ? item.expiry_ms : first_ms;
     }
+    CHECK(first_ms != INT64_MAX && first_ms == hash_time_first(h));
+    CHECK(!it.times || it.time_index == it.times->count);
 }
 
 void hash_validate(const struct hash *h)

@@ -3,10 +3,9 @@
  * goes back to a listpack. Beyond those limits, a hash with few bytes is still stored as a
  * listpack, but reports the encoding of a dict (FORM_LISTPACK_TABLE in container.h).
  *
- * Fields with a time to live stand in a sorted set beside the body, the time as their score. It is
- * there while some field has one, so a hash without such fields is as if there were none. Nothing
- * goes by itself: a field whose time has passed is there until somebody deletes it
- * (field_expiry.h). Who must not see it says so: "seen at now_ms".
+ * A field's TTL is stored in its dict element, or beside a listpack (pair_times.h). An expired
+ * field stays until it is deleted (field_expiry.h). The functions that end in _seen skip such
+ * fields.
  *
  * Owner: whoever holds the key's lock. Slices and iterators are void after a change. */
 #pragma once
@@ -16,12 +15,13 @@
 #include "numbers.h"
 #include "object.h"
 
-struct zset;
+struct pair_times;
 
 struct hash; /* see container.h */
 
 struct hash_item {
     struct slice field, value;
+    int64_t expiry_ms; /* or EXPIRY_NONE */
     char field_text[NUMBER_TEXT_SIZE],
         value_text[NUMBER_TEXT_SIZE]; /* where integers are spelled */
 };
@@ -43,22 +43,55 @@ static inline bool hash_is_compact(const struct hash *h)
 size_t hash_count(const struct hash *h);
 size_t hash_mem_bytes(const struct hash *h);
 
-enum hash_result { HASH_ADDED, HASH_UPDATED, HASH_NO_MEMORY };
-/* Without memory the field keeps what it had; else it has no time any more. */
-enum hash_result hash_set(struct hash *h, struct slice field, struct slice value,
-                          const struct type_limits *limits);
-/* The same, but it keeps its time. */
-enum hash_result hash_set_value(struct hash *h, struct slice field, struct slice value,
-                                const struct type_limits *limits);
+/* An expiry time is a Unix time in ms. It has passed when it is less than now_ms. */
+#define HASH_TIME_MAX ((INT64_C(1) << 46) - 1) /* as Redis */
+#define HASH_TIME_KEEP DICT_EXPIRY_KEEP
+/* As now_ms: no time has passed, all fields are seen. */
+#define HASH_SEE_ALL INT64_MIN
+
+/* After HASH_NO_MEMORY the fields are unchanged, but the encoding and memory may differ. */
+enum hash_result {
+    HASH_ADDED = DICT_ADDED,
+    HASH_UPDATED = DICT_UPDATED,
+    HASH_NO_MEMORY = DICT_NO_MEMORY,
+    HASH_ABSENT = DICT_ABSENT,
+};
+/* Sets a field, whose expiry time may be EXPIRY_NONE or HASH_TIME_KEEP. */
+enum hash_result hash_store(struct hash *h, const struct dict_item *pair,
+                            const struct type_limits *limits);
+/* Sets a field and removes its TTL. */
+static inline enum hash_result hash_set(struct hash *h, struct slice field, struct slice value,
+                                        const struct type_limits *limits)
+{
+    return hash_store(h, &(struct dict_item){field, value, EXPIRY_NONE}, limits);
+}
+/* Sets a field and keeps its TTL. */
+static inline enum hash_result hash_set_value(struct hash *h, struct slice field,
+                                              struct slice value, const struct type_limits *limits)
+{
+    return hash_store(h, &(struct dict_item){field, value, HASH_TIME_KEEP}, limits);
+}
+/* Sets the expiry time of an existing field. It cannot fail for EXPIRY_NONE. */
+enum hash_result hash_expire(struct hash *h, struct slice field, int64_t expiry_ms);
 /* Gives an empty hash count fields in one step: pairs holds each field followed by its value. The
  * result is that of as many hash_set() calls. Returns false, with no change, if a field is
  * repeated, the pairs do not make a short listpack, or memory is short; the caller then uses
  * hash_set(). */
 bool hash_fill(struct hash *h, const struct slice *pairs, size_t count,
                const struct type_limits *limits);
-/* False: no such field. value may lie in text. */
-bool hash_get(const struct hash *h, struct slice field, struct slice *value,
-              char text[NUMBER_TEXT_SIZE]);
+/* These return false if there is no such field. The first does not set item->field. value may lie
+ * in text. */
+bool hash_lookup(const struct hash *h, struct slice field, struct hash_item *item);
+bool hash_get_seen(const struct hash *h, int64_t now_ms, struct slice field, struct slice *value,
+                   char text[NUMBER_TEXT_SIZE]);
+static inline bool hash_get(const struct hash *h, struct slice field, struct slice *value,
+                            char text[NUMBER_TEXT_SIZE])
+{
+    return hash_get_seen(h, HASH_SEE_ALL, field, value, text);
+}
+/* Returns EXPIRY_NONE if the field has no TTL or does not exist. */
+int64_t hash_time(const struct hash *h, struct slice field);
+/* field may lie in the hash. */
 bool hash_delete(struct hash *h, struct slice field);
 /* Gives it the encoding of a dict, if it does not have it. False: no memory. */
 bool hash_convert(struct hash *h);
@@ -67,8 +100,9 @@ struct hash *hash_copy(const struct hash *h, const struct pace *pace);
 
 /* All pairs; item lives until the next call or change. */
 struct hash_iter {
-    const struct hash *hash;
-    const uint8_t *p;
+    const uint8_t *lp, *p;
+    const struct pair_times *times;
+    uint32_t time_index;
     struct dict_iter dict;   /* dict.dict is NULL for a listpack */
     int64_t now_ms;          /* fields whose time has passed then are left out … */
     const struct pace *pace; /* … which may be many in a row */
@@ -78,54 +112,35 @@ void hash_iter_init_seen(struct hash_iter *it, const struct hash *h, int64_t now
                          const struct pace *pace);
 bool hash_iter_next(struct hash_iter *it, struct hash_item *item);
 
-/* One pair, each as likely as any other. Not empty. */
-void hash_random(const struct hash *h, struct rng *rng, struct hash_item *item);
+/* Draws one of the pairs that are seen, each with the same probability. It retries until it finds
+ * one, so a large share of the pairs must be seen. */
+void hash_random_seen(const struct hash *h, int64_t now_ms, struct rng *rng,
+                      struct hash_item *item);
 /* As dict_scan(); a listpack is passed over whole in one call. */
 uint64_t hash_scan(const struct hash *h, uint64_t cursor,
                    void (*each)(void *arg, const struct dict_item *item), void *arg);
 
-/* ---- hash_ttl.c: fields with a time to live ---- */
-
-/* Unix time in ms. One has passed when it is less than now. */
-#define HASH_TIME_MAX ((INT64_C(1) << 46) - 1) /* as Redis */
-/* As now_ms: no time has passed, all fields are seen. */
-#define HASH_SEE_ALL INT64_MIN
+/* ---- hash_ttl.c ---- */
 
 static inline bool hash_has_times(const struct hash *h)
 {
-    return likely_false(container_get(h).times_at != 0);
+    struct container c = container_get(h);
+    return likely_false(c.times_at != 0 || (c.form == FORM_TABLE && dict_times(c.body)->count > 0));
 }
-/* Of all fields that have one, earliest first; NULL: none has. */
-struct zset *hash_ttl(const struct hash *h);
-/* EXPIRY_NONE: it has none, or there is no such field. */
-int64_t hash_time(const struct hash *h, struct slice field);
-/* The earliest; INT64_MAX: none. */
+/* Returns the earliest expiry time, or INT64_MAX. */
 int64_t hash_time_first(const struct hash *h);
-/* field is there and gets a time, 0 to HASH_TIME_MAX, or EXPIRY_NONE. False: no memory. */
-bool hash_time_set(struct hash *h, struct slice field, int64_t when_ms,
-                   const struct type_limits *limits);
-/* Deletes the count fields whose times are the earliest. */
-void hash_delete_first(struct hash *h, uint64_t count);
-/* to, which has the same fields, gets the times of from, which has some. False: no memory. */
-bool hash_ttl_copy(struct hash *to, const struct hash *from, const struct pace *pace);
 
-/* How many fields' times have passed. */
+/* Returns the number of expired fields, or HASH_PASSED_MANY if counting them needs time slices.
+ * That happens only while they are mixed with fields that expire later. */
+#define HASH_PASSED_MANY (UINT64_C(1) << 40)
 uint64_t hash_passed(const struct hash *h, int64_t now_ms);
-bool hash_field_passed(const struct hash *h, struct slice field, int64_t now_ms);
-static inline uint64_t hash_count_seen(const struct hash *h, int64_t now_ms)
-{
-    return hash_count(h) - (hash_has_times(h) ? hash_passed(h, now_ms) : 0);
-}
-static inline bool hash_get_seen(const struct hash *h, int64_t now_ms, struct slice field,
-                                 struct slice *value, char text[NUMBER_TEXT_SIZE])
-{
-    return !(hash_has_times(h) && hash_field_passed(h, field, now_ms)) &&
-           hash_get(h, field, value, text);
-}
-/* As hash_random(), which is repeated until it finds one: for hashes of which a good part is seen.
- * False: there is none. */
-bool hash_random_seen(const struct hash *h, int64_t now_ms, struct rng *rng,
-                      struct hash_item *item);
+uint64_t hash_count_seen(const struct hash *h, int64_t now_ms, const struct pace *pace);
+/* Replaces hash_iter_next() for a whole iteration, which then visits only the expired fields. It
+ * does not set item->value. */
+bool hash_iter_next_passed(struct hash_iter *it, int64_t now_ms, struct hash_item *item);
+/* Deletes the first HASH_PASSED_BATCH fields of that iteration, and returns their number. */
+#define HASH_PASSED_BATCH 32
+uint32_t hash_delete_passed(struct hash *h, int64_t now_ms);
 
 /* Invariants, for tests and fuzzers. */
 void hash_validate(const struct hash *h);

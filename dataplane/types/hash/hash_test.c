@@ -102,7 +102,7 @@ static void assert_times(const struct model *m, const struct hash *h, int64_t no
     assert_int_equal(hash_has_times(h), first != INT64_MAX);
     assert_int_equal(hash_time_first(h), first);
     assert_int_equal(hash_passed(h, now_ms), passed);
-    assert_int_equal(hash_count_seen(h, now_ms), m->count - passed);
+    assert_int_equal(hash_count_seen(h, now_ms, NULL), m->count - passed);
     struct hash_iter it;
     struct hash_item item;
     hash_iter_init_seen(&it, h, now_ms, NULL);
@@ -150,15 +150,17 @@ static void test_random_changes_against_a_model(void **state)
             unsigned n = (unsigned)rng_below(&rng, round % 2 ? 8 : FIELDS);
             if (rng_below(&rng, 3)) {
                 test_value_random(&m.values[n], &rng, round % 4 == 1 ? 16 : 40);
-                assert_int_equal(hash_set(h, field_n(text, n), test_slice(&m.values[n]), &limits),
-                                 m.present[n] ? HASH_UPDATED : HASH_ADDED);
+                const int64_t times[] = {EXPIRY_NONE, HASH_TIME_KEEP, 1 + 20 * i};
+                const struct dict_item pair = {field_n(text, n), test_slice(&m.values[n]), times[rng_below(&rng, 3)]};
+                assert_int_equal(hash_store(h, &pair, &limits), m.present[n] ? HASH_UPDATED : HASH_ADDED);
                 m.count += !m.present[n];
                 m.present[n] = true;
-                m.times[n] = 0;
+                if (pair.expiry_ms != HASH_TIME_KEEP)
+                    m.times[n] = pair.expiry_ms == EXPIRY_NONE ? 0 : pair.expiry_ms;
             } else if (m.present[n] && rng_below(&rng, 2)) {
                 m.times[n] = (int64_t)rng_below(&rng, 3) * 1000 + (int64_t)rng_below(&rng, 4);
-                assert_true(hash_time_set(h, field_n(text, n),
-                                          m.times[n] ? m.times[n] : EXPIRY_NONE, &limits));
+                assert_true(hash_expire(h, field_n(text, n),
+                                          m.times[n] ? m.times[n] : EXPIRY_NONE) == HASH_UPDATED);
             } else {
                 assert_int_equal(hash_delete(h, field_n(text, n)), m.present[n]);
                 m.count -= m.present[n];
@@ -173,6 +175,13 @@ static void test_random_changes_against_a_model(void **state)
         hash_free(h);
         assert_model(&m, copy);
         assert_times(&m, copy, 1002);
+        m.count -= hash_delete_passed(copy, 2002);
+        for (unsigned n = 0; n < FIELDS; n++) {
+            m.present[n] &= m.times[n] == 0 || m.times[n] >= 2002;
+            m.times[n] *= m.present[n];
+        }
+        assert_model(&m, copy);
+        assert_times(&m, copy, 2500);
         hash_free(copy);
     }
 }
@@ -188,7 +197,7 @@ static void test_random_field_is_fair_in_a_listpack(void **state)
         hash_set(h, field_n(text, i), slice_str("v"), &limits);
     for (unsigned i = 0; i < 8000; i++) {
         struct hash_item item;
-        hash_random(h, &rng, &item);
+        hash_random_seen(h, HASH_SEE_ALL, &rng, &item);
         assert_true(slice_equal(item.value, slice_str("v")));
         drawn[item.field.data[1] - '0']++;
     }
@@ -204,7 +213,7 @@ static void test_times_cost_nothing_without_any(void **state)
     hash_set(h, slice_str("b"), slice_str("1"), &limits);
     size_t bytes = hash_mem_bytes(h);
     assert_int_equal(sizeof(struct container), 16);
-    assert_true(hash_time_set(h, slice_str("a"), HASH_TIME_MAX, &limits));
+    assert_true(hash_expire(h, slice_str("a"), HASH_TIME_MAX) == HASH_UPDATED);
     assert_int_equal(hash_time(h, slice_str("a")), HASH_TIME_MAX);
     assert_int_equal(hash_encoding(h), ENC_LISTPACK_TIMES);
     assert_true(hash_mem_bytes(h) > bytes);
@@ -228,15 +237,15 @@ static void test_random_field_is_one_that_is_seen(void **state)
     struct hash *h = hash_new();
     for (unsigned i = 0; i < 3000; i++) {
         hash_set(h, field_n(text, i), slice_str("v"), &limits);
-        assert_true(i == 77 || hash_time_set(h, field_n(text, i), 1000 + i % 2, &limits));
+        assert_true(i == 77 || hash_expire(h, field_n(text, i), 1000 + i % 2) == HASH_UPDATED);
     }
     for (unsigned i = 0; i < 20; i++) {
-        assert_true(hash_random_seen(h, 2000, &rng, &item));
+        hash_random_seen(h, 2000, &rng, &item);
         assert_true(slice_equal(item.field, slice_str("f77")));
     }
     assert_true(hash_delete(h, slice_str("f77")));
-    assert_false(hash_random_seen(h, 2000, &rng, &item));
-    assert_true(hash_random_seen(h, 1001, &rng, &item));
+    assert_int_equal(hash_count_seen(h, 2000, NULL), 0);
+    hash_random_seen(h, 1001, &rng, &item);
     assert_int_equal(hash_time(h, item.field), 1001);
     hash_free(h);
 }

@@ -1,8 +1,8 @@
 /* The operations of hashes (object_type.h). Their RDB formats are in rdb_hash.c. */
 #include "command_sink.h"
 #include "digest_sink.h"
+#include "pair_times.h"
 #include "rdb_hash.h"
-#include "zset_compact.h"
 
 #define TTL_BATCH_FIELDS 32
 
@@ -20,18 +20,6 @@ static const char *encoding_name(enum obj_encoding encoding)
     return encoding == ENC_LISTPACK ? "listpack" : "hashtable";
 }
 
-/* Like hash_time(), without a linear search for each field. */
-static int64_t field_expiry_ms(struct object_iter *it, struct slice field)
-{
-    const struct zset *times = hash_ttl(it->object);
-    if (zset_encoding(times) != ENC_LISTPACK)
-        return hash_time(it->object, field);
-    if (!it->started)
-        listpack_index_build(&it->ttls, zset_body(times));
-    const uint8_t *pair = listpack_index_find(&it->ttls, zset_body(times), field);
-    return pair ? (int64_t)compact_score(pair) : EXPIRY_NONE;
-}
-
 static bool next(struct object_iter *it, struct frozen_item *item)
 {
     if (!it->started)
@@ -40,23 +28,15 @@ static bool next(struct object_iter *it, struct frozen_item *item)
         return false;
     item->name = it->field.field;
     item->value = it->field.value;
-    item->expiry_ms = hash_has_times(it->object) ? field_expiry_ms(it, item->name) : EXPIRY_NONE;
+    item->expiry_ms = it->field.expiry_ms;
     return true;
 }
 
-/* The field TTLs come first, and take the two phases of a sorted set. */
 static bool move_parts(void *object, struct mover_cursor *c, struct mover *m)
 {
-    enum { PHASE_FIELDS = 2 };
     struct container *o = container_allocated(object);
-    if (c->phase < PHASE_FIELDS) {
-        if (hash_has_times(object)) {
-            o->times_at = (uintptr_t)mover_move(m, hash_ttl(object)) & ((UINT64_C(1) << 56) - 1);
-            if (!zset_type.move_parts(hash_ttl(object), c, m))
-                return false;
-        }
-        *c = (struct mover_cursor){.phase = PHASE_FIELDS};
-    }
+    if (o->times_at)
+        pair_times_attach(o, mover_move(m, pair_times_of(*o)));
     return container_move_parts(o, c, m);
 }
 
@@ -110,16 +90,18 @@ static bool commands(const struct rdb_value *v, struct command_sink *sink)
 
 static void ttl_commands(const void *object, struct command_sink *sink)
 {
-    struct zset_item items[TTL_BATCH_FIELDS];
+    struct hash_item items[TTL_BATCH_FIELDS];
     struct slice fields[TTL_BATCH_FIELDS];
     int64_t expiry_ms[TTL_BATCH_FIELDS];
-    struct zset_iter it;
+    struct hash_iter it;
     size_t count;
-    zset_iter_init(&it, hash_ttl(object), 0, false);
+    hash_iter_init(&it, object);
     do {
-        for (count = 0; count < TTL_BATCH_FIELDS && zset_iter_next(&it, &items[count]); count++) {
-            fields[count] = items[count].member;
-            expiry_ms[count] = (int64_t)items[count].score;
+        for (count = 0;
+             count < TTL_BATCH_FIELDS && hash_iter_next_passed(&it, INT64_MAX, &items[count]);
+             count++) {
+            fields[count] = items[count].field;
+            expiry_ms[count] = items[count].expiry_ms;
         }
         ttls_write(sink, fields, 1, expiry_ms, count);
         sink->pause(sink);

@@ -1,6 +1,9 @@
 #include "hash_undo.h"
 #include "listpack.h"
+#include "pair_times.h"
 #include "reserve.h"
+
+#define FIELD_WAS_ABSENT INT64_MIN /* instead of an expiry time */
 
 static void listpack_undo(void *object, const struct undo_step *step,
                           const struct type_limits *limits)
@@ -11,6 +14,8 @@ static void listpack_undo(void *object, const struct undo_step *step,
     else
         free(c->body);
     MUST(c->body = listpack_copy(step->value.data));
+    pair_times_free(c);
+    MUST(pair_times_copy(c, step->name));
     container_form_set(c, (enum container_form)step->number);
 }
 
@@ -21,13 +26,15 @@ void hash_undo_begin(const struct hash *h)
         undo_log_add(undo_log_of(h),
                      &(struct undo_step){.undo = listpack_undo,
                                          .number = c.form,
+                                         .name = pair_times_block(c),
                                          .value = slice_from(c.body, listpack_bytes(c.body))});
 }
 
 static void field_undo(void *object, const struct undo_step *step, const struct type_limits *limits)
 {
-    if (step->number)
-        MUST(hash_set_value(object, step->name, step->value, limits) != HASH_NO_MEMORY);
+    const struct dict_item pair = {step->name, step->value, step->number};
+    if (step->number != FIELD_WAS_ABSENT)
+        MUST(hash_store(object, &pair, limits) != HASH_NO_MEMORY);
     else
         (void)hash_delete(object, step->name);
 }
@@ -37,15 +44,16 @@ void hash_undo_field(const struct hash *h, struct slice field)
     struct undo_log *l = undo_log_of(h);
     if (!l || container_get(h).form != FORM_TABLE)
         return;
-    char text[NUMBER_TEXT_SIZE];
-    struct undo_step step = {.undo = field_undo, .name = field};
-    step.number = hash_get(h, field, &step.value, text);
+    struct dict_item old = {.expiry_ms = FIELD_WAS_ABSENT};
+    (void)dict_find(container_get(h).body, field, &old);
+    struct undo_step step = {
+        .undo = field_undo, .name = field, .value = old.value, .number = old.expiry_ms};
     undo_log_add(l, &step);
 }
 
 static void time_undo(void *object, const struct undo_step *step, const struct type_limits *limits)
 {
-    MUST(hash_time_set(object, step->name, step->number, limits));
+    MUST(hash_expire(object, step->name, step->number) != HASH_NO_MEMORY);
 }
 
 void hash_undo_time(const struct hash *h, struct slice field)

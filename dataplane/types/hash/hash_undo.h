@@ -6,6 +6,6 @@
 /* Call it when a log first watches h, which is not embedded. A listpack is saved as a whole,
  * because steps for its fields would restore neither their order nor the encoding. */
 void hash_undo_begin(const struct hash *h);
-/* Call these before the field's value or its TTL changes, if undo_logs_any(). */
+/* Call these before a field, or only the TTL of a dict's field, changes, if undo_logs_any(). */
 void hash_undo_field(const struct hash *h, struct slice field);
 void hash_undo_time(const struct hash *h, struct slice field);

@@ -1,10 +1,7 @@
 #include "rdb_hash.h"
 #include "listpack_pairs.h"
 
-/* The additional cost of a field that may have a TTL. A listpack adds TTL_COST_COMPACT per existing
- * field, because the TTLs are searched linearly too. */
-#define TTL_COST 64
-#define TTL_COST_COMPACT 4
+#define TTL_COST 64 /* the additional cost of a field that may have a TTL */
 
 static enum rdb_result read_time(struct rdb_reader *r, uint64_t *value)
 {
@@ -16,22 +13,21 @@ static enum rdb_result read_time(struct rdb_reader *r, uint64_t *value)
 }
 
 /* An expiry time above HASH_TIME_MAX is clamped. */
-static enum rdb_result ttl_set(struct rdb_decoder *d, struct slice field, int64_t when_ms)
+static enum rdb_result pair_add(struct rdb_decoder *d, struct slice field, struct slice value,
+                                int64_t when_ms)
 {
-    if (when_ms > HASH_TIME_MAX)
-        when_ms = HASH_TIME_MAX;
-    bool done = when_ms == EXPIRY_NONE || hash_time_set(d->object, field, when_ms, &d->limits);
-    return done ? RDB_DONE : RDB_NO_MEMORY;
+    const struct dict_item pair = {field, value, when_ms < HASH_TIME_MAX ? when_ms : HASH_TIME_MAX};
+    enum hash_result result = hash_store(d->object, &pair, &d->limits);
+    return result == HASH_ADDED ? RDB_DONE : result == HASH_UPDATED ? RDB_INVALID : RDB_NO_MEMORY;
 }
 
-/* Adds the field that rdb_read_element() has read. */
+/* Adds the field that rdb_read_element() has read. A listpack is searched linearly. */
 static enum rdb_result field_add(struct rdb_decoder *d, struct rdb_reader *r, int64_t when_ms)
 {
-    r->budget -= TTL_COST;
+    r->budget -= RDB_ELEMENT_COST + TTL_COST;
     if (hash_is_compact(d->object))
-        r->budget -= TTL_COST_COMPACT * (int64_t)hash_count(d->object);
-    enum rdb_result result = rdb_decoder_add(d, r, d->field, d->timed.value);
-    return result == RDB_DONE ? ttl_set(d, d->field, when_ms) : result;
+        r->budget -= 4 * (int64_t)hash_count(d->object);
+    return pair_add(d, d->field, d->timed.value, when_ms);
 }
 
 /* Reads the earliest expiry time, the base of the relative times, unless it is already known. */
@@ -114,10 +110,7 @@ static enum rdb_result load_add(struct rdb_decoder *d, struct slice field, struc
     if (d->row->read == read_triples && (rdb_walk_next(&d->walk, &time, text) != RDB_WALK_ELEMENT ||
                                          !parse_i64(time, &when_ms) || when_ms < 0))
         return RDB_INVALID;
-    enum hash_result result = hash_set(d->object, field, value, &d->limits);
-    if (result != HASH_ADDED)
-        return result == HASH_UPDATED ? RDB_INVALID : RDB_NO_MEMORY;
-    return when_ms > 0 ? ttl_set(d, field, when_ms) : RDB_DONE;
+    return pair_add(d, field, value, when_ms > 0 ? when_ms : EXPIRY_NONE);
 }
 
 static bool load_expect(struct rdb_decoder *d, uint64_t count)

@@ -121,7 +121,7 @@ static void test_only_hashes_with_times_need_a_newer_version(void **state)
     struct rdb_value v = {.type = OBJ_HASH, .object = h};
     hash_set(h, slice_str("a"), slice_str("1"), &limits);
     assert_int_equal(rdb_value_version(&v), RDB_VERSION_WRITTEN);
-    assert_true(hash_time_set(h, slice_str("a"), FIRST_MS, &limits));
+    assert_true(hash_expire(h, slice_str("a"), FIRST_MS) == HASH_UPDATED);
     assert_int_equal(rdb_value_version(&v), RDB_VERSION_TTL);
     struct bytes b = encode(&v, false, 100);
     assert_int_equal(b.len, 15);

@@ -173,7 +173,7 @@ static void test_random_aggregates(void **state)
             set_add(s, test_slice(&a), &limits);
             hash_set(h, test_slice(&a), test_slice(&b), &limits);
             if (round % 2 && rng_below(&rng, 2))
-                hash_time_set(h, test_slice(&a), (int64_t)rng_below(&rng, HASH_TIME_MAX), &limits);
+                hash_expire(h, test_slice(&a), (int64_t)rng_below(&rng, HASH_TIME_MAX));
             b.len = format_i64((char *)b.bytes, (int64_t)(rng_next(&rng) >> rng_below(&rng, 64)));
             set_add(numbers, test_slice(&b), &limits);
         }

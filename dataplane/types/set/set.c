@@ -76,29 +76,16 @@ size_t set_mem_bytes(const struct set *s)
     return mem_class_bytes(sizeof(*c)) + body;
 }
 
-/* A dict with all members of s, or NULL. */
-static struct dict *members_to_dict(const struct set *s, const struct pace *pace)
-{
-    struct dict *d = dict_new(false);
-    if (!d)
-        return NULL;
-    struct set_iter it;
-    struct slice member;
-    set_iter_init(&it, s);
-    while (set_iter_next(&it, &member)) {
-        if (dict_put(d, member, slice_from(NULL, 0)) == DICT_NO_MEMORY) {
-            dict_free(d);
-            return NULL;
-        }
-        pace_step(pace, 1);
-    }
-    return d;
-}
-
 static bool block_to_dict(struct set *s)
 {
-    struct dict *d = members_to_dict(s, NULL);
-    if (d && container_replace(s, d, FORM_TABLE))
+    struct dict *d = dict_new(false);
+    struct set_iter it;
+    struct slice member;
+    bool done = d != NULL;
+    set_iter_init(&it, s);
+    while (done && set_iter_next(&it, &member))
+        done = dict_put(d, member, slice_from(NULL, 0)) != DICT_NO_MEMORY;
+    if (done && container_replace(s, d, FORM_TABLE))
         return true;
     if (d)
         dict_free(d);
@@ -202,9 +189,8 @@ static const uint8_t *member_find(const uint8_t *lp, struct slice member)
 static enum set_result dict_member_add(struct set *s, struct slice member)
 {
     struct dict *d = container_get(s).body;
-    struct slice none = slice_from(NULL, 0);
-    switch (frozen_any(dict_mark(d)) ? frozen_dict_put(d, member, none)
-                                     : dict_put(d, member, none)) {
+    const struct dict_item item = {.key = member, .expiry_ms = DICT_EXPIRY_NONE};
+    switch (frozen_any(dict_mark(d)) ? frozen_dict_store(d, &item) : dict_store(d, &item)) {
     case DICT_ADDED:
         return SET_ADDED;
     case DICT_UPDATED:
@@ -326,7 +312,7 @@ struct set *set_copy(const struct set *s, const struct pace *pace)
     if (!copy)
         return NULL;
     if (c.form == FORM_TABLE)
-        copy->body = members_to_dict(s, pace);
+        copy->body = dict_copy(c.body, pace);
     else
         copy->body = c.form == FORM_INTSET ? intset_copy(c.body) : listpack_copy(c.body);
     if (!copy->body) {
@@ -409,7 +395,7 @@ bool set_iter_next(struct set_iter *it, struct slice *member)
         struct dict_item item;
         if (!dict_iter_next(&it->dict, &item))
             return false;
-        *member = item.key;
+        *member = slice_from(item.key.data, item.key.len);
         return true;
     }
     if (is_listpack(it->set)) {
@@ -422,6 +408,21 @@ bool set_iter_next(struct set_iter *it, struct slice *member)
         return false;
     *member = slice_from(it->text, format_i64(it->text, intset_at(it->set.body, it->index++)));
     return true;
+}
+
+void set_iter_prefetch(const struct set_iter *it, const struct set *other)
+{
+    struct container c = container_get(other);
+    if (c.form != FORM_TABLE || !dict_is_large(c.body))
+        return;
+    struct set_iter ahead = *it;
+    struct slice members[DICT_BATCH];
+    char texts[DICT_BATCH][NUMBER_TEXT_SIZE];
+    size_t count = 0;
+    for (; count < DICT_BATCH && set_iter_next(&ahead, &members[count]); count++)
+        if (members[count].data == (const uint8_t *)ahead.text)
+            members[count].data = memcpy(texts[count], ahead.text, members[count].len);
+    dict_prefetch(c.body, members, count, 1);
 }
 
 struct slice set_random(const struct set *s, struct rng *rng, char text[NUMBER_TEXT_SIZE])
@@ -445,7 +446,7 @@ uint64_t set_scan(const struct set *s, uint64_t cursor,
     struct slice member;
     set_iter_init(&it, s);
     while (set_iter_next(&it, &member))
-        each(arg, &(struct dict_item){member, slice_from(NULL, 0)});
+        each(arg, &(struct dict_item){.key = member, .expiry_ms = DICT_EXPIRY_NONE});
     return 0;
 }
 

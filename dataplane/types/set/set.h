@@ -26,7 +26,7 @@ size_t set_mem_bytes(const struct set *s);
 
 enum set_result { SET_ADDED, SET_PRESENT, SET_NO_MEMORY };
 enum set_result set_add(struct set *s, struct slice member, const struct type_limits *limits);
-/* False: no member. */
+/* Returns false if it is not a member. member may lie in the set. */
 bool set_remove(struct set *s, struct slice member);
 bool set_contains(const struct set *s, struct slice member);
 /* Gives it the encoding of a dict, if it does not have it. False: no memory. */
@@ -68,6 +68,8 @@ struct set_iter {
 };
 void set_iter_init(struct set_iter *it, const struct set *s);
 bool set_iter_next(struct set_iter *it, struct slice *member);
+/* Overlaps the cache misses of looking up the next DICT_BATCH members in another set. */
+void set_iter_prefetch(const struct set_iter *it, const struct set *other);
 
 /* A member, each as likely as any other; in the set or in text. Not empty. */
 struct slice set_random(const struct set *s, struct rng *rng, char text[NUMBER_TEXT_SIZE]);

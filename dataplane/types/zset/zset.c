@@ -488,7 +488,7 @@ static void scan_element(void *arg, struct zset_place p)
     const struct scan_text *s = arg;
     char text[DOUBLE_TEXT_SIZE];
     size_t len = format_double(text, place_score(p));
-    s->each(s->arg, &(struct dict_item){place_member(p), slice_from(text, len)});
+    s->each(s->arg, &(struct dict_item){.key = place_member(p), .value = slice_from(text, len)});
 }
 
 uint64_t zset_scan(const struct zset *z, uint64_t cursor,
@@ -499,8 +499,8 @@ uint64_t zset_scan(const struct zset *z, uint64_t cursor,
                               &(struct scan_text){each, arg});
     char member[NUMBER_TEXT_SIZE], score[NUMBER_TEXT_SIZE];
     for (const uint8_t *p = listpack_first(zset_body(z)); p; p = compact_next(p))
-        each(arg,
-             &(struct dict_item){compact_member(p, member), listpack_get(listpack_next(p), score)});
+        each(arg, &(struct dict_item){.key = compact_member(p, member),
+                                      .value = listpack_get(listpack_next(p), score)});
     return 0;
 }
 
