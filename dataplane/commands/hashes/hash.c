@@ -35,6 +35,9 @@ void hash_propagate_ttl(struct call *c, const struct hash *h, struct slice field
                   field);
 }
 
+/* hash_update() wastes a search if a field is new, which fewer fields would not repay. */
+#define UPDATE_FIELDS_MIN 4
+
 /* Sets the fields of argv[2 …]; how many are new. False: an error was replied. */
 static bool set_fields(struct call *c, int64_t *added)
 {
@@ -50,7 +53,13 @@ static bool set_fields(struct call *c, int64_t *added)
         return false;
     if (a.fresh && hash_fill(a.object, c->argv + 2, c->argc / 2 - 1, &limits))
         *added = c->argc / 2 - 1;
-    for (uint32_t i = 2 + 2 * (uint32_t)*added; i < c->argc && result != HASH_NO_MEMORY; i += 2) {
+    uint32_t i = 2 + 2 * (uint32_t)*added, updated;
+    while (c->argc - i >= 2 * UPDATE_FIELDS_MIN &&
+           (updated = (uint32_t)hash_update(a.object, c->argv + i, (c->argc - i) / 2, &limits))) {
+        i += 2 * updated;
+        call_pace(c, updated);
+    }
+    for (; i < c->argc && result != HASH_NO_MEMORY; i += 2) {
         table_prefetch(a.object, c->argv + 2, i / 2 - 1, c->argc / 2 - 1, 2);
         result = hash_set(a.object, c->argv[i], c->argv[i + 1], &limits);
         *added += result == HASH_ADDED;

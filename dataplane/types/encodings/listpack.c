@@ -570,6 +570,39 @@ bool listpack_replace(uint8_t **lp, const uint8_t *p, struct slice value)
     return true;
 }
 
+bool listpack_replace_many(uint8_t **lp, const struct listpack_edit *edits, size_t count)
+{
+    struct {
+        size_t start, len;
+        ptrdiff_t shift;
+    } runs[LISTPACK_EDITS_MAX]; /* the unchanged bytes after each edit */
+    size_t bytes = listpack_bytes(*lp);
+    ptrdiff_t growth = 0;
+    for (size_t i = 0; i < count; i++) {
+        size_t old_size = entry_size(*lp + edits[i].offset);
+        runs[i].start = edits[i].offset + old_size;
+        runs[i].len = (i + 1 < count ? edits[i + 1].offset : bytes) - runs[i].start;
+        runs[i].shift = growth += (ptrdiff_t)(listpack_encoded_bytes(*edits[i].value) - old_size);
+    }
+    uint8_t *block = growth > 0 ? block_resize(*lp, bytes + growth) : *lp;
+    if (!block)
+        return false;
+    /* In these orders, no run overwrites one that has yet to move. */
+    for (size_t i = 0; i < count; i++)
+        if (runs[i].shift < 0)
+            memmove(block + runs[i].start + runs[i].shift, block + runs[i].start, runs[i].len);
+    for (size_t i = count; i-- > 0;) {
+        if (runs[i].shift > 0)
+            memmove(block + runs[i].start + runs[i].shift, block + runs[i].start, runs[i].len);
+    }
+    for (size_t i = 0; i < count; i++)
+        element_write(block + edits[i].offset + (i ? runs[i - 1].shift : 0), *edits[i].value);
+    uint8_t *smaller = growth < 0 ? block_resize(block, bytes + growth) : NULL;
+    *lp = smaller ? smaller : block;
+    bytes_set(*lp, bytes + growth);
+    return true;
+}
+
 const uint8_t *listpack_delete(uint8_t **lp, const uint8_t *p, size_t n)
 {
     const uint8_t *end = p;

@@ -113,6 +113,13 @@ bool listpack_insert_pair(uint8_t **lp, const uint8_t *at, struct slice first, s
 /* Appends count values at once: values[0], values[stride] … */
 bool listpack_append_many(uint8_t **lp, const struct slice *values, size_t count, unsigned stride);
 bool listpack_replace(uint8_t **lp, const uint8_t *p, struct slice value);
+/* Replaces up to LISTPACK_EDITS_MAX elements, in ascending order. No byte is moved twice. */
+#define LISTPACK_EDITS_MAX 32
+struct listpack_edit {
+    size_t offset;
+    const struct slice *value;
+};
+bool listpack_replace_many(uint8_t **lp, const struct listpack_edit *edits, size_t count);
 /* Removes n elements from p on (fewer when it ends before); what follows, or NULL at the end. Does
  * not fail: when the block cannot be made smaller it keeps its room. */
 const uint8_t *listpack_delete(uint8_t **lp, const uint8_t *p, size_t n);

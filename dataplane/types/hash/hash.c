@@ -12,6 +12,8 @@ _Static_assert(DICT_EXPIRY_NONE == EXPIRY_NONE, "expiry times are passed on unch
 
 /* Bytes that a listpack adds to a field and its value. */
 #define PAIR_OVERHEAD_MAX 20
+/* A shorter listpack is moved faster than hash_update() collects its edits. */
+#define UPDATE_BYTES_MIN THRESHOLD(NODES, 2048u, 16u)
 
 struct hash *hash_from_listpack(uint8_t *lp)
 {
@@ -263,6 +265,35 @@ bool hash_fill(struct hash *h, const struct slice *pairs, size_t count,
         count > (uint64_t)limits->hash_listpack_entries)
         container_form_set(h, FORM_LISTPACK_TABLE);
     return true;
+}
+
+size_t hash_update(struct hash *h, const struct slice *pairs, size_t count,
+                   const struct type_limits *limits)
+{
+    struct container c = container_get(h);
+    struct listpack_edit edits[LISTPACK_EDITS_MAX];
+    uint8_t *lp = c.body;
+    size_t taken = 0, added_bytes = 0, max = (size_t)limits->hash_listpack_value_bytes;
+    if (c.form != FORM_LISTPACK || c.times_at || listpack_bytes(lp) < UPDATE_BYTES_MIN ||
+        hash_count(h) > (uint64_t)limits->hash_listpack_entries)
+        return 0;
+    for (; taken < count && taken < LISTPACK_EDITS_MAX; taken++, pairs += 2) {
+        const uint8_t *p = pair_find(lp, pairs[0]);
+        added_bytes += pairs[1].len + PAIR_OVERHEAD_MAX;
+        if (!p || pairs[0].len > max || pairs[1].len > max || !listpack_fits(lp, added_bytes))
+            break;
+        size_t offset = pair_offset(lp, listpack_next(p)), at = taken;
+        for (; at > 0 && edits[at - 1].offset >= offset; at--) {
+            if (edits[at - 1].offset == offset)
+                return 0; /* a repeated field */
+            edits[at] = edits[at - 1];
+        }
+        edits[at] = (struct listpack_edit){offset, &pairs[1]};
+    }
+    if (taken == 0 || !listpack_replace_many(&lp, edits, taken))
+        return 0;
+    container_body_set(h, lp);
+    return taken;
 }
 
 static inline void item_of(const struct dict_item *element, struct hash_item *item)

@@ -79,6 +79,10 @@ enum hash_result hash_expire(struct hash *h, struct slice field, int64_t expiry_
  * hash_set(). */
 bool hash_fill(struct hash *h, const struct slice *pairs, size_t count,
                const struct type_limits *limits);
+/* Like hash_set() for some leading pairs whose fields exist in a long listpack, which then moves
+ * its bytes only once. Returns their number, which may be 0. */
+size_t hash_update(struct hash *h, const struct slice *pairs, size_t count,
+                   const struct type_limits *limits);
 /* These return false if there is no such field. The first does not set item->field. value may lie
  * in text. */
 bool hash_lookup(const struct hash *h, struct slice field, struct hash_item *item);

@@ -310,10 +310,43 @@ static void test_fill_equals_single_sets(void **state)
     assert_true(filled > 500 && refused > 500);
 }
 
+static void test_update_equals_single_sets(void **state)
+{
+    enum { STORED = 200, PAIRS = 12 };
+    const struct type_limits wide = {.hash_listpack_entries = 512, .hash_listpack_value_bytes = 99};
+    static struct test_value values[PAIRS];
+    struct hash *one = hash_new();
+    char names[PAIRS][16];
+    size_t total = 0;
+    struct rng rng;
+    rng_seed(&rng, 54);
+    for (unsigned n = 0; n < STORED; n++)
+        hash_set(one, field_n(names[0], n), slice_str("the first value"), &wide);
+    struct hash *each = hash_copy(one, NULL);
+    for (unsigned round = 0; round < 300; round++) {
+        struct slice pairs[2 * PAIRS];
+        for (unsigned i = 0; i < PAIRS; i++) {
+            test_value_random(&values[i], &rng, 105);
+            pairs[2 * i] = field_n(names[i], (unsigned)rng_below(&rng, STORED + 5));
+            pairs[2 * i + 1] = test_slice(&values[i]);
+        }
+        size_t taken = hash_update(one, pairs, PAIRS, &wide);
+        for (size_t i = 0; i < taken; i++, total++)
+            assert_int_equal(hash_set(each, pairs[2 * i], pairs[2 * i + 1], &wide), HASH_UPDATED);
+        assert_true(hash_is_compact(each));
+        const uint8_t *expected = container_get(each).body;
+        assert_memory_equal(container_get(one).body, expected, listpack_bytes(expected));
+    }
+    assert_in_range(total, 1000, 300 * PAIRS - 1);
+    hash_free(one);
+    hash_free(each);
+}
+
 int main(void)
 {
     key_hash_seed_set(43);
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_update_equals_single_sets),
         cmocka_unit_test(test_fill_equals_single_sets),
         cmocka_unit_test(test_encoding_changes_at_the_limits),
         cmocka_unit_test(test_a_lower_limit_counts_at_the_next_change),
