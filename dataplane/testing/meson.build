@@ -11,7 +11,7 @@ test_node_dep = declare_dependency(
 
 log_tool = executable('log_tool', 'log_tool.c', dependencies: [test_node_dep, test_program])
 
-racing_lcore = ['-Wl,--wrap=clock_wall_ms,--wrap=ks_find']
+racing_lcore = ['-Wl,--wrap=clock_wall_ms,--wrap=ks_find,--wrap=ks_find_open']
 node_test_options = {
   'commands/replayer': ['-Wl,--wrap=malloc', '-Wl,--wrap=calloc', '-Wl,--wrap=aligned_alloc'],
   'scripts/script_memory': ['-Wl,--wrap=free', '-Wl,--wrap=malloc', '-Wl,--wrap=realloc'],

@@ -1,7 +1,7 @@
 /* What another lcore can do in the middle of a command, in a test with one thread: advance the
  * node's clock, and be granted a claim after the command has checked for claims.
  *
- * Include it once, and link the test with --wrap=clock_wall_ms and --wrap=ks_find. */
+ * Include it once, and link the test with --wrap for clock_wall_ms, ks_find and ks_find_open. */
 #pragma once
 #include "claim.h"
 #include "rng.h"
@@ -17,6 +17,8 @@ static struct {
 
 int64_t __wrap_clock_wall_ms(void);
 struct entry *__wrap_ks_find(struct ks *ks, const struct key *key, unsigned flags);
+struct entry *__real_ks_find_open(struct ks *ks, const struct key *key, unsigned flags);
+struct entry *__wrap_ks_find_open(struct ks *ks, const struct key *key, unsigned flags);
 struct entry *__real_ks_find(struct ks *ks, const struct key *key, unsigned flags);
 
 static bool racing_draw(unsigned one_in)
@@ -34,14 +36,25 @@ static void racing_granted(void *arg)
 {
 }
 
-struct entry *__wrap_ks_find(struct ks *ks, const struct key *key, unsigned flags)
+static void racing_before_lookup(struct ks *ks)
 {
     if (!racing.claim && !ks_holds_none(ks) && racing_draw(racing.claims_one_in)) {
         racing.claim = claim_new(1);
         claim_add_all(racing.claim, true);
         (void)ks_claim(ks, racing.claim, racing_granted, NULL);
     }
+}
+
+struct entry *__wrap_ks_find(struct ks *ks, const struct key *key, unsigned flags)
+{
+    racing_before_lookup(ks);
     return __real_ks_find(ks, key, flags);
+}
+
+struct entry *__wrap_ks_find_open(struct ks *ks, const struct key *key, unsigned flags)
+{
+    racing_before_lookup(ks);
+    return __real_ks_find_open(ks, key, flags);
 }
 
 /* Lets all lcores of the node follow racing.wall_ms. */
