@@ -282,6 +282,7 @@ static void node_open(void)
     rng_seed(&f.rng, seed && *seed ? strtoull(seed, NULL, 10) : 1);
     f.node = test_node_new(1);
     test_node_config(f.node, "list-max-listpack-size", "3");
+    test_node_config(f.node, "list-compress-depth", "1");
     test_node_config(f.node, "stream-node-max-entries", "3");
     f.client = test_connect(f.node, 0);
     f.ks = test_worker(f.node, 0)->ks;

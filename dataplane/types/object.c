@@ -129,6 +129,7 @@ struct type_limits type_limits_of(const struct config *config)
         .set_listpack_entries = compat(COMPAT_SET_LISTPACK) ? config->set_max_listpack_entries : 0,
         .set_listpack_value_bytes = config->set_max_listpack_value,
         .list_listpack_size = (int)config->list_max_listpack_size,
+        .list_compress_depth = (int)config->list_compress_depth,
         .stream_node_bytes = config->stream_node_max_bytes,
         .stream_node_entries = config->stream_node_max_entries,
         .zset_listpack_entries = config->zset_max_listpack_entries,

@@ -38,7 +38,8 @@ def sets(rng):
 def lists(rng):
     """Elements are only added at the ends, because the servers split and merge inner nodes differently."""
     if rng.random() < 0.03:
-        return [f"CONFIG SET list-max-listpack-size {rng.choice((1, 4, 9, -1, -2))}", "DEL a b c d"]
+        return [f"CONFIG SET list-max-listpack-size {rng.choice((1, 4, 9, -1, -2))} list-compress-depth {rng.randrange(3)}",
+                "DEL a b c d"]
     values = " ".join(pick(rng, "p|q|7|x*900") for _ in range(rng.choice((1, 1, 2, 6))))
     return [rng.choice((reload(rng), *[pick(rng, "LPUSH %s |RPUSH %s |RPUSHX %s ") + values] * 2,
                         pick(rng, "LPOP %s|RPOP %s 3|LMPOP 1 %s LEFT COUNT 2|LTRIM %s 1 -2|LTRIM %s 0 -1|LSET %s 99 p|"

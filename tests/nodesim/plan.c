@@ -108,6 +108,7 @@ static const struct {
     {"set-max-listpack-entries", "0|4|128"},
     {"zset-max-listpack-entries", "0|4|128"},
     {"list-max-listpack-size", "1|4|-2"},
+    {"list-compress-depth", "0|1|2"},
     {"hash-max-listpack-value", "8|64|5000"},
     {"set-max-listpack-value", "8|64|5000"},
     {"zset-max-listpack-value", "8|64|5000"},

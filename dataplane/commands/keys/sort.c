@@ -159,15 +159,31 @@ static bool goes_back(const struct sorting *w)
     return w->sort.keep_order && w->sort.descending;
 }
 
+static uint64_t item_cost(const struct sorting *w)
+{
+    struct list_view view;
+    bool is_list = w->source && w->type == OBJ_LIST;
+    return 1 + (is_list ? quicklist_read_cost(list_elements(w->source, &view)) : 1);
+}
+
 static void load_list(struct sorting *w, size_t first, size_t end)
 {
     char text[NUMBER_TEXT_SIZE];
     struct list_view view;
     const struct quicklist *q = list_elements(w->source, &view);
     bool back = goes_back(w);
-    struct quicklist_pos at = quicklist_seek(q, back ? -(int64_t)first - 1 : (int64_t)first);
-    for (size_t i = first; i < end; i++, at = back ? quicklist_prev(at) : quicklist_next(at))
-        item_add(w, quicklist_get(at, text), text);
+    uint8_t *buffer = QUICKLIST_BUFFER(q);
+    uint32_t cost = quicklist_read_cost(q);
+    struct quicklist_pos at =
+        quicklist_read(q, back ? -(int64_t)first - 1 : (int64_t)first, buffer);
+    for (size_t i = first; i < end; i++, at = back ? quicklist_prev(at) : quicklist_next(at)) {
+        struct slice value = quicklist_get(at, text);
+        if (at.node->compressed_bytes) {
+            value = text_keep(w, value);
+            call_pace(w->call, cost);
+        }
+        item_add(w, value, text);
+    }
 }
 
 static void load_set(struct sorting *w)
@@ -286,10 +302,11 @@ static void reply_items(struct sorting *w)
 
 static void result_push(struct sorting *w, struct list *result, struct slice value)
 {
-    int fill = call_type_limits(w->call).list_listpack_size;
+    struct type_limits limits = call_type_limits(w->call);
+    quicklist_set_depth(&result->elements, limits.list_compress_depth);
     if (!value.data)
         value = slice_from("", 0);
-    if (!quicklist_push(&result->elements, value, false, fill))
+    if (!quicklist_push(&result->elements, value, false, limits.list_listpack_size))
         w->no_memory = true;
     call_pace(w->call, work_cost(value.len));
 }
@@ -507,7 +524,8 @@ static void sort_command(struct call *c, bool read_only)
         }
         limit_resolve(&w);
         size_t skipped = w.type == OBJ_ZSET ? w.first : 0; /* a list is walked from its end */
-        bool is_long = call_is_long(c, 2 * (loads_part(&w) ? w.last - skipped : w.source_count));
+        bool is_long =
+            call_is_long(c, item_cost(&w) * (loads_part(&w) ? w.last - skipped : w.source_count));
         if (!is_long && !first)
             sort_run(&w);
         else if (!is_long && !names_find(&w))

@@ -27,7 +27,7 @@ static inline int list_fill(const struct call *c)
 
 static inline int64_t list_depth(const struct call *c)
 {
-    return call_type_limits(c).list_compress_depth;
+    return c->worker->config->list_compress_depth;
 }
 
 /* Makes sure that an embedded list can take count values, which replace replaced_bytes of it. It

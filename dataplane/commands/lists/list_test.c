@@ -184,6 +184,60 @@ static void watchers_see_changes_only(void **state)
     SAYS("multi\r\nllen l\r\nexec", "+OK\r\n+QUEUED\r\n*-1\r\n");
 }
 
+/* Returns the reply to a command on a key. Free it. */
+static char *reply_of(const char *command, char key)
+{
+    char line[400];
+    size_t len = (size_t)snprintf(line, sizeof(line), "%s\r\n", command);
+    for (char *at = line; (at = strchr(at, '@'));)
+        *at = key;
+    test_send(client, line, len);
+    return strdup(test_replies(client, NULL));
+}
+
+static long memory_of(char key)
+{
+    char *reply = reply_of("memory usage @", key);
+    long bytes = strtol(reply + 1, NULL, 10);
+    free(reply);
+    return bytes;
+}
+
+static void compression_changes_only_the_memory(void **state)
+{
+    static const char *const commands[] = {
+        "eval \"for i = 1, 1500 do redis.call('rpush', KEYS[1], i % 7, "
+        "string.rep('job', i % 700 == 0 and 9000 or 20) .. i) end\" 1 @",
+        "lindex @ 1001",
+        "lset @ 1200 x",
+        "linsert @ before x y",
+        "lpos @ 3 rank -2 count 0",
+        "lrem @ -100 4",
+        "lrem @ 0 5",
+        "lrem @ 1 y",
+        "lpop @ 300",
+        "rpop @ 300",
+        "ltrim @ 200 -200",
+        "lmove @ @ left right",
+        "copy @ other replace\r\nrename other @",
+        "eval \"redis.call('restore', KEYS[1], 0, redis.call('dump', KEYS[1]), 'replace')\" 1 @",
+        "lrange @ 0 -1",
+        "sort @ alpha store @",
+        "lrange @ 0 -1",
+    };
+    for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
+        test_node_config(node, "list-compress-depth", "0");
+        char *want = reply_of(commands[i], 'p');
+        test_node_config(node, "list-compress-depth", "1");
+        char *got = reply_of(commands[i], 'c');
+        assert_true(want[0] != '-');
+        assert_string_equal(got, want);
+        assert_in_range(memory_of('c'), 1, memory_of('p') / 3);
+        free(want);
+        free(got);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -193,7 +247,7 @@ int main(void)
         TEST(positions_count_from_both_ends),  TEST(values_are_found_removed_and_inserted),
         TEST(elements_move_between_lists),     TEST(the_first_list_with_elements_is_popped),
         TEST(large_elements_keep_their_place), TEST(resp3_has_its_own_nulls),
-        TEST(watchers_see_changes_only),
+        TEST(watchers_see_changes_only),       TEST(compression_changes_only_the_memory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

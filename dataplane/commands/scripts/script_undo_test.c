@@ -467,6 +467,21 @@ static void lists_are_restored_across_the_limit_of_embedding(void **state)
     undo_all(*state, "RPUSH k element-%09u", list);
 }
 
+static void compressed_lists_are_restored(void **state)
+{
+    static const char *const list[] = {"LREM @ -%d a-text-that-compresses",
+                                       "LTRIM @ %d -50",
+                                       "LSET @ 100 x%d",
+                                       "LINSERT @ AFTER e%d x",
+                                       "LPUSH @ x%0100d",
+                                       "long",
+                                       NULL};
+    struct fixture *f = *state;
+    test_node_config(f->node, "list-max-listpack-size", "16");
+    test_node_config(f->node, "list-compress-depth", "1");
+    undo_all(f, "RPUSH k e%u a-text-that-compresses", list);
+}
+
 /* An entry that a run replaced under locks may be reclaimed once the run yields, long before it
  * ends. */
 static void old_values_are_kept_while_others_run(void **state)
@@ -717,6 +732,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(small_values_have_their_elements_again, setup, teardown),
         cmocka_unit_test_setup_teardown(lists_are_restored_across_the_limit_of_embedding, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(compressed_lists_are_restored, setup, teardown),
         cmocka_unit_test_setup_teardown(old_values_are_kept_while_others_run, setup, teardown),
         cmocka_unit_test_setup_teardown(hashes_have_their_fields_again, setup, teardown),
         cmocka_unit_test_setup_teardown(sets_have_their_members_again, setup, teardown),

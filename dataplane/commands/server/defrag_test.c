@@ -49,6 +49,7 @@ static int setup(void **state)
     node = test_node_new(1);
     test_node_config(node, "enable-debug-command", "yes");
     test_node_config(node, "list-max-listpack-size", "4");
+    test_node_config(node, "list-compress-depth", "1");
     test_node_config(node, "stream-node-max-entries", "3");
     client = test_connect(node, 0);
     ks = test_worker(node, 0)->ks;

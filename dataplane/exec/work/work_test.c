@@ -236,6 +236,14 @@ static void test_far_away_in_a_list(void **state)
     assert_int_equal(pieces(), before);
 }
 
+static void test_compressed_nodes_cost_more(void **state)
+{
+    test_node_config(*state, "list-max-listpack-size", "1");
+    test_node_config(*state, "list-compress-depth", "1");
+    fill("RPUSH l", "%0100d", 0, 400);
+    LONG_SAYS("LPOS l none", 3000, "$-1\r\n");
+}
+
 static void test_a_claim_costs_what_it_scans(void **state)
 {
     struct text t = {0};
@@ -907,6 +915,7 @@ int main(void)
         TEST(test_exec_costs_what_it_touches),
         TEST(test_lists_are_cut),
         TEST(test_far_away_in_a_list),
+        TEST(test_compressed_nodes_cost_more),
         TEST(test_a_claim_costs_what_it_scans),
         TEST(test_whole_hashes),
         TEST(test_parts_of_hashes),
