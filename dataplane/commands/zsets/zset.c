@@ -31,6 +31,8 @@ static const struct {
 /* False: not an option. */
 static bool add_option_parse(struct slice text, struct add_args *args)
 {
+    if (text.len == 0 || text.data[0] <= '9') /* a score */
+        return false;
     for (size_t i = 0; i < count_of(add_words); i++) {
         if (slice_equal_word(text, add_words[i].word)) {
             args->pairs.flags |= add_words[i].flag;

@@ -311,7 +311,7 @@ struct candidates {
 static bool candidates_next(struct call *c, const struct algebra *a, struct candidates *b,
                             uint64_t max)
 {
-    struct slice members[ZSET_BATCH];
+    struct slice members[ZSET_BATCH] = {0};
     double scores[ZSET_BATCH];
     uint32_t cost = 0;
     for (b->read = 0; b->read < max && cost < ZSET_BATCH; b->read++) {

@@ -853,6 +853,8 @@ static void test_becoming_long_leaves_no_trace(void **state)
     const char *got = run_long(state, "XPENDING x g 101 + 1000", 500);
     assert_memory_equal(got, "*500\r\n", 6);
     assert_int_equal(occurrences(got, "*4\r\n"), 500);
+    TEST_SAYS(a, "GEOADD g 13.0001 52 near\r\n", ":1\r\n");
+    LONG_SAYS("GEOSEARCH g FROMMEMBER near BYRADIUS 6 m COUNT 2 ANY", 1000, "*1\r\n$4\r\nnear\r\n");
     expect_sliced("XAUTOCLAIM x g d 99999999 0 COUNT 5", false, true);
     expect_sliced("XREADGROUP GROUP g c STREAMS x 0", false, true);
 }

@@ -59,8 +59,8 @@ struct zset_change {
 /* After any other result nothing has changed. */
 enum zset_result zset_add(struct zset *z, struct slice member, struct zset_change *change,
                           const struct type_limits *limits);
-/* The member's score, which is 0, becomes -0. A small set has that from files only: zset_add() stores
- * it as 0 there, as Redis does. False: no memory. */
+/* The member's score, which is 0, becomes -0. A small set has that from files only: zset_add()
+ * stores it as 0 there, as Redis does. False: no memory. */
 bool zset_negate_zero(struct zset *z, struct slice member);
 /* False: no member. */
 bool zset_remove(struct zset *z, struct slice member);

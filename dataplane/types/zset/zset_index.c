@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "ks_memory.h"
 #include "mem.h"
 #include "threshold.h"
 
@@ -91,7 +92,9 @@ static bool part_free_some(struct zset_index *x, struct zset_part *p, int64_t *b
     }
     *budget -= 8;
     x->mem_bytes -= block_bytes(p);
-    free(p->block);
+    /* The tables of a large index grow in step, so a cached block would not be used again. */
+    if (p->block)
+        ks_mem_free_one_of(p->block, x->root.count / BRANCH_PARTS);
     *p = (struct zset_part){0};
     return true;
 }

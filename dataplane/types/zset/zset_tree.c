@@ -355,6 +355,18 @@ static uint32_t record_insert(struct zset_tree *t, struct zset_place p, const st
     return p.leaf->node.number;
 }
 
+/* Prefetches the index slots for the next few pops together, so that their TLB misses overlap. */
+static void pops_prefetch(const struct zset_tree *t, struct zset_place edge)
+{
+    enum { POPS = 8 };
+    uint32_t hashes[POPS], count = edge.leaf->node.count;
+    if (zset_tree_count(t) <= TREE_CACHED_MAX || count % POPS != POPS - 1)
+        return;
+    count = count < POPS ? count : POPS;
+    run_hash(t, leaf_place(edge.leaf, edge.at > 0 ? edge.at - count : 0), count, hashes);
+    (void)zset_leaf_next(edge.leaf, edge.at > 0); /* prefetches a later leaf */
+}
+
 /* Removes the records from p to end, to which the index no longer refers. */
 static void records_remove(struct zset_tree *t, struct zset_place p, struct zset_place end)
 {
@@ -364,11 +376,11 @@ static void records_remove(struct zset_tree *t, struct zset_place p, struct zset
     if (n->count > 0) {
         if (p.at == 0)
             first_score_changed(n);
-        /* Further pops are likely to empty a leaf at the edge, starting with the next member. */
+        /* Further pops are likely to empty a leaf at the edge. */
         if (!n->parent || !place_is_edge(t, p))
             leaf_compact(t, p.leaf);
-        else if (zset_tree_count(t) > TREE_CACHED_MAX)
-            zset_index_prefetch(&t->index, place_hash(p.at ? leaf_place(p.leaf, p.at - 1) : p));
+        else
+            pops_prefetch(t, p);
     } else if (t->leaves.used > 1) {
         leaf_drop(t, p.leaf);
     }
