@@ -8,8 +8,8 @@
 
 /* Elements per root: the table grows above this, and shrinks below half of it. */
 #define LOAD_MAX (size_t) THRESHOLD(NODES, 8, 2)
-#define LARGE_BYTES THRESHOLD(NODES, 512u << 10, 512u) /* a smaller table is likely to be cached \
-                                                        */
+/* A smaller table is likely to be cached. */
+#define LARGE_BYTES THRESHOLD(NODES, 512u << 10, 512u)
 #define SLOTS_AHEAD 4
 
 struct dict *dict_new(bool with_values)

@@ -303,9 +303,9 @@ static inline void item_of(const struct dict_item *element, struct hash_item *it
     item->expiry_ms = element->expiry_ms;
 }
 
-/* Does not set found->key. */
-static hot_inline bool field_find(const struct hash *h, struct slice field, struct dict_item *found,
-                                  char text[NUMBER_TEXT_SIZE])
+/* Does not set found->key, and may omit an expiry time that is not before until_ms. */
+static hot_inline bool field_find(const struct hash *h, struct slice field, int64_t until_ms,
+                                  struct dict_item *found, char text[NUMBER_TEXT_SIZE])
 {
     struct container c = container_get(h);
     if (c.form == FORM_TABLE)
@@ -314,15 +314,16 @@ static hot_inline bool field_find(const struct hash *h, struct slice field, stru
     if (!p)
         return false;
     found->value = listpack_get(listpack_next(p), text);
+    bool timed = c.times_at && pair_times_of(c)->first_ms < until_ms;
     found->expiry_ms =
-        c.times_at ? pair_times_get(pair_times_of(c), pair_offset(c.body, p)) : EXPIRY_NONE;
+        timed ? pair_times_get(pair_times_of(c), pair_offset(c.body, p)) : EXPIRY_NONE;
     return true;
 }
 
 bool hash_lookup(const struct hash *h, struct slice field, struct hash_item *item)
 {
     struct dict_item found;
-    if (!field_find(h, field, &found, item->value_text))
+    if (!field_find(h, field, INT64_MAX, &found, item->value_text))
         return false;
     item->value = found.value;
     item->expiry_ms = found.expiry_ms;
@@ -333,7 +334,7 @@ bool hash_get_seen(const struct hash *h, int64_t now_ms, struct slice field, str
                    char text[NUMBER_TEXT_SIZE])
 {
     struct dict_item found;
-    if (!field_find(h, field, &found, text) || dict_is_due(found.expiry_ms, now_ms))
+    if (!field_find(h, field, now_ms, &found, text) || dict_is_due(found.expiry_ms, now_ms))
         return false;
     *value = slice_from(found.value.data, found.value.len);
     return true;
