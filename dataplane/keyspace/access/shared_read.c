@@ -42,8 +42,8 @@ static inline void reader_leave(struct ks_private *p)
     atomic_store_explicit(&p->k->readers[p->index].slot, 0, memory_order_release);
 }
 
-/* Returns false if the lock is no longer shared. */
-static inline bool reader_enter(struct ks_private *p, uint16_t slot)
+/* Returns false if the lock is no longer shared. GCC rejects an inlined fence under TSan. */
+static hot_noinline bool reader_enter(struct ks_private *p, uint16_t slot)
 {
     struct keyspace *k = p->k;
     atomic_store_explicit(&k->readers[p->index].slot, slot + 1u, memory_order_release);

@@ -110,7 +110,7 @@ void ks_declare_alone(struct ks *ks)
 }
 
 /* The caller has taken the lock out of shared mode; shared_read.h has the memory ordering. */
-static void readers_await(struct keyspace *k, uint16_t slot)
+static hot_noinline void readers_await(struct keyspace *k, uint16_t slot)
 {
     atomic_thread_fence(memory_order_seq_cst);
     unsigned lcores = atomic_load_explicit(&k->lcores, memory_order_relaxed);
