@@ -128,6 +128,7 @@ static void child_remove(struct zset_tree *t, struct zset_inner *inner, unsigned
 {
     struct zset_inner *parent = inner->node.parent;
     if (at > 0)
+        // cppcheck-suppress arrayIndexOutOfBoundsCond ; at is the position of a child
         inner->counts[at - 1] += inner->counts[at];
     children_move(inner, at, inner, at + 1);
     if (inner->node.count > 0) {
@@ -433,6 +434,7 @@ bool zset_tree_insert(struct zset_tree *t, struct slice member, uint32_t hash, d
     if (outside.data)
         t->node_bytes += mem_class_bytes(member.len);
     zset_index_add(&t->index, (struct zset_slot){hash, number});
+    // cppcheck-suppress memleak ; the leaf has a copy of the pointer
     return true;
 }
 
