@@ -122,9 +122,23 @@ static void test_duplicated_parts_count_above_maxmemory(void **state)
     assert_false(is_held_after(cases[0], 2, -1));
 }
 
+/* Each list stores 360 KB in less than 8 KB. */
+static void test_writers_do_not_expand_compressed_lists(void **state)
+{
+    test_node_config(node, "list-compress-depth", "1");
+    eight_keys_run("local x = ('x'):rep(60000) redis.call('RPUSH', k, 1, x, x, x, x, x, x, 2)");
+    slow_begin();
+    eight_keys_run("redis.call('RPUSH', k, 3)");
+    test_node_run(node);
+    assert_false(test_worker(node, 0)->write_limits & WRITES_HELD);
+    slow_end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_writers_do_not_expand_compressed_lists, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_large_values_are_kept, setup, teardown),
         cmocka_unit_test_setup_teardown(test_duplicated_parts_count_above_maxmemory, setup,
                                         teardown),

@@ -1,6 +1,7 @@
 /* One lcore's part of a snapshot: slots, and what writers have handed over. */
 #include "check.h"
 #include "clock.h"
+#include "object.h"
 #include "persistence_worker.h"
 #include "snapshot_private.h"
 #include "threshold.h"
@@ -33,12 +34,21 @@ static void value_kept(struct snapshot_part *p, struct snapshot_value *v)
         p->unweighed = v;
 }
 
+/* The cut selects small values by their memory, but this one can be far larger when written. */
+static bool is_compressed(const struct entry *e)
+{
+    return entry_type(e) == OBJ_LIST && object_expanded_bytes(OBJ_LIST, entry_object(e)) >
+                                            object_mem_bytes(OBJ_LIST, entry_object(e));
+}
+
 /* Under a lock: compressing takes too long. */
 static void on_keep(void *arg, unsigned lcore, uint16_t slot, const struct entry *e)
 {
     struct snapshot_part *p = &((struct snapshot *)arg)->parts[lcore];
     if (entry_type(e) == OBJ_STRING && entry_big(e))
         value_kept(p, value_queue(p, slot, e));
+    else if (is_compressed(e))
+        (void)value_queue(p, slot, e);
     else
         snapshot_write_entry(p, slot, e, false);
 }

@@ -47,6 +47,7 @@ struct sorting {
     struct text_block *texts;
     uint8_t *name; /* of the key that a pattern gives */
     size_t name_size;
+    uint64_t compression_cost; /* of the stored result so far */
 };
 
 static struct slice text_keep(struct sorting *w, struct slice text)
@@ -306,6 +307,13 @@ static void result_push(struct sorting *w, struct list *result, struct slice val
     quicklist_set_depth(&result->elements, limits.list_compress_depth);
     if (!value.data)
         value = slice_from("", 0);
+    if (limits.list_compress_depth && value.len <= QUICKLIST_BUFFER_BYTES) {
+        uint32_t cost = (uint32_t)(value.len / QUICKLIST_BYTES_PER_COST);
+        w->compression_cost += cost;
+        if (call_is_deferred(w->call) || call_is_long(w->call, w->compression_cost))
+            return;
+        call_pace(w->call, cost);
+    }
     if (!quicklist_push(&result->elements, value, false, limits.list_listpack_size))
         w->no_memory = true;
     call_pace(w->call, work_cost(value.len));

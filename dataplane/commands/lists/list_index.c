@@ -226,6 +226,8 @@ struct search {
     uint32_t skipped_per_cost, read_cost;
     uint64_t matches;
     uint64_t visits_max;
+    uint64_t excess_cost; /* the sum of search_excess() */
+    bool has_removed;     /* the call can no longer be deferred */
 };
 
 /* Skipping elements of up to this mean size takes less than one cache miss each. */
@@ -250,6 +252,16 @@ static bool search_of_all_is_long(const struct search *s)
     return call_is_long(s->call, s->visits_max / s->skipped_per_cost * s->read_cost);
 }
 
+/* Returns how much more than the list's mean an element of the current node costs to expand. */
+static uint32_t search_excess(const struct search *s)
+{
+    const struct quicklist_node *n = s->in.at.node;
+    if (likely_true(!n || !n->compressed_bytes))
+        return 0;
+    uint32_t cost = (uint32_t)n->bytes / n->count / (2 * QUICKLIST_BYTES_PER_COST);
+    return cost > s->read_cost ? cost - s->read_cost : 0;
+}
+
 /* Moves to the first match from s->in.at on. Returns false if there is none, if the call is
  * deferred, or if it may stop (call_pace()). */
 static bool search_find(struct search *s)
@@ -258,14 +270,16 @@ static bool search_find(struct search *s)
     bool found = false;
     while (!found && s->in.skipped + s->matches < s->visits_max) {
         uint64_t left = s->visits_max - s->in.skipped - s->matches;
-        uint32_t most = left < run ? (uint32_t)left : run;
+        uint32_t excess = search_excess(s);
+        uint32_t most = excess > 16 ? 1 : left < run ? (uint32_t)left : run;
         uint32_t skipped = quicklist_skip_unequal(&s->in.at, &s->in.needle, s->in.forward, most);
         found = skipped < most;
         s->in.skipped += skipped;
         s->matches += found;
-        if (call_is_long(s->call,
-                         (s->in.skipped / s->skipped_per_cost + s->matches) * s->read_cost) ||
-            !call_pace(s->call, (skipped + found) * s->read_cost))
+        s->excess_cost += (uint64_t)(skipped + found) * excess;
+        uint64_t cost = (s->in.skipped / s->skipped_per_cost + s->matches) * s->read_cost;
+        if ((!s->has_removed && call_is_long(s->call, cost + s->excess_cost)) ||
+            !call_pace(s->call, (skipped + found) * (s->read_cost + excess)))
             return false;
     }
     return found;
@@ -295,6 +309,7 @@ static uint64_t search_remove(struct search *s, struct quicklist *q, uint64_t mo
     do {
         uint64_t left = most - s->matches + 1, skipped = s->in.skipped;
         uint32_t removed = quicklist_delete_equal(q, &s->in, left);
+        s->has_removed = true;
         s->matches += removed - 1;
         call_pace(s->call, (2 * removed + (uint32_t)(s->in.skipped - skipped)) * s->read_cost);
     } while (s->matches < most && search_find(s));

@@ -906,6 +906,40 @@ static void test_exec_costs_what_it_touches(void **state)
         expect_sliced(short_ones[i], true, false);
 }
 
+/* Appends 20 elements of 20 KB to l. */
+static void push_compressible(void)
+{
+    TEST_SAYS(
+        a, "EVAL \"for i = 1, 20 do redis.call('RPUSH', KEYS[1], ('x'):rep(20000)) end\" 1 l\r\n",
+        "$-1\r\n");
+}
+
+static void test_exec_counts_compressed_nodes(void **state)
+{
+    test_node_config(*state, "list-compress-depth", "1");
+    push_compressible();
+    expect_sliced("LPOS l none", true, true);
+    expect_sliced("LRANGE l 0 9", true, true);
+    expect_sliced("LPOP l", true, false);
+}
+
+static void test_sort_counts_the_compression_of_its_result(void **state)
+{
+    push_compressible();
+    expect_sliced("SORT l BY nosort STORE m", false, false);
+    test_node_config(*state, "list-compress-depth", "1");
+    LONG_SAYS("SORT l BY nosort STORE m", 4000, ":20\r\n");
+}
+
+static void test_a_search_counts_large_elements_among_small_ones(void **state)
+{
+    test_node_config(*state, "list-compress-depth", "1");
+    push_compressible();
+    make_list("l");
+    LONG_SAYS("LPOS l e0", WORK_SLICE, ":20\r\n");
+    LONG_SAYS("LREM l 1 e0", WORK_SLICE, ":1\r\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -918,6 +952,9 @@ int main(void)
         TEST(test_lists_are_cut),
         TEST(test_far_away_in_a_list),
         TEST(test_compressed_nodes_cost_more),
+        TEST(test_exec_counts_compressed_nodes),
+        TEST(test_sort_counts_the_compression_of_its_result),
+        TEST(test_a_search_counts_large_elements_among_small_ones),
         TEST(test_a_claim_costs_what_it_scans),
         TEST(test_whole_hashes),
         TEST(test_parts_of_hashes),
