@@ -10,6 +10,7 @@
 #include "clock.h"
 #include "log.h"
 #include "metrics.h"
+#include "poll_policy.h"
 #include "port.h"
 #include "qsbr.h"
 
@@ -21,7 +22,7 @@ struct idle {
     uint64_t idle_since_us;  /* 0: the last round had work */
     uint64_t short_sleep_us; /* a sleep of this length is no longer short */
     uint64_t slack_us;       /* constant */
-    unsigned short_sleeps;   /* in a row, at most IDLE_SHORT_SLEEPS */
+    struct poll_policy policy;
     uint64_t handed_over_us; /* when partial batches of retired memory last were */
 };
 
@@ -33,6 +34,7 @@ struct idle *idle_new(struct lcore *l)
     i->lcore = l;
     i->short_sleep_us = l->no_port ? IDLE_SHORT_SLEEP_KERNEL_US : IDLE_SHORT_SLEEP_US;
     i->slack_us = l->no_port && config_get()->cluster_arbiter ? IDLE_ARBITER_SLACK_US : 0;
+    i->policy.backs_off = l->no_port;
     i->port_fd = -1;
     i->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     struct epoll_event mail = {.events = EPOLLIN};
@@ -149,10 +151,7 @@ static void idle_sleep(struct idle *i, uint64_t timeout_us)
     if (!has_work && timeout_us > 0) {
         metric_inc(lcore_sleeps);
         bool timed_out = idle_wait(i, timeout_us, port_wakes);
-        if (clock_now_us() - l->worker.now_us >= i->short_sleep_us)
-            i->short_sleeps = 0;
-        else if (i->short_sleeps < IDLE_SHORT_SLEEPS)
-            i->short_sleeps++;
+        poll_policy_slept(&i->policy, clock_now_us() - l->worker.now_us < i->short_sleep_us);
         if (timed_out && q->wake_missed != NULL && timeout_us >= IDLE_SHORT_SLEEP_US)
             idle_interrupt_check(i);
     }
@@ -164,6 +163,7 @@ void idle_step(struct idle *i, bool had_work)
 {
     struct lcore *l = i->lcore;
     if (had_work || l->worker.config->idle == IDLE_BUSY) {
+        poll_policy_worked(&i->policy);
         i->idle_since_us = 0;
         return;
     }
@@ -171,7 +171,7 @@ void idle_step(struct idle *i, bool had_work)
     if (i->idle_since_us == 0)
         i->idle_since_us = now_us;
     uint64_t idle_us = now_us - i->idle_since_us;
-    bool polls = i->short_sleeps == IDLE_SHORT_SLEEPS;
+    bool polls = poll_policy_polls(&i->policy);
     if (polls && idle_us < IDLE_POLL_US)
         return;
     if (polls && idle_us < IDLE_PAUSE_US) {

@@ -10,10 +10,8 @@
 
 #define IDLE_POLL_US 20  /* plain polling after the last work */
 #define IDLE_PAUSE_US 50 /* then polling with pauses */
-/* Polling pays only while work arrives in quick succession. It is skipped after a longer sleep,
- * until several in a row have been short. */
+/* Polling is skipped after a longer sleep (poll_policy.h). */
 #define IDLE_SHORT_SLEEP_US 1000
-#define IDLE_SHORT_SLEEPS 3
 /* The same with `nic kernel`, where the node usually shares its CPU or has a quota. A longer sleep,
  * including the time to wake up, means that polling would have ended before the work arrived. */
 #define IDLE_SHORT_SLEEP_KERNEL_US (2 * IDLE_PAUSE_US)

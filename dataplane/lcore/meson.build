@@ -17,6 +17,7 @@ if cmocka.found()
   test('lcore/local_stream',
     executable('local_stream_test', 'local_stream_test.c', dependencies: [lcore_dep, cmocka]),
     suite: 'unit')
+  test('lcore/poll_policy', executable('poll_policy_test', 'poll_policy_test.c', dependencies: common_dep), suite: 'unit')
   test('lcore/protected_mode',
     executable('protected_mode_test', 'protected_mode_test.c', dependencies: [lcore_dep, tcp_test_dep]),
     suite: 'unit')
