@@ -17,7 +17,8 @@ exec_layers = {
   'work': files('work/work.c', 'work/work_claim.c', 'work/work_start.c'),
   'admin': files('admin/acl_recheck.c', 'admin/admin_ask.c', 'admin/kept_replies.c'),
   'dispatch': files('dispatch/burst.c', 'dispatch/command_prefetch.c', 'dispatch/dispatch.c', 'dispatch/gate_burst.c',
-    'dispatch/gate_loop.c', 'dispatch/hot_read.c', 'dispatch/queued_cost.c', 'dispatch/transaction_run.c'),
+    'dispatch/gate_loop.c', 'dispatch/hot_read.c', 'dispatch/member_prefetch.c', 'dispatch/queued_cost.c',
+    'dispatch/transaction_run.c'),
   'apply': files('apply/apply_batch.c', 'apply/apply_pipe.c', 'apply/apply_run.c', 'apply/site_record_log.c'),
 }
 inc_exec = []

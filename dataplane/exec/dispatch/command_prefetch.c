@@ -6,6 +6,7 @@
 #include "handler.h"
 #include "hot.h"
 #include "hot_read.h"
+#include "member_prefetch.h"
 #include "name_key.h"
 #include "session.h"
 
@@ -218,5 +219,6 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
     if (objects) {
         objects_prefetch(first, count, stride, ks_prefetch_object);
         objects_prefetch(first, count, stride, ks_prefetch_elements);
+        member_prefetch(first, count, stride);
     }
 }

@@ -15,6 +15,7 @@
 #include "object_type.h"
 #include "qsbr.h"
 #include "random_command.h"
+#include "shared_read.h"
 #include "test_node.h"
 #include "test_size.h"
 
@@ -294,6 +295,42 @@ static void test_only_a_conflicting_claim_stops_a_shared_read(void **state)
     assert_string_equal(test_replies(clients[1], NULL), ":0\r\n");
 }
 
+static void note_seen(const struct entry *e, void *seen)
+{
+    *(bool *)seen = true;
+}
+
+static bool peek_sees(const struct key *key)
+{
+    bool seen = false;
+    ks_peek(ks_of(1), key, note_seen, &seen);
+    return seen;
+}
+
+static void test_a_peek_avoids_writers_and_keeps_the_mode(void **state)
+{
+    struct key key = key_of(slice_str("k"));
+    ask(0, "hset k a 1");
+    assert_true(peek_sees(&key));
+    assert_int_equal(*lock_of_k(), LOCK_FREE);
+    check_read("hlen k");
+    assert_true(peek_sees(&key));
+    assert_int_equal(*lock_of_k(), LOCK_SHARED);
+    for (unsigned holder = 0; holder < 2; holder++) {
+        ks_lock(ks_of(holder), key.slot);
+        assert_false(peek_sees(&key));
+        ks_unlock(ks_of(holder), key.slot);
+    }
+    struct claim *claim = claim_new(1);
+    claim_add_key(claim, &key, true);
+    assert_true(ks_claim(ks_of(0), claim, NULL, NULL));
+    assert_false(peek_sees(&key));
+    ks_claim_release(ks_of(0), claim);
+    claim_free(claim);
+    ask(0, "flushall async");
+    assert_false(peek_sees(&key));
+}
+
 static void test_blocked_and_tracking_clients(void **state)
 {
     uint32_t cursor = 0;
@@ -365,6 +402,7 @@ static void write_all(void)
         else
             snprintf(text, sizeof(text), "HSET k a %0*u b %0*u\r\n", digits, n, digits, n);
         free(ask_racing(0, text, n % 4 == 0 ? 6 : 1));
+        free(ask_racing(0, n % 2 ? "HSET large a 1\r\n" : "HDEL large a\r\n", 1));
         atomic_store(&acknowledged, n);
         test_lcore_run(node, 0);
     }
@@ -381,6 +419,12 @@ static void read_while_written(unsigned lcore)
         last = value;
         free(reply);
         atomic_fetch_add(&shared_reads, last_read_was_shared(lcore));
+        /* A burst that prefetches its members. */
+        reply = ask_racing(
+            lcore, "HEXISTS large b\r\nHEXISTS large c\r\nHEXISTS large d\r\nHEXISTS large a\r\n",
+            4);
+        CHECK(strncmp(reply, ":1\r\n:0\r\n:0\r\n:", 13) == 0);
+        free(reply);
         if (reads_done % 16 == 0)
             test_lcore_run(node, lcore); /* yields the CPU */
     }
@@ -404,6 +448,12 @@ static void test_readers_against_a_writer(void **state)
 {
     pthread_t threads[LCORES];
     ask(0, "hset k a 0 b 0");
+    ask(0, "hset large b 1");
+    for (unsigned i = 0; i < 100; i++) {
+        char command[6100];
+        snprintf(command, sizeof(command), "hset large %u %06000u", i, i);
+        assert_string_equal(ask(0, command), ":1\r\n");
+    }
     qsbr_offline();
     for (unsigned i = 0; i < LCORES; i++)
         assert_int_equal(pthread_create(&threads[i], NULL, lcore_main, clients[i]), 0);
@@ -438,6 +488,7 @@ int main(void)
         TEST(test_active_expiry_enters_a_shared_slot),
         TEST(test_eviction_sees_shared_reads),
         TEST(test_only_a_conflicting_claim_stops_a_shared_read),
+        TEST(test_a_peek_avoids_writers_and_keeps_the_mode),
         TEST(test_blocked_and_tracking_clients),
         TEST(test_only_rare_writes_keep_a_slot_shared),
         TEST(test_readers_against_a_writer),

@@ -144,3 +144,25 @@ void ks_unlock_shared(struct ks *ks)
     p->held_shared = false;
     reader_leave(p);
 }
+
+void ks_peek(struct ks *ks, const struct key *key, void (*look)(const struct entry *e, void *arg),
+             void *arg)
+{
+    struct ks_private *p = ks->p;
+    if (!ks_holds_none(ks))
+        return;
+    /* An exclusive lock would end the shared mode. */
+    bool shared =
+        atomic_load_explicit(&p->k->writes[key->slot].lock, memory_order_relaxed) == LOCK_SHARED;
+    if (shared ? !ks_lock_shared(ks, key, 1) : !section_try(ks, key->slot))
+        return;
+    struct place place;
+    const struct entry *e =
+        section_claimed(p->k, key->slot) ? NULL : section_lookup(ks, key, &place);
+    if (e && !ks_expired(ks, e))
+        look(e, arg);
+    if (shared)
+        ks_unlock_shared(ks);
+    else
+        ks_unlock(ks, key->slot);
+}

@@ -23,3 +23,8 @@
  * slots, sharing would not pay, a claim conflicts, or a lookup would change the slot. */
 bool ks_lock_shared(struct ks *ks, const struct key *keys, unsigned count);
 void ks_unlock_shared(struct ks *ks);
+
+/* For prefetching: calls look() with the key's entry under its lock, and records no access. Does
+ * nothing if a lock is held already, the slot has a writer or a claim, or the key is not live. */
+void ks_peek(struct ks *ks, const struct key *key, void (*look)(const struct entry *e, void *arg),
+             void *arg);
