@@ -226,13 +226,39 @@ static void an_embedded_list_grows_or_stays(void **state)
     fail_each(growth_begin, growth_check);
 }
 
+/* ---- a score update that splits a full leaf of a sorted set ---- */
+
+static void update_begin(void)
+{
+    ask(client, "DEL k\r\nEVAL \"for i = 0, 199 do redis.call('ZADD', 'k', i, i) end\" 0\r\n");
+    push(client, "ZINCRBY k 100.5 0\r\n");
+}
+
+static unsigned updates_refused;
+
+static void update_check(void)
+{
+    bool refused = test_replies(client, NULL)[0] == '-';
+    updates_refused += refused;
+    if (!test_is_closed(client))
+        assert_string_equal(ask(other, "ZRANK k 0\r\nZSCORE k 0\r\n"),
+                            refused ? ":0\r\n$1\r\n0\r\n" : ":100\r\n$5\r\n100.5\r\n");
+    TEST_SAYS(other, "ZCOUNT k 0 199\r\n", ":200\r\n");
+}
+
+static void a_member_moves_or_stays(void **state)
+{
+    fail_each(update_begin, update_check);
+    assert_true(updates_refused >= 2); /* before and after the split */
+}
+
 int main(void)
 {
 #define WITH_NODE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
         WITH_NODE(a_script_is_undone),         WITH_NODE(exec_ends_its_transaction),
         WITH_NODE(a_blocked_client_is_served), WITH_NODE(an_embedded_list_grows_or_stays),
-        WITH_NODE(a_write_barrier_is_reached),
+        WITH_NODE(a_write_barrier_is_reached), WITH_NODE(a_member_moves_or_stays),
     };
     return cmocka_run_group_tests_name("failed_allocation", tests, NULL, NULL);
 }
