@@ -4,6 +4,7 @@
 #include "exec_worker.h"
 #include "due.h"
 #include "field_expiry.h"
+#include "metrics.h"
 #include "repl_feed.h"
 #include "test_log.h"
 
@@ -370,6 +371,16 @@ static void events_are_those_of_redis(void **state)
     assert_string_equal(test_replies(listener, NULL), EVENT("hexpired", "8") EVENT("del", "3"));
 }
 
+static void assert_queued_hlen(const char *count, bool sliced)
+{
+    char want[64];
+    uint64_t before = metric_sum(METRIC_long_commands);
+    snprintf(want, sizeof(want), "+OK\r\n+QUEUED\r\n*1\r\n:%s\r\n", count);
+    TEST_SEND(client, "multi\r\nhlen h\r\nexec\r\n");
+    assert_string_equal(test_replies(client, NULL), want);
+    assert_int_equal(metric_sum(METRIC_long_commands) - before, sliced);
+}
+
 /* Every other field expires, so that they are counted in time slices. The numbers of the logged
  * fields have five digits. */
 static void a_large_hash_hides_and_logs_what_has_expired(void **state)
@@ -383,8 +394,10 @@ static void a_large_hash_hides_and_logs_what_has_expired(void **state)
         assert_string_equal(test_replies(client, NULL), ":1\r\n");
     }
     struct test_log *log = test_log_new(node);
+    assert_queued_hlen("5000", false);
     test_node_advance(node, 2000);
     SAYS("hlen h", ":2500\r\n");
+    assert_queued_hlen("2500", true);
     TEST_SEND(client, "hrandfield h 100 withvalues\r\nhrandfield h -99 withvalues\r\nhvals h\r\n"
                       "hscan h 0 count 100\r\n");
     const char *replies = test_replies(client, NULL);

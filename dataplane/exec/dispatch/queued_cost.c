@@ -13,6 +13,18 @@ static bool changes_hash(const struct queued_command *q)
     return q->command->acl & ACL_HASH && q->command->flags & CMD_WRITE;
 }
 
+/* HLEN counts the expired fields. The other commands that do are charged for the whole hash. */
+static bool is_hlen(const struct queued_command *q)
+{
+    return q->command->acl & ACL_HASH && strcmp(q->command->full_name, "hlen") == 0;
+}
+
+static uint64_t hlen_cost(struct call *exec, const struct key *key)
+{
+    const struct entry *e = ks_find_open(exec->ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
+    return e && entry_type(e) == OBJ_HASH ? hash_passed(entry_object(e), hash_now(exec)) : 0;
+}
+
 /* It compares them, or has their digest. */
 static bool looks_through(const struct queued_command *q)
 {
@@ -163,6 +175,8 @@ static uint64_t bounded_elements(const struct queued_command *q, uint64_t size, 
 
 uint64_t queued_cost(struct call *exec, const struct queued_command *q, const struct key *key)
 {
+    if (is_hlen(q))
+        return hlen_cost(exec, key);
     if (!size_matters(q))
         return 0;
     const struct entry *e = ks_find_open(exec->ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
