@@ -16,7 +16,7 @@ enum container_form {
     FORM_LISTPACK = 1,
     FORM_INTSET,
     FORM_LISTPACK_TABLE, /* a listpack that OBJECT ENCODING and RDB present as a hash table */
-    FORM_TABLE,          /* a dict or a zset_table; the only form that is not one block */
+    FORM_TABLE,          /* a dict or a zset_tree; the only form that is not one block */
 };
 
 /* Limits of FORM_LISTPACK_TABLE, which bound its linear search. A pair counts as one item. */
