@@ -10,6 +10,7 @@ from resp import Client, Error  # noqa: E402
 from stock import wait_for  # noqa: E402
 
 MB = 1 << 20
+LUA_ARENA = 2 * MB  # stays allocated after the first script
 SKIPPED = 77
 # Each kind of value gets about 16 MB, in a size class of its own: the commands that add and remove element i.
 KINDS = (
@@ -78,7 +79,7 @@ def resident_after_purge():
 
 LIMIT = 60 * MB
 call("FLUSHALL", "SYNC")
-wait_for("the flushed keys are freed", lambda: info("allocator_allocated") < info("used_memory_startup") + 4 * MB)
+wait_for("the flushed keys are freed", lambda: info("allocator_allocated") < info("used_memory_startup") + LUA_ARENA + 4 * MB)
 before, hot = resident_after_purge(), []
 call("CONFIG", "SET", "activedefrag", "yes", "maxmemory", LIMIT, "maxmemory-policy", "allkeys-s3fifo")
 for size in (20000, 33000, 60000, 100000):
