@@ -16,7 +16,7 @@ simulated_os = static_library('simulated_os',
   c_args: nodesim_args, include_directories: '../../dataplane/testing', dependencies: commands_dep)
 
 nodesim_program = executable('nodesim',
-  'client.c', 'copies.c', 'faults.c', 'history.c', 'lists.c', 'main.c', 'operator.c', 'plan.c', 'scenario.c', 'traffic.c',
+  'churn.c', 'client.c', 'copies.c', 'faults.c', 'history.c', 'lists.c', 'main.c', 'operator.c', 'plan.c', 'scenario.c', 'traffic.c',
   'durable.c', 'list_history.c', 'reconfigure.c', 'stored.c', 'votes.c',
   'audit.c', 'audit_traffic.c', 'invariants.c', 'secrets.c', 'world.c', '../../dataplane/testing/random_command.c',
   c_args: nodesim_args, export_dynamic: true, link_whole: simulated_os, include_directories: ['os', '../../dataplane/testing'],
@@ -29,8 +29,8 @@ nodesim_tests = {
   'seeds': ['--seeds', '10', '--episodes', '2'],
   'standalone': ['--seeds', '6', '--episodes', '2', '--with', 'replicated,commands,lcores,stalls,ttls,scripts,aof'],
   'power': ['--seeds', '30', '--episodes', '2', '--with', 'single,aof,always,power', '--without', 'all'],
-  'secret': ['--seeds', '4', '--episodes', '2', '--with', 'site,secret,kill,partition', '--without', 'audit,commands,wild'],
-  'site': ['--seeds', '6', '--episodes', '2', '--with', 'site,sync,aof,always', '--without', 'audit,commands,wild,allocations'],
+  'secret': ['--seeds', '4', '--episodes', '2', '--with', 'site,secret,kill,partition', '--without', 'audit,churn,commands,wild'],
+  'site': ['--seeds', '6', '--episodes', '2', '--with', 'site,sync,aof,always', '--without', 'audit,churn,commands,wild,allocations'],
 }
 foreach name, args : nodesim_tests
   test('nodesim/' + name, nodesim_program, args: args, suite: 'nodesim', depends: node_image, timeout: 300)

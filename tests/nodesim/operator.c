@@ -1,6 +1,7 @@
 /* What an operator does at the wrong moment. None of it accepts the loss of data. */
 #include <stdlib.h>
 #include <string.h>
+#include "churn.h"
 #include "faults.h"
 #include "keyhash.h"
 #include "lists.h"
@@ -85,6 +86,7 @@ void operator_migration(void)
 {
     struct server *to = node_upstream(&nodes[below(node_count - has(site))]);
     unsigned slot = slot_draw(), around = (unsigned)below(100);
+    churn_follow(slot);
     slots_migrate |= plan.shards > 1;
     if (to != NULL && plan.shards > 1)
         tool_run("reshard %s --to %s --slots %u-%u --yes --timeout 3", to->host->ip, to->id,

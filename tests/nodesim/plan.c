@@ -36,7 +36,7 @@ static uint64_t features_draw(struct rng *rng, const struct plan_request *reques
     common |= BIT(F_kill) | BIT(F_power) | BIT(F_restart) | BIT(F_promotion) | BIT(F_reconfigure);
     common |= BIT(F_audit) | BIT(F_tiny_sizes);
     common |= BIT(F_slow_link) | BIT(F_failed_syncs) | BIT(F_always);
-    uint64_t rare = BIT(F_maxmemory) | BIT(F_disk_full) | BIT(F_secret);
+    uint64_t rare = BIT(F_maxmemory) | BIT(F_disk_full) | BIT(F_secret) | BIT(F_churn);
     uint64_t costly = BIT(F_commands) | BIT(F_lcores);
     if (!(features & TOPOLOGIES))
         features |= BIT(topology);

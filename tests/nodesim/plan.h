@@ -55,7 +55,8 @@
     X(lose_domain, "the loss of a failure domain that cluster check has approved") \
     X(zero_tails, "a power cut leaves zeros in place of unsynced data") \
     X(written, "aof-write-before-reply yes, so that a kill excuses no loss") \
-    X(secret, "the cluster secret is switched on, rotated and switched off")
+    X(secret, "the cluster secret is switched on, rotated and switched off") \
+    X(churn, "collections grow and shrink, and frozen views are read slowly")
 // clang-format on
 
 #define FEATURE_ENUM(name, meaning) F_##name,
@@ -87,7 +88,16 @@ extern struct plan plan;
 void plan_draw(const struct plan_request *request);
 /* Seeds a generator for one purpose, so that its numbers do not depend on other draws. */
 void plan_rng(struct rng *rng, unsigned purpose);
-enum { RNG_PLAN, RNG_DIRECTIVES, RNG_FAULTS, RNG_TRAFFIC, RNG_LISTS, RNG_SECRETS, RNG_AUDIT };
+enum {
+    RNG_PLAN,
+    RNG_DIRECTIVES,
+    RNG_FAULTS,
+    RNG_TRAFFIC,
+    RNG_LISTS,
+    RNG_SECRETS,
+    RNG_AUDIT,
+    RNG_CHURN
+};
 /* Appends the names of the features, separated by commas. */
 void features_print(struct text *to, uint64_t features);
 /* Appends the directives that one node draws for itself. */

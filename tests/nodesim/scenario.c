@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "audit.h"
+#include "churn.h"
 #include "copies.h"
 #include "durable.h"
 #include "faults.h"
@@ -15,6 +16,7 @@ void clients_rush(const struct server *n)
 {
     lists_rush(n);
     traffic_rush();
+    churn_rush();
 }
 
 /* A later resync would hide that a replica has served another shard's data. */
@@ -170,6 +172,7 @@ static void episode_run(unsigned number)
     }
     lists_start(&active, &clients);
     traffic_start(&active, &clients);
+    churn_start(&active, &clients);
     sleep_ns(rng_below(&fault_rng, 300 * MS));
     if (has(lose_domain) && rng_below(&fault_rng, 4) == 0)
         operator_lose_domain();

@@ -102,8 +102,8 @@ void node_start(struct server *n)
     n->has_loaded = false;
     n->may_exit = n->host->disk_full || n->host->sync_error != 0;
     n->stopped_replicating = false;
-    n->process = process_start(&(struct process_options){n->host, n->name, argv, n->env,
-                                                         n->tiny_slices, n->tiny_thresholds, 0});
+    n->process = process_start(&(struct process_options){
+        n->host, n->name, argv, n->env, n->tiny_slices, n->tiny_thresholds, has(churn) ? 20 : 0});
 }
 
 bool node_is_running(const struct server *n)
