@@ -23,7 +23,8 @@
     "  call('SREM', s, unpack(names))) end "                                                  \
     "same(call('ZCARD', z), call('HLEN', h), call('SCARD', s)) "                              \
     "redis.pcall('EXISTS', ARGV[4]) -- %u"
-#define EVAL "EVAL \"" SCRIPT "\" 3 {%c}churn:z {%c}churn:h {%c}churn:s"
+/* copies_trim() would delete names with a colon. */
+#define EVAL "EVAL \"" SCRIPT "\" 3 {%c}churn-z {%c}churn-h {%c}churn-s"
 
 static const bool *active;
 static unsigned *running;
@@ -44,13 +45,13 @@ static void request_run(struct client *c, unsigned tag)
     if (rolls_back) /* a script that has stayed within its keys starts under their locks */
         client_call(c, n->host, EVAL, ++version, t, t, t);
     const redisReply *reply =
-        client_call(c, n->host, EVAL " %s %u %u {%c}churn:z", rolls_back ? version : 0, t, t, t,
+        client_call(c, n->host, EVAL " %s %u %u {%c}churn-z", rolls_back ? version : 0, t, t, t,
                     change, first, last, t + rolls_back);
     note_traffic("%s: {%c}churn: %s %u to %u: %s", n->name, t, change, first, last,
                  reply_summary(reply));
     /* Eviction and failed allocations can affect only one of the keys. */
     if (reply_contains(reply, DIFFERENCE) && !has(maxmemory) && !has(allocations)) {
-        failure_subject("churn:");
+        failure_subject("churn");
         fail(DIFFERENCE, "%s: {%c}churn", n->name, t);
     }
     routes_learn(&routes, tag, reply);
