@@ -37,6 +37,7 @@ struct block_wait {
     _Atomic(uint8_t) status;
     enum obj_type type;
     bool also_gone, parked, shown /* by MONITOR */;
+    bool began_on_replica;
     void *state;
     void (*state_free)(void *state);
     bool (*is_drained)(const void *object, struct slice group);

@@ -221,8 +221,10 @@ static void wait_link(struct block_wait *wait)
     database_index_add(&b->by_database, wait->call.database, &wait->in_database);
     block_deadline_add(b, wait);
     count_add(b, 1);
+    wait->began_on_replica =
+        atomic_load_explicit(&wait->call.worker->node->follows, memory_order_relaxed);
     /* The node may be a primary too briefly for follow_role() to notice. */
-    b->followed &= atomic_load_explicit(&wait->call.worker->node->follows, memory_order_relaxed);
+    b->followed &= wait->began_on_replica;
 }
 
 /* Nobody finds it here any more. */
@@ -419,7 +421,8 @@ static bool end_on_replica(struct block_wait *wait)
     enum primary_redirect redirect = primary_redirect(s, wait->call.command->flags, text);
     if (redirect != PRIMARY_REDIRECT_NONE)
         return redirect == PRIMARY_REDIRECT_NOW && wait_end(wait, text);
-    if (s->flags & SESSION_READONLY && !(wait->call.command->flags & CMD_WRITE))
+    if ((s->flags & SESSION_READONLY || wait->began_on_replica) &&
+        !(wait->call.command->flags & CMD_WRITE))
         return true; /* the client has asked to read from a replica */
     if (!wait_end(wait, BLOCKING_ROLE_ERROR))
         return false;

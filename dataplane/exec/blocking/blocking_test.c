@@ -295,6 +295,23 @@ static void test_handed_over_for_nothing(void **state)
                       "*4\r\n:1\r\n$3\r\n2-1\r\n$3\r\n2-1\r\n*1\r\n*2\r\n$1\r\nm\r\n$1\r\n1\r\n");
 }
 
+/* An lcore notices a change of the role only in its next periodic task. */
+static void test_a_read_after_the_demotion_keeps_waiting(void **state)
+{
+    struct fixture *f = *state;
+    struct worker *w = test_worker(f->node, 0);
+    struct test_client *before = test_connect(f->node, 0), *after = test_connect(f->node, 0);
+    TEST_SAYS(before, "XREAD BLOCK 0 STREAMS s $\r\n", "");
+    atomic_store(&w->node->follows, true);
+    TEST_SAYS(after, "XREAD BLOCK 0 STREAMS s $\r\n", "");
+    blocking_follow_view(w);
+    test_node_run(f->node);
+    expect(before, "-" BLOCKING_ROLE_ERROR "\r\n");
+    expect(after, "");
+    atomic_store(&w->node->follows, false);
+    expect_blocked(f, 1);
+}
+
 static void test_pushed_and_gone_in_exec(void **state)
 {
     struct fixture *f = *state;
@@ -712,6 +729,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_expired_while_another_had_it, setup, teardown),
         cmocka_unit_test_setup_teardown(test_handed_over_for_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_pushed_and_gone_in_exec, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_read_after_the_demotion_keeps_waiting, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_chain, setup, teardown),
         cmocka_unit_test_setup_teardown(test_whom_the_served_wake_comes_later, setup, teardown),
         cmocka_unit_test_setup_teardown(test_served_by_the_first_that_was_ready, setup, teardown),
