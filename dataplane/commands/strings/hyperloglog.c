@@ -298,7 +298,7 @@ static bool pfcount_add(struct call *c, const struct entry *e, uint8_t registers
     if (hll_is_dense(v.bytes)) {
         batch->strings[batch->count++] = v.bytes.data;
         /* No pointer is kept to this frame, or across a yield. */
-        if (batch->count == HLL_MERGE_MAX || v.bytes.data == v.room || c->paced)
+        if (batch->count == HLL_MERGE_MAX || v.bytes.data == v.room || call_is_time_sliced(c))
             batch_merge(batch, registers);
     } else if (rejects_truncated(c, v.bytes) || !hll_merge(registers, v.bytes)) {
         reply_error(c->reply, corrupt);
