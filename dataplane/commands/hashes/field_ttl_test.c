@@ -388,7 +388,7 @@ static void a_large_hash_hides_and_logs_what_has_expired(void **state)
     enum { FIELDS = 5000 };
     char text[400];
     for (unsigned i = 10000; i < 10000 + FIELDS; i++) {
-        int len = snprintf(text, sizeof(text), "hsetex h px %u fields 1 %u %s\r\n",
+        int len = snprintf(text, sizeof(text), "hsetex h px %d fields 1 %u %s\r\n",
                            i % 2 ? 1000 : 100000, i, i % 2 ? "gone" : "kept");
         test_send(client, text, (size_t)len);
         assert_string_equal(test_replies(client, NULL), ":1\r\n");

@@ -151,8 +151,10 @@ static void test_random_changes_against_a_model(void **state)
             if (rng_below(&rng, 3)) {
                 test_value_random(&m.values[n], &rng, round % 4 == 1 ? 16 : 40);
                 const int64_t times[] = {EXPIRY_NONE, HASH_TIME_KEEP, 1 + 20 * i};
-                const struct dict_item pair = {field_n(text, n), test_slice(&m.values[n]), times[rng_below(&rng, 3)]};
-                assert_int_equal(hash_store(h, &pair, &limits), m.present[n] ? HASH_UPDATED : HASH_ADDED);
+                const struct dict_item pair = {field_n(text, n), test_slice(&m.values[n]),
+                                               times[rng_below(&rng, 3)]};
+                assert_int_equal(hash_store(h, &pair, &limits),
+                                 m.present[n] ? HASH_UPDATED : HASH_ADDED);
                 m.count += !m.present[n];
                 m.present[n] = true;
                 if (pair.expiry_ms != HASH_TIME_KEEP)
@@ -160,7 +162,7 @@ static void test_random_changes_against_a_model(void **state)
             } else if (m.present[n] && rng_below(&rng, 2)) {
                 m.times[n] = (int64_t)rng_below(&rng, 3) * 1000 + (int64_t)rng_below(&rng, 4);
                 assert_true(hash_expire(h, field_n(text, n),
-                                          m.times[n] ? m.times[n] : EXPIRY_NONE) == HASH_UPDATED);
+                                        m.times[n] ? m.times[n] : EXPIRY_NONE) == HASH_UPDATED);
             } else {
                 assert_int_equal(hash_delete(h, field_n(text, n)), m.present[n]);
                 m.count -= m.present[n];
@@ -279,7 +281,7 @@ static void test_foreign_listpacks_are_checked(void **state)
 static void test_fill_equals_single_sets(void **state)
 {
     static const char *const texts[] = {
-        "",  "0", "-1", "007", "4096", "9223372036854775807", "a",      "b",     "ab", "axb",
+        "",    "0", "-1", "007", "4096", "9223372036854775807",   "a", "b",      "ab",    "axb",
         "ayb", "q", "q1", "q2",  ":",    "longer than the limit", "-", "field1", "field2"};
     const struct type_limits small = {.hash_listpack_entries = 4, .hash_listpack_value_bytes = 20};
     struct rng rng;

@@ -615,7 +615,8 @@ static bool plain_replace(struct quicklist *q, struct quicklist_node *n, struct 
     uint8_t *data = realloc(n->data, value.len);
     if (!data)
         return false;
-    n->data = memcpy(data, value.data, value.len);
+    memcpy(data, value.data, value.len);
+    n->data = data;
     node_resized(q, n, value.len);
     return true;
 }

@@ -26,8 +26,8 @@
 
 struct quicklist_node {
     struct quicklist_node *prev, *next;
-    uint8_t *data; /* a listpack, or the bytes of one large element */
-    size_t bytes;  /* without compression */
+    uint8_t *data;                  /* a listpack, or the bytes of one large element */
+    size_t bytes;                   /* without compression */
     struct quicklist_node *run_end; /* in the first and last node of a run: the other one */
     uint16_t run_count;             /* the elements of the node's run; 0 if it is in none */
     uint16_t count;
