@@ -59,7 +59,9 @@ static void address_take(struct cluster_node *n, const struct bus_gossip *entry)
 static void gossip_address(struct cluster *c, struct cluster_node *n,
                            const struct bus_gossip *entry)
 {
-    if (!node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL) ||
+    /* A node that was loaded without an address gets no PING, so it is never suspected. */
+    bool never_pinged = node_has(n, BUS_NODE_NOADDR) && n->ping_sent_us == 0;
+    if (!(never_pinged || node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL)) ||
         entry->flags & (BUS_NODE_NOADDR | BUS_NODE_PFAIL | BUS_NODE_FAIL))
         return;
     if (n->port == entry->port && n->cport == entry->cport &&

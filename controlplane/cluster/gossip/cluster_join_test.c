@@ -323,6 +323,28 @@ static void another_id_at_the_address(void **state)
     test_net_free(net);
 }
 
+/* Each finds another node at the other's address, and restarts before it suspects the other. */
+static void moved_nodes_find_each_other_after_a_restart(void **state)
+{
+    struct test_net *net = test_net_new(5, 14);
+    test_net_join(net);
+    test_net_run(net, 1000);
+    test_net_move(net, 0, "10.0.0.11");
+    test_net_move(net, 1, "10.0.0.12");
+    test_net_move(net, 2, "10.0.0.1");
+    test_net_move(net, 3, "10.0.0.2");
+    test_net_run(net, 500);
+    for (unsigned i = 0; i < 2; i++) {
+        test_net_crash(net, i);
+        test_net_restart(net, i);
+        assert_int_equal(test_net_flags(net, i, 1 - i), BUS_NODE_MASTER | BUS_NODE_NOADDR);
+    }
+    test_net_run(net, 10000);
+    for (unsigned i = 0; i < 2; i++)
+        assert_int_equal(test_net_flags(net, i, 1 - i), BUS_NODE_MASTER);
+    test_net_free(net);
+}
+
 static void hostnames_travel(void **state)
 {
     struct test_net *net = test_net_new(2, 13);
@@ -533,6 +555,7 @@ int main(void)
         cmocka_unit_test(moved_node_outside_the_allowed_networks_is_not),
         cmocka_unit_test(restarted_nodes_find_each_other),
         cmocka_unit_test(another_id_at_the_address),
+        cmocka_unit_test(moved_nodes_find_each_other_after_a_restart),
         cmocka_unit_test(hostnames_travel),
         cmocka_unit_test(clients_are_told_by_their_family),
         cmocka_unit_test(shard_ids_travel),
