@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 #include "bytes_copy.h"
+#include "check.h"
 #include "numbers.h"
 
 #define DECIMALS_MAX 3 /* a mantissa times 1000 fits into 63 bits */
@@ -30,8 +31,11 @@ static inline bool put_bytes(struct output *o, const char *bytes, size_t len)
 static inline bool put_unsigned(struct output *o, uint64_t value)
 {
     char digits[NUMBER_TEXT_SIZE];
-    if (!has_room(o, sizeof(digits)))
-        return put_bytes(o, digits, format_u64(digits, value));
+    if (!has_room(o, sizeof(digits))) {
+        size_t len = format_u64(digits, value);
+        CHECK(len <= sizeof(digits)); /* or gcc warns about the copy, with LTO */
+        return put_bytes(o, digits, len);
+    }
     if (value < 10)
         *o->at++ = (char)('0' + value);
     else
