@@ -34,10 +34,20 @@ static int compare(const struct sort *s, const struct sort_item *a, const struct
     return s->descending ? -order : order;
 }
 
+/* Returns the start of a text as an exact number. Different numbers are ordered as their texts. */
+static double text_score(struct slice text)
+{
+    enum { BYTES = 6 };
+    int64_t score = 0;
+    for (size_t i = 0; i < BYTES && i < text.len && text.data[i] != 0; i++)
+        score |= (int64_t)text.data[i] << 8 * (BYTES - 1 - i);
+    return (double)score;
+}
+
 static inline bool in_order(const struct sort *s, const struct sort_item *a,
                             const struct sort_item *b)
 {
-    if (!s->alpha && a->score != b->score)
+    if (a->score != b->score)
         return (a->score < b->score) != s->descending;
     return compare(s, a, b) <= 0;
 }
@@ -104,6 +114,10 @@ bool sort_order(struct call *c, const struct sort *s, struct sort_item **item, s
     struct merging m = {.call = c, .sort = s};
     if (!other)
         return false;
+    for (size_t i = 0; s->alpha && i < count; i++) {
+        item[i]->score = text_score(s->by_pattern ? item[i]->by : item[i]->value);
+        merging_pace(&m, 1);
+    }
     for (size_t run = 1; run < count; run *= 2) {
         for (size_t at = 0; at < count; at += 2 * run) {
             size_t end = count - at < 2 * run ? count - at : 2 * run;
