@@ -32,7 +32,9 @@ def judge(results: Round) -> Verdict:
     fewest = min(peer["errors"] for peer in peers)
     if abs(own["errors"] - fewest) > ERROR_TOLERANCE or fewest > 0.5:
         return Verdict(0, f"errors for {own['errors']:.0%} of the requests on slotwire, and {fewest:.0%} on the better peer", True)
-    best = min((peer for peer in peers if peer["errors"] <= fewest + ERROR_TOLERANCE), key=lambda peer: peer["ns"])
+    # A peer that refuses only a rare command may still skip most of the work.
+    tolerance = ERROR_TOLERANCE if fewest > 0 else 0
+    best = min((peer for peer in peers if peer["errors"] <= fewest + tolerance), key=lambda peer: peer["ns"])
     if own["errors"] > ERROR_TOLERANCE:
         notes.append(f"errors for {own['errors']:.0%} of the requests, as on the peer")
     for field, label in ("bytes", "bytes per reply"), ("keys", "keys"):

@@ -33,6 +33,7 @@ class Suite(unittest.TestCase):
     def test_only_equal_work_is_compared(self) -> None:
         self.assertEqual(report.judge(results()), report.Verdict(2))
         self.assertEqual(report.judge(results(redis={"errors": 1})).ratio, 3)
+        self.assertEqual(report.judge(results(redis={"errors": 0.005})).ratio, 3)
         self.assertIn("bytes per reply", report.judge(results(slotwire={"bytes": 5})).note)
         for wrong in (results(slotwire={"errors": 0.1}), results(**dict.fromkeys(report.SERVERS, {"errors": 1.0})),
                       {**results(), "slotwire": {"failed": "crash"}}):
