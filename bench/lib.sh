@@ -43,18 +43,18 @@ find_valkey() {
 
 # with_servers "NAME..." COMMAND...: runs the command in a new network namespace, and appends NAME=PROGRAM for each server.
 with_servers() {
-  local server program servers=() ns=swbench-$$
+  local server program named_programs=() ns=swbench-$$
   for server in $1; do
     program=$node_binary
     if [ "$server" != slotwire ]; then
       program=$("$root/tests/lib/with_peer" "$server" sh -c 'command -v redis-server') || die "cannot find $server: $program"
     fi
-    servers+=("$server=$program")
+    named_programs+=("$server=$program")
   done
   ip netns add "$ns"
   namespaces+=("$ns")
   ip -n "$ns" link set lo up
-  TMPDIR=$work PYTHONPATH=$root/tests/lib ip netns exec "$ns" "${@:2}" "${servers[@]}"
+  TMPDIR=$work PYTHONPATH=$root/tests/lib ip netns exec "$ns" "${@:2}" "${named_programs[@]}"
 }
 
 # ratio A B: A/B with two digits.
