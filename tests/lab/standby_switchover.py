@@ -279,13 +279,19 @@ def late_library():
     """A library arrives with the final marks. The switchover completes only if all shards have the same version."""
     active, standby = sites((2, 0), (1, 0))
     code = "#!lua name=lib\nredis.register_function('f', function() return %d end)"
-    active.each("FUNCTION", "LOAD", code % 1)
-    for node, status in (active.nodes[1], 1), (active.nodes[0], 0):
+
+    def demoted_with_a_new_version():
+        """If the new version reaches the standby first, that is no longer current, and DEMOTE is refused."""
+        active.each("FUNCTION", "LOAD", "REPLACE", code % 1)
         time.sleep(1)
-        node.call("FUNCTION", "LOAD", "REPLACE", code % 2)
-        if status:
-            ok(node, "CLUSTER", "SITE", "DEMOTE", standby.nodes[0].host, 6379)
-        run("switchover", standby.nodes[0], "--yes", "--wait", 3, code=status)
+        active.nodes[1].call("FUNCTION", "LOAD", "REPLACE", code % 2)
+        return active.nodes[1].call("CLUSTER", "SITE", "DEMOTE", standby.nodes[0].host, 6379) == b"OK"
+
+    within(20, "the demotion", demoted_with_a_new_version)
+    run("switchover", standby.nodes[0], "--yes", "--wait", 3, code=1)
+    time.sleep(1)
+    active.nodes[0].call("FUNCTION", "LOAD", "REPLACE", code % 2)
+    run("switchover", standby.nodes[0], "--yes", "--wait", 3)
     expect("the version", standby.nodes[0].call("FCALL", "f", 0), 2)
 
 
