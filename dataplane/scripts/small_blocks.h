@@ -18,7 +18,7 @@
 #define SMALL_SLAB_BYTES (64 * SMALL_STEP)
 #define SMALL_SLABS (32 * 64) /* the capacity of usable_words */
 
-/* In a mask of blocks, bit n stands for the block at offset n * SMALL_STEP of a slab. */
+/* In a mask of blocks, bit n represents the block at offset n * SMALL_STEP of a slab. */
 struct small_class {
     char *slab;    /* the slab from which it allocates */
     uint64_t free; /* of that slab; these blocks are missing from the slab's own mask */

@@ -22,7 +22,7 @@ uint64_t stream_reclaim_cost(struct call *c, const struct xstream *s, const stru
     if (all <= WORK_ELEMENTS_MAX || max == 0 || call_is_held_to_end(c) ||
         stream_lookups_cost(s, max) > WORK_ELEMENTS_MAX)
         return all;
-    /* The scan ends after max entries, so a bounded dry run tells whether it is short. */
+    /* The scan ends after max entries, so a bounded dry run shows whether it is short. */
     int64_t oldest_ms = c->ks->now_ms;
     struct ordered_pos at = ordered_map_first(&g->pending);
     for (; at.leaf && max > 0 && cost <= WORK_ELEMENTS_MAX; at = ordered_next(at), cost++) {

@@ -107,7 +107,7 @@ static void image_take(void)
     image.bytes.len = 0;
     if (!e)
         return;
-    image_add(e, mover_block_bytes(e)); /* the time stands still, and so does its LRU clock */
+    image_add(e, mover_block_bytes(e)); /* the time is constant, and so is its LRU clock */
     if (entry_type(e) != OBJ_STRING && !is_embedded(entry_object(e))) {
         void *object = entry_object(e);
         struct mover_cursor cursor = {0};
