@@ -37,6 +37,21 @@ static void test_numbers(void **state)
     SAYS("SORT bad ALPHA", THREE("1", "2", "x"));
 }
 
+/* The weights differ after a NUL byte, after the sixth byte, and in their high bits. */
+static void test_alpha_compares_bytes(void **state)
+{
+    SAYS("RPUSH l 1 2 3", ":3\r\n");
+    SAYS("MSET w1 \"a\\x01\" w2 \"a\\x00z\" w3 \"a\\x00b\"", OK);
+    SAYS("SORT l BY w* ALPHA", THREE("2", "3", "1"));
+    SAYS("SORT l BY w* ALPHA DESC", THREE("1", "2", "3"));
+    SAYS("SORT l BY w* ALPHA STORE d", ":3\r\n");
+    SAYS("LRANGE d 0 -1", THREE("3", "2", "1"));
+    SAYS("MSET w1 abcdefh w2 abcdefg w3 abcdef", OK);
+    SAYS("SORT l BY w* ALPHA", THREE("3", "2", "1"));
+    SAYS("MSET x1 \"\\xff\" x2 \"\"", OK);
+    SAYS("SORT l BY x* ALPHA", THREE("3", "2", "1"));
+}
+
 static void test_sorted_sets(void **state)
 {
     SAYS("ZADD z 3 a 1 b 2 c", ":3\r\n");
@@ -158,6 +173,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_numbers, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_alpha_compares_bytes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_sorted_sets, setup, teardown),
         cmocka_unit_test_setup_teardown(test_patterns, setup, teardown),
         cmocka_unit_test_setup_teardown(test_patterns_lock, setup, teardown),
