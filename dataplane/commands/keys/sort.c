@@ -13,6 +13,7 @@
 #include "keyhash.h"
 #include "list.h"
 #include "propagate_stored.h"
+#include "quicklist_cost.h"
 #include "set.h"
 #include "string_value.h"
 #include "zset.h"
@@ -160,13 +161,6 @@ static bool goes_back(const struct sorting *w)
     return w->sort.keep_order && w->sort.descending;
 }
 
-static uint64_t item_cost(const struct sorting *w)
-{
-    struct list_view view;
-    bool is_list = w->source && w->type == OBJ_LIST;
-    return 1 + (is_list ? quicklist_read_cost(list_elements(w->source, &view)) : 1);
-}
-
 static void load_list(struct sorting *w, size_t first, size_t end)
 {
     char text[NUMBER_TEXT_SIZE];
@@ -174,14 +168,13 @@ static void load_list(struct sorting *w, size_t first, size_t end)
     const struct quicklist *q = list_elements(w->source, &view);
     bool back = goes_back(w);
     uint8_t *buffer = QUICKLIST_BUFFER(q);
-    uint32_t cost = quicklist_read_cost(q);
     struct quicklist_pos at =
         quicklist_read(q, back ? -(int64_t)first - 1 : (int64_t)first, buffer);
     for (size_t i = first; i < end; i++, at = back ? quicklist_prev(at) : quicklist_next(at)) {
         struct slice value = quicklist_get(at, text);
         if (at.node->compressed_bytes) {
             value = text_keep(w, value);
-            call_pace(w->call, cost);
+            call_pace(w->call, 1 + quicklist_expansion_cost(value.len));
         }
         item_add(w, value, text);
     }
@@ -222,6 +215,19 @@ static void limit_resolve(struct sorting *w)
 static bool loads_part(const struct sorting *w)
 {
     return w->sort.keep_order && w->type != OBJ_SET;
+}
+
+static uint64_t items_cost(const struct sorting *w)
+{
+    struct list_view view;
+    bool part = loads_part(w);
+    size_t first = part ? w->first : 0, end = part ? w->last : w->source_count;
+    if (!w->source || w->type != OBJ_LIST)
+        return 2 * (end - first);
+    const struct quicklist *q = list_elements(w->source, &view);
+    size_t lowest = goes_back(w) ? q->count - end : first;
+    /* A list is walked from its end. */
+    return 2 * end + quicklist_range_cost(q, lowest, end - first, WORK_ELEMENTS_MAX);
 }
 
 /* Returns false when out of memory. */
@@ -531,9 +537,7 @@ static void sort_command(struct call *c, bool read_only)
             w.sort.alpha = true;
         }
         limit_resolve(&w);
-        size_t skipped = w.type == OBJ_ZSET ? w.first : 0; /* a list is walked from its end */
-        bool is_long =
-            call_is_long(c, item_cost(&w) * (loads_part(&w) ? w.last - skipped : w.source_count));
+        bool is_long = call_is_long(c, items_cost(&w));
         if (!is_long && !first)
             sort_run(&w);
         else if (!is_long && !names_find(&w))

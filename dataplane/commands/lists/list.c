@@ -5,6 +5,7 @@
 #include "families.h"
 #include "list_args.h"
 #include "propagate.h"
+#include "quicklist_cost.h"
 
 static const char *push_event(bool at_head)
 {
@@ -105,6 +106,12 @@ static uint64_t pop_count(const struct aggregate *a, uint64_t count)
     return count < list_count(a->object) ? count : list_count(a->object);
 }
 
+static bool pop_is_long(struct call *c, const struct quicklist *q, bool at_head, uint64_t count)
+{
+    size_t first = at_head ? 0 : q->count - count;
+    return call_is_long(c, count + quicklist_range_cost(q, first, count, WORK_ELEMENTS_MAX));
+}
+
 void list_pop_many(struct call *c, struct aggregate *a, bool at_head, uint64_t count)
 {
     list_reply_range(c, elements_of(a), at_head ? 0 : -1, count, at_head);
@@ -144,7 +151,7 @@ static void pop(struct call *c, bool at_head)
             reply_null(c->reply);
     } else if (counted) {
         count = pop_count(&a, count);
-        if (!call_is_long(c, count * quicklist_read_cost(elements_of(&a))))
+        if (!pop_is_long(c, elements_of(&a), at_head, count))
             list_pop_many(c, &a, at_head, count);
     } else {
         list_pop_one(c, &a, at_head);
@@ -179,7 +186,7 @@ bool list_parse_mpop(struct call *c, uint32_t first, struct list_mpop *m)
 void list_mpop_key(struct call *c, struct aggregate *a, const struct list_mpop *m)
 {
     uint64_t count = pop_count(a, (uint64_t)m->count);
-    if (call_is_long(c, count * quicklist_read_cost(elements_of(a))))
+    if (pop_is_long(c, elements_of(a), m->at_head, count))
         return;
     reply_array(c->reply, 2);
     reply_bulk(c->reply, a->key->name);

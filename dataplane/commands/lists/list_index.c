@@ -2,6 +2,8 @@
 #include "families.h"
 #include "list_args.h"
 #include "propagate.h"
+#include "quicklist_cost.h"
+#include "undo_log.h"
 
 /* ---- by position ---- */
 
@@ -181,7 +183,8 @@ void cmd_lrange(struct call *c)
         return;
     }
     const struct quicklist *q = elements_of(&a);
-    if (!call_is_long(c, count * quicklist_read_cost(q) + list_distance(q, start)))
+    uint64_t cost = count + quicklist_range_cost(q, (size_t)start, count, WORK_ELEMENTS_MAX);
+    if (!call_is_long(c, cost + list_distance(q, start)))
         list_reply_range(c, q, start, count, true);
 }
 
@@ -202,7 +205,11 @@ void cmd_ltrim(struct call *c)
         uint64_t kept = range_clamp(&start, stop, length_of(&a));
         uint64_t before = kept ? (uint64_t)start : q->count;
         uint64_t after = q->count - before - kept;
-        if (call_is_long(c, list_nodes(q, before) + list_nodes(q, after)))
+        uint64_t cost = list_nodes(q, before) + list_nodes(q, after);
+        if (undo_logs_any() && undo_log_of(q)) /* the log copies the removed elements */
+            cost += quicklist_range_cost(q, 0, before, WORK_ELEMENTS_MAX) +
+                    quicklist_range_cost(q, before + kept, after, WORK_ELEMENTS_MAX);
+        if (call_is_long(c, cost))
             return;
         list_cut(c, q, true, before);
         list_cut(c, q, false, after);
@@ -228,6 +235,7 @@ struct search {
     uint64_t visits_max;
     uint64_t excess_cost; /* the sum of search_excess() */
     bool has_removed;     /* the call can no longer be deferred */
+    bool is_compressed;
 };
 
 /* Skipping elements of up to this mean size takes less than one cache miss each. */
@@ -242,6 +250,7 @@ static struct search search_begin(struct call *c, const struct quicklist *q, str
                            .in.at = quicklist_read(q, forward ? 0 : -1, buffer),
                            .in.forward = forward,
                            .read_cost = quicklist_read_cost(q),
+                           .is_compressed = q->expanded_kb > 0,
                            .skipped_per_cost = small ? WORK_LIMIT(4, 1) : 1,
                            .visits_max = q->count};
 }
@@ -258,8 +267,18 @@ static uint32_t search_excess(const struct search *s)
     const struct quicklist_node *n = s->in.at.node;
     if (likely_true(!n || !n->compressed_bytes))
         return 0;
-    uint32_t cost = (uint32_t)n->bytes / n->count / (2 * QUICKLIST_BYTES_PER_COST);
+    uint32_t cost = quicklist_node_cost(n) / n->count;
     return cost > s->read_cost ? cost - s->read_cost : 0;
+}
+
+/* Returns true if skipping count elements could expand a node that search_excess() never sees. */
+static bool search_may_pass_node(const struct search *s, uint32_t count)
+{
+    const struct quicklist_node *n = s->in.at.node;
+    if (likely_true(!s->is_compressed) || !n)
+        return false;
+    n = s->in.forward ? n->next : n->prev;
+    return n && n->count < count;
 }
 
 /* Moves to the first match from s->in.at on. Returns false if there is none, if the call is
@@ -271,7 +290,8 @@ static bool search_find(struct search *s)
     while (!found && s->in.skipped + s->matches < s->visits_max) {
         uint64_t left = s->visits_max - s->in.skipped - s->matches;
         uint32_t excess = search_excess(s);
-        uint32_t most = excess > 16 ? 1 : left < run ? (uint32_t)left : run;
+        bool singly = excess > 16 || search_may_pass_node(s, run);
+        uint32_t most = singly ? 1 : left < run ? (uint32_t)left : run;
         uint32_t skipped = quicklist_skip_unequal(&s->in.at, &s->in.needle, s->in.forward, most);
         found = skipped < most;
         s->in.skipped += skipped;

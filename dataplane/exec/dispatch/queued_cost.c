@@ -6,6 +6,7 @@
 #include "list.h"
 #include "numbers.h"
 #include "object.h"
+#include "quicklist_cost.h"
 
 /* They delete its expired fields first. */
 static bool changes_hash(const struct queued_command *q)
@@ -151,26 +152,19 @@ static uint64_t elements_touched(const struct queued_command *q, enum bound boun
     return reach < size ? size - reach : 0;
 }
 
-/* Returns the mean cost of decompressing one element. */
-static uint32_t expansion_cost(const struct entry *e)
+/* list is NULL for other types. Its elements are charged at the worst case, because earlier
+ * commands of the transaction may shift them. */
+static uint64_t bounded_elements(const struct queued_command *q, uint64_t size,
+                                 const struct quicklist *list)
 {
-    struct list_view view;
-    if (entry_type(e) != OBJ_LIST)
-        return 0;
-    return quicklist_read_cost(list_elements(entry_object(e), &view)) - 1;
-}
-
-/* extra_cost is added for each element that the command visits. */
-static uint64_t bounded_elements(const struct queued_command *q, uint64_t size, uint32_t extra_cost)
-{
-    if (size <= TOUCH_COST && extra_cost == 0)
+    if (size <= TOUCH_COST && !(list && list->expanded_kb))
         return size;
     const struct bounded_command *row =
         bsearch(q->command->full_name, bounded_commands, count_of(bounded_commands),
                 sizeof(bounded_commands[0]), name_compare);
     uint64_t touched = row ? elements_touched(q, row->bound, size) : size;
     return (touched < size / TOUCH_COST ? touched * TOUCH_COST : size) +
-           (touched < size ? touched : size) * extra_cost;
+           (list ? quicklist_cost_max(list, touched) : 0);
 }
 
 uint64_t queued_cost(struct call *exec, const struct queued_command *q, const struct key *key)
@@ -181,8 +175,11 @@ uint64_t queued_cost(struct call *exec, const struct queued_command *q, const st
         return 0;
     const struct entry *e = ks_find_open(exec->ks, key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
     if (!e || entry_type(e) == OBJ_STRING)
-        return bounded_elements(q, string_elements(q, e), 0);
+        return bounded_elements(q, string_elements(q, e), NULL);
     if (entry_type(e) == OBJ_HASH && changes_hash(q))
         return hash_passed(entry_object(e), hash_now(exec));
-    return bounded_elements(q, object_count(entry_type(e), entry_object(e)), expansion_cost(e));
+    struct list_view view;
+    return bounded_elements(q, object_count(entry_type(e), entry_object(e)),
+                            entry_type(e) == OBJ_LIST ? list_elements(entry_object(e), &view)
+                                                      : NULL);
 }

@@ -940,6 +940,31 @@ static void test_a_search_counts_large_elements_among_small_ones(void **state)
     LONG_SAYS("LREM l 1 e0", WORK_SLICE, ":1\r\n");
 }
 
+static void test_a_range_counts_large_elements_among_small_ones(void **state)
+{
+    test_node_config(*state, "list-compress-depth", "1");
+    push_compressible();
+    make_list("l");
+    expect_sliced("LRANGE l 0 9", false, true);
+    expect_sliced("LRANGE l 0 9", true, true);
+    expect_sliced("LRANGE l 20 99", false, false);
+    expect_sliced("SORT l BY nosort LIMIT 0 10", false, true);
+    expect_sliced("SORT l BY nosort DESC LIMIT 0 10", false, false);
+    expect_sliced("RPOP l 10", false, false);
+    expect_sliced("LPOP l 10", false, true);
+    push_compressible();
+    expect_sliced("LMPOP 1 l RIGHT COUNT 10", false, true);
+    expect_sliced("EVAL \"redis.call('LTRIM', KEYS[1], 0, -11)\" 1 l", false, true);
+}
+
+static void test_a_search_does_not_skip_large_elements_uncounted(void **state)
+{
+    test_node_config(*state, "list-compress-depth", "1");
+    push_compressible();
+    make_list("l");
+    expect_sliced("LPOS l none MAXLEN 15", false, true);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -955,6 +980,8 @@ int main(void)
         TEST(test_exec_counts_compressed_nodes),
         TEST(test_sort_counts_the_compression_of_its_result),
         TEST(test_a_search_counts_large_elements_among_small_ones),
+        TEST(test_a_range_counts_large_elements_among_small_ones),
+        TEST(test_a_search_does_not_skip_large_elements_uncounted),
         TEST(test_a_claim_costs_what_it_scans),
         TEST(test_whole_hashes),
         TEST(test_parts_of_hashes),

@@ -7,6 +7,7 @@
 #include "object.h"
 #include "object_defrag.h"
 #include "quicklist_compress.h"
+#include "quicklist_cost.h"
 #include "rdb_lzf.h"
 #include "reserve.h"
 #include "threshold.h"
@@ -673,7 +674,7 @@ void quicklist_trim(struct quicklist *q, bool at_head, size_t count, const struc
         uint32_t some = count < n->count ? (uint32_t)count : n->count, cost = NODE_FREE_COST;
         if (undo_logs_any() && undo_log_of(q)) {
             trim_note(q, n, at_head, some);
-            cost += some * quicklist_read_cost(q);
+            cost += some + quicklist_node_cost(n);
         }
         if (some == n->count) {
             node_delete(q, n);
