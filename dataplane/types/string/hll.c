@@ -249,8 +249,8 @@ static size_t vector_of_runs(const uint8_t *at, uint32_t *registers)
     return BYTE_BLOCK + (first[BYTE_BLOCK - 1] & 1u);
 }
 
-/* Moves p->at towards the register. It stays a vector short, because the runs before the register's
- * are needed too. */
+/* Moves p->at towards the register. It stays at least one run short, because the run before the
+ * register's is needed too. */
 static void sparse_skip(struct slice hll, uint32_t index, struct sparse_place *p)
 {
     struct hll_run run;
@@ -262,11 +262,16 @@ static void sparse_skip(struct slice hll, uint32_t index, struct sparse_place *p
         uint32_t end = first;
         size_t bytes = vector_of_runs(hll.data + at, &end);
         if (bytes == 0 || end > index)
-            return;
+            break;
         p->at = at;
         p->first = first;
         at += bytes;
         first = end;
+    }
+    size_t next = at;
+    if (hll_run_next(hll, &next, &run) && first + run.len <= index) {
+        p->at = at;
+        p->first = first;
     }
 }
 
