@@ -28,6 +28,14 @@ static inline size_t capacity_for(struct shape s)
     return mem_class_bytes(bytes > searched ? bytes : searched);
 }
 
+/* Hides the bound of a length. gcc copies a length that it knows to be below 8 KB with `rep movs`,
+ * which is much slower than memcpy() for a few cache lines. */
+static inline size_t unbounded(size_t bytes)
+{
+    __asm__("" : "+r"(bytes));
+    return bytes;
+}
+
 static bool reallocate(dict_bucket *b, size_t capacity)
 {
     struct shape s = shape_of(*b);
@@ -36,8 +44,9 @@ static bool reallocate(dict_bucket *b, size_t capacity)
         return false;
     CHECK_DEBUG(((uintptr_t)block & ~BUCKET_ADDRESS) == 0);
     if (s.count > 0) {
-        memcpy(block, bucket_rows(*b), head_bytes(s));
-        memcpy(block + capacity - s.cells_bytes, bucket_cell(*b, s.count - 1), s.cells_bytes);
+        memcpy(block, bucket_rows(*b), unbounded(head_bytes(s)));
+        memcpy(block + capacity - s.cells_bytes, bucket_cell(*b, s.count - 1),
+               unbounded(s.cells_bytes));
         free(bucket_rows(*b));
     }
     *b = bucket_moved(*b, block) % (UINT64_C(1) << BUCKET_CAPACITY_SHIFT) |
@@ -109,7 +118,7 @@ static inline void element_append(dict_bucket *to, dict_bucket from, unsigned i)
     size_t bytes = bucket_cell_bytes(from, i);
     row_add(&b);
     row_write(b, at, bucket_rows(from)[i] >> ROW_KEY_SHIFT, bytes);
-    bytes_copy(bucket_cell(b, at), bucket_cell(from, i), bytes);
+    bytes_copy(bucket_cell(b, at), bucket_cell(from, i), unbounded(bytes));
     expiry_write(&b, at, bucket_expiry_ms(from, i));
     *to = b;
 }
