@@ -45,6 +45,9 @@ struct dict *dict_copy(const struct dict *d, const struct pace *pace)
         *slot_at(copy, slot) = word;
         if (d->with_values && slot % GROUP_SLOTS == 0)
             *group_at(copy, slot / GROUP_SLOTS) = *group_at(d, slot / GROUP_SLOTS);
+        uint32_t parent = subtree_begun_by(slot);
+        if (d->with_values && parent)
+            *subtree_at(copy, parent) = *subtree_at(d, parent);
     }
     copy->roots = d->roots;
     copy->count = d->count;

@@ -7,7 +7,8 @@
 size_t dict_segment_bytes(const struct dict *d, uint32_t slot)
 {
     size_t slots = segment_slots(slot), groups = d->with_values ? slots / GROUP_SLOTS : 0;
-    return mem_class_bytes(slots * sizeof(uint64_t) + groups * sizeof(struct dict_group));
+    size_t summaries = groups + groups / GROUP_FANOUT;
+    return mem_class_bytes(slots * sizeof(uint64_t) + summaries * sizeof(struct dict_times));
 }
 
 static bool segment_add(struct dict *d)
@@ -36,7 +37,10 @@ bool dict_slot_add(struct dict *d)
     if (slot % GROUP_SLOTS == 0) {
         memset(slot_at(d, slot), 0, GROUP_SLOTS * sizeof(uint64_t));
         if (d->with_values)
-            *group_at(d, slot / GROUP_SLOTS) = (struct dict_group){DICT_NO_TIMES, DICT_NO_TIMES};
+            *group_at(d, slot / GROUP_SLOTS) = DICT_NO_TIMES;
+        uint32_t parent = subtree_begun_by(slot);
+        if (d->with_values && parent)
+            *subtree_at(d, parent) = *group_at(d, parent);
     }
     d->slots++;
     return true;

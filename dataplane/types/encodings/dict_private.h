@@ -6,7 +6,8 @@
  * of those later slots has an element in it or below it.
  *
  * Slots are stored in segments that double in size. In a dict with values, a segment's slots are
- * followed by a struct dict_group for every GROUP_SLOTS of them. */
+ * followed by summaries of expiry times: one for each group of GROUP_SLOTS slots, then one for
+ * every GROUP_FANOUT groups, which covers their parent's subtree. */
 #pragma once
 #include "dict_bucket.h"
 
@@ -16,15 +17,13 @@ enum { FORK_SHIFT = 2, FORK_CHILD_BITS = 31, GROUP_SLOTS_LOG2 = 3, GROUP_SLOTS =
 #define DICT_NO_TIMES ((struct dict_times){INT64_MAX, DICT_EXPIRY_NONE, 0})
 
 /* The groups form an implicit tree (dict_times.c). */
-struct dict_group {
-    struct dict_times own, subtree;
-};
+#define GROUP_FANOUT THRESHOLD(NODES, 8u, 2u)
 
 struct dict {
     uint64_t **segments;
     uint32_t roots, slots; /* the rest of the last group is 0 */
     size_t count, mem_bytes;
-    struct dict_times times;
+    struct dict_times times; /* the subtree of group 0 */
     uint8_t segments_capacity;
     bool with_values;
     struct frozen_mark mark;
@@ -51,11 +50,25 @@ static inline uint64_t *slot_at(const struct dict *d, uint32_t slot)
     return &d->segments[segment_of(slot)][slot & (segment_slots(slot) - 1)];
 }
 
-static inline struct dict_group *group_at(const struct dict *d, uint32_t group)
+static inline struct dict_times *group_at(const struct dict *d, uint32_t group)
 {
     uint32_t slot = group * GROUP_SLOTS, size = segment_slots(slot);
-    return (struct dict_group *)(d->segments[segment_of(slot)] + size) +
+    return (struct dict_times *)(d->segments[segment_of(slot)] + size) +
            (slot & (size - 1)) / GROUP_SLOTS;
+}
+
+/* For a group that has children, other than group 0. The summary is in the children's segment. */
+static inline struct dict_times *subtree_at(const struct dict *d, uint32_t group)
+{
+    uint32_t slot = group * GROUP_FANOUT * GROUP_SLOTS, size = segment_slots(slot);
+    return (struct dict_times *)(d->segments[segment_of(slot)] + size) + size / GROUP_SLOTS +
+           (slot & (size - 1)) / GROUP_SLOTS / GROUP_FANOUT;
+}
+
+/* Returns the group whose children begin at the slot, or 0. */
+static inline uint32_t subtree_begun_by(uint32_t slot)
+{
+    return slot % (GROUP_FANOUT * GROUP_SLOTS) ? 0 : slot / (GROUP_FANOUT * GROUP_SLOTS);
 }
 
 /* A fork counts as an empty bucket. */

@@ -1,9 +1,8 @@
 /* The expiry times of a dict. Each group of slots has an exact summary of its own times and of its
- * subtree's. The parent of group g is g / FANOUT, so the tree grows with the directory, and a
+ * subtree's. The parent of group g is g / GROUP_FANOUT, so the tree grows with the directory, and a
  * change of times never allocates. */
 #include "dict_private.h"
 
-#define FANOUT THRESHOLD(NODES, 8u, 2u)
 #define GROUP_END (UINT32_MAX / GROUP_SLOTS)
 #define GROUP_READ_STEPS 4
 
@@ -14,7 +13,14 @@ static uint32_t group_count(const struct dict *d)
 
 static uint32_t first_child(uint32_t group)
 {
-    return group ? group * FANOUT : 1;
+    return group ? group * GROUP_FANOUT : 1;
+}
+
+static inline const struct dict_times *subtree_of(const struct dict *d, uint32_t group)
+{
+    if (group == 0)
+        return &d->times;
+    return first_child(group) < group_count(d) ? subtree_at(d, group) : group_at(d, group);
 }
 
 static inline void times_add(struct dict_times *to, struct dict_times more)
@@ -69,26 +75,26 @@ static hot_inline struct dict_times own_read(const struct dict *d, uint32_t grou
 
 static struct dict_times subtree_read(const struct dict *d, uint32_t group)
 {
-    struct dict_times times = group_at(d, group)->own;
-    for (uint32_t g = first_child(group); g < (group + 1) * FANOUT && g < group_count(d); g++)
-        times_add(&times, group_at(d, g)->subtree);
+    struct dict_times times = *group_at(d, group);
+    for (uint32_t g = first_child(group); g < (group + 1) * GROUP_FANOUT && g < group_count(d); g++)
+        times_add(&times, *subtree_of(d, g));
     return times;
 }
 
 static void own_set(struct dict *d, uint32_t group, struct dict_times new)
 {
-    struct dict_times old = group_at(d, group)->own;
-    group_at(d, group)->own = new;
-    for (; !times_equal(old, new); group /= FANOUT) {
-        struct dict_times *subtree = &group_at(d, group)->subtree, before = *subtree;
+    struct dict_times old = *group_at(d, group);
+    *group_at(d, group) = new;
+    if (first_child(group) >= group_count(d))
+        group /= GROUP_FANOUT; /* a leaf has no second summary */
+    for (; !times_equal(old, new); group /= GROUP_FANOUT) {
+        struct dict_times *subtree = group ? subtree_at(d, group) : &d->times, before = *subtree;
         if (!times_replace(subtree, old, new))
             *subtree = subtree_read(d, group);
         old = before;
         new = *subtree;
-        if (group == 0) {
-            d->times = new;
+        if (group == 0)
             break;
-        }
     }
 }
 
@@ -99,7 +105,7 @@ void dict_times_refresh(struct dict *d, uint32_t slot)
 
 void dict_times_change(struct dict *d, uint32_t slot, int64_t old_ms, int64_t new_ms)
 {
-    struct dict_times own = group_at(d, slot / GROUP_SLOTS)->own, old = times_of(old_ms);
+    struct dict_times own = *group_at(d, slot / GROUP_SLOTS), old = times_of(old_ms);
     if (own.first_ms == own.last_ms && own.count > 1) /* another element has the same time */
         old = (struct dict_times){INT64_MAX, DICT_EXPIRY_NONE, old.count};
     if (times_replace(&own, old, times_of(new_ms)))
@@ -118,8 +124,8 @@ static uint32_t group_next(const struct dict *d, uint32_t group, bool descend)
 {
     if (descend && first_child(group) < group_count(d))
         return first_child(group);
-    while (group > 0 && (group % FANOUT == FANOUT - 1 || group + 1 == group_count(d)))
-        group /= FANOUT;
+    while (group > 0 && (group % GROUP_FANOUT == GROUP_FANOUT - 1 || group + 1 == group_count(d)))
+        group /= GROUP_FANOUT;
     return group > 0 ? group + 1 : GROUP_END;
 }
 
@@ -135,8 +141,8 @@ bool dict_iter_next_due(struct dict_iter *it, int64_t now_ms, struct dict_item *
         }
         if (it->next_slot % GROUP_SLOTS == 0) {
             uint32_t g = it->next_slot ? group_next(d, it->next_slot / GROUP_SLOTS - 1, true) : 0;
-            while (g != GROUP_END && group_at(d, g)->own.first_ms >= now_ms)
-                g = group_next(d, g, group_at(d, g)->subtree.first_ms < now_ms);
+            while (g != GROUP_END && group_at(d, g)->first_ms >= now_ms)
+                g = group_next(d, g, subtree_of(d, g)->first_ms < now_ms);
             if (g == GROUP_END)
                 return false;
             it->next_slot = g * GROUP_SLOTS;
@@ -155,9 +161,9 @@ uint64_t dict_count_due(const struct dict *d, int64_t now_ms, uint64_t steps_max
 {
     uint64_t count = 0, steps = 0;
     for (uint32_t g = 0; g != GROUP_END;) {
-        const struct dict_group *group = group_at(d, g);
-        bool mixed = group->subtree.first_ms < now_ms && group->subtree.last_ms >= now_ms;
-        const struct dict_times *times = mixed ? &group->own : &group->subtree;
+        const struct dict_times *subtree = subtree_of(d, g);
+        bool mixed = subtree->first_ms < now_ms && subtree->last_ms >= now_ms;
+        const struct dict_times *times = mixed ? group_at(d, g) : subtree;
         uint32_t cost = mixed;
         if (times->last_ms < now_ms) {
             count += times->count;
@@ -176,8 +182,7 @@ uint64_t dict_count_due(const struct dict *d, int64_t now_ms, uint64_t steps_max
 void dict_times_validate(const struct dict *d)
 {
     for (uint32_t g = 0; g < group_count(d); g++) {
-        CHECK(times_equal(group_at(d, g)->own, own_read(d, g, INT64_MAX)));
-        CHECK(times_equal(group_at(d, g)->subtree, subtree_read(d, g)));
+        CHECK(times_equal(*group_at(d, g), own_read(d, g, INT64_MAX)));
+        CHECK(times_equal(*subtree_of(d, g), subtree_read(d, g)));
     }
-    CHECK(times_equal(d->times, group_at(d, 0)->subtree));
 }
