@@ -221,10 +221,11 @@ static void wait_link(struct block_wait *wait)
     database_index_add(&b->by_database, wait->call.database, &wait->in_database);
     block_deadline_add(b, wait);
     count_add(b, 1);
-    wait->began_on_replica =
-        atomic_load_explicit(&wait->call.worker->node->follows, memory_order_relaxed);
+    bool follows = atomic_load_explicit(&wait->call.worker->node->follows, memory_order_relaxed);
+    /* Exempts the wait only from a demotion that follow_role() has yet to notice. */
+    wait->began_on_replica = follows && !b->followed;
     /* The node may be a primary too briefly for follow_role() to notice. */
-    b->followed &= wait->began_on_replica;
+    b->followed &= follows;
 }
 
 /* Nobody finds it here any more. */
@@ -446,6 +447,10 @@ static void follow_role(struct worker *w)
     if (likely_true(follows == b->followed) || admit_reloads(w->node))
         return;
     b->followed = follows && (w->node->cluster || end_all(b, end_on_replica));
+    if (!b->followed)
+        return;
+    for (struct block_wait *wait = LIST_FIRST(&b->waits); wait; wait = LIST_NEXT(wait, link))
+        wait->began_on_replica = false;
 }
 
 void blocking_follow_view(struct worker *w)

@@ -308,8 +308,18 @@ static void test_a_read_after_the_demotion_keeps_waiting(void **state)
     test_node_run(f->node);
     expect(before, "-" BLOCKING_ROLE_ERROR "\r\n");
     expect(after, "");
+    struct test_client *later = test_connect(f->node, 0);
+    TEST_SAYS(later, "XREAD BLOCK 0 STREAMS s $\r\n", "");
     atomic_store(&w->node->follows, false);
-    expect_blocked(f, 1);
+    expect_blocked(f, 2);
+    /* The next demotion ends both waits. */
+    blocking_follow_view(w);
+    atomic_store(&w->node->follows, true);
+    blocking_follow_view(w);
+    test_node_run(f->node);
+    expect(after, "-" BLOCKING_ROLE_ERROR "\r\n");
+    expect(later, "-" BLOCKING_ROLE_ERROR "\r\n");
+    atomic_store(&w->node->follows, false);
 }
 
 static void test_pushed_and_gone_in_exec(void **state)
