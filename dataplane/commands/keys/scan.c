@@ -25,10 +25,10 @@ struct slow_name {
 #define STEPS_PER_PIECE 16384
 #define STEPS_PER_ELEMENT 64 /* of work.h */
 
-/* Keys that passed the filters: references to entries, good until the lcore is quiescent. */
+/* The filters, and the reply that receives the keys which pass them. */
 struct scan_found {
-    const struct entry **entry;
-    size_t count, size;
+    struct reply *reply;
+    uint64_t count;
     bool failed;            /* out of memory */
     struct slice pattern;   /* data NULL: all */
     int type;               /* -1: all; OBJ_TYPES: none */
@@ -74,7 +74,6 @@ static void scan_found_free(struct scan_found *f)
 {
     while (f->slow)
         slow_drop(f);
-    free(f->entry);
 }
 
 static struct slot_moves *moves_of(const struct call *c)
@@ -105,17 +104,8 @@ static void scan_collect(void *arg, const struct entry *e)
     struct scan_found *f = arg;
     if (!scan_wanted(f, e))
         return;
-    if (f->count == f->size) {
-        size_t size = f->size ? 2 * f->size : 64;
-        const struct entry **more = realloc(f->entry, size * sizeof(*more));
-        if (!more) {
-            f->failed = true;
-            return;
-        }
-        f->entry = more;
-        f->size = size;
-    }
-    f->entry[f->count++] = e;
+    reply_bulk(f->reply, entry_key(e));
+    f->count++;
 }
 
 static bool is_star(struct slice pattern)
@@ -161,23 +151,14 @@ bool scan_option_parse(struct call *c, uint32_t at, struct scan_options *options
 #define SCAN_BUCKET_COST 4
 #define SCAN_KEY_COST 8
 
-/* Replies with what was found, at once: entries live until others run. */
-static void scan_reply_found(struct call *c, struct scan_found *f, uint64_t *count)
-{
-    for (size_t i = 0; i < f->count; i++)
-        reply_bulk(c->reply, entry_key(f->entry[i]));
-    *count += f->count;
-    f->count = 0;
-}
-
 /* Others run meanwhile. */
-static void scan_reply_slow(struct call *c, struct scan_found *f, uint64_t *count)
+static void scan_reply_slow(struct call *c, struct scan_found *f)
 {
     while (f->slow && !f->failed) {
         if (slow_matches(f)) {
             reply_bulk(c->reply, f->slow->glob.text);
             slow_drop(f);
-            ++*count;
+            f->count++;
         }
         if (!call_pace(c, STEPS_PER_PIECE / STEPS_PER_ELEMENT))
             break;
@@ -190,38 +171,35 @@ static bool scan_is_long(struct call *c, const struct scan_found *f)
     return likely_false(f->slow || f->steps > STEPS_PER_PIECE) && call_is_long(c, UINT64_MAX);
 }
 
-/* Returns the number of keys that were replied. */
-static uint64_t scan_some(struct call *c, struct scan_found *f, struct scan_walk *walk,
-                          uint64_t wanted)
+static void scan_some(struct call *c, struct scan_found *f, struct scan_walk *walk, uint64_t wanted)
 {
     uint64_t buckets =
         wanted > INT64_MAX / SCAN_BUCKETS_PER_KEY ? INT64_MAX : wanted * SCAN_BUCKETS_PER_KEY;
-    uint64_t count = 0;
     bool more;
     do {
         size_t steps = f->steps;
         more = walk->step(c, walk, scan_collect, f);
         if (scan_is_long(c, f))
             break;
-        scan_reply_found(c, f, &count);
         uint32_t cost = SCAN_BUCKET_COST + (uint32_t)((f->steps - steps) / STEPS_PER_ELEMENT);
-        scan_reply_slow(c, f, &count);
+        scan_reply_slow(c, f);
         more = call_pace(c, cost) && more && --buckets > 0;
-    } while (more && count < wanted && !f->failed);
-    return count;
+    } while (more && f->count < wanted && !f->failed);
 }
 
 void scan_reply(struct call *c, const struct scan_options *options, struct scan_walk *walk)
 {
-    struct scan_found f = {
-        .pattern = options->pattern, .type = options->type, .moves = moves_of(c)};
+    struct scan_found f = {.reply = c->reply,
+                           .pattern = options->pattern,
+                           .type = options->type,
+                           .moves = moves_of(c)};
     uint64_t wanted = (uint64_t)options->count;
     if (call_is_long(c, wanted > INT32_MAX ? INT32_MAX : wanted * SCAN_KEY_COST))
         return;
     struct reply_deferred keys;
     char text[SCAN_CURSOR_SIZE];
     reply_defer_begin(c->reply, &keys);
-    uint64_t count = scan_some(c, &f, walk, wanted);
+    scan_some(c, &f, walk, wanted);
     scan_found_free(&f);
     if (f.failed || call_is_deferred(c)) {
         outbuf_clear(&keys.inner);
@@ -235,7 +213,7 @@ void scan_reply(struct call *c, const struct scan_options *options, struct scan_
     reply_array(c->reply, 2);
     reply_bulk(c->reply, slice_from(text, walk->cursor_format(walk, text)));
     c->reply->out = &keys.inner;
-    reply_defer_end(c->reply, &keys, '*', count);
+    reply_defer_end(c->reply, &keys, '*', f.count);
 }
 
 /* The part of the keyspace that can have matching keys. */
@@ -312,7 +290,7 @@ struct keys_job {
     struct job job;
     struct scan_range range;
     struct scan_found found;
-    uint64_t cursor, count;
+    uint64_t cursor;
     struct outbuf text; /* the elements of the reply so far */
     struct slice pattern;
 };
@@ -338,17 +316,15 @@ static void keys_some(struct keys_job *k, struct reply *elements)
             return;
         reply_bulk(elements, f->slow->glob.text);
         slow_drop(f);
-        k->count++;
+        f->count++;
         return;
     }
-    f->count = 0;
+    f->reply = elements;
     unsigned buckets = 0;
     do {
         k->cursor = bucket_scan(k->job.ks, &k->range, k->cursor, scan_collect, f);
     } while (++buckets < KEYS_BUCKETS_PER_STEP && k->cursor != 0 && f->steps < STEPS_PER_PIECE);
-    for (size_t i = 0; i < f->count; i++)
-        reply_bulk(elements, entry_key(f->entry[i]));
-    k->count += f->count;
+    f->reply = NULL;
 }
 
 static bool keys_step(struct job *j)
@@ -365,7 +341,7 @@ static bool keys_step(struct job *j)
     }
     if (!ends)
         return false;
-    reply_array(j->reply, k->count);
+    reply_array(j->reply, k->found.count);
     if (!j->reply->muted)
         outbuf_splice(j->reply->out, &k->text);
     return true;

@@ -37,6 +37,19 @@ struct scan {
     void *arg;
 };
 
+/* Overlaps the cache misses on a bucket's entries, and on the bucket that usually comes next. */
+static void entries_prefetch(const struct bucket *b)
+{
+    for (unsigned i = 0; i < BUCKET_WORDS; i++) {
+        uint64_t word = bucket_word(b, i);
+        if (!word_is_entry(word))
+            continue;
+        __builtin_prefetch(word_entry(word));
+        __builtin_prefetch((const char *)word_entry(word) + 31); /* the end of a short key */
+    }
+    __builtin_prefetch(b + 1);
+}
+
 /* True: it has expired keys. For the commands of our primary no key has expired. A write such as
  * FLUSHSLOT also gets the expired keys, which it must delete. */
 static bool bucket_visit(const struct scan *scan, const struct bucket *b)
@@ -45,6 +58,7 @@ static bool bucket_visit(const struct scan *scan, const struct bucket *b)
     uint64_t word = 0;
     bool expired = false, all = scan->ks->applying || (scan->ks->writes && ks_is_own(scan->ks));
     for (;; b = word_chain(word)) {
+        entries_prefetch(b);
         for (unsigned i = 0; i < BUCKET_WORDS; i++) {
             word = bucket_word(b, i);
             if (!word_is_entry(word))
