@@ -4,7 +4,7 @@
  * back to a listpack.
  *
  * Scores are never NaN. In large sets everything about one member costs O(log n), its score O(1).
- * Owner: whoever holds the key's lock. Reads do not write. Any attempt to change the set
+ * Owner: the holder of the key's lock. Reads do not write. Any attempt to change the set
  * invalidates all its slices and iterators, so a member to add must not lie in it. */
 #pragma once
 #include "container.h"

@@ -1,7 +1,7 @@
 /* A small sorted set: a listpack of pairs, a member and its score as text, in the order of (score,
  * member), as Redis has it. For zset.c and its like.
  *
- * Owner: whoever holds the object's lock. A pair is known by the position of its member; positions
+ * Owner: the holder of the object's lock. A pair is known by the position of its member; positions
  * are void after a change. NULL: there is none. */
 #pragma once
 #include "listpack.h"

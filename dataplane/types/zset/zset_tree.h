@@ -36,7 +36,7 @@ struct zset_tree *zset_tree_new(void);
 bool zset_tree_free_some(struct zset_tree *t, uint32_t budget);
 size_t zset_tree_mem_bytes(const struct zset_tree *t);
 
-/* Adds a member that is absent. At either end this needs no search, and leaves full leaves behind.
+/* Adds a member that is absent. At either end this needs no search, and fills each leaf.
  * Returns false when out of memory. */
 bool zset_tree_insert(struct zset_tree *t, struct slice member, uint32_t hash, double score);
 /* Gives a member a different score. Returns false when out of memory. */
