@@ -48,7 +48,7 @@ struct model {
 /* Names share a long prefix, and their last byte is their number. Name 0 is empty. */
 static struct slice name_of(unsigned n)
 {
-    static const uint8_t lengths[] = {1, 5, 9, 24, 25, 17, 119, 120, 250, 2, 12};
+    static const uint8_t lengths[] = {1, 5, 9, 24, 25, 17, 118, 119, 250, 2, 12};
     static uint8_t names[NAMES][250];
     size_t len = lengths[n % count_of(lengths)];
     names[n][len - 1] = (uint8_t)n;

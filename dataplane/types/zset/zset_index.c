@@ -6,14 +6,23 @@
 #include "mem.h"
 #include "threshold.h"
 
-#define BRANCH_BITS 4
-#define BRANCH_PARTS (1u << BRANCH_BITS)
-#define BRANCH_BYTES (BRANCH_PARTS * sizeof(struct zset_part))
-#define DEPTH_MAX (32 - BRANCH_BITS) /* a depth is the number of hash bits that a part implies */
+#define DEPTH_MAX 30 /* a depth is the number of hash bits that a part implies */
 /* The members of jemalloc's largest slab class, which defragmentation can still move. */
 #define TABLE_MAX THRESHOLD(NODES, 1536u, 12u)
 
 static const struct zset_slot gap;
+
+/* Tables grow in step, and a slab stays resident until its last table has outgrown it. Where tables
+ * are numerous, narrow branches keep them in the size classes that have few blocks in a slab. */
+static unsigned branch_bits(unsigned depth)
+{
+    return depth < THRESHOLD(NODES, 8u, 4u) ? 4 : 2;
+}
+
+static unsigned branch_parts(unsigned depth)
+{
+    return 1u << branch_bits(depth);
+}
 
 static bool is_branch(const struct zset_part *p)
 {
@@ -22,7 +31,7 @@ static bool is_branch(const struct zset_part *p)
 
 static unsigned digit_of(uint32_t hash, unsigned depth)
 {
-    return hash << depth >> (32 - BRANCH_BITS);
+    return hash << depth >> (32 - branch_bits(depth));
 }
 
 static struct zset_part *child_of(const struct zset_part *p, uint32_t hash, unsigned depth)
@@ -33,7 +42,7 @@ static struct zset_part *child_of(const struct zset_part *p, uint32_t hash, unsi
 static const struct zset_part *table_of(const struct zset_index *x, uint32_t hash, unsigned *depth)
 {
     const struct zset_part *p = &x->root;
-    for (*depth = 0; is_branch(p); *depth += BRANCH_BITS)
+    for (*depth = 0; is_branch(p); *depth += branch_bits(*depth))
         p = child_of(p, hash, *depth);
     return p;
 }
@@ -66,9 +75,11 @@ static struct zset_slot *table_find(const struct zset_part *p, struct zset_slot 
 
 /* ---- resizing ---- */
 
-static size_t block_bytes(const struct zset_part *p)
+static size_t block_bytes(const struct zset_part *p, unsigned depth)
 {
-    return p->capacity ? (p->capacity + (size_t)1) * sizeof(gap) : p->block ? BRANCH_BYTES : 0;
+    if (is_branch(p))
+        return branch_parts(depth) * sizeof(*p);
+    return p->capacity ? (p->capacity + (size_t)1) * sizeof(gap) : 0;
 }
 
 /* Allocates a table that room members fill to at most 7/8. */
@@ -84,25 +95,27 @@ static bool table_new(struct zset_index *x, struct zset_part *p, size_t room)
     return true;
 }
 
-static bool part_free_some(struct zset_index *x, struct zset_part *p, int64_t *budget)
+static bool part_free_some(struct zset_index *x, struct zset_part *p, unsigned depth,
+                           int64_t *budget)
 {
-    for (unsigned i = 0; is_branch(p) && i < BRANCH_PARTS; i++) {
+    for (unsigned i = 0; is_branch(p) && i < branch_parts(depth); i++) {
         struct zset_part *child = (struct zset_part *)p->block + i;
-        if (child->block && (*budget < 0 || !part_free_some(x, child, budget)))
+        if (child->block &&
+            (*budget < 0 || !part_free_some(x, child, depth + branch_bits(depth), budget)))
             return false;
     }
     *budget -= 8;
-    x->mem_bytes -= block_bytes(p);
+    x->mem_bytes -= block_bytes(p, depth);
     /* The tables of a large index grow in step, so a cached block would not be used again. */
     if (p->block)
-        ks_mem_free_one_of(p->block, x->root.count / BRANCH_PARTS);
+        ks_mem_free_one_of(p->block, x->root.count / 16);
     *p = (struct zset_part){0};
     return true;
 }
 
-static void part_free(struct zset_index *x, struct zset_part *p)
+static void part_free(struct zset_index *x, struct zset_part *p, unsigned depth)
 {
-    (void)part_free_some(x, p, &(int64_t){INT64_MAX});
+    (void)part_free_some(x, p, depth, &(int64_t){INT64_MAX});
 }
 
 /* Fills a new table, whose count is already set, in ascending order. */
@@ -133,10 +146,10 @@ static void fill_slots(struct filler *filler, const struct zset_slot *slots, siz
     *filler = f;
 }
 
-static void fill_part(struct filler *f, const struct zset_part *from)
+static void fill_part(struct filler *f, const struct zset_part *from, unsigned depth)
 {
-    for (unsigned i = 0; is_branch(from) && i < BRANCH_PARTS; i++)
-        fill_part(f, (const struct zset_part *)from->block + i);
+    for (unsigned i = 0; is_branch(from) && i < branch_parts(depth); i++)
+        fill_part(f, (const struct zset_part *)from->block + i, depth + branch_bits(depth));
     fill_slots(f, from->block, from->capacity);
 }
 
@@ -149,9 +162,9 @@ static bool part_rebuild(struct zset_index *x, struct zset_part *p, unsigned dep
             return false;
         table.count = p->count;
         struct filler f = filler_of(&table, depth);
-        fill_part(&f, p);
+        fill_part(&f, p, depth);
     }
-    part_free(x, p);
+    part_free(x, p, depth);
     *p = table;
     return true;
 }
@@ -159,12 +172,13 @@ static bool part_rebuild(struct zset_index *x, struct zset_part *p, unsigned dep
 /* Replaces a table with a branch. Returns false when out of memory. */
 static bool table_burst(struct zset_index *x, struct zset_part *p, unsigned depth)
 {
-    struct zset_part *parts = calloc(1, BRANCH_BYTES), branch = {parts, p->count, 0};
+    struct zset_part *parts = calloc(branch_parts(depth), sizeof(*parts));
+    struct zset_part branch = {parts, p->count, 0};
     if (!parts)
         return false;
-    x->mem_bytes += BRANCH_BYTES;
+    x->mem_bytes += block_bytes(&branch, depth);
     const struct zset_slot *s = p->block, *end = s + p->capacity;
-    for (unsigned i = 0; i < BRANCH_PARTS; i++) {
+    for (unsigned i = 0; i < branch_parts(depth); i++) {
         const struct zset_slot *first = s;
         uint32_t count = 0;
         for (; s < end && digit_of(s->hash, depth) <= i; s++)
@@ -172,14 +186,14 @@ static bool table_burst(struct zset_index *x, struct zset_part *p, unsigned dept
         if (count == 0)
             continue;
         if (!table_new(x, &parts[i], count)) {
-            part_free(x, &branch);
+            part_free(x, &branch, depth);
             return false;
         }
         parts[i].count = count;
-        struct filler f = filler_of(&parts[i], depth + BRANCH_BITS);
+        struct filler f = filler_of(&parts[i], depth + branch_bits(depth));
         fill_slots(&f, first, (size_t)(s - first));
     }
-    part_free(x, p);
+    part_free(x, p, depth);
     *p = branch;
     return true;
 }
@@ -193,7 +207,7 @@ void zset_index_expect(struct zset_index *x, uint64_t count)
 bool zset_index_reserve(struct zset_index *x, uint32_t hash)
 {
     struct zset_part *p = &x->root;
-    for (unsigned depth = 0;; p = child_of(p, hash, depth), depth += BRANCH_BITS) {
+    for (unsigned depth = 0;; p = child_of(p, hash, depth), depth += branch_bits(depth)) {
         if (is_branch(p))
             continue;
         if (p->count < TABLE_MAX || depth == DEPTH_MAX)
@@ -210,7 +224,7 @@ void zset_index_add(struct zset_index *x, struct zset_slot slot)
 {
     struct zset_part *p = &x->root;
     unsigned depth = 0;
-    for (; is_branch(p); p = child_of(p, slot.hash, depth), depth += BRANCH_BITS)
+    for (; is_branch(p); p = child_of(p, slot.hash, depth), depth += branch_bits(depth))
         p->count++;
     CHECK(p->count < p->capacity);
     p->count++;
@@ -234,7 +248,7 @@ void zset_index_remove(struct zset_index *x, struct zset_slot slot)
 {
     struct zset_part *p = &x->root;
     unsigned depth = 0;
-    for (; is_branch(p); p = child_of(p, slot.hash, depth), depth += BRANCH_BITS) {
+    for (; is_branch(p); p = child_of(p, slot.hash, depth), depth += branch_bits(depth)) {
         if (p->count <= TABLE_MAX / 2 && part_rebuild(x, p, depth, p->count))
             break;
         p->count--;
@@ -296,7 +310,7 @@ struct zset_slots zset_index_from(const struct zset_index *x, uint32_t hash)
 
 bool zset_index_free_some(struct zset_index *x, int64_t budget)
 {
-    return part_free_some(x, &x->root, &budget);
+    return part_free_some(x, &x->root, 0, &budget);
 }
 
 /* c->at: the next hash. A branch moves with its first table. */
@@ -305,7 +319,7 @@ bool zset_index_defrag(struct zset_index *x, struct mover_cursor *c, struct move
     uint32_t hash = (uint32_t)c->at;
     struct zset_part *p = &x->root;
     unsigned depth = 0;
-    for (; is_branch(p); p = child_of(p, hash, depth), depth += BRANCH_BITS)
+    for (; is_branch(p); p = child_of(p, hash, depth), depth += branch_bits(depth))
         if (hash << depth == 0)
             p->block = mover_move(m, p->block);
     if (p->block)
@@ -317,10 +331,10 @@ bool zset_index_defrag(struct zset_index *x, struct mover_cursor *c, struct move
 /* Returns the part's memory. */
 static size_t part_validate(const struct zset_index *x, const struct zset_part *p, unsigned depth)
 {
-    size_t bytes = block_bytes(p), count = 0;
-    for (unsigned i = 0; is_branch(p) && i < BRANCH_PARTS; i++) {
+    size_t bytes = block_bytes(p, depth), count = 0;
+    for (unsigned i = 0; is_branch(p) && i < branch_parts(depth); i++) {
         const struct zset_part *child = (const struct zset_part *)p->block + i;
-        bytes += part_validate(x, child, depth + BRANCH_BITS);
+        bytes += part_validate(x, child, depth + branch_bits(depth));
         count += child->count;
     }
     const struct zset_slot *slots = p->block;

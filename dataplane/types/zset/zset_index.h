@@ -1,7 +1,7 @@
 /* The member index of a large sorted set: a multiset of slots, each with a member's 32-bit keyed
  * hash and the number of its leaf (ADR 53).
  *
- * It is a burst trie on the hash's leading bits. A part of the trie is either a branch of 16 parts,
+ * It is a burst trie on the hash's leading bits. A part of the trie is a branch of 4 or 16 parts,
  * or a table of bounded size. A table uses bidirectional linear probing (Amble and Knuth, "Ordered
  * hash tables"): its slots ascend by hash, and no gap separates a slot from its home position. Each
  * table is resized on its own, so any distribution of hashes has a bounded cost.

@@ -4,6 +4,7 @@
 #include "keyhash.h"
 #include "threshold.h"
 #include "zset_index.h"
+#include "zset_score.h"
 
 #define LEAF_ROOM 32u
 #define LEAF_MAX THRESHOLD(NODES, LEAF_ROOM, 4u)
@@ -12,10 +13,10 @@
 #define INNER_ROOM 31u          /* fills a size class */
 #define INNER_MAX THRESHOLD(NODES, INNER_ROOM, 4u)
 
-/* A record is a score followed by the member's bytes or by a struct long_member, unaligned. */
+/* A record is an encoded score, then the member's bytes or a struct long_member, unaligned. */
 #define RECORD_BYTES_MAX 0x7fu
 #define RECORD_IS_LONG 0x80u
-#define MEMBER_INLINE_MAX THRESHOLD(NODES, RECORD_BYTES_MAX - sizeof(double), 24u)
+#define MEMBER_INLINE_MAX THRESHOLD(NODES, RECORD_BYTES_MAX - SCORE_BYTES_MAX, 24u)
 
 /* Its bytes have their own allocation, which only defragmentation moves. */
 struct long_member {
@@ -131,11 +132,22 @@ static inline struct zset_place place_after(struct zset_place p)
     return (struct zset_place){p.leaf, p.at + 1, p.offset + leaf_record_bytes(p.leaf, p.at)};
 }
 
+static inline uint8_t *place_record(struct zset_place p)
+{
+    /* Derived from the whole leaf, because score_decode() may read the end of its header. */
+    return (uint8_t *)p.leaf + offsetof(struct zset_leaf, records) + p.offset;
+}
+
 static inline double place_score(struct zset_place p)
 {
-    double score;
-    memcpy(&score, p.leaf->records + p.offset, sizeof(score));
-    return score;
+    return score_decode(place_record(p));
+}
+
+/* Returns the part of the record that follows the score. */
+static inline struct slice place_rest(struct zset_place p)
+{
+    uint32_t skipped = score_bytes(place_record(p));
+    return slice_from(place_record(p) + skipped, leaf_record_bytes(p.leaf, p.at) - skipped);
 }
 
 static inline bool place_is_long(struct zset_place p)
@@ -146,7 +158,7 @@ static inline bool place_is_long(struct zset_place p)
 static inline struct long_member place_long(struct zset_place p)
 {
     struct long_member member;
-    memcpy(&member, p.leaf->records + p.offset + sizeof(double), sizeof(member));
+    memcpy(&member, place_rest(p).data, sizeof(member));
     return member;
 }
 
@@ -154,8 +166,7 @@ static inline struct slice place_member(struct zset_place p)
 {
     if (place_is_long(p))
         return slice_from(place_long(p).data, place_long(p).len);
-    return slice_from(p.leaf->records + p.offset + sizeof(double),
-                      p.leaf->sizes[p.at] - sizeof(double));
+    return place_rest(p);
 }
 
 static inline uint32_t place_hash(struct zset_place p)

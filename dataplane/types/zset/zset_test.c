@@ -454,6 +454,44 @@ static void memory_follows_the_members(void **state)
     }
 }
 
+/* Each update changes the size of the record, within its leaf or on the way to another. */
+static void leaves_keep_every_bit_of_a_score(void **state)
+{
+    static const double special[] = {0, -0.0, INFINITY, -INFINITY, 0x1p-1074, -0x1p-1074, 1e308};
+    static const double divisors[] = {1, -1, 1e3, -1e3, 1e6, -1e6, 7};
+    static const char name[130];
+    struct zset *z = zset_new();
+    assert_true(zset_convert(z));
+    for (unsigned i = 0; i < 65 * 21; i++) {
+        uint64_t number = (UINT64_C(1) << i / 21 % 64) + i % 3 - 1;
+        double score = i < 64 * 21 ? (double)number / divisors[i % 7] : special[i % 7], stored;
+        struct slice member = slice_from(name, i % 44 * 3);
+        assert_int_not_equal(zset_add(z, member, &(struct zset_change){0, score}, &limits),
+                             ZSET_NO_MEMORY);
+        assert_true(zset_score(z, member, &stored));
+        assert_memory_equal(&stored, &score, sizeof(score));
+        zset_validate(z);
+    }
+    zset_free(z);
+}
+
+/* The updates keep the order, so each leaf has to grow. */
+static void decimal_scores_take_less_memory(void **state)
+{
+    struct zset *z = zset_new();
+    char text[32];
+    for (unsigned pass = 0; pass < 2; pass++) {
+        for (unsigned i = 0; i < 1000; i++) {
+            struct zset_change change = {0, (i * 7919 % 1000 * 999983 + pass / 7.0) / 1000};
+            assert_int_equal(zset_add(z, typical_member(text, i), &change, &limits),
+                             pass ? ZSET_UPDATED : ZSET_ADDED);
+        }
+        zset_validate(z);
+        assert_in_range(zset_mem_bytes(z), pass ? 45000 : 0, pass ? 50000 : 45000);
+    }
+    zset_free(z);
+}
+
 static void add_scanned(void *z, const struct dict_item *item)
 {
     assert_int_equal(zset_add(z, item->key, &(struct zset_change){0, 1}, &limits), ZSET_ADDED);
@@ -609,6 +647,8 @@ int main(void)
         cmocka_unit_test(a_large_set_knows_its_ranks),
         cmocka_unit_test(ranks_of_a_million_are_quick),
         cmocka_unit_test(memory_follows_the_members),
+        cmocka_unit_test(leaves_keep_every_bit_of_a_score),
+        cmocka_unit_test(decimal_scores_take_less_memory),
         cmocka_unit_test(a_scan_can_fill_another_set),
         cmocka_unit_test(freeing_goes_in_pieces),
         cmocka_unit_test(everyone_is_met_and_drawn),

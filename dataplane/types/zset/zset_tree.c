@@ -207,6 +207,12 @@ static bool leaf_resize(struct zset_tree *t, struct zset_leaf **leaf, size_t roo
     return true;
 }
 
+/* Grows a leaf unless it has this much room. Returns false when out of memory. */
+static inline bool leaf_reserve(struct zset_tree *t, struct zset_leaf **leaf, size_t room)
+{
+    return sizeof(**leaf) + room <= leaf_mem_bytes(*leaf) || leaf_resize(t, leaf, room);
+}
+
 /* Moves the records from a place on, so that they end the target, which may be the same leaf. */
 static inline void records_move(struct zset_place to, struct zset_place from)
 {
@@ -321,21 +327,30 @@ static bool leaf_split(struct zset_tree *t, struct zset_place *p, uint32_t bytes
 /* ---- records ---- */
 
 struct record {
-    double score;
-    const void *rest; /* what follows the score */
+    uint8_t score[16]; /* encoded; large enough for any result of score_bytes() */
     uint8_t tag, size;
+    const void *rest; /* what follows the score */
 };
+
+static inline void record_init(struct record *r, double score, struct slice rest, uint32_t hash,
+                               bool is_long)
+{
+    r->size =
+        (uint8_t)((score_encode(r->score, score) + rest.len) | (is_long ? RECORD_IS_LONG : 0));
+    r->tag = (uint8_t)hash;
+    r->rest = rest.data;
+}
 
 /* The leaf has room. The counts above it do not change. */
 static inline void record_write(struct zset_place p, const struct record *r)
 {
-    uint32_t bytes = r->size & RECORD_BYTES_MAX;
-    uint8_t *to = p.leaf->records + p.offset;
+    uint32_t bytes = r->size & RECORD_BYTES_MAX, head = score_bytes(r->score);
+    uint8_t *to = place_record(p);
     records_move((struct zset_place){p.leaf, p.at + 1, p.offset + bytes}, p);
     p.leaf->tags[p.at] = r->tag;
     p.leaf->sizes[p.at] = r->size;
-    memcpy(to, &r->score, sizeof(double));
-    bytes_copy(to + sizeof(double), r->rest, bytes - sizeof(double));
+    bytes_copy(to, r->score, head);
+    bytes_copy(to + head, r->rest, bytes - head);
 }
 
 /* Returns the number of the record's leaf, or 0 when out of memory. No other leaf than p's moves.
@@ -346,7 +361,7 @@ static uint32_t record_insert(struct zset_tree *t, struct zset_place p, const st
     if (p.leaf->node.count == LEAF_MAX) {
         if (!leaf_split(t, &p, bytes))
             return 0;
-    } else if (sizeof(*p.leaf) + room > leaf_mem_bytes(p.leaf) && !leaf_resize(t, &p.leaf, room)) {
+    } else if (!leaf_reserve(t, &p.leaf, room)) {
         return 0;
     }
     record_write(p, r);
@@ -416,16 +431,17 @@ bool zset_tree_insert(struct zset_tree *t, struct slice member, uint32_t hash, d
     if (member.len > UINT32_MAX || zset_tree_count(t) == UINT32_MAX ||
         !zset_index_reserve(&t->index, hash))
         return false;
-    struct record r = {score, member.data, (uint8_t)hash, (uint8_t)(sizeof(score) + member.len)};
+    struct slice rest = member;
     struct long_member outside = {NULL, (uint32_t)member.len, hash};
     if (member.len > MEMBER_INLINE_MAX) {
         outside.data = malloc(member.len);
         if (!outside.data)
             return false;
         memcpy(outside.data, member.data, member.len);
-        r.rest = &outside;
-        r.size = (sizeof(score) + sizeof(outside)) | RECORD_IS_LONG;
+        rest = slice_from(&outside, sizeof(outside));
     }
+    struct record r;
+    record_init(&r, score, rest, hash, outside.data);
     uint32_t number = record_insert(t, insertion_place(t, score, member), &r);
     if (!number) {
         free(outside.data);
@@ -440,12 +456,16 @@ bool zset_tree_insert(struct zset_tree *t, struct slice member, uint32_t hash, d
 
 bool zset_tree_update(struct zset_tree *t, struct zset_place p, uint32_t hash, double score)
 {
-    uint8_t rest[RECORD_BYTES_MAX];
-    struct record r = {score, rest, (uint8_t)hash, p.leaf->sizes[p.at]};
-    memcpy(rest, p.leaf->records + p.offset + sizeof(score),
-           leaf_record_bytes(p.leaf, p.at) - (uint32_t)sizeof(score));
+    uint8_t copy[RECORD_BYTES_MAX];
+    struct slice rest = place_rest(p);
+    struct record r;
+    rest.data = memcpy(copy, rest.data, rest.len);
+    record_init(&r, score, rest, hash, place_is_long(p));
     struct zset_place to = insertion_place(t, score, place_member(p));
     if (to.leaf == p.leaf) {
+        uint32_t others = leaf_used(p.leaf) - leaf_record_bytes(p.leaf, p.at);
+        if (!leaf_reserve(t, &p.leaf, others + (r.size & RECORD_BYTES_MAX)))
+            return false;
         records_move(p, place_after(p));
         record_write(leaf_place(p.leaf, to.at - (to.at > p.at)), &r);
         first_score_changed(&p.leaf->node);
@@ -546,7 +566,7 @@ static bool leaf_defrag(struct zset_tree *t, struct zset_leaf *leaf, uint64_t *a
             continue;
         struct long_member member = place_long(p);
         member.data = mover_move(m, member.data);
-        memcpy(leaf->records + p.offset + sizeof(double), &member, sizeof(member));
+        memcpy(place_record(p) + score_bytes(place_record(p)), &member, sizeof(member));
         if (!mover_has_budget(m))
             return false;
     }
