@@ -22,12 +22,11 @@ static void members_fetch(const struct entry *e, void *arg)
     enum obj_type type = entry_type(e);
     if (type != OBJ_ZSET && type != OBJ_HASH && type != OBJ_SET)
         return;
-    double scores[RUN_MAX];
     struct container c = container_get(entry_object(e));
     if (c.form == FORM_TABLE && type != OBJ_ZSET && dict_is_large(c.body))
         dict_prefetch(c.body, run->members, run->count, 1);
     else if (c.form == FORM_TABLE && type == OBJ_ZSET && zset_tree_count(c.body) > TREE_CACHED_MAX)
-        zset_tree_scores(c.body, run->members, run->count, scores);
+        zset_tree_scores(c.body, run->members, run->count, NULL);
     else
         run->cached = e;
 }

@@ -67,12 +67,15 @@ void zset_tree_scores(const struct zset_tree *t, const struct slice *members, un
         zset_index_prefetch(&t->index, hashes[i]);
     }
     for (unsigned i = 0; i < count; i++) {
-        scores[i] = NAN;
         candidates[found] = i;
         slots[found] = zset_index_find(&t->index, hashes[i]);
         found += slot_has(slots[found], hashes[i]);
     }
     slots_prefetch(t, slots, found);
+    if (!scores)
+        return;
+    for (unsigned i = 0; i < count; i++)
+        scores[i] = NAN;
     for (unsigned i = 0; i < found; i++) {
         struct zset_place p = slots_find(t, slots[i], members[candidates[i]], slots[i]->hash);
         if (p.leaf)

@@ -69,7 +69,8 @@ struct zset_place zset_tree_seek(const struct zset_tree *t, const struct zset_ke
  * overlap. */
 void zset_tree_prefetch(const struct zset_tree *t, uint32_t hash, double score);
 
-/* As zset_scores(), zset_items_at(), zset_scan() and zset_validate(). */
+/* As zset_scores(), zset_items_at(), zset_scan() and zset_validate(). If scores is NULL, the
+ * members are only prefetched. */
 void zset_tree_scores(const struct zset_tree *t, const struct slice *members, unsigned count,
                       double *scores);
 void zset_tree_items_at(const struct zset_tree *t, const uint32_t *ranks, unsigned count,
