@@ -3,7 +3,7 @@
  * goes back to a listpack. Beyond those limits, a hash with few bytes is still stored as a
  * listpack, but reports the encoding of a dict (FORM_LISTPACK_TABLE in container.h).
  *
- * A field's TTL is stored in its dict element, or beside a listpack (pair_times.h). An expired
+ * A field's TTL is stored in its dict element, or next to a listpack (pair_times.h). An expired
  * field stays until it is deleted (field_expiry.h). The functions that end in _seen skip such
  * fields.
  *
