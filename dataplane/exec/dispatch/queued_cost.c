@@ -152,8 +152,20 @@ static uint64_t elements_touched(const struct queued_command *q, enum bound boun
     return reach < size ? size - reach : 0;
 }
 
-/* list is NULL for other types. Its elements are charged at the worst case, because earlier
- * commands of the transaction may shift them. */
+/* Earlier commands of the transaction may shift a list's elements. They are charged for that, so a
+ * transaction that stays short reaches only the elements near the two ends. */
+static uint64_t expansion_cost(const struct quicklist *list, uint64_t touched)
+{
+    uint64_t anywhere = quicklist_cost_max(list, touched);
+    size_t reach = WORK_ELEMENTS_MAX / TOUCH_COST;
+    if (anywhere == 0 || list->count <= WORK_ELEMENTS_MAX)
+        return anywhere;
+    uint64_t ends = quicklist_range_cost(list, 0, reach, WORK_ELEMENTS_MAX) +
+                    quicklist_range_cost(list, list->count - reach, reach, WORK_ELEMENTS_MAX);
+    return ends < anywhere ? ends : anywhere;
+}
+
+/* list is NULL for other types. */
 static uint64_t bounded_elements(const struct queued_command *q, uint64_t size,
                                  const struct quicklist *list)
 {
@@ -164,7 +176,7 @@ static uint64_t bounded_elements(const struct queued_command *q, uint64_t size,
                 sizeof(bounded_commands[0]), name_compare);
     uint64_t touched = row ? elements_touched(q, row->bound, size) : size;
     return (touched < size / TOUCH_COST ? touched * TOUCH_COST : size) +
-           (list ? quicklist_cost_max(list, touched) : 0);
+           (list ? expansion_cost(list, touched) : 0);
 }
 
 uint64_t queued_cost(struct call *exec, const struct queued_command *q, const struct key *key)

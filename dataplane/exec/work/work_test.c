@@ -921,6 +921,8 @@ static void test_exec_counts_compressed_nodes(void **state)
     expect_sliced("LPOS l none", true, true);
     expect_sliced("LRANGE l 0 9", true, true);
     expect_sliced("LPOP l", true, false);
+    make_list("m");
+    expect_sliced("LRANGE m 0 19", true, false);
 }
 
 static void test_sort_counts_the_compression_of_its_result(void **state)
