@@ -50,7 +50,8 @@ static bool wake_socket_arm(struct port_queue *base)
 
 static pthread_mutex_t *arm_lock(struct ethdev_queue *q)
 {
-    return q->port->kind->vdev == NULL ? &q->port->device_lock : &q->arm_lock;
+    bool shared = q->port->kind->vdev == NULL && !q->port->quirks.independent_interrupts;
+    return shared ? &q->port->device_lock : &q->arm_lock;
 }
 
 static bool wake_interrupt_arm(struct port_queue *base)

@@ -27,6 +27,15 @@ static const struct {
     {"net_iavf*", {.unreliable_interrupts = true}},
     {"net_ice*", {.unreliable_interrupts = true}},
     {"net_ixgbe*", {.interrupt_queues = 16}},
+    /* Their rx_queue_intr_enable and _disable touch only that queue. DPDK does not promise this:
+     * ixgbe and igb read, modify and write a mask of all queues. */
+    {"mlx5*", {.independent_interrupts = true}},
+    {"net_ena*", {.independent_interrupts = true}},
+    {"net_enic", {.independent_interrupts = true}},
+    {"net_mlx4", {.independent_interrupts = true}},
+    {"net_sfc_efx", {.independent_interrupts = true}},
+    {"net_virtio", {.independent_interrupts = true}},
+    {"net_vmxnet3", {.independent_interrupts = true}},
     /* A packet may span 32 pages. The driver needs one of them, and an mbuf may span two. */
     {"net_netvsc*", {.tx_segments = 15, .unsafe_set_mtu = true}},
     /* A reset closes the device and initializes it again. If that fails, the next close frees the
@@ -53,6 +62,7 @@ void nic_quirks_add(struct nic_quirks *quirks, const char *driver)
         quirks->interrupt_queues = stricter(quirks->interrupt_queues, more->interrupt_queues);
         quirks->counted_queues = stricter(quirks->counted_queues, more->counted_queues);
         quirks->unreliable_interrupts |= more->unreliable_interrupts;
+        quirks->independent_interrupts |= more->independent_interrupts;
         quirks->unsafe_stop |= more->unsafe_stop;
         quirks->unsafe_set_mtu |= more->unsafe_set_mtu;
         quirks->fatal_reset |= more->fatal_reset;

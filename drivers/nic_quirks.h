@@ -11,6 +11,8 @@ struct nic_quirks {
     uint16_t interrupt_queues;   /* only so many queues can be armed; 0: all */
     uint16_t counted_queues;     /* the statistics cover only so many queues; 0: all */
     bool unreliable_interrupts;
+    /* Queues may be armed concurrently. For a bond, only each member's own value is valid. */
+    bool independent_interrupts;
     bool unsafe_stop;     /* stopping the device corrupts the mbuf pool */
     bool unsafe_set_mtu;  /* setting the MTU uses freed memory */
     bool fatal_reset;     /* after a failed reset, any call may use freed memory */
