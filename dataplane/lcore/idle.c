@@ -13,6 +13,7 @@
 #include "poll_policy.h"
 #include "port.h"
 #include "qsbr.h"
+#include "sleep_policy.h"
 
 struct idle {
     struct lcore *lcore;
@@ -24,6 +25,11 @@ struct idle {
     uint64_t slack_us;       /* constant */
     struct poll_policy policy;
     uint64_t handed_over_us; /* when partial batches of retired memory last were */
+    bool interrupt_lost;     /* the port has fallen back to its timer */
+    struct sleep_policy sleep;
+    struct {
+        uint64_t bytes_in, commands, forwarded, node_commands;
+    } seen; /* the counters at the last request */
 };
 
 struct idle *idle_new(struct lcore *l)
@@ -122,19 +128,27 @@ static void idle_interrupt_check(struct idle *i)
     uint64_t packets = atomic_load_explicit(&metrics_mine->rx_packets, memory_order_relaxed);
     (void)lcore_round(l);
     if (atomic_load_explicit(&metrics_mine->rx_packets, memory_order_relaxed) != packets &&
-        idle_wait(i, IDLE_INTERRUPT_LATE_US, false))
+        idle_wait(i, IDLE_INTERRUPT_LATE_US, false)) {
         q->wake_missed(q);
+        i->interrupt_lost = q->wake_missed == NULL;
+    }
+}
+
+/* Not before every short sleep: all lcores look at each grace period. */
+static void idle_hand_over(struct idle *i)
+{
+    struct worker *w = &i->lcore->worker;
+    if (w->now_us - i->handed_over_us >= IDLE_HAND_OVER_US) {
+        i->handed_over_us = w->now_us;
+        (void)ks_reclaim(w->ks, true, 0);
+    }
 }
 
 static void idle_sleep(struct idle *i, uint64_t timeout_us)
 {
     struct lcore *l = i->lcore;
     struct port_queue *q = l->config.queue;
-    /* Not before every short sleep: all lcores look at each grace period. */
-    if (l->worker.now_us - i->handed_over_us >= IDLE_HAND_OVER_US) {
-        i->handed_over_us = l->worker.now_us;
-        (void)ks_reclaim(l->worker.ks, true, 0);
-    }
+    idle_hand_over(i);
     /* Announce sleep first, then look once more: whoever posts after the look sees the flag and
      * writes the eventfd (the fence is in mailbox_sleep_begin()). */
     if (!mailbox_sleep_begin(&l->worker.mailbox))
@@ -159,9 +173,48 @@ static void idle_sleep(struct idle *i, uint64_t timeout_us)
     mailbox_sleep_end(&l->worker.mailbox);
 }
 
+/* Returns true if the lcore has both received data from the port and run commands since it last
+ * returned true. The cluster bus and HTTP run no commands, and local clients wake the lcore. */
+static bool idle_has_served(struct idle *i)
+{
+    uint64_t bytes_in = tcp_stats(i->lcore->tcp)->bytes_in;
+    uint64_t commands =
+        atomic_load_explicit(&metrics_mine->commands_processed, memory_order_relaxed) +
+        atomic_load_explicit(&metrics_mine->apply_batches, memory_order_relaxed);
+    if (bytes_in == i->seen.bytes_in || commands == i->seen.commands)
+        return false;
+    i->seen.bytes_in = bytes_in;
+    i->seen.commands = commands;
+    return true;
+}
+
+/* Returns true if the lcore has forwarded packets that may be requests. They are only heartbeats
+ * unless some lcore runs commands. */
+static bool idle_has_forwarded(struct idle *i)
+{
+    uint64_t forwarded = atomic_load_explicit(&metrics_mine->rx_steered, memory_order_relaxed);
+    if (forwarded == i->seen.forwarded)
+        return false;
+    uint64_t before = i->seen.node_commands;
+    i->seen.forwarded = forwarded;
+    i->seen.node_commands = metric_sum(METRIC_commands_processed);
+    return i->seen.node_commands != before;
+}
+
+/* Returns the longest sleep that recent requests allow, or 0 if the lcore must poll. */
+static uint64_t idle_traffic_limit_us(struct idle *i, uint64_t now_us)
+{
+    if (i->lcore->config.queue->wake_fd >= 0 && !i->interrupt_lost)
+        return UINT64_MAX;
+    if (sleep_policy_accepts(&i->sleep, now_us) && (idle_has_served(i) || idle_has_forwarded(i)))
+        sleep_policy_request(&i->sleep, now_us);
+    return sleep_policy_limit_us(&i->sleep, now_us);
+}
+
 void idle_step(struct idle *i, bool had_work)
 {
     struct lcore *l = i->lcore;
+    sleep_policy_iterated(&i->sleep, l->worker.now_us);
     if (had_work || l->worker.config->idle == IDLE_BUSY) {
         poll_policy_worked(&i->policy);
         i->idle_since_us = 0;
@@ -170,6 +223,11 @@ void idle_step(struct idle *i, bool had_work)
     uint64_t now_us = l->worker.now_us;
     if (i->idle_since_us == 0)
         i->idle_since_us = now_us;
+    uint64_t limit_us = idle_traffic_limit_us(i, now_us);
+    if (limit_us == 0) {
+        idle_hand_over(i);
+        return;
+    }
     uint64_t idle_us = now_us - i->idle_since_us;
     bool polls = poll_policy_polls(&i->policy);
     if (polls && idle_us < IDLE_POLL_US)
@@ -186,5 +244,5 @@ void idle_step(struct idle *i, bool had_work)
     if (timeout_us > IDLE_SLEEP_MAX_US + i->slack_us)
         timeout_us = IDLE_SLEEP_MAX_US + i->slack_us;
     if (timeout_us > 0)
-        idle_sleep(i, timeout_us);
+        idle_sleep(i, timeout_us < limit_us ? timeout_us : limit_us);
 }

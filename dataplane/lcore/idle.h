@@ -2,7 +2,8 @@
  *
  * An lcore that found nothing to do polls on for a while, then polls with pauses, then sleeps until
  * its port's wake-up, mail, a steered frame, a local client or the next timer. Asleep it is
- * RCU-offline. With `idle busy` it never leaves the first step. */
+ * RCU-offline. With `idle busy` it never leaves the first step. If the port cannot wake it, it
+ * also stays there while requests keep arriving (sleep_policy.h). */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
