@@ -57,11 +57,17 @@ static uint64_t rx_offloads_large(const struct ethdev_port *port, uint64_t offer
     return wanted && (offered & all) == all ? all : 0;
 }
 
+/* The limit for LRO also applies to a frame that is not merged. */
+static uint32_t lro_fixed_bytes(const struct ethdev_port *port)
+{
+    return RTE_MAX(LRO_FIXED_BYTES_MAX, (uint32_t)port->info.mtu + FRAME_OVERHEAD_BYTES);
+}
+
 /* A driver that reports no limit accepts only the default, which is 0. */
 static uint32_t lro_bytes_max(const struct ethdev_port *port, const struct rte_eth_dev_info *dev)
 {
     return RTE_MIN(dev->max_lro_pkt_size,
-                   port->quirks.fixed_rx_chains ? LRO_FIXED_BYTES_MAX : LRO_BYTES_MAX);
+                   port->quirks.fixed_rx_chains ? lro_fixed_bytes(port) : LRO_BYTES_MAX);
 }
 
 /* MBUF_FAST_FREE is not among them, because it excludes chains. */
@@ -120,8 +126,35 @@ static int host_mtu(const struct rte_eth_dev_info *dev)
     return known ? request.ifr_mtu : 0;
 }
 
-/* Some drivers (net_ena, net_gve, mlx5) ignore the MTU of the configuration. The bonding driver
- * sets its members' MTU itself. The MTU of the host's interface (mlx5) is only ever raised. */
+/* Returns 0 or a negative errno. */
+static int interface_mtu_set(const char name[IFNAMSIZ], int mtu)
+{
+    struct ifreq request = {.ifr_mtu = mtu};
+    memcpy(request.ifr_name, name, IFNAMSIZ);
+    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    int code = fd < 0 || ioctl(fd, SIOCSIFMTU, &request) != 0 ? -errno : 0;
+    if (fd >= 0)
+        close(fd);
+    return code;
+}
+
+/* Since DPDK 22.11.6, configuring an mlx5 device gives the node's MTU to the host's interface. This
+ * bypasses the driver, which would otherwise size its RX buffers for the host's frames. */
+static void host_mtu_restore(const struct ethdev_port *port, const struct rte_eth_dev_info *dev,
+                             int mtu)
+{
+    char name[IFNAMSIZ] = "";
+    if (host_mtu(dev) >= mtu || if_indextoname(dev->if_index, name) == NULL)
+        return;
+    int code = interface_mtu_set(name, mtu);
+    if (code != 0)
+        log_warning("port %s: cannot restore the MTU of %s, which the driver has lowered: %s. Run "
+                    "ip link set %s mtu %d",
+                    port->info.name, name, strerror(-code), name, mtu);
+}
+
+/* Some drivers (net_ena, net_gve, older mlx5) ignore the MTU of the configuration. The bonding
+ * driver sets its members' MTU itself. A larger MTU of the host's interface (mlx5) is kept. */
 static void mtu_set(const struct ethdev_port *port, const struct rte_eth_dev_info *dev)
 {
     if (port->kind->vdev != NULL || port->bond != NULL || port->quirks.unsafe_set_mtu ||
@@ -131,6 +164,28 @@ static void mtu_set(const struct ethdev_port *port, const struct rte_eth_dev_inf
     if (code != 0 && code != -ENOTSUP)
         log_warning("port %s: cannot set the device's MTU to %u: %s", port->info.name,
                     port->info.mtu, strerror(-code));
+}
+
+/* Clears the request for RX interrupts in conf if the driver refuses it. */
+static bool configuration_apply(const struct ethdev_port *port, const struct rte_eth_dev_info *dev,
+                                struct rte_eth_conf *conf, char *err)
+{
+    uint16_t queues = (uint16_t)port->queue_count, assured = port->quirks.assured_queues;
+    char why[96];
+    int mtu_before = host_mtu(dev);
+    int code = rte_eth_dev_configure(port->port_id, queues, queues, conf);
+    if (code != 0 && conf->intr_conf.rxq) {
+        conf->intr_conf.rxq = 0;
+        code = rte_eth_dev_configure(port->port_id, queues, queues, conf);
+    }
+    host_mtu_restore(port, dev, mtu_before);
+    if (code == 0)
+        return true;
+    if (assured == 0 || queues <= assured || port->has_started)
+        return ethdev_fail_code(port, err, "cannot configure the device", code);
+    snprintf(why, sizeof(why), "set lcores to at most %u, unless the host supports large VFs",
+             assured);
+    return ethdev_fail_driver(port, err, "cannot configure one queue for each lcore", why);
 }
 
 static bool configure(struct ethdev_port *port, char *err)
@@ -180,13 +235,8 @@ static bool configure(struct ethdev_port *port, char *err)
     conf.intr_conf.rxq = port->kind->wake != PORT_WAKE_NONE &&
                          port->kind->wake != PORT_WAKE_SOCKET && !port->interrupts_refused &&
                          !port->quirks.unreliable_interrupts && port_device_wakes(&port->spec);
-    code = rte_eth_dev_configure(port->port_id, queues, queues, &conf);
-    if (code != 0 && conf.intr_conf.rxq) {
-        conf.intr_conf.rxq = 0;
-        code = rte_eth_dev_configure(port->port_id, queues, queues, &conf);
-    }
-    if (code != 0)
-        return ethdev_fail_code(port, err, "cannot configure the device", code);
+    if (!configuration_apply(port, &dev, &conf, err))
+        return false;
     mtu_set(port, &dev);
     port->wakes = conf.intr_conf.rxq != 0;
     port->rx_offloads = conf.rxmode.offloads;
@@ -201,7 +251,7 @@ static uint32_t rx_descriptors_per_packet(const struct ethdev_port *port)
     uint32_t bytes = (uint32_t)port->info.mtu + FRAME_OVERHEAD_BYTES;
     uint32_t room = port->eal.data_room_bytes;
     if (port->rx_offloads & RTE_ETH_RX_OFFLOAD_TCP_LRO)
-        bytes = LRO_FIXED_BYTES_MAX;
+        bytes = lro_fixed_bytes(port);
     return port->quirks.fixed_rx_chains ? rte_align32pow2((bytes + room - 1) / room) : 1;
 }
 
@@ -217,13 +267,25 @@ static uint16_t descriptors(const struct ethdev_port *port, uint32_t per_packet)
     return (uint16_t)count;
 }
 
+/* Together with an aggregation ring, the RX ring may take half of the pool. */
+static uint16_t rx_descriptors(const struct ethdev_port *port)
+{
+    uint16_t count = descriptors(port, rx_descriptors_per_packet(port));
+    uint32_t mbufs_each = (uint32_t)port_spec_member_count(&port->spec);
+    if (port->rx_offloads & RTE_ETH_RX_OFFLOAD_SCATTER)
+        mbufs_each *= 1u + port->quirks.aggregation_ring;
+    while (count * mbufs_each > port->eal.packet_buffers / 2)
+        count /= 2;
+    return count;
+}
+
 static bool queue_setup(struct ethdev_port *port, int index, char *err)
 {
     uint16_t id = (uint16_t)index;
     struct ethdev_queue *q = &port->queue[index];
     const struct eal_lcore *lcore = &port->eal.lcore[index];
     unsigned node = (unsigned)lcore->numa_node;
-    uint16_t rx_count = descriptors(port, rx_descriptors_per_packet(port));
+    uint16_t rx_count = rx_descriptors(port);
     uint16_t tx_count = descriptors(port, 1);
     char name[RTE_MEMPOOL_NAMESIZE];
     q->base.pool = lcore->pool;
@@ -300,12 +362,7 @@ static void offload_init(struct ethdev_port *port, struct offload *offload)
 
 static bool tap_mtu_set(const struct ethdev_port *port, char *err)
 {
-    struct ifreq request = {.ifr_mtu = port->info.mtu};
-    memcpy(request.ifr_name, port->spec.target, IFNAMSIZ);
-    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    int code = fd < 0 || ioctl(fd, SIOCSIFMTU, &request) != 0 ? -errno : 0;
-    if (fd >= 0)
-        close(fd);
+    int code = interface_mtu_set(port->spec.target, port->info.mtu);
     return code == 0 || ethdev_fail_code(port, err, "cannot set the MTU", code);
 }
 

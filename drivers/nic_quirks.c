@@ -11,6 +11,7 @@ static const struct {
     {"mlx5*", {.fixed_rx_chains = true}},
     /* All queues of a BCM575xx share one interrupt, and the driver does not reveal the chip. */
     {"net_bnxt*", {.unreliable_interrupts = true, .counted_queues = RTE_ETHDEV_QUEUE_STAT_CNTRS}},
+    {"net_bnxt*", {.aggregation_ring = 4}},
     /* One interrupt serves RX, link changes and everything else. */
     {"net_e1000_em*", {.unreliable_interrupts = true}},
     /* It advertises an offload that the device has for either IP family. */
@@ -43,6 +44,8 @@ static const struct {
     {"net_i40e", {.fatal_reset = true}},
     {"net_ice", {.fatal_reset = true}},
     {"net_ixgbe", {.fatal_reset = true}},
+    /* It reports 256 queues, whether or not the host supports large VFs. */
+    {"net_iavf*", {.assured_queues = 16}},
 };
 
 static uint16_t stricter(uint16_t a, uint16_t b)
@@ -58,6 +61,9 @@ void nic_quirks_add(struct nic_quirks *quirks, const char *driver)
             continue;
         quirks->broken_tx_offloads |= more->broken_tx_offloads;
         quirks->refused |= more->refused;
+        quirks->assured_queues = stricter(quirks->assured_queues, more->assured_queues);
+        if (more->aggregation_ring > quirks->aggregation_ring)
+            quirks->aggregation_ring = more->aggregation_ring;
         quirks->tx_segments = stricter(quirks->tx_segments, more->tx_segments);
         quirks->interrupt_queues = stricter(quirks->interrupt_queues, more->interrupt_queues);
         quirks->counted_queues = stricter(quirks->counted_queues, more->counted_queues);

@@ -7,6 +7,8 @@
 struct nic_quirks {
     uint64_t broken_tx_offloads; /* RTE_ETH_TX_OFFLOAD_*: advertised, but never to be enabled */
     uint32_t refused;            /* enum offload_kind: enabled, but to be done in software */
+    uint16_t assured_queues;     /* the host may refuse more queues; 0: as reported */
+    uint16_t aggregation_ring;   /* scattered RX fills a second ring, so many times as large */
     uint16_t tx_segments;        /* most mbufs per TX packet; 0: as reported */
     uint16_t interrupt_queues;   /* only so many queues can be armed; 0: all */
     uint16_t counted_queues;     /* the statistics cover only so many queues; 0: all */

@@ -331,6 +331,16 @@ static void test_lro_setup(void **state)
     }
 }
 
+static void test_lro_limit_covers_a_jumbo_frame(void **state)
+{
+    static const struct test_nic nic = {.lro = true, .lro_bytes_max = 65280, .driver = "mlx5_pci"};
+    const struct port_options options = {
+        .nic = TEST_NIC_NIC ",lro", .mtu = 9000, .large_segments = true};
+    char err[PORT_ERROR_SIZE] = "";
+    assert_non_null(port_new(&nic, options, err));
+    assert_int_equal(test_nic_lro_bytes(), 9018);
+}
+
 static void test_lro_packets_arrive_after_a_reset(void **state)
 {
     static const struct test_nic nic = {
@@ -382,6 +392,7 @@ int main(void)
         cmocka_unit_test_teardown(test_mtu, port_end),
         cmocka_unit_test_teardown(test_segments, port_end),
         cmocka_unit_test_teardown(test_lro_setup, port_end),
+        cmocka_unit_test_teardown(test_lro_limit_covers_a_jumbo_frame, port_end),
         cmocka_unit_test_teardown(test_lro_packets_arrive_after_a_reset, port_end),
         cmocka_unit_test_teardown(test_closed_during_an_event, port_end),
     };

@@ -92,11 +92,15 @@ OPERATION(dev_configure, true, (id, rx, tx, conf), uint16_t id, uint16_t rx, uin
     MOCK_REQUIRE(nic, !has_rss || (rss->rss_key_len == is->key_size && !(rss->rss_hf & ~RSS_TYPES)),
                  "an RSS key or hash type that is not advertised");
     MOCK_REQUIRE(nic, conf->rxmode.mtu <= is->max_mtu, "an MTU above the maximum");
+    if (is->usable_queues != 0 && rx > is->usable_queues)
+        return -EPERM;
     nic->conf = *conf;
     if (conf->rxmode.mtu == 0)
         nic->conf.rxmode.mtu = RTE_ETHER_MTU;
     if (!is->needs_set_mtu)
         nic->mtu = (uint16_t)nic->conf.rxmode.mtu;
+    if (is->configure_sets_mtu && !mock_wire_mtu_set(nic, nic->mtu))
+        return -EINVAL;
     nic->queue_count = rx;
     nic->configured = true;
     uint16_t visible = rx < MOCK_RING_PORT_QUEUES ? rx : MOCK_RING_PORT_QUEUES;
@@ -140,6 +144,9 @@ OPERATION(rx_queue_setup, true, (id, queue, size, node, conf, pool), uint16_t id
     struct mock_queue *q = queue_to_set_up(queue, size);
     uint32_t room = (uint32_t)rte_pktmbuf_data_room_size(pool) - RTE_PKTMBUF_HEADROOM;
     uint32_t chain = rte_align32pow2((nic->conf.rxmode.mtu + 18 + room - 1) / room);
+    if ((nic->conf.rxmode.offloads & RTE_ETH_RX_OFFLOAD_SCATTER) &&
+        size * (1 + nic->is.aggregation_ring) > pool->size)
+        return -ENOMEM;
     q->pool = pool;
     q->rx_size = size;
     q->rx_frames_max = nic->is.fixed_chains ? size / chain : size;

@@ -27,13 +27,13 @@
 /* Offloads: bnxt_rxq.c:27, bnxt_txq.c:24, bnxt_ethdev.c:991. Rings, and no segment limit:
  * bnxt_ethdev.c:1021. MTU: bnxt.h:77, bnxt_ethdev.c:1198. 32 descriptors per packet:
  * bnxt_txr.c:173. Freeing: bnxt_txr.c:389,487. Vector RX keeps `next`: bnxt_rxtx_vec_common.h:42.
- * Statistics: bnxt_stats.c:584. */
+ * Statistics: bnxt_stats.c:584. Aggregation ring: bnxt_rxr.c:1269,1341. */
 #define BNXT                                                                             \
     .driver = "net_bnxt", .rx_offloads = RX_ALL, .tx_offloads = TX_ALL, .fast_free = 1,  \
     .key_size = 40, .max_mtu = 9574, .ring_min = 16, .ring_max = 4096, .has_stats = 1,   \
     .has_filters = 1, .has_set_mtu = 1, .has_pause_counter = 1, .burst_descriptors = 32, \
     .counted_queues = 16, .reclaim_at = 64, .recycles_raw = 1, .scatters_unasked = 1,    \
-    .interrupt_queues = ALL_QUEUES
+    .interrupt_queues = ALL_QUEUES, .aggregation_ring = 4
 
 static const struct mock_profile profiles[] = {
     /* BCM574xx. RETA: bnxt_ethdev.c:198. */
@@ -98,6 +98,7 @@ static const struct mock_profile profiles[] = {
     {.name = "iavf",
      .driver = "net_iavf",
      INTEL,
+     .usable_queues = 16, /* iavf_ethdev.c:648; chosen: a host without large VFs */
      .fast_free = 1,
      .key_size = 52,
      .reta_size = 64,
@@ -152,7 +153,7 @@ static const struct mock_profile profiles[] = {
      .has_stats = 1,
      .has_filters = 1,
      .has_set_mtu = 1,
-     .needs_set_mtu = 1,
+     .configure_sets_mtu = 1,         /* mlx5_ethdev.c:149; needs_set_mtu before 22.11.6 */
      .shares_mtu = 1,                 /* mlx5_dev_set_mtu() */
      .has_removal_event = 1,          /* linux/mlx5_ethdev_os.c:791 */
      .burst_descriptors = 55,         /* mlx5_tx.h:1793,3547 */

@@ -52,14 +52,17 @@ enum mock_kind {
     X(stop_frees_twice)  /* a stop frees mbufs that the driver no longer owns */                 \
     X(mbps)              /* the rate at which descriptors complete */                            \
     /* Receive and setup. */                                                                     \
-    X(needs_set_mtu)    /* the device keeps an MTU of 1500 until rte_eth_dev_set_mtu() */        \
-    X(shares_mtu)       /* with a kernel interface, for which the wire stands */                 \
-    X(host_mtu)         /* the initial MTU of the wire; 0: the node's */                         \
-    X(set_mtu_corrupts) /* rte_eth_dev_set_mtu() uses freed memory */                            \
-    X(scatters_unasked) /* chains buffers even without the offload */                            \
-    X(fixed_chains)     /* each frame reserves a power of two of descriptors for the MTU */      \
-    X(interrupt_queues) /* the number of queues that can be armed */                             \
-    X(silent_queues)    /* a mask of queues whose interrupt can be armed, but never fires */     \
+    X(needs_set_mtu)      /* the device keeps an MTU of 1500 until rte_eth_dev_set_mtu() */      \
+    X(shares_mtu)         /* with a kernel interface, for which the wire stands */               \
+    X(host_mtu)           /* the initial MTU of the wire; 0: the node's */                       \
+    X(set_mtu_corrupts)   /* rte_eth_dev_set_mtu() uses freed memory */                          \
+    X(scatters_unasked)   /* chains buffers even without the offload */                          \
+    X(fixed_chains)       /* each frame reserves a power of two of descriptors for the MTU */    \
+    X(interrupt_queues)   /* the number of queues that can be armed */                           \
+    X(silent_queues)      /* a mask of queues whose interrupt can be armed, but never fires */   \
+    X(usable_queues)      /* configuration fails with more queues, although they are reported */ \
+    X(aggregation_ring)   /* scattered RX fills a second ring, this many times as large */       \
+    X(configure_sets_mtu) /* on the kernel interface too */                                      \
     X(start_refuses_interrupts)                                                                  \
     X(start_refuses_offloads)                                                                    \
     /* Faults. */                                                                                \

@@ -174,11 +174,23 @@ def bond_of_two_families():
         node.expect_fallbacks()
 
 
-def host_mtu(before, mtu):
-    with Node("mlx5,host_mtu=%d" % before, mtu=mtu, buffers=8192) as node, node.client() as client:
+def host_mtu(before, mtu, nic="mlx5"):
+    with Node("%s,host_mtu=%d" % (nic, before), mtu=mtu, buffers=8192) as node, node.client() as client:
         transfer(client)
         link = subprocess.check_output(["ip", "link", "show", node.wires[0]], text=True)
         expect("the host's MTU", int(re.search(r"mtu (\d+)", link)[1]), max(before, mtu))
+
+
+def too_many_queues():
+    node = Node("iavf", lcores=17, buffers=1024, leaks=True)
+    with contextlib.suppress(Failed), node:
+        pass
+    expect("the advice", "set lcores to at most 16" in node.log(), True)
+
+
+def small_pool():
+    with Node("bnxt", mtu=9000, buffers=4096) as node, node.client() as client:
+        transfer(client)
 
 
 def last_queue(name, lcores):
@@ -193,7 +205,7 @@ def last_queue(name, lcores):
                 time.sleep(0.05)
             return True
 
-    with Node(name + ",has_pause_counter=1", lcores=lcores, buffers=2048) as node:
+    with Node(name + ",has_pause_counter=1,usable_queues=0", lcores=lcores, buffers=2048) as node:
         within(PATIENCE_S, "a connection to the last lcore", served_by_last)
         node.expect_fallbacks()
 
@@ -365,6 +377,9 @@ CASES = {
         **{"%s-%d" % (name, mtu): case(profile, name, mtu, lcores) for name in PROFILES for mtu, lcores in ((1500, 2), (9000, 1))},
         "host-mtu-kept": case(host_mtu, 9000, 1500),
         "host-mtu-raised": case(host_mtu, 1500, 9000),
+        "host-mtu-old-driver": case(host_mtu, 1500, 9000, "mlx5,configure_sets_mtu=0,needs_set_mtu=1"),
+        "too-many-queues": too_many_queues,
+        "small-pool": small_pool,
         "uncounted-queue": case(last_queue, "bnxt", 17),
         "bond": bond_of_two_families,
         "lab": lab_node,
