@@ -235,6 +235,7 @@ struct ethdev_port *ethdev_new(const struct port_options *options, const struct 
     port->control_fd = -1;
     pthread_mutex_init(&port->device_lock, NULL);
     pthread_mutex_init(&port->watchdog.lock, NULL);
+    pthread_mutex_init(&port->bursts_lock, NULL);
     port->link = -1;
     port->eal = *eal;
     port->queue_count = eal->lcore_count;

@@ -340,6 +340,30 @@ static void caps_set(struct ethdev_port *port)
         __atomic_store_n(&port->info.caps, caps, __ATOMIC_RELAXED);
 }
 
+static void burst_name_read(const struct ethdev_port *port,
+                            int (*get)(uint16_t, uint16_t, struct rte_eth_burst_mode *),
+                            char name[PORT_BURST_NAME_SIZE])
+{
+    struct rte_eth_burst_mode modes[PORT_BOND_MEMBERS] = {0};
+    for (int i = 0; i < port_spec_member_count(&port->spec); i++) {
+        const struct ethdev_port *device = port->bond != NULL ? port->bond->member[i].port : port;
+        if (get(device->port_id, 0, &modes[i]) != 0)
+            strcpy(modes[i].info, "unknown");
+    }
+    snprintf(name, PORT_BURST_NAME_SIZE, "%.120s%s%.120s", modes[0].info,
+             port->bond != NULL ? " / " : "", modes[1].info);
+}
+
+static void bursts_read(struct ethdev_port *port)
+{
+    struct port_bursts bursts = {0};
+    burst_name_read(port, rte_eth_rx_burst_mode_get, bursts.rx);
+    burst_name_read(port, rte_eth_tx_burst_mode_get, bursts.tx);
+    pthread_mutex_lock(&port->bursts_lock);
+    port->bursts = bursts;
+    pthread_mutex_unlock(&port->bursts_lock);
+}
+
 static void offload_init(struct ethdev_port *port, struct offload *offload)
 {
     uint64_t tx = port->tx_offloads;
@@ -450,6 +474,7 @@ bool ethdev_start(struct ethdev_port *port, char *err)
                         ? "the driver lacks LRO, RX checksum offload or scattered RX"
                         : "nic-fault is set");
     caps_set(port);
+    bursts_read(port);
     for (int i = 0; i < port->queue_count; i++)
         offload_init(port, &port->queue[i].stage.offload);
     return true;

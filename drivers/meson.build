@@ -110,7 +110,7 @@ foreach name : ['allmulticast_enable', 'dev_adjust_nb_rx_tx_desc', 'dev_configur
                 'dev_get_port_by_name', 'dev_info_get', 'dev_reset', 'dev_rss_reta_update', 'dev_rx_intr_ctl_q_get_fd',
                 'dev_rx_intr_disable', 'dev_rx_intr_enable', 'dev_set_mc_addr_list', 'dev_set_mtu', 'dev_start', 'dev_stop',
                 'dev_vlan_filter', 'macaddr_get', 'promiscuous_enable', 'rx_queue_setup', 'stats_get', 'tx_done_cleanup',
-                'tx_queue_setup', 'xstats_get', 'xstats_get_names']
+                'tx_queue_setup', 'xstats_get', 'xstats_get_names', 'rx_burst_mode_get', 'tx_burst_mode_get']
   mock_nic_link_args += '-Wl,--wrap=rte_eth_' + name
 endforeach
 

@@ -535,6 +535,7 @@ void ethdev_close(struct ethdev_port *port)
         queue_close(&port->queue[i]);
     if (port->control_fd >= 0)
         close(port->control_fd);
+    pthread_mutex_destroy(&port->bursts_lock);
     pthread_mutex_destroy(&port->watchdog.lock);
     pthread_mutex_destroy(&port->device_lock);
     free(port->queue);

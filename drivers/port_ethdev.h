@@ -90,6 +90,8 @@ struct ethdev_port {
     /* As in struct port_health; any thread, relaxed. `refused` is an enum offload_kind. */
     uint32_t tx_stalls, resets, refused, interrupt_fallbacks;
     struct ethdev_watchdog watchdog;
+    pthread_mutex_t bursts_lock; /* a reset rewrites `bursts`; never held during a driver call */
+    struct port_bursts bursts;
     struct port_stats driver_stats; /* the last that could be read */
     /* Padded to what devices take; drivers read it whenever they start. */
     _Alignas(8) uint8_t rss_key[UINT8_MAX + 1];

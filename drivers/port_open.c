@@ -170,6 +170,14 @@ struct port_health port_health_get(const struct port *port)
     return health;
 }
 
+struct port_bursts port_bursts_get(const struct port *port)
+{
+    pthread_mutex_lock(&port->ethdev->bursts_lock);
+    const struct port_bursts bursts = port->ethdev->bursts;
+    pthread_mutex_unlock(&port->ethdev->bursts_lock);
+    return bursts;
+}
+
 void port_close(struct port *port)
 {
     if (port == NULL)

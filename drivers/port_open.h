@@ -113,6 +113,16 @@ struct port_health {
 /* Any thread. */
 struct port_health port_health_get(const struct port *port);
 
+#define PORT_BURST_NAME_SIZE 256
+
+/* The driver's names for the burst functions that it selected at the last start, or "unknown". A
+ * bond has those of both members, separated by " / ". */
+struct port_bursts {
+    char rx[PORT_BURST_NAME_SIZE], tx[PORT_BURST_NAME_SIZE];
+};
+/* Any thread. */
+struct port_bursts port_bursts_get(const struct port *port);
+
 /* After the lcores have returned. */
 void port_close(struct port *port);
 

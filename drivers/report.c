@@ -63,6 +63,8 @@ void report_write(struct port *port, const struct eal *eal, FILE *out)
     const struct port_info *info = port_info_get(port);
     report_port(info, port_queue_get(port, 0), out);
     report_offloads(info->caps, out);
+    const struct port_bursts bursts = port_bursts_get(port);
+    fprintf(out, "burst functions: RX %s, TX %s\n", bursts.rx, bursts.tx);
     report_memory(eal, out);
     if (info->numa_node >= 0)
         fprintf(out, "NUMA: the port is on NUMA node %d\n", info->numa_node);

@@ -34,6 +34,15 @@ static void tcp_stats_sum(const struct machine *m, struct tcp_stats *sum)
     }
 }
 
+static void fast_path_share_log(const struct tcp_stats *before, const struct tcp_stats *now)
+{
+    uint64_t all = now->segments_in - before->segments_in;
+    uint64_t fast = now->fast_path_in - before->fast_path_in;
+    if (all > 0) /* the counters are not read atomically, so fast can exceed all */
+        log_verbose("In the last minute TCP received %lu segments, %lu%% of them on the fast path",
+                    all, fast < all ? fast * 100 / all : 100);
+}
+
 static void tcp_tell(struct machine *m, uint64_t now_us)
 {
     struct machine_sample *sample = &m->sample;
@@ -43,6 +52,7 @@ static void tcp_tell(struct machine *m, uint64_t now_us)
         return;
     sample->tcp_due_us = now_us + TCP_EVERY_US;
     tcp_stats_sum(m, &now);
+    fast_path_share_log(&sample->tcp_told, &now);
     enum tcp_report_weight weight = tcp_report(&sample->tcp_told, &now, text);
     if (weight == TCP_REPORT_MUCH)
         log_notice("In the last minute %s", text);
@@ -71,6 +81,8 @@ static void info_port(FILE *out, const struct machine *m)
     fprintf(out, "port:%s\r\nport_driver:%s\r\nport_queues:%u\r\nport_mtu:%u\r\n", p->name,
             p->driver, p->queue_count, p->mtu);
     fprintf(out, "port_caps:0x%x\r\nhugepages:%s\r\n", p->caps, m->eal.hugepages ? "yes" : "no");
+    const struct port_bursts bursts = port_bursts_get(m->port);
+    fprintf(out, "port_rx_burst:%s\r\nport_tx_burst:%s\r\n", bursts.rx, bursts.tx);
     const struct port_link link = port_link_get(m->port);
     fprintf(out, "link_up:%d\r\nlink_speed_mbps:%u\r\nlink_changes:%u\r\n", link.up,
             link.speed_mbps, link.changes);

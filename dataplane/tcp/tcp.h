@@ -130,7 +130,7 @@ void tcp_stream_tuple(const struct stream *s, struct flow_tuple *tuple);
     X(time_wait_reused) X(time_wait_recycled) X(zero_window_out) X(pmtu_reduced) \
     X(pmtu_black_holes) X(pmtu_raised) \
     X(mbuf_failures) X(address_resets) X(conns_open) X(conns_half_open) X(conns_time_wait) \
-    X(slow_path_in) X(slow_path_out)
+    X(fast_path_in) X(slow_path_in) X(slow_path_out)
 /* clang-format on */
 
 struct tcp_stats {

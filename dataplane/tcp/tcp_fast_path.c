@@ -151,6 +151,7 @@ uint16_t tcp_fast_path_input(void *l4, struct rte_mbuf **frames, uint16_t count)
     while (done < count && frame_input(t, mac, frames[done]))
         done++;
     t->stats.segments_in += done;
+    t->stats.fast_path_in += done;
     return done;
 }
 

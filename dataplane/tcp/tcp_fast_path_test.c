@@ -321,7 +321,7 @@ static void test_fast_paths_can_be_turned_off(void **state)
     answer_once();
     for (uint32_t i = 0; i < 6; i++) {
         bool fast = i / 2 != 1, eligible = i % 2 == 0;
-        uint64_t in = STAT(slow_path_in), out = STAT(slow_path_out);
+        uint64_t in = STAT(slow_path_in), out = STAT(slow_path_out), fast_in = STAT(fast_path_in);
         tcp_fast_paths_set(T.tcp, fast);
         tcp_test_conn()->path.generation -= !eligible;
         WRITE("+PONG");
@@ -334,6 +334,7 @@ static void test_fast_paths_can_be_turned_off(void **state)
         tcp_deliver(T.tcp);
         assert_int_equal(T.user.received_len, 12 + 4 * i);
         assert_int_equal(STAT(slow_path_in) - in, !fast);
+        assert_int_equal(STAT(fast_path_in) - fast_in, fast && eligible);
     }
 }
 

@@ -329,6 +329,29 @@ OPERATION(tx_done_cleanup, false, (id, queue, count), uint16_t id, uint16_t queu
 
 /* ---- queries ---- */
 
+static int burst_mode_get(struct rte_eth_burst_mode *mode, const char *name)
+{
+    MOCK_REQUIRE(nic, nic->started, "a query of the burst mode before the start, which selects it");
+    if (!nic->is.has_burst_mode)
+        return -ENOTSUP;
+    snprintf(mode->info, sizeof(mode->info), "%s", name);
+    return 0;
+}
+
+OPERATION(rx_burst_mode_get, true, (id, queue, mode), uint16_t id, uint16_t queue,
+          struct rte_eth_burst_mode *mode)
+{
+    if (!(nic->conf.rxmode.offloads & RTE_ETH_RX_OFFLOAD_SCATTER))
+        return burst_mode_get(mode, "Vector");
+    return burst_mode_get(mode, nic->is.scalar_scatter ? "Scalar" : "Vector Scattered");
+}
+
+OPERATION(tx_burst_mode_get, true, (id, queue, mode), uint16_t id, uint16_t queue,
+          struct rte_eth_burst_mode *mode)
+{
+    return burst_mode_get(mode, "Scalar");
+}
+
 static void firmware_await(void)
 {
     while (nic->is.blocked) {

@@ -27,13 +27,15 @@
 /* Offloads: bnxt_rxq.c:27, bnxt_txq.c:24, bnxt_ethdev.c:991. Rings, and no segment limit:
  * bnxt_ethdev.c:1021. MTU: bnxt.h:77, bnxt_ethdev.c:1198. 32 descriptors per packet:
  * bnxt_txr.c:173. Freeing: bnxt_txr.c:389,487. Vector RX keeps `next`: bnxt_rxtx_vec_common.h:42.
- * Statistics: bnxt_stats.c:584. Aggregation ring: bnxt_rxr.c:1269,1341. */
+ * Statistics: bnxt_stats.c:584. Aggregation ring: bnxt_rxr.c:1269,1341. Burst functions:
+ * bnxt_ethdev.c:1236,4070. */
 #define BNXT                                                                             \
     .driver = "net_bnxt", .rx_offloads = RX_ALL, .tx_offloads = TX_ALL, .fast_free = 1,  \
     .key_size = 40, .max_mtu = 9574, .ring_min = 16, .ring_max = 4096, .has_stats = 1,   \
     .has_filters = 1, .has_set_mtu = 1, .has_pause_counter = 1, .burst_descriptors = 32, \
     .counted_queues = 16, .reclaim_at = 64, .recycles_raw = 1, .scatters_unasked = 1,    \
-    .interrupt_queues = ALL_QUEUES, .aggregation_ring = 4
+    .interrupt_queues = ALL_QUEUES, .aggregation_ring = 4, .has_burst_mode = 1,          \
+    .scalar_scatter = 1
 
 static const struct mock_profile profiles[] = {
     /* BCM574xx. RETA: bnxt_ethdev.c:198. */
@@ -89,6 +91,7 @@ static const struct mock_profile profiles[] = {
      .max_mtu = 9702,
      .seg_max = 255,
      .mtu_seg_max = 8,
+     .has_burst_mode = 1,
      .has_pause_counter = 1,
      .prepare_mss_min = 256,
      .interrupt_queues = ALL_QUEUES,
@@ -121,6 +124,7 @@ static const struct mock_profile profiles[] = {
      .seg_max = 4096,
      .mtu_seg_max = 8,
      .has_pause_counter = 1,
+     .has_burst_mode = 1,
      .prepare_mss_min = 64,
      .interrupt_queues = ALL_QUEUES}, /* ice_ethdev.c:4944 */
     /* Offloads: ixgbe_rxtx.c:2583,3023. Limits: ixgbe_ethdev.c:483,3952. Operations:
@@ -158,6 +162,8 @@ static const struct mock_profile profiles[] = {
      .has_removal_event = 1,          /* linux/mlx5_ethdev_os.c:791 */
      .burst_descriptors = 55,         /* mlx5_tx.h:1793,3547 */
      .reclaim_at = 32,                /* mlx5_tx.h:730 */
+     .has_burst_mode = 1,             /* mlx5.c:2260 */
+     .scalar_scatter = 1,             /* mlx5_rxtx_vec.c:559 */
      .fixed_chains = 1,               /* mlx5_rxq.c:1894 */
      .interrupt_queues = ALL_QUEUES}, /* mlx5_rxq.c:1237 */
     /* Offloads, without scatter: hn_rndis.c:911. Operations: hn_ethdev.c:1066. */

@@ -35,6 +35,7 @@ enum mock_kind {
     X(has_filters)                                                                               \
     X(has_set_mtu)                                                                               \
     X(has_removal_event) /* raised only if intr_conf.rmv is set */                               \
+    X(has_burst_mode)                                                                            \
     X(has_pause_counter)                                                                         \
     X(counted_queues)    /* opackets covers only this many queues */                             \
     X(reset_frees_twice) /* after a failed reset, any call uses freed memory */                  \
@@ -63,6 +64,7 @@ enum mock_kind {
     X(usable_queues)      /* configuration fails with more queues, although they are reported */ \
     X(aggregation_ring)   /* scattered RX fills a second ring, this many times as large */       \
     X(configure_sets_mtu) /* on the kernel interface too */                                      \
+    X(scalar_scatter)     /* scattered RX has no vector function */                              \
     X(start_refuses_interrupts)                                                                  \
     X(start_refuses_offloads)                                                                    \
     /* Faults. */                                                                                \

@@ -152,6 +152,7 @@ def traffic(node):
 PROFILES = "bnxt", "bnxt_p5", "ena", "gve", "i40e", "iavf", "ice", "ixgbe", "mlx5", "netvsc", "sfc"
 WITH_INTERRUPTS = "ena", "ixgbe", "mlx5", "sfc"
 WITHOUT_SCATTER = "gve", "netvsc"
+JUMBO_RX_BURSTS = {"bnxt": "Scalar", "bnxt_p5": "Scalar", "mlx5": "Scalar", "i40e": "Vector Scattered", "ice": "Vector Scattered"}
 
 
 def profile(name, mtu, lcores):
@@ -163,11 +164,16 @@ def profile(name, mtu, lcores):
         expect("RX interrupts", "wake-up: RX notification" in node.log(), name in WITH_INTERRUPTS)
         expect("an RX ring of 512 frames or more", node.xstat("mock_rx_ring_frames") >= 512, True)
         expect("dropped packets", fields["port_tx_errors"], "0")
+        bursts = ("Vector" if mtu == 1500 else JUMBO_RX_BURSTS[name], "Scalar") if name in JUMBO_RX_BURSTS else ("unknown",) * 2
+        expect("the burst functions", (fields["port_rx_burst"], fields["port_tx_burst"]), bursts)
+        expect("their log line", "burst functions: RX %s, TX %s\n" % bursts in node.log(), True)
+        expect("the TCP fast path", int(fields["tcp_fast_path_in"]) > 0, name != "gve")
         node.expect_fallbacks()
 
 
 def bond_of_two_families():
     with Node("ixgbe", "bnxt", mtu=9000, buffers=8192) as node:
+        expect("the burst functions", node.info()["port_rx_burst"], "unknown / Scalar")
         node.configure("link_down=1")
         within(PATIENCE_S, "the failover", lambda: "state=active" in node.info()["bond_member1"])
         traffic(node)
