@@ -24,6 +24,7 @@
 #include "eal_folders.h"
 #include "host_lock.h"
 #include "log.h"
+#include "nic_quirks.h"
 #include "port_probe.h"
 
 #define LOCK_WAIT_MS 5000
@@ -53,6 +54,26 @@ static void signals_ignore(void)
     for (int signo = SIGRTMIN; signo <= SIGRTMAX; signo++)
         if (sigaction(signo, NULL, &now) == 0 && now.sa_handler == SIG_DFL)
             sigaction(signo, &ignore, NULL);
+}
+
+/* Keeps vector RX with jumbo frames. LRO needs scattered RX in any case. The buffers must fit into
+ * the planned memory, because the host may have no more hugepages. */
+static void buffers_fit_driver(const struct eal_options *options, struct eal *eal)
+{
+    struct port_spec nic;
+    if (!port_spec_parse(options->nic, &nic, (char[PORT_SPEC_ERROR_SIZE]){0}) ||
+        nic.kind != PORT_KIND_PCI || nic.lro)
+        return;
+    int devices = port_spec_member_count(&nic);
+    for (int i = 0; i < devices; i++) {
+        const struct port_spec member = port_spec_member(&nic, i);
+        struct nic_quirks quirks = {0};
+        nic_quirks_add(&quirks, eal_device_driver(&member));
+        if (!quirks.scalar_scatter)
+            return;
+    }
+    size_t page_bytes = eal->hugepages ? eal->hugepage_size_bytes : (size_t)sysconf(_SC_PAGESIZE);
+    eal_buffers_enlarge(eal, options->mtu, devices, page_bytes);
 }
 
 static bool pools_make(struct eal *eal, char err[EAL_ERROR_SIZE])
@@ -233,6 +254,7 @@ bool eal_start(const struct eal_options *options, struct eal *eal, char err[EAL_
                  rte_strerror(rte_errno));
         return false;
     }
+    buffers_fit_driver(options, eal);
     return pools_make(eal, err);
 }
 

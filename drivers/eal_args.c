@@ -17,6 +17,8 @@
 #define DATA_ROOM_DEFAULT 2048
 #define FRAME_OVERHEAD_BYTES 22 /* Ethernet header and two VLAN tags */
 #define POOL_CACHE_MAX 256
+#define RX_PREFIX_BYTES 64 /* as in ethdev_start.c, which would otherwise ask for scattered RX */
+#define LARGE_BUFFERS_MIN 4096 /* for each device; with fewer, its rings would shrink */
 
 static void cpus_prefer(struct eal_machine *machine, const struct doctor_cpus *preferred)
 {
@@ -191,6 +193,21 @@ static size_t pool_bytes(uint32_t buffers, uint16_t data_room_bytes, size_t page
     if (per_page == 0)
         return buffers * ((buffer_bytes + page_bytes - 1) / page_bytes * page_bytes);
     return buffers / per_page * page_bytes + (buffers % per_page + 1) * buffer_bytes;
+}
+
+void eal_buffers_enlarge(struct eal *eal, uint16_t mtu, int devices, size_t page_bytes)
+{
+    uint16_t room = (uint16_t)((RX_PREFIX_BYTES + FRAME_OVERHEAD_BYTES + mtu + 63u) & ~63u);
+    if (room <= eal->data_room_bytes)
+        return;
+    size_t planned = pool_bytes(eal->packet_buffers, eal->data_room_bytes, page_bytes);
+    uint32_t count = eal->packet_buffers;
+    while (count > 0 && pool_bytes(count, room, page_bytes) > planned)
+        count--;
+    if (count < LARGE_BUFFERS_MIN * (uint32_t)devices)
+        return;
+    eal->packet_buffers = count;
+    eal->data_room_bytes = room;
 }
 
 static size_t whole_megabytes(size_t bytes)

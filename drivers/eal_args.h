@@ -58,6 +58,10 @@ int eal_lcores_parse(const char *spec, const struct eal_machine *machine, int *c
 cpu_set_t eal_spare_cpus(const struct eal_machine *machine, const int *cpus, int lcore_count);
 /* Bytes of one buffer's data room for frames of that MTU on that kind of port. */
 uint16_t eal_data_room_bytes(const char *nic, uint16_t mtu);
+/* Replaces the planned packet buffers by fewer that each hold a frame of this MTU, within the same
+ * memory. Changes nothing if a frame already fits, or if too few would remain for that many
+ * devices. */
+void eal_buffers_enlarge(struct eal *eal, uint16_t mtu, int devices, size_t page_bytes);
 /* Memory that pools and queues need in pages of that size, whole megabytes. */
 size_t eal_memory_bytes(int lcore_count, uint32_t packet_buffers, uint16_t data_room_bytes,
                         size_t page_bytes);

@@ -116,6 +116,32 @@ static void test_data_room(void **state)
     assert_true(eal_data_room_bytes("af_xdp:a", 3000) >= 3022);
 }
 
+static void test_large_buffers(void **state)
+{
+    static const struct {
+        uint32_t planned;
+        uint16_t mtu;
+        int devices;
+        size_t page_bytes;
+        uint32_t count;
+        uint16_t room;
+    } cases[] = {
+        {16384, 1500, 1, 2 << 20, 16384, 2048}, {16384, 9000, 1, 2 << 20, 4448, 9088},
+        {16384, 9000, 1, 1 << 30, 4447, 9088},  {16384, 9000, 1, 4096, 5461, 9088},
+        {8192, 9000, 1, 2 << 20, 8192, 2048},   {16384, 9000, 2, 2 << 20, 16384, 2048},
+        {32768, 9000, 2, 2 << 20, 8898, 9088},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct eal eal = {.packet_buffers = cases[i].planned, .data_room_bytes = 2048};
+        size_t page = cases[i].page_bytes;
+        eal_buffers_enlarge(&eal, cases[i].mtu, cases[i].devices, page);
+        assert_int_equal(eal.packet_buffers, cases[i].count);
+        assert_int_equal(eal.data_room_bytes, cases[i].room);
+        assert_true(eal_memory_bytes(62, eal.packet_buffers, eal.data_room_bytes, page) <=
+                    eal_memory_bytes(62, cases[i].planned, 2048, page));
+    }
+}
+
 static void test_memory(void **state)
 {
     const size_t mb = 1 << 20;
@@ -390,14 +416,23 @@ static void test_args_longest(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_lcores),        cmocka_unit_test(test_lcores_apart),
-        cmocka_unit_test(test_lcores_bad),    cmocka_unit_test(test_lcores_too_many),
-        cmocka_unit_test(test_data_room),     cmocka_unit_test(test_hugepages),
-        cmocka_unit_test(test_args),          cmocka_unit_test(test_args_longest),
-        cmocka_unit_test(test_memory),        cmocka_unit_test(test_numa),
-        cmocka_unit_test(test_pool_cache),    cmocka_unit_test(test_devices),
-        cmocka_unit_test(test_companions),    cmocka_unit_test(test_lcores_next_to_the_port),
-        cmocka_unit_test(test_nodes_of_dpdk), cmocka_unit_test(test_cpus_of_the_control_thread),
+        cmocka_unit_test(test_lcores),
+        cmocka_unit_test(test_lcores_apart),
+        cmocka_unit_test(test_lcores_bad),
+        cmocka_unit_test(test_lcores_too_many),
+        cmocka_unit_test(test_large_buffers),
+        cmocka_unit_test(test_data_room),
+        cmocka_unit_test(test_hugepages),
+        cmocka_unit_test(test_args),
+        cmocka_unit_test(test_args_longest),
+        cmocka_unit_test(test_memory),
+        cmocka_unit_test(test_numa),
+        cmocka_unit_test(test_pool_cache),
+        cmocka_unit_test(test_devices),
+        cmocka_unit_test(test_companions),
+        cmocka_unit_test(test_lcores_next_to_the_port),
+        cmocka_unit_test(test_nodes_of_dpdk),
+        cmocka_unit_test(test_cpus_of_the_control_thread),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

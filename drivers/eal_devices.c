@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 #include <rte_bus.h>
+#include <rte_dev.h>
+#include <rte_ethdev.h>
 #include "port_spec.h"
 
 #define PCI_VENDOR_NVIDIA 0x15b3
@@ -55,4 +57,14 @@ int eal_devices_choose(const char *nic, char address[EAL_COMPANIONS_MAX][EAL_PCI
     if (vmbus != NULL)
         rte_bus_unregister(vmbus);
     return 0;
+}
+
+const char *eal_device_driver(const struct port_spec *spec)
+{
+    struct rte_eth_dev_info info;
+    for (uint16_t id = 0; id < RTE_MAX_ETHPORTS; id++)
+        if (rte_eth_dev_is_valid_port(id) && rte_eth_dev_info_get(id, &info) == 0 &&
+            strcmp(rte_dev_name(info.device), spec->target) == 0)
+            return info.driver_name;
+    return "";
 }

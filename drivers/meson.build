@@ -103,7 +103,7 @@ mock_nic_sources = files('testing/mock_control.c', 'testing/mock_device.c', 'tes
   'testing/mock_profile.c', 'testing/mock_rx.c', 'testing/mock_tx.c')
 mock_nic_link_args = []
 foreach name : ['eal_buffers_used', 'eal_lcore_launch', 'eal_lcores_join', 'port_arguments_check', 'port_probe', 'readlink',
-                'rte_eal_init']
+                'rte_eal_init', 'eal_device_driver']
   mock_nic_link_args += '-Wl,--wrap=' + name
 endforeach
 foreach name : ['allmulticast_enable', 'dev_adjust_nb_rx_tx_desc', 'dev_configure', 'dev_default_mac_addr_set',

@@ -8,10 +8,10 @@ static const struct {
     const char *driver; /* a glob pattern */
     struct nic_quirks quirks;
 } table[] = {
-    {"mlx5*", {.fixed_rx_chains = true}},
+    {"mlx5*", {.fixed_rx_chains = true, .scalar_scatter = true}},
     /* All queues of a BCM575xx share one interrupt, and the driver does not reveal the chip. */
     {"net_bnxt*", {.unreliable_interrupts = true, .counted_queues = RTE_ETHDEV_QUEUE_STAT_CNTRS}},
-    {"net_bnxt*", {.aggregation_ring = 4}},
+    {"net_bnxt*", {.aggregation_ring = 4, .scalar_scatter = true}},
     /* One interrupt serves RX, link changes and everything else. */
     {"net_e1000_em*", {.unreliable_interrupts = true}},
     /* It advertises an offload that the device has for either IP family. */
@@ -72,6 +72,7 @@ void nic_quirks_add(struct nic_quirks *quirks, const char *driver)
         quirks->unsafe_stop |= more->unsafe_stop;
         quirks->unsafe_set_mtu |= more->unsafe_set_mtu;
         quirks->fatal_reset |= more->fatal_reset;
+        quirks->scalar_scatter |= more->scalar_scatter;
         quirks->fixed_rx_chains |= more->fixed_rx_chains;
     }
 }

@@ -18,6 +18,7 @@ struct nic_quirks {
     bool unsafe_stop;     /* stopping the device corrupts the mbuf pool */
     bool unsafe_set_mtu;  /* setting the MTU uses freed memory */
     bool fatal_reset;     /* after a failed reset, any call may use freed memory */
+    bool scalar_scatter;  /* scattered RX has no vector function */
     bool fixed_rx_chains; /* each RX packet reserves the descriptors of the largest one */
 };
 

@@ -195,6 +195,13 @@ WRAP(bool, port_probe, const struct port_spec *spec, uint16_t mtu, char err[PROB
     return true;
 }
 
+WRAP(const char *, eal_device_driver, const struct port_spec *spec)
+{
+    struct mock_profile is = {0};
+    return is_mock(spec) && mock_profile_apply(&is, spec->args) ? is.driver
+                                                                : __real_eal_device_driver(spec);
+}
+
 WRAP(bool, port_arguments_check, const struct port_spec *spec, char err[PROBE_ERROR_SIZE])
 {
     return is_mock(spec) || __real_port_arguments_check(spec, err);

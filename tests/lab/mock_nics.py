@@ -152,11 +152,11 @@ def traffic(node):
 PROFILES = "bnxt", "bnxt_p5", "ena", "gve", "i40e", "iavf", "ice", "ixgbe", "mlx5", "netvsc", "sfc"
 WITH_INTERRUPTS = "ena", "ixgbe", "mlx5", "sfc"
 WITHOUT_SCATTER = "gve", "netvsc"
-JUMBO_RX_BURSTS = {"bnxt": "Scalar", "bnxt_p5": "Scalar", "mlx5": "Scalar", "i40e": "Vector Scattered", "ice": "Vector Scattered"}
+JUMBO_RX_BURSTS = {"bnxt": "Vector", "bnxt_p5": "Vector", "mlx5": "Vector", "i40e": "Vector Scattered", "ice": "Vector Scattered"}
 
 
 def profile(name, mtu, lcores):
-    with Node(name, mtu=mtu, lcores=lcores, buffers=16384 if (name, mtu) == ("mlx5", 9000) else 8192) as node:
+    with Node(name, mtu=mtu, lcores=lcores, buffers=16384 if mtu == 9000 and name in JUMBO_RX_BURSTS else 8192) as node:
         traffic(node)
         fields = node.info()
         expect("the MTU", int(fields["port_mtu"]), min(mtu, 2030) if name in WITHOUT_SCATTER else mtu)
@@ -185,6 +185,7 @@ def host_mtu(before, mtu, nic="mlx5"):
         transfer(client)
         link = subprocess.check_output(["ip", "link", "show", node.wires[0]], text=True)
         expect("the host's MTU", int(re.search(r"mtu (\d+)", link)[1]), max(before, mtu))
+        expect("the RX ring with 2 KB buffers", node.xstat("mock_rx_ring_frames"), 256 if mtu == 9000 else 1024)
 
 
 def too_many_queues():
@@ -197,6 +198,7 @@ def too_many_queues():
 def small_pool():
     with Node("bnxt", mtu=9000, buffers=4096) as node, node.client() as client:
         transfer(client)
+        expect("the buffers", node.count("packet_buffers"), 4096)
 
 
 def last_queue(name, lcores):
