@@ -15,6 +15,7 @@
 #include "netif.h"
 #include "tcp.h"
 #include "session_queue.h"
+#include "steer.h"
 #include "ticket_fetch.h"
 #include "worker.h"
 
@@ -81,6 +82,7 @@ struct lcore {
     void (*autoconf_received)(struct mail *mail, void *control); /* autoconf_mail.h */
     struct mail probes_done; /* posted once, when the floating IPs have been probed */
     struct ticket_fetch ticket_fetch;
+    struct steer_batch foreign;
 
     _Alignas(CACHE_LINE) _Atomic(bool) stop; /* w: control */
     _Atomic(bool) stopped;                   /* w: lcore: left its loop, mail is read no more */

@@ -118,6 +118,12 @@ static uint16_t lcore_poll_port(struct lcore *l, struct rte_mbuf **frames)
     return received;
 }
 
+static void lcore_forward(struct lcore *l)
+{
+    if (l->foreign.count > 0)
+        steer_flush(l);
+}
+
 static uint16_t lcore_receive_burst(struct lcore *l)
 {
     struct rte_mbuf *frames[RX_BURST];
@@ -127,6 +133,7 @@ static uint16_t lcore_receive_burst(struct lcore *l)
         return 0;
     metric_add(rx_packets, received);
     netif_receive(l->net, frames, received);
+    lcore_forward(l);
     return received;
 }
 
@@ -140,8 +147,10 @@ static bool lcore_receive(struct lcore *l)
     for (unsigned i = 1; l->bus != NULL && received == rx_burst(l) && i < RX_BURSTS_BUS; i++)
         received = lcore_receive_burst(l);
     uint16_t steered = steer_receive(l, frames, RX_BURST);
-    if (steered > 0)
+    if (steered > 0) {
         netif_input(l->net, frames, steered);
+        lcore_forward(l); /* a reassembled packet may have another owner than its fragments */
+    }
     lag_received(&l->worker.lag, l->worker.now_us, received < rx_burst(l) && steered < RX_BURST);
     return received + steered > 0;
 }

@@ -2,7 +2,10 @@
 #include <rte_mbuf.h>
 #include <rte_ring.h>
 #include "steer.h"
+#include "lcore.h"
 #include "metrics.h"
+
+_Static_assert(LCORES_MAX <= 64 && STEER_BATCH <= 32, "the masks of struct steer_batch");
 
 /* A forwarded frame carries its first lcore's horizon (lag.h) in the last dynamic fields, which the
  * port has finished with by then. */
@@ -13,16 +16,42 @@ static void *horizon_in(struct rte_mbuf *frame)
 
 void steer_foreign(void *lcore, uint16_t owner, struct rte_mbuf *frame)
 {
-    struct lcore *l = lcore, *to = l->peers[owner];
-    uint64_t horizon_us = lag_horizon_us(&l->worker.lag);
-    memcpy(horizon_in(frame), &horizon_us, sizeof(horizon_us));
-    if (rte_ring_mp_enqueue(to->steered, frame) != 0) {
+    struct lcore *l = lcore;
+    struct steer_batch *batch = &l->foreign;
+    batch->owners |= 1ull << owner;
+    batch->frames_of[owner] |= 1u << batch->count;
+    batch->frame[batch->count++] = frame;
+    if (batch->count == STEER_BATCH)
+        steer_flush(l);
+}
+
+static void forward(struct lcore *to, void *const *frames, unsigned count)
+{
+    unsigned taken = rte_ring_mp_enqueue_burst(to->steered, frames, count, NULL);
+    metric_add(rx_steered, taken);
+    for (unsigned i = taken; i < count; i++) {
         metric_inc(rx_steer_drops);
-        rte_pktmbuf_free(frame);
-        return;
+        rte_pktmbuf_free(frames[i]);
     }
-    metric_inc(rx_steered);
     mailbox_wake(&to->worker.mailbox);
+}
+
+void steer_flush(struct lcore *l)
+{
+    struct steer_batch *batch = &l->foreign;
+    uint64_t horizon_us = lag_horizon_us(&l->worker.lag);
+    for (uint32_t i = 0; i < batch->count; i++)
+        memcpy(horizon_in(batch->frame[i]), &horizon_us, sizeof(horizon_us));
+    void *frames[STEER_BATCH] = {0};
+    for (; batch->owners != 0; batch->owners &= batch->owners - 1) {
+        int owner = __builtin_ctzll(batch->owners);
+        unsigned count = 0;
+        for (uint32_t left = batch->frames_of[owner]; left != 0; left &= left - 1)
+            frames[count++] = batch->frame[__builtin_ctz(left)];
+        batch->frames_of[owner] = 0;
+        forward(l->peers[owner], frames, count);
+    }
+    batch->count = 0;
 }
 
 uint16_t steer_receive(struct lcore *l, struct rte_mbuf **frames, uint16_t max)

@@ -382,6 +382,38 @@ static void test_a_snapshot_ends_with_its_lcore(void **state)
     }
 }
 
+/* Frames for two owners alternate, and exceed their rings. The teardown checks for leaks. */
+static void test_forwarding_in_batches(void **state)
+{
+    enum { CAPACITY = STEER_BATCH - 1, EACH = CAPACITY + 4 };
+    struct lcore *l = container_from(node_worker(*state, 0), struct lcore, worker);
+    struct rte_ring *rings[2];
+    struct rte_mbuf *sent[2 * EACH], *received[EACH];
+    uint64_t drops = metric_sum(METRIC_rx_steer_drops), steered = metric_sum(METRIC_rx_steered);
+    for (unsigned owner = 0; owner < 2; owner++) {
+        rings[owner] = l->peers[owner]->steered;
+        l->peers[owner]->steered =
+            rte_ring_create(owner ? "small1" : "small0", CAPACITY + 1, SOCKET_ID_ANY, 0);
+        assert_non_null(l->peers[owner]->steered);
+    }
+    assert_int_equal(rte_pktmbuf_alloc_bulk(l->config.queue->pool, sent, 2 * EACH), 0);
+    for (unsigned i = 0; i < 2 * EACH; i++) {
+        assert_int_equal(rte_ring_empty(l->peers[1]->steered), i < STEER_BATCH);
+        steer_foreign(l, (uint16_t)(i % 2), sent[i]);
+    }
+    steer_flush(l);
+    assert_int_equal(metric_sum(METRIC_rx_steered) - steered, 2 * CAPACITY);
+    assert_int_equal(metric_sum(METRIC_rx_steer_drops) - drops, 2 * (EACH - CAPACITY));
+    for (unsigned owner = 0; owner < 2; owner++) {
+        assert_int_equal(steer_receive(l->peers[owner], received, EACH), CAPACITY);
+        for (unsigned i = 0; i < CAPACITY; i++)
+            assert_ptr_equal(received[i], sent[2 * i + owner]);
+        rte_pktmbuf_free_bulk(received, CAPACITY);
+        rte_ring_free(l->peers[owner]->steered);
+        l->peers[owner]->steered = rings[owner];
+    }
+}
+
 static void *lcore_end(void *lcore)
 {
     lcore_stop(lcore);
@@ -458,6 +490,7 @@ int main(void)
         cmocka_unit_test(test_configuration_behind_a_wait),
         /* Two lcores behind one queue that steers nothing: half of the flows go over the ring. */
         cmocka_unit_test_setup_teardown(test_ping, node_setup_two, node_teardown),
+        cmocka_unit_test_setup_teardown(test_forwarding_in_batches, node_setup_two, node_teardown),
         cmocka_unit_test_setup_teardown(test_publishers_do_not_wait_for_a_stalled_lcore,
                                         node_setup_two, node_teardown),
         cmocka_unit_test_setup_teardown(test_large_values, node_setup_two, node_teardown),
