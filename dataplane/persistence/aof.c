@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
 #include "aof_commit.h"
@@ -29,6 +30,8 @@
 #define SLEEP_US 100000     /* at most; new bytes in the log wake the thread */
 #define LOG_FLUSH_US 300000
 #define ROUND_BYTES ((uint64_t)4 << 20)
+/* Blocks of the log in one system call. Larger writes get larger folios in the page cache. */
+#define WRITE_PARTS 16
 #define ORDERS_MAX 16
 #define ALLOCATE_BYTES (1 << 20)
 
@@ -111,30 +114,87 @@ static void preallocate(struct aof *a)
     a->allocated_size = a->fd_size + ALLOCATE_BYTES;
 }
 
-bool aof_append(struct aof *a, struct slice part)
+/* Calls writev() for the parts, without the first `skip` bytes of the first one. */
+static ssize_t parts_write(int fd, const struct slice *parts, unsigned count, size_t skip)
+{
+    struct iovec vectors[WRITE_PARTS];
+    vectors[0] = (struct iovec){(void *)(uintptr_t)(parts[0].data + skip), parts[0].len - skip};
+    for (unsigned i = 1; i < count; i++)
+        vectors[i] = (struct iovec){(void *)(uintptr_t)parts[i].data, parts[i].len};
+    return writev(fd, vectors, (int)count);
+}
+
+/* Returns the number of parts that it has appended: all, unless aof_error() ends the retries. The
+ * file then ends after a whole part. */
+static unsigned parts_append(struct aof *a, const struct slice *parts, unsigned count)
 {
     if (a->syncers.opened == 0 && a->synced_size == a->fd_size && a->manifest.count > 0)
         aof_syncers_open(&a->syncers, a->folder_fd, a->manifest.files[a->manifest.count - 1].name,
                          a->fd);
     preallocate(a);
-    uint64_t before = a->fd_size;
-    size_t len = part.len;
-    while (part.len > 0) {
-        ssize_t done = write(a->fd, part.data, part.len);
-        if (done < 0 && errno == EINTR)
-            continue;
-        if (done <= 0) {
-            if (aof_error(a, "written"))
-                continue;
-            (void)!ftruncate(a->fd, (off_t)before);
-            return false;
+    unsigned whole = 0;
+    size_t done = 0; /* bytes in the file after the whole parts */
+    for (;;) {
+        for (; whole < count && done >= parts[whole].len; whole++) {
+            aof_error_clear(a);
+            done -= parts[whole].len;
+            a->fd_size += parts[whole].len;
+            atomic_fetch_add_explicit(&a->size, parts[whole].len, memory_order_relaxed);
         }
-        part = slice_from(part.data + done, part.len - (size_t)done);
+        if (whole == count)
+            return whole;
+        ssize_t more = parts_write(a->fd, parts + whole, count - whole, done);
+        if (more < 0 && errno == EINTR)
+            continue;
+        if (more > 0) {
+            done += (size_t)more;
+        } else if (!aof_error(a, "written")) {
+            (void)!ftruncate(a->fd, (off_t)a->fd_size);
+            return whole;
+        }
     }
-    aof_error_clear(a);
-    a->fd_size += len;
-    atomic_fetch_add_explicit(&a->size, len, memory_order_relaxed);
-    return true;
+}
+
+bool aof_append(struct aof *a, struct slice part)
+{
+    return parts_append(a, &part, 1) == 1;
+}
+
+/* Returns the reader's next contiguous bytes: at most max, and none beyond a cut or a note. */
+static struct slice part_peek(struct aof *a, struct chain_reader *log, uint64_t max)
+{
+    struct slice part = chain_reader_peek(log), note;
+    /* Loaded after the peek: a cut or a note is published before the bytes that follow it. */
+    uint64_t cut_at = atomic_load_explicit(&a->cut_at, memory_order_acquire);
+    uint64_t note_at = aof_note_next(a, &note);
+    if (part.len > note_at - log->offset)
+        part.len = (size_t)(note_at - log->offset);
+    if (part.len > cut_at - log->offset)
+        part.len = (size_t)(cut_at - log->offset);
+    if (part.len > max)
+        part.len = (size_t)max;
+    return part;
+}
+
+/* Appends at most max bytes of the log, usually with one system call. Returns false if there were
+ * none, or if they could not all be written. */
+static bool log_append(struct aof *a, uint64_t max)
+{
+    struct slice parts[WRITE_PARTS];
+    struct chain_reader ahead;
+    unsigned count = 0;
+    chain_reader_copy(&ahead, &a->log);
+    for (; count < WRITE_PARTS && (parts[count] = part_peek(a, &ahead, max)).len > 0; count++) {
+        chain_reader_skip(&ahead, parts[count].len);
+        max -= parts[count].len;
+    }
+    chain_reader_close(&ahead); /* a->log keeps all later blocks alive */
+    unsigned whole = count > 0 ? parts_append(a, parts, count) : 0;
+    for (unsigned i = 0; i < whole; i++) {
+        (void)chain_reader_peek(&a->log); /* enters the part's block */
+        aof_unsynced_log(a, parts[i].len);
+    }
+    return count > 0 && whole == count;
 }
 
 uint64_t aof_copy(struct aof *a, uint64_t max)
@@ -142,32 +202,19 @@ uint64_t aof_copy(struct aof *a, uint64_t max)
     uint64_t left = max;
     if (!a->log.block)
         return 0; /* there was no cut yet */
-    while (left > 0) {
-        struct slice part = chain_reader_peek(&a->log), note;
-        /* Read behind the peek: whoever wrote beyond a cut, or a note, did so after it was made. */
-        uint64_t cut_at = atomic_load_explicit(&a->cut_at, memory_order_acquire);
-        uint64_t note_at = aof_note_next(a, &note);
-        if (note_at == a->log.offset) {
+    for (bool more = true; more && left > 0;) {
+        struct slice part = part_peek(a, &a->log, left), note;
+        if (aof_note_next(a, &note) == a->log.offset) {
             if (!aof_append_text(a, note))
                 break;
             aof_note_done(a);
             continue;
         }
-        if (part.len > note_at - a->log.offset)
-            part.len = (size_t)(note_at - a->log.offset);
-        if (part.len > left)
-            part.len = (size_t)left;
-        if (part.len > cut_at - a->log.offset)
-            part.len = (size_t)(cut_at - a->log.offset);
         if (part.len == 0)
             break; /* what follows is for the next file */
-        uint64_t stamped = aof_timestamp_limit(a);
-        if (part.len > stamped)
-            part.len = (size_t)stamped;
-        if (part.len == 0 || !aof_append(a, part))
-            break;
-        aof_unsynced_log(a, part.len);
-        left -= part.len;
+        uint64_t stamped = aof_timestamp_limit(a), start = a->log.offset;
+        more = log_append(a, left < stamped ? left : stamped);
+        left -= a->log.offset - start;
     }
     atomic_store_explicit(&a->written, a->log.offset, memory_order_release);
     if (left < max && config_aof_hold() == AOF_HOLD_WRITTEN)

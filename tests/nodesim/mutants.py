@@ -22,7 +22,7 @@ MUTANTS = (
     ("seeds", "cluster_vote.c", "vote->frame, vote->ticket);", "vote->frame, 0);"),
     ("seeds", "replication_shared.c", "(&shared->replicas[i], offset);", "(&shared->replicas[i], offset / 2);"),
     ("seeds", "ids.c", "offset <= ids->second_offset", "true"),
-    ("seeds", "aof.c", "slice_from(part.data + done,", "slice_from(part.data,"),
+    ("seeds", "aof.c", "(parts[0].data + skip)", "(parts[0].data)"),
     ("seeds", "repl_merge.c", "(l, part->last_database)", "(l, part->first_database)"),
     ("seeds", "list_block.c", "end_name(from_head), end_name(to_head));", "end_name(from_head), end_name(from_head));"),
     ("durable power_cuts", "aof_commit.c", "? &a->synced :", "? &a->written :"),
