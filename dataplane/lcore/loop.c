@@ -80,8 +80,10 @@ static void lcore_read_wall_clock(struct lcore *l)
 {
     uint64_t now_us = l->worker.now_us;
     bool due = now_us - l->wall_read_us >= WALL_READ_US;
-    if (due)
+    if (due) {
         l->wall_read_us = now_us;
+        aof_backlog_follow(&l->worker); /* shares this timer, so other iterations pay nothing */
+    }
     l->worker.now_ms = due ? clock_wall_refresh_ms() : clock_wall_ms();
     l->worker.ks->now_ms = l->worker.now_ms;
 }

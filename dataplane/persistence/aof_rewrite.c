@@ -251,6 +251,14 @@ uint64_t aof_behind(const struct node *node)
     return end > written ? end - written : 0;
 }
 
+void aof_backlog_follow(struct worker *w)
+{
+    if (aof_behind(w->node) <= AOF_BEHIND_BYTES)
+        w->write_limits &= (uint8_t)~WRITES_BEHIND;
+    else if (load_state_get(&w->node->load) == LOAD_NONE)
+        w->write_limits |= WRITES_BEHIND;
+}
+
 /* Writes wait for the new base, unless it has failed or memory is exhausted. */
 static uint8_t gap_limit(const struct node *node)
 {
@@ -289,13 +297,12 @@ void aof_cron(struct worker *w)
     if (on && atomic_load_explicit(&a->failed, memory_order_relaxed) && w->ks->master)
         limits |= WRITES_UNWRITTEN;
     limits |= gap_limit(w->node);
-    if (aof_behind(w->node) > AOF_BEHIND_BYTES)
-        limits |= WRITES_BEHIND;
+    aof_backlog_follow(w);
     if (aof_stalled_us(w->node) != 0)
         limits |= WRITES_STALLED;
     /* Also while it lasts: after a failover, the postponed writes are redirected. */
     if (w->write_limits & WRITES_STALLED)
         sessions_readmit_paused(w);
-    const unsigned own = WRITES_UNWRITTEN | WRITES_BEHIND | WRITES_STALLED;
+    const unsigned own = WRITES_UNWRITTEN | WRITES_STALLED;
     w->write_limits = (uint8_t)((w->write_limits & ~own) | limits);
 }

@@ -7,6 +7,10 @@
 
 /* Some times a second, on every lcore. */
 void aof_cron(struct worker *w);
+/* Holds the lcore's writes while more than AOF_BEHIND_BYTES wait for the disk, and releases them
+ * otherwise. A busy lcore calls it between ticks too, because the log can grow or drain by that
+ * much in one tick. */
+void aof_backlog_follow(struct worker *w);
 /* Any lcore: a new base is being written, or will be at once; waits: as soon as another snapshot
  * has ended. */
 bool aof_is_rewritten(const struct worker *w, bool *waits);

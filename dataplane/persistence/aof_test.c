@@ -1,6 +1,7 @@
 /* The AOF as clients see it: turning it on and off, rewrites, files that cannot be opened, and
  * appendfsync always. The AOF thread is real, so the tests poll until it has done its work. */
 #include "aof.h"
+#include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
 #include <poll.h>
@@ -12,6 +13,7 @@
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/uio.h>
 #include <unistd.h>
 #include <cmocka.h>
 #include "aof_commit.h"
@@ -507,6 +509,130 @@ static void test_damaged_manifest(void **state)
     SAYS("SET a 2", OK);
 }
 
+/* ---- a backlog ---- */
+
+#define INCREMENT DIR "appendonly.aof.2.incr.aof"
+#define BLOCK_BYTES 65536
+
+/* The disk accepts `space` more bytes, and at most `write_max` in one call. */
+static _Atomic(size_t) space = SIZE_MAX, write_max = SIZE_MAX, writes;
+
+ssize_t __real_writev(int fd, const struct iovec *vectors, int count);
+ssize_t __wrap_writev(int fd, const struct iovec *vectors, int count);
+ssize_t __wrap_writev(int fd, const struct iovec *vectors, int count)
+{
+    struct iovec shorter[IOV_MAX] = {0};
+    size_t left = space < write_max ? space : write_max;
+    if (left == 0) {
+        errno = ENOSPC;
+        return -1;
+    }
+    for (int i = 0; i < count; i++) {
+        shorter[i] = vectors[i];
+        shorter[i].iov_len = left < vectors[i].iov_len ? left : vectors[i].iov_len;
+        left -= shorter[i].iov_len;
+        space -= shorter[i].iov_len;
+    }
+    writes++;
+    return __real_writev(fd, shorter, count);
+}
+
+static _Atomic(bool) paused;
+
+static void pause_run(struct mail *mail, void *aof)
+{
+    for (paused = true; paused;)
+        usleep(100);
+}
+
+/* Turns the AOF on, and pauses its thread until `paused` is cleared. */
+static struct aof *turn_on_paused(void)
+{
+    static struct mail mail = {.run = pause_run};
+    struct aof *a = test_node_shared(node)->persistence->aof;
+    turn_on();
+    mail_post(&a->orders, &mail);
+    while (!paused)
+        usleep(100);
+    return a;
+}
+
+static uint8_t backlog[20 * BLOCK_BYTES];
+enum { NOTE_AT = 2 * BLOCK_BYTES + 7, NOTE_BYTES = 9 };
+
+/* The file is to get `backlog`, of which a few bytes come from a note instead of the log. */
+static void backlog_add(void)
+{
+    struct aof *a = turn_on_paused();
+    struct repl_log *log = test_node_shared(node)->repl_log;
+    const size_t after = NOTE_AT + NOTE_BYTES;
+    for (size_t i = 0; i < sizeof(backlog); i++)
+        backlog[i] = (uint8_t)(i % 251);
+    aof_note(a, log, NOTE_AT, slice_from(backlog + NOTE_AT, NOTE_BYTES));
+    repl_log_append(log, slice_from(backlog, NOTE_AT), REPL_SAME_DATABASE);
+    repl_log_append(log, slice_from(backlog + after, sizeof(backlog) - after), REPL_SAME_DATABASE);
+}
+
+/* Turns the AOF off, and asserts that the file has exactly so many bytes of `backlog`. */
+static void backlog_expect(size_t len)
+{
+    static uint8_t stored[sizeof(backlog) + 1];
+    test_node_config(node, "appendonly", "no");
+    wait_ended();
+    space = write_max = SIZE_MAX;
+    int fd = open(INCREMENT, O_RDONLY);
+    assert_int_equal(pread(fd, stored, sizeof(stored), strlen(SELECT("0"))), len);
+    close(fd);
+    assert_int_equal(memcmp(stored, backlog, len), 0);
+}
+
+static void test_a_backlog_needs_few_writes(void **state)
+{
+    test_node_config(node, "appendfsync", "no");
+    backlog_add();
+    writes = 0;
+    paused = false;
+    backlog_expect(sizeof(backlog));
+    assert_in_range(writes, 3, 4);
+}
+
+static void test_short_writes_continue_after_a_full_disk(void **state)
+{
+    backlog_add();
+    write_max = BLOCK_BYTES * 3 / 2;
+    space = 7 * BLOCK_BYTES + 100;
+    paused = false;
+    wait_info("aof_last_write_status:err\r\n");
+    write_max = BLOCK_BYTES / 3;
+    space = SIZE_MAX;
+    wait_info("aof_last_write_status:ok\r\n");
+    backlog_expect(sizeof(backlog));
+}
+
+static void test_a_full_disk_keeps_the_whole_blocks_of_a_write(void **state)
+{
+    backlog_add();
+    space = 7 * BLOCK_BYTES + 100;
+    paused = false;
+    wait_info("aof_last_write_status:err\r\n");
+    backlog_expect(7 * BLOCK_BYTES + NOTE_BYTES);
+}
+
+static void test_the_backlog_limit_needs_no_tick(void **state)
+{
+    struct worker *w = test_worker(node, 1);
+    repl_log_restart(w->node->repl_log, 2 * AOF_BEHIND_BYTES, 0);
+    struct aof *a = turn_on_paused();
+    a->written -= AOF_BEHIND_BYTES + 1;
+    aof_backlog_follow(w);
+    uint8_t above = w->write_limits;
+    a->written++;
+    aof_backlog_follow(w);
+    paused = false;
+    assert_int_equal(above, WRITES_BEHIND);
+    assert_int_equal(w->write_limits, 0);
+}
+
 /* ---- the first start ---- */
 
 static void file_write(const char *name, const char *text)
@@ -667,6 +793,10 @@ int main(void)
         TEST(test_an_incomplete_file_commits_nothing_while_it_is_vouched_for),
         TEST(test_turning_off_clears_a_failure),
         TEST(test_a_write_that_fails),
+        TEST(test_a_backlog_needs_few_writes),
+        TEST(test_short_writes_continue_after_a_full_disk),
+        TEST(test_a_full_disk_keeps_the_whole_blocks_of_a_write),
+        TEST(test_the_backlog_limit_needs_no_tick),
         TEST(test_damaged_manifest),
         TEST(test_the_first_base_is_a_copy),
         TEST(test_files_that_never_had_a_byte),
