@@ -229,7 +229,7 @@ static bool next_prepare(struct follower *f)
 
 /* ---- a loop iteration ---- */
 
-/* Receives and frames input while the last batch runs. Returns false if there was none. */
+/* Receives and frames input for the next batch. Returns false if there was none. */
 static bool next_fill(struct follower *f)
 {
     struct follower_batch *next = f->batches->next;
@@ -274,7 +274,8 @@ static enum follower_turn turn_run(struct follower *f)
         bool ran = f->batches->state == LAST_FINISHED;
         stall_follow(f, false); /* next_prepare() needs retry_us */
         bool continues = next_prepare(f);
-        stall_follow(f, f->batches->pipe.prepares);
+        /* The next batch can still grow while it waits for its grace period. */
+        stall_follow(f, f->batches->pipe.prepares && !next_fill(f));
         if (!continues)
             return ran ? FOLLOWER_TURN_BETWEEN : FOLLOWER_TURN_SERIAL;
         if (f->batches->pipe.prepares)
@@ -291,7 +292,7 @@ enum follower_turn follower_batch_turn(struct follower *f)
         return FOLLOWER_TURN_SERIAL;
     uint64_t start = clock_tsc();
     enum follower_turn turn = turn_run(f);
-    if (turn == FOLLOWER_TURN_WORKED && !f->batches->pipe.prepares)
+    if (turn == FOLLOWER_TURN_WORKED && !(f->batches->pipe.prepares && f->batches->waits))
         metric_add(apply_serial_cycles, clock_tsc() - start);
     return turn;
 }

@@ -183,9 +183,10 @@ static void test_runs_of_sets_keep_the_order_of_each_key(void **state)
                 primary_say(p, "SET %s%04u %0*u", prefix, i, width, i);
         }
     }
+    backlog_say(); /* the tag fills a partition, and the rest must be worth another batch */
     run();
     assert_int_equal(primary_applied(p), p->len);
-    assert_int_equal(batch_commands(), 2 * BACKLOG);
+    assert_int_equal(batch_commands(), 3 * BACKLOG);
     for (unsigned i = 0; i < BACKLOG; i++) {
         char get[64];
         const char *prefix = prefixes[i / 150 % count_of(prefixes)];
@@ -248,6 +249,19 @@ static void test_batch_waits_for_a_grace_period(void **state)
     assert_int_equal(batches(), 0);
     run();
     assert_int_equal(batches(), 1);
+}
+
+static void test_batch_grows_during_its_grace_period(void **state)
+{
+    for (unsigned i = 0; i < 3; i++) {
+        backlog_say();
+        primary_send(p, SIZE_MAX);
+        assert_true(follower_run(p->worker));
+    }
+    run();
+    assert_int_equal(batches(), 1);
+    assert_int_equal(batch_commands(), 3 * BACKLOG);
+    assert_int_equal(primary_applied(p), p->len);
 }
 
 static void test_no_batch_while_a_claim_has_not_begun(void **state)
@@ -547,6 +561,7 @@ int main(void)
         TEST(test_no_batch_where_it_gains_nothing),
         TEST(test_incomplete_transaction_is_left_out),
         TEST(test_batch_waits_for_a_grace_period),
+        TEST(test_batch_grows_during_its_grace_period),
         TEST(test_no_batch_while_a_claim_has_not_begun),
         TEST(test_readers_wait_only_for_unfinished_partitions),
         TEST(test_waiting_reader_comes_before_the_next_batch),
