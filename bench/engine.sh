@@ -49,7 +49,8 @@ Workloads whose replies are verified (16 connections per lcore, pipeline depth 3
 Measurement:
   --goals [ROW...]       compare two lcores with one, and with two separate nodes, in cluster mode with the log and
                          maxmemory; ROW selects rows of that table, or is "all" to add hot keys and Pub/Sub
-  --serial [ROW...]      time the serial stages of a write: the log's sequencer, the sender and the AOF writer
+  --serial [ROW...]      time the serial stages of a write: the log's sequencer, the sender, the AOF writer (in TMPDIR)
+                         and a replica's receiving lcore
   --against DIRECTORY    compare with another checkout or build directory; a ratio above 1 means this one is slower
   --callgrind            count instructions instead of cycles: exact, takes minutes, separate build (-Dmarch=x86-64-v3)
   --stages               also report cycles by stage (receive, tcp, parse, ...), including the simulated clients

@@ -1,17 +1,14 @@
 /* Measures the lcore cost of requests by running the node's loop on ports with built-in clients
  * (engine_node.h). engine_samples.h describes the measurement and the output. */
-#include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
-#include "aof.h"
 #include "check.h"
-#include "config.h"
 #include "engine_node.h"
+#include "engine_primary.h"
 #include "engine_replica.h"
 #include "engine_samples.h"
-#include "persistence_worker.h"
+#include "engine_writer.h"
 
 #define MAIL_EVERY_US 1000
 
@@ -27,21 +24,6 @@ static void lcores_wait(struct engine_node *n, sem_t *done)
     }
 }
 
-/* Starts the AOF writer and returns its CPU clock. Exits with a message on failure. */
-static clockid_t writer_start(struct node *node, const char *dir)
-{
-    struct aof *a = node->persistence->aof;
-    char error[AOF_ERROR_SIZE] = "";
-    clockid_t clock;
-    if (chdir(dir) != 0 || !aof_open(a, config_get(), error) || !aof_start(a, node)) {
-        fprintf(stderr, "engine-bench: cannot write an AOF in %s: %s\n", dir,
-                error[0] != '\0' ? error : strerror(errno));
-        exit(EXIT_FAILURE);
-    }
-    CHECK(pthread_getcpuclockid(a->thread, &clock) == 0);
-    return clock;
-}
-
 int main(int argc, char **argv)
 {
     static struct engine_options o;
@@ -54,16 +36,23 @@ int main(int argc, char **argv)
         n.idle_args[i] = &samples.lcores[i];
     if (!engine_node_build(&n))
         return EXIT_FAILURE;
+    if (o.primary) {
+        engine_primary_run(&n);
+        engine_node_stop(&n);
+        return EXIT_SUCCESS;
+    }
     samples.log = n.node.repl_log;
     if (o.replica)
         engine_replica_attach(&n);
     if (o.aof != NULL)
-        samples.writer_clock = writer_start(&n.node, o.aof);
+        engine_writer_start(&n.node, o.aof);
     for (unsigned i = 0; i < o.lcores; i++) {
         samples.lcores[i].port = n.ports[i];
         eal_lcore_launch(&n.eal, (int)i, lcore_run, n.lcores[i]);
     }
     lcores_wait(&n, &samples.done);
+    if (o.aof != NULL)
+        engine_writer_release();
     engine_node_stop(&n);
     return EXIT_SUCCESS;
 }

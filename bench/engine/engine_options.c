@@ -96,6 +96,12 @@ static bool option_take(int c, struct engine_options *o, enum request_kind *scri
     case 'R':
         o->replica = o->log = true;
         return true;
+    case 'T':
+        o->tso = true;
+        return true;
+    case 'I':
+        o->primary = o->busy = true;
+        return true;
     case 'A':
         o->aof = optarg;
         o->log = true;
@@ -140,6 +146,8 @@ bool engine_options_parse(int argc, char **argv, struct engine_options *o)
                                           {"policy", 1, 0, 'P'},
                                           {"maxmemory", 1, 0, 'M'},
                                           {"replica", 0, 0, 'R'},
+                                          {"tso", 0, 0, 'T'},
+                                          {"primary", 0, 0, 'I'},
                                           {"aof", 1, 0, 'A'},
                                           {0, 0, 0, 0}};
     enum request_kind script = REQUEST_GET;
@@ -168,6 +176,8 @@ bool engine_options_parse(int argc, char **argv, struct engine_options *o)
     else if (good && ((o->keys > 0 && o->lcores > o->keys) || o->connections > CLIENTS_MAX))
         fprintf(stderr, "--keys must be at least --lcores, and --connections at most %d\n",
                 CLIENTS_MAX);
+    else if (good && o->primary && (o->lcores != 2 || o->log))
+        fputs("--primary requires --lcores 2, and no option that enables the log\n", stderr);
     else if (good)
         return true;
     return false;

@@ -14,7 +14,9 @@ struct engine_options {
     bool sync;                  /* also with the reply gate, and no replica to wait for */
     bool log;                   /* enable the replication log */
     bool replica;               /* also send it to a simulated replica (engine_replica.h) */
+    bool tso;                   /* with TSO for that replica */
     const char *aof;            /* also write it to an AOF in this directory; NULL for none */
+    bool primary;               /* be the replica of a simulated primary (engine_primary.h) */
     bool busy;                  /* idle lcores poll instead of sleeping */
     bool step;
     struct workload_options workload; /* replaces the mixes unless its name is NULL */

@@ -122,6 +122,12 @@ void engine_port_disconnect(struct engine_port *p)
     clients_disconnect(p->clients);
 }
 
+void engine_port_tso_set(struct engine_port *p, bool on)
+{
+    p->info.caps &= ~(uint32_t)(PORT_TX_TSO | PORT_TX_EXTBUF);
+    p->info.caps |= on ? PORT_TX_TSO : PORT_TX_EXTBUF;
+}
+
 uint64_t engine_port_cycles(const struct engine_port *p)
 {
     return p->cycles;

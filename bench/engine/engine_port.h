@@ -32,3 +32,5 @@ void engine_port_disconnect(struct engine_port *p);
  * preempted. */
 uint64_t engine_port_cycles(const struct engine_port *p);
 void engine_port_free(struct engine_port *p);
+/* Offers TSO as a NIC does, so the payload is still copied. The clients must be idle meanwhile. */
+void engine_port_tso_set(struct engine_port *p, bool on);

@@ -27,11 +27,13 @@ done
 # Each serial stage takes time, and the AOF has the writes.
 dir=$(mktemp -d)
 trap 'rm -r "$dir"' EXIT
-out=$(timeout 60 "$engine" --rounds 3 --requests 5000 --keys 2000 --workload set --lcores 2 --replica --aof "$dir") || out="status $?"
+out=$(timeout 60 "$engine" --rounds 3 --requests 5000 --keys 2000 --workload set --lcores 2 --replica --tso --aof "$dir") || out="status $?"
 for field in bytes sequencer sender writer; do
   [[ $out =~ log_$field=[0.]*[1-9] ]] || { echo "FAIL: --replica --aof reports no log_$field: $out"; failed=1; }
 done
 grep -qrw SET "$dir" || { echo "FAIL: --aof has written no SET"; failed=1; }
+out=$(cat "$dir"/*/*.incr.aof | timeout 60 "$engine" --lcores 2 --primary) || out="status $?"
+[[ $out =~ log_receiver=[0.]*[1-9] ]] || { echo "FAIL: --primary reports no log_receiver: $out"; failed=1; }
 # --apart starts one node per lcore, even if the nodes have to share a CPU.
 apart=$(cd "$root/bench/engine" &&
   taskset --cpu-list "$(taskset -cp $$ | sed 's/.*: \([0-9]*\).*/\1/')" \

@@ -5,16 +5,17 @@
 #include "check.h"
 #include "clock.h"
 #include "engine_replica.h"
+#include "engine_writer.h"
 #include "qsbr.h"
 #include "repl_log.h"
 
 #define SETTLE_REQUESTS 4000
 #define TRAIL_REQUESTS 500
 
-static uint64_t cpu_ns(clockid_t clock)
+uint64_t engine_cpu_ns(void)
 {
     struct timespec t;
-    CHECK(clock_gettime(clock, &t) == 0);
+    CHECK(clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t) == 0);
     return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
 }
 
@@ -28,7 +29,7 @@ __attribute__((noinline)) void engine_mark(void)
 static struct engine_cost cost_now(const struct engine_lcore *s)
 {
     struct engine_cost cost = {.requests = clients_answered(engine_port_clients(s->port)),
-                               .cpu_ns = cpu_ns(CLOCK_THREAD_CPUTIME_ID),
+                               .cpu_ns = engine_cpu_ns(),
                                .port_cycles = engine_port_cycles(s->port)};
     engine_stages_now(cost.stages);
     return cost;
@@ -77,10 +78,10 @@ static bool all_are_idle(struct engine_lcore *s)
 static bool replica_is_served(struct engine_lcore *s)
 {
     if (s->sends_since_ns == 0)
-        s->sends_since_ns = cpu_ns(CLOCK_THREAD_CPUTIME_ID);
+        s->sends_since_ns = engine_cpu_ns();
     if (!engine_replica_catch_up())
         return false;
-    s->all->sender_ns += cpu_ns(CLOCK_THREAD_CPUTIME_ID) - s->sends_since_ns;
+    s->all->sender_ns += engine_cpu_ns() - s->sends_since_ns;
     s->sends_since_ns = 0;
     return true;
 }
@@ -89,7 +90,7 @@ static struct engine_serial serial_now(const struct engine_samples *p)
 {
     struct engine_serial now = {.bytes = repl_log_end(p->log),
                                 .sender_ns = p->sender_ns,
-                                .writer_ns = p->options->aof ? cpu_ns(p->writer_clock) : 0};
+                                .writer_ns = p->options->aof ? engine_writer_catch_up() : 0};
 #if __has_include("repl_bundle.h") /* --against also builds this file in older trees */
     struct repl_sequencer_stats stats = repl_log_sequencer_stats(p->log);
     now.commands = stats.commands;
@@ -109,7 +110,9 @@ static void serial_print(struct engine_samples *p)
     if (p->options->replica)
         printf(" log_sender=%.1f", (double)(now.sender_ns - before.sender_ns) * ghz / commands);
     if (p->options->aof != NULL)
-        printf(" log_writer=%.1f", (double)(now.writer_ns - before.writer_ns) * ghz / commands);
+        printf(" log_writer=%.1f log_writer_kernel=%.0f",
+               (double)(now.writer_ns - before.writer_ns) * ghz / commands,
+               engine_writer_kernel_percent());
 }
 
 static void sample_print(struct engine_samples *p, unsigned sample)

@@ -8,7 +8,8 @@
  * the ports. MIX ends in _zipf for the Zipf distribution. Only a build that counts stages
  * (engine_stages.h) prints them; "receive" and "transmit" include the port's cycles. The log_
  * fields are per logged command: log_bytes, and the cycles of the serial stages log_sequencer,
- * log_sender (with --replica) and log_writer (with --aof).
+ * log_sender (with --replica) and log_writer (with --aof). log_writer_kernel is the kernel's
+ * percentage of the writer's time so far.
  *
  * Owner: each struct engine_lcore belongs to its lcore; the barrier and the counters are shared. */
 #pragma once
@@ -56,7 +57,6 @@ struct engine_samples {
     const struct engine_options *options;
     struct engine_lcore *lcores;
     const struct repl_log *log;  /* set by the caller */
-    clockid_t writer_clock;      /* the same, with --aof */
     uint64_t sender_ns;          /* lcore 0's CPU time while the replica caught up */
     struct engine_serial serial; /* at the end of the last sample */
     pthread_barrier_t barrier;
@@ -66,6 +66,8 @@ struct engine_samples {
     sem_t done;                 /* posted by each lcore */
 };
 
+/* Returns the CPU time of the calling thread. */
+uint64_t engine_cpu_ns(void);
 /* Returns false if out of memory. The caller sets the port of each lcore. */
 bool engine_samples_init(struct engine_samples *p, const struct engine_options *options);
 /* The on_idle callback of an lcore's port; the argument is its struct engine_lcore. */

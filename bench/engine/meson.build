@@ -4,7 +4,8 @@ clients = static_library('clients', 'arrivals.c', 'clients.c', 'clients_frames.c
   'request_kinds.c', 'requests.c',
   include_directories: '..', dependencies: [common_dep, net_dep, tcp_dep, dpdk_headers, workload_dep])
 engine_node_sources = files('engine_node.c', 'engine_options.c', 'engine_port.c', 'engine_tls.c')
-engine_sources = engine_node_sources + files('engine_bench.c', 'engine_replica.c', 'engine_samples.c', 'engine_stages.c')
+engine_sources = engine_node_sources + files('engine_bench.c', 'engine_peer.c', 'engine_primary.c', 'engine_replica.c',
+  'engine_samples.c', 'engine_stages.c', 'engine_writer.c')
 engine_deps = [common_dep, net_dep, tcp_dep, lcore_dep, drivers_dep, dpdk_headers, dpdk_link_dep, maths, workload_dep]
 executable('engine-bench', engine_sources, link_args: lto_link_args, link_with: [clients, histogram],
   dependencies: engine_deps, build_by_default: false)
