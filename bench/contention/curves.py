@@ -13,9 +13,12 @@ from hit_ratio.plot import HEIGHT, LEFT, STYLES, TOP, line, text
 
 WIDTH, GAP = 270, 55
 LINE_M_PER_S = 10  # transfers of one cache line
-PORT_M_BYTES_PER_S = 25e3 / 8 * 1448 / 1538  # TCP payload in full segments
-PANELS = {"set": ("SET", 73), "inserts-s3fifo": ("Inserts into a full cache, S3-FIFO", 260),
-          "script": ("A short script", 92)}  # title and bytes of a request
+PORT_M_BYTES_PER_S = 25e3 / 8
+SEGMENT_BYTES, PACKET_OVERHEAD_BYTES = 1448, 90
+PIPELINE = 32
+# The title, and the bytes of a request, of its reply and of its part of the log. An insert also logs an eviction.
+PANELS = {"set": ("SET", 73, 5, 73), "inserts-s3fifo": ("Inserts into a full cache, S3-FIFO", 260, 5, 306),
+          "script": ("A short script", 92, 5, 35)}
 COLOURS = {"before": STYLES[3][0], "after": STYLES[0][0]}
 RATES = (0.2, 0.5, 1, 2, 5, 10, 20, 50, 100, 200)
 
@@ -30,6 +33,15 @@ def throughput(data: dict[str, Any]) -> Curve:
             for n, m in data["modelled"].items()}
 
 
+def wire_limit(request_bytes: int, reply_bytes: int, log_bytes: int) -> float:
+    """Returns the million requests per second that fill either direction of a port that also feeds one replica."""
+    def pipelined(size: int) -> float:
+        return size + math.ceil(PIPELINE * size / SEGMENT_BYTES) * PACKET_OVERHEAD_BYTES / PIPELINE
+
+    stream = log_bytes * (1 + PACKET_OVERHEAD_BYTES / SEGMENT_BYTES)
+    return PORT_M_BYTES_PER_S / max(pipelined(request_bytes), pipelined(reply_bytes) + stream)
+
+
 def lcores_for(curve: Curve, rate: float) -> int | None:
     """Returns the number of lcores that reach the rate, by linear interpolation."""
     points = list(curve.items())
@@ -42,7 +54,7 @@ def dot(x: float, y: float, colour: str) -> str:
 
 
 def panel(left: int, workload: str, versions: dict[str, Any]) -> list[str]:
-    title, request_bytes = PANELS[workload]
+    title, *sizes = PANELS[workload]
 
     def place(lcores: int, rate: float) -> tuple[float, float]:
         return (left + WIDTH * math.log(lcores) / math.log(62),
@@ -53,7 +65,7 @@ def panel(left: int, workload: str, versions: dict[str, Any]) -> list[str]:
         parts += [line([place(1, rate), place(62, rate)], "#ddd", width=1),
                   text(left - 8, place(1, rate)[1] + 4, str(rate), "end")]
     parts += [text(place(int(n), 1)[0], TOP + HEIGHT + 18, n) for n in versions["after"]["modelled"]]
-    port = PORT_M_BYTES_PER_S / request_bytes
+    port = wire_limit(*sizes)
     parts.append(line([place(1, port), place(62, port)], "#000", "6 4", 1))
     for name, data in versions.items():
         curve = throughput(data)
@@ -67,9 +79,10 @@ def panel(left: int, workload: str, versions: dict[str, Any]) -> list[str]:
 def legend() -> list[str]:
     y = TOP + HEIGHT + 58
     parts = [text(LEFT - 35, y + 4, "Million requests per second:", "start"),
-             dot(LEFT + 652, y, "#000"), text(LEFT + 664, y + 4, "measured", "start")]
+             dot(LEFT + 752, y, "#000"), text(LEFT + 764, y + 4, "measured", "start")]
     for x, label, colour, dashes in ((170, "modelled, with tickets", COLOURS["before"], ""),
-                                     (360, "modelled, current", COLOURS["after"], ""), (530, "25G port", "#000", "6 4")):
+                                     (360, "modelled, current", COLOURS["after"], ""),
+                                     (530, "25G port, with one replica", "#000", "6 4")):
         parts += [line([(LEFT + x, y), (LEFT + x + 24, y)], colour, dashes, 1 if dashes else 2),
                   text(LEFT + x + 30, y + 4, label, "start")]
     return parts
