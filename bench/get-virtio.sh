@@ -27,10 +27,11 @@ packet_rate() {
 }
 packet_samples() { sed -n 's/.*Rx-pps: *\([1-9][0-9]*\) .*/\1/p' "$work/pmd0.log"; }
 
-# generate PIPELINE: GETs per second at the node. The generator costs a third of what the node does, which so is never idle.
+# generate PIPELINE [OPTION...]: GETs per second at the node.
 generate() {
-  "$build_dir/bench/engine/slotwire-quickload" --nic "virtio-user:$socket" --ip 10.99.0.2 --server 10.99.0.1 --lcores 1-1 \
-    --huge --connections $connections --pipeline "$1" --seconds "$seconds" | tee -a "$work/load.log" | awk '{print $5}'
+  "$build_dir/bench/slotwire-loadgen" --nic "virtio-user:$socket" --ip 10.99.0.2/24 --server 10.99.0.1 --lcores 1-1 \
+    --huge --connections $connections --pipeline "$1" --seconds "$seconds" "${@:2}" |
+    tee -a "$work/load$1.log" | awk '$2 == "requests" {print $3}'
 }
 
 redis_get() { redis_bench taskset -c 1 redis-benchmark -p 7399 -t get -c $connections -r 100000 -d 32 -P "$1" -n $(($2 * seconds)); }
@@ -42,7 +43,7 @@ say "Measuring slotwire over vhost and Redis over loopback (server on core 0, lo
 start "$work/node.log" "$node_binary" "$root/configs/bench-virtio.conf" --nic "vhost:$socket" --dir "$work"
 node=$!
 for ((i = 0; i < 200; i++)); do [ -S "$socket" ] && break; sleep 0.05; done
-[ -n "$(generate 16)" ] || { cat "$work/node.log"; die "the load generator failed"; }
+[ -n "$(generate 16 --fill)" ] || { cat "$work/node.log"; die "the load generator failed"; }
 start "$work/redis.log" taskset -c 0 redis-server --port 7399 --save "" --appendonly no --dir "$work"
 redis=$!
 kill -STOP "$node"
@@ -71,7 +72,7 @@ printf '%-28s %14s %14s %8s\n' "GET/s P=1 : testpmd pps" "$(of_rounds node_get_p
 printf '%-28s %14s %14s %8s\n' "GET/s P=1 : Redis" "$(of_rounds node_get_p1 %.0f)" "$(of_rounds redis_get_p1 %.0f)" "$(of_rounds ratio_p1_redis %.2f)"
 printf '%-28s %14s %14s %8s\n\n' "GET/s P=16: Redis" "$(of_rounds node_get_p16 %.0f)" "$(of_rounds redis_get_p16 %.0f)" "$(of_rounds ratio_p16_redis %.2f)"
 figure testpmd_macswap "$(of_rounds testpmd_macswap %.0f)" packets/s
-figure generator_busy_p1 "$(awk '$3 == 1 {print $10}' "$work/load.log" | median)" "of a core"
+figure generator_busy_p1 "$(awk '$2 == "utilisation" {print $3 / 100}' "$work/load1.log" | median)" "of a core"
 for metric in node_get_p1 redis_get_p1 node_get_p16 redis_get_p16; do figure "$metric" "$(of_rounds "$metric" %.0f)" req/s; done
 figure ratio_p1_testpmd "$(of_rounds ratio_p1_testpmd %.3f)" x
 figure ratio_p1_redis "$(of_rounds ratio_p1_redis %.2f)" x

@@ -1,21 +1,8 @@
 #include "histogram.h"
 
-static void histogram_place(uint64_t value, unsigned *power, unsigned *sub)
-{
-    unsigned bits = value < HISTOGRAM_SUB ? 0 : 58u - (unsigned)__builtin_clzll(value);
-    *power = bits < HISTOGRAM_POWERS ? bits : HISTOGRAM_POWERS - 1;
-    uint64_t shifted = value >> *power;
-    *sub = shifted < HISTOGRAM_SUB ? (unsigned)shifted : HISTOGRAM_SUB - 1;
-}
-
 void histogram_add(struct histogram *h, uint64_t value)
 {
-    unsigned power, sub;
-    histogram_place(value, &power, &sub);
-    h->bucket[power][sub]++;
-    h->count++;
-    if (value > h->max)
-        h->max = value;
+    histogram_add_many(h, value, 1);
 }
 
 void histogram_merge(struct histogram *h, const struct histogram *other)

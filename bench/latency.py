@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """Summarises and plots latency against offered load.
 
-usage: latency.py MAX_RATE PLOT < output of slotwire-quickload
+usage: latency.py MAX_RATE PLOT < lines that each have a command's name and slotwire-loadgen's JSON
 
 MAX_RATE is the node's maximum GET throughput in requests per second. Prints the median of each percentile over the
 rounds, as a table and as one line per figure, and writes an SVG plot to the file PLOT."""
 from __future__ import annotations
 
+import json
 import math
 import statistics
 import sys
@@ -22,19 +23,18 @@ class Sample(NamedTuple):
     rate: float
     answered: float
     us: tuple[float, ...]  # latencies, in the order of PERCENTILES
-    stalled: int  # clients that stopped because packets were lost
+    retransmissions: int
 
 
 def read() -> dict[str, dict[float, list[Sample]]]:
     """Returns the samples on standard input, grouped by mix and offered rate, in round order."""
     found: dict[str, dict[float, list[Sample]]] = {}
     for line in sys.stdin:
-        words = line.split()
-        if not words or words[0] != "quickload":
-            continue
-        values = [float(word) for word in words[3:]]
-        sample = Sample(values[0], values[1], tuple(values[2:5]), int(values[8]))
-        found.setdefault(words[1], {}).setdefault(sample.rate, []).append(sample)
+        mix, text = line.split(maxsplit=1)
+        run = json.loads(text)
+        sample = Sample(run["offered_rate"], run["rate"], tuple(run["latency_us"][p] for p in PERCENTILES),
+                        run["generator"]["retransmissions"])
+        found.setdefault(mix, {}).setdefault(sample.rate, []).append(sample)
     return found
 
 
@@ -90,9 +90,9 @@ def main() -> None:
             load, us = rate / max_rate, medians(samples)
             answered = statistics.median(sample.answered for sample in samples)
             overload = "  overloaded" if answered < 0.98 * rate else ""
-            lost = sum(sample.stalled for sample in samples)
+            lost = sum(sample.retransmissions for sample in samples)
             print(f"{mix:<24}{load * 100:>4.0f} %{rate / 1e6:>8.2f}" + "".join(f"{value:>9.1f}" for value in us) + overload
-                  + (f"  {lost} clients stalled by packet loss" if lost else ""))
+                  + (f"  {lost} retransmissions" if lost else ""))
             for percentile, value in zip(PERCENTILES, us):
                 curves.setdefault((mix, percentile), []).append((load, max(value, 0.01)))
                 lines.append(f"latency {mix}_{load * 100:.0f}_{percentile} {value:.1f} us")

@@ -1,17 +1,12 @@
 # The load generator and microbenchmarks; scripts/bench runs the comparisons (bench/*.sh).
 histogram = static_library('histogram', 'histogram.c')
-load_client = static_library('load_client', 'reply_count.c', 'load_client.c', link_with: histogram,
-  dependencies: [common_dep, net_dep, tcp_dep, dpdk_headers])
-loadgen = executable('slotwire-loadgen', 'loadgen.c', 'loadgen_options.c', link_with: load_client,
-  link_args: lto_link_args, dependencies: [common_dep, net_dep, tcp_dep, drivers_dep, dpdk_headers, dpdk_link_dep])
+maths = cc.find_library('m')
+subdir('loadgen')
+loadgen = executable('slotwire-loadgen', loadgen_sources, link_args: lto_link_args, dependencies: loadgen_deps)
 # With "install: true", meson install --no-rebuild would fail for those who have built only the node.
 meson.add_install_script('sh', '-c',
   'if [ -e "$0" ]; then install -v -D -m 755 -t "$DESTDIR$1" "$0"; else echo "Skipping $0, which is not built"; fi',
   loadgen.full_path(), get_option('prefix') / get_option('bindir'), install_tag: 'runtime')
-if cmocka.found()
-  test('bench/reply_count', executable('reply_count_test', 'reply_count_test.c', link_with: load_client,
-    dependencies: [cmocka, common_dep]), suite: 'unit')
-endif
 executable('keyspace-bench', 'keyspace_bench.c', link_args: lto_link_args,
   dependencies: [common_dep, keyspace_dep])
 executable('slotwire-ping-probe', 'ping_probe.c', dependencies: common_dep,

@@ -14,8 +14,6 @@
 
 transports=${TRANSPORTS:-kernel tap vhost} valkey=${VALKEY:-} against=${AGAINST:-} only=${ONLY:-.}
 rounds=${ROUNDS:-7} seconds=${SECONDS_PER_RUN:-0.5} connections=${CONNECTIONS:-50}
-socket_client=$build_dir/bench/workloads/slotwire-workload
-vhost_client=$build_dir/bench/engine/slotwire-quickload
 ns=swbench-$$
 declare -A pid net
 
@@ -52,18 +50,15 @@ server_start() {
   [ "$server" != vhost ] || return 0
   ip -n "$ns" addr add "${net[$server]}.2/24" dev "$link"
   ip -n "$ns" link set "$link" up
-  ip netns exec "$ns" "$socket_client" --seconds 0 --server "$ip" get
 }
 
-# load SERVER COMMAND DEPTH: runs the client on CPU 1. It prints one line after its warm-up and one with its result.
+# load SERVER OPTION...: runs the client on CPU 1.
 load() {
-  local options=(--connections "$connections" --pipeline "$3" --seconds "$seconds" --server "${net[$1]}.1")
-  if [ "$1" = vhost ]; then
-    "$vhost_client" "${options[@]}" --nic "virtio-user:$work/vhost/vhost.sock" --ip "${net[$1]}.2" --lcores 1-1 \
-      --mix "$2" --rounds 2
-  else
-    ip netns exec "$ns" taskset -c 1 "$socket_client" --throughput --no-fill "${options[@]}" "$2"
-  fi
+  local nic=(--nic kernel)
+  [ "$1" != vhost ] || nic=(--nic "virtio-user:$work/vhost/vhost.sock" --ip "${net[$1]}.2/24")
+  ip netns exec "$ns" taskset -c 1 "$build_dir/bench/slotwire-loadgen" "${nic[@]}" --lcores 1-1 --server "${net[$1]}.1" \
+    --connections "$connections" "${@:2}" 2> "$work/client.log" ||
+    die "the client failed on $1: $(tail -n 3 "$work/client.log" "$work/$1/log")"
 }
 
 # mark PID: appends the time, and the user and kernel ticks of the process, to marks. It starts no process.
@@ -75,15 +70,16 @@ mark() {
 
 # sample SERVER ROW: prints "requests/s user kernel client", the last three as shares of a CPU.
 sample() {
-  local marks=() result
-  {
-    read -r _ && mark "${pid[$1]}" && read -r -a result && mark "${pid[$1]}" ||
-      die "the client failed on $1: $(tail -n 3 "$work/client.log" "$work/$1/log")"
-    cat > /dev/null
-  } < <(load "$1" "${2%-*}" "${2#*-}" 2> "$work/client.log")
-  [ "$1" != vhost ] || result=("${result[4]}" "${result[9]}")
+  local marks=() result=() metric value
+  while read -r _ metric value _; do
+    case $metric in
+      measuring | measured) mark "${pid[$1]}" ;;
+      requests | utilisation) result+=("$value") ;;
+    esac
+  done < <(load "$1" --command "${2%-*}" --pipeline "${2#*-}" --warmup 0.1 --seconds "$seconds" --json /dev/null)
+  wait $!
   echo "${marks[*]} ${result[*]}" |
-    awk -v hz="$(getconf CLK_TCK)" '{ticks = ($4 - $1) * hz; print $7, ($5 - $2) / ticks, ($6 - $3) / ticks, $8}'
+    awk -v hz="$(getconf CLK_TCK)" '{ticks = ($4 - $1) * hz; print $7, ($5 - $2) / ticks, ($6 - $3) / ticks, $8 / 100}'
 }
 
 # report ROW SERVER: prints a row of the table, and appends its figures to a file.
@@ -115,6 +111,7 @@ read -r -a servers <<< "$peer $transports${against:+ against}"
 ip netns add "$ns"
 namespaces+=("$ns")
 for i in "${!servers[@]}"; do server_start "${servers[i]}" "$i"; done
+for server in "${servers[@]}"; do load "$server" --fill --pipeline 16 > /dev/null; done
 
 say "Comparison server: $("$valkey" --version | cut -d' ' -f1-3)"
 table_row load server requests/s ratio range 'user ns' 'kernel ns' server client

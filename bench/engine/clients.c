@@ -1,4 +1,3 @@
-#include <math.h>
 #include <stdlib.h>
 #include "check.h"
 #include "clients_private.h"
@@ -22,63 +21,6 @@ void clients_continue(struct clients *c, uint64_t requests)
 bool clients_are_idle(const struct clients *c)
 {
     return c->turns == 0 && c->ready_count + c->out_count == c->options.connections;
-}
-
-/* ---- latency ---- */
-
-static bool timings_new(struct clients *c)
-{
-    if (c->timings == NULL)
-        c->timings = calloc(c->numbers, sizeof(*c->timings));
-    return c->timings != NULL;
-}
-
-bool clients_time(struct clients *c, struct histogram *latency, const struct arrivals *arrivals)
-{
-    if (!timings_new(c))
-        return false;
-    c->latency = latency;
-    c->arrive = arrivals != NULL;
-    if (c->arrive)
-        c->due = c->begun = *arrivals;
-    return true;
-}
-
-void clients_clock(struct clients *c, uint64_t now)
-{
-    c->now = now;
-    while (c->arrive && c->due.next <= (double)now) {
-        (void)arrivals_take(&c->due);
-        c->turns++;
-    }
-}
-
-void clients_stop(struct clients *c, bool drop)
-{
-    if (c->arrive)
-        c->due.next = HUGE_VAL;
-    if (drop || !c->arrive)
-        c->turns = 0;
-}
-
-void clients_mark_stalled(struct clients *c)
-{
-    for (uint32_t i = 0; timings_new(c) && i < c->numbers; i++) {
-        struct clients_connection *conn = &c->connections[i];
-        struct clients_timing *t = &c->timings[i];
-        bool waits = conn->ours && !conn->out && (!conn->open || conn->client.owed_bytes > 0);
-        if (waits && t->seq == conn->client.seq && t->ack == conn->client.ack) {
-            conn->out = true;
-            c->out_count++;
-        }
-        t->seq = conn->client.seq;
-        t->ack = conn->client.ack;
-    }
-}
-
-uint32_t clients_stalled_count(const struct clients *c)
-{
-    return c->out_count;
 }
 
 void clients_disconnect(struct clients *c)
@@ -145,7 +87,6 @@ struct clients *clients_new(const struct clients_options *options)
 void clients_free(struct clients *c)
 {
     clients_workload_free(c->workload);
-    free(c->timings);
     free(c->ready);
     free(c);
 }

@@ -8,18 +8,15 @@
 #include <stdint.h>
 #include "requests.h"
 
-struct arrivals;
 struct clients;
 struct flow_steering;
-struct histogram;
 struct rte_mbuf;
 struct workload_options;
 
 #define CLIENTS_MTU 1500
 #define CLIENTS_PORTS 40000 /* source ports per address */
 #define CLIENTS_PORT_MIN 10000
-#define CLIENTS_PORT_MAX (65536 - CLIENTS_PORTS) /* highest first port */
-#define CLIENTS_MAX 1000000                      /* over all lcores */
+#define CLIENTS_MAX 1000000 /* over all lcores */
 /* Limit on frames in flight. More could overrun the node's buffers, and the clients do not
  * retransmit. */
 #define CLIENTS_FRAMES_MAX 4096
@@ -31,9 +28,7 @@ struct clients_options {
     uint8_t node_mac[6], mac[6];
     uint32_t node_ip, ip; /* IPv4; ip is the first of the clients' consecutive addresses */
     uint16_t node_port;
-    /* First source port, at least CLIENTS_PORT_MIN. Vary it between runs: a node may still hold the
-     * connections of a generator that was killed. */
-    uint16_t port;
+    uint16_t port; /* the first source port, at least CLIENTS_PORT_MIN */
     /* If not NULL, only flows that the node steers to `lcore` are used. */
     const struct flow_steering *steering;
     uint16_t lcore;
@@ -54,24 +49,8 @@ void clients_continue(struct clients *c, uint64_t requests);
  * its requests. */
 void clients_workload_fill(struct clients *c);
 void clients_workload_run(struct clients *c, uint64_t requests);
-/* Returns true if nothing remains to be sent and only stalled clients await replies. */
+/* Returns true if nothing remains to be sent and no client awaits a reply. */
 bool clients_are_idle(const struct clients *c);
-
-/* Starts recording latency, in the unit of clients_clock(). Without arrivals, a turn is timed from
- * its start. With arrivals (open loop), turns become due on schedule regardless of replies and are
- * timed from then; pass 0 requests to clients_plan(). NULL for both stops recording. Call it while
- * the clients are idle. Returns false if out of memory. */
-bool clients_time(struct clients *c, struct histogram *latency, const struct arrivals *arrivals);
-/* Sets the time and makes the arrivals up to it due. Call it before clients_write() and
- * clients_take(). */
-void clients_clock(struct clients *c, uint64_t now);
-/* Stops scheduling turns. Arrivals that are already due are still sent unless drop is set. */
-void clients_stop(struct clients *c, bool drop);
-/* Marks clients as stalled if they have waited for a reply or a connection, without progress, since
- * the previous call. Stalled clients do not block the others, and recover if the reply arrives.
- * Call it about once a second. */
-void clients_mark_stalled(struct clients *c);
-uint32_t clients_stalled_count(const struct clients *c);
 
 /* Makes each further frame reset one connection. Received segments are ignored from now on. */
 void clients_disconnect(struct clients *c);

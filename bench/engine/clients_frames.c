@@ -2,7 +2,6 @@
 #include <rte_mbuf.h>
 #include "check.h"
 #include "clients_private.h"
-#include "histogram.h"
 #include "tcp_options.h"
 
 #define IP4_BYTES 20
@@ -148,8 +147,6 @@ static inline void turn_write(struct clients *c, struct rte_mbuf *m)
         c->turn = ready_pop(c);
         c->turn_left = c->requests.plan.pipeline;
         c->turns--;
-        if (c->latency != NULL)
-            c->timings[c->turn].begun = c->arrive ? (uint64_t)arrivals_take(&c->begun) : c->now;
     }
     struct clients_connection *conn = &c->connections[c->turn];
     uint32_t count =
@@ -227,13 +224,6 @@ static bool connection_lost(const struct clients *c, const struct clients_connec
     return false;
 }
 
-/* Clears the stalled mark of a client that has received a reply. */
-static inline void stalled_clear(struct clients *c, struct clients_connection *conn)
-{
-    c->out_count -= conn->out;
-    conn->out = false;
-}
-
 static bool handshake_take(struct clients *c, uint32_t number, const struct wire_tcp *tcp)
 {
     struct clients_connection *conn = &c->connections[number];
@@ -248,7 +238,6 @@ static bool handshake_take(struct clients *c, uint32_t number, const struct wire
     conn->client.ack = conn->acked = wire32(tcp->seq) + 1;
     conn->ts_echo = wire32(o.ts_val);
     conn->open = true;
-    stalled_clear(c, conn);
     ready_push(c, number);
     return true;
 }
@@ -331,9 +320,6 @@ bool clients_take(struct clients *c, const struct rte_mbuf *m)
     bool sends = number == c->turn && c->turn_left > 0;
     if (progress == ENGINE_ANSWERED && !sends) {
         c->answered += c->requests.plan.pipeline;
-        if (c->latency != NULL)
-            histogram_add(c->latency, c->now - c->timings[number].begun);
-        stalled_clear(c, conn);
         ready_push(c, number);
     } else if (ack_is_needed(conn, len, conn->client.ack == expected) && !conn->ack_due) {
         conn->ack_due = true;

@@ -1,6 +1,5 @@
 /* State shared by clients_frames.c, which builds and parses frames, and clients.c. */
 #pragma once
-#include "arrivals.h"
 #include "clients.h"
 #include "engine_client.h"
 #include "net_wire.h"
@@ -13,14 +12,8 @@ struct clients_connection {
     uint32_t acked;   /* the last client.ack that was sent to the node */
     uint32_t hash;
     uint32_t index; /* among this lcore's connections */
-    bool ours, open, ack_due, out;
+    bool ours, open, ack_due;
     uint8_t quick_acks; /* segments that are still to be acknowledged one by one */
-};
-
-/* Per-connection state for latency measurement and stall detection. */
-struct clients_timing {
-    uint64_t begun;    /* start time of the current turn */
-    uint32_t seq, ack; /* at the last clients_mark_stalled() */
 };
 
 struct clients {
@@ -34,13 +27,8 @@ struct clients {
     /* The client that is sending, and its unsent requests. */
     uint32_t turn, turn_left;
     uint32_t unopened, next_open;
-    uint32_t out_count;
-    uint64_t now;
-    struct histogram *latency;      /* NULL if latency is not recorded */
-    struct clients_timing *timings; /* by connection number; allocated on first use */
-    bool arrive;                    /* open loop: arrivals schedule the turns */
-    struct arrivals due, begun;     /* two cursors in one schedule: next due, next to start */
-    uint32_t arp_requested;         /* address that needs an ARP reply (network order), or 0 */
+    uint32_t out_count;     /* clients that have no turns in the workload */
+    uint32_t arp_requested; /* address that needs an ARP reply (network order), or 0 */
     bool leaving;
     /* Ring of the clients that are ready for a turn. */
     uint32_t ready_first, ready_count;

@@ -2,9 +2,7 @@
  * bytes as a GET and replies with a value. */
 #include "test_cmocka.h"
 #include <rte_mbuf.h>
-#include "arrivals.h"
 #include "clients.h"
-#include "histogram.h"
 #include "net_wire.h"
 #include "tcp.h"
 #include "test_port.h"
@@ -200,11 +198,6 @@ static void lost_request_stalls_only_its_client(void **state)
     t.lose_requests = 1;
     send_gets(1, 5 * CONNECTIONS);
     assert_false(clients_are_idle(t.clients));
-    clients_mark_stalled(t.clients);
-    assert_int_equal(clients_stalled_count(t.clients), 0);
-    clients_mark_stalled(t.clients);
-    assert_int_equal(clients_stalled_count(t.clients), 1);
-    assert_true(clients_are_idle(t.clients));
     assert_int_equal(clients_answered(t.clients), 6 * CONNECTIONS - 1);
     end();
 }
@@ -215,13 +208,10 @@ static void late_answer_brings_a_client_back(void **state)
     send_gets(1, CONNECTIONS);
     t.lose_replies = 1;
     send_gets(1, CONNECTIONS);
-    clients_mark_stalled(t.clients);
-    clients_mark_stalled(t.clients);
-    assert_int_equal(clients_stalled_count(t.clients), 1);
+    assert_false(clients_are_idle(t.clients));
     t.net.nif->now_us += 5000000; /* the node retransmits */
     tcp_timers(t.tcp, 100);
     exchange();
-    assert_int_equal(clients_stalled_count(t.clients), 0);
     assert_true(clients_are_idle(t.clients));
     assert_int_equal(clients_answered(t.clients), 2 * CONNECTIONS);
     end();
@@ -244,34 +234,6 @@ static void retransmitted_reply_does_not_answer_the_next_request(void **state)
     end();
 }
 
-/* Latency includes the time that a due request waits for a free client. */
-static void latency_counts_from_when_it_was_due(void **state)
-{
-    static struct histogram latency;
-    struct arrivals arrivals, same;
-    begin(32);
-    send_gets(1, CONNECTIONS);
-    arrivals_init(&arrivals, 1000, 10, 1);
-    same = arrivals;
-    assert_true(clients_time(t.clients, &latency, &arrivals));
-    clients_clock(t.clients, 999);
-    exchange();
-    assert_int_equal(latency.count, 0);
-    clients_clock(t.clients, 2000);
-    exchange();
-    uint64_t due = 0;
-    while (arrivals_take(&same) <= 2000)
-        due++;
-    assert_in_range(due, 60, 140);
-    assert_int_equal(latency.count, due);
-    assert_in_range(histogram_percentile(&latency, 100), 990, 1010);
-    assert_in_range(histogram_percentile(&latency, 50), 350, 650);
-    clients_stop(t.clients, false);
-    clients_clock(t.clients, 3000);
-    assert_true(clients_are_idle(t.clients));
-    end();
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -281,7 +243,6 @@ int main(void)
         cmocka_unit_test(lost_request_stalls_only_its_client),
         cmocka_unit_test(late_answer_brings_a_client_back),
         cmocka_unit_test(retransmitted_reply_does_not_answer_the_next_request),
-        cmocka_unit_test(latency_counts_from_when_it_was_due),
     };
     test_eal_init();
     return cmocka_run_group_tests(tests, NULL, NULL);

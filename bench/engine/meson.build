@@ -1,6 +1,5 @@
 # The lcore loop on simulated ports, linked like the node. scripts/bench engine builds these programs.
-maths = cc.find_library('m')
-clients = static_library('clients', 'arrivals.c', 'clients.c', 'clients_frames.c', 'clients_workload.c',
+clients = static_library('clients', 'clients.c', 'clients_frames.c', 'clients_workload.c',
   'request_kinds.c', 'requests.c',
   include_directories: '..', dependencies: [common_dep, net_dep, tcp_dep, dpdk_headers, workload_dep])
 engine_node_sources = files('engine_node.c', 'engine_options.c', 'engine_port.c', 'engine_tls.c')
@@ -27,12 +26,8 @@ executable('engine-count-quick', engine_sources, 'engine_exact.c', link_with: [c
   dependencies: quick_deps, build_by_default: false)
 executable('engine-stages-quick', stages_sources, c_args: stages_args, link_with: [clients, histogram],
   dependencies: quick_deps, build_by_default: false)
-# The same clients over a real port.
-executable('slotwire-quickload', 'quickload.c', 'quickload_run.c', link_args: lto_link_args,
-  link_with: [clients, histogram], include_directories: '..',
-  dependencies: [common_dep, net_dep, drivers_dep, dpdk_headers, dpdk_link_dep, maths])
 if cmocka.found()
-  foreach name, dependencies : {'arrivals': [], 'engine_client': [], 'request_kinds': [common_dep],
+  foreach name, dependencies : {'engine_client': [], 'request_kinds': [common_dep],
                                 'requests': [common_dep]}
     test('bench/' + name, executable(name + '_test', name + '_test.c', link_with: clients,
       dependencies: [cmocka, dependencies, maths]), suite: 'unit')

@@ -38,23 +38,14 @@ static uint32_t random_below(struct workload *w, uint32_t bound)
     return (uint32_t)((rng_next(&w->rng) >> 32) * bound >> 32);
 }
 
-static double zipf_integral(double x, double exponent)
-{
-    return pow(x, 1 - exponent) / (1 - exponent);
-}
-
-/* Rejection-inversion sampling (Hoermann and Derflinger, 1996). */
 static uint32_t random_key(struct workload *w)
 {
-    double s = w->definition->zipf;
-    if (s == 0)
+    if (w->definition->zipf == 0)
         return random_below(w, w->options.keys);
     for (;;) {
-        double area = w->zipf_first + random_unit(w) * (w->zipf_last - w->zipf_first);
-        double x = pow(area * (1 - s), 1 / (1 - s)), rank = fmax(1, floor(x + 0.5));
-        /* For exponents below 1, only points within 0.1 of a rank's lower edge can be rejected. */
-        if (rank - x <= 0.4 || area >= zipf_integral(rank + 0.5, s) - pow(rank, -s))
-            return (uint32_t)fmin(rank, w->options.keys) - 1;
+        uint32_t rank = zipf_ranks_try(&w->zipf, rng_next(&w->rng));
+        if (rank > 0)
+            return rank - 1;
     }
 }
 
@@ -621,8 +612,7 @@ struct workload *workload_new(const struct workload_options *options)
     w->all_connections = all_connections;
     w->sharded = d->channels == SHARD_CHANNELS;
     rng_seed(&w->rng, options->seed);
-    w->zipf_first = zipf_integral(1.5, d->zipf) - 1;
-    w->zipf_last = zipf_integral(keys + 0.5, d->zipf);
+    zipf_ranks_init(&w->zipf, keys, d->zipf);
     values_init(w);
     if (options->part > 0) /* all parts have the same values, but different requests */
         rng_seed(&w->rng, rng_next(&w->rng) + options->part);

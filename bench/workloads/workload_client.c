@@ -1,7 +1,6 @@
 /* Runs a workload against several servers over kernel sockets, and measures each server's
  * user-space CPU time per request. The servers take short turns, so that a change in the machine's
- * speed affects all of them. bench/workloads.sh starts the servers. With --throughput, it is a
- * plain load generator for bench/transports.sh. */
+ * speed affects all of them. bench/workloads.sh starts the servers. */
 #include <arpa/inet.h>
 #include <err.h>
 #include <errno.h>
@@ -29,15 +28,13 @@ static const char usage[] =
     "usage: slotwire-workload [OPTION...] SERVER... WORKLOAD\n"
     "Prints one line per server: its user-space ns per request, the ns of idle polling that were\n"
     "subtracted from it, the requests per second and the hit ratio.\n"
-    "  --throughput     only generate load: print a line after the warm-up, and then one with the\n"
-    "                   requests per second and the share of a CPU that this client has used\n"
     "  --connections N  at most 64 (default: 16)\n"
     "  --pipeline N     requests in flight on each connection (default: 32)\n"
     "  --seconds S      measured time per server (default: 1.5); 0 only fills\n"
     "  --keys N         number of keys instead of the workload's default\n"
     "  --no-fill        use the data set of an earlier run\n"
     "Each SERVER is --server IP, followed by its own options:\n"
-    "  --pid PID        the server's process (required without --throughput)\n"
+    "  --pid PID        the server's process (required)\n"
     "  --cluster        give the keys of one request a common hash tag\n"
     "  --no-info        the server has no INFO command, so its evictions are not checked\n"
     "  --setup COMMAND  inline command for each new connection, such as AUTH; can be repeated\n"
@@ -57,7 +54,7 @@ struct settings {
     struct server servers[SERVERS_MAX];
     unsigned server_count;
     double seconds;
-    bool no_fill, throughput;
+    bool no_fill;
 };
 
 /* Sums over the turns of one server. */
@@ -264,21 +261,6 @@ static void report(const struct client *c)
         err(1, "cannot write the samples of %s", c->server->address);
 }
 
-/* The caller reads the server's CPU time at each of the two lines. */
-static void throughput_report(struct client *c, double seconds)
-{
-    run(c, WARM_UP_S);
-    puts("warm");
-    fflush(stdout);
-    uint64_t replies = workload_counts(c->workload).replies;
-    double start_s = now_s(), cpu_s = clock_s(CLOCK_PROCESS_CPUTIME_ID);
-    run(c, seconds);
-    double took_s = now_s() - start_s;
-    printf("%.0f %.3f\n", (double)(workload_counts(c->workload).replies - replies) / took_s,
-           (clock_s(CLOCK_PROCESS_CPUTIME_ID) - cpu_s) / took_s);
-    fflush(stdout);
-}
-
 static void server_option(struct server *server, int option)
 {
     if (option == 'p')
@@ -299,14 +281,19 @@ static void server_option(struct server *server, int option)
 
 static struct settings parse(int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"server", 1, NULL, 'h'},      {"pid", 1, NULL, 'p'},
-        {"pipeline", 1, NULL, 'P'},    {"seconds", 1, NULL, 's'},
-        {"keys", 1, NULL, 'k'},        {"no-fill", 0, NULL, 'n'},
-        {"cluster", 0, NULL, 'c'},     {"no-info", 0, NULL, 'i'},
-        {"setup", 1, NULL, 'a'},       {"wait", 0, NULL, 'w'},
-        {"samples", 1, NULL, 'f'},     {"throughput", 0, NULL, 't'},
-        {"connections", 1, NULL, 'C'}, {0}};
+    static const struct option options[] = {{"server", 1, NULL, 'h'},
+                                            {"pid", 1, NULL, 'p'},
+                                            {"pipeline", 1, NULL, 'P'},
+                                            {"seconds", 1, NULL, 's'},
+                                            {"keys", 1, NULL, 'k'},
+                                            {"no-fill", 0, NULL, 'n'},
+                                            {"cluster", 0, NULL, 'c'},
+                                            {"no-info", 0, NULL, 'i'},
+                                            {"setup", 1, NULL, 'a'},
+                                            {"wait", 0, NULL, 'w'},
+                                            {"samples", 1, NULL, 'f'},
+                                            {"connections", 1, NULL, 'C'},
+                                            {0}};
     struct settings s = {.workload = {.connections = 16, .pipeline = 32, .seed = 1},
                          .seconds = 1.5};
     for (int o; (o = getopt_long(argc, argv, "", options, NULL)) != -1;) {
@@ -320,8 +307,6 @@ static struct settings parse(int argc, char **argv)
             s.workload.keys = (uint32_t)atoi(optarg);
         else if (o == 'n')
             s.no_fill = true;
-        else if (o == 't')
-            s.throughput = true;
         else if (o == 'C' && atoi(optarg) > 0 && atoi(optarg) <= CONNECTIONS_MAX)
             s.workload.connections = (uint32_t)atoi(optarg);
         else if (s.server_count > 0)
@@ -358,7 +343,7 @@ static void client_start(struct client *c, const struct settings *s, const struc
     if (workload_evicts(c->workload) && !server->no_info &&
         info_field(query(c->admin_fd, "INFO stats"), "\nevicted_keys:") == 0)
         errx(1, "%s has evicted no keys during the fill; check its maxmemory", server->address);
-    if (s->seconds > 0 && !s->throughput && !user_time_start(&c->user_time, server->pid))
+    if (s->seconds > 0 && !user_time_start(&c->user_time, server->pid))
         err(1, "cannot sample process %d with perf events", (int)server->pid);
     workload_set_phase(c->workload, WORKLOAD_RUN);
 }
@@ -367,7 +352,7 @@ int main(int argc, char **argv)
 {
     static struct client clients[SERVERS_MAX];
     struct settings s = parse(argc, argv);
-    double turns = s.throughput ? 0 : ceil(s.seconds / TURN_S);
+    double turns = ceil(s.seconds / TURN_S);
     signal(SIGPIPE, SIG_IGN);
     for (unsigned i = 0; i < s.server_count; i++)
         client_start(&clients[i], &s, &s.servers[i]);
@@ -376,8 +361,6 @@ int main(int argc, char **argv)
             measure_turn(&clients[i], s.seconds / turns);
     }
     for (unsigned i = 0; i < s.server_count; i++) {
-        if (s.throughput)
-            throughput_report(&clients[i], s.seconds);
         if (turns > 0)
             report(&clients[i]);
         workload_free(clients[i].workload);

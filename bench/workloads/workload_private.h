@@ -2,6 +2,7 @@
 #pragma once
 #include "rng.h"
 #include "workload.h"
+#include "zipf_ranks.h"
 
 #define VALUE_MAX 16384
 #define VALUE_VARIANTS 4096
@@ -43,8 +44,8 @@ struct workload {
     bool sharded;             /* the workload uses SSUBSCRIBE and SPUBLISH */
     enum workload_phase phase;
     struct rng rng;
-    double zipf_first, zipf_last; /* range of the integral from which a rank is drawn */
-    uint8_t *out;                 /* write position during workload_write() */
+    struct zipf_ranks zipf;
+    uint8_t *out; /* write position during workload_write() */
     struct workload_counts counts;
     char error[160];
     uint16_t sizes[VALUE_VARIANTS];

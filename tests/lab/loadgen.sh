@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# slotwire-loadgen on a TAP port of the lab: several lcores, passwords, IPv6, TLS, errors and signals.
+# slotwire-loadgen on a TAP port of the lab: several lcores, passwords, IPv6, TLS, errors and signals. Then on kernel
+# sockets, and against a Redis cluster with a migrating slot and a failover.
 # With SLOTWIRE_NICS (see nics.sh), it runs on each of those NICs instead.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -79,4 +80,81 @@ done
 kill $!
 wait $! || fail "exit code $? after SIGTERM"
 grep -q "^loadgen answered [1-9]" "$out" || fail "no results after SIGTERM"
+
+on_tap=("${loadgen[@]}")
+loadgen=("${loadgen[0]}" --nic kernel --server 10.77.0.1 --lcores 2 --connections 4 --json "$certs/json")
+# holds EXPRESSION: in Python, over the fields of the last JSON.
+holds() {
+  python3 -c 'import json, sys; sys.exit(not eval(sys.argv[1], json.load(sys.stdin)))' "$1" < "$certs/json" || fail "not $1"
+}
+await() {
+  local deadline=$((SECONDS + 120))
+  until "$@" &> /dev/null; do
+    [ $SECONDS -lt $deadline ] || fail "timed out waiting for: $*"
+    sleep 0.05
+  done
+}
+
+echo "kernel sockets: size ranges, TTLs, hits and the result files"
+expect 2 "must follow a --command" --weight 2
+expect 2 "must begin with the lower limit" --value-bytes 9-1
+expect 2 "cannot create" --hdr "$certs/missing/hdr"
+expect 1 "refused; check --port" --port 6390
+expect 1 "needs the reply to CLUSTER NODES" --cluster
+expect 1 "cannot write /dev/full" --fill --keys 1 --hdr /dev/full
+expect 0 "^loadgen answered 300 requests" --fill --keys 300 --command 'SET s:# __data__ EX __ttl__' \
+  --value-bytes 3000-9000 --ttl 5000-6000 --port 7000 --cert "$certs/client.crt" --key "$certs/client.key"
+holds "3000 <= $(cli strlen s:1000299) <= 9000 and 4000 < $(cli ttl s:1000299) <= 6000 and 5500 < sent_bytes / 300 < 6500"
+expect 0 "Total count += +400]" --fill --keys 400 --command 'GET s:#' --rate 4000 --pipeline 3 --hdr -
+holds "(hits, misses, unanswered, offered_rate, generator['lcores']) == (300, 100, 0, 4000, 2)"
 cli config set requirepass ''
+unset SLOTWIRE_PASSWORD
+
+echo "a Redis cluster of two primaries and a replica"
+host=$(ip -4 -o addr show br0 | awk -F '[ /]+' '{print $4; exit}')
+pids=()
+trap 'kill -9 "${pids[@]}" 2> /dev/null || true' EXIT
+redis() { timeout 60 redis-cli -h "$host" -p "710$1" "${@:2}"; }
+prints() { [[ $(redis "${@:2}") =~ $1 ]]; }
+for i in 0 1 2; do
+  mkdir "$certs/$i"
+  redis-server --port "710$i" --bind "$host" --dir "$certs/$i" --logfile log --save '' --protected-mode no \
+    --cluster-enabled yes --cluster-node-timeout 600000 --repl-diskless-sync-delay 0 &
+  pids+=($!)
+  await redis $i ping
+  redis $i cluster set-config-epoch $((3 - i))
+done
+redis 0 cluster addslotsrange 0 8191
+redis 1 cluster addslotsrange 8192 16383
+for pair in 01 02 12; do redis "${pair:0:1}" cluster meet "$host" "710${pair:1}"; done
+await prints ^OK 2 cluster replicate "$(redis 0 cluster myid)"
+for i in 0 1 2; do await prints cluster_state:ok $i cluster info; done
+await prints master_link_status:up 2 info replication
+loadgen+=(--server "$host" --port 7100 --keys 1000 --pipeline 4)
+expect 1 "replied MOVED .*; use --cluster" --fill
+expect 0 "^loadgen connected 8 connections" --cluster --fill
+holds "replies == 1000 == $(redis 0 dbsize) + $(redis 1 dbsize) and redirects == 0"
+
+echo "ASK, through the generator's own TCP"
+slot=$(redis 0 cluster keyslot a)
+redis 0 cluster setslot "$slot" importing "$(redis 1 cluster myid)"
+redis 1 cluster setslot "$slot" migrating "$(redis 0 cluster myid)"
+"${on_tap[@]}" --lcores 2 --server "$host" --port 7102 --cluster --fill --keys 50 --pipeline 4 \
+  --command 'SADD {a} #' --json - > "$certs/json" 2> "$out" || fail "exit code $? during a migration"
+holds "replies == redirects == 50 == $(printf 'asking\nscard {a}\n' | redis 0 | tail -n 1)"
+for i in 0 1; do redis $i cluster setslot "$slot" stable; done
+
+echo "the load moves to the replica after the seed has died"
+"${loadgen[@]}" --cluster --rate 1000 --warmup 0.1 --seconds 600 --zipf 0.99 --command get --weight 9 --command set \
+  &> "$certs/failover" &
+pids+=($!)
+out=$certs/failover
+await grep -q "^loadgen measuring" "$out"
+kill -9 "${pids[0]}"
+wait "${pids[0]}" || unset 'pids[0]'
+redis 2 cluster failover takeover
+await prints 'cmdstat_get:calls=[0-9]{3}' 2 info commandstats
+kill "${pids[3]}"
+wait "${pids[3]}" || fail "exit code $? after a failover"
+unset 'pids[3]'
+holds "lost_connections >= 2 and errors == 0 and hits > 0"

@@ -2,19 +2,20 @@
 #pragma once
 #include <stdbool.h>
 #include "ip_addr.h"
-#include "load_client.h"
+#include "load.h"
 
 #define LOADGEN_ADDRESSES_MAX 8 /* each has its own ports: some 28,000 connections */
 #define LOADGEN_PASSWORD_SIZE 1024
 
 struct loadgen_options {
     const char *nic, *lcores, *mac, *ip_text;
-    struct ip_addr ip, gateway,
-        server; /* of one family; the gateway is all zero if there is none */
+    const char *json, *hdr;     /* paths, "-" or NULL */
+    struct ip_addr ip, gateway; /* the gateway is all zero if there is none */
     unsigned prefix;
-    unsigned port, mtu, vlan, connections, addresses, timeout_s;
-    double seconds;
-    bool huge;
+    unsigned lcore_count, mtu, vlan, addresses;
+    double seconds, warmup_s;
+    bool huge, hold;
+    bool kernel;    /* --nic kernel */
     bool is_device; /* the port is a PCI or VMBus device, or a bond of them */
     struct load_plan plan;
     char password[LOADGEN_PASSWORD_SIZE]; /* storage for plan.password */
