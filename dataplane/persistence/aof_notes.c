@@ -71,7 +71,8 @@ void aof_note(struct aof *a, const struct repl_log *log, uint64_t at, struct sli
 
 uint64_t aof_note_next(struct aof *a, struct slice *text)
 {
-    uint64_t log = atomic_load_explicit(&a->follows, memory_order_relaxed);
+    /* Not `follows`, which aof_end() clears while the backlog is still being written. */
+    uint64_t log = a->stamp.restarts;
     for (struct aof_note *note = next_of(a); note; note = next_of(a)) {
         if (note->restarts > log)
             break; /* belongs to the next file */

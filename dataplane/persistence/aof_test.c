@@ -596,6 +596,16 @@ static void test_a_backlog_needs_few_writes(void **state)
     assert_in_range(writes, 3, 4);
 }
 
+static void test_turning_off_keeps_the_notes_of_a_backlog(void **state)
+{
+    backlog_add();
+    test_node_config(node, "appendonly", "no");
+    while (aof_is_on(test_node_shared(node)->persistence->aof))
+        some_time();
+    paused = false;
+    backlog_expect(sizeof(backlog));
+}
+
 static void test_short_writes_continue_after_a_full_disk(void **state)
 {
     backlog_add();
@@ -794,6 +804,7 @@ int main(void)
         TEST(test_turning_off_clears_a_failure),
         TEST(test_a_write_that_fails),
         TEST(test_a_backlog_needs_few_writes),
+        TEST(test_turning_off_keeps_the_notes_of_a_backlog),
         TEST(test_short_writes_continue_after_a_full_disk),
         TEST(test_a_full_disk_keeps_the_whole_blocks_of_a_write),
         TEST(test_the_backlog_limit_needs_no_tick),
