@@ -204,6 +204,7 @@ static bool host_build(struct dpdk_lcore *g, struct host *h, struct netif_config
     unsigned share = plan->connections / run.count / g->options->addresses;
     struct tcp_config tcp = {.conns_max = plan->cluster ? CLUSTER_CONNECTIONS_MAX : share + 1024,
                              .backlog = 16,
+                             .ecn_passive = true, /* as Linux clients by default */
                              .rx_memory_bytes = 256u << 20,
                              .lcore = (uint16_t)g->index,
                              .steering = &run.steering,

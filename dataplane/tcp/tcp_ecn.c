@@ -23,6 +23,8 @@ uint8_t tcp_ecn_syn_flags(const struct tcp_conn *c)
 {
     if (c->state == TCP_SYN_RECEIVED)
         return c->flags & TCPF_ECN ? FLAG_ECE : 0;
+    if (tcp_of(c)->config.ecn_passive)
+        return 0;
     /* The path may drop ECN-setup SYNs, so retransmit a plain one. */
     return c->flags & TCPF_SYN_RESENT ? 0 : FLAGS_ECN_SETUP;
 }

@@ -115,6 +115,14 @@ static void test_active_open_requests_ecn(void **state)
     expect_segments(0, 1, ECT);
 }
 
+static void test_ecn_passive_sends_a_plain_syn(void **state)
+{
+    tcp_test_start(0);
+    T.tcp->config.ecn_passive = true;
+    tcp_test_connect_start();
+    EXPECT(.flags = SYN, .mss = 1460, .scale_on = true, .sack_ok = true);
+}
+
 /* RFC 3168, 6.1.1: the peer got a SYN of each kind and may have acted on the plain one. */
 static void test_a_late_answer_to_the_first_syn(void **state)
 {
@@ -288,6 +296,7 @@ int main(void)
         TCP_TEST(test_accecn_syn_gets_classic_ecn),
         TCP_TEST(test_retransmitted_plain_syn),
         TCP_TEST(test_active_open_requests_ecn),
+        TCP_TEST(test_ecn_passive_sends_a_plain_syn),
         TCP_TEST(test_a_late_answer_to_the_first_syn),
         TCP_TEST(test_reflected_flags_disable_ecn),
         TCP_TEST(test_ece_is_set_until_cwr),
