@@ -71,13 +71,18 @@ static inline void all_acked(struct tcp *t, struct tcp_conn *c, uint32_t acked)
     tcp_timer_disarm(c, TCP_TIMER_RTX);
 }
 
+static inline void headers_strip(struct rte_mbuf *m, uint32_t payload_len)
+{
+    m->data_off = (uint16_t)(m->data_off + m->data_len - payload_len);
+    m->data_len = (uint16_t)payload_len;
+    m->pkt_len = payload_len;
+}
+
 /* Makes the last len bytes of frame m the content of the empty receive queue. */
 static inline void request_queue(struct tcp *t, struct tcp_conn *c, struct rte_mbuf *m,
                                  uint32_t len)
 {
-    m->data_off = (uint16_t)(m->data_off + m->data_len - len);
-    m->data_len = (uint16_t)len;
-    m->pkt_len = len;
+    headers_strip(m, len);
     c->rx_head = m;
     c->rx_bytes = len;
     c->rx_mbufs = 1;
@@ -88,6 +93,21 @@ static inline void request_queue(struct tcp *t, struct tcp_conn *c, struct rte_m
     t->rx_mbufs++;
     t->stats.bytes_in += len;
     c->flags |= TCPF_ACK_LATER;
+}
+
+/* Queues the last len bytes of frame m after unread data, as in a large request. */
+static hot_noinline void request_append(struct tcp *t, struct tcp_conn *c, struct rte_mbuf *m,
+                                        uint32_t len)
+{
+    struct tcp_segment s; /* only what tcp_rx_in_order() reads */
+    headers_strip(m, len);
+    const uint8_t *payload = rte_pktmbuf_mtod(m, const uint8_t *);
+    s.m = m;
+    s.len = len;
+    s.options.has_ts = c->flags & TCPF_TS;
+    s.options.ts_ecr = s.options.has_ts ? wire32(net_word4(payload - 4)) : 0;
+    c->flags |= TCPF_ACK_LATER;
+    tcp_rx_in_order(t, c, &s);
 }
 
 /* Returns false, with no state modified, if the frame needs the slow path. */
@@ -102,7 +122,7 @@ static inline bool frame_input(struct tcp *t, uint64_t mac, struct rte_mbuf *m)
     uint32_t hash =
         likely_true(m->ol_flags & RTE_MBUF_F_RX_RSS_HASH) ? m->hash.rss : hash_of(t, addresses, h);
     struct tcp_conn *c = conn_find(t, hash, addresses, wire32(net_word4(&h->src)));
-    if (!c || !conn_allows_fast_path(c) || c->rx_head || c->dup_acks)
+    if (!c || !conn_allows_fast_path(c) || c->dup_acks)
         return false;
     uint32_t hlen = header_len(c), len = l4_len - hlen;
     uint32_t seq = wire32(h->seq), acked = c->snd_max - c->snd_una;
@@ -111,8 +131,10 @@ static inline bool frame_input(struct tcp *t, uint64_t mac, struct rte_mbuf *m)
         seq != c->rcv_nxt || wire32(h->ack) != c->snd_max ||
         (int32_t)(c->rcv_edge - seq) < (int32_t)len)
         return false;
-    /* Leave unsent data, retransmitted data and pure ACKs without progress to the slow path. */
-    if (acked ? acked != c->stream.out.len || !(c->flags & TCPF_RTT_TIMING) : len == 0)
+    /* Leave unsent data, retransmitted data and pure ACKs without progress to the slow path, and
+     * also new ACKs while input is unread. */
+    if (acked ? acked != c->stream.out.len || !(c->flags & TCPF_RTT_TIMING) || c->rx_head
+              : len == 0)
         return false;
     if (t->rx_bytes + len > t->config.rx_memory_bytes || t->rx_mbufs >= t->rx_mbufs_max)
         return false;
@@ -130,7 +152,9 @@ static inline bool frame_input(struct tcp *t, uint64_t mac, struct rte_mbuf *m)
     if (acked)
         all_acked(t, c, acked);
     c->last_rx_ms = now_ms32(t);
-    if (len)
+    if (likely_false(c->rx_head))
+        request_append(t, c, m, len);
+    else if (len)
         request_queue(t, c, m, len);
     else
         tcp_mbuf_give(t, m);

@@ -147,7 +147,25 @@ static void test_input_falls_back(void **state)
     refused(request(1, 2, "PING")); /* acknowledges unsent data */
     refused(request(1, 1, ""));     /* duplicate ACK */
     taken(request(1, 1, "PING"), 1);
-    refused(request(5, 1, "PING")); /* the first request is unread */
+}
+
+static void test_segments_follow_unread_data(void **state)
+{
+    static char text[1401];
+    start(true);
+    for (uint32_t i = 0; i < 3; i++) {
+        memset(text, 'a' + (int)i, 1400);
+        taken(request(1 + 1400 * i, 1, text), 1);
+    }
+    taken(request(4201, 1, "end"), 1);
+    assert_int_equal(tcp_test_conn()->rx_mbufs, 3); /* the short segment was coalesced */
+    refused(request(4204, 1, ""));
+    ROUND();
+    EXPECT(.seq = 1, .ack = 4204);
+    assert_int_equal(T.user.received_len, 4203);
+    for (uint32_t i = 0; i < 4200; i++)
+        assert_int_equal(T.user.received[i], 'a' + i / 1400);
+    assert_memory_equal(T.user.received + 4200, "end", 3);
 }
 
 /* Like virtio: no RSS hash and no IP checksum status. */
@@ -345,6 +363,7 @@ int main(void)
         TCP_TEST(test_request_and_reply_with_timestamps),
         TCP_TEST(test_backed_off_rto_is_resampled),
         TCP_TEST(test_input_falls_back),
+        TCP_TEST(test_segments_follow_unread_data),
         TCP_TEST(test_port_without_hash_or_ip_checksum),
         TCP_TEST(test_data_beyond_the_window_falls_back),
         TCP_TEST(test_no_memory_for_a_request),
