@@ -273,7 +273,7 @@ static bool replace_by_node(struct quicklist *q, struct quicklist_pos at, struct
 
 static bool plain_replace(struct quicklist *q, struct quicklist_node *n, struct slice value)
 {
-    uint8_t *data = realloc(n->data, value.len);
+    uint8_t *data = value.len <= n->bytes ? n->data : realloc(n->data, value.len);
     if (!data)
         return false;
     memcpy(data, value.data, value.len);
