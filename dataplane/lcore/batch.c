@@ -11,11 +11,15 @@
 #include "hot.h"
 #include "metrics.h"
 #include "park.h"
+#include "threshold.h"
 
 /* A benchmark counts cycles between these (bench/engine/engine_stages.h). */
 #ifndef BATCH_STAGE
 #define BATCH_STAGE(stage)
 #endif
+
+#define BULK_BYTES_MIN THRESHOLD(BUFFERS, 4096u, 64u)
+#define BULK_PASSES_MAX 16
 
 struct batch *batch_new(void)
 {
@@ -210,6 +214,7 @@ static hot_noinline bool batch_parse_one(struct batch *b, struct batch_input *in
         batch_item_set(&b->items[b->item_count++], in, in->parsed, cmd.argv, cmd.argc, false);
         heads_forget_last(b);
         in->parsed += cmd.consumed;
+        b->bulk |= cmd.consumed >= BULK_BYTES_MIN;
         b->slice_count += cmd.argv == room ? cmd.argc : 0;
         /* The parser's own table or unquoted bytes: valid until the next parse. */
         *table_borrowed = resp_parser_lends(&s->input->parser);
@@ -222,6 +227,7 @@ static hot_noinline bool batch_parse_one(struct batch *b, struct batch_input *in
         snprintf(in->error, sizeof(in->error), "%s", cmd.error);
         return false;
     case RESP_MORE:
+        b->bulk |= s->input->parser.bulk_left >= (int64_t)BULK_BYTES_MIN;
         in->starved = true;
         break;
     }
@@ -303,12 +309,21 @@ bool batch_is_cut(const struct batch *b)
     return b->cut;
 }
 
+/* A request that spans packets takes one pass over the ready sessions to parse its length, and one
+ * to execute it. With one pass for each iteration, large requests would arrive faster than that,
+ * and leave the CPU cache while they wait. Returns true if another pass should follow. */
+static hot_noinline bool batch_repeats(struct lcore *l, uint32_t executed, uint32_t passes)
+{
+    struct batch *b = l->batch;
+    b->bulk = false;
+    return session_queue_count(&l->ready) > 0 && passes < BULK_PASSES_MAX && !b->late && !b->cut &&
+           executed < b->commands_left && clock_tsc() < b->until_tsc;
+}
+
 uint32_t batch_run(struct lcore *l)
 {
     struct batch *b = l->batch;
-    uint32_t waiting =
-        session_queue_count(&l->ready); /* sessions that become ready meanwhile wait a round */
-    uint32_t executed = 0;
+    uint32_t waiting, executed = 0, passes = 0;
     b->burst_tsc = clock_tsc();
     b->until_tsc = b->burst_tsc + BATCH_ROUND_US * clock_tsc_hz() / 1000000;
     b->until_changes = ks_own_changes(l->worker.ks) + BATCH_ROUND_CHANGES;
@@ -317,20 +332,23 @@ uint32_t batch_run(struct lcore *l)
     b->cut = false;
     b->late = false;
     BATCH_STAGE(BATCH_BEGIN);
-    for (; waiting > 0 && executed < b->commands_left && !b->late && !b->cut; waiting--) {
-        struct session *s = session_queue_take(&l->ready);
-        s->flags &= ~(uint32_t)SESSION_READABLE;
-        if (likely_false(s->flags & (SESSION_CLOSING | SESSION_PARKED))) {
-            session_read_ahead(s);
-            continue;
+    do {
+        waiting = session_queue_count(&l->ready); /* without those that become ready meanwhile */
+        for (; waiting > 0 && executed < b->commands_left && !b->late && !b->cut; waiting--) {
+            struct session *s = session_queue_take(&l->ready);
+            s->flags &= ~(uint32_t)SESSION_READABLE;
+            if (likely_false(s->flags & (SESSION_CLOSING | SESSION_PARKED))) {
+                session_read_ahead(s);
+                continue;
+            }
+            struct batch_input *in = &b->inputs[b->input_count++];
+            batch_input_begin(in, s);
+            executed += batch_parse_session(l, b, in);
+            if (b->input_count == BATCH_SESSIONS)
+                executed += batch_finish(l, b);
         }
-        struct batch_input *in = &b->inputs[b->input_count++];
-        batch_input_begin(in, s);
-        executed += batch_parse_session(l, b, in);
-        if (b->input_count == BATCH_SESSIONS)
-            executed += batch_finish(l, b);
-    }
-    executed += batch_finish(l, b);
+        executed += batch_finish(l, b);
+    } while (likely_false(b->bulk) && batch_repeats(l, executed, ++passes));
     b->cut = b->cut && waiting > 0 && executed < b->commands_left && !b->late;
     if (b->cut)
         b->commands_left -= executed;

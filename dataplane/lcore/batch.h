@@ -3,8 +3,8 @@
  * order.
  *
  * Owner: one lcore. Arguments are slices into received packets or query buffers, which stay put
- * until session_input_done(). A session gets at most BATCH_SESSION_COMMANDS per round; what is left
- * waits behind the others. */
+ * until session_input_done(). A session gets at most BATCH_SESSION_COMMANDS per pass; what is left
+ * waits behind the others. A round has one pass, or several while large requests arrive. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>

@@ -41,6 +41,7 @@ struct batch {
     /* the last session that ran a command outside the GET and SET fast paths */
     const struct session *other;
     bool late;      /* until_tsc has passed: the remaining commands wait for the next iteration */
+    bool bulk;      /* this pass has parsed a large request, or a part of one */
     uint32_t ahead; /* commands parsed before they are executed; at most ahead_max */
     uint32_t ahead_max; /* BATCH_COMMANDS, or less after a client was parked amid its pipeline */
 };
