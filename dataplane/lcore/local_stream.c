@@ -42,6 +42,7 @@ struct local_stream {
     bool readable;        /* the socket may have input for which no further event will come */
     bool read_to_eagain;  /* a short read does not prove that the socket is empty */
     bool read_short;      /* the user will read most of the next input with read_into() */
+    bool buffer_is_whole; /* it has LOCAL_READ_BYTES */
     bool eof;
     bool blocked; /* the send buffer is full */
     bool watches_output;
@@ -90,9 +91,24 @@ static struct local_list *list_take(struct local_list *head)
 
 /* ---- lifecycle ---- */
 
+static uint8_t *buffer_take(struct local_streams *set)
+{
+    return set->spare_count > 0 ? set->spare[--set->spare_count] : malloc(LOCAL_READ_BYTES);
+}
+
+static void spares_free(struct local_streams *set)
+{
+    while (set->spare_count > 0)
+        free(set->spare[--set->spare_count]);
+}
+
 static void input_drop(struct local_stream *ls)
 {
-    free(ls->buffer);
+    if (ls->buffer_is_whole && ls->set->spare_count < LOCAL_CALLS_MAX)
+        ls->set->spare[ls->set->spare_count++] = ls->buffer;
+    else
+        free(ls->buffer);
+    ls->buffer_is_whole = false;
     ls->buffer = NULL;
     ls->input = slice_from(NULL, 0);
 }
@@ -176,9 +192,10 @@ static void read_schedule(struct local_stream *ls)
 static bool input_keep(struct local_stream *ls, size_t len)
 {
     struct local_streams *set = ls->set;
-    uint8_t *replacement = len > COPY_MAX_BYTES ? malloc(LOCAL_READ_BYTES) : NULL;
+    uint8_t *replacement = len > COPY_MAX_BYTES ? buffer_take(set) : NULL;
     if (replacement != NULL) {
         ls->buffer = set->buffer;
+        ls->buffer_is_whole = true;
         set->buffer = replacement;
     } else {
         ls->buffer = reserve_malloc(len);
@@ -355,7 +372,7 @@ static void on_consume(struct stream *s, size_t len)
 static size_t on_read_into(struct stream *s, uint8_t *to, size_t max)
 {
     struct local_stream *ls = local_of(s);
-    ls->read_short = max >= LOCAL_READ_BYTES;
+    ls->read_short |= max >= LOCAL_READ_BYTES / 2;
     if (ls->buffer != NULL || !ls->readable || ls->eof || ls->connecting)
         return 0;
     ssize_t got = recv(ls->socket->fd, to, max, MSG_DONTWAIT);
@@ -487,6 +504,7 @@ void local_streams_fini(struct local_streams *set)
         struct local_list *list = list_is_empty(&set->open) ? &set->closed : &set->open;
         stream_fail(container_from(list->next, struct local_stream, in_set), STREAM_END_ABORTED);
     }
+    spares_free(set);
     free(set->buffer);
     set->buffer = NULL;
 }
@@ -665,4 +683,5 @@ void local_streams_cron(struct local_streams *set)
         if (set->worker->now_us - ls->progress_us > linger_us)
             stream_release(ls);
     }
+    spares_free(set);
 }

@@ -22,9 +22,9 @@
 #include "worker.h"
 
 #define LOCAL_READ_BYTES 65536
-/* The next read after the user has offered at least LOCAL_READ_BYTES to read_into(). It only
- * notifies the user, who then reads the rest of a large argument without a copy. */
-#define LOCAL_SHORT_READ_BYTES 8192
+/* The next read after the user has offered half of LOCAL_READ_BYTES to read_into(). It is just long
+ * enough for a session to size its buffer, and to read the rest of the argument without a copy. */
+#define LOCAL_SHORT_READ_BYTES 4352
 #define LOCAL_CALLS_MAX 16
 #define LOCAL_BYTES_MAX 262144
 #define LOCAL_POLL_MAX_US 64
@@ -55,6 +55,9 @@ struct local_streams {
     uint32_t sweep_events; /* reported by the current sweep; 0: it is complete */
     bool sleep_follows;    /* the lcore is about to wait on the epoll set, which replaces a poll */
     uint64_t served_us;    /* start of the last sweep whose sockets have all been read */
+    /* Consumed buffers, kept until the next tick. jemalloc's thread cache has none of this size. */
+    uint8_t *spare[LOCAL_CALLS_MAX];
+    uint32_t spare_count;
 };
 
 /* The epoll set is borrowed. Its other members must have a NULL data.ptr. Returns false if out of
@@ -79,7 +82,7 @@ bool local_streams_receive(struct local_streams *set);
 /* Writes the streams that were kicked or have become writable. Replies leave only here, so the
  * caller can sync the AOF first. Returns true if it did any work. */
 bool local_streams_send(struct local_streams *set);
-/* Drops closed streams whose linger time has expired. */
+/* Drops closed streams whose linger time has expired, and frees the spare buffers. */
 void local_streams_cron(struct local_streams *set);
 
 /* Returns true if a read or write is waiting for the next loop iteration. */

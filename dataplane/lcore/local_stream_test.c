@@ -315,6 +315,25 @@ static void test_a_large_argument_bypasses_the_buffer_after_a_pause(void **state
     assert_int_equal(input_of(c).len, 2 * LOCAL_SHORT_READ_BYTES);
 }
 
+static void test_buffers_are_reused_until_the_next_tick(void **state)
+{
+    static uint8_t bytes[9000];
+    struct client *c = client_new();
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(send(c->fd, bytes, sizeof(bytes), 0), sizeof(bytes));
+        run();
+        assert_int_equal(f.set.spare_count, 0);
+        consume(c, sizeof(bytes));
+        assert_int_equal(f.set.spare_count, 1);
+    }
+    client_send(c, "a");
+    run();
+    consume(c, 1); /* its buffer is too small */
+    assert_int_equal(f.set.spare_count, 1);
+    local_streams_cron(&f.set);
+    assert_int_equal(f.set.spare_count, 0);
+}
+
 static void test_half_close(void **state)
 {
     struct client *c = client_new();
@@ -626,6 +645,7 @@ int main(void)
         TEST(test_input_of_a_client_that_has_left_arrives_in_full),
         TEST(test_reading_into_the_users_memory),
         TEST(test_a_large_argument_bypasses_the_buffer_after_a_pause),
+        TEST(test_buffers_are_reused_until_the_next_tick),
         TEST(test_half_close),
         TEST(test_silent_clients_are_polled_rarely),
         TEST(test_a_sleep_replaces_a_poll),
