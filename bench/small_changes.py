@@ -11,6 +11,7 @@ from side_by_side import Command, Server, batches, memory, options_parse, report
 Case = Callable[[Server], list[Command]]
 CLIENTS = 3000
 CLUSTER = "--cluster-enabled", "yes"
+LARGE_VALUE = b"v" * 100_000
 LIST = "RPUSH", "k", *(f"element{i}" for i in range(600))
 PUSH_REMOVE: list[Command] = [("LPUSH", "k", "x"), ("LREM", "k", 1, "x")]
 
@@ -82,6 +83,7 @@ CASES: dict[str, Case] = {
     "cluster_scan_tag": clustered(("SCAN", 0, "MATCH", "{a}*", "COUNT", 100), 200_000),
     "cluster_slots": clustered(("CLUSTER", "SLOTS"), 0),
     "bitmap": bitmap,
+    "set_100kb": simple([], [("SET", f"key{i}", LARGE_VALUE) for i in range(500)] * 4),
     "script_expireat": scripted(zadd("k", 250), "return redis.call('EXPIREAT', KEYS[1], 9000000000)"),
     "script_spop": scripted(sadd("k", 700), "return redis.call('SADD', KEYS[1], unpack(redis.call('SPOP', KEYS[1], 2)))"),
     "script_hincrby": scripted(hsetex(150), "return redis.call('HINCRBY', KEYS[1], 'field75', 1)"),

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include <cmocka.h>
-#include "copy_uncached.h"
+#include "copy_cold.h"
 #include "stack_switch.h"
 #include "vec128.h"
 #include "word_match.h"
@@ -50,10 +50,10 @@ static void each_combination_of_words_matches(void **state)
 #endif
 }
 
-static void an_uncached_copy_equals_memcpy_at_each_alignment(void **state)
+static void a_cold_copy_equals_memcpy_at_each_alignment(void **state)
 {
     enum { LINE = 64, LEN_MAX = 3 * LINE + 1, SIZE = LEN_MAX + 2 * LINE };
-    _Alignas(LINE) uint8_t from[SIZE], to[SIZE], expected[SIZE];
+    _Alignas(LINE) uint8_t from[SIZE], to[SIZE + LINE * LINE], expected[SIZE];
     for (size_t i = 0; i < SIZE; i++)
         from[i] = (uint8_t)(i % 251 + 1);
     for (size_t offset = 0; offset < LINE; offset++) {
@@ -61,8 +61,7 @@ static void an_uncached_copy_equals_memcpy_at_each_alignment(void **state)
             memset(to, 0, SIZE);
             memset(expected, 0, SIZE);
             memcpy(expected + offset, from + len % 17, len);
-            copy_uncached(to + offset, from + len % 17, len);
-            copy_uncached_fence();
+            copy_cold(to + offset, from + len % 17, len, len + offset * LINE);
             assert_memory_equal(to, expected, SIZE);
         }
     }
@@ -120,7 +119,7 @@ int main(void)
         cmocka_unit_test(a_byte_is_found_at_each_position),
         cmocka_unit_test(a_difference_in_any_bit_is_found),
         cmocka_unit_test(each_combination_of_words_matches),
-        cmocka_unit_test(an_uncached_copy_equals_memcpy_at_each_alignment),
+        cmocka_unit_test(a_cold_copy_equals_memcpy_at_each_alignment),
         cmocka_unit_test(registers_survive_a_stack_switch),
     };
     return cmocka_run_group_tests_name("cpu", tests, NULL, NULL);

@@ -3,8 +3,10 @@
 #include "aggregate.h"
 #include "bigstr.h"
 #include "exec_worker.h"
+#include "free_pages.h"
 #include "notify.h"
 #include "numbers.h"
+#include "query_lend.h"
 #include "string_undo.h"
 #include "threshold.h"
 #include "work.h"
@@ -22,10 +24,9 @@ static void chunk_release(void *arg)
 #define WRITE_COST 2 /* per 1024 bytes */
 #define LEND_COST 8  /* per step of what is not copied */
 
-bool string_fill(struct call *c, struct bigstr *b, size_t offset, struct slice data)
+static bool fill(struct call *c, struct bigstr *b, size_t offset, struct slice data,
+                 struct lent *lent)
 {
-    /* Data that overwrites chunks is copied, so keeping its buffer for the rest would waste it. */
-    struct lent *lent = offset >= bigstr_len(b) ? call_lend(c, data) : NULL;
     while (data.len > 0) {
         size_t step = WRITE_STEP - offset % BIGSTR_CHUNK;
         if (step > data.len)
@@ -39,12 +40,30 @@ bool string_fill(struct call *c, struct bigstr *b, size_t offset, struct slice d
     return true;
 }
 
+bool string_fill(struct call *c, struct bigstr *b, size_t offset, struct slice data)
+{
+    /* Data that overwrites chunks is copied, so keeping its buffer for the rest would waste it. */
+    return fill(c, b, offset, data, offset >= bigstr_len(b) ? call_lend(c, data) : NULL);
+}
+
+/* Returns the buffer in which a whole new value may stay, or NULL. A call without a claim still
+ * reads its arguments after it has published the value. That is safe because this version is never
+ * open: other lcores can change its chunks in place only after a grace period has freed it. A
+ * shorter value takes less memory in chunks. */
+static struct lent *value_lend(const struct call *c, struct slice value)
+{
+    if (call_is_time_sliced(c) || call_is_nested(c) || !c->session)
+        return call_lend(c, value);
+    bool stays = value.len >= WORK_BYTES_MAX && !free_pages_wants_copy(value.len);
+    return stays ? session_query_lend(c->session, value) : NULL;
+}
+
 struct entry *string_entry_big(struct call *c, const struct key *key, struct slice value,
                                int64_t expiry_ms)
 {
     struct bigstr *b = bigstr_new(slice_from("", 0));
     struct entry *e = NULL;
-    if (b && string_fill(c, b, 0, value))
+    if (b && fill(c, b, 0, value, value_lend(c, value)))
         e = ks_entry_big(c->ks, key, b, expiry_ms);
     if (b && !e)
         bigstr_put(b);

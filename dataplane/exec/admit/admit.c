@@ -588,9 +588,13 @@ static enum admit_result admit_long(struct call *c)
     size_t bytes = 0;
     if (c->command->keys[0].begin == 0 || c->command->flags & CMD_PARKS || c->argc > WORK_ARGS_MAX)
         return ADMIT_RUN;
-    for (uint32_t i = 1; i < c->argc && bytes <= WORK_BYTES_MAX; i++)
+    /* A client's string usually stays in its query buffer, and at worst is only copied. */
+    bool cheap = c->command->acl & ACL_STRING && c->command->flags & CMD_WRITE &&
+                 !(c->session->flags & SESSION_PRIMARY);
+    size_t most = cheap ? WORK_LIMIT(2 * WORK_BYTES_MAX, WORK_BYTES_MAX) : WORK_BYTES_MAX;
+    for (uint32_t i = 1; i < c->argc && bytes <= most; i++)
         bytes += c->argv[i].len;
-    if (bytes > WORK_BYTES_MAX)
+    if (bytes > most)
         c->verdict = CALL_NEEDS_CLAIM;
     return ADMIT_RUN;
 }

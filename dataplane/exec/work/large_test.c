@@ -10,6 +10,7 @@
 #include <cmocka.h>
 #include "bigstr.h"
 #include "check.h"
+#include "metrics.h"
 #include "rng.h"
 #include "test_node.h"
 #include "handler.h"
@@ -267,6 +268,53 @@ static void others_are_served_meanwhile(void **state)
     free(bytes);
 }
 
+/* Each value keeps its query buffer, which also holds the start of the next command. */
+static void medium_strings_need_no_claim(void **state)
+{
+    struct request r = {0};
+    uint8_t *bytes = random_bytes(2 * WORK_BYTES_MAX);
+    struct slice value = slice_from(bytes, 100000), other = slice_from(bytes + 1, 100000);
+    metrics_attach(0);
+    uint64_t claims = metric_sum(METRIC_long_commands);
+    REQUEST_ADD(&r, ARG("SET"), ARG("k"), value, ARG("EX"), ARG("100"));
+    REQUEST_ADD(&r, ARG("SET"), ARG("k"), other, ARG("NX"));
+    REQUEST_ADD(&r, ARG("SET"), ARG("j"), other, ARG("NX"));
+    REQUEST_ADD(&r, ARG("QUIT"));
+    request_send(&r, 1000, 30000);
+    expect_text("+OK\r\n$-1\r\n+OK\r\n+OK\r\n");
+    assert_int_equal(metric_sum(METRIC_long_commands), claims);
+    a = b;
+    expect_stored("k", value);
+    expect_stored("j", other);
+    REQUEST_ADD(&r, ARG("SET"), ARG("k"), slice_from(bytes, 2 * WORK_BYTES_MAX));
+    request_send(&r, 1000, 30000);
+    expect_text("+OK\r\n");
+    assert_int_equal(metric_sum(METRIC_long_commands), claims + 1);
+    free(bytes);
+}
+
+/* The SET meets the claim only after it has lent its query buffer to a new value. */
+static void a_medium_string_waits_for_a_claim(void **state)
+{
+    struct request r = {0};
+    struct test_client *first = a;
+    uint8_t *bytes = calloc(1, 2u << 20), *later = random_bytes(100000);
+    struct slice value = slice_from(bytes, 2u << 20);
+    test_node_job_budget(node, 0);
+    REQUEST_ADD(&r, ARG("MSET"), ARG("k"), value, ARG("{k}2"), value);
+    feed(&r);
+    a = b;
+    REQUEST_ADD(&r, ARG("SET"), ARG("k"), slice_from(later, 100000), ARG("XX"));
+    REQUEST_ADD(&r, ARG("PING"));
+    feed(&r);
+    test_node_run(node);
+    assert_string_equal(test_replies(first, NULL), "+OK\r\n");
+    expect_text("+OK\r\n+PONG\r\n");
+    expect_stored("k", slice_from(later, 100000));
+    free(later);
+    free(bytes);
+}
+
 static void long_replies_are_whole(void **state)
 {
     static const char *const ask[] = {"GET k\r\n", "GETRANGE k 0 -1\r\n", "GETEX k EX 100\r\n",
@@ -384,6 +432,8 @@ int main(void)
         WITH_NODE(a_cut_may_be_anywhere),
         WITH_NODE(elements_are_what_was_sent),
         WITH_NODE(others_are_served_meanwhile),
+        WITH_NODE(medium_strings_need_no_claim),
+        WITH_NODE(a_medium_string_waits_for_a_claim),
         WITH_NODE(long_replies_are_whole),
         WITH_NODE(large_commands_are_queued),
         WITH_NODE(clients_leave_large_queues_behind),

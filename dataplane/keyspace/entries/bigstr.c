@@ -1,6 +1,7 @@
 #include "bigstr_tree.h"
 #include <stdlib.h>
 #include "check.h"
+#include "copy_cold.h"
 #include "hot.h"
 #include "ks_memory.h"
 
@@ -46,6 +47,14 @@ static void part_free(struct part *part, unsigned height)
     ks_mem_free(part, height ? sizeof(struct node) : chunk_bytes(part));
 }
 
+/* The atomic updates of their counts would otherwise wait for one cache miss after another. */
+static inline __attribute__((always_inline)) void children_prefetch(const struct node *node)
+{
+    for (unsigned i = 0; i < FANOUT; i++)
+        if (node->child[i])
+            __builtin_prefetch(node->child[i], 1);
+}
+
 /* Frees one part of a tree whose root is owned alone (count 0), or drops some shared ones. Returns
  * true if nothing is left. */
 static bool tree_dismantle_one(struct part **root, unsigned height)
@@ -60,7 +69,8 @@ static bool tree_dismantle_one(struct part **root, unsigned height)
             break;
         struct part **child = &node->child[node->part.left - 1];
         /* Count 0: it became ours in an earlier round. */
-        if (atomic_load_explicit(&(*child)->refs, memory_order_acquire) != 0 && !part_put(*child)) {
+        bool ours = atomic_load_explicit(&(*child)->refs, memory_order_acquire) == 0;
+        if (!ours && !part_put(*child)) {
             *child = NULL;
             if (++dropped == SHARED_PARTS_PER_STEP)
                 return false;
@@ -68,6 +78,8 @@ static bool tree_dismantle_one(struct part **root, unsigned height)
         }
         at = child;
         height--;
+        if (!ours && height > 0)
+            children_prefetch((struct node *)*at);
     }
     part_free(*at, height);
     *at = NULL;
@@ -81,6 +93,8 @@ bool bigstr_put_some(struct bigstr *b, uint32_t *budget)
             return true;
         if (b->root && !part_put(b->root))
             b->root = NULL;
+        if (b->root && b->height > 0)
+            children_prefetch((struct node *)b->root);
     }
     while (b->root) {
         if (*budget == 0)
@@ -151,7 +165,8 @@ static struct part *chunk_write(struct write *w, struct part *old, size_t base)
         memcpy(chunk->data, chunk_data(old), keep);
     if (begin > keep)
         memset(chunk->data + keep, 0, begin - keep);
-    memcpy(chunk->data + begin, w->data.data + (base + begin - w->offset), end - begin);
+    size_t len = end - begin;
+    copy_cold(chunk->data + begin, w->data.data + (base + begin - w->offset), len, len);
     w->added_bytes += chunk_mem(&chunk->part);
     w->replaced_bytes += old ? chunk_replaced_mem(old) : 0;
     return &chunk->part;
@@ -207,8 +222,8 @@ static struct part *tree_write(struct write *w, struct part *old, unsigned heigh
     struct node *node = node_new(w);
     if (!node)
         return NULL;
-    size_t span = span_below(height);
-    for (unsigned i = 0; i < FANOUT; i++) {
+    size_t span = span_below(height), end = w->offset + w->data.len;
+    for (unsigned i = 0; i < FANOUT && (old || base + i * span < end); i++) {
         size_t child_base = base + i * span;
         struct part *child = old_child(w, old, height, i);
         bool touched = reaches(w, child_base, span);
@@ -322,8 +337,8 @@ static bool tree_write_own(struct write *w, struct part **at, unsigned height, s
 {
     struct part *old = *at;
     bool own = old && atomic_load_explicit(&old->refs, memory_order_acquire) == 1;
-    size_t span = height > 0 ? span_below(height) : 0;
-    for (unsigned i = 0; own && height > 0 && i < FANOUT; i++) {
+    size_t span = height > 0 ? span_below(height) : 0, end = w->offset + w->data.len;
+    for (unsigned i = 0; own && height > 0 && i < FANOUT && base + i * span < end; i++) {
         size_t child_base = base + i * span;
         struct part **child = &((struct node *)old)->child[i];
         if (reaches(w, child_base, span) && !tree_write_own(w, child, height - 1, child_base))

@@ -2,12 +2,12 @@
 #include <stdlib.h>
 #include "check.h"
 #include "client_memory.h"
-#include "copy_uncached.h"
-#include "free_pages.h"
+#include "copy_cold.h"
 #include "import_session.h"
 #include "lent.h"
 #include "metrics.h"
 #include "log.h"
+#include "query_lend.h"
 #include "reserve.h"
 #include "session_private.h"
 #include "upcalls.h"
@@ -37,8 +37,6 @@
 #define QUERY_RESERVE_MAX ((size_t)1 << 30) /* behind it the buffer doubles again */
 /* Smaller arguments are cheaper to copy than to take over with their buffer. */
 #define ARGS_TAKE_MIN (16 * 1024)
-/* From this size on, a piece of a large argument repays the fence of copy_uncached(). */
-#define UNCACHED_PIECE_MIN 8192
 
 /* The input of a client that does not use the shared one. */
 struct own_input {
@@ -46,11 +44,17 @@ struct own_input {
     /* Read ahead: it follows the query buffer and precedes the stream's bytes. It is kept apart
      * because a large command takes the whole query buffer along (args_take()). */
     struct outbuf ahead;
+    struct lent *lent; /* session_query_lend(); only with SESSION_QUERY_KEPT */
 };
+
+static struct own_input *own_of(const struct session *s)
+{
+    return container_from(s->input, struct own_input, input);
+}
 
 static struct outbuf *ahead_of(const struct session *s)
 {
-    return &container_from(s->input, struct own_input, input)->ahead;
+    return &own_of(s)->ahead;
 }
 
 /* A session that applies the primary's commands may embed a bare struct session_input. */
@@ -98,6 +102,13 @@ static void input_own(struct session *s)
     s->input = &own->input;
 }
 
+static void lending_end(struct session *s)
+{
+    if (own_of(s)->lent)
+        lent_put(own_of(s)->lent);
+    own_of(s)->lent = NULL;
+}
+
 void session_input_free(struct session *s)
 {
     if (s->input->shared)
@@ -105,6 +116,7 @@ void session_input_free(struct session *s)
     resp_parser_free(&s->input->parser);
     if (!(s->flags & SESSION_QUERY_KEPT))
         free(s->input->query);
+    lending_end(s);
     outbuf_clear(ahead_of(s));
     free(s->input);
     s->input = &s->worker->sessions->input;
@@ -153,6 +165,8 @@ static size_t query_reserve_size(const struct session *s)
     if (!command && bulk_end && bulk_end <= QUERY_OPTIONS_AFTER_MAX &&
         p->args_left <= 1 + QUERY_OPTIONS_MAX)
         command = bulk_end + 2 * INPUT_BURST_BYTES;
+    else if (command && s->stream->ops->read_into)
+        command++; /* query_read_direct() asks for more than the command */
     return command && command < limit ? command : limit + QUERY_MOVE_MAX;
 }
 
@@ -201,15 +215,11 @@ static void query_append(struct session *s, struct slice piece)
     if (len > s->input->query_size && !query_grow(s, len))
         return;
     uint8_t *to = s->input->query + s->input->query_len;
-    /* The parser skips the bytes of an argument, and this buffer may become the stored value. */
-    if (likely_false(piece.len >= UNCACHED_PIECE_MIN && s->input->query_size > QUERY_MOVE_MAX &&
-                     resp_parser_bulk_end(&s->input->parser) >= len &&
-                     !free_pages_wants_copy(s->input->query_size))) {
-        copy_uncached(to, piece.data, piece.len);
-        copy_uncached_fence();
-    } else {
+    /* A small buffer is reused by the next command, but a large one becomes the stored value. */
+    if (likely_false(s->input->query_size > QUERY_MOVE_MAX))
+        copy_cold(to, piece.data, piece.len, s->input->query_size - s->input->query_len);
+    else
         memcpy(to, piece.data, piece.len);
-    }
     s->input->query_len = len;
 }
 
@@ -217,7 +227,8 @@ static void query_append(struct session *s, struct slice piece)
 static void query_shrink(struct session *s)
 {
 #ifndef SW_SANITIZE
-    if (s->input->query_size > QUERY_MOVE_MAX)
+    if (s->input->query_size > QUERY_MOVE_MAX &&
+        s->input->query_size > nallocx(s->input->query_len, 0))
         s->input->query_size = xallocx(s->input->query, s->input->query_len, 0, 0);
 #endif
 }
@@ -331,6 +342,7 @@ static void query_done(struct session *s, size_t used)
         query_drop(s);
         query_append(s, rest);
     }
+    lending_end(s);
 }
 
 /* The parser worked on the first piece: an unfinished command moves to the query buffer. */
@@ -353,6 +365,10 @@ static void query_read_direct(struct session *s)
     struct session_input *in = s->input;
     size_t end = in->query_pos + resp_parser_bulk_end(&in->parser);
     if (end <= in->query_len + INPUT_BURST_BYTES || s->flags & (SESSION_CLOSING | SESSION_PARKED))
+        return;
+    /* The buffer may have been sized before the argument's length was parsed. */
+    if (end > in->query_size && in->query_size <= QUERY_MOVE_MAX && in->query_pos == 0 &&
+        in->query_len > QUERY_TRUST_MIN && !query_grow(s, in->query_len))
         return;
     /* Asking for more than the argument shows whether the socket is empty afterwards. */
     end += INPUT_BURST_BYTES;
@@ -489,6 +505,21 @@ static bool args_take(struct session *s, const struct slice *argv, uint32_t argc
     kept->size = session_query_mem_bytes(s) + argc * sizeof(*argv);
     s->flags |= SESSION_QUERY_KEPT;
     return true;
+}
+
+struct lent *session_query_lend(struct session *s, struct slice value)
+{
+    struct session_input *in = s->input;
+    if ((s->flags & (SESSION_QUERY_LONG | SESSION_QUERY_KEPT | SESSION_PRIMARY)) !=
+            SESSION_QUERY_LONG ||
+        (uintptr_t)value.data - (uintptr_t)in->query >= in->query_len ||
+        value.len < in->query_len - in->query_len / 4)
+        return NULL;
+    query_shrink(s);
+    own_of(s)->lent = lent_new(in->query);
+    if (own_of(s)->lent)
+        s->flags |= SESSION_QUERY_KEPT;
+    return own_of(s)->lent;
 }
 
 /* Slices and bytes in one allocation. */

@@ -7,7 +7,9 @@
 #include <string.h>
 #include <cmocka.h>
 #include "check.h"
+#include "lent.h"
 #include "park.h"
+#include "query_lend.h"
 #include "rng.h"
 #include "session_queue.h"
 #include "test_stream.h"
@@ -155,6 +157,32 @@ static void any_split_and_any_budget_give_all_commands(void **state)
     }
 }
 
+static void a_lent_buffer_outlives_its_session(void **state)
+{
+    static const char header[] = "*2\r\n$4\r\nECHO\r\n$70000\r\n";
+    static uint8_t bytes[70002] = {1, [69999] = 2, '\r', '\n'};
+    struct test_stream *t;
+    struct session *s = connect_to(&t);
+    test_stream_push(t, header, strlen(header));
+    assert_int_equal(parse_all(s, 1), 0);
+    assert_in_range(s->input->query_size, 1, 512); /* an announcement reserves nothing */
+    test_stream_push(t, bytes, sizeof(bytes));
+    struct slice value = slice_from(session_input_begin(s).data + strlen(header), 70000);
+    assert_null(session_query_lend(s, slice_from(bytes, value.len)));
+    assert_null(session_query_lend(s, slice_from(value.data, value.len / 2)));
+    struct lent *lent = session_query_lend(s, value);
+    assert_non_null(lent);
+    lent_get(lent);
+    assert_null(session_query_lend(s, value));
+    assert_int_equal(parse_all(s, 1), 1);
+    assert_null(s->input->query);
+    session_close(s, false);
+    session_reap(worker);
+    assert_memory_equal(value.data, bytes, value.len);
+    lent_put(lent);
+    test_stream_free(t);
+}
+
 static void sessions_are_found_by_id(void **state)
 {
     enum { COUNT = 500 };
@@ -280,6 +308,7 @@ int main(void)
         WITH_WORKER(whole_commands_are_parsed_in_place),
         WITH_WORKER(unfinished_commands_wait_in_a_buffer),
         WITH_WORKER(any_split_and_any_budget_give_all_commands),
+        WITH_WORKER(a_lent_buffer_outlives_its_session),
         WITH_WORKER(sessions_are_found_by_id),
         WITH_WORKER(waiting_sessions_are_woken_in_the_end),
         WITH_WORKER(held_sessions_are_woken_only_by_the_reap),
