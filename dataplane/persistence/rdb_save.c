@@ -265,6 +265,12 @@ void rdb_save_cron(struct worker *w)
             atomic_store_explicit(&s->scheduled, false, memory_order_relaxed);
         return;
     }
+    /* While writes are refused, the changes may never reach a save point. */
+    if (rdb_save_stops_writes(w->node, w->config) &&
+        w->now_us > atomic_load_explicit(&s->began_us, memory_order_relaxed) + RETRY_US) {
+        (void)rdb_save_start(w, NULL, NULL);
+        return;
+    }
     uint64_t changes = rdb_changes_unsaved(w->node);
     while (!is_resting(w) && save_point_next(&at, &point)) {
         if (!is_due(w, &point, changes))

@@ -353,6 +353,24 @@ static void test_a_disk_that_fails(void **state)
     SAYS("SET a 3", OK);
 }
 
+static void test_a_failure_that_stops_writes_is_retried(void **state)
+{
+    assert_int_equal(mkdir("other.rdb", 0700), 0);
+    test_node_config(node, "dbfilename", "other.rdb");
+    test_node_config(node, "save", "3600 100");
+    SAYS("BGSAVE", "+Background saving started\r\n");
+    saved();
+    test_node_config(node, "dbfilename", "dump.rdb");
+    for (int step = 0; step < 2; step++) {
+        assert_true(atomic_load(&saves()->failed));
+        test_node_advance(node, 3000);
+        test_node_run(node);
+        saved();
+    }
+    test_node_run(node);
+    SAYS("SET a 1", OK);
+}
+
 static void test_a_failed_save_command_does_not_stop_writes(void **state)
 {
     assert_int_equal(mkdir("other.rdb", 0700), 0);
@@ -714,6 +732,7 @@ int main(void)
         TEST(test_promotion_during_a_reload),
         TEST(test_reload_behind_swapdb),
         TEST(test_a_disk_that_fails),
+        TEST(test_a_failure_that_stops_writes_is_retried),
         TEST(test_a_failed_save_command_does_not_stop_writes),
         TEST(test_a_slow_reader_holds_it_back),
         TEST(test_a_script_changes_large_values),
