@@ -10,6 +10,7 @@ import sys
 SUMMARIES = {
     "slotwire": "Redis Cluster node on DPDK",
     "slotwire-accept": "acceptance test for a slotwire node and its NIC",
+    "slotwire-benchmark": "measure a slotwire node and write an HTML report",
     "slotwire-loadgen": "Redis load generator on DPDK",
 }
 FILES = {
@@ -50,7 +51,7 @@ def program_page(name: str, introduction: str) -> list[str]:
     for path, text in FILES.items():
         lines += item(path, text)
     return lines + [".SH SEE ALSO", ".BR slotwire.conf (5),", ".BR slotwire\\-accept (1),",
-                    ".BR slotwire\\-loadgen (1),", ".BR redis\\-cli (1)"]
+                    ".BR slotwire\\-benchmark (1),", ".BR slotwire\\-loadgen (1),", ".BR redis\\-cli (1)"]
 
 
 def configuration_page(directives: str) -> list[str]:

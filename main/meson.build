@@ -1,4 +1,5 @@
 subdir('accept')
+subdir('benchmark')
 subdir('cluster_tool')
 
 commit_source = custom_target('commit', output: 'commit.c', build_always_stale: true,
@@ -42,6 +43,7 @@ if cmocka.found()
   test('main/supervisor',
     executable('supervisor_test', 'supervisor_test.c', 'supervisor.c', dependencies: [common_dep, cmocka]),
     suite: 'unit')
+  test('main/benchmark', find_program('benchmark/benchmark_test.py'), suite: 'unit')
   test('main/supervised', find_program('supervised_test.py'), args: slotwire, suite: 'unit')
   test('main/watchdog', find_program('watchdog_test.py'), args: slotwire, suite: 'unit', timeout: 300)
   test('main/restore', find_program('restore_test.py'), args: slotwire, suite: 'unit', timeout: 300)

@@ -32,6 +32,7 @@ package_content() {
     ninja-build) echo program ninja ;;
     nftables) echo program nft ;;
     nodejs) echo program node ;;
+    openssh-server) echo program sshd ;;
     openvswitch-switch) echo program ovs-vsctl ;;
     php-*) echo program php ;;
     procps) echo program pgrep ;;

@@ -291,6 +291,8 @@ foreach name : ['alerts', 'status_page']
   test('interop/' + name, files('interop' / name + '.sh'), suite: 'interop', env: tests_env,
     timeout: 400, is_parallel: false, depends: [slotwire, slotwire_mock])
 endforeach
+test('interop/benchmark', files('lib/with_sshd'), args: files('interop/benchmark.py'), suite: 'interop', env: tests_env,
+  timeout: 400, depends: [slotwire, loadgen])
 test('interop/lacp', files('interop/lacp.sh'), suite: 'interop', env: tests_env, timeout: 400, depends: slotwire)
 foreach replicas : ['valkey', 'redis']
   test('interop/slot_import_' + replicas, files('lab/slot_import.sh'), args: replicas, suite: 'interop', env: tests_env,

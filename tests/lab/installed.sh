@@ -13,6 +13,7 @@ cd "$work/tree"
 diff - <(find . \( -type f -o -empty \) -printf '%m %P\n' | LC_ALL=C sort -k 2) << 'T' || fail "other files are installed"
 755 usr/local/bin/slotwire
 755 usr/local/bin/slotwire-accept
+755 usr/local/bin/slotwire-benchmark
 755 usr/local/bin/slotwire-loadgen
 644 usr/local/etc/logrotate.d/slotwire
 640 usr/local/etc/slotwire/slotwire.conf
@@ -48,9 +49,11 @@ completes "" --tcp-congestion-control "cubic newreno bbr"
 completes n --protected-mode no
 completes "" --dir ""
 
-configs/manual_pages.py "$binary" "$work/man" "$binary"-{accept,loadgen}
-for tool in accept loadgen; do
-  grep -qF 'pass\-file FILE' "$work/man/man1/slotwire-$tool.1" || fail "slotwire-$tool(1) lacks the options"
+configs/manual_pages.py "$binary" "$work/man" "$binary"-{accept,benchmark,loadgen}
+for tool in accept benchmark loadgen; do
+  option='pass\-file FILE'
+  [ $tool != benchmark ] || option='server\-nic PORT'
+  grep -qF "$option" "$work/man/man1/slotwire-$tool.1" || fail "slotwire-$tool(1) lacks the options"
   [ "$("$binary-$tool" --version)" = "slotwire-$tool $("$binary" --version | cut -d ' ' -f 2)" ] ||
     fail "slotwire-$tool has another version than the node"
 done

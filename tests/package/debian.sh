@@ -82,6 +82,7 @@ for program in "$tree/usr/bin/slotwire" ${SLOTWIRE_BINARY:+--} "$tree"/usr/{lib/
     [[ $elf == *"$mark"* ]] || fail "$program lacks $mark"
   done
 done
+zgrep -q 'server\\-nic' "$tree/usr/share/man/man1/slotwire-benchmark.1.gz" || fail "slotwire-benchmark(1) lacks the options"
 zgrep -q 'test\\-config' "$tree/usr/share/man/man1/slotwire.1.gz" || fail "slotwire(1) lacks the options"
 zgrep -q 'maxmemory\\-policy' "$tree/usr/share/man/man5/slotwire.conf.5.gz" || fail "slotwire.conf(5) lacks the directives"
 for tool in accept loadgen; do

@@ -1,0 +1,60 @@
+"""Which servers are measured, and on which CPUs. No I/O."""
+import argparse
+from typing import NamedTuple
+
+from benchmark_options import WORKLOADS, Failure
+
+LCORES_MAX = 64  # the node's limit
+
+
+class Setup(NamedTuple):
+    """One start of a server, or of its shards."""
+    series: str
+    lcores: int
+    workloads: list[str]
+    peer: str = ""  # the program, unless it is slotwire
+    sharded: bool = False
+    aof: bool = False
+    replica: bool = False
+
+
+def share_cores(cores: list[int], taken: list[int], roles: int) -> tuple[list[int], list[int]]:
+    """Returns the CPUs for the lcores and for the other threads of the first of `roles` roles on one machine."""
+    free = [cpu for cpu in cores if cpu not in taken] or cores[-1:]
+    share = free[:max(1, len(free) // roles)]
+    return (share[:-1], share[-1:]) if len(share) > 2 else (share, [])
+
+
+def lcore_counts(options: argparse.Namespace, cpus: int) -> list[int]:
+    if options.lcores:
+        if max(options.lcores) > cpus:
+            raise Failure(f"--lcores {max(options.lcores)} exceeds the server's {cpus} CPUs for lcores; see --server-cpus")
+        return sorted(options.lcores)
+    if not options.server:
+        return sorted({1, min(cpus, 4)})
+    most = min(cpus, LCORES_MAX)
+    return sorted({most, *(1 << bit for bit in range(most.bit_length()))})
+
+
+def plan_setups(options: argparse.Namespace, counts: list[int], peers: dict[str, str]) -> list[Setup]:
+    """peers maps a name for the report to a program."""
+    setups = [Setup("slotwire", count, options.workloads) for count in counts]
+    extras = " and ".join(["a replica"] * bool(options.replica) + ["the AOF"] * options.aof)
+    if extras:
+        writes = [name for name in options.workloads if WORKLOADS[name].command == "set"]
+        setups += [Setup(f"slotwire with {extras}", count, writes, aof=options.aof, replica=bool(options.replica))
+                   for count in counts]
+    for name, program in peers.items():
+        setups += [Setup(f"{name}, I/O threads", count, options.workloads, program) for count in counts]
+        setups += [Setup(f"{name}, shards", count, options.workloads, program, True) for count in counts if count > 1]
+    return setups
+
+
+def trials_per_point(options: argparse.Namespace) -> int:
+    return 2 + options.repeats * options.steps  # the closed loop, a light load, and the searches
+
+
+def estimate_seconds(options: argparse.Namespace, setups: list[Setup]) -> float:
+    startup = 0.1 if options.client_nic == "kernel" else 3  # a DPDK generator opens its port for each trial
+    point = (trials_per_point(options) + 1) * (options.seconds + options.warmup + startup)
+    return sum(2 + len(setup.workloads) * point for setup in setups)

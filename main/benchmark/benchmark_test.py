@@ -1,0 +1,127 @@
+#!/usr/bin/env python3
+"""Tests the parts of slotwire-benchmark that do no I/O."""
+import contextlib
+import io
+import json
+import re
+import unittest
+from pathlib import Path
+from typing import Any
+
+from benchmark_evidence import Interval, Link, make_trial
+from benchmark_options import Failure, parse_options
+from benchmark_page import render_page
+from benchmark_plan import Setup, estimate_seconds, lcore_counts, plan_setups, share_cores
+from benchmark_search import Outcome, Trial, explain, meets, name_limit, search, wire_limit
+
+OVERLOADED = Trial(1200, 1000, 50000, generator_busy=0.3, busy=[0.4, 0.4], commands=[500, 500], rss=True)
+
+
+class Search(unittest.TestCase):
+    def test_finds_the_knee_below_and_above_the_closed_loop(self) -> None:
+        for knee in 30000, 400000, 990000, 1500000:
+            found = search(lambda rate: Trial(rate, rate, 1000 if rate <= knee else 1001), 1e6, 1000, 10)
+            self.assertTrue(found.beyond and 0.97 * knee < found.rate <= knee < found.beyond.offered, found)
+
+    def test_without_a_knee(self) -> None:
+        self.assertEqual(search(lambda rate: Trial(rate, rate, 2000), 0, 1000, 4), (None, Trial(1, 1, 2000)))
+        found = search(lambda rate: Trial(rate, rate, 1), 1000, 1000, 2)
+        self.assertEqual(explain(found, OVERLOADED._replace(busy=[1, 1]), 1000).limit, "undetermined")
+
+    def test_a_rate_must_be_sustained(self) -> None:
+        self.assertFalse(meets(Trial(1000, 900, 1, unanswered=0.1), 1000))
+        self.assertTrue(meets(Trial(1000, 900, 1), 1000))
+        self.assertFalse(meets(Trial(1000, 1000, 1, backlogs=[("replication", 0.2)]), 1000))
+
+    def test_wire_limit_counts_the_stream(self) -> None:
+        for pipeline, stream, millions in (1, 0, 19.2), (16, 0, 39.7), (1, 73, 18.1), (16, 73, 35.4), (16, 146, 18.9):
+            self.assertAlmostEqual(wire_limit(25000, 1500, pipeline, (73, 5, stream)) / 1e6, millions, 1)
+
+
+class Limits(unittest.TestCase):
+    def expect(self, limit: str, **evidence: Any) -> None:
+        self.assertEqual(name_limit(OVERLOADED._replace(**evidence), 1000).limit, limit, evidence)
+
+    def test_each_limit(self) -> None:
+        self.expect("generator", generator_busy=0.99)
+        self.expect("generator", generator_late_us=40000)
+        self.expect("generator", generator_drops=0.1, retransmitted=0.1)
+        self.expect("wire", wire_rate=1050, busy=[1, 1], generator_busy=1)
+        self.expect("wire", retransmitted=0.02)
+        self.expect("lcores", busy=[0.99, 0.9], wire_rate=5000, generator_drops=0.0001)
+        self.expect("lcores", busy=[1, 1], generator_busy=1, generator_late_us=20)
+        self.expect("uneven RSS", busy=[1, 0.45], commands=[700, 300])
+        self.expect("uneven load", busy=[1, 0], commands=[1000, 0], rss=False)
+        self.expect("serial stage", busy=[0.5, 1], sender=1)
+        self.expect("serial stage", stages=[("the AOF writer", 0.97)])
+        self.expect("serial stage", backlogs=[("replication", 0.3)])
+
+    def test_no_guesses(self) -> None:
+        self.expect("undetermined")
+        self.expect("undetermined", wire_rate=500)
+        self.expect("undetermined", generator_late_us=2000)
+        self.expect("undetermined", busy=[0.5, 1], sender=0)
+        self.expect("undetermined", retransmitted=0.02, server_drops=9)
+        self.expect("undetermined", busy=[1, 1], generator_busy=1, offered=0)
+        self.expect("undetermined", busy=[1, 1], generator_busy=1, generator_late_us=40000)
+
+    def test_the_closed_loop_explains_only_a_similar_rate(self) -> None:
+        peak = OVERLOADED._replace(offered=0, busy=[1, 1])
+        for rate, limit in (900, "lcores"), (300, "undetermined"), (2000, "undetermined"):
+            outcome = Outcome(Trial(rate, rate, 1), OVERLOADED._replace(offered=rate + 50))
+            self.assertEqual(explain(outcome, peak, 1000).limit, limit)
+
+    def test_evidence_from_counters(self) -> None:
+        def sample(n: int) -> dict[str, Any]:
+            info = {"tsc_hz": 100, "master_repl_offset": n * 73 * 10**7, "net_input_bytes": n * 73 * 10**7,
+                    "total_commands_processed": n * 10**7, "slave_repl_offset": n * 365 * 10**6, "master_link_status": "up",
+                    "apply_serial_cycles": n * 25, "lcore0": f"commands={n * 9},busy_cycles={n * 50},tx_packets={n}",
+                    "lcore1": f"commands={n * 9},busy_cycles={n * 100},tx_packets={n * 3}"}
+            return {"time": n, "info": {name: str(value) for name, value in info.items()},
+                    "threads": {"1": {"name": "lcore-0", "written": n * 9, "seconds": n, "waited": 0},
+                                "2": {"name": "lcore-0", "written": n * 5, "seconds": n * 0.75, "waited": n / 4}}}
+        output = {"offered_rate": 0, "rate": 10, "replies": 10, "sent_bytes": 730, "received_bytes": 50, "unanswered": 0,
+                  "latency_us": {"p99": 1}, "generator": dict(utilisation=0, late_p99_us=0, drops=0, retransmissions=0)}
+        for on_wire, millions in (True, 35.4), (False, 39.7):
+            trial = make_trial(output, [Interval(sample(1), sample(3))] * 2, Setup("", 2, [], aof=True, replica=True),
+                               Link(25000, 1500, on_wire), 16)
+            self.assertAlmostEqual(trial.wire_rate / 1e6, millions, 1)
+        self.assertEqual((trial.busy, trial.sender, trial.preempted), ([0.5, 1], 1, 0.25))
+        self.assertEqual([round(share, 2) for _, share in [*trial.stages, *trial.backlogs]], [0.75, 0.25, 0, 0.5])
+
+
+class Program(unittest.TestCase):
+    def test_plan(self) -> None:
+        self.assertEqual(share_cores(list(range(8)), [], 2), ([0, 1, 2], [3]))
+        self.assertEqual(share_cores([1, 0], [1], 1), ([0], []))
+        self.assertEqual(share_cores([0], [0], 1), ([0], []))
+        self.assertEqual(lcore_counts(parse_options(["host"]), 11), [1, 2, 4, 8, 11])
+        self.assertRaises(Failure, lcore_counts, parse_options(["--lcores", "1-3"]), 2)
+        options = parse_options([])
+        setups = plan_setups(options, lcore_counts(options, 128), {"Valkey": "valkey-server"})
+        self.assertLess(estimate_seconds(options, setups), options.time_limit)
+
+    def test_invalid_arguments(self) -> None:
+        for words in ("--lcores 0", "--lcores 3-1", "--p99 nan", "--workloads x", "--server-nic tap:a", "--server-ip 0.0.0.0",
+                      "--aof --workloads get", "--replica=-x", "--replica host"):
+            with self.assertRaisesRegex(SystemExit, "2", msg=words), contextlib.redirect_stderr(io.StringIO()):
+                parse_options(words.split())
+
+    def test_page_escapes_text_and_keeps_the_data(self) -> None:
+        text = "</pre><script>&amp;"
+        point = dict(series=text, lcores=1, workload="get", rate=0, rates=[0], limit="wire", evidence=text, wire_rate=0,
+                     peak_rate=0, peak_limit="wire", trials=[{"offered": 1, "p99_us": 0}])
+        data = dict(date="", command=text, settings=dict(p99=1, repeats=1, seconds=1), machines={"server": {"CPU": text}},
+                    logs={text: text}, notes=[text], planned=2, points=[point])
+        page = render_page(data)
+        self.assertNotRegex(page, r'<script|src=|href="[^#]')
+        self.assertEqual(json.loads(page.split('<pre id="data">')[1].split("</pre>")[0]), data)
+
+    def test_modules_can_share_a_namespace(self) -> None:
+        source = "".join(path.read_text("utf-8") for path in Path(__file__).parent.glob("*.py"))
+        names = re.findall(r"^(?:def |class |(?=\w+ = ))(\w+)", source, re.M)
+        self.assertEqual(sorted(names), sorted(set(names)))
+
+
+if __name__ == "__main__":
+    unittest.main()
