@@ -178,7 +178,9 @@ void load_poll(struct load *l)
         return;
     if (l->running && l->plan.rate > 0)
         lateness_sample(l);
-    if (l->running && l->plan.mix.fill && l->now_ns >= l->progress.due_ns)
+    /* A closed loop on one server may consist of blocking commands. */
+    if (l->running && (l->plan.mix.fill || l->plan.rate > 0 || l->plan.cluster) &&
+        l->now_ns >= l->progress.due_ns)
         progress_check(l);
     if (l->router != NULL) {
         topology_poll(l);
@@ -221,6 +223,8 @@ static void backlog_count(struct load *l)
 
 void load_stop(struct load *l)
 {
+    if (l->running && l->outstanding > 0 && load_connections(l).ready == 0)
+        load_fail(l, "no primary is reachable at the end of the run");
     if (l->running && l->plan.rate > 0 && !l->plan.mix.fill) {
         lateness_sample(l);
         backlog_count(l);

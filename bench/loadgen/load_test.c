@@ -105,6 +105,7 @@ static void begin(double rate, bool cluster)
                              .port = 1,
                              .connections = 8,
                              .pipeline = 2,
+                             .timeout_s = 1,
                              .rate = rate,
                              .cluster = cluster};
     memset(&t, 0, sizeof(t));
@@ -207,6 +208,38 @@ static void redirections_and_temporary_errors_are_not_final(void **state)
     }
 }
 
+static void servers_that_stay_silent_fail_the_run(void **state)
+{
+    for (int cluster = 0; cluster < 2; cluster++) {
+        begin(cluster ? 0 : 1000, cluster);
+        run_ms(10);
+        t.reply[1] = t.reply[2] = NULL;
+        run_ms(900);
+        assert_false(t.load.failed);
+        run_ms(400);
+        assert_true(t.load.failed);
+        load_disconnect(&t.load);
+        load_fini(&t.load);
+    }
+}
+
+static void a_cluster_that_has_died_fails_the_run(void **state)
+{
+    begin(0, true);
+    run_ms(10);
+    t.reply[1] = t.reply[2] = NULL;
+    for (struct fake_stream *f = t.streams; f < t.streams + count_of(t.streams); f++) {
+        if (f->port != 0)
+            client_lose(f->stream.user, "reset");
+    }
+    run_ms(200);
+    assert_false(t.load.failed);
+    load_stop(&t.load);
+    assert_true(t.load.failed);
+    load_disconnect(&t.load);
+    load_fini(&t.load);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -214,6 +247,8 @@ int main(void)
         cmocka_unit_test(unanswered_requests_count_with_their_ages),
         cmocka_unit_test(a_silent_primary_delays_only_its_own_requests),
         cmocka_unit_test(redirections_and_temporary_errors_are_not_final),
+        cmocka_unit_test(servers_that_stay_silent_fail_the_run),
+        cmocka_unit_test(a_cluster_that_has_died_fails_the_run),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

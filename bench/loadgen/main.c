@@ -259,6 +259,8 @@ static bool results_write(struct results *sum, bool link_up)
         fputs("loadgen: the cluster has served no request\n", stderr);
         ok = false;
     }
+    if (ok && sum->replies == 0 && sum->unanswered > 0)
+        fputs("loadgen: no request was answered during the measurement\n", stderr);
     sum->offered_rate = o->plan.rate;
     if (!o->hold && run.progress == stdout)
         ok &= output_write(stdout, "the results", sum, results_print_text);

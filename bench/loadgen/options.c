@@ -55,7 +55,7 @@ static const char usage[] =
     "  --command COMMAND    get (default), set, ping, or any command, such as\n"
     "                       'HSET hash:# field __data__'. Each # is a random number\n"
     "                       from 1000000 upwards, __data__ a value, and __ttl__ a\n"
-    "                       TTL. Repeat the option for a mix of up to 32 commands.\n"
+    "                       TTL. Up to 32 commands form a mix if any has a --weight.\n"
     "  --weight WEIGHT      The preceding command's share of the mix (default 1).\n"
     "  --keys COUNT         The number of keys, or of values of # (default 100000).\n"
     "                       Above 10 million, numbers have 10 digits instead of 7.\n"
@@ -68,7 +68,8 @@ static const char usage[] =
     "  --json FILE          Write the results as JSON; - is standard output.\n"
     "  --hdr FILE           Write the latencies in HdrHistogram's percentile format.\n"
     "  --timeout SECONDS    The limit for opening the connections, and for a wait\n"
-    "                       without progress during --fill (default 60).\n"
+    "                       without progress with --fill, --rate or --cluster\n"
+    "                       (default 60).\n"
     "  --hold               Open the connections and leave them idle.\n"
     "  --user NAME          The ACL user.\n"
     "  --pass-file FILE     Read the password from the first line of this file. The\n"
@@ -212,13 +213,23 @@ static void arguments_read(int argc, char **argv, struct loadgen_options *o, str
     struct option longs[count_of(rows) + 1] = {0};
     for (unsigned i = 0; i < count_of(rows); i++)
         longs[i] = (struct option){rows[i].name, rows[i].flag == NULL, NULL, FIRST + (int)i};
+    bool weighted = false;
     for (int c; (c = getopt_long(argc, argv, "h", longs, NULL)) != -1;) {
         if (c == '?')
             usage_fail("invalid arguments");
-        option_store(&rows[c == 'h' ? 0 : c - FIRST], optarg);
+        const struct option_row *row = &rows[c == 'h' ? 0 : c - FIRST];
+        option_store(row, optarg);
+        weighted |= row->weight != NULL;
     }
     if (optind < argc)
         usage_fail("unexpected argument '%s'", argv[optind]);
+    /* Scripts for 0.3 may override a --command by repeating it. */
+    struct mix_plan *mix = &o->plan.mix;
+    if (mix->command_count > 1 && !weighted) {
+        fputs("slotwire-loadgen: using only the last --command; a mix needs a --weight\n", stderr);
+        mix->commands[0] = mix->commands[mix->command_count - 1];
+        mix->command_count = 1;
+    }
 }
 
 static void addresses_parse(struct loadgen_options *o, const struct texts *t)

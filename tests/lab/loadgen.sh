@@ -107,6 +107,7 @@ expect 0 "^loadgen answered 300 requests" --fill --keys 300 --command 'SET s:# _
 holds "3000 <= $(cli strlen s:1000299) <= 9000 and 4000 < $(cli ttl s:1000299) <= 6000 and 5500 < sent_bytes / 300 < 6500"
 expect 0 "Total count += +400]" --fill --keys 400 --command 'GET s:#' --rate 4000 --pipeline 3 --hdr -
 holds "(hits, misses, unanswered, offered_rate, generator['lcores']) == (300, 100, 0, 4000, 2)"
+expect 0 "using only the last --command" --command 'NOSUCH' --command ping --seconds 0.1
 cli config set requirepass ''
 unset SLOTWIRE_PASSWORD
 
