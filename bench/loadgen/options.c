@@ -63,8 +63,9 @@ static const char usage[] =
     "  --value-bytes RANGE  The size of values, as BYTES or MIN-MAX (default 32).\n"
     "  --ttl RANGE          The TTL for set and __ttl__, as SECONDS or MIN-MAX.\n"
     "  --seed NUMBER        Selects the random sequences (default 42).\n"
-    "  --fill               Set every key once, or run each command that has a # once\n"
-    "                       for every number, and exit.\n"
+    "  --fill               Set every key once, and exit.\n"
+    "  --each               With --fill, instead run each command that has a # once\n"
+    "                       for every number.\n"
     "  --json FILE          Write the results as JSON; - is standard output.\n"
     "  --hdr FILE           Write the latencies in HdrHistogram's percentile format.\n"
     "  --timeout SECONDS    The limit for opening the connections, and for a wait\n"
@@ -92,7 +93,7 @@ static const char usage[] =
 /* The arguments that need further parsing. */
 struct texts {
     const char *server, *gateway, *pass_file;
-    bool askpass, help, version;
+    bool askpass, each, help, version;
 };
 
 /* One of the pointers after the name is set. The limits apply to numbers, reals and ranges. */
@@ -198,6 +199,7 @@ static void arguments_read(int argc, char **argv, struct loadgen_options *o, str
         {"ttl", .range = &o->plan.mix.ttl_s, .min = 1, .max = 1000000000},
         {"seed", .number = &o->plan.seed, 0, UINT32_MAX},
         {"fill", .flag = &o->plan.mix.fill},
+        {"each", .flag = &t->each},
         {"json", .text = &o->json},
         {"hdr", .text = &o->hdr},
         {"timeout", .number = &o->plan.timeout_s, 1, 86400},
@@ -225,7 +227,7 @@ static void arguments_read(int argc, char **argv, struct loadgen_options *o, str
         usage_fail("unexpected argument '%s'", argv[optind]);
     /* Scripts for 0.3 may override a --command by repeating it. */
     struct mix_plan *mix = &o->plan.mix;
-    if (mix->command_count > 1 && !weighted) {
+    if (mix->command_count > 1 && !weighted && !t->each) {
         fputs("slotwire-loadgen: using only the last --command; a mix needs a --weight\n", stderr);
         mix->commands[0] = mix->commands[mix->command_count - 1];
         mix->command_count = 1;
@@ -342,6 +344,10 @@ void loadgen_options_parse(int argc, char **argv, struct loadgen_options *o)
         fputs(t.help ? usage : "slotwire-loadgen " SLOTWIRE_VERSION "\n", stdout);
         exit(0);
     }
+    if (t.each && !o->plan.mix.fill)
+        usage_fail("--each requires --fill");
+    if (o->plan.mix.fill && !t.each) /* a script may pass the same options to fill and to measure */
+        o->plan.mix.command_count = 0;
     if (o->plan.mix.command_count == 0)
         command_add(&o->plan.mix, "get");
     network_parse(o, &t);

@@ -102,11 +102,12 @@ expect 2 "cannot create" --hdr "$certs/missing/hdr"
 expect 1 "refused; check --port" --port 6390
 expect 1 "needs the reply to CLUSTER NODES" --cluster
 expect 1 "cannot write /dev/full" --fill --keys 1 --hdr /dev/full
-expect 0 "^loadgen answered 300 requests" --fill --keys 300 --command 'SET s:# __data__ EX __ttl__' \
+expect 0 "^loadgen answered 300 requests" --fill --each --keys 300 --command 'SET s:# __data__ EX __ttl__' \
   --value-bytes 3000-9000 --ttl 5000-6000 --port 7000 --cert "$certs/client.crt" --key "$certs/client.key"
 holds "3000 <= $(cli strlen s:1000299) <= 9000 and 4000 < $(cli ttl s:1000299) <= 6000 and 5500 < sent_bytes / 300 < 6500"
-expect 0 "Total count += +400]" --fill --keys 400 --command 'GET s:#' --rate 4000 --pipeline 3 --hdr -
+expect 0 "Total count += +400]" --fill --each --keys 400 --command 'GET s:#' --rate 4000 --pipeline 3 --hdr -
 holds "(hits, misses, unanswered, offered_rate, generator['lcores']) == (300, 100, 0, 4000, 2)"
+expect 0 "^loadgen received 15 bytes" --fill --keys 3 --command 'DEL s:#'
 expect 0 "using only the last --command" --command 'NOSUCH' --command ping --seconds 0.1
 cli config set requirepass ''
 unset SLOTWIRE_PASSWORD
@@ -140,7 +141,7 @@ echo "ASK, through the generator's own TCP"
 slot=$(redis 0 cluster keyslot a)
 redis 0 cluster setslot "$slot" importing "$(redis 1 cluster myid)"
 redis 1 cluster setslot "$slot" migrating "$(redis 0 cluster myid)"
-"${on_tap[@]}" --lcores 2 --server "$host" --port 7102 --cluster --fill --keys 50 --pipeline 4 \
+"${on_tap[@]}" --lcores 2 --server "$host" --port 7102 --cluster --fill --each --keys 50 --pipeline 4 \
   --command 'SADD {a} #' --json - > "$certs/json" 2> "$out" || fail "exit code $? during a migration"
 holds "replies == redirects == 50 == $(printf 'asking\nscard {a}\n' | redis 0 | tail -n 1)"
 for i in 0 1; do redis $i cluster setslot "$slot" stable; done
