@@ -160,7 +160,7 @@ class Servers:
         for name in self.names:
             self.ask(name, "FLUSHALL", "ASYNC")
         self.generate([*self.data_arguments(workload), "--fill", "--pipeline", 16 if workload.value_bytes < 1024 else 1,
-                       *(["--command", workload.fill] if workload.fill else [])], self.options.keys / 10000)
+                       *(["--each", "--command", workload.fill] if workload.fill else [])], self.options.keys / 10000)
 
     def trial(self, workload: Workload, rate: int, seed: int) -> Trial:
         """Measures one offered rate, or a closed loop if it is 0."""
