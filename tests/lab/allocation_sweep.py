@@ -19,7 +19,7 @@ from stock import info_fields  # noqa: E402
 # Consecutive failures: one, which a retry overcomes, and enough to exhaust the retries.
 RUNS = (1, 12)
 LONG = "x" * 5000
-WORDS = {"LONG": [LONG], "HUGE": [LONG * 15], "MANY": ["m%d" % i for i in range(20)],
+WORDS = {"LONG": [LONG], "HUGE": [LONG * 15], "SLICED": [LONG * 27], "MANY": ["m%d" % i for i in range(20)],
          "CROWD": list(range(4000)), "WIDE": ["%070d" % i for i in range(4)], "SCORED": [w for i in range(4) for w in (i, "%070d" % i)]}
 STREAM = "XADD x 1-1 a 1; XADD x 2-1 b LONG; XGROUP CREATE x g 0"
 LIBRARY = "#!lua name=lib\nredis.register_function('put', function(k, a) return redis.call('rpush', k[1], a[1]) end)"
@@ -31,7 +31,7 @@ WORDS.update(CALL=["return redis.call(unpack(ARGV))"],
 # (commands that prepare, commands under test); "~" in front: the replies differ from run to run, or may have fewer entries.
 CASES = {
     "strings": [
-        ("", "SET s LONG EX 1000; GET s"), ("SET s HUGE", "APPEND s LONG; SETRANGE s 40000 LONG; GET s"),
+        ("", "SET s LONG EX 1000; GET s"), ("SET s HUGE", "APPEND s LONG; SETRANGE s 40000 LONG; GET s"), ("", "SET s SLICED"),
         ("", "MSET MANY; MGET MANY"), ("SET n 1", "INCR n; INCRBYFLOAT n 0.5; GETEX n EX 1000; GETDEL n"),
         ("SET a LONG", "SETBIT b 90000 1; BITOP OR c a b; BITFIELD c SET u8 200000 1"),
         ("SET a abcdef; SET b badcfe", "LCS a b IDX"), ("PFADD p a", "PFADD q MANY; PFMERGE p q; PFCOUNT p"),
