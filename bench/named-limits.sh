@@ -5,7 +5,7 @@
 # shellcheck disable=SC2154  # scripts/bench sets root
 set -euo pipefail
 if [ "${1:-}" != --inside ]; then
-  need_packages openssh-server valgrind
+  need_packages openssh-client valgrind
   exec "$root/tests/lib/with_sshd" bash "$root/bench/named-limits.sh" --inside
 fi
 status=0

@@ -97,12 +97,6 @@ install_packages() (
     printf '#!/bin/sh\nexit 101\n' > $policy
     chmod 755 $policy
   fi
-  # The policy would not keep a new sshd from listening after the next boot. The tests start their own.
-  if [[ " $* " == *" openssh-server "* ]] && [ ! -e /usr/sbin/sshd ]; then
-    mkdir -p /etc/ssh
-    echo "openssh-server was installed for slotwire's tests. Its service stays off while /etc/ssh/sshd_not_to_be_run exists." |
-      tee /etc/ssh/sshd_not_to_be_run
-  fi
   # A fresh machine may still be updating itself; a list that cannot be fetched matters only if a package is in it.
   wait_for_lock=(-o DPkg::Lock::Timeout=300)
   apt-get update -q "${wait_for_lock[@]}" > "$log" 2>&1 < /dev/null || true

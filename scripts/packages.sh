@@ -32,7 +32,7 @@ package_content() {
     ninja-build) echo program ninja ;;
     nftables) echo program nft ;;
     nodejs) echo program node ;;
-    openssh-server) echo program sshd ;;
+    openssh-client) echo program ssh ;;
     openvswitch-switch) echo program ovs-vsctl ;;
     php-*) echo program php ;;
     procps) echo program pgrep ;;
