@@ -27,7 +27,7 @@ def read_field(path: str, name: str) -> str:
 def physical_cores(nic: str) -> list[int]:
     """Returns one CPU of each usable core: first those local to the NIC, among them the isolated ones, and CPU 0 last."""
     base = "/sys/devices/system/cpu"
-    device = re.search(r"pci:((?:\w{4}:)?)([\w:.]+)", nic)
+    device = re.search(r"pci:((?:\w{4}:)?)([\w:.]+)", nic.lower())
     local = read_text(f"/sys/bus/pci/devices/{device[1] or '0000:'}{device[2]}/local_cpulist") if device else ""
     near = number_list(local) if local else []
     isolated = number_list(text) if (text := read_text(f"{base}/isolated")) else []

@@ -85,6 +85,7 @@ class Workload(NamedTuple):
     value_bytes: int = 32
     keys: int = 0  # 0 stands for --keys
     fill: str = ""  # the command that creates the data, if not SET
+    size: str = ""  # the command that counts what `fill` created
 
 
 WORKLOADS = {
@@ -96,7 +97,8 @@ WORKLOADS = {
     "get-large-pipelined": Workload("GET of 16 KB, pipeline of 4", "get", 4, 16384, 4000),
     "set-large": Workload("SET of 16 KB", "set", 1, 16384, 4000),
     "set-large-pipelined": Workload("SET of 16 KB, pipeline of 4", "set", 4, 16384, 4000),
-    "hot": Workload("Top ten of one sorted set, pipeline of 16", "ZREVRANGE hot 0 9", 16, 32, 1000, "ZADD hot # member:#"),
+    "hot": Workload("Top ten of one sorted set, pipeline of 16", "ZREVRANGE hot 0 9", 16, 32, 1000, "ZADD hot # member:#",
+                    "ZCARD hot"),
 }
 
 

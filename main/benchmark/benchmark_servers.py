@@ -42,6 +42,7 @@ class Servers:
         self.replica = machines["replica"] if setup.replica else None
         self.ip = (options.peer_ip if setup.peer and options.peer_ip else self.server.ip).split("/")[0]
         self.names = [f"shard{index}" for index in range(setup.lcores)] if setup.sharded else ["server"]
+        self.connections = max(options.connections * (1 if setup.sharded else setup.lcores), len(self.client.cpus))
         self.password = secrets.token_hex(16)
         self.link = Link(0, options.mtu, False)
 
@@ -54,9 +55,11 @@ class Servers:
         return samples + (self.replica.call("sample", ["replica"], self.password, sections) if self.replica else [])
 
     def launch(self, machine: Machine, name: str, cpus: list[int], lines: list[str]) -> None:
+        # The connections of the previous trial may still be closing.
+        lines = [f"maxclients {max(10000, 2 * self.connections)}", *lines]
         # These come last, so that no --directive moves the server out of the agent's control.
         lines = [*lines, "dir .", 'pidfile ""', 'save ""', 'logfile ""', "daemonize no", "unixsocket socket",
-                 f"requirepass {self.password}", f"masterauth {self.password}", ""]
+                 f"requirepass {self.password}", ""]
         machine.call("start", name, [self.setup.peer or "slotwire", "./conf"], cpus, {"conf": "\n".join(lines)})
         wait_for(f"the {name} to start", lambda: machine.call("ready", name, self.password))
 
@@ -89,7 +92,7 @@ class Servers:
             self.start_node(self.server, [f"port {port}"])
         self.prove_identity()
         if self.replica:
-            self.start_node(self.replica, [f"port {port + 1}", f"replicaof {self.ip} {port}"])
+            self.start_node(self.replica, [f"port {port + 1}", f"replicaof {self.ip} {port}", f"masterauth {self.password}"])
             wait_for(f"the replica to connect to {self.ip}:{port}", self.drained)
         self.link = self.find_link()
 
@@ -152,15 +155,23 @@ class Servers:
         return result, [Interval(*pair) for pair in zip(*samples)]
 
     def data_arguments(self, workload: Workload) -> list[object]:
-        connections = self.options.connections * (1 if self.setup.sharded else self.setup.lcores)
         return ["--keys", workload.keys or self.options.keys, "--value-bytes", workload.value_bytes,
-                "--connections", max(connections, len(self.client.cpus)), *["--cluster"] * self.setup.sharded]
+                "--connections", self.connections, *["--cluster"] * self.setup.sharded]
 
     def fill(self, workload: Workload) -> None:
         for name in self.names:
             self.ask(name, "FLUSHALL", "ASYNC")
         self.generate([*self.data_arguments(workload), "--fill", "--pipeline", 16 if workload.value_bytes < 1024 else 1,
                        *(["--each", "--command", workload.fill] if workload.fill else [])], self.options.keys / 10000)
+        # A read of an empty collection is fast, and counts as neither an error nor a miss.
+        expected, found = workload.keys or self.options.keys, self.stored(workload)
+        if found != expected:
+            raise Failure(f"the server has {found} of the {expected} entries after the fill; check its memory limit")
+
+    def stored(self, workload: Workload) -> int:
+        keys = {name: int(self.ask(name, "DBSIZE")) for name in self.names}
+        return sum(int(self.ask(name, *workload.size.split())) if workload.size else count
+                   for name, count in keys.items() if count)
 
     def trial(self, workload: Workload, rate: int, seed: int) -> Trial:
         """Measures one offered rate, or a closed loop if it is 0."""

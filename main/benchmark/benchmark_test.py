@@ -7,12 +7,14 @@ import re
 import unittest
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 from benchmark_evidence import Interval, Link, make_trial
-from benchmark_options import Failure, parse_options
+from benchmark_options import WORKLOADS, Failure, parse_options
 from benchmark_page import render_page
 from benchmark_plan import Setup, estimate_seconds, lcore_counts, plan_setups, share_cores
 from benchmark_search import Outcome, Trial, explain, meets, name_limit, search, wire_limit
+from benchmark_servers import Servers
 
 OVERLOADED = Trial(1200, 1000, 50000, generator_busy=0.3, busy=[0.4, 0.4], commands=[500, 500], rss=True)
 
@@ -106,6 +108,19 @@ class Program(unittest.TestCase):
                       "--aof --workloads get", "--replica=-x", "--replica host"):
             with self.assertRaisesRegex(SystemExit, "2", msg=words), contextlib.redirect_stderr(io.StringIO()):
                 parse_options(words.split())
+
+    def test_an_incomplete_fill_fails(self) -> None:
+        machines = {"server": Mock(ip="", call=lambda *_: "1"), "client": Mock(cpus=[0], spare=[], call=lambda *_: None)}
+        servers = Servers(Setup("", 1, []), dict(machines), parse_options(["--keys", "1"]))
+        servers.fill(WORKLOADS["get"])
+        for name in "hot", "set-large":
+            self.assertRaisesRegex(Failure, "has 1 of the", servers.fill, WORKLOADS[name])
+
+    def test_a_large_server_admits_all_connections(self) -> None:
+        machine = Mock(ip="", cpus=[0])
+        servers = Servers(Setup("", 32, []), {"server": machine, "client": machine}, parse_options(["--connections", "400"]))
+        servers.launch(machine, "server", [0], [])
+        self.assertIn("maxclients 25600\n", machine.call.call_args_list[0].args[-1]["conf"])
 
     def test_page_escapes_text_and_keeps_the_data(self) -> None:
         text = "</pre><script>&amp;"
