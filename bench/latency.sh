@@ -6,7 +6,7 @@
 . "$root/bench/lib.sh"
 
 # The result is the median of many short rounds, because a hypervisor's pauses would dominate a long one.
-rounds=${ROUNDS:-15}
+rounds=${ROUNDS:-41}
 seconds=${SECONDS_PER_RUN:-0.1}
 parts=${LOADS:-0.1 0.3 0.5 0.7 0.9}
 connections=${CONNECTIONS:-1000}
