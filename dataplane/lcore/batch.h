@@ -4,7 +4,7 @@
  *
  * Owner: one lcore. Arguments are slices into received packets or query buffers, which stay put
  * until session_input_done(). A session gets at most BATCH_SESSION_COMMANDS per pass; what is left
- * waits behind the others. A round has one pass, or several while large requests arrive. */
+ * runs after the others. A round has one pass, or several while large requests arrive. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>

@@ -134,7 +134,7 @@ static void idle_interrupt_check(struct idle *i)
     }
 }
 
-/* Not before every short sleep: all lcores look at each grace period. */
+/* Rate-limited, because all lcores take part in each grace period. */
 static void idle_hand_over(struct idle *i)
 {
     struct worker *w = &i->lcore->worker;

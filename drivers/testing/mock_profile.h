@@ -54,7 +54,7 @@ enum mock_kind {
     X(mbps)              /* the rate at which descriptors complete */                            \
     /* Receive and setup. */                                                                     \
     X(needs_set_mtu)      /* the device keeps an MTU of 1500 until rte_eth_dev_set_mtu() */      \
-    X(shares_mtu)         /* with a kernel interface, for which the wire stands */               \
+    X(shares_mtu)         /* with a kernel interface, which the wire represents */               \
     X(host_mtu)           /* the initial MTU of the wire; 0: the node's */                       \
     X(set_mtu_corrupts)   /* rte_eth_dev_set_mtu() uses freed memory */                          \
     X(scatters_unasked)   /* chains buffers even without the offload */                          \

@@ -31,7 +31,7 @@ static inline void node_save(const struct quicklist *q, struct quicklist_node *n
 
 /* Returns a node with one element, or NULL when out of memory. */
 struct quicklist_node *quicklist_node_new(struct slice value, int fill);
-/* Puts n behind after (NULL: at the head) and counts it. */
+/* Inserts n as the successor of `after`, or at the head if that is NULL, and counts it. */
 void quicklist_node_link(struct quicklist *q, struct quicklist_node *n,
                          struct quicklist_node *after);
 /* Only node_free() may follow. */
