@@ -1,6 +1,6 @@
 /* One incoming feed of a standby primary: a connection to one source node, for some hash slots
  * (docs/internals/standby.md). An lcore owns the connection and applies the data
- * (dataplane/migration/feed/feed.h). The slots' progress is in site_slots.h.
+ * (dataplane/standby/feed/feed.h). The slots' progress is in site_slots.h.
  *
  * The control thread allocates a zeroed job and passes it to feed_start(). The lcore posts `ended`
  * exactly once, after a failure or after feed_stop(), and does not touch the job afterwards. It

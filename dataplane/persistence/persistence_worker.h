@@ -35,7 +35,7 @@ struct persistence_node {
     _Atomic(uint64_t) functions_generation; /* incremented by each change */
     struct slot_moves moves;
     struct site_slots site;
-    /* migration/feed/feed_watch.c: one allocation; w: the first lcore (release), r: any lcore. */
+    /* standby/feed/feed_watch.c: one allocation; w: the first lcore (release), r: any lcore. */
     _Atomic(struct feed_watch *) feed_watch;
 };
 

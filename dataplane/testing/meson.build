@@ -42,7 +42,7 @@ if cmocka.found()
   endforeach
 endif
 
-psync_fuzz = '../migration/psync/testing/psync_fuzz'
+psync_fuzz = '../standby/psync/testing/psync_fuzz'
 test('psync/seeds',
   executable('psync_replay', fuzz_replay, psync_fuzz + '.c', dependencies: [test_node_dep, psync_dep, test_program]),
   args: files(psync_fuzz + '_seeds/copy', psync_fuzz + '_seeds/resume'), suite: 'unit')
@@ -54,7 +54,7 @@ if get_option('fuzz')
     dependencies: [test_node_dep, libfuzzer])
 endif
 
-feed_fuzz = '../migration/feed/testing/feed_fuzz'
+feed_fuzz = '../standby/feed/testing/feed_fuzz'
 test('feed/seeds', executable('feed_replay', fuzz_replay, feed_fuzz + '.c', dependencies: [test_node_dep, test_program]),
   args: files(feed_fuzz + '_seeds/records', feed_fuzz + '_seeds/source', feed_fuzz + '_seeds/standby'), suite: 'unit')
 if get_option('fuzz')
