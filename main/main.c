@@ -52,7 +52,7 @@
 #include "resync_progress.h"
 #include "rng.h"
 #include "script_running.h"
-#include "site.h"
+#include "http_routes.h"
 #include "standby_host.h"
 #include "start_guard.h"
 #include "supervisor.h"
@@ -69,11 +69,11 @@ struct run {
     struct boot_aof aof; /* with appendonly, instead */
     struct reload_aof reload;
     struct resync_progress resyncs;
-    bool no_data;        /* what there is could not be loaded */
-    bool serves;         /* all data is there */
-    bool saves_last;     /* before the end */
-    bool locks_out;      /* lockout_warning has been logged and still applies */
-    bool bus_exposed;    /* the same for the warning about the cluster bus */
+    bool no_data;     /* what there is could not be loaded */
+    bool serves;      /* all data is there */
+    bool saves_last;  /* before the end */
+    bool locks_out;   /* lockout_warning has been logged and still applies */
+    bool bus_exposed; /* the same for the warning about the cluster bus */
 };
 
 static int fail(const char *text)
@@ -338,11 +338,11 @@ static void loading_end(struct run *run, const struct control_data *data)
 static void on_loaded(void *arg, const struct rdb_load_info *info)
 {
     struct run *run = arg;
-    const struct control_data data = {
-        .replid = info->repl_id,
-        .offset = info->repl_offset,
-        .offset_least = run->aof.begun ? boot_aof_offset_least(&run->aof) : 1,
-        .is_snapshot = !run->aof.begun || run->aof.only_seed};
+    const struct control_data data = {.replid = info->repl_id,
+                                      .offset = info->repl_offset,
+                                      .offset_least =
+                                          run->aof.begun ? boot_aof_offset_least(&run->aof) : 1,
+                                      .is_snapshot = !run->aof.begun || run->aof.only_seed};
     if (data.is_snapshot)
         standby_host_note_snapshot(run->machine, info);
     loading_end(run, &data);
@@ -486,7 +486,7 @@ static int node_run(const char *config_path, struct config_trace *trace)
     static struct machine machine;
     static struct run run = {.machine = &machine};
     static struct cluster_seat seat = {.machine = &machine};
-    static struct site site = {.machine = &machine, .has_loaded = &run.serves};
+    static struct http_routes routes = {.machine = &machine, .has_loaded = &run.serves};
     char err[MACHINE_ERROR_SIZE];
     bool clustered = config_get()->cluster_enabled, has_port = !config_get()->kernel_sockets;
     struct cluster_host host = clustered ? cluster_host_make(&seat) : (struct cluster_host){0};
@@ -507,13 +507,13 @@ static int node_run(const char *config_path, struct config_trace *trace)
                                       .arg = &run,
                                       .capture = has_port ? &machine_capture_ops : NULL,
                                       .capture_arg = &machine,
-                                      .http = &site.http};
+                                      .http = &routes.http};
     struct control *control = control_new(&options, err);
     if (control == NULL)
         return fail_placed(trace, err);
     cluster_seat_connect(&seat, control);
-    site.control = control;
-    site_init(&site);
+    http_routes.control = control;
+    http_routes_init(&routes);
     machine_name_files(&machine, config_path);
     int status = EXIT_FAILURE;
     if (start_guard_begin(on_left, NULL, err, sizeof(err)) &&
@@ -551,7 +551,8 @@ static int process_run(struct config *config, const char *path, struct config_tr
     if (status == EXIT_SUCCESS)
         log_notice("slotwire is now ready to exit, bye bye...");
     else if (!log_is_on())
-        (void)fail("exiting after an error. With a loglevel other than 'nothing', the log shows it");
+        (void)fail(
+            "exiting after an error. With a loglevel other than 'nothing', the log shows it");
     log_close();
     return status;
 }

@@ -420,7 +420,7 @@ void control_read_mail(struct control *c)
 static void control_http_start(struct control *c)
 {
     const struct http_server_options options = {
-        .site = c->options.http,
+        .router = c->options.http,
         .port = (uint16_t)config_get()->metrics_port,
         .addresses = &c->ways.addresses,
         .epoll_fd = c->epoll_fd,

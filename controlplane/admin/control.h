@@ -21,7 +21,7 @@ struct cluster;
 struct cluster_host;
 struct config;
 struct control;
-struct http_site;
+struct http_router;
 struct repl_host;
 struct replica_seat;
 struct seat_mail;
@@ -59,7 +59,7 @@ struct control_options {
     void *arg;
     const struct capture_ops *capture; /* NULL: there is nothing to capture */
     void *capture_arg;
-    struct http_site *http; /* what metrics-port serves; NULL: nothing */
+    struct http_router *http; /* what metrics-port serves; NULL: nothing */
 };
 
 /* Blocks the signals that the control thread reads itself (SIGTERM, SIGINT) and ignores SIGHUP and

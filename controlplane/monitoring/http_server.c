@@ -40,7 +40,7 @@ struct connection {
 };
 
 struct http_server {
-    struct http_site *site;
+    struct http_router *router;
     int epoll_fd;
     struct http_loopback loopback;
     struct link_listener *listener;
@@ -77,7 +77,7 @@ static void connection_abort(struct connection *c)
 
 static void connection_drop(struct connection *c)
 {
-    c->server->site->dropped += c->state != CONNECTION_CLOSING;
+    c->server->router->dropped += c->state != CONNECTION_CLOSING;
     connection_abort(c);
 }
 
@@ -165,23 +165,23 @@ static void response_send(struct connection *c)
 
 static void request_serve(struct connection *c)
 {
-    http_site_serve(c->server->site, c->route, &c->request, &c->response);
+    http_router_serve(c->server->router, c->route, &c->request, &c->response);
     response_send(c);
 }
 
 /* Called after new input. May release the connection. */
 static void request_parse(struct connection *c)
 {
-    struct http_site *site = c->server->site;
+    struct http_router *router = c->server->router;
     enum http_status status = http_request_parse(slice_from(c->head, c->received), &c->request);
     if (status == HTTP_INCOMPLETE)
         return;
     if (c->forbidden)
         status = HTTP_FORBIDDEN;
-    if (status == HTTP_OK && (c->route = http_site_find(site, c->request.path)) == NULL)
+    if (status == HTTP_OK && (c->route = http_router_find(router, c->request.path)) == NULL)
         status = HTTP_NOT_FOUND;
     if (status != HTTP_OK) {
-        http_site_reject(site, status, c->request.is_head, &c->response);
+        http_router_reject(router, status, c->request.is_head, &c->response);
         response_send(c);
     } else if (c->route->costly) {
         connection_enter(c, CONNECTION_WAITING);
@@ -221,7 +221,7 @@ static void socket_accepted(void *arg, int fd)
     bool local = kernel_socket_peer_is_loopback(fd);
     struct connection *c =
         connection_open(server, server->connections + (local ? 0 : HTTP_CONNECTIONS_MAX));
-    c->forbidden = !local && !server->site->admits(server->site->arg, NULL);
+    c->forbidden = !local && !server->router->admits(server->router->arg, NULL);
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = &c->source};
     c->fd = fd;
     if (epoll_ctl(server->epoll_fd, EPOLL_CTL_ADD, fd, &event) != 0)
@@ -268,10 +268,10 @@ static const struct stream_user_ops stream_user_ops = {
 };
 
 /* A rejected client takes no slot, so it cannot displace an admitted one. */
-static void stream_forbid(struct http_site *site, struct stream *s)
+static void stream_forbid(struct http_router *router, struct stream *s)
 {
     struct text response = {0};
-    http_site_reject(site, HTTP_FORBIDDEN, false, &response);
+    http_router_reject(router, HTTP_FORBIDDEN, false, &response);
     (void)link_send(s, response.data, response.len);
     free(response.data);
     s->ops->close(s);
@@ -281,8 +281,8 @@ static bool stream_accepted(void *arg, struct stream *s)
 {
     struct http_server *server = arg;
     link_pace(s);
-    if (!server->site->admits(server->site->arg, s)) {
-        stream_forbid(server->site, s);
+    if (!server->router->admits(server->router->arg, s)) {
+        stream_forbid(server->router, s);
         return true;
     }
     struct connection *c = connection_open(server, server->connections + HTTP_CONNECTIONS_MAX);
@@ -297,7 +297,7 @@ static bool stream_accepted(void *arg, struct stream *s)
 struct http_server *http_server_new(const struct http_server_options *options)
 {
     struct http_server *server = must_calloc(1, sizeof(*server));
-    server->site = options->site;
+    server->router = options->router;
     server->epoll_fd = options->epoll_fd;
     for (size_t i = 0; i < count_of(server->connections); i++) {
         server->connections[i].source.ready = socket_ready;

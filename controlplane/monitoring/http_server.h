@@ -14,7 +14,7 @@
 #pragma once
 #include <stdint.h>
 #include "bind_list.h"
-#include "http_site.h"
+#include "http_router.h"
 #include "links.h"
 
 #define HTTP_CONNECTIONS_MAX 32
@@ -25,7 +25,7 @@
 struct http_server;
 
 struct http_server_options {
-    struct http_site *site; /* borrowed */
+    struct http_router *router; /* borrowed */
     uint16_t port;
     const struct bind_list *addresses; /* in the kernel; if it is empty: 127.0.0.1 and ::1 */
     int epoll_fd;                      /* its events point to a struct control_source */

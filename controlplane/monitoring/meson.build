@@ -1,7 +1,7 @@
 inc_monitoring = include_directories('.')
 
 monitoring_lib = static_library('monitoring',
-  'http_loopback.c', 'http_request.c', 'http_server.c', 'http_site.c', 'prometheus.c', 'prometheus_info.c',
+  'http_loopback.c', 'http_request.c', 'http_server.c', 'http_router.c', 'prometheus.c', 'prometheus_info.c',
   include_directories: inc_monitoring,
   dependencies: links_dep)
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """embed.py HTML CSS JS OUTPUT: writes a C file with the status page, and with a Content-Security-Policy that admits
-only its own style and script. site_status.h declares both."""
+only its own style and script. http_status_page.h declares both."""
 import base64
 import hashlib
 import json
@@ -20,7 +20,7 @@ def main() -> None:
               "require-trusted-types-for 'script'"]
     headers = "Content-Security-Policy: %s\r\nReferrer-Policy: no-referrer\r\n" % "; ".join(policy)
     pathlib.Path(sys.argv[4]).write_text(
-        '#include "site_status.h"\n'
+        '#include "http_status_page.h"\n'
         "const char status_page_headers[] = %s;\n"
         "const unsigned char status_page[] = {%s};\n"
         "const size_t status_page_len = sizeof(status_page);\n" % (json.dumps(headers), ",".join(map(str, page))))

@@ -73,7 +73,7 @@ class Metrics {
   text(name) { return this.all(name + "_info")[0]?.[name] ?? ""; }
 }
 
-// Parses the lines of CLUSTER NODES, and the lines after them that main/site_status.c adds.
+// Parses the lines of CLUSTER NODES, and the lines after them that main/http_status_page.c adds.
 function parseNodes(text) {
   const nodes = new Map(), risks = [];
   const additions = {

@@ -16,11 +16,11 @@ struct http_route {
     /* The handler takes more than some microseconds, or its body is large. The server then limits
      * its rate (http_server.h). */
     bool costly;
-    /* Appends the response body and returns the status. arg is the site's. */
+    /* Appends the response body and returns the status. arg is the router's. */
     enum http_status (*serve)(void *arg, const struct http_request *request, struct text *body);
 };
 
-struct http_site {
+struct http_router {
     const struct http_route *routes;
     size_t route_count;
     /* Returns false if protected mode rejects this client of the node's own address. client is
@@ -33,11 +33,11 @@ struct http_site {
     uint64_t dropped;  /* connections closed at a time limit or at the connection limit */
 };
 
-/* Returns NULL if the site has no such path. */
-const struct http_route *http_site_find(const struct http_site *site, struct slice path);
+/* Returns NULL if the router has no such path. */
+const struct http_route *http_router_find(const struct http_router *router, struct slice path);
 /* Runs the route's handler and appends the complete response to *response. */
-void http_site_serve(struct http_site *site, const struct http_route *route,
-                     const struct http_request *request, struct text *response);
+void http_router_serve(struct http_router *router, const struct http_route *route,
+                       const struct http_request *request, struct text *response);
 /* Appends a complete error response. With is_head it has no body. */
-void http_site_reject(struct http_site *site, enum http_status status, bool is_head,
-                      struct text *response);
+void http_router_reject(struct http_router *router, enum http_status status, bool is_head,
+                        struct text *response);

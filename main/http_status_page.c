@@ -1,12 +1,12 @@
-#include "site_status.h"
+#include "http_status_page.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include "cluster_domains.h"
 #include "cluster_print.h"
 #include "control.h"
-#include "site.h"
+#include "http_routes.h"
 
-enum http_status site_serve_status(void *site, const struct http_request *request,
+enum http_status http_serve_status(void *routes, const struct http_request *request,
                                    struct text *body)
 {
     text_append(body, (const char *)status_page, status_page_len);
@@ -36,10 +36,10 @@ static void domains_print(const struct cluster *cluster, struct text *text)
     domain_map_free(&map);
 }
 
-enum http_status site_serve_nodes(void *arg, const struct http_request *request, struct text *body)
+enum http_status http_serve_nodes(void *arg, const struct http_request *request, struct text *body)
 {
-    const struct site *site = arg;
-    const struct cluster *cluster = control_cluster(site->control);
+    const struct http_routes *routes = arg;
+    const struct cluster *cluster = control_cluster(routes->control);
     struct text text = {0};
     if (cluster == NULL)
         return HTTP_OK;

@@ -7,7 +7,7 @@
 #include "introspect.h"
 #include "latency.h"
 #include "machine.h"
-#include "site.h"
+#include "http_routes.h"
 #include "prometheus_info.h"
 #include "stats.h"
 #include "tls_expiry.h"
@@ -27,24 +27,24 @@ static void labelled_add(struct prometheus_page *page, const char *label, const 
     prometheus_labels_reset(page, mark);
 }
 
-static void checks_add(struct prometheus_page *page, const struct site *site)
+static void checks_add(struct prometheus_page *page, const struct http_routes *routes)
 {
     (void)prometheus_metric(page, "check_ok", PROMETHEUS_GAUGE,
                             "1 if this check of /healthz or /readyz passes.");
-    for (enum site_check check = 0; check < SITE_CHECKS; check++)
-        labelled_add(page, "check", site_check_name(check),
-                     site_check_failure(site, check) == NULL);
+    for (enum health_check check = 0; check < HEALTH_CHECKS; check++)
+        labelled_add(page, "check", health_check_name(check),
+                     health_check_failure(routes, check) == NULL);
 }
 
-static void http_add(struct prometheus_page *page, const struct http_site *site)
+static void http_add(struct prometheus_page *page, const struct http_router *router)
 {
     counter_add(page, "http_requests_total", "Requests that metrics-port has served.",
-                site->requests);
+                router->requests);
     counter_add(page, "http_requests_rejected_total", "Requests that metrics-port has rejected.",
-                site->rejected);
+                router->rejected);
     counter_add(page, "http_connections_dropped_total",
                 "Connections to metrics-port closed at a time limit or the connection limit.",
-                site->dropped);
+                router->dropped);
 }
 
 static void certificates_add(struct prometheus_page *page)
@@ -153,23 +153,23 @@ static void histograms_add(struct prometheus_page *page, const struct node *node
         histogram_add(page, node, cmd);
 }
 
-enum http_status site_serve_metrics(void *arg, const struct http_request *request,
+enum http_status http_serve_metrics(void *arg, const struct http_request *request,
                                     struct text *body)
 {
-    const struct site *site = arg;
-    const struct machine *m = site->machine;
+    const struct http_routes *routes = arg;
+    const struct machine *m = routes->machine;
     struct prometheus_page page = {0};
     struct text info = {0};
-    site_info(site, &info);
+    http_routes_info(routes, &info);
     prometheus_from_info(&page, slice_from(info.data, info.len), clock_tsc_hz());
     free(info.data);
-    checks_add(&page, site);
+    checks_add(&page, routes);
     for (unsigned i = 0; i < m->lcore_count; i++)
         lcore_add(&page, m, i);
     if (m->monitor != NULL)
         port_monitor_xstats_each(m->monitor, xstat_add, &page);
     certificates_add(&page);
-    http_add(&page, &site->http);
+    http_add(&page, &routes->http);
     if (config_get()->latency_tracking)
         histograms_add(&page, &m->node);
     prometheus_finish(&page, body);

@@ -1,4 +1,4 @@
-#include "http_site.h"
+#include "http_router.h"
 #include <stdlib.h>
 #include <string.h>
 #include "reserve.h"
@@ -45,36 +45,36 @@ static void head_write(struct text *response, enum http_status status, const cha
                 headers != NULL ? headers : "");
 }
 
-const struct http_route *http_site_find(const struct http_site *site, struct slice path)
+const struct http_route *http_router_find(const struct http_router *router, struct slice path)
 {
-    for (size_t i = 0; i < site->route_count; i++) {
-        if (slice_equal(path, slice_str(site->routes[i].path)))
-            return &site->routes[i];
+    for (size_t i = 0; i < router->route_count; i++) {
+        if (slice_equal(path, slice_str(router->routes[i].path)))
+            return &router->routes[i];
     }
     return NULL;
 }
 
-void http_site_serve(struct http_site *site, const struct http_route *route,
-                     const struct http_request *request, struct text *response)
+void http_router_serve(struct http_router *router, const struct http_route *route,
+                       const struct http_request *request, struct text *response)
 {
     struct text body = {0};
     if (route->costly && !reserve_can_allocate(COSTLY_MEMORY_BYTES)) {
-        http_site_reject(site, HTTP_UNAVAILABLE, request->is_head, response);
+        http_router_reject(router, HTTP_UNAVAILABLE, request->is_head, response);
         return;
     }
-    site->requests++;
-    enum http_status status = route->serve(site->arg, request, &body);
+    router->requests++;
+    enum http_status status = route->serve(router->arg, request, &body);
     head_write(response, status, route->content_type, route->headers, body.len);
     if (!request->is_head)
         text_append(response, body.data, body.len);
     free(body.data);
 }
 
-void http_site_reject(struct http_site *site, enum http_status status, bool is_head,
-                      struct text *response)
+void http_router_reject(struct http_router *router, enum http_status status, bool is_head,
+                        struct text *response)
 {
     const char *body = status_text(status)->explanation;
-    site->rejected++;
+    router->rejected++;
     head_write(response, status, "text/plain; charset=utf-8",
                status == HTTP_METHOD_NOT_ALLOWED ? "Allow: GET, HEAD\r\n" : NULL, strlen(body));
     if (!is_head)

@@ -1,4 +1,4 @@
-#include "site.h"
+#include "http_routes.h"
 #include <stdlib.h>
 #include "check.h"
 #include "clock.h"
@@ -10,15 +10,15 @@
 #include "machine_autoconf.h"
 #include "prometheus.h"
 #include "protected_mode.h"
-#include "site_status.h"
+#include "http_status_page.h"
 
 #define PLAIN_TEXT "text/plain; charset=utf-8"
 
-void site_info(const struct site *site, struct text *out)
+void http_routes_info(const struct http_routes *routes, struct text *out)
 {
-    const struct cluster *cluster = control_cluster(site->control);
+    const struct cluster *cluster = control_cluster(routes->control);
     struct text text = {0};
-    info_write_everything(&site->machine->node, clock_now_us(), out);
+    info_write_everything(&routes->machine->node, clock_now_us(), out);
     if (cluster == NULL)
         return;
     cluster_print_info(cluster, &text);
@@ -50,41 +50,42 @@ static bool shard_is_stopped(struct cluster_shared *cluster)
     return view != NULL && sync_refuses_reads(view->sync.refusal) && !view->sync.postpones;
 }
 
-const char *site_check_name(enum site_check check)
+const char *health_check_name(enum health_check check)
 {
-    static const char *const names[SITE_CHECKS] = {"link", "lcores", "loading", "address",
-                                                   "cluster"};
+    static const char *const names[HEALTH_CHECKS] = {"link", "lcores", "loading", "address",
+                                                     "cluster"};
     return names[check];
 }
 
-const char *site_check_failure(const struct site *site, enum site_check check)
+const char *health_check_failure(const struct http_routes *routes, enum health_check check)
 {
-    struct machine *m = site->machine;
+    struct machine *m = routes->machine;
     enum load_state load = load_state_get(&m->node.load);
-    if (check == SITE_LINK && m->port != NULL && !port_link_get(m->port).up)
+    if (check == HEALTH_LINK && m->port != NULL && !port_link_get(m->port).up)
         return "the link is down";
-    if (check == SITE_LCORES && any_lcore_is_stalled(m))
+    if (check == HEALTH_LCORES && any_lcore_is_stalled(m))
         return "an lcore is stalled";
-    if (check == SITE_LOADING && load == LOAD_LOST)
+    if (check == HEALTH_LOADING && load == LOAD_LOST)
         return "the node has no data and waits for a replica that has";
-    if (check == SITE_LOADING && (load == LOAD_ALL || !*site->has_loaded))
+    if (check == HEALTH_LOADING && (load == LOAD_ALL || !*routes->has_loaded))
         return "the node is loading its data";
-    if (check == SITE_ADDRESS && machine_autoconf_waits(m))
+    if (check == HEALTH_ADDRESS && machine_autoconf_waits(m))
         return "the node has no DHCP lease";
-    if (check == SITE_CLUSTER && m->node.cluster != NULL && cluster_is_down(m->node.cluster))
+    if (check == HEALTH_CLUSTER && m->node.cluster != NULL && cluster_is_down(m->node.cluster))
         return "the cluster is down";
-    if (check == SITE_CLUSTER && m->node.cluster != NULL && shard_is_stopped(m->node.cluster))
+    if (check == HEALTH_CLUSTER && m->node.cluster != NULL && shard_is_stopped(m->node.cluster))
         return "the shard has stopped; see CLUSTER SYNC STATUS";
     return NULL;
 }
 
 /* Runs the checks before `end`, and writes a line for each failure. */
-static enum http_status checks_run(const struct site *site, enum site_check end, struct text *body)
+static enum http_status checks_run(const struct http_routes *routes, enum health_check end,
+                                   struct text *body)
 {
-    for (enum site_check check = 0; check < end; check++) {
-        const char *failure = site_check_failure(site, check);
+    for (enum health_check check = 0; check < end; check++) {
+        const char *failure = health_check_failure(routes, check);
         if (failure != NULL)
-            text_printf(body, "%s: %s\n", site_check_name(check), failure);
+            text_printf(body, "%s: %s\n", health_check_name(check), failure);
     }
     if (body->len > 0)
         return HTTP_UNAVAILABLE;
@@ -92,25 +93,25 @@ static enum http_status checks_run(const struct site *site, enum site_check end,
     return HTTP_OK;
 }
 
-static enum http_status serve_healthz(void *site, const struct http_request *request,
+static enum http_status serve_healthz(void *routes, const struct http_request *request,
                                       struct text *body)
 {
-    return checks_run(site, SITE_LOADING, body);
+    return checks_run(routes, HEALTH_LOADING, body);
 }
 
-static enum http_status serve_readyz(void *site, const struct http_request *request,
+static enum http_status serve_readyz(void *routes, const struct http_request *request,
                                      struct text *body)
 {
-    return checks_run(site, SITE_CHECKS, body);
+    return checks_run(routes, HEALTH_CHECKS, body);
 }
 
-/* ---- the site ---- */
+/* ---- the routes ---- */
 
-static const struct http_route routes[] = {
+static const struct http_route table[] = {
     {"/", "text/html; charset=utf-8", status_page_headers, .costly = true,
-     .serve = site_serve_status},
-    {"/nodes", PLAIN_TEXT, .costly = true, .serve = site_serve_nodes},
-    {"/metrics", PROMETHEUS_CONTENT_TYPE, .costly = true, .serve = site_serve_metrics},
+     .serve = http_serve_status},
+    {"/nodes", PLAIN_TEXT, .costly = true, .serve = http_serve_nodes},
+    {"/metrics", PROMETHEUS_CONTENT_TYPE, .costly = true, .serve = http_serve_metrics},
     {"/healthz", PLAIN_TEXT, .serve = serve_healthz},
     {"/readyz", PLAIN_TEXT, .serve = serve_readyz},
 };
@@ -118,13 +119,13 @@ static const struct http_route routes[] = {
 /* A password does not protect this port, so it does not lift protected mode here. */
 static bool admits(void *arg, const struct stream *client)
 {
-    struct machine *m = ((struct site *)arg)->machine;
+    struct machine *m = ((struct http_routes *)arg)->machine;
     return !config_get()->protected_mode ||
            (client != NULL && protected_mode_trusts(&m->node, machine_autoconf_network(m), client));
 }
 
-void site_init(struct site *site)
+void http_routes_init(struct http_routes *routes)
 {
-    site->http = (struct http_site){
-        .routes = routes, .route_count = count_of(routes), .admits = admits, .arg = site};
+    routes->http = (struct http_router){
+        .routes = table, .route_count = count_of(table), .admits = admits, .arg = routes};
 }
