@@ -512,7 +512,7 @@ static int node_run(const char *config_path, struct config_trace *trace)
     if (control == NULL)
         return fail_placed(trace, err);
     cluster_seat_connect(&seat, control);
-    http_routes.control = control;
+    routes.control = control;
     http_routes_init(&routes);
     machine_name_files(&machine, config_path);
     int status = EXIT_FAILURE;

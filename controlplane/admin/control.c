@@ -425,7 +425,7 @@ static void control_http_start(struct control *c)
         .addresses = &c->ways.addresses,
         .epoll_fd = c->epoll_fd,
         .links = config_get()->kernel_sockets ? NULL : c->server.links};
-    if (options.site != NULL && options.port != 0)
+    if (options.router != NULL && options.port != 0)
         c->http = http_server_new(&options);
 }
 
