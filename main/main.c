@@ -69,11 +69,11 @@ struct run {
     struct boot_aof aof; /* with appendonly, instead */
     struct reload_aof reload;
     struct resync_progress resyncs;
-    bool no_data;     /* what there is could not be loaded */
-    bool serves;      /* all data is there */
-    bool saves_last;  /* before the end */
-    bool locks_out;   /* lockout_warning has been logged and still applies */
-    bool bus_exposed; /* the same for the warning about the cluster bus */
+    bool no_data;        /* what there is could not be loaded */
+    bool serves;         /* all data is there */
+    bool saves_last;     /* before the end */
+    bool locks_out;      /* lockout_warning has been logged and still applies */
+    bool bus_exposed;    /* the same for the warning about the cluster bus */
 };
 
 static int fail(const char *text)
@@ -338,11 +338,11 @@ static void loading_end(struct run *run, const struct control_data *data)
 static void on_loaded(void *arg, const struct rdb_load_info *info)
 {
     struct run *run = arg;
-    const struct control_data data = {.replid = info->repl_id,
-                                      .offset = info->repl_offset,
-                                      .offset_least =
-                                          run->aof.begun ? boot_aof_offset_least(&run->aof) : 1,
-                                      .is_snapshot = !run->aof.begun || run->aof.only_seed};
+    const struct control_data data = {
+        .replid = info->repl_id,
+        .offset = info->repl_offset,
+        .offset_least = run->aof.begun ? boot_aof_offset_least(&run->aof) : 1,
+        .is_snapshot = !run->aof.begun || run->aof.only_seed};
     if (data.is_snapshot)
         standby_host_note_snapshot(run->machine, info);
     loading_end(run, &data);
@@ -551,8 +551,7 @@ static int process_run(struct config *config, const char *path, struct config_tr
     if (status == EXIT_SUCCESS)
         log_notice("slotwire is now ready to exit, bye bye...");
     else if (!log_is_on())
-        (void)fail(
-            "exiting after an error. With a loglevel other than 'nothing', the log shows it");
+        (void)fail("exiting after an error. With a loglevel other than 'nothing', the log shows it");
     log_close();
     return status;
 }
