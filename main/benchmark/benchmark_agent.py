@@ -2,7 +2,7 @@
 
 It answers one JSON request for each line of its standard input; an empty line is a heartbeat. It removes its processes
 and its directory at the end of the input, after a signal, or when the heartbeats stop. It reaches servers only through
-Unix sockets in that private directory."""
+Unix sockets in their private directories."""
 import contextlib
 import ctypes
 import json
@@ -41,6 +41,17 @@ def interrupt_once(*_: object) -> None:
     raise KeyboardInterrupt
 
 
+def leave_sudo() -> None:
+    """Becomes the user who ran sudo, and gives that user the working directory. Only DPDK ports need root."""
+    user, group = int(os.environ.get("SUDO_UID", 0)), int(os.environ.get("SUDO_GID", 0))
+    if user and os.geteuid() == 0:
+        for file in *os.listdir(), ".":
+            os.chown(file, user, group)
+        os.initgroups(os.environ.get("SUDO_USER", ""), group)
+        os.setgid(group)
+        os.setuid(user)
+
+
 class Agent:
     """Each public method is a request."""
 
@@ -50,6 +61,7 @@ class Agent:
 
     def begin(self, directory: str, nic: str) -> dict[str, Any]:
         self.directory = os.path.abspath(tempfile.mkdtemp(prefix="slotwire-benchmark.", dir=directory))
+        os.chmod(self.directory, 0o711)  # each process has a private directory in it, possibly as another user
         os.chdir(self.directory)  # the path of a Unix socket must be short
         return {"version": VERSION, "hardware": hardware(), "cores": physical_cores(nic),
                 "boot": read_text("/proc/sys/kernel/random/boot_id"), "network": os.readlink("/proc/self/ns/net")}
@@ -74,11 +86,13 @@ class Agent:
     def start(self, name: str, words: list[str], cpus: list[int], files: dict[str, str]) -> None:
         """Starts a process in a new directory. The generator's output goes to read(), a server's to its log."""
         def prepare() -> None:
+            if words[0] not in ("slotwire", "slotwire-loadgen"):
+                leave_sudo()  # first, because it clears the signal below
             ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, ctypes.c_ulong(signal.SIGKILL))  # the agent may be killed
             os.sched_setaffinity(0, cpus)
             files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
             resource.setrlimit(resource.RLIMIT_NOFILE, (min(files_max, 1 << 17), files_max))
-        os.mkdir(name)
+        os.mkdir(name, 0o700)
         for file, text in files.items():
             Path(name, file).write_text(text)
         try:

@@ -5,6 +5,7 @@ from typing import NamedTuple
 from benchmark_options import WORKLOADS, Failure
 
 LCORES_MAX = 64  # the node's limit
+CONNECTIONS_MAX = 28000  # the ephemeral ports of the generator's one address
 
 
 class Setup(NamedTuple):
@@ -38,6 +39,8 @@ def lcore_counts(options: argparse.Namespace, cpus: int) -> list[int]:
 
 def plan_setups(options: argparse.Namespace, counts: list[int], peers: dict[str, str]) -> list[Setup]:
     """peers maps a name for the report to a program."""
+    if options.connections * max(counts) > CONNECTIONS_MAX:
+        raise Failure(f"with {max(counts)} lcores, --connections must be at most {CONNECTIONS_MAX // max(counts)}")
     setups = [Setup("slotwire", count, options.workloads) for count in counts]
     extras = " and ".join(["a replica"] * bool(options.replica) + ["the AOF"] * options.aof)
     if extras:

@@ -99,6 +99,7 @@ class Program(unittest.TestCase):
         self.assertEqual(share_cores([0], [0], 1), ([0], []))
         self.assertEqual(lcore_counts(parse_options(["host"]), 11), [1, 2, 4, 8, 11])
         self.assertRaises(Failure, lcore_counts, parse_options(["--lcores", "1-3"]), 2)
+        self.assertRaisesRegex(Failure, "at most 875", plan_setups, parse_options(["--connections", "876"]), [1, 32], {})
         options = parse_options([])
         setups = plan_setups(options, lcore_counts(options, 128), {"Valkey": "valkey-server"})
         self.assertLess(estimate_seconds(options, setups), options.time_limit)

@@ -88,14 +88,16 @@ class Run:
             "Program": machine.call("run", ["slotwire-loadgen" if client else "slotwire", "--version"])[1]}
 
     def find_peers(self) -> dict[str, str]:
-        server, peers = self.machines["server"], {}
+        server = self.machines["server"]
+        peers: dict[str, str] = {}
         if "none" in self.options.peer:
             return {}
         for program in self.options.peer or [p for p in ("valkey-server", "redis-server") if server.call("find", p)][:1]:
             match = re.match(r"(\w+) .*?v=(\S+)", server.call("run", [program, "--version"])[1])
             if not match:
                 raise Failure(f"{program} is not a Valkey or Redis server; see --peer")
-            peers[f"{'Redis' if match[1] == 'Redis' else 'Valkey'} {match[2]}"] = program
+            name = f"{'Redis' if match[1] == 'Redis' else 'Valkey'} {match[2]}"
+            peers[name if peers.get(name, program) == program else f"{name} ({program})"] = program
         if not peers:
             self.note("There is no comparison, because the server has neither valkey-server nor redis-server.")
         elif server.nic != "kernel" and not self.options.peer_ip:

@@ -77,6 +77,21 @@ def test_report():
     assert "slotwire doctor for the server" in report.read_text() and "slotwire doctor for the client" in report.read_text()
 
 
+def test_dpdk_port():
+    """The node has a DPDK port and needs sudo. Two builds of a peer use the kernel's address, as the user of sudo."""
+    work.chmod(0o711)
+    for name, line in (("sudo", 'shift; SUDO_USER=nobody SUDO_UID=65534 SUDO_GID=65534 exec "$@"'),
+                       ("other-build", '[ "$1" = --version ] || [ "$(id -u)" = 65534 ] && exec redis-server "$@"')):
+        (work / "bin" / name).write_text(f"#!/bin/sh\n{line}\n")
+        (work / "bin" / name).chmod(0o755)
+    for line in ("link add wire1 type veth peer name wire1 netns server", "address add 10.78.2.2/24 dev wire1",
+                 "link set wire1 up", "-n server link set wire1 up"):
+        subprocess.run(["ip", *line.split()], check=True)
+    finish(start(*"--sudo --server-nic af_packet:wire1 --server-ip 10.78.2.1/24 --peer-ip 10.78.0.1 --workloads get".split(),
+                 "--peer", "other-build", peer="redis-server"), 0)
+    assert clean() and len({point["series"] for point in points()}) == 3 and "STOP" not in report.read_text()
+
+
 def test_other_server():
     """From the client, the node's address leads to another server, which even accepts any password."""
     received = bytearray()
@@ -118,6 +133,6 @@ def test_lost_connection():
     wait_until(clean)
 
 
-for test in test_report, test_other_server, test_ctrl_c, test_killed, test_lost_connection:
+for test in test_report, test_dpdk_port, test_other_server, test_ctrl_c, test_killed, test_lost_connection:
     print("==", test.__name__, flush=True)
     test()
