@@ -16,3 +16,11 @@ await_link 2
 for viewer in 1 3 4 5 6; do await_listed "$viewer" 2 slave; done
 # before: grep role
 await 2 role:master INFO replication
+# before: cluster check
+for viewer in 1 2 3 4 5 6; do
+  [ "$viewer" = 2 ] || await_listed "$viewer" 2 master
+  for replica in 4 5 6; do [ "$viewer" = "$replica" ] || await_listed "$viewer" "$replica" slave; done
+done
+await_link 4 5 6
+await_cluster 1 2 3 4 5 6
+lab wait "survives the loss of any one" slotwire cluster check 10.77.0.1
