@@ -32,7 +32,7 @@ build_node "${options[@]}" --cross-file "$root/configs/arm64-cross.ini"
 SLOTWIRE_BUILD=$build_dir bash -e "$root/tests/interop/packages.sh"
 
 mapfile -t tests < <({
-  meson test -C "$build_dir" --no-rebuild --list --suite unit | sed 's|.* / ||'
+  meson test -C "$build_dir" --no-rebuild --list --suite unit | sed 's/.*[ :]//'
   sed 's/#.*//' "$root/tests/quick.txt" | xargs -n 1
 } | sort -u | grep -vxF "$(printf '%s\n' "${excluded[@]}")")
 

@@ -3,6 +3,13 @@
 tests_env = environment()
 tests_env.set('SLOTWIRE_BUILD', meson.project_build_root())
 
+# A plain "meson test" runs only the tests that are safe on any machine. --gdb and --wrapper need the setup "all".
+add_test_setup('default', is_default: true, timeout_multiplier: 3,
+  exe_wrapper: [find_program('meson_default.py'), meson.project_build_root()])
+add_test_setup('all', timeout_multiplier: 3)
+test('meson_default', files('meson_default_test.py'), args: meson.project_build_root(), suite: 'unit', verbose: true,
+  is_parallel: false, priority: -100)
+
 # Preloaded into a node, this makes chosen allocations fail: lib/failing_allocator.py.
 failing_allocator = shared_module('failing_allocator', 'lib/failing_allocator.c', name_prefix: '',
   c_args: ['-fno-builtin', '-O2'], # tail calls: a leak checker must see the dynamic linker as its own allocations' caller
@@ -91,6 +98,9 @@ foreach part : ['port', 'vhost', 'access', 'roles', 'faults', 'mock']
     env: tests_env, timeout: 600, depends: [slotwire, {'vhost': vhost_bridge, 'mock': slotwire_mock}.get(part, [])],
     priority: part in ['faults', 'mock'] ? 10 : 0)
 endforeach
+# It fails without a device, so it has a suite of its own.
+test('nic/spare', files('lab/spare_nic.sh'), suite: 'nic', env: tests_env, timeout: 1200, depends: slotwire,
+  is_parallel: false)
 foreach part : ['access', 'listeners', 'replication', 'mixed', 'addresses', 'crash']
   test('lab/kernel_' + part, files('lab/kernel.sh'), args: part, suite: 'lab', env: tests_env, timeout: 600,
     depends: slotwire)
