@@ -4,19 +4,31 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: '17 2 * * *'
   workflow_dispatch:
+    inputs:
+      nightly:
+        description: Run the full tier and a soak
+        type: boolean
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        tier: ${{ fromJSON((github.event_name == 'schedule' || inputs.nightly) && '["full", "soak"]' || '["ci"]') }}
+    env:
+      SLOTWIRE_PEERS: /var/tmp/slotwire-peers # shared by all builds
+      SLOTWIRE_REQUIRE_PEERS: 1
     container:
       image: debian:12
       # The tests create network namespaces, TAP devices and mounts. --init reaps orphaned node processes.
@@ -33,8 +45,46 @@ jobs:
           fetch-depth: 0 # scripts/check and the selection of tests compare the tree with earlier commits
           persist-credentials: false
 
-      # The tests install their own dependencies.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          post-cleanup: none
+
+      - name: Install Redis and Valkey
+        run: |
+          for peer in redis-7.4 redis-8.8 valkey-9.1; do
+            tests/lib/with_peer "$peer" redis-server --version
+          done
+
+      # The tests install their other dependencies. The time limits are on the steps, so that the logs are still uploaded.
       - name: Run the fixed and the selected tests
+        if: matrix.tier == 'ci'
+        timeout-minutes: 90
         run: .ci/run
         env:
           SLOTWIRE_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
+
+      - name: Run the full tier
+        if: matrix.tier == 'full'
+        timeout-minutes: 300
+        run: scripts/test --full
+
+      - name: Run the random tests with new seeds
+        if: matrix.tier == 'soak'
+        timeout-minutes: 180
+        run: scripts/test --soak 60
+
+      - name: Keep the logs and the fuzzers' failing inputs
+        if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ matrix.tier }}-${{ github.run_attempt }}
+          retention-days: 30
+          path: |
+            build-logs
+            build*/build.log
+            build*/meson-logs/meson-log.txt
+            build-fuzz-check/crash-*
+            build-fuzz-check/leak-*
+            build-fuzz-check/oom-*
+            build-fuzz-check/timeout-*

@@ -1,8 +1,12 @@
 # shellcheck shell=bash
 # Sourced. Sets CURRENT_PYTHON to a Python with a current redis-py from conda-forge; Debian's is years older. The
-# environment is reinstalled when the lock file changes. Skips the test if micromamba is missing.
+# environment is reinstalled when the lock file changes. Treats a missing micromamba as tests/lib/with_peer does.
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-command -v micromamba > /dev/null || { echo "needs micromamba, for a current redis-py from conda-forge"; exit 77; }
+command -v micromamba > /dev/null || {
+  echo "needs micromamba, for a current redis-py from conda-forge"
+  [ -n "${SLOTWIRE_REQUIRE_PEERS:-}" ] || exit 77
+  exit 1
+}
 conda=${SLOTWIRE_BUILD:-$here/../../build}/interop/conda
 mkdir -p "$conda"
 exec {filling}> "$conda/filling"
