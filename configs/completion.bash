@@ -1,9 +1,14 @@
 # shellcheck shell=bash
-# Bash completion for slotwire. The directives and their values come from slotwire --help.
+# Bash completion for slotwire. The subcommands, options and values come from its --help.
 _slotwire() {
-  local program=$1 word=$2 previous=$3 choices=''
+  local program=$1 word=$2 previous=$3 choices='' mode=() files=()
+  [ "$COMP_CWORD" = 1 ] || [ "${COMP_WORDS[1]:-}" != cluster ] || mode=(cluster)
   if [[ $word == -* ]]; then
-    choices=$("$program" --help 2> /dev/null | sed -n 's/^  \(-., \)\{0,1\}\(--[a-z0-9-]*\).*/\2/p')
+    choices="--help $("$program" "${mode[@]}" --help 2> /dev/null |
+      sed -n 's/^  \(-., \)\{0,1\}\(--[a-z0-9-]*\).*/\2/p')"
+  elif [ ${#mode[@]} != 0 ]; then
+    [ "$COMP_CWORD" != 2 ] ||
+      choices=$("$program" --help 2> /dev/null | sed -n '/^Cluster subcommands:/,/^$/s/^  \([a-z-]*\).*/\1/p')
   elif [[ $previous == --* ]]; then
     choices=$("$program" --help 2> /dev/null | awk -v option="$previous" '
       /^  --/ { wanted = $1 == option; values = 0; if (wanted && $3 ~ /^(yes|no)[;)]/) { boolean = 1 } }
@@ -11,8 +16,9 @@ _slotwire() {
       values { print }
       END { if (boolean) print "yes no" }')
   elif [ "$COMP_CWORD" = 1 ] && [ -n "$word" ]; then
-    choices=doctor
+    choices='cluster doctor' files=(-f) # or a file such as cluster.conf
+    compopt -o filenames 2> /dev/null || true
   fi
-  mapfile -t COMPREPLY < <(compgen -W "$choices" -- "$word")
+  mapfile -t COMPREPLY < <(compgen "${files[@]}" -W "$choices" -- "$word")
 }
 complete -o default -F _slotwire slotwire

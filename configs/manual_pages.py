@@ -36,8 +36,8 @@ def program_page(name: str, introduction: str) -> list[str]:
     lines += [roff(line.strip()) for line in usage.removeprefix("Usage:").splitlines()]
     lines += [".fi", ".SH DESCRIPTION"]
     for paragraph in paragraphs:
-        if paragraph.startswith("  -"):
-            lines.append(".SH OPTIONS")
+        if paragraph.startswith(("  -", "Cluster subcommands:")):
+            lines.append(".SH OPTIONS" if paragraph.startswith("  -") else ".SH CLUSTER SUBCOMMANDS")
             for term, text in re.findall(r"^  (\S.*?)  +(.*(?:\n   .*)*)", paragraph, re.M):
                 lines += item(term, text)
         elif paragraph.startswith("Examples:"):

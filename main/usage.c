@@ -4,6 +4,7 @@
 #include <string.h>
 #include "config.h"
 #include "reserve.h"
+#include "tool_options.h"
 
 #define COLUMNS 80
 #define INDENT "      "
@@ -12,7 +13,7 @@ static const char introduction[] =
     "Usage: slotwire [FILE] [--directive value ...]\n"
     "       slotwire --test-config [FILE] [--directive value ...]\n"
     "       slotwire doctor [FILE] [--directive value ...]\n"
-    "       slotwire cluster create|check|diagnose|drain|rebalance|reshard HOST ...\n"
+    "       slotwire cluster SUBCOMMAND HOST[:PORT] ... [option ...]\n"
     "       slotwire [doctor|cluster] --help\n"
     "       slotwire --version\n"
     "\n"
@@ -26,9 +27,14 @@ static const char introduction[] =
     "  --test-config  Validate the configuration and exit.\n"
     "  doctor         Check the host's NICs, hugepages and tuning, and print a\n"
     "                 command that fixes each problem.\n"
-    "  cluster        Move slots between the primaries of a running cluster.\n"
+    "  cluster        Manage a cluster. slotwire cluster --help lists the arguments\n"
+    "                 and options of each subcommand.\n"
     "  -h, --help     Print this help and exit.\n"
     "  -v, --version  Print the version and the commit, and exit.\n"
+    "\n"
+    "Cluster subcommands:\n";
+
+static const char examples[] =
     "\n"
     "Examples:\n"
     "  slotwire --nic kernel\n"
@@ -90,6 +96,8 @@ void usage_print(void)
 {
     struct config *defaults = config_new();
     fputs(introduction, stdout);
+    tool_subcommands_print();
+    fputs(examples, stdout);
     for (int i = 0; i < config_option_count(); i++) {
         if (!(config_option_flags(i) & ALIAS))
             print_directive(defaults, i);

@@ -47,7 +47,7 @@ static enum tool_outcome tool_run(struct tool *t, int argc, char **argv)
     if (!tool_options_parse(&t->options, argc, argv))
         return TOOL_MISUSED;
     if (t->options.help) {
-        fputs(tool_usage, stdout);
+        tool_usage_print();
         return TOOL_DONE;
     }
     t->survey.options = &t->options;

@@ -9,6 +9,7 @@
 #include "create_plan.h"
 #include "file_line.h"
 #include "numbers.h"
+#include "text.h"
 #include "tool_terminal.h"
 
 #define DEFAULT_PORT 6379
@@ -17,19 +18,35 @@
 
 const char *const tool_metric_names[TOOL_METRICS] = {"slots", "keys", "memory", "load"};
 
-const char tool_usage[] =
-    "Usage: slotwire cluster create HOST[:PORT] ... [option ...]\n"
-    "       slotwire cluster check HOST[:PORT] ... [option ...]\n"
-    "       slotwire cluster diagnose HOST[:PORT] ... [option ...]\n"
-    "       slotwire cluster drain HOST[:PORT] ... --node NODE | --domain ZONE\n"
-    "       slotwire cluster rebalance HOST[:PORT] [option ...]\n"
-    "       slotwire cluster reshard HOST[:PORT] --to NODE [option ...]\n"
-    "       slotwire cluster backup HOST[:PORT] ... DIRECTORY [option ...]\n"
-    "       slotwire cluster restore HOST[:PORT] DIRECTORY | FILE ... [option ...]\n"
-    "       slotwire cluster follow HOST[:PORT] ... --source HOST[:PORT]\n"
-    "       slotwire cluster switchover HOST[:PORT] ... [option ...]\n"
-    "       slotwire cluster promote HOST[:PORT] ... --force | --detach\n"
-    "       slotwire cluster site-status HOST[:PORT] ... [option ...]\n"
+/* The manual page and the shell completion take this list from slotwire --help. */
+static const struct {
+    enum tool_command command;
+    const char *name, *arguments, *summary;
+} subcommands[] = {
+    {COMMAND_CREATE, "create", "... [option ...]", "Join empty nodes into a cluster."},
+    {COMMAND_CHECK, "check", "... [option ...]", "Find the failures that would stop a shard."},
+    {COMMAND_DIAGNOSE, "diagnose", "... [option ...]",
+     "Explain why a shard is down, and how to recover it."},
+    {COMMAND_DRAIN, "drain", "... --node NODE | --domain ZONE",
+     "Prepare nodes for a planned stop."},
+    {COMMAND_REBALANCE, "rebalance", "[option ...]", "Give each primary an equal share."},
+    {COMMAND_RESHARD, "reshard", "--to NODE [option ...]", "Move slots to one primary."},
+    {COMMAND_BACKUP, "backup", "... DIRECTORY [option ...]", "Save all shards in a directory."},
+    {COMMAND_RESTORE, "restore", "DIRECTORY | FILE ... [option ...]",
+     "Load a backup or RDB files."},
+    {COMMAND_FOLLOW, "follow", "... --source HOST[:PORT]",
+     "Make the cluster a standby of another."},
+    {COMMAND_SWITCHOVER, "switchover", "... [option ...]",
+     "Exchange the roles of a standby and its source."},
+    {COMMAND_PROMOTE, "promote", "... --force | --detach",
+     "Make a standby writable without a switchover."},
+    {COMMAND_SITE_STATUS, "site-status", "... [option ...]",
+     "Show the state of a standby or its source."},
+};
+#define SUBCOMMANDS (sizeof(subcommands) / sizeof(*subcommands))
+_Static_assert(SUBCOMMANDS == COMMAND_CREATE + 1, "each command needs a row");
+
+static const char options_help[] =
     "\n"
     "create needs every node, arbiters included. Otherwise HOST is any member; of\n"
     "several, the first that answers. NODE is a node's IP:PORT, its ID, or the\n"
@@ -91,6 +108,7 @@ const char tool_usage[] =
     "  --force               Replace a lost source. Its latest writes are lost.\n"
     "  --detach              Become an independent copy; the source stays active.\n"
     "  --accept-loss         Also if some slots have no complete copy.\n"
+    "  --wait SECONDS        How long to wait for the promotion (default 60).\n"
     "\n"
     "Common options:\n"
     "  --dry-run             Print the plan and exit.\n"
@@ -109,6 +127,20 @@ const char tool_usage[] =
     "  --sni NAME            The name in every node's certificate (default: the\n"
     "                        node's announced hostname, or else its address).\n"
     "  --any-name            Accept any certificate that a trusted CA has signed.\n";
+
+void tool_usage_print(void)
+{
+    for (size_t i = 0; i < SUBCOMMANDS; i++)
+        printf("%-6s slotwire cluster %s HOST[:PORT] %s\n", i == 0 ? "Usage:" : "",
+               subcommands[i].name, subcommands[i].arguments);
+    fputs(options_help, stdout);
+}
+
+void tool_subcommands_print(void)
+{
+    for (size_t i = 0; i < SUBCOMMANDS; i++)
+        printf("  %-13s  %s\n", subcommands[i].name, subcommands[i].summary);
+}
 
 enum option_id {
     OPT_BY = 256, /* rebalance only */
@@ -280,14 +312,6 @@ static void plain_take(struct tool_options *o, int id)
             *strings[i].value = optarg;
 }
 
-static const char *const command_names[] = {
-    [COMMAND_REBALANCE] = "rebalance", [COMMAND_RESHARD] = "reshard",
-    [COMMAND_CHECK] = "check",         [COMMAND_DIAGNOSE] = "diagnose",
-    [COMMAND_DRAIN] = "drain",         [COMMAND_CREATE] = "create",
-    [COMMAND_BACKUP] = "backup",       [COMMAND_RESTORE] = "restore",
-    [COMMAND_FOLLOW] = "follow",       [COMMAND_SWITCHOVER] = "switchover",
-    [COMMAND_PROMOTE] = "promote",     [COMMAND_SITE_STATUS] = "site-status"};
-
 /* Returns the commands that have the option, or NULL if all do. */
 static const char *commands_of(int id)
 {
@@ -312,7 +336,7 @@ static const char *commands_of(int id)
 static bool option_take(struct tool_options *o, int id, const char *name)
 {
     const char *commands = commands_of(id);
-    if (commands && !strstr(commands, command_names[o->command]))
+    if (commands && !strstr(commands, o->command_name))
         return TOOL_FAIL("--%s is an option of %s", name, commands);
     if (id == OPT_DOMAIN && o->domain)
         return TOOL_FAIL("Give only one --domain; --node adds further nodes");
@@ -417,12 +441,23 @@ static bool combination_check(const struct tool_options *o)
 
 static bool command_take(struct tool_options *o, const char *name)
 {
-    for (o->command = 0; o->command <= COMMAND_CREATE; o->command++)
-        if (strcmp(name, command_names[o->command]) == 0)
+    struct text names = {0};
+    for (size_t i = 0; i < SUBCOMMANDS; i++) {
+        if (strcmp(name, subcommands[i].name) == 0) {
+            o->command = subcommands[i].command;
+            o->command_name = subcommands[i].name;
             return true;
-    return TOOL_FAIL(
-        "Expected rebalance, reshard, create, check, diagnose, drain, backup, restore, "
-        "follow, switchover, promote or site-status; see 'slotwire cluster --help'");
+        }
+    }
+    for (size_t i = 0; i < SUBCOMMANDS; i++)
+        text_printf(&names, "%s%s",
+                    i == 0                ? ""
+                    : i + 1 < SUBCOMMANDS ? ", "
+                                          : " or ",
+                    subcommands[i].name);
+    tool_error("Expected %s; see 'slotwire cluster --help'", names.data);
+    free(names.data);
+    return false;
 }
 
 static bool addresses_take(struct tool_options *o, int count, char **words)
@@ -436,7 +471,7 @@ static bool addresses_take(struct tool_options *o, int count, char **words)
     if (o->command == COMMAND_BACKUP || o->command == COMMAND_RESTORE) {
         if (count < 2)
             return TOOL_FAIL("%s needs an address and a path; see 'slotwire cluster --help'",
-                             command_names[o->command]);
+                             o->command_name);
         o->path_count = o->command == COMMAND_BACKUP ? 1 : (unsigned)count - 1;
         count -= (int)o->path_count;
         o->paths = words + count;
@@ -444,7 +479,7 @@ static bool addresses_take(struct tool_options *o, int count, char **words)
     bool takes_several = o->command > COMMAND_RESHARD;
     if (count < 1 || (count > 1 && !takes_several))
         return TOOL_FAIL("%s needs the address of one node; see 'slotwire cluster --help'",
-                         command_names[o->command]);
+                         o->command_name);
     o->addresses = words;
     o->address_count = (unsigned)count;
     for (int i = 0; i < count; i++)

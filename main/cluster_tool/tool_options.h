@@ -32,6 +32,7 @@ struct node_option {
 
 struct tool_options {
     enum tool_command command;
+    const char *command_name;
     bool help;
     char **addresses; /* at least one, all valid; only one for rebalance and reshard */
     unsigned address_count;
@@ -75,7 +76,10 @@ struct tool_options {
     char password_read[TOOL_PASSWORD_SIZE];
 };
 
-extern const char tool_usage[];
+/* Prints the output of "slotwire cluster --help". */
+void tool_usage_print(void);
+/* Prints an indented line with the name and the summary of each subcommand. */
+void tool_subcommands_print(void);
 
 /* Parses HOST, HOST:PORT or [IPV6]:PORT. Returns false after printing an error. */
 bool tool_address_parse(const char *text, char host[NODE_HOST_SIZE], unsigned *port);

@@ -126,7 +126,7 @@ def join(first, others):
 
 
 def refusals(a, b):
-    for words, text in ((["rebalance"], "needs the address"), (["move", a], "Expected rebalance"), (["reshard", a], "needs --to"),
+    for words, text in ((["rebalance"], "needs the address"), (["move", a], "Expected create, check"), (["reshard", a], "needs --to"),
                         (["reshard", a, "--to", b, "--slots", "9-16384"], "within 0-16383"),
                         (["rebalance", a, "--to", b], "option of reshard"), (["rebalance", a, "--weight", "x=nan"], "NODE=WEIGHT"),
                         (["rebalance", a, "--drain", "nobody"], "No node matches"), (["rebalance", a, "--drain", a], "No primary is left"),

@@ -37,7 +37,8 @@ output=$("$binary" --test-config "$config" --dir "$work" --logfile "$work/log" -
 
 # completes WORD PREVIOUS EXPECTED
 completes() {
-  local COMP_CWORD=2 COMPREPLY=()
+  local COMP_CWORD=2 COMP_WORDS=(slotwire "$2" "$1") COMPREPLY=()
+  [ "$2" != slotwire ] || COMP_CWORD=1 COMP_WORDS=(slotwire "$1")
   _slotwire "$binary" "$1" "$2"
   [ "${COMPREPLY[*]}" = "$3" ] || fail "'$2 $1' completes to '${COMPREPLY[*]}'"
 }
@@ -48,6 +49,12 @@ completes --ver "" --version
 completes "" --tcp-congestion-control "cubic newreno bbr"
 completes n --protected-mode no
 completes "" --dir ""
+completes clu slotwire cluster
+completes READ slotwire README.md
+completes --dry cluster --dry-run
+subcommands=$("$binary" cluster --help | sed -n 's/^.\{7\}slotwire cluster \([a-z-]*\) .*/\1/p' | xargs)
+[[ $subcommands == "create "*" site-status"* ]] || fail "cluster --help lists '$subcommands'"
+completes "" cluster "$subcommands"
 
 configs/manual_pages.py "$binary" "$work/man" "$binary"-{accept,benchmark,loadgen}
 for tool in accept benchmark loadgen; do
@@ -58,6 +65,10 @@ for tool in accept benchmark loadgen; do
     fail "slotwire-$tool has another version than the node"
 done
 grep -qF 'maxmemory\-policy' "$work/man/man5/slotwire.conf.5" || fail "slotwire.conf(5) lacks the directives"
+for name in $subcommands; do
+  "$binary" cluster "$name" --help > /dev/null || fail "cluster $name is not a subcommand"
+  grep -qxF "\\fB\\&${name//-/\\-}\\fR" "$work/man/man1/slotwire.1" || fail "slotwire(1) lacks cluster $name"
+done
 
 # --offline exists from systemd 250.
 if [[ $(systemd-analyze --help 2> /dev/null) == *--offline* ]]; then
