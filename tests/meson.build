@@ -278,10 +278,19 @@ if is_variable('launcher')
   test('package/image', files('package/image.sh'), suite: 'package', timeout: 7200, is_parallel: false)
   test('package/service_vm', files('package/service_vm.sh'), suite: 'package', timeout: 7200, is_parallel: false)
 endif
-# Each builds an earlier release.
-foreach name, args : {'': ['b852728'], '_sync': ['9c19073', 'sync-replication yes;min-sync-replicas 0;appendfsync always']}
+# Each builds an earlier release, and the tests of one release share that build.
+synchronous = 'sync-replication yes;min-sync-replicas 0;appendfsync always'
+foreach name, args : {
+  '': ['b852728'],
+  '_sync': ['9c19073', synchronous],
+  '_66fc518': ['66fc518', '', 'shards'],
+  '_66fc518_arbiter': ['66fc518', synchronous, 'arbiter'],
+  '_94e635a': ['94e635a', 'redis-compatibility 7.4;aof-write-before-reply yes', 'shards'],
+  '_94e635a_arbiter': ['94e635a', synchronous, 'arbiter'],
+  '_94e635a_standby': ['94e635a', '', 'standby'],
+}
   test('package/rolling_upgrade' + name, files('package/rolling_upgrade.sh'), args: args, suite: 'package', env: tests_env,
-    timeout: 1800, depends: slotwire)
+    timeout: 1800, is_parallel: false, depends: slotwire)
 endforeach
 
 hiredis = dependency('hiredis', required: false)

@@ -137,11 +137,13 @@ umount -l "$tree/proc" "$tree/sys" # the container mounts its own
 inside apt-get install -y --no-install-recommends systemd logrotate "${previous_needs[@]}" >> "$work/apt.log" 2>&1 ||
   fail "apt-get install"
 previous_package "$tree/previous.deb"
+recent_package "$tree/recent.deb"
 container_start
 if [ -e "$tree/previous.deb" ]; then
   test_upgrades_as_root
   test_default_upgrade
 fi
+[ ! -e "$tree/recent.deb" ] || test_recent_upgrade
 test_new_installation
 test_logrotate
 test_template

@@ -1,16 +1,24 @@
 #!/usr/bin/env python3
-"""rolling_upgrade.py OLD NEW: follows docs/operations/upgrading.md from one executable to the other and back, while a
-client writes to every shard. Every acknowledged write must be on the primary and on its replica after each pass.
+"""rolling_upgrade.py OLD NEW [SHAPE]: follows docs/operations/upgrading.md from one executable to the other and back,
+while a client writes to every shard. After each step, every copy must have all acknowledged writes.
 
-Runs inside a lab of six nodes in cluster mode, which were started from OLD."""
+Runs inside a lab in cluster mode, whose nodes were started from OLD. The shapes are:
+  plain    three shards of two nodes, with only what 0.1.0 supports
+  shards   the same, with an ACL file and the data of upgrade_data.py, as in all following shapes
+  arbiter  one shard of two nodes, and an arbiter
+  standby  one shard of two nodes, and a standby of that size"""
+import contextlib
 import os
+import shutil
+import subprocess
 import sys
 import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Node, Ours, all_ok, end_with, expect, slot_owners, key_slot, tool_ok, within  # noqa: E402
-from resp import Closed, Error  # noqa: E402
+import upgrade_data  # noqa: E402
+from cluster import Node, Ours, all_ok, end_with, expect, ok, promote, slot_owners, key_slot, tool_ok, within  # noqa: E402
+from resp import Client, Closed, Error  # noqa: E402
 
 KEYS = [b"{b}numbers", b"{c}numbers", b"{a}numbers"]  # one in each third of the slots
 PATIENCE_S = 60
@@ -58,25 +66,17 @@ def await_replica(replica, primary, nodes):
         within(PATIENCE_S, "%r lists the replica" % node, lambda n=node, want=listed: want in n.call("CLUSTER", "NODES"))
 
 
-def restart(node, binary):
-    node.forget()
-    node.lab("stop")
-    os.environ["SLOTWIRE_BINARY"] = binary
-    node.start()
-    expect("the executable of %r" % node, os.readlink("/proc/%d/exe" % node.pid()), os.path.realpath(binary))
+def info(node):
+    return dict(line.split(":", 1) for line in node.call("INFO").decode().splitlines() if ":" in line)
 
 
-def promote(replica):
-    def is_primary():
-        if replica.call("ROLE")[0] == b"master":
-            return True
-        replica.call("CLUSTER", "FAILOVER")  # again, if an attempt has timed out
-        deadline = time.monotonic() + 6
-        while replica.call("ROLE")[0] != b"master" and time.monotonic() < deadline:
-            time.sleep(0.05)
-        return False
+def await_rewrite(node):
+    idle = {"aof_rewrite_in_progress": "0", "aof_rewrite_scheduled": "0"}
+    within(PATIENCE_S, "%r has rewritten its AOF" % node, lambda: idle.items() <= info(node).items())
 
-    within(PATIENCE_S, "%r becomes a primary" % replica, is_primary)
+
+def cluster_tool(binary, *words):
+    return subprocess.run([binary, "cluster", *map(str, words)], stdin=subprocess.DEVNULL, check=False).returncode == 0
 
 
 def shard_of(key, nodes):
@@ -85,42 +85,140 @@ def shard_of(key, nodes):
     return primary, next(n for n in nodes if replicates(n, primary))
 
 
-def change_shard(writer, nodes, binary):
-    primary, replica = shard_of(writer.key, nodes)
-    restart(replica, binary)
-    await_replica(replica, primary, nodes)
-    writer.await_progress()
-    promote(replica)
-    await_replica(primary, replica, nodes)
-    writer.await_progress()
-    restart(primary, binary)
-    await_replica(primary, replica, nodes)
-    writer.await_progress()
+def enable_features(node, with_secret):
+    node.stop()
+    node.append("users.acl", "user default on nopass ~* &* +@all", "user reader on >password %R~* +@read -keys")
+    node.append("slotwire.conf", "aclfile %s" % node.file("users.acl"), "cluster-databases 2", "list-compress-depth 1",
+                "repl-backlog-size 16mb")
+    if with_secret:
+        node.append("secret", "0123456789abcdef" * 2)
+        node.file("secret").chmod(0o600)
+        node.append("slotwire.conf", "cluster-secret-file %s" % node.file("secret"))
+    node.start()
 
 
-def verify(writer, nodes):
-    count = writer.acknowledged
-    wanted = {b"%d" % number for number in range(count)}
-    primary, replica = shard_of(writer.key, nodes)
-    expect("lost writes on %r" % primary, wanted - set(primary.call("SMEMBERS", writer.key)), set())
-    replica.call("READONLY")
-    within(PATIENCE_S, "%r has all writes" % replica, lambda: wanted <= set(replica.call("SMEMBERS", writer.key)))
-    return count
+def verify_user(node):
+    with contextlib.closing(Client(node.host)) as client:
+        ok(client, "AUTH", "reader", "password")
+        expect("the type of DBSIZE for the user", type(client.call("DBSIZE")), int)
+        expect("KEYS for the user", client.call("KEYS", "*")[:6], b"NOPERM")
+
+
+class Deployment:
+    """The nodes, and the data that they must have."""
+
+    def __init__(self, old, shape):
+        self.old, self.shape, self.steps = old, shape, 0
+        self.nodes = [Ours(1 + i) for i in range({"arbiter": 3, "standby": 4}.get(shape, 6))]
+        self.sites = [self.nodes[:2], self.nodes[2:]] if shape == "standby" else [self.nodes]  # the active one first
+        # JSON, Bloom filters and the cluster secret came with the same release.
+        self.modules = self.nodes[0].call("CONFIG", "GET", "cluster-secret-file") != []
+        self.synchronous = b"yes" in self.nodes[0].call("CONFIG", "GET", "sync-replication")
+        self.saved_files, self.data = {}, {}
+        self.create()
+        keys = KEYS if len(self.nodes) == 6 else KEYS[:1]
+        expect("shards with a writer", len({shard_of(key, self.sites[0])[0] for key in keys}), len(keys))
+        self.writers = [Writer(key, [node.host for node in self.sites[0]]) for key in keys]
+        for writer in self.writers:
+            writer.start()
+            writer.await_progress()
+            if shape != "plain":
+                primary = shard_of(writer.key, self.sites[0])[0]
+                upgrade_data.fill(primary, writer.key, self.modules)
+                self.data[writer.key] = upgrade_data.read(primary, writer.key, self.modules)
+
+    def create(self):
+        if self.shape == "plain":
+            tool_ok("create", *self.nodes, "--cluster-replicas", 1, "--cluster-yes")
+            all_ok(self.nodes, PATIENCE_S)
+            return
+        for node in self.nodes:
+            enable_features(node, self.modules)
+        for site in self.sites:
+            expect("create", cluster_tool(self.old, "create", *site, "--yes", "--force"), True)
+            all_ok(site, PATIENCE_S)
+        for site in self.sites[1:]:
+            expect("follow", cluster_tool(self.old, "follow", site[0], "--source", self.nodes[0], "--yes"), True)
+        for node in self.nodes:
+            ok(node, "CONFIG", "REWRITE")
+            ok(node, "ACL", "SAVE")
+            self.saved_files[node] = {name: node.file(name).read_bytes() for name in ("slotwire.conf", "users.acl")}
+
+    def restart(self, node, binary, empty=False):
+        if binary == self.old:
+            for name, content in self.saved_files.get(node, {}).items():
+                node.file(name).write_bytes(content)
+            await_rewrite(node)
+        if self.saved_files:
+            subprocess.run([binary, "--test-config", node.file("slotwire.conf")], stdout=subprocess.DEVNULL, check=True)
+        node.stop()
+        if empty:
+            shutil.rmtree(node.file("appendonlydir"))
+            node.file("dump.rdb").unlink(missing_ok=True)
+        node.lab("start", SLOTWIRE_BINARY=binary)
+        expect("the executable of %r" % node, os.readlink("/proc/%d/exe" % node.pid()), os.path.realpath(binary))
+
+    def verify(self, writer):
+        wanted = {b"%d" % number for number in range(writer.acknowledged)}
+        copies = [node for site in self.sites for node in shard_of(writer.key, site)]
+        expect("lost writes on %r" % copies[0], wanted - set(copies[0].call("SMEMBERS", writer.key)), set())
+        # A copy with a later write of the same slot also has the changes to the other keys.
+        later = writer.acknowledged + 1
+        for node in copies:
+            node.call("READONLY")
+            within(PATIENCE_S, "%r has caught up" % node, lambda n=node: n.call("SISMEMBER", writer.key, later) == 1)
+            expect("lost writes on %r" % node, wanted - set(node.call("SMEMBERS", writer.key)), set())
+            if self.data:
+                verify_user(node)
+                for what, reply in upgrade_data.read(node, writer.key, self.modules).items():
+                    expect("%r on %r" % (what, node), reply, self.data[writer.key][what])
+
+    def settle(self, writer, replica, primary, site):
+        await_replica(replica, primary, site)
+        if self.synchronous:
+            within(PATIENCE_S, "%r is in sync" % replica, lambda: info(replica)["sync_replication_state"] == "in-sync")
+        writer.await_progress()
+        self.verify(writer)
+        if self.data:
+            self.steps += 1
+            source = shard_of(writer.key, self.sites[0])[0]
+            upgrade_data.change(source, writer.key, self.modules, self.steps)
+            self.data[writer.key] = upgrade_data.read(source, writer.key, self.modules)
+            self.verify(writer)
+
+    def change_shard(self, writer, site, binary):
+        primary, replica = shard_of(writer.key, site)
+        # One replica starts empty, so that the versions also exchange a full resync by slot.
+        self.restart(replica, binary, empty=self.shape == "shards" and writer is self.writers[0])
+        self.settle(writer, replica, primary, site)
+        promote(replica)
+        self.settle(writer, primary, replica, site)
+        if self.data:  # so that the other version also loads a base with the data
+            within(PATIENCE_S, "a rewrite starts", lambda: not isinstance(primary.call("BGREWRITEAOF"), Error))
+            await_rewrite(primary)
+        self.restart(primary, binary)
+        self.settle(writer, primary, replica, site)
+
+    def change_to(self, binary):
+        for site in reversed(self.sites):
+            for writer in self.writers:
+                self.change_shard(writer, site, binary)
+        if self.shape == "arbiter":
+            self.restart(self.nodes[2], binary)
+            all_ok(self.nodes, PATIENCE_S)
+        if self.shape != "plain":
+            command = "site-status" if self.shape == "standby" else "check"
+            within(PATIENCE_S, "%s succeeds" % command, lambda: cluster_tool(binary, command, self.sites[-1][0]))
+        for writer in self.writers:
+            self.verify(writer)
 
 
 def main():
-    old, new = sys.argv[1:]
-    nodes = [Ours(number) for number in range(1, 7)]
-    tool_ok("create", *nodes, "--cluster-replicas", 1, "--cluster-yes")
-    all_ok(nodes, PATIENCE_S)
-    expect("shards with a writer", len({shard_of(key, nodes)[0] for key in KEYS}), 3)
-    writers = [Writer(key, [node.host for node in nodes]) for key in KEYS]
-    for writer in writers:
-        writer.start()
+    old, new, *shape = sys.argv[1:]
+    deployment = Deployment(old, *shape or ["plain"])
     for name, binary in ("upgrade", new), ("rollback", old):
-        for writer in writers:
-            change_shard(writer, nodes, binary)
-        print("%s: %d acknowledged writes, none lost" % (name, sum(verify(w, nodes) for w in writers)), flush=True)
+        deployment.change_to(binary)
+        print("%s: %d acknowledged writes, none lost" % (name, sum(w.acknowledged for w in deployment.writers)), flush=True)
 
 
 end_with(main)

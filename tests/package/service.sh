@@ -2,6 +2,7 @@
 # Tests of the service on a disposable system that systemd has booted. The caller provides:
 #   on_system COMMAND...   runs a command there
 #   $tree                  the path of its root directory, which has current.deb and, for the upgrades, previous.deb
+#                          and recent.deb
 #   $work, fail MESSAGE    a directory for logs, and the way to exit
 #   $slowdown              a factor for all time limits
 
@@ -69,6 +70,23 @@ test_default_upgrade() {
     on_system ip addr add 10.79.0.254/24 dev slotwire0 || fail "the TAP interface has become persistent"
     [ "$(network_cli get written)" = after ] || fail "no reply through the TAP interface"
     on_system systemctl restart slotwire
+  done
+}
+
+test_recent_upgrade() {
+  say "== an upgrade from a recent release, and the way back, keep the data and the configuration"
+  local package version writes=1
+  install_anew /recent.deb
+  echo "maxclients 777" >> "$tree/etc/slotwire/slotwire.conf"
+  on_system sh -c 'systemctl daemon-reload && systemctl start slotwire' || fail "the old service does not start"
+  [ "$(service_cli incr writes)" = $writes ] || fail "the old service does not serve"
+  for package in current recent; do
+    on_system dpkg --force-confold --install /$package.deb &>> "$work/service.log" || fail "$package.deb cannot be installed"
+    version=$(dpkg-deb -f "$tree/$package.deb" Version) writes=$((writes + 1))
+    [[ $(service_cli info server) == *"slotwire_version:${version%%[-~]*}"* ]] || fail "the service does not run $version"
+    is_unprivileged || fail "the service runs as user $(status_field Uid)"
+    [ "$(service_cli incr writes)" = $writes ] || fail "$version has lost the data"
+    [[ $(service_cli config get maxclients) == *777 ]] || fail "$version has lost the configuration"
   done
 }
 
