@@ -11,6 +11,14 @@
 #define RDB_VERSION_TTL 12     /* Redis 7.4, which adds hash field TTLs */
 #define RDB_VERSION_VALKEY 80  /* the first Valkey-specific version */
 
+/* Starts a file that Valkey 9.2 has compressed as a whole. */
+#define RDB_COMPRESSED_MAGIC "VCS"
+
+/* For refusals, which must fit into 256 bytes with their context. */
+#define RDB_HASH_TEMPLATE_TEXT                                                                    \
+    "a hash template of Redis 8.10 (at the source, set hash-min-template-entries 0 and recreate " \
+    "such hashes with DEL and HSET, not HIMPORT)"
+
 /* The server that an encoded value is written for. Redis and Valkey reject each other's versions.
  */
 enum rdb_dialect {
@@ -54,6 +62,10 @@ enum rdb_type {
     RDB_STREAM_LISTPACKS_4 = 26,
     RDB_STREAM_LISTPACKS_5 = 27,
     RDB_ARRAY = 28,
+    RDB_HASH_TEMPLATE_LISTPACK = 29, /* in DUMP payloads; files have the _REF forms */
+    RDB_HASH_TEMPLATE_LISTPACK_REF = 30,
+    RDB_HASH_TEMPLATE_ARRAY = 31,
+    RDB_HASH_TEMPLATE_ARRAY_REF = 32,
     /* Valkey 9 and later. */
     RDB_VALKEY_HASH_TTL = RDB_OF_VALKEY | 22,
     RDB_VALKEY_PATH_HASH = RDB_OF_VALKEY | 23,
@@ -72,6 +84,7 @@ static inline unsigned rdb_type_of(unsigned version, uint8_t byte)
 /* The other opcodes, which appear in the position of a type byte. */
 enum rdb_opcode {
     RDB_OP_FIRST = 240,          /* those that are not listed here belong to newer versions */
+    RDB_OP_HASH_TEMPLATE = 242,  /* Redis 8.10; precedes the keys */
     RDB_OP_SLOT_MOVE = 243,      /* Valkey 9; in Redis 8.6 a module's metadata for a key */
     RDB_OP_SLOT_INFO = 244,      /* Valkey 8 */
     RDB_OP_FUNCTION_EARLY = 246, /* of a release candidate of Redis 7.0 */

@@ -11,6 +11,10 @@
 
 /* ---- reading ---- */
 
+#define NO_ROLES                                                                                 \
+    "ACL roles of Valkey 9.2 are not supported; give each user the role's rules as a selector, " \
+    "in parentheses."
+
 struct reading {
     const char *place;
     unsigned line;
@@ -87,6 +91,11 @@ static void row_add(struct users_file *file, struct slice name, struct rules *ru
     file->rows[file->count++] = (struct users_file_row){slice_from(copy, name.len), rules, line};
 }
 
+static bool assigns_role(struct slice rule)
+{
+    return rule.len >= 5 && slice_equal_word(slice_from(rule.data, 5), "role=");
+}
+
 /* words: name, rules. */
 static void user_read(struct reading *r, struct users_file *file, const struct slice *words,
                       uint32_t count)
@@ -99,7 +108,9 @@ static void user_read(struct reading *r, struct users_file *file, const struct s
     }
     struct rules *rules = rules_edit(NULL, r->open_channels);
     enum rules_error fault = rules_set(rules, words + 1, count - 1, &place);
-    if (fault != RULES_OK) {
+    if (fault == RULES_SYNTAX && assigns_role(words[1 + place.at])) {
+        complain(r, NO_ROLES);
+    } else if (fault != RULES_OK) {
         users_format_error(fault, words + 1, place, fault_text);
         complain(r, "%s.", fault_text);
     }
@@ -150,6 +161,8 @@ bool users_file_read(struct slice text, const char *place, bool open_channels,
         r.line++;
         if (count >= 2 && slice_equal(words[0], slice_str("user")))
             user_read(&r, file, words + 1, count - 1);
+        else if (count >= 2 && slice_equal_word(words[0], "role"))
+            complain(&r, NO_ROLES);
         else if (count > 0 && words[0].data[0] != '#')
             complain(&r, "the line must start with 'user' followed by the username.");
         free(words);

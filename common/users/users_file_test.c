@@ -53,6 +53,10 @@ static void test_damaged(void **state)
     } rows[] = {
         {"ann on", "users.acl:1: the line must start with 'user' followed by the username."},
         {"user", "users.acl:1: the line must start with 'user' followed by the username."},
+        {"role r +get\nuser a on (+get ~a) role=r",
+         "users.acl:1: ACL roles of Valkey 9.2 are not supported; give each user the role's rules "
+         "as a selector, in parentheses. users.acl:2: ACL roles of Valkey 9.2 are not supported; "
+         "give each user the role's rules as a selector, in parentheses."},
         {"user a on\nuser b on\nuser a off", "users.acl:3: Duplicate user 'a'."},
         {"user a on\nuser b +what -@what",
          "users.acl:2: Error in ACL SETUSER modifier '+what': Unknown command or category name in "

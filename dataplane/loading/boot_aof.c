@@ -18,6 +18,7 @@
 #include "module_keys.h"
 #include "numbers.h"
 #include "persistence_worker.h"
+#include "rdb_format.h"
 #include "rdb_save.h"
 #include "repl_log.h"
 
@@ -385,7 +386,8 @@ static bool is_rdb(int fd)
 {
     char magic[6] = "";
     (void)!pread(fd, magic, sizeof(magic), 0);
-    return memcmp(magic, "REDIS", 5) == 0 || memcmp(magic, "VALKEY", 6) == 0;
+    return memcmp(magic, "REDIS", 5) == 0 || memcmp(magic, "VALKEY", 6) == 0 ||
+           memcmp(magic, RDB_COMPRESSED_MAGIC, strlen(RDB_COMPRESSED_MAGIC)) == 0;
 }
 
 static bool base_begin(struct boot_aof *b, const struct aof_file *file)

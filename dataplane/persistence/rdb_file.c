@@ -94,6 +94,11 @@ static enum rdb_result read_head(struct rdb_file *f, struct rdb_reader *r)
     enum rdb_result result = rdb_read_raw(r, head, sizeof(head));
     if (result != RDB_DONE)
         return result;
+    if (memcmp(head, RDB_COMPRESSED_MAGIC, strlen(RDB_COMPRESSED_MAGIC)) == 0)
+        return wrong(
+            f, RDB_UNSUPPORTED,
+            "the file uses the streaming compression of Valkey 9.2, which this node "
+            "cannot load (at the source, set rdbcompression yes and write the file again)");
     f->version = head_version(head);
     return f->version > 0 ? RDB_DONE
                           : wrong(f, RDB_INVALID, "not an RDB file (invalid signature or version)");
@@ -179,6 +184,10 @@ static enum rdb_result skip_module_fields(struct rdb_file *f, struct rdb_reader 
 
 static enum rdb_result refuse_code(struct rdb_file *f, uint8_t code)
 {
+    if (code == RDB_OP_HASH_TEMPLATE && f->version > RDB_VERSION_TTL &&
+        f->version < RDB_VERSION_VALKEY)
+        return wrong(f, RDB_UNSUPPORTED,
+                     "the file contains " RDB_HASH_TEMPLATE_TEXT ", which this node cannot load");
     return wrong(f, RDB_UNSUPPORTED,
                  code == RDB_OP_SLOT_MOVE
                      ? "the file contains module metadata for a key, and modules are not supported"

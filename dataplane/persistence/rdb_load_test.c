@@ -302,6 +302,11 @@ static void test_refused(void **state)
              "\xf3\x01"
              "m\x80\x00\x00\x40\x01",
              "invalid RDB data"),
+        CASE("REDIS0015", "\xf2\x01", "a hash template of Redis 8.10"),
+        CASE("REDIS0015", "\x1e\x01k\x01", "not HIMPORT), which this node cannot load"),
+        CASE("REDIS0015", "\x20\x01k\x01", "a hash template of Redis 8.10"),
+        CASE("VALKEY081", "\x1e\x01k\x01", "unknown value type 30"),
+        CASE("VCS\1\1\0\1\4\x22", "\x4d\x18....", "set rdbcompression yes"),
         CASE("VALKEY099", "\xf2\x01", "unknown RDB opcode"),
         CASE("REDIS0010", KEY("a") KEY("b") KEY("a"), "duplicate key"),
         CASE("REDIS0010", "\xfe\x10" KEY("a"), "in a database that this node does not have"),

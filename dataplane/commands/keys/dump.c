@@ -7,6 +7,7 @@
 #include "dump_payload.h"
 #include "eviction_policy.h"
 #include "families.h"
+#include "log.h"
 #include "propagate.h"
 #include "rdb_format.h"
 #include "repl_value.h"
@@ -172,8 +173,23 @@ static bool restore_verify(struct call *c, struct restore *r, uint64_t *cost)
     }
 }
 
+/* The reply to an applied command is discarded, so only the log can give the cause. */
+static void unsupported_log(const struct call *c, const struct rdb_decoder *d)
+{
+    enum { LOG_INTERVAL_US = 1000000 };
+    static _Thread_local uint64_t due_us;
+    if (c->worker->now_us < due_us)
+        return;
+    due_us = c->worker->now_us + LOG_INTERVAL_US;
+    log_warning(
+        "Cannot apply a RESTORE from another node or from the AOF: this node does not support %s",
+        rdb_decoder_what(d));
+}
+
 static void reply_invalid(struct call *c, enum rdb_result result, const struct rdb_decoder *d)
 {
+    if (result == RDB_UNSUPPORTED && call_is_applied(c))
+        unsupported_log(c, d);
     if (result == RDB_NO_MEMORY)
         reply_error(c->reply, REPLY_OOM);
     else if (result == RDB_UNSUPPORTED)

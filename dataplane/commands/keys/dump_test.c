@@ -513,6 +513,20 @@ static void test_a_small_payload_with_a_large_value(void **state)
     SAYS("SCARD copy", ":5000\r\n");
 }
 
+static void test_hash_templates_are_named(void **state)
+{
+    for (char type = 29; type <= 32; type++) {
+        struct text payload = {0};
+        text_put(&payload, &type, 1);
+        seal(&payload, 15);
+        restore_says("k", "0", text_slice(&payload), "REPLACE",
+                     "-ERR Bad data format: this node does not support a hash template of Redis "
+                     "8.10 (at the source, set hash-min-template-entries 0 and recreate such "
+                     "hashes with DEL and HSET, not HIMPORT)\r\n");
+        free(payload.data);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -531,6 +545,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_client_vanishes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_others_during_a_long_restore, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_small_payload_with_a_large_value, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_hash_templates_are_named, setup, teardown),
     };
     return cmocka_run_group_tests_name("dump", tests, NULL, NULL);
 }
