@@ -113,7 +113,9 @@ enum {
     POLICY_ALLKEYS_RANDOM,
     POLICY_NOEVICTION,
     POLICY_VOLATILE_S3FIFO,
-    POLICY_ALLKEYS_S3FIFO
+    POLICY_ALLKEYS_S3FIFO,
+    POLICY_VOLATILE_LRM,
+    POLICY_ALLKEYS_LRM
 };
 
 /* A copy to change, free or publish; new = the defaults. */

@@ -4,13 +4,14 @@
 #include "config_table.h"
 #include "numbers.h"
 
-/* Redis 7.4's range, for each directive whose range in options.def is narrower. */
+/* The range of Redis 7.4 or Valkey, for each directive whose range in options.def is narrower. */
 static const struct {
     const char *name;
     int64_t min;
     uint64_t max;
 } ranges[] = {
     {"cluster-link-sendbuf-limit", 0, UINT64_MAX},
+    {"cluster-manual-failover-timeout", 1, INT32_MAX},
     {"cluster-node-timeout", 0, INT64_MAX},
     {"hz", 0, INT32_MAX},
     {"key-load-delay", INT32_MIN, INT32_MAX},

@@ -224,6 +224,8 @@ static bool set_option(struct config *config, int index, const struct slice *wor
             return end_words_set(option_field(config, option), words, word_count, err);
         if (option_field(config, option) == &config->bf_error_rate)
             return set_error_rate(config, option, words[0], err);
+        if (option_field(config, option) == &config->latency_percentiles)
+            return percentiles_set(config, words, word_count, err);
         if (option->flags & FLOATING)
             return floating_ip_set(config, words, word_count, booting, err);
         return set_str(config, option, words, word_count, err);

@@ -1,6 +1,6 @@
 /* Directives with their own syntax: client-output-buffer-limit (groups of class, hard limit, soft
- * limit and soft seconds), shutdown-on-*, rename-command, user, and save (pairs of seconds and
- * changes). */
+ * limit and soft seconds), shutdown-on-*, rename-command, user, save (pairs of seconds and
+ * changes), and latency-tracking-info-percentiles. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,6 +24,7 @@ const struct output_limit client_output_limit_defaults[CLIENT_CLASSES] = {
 /* Maximum length of the save value. Several save lines accumulate and CONFIG REWRITE merges them,
  * so one line must accept as many words as fit in this length. */
 #define SAVE_BYTES_MAX 1152
+#define PERCENTILES_MAX 64
 
 /* Splits words at spaces, because CONFIG SET passes the whole value as one word. Returns the number
  * of tokens, or -1 if there are more than max. */
@@ -297,5 +298,31 @@ bool save_points_set(struct config *config, const struct slice *words, int word_
     free(config->save);
     config->save = must_strdup(text);
     config->save_given |= booting;
+    return true;
+}
+
+bool percentiles_set(struct config *config, const struct slice *words, int word_count,
+                     char err[CONFIG_ERROR_SIZE])
+{
+    static const char name[] = "latency-tracking-info-percentiles";
+    struct slice tokens[PERCENTILES_MAX];
+    char text[PERCENTILES_MAX * sizeof("100.000000")] = "";
+    size_t len = 0;
+    int count = words_split(words, word_count, tokens, PERCENTILES_MAX);
+    if (count < 0)
+        return refuse(err, "%s takes at most %d parameters", name, PERCENTILES_MAX);
+    for (int i = 0; i < count; i++) {
+        double percent;
+        if (!parse_double(tokens[i], &percent))
+            return refuse(err, "Invalid %s parameters", name);
+        if (!(percent >= 0 && percent <= 100))
+            return refuse(err, "%s parameters should sit between [0.0,100.0]", name);
+        len += (size_t)snprintf(text + len, sizeof(text) - len, "%s%f", i > 0 ? " " : "", percent);
+        while (text[len - 1] == '0')
+            len--;
+        len -= text[len - 1] == '.';
+    }
+    free(config->latency_percentiles);
+    config->latency_percentiles = must_strndup(text, len);
     return true;
 }

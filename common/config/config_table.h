@@ -84,6 +84,9 @@ bool save_points_set(struct config *config, const struct slice *words, int word_
                      char err[CONFIG_ERROR_SIZE]);
 bool end_words_set(char **text, const struct slice *words, int word_count,
                    char err[CONFIG_ERROR_SIZE]);
+/* latency-tracking-info-percentiles. Stores the numbers as INFO names them, separated by spaces. */
+bool percentiles_set(struct config *config, const struct slice *words, int word_count,
+                     char err[CONFIG_ERROR_SIZE]);
 /* config_floating.c: floating-ip; and whether it goes with the node's own addresses. */
 bool floating_ip_set(struct config *config, const struct slice *words, int word_count, bool booting,
                      char err[CONFIG_ERROR_SIZE]);

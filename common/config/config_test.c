@@ -75,6 +75,8 @@ static void test_kinds_are_read_and_printed(void **state)
     expect_set("maxmemory-clients", "0%", "0");
     expect_set("daemonize", "YES", "yes");
     expect_set("maxmemory-policy", "AllKeys-LFU", "allkeys-lfu");
+    expect_set("latency-tracking-info-percentiles", "0|100 50.50 1e1|99.99999999",
+               "0 100 50.5 10 100");
     expect_set("requirepass", "two words", "two words");
     expect_set("bind", "127.0.0.1|-::1", "127.0.0.1 -::1");
     expect_set("unixsocketperm", "770", "770");
@@ -109,7 +111,9 @@ static void test_refusals_are_worded_as_redis_does(void **state)
     expect_refused("maxmemory-policy", "x",
                    "argument(s) must be one of the following: volatile-lru, volatile-lfu, "
                    "volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, "
-                   "noeviction, volatile-s3fifo, allkeys-s3fifo");
+                   "noeviction, volatile-s3fifo, allkeys-s3fifo, volatile-lrm, allkeys-lrm");
+    expect_refused("latency-tracking-info-percentiles", "50 100.1",
+                   "latency-tracking-info-percentiles parameters should sit between [0.0,100.0]");
     expect_refused("unixsocketperm", "9", "argument couldn't be parsed as an octal number");
     expect_refused("unixsocketperm", "7777", "argument must be between 0 and 777 inclusive");
     expect_refused("timeout", "1|2", "wrong number of arguments");

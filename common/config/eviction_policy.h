@@ -5,12 +5,20 @@
 /* The policy evicts only keys that have a TTL. */
 static inline bool eviction_is_volatile(int64_t policy)
 {
-    return policy <= POLICY_VOLATILE_TTL || policy == POLICY_VOLATILE_S3FIFO;
+    return policy <= POLICY_VOLATILE_TTL || policy == POLICY_VOLATILE_S3FIFO ||
+           policy == POLICY_VOLATILE_LRM;
 }
 
-static inline bool eviction_is_lru(int64_t policy)
+/* Least recently modified: as LRU, but only a change of the key resets its idle time. */
+static inline bool eviction_is_lrm(int64_t policy)
 {
-    return policy == POLICY_ALLKEYS_LRU || policy == POLICY_VOLATILE_LRU;
+    return policy == POLICY_ALLKEYS_LRM || policy == POLICY_VOLATILE_LRM;
+}
+
+/* The policy evicts the keys with the longest idle time. */
+static inline bool eviction_uses_idle(int64_t policy)
+{
+    return policy == POLICY_ALLKEYS_LRU || policy == POLICY_VOLATILE_LRU || eviction_is_lrm(policy);
 }
 
 static inline bool eviction_is_lfu(int64_t policy)

@@ -83,10 +83,14 @@ enum redis_directive redis_directive_judge(struct slice name, const struct slice
 
 bool redis_directive_is_list(struct slice name)
 {
-    static const char *const lists[] = {
-        "bind",   "client-output-buffer-limit", "replicaof",
-        "save",   "shutdown-on-sigint",         "shutdown-on-sigterm",
-        "slaveof"};
+    static const char *const lists[] = {"bind",
+                                        "client-output-buffer-limit",
+                                        "replicaof",
+                                        "save",
+                                        "shutdown-on-sigint",
+                                        "shutdown-on-sigterm",
+                                        "slaveof",
+                                        "latency-tracking-info-percentiles"};
     for (size_t i = 0; i < count_of(lists); i++) {
         if (slice_equal_word(name, lists[i]))
             return true;

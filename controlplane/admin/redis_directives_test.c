@@ -73,9 +73,6 @@ static void test_what_has_no_meaning_is_accepted(void **state)
     accepted("active-defrag-max-scan-fields 500",
              "active-defrag-max-scan-fields: values of any size are defragmented in time slices");
     accepted("socket-mark-id 0", "socket-mark-id: the node does not mark its sockets or packets");
-    accepted("latency-tracking-info-percentiles 50 99",
-             "latency-tracking-info-percentiles: INFO latencystats always reports p50, p99 and "
-             "p99.9");
     accepted("server_cpulist 0-3",
              "server_cpulist: use lcores to set the number of threads and their CPUs");
 }
@@ -221,6 +218,22 @@ static void test_notes_are_bounded(void **state)
     config_trace_free(trace);
 }
 
+static void test_values_that_0_3_0_ignored_still_load(void **state)
+{
+    expect_told(
+        "cluster-ping-interval 1 s\ncluster-manual-failover-timeout 0\n"
+        "cluster-manual-failover-timeout 2147483647\n"
+        "latency-tracking-info-percentiles 50,99\n",
+        0, NULL,
+        "WARNING: ignoring an invalid value of cluster-ping-interval: wrong number of arguments\n"
+        "WARNING: ignoring an invalid value of cluster-manual-failover-timeout: argument must be "
+        "between 1000 and 60000 inclusive\n"
+        "WARNING: cluster-manual-failover-timeout 2147483647 is outside the supported range: "
+        "using 60000\n"
+        "WARNING: ignoring an invalid value of latency-tracking-info-percentiles: Invalid "
+        "latency-tracking-info-percentiles parameters\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -232,6 +245,7 @@ int main(void)
         cmocka_unit_test(test_who_means_both_is_told),
         cmocka_unit_test(test_who_loses_nothing_is_not_told),
         cmocka_unit_test(test_notes_are_bounded),
+        cmocka_unit_test(test_values_that_0_3_0_ignored_still_load),
     };
     return cmocka_run_group_tests_name("redis_directives", tests, NULL, NULL);
 }

@@ -248,6 +248,8 @@ static void line_convert(struct converter *c, struct slice line)
     struct row_rule rule;
     if (name.len == 0 || name.len == line.len || name.data[0] == '#')
         return;
+    if (value.len == 0 && starts_with(name, "latency_percentiles_usec_"))
+        return; /* latency-tracking-info-percentiles is empty */
     c->samples.len = 0;
     if (row_identify(name, value, &f, &rule)) {
         if (!label_name_is_usable(c, rule.label))

@@ -59,6 +59,9 @@ static void test_units(void **state)
                    "busy_seconds_total 1.5\nlcore_busy_seconds_total{lcore=\"1\"} 0.5\n");
     expect_samples("latency_percentiles_usec_acl|log:p99.9=2000.000\r\n",
                    "command_p99_9_seconds{command=\"acl|log\"} 0.002\n");
+    expect_samples(
+        "latency_percentiles_usec_get:\r\nlatency_percentiles_usec_set:p0=2000,p0=2000\r\n",
+        "command_p0_seconds{command=\"set\"} 0.002\n");
     expect_samples("aof_last_write_status:err\r\nmaster_link_status:up\r\ncluster_state:fail\r\n",
                    "aof_last_write_ok 0\nmaster_link_up 1\ncluster_ok 0\n");
 }

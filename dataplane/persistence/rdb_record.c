@@ -126,7 +126,7 @@ void rdb_record_state(struct worker *w, struct rdb_writer *out, const char *repl
 static void clock_write(struct worker *w, struct rdb_writer *out, const struct entry *e)
 {
     int policy = w->config->maxmemory_policy;
-    if (eviction_is_lru(policy)) {
+    if (eviction_uses_idle(policy)) {
         rdb_write_byte(out, RDB_OP_IDLE);
         rdb_write_length(out, entry_idle_s(e, w->now_ms));
     } else if (eviction_is_lfu(policy)) {

@@ -1,8 +1,11 @@
 #include "tool_drain.h"
+#include <stdlib.h>
 #include "tool_check.h"
 
 #define POLL_MS 300
-#define FAILOVER_MS 6000 /* a replica gives up a manual failover after 5 s */
+#define TIMEOUT_DIRECTIVE "cluster-manual-failover-timeout"
+#define TIMEOUT_DEFAULT_MS 5000
+#define MARGIN_MS 1000
 #define DRAINED "the drained nodes"
 
 struct drain {
@@ -11,7 +14,7 @@ struct drain {
     uint32_t domain; /* in the map, of the nodes to be stopped */
     uint64_t until_ms;
     char asked_for[NODE_ID_SIZE]; /* the primary of the last failover */
-    uint64_t asked_ms;
+    uint64_t expires_ms;          /* when that failover is certainly over */
     bool changed; /* a replica may have accepted a failover */
 };
 
@@ -55,18 +58,27 @@ static struct member *successor_find(const struct drain *d, uint32_t primary)
     return best;
 }
 
+/* Returns the default if the replica lacks the directive, or the user may not read it. */
+static uint64_t failover_timeout_ms(struct tool_client *c)
+{
+    const redisReply *values = client_call(c, REDIS_REPLY_ARRAY, "CONFIG GET " TIMEOUT_DIRECTIVE);
+    uint64_t ms = values ? strtoull(reply_text(values, TIMEOUT_DIRECTIVE), NULL, 10) : 0;
+    return ms > 0 && ms <= INT32_MAX ? ms : TIMEOUT_DEFAULT_MS;
+}
+
 /* Returns false if the replica will never accept the command from this user. */
 static bool failover_request(struct drain *d, uint32_t primary, struct member *successor)
 {
     const char *id = d->survey->list.nodes[primary].id;
-    if (strcmp(id, d->asked_for) == 0 && tool_now_ms() < d->asked_ms + FAILOVER_MS)
+    if (strcmp(id, d->asked_for) == 0 && tool_now_ms() < d->expires_ms)
         return true;
     memcpy(d->asked_for, id, NODE_ID_SIZE);
-    d->asked_ms = tool_now_ms();
+    d->expires_ms = tool_now_ms() + MARGIN_MS;
     tool_print("Failing over from %s to %s.", d->survey->members[primary].client.name,
                successor->client.name);
     bool accepted = client_call(&successor->client, REDIS_REPLY_STATUS, "CLUSTER FAILOVER") != NULL;
     d->changed |= !successor->client.refused;
+    d->expires_ms += accepted ? failover_timeout_ms(&successor->client) : TIMEOUT_DEFAULT_MS;
     if (accepted)
         return true;
     tool_error("%s", successor->client.error);
@@ -154,17 +166,15 @@ static bool time_is_up(const struct drain *d)
 {
     uint64_t now_ms = tool_now_ms();
     return d->survey->options->dry_run ||
-           (now_ms >= d->until_ms &&
-            (!d->asked_for[0] || now_ms >= d->asked_ms + FAILOVER_MS - POLL_MS));
+           (now_ms >= d->until_ms && (!d->asked_for[0] || now_ms >= d->expires_ms - POLL_MS));
 }
 
 static void failure_print(const struct drain *d)
 {
     if (d->changed)
         tool_print("Completed failovers remain in effect%s.",
-                   tool_now_ms() < d->asked_ms + FAILOVER_MS - POLL_MS
-                       ? ", and the last one may still complete"
-                       : "");
+                   tool_now_ms() < d->expires_ms - POLL_MS ? ", and the last one may still complete"
+                                                           : "");
     else
         tool_print("Nothing was changed.");
     tool_print("Do not stop these nodes yet.");

@@ -84,7 +84,7 @@ void cluster_probe_tick(struct cluster *c)
         cluster_node_wake(c, NULL);
 }
 
-uint64_t cluster_probe_due_us(const struct cluster *c, const struct cluster_node *n)
+static uint64_t derived_due_us(const struct cluster *c, const struct cluster_node *n)
 {
     /* The arbiter starts the exchange, so that it wakes up once for all nodes. The others rarely
      * check their own links to it. */
@@ -103,6 +103,15 @@ uint64_t cluster_probe_due_us(const struct cluster *c, const struct cluster_node
     bool starts = n == c->self->primary || memcmp(c->self->id, n->id, BUS_NAME_SIZE) < 0;
     uint64_t gap_us = voter_gap_us(c) + (starts ? 0 : CLUSTER_TICK_LONGEST_US);
     return smaller(due_us, n->data_received_us + gap_us);
+}
+
+/* cluster-ping-interval can only add PINGs, so it never delays failure detection. */
+uint64_t cluster_probe_due_us(const struct cluster *c, const struct cluster_node *n)
+{
+    uint64_t due_us = derived_due_us(c, n), interval_us = c->config.ping_interval_ms * MS;
+    if (interval_us == 0)
+        return due_us;
+    return smaller(due_us, n->pong_received_us + larger(interval_us, CLUSTER_TICK_LONGEST_US));
 }
 
 uint64_t cluster_probe_rest_until_us(const struct cluster *c)

@@ -111,6 +111,33 @@ static void pause_below_the_margin_causes_no_failover(void **state)
     }
 }
 
+static bool count_ping_of_replicas(void *ctx, unsigned from, unsigned to,
+                                   const struct bus_message *m)
+{
+    *(unsigned *)ctx += from == PRIMARIES && to == PRIMARIES + 1 && m->header.type == BUS_PING;
+    return true;
+}
+
+static void ping_interval_only_adds_pings(void **state)
+{
+    static const struct {
+        uint32_t interval_ms, least, most;
+    } rows[] = {{0, 3, 5}, {UINT32_MAX, 3, 5}, {500, 16, 21}, {1, 49, 101}};
+    struct test_net *net = calm_cluster(3);
+    struct cluster_config config = *test_net_config(net, PRIMARIES);
+    unsigned pings = 0;
+    test_net_watch(net, count_ping_of_replicas, &pings);
+    for (unsigned i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        config.ping_interval_ms = rows[i].interval_ms;
+        test_net_configure(net, PRIMARIES, &config);
+        test_net_run(net, CALM_MS);
+        pings = 0;
+        test_net_run(net, 10000);
+        assert_in_range(pings, rows[i].least, rows[i].most);
+    }
+    test_net_free(net);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -119,6 +146,7 @@ int main(void)
         cmocka_unit_test(failure_is_detected_within_100_ms_of_the_timeout),
         cmocka_unit_test(replica_suspects_its_primary_in_time_by_itself),
         cmocka_unit_test(pause_below_the_margin_causes_no_failover),
+        cmocka_unit_test(ping_interval_only_adds_pings),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,16 +3,21 @@
  * came on; the replica waits until it has all of it and asks for votes with FORCEACK. FORCE asks at
  * once, TAKEOVER does not ask.
  *
- * The replica gives up after 5 s. The primary then goes on by itself, unless the replica has asked
- * for votes meanwhile: it may have won and not been heard yet, so the primary waits for it, but
- * 10 s at most. One that was failed over resumes its clients when every lcore knows the new owner.
- */
+ * The replica gives up after cluster-manual-failover-timeout. The primary then resumes by itself,
+ * unless the replica has asked for votes meanwhile: it may have won and not been heard yet, so the
+ * primary waits for cluster_pause_longest_us(). One that was failed over resumes its clients when
+ * every lcore knows the new owner.
+ *
+ * The primary may have a shorter timeout, or fail. The replica therefore asks for votes, and waits
+ * longer than the default timeout, only while the primary keeps showing PAUSED. */
 #include "cluster_election.h"
 #include "lead_verdict.h"
 #include "sync.h"
 
-#define MANUAL_US (5 * SECOND)
-#define PAUSE_LONGEST_US (10 * SECOND)
+#define UNCONFIRMED_US (5 * SECOND) /* the replica's longest wait for the first PAUSED */
+#define CONFIRMED_US (4 * SECOND)   /* less than a slotwire primary adds for an election */
+#define PAUSED_VALID_US (500 * MS)
+#define FAILED_REPLICA_US (10 * SECOND) /* the longest pause for a replica in FAIL */
 #define PAUSE_PING_US (100 * MS)
 
 /* ---- the replica ---- */
@@ -36,11 +41,21 @@ static void pause_request(struct cluster *c)
     mfstart_send(c);
 }
 
+static void manual_extend(struct cluster *c, uint64_t wait_us)
+{
+    struct election *e = &c->election;
+    if (e->manual_end_us < c->now_us + wait_us)
+        e->manual_end_us = c->now_us + wait_us;
+    if (e->manual_end_us > e->manual_limit_us)
+        e->manual_end_us = e->manual_limit_us;
+}
+
 static void manual_begin(struct cluster *c, enum manual_state state)
 {
     c->election.manual = state;
     c->election.manual_asked = false;
-    c->election.manual_end_us = c->now_us + MANUAL_US;
+    c->election.manual_limit_us = c->now_us + c->config.manual_timeout_ms * MS;
+    manual_extend(c, UNCONFIRMED_US);
     election_epoch_reserve(c);
 }
 
@@ -156,6 +171,8 @@ void manual_on_header(struct cluster *c, const struct cluster_node *sender,
                     (unsigned long long)h->offset);
     e->manual = MANUAL_CATCHING;
     e->manual_offset = h->offset;
+    e->manual_paused_us = c->now_us;
+    manual_extend(c, CONFIRMED_US);
     election_advance(c);
 }
 
@@ -164,7 +181,8 @@ void manual_catch_up(struct cluster *c)
     struct election *e = &c->election;
     pause_request(c);
     if (e->manual != MANUAL_CATCHING || !c->replication.synced ||
-        c->replication.offset != e->manual_offset)
+        c->replication.offset != e->manual_offset ||
+        c->now_us - e->manual_paused_us > PAUSED_VALID_US)
         return;
     e->manual = MANUAL_READY;
     cluster_log(c, LOG_LEVEL_WARNING,
@@ -246,9 +264,9 @@ void election_on_mfstart(struct cluster *c, struct cluster_node *sender, cluster
     }
     e->pause_replica = sender;
     e->pause_link = link;
-    e->pause_end_us = c->now_us + MANUAL_US;
-    if (e->pause_end_us > e->pause_begin_us + PAUSE_LONGEST_US)
-        e->pause_end_us = e->pause_begin_us + PAUSE_LONGEST_US;
+    e->pause_end_us = c->now_us + c->config.manual_timeout_ms * MS;
+    if (e->pause_end_us > e->pause_begin_us + cluster_pause_longest_us(c))
+        e->pause_end_us = e->pause_begin_us + cluster_pause_longest_us(c);
     if (e->pause == PAUSE_STOPPED)
         pause_ping(c);
 }
@@ -270,7 +288,7 @@ void manual_on_auth_request(struct cluster *c, const struct cluster_node *sender
 {
     struct election *e = &c->election;
     if (e->pause == PAUSE_STOPPED && sender == e->pause_replica)
-        e->pause_end_us = e->pause_begin_us + PAUSE_LONGEST_US;
+        e->pause_end_us = e->pause_begin_us + cluster_pause_longest_us(c);
 }
 
 /* ---- both ---- */
@@ -306,6 +324,10 @@ static void timeout_cause_log(struct cluster *c)
         cluster_log(
             c, LOG_LEVEL_WARNING,
             "Manual failover failed: the primary did not confirm that it has paused writes");
+    else if (e->manual == MANUAL_CATCHING && c->now_us - e->manual_paused_us > PAUSED_VALID_US)
+        cluster_log(c, LOG_LEVEL_WARNING,
+                    "Manual failover failed: the primary stopped confirming its write pause. It is "
+                    "unreachable, or has a shorter cluster-manual-failover-timeout");
     else if (e->manual == MANUAL_CATCHING)
         cluster_log(c, LOG_LEVEL_WARNING,
                     "Manual failover failed: this replica (offset %llu) did not catch up with the "
@@ -336,7 +358,9 @@ void manual_tick(struct cluster *c)
         timeout_cause_log(c);
         manual_end(c);
     }
-    if (pausing && c->now_us >= e->pause_end_us) {
+    bool replica_failed = pausing && node_has(e->pause_replica, BUS_NODE_FAIL) &&
+                          c->now_us >= e->pause_begin_us + FAILED_REPLICA_US;
+    if (replica_failed || (pausing && c->now_us >= e->pause_end_us)) {
         cluster_log(c, LOG_LEVEL_WARNING, "Manual failover timed out.");
         pause_end(c, true);
     }

@@ -436,6 +436,87 @@ static void a_timeout_is_logged_with_its_cause(void **state)
     assert_non_null(strstr(timeout_cause, "received 1 of 2 required votes"));
 }
 
+static void timeout_set(unsigned node, uint32_t manual_timeout_ms)
+{
+    struct cluster_config config = *test_net_config(net, node);
+    config.manual_timeout_ms = manual_timeout_ms;
+    test_net_configure(net, node, &config);
+}
+
+static void lagging_failover_begin(uint32_t primary_ms, uint32_t replica_ms)
+{
+    timeout_set(0, primary_ms);
+    timeout_set(3, replica_ms);
+    test_net_replica_stop(net, 3, true);
+    test_net_write(net, 0, 1000);
+    test_net_run(net, 300);
+    trace_begin(trace);
+    failover(3, "", "+OK\r\n");
+}
+
+static void a_short_timeout_ends_the_pause_early(void **state)
+{
+    lagging_failover_begin(1000, 1000);
+    test_net_run(net, 2000);
+    assert_true(trace_is(trace, NULL,
+                         "[   0] 3 reserves +1\n"
+                         "[   2] 3 > 0: mfstart\n"
+                         "[   2] 0 pauses\n"
+                         "[   3] 0 shows paused\n"
+                         "[1000] 3 times out\n"
+                         "[1002] 0 times out\n"
+                         "[1002] 0 unpauses\n"));
+}
+
+static void a_long_timeout_lets_the_replica_catch_up(void **state)
+{
+    lagging_failover_begin(15000, 15000);
+    test_net_run(net, 12000);
+    test_net_replica_stop(net, 3, false);
+    test_net_run(net, 2000);
+    assert_int_equal(owner(), 3);
+}
+
+static void the_replica_gives_up_if_the_primary_has_resumed(void **state)
+{
+    lagging_failover_begin(5000, 60000);
+    test_net_watch_actions(net, timeout_cause_keep, NULL);
+    test_net_run(net, 9100);
+    assert_non_null(strstr(timeout_cause, "stopped confirming its write pause"));
+}
+
+static void unpauses_count(void *ctx, unsigned node, const struct cluster_action *action)
+{
+    *(unsigned *)ctx += action->kind == CLUSTER_ACTION_UNPAUSE;
+}
+
+static void a_failed_replica_ends_a_long_pause(void **state)
+{
+    unsigned unpauses = 0;
+    lagging_failover_begin(60000, 60000);
+    test_net_run(net, 100);
+    test_net_watch_actions(net, unpauses_count, &unpauses);
+    test_net_crash(net, 3);
+    test_net_run(net, 9800);
+    assert_int_equal(unpauses, 0);
+    test_net_run(net, test_net_config(net, 0)->node_timeout_ms);
+    assert_int_equal(unpauses, 1);
+}
+
+static void no_election_starts_on_an_old_confirmation(void **state)
+{
+    lagging_failover_begin(5000, 5000);
+    test_net_run(net, 100);
+    test_net_pause(net, 0, 900);
+    test_net_run(net, 600);
+    test_net_replica_stop(net, 3, false);
+    test_net_run(net, 250);
+    assert_int_equal(test_net_offset(net, 3), test_net_offset(net, 0));
+    assert_int_equal(started(3), 0);
+    test_net_run(net, 500);
+    assert_int_equal(started(3), 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -456,6 +537,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_primary_dies_meanwhile, begin, end),
         cmocka_unit_test_setup_teardown(force_during_an_election, begin, end),
         cmocka_unit_test_setup_teardown(a_timeout_is_logged_with_its_cause, begin, end),
+        cmocka_unit_test_setup_teardown(a_short_timeout_ends_the_pause_early, begin, end),
+        cmocka_unit_test_setup_teardown(a_long_timeout_lets_the_replica_catch_up, begin, end),
+        cmocka_unit_test_setup_teardown(the_replica_gives_up_if_the_primary_has_resumed, begin,
+                                        end),
+        cmocka_unit_test_setup_teardown(a_failed_replica_ends_a_long_pause, begin, end),
+        cmocka_unit_test_setup_teardown(no_election_starts_on_an_old_confirmation, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,8 +7,7 @@
 #include "sync_status.h"
 
 #define ACK_US SECOND
-#define PAUSE_US (10 * SECOND) /* Valkey's limit, as is the next one */
-#define GRANT_US (2 * SECOND)
+#define GRANT_US (2 * SECOND)  /* Valkey's limit */
 #define RECORD_US (3 * SECOND) /* for the target's record of synchronous replication to arrive */
 
 static bool is_granted(const struct slot_job *job)
@@ -200,7 +199,7 @@ static const char *obstacle(struct cluster *c, struct slot_job *job)
         return "The target's shard has changed";
     if (c->now_us - job->heard_us > c->config.repl_timeout_s * SECOND)
         return "Timed out: the target has not responded within repl-timeout";
-    if (job->state >= JOB_PAUSED && c->now_us - job->paused_us > PAUSE_US)
+    if (job->state >= JOB_PAUSED && c->now_us - job->paused_us > cluster_pause_longest_us(c))
         return "Timed out: the target did not take over during the write pause";
     return mode_obstacle(c, job, target);
 }
@@ -287,7 +286,8 @@ static void granted_advance(struct cluster *c, struct slot_job *job)
     } else if (job->fenced) {
         if (slot_job_expired(c, job, patience_us))
             doubt_enter(c, job, fence);
-    } else if (c->now_us - job->paused_us > PAUSE_US && slot_job_expired(c, job, GRANT_US)) {
+    } else if (c->now_us - job->paused_us > cluster_pause_longest_us(c) &&
+               slot_job_expired(c, job, GRANT_US)) {
         cluster_alarm(c,
                       "Slot migration %.8s: resuming writes without a claim from node %s. They "
                       "are lost if that node has taken over the slots",

@@ -9,7 +9,6 @@
 #define QUEUE_US SECOND         /* for news of an earlier migration of the same slots */
 #define SAVE_US (30 * SECOND)   /* for this node to save the loss of the same slots */
 #define TERM_US (5 * SECOND)    /* for synchronous replication to start with the first slots */
-#define CONFIRM_US (5 * SECOND) /* half of the source's write pause */
 #define PING_SOON_US 250
 #define PING_LATER_US (20 * MS)
 
@@ -252,10 +251,12 @@ static void replicas_advance(struct cluster *c, struct slot_job *job)
     bool paused = job->state == JOB_CONFIRMING;
     const char *behind = replica_behind(c, job);
     bool prepared = paused || !job->fenced || slot_job_record_stands(c, job, HANDOVER_PREPARED);
+    uint64_t limit_us =
+        paused ? cluster_pause_longest_us(c) / 2 : c->config.repl_timeout_s * SECOND;
     if (!behind && prepared) {
         slot_job_send(c, job, paused ? "REQUEST-FAILOVER" : "REQUEST-PAUSE");
         slot_job_enter(c, job, paused ? JOB_REQUESTED : JOB_AWAITING_PAUSE);
-    } else if (slot_job_expired(c, job, paused ? CONFIRM_US : c->config.repl_timeout_s * SECOND)) {
+    } else if (slot_job_expired(c, job, limit_us)) {
         if (behind)
             snprintf(message, sizeof(message),
                      "Replica %s of the target did not receive the imported keys in time", behind);

@@ -159,6 +159,9 @@ bool cluster_settings_from(const struct config *c, struct cluster_config *s, cha
     s->node_timeout_ms = (uint32_t)c->cluster_node_timeout_ms;
     if (s->node_timeout_ms < NODE_TIMEOUT_SHORTEST_MS)
         s->node_timeout_ms = NODE_TIMEOUT_SHORTEST_MS;
+    s->manual_timeout_ms = (uint32_t)c->cluster_manual_failover_timeout_ms;
+    if (c->cluster_ping_interval_ms <= UINT32_MAX) /* a longer one limits nothing */
+        s->ping_interval_ms = (uint32_t)c->cluster_ping_interval_ms;
     s->endpoint = (enum cluster_endpoint)c->cluster_preferred_endpoint_type;
     s->require_full_coverage = c->cluster_require_full_coverage;
     s->min_replicas_to_write =

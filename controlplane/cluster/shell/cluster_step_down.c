@@ -3,10 +3,15 @@
 #include "config.h"
 #include "log.h"
 
-#define WAIT_US 6000000 /* the replica gives up a manual failover after 5 s */
+#define MARGIN_MS 1000 /* after the replica has given up the manual failover */
 /* For the PONGs that announce this node as a replica to be sent. Otherwise the other nodes would
  * list it as a primary without slots until it returns. */
 #define ANNOUNCE_US 100000
+
+static uint64_t wait_ms(void)
+{
+    return (uint64_t)config_get()->cluster_manual_failover_timeout_ms + MARGIN_MS;
+}
 
 static void on_reply(void *arg)
 {
@@ -37,7 +42,7 @@ bool cluster_step_down_begin(struct cluster_step_down *d, const struct cluster *
     d->query.arg = d;
     if (replica.succeeds ||
         replica_query_start(&d->query, links, replica.ip, port, REPLICA_QUERY_FAILOVER))
-        d->until_us = now_us + WAIT_US;
+        d->until_us = now_us + wait_ms() * 1000;
     else
         log_warning("No failover before the shutdown: cannot open a connection to the replica");
     return replica.succeeds;
@@ -58,7 +63,7 @@ bool cluster_step_down_waits(struct cluster_step_down *d, bool follows, uint64_t
     if (!d->replaced)
         log_warning("No failover before the shutdown: the replica was not elected within %d "
                     "seconds. Its log has the reason",
-                    WAIT_US / 1000000);
+                    (int)(wait_ms() / 1000));
     cluster_step_down_end(d);
     return false;
 }

@@ -6,7 +6,7 @@
 #define ALARM_TIMEOUTS 10
 #define QUERY_AGAIN_US 1000000
 #define ELECTION_TIMEOUTS 3      /* an ordinary election takes up to 1.5 node timeouts */
-#define PROMOTE_AGAIN_US 6000000 /* a manual failover expires after five seconds */
+#define PROMOTE_AGAIN_US 6000000 /* a forced failover expires within five seconds */
 #define HEADER_FRESH_US 1000000
 
 static uint64_t timeouts_us(const struct cluster_yield *y, unsigned count)

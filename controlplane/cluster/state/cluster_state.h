@@ -234,6 +234,14 @@ static inline uint64_t cluster_timeout_us(const struct cluster *c)
     return c->config.node_timeout_ms * MS;
 }
 
+/* The longest write pause of a manual failover or a slot migration. It is at least 10 s, because
+ * peers with the default timeout rely on that. */
+static inline uint64_t cluster_pause_longest_us(const struct cluster *c)
+{
+    uint64_t us = 2 * MS * c->config.manual_timeout_ms;
+    return us > 10 * SECOND ? us : 10 * SECOND;
+}
+
 /* Returns the number of assigned slots, or 0 if this node may join any cluster. A node without
  * peers may, because it takes the slots of a backup that it restores. */
 static inline uint16_t cluster_known_slots(const struct cluster *c)

@@ -8,6 +8,7 @@ void cluster_config_defaults(struct cluster_config *config)
 {
     memset(config, 0, sizeof(*config));
     config->node_timeout_ms = 15000;
+    config->manual_timeout_ms = 5000;
     config->port = 6379;
     config->cport = 6379 + BUS_PORT_OFFSET;
     config->require_full_coverage = true;

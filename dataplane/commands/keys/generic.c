@@ -8,6 +8,7 @@
 #include "compat.h"
 #include "databases.h"
 #include "entry_copy.h"
+#include "eviction_policy.h"
 #include "families.h"
 #include "hash_slots.h"
 #include "in_place.h"
@@ -141,7 +142,10 @@ static void rename_put(struct call *c, const struct key *to, struct entry *moved
                        const struct entry *e)
 {
     ks_put(c->ks, to, moved);
-    entry_past_copy(moved, e);
+    if (eviction_is_lrm(c->worker->config->maxmemory_policy))
+        entry_idle_set(moved, c->ks->now_ms, 0);
+    else
+        entry_past_copy(moved, e);
 }
 
 static bool rename_move(struct call *c, const struct key *from, const struct entry *e,

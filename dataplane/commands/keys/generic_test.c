@@ -368,6 +368,46 @@ static void test_scans_return_about_count_elements(void **state)
     }
 }
 
+static void succeeds(const char *commands)
+{
+    char text[128];
+    test_send(client, text, (size_t)snprintf(text, sizeof(text), "%s\r\n", commands));
+    const char *replies = test_replies(client, NULL);
+    assert_true(replies[0] != '\0' && replies[0] != '-' && !strstr(replies, "\n-"));
+}
+
+static void test_only_changes_reset_the_idle_time_under_lrm(void **state)
+{
+    static const struct {
+        const char *create, *keeps, *resets;
+    } rows[] = {
+        {"SET k 10", "GET k", "SET k 10"},
+        {"SET k 10", "MGET k k", "INCR k"},
+        {"SET k 10", "TOUCH k", "EXPIRE k 99"},
+        {"SET k 10 EXAT 9999999999", "GETEX k", "EXPIREAT k 9999999999"},
+        {"SET k 10", "SET k 1 NX", "RENAME k j\r\nRENAME j k"},
+        {"SETRANGE k 1000 a", "BITCOUNT k", "APPEND k a"},
+        {"SETRANGE k 300000 a\r\nSETBIT k 0 1", "GETBIT k 0", "SETBIT k 1 1"},
+        {"HSET k a 1", "HDEL k b", "HSET k a 2"},
+        {"RPUSH k 1 2", "SORT k", "LPOP k"},
+        {"SADD k 1", "SADD k 1", "SADD k 2"},
+        {"XADD k 1 a b", "XRANGE k - +", "XADD k 2 a b"},
+        {"JSON.SET k $ [1]", "JSON.GET k", "JSON.NUMINCRBY k $[0] 1"},
+        {"BF.ADD k a", "BF.EXISTS k a", "BF.ADD k b"},
+        {"ZADD k 1 a", "ZSCORE k a", "CLIENT NO-TOUCH ON\r\nZADD k 2 a"},
+    };
+    for (unsigned i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        test_node_config(node, "maxmemory-policy", i % 2 ? "allkeys-lrm" : "volatile-lrm");
+        succeeds(rows[i].create);
+        test_node_advance(node, 3000);
+        succeeds(rows[i].keeps);
+        SAYS("OBJECT IDLETIME k", ":3\r\n");
+        succeeds(rows[i].resets);
+        SAYS("OBJECT IDLETIME k", ":0\r\n");
+        SAYS("DEL k", ":1\r\n");
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -384,6 +424,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_scans_return_about_count_elements, setup, teardown),
         cmocka_unit_test_setup_teardown(test_keys_of_many, setup, teardown),
         cmocka_unit_test_setup_teardown(test_patterns_that_take_long, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_only_changes_reset_the_idle_time_under_lrm, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests_name("generic", tests, NULL, NULL);
 }

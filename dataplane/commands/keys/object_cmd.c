@@ -36,8 +36,9 @@ void cmd_object_refcount(struct call *c)
     if (!e)
         return;
     const struct config *config = c->worker->config;
-    bool may_share = config->maxmemory_bytes == 0 || !(eviction_is_lru(config->maxmemory_policy) ||
-                                                       eviction_is_lfu(config->maxmemory_policy));
+    bool may_share =
+        config->maxmemory_bytes == 0 || !(eviction_uses_idle(config->maxmemory_policy) ||
+                                          eviction_is_lfu(config->maxmemory_policy));
     int64_t value;
     bool shared = may_share && entry_type(e) == OBJ_STRING && entry_encoding(e) == ENC_INT &&
                   parse_i64(entry_string(e), &value) && value >= 0 && value < SHARED_INTEGERS;

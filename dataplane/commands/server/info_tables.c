@@ -76,10 +76,15 @@ static bool latency_line(const struct worker *w, struct text *t, const struct co
     struct latency_summary s;
     if (!latency_summarise(w->exec->latency, cmd, &s))
         return false;
-    text_printf(t, "latency_percentiles_usec_%s:p50=%.3f,p99=%.3f,p99.9=%.3f\r\n", cmd->full_name,
-                (double)latency_percentile_ns(&s, 50) / 1000,
-                (double)latency_percentile_ns(&s, 99) / 1000,
-                (double)latency_percentile_ns(&s, 99.9) / 1000);
+    text_printf(t, "latency_percentiles_usec_%s:", cmd->full_name);
+    for (const char *at = w->config->latency_percentiles; *at != '\0';) {
+        char *end;
+        uint64_t ns = latency_percentile_ns(&s, strtod(at, &end));
+        bool more = *end != '\0';
+        text_printf(t, "p%.*s=%.3f%s", (int)(end - at), at, (double)ns / 1000, more ? "," : "");
+        at = end + more;
+    }
+    text_printf(t, "\r\n");
     latency_summary_free(&s);
     return true;
 }

@@ -685,6 +685,19 @@ static void test_supervision_is_reported(void **state)
     unsetenv("NOTIFY_SOCKET");
 }
 
+static void test_latency_percentiles_follow_the_directive(void **state)
+{
+    int end = 0;
+    ask("CLIENT ID\r\n");
+    test_node_config(node, "latency-tracking-info-percentiles", "0 99.990 100");
+    const char *line = strstr(ask("INFO latencystats\r\n"), "client|id:");
+    assert_non_null(line);
+    assert_int_equal(sscanf(line, "client|id:p0=%*f,p99.99=%*f,p100=%*f%n", &end), 0);
+    assert_int_equal(line[end], '\r');
+    test_node_config(node, "latency-tracking-info-percentiles", "");
+    assert_non_null(strstr(ask("INFO latencystats\r\n"), "client|id:\r\n"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -719,6 +732,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_debug_sleep_holds_its_client_only, setup, teardown),
         cmocka_unit_test_setup_teardown(test_debug_sleep_times, setup, teardown),
         cmocka_unit_test_setup_teardown(test_debug_populate_and_digest, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_latency_percentiles_follow_the_directive, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests_name("server", tests, NULL, NULL);
 }

@@ -56,6 +56,7 @@ bool ks_edit_integer(struct ks *ks, const struct key *key, struct entry *e, stru
         return false;
     section_change(ks, key->slot);
     bytes_copy(e->rest + (parts.value - e->rest), digits.data, digits.len);
+    entry_modified(ks, e);
     watch_touch(ks, key, WATCH_CHANGED);
     return true;
 }
@@ -171,5 +172,6 @@ void ks_edit_end(struct ks_edit *edit, const struct key *key)
     if (edit->big)
         edit->big->reads = 0;
     section_change(edit->ks, key->slot);
+    entry_modified(edit->ks, edit->entry);
     watch_touch(edit->ks, key, WATCH_CHANGED);
 }

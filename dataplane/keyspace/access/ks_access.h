@@ -64,6 +64,8 @@ static inline void changes_show(const struct ks *ks)
 }
 /* Records an access in the entry's clock, as the eviction policy requires. */
 void entry_touch(struct ks *ks, struct entry *e);
+/* [locked] Records a change of the key that has kept its entry or its clock. */
+void entry_modified(struct ks *ks, struct entry *e);
 uint32_t entry_clock_new(int64_t now_ms);
 /* Counts a lookup that has found e, or NULL, in the statistics and in the entry's clock. */
 static inline void lookup_count(struct ks *ks, const struct key *key, struct entry *e,

@@ -33,7 +33,7 @@ void entry_touch(struct ks *ks, struct entry *e)
     uint32_t clock = eviction_is_s3fifo(policy) ? clock_s3fifo_touch(head >> HEAD_CLOCK_SHIFT)
                      : eviction_is_lfu(policy)  ? clock_after_use(ks, head >> HEAD_CLOCK_SHIFT)
                                                 : clock_lru(ks_now(ks));
-    if (head >> HEAD_CLOCK_SHIFT == clock || ks->keeps_clocks)
+    if (head >> HEAD_CLOCK_SHIFT == clock || ks->keeps_clocks || eviction_is_lrm(policy))
         return;
     uint32_t touched = (head & HEAD_FLAGS) | clock << HEAD_CLOCK_SHIFT;
     if (ks->p->alone)

@@ -226,6 +226,12 @@ static inline void entry_clock_store(struct ks *ks, const struct key *key, struc
         entry_clock_set(e, entry_clock(old));
 }
 
+void entry_modified(struct ks *ks, struct entry *e)
+{
+    if (likely_false(eviction_is_lrm(config_get()->maxmemory_policy)))
+        entry_clock_set(e, clock_lru(ks_now(ks)));
+}
+
 enum put_kind { PUT_NEW, PUT_SAME_VALUE, PUT_BACK };
 
 static hot_noinline hot_flatten void put(struct ks *ks, const struct key *key, struct entry *e,
@@ -368,6 +374,7 @@ static bool set_expiry_locked(struct ks *ks, const struct key *key, int64_t expi
     CHECK(old);
     if (entry_expiry_ms(old) == expiry_ms) {
         section_change(ks, key->slot);
+        entry_modified(ks, old);
         watch_touch(ks, key, WATCH_CHANGED); /* Redis counts this as a change too */
         return true;
     }
@@ -375,6 +382,7 @@ static bool set_expiry_locked(struct ks *ks, const struct key *key, int64_t expi
     if (!e)
         return false;
     ks_put_same_value(ks, key, e);
+    entry_modified(ks, e);
     return true;
 }
 
@@ -402,6 +410,7 @@ void ks_changed(struct ks *ks, const struct key *key, enum obj_encoding enc, int
     CHECK_DEBUG(!cut_lives(ks->shared) || cut_settled(ks, key));
     section_change(ks, key->slot);
     encoding_change(ks, key->slot, e, enc);
+    entry_modified(ks, e);
     if (likely_false(encoding_has_times(enc)))
         due_note_parts(ks, key, e);
     entry_object_bytes_set(e, entry_object_bytes(e) + mem_delta);

@@ -56,7 +56,7 @@ struct evict_pool *evict_pool_new(void)
 static inline uint64_t entry_score(struct ks *ks, const struct entry *e, uint32_t clock, int policy,
                                    int64_t now_ms)
 {
-    if (eviction_is_lru(policy))
+    if (eviction_uses_idle(policy))
         return ((uint64_t)now_ms / 1000 - clock) & HEAD_CLOCK_MASK;
     if (eviction_is_lfu(policy))
         return 255u - clock_lfu_counter(clock, now_ms);
@@ -270,7 +270,7 @@ static bool candidate_evict(struct ks *ks, const struct sample *candidate, int p
     struct place place;
     ks_lock(ks, candidate->slot);
     struct entry *e = candidate_find(ks, candidate, policy, &place);
-    bool ranks_by_use = eviction_is_lru(policy) || eviction_is_lfu(policy);
+    bool ranks_by_use = eviction_uses_idle(policy) || eviction_is_lfu(policy);
     bool evicted = e && (!ranks_by_use || entry_score(ks, e, entry_clock(e), policy, ks_now(ks)) >=
                                               candidate->score);
     if (evicted) {

@@ -449,6 +449,27 @@ static void test_cycle_leaves_none(void **state)
     assert_int_equal(ks_count(ks->shared), KEYS * 2 / 3);
 }
 
+static void test_volatile_lrm(void **state)
+{
+    struct left left = evict_by(state, "volatile-lrm");
+    assert_int_equal(left.without, KEYS / 2);
+    assert_true(left.used < KEYS / 2); /* reads protect no key */
+}
+
+static void test_allkeys_lrm(void **state)
+{
+    struct ks *ks = ks_of(state);
+    test_config("maxmemory-policy", "allkeys-lrm");
+    fill(ks);
+    for (unsigned i = KEYS / 2; i < KEYS; i++)
+        test_set(ks, test_key("key:%u", i), "a new value", EXPIRY_NONE);
+    test_drain(ks);
+    squeeze(ks);
+    struct left left = count_left(ks);
+    assert_int_equal(left.unused, KEYS / 2);
+    assert_true(left.without < KEYS / 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -477,6 +498,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_cycle_knows_what_it_has_met, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_cycle_keeps_off_on_replicas, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_cycle_leaves_none, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(test_volatile_lrm, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(test_allkeys_lrm, ks_setup, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
