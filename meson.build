@@ -70,7 +70,8 @@ if lto
   string_args = ['-mstore-max=256', '-mmove-max=256', '-mmemset-strategy=vector_loop:512:noalign,libcall:-1:noalign',
                  '-mmemcpy-strategy=vector_loop:512:noalign,libcall:-1:noalign']
   lto_link_args = ['-flto=auto', '-O3'] + cc.get_supported_arguments(string_args)
-  test_args = with_tests ? ['-fno-lto'] : []
+  # The tests' own code compiles faster at -O2, the level at which scripts/test checks it for warnings.
+  test_args = with_tests ? ['-fno-lto', '-O2'] : []
 endif
 
 # Lets tests lower the limits of time slices at run time (dataplane/exec/call/handler.h).

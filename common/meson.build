@@ -102,19 +102,19 @@ endif
 
 tls_fuzz_sources = files('tls/testing/test_seal.c', 'tls/testing/tls_fuzz.c')
 test('common/tls_fuzz',
-  executable('tls_fuzz_test', fuzz_random, tls_fuzz_sources, link_with: [test_tls_lib, test_stream_lib], dependencies: [common_dep, test_helpers]),
+  executable('tls_fuzz_test', fuzz_random, tls_fuzz_sources, link_with: [test_tls_lib, test_stream_lib], dependencies: [common_dep, test_program]),
   args: '300', suite: 'unit', timeout: 120)
 
 secret_seeds = 'tls/testing/cluster_secret_fuzz_seeds'
 test('common/cluster_secret_seeds',
   executable('cluster_secret_replay', fuzz_replay, 'tls/testing/cluster_secret_fuzz.c',
-    link_with: [test_tls_lib, test_stream_lib], dependencies: [common_dep, test_helpers]),
+    link_with: [test_tls_lib, test_stream_lib], dependencies: [common_dep, test_program]),
   args: files(secret_seeds / 'file', secret_seeds / 'identity', secret_seeds / 'names'), suite: 'unit')
 
 foreach name : ['config/priority_subnets', 'tls/ticket_keys']
   source = fs.parent(name) / 'testing' / fs.name(name) + '_fuzz.c'
   test('common/' + fs.name(name) + '_fuzz',
-    executable(fs.name(name) + '_fuzz_test', fuzz_random, source, dependencies: [common_dep, test_helpers]),
+    executable(fs.name(name) + '_fuzz_test', fuzz_random, source, dependencies: [common_dep, test_program]),
     args: '2000', suite: 'unit')
   if get_option('fuzz')
     fuzzers += executable(fs.name(name) + '_fuzz', source, dependencies: [common_dep, libfuzzer])
@@ -123,7 +123,7 @@ endforeach
 
 test('common/lz4_stream_fuzz',
   executable('lz4_stream_fuzz_test', fuzz_random, 'testing/lz4_stream_fuzz.c', link_with: test_stream_lib,
-    dependencies: [common_dep, test_helpers]),
+    dependencies: [common_dep, test_program]),
   args: '100', suite: 'unit')
 if get_option('fuzz')
   fuzzers += executable('lz4_stream_fuzz', 'testing/lz4_stream_fuzz.c', link_with: test_stream_lib,
@@ -136,12 +136,12 @@ users_seeds = {
 }
 foreach name, seeds : users_seeds
   test('common/' + name + '_seeds',
-    executable(name + '_replay', fuzz_replay, 'users/testing' / name + '_fuzz.c', dependencies: [common_dep, test_helpers]),
+    executable(name + '_replay', fuzz_replay, 'users/testing' / name + '_fuzz.c', dependencies: [common_dep, test_program]),
     args: [files('users/testing' / name + '_fuzz_seeds' / seeds[0], 'users/testing' / name + '_fuzz_seeds' / seeds[1])], suite: 'unit')
 endforeach
 
 test('common/networks_seeds',
-  executable('networks_replay', fuzz_replay, 'config/testing/networks_fuzz.c', dependencies: [common_dep, test_helpers]),
+  executable('networks_replay', fuzz_replay, 'config/testing/networks_fuzz.c', dependencies: [common_dep, test_program]),
   args: files('config/testing/networks_fuzz_seeds/rack', 'config/testing/networks_fuzz_seeds/refused'), suite: 'unit')
 
 if get_option('fuzz')

@@ -61,7 +61,7 @@ if cmocka.found()
   endforeach
 
   test('cluster/stock',
-    executable('cluster_stock_test', 'step/cluster_stock_test.c', dependencies: cluster_dep),
+    executable('cluster_stock_test', 'step/cluster_stock_test.c', dependencies: [cluster_dep, test_program]),
     suite: 'interop', timeout: 300)
 endif
 

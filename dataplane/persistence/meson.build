@@ -29,7 +29,8 @@ if cmocka.found()
     executable('persistence_rdb_load_test', 'rdb_load_test.c', dependencies: [persistence_dep, cmocka]),
     args: rdb_files + rdb_seeds, suite: 'unit', timeout: 120)
   test('persistence/rdb_file_seeds',
-    executable('persistence_rdb_file_replay', fuzz_replay, 'testing/rdb_file_fuzz.c', 'function_header.c', dependencies: persistence_dep),
+    executable('persistence_rdb_file_replay', fuzz_replay, 'testing/rdb_file_fuzz.c', 'function_header.c',
+      dependencies: [persistence_dep, test_program]),
     args: rdb_files, suite: 'unit')
 endif
 foreach name : ['aof', 'load_threads', 'save', 'snapshot_race']

@@ -61,17 +61,17 @@ endif
 
 if cmocka.found()
   test('types/zset_fuzz',
-    executable('types_zset_fuzz_test', fuzz_random, dependencies: [zset_fuzz_dep, test_helpers]),
+    executable('types_zset_fuzz_test', fuzz_random, dependencies: [zset_fuzz_dep, test_program]),
     args: '150', suite: 'unit')
   test('types/json_fuzz',
-    executable('types_json_fuzz_test', fuzz_random, 'testing/json_fuzz.c', dependencies: [json_tiny_dep, test_helpers]),
+    executable('types_json_fuzz_test', fuzz_random, 'testing/json_fuzz.c', dependencies: [json_tiny_dep, test_program]),
     args: '3000', suite: 'unit')
   test('types/dict_fuzz',
-    executable('types_dict_fuzz_test', fuzz_random, dependencies: [dict_fuzz_dep, test_helpers]),
+    executable('types_dict_fuzz_test', fuzz_random, dependencies: [dict_fuzz_dep, test_program]),
     args: '50', suite: 'unit')
   test('types/json_draft',
     executable('types_json_draft_test', 'json/json_draft_test.c', link_args: '-Wl,--wrap=malloc',
-               dependencies: [json_tiny_dep, test_helpers]),
+               dependencies: [json_tiny_dep, test_program]),
     suite: ['unit', 'race-tsan'], timeout: 300)
   test('types/json_regex',
     executable('types_json_regex_test', 'json/json_regex_test.c', link_args: '-Wl,--wrap=malloc',
@@ -100,20 +100,20 @@ if cmocka.found()
   valkey_seed = [meson.current_source_dir() / 'testing/rdb_value_fuzz_seeds' / 'hash_ttl_valkey']
   test('types/rdb_value_seeds',
     executable('types_rdb_value_replay', fuzz_replay, 'testing/rdb_value_fuzz.c',
-               dependencies: types_dep),
+               dependencies: [types_dep, test_program]),
     args: rdb_seeds + valkey_seed, suite: 'unit')
   test('types/bloom_seeds',
-    executable('types_bloom_replay', fuzz_replay, 'testing/bloom_fuzz.c', dependencies: types_dep),
+    executable('types_bloom_replay', fuzz_replay, 'testing/bloom_fuzz.c', dependencies: [types_dep, test_program]),
     args: files('testing/bloom_fuzz_seeds/header'), suite: 'unit')
   object_seeds = []
   foreach name : ['hash', 'list', 'set', 'zset']
     object_seeds += meson.current_source_dir() / 'testing/objects_fuzz_seeds' / name
   endforeach
   test('types/objects_seeds',
-    executable('types_objects_replay', fuzz_replay, 'testing/objects_fuzz.c', dependencies: types_dep),
+    executable('types_objects_replay', fuzz_replay, 'testing/objects_fuzz.c', dependencies: [types_dep, test_program]),
     args: object_seeds, suite: 'unit')
   test('types/xstream_seeds',
-    executable('types_xstream_replay', fuzz_replay, 'testing/xstream_fuzz.c', dependencies: types_dep),
+    executable('types_xstream_replay', fuzz_replay, 'testing/xstream_fuzz.c', dependencies: [types_dep, test_program]),
     args: [meson.current_source_dir() / 'testing/xstream_fuzz_seeds' / 'appends',
            meson.current_source_dir() / 'testing/xstream_fuzz_seeds' / 'groups'], suite: 'unit')
   if not sanitize
@@ -126,7 +126,7 @@ if cmocka.found()
                  dependencies: [types_dep, cmocka]),
       suite: 'unit')
     test('types/rdb_alloc',
-      executable('types_rdb_alloc_test', 'rdb/rdb_alloc_test.c', dependencies: [types_dep, test_helpers]),
+      executable('types_rdb_alloc_test', 'rdb/rdb_alloc_test.c', dependencies: [types_dep, test_program]),
       args: rdb_seeds, suite: 'unit')
   endif
 endif
@@ -134,7 +134,7 @@ endif
 list_fuzz = declare_dependency(sources: files('testing/quicklist_fuzz.c'), dependencies: types_dep,
   link_args: '-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc')
 test('types/quicklist_fuzz',
-  executable('types_quicklist_fuzz_test', fuzz_random, dependencies: [list_fuzz, test_helpers]), args: '50', suite: 'unit')
+  executable('types_quicklist_fuzz_test', fuzz_random, dependencies: [list_fuzz, test_program]), args: '50', suite: 'unit')
 if get_option('fuzz')
   fuzzers += executable('types_quicklist_fuzz', dependencies: [list_fuzz, libfuzzer])
 endif

@@ -4,7 +4,7 @@ sim_lib = static_library('sim', 'sim_check.c', 'sim_cluster.c', 'sim_data.c', 's
   'sim_random.c', 'sim_scenario.c', 'sim_shell.c', 'sim_trace.c', 'sim_world.c',
   'stock_election.c', 'stock_frame.c', 'stock_node.c', 'stock_packet.c',
   dependencies: [cluster_dep, test_helpers])
-sim = executable('sim', 'sim_main.c', link_with: sim_lib, dependencies: [cluster_dep, test_helpers])
+sim = executable('sim', 'sim_main.c', link_with: sim_lib, dependencies: [cluster_dep, test_program])
 executable('cluster-sim-bench', '../../bench/cluster_sim_bench.c', link_with: sim_lib,
   dependencies: cluster_dep)
 
