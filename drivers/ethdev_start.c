@@ -46,14 +46,15 @@ static uint64_t rx_offloads_wanted(const struct ethdev_port *port)
 }
 
 /* virtio reports scattered RX if the host has mergeable receive buffers, without which a large
- * segment would not fit into an mbuf. A NIC gets LRO only on request, because some drivers then
- * handle small packets more slowly. */
+ * segment would not fit into an mbuf. Other NICs get LRO only on request, because some drivers
+ * then handle small packets more slowly. */
 static uint64_t rx_offloads_large(const struct ethdev_port *port, uint64_t offered)
 {
     const uint64_t all =
         RTE_ETH_RX_OFFLOAD_TCP_LRO | RTE_ETH_RX_OFFLOAD_TCP_CKSUM | RTE_ETH_RX_OFFLOAD_SCATTER;
-    bool wanted =
-        port->large_segments && (port->spec.kind == PORT_KIND_VIRTIO_USER || port->spec.lro);
+    bool by_default = port->spec.kind == PORT_KIND_VIRTIO_USER ||
+                      (strcmp(port->info.driver, "net_virtio") == 0 && !port->offloads_refused);
+    bool wanted = port->large_segments && (by_default || port->spec.lro);
     return wanted && (offered & all) == all ? all : 0;
 }
 
@@ -466,7 +467,7 @@ bool ethdev_start(struct ethdev_port *port, char *err)
     port->failed_restarts = 0;
     if (!(port->bond != NULL ? ethdev_bond_started(port, err) : ethdev_filters_set(port, err)))
         return false;
-    if (port->spec.lro && (port->rx_offloads & RTE_ETH_RX_OFFLOAD_TCP_LRO))
+    if (port->kind->vdev == NULL && (port->rx_offloads & RTE_ETH_RX_OFFLOAD_TCP_LRO))
         log_notice("port %s: LRO is on", port->info.name);
     else if (port->spec.lro)
         log_warning("port %s: ignoring the option lro, because %s", port->info.name,

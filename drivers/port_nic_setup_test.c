@@ -311,6 +311,9 @@ static void test_lro_setup(void **state)
         int64_t bytes;
     } cases[] = {
         {TEST_NIC_NIC, "", {.lro = true, .lro_bytes_max = 65280}, -1},
+        {TEST_NIC_NIC, "", {.lro = true, .driver = "net_virtio"}, 0},
+        {TEST_NIC_NIC, "", {.lro = false, .driver = "net_virtio"}, -1},
+        {TEST_NIC_NIC, "loss=1%", {.lro = true, .driver = "net_virtio"}, -1},
         {TEST_NIC_NIC ",lro", "", {.lro = false}, -1},
         {TEST_NIC_NIC ",lro", "loss=1%", {.lro = true}, -1},
         {TEST_NIC_NIC ",lro", "", {.lro = true}, 0},

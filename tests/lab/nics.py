@@ -1,4 +1,6 @@
-"""Checks that every lcore serves connections and that a 1 MB value is returned intact. usage: nics.py HOST LCORES"""
+"""Checks that every lcore serves connections and that a 1 MB value is returned intact.
+
+usage: nics.py HOST LCORES [lro]. With lro, the value must arrive in segments that exceed the MTU."""
 import os
 import random
 import re
@@ -23,3 +25,16 @@ data = random.Random(1).randbytes(1 << 20)
 for client in clients[:: CONNECTIONS // lcores]:
     assert client.call("SET", "large", data) == b"OK"
     assert client.call("GET", "large") == data, "other bytes came back"
+
+
+def received():
+    fields = dict(re.findall(r"^(\w+):(\d+)\r", clients[0].call("INFO", "slotwire").decode(), re.MULTILINE))
+    return int(fields["tcp_segments_in"])
+
+
+if sys.argv[3:] == ["lro"]:
+    before = received()
+    assert clients[0].call("SET", "large", data) == b"OK"
+    segments = received() - before
+    print("segments for a SET of 1 MB:", segments)
+    assert segments < len(data) // 1500, "no segment exceeded the MTU"

@@ -25,4 +25,13 @@ for nic in $SLOTWIRE_NICS; do
   lab exec /usr/bin/python3 "$root/tests/lab/nics.py" 10.77.0.1 "$lcores"
   lab exec /usr/bin/python3 "$root/tests/lab/accept.py" port
   lab down
+  if [ "$kind" = virtio-net ] && [ -n "${SLOTWIRE_TSO_PEER_IF:-}" ]; then
+    echo "== $kind, from a peer with TSO"
+    usual_peer=$SLOTWIRE_PEER_IF
+    export SLOTWIRE_PEER_IF=$SLOTWIRE_TSO_PEER_IF
+    lab up 1 standalone > /dev/null
+    lab exec /usr/bin/python3 "$root/tests/lab/nics.py" 10.77.0.1 "$lcores" lro
+    lab down
+    SLOTWIRE_PEER_IF=$usual_peer
+  fi
 done
