@@ -1,3 +1,4 @@
+#define ALLOW_EXPERIMENTAL_API /* the functions for members, from DPDK 23.11 to 24.07 */
 #include "ethdev_bond.h"
 #include <stdio.h>
 #include <stdlib.h>

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <rte_version.h>
 #include "check.h"
 #include "doctor_arguments.h"
 #include "port.h"
@@ -11,6 +12,9 @@
 
 #define AF_PACKET_FRAMES 512         /* per ring and queue */
 #define AF_PACKET_FRAME_OVERHEAD 128 /* tpacket2 header, Ethernet and VLAN headers, alignment */
+/* Since DPDK 23.03, net_memif gives each mbuf of a chain its own descriptor if its buffers are as
+ * large as an mbuf. It does not clear their flags, so frames are corrupt once the ring wraps. */
+#define MEMIF_BUFFERS (RTE_VERSION >= RTE_VERSION_NUM(23, 3, 0, 0) ? ",bsize=1984" : "")
 
 static const struct port_kind_info kinds[PORT_KIND_COUNT] = {
     [PORT_KIND_TAP] = {.word = "tap",
@@ -428,8 +432,9 @@ bool port_spec_devargs(const struct port_spec *spec, const struct port_device *d
                        !spec->server, device->large_segments ? ",tso=1" : "");
         break;
     case PORT_KIND_MEMIF:
-        len = snprintf(out, size, "id=%u,role=%s,socket=%s,socket-abstract=no,mac=%s,rsize=10",
-                       spec->id, spec->server ? "server" : "client", spec->target, mac);
+        len = snprintf(out, size, "id=%u,role=%s,socket=%s,socket-abstract=no,mac=%s,rsize=10%s",
+                       spec->id, spec->server ? "server" : "client", spec->target, mac,
+                       MEMIF_BUFFERS);
         break;
     case PORT_KIND_PCI:
     case PORT_KIND_VMBUS:
