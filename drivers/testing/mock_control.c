@@ -383,7 +383,8 @@ int mock_link_get(uint16_t port_id, struct rte_eth_link *link)
 OPERATION(stats_get, true, (id, stats), uint16_t id, struct rte_eth_stats *stats)
 {
     firmware_await();
-    *stats = nic->stats;
+    /* The bonding driver ignores the result, and relies on ethdev to clear the counters. */
+    *stats = nic->is.has_stats ? nic->stats : (struct rte_eth_stats){0};
     return nic->is.has_stats ? 0 : -ENOTSUP;
 }
 

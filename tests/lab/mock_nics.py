@@ -403,7 +403,9 @@ CASES = {
         "recovering": case(no_alarm, "hung=1,raise_event=%d" % EVENT_RECOVERING, "hung=0,raise_event=%d" % EVENT_RECOVERED),
         "hang-full-ring": case(hang, "ixgbe,ring_max=64,has_stats=0", logged=r"queue 0 is stalled.*\d+ bytes in 1 mbufs"),
         "hang-counters": case(hang, "mlx5,has_pause_counter=1", logged="has sent none", pause_s=0.3),
-        "hang-bond": case(hang, "ixgbe,ring_max=64", "ixgbe", logged="queue 0 is stalled"),
+        # The counters would reveal the hang first if the ring filled slowly.
+        "hang-bond": case(hang, "ixgbe,ring_max=64,has_stats=0", "ixgbe,has_stats=0", logged="queue 0 is stalled"),
+        "hang-bond-counters": case(hang, "ixgbe", "ixgbe", logged="has sent none", pause_s=0.3),
         "hang-gve": hang_without_safe_stop,
         "slow-link": slow_link,
         "silent-drops": silent_drops,
