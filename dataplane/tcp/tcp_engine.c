@@ -74,6 +74,14 @@ static uint32_t large_bytes(uint32_t mbufs_max, uint32_t room)
     return bytes < TCP_TSO_BYTES_MIN ? 0 : bytes;
 }
 
+/* A pool of frame-sized mbufs may be so small that the port's rings take half of it. The usual
+ * share would then leave nothing for replies and for refilling the RX ring. */
+static uint32_t rx_pool_share(struct rte_mempool *pool)
+{
+    bool large = rte_pktmbuf_data_room_size(pool) > RTE_MBUF_DEFAULT_BUF_SIZE;
+    return pool->size / (large ? 2 * TCP_RX_POOL_SHARE : TCP_RX_POOL_SHARE);
+}
+
 static void port_limits_init(struct tcp *t)
 {
     const struct port_queue *q = t->nif->queue;
@@ -87,7 +95,7 @@ static void port_limits_init(struct tcp *t)
         t->frame_room = UINT16_MAX;
     }
     t->flush_bytes_max = caps & PORT_SLOW ? TCP_FLUSH_SLOW_BYTES_MAX : TCP_FLUSH_ALL_BYTES_MAX;
-    t->rx_mbufs_max = q->pool->size / TCP_RX_POOL_SHARE;
+    t->rx_mbufs_max = rx_pool_share(q->pool);
 }
 
 struct tcp *tcp_new(struct netif *nif, const struct tcp_config *config)

@@ -201,6 +201,21 @@ def small_pool():
         expect("the buffers", node.count("packet_buffers"), 4096)
 
 
+def crowded_pool():
+    """Unread requests leave frame-sized buffers for replies. The pool has its default size with hugepages."""
+    requests = b"AUTH slow any\r\n" + b"PING\r\n" * 20000
+    with Node("mlx5", mtu=9000, buffers=13344) as node, node.client() as client, contextlib.ExitStack() as stack:
+        expect("the buffers", node.count("packet_buffers"), 4448)
+        expect("the user", client.call("ACL", "SETUSER", "slow", "on", "nopass", "+@all", "max-requests-per-second=1"), b"OK")
+        for _ in range(120):
+            waiting = stack.enter_context(socket.create_connection((node.hosts[0], 6379), PATIENCE_S))
+            waiting.sendall(requests)
+        within(PATIENCE_S, "the unread requests", lambda: node.count("tcp_bytes_in") >= 120 * len(requests))
+        within(PATIENCE_S, "a quarter of the buffers is in use", lambda: 1100 <= node.count("packet_buffers_used") <= 1200)
+        transfer(client)
+        expect("failed allocations", node.count("tcp_mbuf_failures"), 0)
+
+
 def last_queue(name, lcores):
     """Only the last queue sends, for longer than the watchdog waits for the NIC's counters."""
     def served_by_last():
@@ -387,6 +402,7 @@ CASES = {
         "host-mtu-raised": case(host_mtu, 1500, 9000),
         "host-mtu-old-driver": case(host_mtu, 1500, 9000, "mlx5,configure_sets_mtu=0,needs_set_mtu=1"),
         "too-many-queues": too_many_queues,
+        "crowded-pool": crowded_pool,
         "small-pool": small_pool,
         "uncounted-queue": case(last_queue, "bnxt", 17),
         "bond": bond_of_two_families,
