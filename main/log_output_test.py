@@ -193,7 +193,8 @@ def check_test_config() -> None:
 
 def main() -> int:
     if sys.argv[2:] != ["--inside"]:
-        if subprocess.run([*UNSHARE, "true"], check=False).returncode != 0:
+        # Ubuntu permits the namespace, but no capabilities in it.
+        if subprocess.run([*UNSHARE, "mount", "-t", "tmpfs", "none", "/tmp"], check=False).returncode != 0:
             print("skipped: user namespaces are not permitted")
             return SKIPPED
         return subprocess.run([*UNSHARE, sys.executable, *sys.argv, "--inside"], check=False).returncode

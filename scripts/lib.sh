@@ -40,6 +40,13 @@ exec_as_root() {
   exec su -c "$(printf '%q ' "${again[@]}")"
 }
 
+# Succeeds if this user can run a lab without root. Creating a user namespace proves nothing: Ubuntu's AppArmor policy
+# permits that, but denies every capability in it. /dev/net/tun may also be closed to the user.
+user_namespaces_work() {
+  unshare --map-root-user --net --mount sh -c \
+    'mount -t tmpfs none /run && ip netns add probe && ip netns exec probe ip tuntap add probe mode tap' &> /dev/null
+}
+
 # warn_if_busy: warns before a measurement if other processes keep at least half of the other CPUs busy.
 warn_if_busy() {
   local running=0 looks=20 others=$(($(nproc) - 1)) now i

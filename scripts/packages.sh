@@ -4,6 +4,8 @@
 # Debian and its derivatives share package names, so the scripts can install packages there.
 uses_apt() { [ -f /etc/debian_version ] && command -v apt-get > /dev/null; }
 
+is_ubuntu() { grep -qsx ID=ubuntu /etc/os-release; }
+
 # package_content NAME: prints the kind and the name of what the scripts use from this Debian package.
 package_content() {
   case $1 in

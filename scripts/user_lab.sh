@@ -5,12 +5,6 @@
 holder_file=/tmp/slotwire-lab.$(id -u).$lab.pid
 holder_mark=SLOTWIRE_LAB_HOLDER=$lab
 
-# Also fails where a security module restricts user namespaces, or where /dev/net/tun is closed to the user.
-user_namespaces_work() {
-  unshare --map-root-user --net --mount sh -c \
-    'mount -t tmpfs none /run && ip netns add probe && ip netns exec probe ip tuntap add probe mode tap' &> /dev/null
-}
-
 is_holder() { grep -qszxF "$holder_mark" "/proc/$1/environ"; }
 
 # Prints the holder's process ID. Fails if there is no holder.

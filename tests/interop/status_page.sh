@@ -3,6 +3,7 @@
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 command -v chromium > /dev/null || { echo "needs chromium"; exit 77; }
+[[ $(command -v chromium) != /snap/* ]] || { echo "needs a chromium that is not confined as a snap"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
 # Only the test starts failovers.
 export SLOTWIRE_EXTRA="metrics-port 9121;cluster-node-timeout 2000;cluster-replica-no-failover yes"
