@@ -27,7 +27,7 @@ struct tcp_config {
     uint64_t rx_memory_bytes; /* unread and out-of-order bytes, all connections of this lcore */
     enum tcp_cc cc;
     uint16_t lcore; /* for flow_pick_port() */
-    /* tcp_connect() does not request ECN, which would keep both ends off the fast path. */
+    /* tcp_connect() does not request ECN. */
     bool ecn_passive;
     const struct flow_steering *steering;
     uint8_t secret[16]; /* initial sequence numbers, cookies */

@@ -12,13 +12,15 @@
      TCPF_ACK_LATER | TCPF_REORDERED | TCPF_RTT_TIMING | TCPF_CURSOR | TCPF_IN_FLUSH | \
      TCPF_IN_DELIVER | TCPF_TAIL_TIMER)
 
+#define IP_ECT_0 2
 #define HEADER_LEN 20u
 #define HEADER_WITH_TS_LEN 32u
+#define BULK_BYTES 1024u /* such segments sample the RTT for a growing receive window */
 
-static inline bool conn_allows_fast_path(const struct tcp_conn *c)
+static inline bool conn_allows_fast_path(const struct tcp_conn *c, bool ecn)
 {
-    return c->state == TCP_ESTABLISHED && (c->flags & ~(uint32_t)FAST_PATH_FLAGS) == 0 &&
-           !c->board && !c->ooo;
+    const uint32_t allowed = FAST_PATH_FLAGS | (ecn ? (uint32_t)TCPF_ECN : 0);
+    return c->state == TCP_ESTABLISHED && (c->flags & ~allowed) == 0 && !c->board && !c->ooo;
 }
 
 static inline uint32_t header_len(const struct tcp_conn *c)
@@ -95,7 +97,7 @@ static inline void request_queue(struct tcp *t, struct tcp_conn *c, struct rte_m
     c->flags |= TCPF_ACK_LATER;
 }
 
-/* Queues the last len bytes of frame m after unread data, as in a large request. */
+/* Queues the last len bytes of frame m after any unread data, as in a bulk transfer. */
 static hot_noinline void request_append(struct tcp *t, struct tcp_conn *c, struct rte_mbuf *m,
                                         uint32_t len)
 {
@@ -122,7 +124,8 @@ static inline bool frame_input(struct tcp *t, uint64_t mac, struct rte_mbuf *m)
     uint32_t hash =
         likely_true(m->ol_flags & RTE_MBUF_F_RX_RSS_HASH) ? m->hash.rss : hash_of(t, addresses, h);
     struct tcp_conn *c = conn_find(t, hash, addresses, wire32(net_word4(&h->src)));
-    if (!c || !conn_allows_fast_path(c) || c->dup_acks)
+    /* ECN acts only on CE, which net_fast_frame() rejects, and on the flags ECE and CWR. */
+    if (!c || !conn_allows_fast_path(c, true) || c->dup_acks)
         return false;
     uint32_t hlen = header_len(c), len = l4_len - hlen;
     uint32_t seq = wire32(h->seq), acked = c->snd_max - c->snd_una;
@@ -152,7 +155,7 @@ static inline bool frame_input(struct tcp *t, uint64_t mac, struct rte_mbuf *m)
     if (acked)
         all_acked(t, c, acked);
     c->last_rx_ms = now_ms32(t);
-    if (likely_false(c->rx_head))
+    if (likely_false(c->rx_head || (len >= BULK_BYTES && c->window)))
         request_append(t, c, m, len);
     else if (len)
         request_queue(t, c, m, len);
@@ -246,10 +249,9 @@ static inline void reply_sent(struct tcp *t, struct tcp_conn *c, uint32_t len)
 /* The reply must fit in one segment, with nothing in flight and a valid next hop. */
 static inline bool reply_allows_fast_path(const struct tcp *t, const struct tcp_conn *c, size_t len)
 {
-    return conn_allows_fast_path(c) && c->snd_una == c->snd_max && len < tcp_payload_max(c) &&
-           len <= c->snd_wnd && len <= c->cc.cwnd_bytes && len <= t->reply_bytes_max &&
-           c->rtt.backoff == 0 && now_ms32(t) - c->last_tx_ms <= c->rtt.rto_ms &&
-           net_fast_path_resolved(t->nif, &c->path);
+    return c->snd_una == c->snd_max && len < tcp_payload_max(c) && len <= c->snd_wnd &&
+           len <= c->cc.cwnd_bytes && len <= t->reply_bytes_max && c->rtt.backoff == 0 &&
+           now_ms32(t) - c->last_tx_ms <= c->rtt.rto_ms && net_fast_path_resolved(t->nif, &c->path);
 }
 
 /* ts is the connection's TCPF_TS as a constant, so that the compiler specializes both variants. */
@@ -266,7 +268,9 @@ reply_put(struct tcp *t, struct tcp_conn *c, struct rte_mbuf *m, uint32_t window
     payload_copy(tcp + hlen, bytes, len);
 }
 
-bool tcp_fast_path_reply(struct tcp *t, struct tcp_conn *c)
+/* ect: the packet is marked as ECN-capable. */
+static inline __attribute__((always_inline)) bool reply_send(struct tcp *t, struct tcp_conn *c,
+                                                             bool ect)
 {
     size_t len = c->stream.out.len;
     uint32_t window;
@@ -280,10 +284,27 @@ bool tcp_fast_path_reply(struct tcp *t, struct tcp_conn *c)
         reply_put(t, c, m, window, true);
     else
         reply_put(t, c, m, window, false);
+    if (ect)
+        rte_pktmbuf_mtod_offset(m, struct wire_ip4 *, WIRE_ETH_LEN)->tos |= IP_ECT_0;
     reply_sent(t, c, (uint32_t)len);
     if (unlikely(t->nif->marked))
         net_send(t->nif, m);
     else
         net_enqueue(t->nif, m);
     return true;
+}
+
+/* A separate function, so that connections without ECN pay nothing for it. A reply that must carry
+ * ECE or CWR takes the slow path. */
+static hot_noinline hot_flatten bool ecn_reply_send(struct tcp *t, struct tcp_conn *c)
+{
+    return conn_allows_fast_path(c, true) && !c->ecn_echo && !c->ecn_reduced &&
+           reply_send(t, c, c->ecn_capable);
+}
+
+bool tcp_fast_path_reply(struct tcp *t, struct tcp_conn *c)
+{
+    if (likely_true(conn_allows_fast_path(c, false)))
+        return reply_send(t, c, false);
+    return c->flags & TCPF_ECN && ecn_reply_send(t, c);
 }

@@ -329,6 +329,54 @@ static void test_after_a_reply(void **state)
     assert_int_equal(T.user.why, STREAM_END_TIMEOUT);
 }
 
+/* --- ECN; traces/ecn.txt compares the results with the slow path's --- */
+
+static void test_ecn_input_falls_back_only_for_signals(void **state)
+{
+    start(true);
+    tcp_test_conn()->flags |= TCPF_ECN;
+    refused_with(IP_AT + 1, 3);
+    refused_with(TCP_AT + 13, ACK | ECE);
+    refused_with(TCP_AT + 13, ACK | CWR);
+    struct rte_mbuf *m = request(1, 1, "PING");
+    *rte_pktmbuf_mtod_offset(m, uint8_t *, IP_AT + 1) = 2; /* ECT(0) */
+    taken(m, 1);
+}
+
+static void test_ecn_reply_falls_back_only_for_signals(void **state)
+{
+    answer_once();
+    struct tcp_conn *c = tcp_test_conn();
+    c->flags |= TCPF_ECN;
+    c->ecn_echo = true;
+    reply(5, false);
+    c->ecn_echo = false;
+    c->ecn_reduced = true;
+    reply(5, false);
+    c->ecn_reduced = false;
+    for (uint32_t i = 0; i < 2; i++) {
+        c->ecn_capable = i == 0;
+        reply(5, true);
+        ROUND();
+        EXPECT(.seq = 6 + 5 * i, .ack = 9, .data = "+PONG");
+        assert_int_equal(T.last.ecn, i == 0 ? 2 : 0);
+        taken(request(9, 11 + 5 * i, ""), 1);
+    }
+}
+
+/* On a long path, each segment may be read before the next one arrives. */
+static void test_single_bulk_segment_samples_the_rtt(void **state)
+{
+    char text[1401] = "";
+    start(true);
+    struct tcp_conn *c = tcp_test_conn();
+    c->rtt.srtt_us = 40000;
+    (void)tcp_window_bytes(T.tcp, c);
+    ADVANCE(40);
+    taken(request(1, 1, memset(text, 'a', 1400)), 1);
+    assert_in_range(T.tcp->windows[c->window - 1].rtt_us, 40000, 100000);
+}
+
 /* --- fast-paths no --- */
 
 /* One connection across both changes. Without verified checksums a segment misses tcp_fast_path.c
@@ -372,6 +420,9 @@ int main(void)
         TCP_TEST(test_reply_falls_back),
         TCP_TEST(test_reply_larger_than_an_mbuf_falls_back),
         TCP_TEST(test_after_a_reply),
+        TCP_TEST(test_ecn_input_falls_back_only_for_signals),
+        TCP_TEST(test_ecn_reply_falls_back_only_for_signals),
+        TCP_TEST(test_single_bulk_segment_samples_the_rtt),
         TCP_TEST(test_fast_paths_can_be_turned_off),
     };
     setenv(TEST_PORT_SUMS, "1", 1);
