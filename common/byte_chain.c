@@ -3,10 +3,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "copy_cold.h"
 #include "cpu.h"
 #include "hot.h"
 
 #define PREFETCH_BYTES 512 /* ahead of a short append */
+#define SPARES_MAX 32
+#define COLD_BYTES (32 * 1024) /* a longer copy prefetches its destination */
 
 /* Outlives the chain. */
 struct chain_shared {
@@ -38,7 +41,9 @@ struct byte_chain {
     struct chain_block *head; /* under lock; holds the chain's reference */
     atomic_flag lock;
     struct chain_shared *shared;
-    struct chain_block *spare; /* memory for the next block, or NULL; w: writer */
+    /* Memory for the next blocks; w: writer. */
+    size_t spare_count, spares_wanted;
+    struct chain_block *spares[SPARES_MAX];
 };
 
 static void chain_lock(struct byte_chain *c)
@@ -54,10 +59,10 @@ static void chain_unlock(struct byte_chain *c)
 
 static struct chain_block *block_new(struct byte_chain *c, uint64_t offset)
 {
-    struct chain_block *b = c->spare ? c->spare : malloc(sizeof(*b) + c->block_bytes);
+    struct chain_block *b =
+        c->spare_count > 0 ? c->spares[--c->spare_count] : malloc(sizeof(*b) + c->block_bytes);
     if (b == NULL)
         return NULL;
-    c->spare = NULL;
     b->shared = c->shared;
     atomic_fetch_add_explicit(&b->shared->alive, 1, memory_order_relaxed);
     atomic_init(&b->refs, 1);
@@ -125,13 +130,19 @@ struct byte_chain *byte_chain_new(uint64_t offset, uint32_t block_bytes)
     return c;
 }
 
+static void spares_free(struct byte_chain *c)
+{
+    while (c->spare_count > 0)
+        free(c->spares[--c->spare_count]);
+}
+
 void byte_chain_free(struct byte_chain *c)
 {
     if (c == NULL)
         return;
     block_put(c->head);
     alive_drop(c->shared);
-    free(c->spare);
+    spares_free(c);
     free(c);
 }
 
@@ -159,6 +170,8 @@ uint64_t byte_chain_end(const struct byte_chain *c)
 static struct chain_block *blocks_for(struct byte_chain *c, size_t len, uint64_t offset)
 {
     struct chain_block *first = NULL, *last = NULL;
+    size_t twice = 2 * len / c->block_bytes;
+    c->spares_wanted = twice < SPARES_MAX ? twice + 1 : SPARES_MAX;
     for (size_t done = 0; done < len; done += c->block_bytes) {
         struct chain_block *b = block_new(c, offset + done);
         if (b == NULL) {
@@ -200,12 +213,16 @@ uint64_t byte_chain_reserved_end(const struct byte_chain *c)
 /* The blocks need no reference, because the chain keeps every block from its tail on. */
 void chain_space_fill(struct chain_space *space, const void *data, size_t len)
 {
+    const bool large = len >= COLD_BYTES;
     for (const uint8_t *from = data; len > 0;) {
         if (space->at == space->block->size)
             *space = (struct chain_space){
                 .block = atomic_load_explicit(&space->block->next, memory_order_relaxed)};
         size_t room = space->block->size - space->at, part = len < room ? len : room;
-        memcpy(space->block->data + space->at, from, part);
+        if (likely_false(large))
+            copy_cold(space->block->data + space->at, from, part, part);
+        else
+            memcpy(space->block->data + space->at, from, part);
         space->at += (uint32_t)part;
         from += part;
         len -= part;
@@ -254,17 +271,18 @@ bool byte_chain_append(struct byte_chain *c, const void *data, size_t len)
     return true;
 }
 
-/* Takes a block that the chain has just forgotten as its spare. Returns false if a reader or a
+/* Takes a block that the chain has just forgotten as a spare. Returns false if a reader or a
  * queue still uses it. Acquire: their last accesses come before its reuse. `refs` is loaded first,
  * because only a reader can add a hold. */
 static bool spare_take(struct byte_chain *c, struct chain_block *b)
 {
-    if (c->spare != NULL || atomic_load_explicit(&b->refs, memory_order_acquire) > 1 ||
+    if (c->spare_count >= c->spares_wanted ||
+        atomic_load_explicit(&b->refs, memory_order_acquire) > 1 ||
         atomic_load_explicit(&b->holds, memory_order_acquire) > 1)
         return false;
     block_put(atomic_load_explicit(&b->next, memory_order_relaxed));
     alive_drop(c->shared);
-    c->spare = b;
+    c->spares[c->spare_count++] = b;
     return true;
 }
 
@@ -287,8 +305,7 @@ static void trim(struct byte_chain *c, uint64_t offset, bool recycle)
 void byte_chain_trim(struct byte_chain *c, uint64_t offset)
 {
     trim(c, offset, false);
-    free(c->spare);
-    c->spare = NULL;
+    spares_free(c);
 }
 
 void byte_chain_recycle(struct byte_chain *c, uint64_t offset)

@@ -45,9 +45,9 @@ void byte_chain_publish(struct byte_chain *c, uint64_t end);
 uint64_t byte_chain_reserved_end(const struct byte_chain *c);
 /* Forgets blocks that end at or before offset; new readers cannot begin there any more. */
 void byte_chain_trim(struct byte_chain *c, uint64_t offset);
-/* Like byte_chain_trim(), but keeps the memory of one unused block for the next append, so that a
- * chain of constant length does not allocate. byte_chain_held() does not count that block, and
- * byte_chain_trim() frees it. */
+/* Like byte_chain_trim(), but keeps unused blocks for about two appends like the last, at most 32,
+ * so that a chain of constant length does not allocate. byte_chain_held() does not count them, and
+ * byte_chain_trim() frees them. */
 void byte_chain_recycle(struct byte_chain *c, uint64_t offset);
 
 /* ---- any thread ---- */

@@ -131,6 +131,28 @@ static void test_only_unused_blocks_are_recycled(void **state)
     byte_chain_free(c);
 }
 
+/* Appends of 1 to 50 blocks fill, overflow and drain the spares. */
+static void test_long_appends_with_recycled_blocks(void **state)
+{
+    enum { LARGE_BLOCK = 3000 };
+    static uint8_t bytes[50 * LARGE_BLOCK];
+    static const unsigned blocks[] = {3, 4, 50, 50, 1, 20, 1, 1, 12};
+    struct byte_chain *c = byte_chain_new(0, LARGE_BLOCK);
+    struct chain_reader r;
+    assert_true(chain_reader_open(&r, c, 0));
+    for (size_t i = 0; i < count_of(blocks); i++) {
+        size_t len = blocks[i] * LARGE_BLOCK - 7;
+        for (size_t at = 0; at < len; at++)
+            bytes[at] = byte_at(r.offset + at);
+        assert_true(byte_chain_append(c, bytes, len));
+        assert_int_equal(read_all(&r), len);
+        byte_chain_recycle(c, byte_chain_end(c));
+        assert_int_equal(byte_chain_held(c), LARGE_BLOCK);
+    }
+    chain_reader_close(&r);
+    byte_chain_free(c);
+}
+
 static void test_a_copy_goes_its_own_way(void **state)
 {
     struct byte_chain *c = byte_chain_new(0, BLOCK);
@@ -234,6 +256,7 @@ int main(void)
         cmocka_unit_test(test_readers_follow_from_any_offset),
         cmocka_unit_test(test_trimmed_bytes_live_while_they_are_read),
         cmocka_unit_test(test_only_unused_blocks_are_recycled),
+        cmocka_unit_test(test_long_appends_with_recycled_blocks),
         cmocka_unit_test(test_a_copy_goes_its_own_way),
         cmocka_unit_test(test_queued_bytes_outlive_chain_and_reader),
         cmocka_unit_test(test_readers_beside_a_writer),
