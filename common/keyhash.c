@@ -248,15 +248,52 @@ uint16_t key_slot(struct slice key)
     return slot_of(key);
 }
 
+#ifdef VEC128_CLMUL
+
+/* Returns the CRC of one lane. The constants are shifted so that each step finds its operand in a
+ * half of the vector: fewer instructions than crc16_short(), but a longer latency. */
+static inline uint16_t lane_crc16(vec128 lane)
+{
+    const vec128 by = vec_make((uint64_t)X16_REST << 48, (uint64_t)X80_REST << 48);
+    vec128 sum = lane_fold(lane, by);
+    vec128 quotient = sum ^ vec_clmul(sum, 1, vec_make(X80_QUOTIENT, 0), 0);
+    return (uint16_t)(vec_low(sum ^ vec_clmul(quotient, 1, by, 0)) >> 48);
+}
+
+/* key_slots() up to the first key with a brace. Returns the number of keys before it. The loop has
+ * no calls, so that its constants stay in registers. */
+static inline uint32_t untagged_slots(const uint8_t *base, const uint32_t *offsets, uint32_t count,
+                                      size_t len, uint16_t *slots)
+{
+    static const uint64_t ones_then_zeros[4] = {UINT64_MAX, UINT64_MAX};
+    /* The first lane starts before the key, so that the last one ends with it. */
+    const size_t before = len > 0 ? -len % sizeof(vec128) : sizeof(vec128);
+    const vec128 mask = vec_load((const uint8_t *)ones_then_zeros + before);
+    for (uint32_t i = 0; i < count; i++) {
+        const uint8_t *data = base + offsets[i] - before;
+        vec128 sum = vec_load_big(data) & mask;
+        if (vec_has_byte(sum, '{'))
+            return i;
+        for (size_t at = sizeof(vec128); at < len; at += sizeof(vec128)) {
+            vec128 lane = vec_load_big(data + at);
+            if (vec_has_byte(lane, '{'))
+                return i;
+            sum = lane_fold(sum, vec_make(X128_REST, X192_REST)) ^ lane;
+        }
+        slots[i] = lane_crc16(sum) % SLOTS;
+    }
+    return count;
+}
+
+#endif
+
 hot_flatten void key_slots(const uint8_t *base, const uint32_t *offsets, uint32_t count, size_t len,
                            uint16_t *slots)
 {
     uint32_t i = 0;
-    /* The usual case has a loop without calls, so that its constants stay in registers. */
-    if (len > 8 && len <= 16) {
-        for (; i < count && !has_open_brace(base + offsets[i], len); i++)
-            slots[i] = crc16_short(base + offsets[i], len) % SLOTS;
-    }
+#ifdef VEC128_CLMUL
+    i = untagged_slots(base, offsets, count, len, slots);
+#endif
     for (; i < count; i++)
         slots[i] = slot_of(slice_from(base + offsets[i], len));
 }

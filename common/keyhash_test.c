@@ -3,6 +3,7 @@
 #include <stdint.h>
 #include <setjmp.h>
 #include <cmocka.h>
+#include "key_slots.h"
 #include "keyhash.h"
 #include "rng.h"
 
@@ -129,6 +130,27 @@ static void test_slot_with_random_braces(void **state)
     }
 }
 
+/* A tag moves through the keys and the bytes around them. */
+static void test_slots_equal_single_slots(void **state)
+{
+    enum { KEYS = 3, BEFORE = 16, LEN_MAX = 70 };
+    uint8_t bytes[KEYS * (BEFORE + LEN_MAX)];
+    struct rng rng;
+    rng_seed(&rng, 5);
+    for (uint32_t len = 0; len <= LEN_MAX; len++) {
+        const uint32_t step = BEFORE + len, offsets[KEYS] = {0, step, 2 * step};
+        for (uint32_t tag = 0; tag < 2 * step; tag++) {
+            uint16_t slots[KEYS];
+            for (uint32_t i = 0; i < KEYS * step; i++)
+                bytes[i] = (uint8_t)rng_next(&rng);
+            memcpy(bytes + tag, "{t}", 3);
+            key_slots(bytes + BEFORE, offsets, KEYS, len, slots);
+            for (unsigned i = 0; i < KEYS; i++)
+                assert_int_equal(slots[i], key_slot(slice_from(bytes + BEFORE + offsets[i], len)));
+        }
+    }
+}
+
 static void test_hash_depends_on_seed_and_every_byte(void **state)
 {
     struct slice key = slice_str("a key that is longer than sixteen bytes");
@@ -152,6 +174,7 @@ int main(void)
         cmocka_unit_test(test_slot_hash_tags),
         cmocka_unit_test(test_slot_tag_at_every_place),
         cmocka_unit_test(test_slot_with_random_braces),
+        cmocka_unit_test(test_slots_equal_single_slots),
         cmocka_unit_test(test_hash_depends_on_seed_and_every_byte),
     };
     return cmocka_run_group_tests_name("keyhash", tests, NULL, NULL);

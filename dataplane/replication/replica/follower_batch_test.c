@@ -9,6 +9,7 @@
 #include "apply_run.h"
 #include "barrier.h"
 #include "claim.h"
+#include "follower_batch.h"
 #include "metrics.h"
 #include "testing/test_primary.h"
 
@@ -207,6 +208,48 @@ static void test_malformed_command_in_a_run(void **state)
     assert_true(p->link.lost);
     assert_int_equal(batch_commands(), 1000);
     assert_int_equal(primary_applied(p), 1000 * len);
+}
+
+/* Neighbours have equal lengths, but their arguments may not. Each RPUSH must precede its LPOP. */
+static void test_runs_with_any_number_of_arguments(void **state)
+{
+    for (unsigned i = 0; i < BACKLOG; i++)
+        primary_say(p, "RPUSH key:%04u%.*s %s", i, (int)(i / 150 * 2), " x x x x x x x",
+                    i % 5 ? "a bb" : "aa b");
+    for (unsigned i = 0; i < BACKLOG; i++)
+        primary_say(p, "LPOP key:%04u", i);
+    run();
+    assert_int_equal(batch_commands(), 2 * BACKLOG);
+    for (unsigned i = 0; i < BACKLOG; i++) {
+        char llen[64];
+        test_send(client, llen, (size_t)sprintf(llen, "LLEN key:%04u\r\n", i));
+        assert_int_equal(strtoul(test_replies(client, NULL) + 1, NULL, 10), i / 150 + 1);
+    }
+}
+
+static void test_malformed_separator_in_a_run(void **state)
+{
+    for (unsigned i = 0; i < BACKLOG; i++)
+        primary_say(p, "HSET key:%04u field value", i);
+    size_t len = p->len / BACKLOG;
+    p->bytes[1001 * len - strlen("5\r\nvalue\r\n")] = 'x';
+    run();
+    assert_true(p->link.lost);
+    assert_int_equal(batch_commands(), 1000);
+    assert_int_equal(primary_applied(p), 1000 * len);
+}
+
+static void test_relative_ttl_ends_a_run_with_the_aof(void **state)
+{
+    struct apply_pipe pipe;
+    struct follower_batch b = {.pipe = &pipe, .notes_ttls = true};
+    assert_true(apply_pipe_init(&pipe, p->worker, true));
+    for (unsigned i = 0; i < 10; i++)
+        primary_say(p, "SET key:%u value %s 5000", i, i == 7 ? "PX" : "PXAT");
+    follower_frame(p->worker->follower, &b, slice_from(p->bytes, p->len));
+    assert_true(b.closed);
+    assert_int_equal(apply_batch_count(pipe.next), 7);
+    apply_pipe_fini(&pipe);
 }
 
 static void test_no_batch_where_it_gains_nothing(void **state)
@@ -558,6 +601,9 @@ int main(void)
         TEST(test_result_is_that_of_one_lcore),
         TEST(test_runs_of_sets_keep_the_order_of_each_key),
         TEST(test_malformed_command_in_a_run),
+        TEST(test_runs_with_any_number_of_arguments),
+        TEST(test_malformed_separator_in_a_run),
+        TEST(test_relative_ttl_ends_a_run_with_the_aof),
         TEST(test_no_batch_where_it_gains_nothing),
         TEST(test_incomplete_transaction_is_left_out),
         TEST(test_batch_waits_for_a_grace_period),

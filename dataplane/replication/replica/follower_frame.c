@@ -101,9 +101,10 @@ static inline bool frame_command(struct framer *fr, const struct command *comman
                            apply_item_of(fr->span.len, fr->span.database, false));
 }
 
-/* ---- the fast path, for commands such as SETs ---- */
+/* ---- the fast path, for runs of one command ---- */
 
 #define GROUP 64 /* commands that are found before their keys are hashed */
+#define RUN_ARGS_MAX 8
 
 static inline uint64_t load64(const uint8_t *at)
 {
@@ -112,34 +113,68 @@ static inline uint64_t load64(const uint8_t *at)
     return word;
 }
 
-/* Finds up to GROUP commands that have the cached head and three arguments, from starts[0] on.
- * Stores the end of each in the following element, and returns their number. */
-static uint32_t triples_find(const struct short_head *cached, struct slice input, uint32_t *starts)
+/* The bytes between two arguments: CRLF and a length, six to eight bytes in all. */
+struct separator {
+    size_t at;
+    uint64_t bytes, mask;
+};
+
+/* Parses the command at the start of data, and stores the separator before each of the arguments
+ * after its key. Returns its length, or 0 if it has another head or needs the general parser. */
+static inline size_t layout_parse(const struct short_head *head, struct slice data,
+                                  struct separator *separators, uint32_t values)
+{
+    struct slice name_and_key[2];
+    size_t end = short_head_parse(head, data.data, data.len, name_and_key);
+    if (end == 0)
+        return 0;
+    for (uint32_t i = 0; i < values; i++) {
+        uint32_t len = 0;
+        size_t at = end - 2, header = short_header(data.data + end, data.len - end, '$', &len);
+        end += header + len + 2;
+        if (header == 0 || end > data.len || short_load16(data.data + end - 2) != SHORT_CRLF)
+            return 0;
+        separators[i] =
+            (struct separator){at, load64(data.data + at), UINT64_MAX >> 8 * (6 - header)};
+    }
+    return end;
+}
+
+static inline bool separators_equal(const uint8_t *command, const struct separator *separators,
+                                    uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if ((load64(command + separators[i].at) ^ separators[i].bytes) & separators[i].mask)
+            return false;
+    }
+    return true;
+}
+
+/* Finds up to GROUP commands that have the cached head, and so many arguments after their key, from
+ * starts[0] on. Stores the end of each in the following element, and returns their number. */
+static inline __attribute__((always_inline)) uint32_t
+run_find(const struct short_head *cached, uint32_t values, struct slice input, uint32_t *starts)
 {
     const struct short_head head = *cached; /* a copy, which the stores cannot alias */
-    const struct short_pair pair = short_pair_of(&head, 3);
     const uint8_t *at = input.data + starts[0], *end = input.data + input.len;
-    struct slice argv[3];
+    struct separator separators[RUN_ARGS_MAX - 2];
     uint32_t count = 0;
     size_t len;
     while (count < GROUP &&
-           (len = short_triple_parse(&head, &pair, at, (size_t)(end - at), argv))) {
-        /* If the next value has the same length, the bytes between key and value are the same. */
-        const size_t key_end = pair.len - 2, between = (size_t)(argv[2].data - at) - key_end;
-        const uint64_t mask = UINT64_MAX >> (64 - 8 * between), model = load64(at + key_end);
+           (len = layout_parse(&head, slice_from(at, (size_t)(end - at)), separators, values))) {
+        /* A command whose arguments have the same lengths only needs to be compared. */
         do {
             at += len;
             starts[++count] = (uint32_t)(at - input.data);
-        } while (count < GROUP && len <= (size_t)(end - at) &&
-                 short_head_equal(&head, at, head.len) &&
-                 ((load64(at + key_end) ^ model) & mask) == 0 &&
-                 short_load16(at + len - 2) == SHORT_CRLF);
+        } while (
+            count < GROUP && len <= (size_t)(end - at) && short_head_equal(&head, at, head.len) &&
+            separators_equal(at, separators, values) && short_load16(at + len - 2) == SHORT_CRLF);
     }
     return count;
 }
 
 /* Frames repetitions of fr->simple. input ends where the batch is full. */
-static void frame_triples(struct framer *fr, const struct short_head *head, struct slice input)
+static void frame_run(struct framer *fr, const struct short_head *head, struct slice input)
 {
     struct apply_batch *apply = fr->batch->pipe->next;
     const uint16_t database = fr->span.database;
@@ -147,7 +182,9 @@ static void frame_triples(struct framer *fr, const struct short_head *head, stru
     uint16_t slots[GROUP];
     do {
         starts[0] = (uint32_t)fr->span.len;
-        uint32_t count = triples_find(head, input, starts);
+        /* With a constant, the only separator stays in registers. */
+        uint32_t count = head->argc == 3 ? run_find(head, 1, input, starts)
+                                         : run_find(head, head->argc - 2, input, starts);
         key_slots(input.data + head->len, starts, count, head->second_len, slots);
         for (added = 0; added < count; added++) {
             if (!apply_batch_add(apply, apply_partition(slots[added]),
@@ -180,6 +217,8 @@ void follower_frame(const struct follower *f, struct follower_batch *b, struct s
     const size_t bytes_max = apply_bytes_max(f->worker->node);
     const struct slice fitting =
         slice_from(input.data, input.len < bytes_max ? input.len : bytes_max);
+    /* A run does not inspect options, of which EX and PX need at least four arguments. */
+    const uint32_t run_args_max = b->notes_ttls ? 3 : RUN_ARGS_MAX;
     const struct command *command = NULL;
     struct slice argv[APPLY_COMMAND_ARGS_MAX];
     struct short_head head = {.len = 0};
@@ -200,9 +239,9 @@ void follower_frame(const struct follower *f, struct follower_batch *b, struct s
         if (b->closed)
             break;
         fr.span.len += len;
-        if (head.again && argc == 3 && command == fr.simple && fr.simple_argc == 3 &&
+        if (head.again && argc <= run_args_max && command == fr.simple && argc == fr.simple_argc &&
             !fr.in_transaction)
-            frame_triples(&fr, &head, fitting);
+            frame_run(&fr, &head, fitting);
     }
     if (!fr.in_transaction)
         b->span = fr.span;
