@@ -47,8 +47,7 @@ if [ $how = plot ]; then
   warn_if_busy
   export PYTHONPATH=$root/bench:$root/bench/engine
   python3 -B "$root/bench/contention/sweep.py" "$model" "$build_dir/bench/engine/engine-bench" > "$build_dir/contention.json"
-  python3 -B "$root/bench/contention/curves.py" "$root/bench/contention/before.json" "$build_dir/contention.json" \
-    "$build_dir/contention.svg"
+  python3 -B "$root/bench/contention/curves.py" "$build_dir/contention.json" "$build_dir/contention.svg"
 else
   python3 -B "$root/bench/contention/$how.py" "$model" "${options[@]}"
 fi

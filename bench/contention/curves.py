@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""curves.py BEFORE AFTER SVG: draws modelled throughput over the number of lcores from two outputs of sweep.py, and
+"""curves.py JSON SVG: draws modelled throughput over the number of lcores from the output of sweep.py, and
 prints the figures. docs/performance/contention.md explains the formula."""
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ PIPELINE = 32
 # The title, and the bytes of a request, of its reply and of its part of the log. An insert also logs an eviction.
 PANELS = {"set": ("SET", 73, 5, 73), "inserts-s3fifo": ("Inserts into a full cache, S3-FIFO", 260, 5, 306),
           "script": ("A short script", 92, 5, 35)}
-COLOURS = {"before": STYLES[3][0], "after": STYLES[0][0]}
+COLOUR = STYLES[0][0]
 RATES = (0.2, 0.5, 1, 2, 5, 10, 20, 50, 100, 200)
 
 Curve = dict[int, float]  # million requests per second by the number of lcores
@@ -53,7 +53,7 @@ def dot(x: float, y: float, colour: str) -> str:
     return f'<circle cx="{x:.1f}" cy="{y:.1f}" r="4" fill="#fff" stroke="{colour}" stroke-width="2"/>'
 
 
-def panel(left: int, workload: str, versions: dict[str, Any]) -> list[str]:
+def panel(left: int, workload: str, data: dict[str, Any]) -> list[str]:
     title, *sizes = PANELS[workload]
 
     def place(lcores: int, rate: float) -> tuple[float, float]:
@@ -64,15 +64,14 @@ def panel(left: int, workload: str, versions: dict[str, Any]) -> list[str]:
     for rate in RATES:
         parts += [line([place(1, rate), place(62, rate)], "#ddd", width=1),
                   text(left - 8, place(1, rate)[1] + 4, str(rate), "end")]
-    parts += [text(place(int(n), 1)[0], TOP + HEIGHT + 18, n) for n in versions["after"]["modelled"]]
+    parts += [text(place(int(n), 1)[0], TOP + HEIGHT + 18, n) for n in data["modelled"]]
     port = wire_limit(*sizes)
     parts.append(line([place(1, port), place(62, port)], "#000", "6 4", 1))
-    for name, data in versions.items():
-        curve = throughput(data)
-        parts.append(line([place(n, rate) for n, rate in curve.items()], COLOURS[name]))
-        parts += [dot(*place(int(n), rate), COLOURS[name]) for n, rate in data["measured"].items()]
-        print(f"{workload:<16}{name:<8}" + "".join(f"{rate:>7.1f}" for rate in curve.values())
-              + f"{port:>7.1f}{lcores_for(curve, port) or '-':>12}")
+    curve = throughput(data)
+    parts.append(line([place(n, rate) for n, rate in curve.items()], COLOUR))
+    parts += [dot(*place(int(n), rate), COLOUR) for n, rate in data["measured"].items()]
+    print(f"{workload:<24}" + "".join(f"{rate:>7.1f}" for rate in curve.values())
+          + f"{port:>7.1f}{lcores_for(curve, port) or '-':>12}")
     return parts
 
 
@@ -80,24 +79,22 @@ def legend() -> list[str]:
     y = TOP + HEIGHT + 58
     parts = [text(LEFT - 35, y + 4, "Million requests per second:", "start"),
              dot(LEFT + 752, y, "#000"), text(LEFT + 764, y + 4, "measured", "start")]
-    for x, label, colour, dashes in ((170, "modelled, with tickets", COLOURS["before"], ""),
-                                     (360, "modelled, current", COLOURS["after"], ""),
-                                     (530, "25G port, with one replica", "#000", "6 4")):
+    for x, label, colour, dashes in ((360, "modelled", COLOUR, ""), (530, "25G port, with one replica", "#000", "6 4")):
         parts += [line([(LEFT + x, y), (LEFT + x + 24, y)], colour, dashes, 1 if dashes else 2),
                   text(LEFT + x + 30, y + 4, label, "start")]
     return parts
 
 
 def main() -> None:
-    *inputs, output = map(Path, sys.argv[1:])
-    versions = {name: json.loads(path.read_text(encoding="ascii")) for name, path in zip(COLOURS, inputs)}
+    source, output = map(Path, sys.argv[1:])
+    workloads = json.loads(source.read_text(encoding="ascii"))
     parts = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{LEFT + len(PANELS) * (WIDTH + GAP)}" '
              f'height="{TOP + HEIGHT + 75}" font-family="sans-serif" font-size="12">',
              '<rect width="100%" height="100%" fill="#fff"/>']
-    print(f"{'modelled M/s by lcores':<24}" + "".join(f"{n:>7}" for n in versions["after"]["set"]["modelled"])
+    print(f"{'modelled M/s by lcores':<24}" + "".join(f"{n:>7}" for n in workloads["set"]["modelled"])
           + f"{'25G':>7}{'to fill it':>12}")
     for i, workload in enumerate(PANELS):
-        parts += panel(LEFT + i * (WIDTH + GAP), workload, {name: data[workload] for name, data in versions.items()})
+        parts += panel(LEFT + i * (WIDTH + GAP), workload, workloads[workload])
     output.write_text("\n".join([*parts, *legend(), "</svg>", ""]), encoding="ascii")
     print(f"The plot is {output}")
 
