@@ -24,7 +24,7 @@
 #define LOCAL_READ_BYTES 65536
 /* The next read after the user has offered half of LOCAL_READ_BYTES to read_into(). It is just long
  * enough for a session to size its buffer, and to read the rest of the argument without a copy. */
-#define LOCAL_SHORT_READ_BYTES 4352
+#define LOCAL_SHORT_READ_BYTES 1280
 #define LOCAL_CALLS_MAX 16
 #define LOCAL_BYTES_MAX 262144
 #define LOCAL_POLL_MAX_US 64

@@ -26,8 +26,9 @@
 /* The most that is read from a kernel socket straight into the query buffer at a time. */
 #define INPUT_DIRECT_BYTES (256 * 1024)
 #define QUERY_SIZE_FIRST 512
-/* A client that has sent this much gets room for all of the argument that it has announced. */
-#define QUERY_TRUST_MIN 4096
+/* A client that has sent this much gets room for all of the argument that it has announced. One
+ * full TCP segment is enough, so that the buffer does not move for each of the next ones. */
+#define QUERY_TRUST_MIN 1024
 /* So few arguments after a value up to this size are taken to be options, as in SET ... EX. */
 #define QUERY_OPTIONS_MAX 5
 #define QUERY_OPTIONS_AFTER_MAX ((size_t)2 << 20)

@@ -157,6 +157,19 @@ static void any_split_and_any_budget_give_all_commands(void **state)
     }
 }
 
+static void the_first_full_segment_sizes_the_buffer(void **state)
+{
+    static const char segment[1448] = "*2\r\n$4\r\nECHO\r\n$16384\r\n";
+    struct test_stream *t;
+    struct session *s = connect_to(&t);
+    test_stream_push(t, segment, sizeof(segment));
+    assert_int_equal(parse_all(s, 1), 0);
+    assert_in_range(s->input->query_size, strlen(segment) + 16384 + 2, 2 * 16384);
+    session_close(s, false);
+    session_reap(worker);
+    test_stream_free(t);
+}
+
 static void a_lent_buffer_outlives_its_session(void **state)
 {
     static const char header[] = "*2\r\n$4\r\nECHO\r\n$70000\r\n";
@@ -308,6 +321,7 @@ int main(void)
         WITH_WORKER(whole_commands_are_parsed_in_place),
         WITH_WORKER(unfinished_commands_wait_in_a_buffer),
         WITH_WORKER(any_split_and_any_budget_give_all_commands),
+        WITH_WORKER(the_first_full_segment_sizes_the_buffer),
         WITH_WORKER(a_lent_buffer_outlives_its_session),
         WITH_WORKER(sessions_are_found_by_id),
         WITH_WORKER(waiting_sessions_are_woken_in_the_end),
