@@ -1,10 +1,12 @@
-#include "bigstr.h"
+#include "bigstr_tree.h"
 #include "embedded.h"
 #include "hot.h"
 #include "ks_access.h"
 #include "plain.h"
 #include "reserve.h"
 #include "value_keeper.h"
+
+#define CREDITED_CHUNKS_MAX 128 /* of one string, so that freeing stays incremental */
 
 static struct entry *entry_make(struct ks *ks, struct entry_spec *spec)
 {
@@ -74,6 +76,17 @@ struct entry *ks_entry_string_as(struct ks *ks, const struct key *key, struct sl
     return string_make(ks, key, value, expiry_ms, enc);
 }
 
+/* Lets the lcore free as many chunks as it has created. Otherwise large strings can be replaced
+ * faster than they are freed, and each new one faults in fresh pages. A deletion earns no such
+ * budget, because one command can delete any number of chunks. */
+static void chunks_credit(struct ks *ks, const struct bigstr *big)
+{
+    size_t chunks = bigstr_is_shared(big) ? 0 : big->fresh_bytes / BIGSTR_CHUNK;
+    if (chunks > CREDITED_CHUNKS_MAX)
+        chunks = CREDITED_CHUNKS_MAX;
+    ks->p->retire.due += (uint32_t)chunks * PART_FREE_COST;
+}
+
 struct entry *ks_entry_big(struct ks *ks, const struct key *key, struct bigstr *big,
                            int64_t expiry_ms)
 {
@@ -82,6 +95,7 @@ struct entry *ks_entry_big(struct ks *ks, const struct key *key, struct bigstr *
                               .enc_stored = ENC_STORED_BIG,
                               .expiry_ms = expiry_ms,
                               .pointer = big};
+    chunks_credit(ks, big);
     return entry_make(ks, &spec);
 }
 

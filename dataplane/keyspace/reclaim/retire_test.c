@@ -256,6 +256,23 @@ static void test_cap_and_a_giant(void **state)
     test_drain(ks);
 }
 
+static void test_large_strings_are_freed_as_fast_as_they_are_created(void **state)
+{
+    static uint8_t bytes[1 << 20];
+    struct ks *ks = ks_of(state);
+    struct key key = test_key("large");
+    struct slice value = slice_from(bytes, sizeof(bytes));
+    test_drain(ks);
+    ks_entry_discard(ks, ks_entry_string(ks, &key, value, EXPIRY_NONE));
+    while (ks_reclaim(ks, true, 0) == KS_RECLAIM_WAITS)
+        qsbr_quiescent();
+    assert_int_equal(ks_reclaim(ks, true, 32), KS_RECLAIM_MORE);
+    struct entry *next = ks_entry_string(ks, &key, value, EXPIRY_NONE);
+    assert_int_equal(ks_reclaim(ks, true, 32), KS_RECLAIM_DONE);
+    ks_entry_discard(ks, next);
+    test_drain(ks);
+}
+
 static void test_flush_is_freed_in_pieces(void **state)
 {
     struct ks *ks = ks_of(state);
@@ -334,6 +351,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_cap, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_eviction_keeps_to_the_cap, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_cap_and_a_giant, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(test_large_strings_are_freed_as_fast_as_they_are_created,
+                                        ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_flush_is_freed_in_pieces, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_flushes_are_freed_as_fast_as_data_is_created, ks_setup,
                                         ks_teardown),
