@@ -64,6 +64,7 @@ const struct cluster_node *election_successor(const struct cluster *c);
 /* Asks that replica to start one. */
 void election_step_down(struct cluster *c);
 cluster_message_handler manual_succeed_take;
+cluster_message_handler manual_long_pause_take;
 /* Writes have stopped by our PAUSE. */
 void election_on_paused(struct cluster *c, uint64_t offset);
 /* CLUSTER FAILOVER [FORCE|TAKEOVER]: answers by cluster_admin_*(). */

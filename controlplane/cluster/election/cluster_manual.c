@@ -8,16 +8,19 @@
  * primary waits for cluster_pause_longest_us(). One that was failed over resumes its clients when
  * every lcore knows the new owner.
  *
- * The primary may have a shorter timeout, or fail. The replica therefore asks for votes, and waits
- * longer than the default timeout, only while the primary keeps showing PAUSED. */
+ * Timeouts can differ, but the replica must give up before the primary resumes. A primary therefore
+ * pauses for at least PAUSE_SHORTEST_US, and a replica waits longer only if ELECTION_LONG_PAUSE
+ * allows it. The replica counts from before MFSTART, so delays are harmless. Valkey can pause for
+ * less, so an election also needs a recent PAUSED. */
+#include <stdio.h>
 #include "cluster_election.h"
 #include "lead_verdict.h"
+#include "numbers.h"
 #include "sync.h"
 
-#define UNCONFIRMED_US (5 * SECOND) /* the replica's longest wait for the first PAUSED */
-#define CONFIRMED_US (4 * SECOND)   /* less than a slotwire primary adds for an election */
+#define PAUSE_SHORTEST_US (5 * SECOND) /* the timeout of Redis and of release 0.3.0 */
+#define CONFIRMED_US (4 * SECOND)      /* in a long pause, the wait for the next PAUSED */
 #define PAUSED_VALID_US (500 * MS)
-#define FAILED_REPLICA_US (10 * SECOND) /* the longest pause for a replica in FAIL */
 #define PAUSE_PING_US (100 * MS)
 
 /* ---- the replica ---- */
@@ -50,12 +53,20 @@ static void manual_extend(struct cluster *c, uint64_t wait_us)
         e->manual_end_us = e->manual_limit_us;
 }
 
+static void manual_limit_set(struct cluster *c, uint64_t pause_us)
+{
+    struct election *e = &c->election;
+    uint64_t timeout_us = c->config.manual_timeout_ms * MS;
+    e->manual_limit_us = e->manual_begin_us + (timeout_us < pause_us ? timeout_us : pause_us);
+}
+
 static void manual_begin(struct cluster *c, enum manual_state state)
 {
     c->election.manual = state;
     c->election.manual_asked = false;
-    c->election.manual_limit_us = c->now_us + c->config.manual_timeout_ms * MS;
-    manual_extend(c, UNCONFIRMED_US);
+    c->election.manual_begin_us = c->now_us;
+    manual_limit_set(c, PAUSE_SHORTEST_US);
+    manual_extend(c, PAUSE_SHORTEST_US);
     election_epoch_reserve(c);
 }
 
@@ -158,6 +169,16 @@ void manual_succeed_take(struct cluster *c, struct cluster_node *sender,
     pause_request(c);
 }
 
+void manual_long_pause_take(struct cluster *c, struct cluster_node *sender,
+                            const struct bus_message *m)
+{
+    const struct election *e = &c->election;
+    int64_t ms;
+    if (sender == c->self->primary && e->manual != MANUAL_NONE && e->manual_asked &&
+        parse_i64(m->module.payload, &ms) && ms > 0 && ms <= INT32_MAX)
+        manual_limit_set(c, (uint64_t)ms * MS);
+}
+
 void manual_on_header(struct cluster *c, const struct cluster_node *sender,
                       const struct bus_header *h)
 {
@@ -249,6 +270,27 @@ static void pause_end(struct cluster *c, bool unpause)
         cluster_emit(c, CLUSTER_ACTION_UNPAUSE);
 }
 
+/* Never shortens the pause, even after CONFIG SET, because a replica may rely on it. */
+static void pause_extend(struct cluster *c, uint64_t wait_us)
+{
+    struct election *e = &c->election;
+    uint64_t end_us = e->pause_begin_us + cluster_pause_longest_us(c);
+    if (end_us > c->now_us + wait_us)
+        end_us = c->now_us + wait_us;
+    if (e->pause_end_us < end_us)
+        e->pause_end_us = end_us;
+}
+
+static void long_pause_announce(struct cluster *c)
+{
+    const struct election *e = &c->election;
+    char text[24];
+    if (e->pause_end_us <= c->now_us + PAUSE_SHORTEST_US)
+        return;
+    snprintf(text, sizeof(text), "%llu", (unsigned long long)((e->pause_end_us - c->now_us) / MS));
+    cluster_message_send(c, e->pause_replica, ELECTION_LONG_PAUSE, slice_str(text));
+}
+
 void election_on_mfstart(struct cluster *c, struct cluster_node *sender, cluster_link_id link)
 {
     struct election *e = &c->election;
@@ -260,13 +302,15 @@ void election_on_mfstart(struct cluster *c, struct cluster_node *sender, cluster
     if (e->pause == PAUSE_NONE) {
         cluster_emit(c, CLUSTER_ACTION_PAUSE);
         e->pause = PAUSE_STOPPING;
-        e->pause_begin_us = c->now_us;
+        e->pause_begin_us = e->pause_end_us = c->now_us;
     }
     e->pause_replica = sender;
     e->pause_link = link;
-    e->pause_end_us = c->now_us + c->config.manual_timeout_ms * MS;
-    if (e->pause_end_us > e->pause_begin_us + cluster_pause_longest_us(c))
-        e->pause_end_us = e->pause_begin_us + cluster_pause_longest_us(c);
+    pause_extend(c, PAUSE_SHORTEST_US);
+    if (c->config.manual_timeout_ms * MS > PAUSE_SHORTEST_US) {
+        pause_extend(c, c->config.manual_timeout_ms * MS);
+        long_pause_announce(c);
+    }
     if (e->pause == PAUSE_STOPPED)
         pause_ping(c);
 }
@@ -288,7 +332,7 @@ void manual_on_auth_request(struct cluster *c, const struct cluster_node *sender
 {
     struct election *e = &c->election;
     if (e->pause == PAUSE_STOPPED && sender == e->pause_replica)
-        e->pause_end_us = e->pause_begin_us + cluster_pause_longest_us(c);
+        pause_extend(c, cluster_pause_longest_us(c));
 }
 
 /* ---- both ---- */
@@ -358,9 +402,7 @@ void manual_tick(struct cluster *c)
         timeout_cause_log(c);
         manual_end(c);
     }
-    bool replica_failed = pausing && node_has(e->pause_replica, BUS_NODE_FAIL) &&
-                          c->now_us >= e->pause_begin_us + FAILED_REPLICA_US;
-    if (replica_failed || (pausing && c->now_us >= e->pause_end_us)) {
+    if (pausing && c->now_us >= e->pause_end_us) {
         cluster_log(c, LOG_LEVEL_WARNING, "Manual failover timed out.");
         pause_end(c, true);
     }

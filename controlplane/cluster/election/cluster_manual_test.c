@@ -454,18 +454,18 @@ static void lagging_failover_begin(uint32_t primary_ms, uint32_t replica_ms)
     failover(3, "", "+OK\r\n");
 }
 
-static void a_short_timeout_ends_the_pause_early(void **state)
+static void a_short_timeout_does_not_shorten_the_pause(void **state)
 {
     lagging_failover_begin(1000, 1000);
-    test_net_run(net, 2000);
+    test_net_run(net, 6000);
     assert_true(trace_is(trace, NULL,
                          "[   0] 3 reserves +1\n"
                          "[   2] 3 > 0: mfstart\n"
                          "[   2] 0 pauses\n"
                          "[   3] 0 shows paused\n"
                          "[1000] 3 times out\n"
-                         "[1002] 0 times out\n"
-                         "[1002] 0 unpauses\n"));
+                         "[5002] 0 times out\n"
+                         "[5002] 0 unpauses\n"));
 }
 
 static void a_long_timeout_lets_the_replica_catch_up(void **state)
@@ -477,11 +477,13 @@ static void a_long_timeout_lets_the_replica_catch_up(void **state)
     assert_int_equal(owner(), 3);
 }
 
-static void the_replica_gives_up_if_the_primary_has_resumed(void **state)
+static void the_replica_gives_up_if_the_primary_is_silent(void **state)
 {
-    lagging_failover_begin(5000, 60000);
+    lagging_failover_begin(60000, 60000);
+    test_net_run(net, 100);
+    test_net_partition(net, 1 << 3);
     test_net_watch_actions(net, timeout_cause_keep, NULL);
-    test_net_run(net, 9100);
+    test_net_run(net, 5000);
     assert_non_null(strstr(timeout_cause, "stopped confirming its write pause"));
 }
 
@@ -490,16 +492,38 @@ static void unpauses_count(void *ctx, unsigned node, const struct cluster_action
     *(unsigned *)ctx += action->kind == CLUSTER_ACTION_UNPAUSE;
 }
 
-static void a_failed_replica_ends_a_long_pause(void **state)
+/* With unequal timeouts, the replica still gives up before the primary resumes writes. */
+static void no_election_starts_after_the_pause(void **state)
+{
+    static const uint32_t timeouts_ms[][2] = {{1000, 5000}, {5000, 60000}, {7000, 9000}};
+    for (unsigned i = 0; i < sizeof(timeouts_ms) / sizeof(timeouts_ms[0]); i++) {
+        unsigned unpauses = 0;
+        lagging_failover_begin(timeouts_ms[i][0], timeouts_ms[i][1]);
+        test_net_watch_actions(net, unpauses_count, &unpauses);
+        for (unsigned ms = 0; ms < 8000 && unpauses == 0; ms++)
+            test_net_run(net, 1);
+        assert_int_equal(unpauses, 1);
+        test_net_watch_actions(net, timeout_cause_keep, NULL);
+        timeout_cause[0] = '\0';
+        test_net_replica_stop(net, 3, false);
+        test_net_run(net, 4500);
+        assert_int_equal(started(3), 0);
+        assert_string_equal(timeout_cause, ""); /* it had already given up */
+    }
+}
+
+static void a_promised_pause_is_never_shortened(void **state)
 {
     unsigned unpauses = 0;
-    lagging_failover_begin(60000, 60000);
+    lagging_failover_begin(15000, 15000);
     test_net_run(net, 100);
     test_net_watch_actions(net, unpauses_count, &unpauses);
+    timeout_set(0, 5000);
+    mfstart_as(3, 0);
     test_net_crash(net, 3);
-    test_net_run(net, 9800);
+    test_net_run(net, 14700);
     assert_int_equal(unpauses, 0);
-    test_net_run(net, test_net_config(net, 0)->node_timeout_ms);
+    test_net_run(net, 300);
     assert_int_equal(unpauses, 1);
 }
 
@@ -537,11 +561,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_primary_dies_meanwhile, begin, end),
         cmocka_unit_test_setup_teardown(force_during_an_election, begin, end),
         cmocka_unit_test_setup_teardown(a_timeout_is_logged_with_its_cause, begin, end),
-        cmocka_unit_test_setup_teardown(a_short_timeout_ends_the_pause_early, begin, end),
+        cmocka_unit_test_setup_teardown(a_short_timeout_does_not_shorten_the_pause, begin, end),
         cmocka_unit_test_setup_teardown(a_long_timeout_lets_the_replica_catch_up, begin, end),
-        cmocka_unit_test_setup_teardown(the_replica_gives_up_if_the_primary_has_resumed, begin,
-                                        end),
-        cmocka_unit_test_setup_teardown(a_failed_replica_ends_a_long_pause, begin, end),
+        cmocka_unit_test_setup_teardown(the_replica_gives_up_if_the_primary_is_silent, begin, end),
+        cmocka_unit_test_setup_teardown(no_election_starts_after_the_pause, begin, end),
+        cmocka_unit_test_setup_teardown(a_promised_pause_is_never_shortened, begin, end),
         cmocka_unit_test_setup_teardown(no_election_starts_on_an_old_confirmation, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -63,7 +63,7 @@ struct election {
     uint64_t vote_floor; /* this node may have voted in any epoch up to this one */
 
     enum manual_state manual;
-    uint64_t manual_end_us, manual_offset;
+    uint64_t manual_begin_us, manual_end_us, manual_offset;
     uint64_t manual_limit_us;  /* manual_end_us is never extended beyond this */
     uint64_t manual_paused_us; /* when the primary last showed PAUSED */
     bool manual_asked; /* MFSTART was due; it waits until the reserved epoch is saved */
