@@ -42,7 +42,7 @@
 static bool push_reply(struct script_run *run, lua_State *L)
 {
     struct outbuf *out = run->reply.out;
-    lua_settop(L, 0);
+    layout_thread(L)->top = layout_thread(L)->base; /* as lua_settop(L, 0) */
     if (likely_false(out->failed)) {
         outbuf_clear(out);
         outbuf_init(out); /* so that the error itself cannot fail */
@@ -222,26 +222,24 @@ static bool slot_has_moved(const struct script_run *run, const struct call *call
            !redirect_owns(call, call->keys, false);
 }
 
-/* Returns a script's error for this error of redirect_check(). The text may be on L's stack. */
-static const char *redirect_refusal(lua_State *L, const struct call *call, const char *redirect)
+/* Returns a script's error for a result of redirect_admit(). The error may be on L's stack. */
+static const char *redirect_refusal(lua_State *L, const struct call *call, enum redirect cause,
+                                    const char *text)
 {
-    static const struct {
-        const char *prefix, *format;
-    } precise[] = {
-        {"CROSSSLOT", "ERR Command '%s' in script attempted to access keys that don't hash to the "
-                      "same slot"},
-        {"TRYAGAIN", "ERR Unable to execute command '%s' in script because undeclared keys were "
-                     "accessed during rehashing of the slot"},
-        {"CLUSTERDOWN Hash slot", "ERR Script attempted to access a slot not served"},
-        {"CLUSTERDOWN The cluster is down and", "ERR Script attempted to execute a write command "
-                                                "while the cluster is down and readonly"},
+    static const char *const precise[] = {
+        [REDIRECT_CROSS_SLOT] =
+            "ERR Command '%s' in script attempted to access keys that don't hash to the same slot",
+        [REDIRECT_REHASHING] = "ERR Unable to execute command '%s' in script because undeclared "
+                               "keys were accessed during rehashing of the slot",
+        [REDIRECT_UNSERVED] = "ERR Script attempted to access a slot not served",
+        [REDIRECT_DOWN_FOR_WRITES] = "ERR Script attempted to execute a write command while the "
+                                     "cluster is down and readonly",
     };
-    if (site_is_read_only(call->worker->node->cluster) && strstr(redirect, "standby"))
-        return lua_pushfstring(L, "%s", redirect);
-    for (size_t i = 0; i < count_of(precise) && compat(COMPAT_CLUSTER_SCRIPT_ERRORS); i++)
-        if (strncmp(redirect, precise[i].prefix, strlen(precise[i].prefix)) == 0)
-            return lua_pushfstring(L, precise[i].format, call->command->full_name);
-    return strncmp(redirect, "CLUSTERDOWN", 11) == 0
+    if (cause == REDIRECT_STANDBY)
+        return lua_pushfstring(L, "%s", text);
+    if (cause < count_of(precise) && precise[cause] && compat(COMPAT_CLUSTER_SCRIPT_ERRORS))
+        return lua_pushfstring(L, precise[cause], call->command->full_name);
+    return cause == REDIRECT_UNSERVED || cause == REDIRECT_DOWN || cause == REDIRECT_DOWN_FOR_WRITES
                ? "ERR Script attempted to execute a command while the cluster is down"
                : "ERR Script attempted to access a non local key in a cluster node";
 }
@@ -269,8 +267,9 @@ static const char *refusal_of_keys(struct script_run *run, lua_State *L, struct 
     if (settled && slot_has_moved(run, call))
         restart_with_whole_keyspace(run, L);
     bool held = false;
-    if (!settled && !redirect_admit(call, text, &held))
-        return redirect_refusal(L, call, text);
+    enum redirect cause = settled ? REDIRECT_NONE : redirect_admit(call, text, &held);
+    if (cause != REDIRECT_NONE)
+        return redirect_refusal(L, call, cause, text);
     if (crosses_slots(run, call))
         return "ERR Script attempted to access keys that do not hash to the same slot";
     return !settled && reaches_handover(run, call, held)

@@ -206,7 +206,7 @@ static enum admit_result check_redirect(struct call *c)
 {
     char text[REDIRECT_TEXT_SIZE];
     bool waits = false;
-    if (!redirect_admit(c, text, &waits))
+    if (redirect_admit(c, text, &waits) != REDIRECT_NONE)
         return redirect(c, text);
     return likely_true(!waits) ? ADMIT_RUN : retry_soon(c);
 }

@@ -199,20 +199,31 @@ static bool is_write(const struct call *c)
     return flags & CMD_WRITE;
 }
 
-/* NULL: it may go on although the cluster is down. */
-static const char *refuse_when_down(const struct route *r)
+#define DOWN "CLUSTERDOWN The cluster is down"
+
+static enum redirect refuse(enum redirect cause, const char *error, char text[REDIRECT_TEXT_SIZE])
+{
+    snprintf(text, REDIRECT_TEXT_SIZE, "%s", error);
+    return cause;
+}
+
+static enum redirect refuse_when_down(const struct route *r, char text[REDIRECT_TEXT_SIZE])
 {
     const struct config *config = r->call->worker->config;
     if (r->sharded)
-        return config->cluster_allow_pubsubshard_when_down ? NULL
-                                                           : "CLUSTERDOWN The cluster is down";
+        return config->cluster_allow_pubsubshard_when_down ? REDIRECT_NONE
+                                                           : refuse(REDIRECT_DOWN, DOWN, text);
     if (!config->cluster_allow_reads_when_down && r->view->quorum_lost)
-        return "CLUSTERDOWN The cluster is down: a majority of the voters is unreachable, see "
-               "CLUSTER VOTERS";
+        return refuse(REDIRECT_DOWN,
+                      "CLUSTERDOWN The cluster is down: a majority of the voters is unreachable, "
+                      "see CLUSTER VOTERS",
+                      text);
     if (!config->cluster_allow_reads_when_down)
-        return "CLUSTERDOWN The cluster is down";
-    return is_write(r->call) ? "CLUSTERDOWN The cluster is down and only accepts read commands"
-                             : NULL;
+        return refuse(REDIRECT_DOWN, DOWN, text);
+    if (!is_write(r->call))
+        return REDIRECT_NONE;
+    return refuse(REDIRECT_DOWN_FOR_WRITES,
+                  "CLUSTERDOWN The cluster is down and only accepts read commands", text);
 }
 
 uint8_t client_family(const struct session *s)
@@ -227,31 +238,30 @@ uint8_t client_family(const struct session *s)
     return (peer[0] == '[' ? CLUSTER_FAMILY_IP6 : CLUSTER_FAMILY_IP4) | other;
 }
 
-static bool point_to(const struct route *r, const char *word, const struct cluster_view_node *node,
-                     char text[REDIRECT_TEXT_SIZE])
+static enum redirect point_to(const struct route *r, const char *word,
+                              const struct cluster_view_node *node, char text[REDIRECT_TEXT_SIZE])
 {
     struct slice to = node->redirect;
     if (node->redirect_ip4.data || node->redirect_ip6.data || node->redirect_other[0].data)
         to = cluster_redirect_for(node, client_family(r->call->session));
     snprintf(text, REDIRECT_TEXT_SIZE, "%s %u %.*s", word, r->slot, (int)to.len,
              (const char *)to.data);
-    return false;
+    return REDIRECT_ELSEWHERE;
 }
 
-static bool try_again(char text[REDIRECT_TEXT_SIZE])
+static enum redirect try_again(char text[REDIRECT_TEXT_SIZE])
 {
-    snprintf(text, REDIRECT_TEXT_SIZE, "TRYAGAIN Multiple keys request during rehashing of slot");
-    return false;
+    return refuse(REDIRECT_REHASHING, "TRYAGAIN Multiple keys request during rehashing of slot",
+                  text);
 }
 
 /* A slot that leaves or comes: what is missing here may be at the other end. True: decided. */
-static bool route_moving(const struct route *r, char text[REDIRECT_TEXT_SIZE], bool *ours)
+static bool route_moving(const struct route *r, char text[REDIRECT_TEXT_SIZE], enum redirect *cause)
 {
-    *ours = true;
     if (strcmp(r->call->command->name, "migrate") == 0)
         return true;
     if (r->spanning) {
-        *ours = try_again(text);
+        *cause = try_again(text);
         return true;
     }
     if (r->entry & CLUSTER_VIEW_MIGRATING) {
@@ -259,47 +269,46 @@ static bool route_moving(const struct route *r, char text[REDIRECT_TEXT_SIZE], b
             return false;
         /* A key whose deletion is undone would hide the client's next write on the target. */
         gate_reveals_keys(r->call->worker);
-        *ours = r->existing > 0
-                    ? try_again(text)
-                    : point_to(r, "ASK", cluster_view_move_peer(r->view, r->slot), text);
+        *cause = r->existing > 0
+                     ? try_again(text)
+                     : point_to(r, "ASK", cluster_view_move_peer(r->view, r->slot), text);
         return true;
     }
     if (!r->call->asking && !(r->call->command->flags & CMD_ASKING))
         return false;
     if (r->several && r->missing > 0)
-        *ours = try_again(text);
+        *cause = try_again(text);
     return true;
 }
 
-/* NULL: none of the errors that have no place holders. */
-static const char *route_refused(const struct route *r, bool down)
+/* Checks for the errors that name no other node. */
+static inline enum redirect route_refused(const struct route *r, bool down,
+                                          char text[REDIRECT_TEXT_SIZE])
 {
     if (cluster_view_owner(r->view, r->entry) == NULL)
-        return "CLUSTERDOWN Hash slot not served";
+        return refuse(REDIRECT_UNSERVED, "CLUSTERDOWN Hash slot not served", text);
     if (r->crossing)
-        return "CROSSSLOT Keys in request don't hash to the same slot";
-    return likely_false(down) ? refuse_when_down(r) : NULL;
+        return refuse(REDIRECT_CROSS_SLOT, "CROSSSLOT Keys in request don't hash to the same slot",
+                      text);
+    return likely_false(down) ? refuse_when_down(r, text) : REDIRECT_NONE;
 }
 
-static bool route_decide(const struct route *r, bool down, char text[REDIRECT_TEXT_SIZE])
+static enum redirect route_decide(const struct route *r, bool down, char text[REDIRECT_TEXT_SIZE])
 {
-    const char *refused = route_refused(r, down);
-    if (refused != NULL) {
-        snprintf(text, REDIRECT_TEXT_SIZE, "%s", refused);
-        return false;
-    }
-    bool ours;
+    enum redirect cause = route_refused(r, down, text);
+    if (cause != REDIRECT_NONE)
+        return cause;
     if (likely_false(slot_moves(r->entry)) && (r->partial || r->met))
-        return true; /* asked again on the fiber */
-    if (likely_false(slot_moves(r->entry)) && route_moving(r, text, &ours))
-        return ours;
+        return REDIRECT_NONE; /* asked again on the fiber */
+    if (likely_false(slot_moves(r->entry)) && route_moving(r, text, &cause))
+        return cause;
     if (likely_true(cluster_entry_is_ours(r->entry)))
-        return true;
+        return REDIRECT_NONE;
     bool may_read = r->call->session->flags & SESSION_READONLY || r->sharded;
     if (may_read && !is_write(r->call) && !r->view->primary &&
         r->view->self_primary == (r->entry & CLUSTER_VIEW_OWNER) &&
         (r->sharded || !redirect_copy_lags(r->call->worker)))
-        return true;
+        return REDIRECT_NONE;
     return point_to(r, "MOVED", cluster_view_owner(r->view, r->entry), text);
 }
 
@@ -336,44 +345,45 @@ static bool route_waits(const struct route *r)
            (r->entry & CLUSTER_VIEW_IMPORTING && slot_drop_pending(r->call->worker->node, r->slot));
 }
 
-static bool site_allows(const struct route *r, char text[REDIRECT_TEXT_SIZE])
+static enum redirect site_decide(const struct route *r, char text[REDIRECT_TEXT_SIZE])
 {
-    return likely_true(!site_is_read_only(r->call->worker->node->cluster)) || r->sharded ||
-           site_admit_slot(r->call, r->slot, is_write(r->call), text);
+    if (likely_true(!site_is_read_only(r->call->worker->node->cluster)) || r->sharded ||
+        site_admit_slot(r->call, r->slot, is_write(r->call), text))
+        return REDIRECT_NONE;
+    return site_redirects_clients(r->call->worker) ? REDIRECT_ELSEWHERE : REDIRECT_STANDBY;
 }
 
-bool redirect_admit(struct call *c, char text[REDIRECT_TEXT_SIZE], bool *waits)
+enum redirect redirect_admit(struct call *c, char text[REDIRECT_TEXT_SIZE], bool *waits)
 {
     struct cluster_shared *shared = c->worker->node->cluster;
     if (shared == NULL || (c->command->keys[0].begin == 0 && !(c->command->flags & CMD_EXEC)) ||
         (c->session != NULL && c->session->flags & SESSION_PRIMARY))
-        return true;
+        return REDIRECT_NONE;
     struct route r = {.call = c, .sharded = c->command->flags & CMD_PUBSUB};
     route_each(&r, look_slot);
     if (r.first_key.data == NULL)
-        return true;
+        return REDIRECT_NONE;
     r.view = cluster_view_get(shared);
-    if (r.view == NULL) {
-        snprintf(text, REDIRECT_TEXT_SIZE, "CLUSTERDOWN The cluster is down");
-        return false;
-    }
+    if (r.view == NULL)
+        return refuse(REDIRECT_DOWN, DOWN, text);
     r.entry = cluster_view_entry(r.view, r.slot);
     if (likely_false(slot_moves(r.entry)))
         route_presence(&r, shared);
     bool down = !r.view->ok || !cluster_lease_holds(shared, c->worker->now_us);
-    bool pass = route_decide(&r, down, text) && site_allows(&r, text);
+    enum redirect cause = route_decide(&r, down, text) ?: site_decide(&r, text);
+    bool pass = cause == REDIRECT_NONE;
     /* MIGRATE waits for its keys by itself, and a script has its own already. */
     if (likely_false(pass && r.met) && c->work == NULL && !(c->command->flags & CMD_PARKS) &&
         !c->nested)
         c->verdict = CALL_NEEDS_CLAIM;
     if (likely_false(waits && r.entry != CLUSTER_VIEW_SELF))
         *waits = pass && route_waits(&r);
-    return pass;
+    return cause;
 }
 
 bool redirect_check(struct call *c, char text[REDIRECT_TEXT_SIZE])
 {
-    return redirect_admit(c, text, NULL);
+    return redirect_admit(c, text, NULL) == REDIRECT_NONE;
 }
 
 static bool waiting_key_stays(struct call *c, const struct cluster_view *view,
@@ -382,18 +392,15 @@ static bool waiting_key_stays(struct call *c, const struct cluster_view *view,
     struct cluster_shared *shared = c->worker->node->cluster;
     struct route r = {.call = c, .view = view, .first_key = key->name, .slot = key_hash_slot(key)};
     r.entry = cluster_view_entry(view, r.slot);
-    const char *refused =
-        route_refused(&r, !view->ok || !cluster_lease_holds(shared, c->worker->now_us));
-    if (refused != NULL) {
-        snprintf(text, REDIRECT_TEXT_SIZE, "%s", refused);
+    bool down = !view->ok || !cluster_lease_holds(shared, c->worker->now_us);
+    if (route_refused(&r, down, text) != REDIRECT_NONE)
         return false;
-    }
     bool stays = cluster_entry_is_ours(r.entry) || r.entry & CLUSTER_VIEW_IMPORTING;
     bool may_read = c->session->flags & SESSION_READONLY && !is_write(c) && !view->primary &&
                     view->self_primary == (r.entry & CLUSTER_VIEW_OWNER);
     if (stays || may_read)
-        return site_allows(&r, text);
-    return point_to(&r, "MOVED", cluster_view_owner(view, r.entry), text);
+        return site_decide(&r, text) == REDIRECT_NONE;
+    return point_to(&r, "MOVED", cluster_view_owner(view, r.entry), text) == REDIRECT_NONE;
 }
 
 bool redirect_check_waiting(struct call *c, char text[REDIRECT_TEXT_SIZE])
@@ -414,13 +421,15 @@ bool redirect_check_slot(struct call *c, uint16_t slot, char text[REDIRECT_TEXT_
     struct cluster_shared *shared = c->worker->node->cluster;
     struct route r = {.call = c, .view = cluster_view_get(shared), .slot = slot};
     if (r.view == NULL) {
-        snprintf(text, REDIRECT_TEXT_SIZE, "CLUSTERDOWN The cluster is down");
+        snprintf(text, REDIRECT_TEXT_SIZE, DOWN);
         return false;
     }
     r.entry = cluster_view_entry(r.view, slot);
     bool down = !r.view->ok || !cluster_lease_holds(shared, c->worker->now_us);
-    return route_decide(&r, down, text) && site_allows(&r, text) &&
-           (!slot_moves(r.entry) || try_again(text));
+    enum redirect cause = route_decide(&r, down, text) ?: site_decide(&r, text);
+    if (cause == REDIRECT_NONE && slot_moves(r.entry))
+        cause = try_again(text);
+    return cause == REDIRECT_NONE;
 }
 
 bool redirect_owns(const struct call *c, const struct key *key, bool settled)

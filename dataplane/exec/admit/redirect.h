@@ -14,6 +14,18 @@
 
 #define REDIRECT_TEXT_SIZE 128
 
+/* Why this node does not serve a command. */
+enum redirect {
+    REDIRECT_NONE,
+    REDIRECT_ELSEWHERE, /* another node or site serves it */
+    REDIRECT_REHASHING,
+    REDIRECT_CROSS_SLOT,
+    REDIRECT_UNSERVED,
+    REDIRECT_DOWN,
+    REDIRECT_DOWN_FOR_WRITES,
+    REDIRECT_STANDBY,
+};
+
 /* enum cluster_family of it: by that, clients are told where nodes are. */
 uint8_t client_family(const struct session *s);
 
@@ -29,9 +41,9 @@ static inline bool redirect_copy_lags(const struct worker *w)
  * whose key is just being moved passes with the verdict CALL_NEEDS_CLAIM: it must wait, and be
  * checked again then. */
 bool redirect_check(struct call *c, char text[REDIRECT_TEXT_SIZE]);
-/* The same for admission. Also sets *waits if the command passes, but must be postponed because its
- * slot is about to change hands (CLUSTER_VIEW_HELD). */
-bool redirect_admit(struct call *c, char text[REDIRECT_TEXT_SIZE], bool *waits);
+/* The same for admission, but returns the cause. Also sets *waits if the command passes, but must
+ * be postponed because its slot is about to change hands (CLUSTER_VIEW_HELD). */
+enum redirect redirect_admit(struct call *c, char text[REDIRECT_TEXT_SIZE], bool *waits);
 /* Finds the hash slot of a command or transaction that has passed. Returns false if it has no
  * keys. */
 bool redirect_find_slot(struct call *c, uint16_t *slot);

@@ -19,13 +19,18 @@ static const char *read_refusal(const struct worker *w, unsigned slot)
     return NULL;
 }
 
+bool site_redirects_clients(const struct worker *w)
+{
+    return w->config->site_standby_clients == CLIENTS_REDIRECT;
+}
+
 bool site_admit_slot(const struct call *c, unsigned slot, bool writes, char text[SITE_TEXT_SIZE])
 {
     const struct worker *w = c->worker;
     const struct site_view *site =
         atomic_load_explicit(&w->node->cluster->site, memory_order_acquire);
     const char *error;
-    if (w->config->site_standby_clients == CLIENTS_REDIRECT) {
+    if (site_redirects_clients(w)) {
         if (site && site->active[0] &&
             snprintf(text, SITE_TEXT_SIZE, "MOVED %u %s", slot, site->active) < SITE_TEXT_SIZE)
             return false;

@@ -78,7 +78,7 @@ static void work_main(void *arg)
     }
     /* The keys may have moved to another node while the command waited. */
     char text[REDIRECT_TEXT_SIZE];
-    bool held = false, ours = redirect_admit(c, text, &held);
+    bool held = false, ours = redirect_admit(c, text, &held) == REDIRECT_NONE;
     /* A restart may have put it behind the barrier of a migration's write pause. */
     held = likely_false(w->restarted) && ours && (held || slot_seal_holds(c));
     if (held && !jobs_ending(c->worker) && !(c->session->flags & SESSION_CLOSING)) {
