@@ -20,7 +20,7 @@ common_lib = static_library('common',
   'allocator.c', 'beside.c', 'byte_chain.c', 'chain_table.c', 'check.c', 'clock.c', 'dir_sync.c', 'double_shortest.c', 'file_line.c', 'glob.c', 'ip_addr.c', 'kernel_socket.c', 'keyhash.c',
   'json_rules.c', 'log.c', 'log_format.c', 'log_ring.c', 'lz4_stream.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'startup_retry.c', 'qsbr.c',
   'rates.c', 'replication_shared.c', 'request.c', 'reserve.c', 'retired.c', 'rng.c', 'scratch.c', 'site_slots.c', 'slice.c', 'system_log.c', 'text.c', 'version.c', 'words.c',
-  'failure_domains.c', 'text_format.c',
+  'failure_domains.c', 'resp_read.c', 'text_format.c',
   'config/priority_subnets.c', 'tls/tls_admission.c', 'tls/ticket_keys.c', 'tls/tls_tickets.c', 'tls/tls_trust.c', 'tls/key_decoding.c',
   'bus/bus_decode.c', 'bus/bus_encode.c', 'bus/bus_frame.c', 'bus/cluster_view.c', 'bus/node_list.c', 'bus/sync_acks.c',
   'config/config.c', 'config/config_floating.c', 'config/config_kernel.c', 'config/config_parse.c', 'config/config_print.c', 'config/config_special.c', 'config/config_table.c',
@@ -140,12 +140,17 @@ foreach name, seeds : users_seeds
     args: [files('users/testing' / name + '_fuzz_seeds' / seeds[0], 'users/testing' / name + '_fuzz_seeds' / seeds[1])], suite: 'unit')
 endforeach
 
+resp_seeds = 'testing/resp_read_fuzz_seeds'
+test('common/resp_read_seeds',
+  executable('resp_read_replay', fuzz_replay, 'testing/resp_read_fuzz.c', dependencies: [common_dep, test_helpers]),
+  args: files(resp_seeds / 'replication', resp_seeds / 'resp2', resp_seeds / 'resp3'), suite: 'unit')
+
 test('common/networks_seeds',
   executable('networks_replay', fuzz_replay, 'config/testing/networks_fuzz.c', dependencies: [common_dep, test_program]),
   args: files('config/testing/networks_fuzz_seeds/rack', 'config/testing/networks_fuzz_seeds/refused'), suite: 'unit')
 
 if get_option('fuzz')
-  foreach name : ['bus/bus', 'numbers', 'glob', 'config/config', 'config/networks', 'users/rules', 'users/users_file']
+  foreach name : ['bus/bus', 'numbers', 'glob', 'resp_read', 'config/config', 'config/networks', 'users/rules', 'users/users_file']
     fuzzers += executable(fs.name(name) + '_fuzz', fs.parent(name) / 'testing' / fs.name(name) + '_fuzz.c',
       link_with: common_test_lib, dependencies: [common_dep, libfuzzer])
   endforeach

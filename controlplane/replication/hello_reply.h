@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include "json_rules.h"
-#include "slice.h"
+#include "resp_read.h"
 
 #define HELLO_REPLY_MAX_BYTES (1 << 20)
 
@@ -16,13 +16,10 @@ struct hello_reply {
     bool is_error;           /* the primary has refused HELLO */
     uint64_t bytes;          /* read so far */
     uint64_t values_after;   /* values that follow the current one, at all levels */
-    uint64_t bulk_left;      /* bytes of the current bulk string, with its CRLF */
-    bool follows_name;       /* the previous bulk string was "name" */
-    uint8_t text_len;
-    char text[24]; /* the start of the current line or bulk string */
+    bool follows_name;       /* the previous value was "name" */
+    struct resp_reader reader;
+    char line[1024];
 };
 
-enum hello_result { HELLO_INCOMPLETE, HELLO_COMPLETE, HELLO_INVALID };
-
 /* Reads bytes up to the end of the reply, and sets *used to their number. */
-enum hello_result hello_reply_read(struct hello_reply *h, struct slice bytes, size_t *used);
+enum resp_read hello_reply_read(struct hello_reply *h, struct slice bytes, size_t *used);

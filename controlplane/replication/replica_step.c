@@ -54,7 +54,7 @@ struct replica {
     char asked_replid[REPL_ID_SIZE + 1];
     uint64_t asked_offset;
     char line[REPLICA_LINE_MAX];
-    size_t line_len;
+    struct resp_reader reader;
     struct text request; /* what was sent last */
 };
 
@@ -229,7 +229,7 @@ static void attempt(struct replica *r, const struct replica_event *e, struct rep
     r->phase = PHASE_CONNECTING;
     r->attempt_us = e->now_us;
     r->deadline_us = e->now_us + e->settings->timeout_us;
-    r->line_len = 0;
+    r->reader = (struct resp_reader){0};
     r->dual = false;
     a->open = true;
 }
@@ -365,12 +365,12 @@ static void reply_replconf(struct replica *r, const struct replica_event *e,
 static void reply_hello(struct replica *r, const struct replica_event *e, struct replica_actions *a)
 {
     r->deadline_us = e->now_us + e->settings->timeout_us;
-    enum hello_result result = hello_reply_read(&r->hello, e->bytes, &a->used);
-    if (result == HELLO_COMPLETE) {
+    enum resp_read result = hello_reply_read(&r->hello, e->bytes, &a->used);
+    if (result == READ_DONE) {
         if (r->hello.is_error && r->is_valkey) /* its rules do no harm if it lacks the module */
             r->hello.module = JSON_MODULE_VALKEY;
         ask_sync(r, e, a);
-    } else if (result == HELLO_INVALID) {
+    } else if (result == READ_INVALID) {
         tell(a, true, "The primary's reply to HELLO is not valid RESP2, or longer than %d bytes",
              HELLO_REPLY_MAX_BYTES);
         give_up(r, a);
@@ -540,28 +540,20 @@ static void on_line(struct replica *r, const struct replica_event *e, struct rep
 /* At most one line per step. */
 static void on_bytes(struct replica *r, const struct replica_event *e, struct replica_actions *a)
 {
-    const uint8_t *end = memchr(e->bytes.data, '\n', e->bytes.len);
-    size_t len = end != NULL ? (size_t)(end - e->bytes.data) : e->bytes.len;
+    struct slice in = e->bytes;
+    enum resp_read result = resp_line_take(&r->reader, r->line, sizeof(r->line), &in);
     bool awaited =
         r->phase >= PHASE_PING && r->phase < PHASE_PAYLOAD && e->rdb == replica_reads_rdb(r);
-    a->used = end != NULL ? len + 1 : len;
-    if (!awaited || r->line_len + len >= sizeof(r->line) ||
-        memchr(e->bytes.data, '\0', len) != NULL) {
+    a->used = e->bytes.len - in.len;
+    if (!awaited || result == READ_INVALID || memchr(e->bytes.data, '\0', a->used) != NULL) {
         tell(a, true, "Unexpected reply from the primary during the handshake: %s",
              awaited ? "the line is too long or contains a NUL byte" : "no reply was due");
         give_up(r, a);
         return;
     }
-    memcpy(r->line + r->line_len, e->bytes.data, len);
-    r->line_len += len;
     r->deadline_us = e->now_us + e->settings->timeout_us;
-    if (end == NULL)
-        return;
-    if (r->line_len > 0 && r->line[r->line_len - 1] == '\r')
-        r->line_len--;
-    r->line[r->line_len] = '\0';
-    r->line_len = 0;
-    on_line(r, e, a);
+    if (result == READ_DONE)
+        on_line(r, e, a);
 }
 
 /* ---- the step ---- */

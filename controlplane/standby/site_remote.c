@@ -4,38 +4,18 @@
 #include "bus_codec.h"
 #include "handover_record.h"
 #include "numbers.h"
+#include "resp_read.h"
 #include "site_slots.h"
 
 #define PEERS_PER_SITE 6
 
-struct remote_reply {
-    bool error;
-    struct slice text;
-};
-
-static enum site_parsed reply_take(struct slice *rest, struct remote_reply *reply)
+static enum site_parsed reply_take(struct slice *rest, struct resp_value *reply)
 {
-    uint64_t len;
-    if (rest->len == 0)
+    enum resp_read result = resp_value_take(rest, reply);
+    if (result == READ_MORE && reply->number <= SITE_REPLIES_MAX)
         return SITE_INCOMPLETE;
-    uint8_t type = rest->data[0];
-    if (type != '+' && type != '-' && type != '$')
-        return SITE_REFUSED;
-    struct slice line = handover_field_take(rest, '\n');
-    if (!rest->data)
-        return SITE_INCOMPLETE;
-    if (line.len < 2)
-        return SITE_REFUSED;
-    *reply = (struct remote_reply){type == '-', slice_from(line.data + 1, line.len - 2)};
-    if (type != '$')
-        return SITE_PARSED;
-    if (!parse_u64(reply->text, &len) || len > SITE_REPLIES_MAX)
-        return SITE_REFUSED;
-    if (rest->len < len + 2)
-        return SITE_INCOMPLETE;
-    reply->text = slice_from(rest->data, len);
-    *rest = slice_from(rest->data + len + 2, rest->len - len - 2);
-    return SITE_PARSED;
+    bool is_text = reply->is_string || reply->type == '+' || reply->type == '-';
+    return result == READ_DONE && is_text ? SITE_PARSED : SITE_REFUSED;
 }
 
 static bool contains(struct slice text, const char *part)
@@ -150,7 +130,7 @@ enum site_parsed site_remote_parse(struct site_remote *r, struct slice replies, 
 {
     enum { AUTH, SITE, NODES, INFO, REPLIES };
     const struct slice invalid = slice_str("invalid reply (check the port and site-tls)");
-    struct remote_reply got[REPLIES] = {0};
+    struct resp_value got[REPLIES] = {0}, watch = {0};
     unsigned last = requests & SITE_WITH_INFO ? INFO : NODES;
     for (unsigned i = requests & SITE_WITH_AUTH ? AUTH : SITE; i <= last; i++) {
         enum site_parsed parsed = reply_take(&replies, &got[i]);
@@ -158,18 +138,21 @@ enum site_parsed site_remote_parse(struct site_remote *r, struct slice replies, 
             return parsed == SITE_REFUSED ? refuse(invalid, error) : parsed;
         bool lacks = (i == SITE && contains(got[i].text, "nknown subcommand")) ||
                      contains(got[i].text, "cluster support disabled");
-        if (got[i].error && i == AUTH && contains(got[i].text, "nknown command"))
+        if (got[i].type == '-' && i == AUTH && contains(got[i].text, "nknown command"))
             return refuse(slice_str("it has no AUTH command"),
                           error); /* its text quotes the password */
-        if (got[i].error && !lacks)
+        if (got[i].type == '-' && !lacks)
             return refuse(got[i].text, error);
     }
-    struct remote_reply watch;
-    if (requests & SITE_WITH_WATCH && reply_take(&replies, &watch) == SITE_INCOMPLETE)
-        return SITE_INCOMPLETE;
+    enum site_parsed watched =
+        requests & SITE_WITH_WATCH ? reply_take(&replies, &watch) : SITE_PARSED;
+    if (watched != SITE_PARSED)
+        return watched == SITE_REFUSED ? refuse(invalid, error) : watched;
     node_list_free(&r->list);
     *r = (struct site_remote){.address = r->address};
-    r->kind = got[NODES].error ? SITE_REDIS : got[SITE].error ? SITE_REDIS_CLUSTER : SITE_SLOTWIRE;
+    r->kind = got[NODES].type == '-'  ? SITE_REDIS
+              : got[SITE].type == '-' ? SITE_REDIS_CLUSTER
+                                      : SITE_SLOTWIRE;
     bool valid =
         replies.len == 0 && fields_take(r, got[SITE].text) && fields_take(r, got[INFO].text) &&
         (r->kind == SITE_REDIS ||

@@ -14,8 +14,8 @@ void ticket_fetch_cancel(struct ticket_fetch *f)
     if (f->stream != NULL)
         f->stream->ops->abort(f->stream);
     f->stream = NULL;
-    OPENSSL_cleanse(f->line, f->line_len);
-    f->line_len = 0;
+    OPENSSL_cleanse(f->line, sizeof(f->line));
+    f->reader = (struct resp_reader){0};
 }
 
 static void fail(struct ticket_fetch *f, const char *why)
@@ -68,33 +68,21 @@ static void keys_take(struct ticket_fetch *f, struct slice text)
     ticket_fetch_cancel(f);
 }
 
-static void line_take(struct ticket_fetch *f)
-{
-    if (f->line_len > 0 && f->line[0] == '-') {
-        fail(f, LOG_BYTES(slice_from(f->line + 1, f->line_len - 1)));
-    } else if (f->line_len == 0 || f->line[0] != '+') {
-        fail(f, "the reply is malformed");
-    } else if (f->awaits_auth) {
-        f->awaits_auth = false;
-        f->line_len = 0;
-    } else {
-        keys_take(f, slice_from(f->line + 1, f->line_len - 1));
-    }
-}
-
 static void on_readable(struct stream *stream)
 {
     struct ticket_fetch *f = stream->user;
-    struct slice chunk;
-    while (f->stream != NULL && (chunk = stream->ops->peek(stream)).len > 0) {
-        char byte = (char)chunk.data[0];
-        stream->ops->consume(stream, 1);
-        if (byte == '\n')
-            line_take(f);
-        else if (byte != '\r' && f->line_len == sizeof(f->line))
-            fail(f, "the reply is too long");
-        else if (byte != '\r')
-            f->line[f->line_len++] = byte;
+    const struct resp_value *v = &f->reader.value;
+    enum resp_read got;
+    while ((got = resp_stream_take(&f->reader, f->line, sizeof(f->line), &f->stream)) !=
+           READ_MORE) {
+        if (got == READ_DONE && v->type == '-')
+            fail(f, LOG_BYTES(v->text));
+        else if (got != READ_DONE || v->type != '+')
+            fail(f, "the reply is malformed or too long");
+        else if (f->awaits_auth)
+            f->awaits_auth = false;
+        else
+            keys_take(f, v->text);
     }
 }
 

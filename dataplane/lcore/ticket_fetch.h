@@ -5,6 +5,7 @@
  *
  * Owner: the lcore of the replication link. At most one connection, for at most one interval. */
 #pragma once
+#include "resp_read.h"
 #include "stream.h"
 #include "ticket_keys.h"
 #include "worker.h"
@@ -20,8 +21,8 @@ struct ticket_fetch {
     char primary[STREAM_NAME_SIZE]; /* of the last fetch; empty: there is no link */
     char logged[64];                /* the start of the last logged cause */
     bool awaits_auth;
-    size_t line_len;
-    char line[1 + TICKET_TEXT_MAX];
+    struct resp_reader reader;
+    char line[1 + TICKET_TEXT_MAX + 2];
 };
 
 /* Call several times per second. */

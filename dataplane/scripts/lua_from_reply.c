@@ -5,26 +5,8 @@
 #include "check.h"
 #include "lua_layout.h"
 #include "lua_values.h"
+#include "resp_read.h"
 #include "script_pace.h"
-
-/* Reads a reply that the node wrote itself, so the syntax is not validated. */
-struct reading {
-    lua_State *L;
-    const char *at;
-};
-
-static struct slice read_line(struct reading *r)
-{
-    const char *begin = r->at, *end = strchr(begin, '\r');
-    r->at = end + 2;
-    return slice_from((const uint8_t *)begin, (size_t)(end - begin));
-}
-
-static void push_line(struct reading *r)
-{
-    struct slice line = read_line(r);
-    lua_pushlstring(r->L, (const char *)line.data, line.len);
-}
 
 /* Replaces the value on top of the stack with {name = value}. */
 static void wrap(lua_State *L, const char *name)
@@ -60,142 +42,127 @@ void lua_push_error(lua_State *L, const char *text)
     wrap(L, "err");
 }
 
-/* Reads a line that holds an integer. */
-static int64_t read_number(struct reading *r)
+static void text_set(lua_State *L, const char *name, struct slice text)
 {
-    bool negative = *r->at == '-';
-    uint64_t number = 0;
-    for (r->at += negative; *r->at != '\r'; r->at++)
-        number = number * 10 + (uint64_t)(*r->at - '0');
-    r->at += 2;
-    return (int64_t)(negative ? -number : number);
+    lua_pushlstring(L, (const char *)text.data, text.len);
+    lua_setfield(L, -2, name);
 }
 
-static void push_value(struct reading *r);
-
-static void push_bulk(struct reading *r)
+static hot_inline struct resp_value value_take(lua_State *L, struct slice *in)
 {
-    int64_t len = read_number(r);
-    if (len < 0) {
-        lua_pushboolean(r->L, false);
-        return;
+    struct resp_value v;
+    if (likely_true(resp_value_take(in, &v) == READ_DONE))
+        return v;
+    luaL_error(L, "the command's reply is not valid RESP");
+    __builtin_unreachable();
+}
+
+/* These functions return the input after the value that they have pushed. */
+static struct slice push_array(lua_State *L, struct slice in, int64_t count);
+static struct slice push_keyed(lua_State *L, struct slice in, int64_t count, bool map);
+
+static hot_noinline struct slice push_other(lua_State *L, struct slice in)
+{
+    struct resp_value v = value_take(L, &in);
+    if (v.type == '>')
+        return push_array(L, in, v.number);
+    if (v.type == '%' || v.type == '~')
+        return push_keyed(L, in, v.number, v.type == '%');
+    if (v.type == '_') {
+        lua_pushnil(L);
+    } else if (v.type == '#') {
+        lua_pushboolean(L, v.text.data[0] == 't');
+    } else if (v.type == ',') {
+        lua_createtable(L, 0, 1);
+        lua_pushnumber(L, strtod((const char *)v.text.data, NULL));
+        lua_setfield(L, -2, "double");
+    } else if (v.type == '=') {
+        lua_createtable(L, 0, 2);
+        text_set(L, "format", slice_from(v.text.data, 3));
+        text_set(L, "string", slice_from(v.text.data + 4, v.text.len - 4));
+        wrap(L, "verbatim_string");
+    } else {
+        lua_createtable(L, 0, 1);
+        text_set(L, v.type == '-' ? "err" : "big_number", v.text);
     }
-    lua_pushlstring(r->L, r->at, (size_t)len);
-    r->at += len + 2;
+    return in;
 }
 
-static void push_array(struct reading *r)
+/* Each branch reads the value itself, so that the compiler specialises the reader for its type. */
+static hot_inline struct slice push_value(lua_State *L, struct slice in)
 {
-    int64_t count = read_number(r);
+    uint8_t type = likely_true(in.len > 1) ? in.data[0] : 0;
+    if (type == '$') {
+        struct resp_value v = value_take(L, &in);
+        if (v.is_string)
+            lua_pushlstring(L, (const char *)v.text.data, v.text.len);
+        else
+            lua_pushboolean(L, false);
+    } else if (type == ':') {
+        lua_pushnumber(L, (lua_Number)value_take(L, &in).number);
+    } else if (type == '*') {
+        int64_t count = value_take(L, &in).number;
+        return push_array(L, in, count);
+    } else if (type == '+') {
+        struct slice text = value_take(L, &in).text;
+        lua_createtable(L, 0, 1);
+        text_set(L, "ok", text);
+    } else {
+        return push_other(L, in);
+    }
+    return in;
+}
+
+static hot_noinline struct slice push_array(lua_State *L, struct slice in, int64_t count)
+{
     if (count < 0) {
-        lua_pushboolean(r->L, false);
-        return;
+        lua_pushboolean(L, false);
+        return in;
     }
-    luaL_checkstack(r->L, 8, "reached lua stack limit");
-    lua_createtable(r->L, (int)count, 0);
-    for (int64_t i = 1; i <= count; i++) {
-        push_value(r);
-        layout_element_set(r->L, (uint32_t)(i - 1));
-        script_pace(r->L, 8);
+    luaL_checkstack(L, 8, "reached lua stack limit");
+    lua_createtable(L, (int)count, 0);
+    for (int64_t i = 0; i < count; i++) {
+        in = push_value(L, in);
+        layout_element_set(L, (uint32_t)i);
+        script_pace(L, 8);
     }
+    return in;
 }
 
 /* Pushes {map = {key = value, …}} or {set = {element = true, …}}. */
-static void push_keyed(struct reading *r, bool map)
+static hot_noinline struct slice push_keyed(lua_State *L, struct slice in, int64_t count, bool map)
 {
-    int64_t count = read_number(r);
-    luaL_checkstack(r->L, 8, "reached lua stack limit");
-    lua_newtable(r->L); /* not presized, so that it iterates in the same order as in Redis */
+    luaL_checkstack(L, 8, "reached lua stack limit");
+    lua_newtable(L); /* not presized, so that it iterates in the same order as in Redis */
     for (int64_t i = 0; i < count; i++) {
-        push_value(r);
+        in = push_value(L, in);
         if (map)
-            push_value(r);
+            in = push_value(L, in);
         else
-            lua_pushboolean(r->L, true);
-        if (lua_isnil(r->L, -2))
-            lua_pop(r->L, 2); /* nil cannot be a key */
+            lua_pushboolean(L, true);
+        if (layout_thread(L)->top[-2].type == LUA_TNIL)
+            lua_pop(L, 2); /* nil cannot be a key */
         else
-            lua_rawset(r->L, -3);
-        script_pace(r->L, 16);
+            lua_rawset(L, -3);
+        script_pace(L, 16);
     }
-    wrap(r->L, map ? "map" : "set");
-}
-
-static void push_verbatim(struct reading *r)
-{
-    int64_t len = read_number(r);
-    lua_createtable(r->L, 0, 2);
-    lua_pushlstring(r->L, r->at, 3);
-    lua_setfield(r->L, -2, "format");
-    lua_pushlstring(r->L, r->at + 4, (size_t)len - 4);
-    lua_setfield(r->L, -2, "string");
-    wrap(r->L, "verbatim_string");
-    r->at += len + 2;
-}
-
-static void push_value(struct reading *r)
-{
-    switch (*r->at++) {
-    case '$':
-        push_bulk(r);
-        break;
-    case '*':
-    case '>':
-        push_array(r);
-        break;
-    case ':':
-        lua_pushnumber(r->L, (lua_Number)read_number(r));
-        break;
-    case '+':
-        push_line(r);
-        wrap(r->L, "ok");
-        break;
-    case '-':
-        push_line(r);
-        wrap(r->L, "err");
-        break;
-    case '%':
-        push_keyed(r, true);
-        break;
-    case '~':
-        push_keyed(r, false);
-        break;
-    case '#':
-        lua_pushboolean(r->L, *r->at == 't');
-        read_line(r);
-        break;
-    case ',':
-        lua_pushnumber(r->L, strtod(r->at, NULL));
-        read_line(r);
-        wrap(r->L, "double");
-        break;
-    case '(':
-        push_line(r);
-        wrap(r->L, "big_number");
-        break;
-    case '=':
-        push_verbatim(r);
-        break;
-    default: /* "_" */
-        lua_pushnil(r->L);
-        read_line(r);
-    }
+    wrap(L, map ? "map" : "set");
+    return in;
 }
 
 bool lua_push_reply(lua_State *L, struct outbuf *out)
 {
     struct outbuf_cursor start;
     outbuf_cursor_reset(out, &start);
-    struct slice whole = outbuf_peek(out, &start);
-    struct reading r = {.L = L, .at = (const char *)whole.data};
-    bool fragmented = whole.len < out->len;
+    struct slice in = outbuf_peek(out, &start);
+    bool fragmented = in.len < out->len;
     if (fragmented) {
-        char *copy = lua_newuserdata(L, out->len);
-        outbuf_copy(out, &start, (uint8_t *)copy, out->len);
-        r.at = copy;
+        uint8_t *copy = lua_newuserdata(L, out->len);
+        outbuf_copy(out, &start, copy, out->len);
+        in = slice_from(copy, out->len);
     }
-    bool failed = *r.at == '-';
-    push_value(&r);
+    (void)push_value(L, in);
+    bool failed = in.data[0] == '-';
     if (fragmented)
         lua_remove(L, -2);
     outbuf_reuse(out);

@@ -40,6 +40,9 @@ if cmocka.found()
         suite: suites.split())
     endforeach
   endforeach
+  test('psync/clock',
+    executable('psync_clock_test', '../standby/psync/psync_clock_test.c', dependencies: [test_node_dep, psync_dep, cmocka]),
+    suite: 'unit')
 endif
 
 psync_fuzz = '../standby/psync/testing/psync_fuzz'

@@ -126,8 +126,7 @@ static bool snapshot_fetch(struct backup *b, struct tool_client *c, int fd)
         if (tool_interrupted() || !file_write(b, fd, parts[0]) || !file_write(b, fd, parts[1]))
             return false;
     }
-    return result == PAYLOAD_DONE ||
-           TOOL_FAIL("SYNC failed on %s: %.*s", c->name, (int)payload.head_len, payload.head);
+    return result == PAYLOAD_DONE || TOOL_FAIL("SYNC failed on %s: %s", c->name, payload.head);
 }
 
 /* Removes the slots that the node does not own now from the set. A slot that has left and returned

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include "config.h"
-#include "numbers.h"
 #include "peer_names.h"
 #include "request.h"
 
@@ -19,7 +18,7 @@ void replica_query_cancel(struct replica_query *q)
 
 static void finish(struct replica_query *q, const char *error)
 {
-    snprintf(q->error, sizeof(q->error), "%s", error);
+    snprintf(q->error, sizeof(q->error), "%.*s", (int)sizeof(q->error) - 1, error);
     replica_query_cancel(q);
     q->done(q->arg);
 }
@@ -52,46 +51,31 @@ static void info_line_take(struct replica_query *q)
         q->keys += strtoull(keys + strlen(":keys="), NULL, 10);
 }
 
-static void line_take(struct replica_query *q)
+static void line_take(struct replica_query *q, enum resp_read result)
 {
-    int64_t len;
+    const struct resp_value *v = &q->reader.value;
     bool promotes = q->command != REPLICA_QUERY_INFO;
-    if (q->awaits_auth)
-        q->awaits_auth = false; /* the command's own reply shows whether it was allowed */
-    else if (q->bulk_left > 0)
-        info_line_take(q);
-    else if (!promotes && q->line[0] == '$' && parse_i64(slice_str(q->line + 1), &len) && len > 0)
-        q->bulk_left = (uint64_t)len + 2;
-    else if (q->line[0] == '-' && q->line[1] != '\0')
+    if (result == READ_INVALID)
+        finish(q, "unexpected reply");
+    else if (q->awaits_auth) /* the command's own reply shows whether it was allowed */
+        q->awaits_auth = result != READ_DONE;
+    else if (v->type == '-' && q->line[1] != '\0')
         finish(q, q->line + 1);
+    else if (promotes ? v->type != '+' : !v->is_string || v->number == 0)
+        finish(q, "unexpected reply");
+    else if (result == READ_PART)
+        info_line_take(q);
     else
-        finish(q, promotes && q->line[0] == '+' ? "" : "unexpected reply");
-}
-
-/* Long lines are truncated. */
-static void byte_take(struct replica_query *q, char byte)
-{
-    if (q->bulk_left > 0 && --q->bulk_left == 0) {
         finish(q, "");
-    } else if (byte == '\n') {
-        q->line[q->line_len] = '\0';
-        q->line_len = 0;
-        line_take(q);
-    } else if (byte != '\r' && q->line_len < sizeof(q->line) - 1) {
-        q->line[q->line_len++] = byte;
-    }
 }
 
 static void on_readable(struct stream *stream)
 {
     struct replica_query *q = stream->user;
-    struct slice chunk;
-    while (q->stream == stream && (chunk = stream->ops->peek(stream)).len > 0) {
-        for (size_t i = 0; q->stream == stream && i < chunk.len; i++)
-            byte_take(q, (char)chunk.data[i]);
-        if (q->stream == stream)
-            stream->ops->consume(stream, chunk.len);
-    }
+    enum resp_read result;
+    while (q->stream == stream && (result = resp_stream_take(&q->reader, q->line, sizeof(q->line),
+                                                             &q->stream)) != READ_MORE)
+        line_take(q, result);
 }
 
 static void on_drained(struct stream *stream)

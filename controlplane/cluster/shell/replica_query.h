@@ -6,8 +6,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include "links.h"
+#include "resp_read.h"
 
-#define REPLICA_QUERY_LINE_SIZE 160
+#define REPLICA_QUERY_ERROR_SIZE 160
 
 enum replica_query_command {
     REPLICA_QUERY_INFO,
@@ -20,16 +21,15 @@ struct replica_query {
     void (*done)(void *arg);
     void *arg;
     /* The result, for done(). */
-    char error[REPLICA_QUERY_LINE_SIZE]; /* empty: the command succeeded */
+    char error[REPLICA_QUERY_ERROR_SIZE]; /* empty: the command succeeded */
     bool loading;                        /* of INFO */
     uint64_t keys;                       /* of INFO */
     /* Private to replica_query.c. */
     struct stream *stream; /* NULL: no command is in flight */
     enum replica_query_command command;
     bool awaits_auth;
-    uint64_t bulk_left; /* bytes; 0: the reply's first line has not been read */
-    char line[REPLICA_QUERY_LINE_SIZE];
-    size_t line_len;
+    struct resp_reader reader;
+    char line[1024];
 };
 
 /* Returns false if no connection can be opened; done() is not called then. */

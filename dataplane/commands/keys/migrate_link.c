@@ -129,7 +129,8 @@ void migrate_link_close(struct migrate_link *link)
 void migrate_link_keep(struct migrate_link *link)
 {
     struct worker *w = link->worker;
-    if (!link->stream || link->line_len > 0 || link->stream->ops->peek(link->stream).len > 0) {
+    if (!link->stream || link->reader.pending > 0 ||
+        link->stream->ops->peek(link->stream).len > 0) {
         migrate_link_close(link);
         return;
     }
@@ -144,31 +145,6 @@ void migrate_link_keep(struct migrate_link *link)
             idle_drop(*at);
             return;
         }
-    }
-}
-
-enum migrate_line migrate_link_read(struct migrate_link *link)
-{
-    for (;;) {
-        struct slice piece = slice_from(NULL, 0);
-        if (link->stream)
-            piece = link->stream->ops->peek(link->stream);
-        if (piece.len == 0)
-            return MIGRATE_LINE_NONE;
-        const uint8_t *end = memchr(piece.data, '\n', piece.len);
-        size_t len = end ? (size_t)(end - piece.data) : piece.len;
-        if (len > MIGRATE_LINE_MAX - link->line_len)
-            return MIGRATE_LINE_INVALID;
-        memcpy(link->line + link->line_len, piece.data, len);
-        link->line_len += len;
-        link->stream->ops->consume(link->stream, len + (end != NULL));
-        if (!end)
-            continue;
-        if (link->line_len > 0 && link->line[link->line_len - 1] == '\r')
-            link->line_len--;
-        link->line[link->line_len] = '\0';
-        link->line_len = 0;
-        return MIGRATE_LINE_READ;
     }
 }
 

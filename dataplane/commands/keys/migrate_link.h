@@ -6,6 +6,7 @@
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
+#include "resp_read.h"
 #include "stream.h"
 #include "worker.h"
 
@@ -28,7 +29,7 @@ struct migrate_link {
     void (*event)(void *user); /* connected, bytes, room or end */
     void *user;
     char line[MIGRATE_LINE_MAX + 1];
-    size_t line_len;
+    struct resp_reader reader;
 };
 
 /* An idle one to address, or a new one that connects; event() comes later, never inside this call.
@@ -39,10 +40,6 @@ struct migrate_link *migrate_link_open(struct worker *w, const uint8_t address[1
 void migrate_link_keep(struct migrate_link *link);
 /* Ends and frees it. */
 void migrate_link_close(struct migrate_link *link);
-
-enum migrate_line { MIGRATE_LINE_NONE, MIGRATE_LINE_READ, MIGRATE_LINE_INVALID };
-/* The next line of what the peer said, without its end, into line, NUL-terminated. */
-enum migrate_line migrate_link_read(struct migrate_link *link);
 
 /* Some times per second: ends what was idle for too long. */
 void migrate_links_cron(struct worker *w);

@@ -296,17 +296,11 @@ static void reply_take(struct migrate *m, const char *line)
 static bool read_replies(struct migrate *m)
 {
     while (reply_due(m)) {
-        switch (migrate_link_read(m->link)) {
-        case MIGRATE_LINE_NONE:
-            return true;
-        case MIGRATE_LINE_READ:
-            if (m->link->line[0] != '+' && m->link->line[0] != '-')
-                return false;
-            reply_take(m, m->link->line);
-            break;
-        default:
-            return false;
-        }
+        struct migrate_link *l = m->link;
+        enum resp_read result = resp_stream_take(&l->reader, l->line, sizeof(l->line), &l->stream);
+        if (result != READ_DONE || (l->line[0] != '+' && l->line[0] != '-'))
+            return result == READ_MORE;
+        reply_take(m, l->line);
     }
     return true;
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 #include "export_private.h"
 #include "request.h"
+#include "resp_read.h"
 
 static const char *end_text(const struct export *x, enum stream_end why)
 {
@@ -103,12 +104,12 @@ void export_link_close(struct export *x)
 
 static size_t line_take(struct export *x)
 {
-    const uint8_t *end = memchr(x->input, '\n', x->input_len);
-    if (!end)
+    struct slice in = slice_from(x->input, x->input_len);
+    struct resp_value reply;
+    if (resp_value_take(&in, &reply) != READ_DONE)
         return 0;
     struct export_event event = {.kind = EXPORT_REPLY};
-    size_t len = (size_t)(end - x->input) - (end[-1] == '\r');
-    for (size_t i = 0; i < len && i + 1 < sizeof(event.text); i++)
+    for (size_t i = 0; i <= reply.text.len && i + 1 < sizeof(event.text); i++)
         event.text[i] = x->input[i] < ' ' ? '?' : (char)x->input[i];
     /* A target that has these types replies "+OK json-bloom" to ESTABLISH. */
     if (x->link == LINK_OPEN && strcmp(event.text, "+OK") == 0)
@@ -120,7 +121,7 @@ static size_t line_take(struct export *x)
     else
         export_fail(x, "Failed to AUTH to target node with masteruser and masterauth: %.180s",
                     event.text + 1);
-    return (size_t)(end - x->input) + 1;
+    return x->input_len - in.len;
 }
 
 static bool message_post(struct export *x, const struct resp_command *command)

@@ -8,20 +8,15 @@ static struct slice rest_of(struct slice s, size_t from)
 }
 
 /* "$<len>" or "$EOF:<mark>" */
-static enum payload_result head_read(struct payload *p)
+static enum payload_result head_take(struct payload *p, struct slice *in)
 {
     int64_t size;
-    struct slice line = slice_from(p->head, p->head_len);
-    if (line.len > 0 && line.data[line.len - 1] == '\r')
-        line.len--;
-    if (line.len == 0) { /* it is still preparing */
-        p->head_len = 0;
+    enum resp_read result = resp_line_take(&p->reader, p->head, sizeof(p->head), in);
+    struct slice line = slice_from(p->head, p->reader.len);
+    if (result == READ_MORE || line.len == 0) /* an empty line is a keep-alive */
         return PAYLOAD_MORE;
-    }
-    if (line.data[0] == '-') {
-        p->head_len = line.len;
-        return PAYLOAD_REFUSED;
-    }
+    if (result == READ_INVALID || line.data[0] == '-')
+        return line.data[0] == '-' ? PAYLOAD_REFUSED : PAYLOAD_BAD;
     p->begun = true;
     if (line.len == 5 + PAYLOAD_MARK_SIZE && memcmp(line.data, "$EOF:", 5) == 0) {
         p->marked = true;
@@ -32,19 +27,6 @@ static enum payload_result head_read(struct payload *p)
         return PAYLOAD_BAD;
     p->size = p->left = (uint64_t)size;
     return PAYLOAD_MORE;
-}
-
-static enum payload_result head_take(struct payload *p, struct slice *in)
-{
-    const uint8_t *end = memchr(in->data, '\n', in->len);
-    size_t len = end ? (size_t)(end - in->data) : in->len;
-    size_t room = sizeof(p->head) - p->head_len, some = len < room ? len : room;
-    memcpy(p->head + p->head_len, in->data, some);
-    p->head_len += some;
-    if (some < len)
-        return p->head[0] == '-' ? PAYLOAD_REFUSED : PAYLOAD_BAD;
-    *in = rest_of(*in, end ? len + 1 : len);
-    return end ? head_read(p) : PAYLOAD_MORE;
 }
 
 static enum payload_result counted_take(struct payload *p, struct slice *in, struct slice *piece)

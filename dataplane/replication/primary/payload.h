@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
-#include "slice.h"
+#include "resp_read.h"
 
 #define PAYLOAD_MARK_SIZE 40
 #define PAYLOAD_HEAD_MAX 64
@@ -23,8 +23,8 @@ struct payload {
     bool marked;   /* ends with the mark; else left counts down */
     uint64_t size; /* 0: not told */
     uint64_t left;
-    char head[PAYLOAD_HEAD_MAX];
-    size_t head_len;
+    char head[PAYLOAD_HEAD_MAX + 1]; /* NUL-terminated after a failure */
+    struct resp_reader reader;
     uint8_t mark[PAYLOAD_MARK_SIZE];
     uint8_t tail[PAYLOAD_MARK_SIZE]; /* the last bytes: they may be the mark */
     size_t tail_len;

@@ -79,7 +79,7 @@ static void test_refused(void **state)
     assert_int_equal(take_all(wordy, 7, &got), PAYLOAD_REFUSED);
     assert_int_equal(payload_take(&p, &in, out), PAYLOAD_MORE);
     assert_int_equal(payload_take(&p, &in, out), PAYLOAD_REFUSED);
-    assert_true(slice_equal(slice_from(p.head, p.head_len),
+    assert_true(slice_equal(slice_from(p.head, p.reader.len),
                             slice_str("-ERR BGSAVE failed, replication can't continue")));
 }
 

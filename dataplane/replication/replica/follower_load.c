@@ -382,7 +382,7 @@ static void take_fail(struct follower *f, enum payload_result result)
         follower_fail(f, FOLLOWER_LOST, "invalid full resync payload from the primary");
     else if (result == PAYLOAD_REFUSED)
         follower_fail(f, FOLLOWER_GOES_ON, "the primary sent an error instead of its dataset: %s",
-                      LOG_BYTES(slice_from(p->head, p->head_len)));
+                      LOG_BYTES(slice_from(p->head, p->reader.len)));
     else
         follower_fail(f, FOLLOWER_GOES_ON, "no memory to receive the primary's dataset");
 }

@@ -12,6 +12,7 @@
 #include "pause.h"
 #include "repl_log.h"
 #include "reserve.h"
+#include "resp_read.h"
 #include "shard_ack.h"
 
 /* A slotwire source sends ten marks per second. Reconnecting is faster than TCP's backoff. */
@@ -49,24 +50,16 @@ void receiver_sent(struct receiver *r, size_t len_before)
 static void ok_expect(struct receiver *r, const char *request)
 {
     struct export *x = &r->link.export;
-    char line[160] = "";
-    for (size_t len = 0; !x->failed && len + 1 < sizeof(line);) {
-        struct slice piece = x->stream->ops->peek(x->stream);
-        if (piece.len == 0) {
-            if (r->link.eof)
-                export_fail(x, "The source closed the connection after %s. Check site-tls",
-                            request);
-            input_await(r);
-            continue;
-        }
-        uint8_t byte = piece.data[0];
-        x->stream->ops->consume(x->stream, 1);
-        if (byte == '\n')
-            break;
-        line[len++] = byte < ' ' || byte > '~' ? '\0' : (char)byte;
+    struct resp_reader reader = {0};
+    char line[160];
+    while (!x->failed && resp_stream_take(&reader, line, sizeof(line), &x->stream) == READ_MORE) {
+        if (r->link.eof)
+            export_fail(x, "The source closed the connection after %s. Check site-tls", request);
+        input_await(r);
     }
-    if (strcmp(line, "+OK") != 0)
-        export_fail(x, "The source has refused %s: %s", request, line + (line[0] == '-'));
+    if (!x->failed && strcmp(line, "+OK") != 0)
+        export_fail(x, "The source has refused %s: %s", request,
+                    LOG_BYTES(slice_str(line + (line[0] == '-'))));
 }
 
 static void handshake(struct receiver *r)

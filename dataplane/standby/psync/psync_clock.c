@@ -2,6 +2,7 @@
  * connection therefore polls the source's offset: once the stream has passed it, the slots have all
  * writes from before that poll. */
 #include <stdlib.h>
+#include "log.h"
 #include "psync_private.h"
 
 #define POLL_US 100000
@@ -14,6 +15,7 @@ static void on_connected(struct stream *s)
     struct auth_request auth =
         auth_request_configured(WORD(config->site_user), config->site_password);
     request_put(&s->out, auth.argv, auth.argc);
+    p->clock.awaits_auth = auth.argc > 0;
     p->clock.due_us = 0;
 }
 
@@ -43,31 +45,43 @@ void psync_clock_open(struct psync *p)
     p->clock.stream = p->worker->connect_site(p->worker, p->job->address, p->job->port, &ops, p);
 }
 
-/* A replica is only as current as its last input, whose age is -1 without a link. */
-static void sample_take(struct psync_clock *c, struct slice info)
+static bool field_take(const char *line, const char *label, uint64_t *value)
 {
-    const char *offset = psync_field(info, "\nmaster_repl_offset:");
-    uint64_t age_s = strtoull(psync_field(info, "\nmaster_last_io_seconds_ago:"), NULL, 10);
-    if (c->sample_ms || !offset[0] || age_s >= (uint64_t)c->asked_ms / 1000)
-        return;
-    c->sample_offset = strtoull(offset, NULL, 10);
-    c->sample_ms = c->asked_ms - (int64_t)age_s * 1000;
+    bool found = strncmp(line, label, strlen(label)) == 0;
+    if (found)
+        *value = strtoull(line + strlen(label), NULL, 10);
+    return found;
+}
+
+/* A replica is only as current as its last input, whose age is -1 without a link. */
+static void sample_take(struct psync_clock *c)
+{
+    if (!c->sample_ms && c->has_offset && c->age_s < (uint64_t)c->asked_ms / 1000) {
+        c->sample_offset = c->offset;
+        c->sample_ms = c->asked_ms - (int64_t)c->age_s * 1000;
+    }
+    c->has_offset = false;
+    c->age_s = 0;
 }
 
 bool psync_clock_poll(struct psync *p)
 {
     struct psync_clock *c = &p->clock;
-    struct slice bytes;
-    while (c->stream && c->asked_ms && (bytes = c->stream->ops->peek(c->stream)).len > 0) {
-        text_append(&c->reply, (const char *)bytes.data, bytes.len);
-        c->stream->ops->consume(c->stream, bytes.len);
-        if (c->reply.len > REPLY_MAX_BYTES || c->reply.data[0] == '-')
-            return psync_fail(p, "The source has refused INFO on a second connection");
-        if (!strstr(c->reply.data, "\r\n\r\n"))
-            continue;
-        sample_take(c, WORD(c->reply.data));
-        c->reply.len = 0;
-        c->due_us = p->worker->now_us + POLL_US;
+    const struct resp_value *v = &c->reader.value;
+    enum resp_read got;
+    while (c->asked_ms && (got = resp_stream_take(&c->reader, c->line, sizeof(c->line),
+                                                  &c->stream)) != READ_MORE) {
+        if (got == READ_INVALID ||
+            (c->awaits_auth ? v->type != '+' : !v->is_string || v->number > REPLY_MAX_BYTES))
+            return psync_fail(p, "The source has refused %s on a second connection: %s",
+                              c->awaits_auth ? "AUTH" : "INFO", LOG_BYTES(WORD(c->line)));
+        c->awaits_auth = false;
+        c->has_offset |= field_take(c->line, "master_repl_offset:", &c->offset);
+        (void)field_take(c->line, "master_last_io_seconds_ago:", &c->age_s);
+        if (got == READ_DONE && v->is_string) {
+            sample_take(c);
+            c->due_us = p->worker->now_us + POLL_US;
+        }
     }
     if (!c->stream)
         return psync_fail(p, "The source has closed the connection that polls its offset");

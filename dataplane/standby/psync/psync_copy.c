@@ -76,7 +76,7 @@ static bool payload_read(struct psync *p)
         enum payload_result result = payload_take(&payload, &in, parts);
         if (result == PAYLOAD_REFUSED || result == PAYLOAD_BAD)
             return psync_fail(p, "The source has sent no snapshot, but: %s",
-                              LOG_BYTES(slice_from(payload.head, payload.head_len)));
+                              LOG_BYTES(slice_from(payload.head, payload.reader.len)));
         /* The old keys stay readable while the source prepares its snapshot. */
         if (payload.begun && !p->hidden) {
             p->hidden = true;

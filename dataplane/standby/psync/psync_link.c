@@ -188,7 +188,6 @@ static void layer_abort(struct stream *s)
         p->below->ops->abort(p->below);
     if (p->clock.stream)
         p->clock.stream->ops->abort(p->clock.stream);
-    free(p->clock.reply.data);
     fiber_free(p->fiber);
     resp_parser_free(&p->parser);
     outbuf_clear(&p->ready);

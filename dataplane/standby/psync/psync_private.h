@@ -5,6 +5,7 @@
 #include "psync.h"
 #include "rdb_commands.h"
 #include "request.h"
+#include "resp_read.h"
 #include "site_slots.h"
 #include "worker.h"
 
@@ -23,7 +24,10 @@ struct psync_group {
 
 struct psync_clock {
     struct stream *stream; /* NULL once it has ended */
-    struct text reply;
+    struct resp_reader reader;
+    char line[256];
+    bool awaits_auth, has_offset;
+    uint64_t offset, age_s; /* from the reply that is being read */
     uint64_t due_us, sample_offset;
     int64_t asked_ms, sample_ms; /* sample_ms is 0 unless the stream has yet to reach a sample */
 };
@@ -88,8 +92,6 @@ bool psync_clock_advance(struct psync *p);
 
 /* ---- the phases ---- */
 
-/* Returns the text after a label in a reply to INFO, or "". */
-const char *psync_field(struct slice info, const char *label);
 /* Performs the handshake, and a copy if one is needed. The command stream follows. */
 bool psync_start(struct psync *p);
 /* Replaces the keys of the slots in `live` with those in the payload of a full resync. */

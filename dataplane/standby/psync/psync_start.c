@@ -48,21 +48,24 @@ static bool request_read(struct psync *p)
 
 /* ---- the source's replies ---- */
 
-/* Returns the first line of the reply, valid until the next read, or NULL. */
+/* Returns the reply without its last line end, valid until the next read, or NULL. */
 static const char *exchange(struct psync *p, const struct slice *argv, size_t argc)
 {
     psync_send(p, argv, argc);
     for (;;) {
-        uint8_t *end = p->in.len ? memchr(p->in.data, '\n', p->in.len) : NULL;
-        if (!end && p->in.len > REPLY_MAX_BYTES)
-            psync_fail(p, "The source is not a Redis or Valkey server");
-        if (!end && !psync_read(p))
-            return NULL;
-        struct slice line = psync_take(p, end ? (size_t)(end + 1 - p->in.data) : 0);
-        if (line.len > 2) { /* empty lines precede a delayed reply to PSYNC */
-            end[-1] = '\0';
-            return (const char *)line.data;
+        while (p->in.len > 0 && (p->in.data[0] == '\n' || p->in.data[0] == '\r'))
+            psync_take(p, 1); /* empty lines precede a delayed reply to PSYNC */
+        const char *start = (const char *)p->in.data;
+        struct resp_value v = {0};
+        enum resp_read result = resp_value_take(&p->in, &v);
+        if (result == READ_DONE) {
+            p->buffer.data[(const char *)v.text.data + v.text.len - p->buffer.data] = '\0';
+            return start;
         }
+        if (result == READ_INVALID || p->in.len > REPLY_MAX_BYTES || v.number > REPLY_MAX_BYTES)
+            psync_fail(p, "The source is not a Redis or Valkey server: %s", LOG_BYTES(p->in));
+        if (!psync_read(p))
+            return NULL;
     }
 }
 
@@ -92,7 +95,8 @@ static bool introduce(struct psync *p)
 
 /* ---- positions ---- */
 
-const char *psync_field(struct slice info, const char *label)
+/* Returns the text after a label in a reply to INFO, or "". */
+static const char *psync_field(struct slice info, const char *label)
 {
     const char *at = memmem(info.data, info.len, label, strlen(label));
     return at ? at + strlen(label) : "";
@@ -138,14 +142,10 @@ static bool groups_select(struct psync *p, struct slice info)
 
 static bool history_read(struct psync *p)
 {
-    uint64_t len;
     const char *reply = EXCHANGE(p, WORD("INFO"));
-    if (!reply || reply[0] != '$' || !parse_u64(WORD(reply + 1), &len) || len > REPLY_MAX_BYTES)
+    if (!reply || reply[0] != '$' || reply[1] == '-')
         return refused(p, "INFO", reply);
-    while (p->in.len < len + 2)
-        if (!psync_read(p))
-            return false;
-    struct slice info = psync_take(p, len + 2);
+    struct slice info = WORD(reply);
     bool has_valkey_json = psync_field(info, "\nmodule:name=json")[0] == ',';
     ks_set_json_rules(p->worker->ks->shared,
                       has_valkey_json ? JSON_RULES_VALKEY : JSON_RULES_REDIS);
