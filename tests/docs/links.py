@@ -5,6 +5,7 @@
 - Every page of the manual that a source file, script or configuration names exists.
 - Every repository path in backticks in a Markdown file exists.
 - Every page under docs/ is reachable from README.md.
+- SECURITY.md names every fuzz target.
 """
 import fnmatch
 import os
@@ -134,6 +135,13 @@ def unreachable_pages(tree):
             yield f"{page}:1: not reachable from README.md"
 
 
+def unlisted_fuzz_targets(tree):
+    listed = tuple("/" + path for span in CODE_SPAN.finditer(tree["SECURITY.md"]) for path in expand_braces(span[2]))
+    for path in sorted(tree):
+        if path.endswith("_fuzz.c") and not f"/{path}".endswith(listed):
+            yield f"{path}:1: the fuzz target is not listed in SECURITY.md"
+
+
 def findings(tree):
     paths = with_directories(tree)
     for path in sorted(tree):
@@ -143,6 +151,7 @@ def findings(tree):
         elif "docs/" in tree[path]:
             yield from missing_pages(tree, path)
     yield from unreachable_pages(tree)
+    yield from unlisted_fuzz_targets(tree)
 
 
 def self_test():
@@ -153,6 +162,7 @@ def self_test():
                      "```\n[g](no.md) `src/no.c`\n```\n",
         "docs/a.md": "# The `x_y` flag & more\n## Twice\n## Twice\n[up](#twice)\n```\n# In code\n```\n",
         "docs/sub/README.md": "[top](../../README.md) `sub/README.md`\n",
+        "SECURITY.md": "`{a,b}_fuzz.c`", "src/a_fuzz.c": "", "src/b_fuzz.c": "",
         "docs/d.svg": "", "src/a.c": "// docs/a.md#twice\n", "src/b.c": "", "src/meson.build": "executable('tool')",
     }
     assert not list(findings(valid)), list(findings(valid))
@@ -170,6 +180,7 @@ def self_test():
         ("src/b.c", "// see $root/docs/no.md.", "src/b.c:1: missing page"),
         ("src/b.c", "// docs/a.md#no", "missing page or heading"),
         ("docs/orphan.md", "[a](a.md)", "not reachable"),
+        ("src/data_fuzz.c", "", "not listed in SECURITY.md"),
     ]:
         found = list(findings({**valid, path: valid.get(path, "") + added}))
         assert len(found) == 1 and expected in found[0], (added, found)
