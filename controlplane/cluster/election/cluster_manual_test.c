@@ -175,6 +175,28 @@ static void an_election_that_is_not_decided(void **state)
     assert_int_equal(owner(), 0);
 }
 
+/* Retries cannot extend the pause beyond 10 s, so this election would end after it. */
+static void a_retry_at_the_end_of_the_longest_pause_starts_no_election(void **state)
+{
+    (void)state;
+    test_net_replica_stop(net, 3, true);
+    test_net_write(net, 0, 1000);
+    test_net_run(net, 300);
+    for (int i = 0; i < 3; i++) {
+        failover(3, "", "+OK\r\n");
+        test_net_run(net, 3200);
+    }
+    test_net_disk(net, 1, 800, true);
+    test_net_disk(net, 2, 800, true);
+    test_net_replica_stop(net, 3, false);
+    failover(3, "", "+OK\r\n");
+    test_net_run(net, 6000);
+    assert_int_equal(started(3), 0);
+    failover(3, "", "+OK\r\n");
+    test_net_run(net, 4000);
+    assert_int_equal(owner(), 3);
+}
+
 static void a_lost_mfstart_is_sent_again(void **state)
 {
     (void)state;
@@ -550,6 +572,8 @@ int main(void)
                                         end),
         cmocka_unit_test_setup_teardown(both_give_up_after_5_s, begin, end),
         cmocka_unit_test_setup_teardown(an_election_that_is_not_decided, begin, end),
+        cmocka_unit_test_setup_teardown(a_retry_at_the_end_of_the_longest_pause_starts_no_election,
+                                        begin, end),
         cmocka_unit_test_setup_teardown(a_lost_mfstart_is_sent_again, begin, end),
         cmocka_unit_test_setup_teardown(force_asks_at_once, begin, end),
         cmocka_unit_test_setup_teardown(takeover_without_a_majority, begin, end),
