@@ -54,7 +54,7 @@ static uint64_t rx_offloads_large(const struct ethdev_port *port, uint64_t offer
         RTE_ETH_RX_OFFLOAD_TCP_LRO | RTE_ETH_RX_OFFLOAD_TCP_CKSUM | RTE_ETH_RX_OFFLOAD_SCATTER;
     bool by_default = port->spec.kind == PORT_KIND_VIRTIO_USER ||
                       (strcmp(port->info.driver, "net_virtio") == 0 && !port->offloads_refused);
-    bool wanted = port->large_segments && (by_default || port->spec.lro);
+    bool wanted = port->large_segments && !port->spec.no_lro && (by_default || port->spec.lro);
     return wanted && (offered & all) == all ? all : 0;
 }
 

@@ -314,6 +314,7 @@ static void test_lro_setup(void **state)
         {TEST_NIC_NIC, "", {.lro = true, .driver = "net_virtio"}, 0},
         {TEST_NIC_NIC, "", {.lro = false, .driver = "net_virtio"}, -1},
         {TEST_NIC_NIC, "loss=1%", {.lro = true, .driver = "net_virtio"}, -1},
+        {TEST_NIC_NIC ",no-lro", "", {.lro = true, .driver = "net_virtio"}, -1},
         {TEST_NIC_NIC ",lro", "", {.lro = false}, -1},
         {TEST_NIC_NIC ",lro", "loss=1%", {.lro = true}, -1},
         {TEST_NIC_NIC ",lro", "", {.lro = true}, 0},

@@ -173,7 +173,11 @@ static bool option_parse(struct port_spec *spec, struct slice word)
 {
     if (kinds[spec->kind].vdev == NULL && slice_equal(word, slice_str("lro"))) {
         spec->lro = true;
-        return true;
+        return !spec->no_lro;
+    }
+    if (kinds[spec->kind].vdev == NULL && slice_equal(word, slice_str("no-lro"))) {
+        spec->no_lro = true;
+        return !spec->lro;
     }
     if (kinds[spec->kind].vdev == NULL)
         return driver_arg_add(spec, word);
@@ -272,7 +276,7 @@ static bool bond_lacks_kind(const char *list)
     if (len > 0 && memchr(list, ':', len) == NULL)
         return true;
     return list[len] == ',' && strpbrk(list + len + 1, ":=,") == NULL &&
-           strcmp(list + len + 1, "lro") != 0;
+           strcmp(list + len + 1, "lro") != 0 && strcmp(list + len + 1, "no-lro") != 0;
 }
 
 static const char *bond_members_fault(const struct port_spec *a, const struct port_spec *b)

@@ -60,6 +60,7 @@ struct port_spec {
     bool server;                        /* makes the socket instead of connecting to it */
     bool persist;                       /* tap only: the interface outlives the node */
     bool lro;                           /* pci and vmbus only: request LRO */
+    bool no_lro;                        /* pci and vmbus only: no LRO by default */
     uint32_t id;                        /* memif only */
     enum port_bond_mode bond;
     char second_target[PORT_SPEC_TARGET_SIZE], second_args[PORT_SPEC_ARGS_SIZE]; /* bond only */

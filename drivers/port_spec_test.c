@@ -52,6 +52,9 @@ static void test_good(void **state)
     assert_true(spec.lro);
     assert_string_equal(spec.args, "a=1,b=2");
     assert_false(port_spec_parse("tap:sw0,lro", &spec, err));
+    assert_false(port_spec_parse("tap:sw0,no-lro", &spec, err));
+    assert_false(port_spec_parse("pci:0000:3b:00.1,lro,no-lro", &spec, err));
+    assert_false(port_spec_parse("pci:0000:3b:00.1,no-lro,lro", &spec, err));
     /* As DPDK's manuals have it. */
     assert_true(
         port_spec_parse("pci:0000:3b:00.1,proto_xtr=[(1,2-3):tcp,10-13:vlan],a=1", &spec, err));
