@@ -255,10 +255,11 @@ static inline bool reply_allows_fast_path(const struct tcp *t, const struct tcp_
 }
 
 /* ts is the connection's TCPF_TS as a constant, so that the compiler specializes both variants. */
-static inline __attribute__((always_inline)) void
-reply_put(struct tcp *t, struct tcp_conn *c, struct rte_mbuf *m, uint32_t window, bool ts)
+static inline __attribute__((always_inline)) void reply_put(struct tcp *t, struct tcp_conn *c,
+                                                            struct rte_mbuf *m,
+                                                            const uint8_t *bytes, uint32_t window,
+                                                            bool ts)
 {
-    const uint8_t *bytes = outbuf_whole(&c->stream.out);
     uint32_t len = (uint32_t)c->stream.out.len, hlen = ts ? HEADER_WITH_TS_LEN : HEADER_LEN;
     struct net_fast_send s = {
         .src = c->key.local4, .dst = c->key.remote4, .l4_len = hlen + len, .tcp_len = hlen};
@@ -268,22 +269,21 @@ reply_put(struct tcp *t, struct tcp_conn *c, struct rte_mbuf *m, uint32_t window
     payload_copy(tcp + hlen, bytes, len);
 }
 
-/* ect: the packet is marked as ECN-capable. */
+/* bytes: all of stream.out. ect: the packet is marked as ECN-capable. */
 static inline __attribute__((always_inline)) bool reply_send(struct tcp *t, struct tcp_conn *c,
-                                                             bool ect)
+                                                             const uint8_t *bytes, bool ect)
 {
     size_t len = c->stream.out.len;
     uint32_t window;
-    if (!outbuf_whole(&c->stream.out) || !reply_allows_fast_path(t, c, len) ||
-        !window_stays(c, &window))
+    if (!reply_allows_fast_path(t, c, len) || !window_stays(c, &window))
         return false;
     struct rte_mbuf *m = tcp_mbuf_take(t);
     if (likely_false(!m))
         return false;
     if (likely_true(c->flags & TCPF_TS))
-        reply_put(t, c, m, window, true);
+        reply_put(t, c, m, bytes, window, true);
     else
-        reply_put(t, c, m, window, false);
+        reply_put(t, c, m, bytes, window, false);
     if (ect)
         rte_pktmbuf_mtod_offset(m, struct wire_ip4 *, WIRE_ETH_LEN)->tos |= IP_ECT_0;
     reply_sent(t, c, (uint32_t)len);
@@ -296,15 +296,19 @@ static inline __attribute__((always_inline)) bool reply_send(struct tcp *t, stru
 
 /* A separate function, so that connections without ECN pay nothing for it. A reply that must carry
  * ECE or CWR takes the slow path. */
-static hot_noinline hot_flatten bool ecn_reply_send(struct tcp *t, struct tcp_conn *c)
+static hot_noinline hot_flatten bool ecn_reply_send(struct tcp *t, struct tcp_conn *c,
+                                                    const uint8_t *bytes)
 {
     return conn_allows_fast_path(c, true) && !c->ecn_echo && !c->ecn_reduced &&
-           reply_send(t, c, c->ecn_capable);
+           reply_send(t, c, bytes, c->ecn_capable);
 }
 
 bool tcp_fast_path_reply(struct tcp *t, struct tcp_conn *c)
 {
+    const uint8_t *bytes = outbuf_whole(&c->stream.out);
+    if (!bytes)
+        return false;
     if (likely_true(conn_allows_fast_path(c, false)))
-        return reply_send(t, c, false);
-    return c->flags & TCPF_ECN && ecn_reply_send(t, c);
+        return reply_send(t, c, bytes, false);
+    return c->flags & TCPF_ECN && ecn_reply_send(t, c, bytes);
 }
