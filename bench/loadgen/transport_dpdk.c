@@ -20,7 +20,7 @@
 
 #define RX_BURST 32
 #define CLUSTER_CONNECTIONS_MAX 65536 /* of one lcore and address */
-#define TX_DRAIN_US 100000            /* for a NIC to send the last resets before it is stopped */
+#define TX_DRAIN_US 100000            /* for a NIC or a vhost peer to take the last resets */
 #define FORWARD_RING_SIZE 4096
 
 /* One address with a stack of its own; all share the port. */
@@ -192,9 +192,11 @@ static struct losses dpdk_lcore_losses(unsigned lcore)
 static void dpdk_leave(unsigned lcore)
 {
     struct dpdk_lcore *g = &run.lcores[lcore];
+    uint64_t until_ns = loadgen_now_ns() + TX_DRAIN_US * UINT64_C(1000);
     for (unsigned i = 0; i < g->options->addresses; i++) {
         tcp_free(g->hosts[i].tcp);
-        netif_flush(g->hosts[i].net);
+        while (g->hosts[i].net->tx_count > 0 && loadgen_now_ns() < until_ns)
+            netif_flush(g->hosts[i].net);
     }
 }
 
@@ -344,8 +346,7 @@ static struct losses dpdk_shared_losses(void)
 static void dpdk_close(void)
 {
     eal_lcores_join(&run.eal);
-    if (run.lcores[0].options->is_device)
-        usleep(TX_DRAIN_US);
+    usleep(TX_DRAIN_US);
     for (unsigned i = 0; i < run.count; i++)
         lcore_free(&run.lcores[i]);
     free(run.lcores);
