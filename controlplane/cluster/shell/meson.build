@@ -11,7 +11,7 @@ cluster_shell_dep = declare_dependency(include_directories: inc_cluster_shell, l
   dependencies: standby_dep)
 
 if cmocka.found()
-  foreach name : ['cluster_settings', 'cluster_view_ack', 'cluster_yield']
+  foreach name : ['cluster_settings', 'cluster_view_ack', 'cluster_yield', 'replica_query']
     test('cluster/' + name,
       executable(name + '_test', name + '_test.c', dependencies: [cluster_shell_dep, cmocka]),
       suite: 'unit')

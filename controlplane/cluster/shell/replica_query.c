@@ -55,12 +55,13 @@ static void line_take(struct replica_query *q, enum resp_read result)
 {
     const struct resp_value *v = &q->reader.value;
     bool promotes = q->command != REPLICA_QUERY_INFO;
-    if (result == READ_INVALID)
+    /* An error may exceed the line, as that of protected mode does. */
+    if (!q->awaits_auth && !v->is_string && q->line[0] == '-' && q->line[1] != '\0')
+        finish(q, q->line + 1);
+    else if (result == READ_INVALID)
         finish(q, "unexpected reply");
     else if (q->awaits_auth) /* the command's own reply shows whether it was allowed */
         q->awaits_auth = result != READ_DONE;
-    else if (v->type == '-' && q->line[1] != '\0')
-        finish(q, q->line + 1);
     else if (promotes ? v->type != '+' : !v->is_string || v->number == 0)
         finish(q, "unexpected reply");
     else if (result == READ_PART)
