@@ -56,11 +56,13 @@ done
 
 python3 "$root/bench/commands.py" list | grep -E "$only" > "$work/list" ||
   die "no command matches ONLY='$only'; scripts/bench suite measures the other commands"
+status=0
 for ((r = 1; r <= rounds; r++)); do
   while read -r family command; do
-    node=$(rate node "$command") && redis=$(rate redis "$command") || continue # it has said why
+    node=$(rate node "$command") && redis=$(rate redis "$command") || { status=1; continue; } # it has said why
     printf '%s\t%s\t%s\t%s\n' "$family" "$command" "$node" "$redis" >> "$work/rates"
   done < "$work/list"
 done
 
 python3 "$root/bench/commands.py" table < "$work/rates"
+exit $status

@@ -4,7 +4,7 @@ work=$(mktemp -d /tmp/slotwire-bench.XXXXXX)
 hugepages_before=''
 
 bench_end() {
-  for pid in "${started[@]:-}"; do [ -z "$pid" ] || kill "$pid" 2> /dev/null || true; done
+  for pid in "${started[@]:-}"; do [ -z "$pid" ] || { kill "$pid" && kill -CONT "$pid"; } 2> /dev/null || true; done
   wait 2> /dev/null || true
   [ -z "$hugepages_before" ] || echo "$hugepages_before" > /proc/sys/vm/nr_hugepages
   for ns in "${namespaces[@]:-}"; do [ -z "$ns" ] || ip netns del "$ns" 2> /dev/null || true; done

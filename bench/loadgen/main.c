@@ -118,6 +118,10 @@ static void measure(struct generator *g)
     uint64_t idle_ns =
         iterate_until(l, o->plan.mix.fill ? UINT64_MAX : start_ns + (uint64_t)(o->seconds * 1e9));
     cpu_ns = system_clock_ns(CLOCK_THREAD_CPUTIME_ID) - cpu_ns;
+    if (o->plan.mix.fill && !o->hold && !l->failed && !load_filled(l)) {
+        fputs("loadgen: the fill was interrupted\n", stderr);
+        l->failed = true;
+    }
     load_stop(l);
     *r = l->results;
     r->start_ns = start_ns;

@@ -81,6 +81,15 @@ kill $!
 wait $! || fail "exit code $? after SIGTERM"
 grep -q "^loadgen answered [1-9]" "$out" || fail "no results after SIGTERM"
 
+echo "an interrupted fill fails"
+"${loadgen[@]}" --fill --each --command 'EXISTS #' --keys 1000000000 &> "$out" &
+until [[ $(cli info commandstats) =~ cmdstat_exists: ]]; do
+  kill -0 $! || fail "the generator has exited"
+  sleep 0.05
+done
+kill $!
+if wait $! || ! grep -q "the fill was interrupted" "$out"; then fail "no failure after SIGTERM"; fi
+
 on_tap=("${loadgen[@]}")
 loadgen=("${loadgen[0]}" --nic kernel --server 10.77.0.1 --lcores 2 --connections 4 --json "$certs/json")
 # holds EXPRESSION: in Python, over the fields of the last JSON.
