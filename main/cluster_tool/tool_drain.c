@@ -15,7 +15,7 @@ struct drain {
     uint64_t until_ms;
     char asked_for[NODE_ID_SIZE]; /* the primary of the last failover */
     uint64_t expires_ms;          /* when that failover is certainly over */
-    bool changed; /* a replica may have accepted a failover */
+    bool changed;                 /* a replica may have accepted a failover */
 };
 
 /* Makes the named nodes one failure domain. Returns false after printing an error. */

@@ -6,9 +6,9 @@
 #include "sync.h"
 #include "sync_slots.h"
 
-#define QUEUE_US SECOND         /* for news of an earlier migration of the same slots */
-#define SAVE_US (30 * SECOND)   /* for this node to save the loss of the same slots */
-#define TERM_US (5 * SECOND)    /* for synchronous replication to start with the first slots */
+#define QUEUE_US SECOND       /* for news of an earlier migration of the same slots */
+#define SAVE_US (30 * SECOND) /* for this node to save the loss of the same slots */
+#define TERM_US (5 * SECOND)  /* for synchronous replication to start with the first slots */
 #define PING_SOON_US 250
 #define PING_LATER_US (20 * MS)
 

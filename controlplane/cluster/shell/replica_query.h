@@ -22,8 +22,8 @@ struct replica_query {
     void *arg;
     /* The result, for done(). */
     char error[REPLICA_QUERY_ERROR_SIZE]; /* empty: the command succeeded */
-    bool loading;                        /* of INFO */
-    uint64_t keys;                       /* of INFO */
+    bool loading;                         /* of INFO */
+    uint64_t keys;                        /* of INFO */
     /* Private to replica_query.c. */
     struct stream *stream; /* NULL: no command is in flight */
     enum replica_query_command command;

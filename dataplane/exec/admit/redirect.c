@@ -20,14 +20,14 @@ struct route {
     struct slice first_key; /* data NULL: no key yet */
     uint16_t slot;
     uint16_t database; /* of the command whose keys are being looked at */
-    unsigned entry; /* of the view */
-    bool crossing;  /* slots differ */
-    bool several;   /* different keys */
-    bool sharded;   /* they are names of sharded channels */
-    bool partial;   /* there are more keys than may be looked at now */
-    bool spanning;  /* a command uses two databases; only known of a slot that moves */
-    bool met;       /* one is being moved at this moment */
-    uint32_t left;  /* arguments that may still be looked at now */
+    unsigned entry;    /* of the view */
+    bool crossing;     /* slots differ */
+    bool several;      /* different keys */
+    bool sharded;      /* they are names of sharded channels */
+    bool partial;      /* there are more keys than may be looked at now */
+    bool spanning;     /* a command uses two databases; only known of a slot that moves */
+    bool met;          /* one is being moved at this moment */
+    uint32_t left;     /* arguments that may still be looked at now */
     uint32_t missing, existing;
 };
 
