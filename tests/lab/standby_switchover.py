@@ -201,13 +201,15 @@ def refused_in_advance():
         refused(node, "cannot save")
         node.lab("free_disk")
         time.sleep(2)
-    primary.lab("fill_disk")
+    snapshot = primary.file("dump.rdb")
+    snapshot.unlink(missing_ok=True)
+    snapshot.mkdir()  # makes the retries fail too, while nodes.conf can still be saved
     primary.call("SAVE")
     primary.call("BGSAVE")
     await_reply(primary, b"snapshot has failed", "INFO", "site")
-    primary.lab("free_disk")
     refused(primary, "cannot accept writes")
-    ok(primary, "SAVE")
+    snapshot.rmdir()
+    await_reply(primary, b"OK", "SAVE")
     ok(primary, "CONFIG", "SET", "min-replicas-to-write", 2)
     refused(primary, "cannot accept writes")
     ok(primary, "CONFIG", "SET", "min-replicas-max-lag", 0)  # disables min-replicas-to-write
