@@ -4,7 +4,7 @@
 set -euo pipefail
 node=$(realpath "$1")
 dir=$(mktemp -d)
-trap 'kill "$redis" 2> /dev/null || true; rm -rf "$dir"' EXIT
+trap 'kill "$redis" 2> /dev/null || true; wait; rm -rf "$dir"' EXIT
 redis-server --port 0 --save "" --unixsocket "$dir/redis.sock" --dir "$dir" --logfile "$dir/redis.log" --pidfile "$dir/pid" < /dev/null > /dev/null &
 redis=$!
 for ((i = 0; i < 200; i++)); do

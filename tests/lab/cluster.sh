@@ -10,7 +10,7 @@ work=$(mktemp -d)
 stock=()
 finish() {
   code=$?
-  for pid in "${stock[@]}"; do kill "$pid" 2> /dev/null || true; done
+  for pid in "${stock[@]}"; do { kill "$pid" && wait "$pid"; } 2> /dev/null || true; done
   lab down
   rm -rf "$work"
   exit $code
