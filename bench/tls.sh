@@ -119,7 +119,8 @@ stop_last
 
 say "Measuring slotwire on TAP ..."
 lab up 1 bench
-measure node "$(lab node 1 pid)" 10.77.0.1 lab exec
+# A function would run in a subshell, and stop_last would end only that and not the load.
+measure node "$(lab node 1 pid)" 10.77.0.1 "$root/scripts/lab" exec
 lab down
 
 printf '\n%-60s %10s %10s %7s\n' "" "slotwire" "Redis" "ratio"
