@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
 # Failover time from kill -9 of a primary to the first accepted write, and until client libraries recover
+# LIBRARY_COUNT replaces COUNT for the libraries, and 0 skips them.
 . "$root/bench/lib.sh"
 
 # Some 15 minutes; COUNT=1 TIMEOUTS=500 scripts/bench failover takes four. Libraries are measured at the last of the timeouts.
 count=${COUNT:-3}
+library_count=${LIBRARY_COUNT:-$count}
 timeouts=${TIMEOUTS:-500 1000 5000}
 export SLOTWIRE_LAB=bench-failover SLOTWIRE_EXTRA="cluster-node-timeout ${timeouts%% *};repl-diskless-sync-delay 0"
 export LAB_DIR=/tmp/slotwire-$SLOTWIRE_LAB
@@ -37,6 +39,7 @@ for timeout in $timeouts; do
   done
 done
 
+((library_count > 0)) || exit 0
 lab down
 # shellcheck source=tests/interop/packages.sh
 . "$root/tests/interop/packages.sh"
@@ -45,7 +48,7 @@ export HIREDIS_FAILOVER=$build_dir/tests/hiredis_failover
 last=${timeouts##* }
 export SLOTWIRE_EXTRA="cluster-node-timeout $last;repl-diskless-sync-delay 0"
 lab up 4 cluster
-lab exec python3 "$root/bench/failover_clients.py" "$count" "$last" | tee "$work/clients"
+lab exec python3 "$root/bench/failover_clients.py" "$library_count" "$last" | tee "$work/clients"
 
 mapfile -t libraries < <(awk '$2 != "replica" {print $2}' "$work/clients" | sort -u)
 # clients CASE LIBRARY COLUMN: the median, where never is longest.

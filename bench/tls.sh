@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # TLS 1.3 compared with Redis: GET cost, handshake rate and its effect on other clients, memory per idle connection
+# ROUNDS=0 skips the in-process rows.
 . "$root/bench/lib.sh"
 
 requests=${REQUESTS:-2000000} new=${NEW:-3000} idle=${IDLE:-10000} rounds=${ROUNDS:-5}
@@ -113,8 +114,10 @@ say "Measuring Redis on a veth pair ..."
 redis_behind_veth --tls-port 7000 --maxclients 20000 "${files[@]/#tls-/--tls-}"
 redis=${started[-1]}
 measure redis "$redis" 10.78.0.1 ip netns exec swbench-b
-say "Measuring Redis on loopback and slotwire in-process, interleaved ..."
-measure_alone "$redis"
+if ((rounds > 0)); then
+  say "Measuring Redis on loopback and slotwire in-process, interleaved ..."
+  measure_alone "$redis"
+fi
 stop_last
 
 say "Measuring slotwire on TAP ..."
@@ -131,8 +134,10 @@ row() { # NAME UNIT TEXT; less is better for times and memory
   printf '%-60s %10s %10s %7s\n' "$3" "$node" "$redis" "$better"
   figures+=("node_$1 $node $2" "redis_$1 $redis $2" "ratio_$1 $better x")
 }
-row own1 us "GET, pipeline 1: CPU us (in-process; Redis on loopback)"
-row own16 us "GET, pipeline 16: CPU us (in-process; Redis on loopback)"
+if ((rounds > 0)); then
+  row own1 us "GET, pipeline 1: CPU us (in-process; Redis on loopback)"
+  row own16 us "GET, pipeline 16: CPU us (in-process; Redis on loopback)"
+fi
 row get1 req/s "GET per second, pipeline 1 (TAP; Redis on veth)"
 row us1 us "  server CPU time per operation, us"
 row get16 req/s "GET per second, pipeline 16"
