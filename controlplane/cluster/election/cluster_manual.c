@@ -21,7 +21,6 @@
 #define PAUSE_SHORTEST_US (5 * SECOND) /* the timeout of Redis and of release 0.3.0 */
 #define CONFIRMED_US (4 * SECOND)      /* in a long pause, the wait for the next PAUSED */
 #define PAUSED_VALID_US (500 * MS)
-#define ELECTION_ROOM_US (2 * SECOND)
 #define PAUSE_PING_US (100 * MS)
 
 /* ---- the replica ---- */
@@ -187,6 +186,8 @@ void manual_on_header(struct cluster *c, const struct cluster_node *sender,
     if ((e->manual != MANUAL_STOPPING && e->manual != MANUAL_CATCHING) ||
         sender != c->self->primary || !(h->mflags & BUS_MFLAG_PAUSED))
         return;
+    if (h->type == BUS_AUTH_ACK)
+        return; /* its header is old if the vote has waited for the disk */
     if (e->manual == MANUAL_STOPPING)
         cluster_log(c, LOG_LEVEL_WARNING,
                     "Received replication offset for paused master manual failover: %llu",
@@ -248,9 +249,12 @@ static void pause_ping(struct cluster *c)
     struct election *e = &c->election;
     const struct cluster_node *replica = e->pause_replica;
     e->pause_ping_us = c->now_us + PAUSE_PING_US;
-    /* A retry must not start its election just before the longest pause ends. */
-    if (c->now_us + ELECTION_ROOM_US > e->pause_begin_us + cluster_pause_longest_us(c))
+    /* A retry that sees PAUSED must time out before the longest pause ends. */
+    if (c->paused_shown &&
+        c->now_us + PAUSE_SHORTEST_US > e->pause_begin_us + cluster_pause_longest_us(c)) {
         c->paused_shown = false;
+        c->pong_want = CLUSTER_WANT_NOW;
+    }
     const struct cluster_link *link = cluster_link_find(c, e->pause_link);
     if (!link || !link->up)
         link = replica->link;

@@ -197,6 +197,25 @@ static void a_retry_at_the_end_of_the_longest_pause_starts_no_election(void **st
     assert_int_equal(owner(), 3);
 }
 
+/* The votes for this retry would arrive at 10.4 s, after writes have resumed. */
+static void a_retry_is_not_elected_after_the_pause(void **state)
+{
+    test_net_replica_stop(net, 3, true);
+    test_net_write(net, 0, 1000);
+    test_net_run(net, 300);
+    for (int i = 0; i < 2; i++) {
+        failover(3, "", "+OK\r\n");
+        test_net_run(net, 2800);
+    }
+    test_net_disk(net, 1, 4800, true);
+    test_net_disk(net, 2, 4800, true);
+    test_net_replica_stop(net, 3, false);
+    failover(3, "", "+OK\r\n");
+    test_net_run(net, 6000);
+    assert_int_equal(started(3), 0);
+    assert_int_equal(owner(), 0);
+}
+
 static void a_lost_mfstart_is_sent_again(void **state)
 {
     (void)state;
@@ -574,6 +593,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_election_that_is_not_decided, begin, end),
         cmocka_unit_test_setup_teardown(a_retry_at_the_end_of_the_longest_pause_starts_no_election,
                                         begin, end),
+        cmocka_unit_test_setup_teardown(a_retry_is_not_elected_after_the_pause, begin, end),
         cmocka_unit_test_setup_teardown(a_lost_mfstart_is_sent_again, begin, end),
         cmocka_unit_test_setup_teardown(force_asks_at_once, begin, end),
         cmocka_unit_test_setup_teardown(takeover_without_a_majority, begin, end),
