@@ -186,6 +186,8 @@ void manual_on_header(struct cluster *c, const struct cluster_node *sender,
     if ((e->manual != MANUAL_STOPPING && e->manual != MANUAL_CATCHING) ||
         sender != c->self->primary || !(h->mflags & BUS_MFLAG_PAUSED))
         return;
+    if (!e->manual_asked)
+        return; /* the pause of an earlier attempt, which can end at any time */
     if (h->type == BUS_AUTH_ACK)
         return; /* its header is old if the vote has waited for the disk */
     if (e->manual == MANUAL_STOPPING)
