@@ -113,7 +113,8 @@ static bool invalid_value_ignore(const struct loading *loading, struct slice nam
                                  const char *reason)
 {
     char warning[CONFIG_ERROR_SIZE];
-    if (!slice_equal_word(name, "cluster-manual-failover-timeout") &&
+    if (!slice_equal_word(name, "aof-timestamp-enabled") &&
+        !slice_equal_word(name, "cluster-manual-failover-timeout") &&
         !slice_equal_word(name, "cluster-ping-interval") &&
         !slice_equal_word(name, "latency-tracking-info-percentiles"))
         return false;

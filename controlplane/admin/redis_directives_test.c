@@ -232,6 +232,9 @@ static void test_values_that_0_3_0_ignored_still_load(void **state)
         "using 60000\n"
         "WARNING: ignoring an invalid value of latency-tracking-info-percentiles: Invalid "
         "latency-tracking-info-percentiles parameters\n");
+    expect_told(
+        "aof-timestamp-enabled no # default\n", 0, NULL,
+        "WARNING: ignoring an invalid value of aof-timestamp-enabled: wrong number of arguments\n");
 }
 
 int main(void)
