@@ -130,7 +130,7 @@ struct rdb_load {
     unsigned burst_len;
     uint64_t burst_database;
     uint64_t offset;      /* of what the step at hand was given */
-    char unreadable[192]; /* behind file.error: a value's type */
+    char unreadable[192]; /* the text of file.error for an unreadable type */
 };
 
 void rdb_load_init(struct rdb_load *l, const struct rdb_load_options *options);
