@@ -116,8 +116,10 @@ FLOOD = 2000  # more than tcp-backlog
 
 def send_paced(frames):
     """Waits for the node after every 250 frames, so that the port's queue does not overflow while the node stalls."""
-    for i, frame in enumerate(frames, 1):
-        wire.send(bytes(frame))
+    # Under emulation, scapy needs longer to encode a flood than the node keeps a half-open connection.
+    encoded = [bytes(frame) for frame in frames]
+    for i, frame in enumerate(encoded, 1):
+        wire.send(frame)
         if i % 250 == 0:
             assert neighbour.call("PING") == b"PONG"
 
