@@ -8,6 +8,7 @@
 #include <strings.h>
 #include <sys/mman.h>
 #include <unistd.h>
+#include <rte_bus_vdev.h>
 #include <rte_dev.h>
 #include <rte_ethdev.h>
 #include "capabilities.h"
@@ -99,7 +100,8 @@ static bool plug_vdev(struct ethdev_port *port, char *name, size_t size, char *e
     int first = -1;
     if (port->spec.kind == PORT_KIND_TAP && (first = ethdev_tap_prepare(port)) < 0)
         return ethdev_fail(port, err, "cannot open the TAP interface", strerror(errno));
-    int code = rte_eal_hotplug_add("vdev", name, args);
+    /* Recent versions of rte_eal_hotplug_add() refuse the arguments of a long socket path. */
+    int code = rte_vdev_init(name, args);
     if (first >= 0)
         close(first);
     return code == 0 || ethdev_fail_code(port, err, "the driver cannot open the device", code);

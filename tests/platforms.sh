@@ -80,6 +80,8 @@ platform_test() {
   [ "$only" != --start-only ] || "${run[@]}" bash -ec 'scripts/lab up 1; scripts/lab down' < /dev/null || return 1
   [ -z "$only" ] || return 0
   local tests=(scripts/test)
+  # The full tier tests the ports only with Debian 12's DPDK.
+  [ "$suite" = bookworm ] || tests=(bash -ec 'scripts/test; scripts/test port')
   [ "$1" != optimised ] || tests=(meson test -C build --no-rebuild --print-errorlogs -t 3 "${optimised_tests[@]}")
   "${run[@]}" bash -ec 'scripts/quickstart; scripts/quickstart --stop; "$@"' - "${tests[@]}" < /dev/null
 }
