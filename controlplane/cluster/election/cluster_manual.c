@@ -21,6 +21,7 @@
 #define PAUSE_SHORTEST_US (5 * SECOND) /* the timeout of Redis and of release 0.3.0 */
 #define CONFIRMED_US (4 * SECOND)      /* in a long pause, the wait for the next PAUSED */
 #define PAUSED_VALID_US (500 * MS)
+#define MFSTART_TRANSIT_US (300 * MS)
 #define PAUSE_PING_US (100 * MS)
 
 /* ---- the replica ---- */
@@ -245,16 +246,24 @@ void election_step_down(struct cluster *c)
         cluster_message_send(c, successor, ELECTION_SUCCEED, slice_str(""));
 }
 
+/* PAUSED does not name an attempt, so a retry can accept one that preceded its MFSTART. That
+ * MFSTART must arrive during this pause, and the retry must time out within the longest pause. */
+static bool pause_covers_retry(const struct cluster *c)
+{
+    const struct election *e = &c->election;
+    return c->now_us + MFSTART_TRANSIT_US <= e->pause_end_us &&
+           c->now_us + PAUSE_SHORTEST_US <= e->pause_begin_us + cluster_pause_longest_us(c);
+}
+
 /* On the link that MFSTART came on, or on our own when that is gone. */
 static void pause_ping(struct cluster *c)
 {
     struct election *e = &c->election;
     const struct cluster_node *replica = e->pause_replica;
     e->pause_ping_us = c->now_us + PAUSE_PING_US;
-    /* A retry that sees PAUSED must time out before the longest pause ends. */
-    if (c->paused_shown &&
-        c->now_us + PAUSE_SHORTEST_US > e->pause_begin_us + cluster_pause_longest_us(c)) {
-        c->paused_shown = false;
+    bool shown = pause_covers_retry(c);
+    if (c->paused_shown != shown) {
+        c->paused_shown = shown;
         c->pong_want = CLUSTER_WANT_NOW;
     }
     const struct cluster_link *link = cluster_link_find(c, e->pause_link);
@@ -333,7 +342,6 @@ void election_on_paused(struct cluster *c, uint64_t offset)
     e->pause = PAUSE_STOPPED;
     c->replication.offset = offset;
     c->self->offset = offset;
-    c->paused_shown = true;
     c->pong_want = CLUSTER_WANT_NOW;
     pause_ping(c);
 }

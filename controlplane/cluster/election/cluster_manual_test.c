@@ -428,6 +428,24 @@ static void an_earlier_pause_starts_no_election(void **state)
     assert_int_equal(owner(), 3);
 }
 
+/* The last PINGs of a pause cross the MFSTART of a retry, which arrives after a new write. */
+static void a_retry_as_the_pause_ends_waits_for_new_writes(void **state)
+{
+    mfstart_as(3, 0);
+    test_net_run(net, 4750);
+    test_net_replica_stop(net, 3, true);
+    test_net_partition(net, 1);
+    failover(3, "", "+OK\r\n");
+    test_net_run(net, 250);
+    test_net_write(net, 0, 1000);
+    test_net_partition(net, 0);
+    test_net_run(net, 1500);
+    assert_int_equal(started(3), 0);
+    test_net_replica_stop(net, 3, false);
+    test_net_run(net, 2000);
+    assert_int_equal(owner(), 3);
+}
+
 /* The primary dies while it is stopped: the usual election takes over. */
 static void the_primary_dies_meanwhile(void **state)
 {
@@ -621,6 +639,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(what_is_refused, begin, end),
         cmocka_unit_test_setup_teardown(mfstart_is_not_believed_from_everyone, begin, end),
         cmocka_unit_test_setup_teardown(an_earlier_pause_starts_no_election, begin, end),
+        cmocka_unit_test_setup_teardown(a_retry_as_the_pause_ends_waits_for_new_writes, begin, end),
         cmocka_unit_test_setup_teardown(the_primary_dies_meanwhile, begin, end),
         cmocka_unit_test_setup_teardown(force_during_an_election, begin, end),
         cmocka_unit_test_setup_teardown(a_timeout_is_logged_with_its_cause, begin, end),
