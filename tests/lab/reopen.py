@@ -90,7 +90,8 @@ class Crash:
         DYING.start()
         client = Client(DYING.host, timeout=PATIENCE_S)
         within(PATIENCE_S, "the guard and its relay exit", lambda: all(map(has_exited, processes)))
-        expect("PING", client.call("PING"), b"PONG")
+        # The successor is a replica, which replies LOADING during its full resync.
+        within(PATIENCE_S, "the same connection gets a PONG", lambda: client.call("PING") == b"PONG")
         self.await_resets()
 
 
