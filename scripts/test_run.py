@@ -192,9 +192,9 @@ class Run:
 
         def count(result: Result) -> None:
             self.count(result)
-            if result.verdict in ("OK", "SKIP"):
+            if result.verdict == "OK":
                 result.log.unlink()
-            else:
+            elif result.verdict != "SKIP":
                 self.say(self.summary[-1])
 
         self.say(f"The seeds apply to commit {self.commit[:8]}.")

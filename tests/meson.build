@@ -371,8 +371,9 @@ if cmocka.found() and cc.get_id() == 'gcc' and not sanitize
 endif
 
 # A short seeded run shows that each fuzzer still builds and starts.
+# By default, libFuzzer reports a crash with status 77, which would count as a skipped test.
 foreach fuzzer : fuzzers
-  test('fuzz/' + fuzzer.name(), fuzzer, args: ['-seed=1', '-runs=200'], suite: 'fuzz', timeout: 120)
+  test('fuzz/' + fuzzer.name(), fuzzer, args: ['-seed=1', '-runs=200', '-error_exitcode=1'], suite: 'fuzz', timeout: 120)
 endforeach
 if get_option('fuzz')
   test('fuzz/node_built_by_clang', slotwire, args: '--version', suite: 'fuzz')
