@@ -75,17 +75,28 @@ static bool option_is_nothing(const struct config *config, int index)
     return nothing;
 }
 
-/* What a line is; a good one takes effect in loaded. */
-static enum line_kind line_load(struct config *loaded, const char *path, struct slice line,
+/* Removes the first line from *text, and returns all its bytes except a final LF. */
+static struct slice whole_line_take(struct slice *text)
+{
+    struct slice whole = *text;
+    config_line_take(text);
+    whole.len -= text->len;
+    if (whole.len > 0 && whole.data[whole.len - 1] == '\n')
+        whole.len--;
+    return whole;
+}
+
+/* Classifies a line from whole_line_take(). A valid line takes effect in loaded. */
+static enum line_kind line_load(struct config *loaded, const char *path, struct slice whole,
                                 int *index)
 {
     char err[CONFIG_FILE_ERROR_SIZE];
-    struct slice *words;
+    struct slice *words, rest = whole, line = config_line_take(&rest);
     enum line_kind kind = LINE_BAD;
     if (line.len == 0 || line.data[0] == '#')
         return LINE_KEPT;
     int count = config_line_split(line, &words);
-    bool good = config_text_load(loaded, path, line, err);
+    bool good = config_text_load(loaded, path, whole, err);
     if (count > 0 && slice_equal_word(words[0], "include")) {
         /* Also one that cannot be read now. */
         kind = count == 2 && words[1].len > 0 ? LINE_KEPT : LINE_BAD;
@@ -108,7 +119,7 @@ static struct config *text_effect(const char *path, struct slice text, int *line
     struct config *loaded = config_new();
     while (text.len > 0) {
         int index;
-        enum line_kind kind = line_load(loaded, path, config_line_take(&text), &index);
+        enum line_kind kind = line_load(loaded, path, whole_line_take(&text), &index);
         if (kind == LINE_DIRECTIVE && line_counts)
             line_counts[index]++;
     }
@@ -204,15 +215,11 @@ static void rewrite_lines(const struct config *config, const char *path, struct 
     bool same_users = users_are_same(effect, config);
     int port = config_option_find(slice_str("port")); /* of which a file may have one line only */
     while (old.len > 0) {
-        const uint8_t *start = old.data;
-        struct slice line = config_line_take(&old);
-        struct slice whole = slice_from(start, (size_t)(old.data - start));
-        if (whole.len > 0 && whole.data[whole.len - 1] == '\n')
-            whole.len--;
+        struct slice whole = whole_line_take(&old);
         int index = -1;
-        enum line_kind kind = line_load(scratch, path, line, &index);
+        enum line_kind kind = line_load(scratch, path, whole, &index);
         if (kind == LINE_BAD) {
-            text_add_line(text, "# ??? ", line);
+            text_add_line(text, "# ??? ", config_line_take(&whole));
         } else if (kind == LINE_USER) {
             if (same_users)
                 text_add_line(text, "", whole);
