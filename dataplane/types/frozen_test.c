@@ -101,6 +101,11 @@ static const struct family streams = {
     COMMANDS("XADD k IDMP p# # * f v", "XADD k IDMPAUTO p1 * f #", "XCFGSET k IDMP-MAXSIZE 1#",
              "XREADGROUP GROUP g c# COUNT 9 STREAMS k >", "XTRIM k MAXLEN 6#")};
 
+/* Leaves the first node without live entries, if it has two. */
+#define EMPTY_FIRST_NODE                                                      \
+    "local e = redis.call('XRANGE', 'k', '-', '+', 'COUNT', 2)[2] if e then " \
+    "redis.call('XDEL', 'k', e[1]) redis.call('XTRIM', 'k', 'MINID', e[1]) end"
+
 static const struct family groups = {
     "redis.call('XADD', 'k', i, 'f', i) redis.pcall('XGROUP', 'CREATE', 'k', 'g'..i % 3, 0) "
     "redis.call('XREADGROUP', 'GROUP', 'g'..i % 3, 'c'..i % 70, 'COUNT', 2, 'STREAMS', 'k', '>')",
@@ -114,7 +119,8 @@ static const struct family groups = {
         "XCLAIM k g0 c# 0 # # FORCE LASTID #", "XCLAIM k g2 c5 0 # # RETRYCOUNT #",
         "XNACK k g1 FAIL IDS 2 # #", "XNACK k g0 SILENT IDS 1 # FORCE", "XGROUP CREATE k g# 0",
         "XGROUP CREATECONSUMER k g1 c#", "XGROUP DELCONSUMER k g2 c#", "XGROUP DELCONSUMER k g1 c1",
-        "XGROUP DESTROY k g2\r\nXGROUP CREATE k g2 #",
+        "XGROUP DESTROY k g2\r\nXGROUP CREATE k g2 #", "EVAL \"" EMPTY_FIRST_NODE "\" 1 k",
+        ROLLED_BACK(EMPTY_FIRST_NODE),
         ROLLED_BACK("redis.call('XADD', 'k', @, 'f', 1) redis.call('XTRIM', 'k', 'MINID', #)"))};
 
 static const char *const key_commands[] = {"DEL k",

@@ -200,6 +200,20 @@ def check_initial_limits(node, redis):
     expect("the entries", redis.call("XRANGE", "limits", "-", "+"), node.call("XRANGE", "limits", "-", "+"))
 
 
+def check_empty_node(node, redis):
+    """MINID up to a deleted entry leaves a node without live entries. Redis rejects that node even in its own DUMP."""
+    for entries in 6, 7, 3000:  # a node holds six
+        for server in node, redis:
+            server.pipeline([("DEL", "trimmed"), *(("XADD", "trimmed", i + 1, "f", "v" * 300) for i in range(entries)),
+                             ("XDEL", "trimmed", 6), ("XTRIM", "trimmed", "MINID", 6)])
+        want = state(redis, "trimmed")
+        expect("RESTORE", redis.call("RESTORE", "copy", 0, node.call("DUMP", "trimmed"), "REPLACE"), b"OK")
+        expect_equal("the node's stream", state(redis, "copy"), want)
+        expect("RESTORE", node.call("RESTORE", "copy", 0, redis.call("DUMP", "trimmed"), "REPLACE"), b"OK")
+        expect("MIGRATE", node.call("MIGRATE", *REDIS, "copy", 0, 10000, "REPLACE"), b"OK")
+        expect_equal("Redis's stream", state(redis, "copy"), want)
+
+
 def check_blocked_reader(node, replica):
     """At level 7.4 a reader creates its consumer before it blocks, also on a replica at level 7.0."""
     node.call("XGROUP", "CREATE", "idle", "g", "$", "MKSTREAM")
@@ -247,6 +261,7 @@ def main():
         follow(replica, node, aof_node.HOST, 6379)
         check_blocked_reader(node, replica)
         check_initial_limits(node, redis)
+        check_empty_node(node, redis)
         node.pipeline([("XADD", "brief", "*", "f", "v"), ("XCFGSET", "brief", "IDMP-DURATION", 1),
                        ("XADD", "brief", "IDMP", "p", "i", "*", "f", "v")])
         for _ in range(4):
@@ -271,7 +286,9 @@ def main():
         follow(replica, node, aof_node.HOST, 6379)
         expect_same_streams("a full resync", replica, node, by_slot=True)
         with Stock(REDIS[0], REDIS[1] + 1) as second:
+            node.pipeline([("XDEL", "trimmed", 12), ("XTRIM", "trimmed", "MINID", 12)])  # as in check_empty_node()
             follow(second.client, node, aof_node.HOST, 6379)
+            expect_equal("a stream with an empty node", state(second.client, "trimmed"), state(node, "trimmed"))
             run(generator, count // 4, [node])
             caught_up(second.client, node)
             expect_same_streams("a Redis replica", second.client, node)

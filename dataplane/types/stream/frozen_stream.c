@@ -48,9 +48,11 @@ static void begin(struct frozen *f)
         s->idmp->mark = &s->mark;
 }
 
+/* Returns an empty item if the node is absent or has no live entry. */
 static struct frozen_item item_of(struct xstream_id id, const uint8_t *lp)
 {
-    return (struct frozen_item){.name = slice_from(lp, lp ? listpack_bytes(lp) : 0), .id = id};
+    size_t bytes = lp && !xstream_node_is_empty(lp) ? listpack_bytes(lp) : 0;
+    return (struct frozen_item){.name = slice_from(lp, bytes), .id = id};
 }
 
 static struct xstream_id id_at(struct ordered_pos at)
@@ -75,7 +77,8 @@ static void node_read(struct frozen *f)
             frozen_piece_free(f, piece);
     } else {
         struct frozen_item item = item_of(id, ordered_row(live)->value);
-        frozen_read(f, &item);
+        if (item.name.len > 0)
+            frozen_read(f, &item);
     }
     f->budget -= FROZEN_ITEM_COST;
     f->stream.next_id = id;

@@ -50,15 +50,17 @@ size_t xstream_parts(const struct xstream *s)
 static void node_changed(struct xstream *s, struct ordered_pos at, uint8_t *lp, size_t bytes_before)
 {
     ordered_row(at)->value = lp;
+    s->empty_nodes += xstream_node_is_empty(lp);
     s->mem_bytes += mem_class_bytes(listpack_bytes(lp)) - mem_class_bytes(bytes_before);
     s->coarse |= listpack_count_up_to(lp) > XSTREAM_NODE_FINE_ELEMENTS;
 }
 
 /* ---- the map of nodes, which frozen views read too ---- */
 
-/* Lets frozen views save the node before it changes. */
-static void node_save(const struct xstream *s, struct xstream_id id, const uint8_t *lp)
+/* Lets frozen views save the node before it changes. node_changed() must follow. */
+static void node_save(struct xstream *s, struct xstream_id id, const uint8_t *lp)
 {
+    s->empty_nodes -= xstream_node_is_empty(lp);
     if (frozen_any(&s->mark))
         frozen_stream_save(&s->mark, id, lp);
 }
@@ -85,6 +87,14 @@ static uint8_t *nodes_remove(struct xstream *s, struct xstream_id id)
     return lp;
 }
 
+/* Frees a node that has left the map. */
+static void node_free(struct xstream *s, uint8_t *lp)
+{
+    s->empty_nodes -= xstream_node_is_empty(lp);
+    s->mem_bytes -= listpack_mem_bytes(lp);
+    free(lp);
+}
+
 /* ---- undo steps for nodes; xstream_undo.h has the others ---- */
 
 static void node_undo(void *object, const struct undo_step *step, const struct type_limits *limits)
@@ -94,8 +104,7 @@ static void node_undo(void *object, const struct undo_step *step, const struct t
     memcpy(&id, step->name.data, sizeof(id));
     uint8_t *lp = nodes_remove(s, id);
     if (lp)
-        s->mem_bytes -= listpack_mem_bytes(lp);
-    free(lp);
+        node_free(s, lp);
     if (step->value.len == 0)
         return;
     lp = must_malloc(step->value.len);
@@ -153,9 +162,7 @@ static void node_remove(struct xstream *s, struct ordered_pos at)
 {
     if (undo_logs_any())
         row_note(s, at);
-    uint8_t *lp = nodes_remove(s, xstream_key_id(ordered_row(at)->key));
-    s->mem_bytes -= listpack_mem_bytes(lp);
-    free(lp);
+    node_free(s, nodes_remove(s, xstream_key_id(ordered_row(at)->key)));
 }
 
 bool xstream_adopt_node(struct xstream *s, struct xstream_id id, uint8_t *lp, uint64_t live)
@@ -164,6 +171,7 @@ bool xstream_adopt_node(struct xstream *s, struct xstream_id id, uint8_t *lp, ui
         node_note(s, id, NULL);
     if (!nodes_insert(s, id, lp))
         return false;
+    s->empty_nodes += xstream_node_is_empty(lp);
     s->mem_bytes += listpack_mem_bytes(lp);
     s->coarse |= listpack_count_up_to(lp) > XSTREAM_NODE_FINE_ELEMENTS;
     s->length += live;

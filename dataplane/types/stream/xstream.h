@@ -26,7 +26,10 @@ struct xstream {
     size_t mem_bytes;
     uint64_t length, entries_added;
     struct xstream_id last_id, first_id, max_deleted_id;
-    bool coarse;               /* has, or had, such a node */
+    /* Trimming can leave a node without live entries, as in Redis. Iterators and frozen views omit
+     * these nodes, because Redis 8.8 rejects a snapshot that contains one. */
+    uint32_t empty_nodes;
+    bool coarse; /* has, or had, such a node */
     struct frozen_mark mark;
     struct ordered_map groups; /* struct xstream_group by name */
     size_t released;           /* the sum over all groups */

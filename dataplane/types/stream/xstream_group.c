@@ -351,7 +351,7 @@ bool xstream_group_lag(const struct xstream *s, const struct xstream_group *g, i
 
 static uint64_t nodes_validate(const struct xstream *s, size_t *bytes)
 {
-    uint64_t live = 0;
+    uint64_t live = 0, empty = 0;
     struct xstream_id last = XSTREAM_ID_ZERO;
     bool any = false;
     ordered_map_validate(&s->nodes);
@@ -370,9 +370,11 @@ static uint64_t nodes_validate(const struct xstream *s, size_t *bytes)
             any = true;
         }
         live += check.live;
+        empty += check.live == 0;
         *bytes += listpack_mem_bytes(lp);
     }
     CHECK(xstream_id_compare(last, s->last_id) <= 0);
+    CHECK(empty == s->empty_nodes);
     return live;
 }
 

@@ -64,6 +64,11 @@ struct xstream_counts xstream_node_counts(const uint8_t *lp)
                                    (uint64_t)number_at(listpack_next(deleted))};
 }
 
+bool xstream_node_is_empty(const uint8_t *lp)
+{
+    return number_at(listpack_first(lp)) == 0;
+}
+
 /* The entry that begins at flags; the element that ends it stays to be found. */
 static void entry_read(const struct xstream_node *n, const uint8_t *flags, struct xstream_entry *e)
 {

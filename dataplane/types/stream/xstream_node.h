@@ -68,6 +68,8 @@ struct xstream_counts {
     uint64_t live, deleted, fields;
 };
 struct xstream_counts xstream_node_counts(const uint8_t *lp);
+/* Returns true if the node has no live entry. */
+bool xstream_node_is_empty(const uint8_t *lp);
 
 struct xstream_entry {
     struct xstream_id id;

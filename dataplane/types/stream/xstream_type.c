@@ -37,13 +37,16 @@ static const char *encoding_name(enum obj_encoding encoding)
 
 static size_t node_count(const void *object)
 {
-    return ((const struct xstream *)object)->nodes.count;
+    const struct xstream *s = object;
+    return s->nodes.count - s->empty_nodes;
 }
 
 static bool next(struct object_iter *it, struct frozen_item *item)
 {
     if (!it->started)
         it->row = ordered_map_first(&((const struct xstream *)it->object)->nodes);
+    while (it->row.leaf && xstream_node_is_empty(ordered_row(it->row)->value))
+        it->row = ordered_next(it->row);
     if (!it->row.leaf)
         return false;
     const struct ordered_row *row = ordered_row(it->row);
