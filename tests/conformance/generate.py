@@ -213,6 +213,8 @@ class Generator:
         command = self.rng.choice((self.string, self.generic, self.expiry, self.hash, self.list, self.set) + tuple(
             functools.partial(f, self) for file in FAMILY_FILES for _, f in file.FAMILIES))()
         r = self.rng.random()
+        if command[0].startswith(b"BZ"):  # other arguments could make it valid, and then it would block
+            return command
         random_by_nature = command[0].upper() in RANDOM_WHEN_SHORT
         if r < 0.5 and not random_by_nature:
             return command[:self.rng.randint(1, max(1, len(command) - 1))]
