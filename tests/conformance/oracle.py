@@ -119,6 +119,8 @@ DIFFERENCES = [
                reply=(rb"OBJECT", any_collection_encoding)),
     Difference((7, 0), "ZRANK and ZREVRANK have a fixed arity before Redis 7.2", stays="WITHSCORE is available at both levels",
                command=lambda w: version() < V7_2 and w[0] in (b"ZRANK", b"ZREVRANK") and len(w) > 3),
+    Difference(V7_2, "LSET truncates its index to 32 bits in a listpack", stays="that overwrites the wrong element",
+               command=lambda w: w[0] == b"LSET" and len(w) > 2 and w[2] in (b"%d" % (2**63 - 1), b"%d" % -2**63)),
     Difference(V7_2, "consumers report their last successful read",
                reply=(rb"XINFO", without_fields(b"active-time", b"inactive"))),
     Difference(V7_2, "that field changes the order of a consumer's fields in a Lua table",
