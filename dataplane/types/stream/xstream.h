@@ -29,7 +29,7 @@ struct xstream {
     /* Trimming can leave a node without live entries, as in Redis. Iterators and frozen views omit
      * these nodes, because Redis 8.8 rejects a snapshot that contains one. */
     uint32_t empty_nodes;
-    bool coarse; /* has, or had, such a node */
+    bool coarse; /* has, or had, a node of more than XSTREAM_NODE_FINE_ELEMENTS */
     struct frozen_mark mark;
     struct ordered_map groups; /* struct xstream_group by name */
     size_t released;           /* the sum over all groups */
