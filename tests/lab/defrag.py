@@ -107,7 +107,15 @@ def growth_after_mixed_writes():
     growth = (resident_bytes() - before) / MIXED_LIMIT
     kept = call("KEYS", "mixed:*")
     assert len(kept) > 100
-    assert all(call("GET", key) == NOISE[values[key.decode()]] for key in kept[:100])
+    # The eviction that the last write has caused can still remove a listed key.
+    checked = 0
+    while checked < 100:
+        key = kept.pop()
+        value = call("GET", key)
+        if value is not None or call("EXISTS", key):
+            assert value == NOISE[values[key.decode()]], key
+            checked += 1
+    wait_for("only evicted keys are missing", lambda: call("DBSIZE") + info("evicted_keys") - evicted_before == len(values))
     print(f"growth with mixed sizes: {growth:.2f} times maxmemory")
     return growth
 
@@ -115,6 +123,7 @@ def growth_after_mixed_writes():
 MIXED_LIMIT = 120 * MB
 call("FLUSHALL", "SYNC")
 call("CONFIG", "SET", "maxmemory", MIXED_LIMIT, "maxmemory-policy", "allkeys-random")
+evicted_before = info("evicted_keys")
 growth_after_mixed_writes()
 wait_for("the growth under writes is at most 1.25 times maxmemory",
          lambda: all(growth_after_mixed_writes() <= 1.25 for _ in range(3)))
