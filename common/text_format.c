@@ -83,8 +83,12 @@ static bool put_padded(struct output *o, const char *spec, va_list *args)
         return false;
     long long value = va_arg(*args, long long);
     size_t len = format_i64(digits, value), width = (size_t)(spec[0] - '0');
-    return value >= 0 && put_bytes(o, "000000000", len < width ? width - len : 0) &&
-           put_bytes(o, digits, len);
+    CHECK(len <= sizeof(digits)); /* as in put_unsigned() */
+    if (value < 0 || !has_room(o, width))
+        return false;
+    for (; width > len; width--)
+        *o->at++ = '0';
+    return put_bytes(o, digits, len);
 }
 
 /* spec follows "%.", and is accepted only with a length of 2. */
