@@ -7,6 +7,8 @@ from resp import Error
 
 LATER_ERRORS = (b"ERR syntax error", b"ERR value is not an integer or out of range")
 NO_COUNTERPART = b"-9223372036854775808"
+# These change a stream but not its entries, which Redis reports neither to WATCH nor to tracking clients.
+STREAM_STATE_WRITES = (b"XGROUP", b"XREADGROUP", b"XACK", b"XCLAIM", b"XAUTOCLAIM", b"XSETID")
 
 
 def is_number(word):
@@ -52,6 +54,9 @@ def without_nan_products(command):
     return command[:at] + [{b"0": b"0.25", b"inf": b"1e299"}.get(w, w) for w in command[at:]]
 
 
-def without_idle_trim(command):
-    """Replaces LTRIM, because one that removes nothing invalidates WATCH in 7.0 but not in slotwire."""
+def with_equal_watch(command):
+    """Replaces the commands that invalidate WATCH on one server only: an LTRIM that removes nothing does so in 7.0,
+    and those of STREAM_STATE_WRITES in slotwire."""
+    if command[0].upper() in STREAM_STATE_WRITES:
+        return [b"PING"]
     return [b"LLEN", command[1]] if command[0].upper() == b"LTRIM" and len(command) > 1 else command

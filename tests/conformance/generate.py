@@ -9,7 +9,7 @@ import generate_sort
 import generate_stream
 import generate_zset
 import oracle
-from corrected import with_counterpart, without_idle_trim
+from corrected import with_counterpart, with_equal_watch
 
 FAMILY_FILES = (generate_bits, generate_databases, generate_geo, generate_sort, generate_stream, generate_zset)
 KEYS = [b"k%d" % i for i in range(14)] + [b"{t}a", b"{t}b", b"{t}c", b"", b"\x00bin\xff\r\n", b"k" * 300]
@@ -256,6 +256,6 @@ class Generator:
             commands.insert(self.rng.randint(at + 1, len(commands)), [self.rng.choice((b"EXEC", b"EXEC", b"DISCARD"))])
             if self.rng.random() < 0.4:
                 watch = self.rng.randint(0, at)
-                commands[watch:at] = [[b"WATCH"] + self.keys(2)] + [without_idle_trim(c) for c in commands[watch:at]]
+                commands[watch:at] = [[b"WATCH"] + self.keys(2)] + [with_equal_watch(c) for c in commands[watch:at]]
             commands.append([b"DISCARD"])  # an inner MULTI or DISCARD may have moved the end
         return commands

@@ -3,7 +3,8 @@
 
 Clients in each CLIENT TRACKING mode cache what they read, and the same random commands run on both servers. After each
 batch the clients must have received the same invalidations and hold the same keys, none of them stale. Redis may also
-invalidate keys that a command left unchanged, such as an LTRIM that removes nothing.
+invalidate keys that a command left unchanged, such as an LTRIM that removes nothing. Only slotwire invalidates a
+stream whose groups or last ID have changed.
 
 usage: tracking.py OURS_HOST THEIRS_PORT [--commands N] [--seed S] [--only FAMILY...]"""
 import os
@@ -13,6 +14,7 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import arguments  # noqa: E402
 from resp import Client, Push  # noqa: E402
+from corrected import STREAM_STATE_WRITES  # noqa: E402
 from events import left_out  # noqa: E402
 from generate import Generator, KEYS  # noqa: E402
 
@@ -100,13 +102,19 @@ class Side:
         return dict(zip(keys, self.writer.call("DEBUG", "DIGEST-VALUE", *keys)))
 
 
-def differences(sides, number, before, flushed):
-    """Yields the differences after a batch. flushed means that the batch ended by invalidating all keys."""
+def differences(sides, number, before, commands):
+    """Yields the differences after a batch of commands."""
+    flushed = commands[-1][0].startswith(b"FLUSH")
+    named = {word for c in commands if c[0].upper() in STREAM_STATE_WRITES for word in c[1:]}
+    streams = {key for key in named if flushed or sides[0].writer.call("TYPE", key) == b"stream"}
     now = sides[0].values()
     changed = {k for k in before.keys() | now.keys() if before.get(k) != now.get(k)}
     for caches in zip(*(s.caches for s in sides)):
         mode = caches[0].mode
         invalidated = [c.catch_up(s.writer, number) for c, s in zip(caches, sides)]
+        invalidated[0] -= streams - invalidated[1]
+        for key in streams & (caches[1].kept - caches[0].kept):
+            caches[0].keep(key)
         left = [c.kept - {MARKER} for c in caches]
         here, there = invalidated[0] - invalidated[1] - caches[0].longer, set() if flushed else (invalidated[1] - invalidated[0]) & changed
         # A client that reads and changes a key in one transaction must read it again to get further invalidations.
@@ -153,7 +161,7 @@ def main():
     while done < a.commands:
         before = sides[0].values()
         commands = step(sides, rng, generator)
-        found = list(differences(sides, done, before, commands[-1][0].startswith(b"FLUSH")))
+        found = list(differences(sides, done, before, commands))
         if found:
             print("DIFFERENCE after %d commands (--seed %d)\n  %s" % (done, a.seed, "\n  ".join(found)))
             for c in commands:
