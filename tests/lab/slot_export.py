@@ -228,21 +228,24 @@ def expect_failure(source, target, slots, part):
 
 
 def lower_last_ids(source, valkey, replica, slot):
-    """Valkey rejects an XSETID below the last deleted ID, which level 7.0 accepts."""
+    """Valkey rejects an XSETID below the last deleted ID, which level 7.0 accepts. As a source, it sends one nevertheless."""
     keys = [TAGS[slot] + "small", TAGS[slot] + "large"]
     for key, count in zip(keys, (3, 900)):
         source.pipeline([["XADD", key, i + 1, "f", "%060d" % i] for i in range(count)])
         expect("XSETID", source.pipeline([["XDEL", key, count], ["XSETID", key, count - 1]]), [1, b"OK"])
     want = keys_in(source, [slot])
     replica.call("READONLY")
-    within(60, "the Valkey replica has the last IDs", lambda: keys_in(replica, [slot]) == want)
-    begin = functools.partial(start, source, valkey, [slot])
-    begin()
-    Attempts(source, valkey, begin).await_state(b"success")
-    expect("the streams on Valkey", keys_in(valkey, [slot]), want)
+    for sender, target in ((source, valkey), (valkey, source), (source, valkey)):
+        if sender is source:
+            within(60, "the Valkey replica has the last IDs",
+                   lambda: slot_owners(replica, [source, valkey])[slot] is source and keys_in(replica, [slot]) == want)
+        begin = functools.partial(start, sender, target, [slot])
+        begin()
+        Attempts(sender, target, begin).await_state(b"success")
+        expect("the streams on %r" % target, keys_in(target, [slot]), want)
+        within(60, "%r has deleted the keys" % sender, lambda s=sender: stored_keys(s) == 0)
     expect("XADD", [valkey.call("XADD", key, count, "f", "v") for key, count in zip(keys, (3, 900))], [b"3-0", b"900-0"])
     valkey.call("DEL", *keys)
-    within(60, "the source has deleted the keys", lambda: stored_keys(source) == 0)
 
 
 def valkey_cli(*words):
@@ -289,11 +292,10 @@ def run(valkey, replica, rng):
     form(source, other, valkey, replica, model)
     source.call("CONFIG", "SET", "appendonly", "yes", "masteruser", "mover", "masterauth", "wrong")
     expect_failure(source, valkey, [0], b"WRONGPASS")
-    source.call("CONFIG", "SET", "masterauth", "secret")
+    for node in (source, valkey, other):
+        node.call("CONFIG", "SET", "masteruser", "mover", "masterauth", "secret")
     lower_last_ids(source, valkey, replica, 300)
     migrate_under_writes((source, model), valkey, range(300), rng)
-    for node in (valkey, other):
-        node.call("CONFIG", "SET", "masteruser", "mover", "masterauth", "secret")
     round_trip([valkey, other, source], model, range(300))
     within(60, "the replica has deleted the keys", lambda: stored_keys(replica) == 0)
     within(60, "the AOF is open", lambda: info(source, "persistence")["aof_rewrite_in_progress"] == "0")

@@ -346,7 +346,8 @@ static bool parse_setid(struct call *c, struct setid_args *a)
         } else if (more && slice_equal_word(c->argv[at], "maxdeletedid")) {
             if (!arg_stream_id(c, c->argv[at + 1], &a->max_deleted_id))
                 return false;
-            if (xstream_id_compare(a->id, a->max_deleted_id) < 0) {
+            /* Redis and Valkey write such a pair to an AOF or a migration if the stream has it. */
+            if (xstream_id_compare(a->id, a->max_deleted_id) < 0 && !call_is_applied(c)) {
                 reply_error(c->reply, "ERR The ID specified in XSETID is smaller than the provided "
                                       "max_deleted_entry_id");
                 return false;
@@ -439,7 +440,8 @@ void cmd_xsetid(struct call *c)
         return;
     }
     /* Valkey and Redis 7.2 reject this command, also as replicas and as migration targets. */
-    bool restores = repl_is_on(c->worker) && xstream_id_compare(args.id, s->max_deleted_id) < 0;
+    bool restores = repl_is_on(c->worker) && (xstream_id_compare(args.id, s->max_deleted_id) < 0 ||
+                                              xstream_id_compare(args.id, args.max_deleted_id) < 0);
     if (restores && call_is_long(c, work_cost(object_mem_bytes(OBJ_STREAM, s))))
         return;
     s->last_id = args.id;
