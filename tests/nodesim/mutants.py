@@ -47,14 +47,15 @@ def run(command, **options):
 
 def build(directory, name, text, replacement):
     """The mutated object precedes the libraries, so the linker ignores the original."""
+    linker = shlex.split(run(["ninja", "-t", "commands", "-s", IMAGE], capture_output=True, text=True).stdout)
+    # Benchmarks compile some of these files again, into libraries that the node does not link.
     entry, = (e for e in json.loads((BUILD / "compile_commands.json").read_text())
-              if e["file"].endswith("/" + name) and ".a.p/" in e["output"])
+              if e["file"].endswith("/" + name) and e["output"].partition(".a.p/")[0] + ".a" in linker)
     source = (BUILD / entry["file"]).read_text()
     assert text in source, "%s no longer contains %r" % (name, text)
     (directory / name).write_text(source.replace(text, replacement))
     compiler = shlex.split(entry["command"])
     run([*compiler[:compiler.index("-MD")], "-w", "-c", directory / name, "-o", directory / "mutant.o"])
-    linker = shlex.split(run(["ninja", "-t", "commands", "-s", IMAGE], capture_output=True, text=True).stdout)
     at = linker.index(IMAGE)
     run([*linker[:at], directory / "node.so", directory / "mutant.o", *linker[at + 1:]])
 
