@@ -30,7 +30,7 @@ spec:
       automountServiceAccountToken: false
       containers:
         - name: slotwire
-          image: registry.example.org/slotwire:0.4.0
+          image: registry.example.org/slotwire:0.5.0-dev
           # Pod N has the address 192.0.2.(10 + N). The password is passed on standard input, not on the command line.
           command:
             - bash

@@ -55,7 +55,7 @@ spec:
               app: slotwire
       containers:
         - name: slotwire
-          image: registry.example.org/slotwire:0.4.0
+          image: registry.example.org/slotwire:0.5.0-dev
           # Clients are redirected to host names, which remain valid when the addresses change.
           args: [--cluster-enabled, "yes",
                  --cluster-secret-file, /etc/slotwire-bus/secret,
@@ -137,7 +137,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: keeper
-          image: registry.example.org/slotwire:0.4.0
+          image: registry.example.org/slotwire:0.5.0-dev
           # The number of replicas per primary, and every pod of the StatefulSet.
           args: [slotwire-cluster-keeper, "1",
                  slotwire-0.slotwire.$(NAMESPACE).svc, slotwire-1.slotwire.$(NAMESPACE).svc,
