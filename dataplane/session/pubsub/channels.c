@@ -8,16 +8,36 @@
 #include "qsbr.h"
 #include "reserve.h"
 
-/* Zeroed memory that costs nothing until it is touched. */
-#define BUCKETS 65536
+/* The root of the trie: zeroed memory that costs nothing until it is touched. */
+#define ROOT_BITS 16
+#define ROOT_SLOTS (1u << ROOT_BITS)
+#define BRANCH_BITS 3
+#define BRANCH_SLOTS (1u << BRANCH_BITS)
 #define SPINS_BEFORE_YIELD 200
 /* Of a walk, for a channel or pattern that is most often not in the cache. */
 #define NODE_STEPS 32
 #define FOUND_BYTES_PER_STEP 16
 
+/* The first member of a branch and of a channel. */
+struct trie_node {
+    struct trie_node *retired_next; /* w: writers, under the lock */
+    bool is_branch;
+};
+
+/* NULL, a branch, or the first of the channels that have the same hash. */
+typedef _Atomic(struct trie_node *) trie_slot;
+
+/* Separates channels by the next BRANCH_BITS of their hashes. */
+struct branch {
+    struct trie_node trie;
+    trie_slot slots[BRANCH_SLOTS];
+};
+
 struct channel {
-    _Atomic(struct channel *) next;
-    struct channel *retired_next; /* w: writers, under the lock */
+    struct trie_node trie;
+    trie_slot same_hash;
+    _Atomic(struct channel *) next;  /* in the list of its kind */
+    _Atomic(struct channel *) *from; /* the link that points here; under the lock */
     uint64_t hash;
     enum channel_kind kind;
     struct slice name;               /* behind the counts */
@@ -26,8 +46,8 @@ struct channel {
 
 struct channels {
     unsigned lcore_count;
-    _Atomic(struct channel *) *buckets;
-    _Atomic(struct channel *) patterns;
+    trie_slot *root;
+    _Atomic(struct channel *) lists[CHANNEL_KINDS]; /* newest first */
     _Atomic(uint64_t) count[CHANNEL_KINDS];
     _Atomic(uint64_t) pattern_bytes;
     /* Holds from before and after the last grace period began: a hold falls to the phase that it
@@ -36,8 +56,8 @@ struct channels {
     _Atomic(uint32_t) holds[2];
     _Alignas(CACHE_LINE) _Atomic(bool) locked;
     /* Under the lock: unlinked nodes without and with a grace period that runs. */
-    struct channel *retired;
-    struct channel *waiting;
+    struct trie_node *retired;
+    struct trie_node *waiting;
     struct qsbr_grace *grace;
 };
 
@@ -46,26 +66,50 @@ struct channels *channels_new(unsigned lcore_count)
     struct channels *c;
     MUST(c = aligned_alloc(CACHE_LINE, sizeof(*c)));
     *c = (struct channels){.lcore_count = lcore_count};
-    c->buckets = must_calloc(BUCKETS, sizeof(*c->buckets));
+    c->root = must_calloc(ROOT_SLOTS, sizeof(*c->root));
     return c;
 }
 
-static void list_free(struct channel *node)
+static struct branch *branch_of(struct trie_node *node)
+{
+    return container_from(node, struct branch, trie);
+}
+
+static struct channel *channel_of(struct trie_node *node)
+{
+    return container_from(node, struct channel, trie);
+}
+
+static struct trie_node *slot_follow(const trie_slot *slot)
+{
+    return atomic_load_explicit(slot, memory_order_acquire);
+}
+
+static struct channel *link_follow(const _Atomic(struct channel *) *link)
+{
+    return atomic_load_explicit(link, memory_order_acquire);
+}
+
+static void list_free(struct trie_node *node)
 {
     while (node) {
-        struct channel *next = node->retired_next;
+        struct trie_node *next = node->retired_next;
         free(node);
         node = next;
     }
 }
 
-static void chain_free(struct channel *node)
+static void trie_free(struct trie_node *node)
 {
-    while (node) {
-        struct channel *next = atomic_load_explicit(&node->next, memory_order_relaxed);
-        free(node);
-        node = next;
+    if (!node)
+        return;
+    if (node->is_branch) {
+        for (unsigned i = 0; i < BRANCH_SLOTS; i++)
+            trie_free(slot_follow(&branch_of(node)->slots[i]));
+    } else {
+        trie_free(slot_follow(&channel_of(node)->same_hash));
     }
+    free(node);
 }
 
 void channels_free(struct channels *c)
@@ -79,10 +123,9 @@ void channels_free(struct channels *c)
     }
     list_free(c->retired);
     list_free(c->waiting);
-    for (size_t i = 0; i < BUCKETS; i++)
-        chain_free(atomic_load_explicit(&c->buckets[i], memory_order_relaxed));
-    chain_free(atomic_load_explicit(&c->patterns, memory_order_relaxed));
-    free(c->buckets);
+    for (size_t i = 0; i < ROOT_SLOTS; i++)
+        trie_free(slot_follow(&c->root[i]));
+    free(c->root);
     free(c);
 }
 
@@ -102,33 +145,116 @@ static void channels_unlock(struct channels *c)
     atomic_store_explicit(&c->locked, false, memory_order_release);
 }
 
-static _Atomic(struct channel *) *chain_of(struct channels *c, enum channel_kind kind,
-                                           uint64_t hash)
+/* ---- the trie ---- */
+
+/* shift is the number of the hash's bits that the levels above the branch have used. */
+static trie_slot *branch_slot(struct branch *b, uint64_t hash, unsigned shift)
 {
-    return kind == CHANNEL_PATTERN ? &c->patterns : &c->buckets[hash % BUCKETS];
+    return &b->slots[(hash >> shift) % BRANCH_SLOTS];
 }
 
-static bool channel_is(const struct channel *node, enum channel_kind kind, uint64_t hash,
-                       struct slice name)
-{
-    return node->hash == hash && node->kind == kind && slice_equal(node->name, name);
-}
-
-static struct channel *chain_find(struct channel *node, enum channel_kind kind, uint64_t hash,
-                                  struct slice name)
-{
-    while (node && !channel_is(node, kind, hash, name))
-        node = atomic_load_explicit(&node->next, memory_order_acquire);
-    return node;
-}
-
-static struct channel *channel_find(const struct channels *c, enum channel_kind kind,
+/* Returns NULL if the name has no subscribers. */
+static struct channel *channel_find(const struct channels *c, enum channel_kind kind, uint64_t hash,
                                     struct slice name)
 {
-    uint64_t hash = key_hash(name);
-    struct channel *first = atomic_load_explicit(&c->buckets[hash % BUCKETS], memory_order_acquire);
-    return chain_find(first, kind, hash, name);
+    struct trie_node *node = slot_follow(&c->root[hash % ROOT_SLOTS]);
+    for (unsigned shift = ROOT_BITS; node && node->is_branch; shift += BRANCH_BITS)
+        node = slot_follow(branch_slot(branch_of(node), hash, shift));
+    for (; node; node = slot_follow(&channel_of(node)->same_hash)) {
+        struct channel *channel = channel_of(node);
+        if (channel->hash == hash && channel->kind == kind && slice_equal(channel->name, name))
+            return channel;
+    }
+    return NULL;
 }
+
+/* Under the lock. A channel with another hash moves down into a new branch, where a concurrent
+ * reader finds it too. */
+static void trie_insert(struct channels *c, struct channel *channel)
+{
+    trie_slot *slot = &c->root[channel->hash % ROOT_SLOTS];
+    struct trie_node *node = slot_follow(slot);
+    for (unsigned shift = ROOT_BITS; node; shift += BRANCH_BITS) {
+        if (!node->is_branch) {
+            uint64_t hash = channel_of(node)->hash;
+            if (hash == channel->hash)
+                break;
+            struct branch *b = must_calloc(1, sizeof(*b));
+            b->trie.is_branch = true;
+            atomic_store_explicit(branch_slot(b, hash, shift), node, memory_order_relaxed);
+            node = &b->trie;
+            atomic_store_explicit(slot, node, memory_order_release);
+        }
+        slot = branch_slot(branch_of(node), channel->hash, shift);
+        node = slot_follow(slot);
+    }
+    atomic_store_explicit(&channel->same_hash, node, memory_order_relaxed);
+    atomic_store_explicit(slot, &channel->trie, memory_order_release);
+}
+
+/* Under the lock. The node keeps its links for the readers that are at it. */
+static void node_replace(struct channels *c, trie_slot *slot, struct trie_node *successor)
+{
+    struct trie_node *node = slot_follow(slot);
+    atomic_store_explicit(slot, successor, memory_order_release);
+    node->retired_next = c->retired;
+    c->retired = node;
+}
+
+/* Under the lock. Removes the branch in slot if it has nothing left to separate. */
+static void branch_collapse(struct channels *c, trie_slot *slot)
+{
+    struct branch *b = branch_of(slot_follow(slot));
+    struct trie_node *only = NULL;
+    for (unsigned i = 0; i < BRANCH_SLOTS; i++) {
+        struct trie_node *child = slot_follow(&b->slots[i]);
+        if (!child)
+            continue;
+        if (only || child->is_branch)
+            return;
+        only = child;
+    }
+    node_replace(c, slot, only);
+}
+
+/* Under the lock. Unlinks and retires a channel that is below slot. */
+static void trie_remove(struct channels *c, trie_slot *slot, unsigned shift,
+                        struct channel *channel)
+{
+    struct trie_node *node = slot_follow(slot);
+    if (node->is_branch) {
+        trie_remove(c, branch_slot(branch_of(node), channel->hash, shift), shift + BRANCH_BITS,
+                    channel);
+        branch_collapse(c, slot);
+        return;
+    }
+    while (slot_follow(slot) != &channel->trie)
+        slot = &channel_of(slot_follow(slot))->same_hash;
+    node_replace(c, slot, slot_follow(&channel->same_hash));
+}
+
+/* ---- the lists, under the lock ---- */
+
+static void list_insert(struct channels *c, struct channel *channel)
+{
+    struct channel *first = link_follow(&c->lists[channel->kind]);
+    atomic_store_explicit(&channel->next, first, memory_order_relaxed);
+    if (first)
+        first->from = &channel->next;
+    channel->from = &c->lists[channel->kind];
+    atomic_store_explicit(channel->from, channel, memory_order_release);
+}
+
+/* A walk that is at the channel still finds the rest of the list. */
+static void list_remove(struct channel *channel)
+{
+    struct channel *next = link_follow(&channel->next);
+    if (next)
+        next->from = channel->from;
+    atomic_store_explicit(channel->from, next, memory_order_release);
+}
+
+/* ---- subscribers ---- */
 
 static struct channel *channel_new(const struct channels *c, enum channel_kind kind, uint64_t hash,
                                    struct slice name)
@@ -181,27 +307,25 @@ void channels_add(struct channels *c, enum channel_kind kind, struct slice name,
 {
     CHECK(lcore < c->lcore_count);
     uint64_t hash = key_hash(name);
-    _Atomic(struct channel *) *chain = chain_of(c, kind, hash);
-    struct channel *fresh = NULL;
     channels_lock(c);
-    struct channel *first = atomic_load_explicit(chain, memory_order_relaxed);
-    struct channel *node = chain_find(first, kind, hash, name);
-    if (!node) {
-        node = fresh = channel_new(c, kind, hash, name);
-        atomic_store_explicit(&node->next, first, memory_order_relaxed);
+    struct channel *node = channel_find(c, kind, hash, name);
+    if (node) {
+        subscribers_add(node, lcore, 1);
+    } else {
+        node = channel_new(c, kind, hash, name);
         count_change(c, node, 1);
+        subscribers_add(node, lcore, 1);
+        trie_insert(c, node);
+        list_insert(c, node);
     }
-    subscribers_add(node, lcore, 1);
-    if (fresh)
-        atomic_store_explicit(chain, node, memory_order_release);
     channels_unlock(c);
 }
 
 /* Under the lock: frees what nobody can see any more, starts the grace period of what came since;
  * the list that the caller frees after unlocking. */
-static struct channel *retired_advance(struct channels *c)
+static struct trie_node *retired_advance(struct channels *c)
 {
-    struct channel *done = NULL;
+    struct trie_node *done = NULL;
     unsigned phase = atomic_load_explicit(&c->phase, memory_order_relaxed);
     if (c->grace) {
         /* Pairs with channels_release(). */
@@ -226,24 +350,16 @@ static struct channel *retired_advance(struct channels *c)
 void channels_remove(struct channels *c, enum channel_kind kind, struct slice name, unsigned lcore)
 {
     uint64_t hash = key_hash(name), lcores = 0;
-    _Atomic(struct channel *) *place = chain_of(c, kind, hash);
     channels_lock(c);
-    struct channel *node = atomic_load_explicit(place, memory_order_relaxed);
-    while (node && !channel_is(node, kind, hash, name)) {
-        place = &node->next;
-        node = atomic_load_explicit(place, memory_order_relaxed);
-    }
+    struct channel *node = channel_find(c, kind, hash, name);
     CHECK(node);
     subscribers_add(node, lcore, -1);
     if (subscribers_sum(c, node, &lcores) == 0) {
-        /* Readers that stand on node still find the rest of the chain. */
-        atomic_store_explicit(place, atomic_load_explicit(&node->next, memory_order_relaxed),
-                              memory_order_release);
+        list_remove(node);
+        trie_remove(c, &c->root[hash % ROOT_SLOTS], ROOT_BITS, node);
         count_change(c, node, -1);
-        node->retired_next = c->retired;
-        c->retired = node;
     }
-    struct channel *done = retired_advance(c);
+    struct trie_node *done = retired_advance(c);
     channels_unlock(c);
     list_free(done);
 }
@@ -263,7 +379,9 @@ void channels_release(struct channels *c, unsigned hold)
 uint64_t channels_subscribers(const struct channels *c, enum channel_kind kind,
                               struct slice channel, uint64_t *lcores)
 {
-    struct channel *node = channels_count(c, kind) > 0 ? channel_find(c, kind, channel) : NULL;
+    if (channels_count(c, kind) == 0)
+        return 0;
+    struct channel *node = channel_find(c, kind, key_hash(channel), channel);
     return node ? subscribers_sum(c, node, lcores) : 0;
 }
 
@@ -281,35 +399,15 @@ uint64_t channels_pattern_steps(const struct channels *c, size_t len)
 
 /* ---- walks ---- */
 
-static struct channel *link_follow(const _Atomic(struct channel *) *link)
-{
-    return atomic_load_explicit(link, memory_order_acquire);
-}
-
 void channels_walk_begin(struct channels_walk *w, const struct channels *c, enum channel_kind kind,
                          struct slice name)
 {
     *w = (struct channels_walk){.channels = c, .kind = kind, .name = name};
-    if (channels_count(c, kind) == 0)
-        w->bucket = BUCKETS;
-    else
-        w->at = link_follow(kind == CHANNEL_PATTERN ? &c->patterns : &c->buckets[0]);
-}
-
-/* To the next node, whatever its kind. False: there is none. */
-static bool walk_settle(struct channels_walk *w, size_t *steps)
-{
-    if (w->kind == CHANNEL_PATTERN)
-        return w->at != NULL;
-    for (; !w->at && *steps > 0 && w->bucket + 1 < BUCKETS; --*steps)
-        w->at = link_follow(&w->channels->buckets[++w->bucket]);
-    return w->at || w->bucket + 1 < BUCKETS;
+    w->at = link_follow(&c->lists[kind]);
 }
 
 static enum glob_result walk_compare(struct channels_walk *w, size_t *steps)
 {
-    if (w->at->kind != w->kind)
-        return GLOB_NO;
     bool patterns = w->kind == CHANNEL_PATTERN;
     if (!w->name.data && !patterns)
         return GLOB_YES;
@@ -320,7 +418,7 @@ static enum glob_result walk_compare(struct channels_walk *w, size_t *steps)
 
 bool channels_walk(struct channels_walk *w, size_t steps, channels_found_fn found, void *arg)
 {
-    while (walk_settle(w, &steps)) {
+    while (w->at) {
         enum glob_result result = steps > 0 ? walk_compare(w, &steps) : GLOB_MORE;
         if (result == GLOB_MORE)
             return false;

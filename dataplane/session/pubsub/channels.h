@@ -2,7 +2,10 @@
  * all lcores, so that PUBLISH knows its receivers, and PUBSUB its counts, without asking anybody;
  * the subscribers themselves stand in their own lcore's tables (subscribe.h).
  *
- * Readers take no lock: they walk chains under QSBR until their next quiescent state, or longer
+ * A hash trie finds a name in logarithmic time, and grows without rehashing. Each kind also has a
+ * list, so a walk visits only the names of its kind.
+ *
+ * Readers take no lock: they follow links under QSBR until their next quiescent state, or longer
  * between channels_hold() and channels_release(). Writers (subscribe, unsubscribe) take one
  * spinlock for a short walk.
  *
@@ -47,7 +50,6 @@ struct channels_walk {
     enum channel_kind kind;
     struct slice
         name;      /* that channel or pattern; may lie elsewhere for each piece; data NULL: any */
-    size_t bucket; /* where the walk is */
     struct channel *at;
     struct glob glob;
 };

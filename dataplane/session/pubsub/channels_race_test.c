@@ -134,8 +134,81 @@ static void counts_hold_under_contention(void **state)
     channels_free(channels);
 }
 
+/* ---- enough names for the trie to branch ---- */
+
+#define STAYING 20000
+#define PASSING 100000
+
+static _Atomic(bool) churn_over;
+
+static struct slice numbered(unsigned i, char text[16])
+{
+    snprintf(text, 16, "%u", i);
+    return slice_str(text);
+}
+
+/* The passing patterns begin with the names of the staying channels, so those hashes are equal. */
+static void *churn_run(void *channels)
+{
+    char text[16];
+    qsbr_register();
+    for (unsigned i = 0; i < PASSING; i++)
+        channels_add(channels, CHANNEL_PATTERN, numbered(i, text), 1);
+    for (unsigned i = 0; i < PASSING; i++) {
+        channels_remove(channels, CHANNEL_PATTERN, numbered(i, text), 1);
+        qsbr_quiescent();
+    }
+    qsbr_unregister();
+    atomic_store(&churn_over, true);
+    return NULL;
+}
+
+static void names_are_found_while_branches_come_and_go(void **state)
+{
+    struct channels *channels = channels_new(2);
+    char text[16];
+    pthread_t churn;
+    qsbr_register();
+    for (unsigned i = 0; i < STAYING; i++)
+        channels_add(channels, CHANNEL_NAME, numbered(i, text), 0);
+    assert_int_equal(pthread_create(&churn, NULL, churn_run, channels), 0);
+    for (bool last = false; !last; qsbr_quiescent()) {
+        last = atomic_load(&churn_over);
+        for (unsigned i = 0; i < 2 * STAYING; i++) {
+            uint64_t lcores = 0;
+            uint64_t found =
+                channels_subscribers(channels, CHANNEL_NAME, numbered(i, text), &lcores);
+            assert_int_equal(found, i < STAYING);
+            assert_int_equal(lcores, i < STAYING);
+        }
+    }
+    pthread_join(churn, NULL);
+    qsbr_unregister();
+    assert_int_equal(channels_count(channels, CHANNEL_PATTERN), 0);
+    channels_free(channels);
+}
+
+static void a_walk_visits_only_its_kind(void **state)
+{
+    struct channels *channels = channels_new(1);
+    struct channels_walk walk;
+    struct seen seen = {0};
+    char text[16];
+    channels_add(channels, CHANNEL_SHARD, slice_str("name"), 0);
+    for (unsigned i = 0; i < STAYING; i++)
+        channels_add(channels, CHANNEL_NAME, numbered(i, text), 0);
+    channels_walk_begin(&walk, channels, CHANNEL_SHARD, slice_from(NULL, 0));
+    assert_true(channels_walk(&walk, 100, see, &seen));
+    assert_int_equal(seen.names, 1);
+    channels_free(channels);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(counts_hold_under_contention)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(counts_hold_under_contention),
+        cmocka_unit_test(names_are_found_while_branches_come_and_go),
+        cmocka_unit_test(a_walk_visits_only_its_kind),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

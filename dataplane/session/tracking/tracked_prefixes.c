@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include "channels.h"
 #include "check.h"
+#include "keyhash.h"
 #include "reserve.h"
 #include "tracking_private.h"
 
@@ -11,6 +12,7 @@
 
 /* A prefix in an lcore's list. */
 struct prefix {
+    struct chain_node by_name;
     LIST_ENTRY(prefix) link;
     LIST_HEAD(prefix_client_list, prefix_client) clients;
     size_t len;
@@ -64,10 +66,13 @@ uint64_t prefixes_lcores(const struct node *node, struct slice key)
 
 static struct prefix *prefix_find(const struct tracking *t, struct slice name)
 {
-    struct prefix *p = LIST_FIRST(&t->prefixes);
-    while (p && !slice_equal(slice_from(p->name, p->len), name))
-        p = LIST_NEXT(p, link);
-    return p;
+    struct chain_node *n = chain_first(&t->prefixes_by_name, key_hash(name));
+    for (; n; n = chain_next(n)) {
+        struct prefix *p = container_from(n, struct prefix, by_name);
+        if (slice_equal(slice_from(p->name, p->len), name))
+            return p;
+    }
+    return NULL;
 }
 
 static struct prefix *prefix_new(struct tracking *t, struct slice name)
@@ -76,6 +81,8 @@ static struct prefix *prefix_new(struct tracking *t, struct slice name)
     p->len = name.len;
     if (name.len > 0)
         memcpy(p->name, name.data, name.len);
+    p->by_name.hash = key_hash(name);
+    MUST(chain_table_add(&t->prefixes_by_name, &p->by_name));
     LIST_INSERT_HEAD(&t->prefixes, p, link);
     return p;
 }
@@ -84,6 +91,7 @@ static void prefix_free(struct tracking *t, struct prefix *p)
 {
     if (t->queue.prefix == p)
         t->queue.prefix = LIST_NEXT(p, link);
+    chain_table_remove(&t->prefixes_by_name, &p->by_name);
     LIST_REMOVE(p, link);
     free(p);
 }

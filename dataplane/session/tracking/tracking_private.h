@@ -105,6 +105,7 @@ struct tracking {
     struct chain_table clients, keys, interests;
     LIST_HEAD(tracker_list, tracker) all;
     LIST_HEAD(tracked_prefix_list, prefix) prefixes;
+    struct chain_table prefixes_by_name;
     struct reads *dropped; /* to be freed */
     /* Incremented when all keys are invalidated. After an overflow, the keyspace may have consumed
      * the registration of any key in the table without a mail that names it. */
