@@ -383,6 +383,7 @@ endif
 test('allocations', find_program('allocations.py'), suite: 'unit')
 test('test_plan', find_program('plan_test.py'), suite: 'unit')
 test('layers', find_program('layers.py'), suite: 'unit')
+test('release_version', find_program('release_version.py'), suite: 'unit')
 test('missing_packages', find_program('missing_packages.sh'), suite: 'unit')
 test('package_documents', find_program('package/documents.py'), suite: 'unit')
 test('bench_help', find_program('bench_help.sh'), suite: 'unit')
