@@ -63,6 +63,7 @@ lab_tests = {
   'sentinel': [files('lab/sentinel.sh')],
   'subscribers': [files('lab/subscribers.sh')],
   'many_requests': [files('lab/many_requests.sh')],
+  'one_queue': [files('lab/one_queue.sh')],
   'user_flood': [files('lab/user_flood.sh')],
   'pipelines': [files('lab/pipelines.sh')],
   'large_values': [files('lab/large_values.sh')],

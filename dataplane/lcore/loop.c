@@ -150,7 +150,7 @@ static bool lcore_receive(struct lcore *l)
         received = lcore_receive_burst(l);
     uint16_t steered = steer_receive(l, frames, RX_BURST);
     if (steered > 0) {
-        netif_input(l->net, frames, steered);
+        tcp_forwarded_input(l->tcp, frames, steered);
         lcore_forward(l); /* a reassembled packet may have another owner than its fragments */
     }
     lag_received(&l->worker.lag, l->worker.now_us, received < rx_burst(l) && steered < RX_BURST);

@@ -25,9 +25,26 @@ void steer_foreign(void *lcore, uint16_t owner, struct rte_mbuf *frame)
         steer_flush(l);
 }
 
-static void forward(struct lcore *to, void *const *frames, unsigned count)
+/* Returns how many of `count` frames may enter the ring of `to`. A frame in a ring occupies an mbuf
+ * of the forwarding lcore, whose pool is smaller than the rings of a few stalled lcores. */
+static unsigned frames_allowed(const struct lcore *l, const struct lcore *to, unsigned count)
 {
-    unsigned taken = rte_ring_mp_enqueue_burst(to->steered, frames, count, NULL);
+    const struct rte_mempool *pool = l->config.queue->pool;
+    unsigned guaranteed = pool->size / STEER_GUARANTEED_SHARE / l->config.steering->lcore_count;
+    unsigned waiting = rte_ring_count(to->steered);
+    if (waiting + count <= guaranteed)
+        return count;
+    if (rte_mempool_ops_get_count(pool) >= pool->size / STEER_RESERVE_SHARE)
+        return count;
+    if (waiting >= guaranteed)
+        return 0;
+    return guaranteed - waiting;
+}
+
+static void forward(const struct lcore *l, struct lcore *to, void *const *frames, unsigned count)
+{
+    unsigned allowed = frames_allowed(l, to, count);
+    unsigned taken = rte_ring_mp_enqueue_burst(to->steered, frames, allowed, NULL);
     metric_add(rx_steered, taken);
     for (unsigned i = taken; i < count; i++) {
         metric_inc(rx_steer_drops);
@@ -49,7 +66,7 @@ void steer_flush(struct lcore *l)
         for (uint32_t left = batch->frames_of[owner]; left != 0; left &= left - 1)
             frames[count++] = batch->frame[__builtin_ctz(left)];
         batch->frames_of[owner] = 0;
-        forward(l->peers[owner], frames, count);
+        forward(l, l->peers[owner], frames, count);
     }
     batch->count = 0;
 }

@@ -9,6 +9,10 @@ struct rte_mbuf;
 
 #define STEER_RING_SIZE 4096 /* frames waiting per lcore; more are dropped and counted */
 #define STEER_BATCH 32
+/* While less than 1/4 of the forwarding lcore's pool is free, each ring is limited to an equal part
+ * of 1/16 of that pool. The remaining mbufs serve the lcores that keep up. */
+#define STEER_RESERVE_SHARE 4
+#define STEER_GUARANTEED_SHARE 16
 
 /* The frames of one burst that belong to other lcores. It is empty between bursts. */
 struct steer_batch {

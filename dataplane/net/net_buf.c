@@ -66,7 +66,8 @@ struct rte_mbuf *net_buf_pull(struct netif *n, struct rte_mbuf *m, uint32_t len)
 
 struct rte_mbuf *net_buf_own(struct netif *n, struct rte_mbuf *m, uint32_t len)
 {
-    if (!is_own(m))
+    bool forwarded = m->pool != n->queue->pool;
+    if (forwarded || !is_own(m))
         m = copy_of(n, m);
     return m == NULL ? NULL : net_buf_pull(n, m, len);
 }

@@ -11,7 +11,8 @@ void net_buf_missed(struct netif *n);
 /* Makes the first len bytes (or all, if there are fewer) one piece. Takes m and returns it or its
  * copy; NULL (freed, counted): no buffers. */
 struct rte_mbuf *net_buf_pull(struct netif *n, struct rte_mbuf *m, uint32_t len);
-/* The same, and those bytes may be written: nobody else sees them. */
+/* The same, and the caller may write those bytes and keep the packet: it is not shared, and not in
+ * the pool of a forwarding lcore. */
 struct rte_mbuf *net_buf_own(struct netif *n, struct rte_mbuf *m, uint32_t len);
 /* Cuts the packet to its first len bytes; len <= pkt_len. */
 void net_buf_trim(struct rte_mbuf *m, uint32_t len);

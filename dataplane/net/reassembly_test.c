@@ -89,6 +89,23 @@ static void pieces_in_any_order(void **state)
     assert_int_equal(net.nif->stats->rx_fragment_drops, 0);
 }
 
+static void forwarded_fragments_leave_their_pool(void **state)
+{
+    static struct test_port forwarder;
+    test_port_init(&forwarder, 64, 0);
+    for (unsigned f = 0; f < 2; f++) {
+        net.seen.segments = 0;
+        segment_make(f, 2000);
+        struct rte_mbuf *first = piece(f, 1, 0, 1024);
+        feed(rte_pktmbuf_copy(first, forwarder.queue.pool, 0, UINT32_MAX));
+        rte_pktmbuf_free(first);
+        assert_int_equal(test_port_buffers_used(&forwarder), 0);
+        feed(piece(f, 1, 1024, tcp_len - 1024));
+        assert_whole(1);
+    }
+    test_port_fini(&forwarder);
+}
+
 static void a_large_datagram(void **state)
 {
     for (unsigned f = 0; f < 2; f++) {
@@ -373,6 +390,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(pieces_in_any_order),
+        TEST(forwarded_fragments_leave_their_pool),
         TEST(a_large_datagram),
         TEST(duplicates_change_nothing),
         TEST(overlaps_end_the_datagram),

@@ -94,6 +94,9 @@ void tcp_cc_set(struct tcp *t, enum tcp_cc cc);
 /* Off: every segment, of existing connections too, takes the general path in both directions. This
  * replaces the netif's l4_ops, so that the fast paths need not test a flag. */
 void tcp_fast_paths_set(struct tcp *t, bool on);
+/* Runs netif_input() for frames that other lcores have forwarded. Their mbufs belong to those
+ * lcores' pools, so the engine keeps only a few of them (TCP_RX_FORWARDED_SHARE). */
+void tcp_forwarded_input(struct tcp *t, struct rte_mbuf **frames, uint16_t count);
 /* After the netif's addresses have changed: connections from an address that has gone are reset, so
  * that their peers look for its new holder; so are those to one that has come here. Some at a time,
  * by tcp_timers(), after the next tcp_flush(). */

@@ -81,10 +81,13 @@ void tcp_copies_end(struct tcp *t)
 static struct rte_mbuf *copy_new(struct tcp *t, uint32_t len)
 {
     uint32_t capacity = RTE_ALIGN_CEIL(len + COPY_SPARE, RTE_CACHE_LINE_SIZE);
-    if (capacity > UINT16_MAX ||
+    if (capacity > UINT16_MAX) /* the largest segments get less tailroom */
+        capacity = UINT16_MAX;
+    if (len > capacity ||
         t->copies.bytes + sizeof(struct rte_mbuf) + capacity > t->config.rx_memory_bytes)
         return NULL;
-    struct rte_mbuf *m = aligned_alloc(RTE_CACHE_LINE_SIZE, sizeof(*m) + capacity);
+    struct rte_mbuf *m =
+        aligned_alloc(RTE_CACHE_LINE_SIZE, RTE_CACHE_LINE_ROUNDUP(sizeof(*m) + capacity));
     if (!m)
         return NULL;
     memset(m, 0, sizeof(*m));

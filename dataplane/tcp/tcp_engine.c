@@ -82,6 +82,17 @@ static uint32_t rx_pool_share(struct rte_mempool *pool)
     return pool->size / (large ? 2 * TCP_RX_POOL_SHARE : TCP_RX_POOL_SHARE);
 }
 
+/* The pools of all lcores have the same size. The engine does not count its mbufs by pool, so it
+ * compares all that it holds with the limit for the arriving segment. */
+static void rx_mbuf_limits_init(struct tcp *t)
+{
+    uint32_t share = rx_pool_share(t->nif->queue->pool);
+    uint32_t other_lcores = t->config.steering->lcore_count - 1u;
+    if (other_lcores > 0)
+        t->rx_forwarded_mbufs_max = share / TCP_RX_FORWARDED_SHARE / other_lcores;
+    t->rx_mbufs_max = share - other_lcores * t->rx_forwarded_mbufs_max;
+}
+
 static void port_limits_init(struct tcp *t)
 {
     const struct port_queue *q = t->nif->queue;
@@ -95,7 +106,15 @@ static void port_limits_init(struct tcp *t)
         t->frame_room = UINT16_MAX;
     }
     t->flush_bytes_max = caps & PORT_SLOW ? TCP_FLUSH_SLOW_BYTES_MAX : TCP_FLUSH_ALL_BYTES_MAX;
-    t->rx_mbufs_max = rx_pool_share(q->pool);
+    rx_mbuf_limits_init(t);
+}
+
+void tcp_forwarded_input(struct tcp *t, struct rte_mbuf **frames, uint16_t count)
+{
+    uint32_t own_max = t->rx_mbufs_max;
+    t->rx_mbufs_max = t->rx_forwarded_mbufs_max;
+    netif_input(t->nif, frames, count);
+    t->rx_mbufs_max = own_max;
 }
 
 struct tcp *tcp_new(struct netif *nif, const struct tcp_config *config)

@@ -110,6 +110,7 @@ struct tcp {
     uint64_t rx_bytes; /* unread and out of order, all connections */
     uint32_t rx_mbufs;
     uint32_t rx_mbufs_max; /* of the port; from there on segments are copied out of them */
+    uint32_t rx_forwarded_mbufs_max; /* replaces rx_mbufs_max during tcp_forwarded_input() */
     struct tcp_copies copies;
     uint32_t tso_bytes_max; /* payload of one frame while the port has TSO or GSO; 0: never */
     struct tcp_zero_copy *zero_copy; /* NULL until it is first used */
@@ -361,6 +362,13 @@ bool tcp_rx_coalesce(struct rte_mbuf *tail, struct rte_mbuf *m);
 static inline uint32_t tcp_rx_port_mbufs(const struct tcp *t)
 {
     return t->rx_mbufs - t->copies.count;
+}
+
+/* Returns true if the engine would hold more than `max` of the port's mbufs by keeping the chain m,
+ * which is not queued yet. A copy (tcp_copy.h) takes none of them. */
+static inline bool tcp_rx_exceeds(const struct tcp *t, const struct rte_mbuf *m, uint32_t max)
+{
+    return tcp_rx_port_mbufs(t) + m->nb_segs > max && m->pool != t->copies.pool;
 }
 
 /* tcp_ooo.c */

@@ -117,6 +117,9 @@
 /* All connections together hold at most 1/2 of the port's mbufs. From there on what arrives in order
  * is copied out of them (tcp_copy.h). */
 #define TCP_RX_POOL_SHARE 2
+/* With several lcores, 1/4 of that share is divided among the engines that the pool's lcore forwards
+ * to. The share therefore also holds if one queue receives the packets of all lcores. */
+#define TCP_RX_FORWARDED_SHARE 4
 /* Separate pieces out of order, and mbufs in them, of one connection: the newest segment is dropped
  * beyond (ooo_drops). Room for pieces begins small and doubles. */
 #define TCP_OOO_RUNS_MAX 1024

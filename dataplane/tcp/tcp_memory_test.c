@@ -176,6 +176,19 @@ static void test_100000_requests_wait(void **state)
     end_all();
 }
 
+/* The payload is that of the largest IPv4 packet. */
+static void test_the_largest_segment_can_be_copied(void **state)
+{
+    static uint8_t payload[UINT16_MAX - 40];
+    tcp_test_start(0);
+    tcp_test_pattern(payload, 0, sizeof(payload));
+    struct rte_mbuf *m = tcp_copy_out(T.tcp, test_frame_raw(&T.net.port, payload, sizeof(payload)));
+    assert_int_equal(test_port_buffers_used(&T.net.port), 0);
+    assert_int_equal(m->data_len, sizeof(payload));
+    assert_memory_equal(rte_pktmbuf_mtod(m, void *), payload, sizeof(payload));
+    rte_pktmbuf_free(m);
+}
+
 /* Another process that shares memory with this one (dpdk-dumpcap) knows how a pool works by its
  * place in DPDK's table: those of DPDK keep theirs. */
 static void test_pool_of_copies_comes_last(void **state)
@@ -269,6 +282,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TCP_TEST(test_100000_idle_connections),
         TCP_TEST(test_100000_requests_wait),
+        TCP_TEST(test_the_largest_segment_can_be_copied),
         TCP_TEST(test_pool_of_copies_comes_last),
         TCP_TEST(test_row52_our_sequence_numbers_wrap),
         TCP_TEST(test_a_burst_needs_no_memory_to_be_queued),

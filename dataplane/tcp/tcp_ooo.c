@@ -57,9 +57,9 @@ static bool ooo_admit(struct tcp *t, const struct tcp_ooo *o, struct tcp_segment
     uint32_t mbufs_max = t->rx_mbufs_max / TCP_OOO_SHARE_DEN * TCP_OOO_SHARE_NUM;
     if (t->rx_bytes + s->len > bytes_max || o->mbufs + s->m->nb_segs > TCP_OOO_MBUFS_MAX)
         return false;
-    if (tcp_rx_port_mbufs(t) + s->m->nb_segs > mbufs_max && t->copies.bytes < bytes_max)
+    if (tcp_rx_exceeds(t, s->m, mbufs_max) && t->copies.bytes < bytes_max)
         s->m = tcp_copy_out(t, s->m);
-    return tcp_rx_port_mbufs(t) + s->m->nb_segs <= mbufs_max;
+    return !tcp_rx_exceeds(t, s->m, mbufs_max);
 }
 
 /* Cuts from the segment what is here already, drops runs that it covers whole. The index of the run

@@ -93,26 +93,26 @@ static uint64_t rx_memory_used(const struct tcp *t)
     return t->rx_bytes > t->copies.bytes ? t->rx_bytes : t->copies.bytes;
 }
 
-static bool rx_fits(const struct tcp *t, const struct tcp_conn *c, uint32_t len, uint32_t mbufs)
+static bool rx_fits(const struct tcp *t, const struct tcp_conn *c, uint32_t len,
+                    const struct rte_mbuf *m)
 {
     if (likely_false(c->stream.throttled) && c->rx_head &&
         rx_memory_used(t) > t->config.rx_memory_bytes / 2)
         return false;
     return t->rx_bytes + len <= t->config.rx_memory_bytes &&
-           tcp_rx_port_mbufs(t) + mbufs <= t->rx_mbufs_max &&
-           c->rx_mbufs + mbufs <= TCP_RX_MBUFS_MAX;
+           !tcp_rx_exceeds(t, m, t->rx_mbufs_max) && c->rx_mbufs + m->nb_segs <= TCP_RX_MBUFS_MAX;
 }
 
 /* Below the limits again: by a copy outside of the port's buffers, else without what is out of
  * order. */
 static bool rx_make_fit(struct tcp *t, struct tcp_conn *c, uint32_t len, struct rte_mbuf **m)
 {
-    if (tcp_rx_port_mbufs(t) + (*m)->nb_segs > t->rx_mbufs_max)
+    if (tcp_rx_exceeds(t, *m, t->rx_mbufs_max))
         *m = tcp_copy_out(t, *m);
-    if (rx_fits(t, c, len, (*m)->nb_segs))
+    if (rx_fits(t, c, len, *m))
         return true;
     tcp_ooo_clear(t, c);
-    return rx_fits(t, c, len, (*m)->nb_segs);
+    return rx_fits(t, c, len, *m);
 }
 
 static void rx_append(struct tcp *t, struct tcp_conn *c, struct rte_mbuf *m, uint32_t len,
@@ -147,7 +147,7 @@ void tcp_rx_in_order(struct tcp *t, struct tcp_conn *c, struct tcp_segment *s)
         tcp_close_late_data(t, c);
         return;
     }
-    if (likely_false(!rx_fits(t, c, s->len, m->nb_segs)) && !rx_make_fit(t, c, s->len, &m)) {
+    if (likely_false(!rx_fits(t, c, s->len, m)) && !rx_make_fit(t, c, s->len, &m)) {
         t->stats.rx_memory_drops++;
         tcp_conn_ack_now(t, c);
         rte_pktmbuf_free(m);

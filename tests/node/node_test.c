@@ -414,6 +414,33 @@ static void test_forwarding_in_batches(void **state)
     }
 }
 
+/* The ring of a stalled lcore is larger than what the forwarding lcore's pool can spare. */
+static void test_a_stalled_lcore_leaves_a_reserve(void **state)
+{
+    struct lcore *l = container_from(node_worker(*state, 0), struct lcore, worker);
+    struct rte_mempool *pool = l->config.queue->pool;
+    unsigned held_count = rte_mempool_avail_count(pool) - STEER_RING_SIZE * 3 / 4;
+    struct rte_mbuf **held = calloc(held_count, sizeof(*held));
+    struct rte_mbuf *frames[STEER_BATCH];
+    assert_int_equal(rte_pktmbuf_alloc_bulk(pool, held, held_count), 0);
+    for (unsigned i = 0; i < STEER_RING_SIZE; i++) {
+        struct rte_mbuf *frame = rte_pktmbuf_alloc(pool);
+        assert_non_null(frame);
+        steer_foreign(l, 1, frame);
+    }
+    /* The backlog has used what the pool could spare, and an lcore that keeps up loses nothing. */
+    assert_true(rte_ring_count(l->peers[1]->steered) > pool->size / STEER_GUARANTEED_SHARE);
+    assert_true(rte_mempool_avail_count(pool) > pool->size / STEER_RESERVE_SHARE / 2);
+    steer_foreign(l, 0, rte_pktmbuf_alloc(pool));
+    steer_flush(l);
+    assert_int_equal(rte_ring_count(l->steered), 1);
+    for (unsigned owner = 0; owner < 2; owner++)
+        while (!rte_ring_empty(l->peers[owner]->steered))
+            rte_pktmbuf_free_bulk(frames, steer_receive(l->peers[owner], frames, STEER_BATCH));
+    rte_pktmbuf_free_bulk(held, held_count);
+    free(held);
+}
+
 static void *lcore_end(void *lcore)
 {
     lcore_stop(lcore);
@@ -491,6 +518,8 @@ int main(void)
         /* Two lcores behind one queue that steers nothing: half of the flows go over the ring. */
         cmocka_unit_test_setup_teardown(test_ping, node_setup_two, node_teardown),
         cmocka_unit_test_setup_teardown(test_forwarding_in_batches, node_setup_two, node_teardown),
+        cmocka_unit_test_setup_teardown(test_a_stalled_lcore_leaves_a_reserve, node_setup_two,
+                                        node_teardown),
         cmocka_unit_test_setup_teardown(test_publishers_do_not_wait_for_a_stalled_lcore,
                                         node_setup_two, node_teardown),
         cmocka_unit_test_setup_teardown(test_large_values, node_setup_two, node_teardown),
