@@ -30,6 +30,9 @@
  * Strict where stock nodes are not: what they would ignore or round may be a damaged file, and a
  * node that starts with less than it had promised breaks its votes. Nothing is repaired.
  *
+ * An address without "@busport", as Redis 3 wrote it, has the default bus port. Line ends and
+ * byte-order marks (file_line.h) do not affect the checksum.
+ *
  * Limits: NODES_CONF_SIZE_MAX bytes, NODES_CONF_NODES_MAX nodes. */
 #pragma once
 #include <stdbool.h>

@@ -4,6 +4,7 @@
 #include "array_grow.h"
 #include "bus_codec.h"
 #include "check.h"
+#include "file_line.h"
 #include "nodes_conf_words.h"
 #include "numbers.h"
 #include "reserve.h"
@@ -102,6 +103,17 @@ static bool ip_allowed(struct slice ip)
     return true;
 }
 
+/* Redis 3 wrote no bus port, because it always had the same distance from the client port. Port 0
+ * is an unknown address. */
+static bool bus_port_derive(struct reader *r, struct nodes_conf_node *n)
+{
+    if (n->port > UINT16_MAX - BUS_PORT_OFFSET)
+        return refuse(r, "the port is too high for the default bus port; append @busport");
+    if (n->port != 0)
+        n->cport = (uint16_t)(n->port + BUS_PORT_OFFSET);
+    return true;
+}
+
 static bool read_endpoint(struct reader *r, struct nodes_conf_node *n, struct slice word)
 {
     size_t colon = word.len;
@@ -113,11 +125,13 @@ static bool read_endpoint(struct reader *r, struct nodes_conf_node *n, struct sl
     struct slice ports = slice_from(word.data + colon, word.len - colon);
     if (!ip_allowed(ip) || !keep(n->ip, sizeof(n->ip), ip))
         return refuse(r, "invalid IP address");
-    if (!take_until(&ports, '@', &port) || !take_until(&ports, '@', &cport) || ports.data)
-        return refuse(r, "expected an address of the form ip:port@busport");
-    if (!parse_port(port, &n->port) || !parse_port(cport, &n->cport))
+    if (!take_until(&ports, '@', &port) || !parse_port(port, &n->port))
         return refuse(r, "invalid port");
-    return true;
+    if (!take_until(&ports, '@', &cport))
+        return bus_port_derive(r, n);
+    if (ports.data)
+        return refuse(r, "expected an address of the form ip:port@busport");
+    return parse_port(cport, &n->cport) || refuse(r, "invalid port");
 }
 
 /* Any letters, in whatever encoding. */
@@ -611,14 +625,10 @@ static bool read_line(struct reader *r, struct slice line)
 static bool read_file(struct reader *r)
 {
     struct slice rest = r->text, line;
-    if (r->text.len > NODES_CONF_SIZE_MAX)
-        return refuse(r, "the file is larger than %u bytes", NODES_CONF_SIZE_MAX);
     while (rest.len > 0 && take_until(&rest, '\n', &line)) {
         r->line++;
-        if (line.len > 0 && memchr(line.data, '\r', line.len))
-            return refuse(r, "the line ends with CR or CRLF; convert the file to LF line ends");
-        if (r->line == 1 && (starts_with(line, "\xef\xbb\xbf") || starts_with(line, "\xff\xfe")))
-            return refuse(r, "the file has a byte-order mark; save it as UTF-8 without one");
+        if (r->line == 1 && (starts_with(line, "\xff\xfe") || starts_with(line, "\xfe\xff")))
+            return refuse(r, "the file is in UTF-16; save it as UTF-8");
         if (!rest.data)
             return refuse(r, "the file ends in the middle of the line");
         if (!read_line(r, line))
@@ -629,12 +639,35 @@ static bool read_file(struct reader *r)
     return check_primaries(r);
 }
 
+/* Copies the text with LF line ends and without byte-order marks, which is the form that the
+ * checksum covers. Returns the length of the copy, which is at most that of the text. */
+static size_t lines_normalize(uint8_t *to, struct slice text)
+{
+    size_t len = 0;
+    while (text.len > 0) {
+        struct slice line = file_line_take(&text);
+        bool has_line_end = line.data + line.len != text.data;
+        memcpy(to + len, line.data, line.len);
+        len += line.len;
+        if (has_line_end)
+            to[len++] = '\n';
+    }
+    return len;
+}
+
 struct nodes_conf *nodes_conf_parse(struct slice text, char err[NODES_CONF_ERROR_SIZE])
 {
-    struct reader r = {.text = text, .err = err};
+    struct reader r = {.err = err};
     err[0] = '\0';
+    if (text.len > NODES_CONF_SIZE_MAX) {
+        (void)refuse(&r, "the file is larger than %u bytes", NODES_CONF_SIZE_MAX);
+        return NULL;
+    }
+    uint8_t *normalized = must_malloc(text.len + 1);
+    r.text = slice_from(normalized, lines_normalize(normalized, text));
     r.conf = must_calloc(1, sizeof(*r.conf));
     bool read = read_file(&r);
+    free(normalized);
     free(r.lines);
     free(r.by_id);
     if (read)

@@ -48,16 +48,21 @@ static struct text print(const struct nodes_conf *conf)
     return out;
 }
 
-static void expect_identity(const char *text)
+static void expect_read_as(const char *text, const char *want)
 {
     struct nodes_conf *conf = parse(text, strlen(text));
     if (!conf)
         fail_msg("%s", err);
     struct text out = print(conf);
-    assert_int_equal(out.len, strlen(text));
-    assert_memory_equal(out.data, text, out.len);
+    assert_int_equal(out.len, strlen(want));
+    assert_memory_equal(out.data, want, out.len);
     free(out.data);
     nodes_conf_free(conf);
+}
+
+static void expect_identity(const char *text)
+{
+    expect_read_as(text, text);
 }
 
 /* As we save it: with a checksum. */
@@ -180,6 +185,36 @@ static void test_what_stock_nodes_leave(void **state)
     nodes_conf_free(conf);
 }
 
+#define FOUR_NODES(a, b, c, s)                                                                 \
+    A " " a " myself,master - 0 0 1 connected 0-5 [5->-" B "]\n" B " " b                       \
+      " master,fail? - 7 8 2 connected 6-9\n" C " " c " slave " B " 0 9 2 connected\n" S " " s \
+      " master,fail,noaddr - 1 2 0 disconnected\n" VARS "\n"
+
+static void test_redis_3_has_no_bus_ports(void **state)
+{
+    expect_read_as(FOUR_NODES(":0", "10.0.0.2:7000", "fd00::3:55535", ":0"),
+                   FOUR_NODES(":0@0", "10.0.0.2:7000@17000", "fd00::3:55535@65535", ":0@0"));
+}
+
+static void test_line_ends_and_byte_order_marks_keep_the_checksum(void **state)
+{
+    static const char *const line_ends[] = {"\n", "\r\n", "\r"};
+    struct text want = ours(STOCK);
+    for (size_t i = 0; i < 2 * count_of(line_ends); i++) {
+        struct text saved = {0};
+        text_printf(&saved, "%s", i % 2 ? "\xef\xbb\xbf" : "");
+        for (size_t at = 0; at < want.len; at++) {
+            if (want.data[at] == '\n')
+                text_printf(&saved, "%s", line_ends[i / 2]);
+            else
+                text_printf(&saved, "%c", want.data[at]);
+        }
+        expect_read_as(saved.data, want.data);
+        free(saved.data);
+    }
+    free(want.data);
+}
+
 /* ---- damaged files ---- */
 
 #define MYSELF(address, flags, rest) A " " address " " flags " " rest "\n" VARS "\n"
@@ -189,10 +224,7 @@ static void test_nodes_refused(void **state)
 {
     expect_refused("", "line 0: the file ends without vars currentEpoch and lastVoteEpoch");
     expect_refused("\n", "line 1: the file ends without vars currentEpoch and lastVoteEpoch");
-    expect_refused(VARS "\r\n",
-                   "line 1: the line ends with CR or CRLF; convert the file to LF line ends");
-    expect_refused("\xef\xbb\xbf" VARS "\n",
-                   "line 1: the file has a byte-order mark; save it as UTF-8 without one");
+    expect_refused("\xff\xfe" VARS "\n", "line 1: the file is in UTF-16; save it as UTF-8");
     expect_refused(VARS "\n", "line 1: no node has the flag myself");
     expect_refused(LINE_B "\n" VARS "\n", "line 2: no node has the flag myself");
     expect_refused(LINE_A "\n",
@@ -211,7 +243,11 @@ static void test_nodes_refused(void **state)
                    "line 1: expected a node id of 40 characters");
     expect_refused(MYSELF("1.2.3.4", "myself,master", "- 0 0 0 connected"),
                    "line 1: expected an address of the form ip:port@busport");
-    expect_refused(MYSELF("1.2.3.4:1", "myself,master", "- 0 0 0 connected"),
+    expect_refused(MYSELF("1.2.3.4:55536", "myself,master", "- 0 0 0 connected"),
+                   "line 1: the port is too high for the default bus port; append @busport");
+    expect_refused(MYSELF("1.2.3.4:1@", "myself,master", "- 0 0 0 connected"),
+                   "line 1: invalid port");
+    expect_refused(MYSELF("1.2.3.4:1@2@3", "myself,master", "- 0 0 0 connected"),
                    "line 1: expected an address of the form ip:port@busport");
     expect_refused(MYSELF("1.2.3.4:65536@2", "myself,master", "- 0 0 0 connected"),
                    "line 1: invalid port");
@@ -437,6 +473,8 @@ int main(void)
         cmocka_unit_test(test_ours_with_checksum),
         cmocka_unit_test(test_addresses_are_edited),
         cmocka_unit_test(test_what_stock_nodes_leave),
+        cmocka_unit_test(test_redis_3_has_no_bus_ports),
+        cmocka_unit_test(test_line_ends_and_byte_order_marks_keep_the_checksum),
         cmocka_unit_test(test_nodes_refused),
         cmocka_unit_test(test_slots_refused),
         cmocka_unit_test(test_moves_refused),
