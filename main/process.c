@@ -10,6 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#define PIDFILE_MAX_BYTES 32
+
 static int ready_fd = -1; /* to the waiting parent */
 static char pidfile[PATH_MAX];
 static int replaced_pid; /* of the living process that the file named; 0: none */
@@ -76,18 +78,32 @@ void process_files_limit(unsigned files)
     (void)setrlimit(RLIMIT_NOFILE, &limit);
 }
 
-/* In a container the number from before may be ours again. */
-static int living_pid(const char *path)
+/* Reads the PID, or 0 if the file is missing, unreadable or empty. Returns false if the file has
+ * other content. Zeros, which a power cut can leave, count as empty. */
+static bool pid_read(const char *path, int *pid)
 {
-    int pid = 0;
-    FILE *file = fopen(path, "re");
-    if (file == NULL)
-        return 0;
-    if (fscanf(file, "%d", &pid) != 1 || pid <= 0 || pid == getpid() ||
-        (kill(pid, 0) != 0 && errno == ESRCH))
-        pid = 0;
-    fclose(file);
-    return pid;
+    char text[PIDFILE_MAX_BYTES + 1] = "";
+    *pid = 0;
+    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0)
+        return true;
+    ssize_t len = read(fd, text, sizeof(text));
+    close(fd);
+    if (len > PIDFILE_MAX_BYTES)
+        return false;
+    for (ssize_t i = 0; i < len; i++) {
+        if (text[i] != '\0' && !strchr("0123456789 \t\r\n", text[i]))
+            return false;
+    }
+    long number = strtol(text, NULL, 10);
+    *pid = number <= INT_MAX ? (int)number : 0;
+    return true;
+}
+
+/* In a container the number from before may be ours again. */
+static bool is_another_process(int pid)
+{
+    return pid > 0 && pid != getpid() && (kill(pid, 0) == 0 || errno != ESRCH);
 }
 
 static bool pid_write(const char *path, int pid)
@@ -103,7 +119,15 @@ bool process_pidfile_write(const char *path, char *err, size_t err_size)
 {
     if (path[0] == '\0')
         return true;
-    replaced_pid = living_pid(path);
+    int pid;
+    if (!pid_read(path, &pid)) {
+        snprintf(err, err_size,
+                 "can't write pidfile '%.256s': the file contains something other than a PID, and "
+                 "was not changed",
+                 path);
+        return false;
+    }
+    replaced_pid = is_another_process(pid) ? pid : 0;
     if (!pid_write(path, (int)getpid())) {
         snprintf(err, err_size, "can't write pidfile '%.256s': %s", path, strerror(errno));
         return false;
@@ -115,6 +139,9 @@ bool process_pidfile_write(const char *path, char *err, size_t err_size)
 
 void process_pidfile_remove(void)
 {
-    if (pidfile[0] != '\0' && (replaced_pid == 0 || !pid_write(pidfile, replaced_pid)))
+    int pid;
+    if (pidfile[0] == '\0' || !pid_read(pidfile, &pid) || pid != getpid())
+        return;
+    if (replaced_pid == 0 || !pid_write(pidfile, replaced_pid))
         unlink(pidfile);
 }

@@ -14,8 +14,8 @@ void process_ready(void);
 void process_files_limit(unsigned files);
 
 /* Writes the pid; path "": nothing. Its place is remembered as it is now, for the removal. False:
- * err. */
+ * err, also if the path names a file that contains anything but a PID. */
 bool process_pidfile_write(const char *path, char *err, size_t err_size);
 /* Before process_ready() the file gets back the living process that it named: a node that somebody
- * has tried to start twice. */
+ * has tried to start twice. A file without this process's PID is left alone. */
 void process_pidfile_remove(void);

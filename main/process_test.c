@@ -101,12 +101,50 @@ static void test_pidfile(void **state)
                         "can't write pidfile '/no/such/folder/pid': No such file or directory");
 }
 
+static void text_write(const char *path, const char *text)
+{
+    FILE *file = fopen(path, "w");
+    assert_non_null(file);
+    fputs(text, file);
+    assert_int_equal(fclose(file), 0);
+}
+
+static void expect_text(const char *path, const char *want)
+{
+    char text[128] = "";
+    FILE *file = fopen(path, "r");
+    assert_non_null(file);
+    assert_int_equal(fread(text, 1, sizeof(text) - 1, file), strlen(want));
+    fclose(file);
+    assert_string_equal(text, want);
+}
+
+static void test_other_files_are_neither_overwritten_nor_deleted(void **state)
+{
+    static const char *const texts[] = {"REDIS0010", "07c37dfe :0@0 myself\n", "port 6379\n",
+                                        "1000001\n1000002\n1000003\n1000004\n1000005\n"};
+    char err[512], path[] = "/tmp/slotwire-pid-XXXXXX";
+    assert_int_equal(close(mkstemp(path)), 0);
+    for (size_t i = 0; i < sizeof(texts) / sizeof(*texts); i++) {
+        text_write(path, "1\r\n");
+        assert_true(process_pidfile_write(path, err, sizeof(err)));
+        text_write(path, texts[i]);
+        process_pidfile_remove();
+        expect_text(path, texts[i]);
+        assert_false(process_pidfile_write(path, err, sizeof(err)));
+        assert_non_null(strstr(err, "something other than a PID"));
+        expect_text(path, texts[i]);
+    }
+    assert_int_equal(unlink(path), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_the_starter_knows_whether_it_runs),
         cmocka_unit_test(test_pidfile),
         cmocka_unit_test(test_pidfile_of_another),
+        cmocka_unit_test(test_other_files_are_neither_overwritten_nor_deleted),
     };
     return cmocka_run_group_tests_name("process", tests, NULL, NULL);
 }
