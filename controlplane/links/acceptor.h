@@ -59,6 +59,9 @@ void acceptor_free(struct acceptor *p);
 /* unix_listen.c: the listening socket of path, as a stream socket that does not block; -1: err. */
 int unix_listen(const char *path, unsigned permissions, const char *group, char *err,
                 size_t err_size);
+/* Deletes path if it is the socket that unix_listen() has created last. For a process that exits
+ * without acceptor_free(). Any thread. */
+void unix_listen_abandon(const char *path);
 /* Whether path can name a socket: what stands there now is one, or nothing. False: err, as above.
  */
 bool unix_listen_test(const char *path, char *err, size_t err_size);

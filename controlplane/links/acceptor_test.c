@@ -423,6 +423,22 @@ static void test_one_that_still_listens_is_waited_for(void **state)
     assert_int_equal(dying, 0);
 }
 
+static void test_an_abandoned_start_deletes_only_its_own_socket(void **state)
+{
+    char err[256];
+    const char *file = test_path(&bench.folder, "file"), *other = test_path(&bench.folder, "other");
+    const char *own = test_path(&bench.folder, "own");
+    test_file_write(file, "data", 4);
+    int other_fd = unix_listen(other, 0, NULL, err, sizeof(err));
+    int own_fd = unix_listen(own, 0, NULL, err, sizeof(err));
+    unix_listen_abandon(file);
+    unix_listen_abandon(other);
+    unix_listen_abandon(own);
+    assert_int_equal(access(file, F_OK) | access(other, F_OK), 0);
+    assert_int_equal(access(own, F_OK), -1);
+    assert_int_equal(close(other_fd) | close(own_fd), 0);
+}
+
 static void test_group(void **state)
 {
     char err[256];
@@ -505,6 +521,7 @@ int main(void)
         TEST(test_no_descriptors_left),
         TEST(test_a_stale_socket_is_replaced_and_a_live_one_not),
         TEST(test_one_that_still_listens_is_waited_for),
+        TEST(test_an_abandoned_start_deletes_only_its_own_socket),
         TEST(test_group),
         TEST(test_permissions),
         TEST(test_other_files_are_left_alone),

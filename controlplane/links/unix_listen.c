@@ -1,5 +1,6 @@
 #include <errno.h>
 #include <grp.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -8,6 +9,29 @@
 #include <unistd.h>
 #include "startup_retry.h"
 #include "acceptor.h"
+
+/* The socket file that this process has created last. Relaxed: they publish no other data, and a
+ * reader that sees only one of the two stores leaves a stale socket. */
+static _Atomic(dev_t) created_device;
+static _Atomic(ino_t) created_inode;
+
+static void created_note(const char *path)
+{
+    struct stat file;
+    if (lstat(path, &file) != 0)
+        return;
+    atomic_store_explicit(&created_device, file.st_dev, memory_order_relaxed);
+    atomic_store_explicit(&created_inode, file.st_ino, memory_order_relaxed);
+}
+
+void unix_listen_abandon(const char *path)
+{
+    struct stat file;
+    if (lstat(path, &file) == 0 && S_ISSOCK(file.st_mode) &&
+        file.st_dev == atomic_load_explicit(&created_device, memory_order_relaxed) &&
+        file.st_ino == atomic_load_explicit(&created_inode, memory_order_relaxed))
+        (void)unlink(path);
+}
 
 static int refuse(char *err, size_t err_size, const char *path, const char *why)
 {
@@ -99,8 +123,10 @@ int unix_listen(const char *path, unsigned permissions, const char *group, char 
     }
     /* The backlog is large, because a non-blocking connect() fails when it is full. The kernel
      * limits it to net.core.somaxconn. */
-    if (done && listen(fd, UNIX_BACKLOG) == 0)
+    if (done && listen(fd, UNIX_BACKLOG) == 0) {
+        created_note(path);
         return fd;
+    }
     refuse(err, err_size, path, strerror(errno));
     close(fd);
     return -1;
