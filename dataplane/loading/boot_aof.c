@@ -7,7 +7,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include "aof_files.h"
+#include "aof_kept.h"
+#include "aof_leftovers.h"
 #include "aof_resume.h"
+#include "aof_tail.h"
 #include "barrier.h"
 #include "check.h"
 #include "clock.h"
@@ -16,13 +19,13 @@
 #include "json_strict.h"
 #include "log.h"
 #include "module_keys.h"
-#include "numbers.h"
 #include "persistence_worker.h"
 #include "rdb_format.h"
 #include "rdb_save.h"
 #include "repl_log.h"
 
 #define PROGRESS_INTERVAL_US 5000000
+#define REMEDY_UNREADABLE "Check the disk, or restore a backup"
 
 static struct aof *aof_of(const struct boot_aof *b)
 {
@@ -44,6 +47,8 @@ static void fail(struct boot_aof *b, const char *name, const char *why)
     log_warning(
         "Fatal error loading the append-only file: %s: %s. The files were not changed. Exiting.",
         name, why);
+    if (b->imports)
+        aof_import_undo(aof_of(b));
     if (b->is_foreign && !b->again) /* if an earlier version runs next, it leaves its own */
         aof_lock_remove(aof_of(b));
     b->ended = true;
@@ -194,52 +199,72 @@ static void fail_at(struct boot_aof *b, const struct aof_file *file, const char 
     fail(b, file->name, text);
 }
 
-/* Returns the offset up to which the incomplete tail, which starts at `at`, cannot hide the end of
- * a command. That includes trailing zeros only as far as they lie within an argument. */
-static uint64_t torn_end(const struct boot_aof *b, uint64_t at)
+/* Checks the bytes from the offset to the trailing zeros. Returns false, after reporting the
+ * failure, unless a crash can have left them. */
+static bool tail_check(struct boot_aof *b, const struct aof_file *file, uint64_t offset,
+                       struct aof_tail *tail)
 {
-    while (at < b->zeros_at && b->zeros_at < b->size) {
-        char line[32] = "";
-        uint64_t len;
-        const char *end =
-            pread(b->fd, line, sizeof(line) - 1, (off_t)at) > 0 ? strchr(line, '\n') : NULL;
-        if (!end || end - line < 3 ||
-            !parse_u64(slice_from(line + 1, (size_t)(end - line) - 2), &len))
-            break;
-        at += (uint64_t)(end - line) + 1;
-        if (line[0] != '$')
+    uint8_t chunk[16384];
+    char why[96];
+    while (offset + tail->valid_bytes < b->zeros_at) {
+        uint64_t at = offset + tail->valid_bytes, left = b->zeros_at - at;
+        ssize_t len = pread(b->fd, chunk, left < sizeof(chunk) ? left : sizeof(chunk), (off_t)at);
+        if (len <= 0) {
+            fail_at(b, file, strerror(len < 0 ? errno : EIO), REMEDY_UNREADABLE);
+            return false;
+        }
+        if (aof_tail_feed(tail, slice_from(chunk, (size_t)len)))
             continue;
-        if (len >= b->size - at)
-            return b->size;
-        if (at + len >= b->zeros_at)
-            return at + len;
-        at += len + 2;
+        uint64_t invalid_at = offset + tail->valid_bytes;
+        uint8_t byte = chunk[invalid_at - at];
+        snprintf(why, sizeof(why), "%s at offset %llu",
+                 byte == '\n' ? "LF without CR" : "invalid byte", (unsigned long long)invalid_at);
+        fail_at(b, file, why,
+                "The file is damaged, not just truncated. If Git, an editor or a transfer in text "
+                "mode has converted it, copy the original again as a binary file. Otherwise "
+                "restore a backup, or run redis-check-aof --fix on a copy, which discards all "
+                "later writes");
+        return false;
     }
-    return b->zeros_at;
+    return true;
+}
+
+/* Returns the offset up to which the tail cannot hide the end of a command. That includes trailing
+ * zeros only as far as they lie within an argument. */
+static uint64_t torn_end(const struct boot_aof *b, const struct aof_tail *tail)
+{
+    uint64_t argument_end = b->zeros_at + aof_tail_argument_left(tail);
+    return argument_end < b->size ? argument_end : b->size;
+}
+
+static bool truncation_refuse(struct boot_aof *b, const struct aof_file *file, const char *remedy)
+{
+    fail_at(b, file,
+            b->zeros_at < b->size ? "the file ends in zeros"
+                                  : "the file ends in the middle of a command",
+            remedy);
+    return false;
 }
 
 /* Truncates an incomplete last command and trailing zeros. Returns false, after reporting the
  * failure, if that is not allowed or fails. */
 static bool cut_off(struct boot_aof *b, const struct aof_file *file)
 {
-    const char *remedy = NULL;
+    struct aof_tail tail = {0};
     char text[160];
     uint64_t end = b->from + b->link.applied;
-    aof_of(b)->torn_bytes = torn_end(b, end) - end;
-    if (!aof_is_empty(aof_of(b), b->next))
-        remedy = "It is not the last file of the AOF: restore a backup";
-    else if (!config_get()->aof_load_truncated)
-        remedy = "To discard the rest, set aof-load-truncated yes";
-    else if (!aof_truncate(aof_of(b), file->name, end)) {
-        snprintf(text, sizeof(text), "It cannot be truncated: %s", strerror(errno));
-        remedy = text;
-    }
-    if (remedy) {
-        fail_at(b, file,
-                b->zeros_at < b->size ? "the file ends in zeros"
-                                      : "the file ends in the middle of a command",
-                remedy);
+    if (!tail_check(b, file, end, &tail))
         return false;
+    if (!aof_is_empty(aof_of(b), b->next))
+        return truncation_refuse(b, file, "It is not the last file of the AOF: restore a backup");
+    if (!config_get()->aof_load_truncated)
+        return truncation_refuse(b, file, "To discard the rest, set aof-load-truncated yes");
+    aof_of(b)->torn_bytes = torn_end(b, &tail) - end;
+    if (end < b->zeros_at)
+        aof_keep_tail(aof_of(b), file->name, b->fd, end);
+    if (!aof_truncate(aof_of(b), file->name, end)) {
+        snprintf(text, sizeof(text), "It cannot be truncated: %s", strerror(errno));
+        return truncation_refuse(b, file, text);
     }
     log_warning("!!! Warning: short read while loading the AOF file %s !!! AOF loaded anyway "
                 "because aof-load-truncated is enabled: %llu bytes were truncated%s",
@@ -252,7 +277,7 @@ static bool cut_off(struct boot_aof *b, const struct aof_file *file)
 static bool file_finish(struct boot_aof *b, const struct aof_file *file)
 {
     if (b->error != 0)
-        fail_at(b, file, strerror(b->error), "Check the disk, or restore a backup");
+        fail_at(b, file, strerror(b->error), REMEDY_UNREADABLE);
     else if (!b->link.finished)
         fail_at(b, file, b->link.why,
                 "If the file is damaged, restore a backup, or run redis-check-aof --fix on a copy, "
@@ -322,6 +347,7 @@ static bool file_open(struct boot_aof *b, const struct aof_file *file)
 static void file_next(struct boot_aof *b)
 {
     if (b->next == aof_of(b)->manifest.count) {
+        aof_unlisted_clear(aof_of(b));
         b->resume = b->again ? (struct aof_resume){0} : aof_resume_take(aof_of(b));
         b->mail.run = start_run;
         mail_post(lcore_mail(b), &b->mail);
@@ -377,6 +403,8 @@ static void on_base(void *arg, const struct rdb_load_info *info)
 static void on_no_base(void *arg)
 {
     struct boot_aof *b = arg;
+    if (b->imports)
+        aof_import_undo(aof_of(b));
     b->ended = true;
     b->failed(b->arg);
 }
@@ -426,14 +454,17 @@ enum boot_load_begun boot_aof_begin(struct boot_aof *b)
 {
     char error[AOF_ERROR_SIZE] = "out of memory";
     struct node *node = b->node;
+    bool had_single_file = access(config_get()->appendfilename, F_OK) == 0;
     b->start_us = clock_now_us();
     if (!aof_open(node->persistence->aof, config_get(), error)) {
         fail(b, config_get()->appendfilename, error);
         return BOOT_LOAD_FAILED;
     }
+    b->imports = had_single_file && access(config_get()->appendfilename, F_OK) != 0;
     aof_warn_newer_rdb(node->persistence->aof);
     if (aof_is_empty(node->persistence->aof, 0)) {
         b->ended = true;
+        aof_unlisted_clear(aof_of(b));
         if (go_on(b))
             return BOOT_LOAD_NONE;
         fail(b, node->persistence->aof->name,
@@ -444,6 +475,8 @@ enum boot_load_begun boot_aof_begin(struct boot_aof *b)
     /* Keys expire only after their last command has been applied. */
     ks_follow(b->node->workers[0]->ks->shared, true);
     b->begun = files_begin(b);
+    if (!b->begun && !b->ended && b->imports) /* the base's loader has reported the failure */
+        aof_import_undo(aof_of(b));
     return b->begun ? BOOT_LOAD_BEGUN : BOOT_LOAD_FAILED;
 }
 

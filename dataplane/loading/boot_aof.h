@@ -4,8 +4,8 @@
  * loaded, the AOF is open for appending, and loaded() has reset the load state.
  *
  * A crash can leave an incomplete last command or transaction, and a power cut can leave zeros in
- * place of unsynced data. Both are truncated from the file, unless aof-load-truncated is no. Any
- * other error makes the node exit and leaves the files unchanged. Control thread. */
+ * place of unsynced data (aof_tail.h). Both are truncated from the file, unless aof-load-truncated
+ * is no. Any other error makes the node exit and leaves the files unchanged. Control thread. */
 #pragma once
 #include <stdbool.h>
 #include "aof.h"
@@ -22,6 +22,7 @@ struct boot_aof {
     void *arg;
     /* Private to boot_aof.c. */
     bool again;
+    bool imports;    /* this start has copied a single-file AOF into the directory */
     bool is_foreign; /* another server has begun the AOF, and its commands must not fail */
     bool is_legacy;  /* instead: slotwire 0.3.0 or earlier has continued another server's base */
     struct boot_load base;

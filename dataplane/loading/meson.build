@@ -1,6 +1,6 @@
 inc_loading = include_directories('.')
 
-loading_lib = static_library('loading', 'boot_aof.c', 'boot_load.c', 'boot_restore.c', 'reload_aof.c',
+loading_lib = static_library('loading', 'aof_tail.c', 'boot_aof.c', 'boot_load.c', 'boot_restore.c', 'reload_aof.c',
   include_directories: inc_loading,
   dependencies: repl_replica_dep)
 
@@ -10,3 +10,9 @@ loading_dep = declare_dependency(
   dependencies: repl_replica_dep)
 
 node_tests += {'loading/boot_load': files('boot_load_test.c')}
+
+if cmocka.found()
+  test('loading/aof_tail',
+    executable('loading_aof_tail_test', 'aof_tail_test.c', dependencies: [loading_dep, cmocka]),
+    suite: 'unit')
+endif

@@ -1,5 +1,4 @@
 #include "aof_files.h"
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -12,6 +11,7 @@
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
+#include "aof_leftovers.h"
 #include "aof_move.h"
 #include "aof_repair.h"
 #include "beside.h"
@@ -20,6 +20,7 @@
 #include "file_write.h"
 #include "log.h"
 #include "rdb_crc.h"
+#include "rdb_temporary.h"
 #include "startup_retry.h"
 
 #define MANIFEST_MAX_BYTES ((off_t)8 << 20)
@@ -32,7 +33,7 @@ static void manifest_names(const struct aof *a, char name[MANIFEST_NAME_SIZE],
                            char temporary[MANIFEST_NAME_SIZE])
 {
     snprintf(name, MANIFEST_NAME_SIZE, "%s.manifest", a->name);
-    snprintf(temporary, MANIFEST_NAME_SIZE, "temp-%s.manifest", a->name);
+    snprintf(temporary, MANIFEST_NAME_SIZE, AOF_TEMPORARY_MANIFEST, a->name);
 }
 
 bool aof_manifest_write(const struct aof *a)
@@ -57,23 +58,9 @@ bool aof_directory_sync(const struct aof *a)
     return dir_sync(a->folder_fd);
 }
 
+/* One wrong letter makes a file history, so aof_unlisted_clear() decides by its name instead. */
 static void history_keep(void *arg, const char *name)
 {
-}
-
-static void history_remove(void *arg, const char *name)
-{
-    const struct aof *a = arg;
-    (void)unlinkat(a->folder_fd, name, 0);
-}
-
-/* Parses twice: history files are deleted only after the whole manifest has proved valid. */
-static bool manifest_parse(struct aof *a, struct slice text, char why[AOF_ERROR_SIZE])
-{
-    if (!aof_manifest_parse(&a->manifest, text, history_keep, a, why))
-        return false;
-    aof_manifest_free(&a->manifest);
-    return aof_manifest_parse(&a->manifest, text, history_remove, a, why);
 }
 
 /* Returns false on failure; error is empty if there is no manifest. */
@@ -97,7 +84,8 @@ static bool manifest_read(struct aof *a, char error[AOF_ERROR_SIZE])
         snprintf(why, sizeof(why), "cannot read the manifest: %s",
                  len < 0 ? strerror(errno) : "short read");
     else
-        good = manifest_parse(a, slice_from(text, (size_t)len), why);
+        good =
+            aof_manifest_parse(&a->manifest, slice_from(text, (size_t)len), history_keep, a, why);
     if (!good)
         snprintf(error, AOF_ERROR_SIZE, "%s: %.200s", name, why);
     free(text);
@@ -106,69 +94,7 @@ static bool manifest_read(struct aof *a, char error[AOF_ERROR_SIZE])
     return good;
 }
 
-/* ---- other files in the directory ---- */
-
-/* Parses the name of a base or incremental file. Returns false if it is not a name of this AOF. */
-static bool name_parse(const struct aof *a, const char *name, struct aof_file *file)
-{
-    size_t len = strlen(a->name);
-    char *end;
-    if (strncmp(name, a->name, len) != 0 || name[len] != '.' || strlen(name) >= AOF_NAME_SIZE)
-        return false;
-    file->seq = strtoull(name + len + 1, &end, 10);
-    bool incr = strcmp(end, ".incr.aof") == 0;
-    bool base = strcmp(end, ".base.rdb") == 0 || strcmp(end, ".base.aof") == 0;
-    file->type = incr ? AOF_INCR : AOF_BASE;
-    strcpy(file->name, name);
-    return (incr || base) && file->seq > 0;
-}
-
-/* Returns true for a temporary manifest or snapshot. This node holds the directory's lock, so the
- * process that wrote the file is gone. The PID in the name proves nothing: in a container it is
- * often 1 for every run. */
-static bool is_abandoned(const struct aof *a, const char *name)
-{
-    char manifest[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE];
-    int pid, end = 0;
-    manifest_names(a, manifest, temporary);
-    return strcmp(name, temporary) == 0 ||
-           (sscanf(name, "temp-%9d.rdb%n", &pid, &end) == 1 && end > 0 && name[end] == '\0');
-}
-
-static void each_name(const struct aof *a, void (*found)(void *arg, const char *name), void *arg)
-{
-    int fd = openat(a->folder_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *directory = fd >= 0 ? fdopendir(fd) : NULL;
-    if (!directory) {
-        if (fd >= 0)
-            close(fd);
-        return;
-    }
-    for (struct dirent *entry = readdir(directory); entry; entry = readdir(directory))
-        found(arg, entry->d_name);
-    closedir(directory);
-}
-
-/* Returns the sequence number of the manifest's oldest file of this type, or 0 if there is none. */
-static uint64_t oldest(const struct aof_manifest *m, enum aof_type type)
-{
-    for (size_t i = 0; i < m->count; i++) {
-        if (m->files[i].type == type)
-            return m->files[i].seq;
-    }
-    return 0;
-}
-
-/* Removes leftovers of a crash: files that a new base has replaced, and a partly written base.
- * Files newer than those in the manifest are overwritten when their sequence number is reached. */
-static void leftover_remove(void *arg, const char *name)
-{
-    const struct aof *a = arg;
-    struct aof_file file;
-    if (is_abandoned(a, name) ||
-        (name_parse(a, name, &file) && file.seq < oldest(&a->manifest, file.type)))
-        (void)unlinkat(a->folder_fd, name, 0);
-}
+/* ---- deleting files ---- */
 
 static void *descriptor_close(void *fd)
 {
@@ -215,7 +141,7 @@ static void data_note(void *arg, const char *name)
     struct search *s = arg;
     struct aof_file file;
     struct stat stat;
-    if (name_parse(s->a, name, &file) && fstatat(s->a->folder_fd, name, &stat, 0) == 0 &&
+    if (aof_name_parse(s->a, name, &file) && fstatat(s->a->folder_fd, name, &stat, 0) == 0 &&
         stat.st_size > 0 && !is_copy(&stat, &s->source))
         memcpy(s->name, file.name, sizeof(s->name));
 }
@@ -226,7 +152,7 @@ static bool has_data(const struct aof *a, const char *source, char error[AOF_ERR
 {
     struct search search = {.a = a};
     (void)stat(source, &search.source);
-    each_name(a, data_note, &search);
+    aof_each_name(a, data_note, &search);
     if (search.name[0] != '\0')
         snprintf(error, AOF_ERROR_SIZE,
                  "%.128s contains %.200s but no manifest: restore the manifest, or move the AOF "
@@ -254,8 +180,8 @@ static bool bytes_copy(int to, int from)
  * base. */
 static bool base_copy(struct aof *a, const char *source, const char *name)
 {
-    char temporary[32];
-    snprintf(temporary, sizeof(temporary), "temp-%d.rdb", (int)getpid());
+    char temporary[RDB_TEMPORARY_SIZE];
+    rdb_temporary_name(temporary, getpid());
     int from = open(source, O_RDONLY | O_CLOEXEC);
     int to = from < 0
                  ? -1
@@ -296,19 +222,48 @@ static bool base_from(struct aof *a, const char *source)
     return aof_manifest_add(&a->manifest, &base);
 }
 
+/* Frees the name for the single-file AOF that is being imported. Sets errno on failure. */
+static bool earlier_import_keep(const char *taken)
+{
+    char name[AOF_NAME_SIZE + 32];
+    unsigned number = 1;
+    if (access(taken, F_OK) != 0)
+        return errno == ENOENT;
+    do
+        snprintf(name, sizeof(name), "%s-%u", taken, number++);
+    while (access(name, F_OK) == 0);
+    return rename(taken, name) == 0;
+}
+
 /* Renames the single-file AOF after it was copied. Otherwise it would be loaded in place of newer
  * data if the AOF directory were ever lost. */
 static void source_rename(const struct aof *a)
 {
     char taken[AOF_NAME_SIZE + 16];
     snprintf(taken, sizeof(taken), "%s.taken", a->name);
-    if (rename(a->name, taken) == 0)
+    if (earlier_import_keep(taken) && rename(a->name, taken) == 0)
         log_notice("%s was copied to the directory %s; the original was renamed to %s", a->name,
                    a->folder, taken);
     else
         log_warning("%s was copied to the directory %s, but the original cannot be renamed: %s. "
                     "Move it out of dir",
                     a->name, a->folder, strerror(errno));
+}
+
+/* In the reverse order of the import, so that a crash in between leaves a state that it has too. */
+void aof_import_undo(const struct aof *a)
+{
+    char taken[AOF_NAME_SIZE + 16], manifest[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE];
+    snprintf(taken, sizeof(taken), "%s.taken", a->name);
+    manifest_names(a, manifest, temporary);
+    if (rename(taken, a->name) != 0 || !dir_sync_of(a->name) ||
+        unlinkat(a->folder_fd, manifest, 0) != 0 || !aof_directory_sync(a)) {
+        log_warning("Cannot undo the import of %s: %s", a->name, strerror(errno));
+        return;
+    }
+    for (size_t i = 0; i < a->manifest.count; i++)
+        (void)unlinkat(a->folder_fd, a->manifest.files[i].name, 0);
+    log_warning("%s has its name again, and its copy in %s was deleted", a->name, a->folder);
 }
 
 /* Creates the first files. At startup, the base is a copy of the single-file AOF of Redis before
@@ -456,7 +411,7 @@ static void aside_move_ours(void *arg, const char *name)
 {
     struct aside *s = arg;
     struct aof_file file;
-    if (name_parse(s->a, name, &file))
+    if (aof_name_parse(s->a, name, &file))
         aside_move(s, name);
 }
 
@@ -467,7 +422,7 @@ static bool files_set_aside(const struct aof *a, const char *label, char error[A
     char manifest[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE];
     struct aside aside = {.a = a, .label = label};
     manifest_names(a, manifest, temporary);
-    each_name(a, aside_move_ours, &aside);
+    aof_each_name(a, aside_move_ours, &aside);
     aside_move(&aside, a->name); /* the base that Redis 7 makes of an older version's file */
     aof_moved_forget(a);
     aside_move(&aside, manifest);
@@ -666,8 +621,9 @@ bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERRO
     base_unshare(a);
     /* A killed node may have replaced the manifest without syncing the directory. */
     bool named = aof_directory_sync(a);
-    if (named)
-        each_name(a, leftover_remove, a);
+    aof_temporaries_remove(a);
+    if (!starts)
+        aof_unlisted_clear(a);
     if (named && a->manifest.count > 0)
         aof_moved_forget(a);
     a->in_doubt = !aof_repair(a) || !named;

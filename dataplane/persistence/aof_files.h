@@ -3,6 +3,8 @@
 #pragma once
 #include "aof.h"
 
+#define AOF_TEMPORARY_MANIFEST "temp-%s.manifest" /* with appendfilename */
+
 enum aof_purpose {
     AOF_TO_LOAD,   /* the files become the node's data */
     AOF_TO_ENABLE, /* appendonly became yes at run time */
@@ -11,6 +13,9 @@ enum aof_purpose {
 /* Opens the files by the names in a, as aof_open() does. */
 bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE]);
 void aof_files_close(struct aof *a);
+/* Reverts the import of a single-file AOF by aof_open(), so that the next start reads the original
+ * again. Only for a node that has failed to load it, and exits. */
+void aof_import_undo(const struct aof *a);
 /* Replaces the manifest: temporary file, fsync, rename. False: the old one is there. */
 bool aof_manifest_write(const struct aof *a);
 /* Then it is sure to be found. */

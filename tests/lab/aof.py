@@ -244,7 +244,7 @@ def grown():
     if not 0 < size < 4 << 20:
         raise Failed("the append-only file has %d bytes" % size)
     expect("the files' size", sum(os.path.getsize(os.path.join(FOLDER, name)) for name in os.listdir(FOLDER)
-                                  if not name.endswith(("manifest", ".lock"))), size)
+                                  if name.endswith((".rdb", ".aof"))), size)
 
 
 def damaged():

@@ -55,6 +55,7 @@ simulated_labs = {
   'durable_files': ['sites.sh', 'durable_files'],
   'durable_cluster': ['sites.sh', 'durable_cluster'],
   'crash_files': ['crash_files.sh', ''],
+  'damaged_aof': ['damaged_aof.sh', ''],
   'data_sets': ['data_sets.sh', ''],
   'waitaof': ['waitaof.sh', ''],
   'last_script': ['last_script.sh', ''],
