@@ -15,6 +15,7 @@ struct neighbours *neigh_new(uint64_t seed)
     nb->generation = 1;
     nb->free_head = NEIGHBOUR_NONE;
     nb->hash_seed = seed | 1;
+    nb->hold_down_us = NEIGHBOUR_FAILED_US;
     nb->ask_due_us = nb->sweep_due_us = UINT64_MAX;
     memset(nb->bucket, 0xff, sizeof nb->bucket);
     return nb;
@@ -173,7 +174,7 @@ struct neighbour *neigh_use(struct netif *n, const struct ip_addr *a)
     } else if (e->state == NEIGHBOUR_STALE && may_ask) {
         pending_enter(n, e, NEIGHBOUR_PROBE);
     } else if (e->state == NEIGHBOUR_FAILED && may_ask &&
-               n->now_us - e->asked_us >= NEIGHBOUR_FAILED_US) {
+               n->now_us - e->asked_us >= nb->hold_down_us) {
         pending_enter(n, e, NEIGHBOUR_INCOMPLETE);
     }
     e->used_us = n->now_us;

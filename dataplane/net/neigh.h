@@ -62,6 +62,9 @@ struct neighbours {
     uint16_t free_head, fresh_at; /* freed entries; entries from fresh_at on were never used */
     uint16_t sweep_at, evict_at;
     uint64_t hash_seed;
+    /* How long a FAILED neighbour is not queried. The default is NEIGHBOUR_FAILED_US. With 0, the
+     * requests for a neighbour in use continue at one per NEIGHBOUR_ASK_INTERVAL_US. */
+    uint64_t hold_down_us;
     uint64_t ask_due_us, sweep_due_us;
     uint16_t pending[NEIGHBOURS_PENDING_MAX];
     uint16_t bucket[NEIGHBOUR_BUCKETS];

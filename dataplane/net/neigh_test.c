@@ -144,6 +144,19 @@ static void a_late_use_asks_again(void **state)
     assert_int_equal(entry("10.77.0.2")->state, NEIGHBOUR_INCOMPLETE);
 }
 
+static void without_a_hold_down_each_second_has_one_request(void **state)
+{
+    const struct ip_addr peers[] = {test_ip("10.77.0.2"), test_ip("fd77::2")};
+    net.nif->neighbours->hold_down_us = 0;
+    for (unsigned tenths = 0; tenths < 100; tenths++) {
+        assert_false(netif_reachable(net.nif, &peers[0]));
+        assert_false(netif_reachable(net.nif, &peers[1]));
+        netif_flush(net.nif);
+        assert_int_equal(requests(NULL), tenths % 10 == 0 ? 2 : 0);
+        advance(100000);
+    }
+}
+
 static void reachable_asks_once(void **state)
 {
     struct ip_addr a = test_ip("10.77.0.2");
@@ -465,6 +478,7 @@ int main(void)
         TEST(three_packets_wait_in_order),
         TEST(requests_are_paced_then_negative),
         TEST(a_late_use_asks_again),
+        TEST(without_a_hold_down_each_second_has_one_request),
         TEST(reachable_asks_once),
         TEST(gateway_is_asked_once),
         TEST(syn_ack_needs_no_arp),
