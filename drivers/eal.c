@@ -139,19 +139,19 @@ static bool eal_memory_plan(const struct eal_options *options, const struct eal_
         eal_memory_bytes(eal->lcore_count, options->packet_buffers, eal->data_room_bytes, huge);
     if (!eal_hugepages_choose(options, machine, eal, &eal->hugepages, err))
         return false;
-    if (err[0] != '\0')
-        log_notice("%s", err);
     size_t all = eal_all_memory_bytes(eal, huge);
     if (eal->hugepages && !hugepages_given(all, huge)) {
         eal->hugepages = false;
-        if (options->hugepages == HUGEPAGES_YES || options->capture_secondary) {
-            snprintf(err, EAL_ERROR_SIZE,
-                     "hugepages: cannot allocate %zu MB although enough pages are free: raise "
-                     "the hugepage limit of the container, if it has one, or set hugepages no",
-                     all >> 20);
+        snprintf(err, EAL_ERROR_SIZE,
+                 "hugepages: cannot allocate %zu MB although enough pages are free: raise "
+                 "the hugepage limit of the container, if it has one, or set hugepages no",
+                 all >> 20);
+        if (options->hugepages == HUGEPAGES_YES || options->capture_secondary)
             return false;
-        }
     }
+    snprintf(eal->small_pages_cause, sizeof(eal->small_pages_cause), "%s", err);
+    if (err[0] != '\0')
+        log_notice("%s", err);
     if (!eal->hugepages)
         eal->memory_bytes = eal_memory_bytes(eal->lcore_count, options->packet_buffers,
                                              eal->data_room_bytes, small);

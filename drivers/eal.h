@@ -48,6 +48,8 @@ struct eal {
     uint32_t dpdk_nodes; /* as in struct eal_machine */
     uint32_t packet_buffers;
     uint16_t data_room_bytes; /* of one buffer, without the headroom */
+    /* Why "hugepages auto" uses small pages. Empty if it does not, or if no hugepages exist. */
+    char small_pages_cause[EAL_ERROR_SIZE];
     char file_prefix[64];
     char complaint[256]; /* of DPDK while it started, when it did: a card that it could not take */
 };
