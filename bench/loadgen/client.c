@@ -158,7 +158,8 @@ void client_close(struct client *c)
 static void failure_handle(struct client *c, const char *cause)
 {
     struct load *l = c->load;
-    if (l->started && !l->running)
+    bool awaits_reply = l->router == NULL && !l->may_block && c->answered < c->sent;
+    if (l->started && !l->running && !awaits_reply)
         return;
     l->results.lost_connections += c->ready && !c->is_probe;
     if (l->router == NULL || !l->started) {

@@ -1,6 +1,7 @@
 #include "load.h"
 #include <stdarg.h>
 #include <stdlib.h>
+#include <strings.h>
 #include "router.h"
 #include "topology.h"
 
@@ -63,6 +64,19 @@ static unsigned share_start(const struct load *l, unsigned total, unsigned lcore
     return (unsigned)((uint64_t)total * lcore / l->host.lcores);
 }
 
+static bool command_may_block(const char *text)
+{
+    static const char *const blocking[] = {"blmove", "blmpop",   "blpop",    "brpop", "brpoplpush",
+                                           "bzmpop", "bzpopmax", "bzpopmin", "wait",  "waitaof"};
+    text += strspn(text, " ");
+    size_t len = strcspn(text, " ");
+    for (unsigned i = 0; i < count_of(blocking); i++) {
+        if (strlen(blocking[i]) == len && strncasecmp(text, blocking[i], len) == 0)
+            return true;
+    }
+    return strncasecmp(text, "xread", strlen("xread")) == 0 && strcasestr(text, " block ") != NULL;
+}
+
 const char *load_init(struct load *l, const struct load_plan *plan, const struct load_host *host)
 {
     unsigned me = host->lcore, keys = plan->mix.keys;
@@ -73,6 +87,8 @@ const char *load_init(struct load *l, const struct load_plan *plan, const struct
     const char *failure = mix_init(&l->mix, &plan->mix, (uint64_t)plan->seed << 8 | me);
     if (failure != NULL)
         return failure;
+    for (unsigned i = 0; i < plan->mix.command_count; i++)
+        l->may_block |= command_may_block(plan->mix.commands[i].text);
     mix_fill_range(&l->mix, share_start(l, keys, me), share_start(l, keys, me + 1));
     if (plan->rate > 0) {
         double rate = plan->rate * l->clients_per_server / plan->connections;
@@ -151,7 +167,7 @@ static void lateness_sample(struct load *l)
 }
 
 /* Fails the run if the servers neither reply nor take the bytes of new requests. */
-static void progress_check(struct load *l)
+static void progress_check(struct load *l, unsigned timeout_s)
 {
     uint64_t queued_bytes = 0, repeats = l->results.redirects + l->results.retries;
     for (unsigned i = 0; i < l->server_count; i++) {
@@ -160,16 +176,25 @@ static void progress_check(struct load *l)
             queued_bytes += s != NULL ? s->out.len : 0;
         }
     }
+    bool bytes_moved = queued_bytes != l->progress.queued_bytes ||
+                       l->results.received_bytes != l->progress.received_bytes;
     if (l->outstanding == 0 || l->results.replies != l->progress.replies ||
-        (queued_bytes != l->progress.queued_bytes && repeats == l->progress.repeats))
+        (bytes_moved && repeats == l->progress.repeats))
         l->progress.changed_ns = l->now_ns;
     l->progress.due_ns = l->now_ns + PROGRESS_SAMPLE_NS;
     l->progress.replies = l->results.replies;
     l->progress.repeats = repeats;
     l->progress.queued_bytes = queued_bytes;
-    if (l->now_ns - l->progress.changed_ns >= l->plan.timeout_s * UINT64_C(1000000000))
+    l->progress.received_bytes = l->results.received_bytes;
+    if (l->now_ns - l->progress.changed_ns >= timeout_s * UINT64_C(1000000000))
         load_fail(l, "the server has not answered for %u s; check it, or raise --timeout",
-                  l->plan.timeout_s);
+                  timeout_s);
+}
+
+/* Only a closed loop of blocking commands on one server may wait indefinitely. */
+static bool needs_progress(const struct load *l)
+{
+    return !l->may_block || l->plan.mix.fill || l->plan.rate > 0 || l->plan.cluster;
 }
 
 void load_poll(struct load *l)
@@ -178,10 +203,8 @@ void load_poll(struct load *l)
         return;
     if (l->running && l->plan.rate > 0)
         lateness_sample(l);
-    /* A closed loop on one server may consist of blocking commands. */
-    if (l->running && (l->plan.mix.fill || l->plan.rate > 0 || l->plan.cluster) &&
-        l->now_ns >= l->progress.due_ns)
-        progress_check(l);
+    if (l->running && l->now_ns >= l->progress.due_ns && needs_progress(l))
+        progress_check(l, l->plan.timeout_s);
     if (l->router != NULL) {
         topology_poll(l);
         router_draw(l);
@@ -241,4 +264,25 @@ void load_stop(struct load *l)
         if (c->answered < c->sent)
             load_latency_add(l, c->due_ns, c->sent - (l->plan.rate > 0 ? c->answered : 0));
     }
+}
+
+static bool has_requests_in_flight(const struct load *l)
+{
+    for (unsigned i = 0; i < l->server_count; i++) {
+        for (unsigned j = 0; j < l->servers[i]->client_count; j++) {
+            const struct client *c = &l->servers[i]->clients[j];
+            if (c->stream != NULL && c->answered < c->sent)
+                return true;
+        }
+    }
+    return false;
+}
+
+bool load_drained(struct load *l)
+{
+    if (l->may_block || !has_requests_in_flight(l))
+        return true;
+    if (l->now_ns >= l->progress.due_ns)
+        progress_check(l, l->plan.drain_timeout_s);
+    return false;
 }

@@ -21,6 +21,7 @@ struct load_plan {
     unsigned port;
     unsigned connections; /* of all lcores, to each primary */
     unsigned pipeline, timeout_s, seed;
+    unsigned drain_timeout_s; /* replaces timeout_s after load_stop() */
     double rate; /* requests per second of all lcores; 0: a closed loop */
     bool cluster;
     bool tls;                         /* TLS 1.3 without certificate checks */
@@ -43,6 +44,7 @@ struct load {
     bool started, running;
     bool failed;     /* the run cannot continue; the cause has been printed */
     bool had_errors; /* including those during the warm-up */
+    bool may_block;  /* the mix has a blocking command, so silence does not indicate a hang */
     bool error_printed, tls_waits;
     unsigned clients_per_server, server_count;
     uint64_t outstanding; /* requests that have been drawn, and have no final reply */
@@ -52,7 +54,7 @@ struct load {
     struct arrivals arrivals;
     struct arrivals samples; /* times at which the lcore's own delay is measured */
     struct {
-        uint64_t changed_ns, due_ns, replies, repeats, queued_bytes;
+        uint64_t changed_ns, due_ns, replies, repeats, queued_bytes, received_bytes;
     } progress;
     struct tls *tls; /* NULL without plan.tls */
     SSL_CTX *tls_context;
@@ -91,6 +93,9 @@ void load_start(struct load *l);
 bool load_filled(const struct load *l);
 /* Stops sending, and adds the unanswered requests to the results, with their ages. */
 void load_stop(struct load *l);
+/* Call after load_stop(), once per iteration. Returns true when the requests in flight have been
+ * answered, or if they may block. Fails the run if a server stays silent instead. */
+bool load_drained(struct load *l);
 
 /* ---- For the clients and the router ---- */
 

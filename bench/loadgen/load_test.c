@@ -99,13 +99,14 @@ static void run_ms(unsigned ms)
     }
 }
 
-static void begin(double rate, bool cluster)
+static void begin_with(const char *command, double rate, bool cluster)
 {
-    struct load_plan plan = {.mix = {{{"get", 1}}, 1, .keys = 100000},
+    struct load_plan plan = {.mix = {{{command, 1}}, 1, .keys = 100000},
                              .port = 1,
                              .connections = 8,
                              .pipeline = 2,
                              .timeout_s = 1,
+                             .drain_timeout_s = 1,
                              .rate = rate,
                              .cluster = cluster};
     memset(&t, 0, sizeof(t));
@@ -117,6 +118,11 @@ static void begin(double rate, bool cluster)
     run_ms(1);
     assert_int_equal(load_connections(&t.load).ready, cluster ? 16 : 8);
     load_start(&t.load);
+}
+
+static void begin(double rate, bool cluster)
+{
+    begin_with("get", rate, cluster);
 }
 
 static void end(void)
@@ -210,8 +216,8 @@ static void redirections_and_temporary_errors_are_not_final(void **state)
 
 static void servers_that_stay_silent_fail_the_run(void **state)
 {
-    for (int cluster = 0; cluster < 2; cluster++) {
-        begin(cluster ? 0 : 1000, cluster);
+    for (int mode = 0; mode < 4; mode++) {
+        begin(mode % 2 * 1000, mode / 2);
         run_ms(10);
         t.reply[1] = t.reply[2] = NULL;
         run_ms(900);
@@ -220,6 +226,56 @@ static void servers_that_stay_silent_fail_the_run(void **state)
         assert_true(t.load.failed);
         load_disconnect(&t.load);
         load_fini(&t.load);
+    }
+}
+
+/* Stops the load and waits for the last replies. Returns true if the run has succeeded. */
+static bool drain(void)
+{
+    load_stop(&t.load);
+    for (unsigned ms = 0; !t.load.failed && !load_drained(&t.load); ms++) {
+        assert_true(ms < 2000);
+        run_ms(1);
+    }
+    bool succeeded = !t.load.failed;
+    load_disconnect(&t.load);
+    load_fini(&t.load);
+    return succeeded;
+}
+
+static void a_hang_shorter_than_the_timeout_fails_the_run_unless_it_ends(void **state)
+{
+    for (int mode = 0; mode < 8; mode++) {
+        bool recovers = mode / 4;
+        begin(mode % 2 * 1000, mode / 2 % 2);
+        run_ms(10);
+        t.reply[1] = NULL;
+        run_ms(200);
+        assert_false(t.load.failed);
+        t.reply[1] = recovers ? t.reply[2] : NULL;
+        assert_int_equal(drain(), recovers);
+    }
+}
+
+static void a_server_that_dies_before_its_last_replies_fails_the_run(void **state)
+{
+    begin(0, false);
+    run_ms(10);
+    load_stop(&t.load);
+    client_lose(t.streams[0].stream.user, "reset");
+    assert_false(drain());
+}
+
+static void only_blocking_commands_may_stay_unanswered(void **state)
+{
+    static const char *const commands[] = {"BLPOP q 0", " bzpopmin z 0",
+                                           "XREAD BLOCK 0 STREAMS s $", "XREAD STREAMS s 0",
+                                           "GET blpop"};
+    for (unsigned i = 0; i < count_of(commands); i++) {
+        begin_with(commands[i], 0, false);
+        t.reply[1] = NULL;
+        run_ms(1500);
+        assert_int_equal(drain(), i < 3);
     }
 }
 
@@ -248,6 +304,9 @@ int main(void)
         cmocka_unit_test(a_silent_primary_delays_only_its_own_requests),
         cmocka_unit_test(redirections_and_temporary_errors_are_not_final),
         cmocka_unit_test(servers_that_stay_silent_fail_the_run),
+        cmocka_unit_test(a_hang_shorter_than_the_timeout_fails_the_run_unless_it_ends),
+        cmocka_unit_test(a_server_that_dies_before_its_last_replies_fails_the_run),
+        cmocka_unit_test(only_blocking_commands_may_stay_unanswered),
         cmocka_unit_test(a_cluster_that_has_died_fails_the_run),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

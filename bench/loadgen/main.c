@@ -13,6 +13,7 @@
 #include "transport.h"
 
 #define LINK_POLL_MS 100
+#define SILENT_RUN_MIN_NS 1000000000 /* a shorter measurement may fall into a pause of the host */
 
 struct generator {
     struct load load;
@@ -29,7 +30,7 @@ static struct {
     unsigned count;
     FILE *json, *hdr;
     FILE *progress;                             /* stderr if a result file is stdout */
-    atomic_uint connected, measuring, finished; /* lcores */
+    atomic_uint connected, measuring, finished, drained; /* lcores */
     atomic_uint connections;
     atomic_uint stop;     /* after a signal, or a failure on any lcore */
     atomic_uint released; /* the main thread has read the counters of the sockets */
@@ -110,6 +111,8 @@ static void measure(struct generator *g)
     if (!o->hold)
         load_start(l);
     iterate_until(l, l->now_ns + (uint64_t)(o->warmup_s * 1e9));
+    if (o->warmup_s > 0 && !o->hold && interrupted(l))
+        load_fail(l, "the warm-up was interrupted");
     if (o->warmup_s > 0)
         memset(&l->results, 0, sizeof(l->results));
     counter_add(&run.measuring, 1);
@@ -148,6 +151,10 @@ static int generator_run(void *arg)
     if (!connected || l->failed)
         stop_all(0);
     counter_add(&run.finished, 1);
+    /* Only the last replies distinguish a slow server from one that has hung during the run. */
+    while (!l->failed && !load_drained(l))
+        iterate(l);
+    counter_add(&run.drained, 1);
     while (counter_get(&run.released) == 0) /* the others' frames may arrive on this queue */
         iterate(l);
     load_disconnect(l);
@@ -180,10 +187,10 @@ static bool generators_build(void)
     return true;
 }
 
-/* Waits until all lcores have reached a phase. Returns false if they have finished without it. */
+/* Waits until all lcores have reached a phase. Returns false if they have ended without it. */
 static bool phase_wait(atomic_uint *lcores)
 {
-    for (unsigned ms = 1; counter_get(lcores) < run.count && counter_get(&run.finished) < run.count;
+    for (unsigned ms = 1; counter_get(lcores) < run.count && counter_get(&run.drained) < run.count;
          ms++) {
         usleep(1000);
         if (ms % LINK_POLL_MS == 0)
@@ -241,7 +248,7 @@ static bool results_write(struct results *sum, bool link_up)
 {
     const struct loadgen_options *o = &run.options;
     unsigned wanted = 0, opened = 0, ready = 0;
-    bool ok = true;
+    bool ok = true, may_block = run.generators[0]->load.may_block;
     for (unsigned i = 0; i < run.count; i++) {
         const struct generator *g = run.generators[i];
         results_add(sum, &g->results);
@@ -263,8 +270,10 @@ static bool results_write(struct results *sum, bool link_up)
         fputs("loadgen: the cluster has served no request\n", stderr);
         ok = false;
     }
-    if (ok && sum->replies == 0 && sum->unanswered > 0)
+    if (ok && sum->replies == 0 && sum->unanswered > 0) {
         fputs("loadgen: no request was answered during the measurement\n", stderr);
+        ok = may_block || sum->stop_ns - sum->start_ns < SILENT_RUN_MIN_NS;
+    }
     sum->offered_rate = o->plan.rate;
     if (!o->hold && run.progress == stdout)
         ok &= output_write(stdout, "the results", sum, results_print_text);
@@ -297,6 +306,8 @@ int main(int argc, char **argv)
             _exit(1); /* exit handlers would race with the other lcores */
     }
     phases_follow(&sum);
+    phase_wait(&run.drained);
+    sum.hugepages = run.transport->has_hugepages != NULL && run.transport->has_hugepages();
     bool link_up = run.transport->link_poll();
     counter_add(&run.released, 1);
     run.transport->close();

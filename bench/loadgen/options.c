@@ -13,6 +13,9 @@
 #include "port_spec.h"
 #include "version.h"
 
+#define TIMEOUT_DEFAULT_S 60
+#define DRAIN_TIMEOUT_DEFAULT_S 10
+
 static const char usage[] =
     "Usage: slotwire-loadgen --nic PORT --ip ADDRESS/PREFIX --server ADDRESS\n"
     "                        [option ...]\n"
@@ -20,13 +23,14 @@ static const char usage[] =
     "\n"
     "Loads a slotwire, Redis or Valkey server or cluster, and prints the throughput,\n"
     "the latency and its own utilisation. With DPDK it needs a port of its own,\n"
-    "prepared as for a node, and an unused IP address. slotwire doctor checks the\n"
-    "host. Kernel sockets need no preparation. Ctrl-C ends the run early.\n"
+    "prepared as for a node, and an unused IP address. slotwire doctor, with the same\n"
+    "--nic, --ip, --lcores and --mtu, checks the host and counts the hugepages.\n"
+    "Kernel sockets need no preparation. Ctrl-C ends the run early.\n"
     "\n"
     "SET and --fill overwrite the keys from key:0000000 upwards.\n"
     "\n"
-    "The exit code is 1 after an error reply, a timeout or, without --cluster, a lost\n"
-    "connection. It is 2 for an invalid argument.\n"
+    "The exit code is 1 after an error reply, a timeout, a hang of the server or,\n"
+    "without --cluster, a lost connection. It is 2 for an invalid argument.\n"
     "\n"
     "  --nic PORT           As the node's nic directive, such as pci:0000:3b:00.0,\n"
     "                       or kernel.\n"
@@ -42,6 +46,7 @@ static const char usage[] =
     "  --lcores CPUS        A count, or a list of CPUs such as 2-5 (default 1-1).\n"
     "                       With DPDK, each polls one queue and uses a whole CPU.\n"
     "  --huge               Require hugepages. Otherwise only a NIC uses free ones.\n"
+    "  --packet-buffers N   Packet buffers per lcore (default: as for a node).\n"
     "  --connections COUNT  Connections of all lcores together (default 50), with\n"
     "                       --cluster to each primary.\n"
     "  --addresses COUNT    Use up to 8 IPv4 addresses from --ip upwards, for more\n"
@@ -69,8 +74,7 @@ static const char usage[] =
     "  --json FILE          Write the results as JSON; - is standard output.\n"
     "  --hdr FILE           Write the latencies in HdrHistogram's percentile format.\n"
     "  --timeout SECONDS    The limit for opening the connections, and for a wait\n"
-    "                       without progress with --fill, --rate or --cluster\n"
-    "                       (default 60).\n"
+    "                       without progress (default 60, and 10 at the end).\n"
     "  --hold               Open the connections and leave them idle.\n"
     "  --user NAME          The ACL user.\n"
     "  --pass-file FILE     Read the password from the first line of this file. The\n"
@@ -184,6 +188,7 @@ static void arguments_read(int argc, char **argv, struct loadgen_options *o, str
         {"mac", .text = &o->mac},
         {"lcores", .text = &o->lcores},
         {"huge", .flag = &o->huge},
+        {"packet-buffers", .number = &o->packet_buffers, 1024, 4194304},
         {"connections", .number = &o->plan.connections, 1, 1000000},
         {"addresses", .number = &o->addresses, 1, LOADGEN_ADDRESSES_MAX},
         {"pipeline", .number = &o->plan.pipeline, 1, 1024},
@@ -329,17 +334,24 @@ static struct slice password_get(struct loadgen_options *o, const struct texts *
 void loadgen_options_parse(int argc, char **argv, struct loadgen_options *o)
 {
     struct texts t = {0};
+    struct config *node_defaults = config_new();
     *o = (struct loadgen_options){.mac = "",
                                   .mtu = 1500,
                                   .addresses = 1,
+                                  .packet_buffers = (unsigned)node_defaults->packet_buffers,
                                   .seconds = 5,
                                   .plan = {.mix = {.keys = 100000, .value_bytes = {32, 32}},
                                            .port = 6379,
                                            .connections = 50,
                                            .pipeline = 1,
-                                           .timeout_s = 60,
                                            .seed = 42}};
+    config_free(node_defaults);
     arguments_read(argc, argv, o, &t);
+    o->plan.drain_timeout_s = o->plan.timeout_s;
+    if (o->plan.timeout_s == 0) {
+        o->plan.timeout_s = TIMEOUT_DEFAULT_S;
+        o->plan.drain_timeout_s = DRAIN_TIMEOUT_DEFAULT_S;
+    }
     if (t.help || t.version) {
         fputs(t.help ? usage : "slotwire-loadgen " SLOTWIRE_VERSION "\n", stdout);
         exit(0);

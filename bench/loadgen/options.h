@@ -12,7 +12,7 @@ struct loadgen_options {
     const char *json, *hdr;     /* paths, "-" or NULL */
     struct ip_addr ip, gateway; /* the gateway is all zero if there is none */
     unsigned prefix;
-    unsigned lcore_count, mtu, vlan, addresses;
+    unsigned lcore_count, mtu, vlan, addresses, packet_buffers;
     double seconds, warmup_s;
     bool huge, hold;
     bool kernel;    /* --nic kernel */

@@ -106,9 +106,10 @@ void results_print_json(const struct results *r, FILE *to)
     fprintf(
         to,
         ", \"generator\": {\"lcores\": %u, \"utilisation\": %.4f, \"cpu_ns_per_request\": %.1f, "
-        "\"late_p99_us\": %.2f, \"drops\": %lu, \"retransmissions\": %lu}}\n",
+        "\"late_p99_us\": %.2f, \"drops\": %lu, \"retransmissions\": %lu, \"hugepages\": %s}}\n",
         r->lcores, r->utilisation, quotient((double)r->cpu_ns, r->replies),
-        percentile_us(&r->late_ns, 99), r->losses.drops, r->losses.retransmissions);
+        percentile_us(&r->late_ns, 99), r->losses.drops, r->losses.retransmissions,
+        r->hugepages ? "true" : "false");
 }
 
 /* Returns a row's fraction. The steps halve whenever the distance to 1 has halved. */

@@ -1,6 +1,7 @@
 /* What the lcores measure, and its output formats. docs/reference/loadgen.md defines the
  * fields. */
 #pragma once
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include "histogram.h"
@@ -23,6 +24,7 @@ struct results {
     uint64_t start_ns, stop_ns; /* 0 if the measurement has not started */
     uint64_t cpu_ns;
     unsigned lcores;
+    bool hugepages; /* the packet buffers are in hugepages */
     double offered_rate, utilisation;
     struct losses losses;
     struct histogram latency_ns, late_ns;

@@ -14,6 +14,8 @@ struct transport {
     bool (*link_poll)(void);
     /* Returns the counters that lcore_losses() does not include. May block. */
     struct losses (*shared_losses)(void);
+    /* Returns true if the packet buffers are in hugepages. NULL if there are no such buffers. */
+    bool (*has_hugepages)(void);
     /* Waits for the lcores to return, and frees everything. */
     void (*close)(void);
 

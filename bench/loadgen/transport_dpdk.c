@@ -11,6 +11,7 @@
 #include "check.h"
 #include "eal.h"
 #include "flow.h"
+#include "neigh.h"
 #include "net_output.h"
 #include "netif.h"
 #include "port_open.h"
@@ -68,12 +69,16 @@ static struct stream *dpdk_connect(unsigned lcore, const struct ip_addr *address
         errno = EAFNOSUPPORT;
         return NULL;
     }
-    if (lcore == 0 && !g->announced && !ip_addr_is4(address))
-        netif_announce(h->net); /* for switches with MLD snooping */
-    g->announced = true;
     /* Only three SYNs could wait for ARP; the others would be retransmitted a second later. */
-    struct stream *s =
-        netif_reachable(h->net, address) ? tcp_connect(h->tcp, address, port, 0, NULL, NULL) : NULL;
+    if (!netif_reachable(h->net, address)) {
+        errno = EAGAIN;
+        return NULL;
+    }
+    /* For switches with MLD snooping. An earlier report would be lost while the link trains. */
+    if (lcore == 0 && !g->announced && !ip_addr_is4(address))
+        netif_announce(h->net);
+    g->announced = true;
+    struct stream *s = tcp_connect(h->tcp, address, port, 0, NULL, NULL);
     g->opened += s != NULL;
     errno = EAGAIN;
     return s;
@@ -217,6 +222,7 @@ static bool host_build(struct dpdk_lcore *g, struct host *h, struct netif_config
     if (h->net == NULL)
         return false;
     h->net->now_us = loadgen_now_ns() / 1000;
+    h->net->neighbours->hold_down_us = 0; /* the link may still be training */
     h->net->foreign = frame_forward;
     h->net->foreign_arg = g;
     h->net->neighbour_learned = neighbour_learned;
@@ -283,6 +289,14 @@ static bool lcores_build(const struct loadgen_options *o, struct port *port, con
     return true;
 }
 
+static void small_pages_report(const struct eal *eal)
+{
+    const char *cause = eal->small_pages_cause;
+    if (cause[0] == '\0')
+        cause = "No hugepages are reserved; slotwire doctor prints how many are needed";
+    fprintf(stderr, "loadgen: warning: using small pages, which may lower the rate. %s\n", cause);
+}
+
 /* Starts EAL and opens the port. Returns NULL after printing the cause. */
 static struct port *port_start(const struct loadgen_options *o, struct eal *eal,
                                const uint8_t *rss_key)
@@ -291,7 +305,7 @@ static struct port *port_start(const struct loadgen_options *o, struct eal *eal,
     int hugepages = o->is_device ? HUGEPAGES_AUTO : HUGEPAGES_NO;
     struct eal_options eal_options = {.nic = o->nic,
                                       .lcores = o->lcores,
-                                      .packet_buffers = 32768,
+                                      .packet_buffers = o->packet_buffers,
                                       .mtu = (uint16_t)o->mtu,
                                       .file_prefix = "",
                                       .hugepages = o->huge ? HUGEPAGES_YES : hugepages};
@@ -318,6 +332,8 @@ static bool dpdk_open(const struct loadgen_options *o, unsigned lcores)
     run.port = port_start(o, &run.eal, run.rss_key);
     if (run.port == NULL)
         return false;
+    if (o->is_device && !run.eal.hugepages)
+        small_pages_report(&run.eal);
     if (lcores_build(o, run.port, run.rss_key))
         return true;
     fputs("loadgen: cannot set up the TCP stacks: out of memory\n", stderr);
@@ -334,6 +350,11 @@ static bool dpdk_link_poll(void)
 {
     port_poll(run.port);
     return port_link_get(run.port).up;
+}
+
+static bool dpdk_has_hugepages(void)
+{
+    return run.eal.hugepages;
 }
 
 static struct losses dpdk_shared_losses(void)
@@ -359,6 +380,7 @@ const struct transport transport_dpdk = {
     .launch = dpdk_launch,
     .link_poll = dpdk_link_poll,
     .shared_losses = dpdk_shared_losses,
+    .has_hugepages = dpdk_has_hugepages,
     .close = dpdk_close,
     .connect = dpdk_connect,
     .iterate = dpdk_iterate,

@@ -68,7 +68,17 @@ for timeout in 1 5 30; do # the limit also applies to opening the connections, w
   grep -q "established only" "$out" || break
 done
 if [ "$code" != 1 ] || ! grep -q "has not answered for $timeout s" "$out"; then fail "exit code $code after no reply"; fi
+echo "so does a closed loop, although it ends before the timeout"
+expect 1 "has not answered for $((timeout + 1)) s" --command set --keys 100 --seconds 0.1 --timeout $((timeout + 1))
 cli client unpause
+
+echo "the generator needs the hugepages that doctor prescribes"
+port=(--nic "vhost:$certs/unused" --ip 10.77.0.9/24 --lcores 62 --mtu 9000)
+pages=$("${SLOTWIRE_BINARY:-$(dirname "${loadgen[0]}")/../main/slotwire}" doctor "${port[@]}" |
+  sed -n 's/.*hugepages of .* needs \([0-9]*\) there.*/\1/p') || true
+if [ -n "$pages" ]; then # otherwise this host has enough, or supports none
+  expect 1 ": ${pages%%$'\n'*} free pages of" "${port[@]}" --connections 62 --huge
+fi
 
 echo "a signal ends the run with its results; with_lab checks that no connection remains"
 cli config resetstat
