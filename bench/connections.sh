@@ -19,6 +19,7 @@ for ((i = 0; i < 1200; i++)); do grep -q '^loadgen connected' "$work/loadgen.log
 grep '^loadgen connected' "$work/loadgen.log" || { tail -n 3 "$work/loadgen.log" "$work/node.log"; die "the connections were not established"; }
 sleep 2
 after=$(rss "$node")
+kill -0 "${started[-1]}" 2> /dev/null || die "the connections were lost: $(tail -n 3 "$work/loadgen.log")"
 total=$(awk -v a="$before" -v b="$after" 'BEGIN {printf "%.1f", (b - a) / 1e6}')
 each=$(awk -v a="$before" -v b="$after" -v n="$connections" 'BEGIN {printf "%.0f", (b - a) / n}')
 printf '\n%d idle connections: %s MB more resident memory, %s bytes each\n\n' "$connections" "$total" "$each"

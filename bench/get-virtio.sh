@@ -37,13 +37,13 @@ generate() {
 redis_get() { redis_bench taskset -c 1 redis-benchmark -p 7399 -t get -c $connections -r 100000 -d 32 -P "$1" -n $(($2 * seconds)); }
 
 # A process that is not measured stands still: it polls.
-measured() { kill -CONT "$1"; "${@:2}"; kill -STOP "$1"; }
+measured() { kill -CONT "$1"; "${@:2}" || die "the measurement failed: ${*:2}"; kill -STOP "$1"; }
 
 say "Measuring slotwire over vhost and Redis over loopback (server on core 0, load generator on core 1) ..."
 start "$work/node.log" "$node_binary" "$root/configs/bench-virtio.conf" --nic "vhost:$socket" --dir "$work"
 node=$!
 for ((i = 0; i < 200; i++)); do [ -S "$socket" ] && break; sleep 0.05; done
-[ -n "$(generate 16 --fill)" ] || { cat "$work/node.log"; die "the load generator failed"; }
+generate 16 --fill > /dev/null || { cat "$work/node.log"; die "the load generator failed"; }
 start "$work/redis.log" taskset -c 0 redis-server --port 7399 --save "" --appendonly no --dir "$work"
 redis=$!
 kill -STOP "$node"

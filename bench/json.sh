@@ -24,7 +24,7 @@ vhost_cost() {
 
 # Without the kernel's share in each request, the commands themselves weigh more.
 vhost() {
-  local text get
+  local text get whole dollar
   text=$(PYTHONPATH=$root/tests/lib:$root/bench python3 -c 'import json_documents; print(json_documents.document(1024))')
   need_hugepages 336
   start "$work/node.log" "$node_binary" "$root/configs/bench-virtio.conf" --nic "vhost:$work/vhost.sock" --idle adaptive \
@@ -34,7 +34,9 @@ vhost() {
     redis.call('JSON.SET', 'doc:' .. i, '.', ARGV[1]) end" 0 "$text" > /dev/null
   for ((r = 0; r < ${ROUNDS:-5}; r++)); do
     get=$(vhost_cost 'GET str:#')
-    echo "$get $(ratio "$(vhost_cost 'JSON.GET doc:#')" "$get") $(ratio "$(vhost_cost 'JSON.GET doc:# $')" "$get")"
+    whole=$(vhost_cost 'JSON.GET doc:#')
+    dollar=$(vhost_cost 'JSON.GET doc:# $')
+    echo "$get $(ratio "$whole" "$get") $(ratio "$dollar" "$get")"
   done > "$work/rounds"
   redis-cli -s "$work/node.sock" INFO stats | grep -q '^keyspace_misses:0' || die "the load generator has read missing keys"
   figure vhost_string_get "$(cut -d' ' -f1 "$work/rounds" | median)" ns
