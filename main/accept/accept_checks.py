@@ -13,7 +13,7 @@ from typing import Dict, Iterable, List, Optional, Set, Tuple
 
 from accept_client import ATTEMPTS, KB, MB, Address, Connection, Network, Word, encode, printable
 from accept_problems import ERROR_COUNTERS, FALLBACK_FIELDS, REMEDY_MTU, REMEDY_PATH, REPORT_IT
-from accept_problems import OutOfTime, Problem, Refusal, Skip, Stall
+from accept_problems import NoRoute, OutOfTime, Problem, Refusal, Skip, Stall
 
 SLOTS = 16384
 BURST_CONNECTIONS = 500
@@ -305,6 +305,8 @@ class Acceptance:
             raise Skip("the node has no such address", "To test both families, set ip and ip6.")
         try:
             reply = self.network.ask(second, *(["INFO", "server"] if self.before else [self.echo, ""]))
+        except NoRoute as problem:  # only the second family is optional
+            raise Skip(f"{second.ip}: {problem.what}", problem.remedy)
         except Problem as problem:
             problem.what = f"{second.ip}: {problem.what}"
             if problem.remedy == REMEDY_PATH:

@@ -11,7 +11,7 @@ import time
 from typing import List, NamedTuple, Optional, Sequence, Set, Union
 
 from accept_problems import REMEDY_CLOSED, REMEDY_CORRUPT, REMEDY_PATH, REMEDY_STALL
-from accept_problems import OutOfTime, Problem, Refusal, Skip, Stall
+from accept_problems import NoRoute, OutOfTime, Problem, Refusal, Stall
 
 KB, MB = 1 << 10, 1 << 20
 CHECKS_TIMEOUTS = 17  # the time for the checks, in units of --timeout; the counters and the cleanup get ATTEMPTS each
@@ -46,7 +46,7 @@ def socket_problem(error: Exception, connected: bool) -> Problem:
     if connected:
         return Problem(f"the connection was lost: {error.strerror}", REMEDY_CLOSED)
     if error.errno in (errno.ENETUNREACH, errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT):
-        return Skip(f"this machine cannot connect: {error.strerror}", "Give it an address and a route to the node.")
+        return NoRoute(f"this machine cannot connect: {error.strerror}", "Give it an address and a route to the node.")
     remedy = "Check the port, and that the node runs." if error.errno == errno.ECONNREFUSED else REMEDY_PATH
     return Problem(f"cannot connect: {error.strerror}", remedy)
 

@@ -72,6 +72,10 @@ class Skip(Problem):
     verdict = "SKIP"
 
 
+class NoRoute(Problem):
+    """This machine has no address or route for the connection."""
+
+
 class Stall(Problem):
     """The node has not answered in time."""
 

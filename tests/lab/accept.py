@@ -307,6 +307,19 @@ def test_hung_node(timeout):
     run.has("PASS", "node").fails("uptime", "no answer").has("SKIP", "drops", "could not be read")
 
 
+def test_lost_route(timeout):
+    """The client's own link fails during the run, which must not skip the remaining checks."""
+    with contextlib.closing(Client(NODE)) as node:
+        ok(node, "CLIENT", "PAUSE", 1000 * PATIENCE_S, "WRITE")  # so that the run cannot pass before the fault
+        process = start("--timeout", timeout, *SMALL)
+        first = process.stdout.readline()
+        subprocess.run(["ip", "route", "add", "throw", NODE], check=True)
+        run = Run(process=process, output=first)
+        subprocess.run(["ip", "route", "del", "throw", NODE], check=True)
+        ok(node, "CLIENT", "UNPAUSE")
+    run.has("PASS", "node").fails("uptime", "this machine cannot connect")
+
+
 def test_faults():
     node = Client(NODE)
     ok(node, "CONFIG", "SET", "maxclients", 40)
@@ -322,6 +335,7 @@ def test_faults():
     assert node.call("DBSIZE") == 0
     test_outage(node)
     with_short_timeout(test_hung_node, 0.5)
+    with_short_timeout(test_lost_route, 0.5)
 
 
 def run_broken(fault, last, verify, first_timeout=1):
