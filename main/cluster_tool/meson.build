@@ -16,6 +16,10 @@ if cmocka.found()
       executable(name + '_test', name + '_test.c', dependencies: [cluster_tool_dep, cmocka]),
       suite: 'unit', timeout: 120)
   endforeach
+  test('cluster_tool/restore_limits',
+    executable('restore_limits_test', 'restore_limits_test.c', link_with: ks_test_lib,
+      include_directories: '../../dataplane/keyspace/testing', dependencies: [cluster_tool_dep, repl_primary_dep, cmocka]),
+    suite: 'unit', timeout: 120)
 endif
 
 test('cluster_tool/node_list_seeds',

@@ -2,24 +2,24 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include "bigstr.h"
+#include "bucket.h"
 #include "embedded.h"
 #include "ks_memory.h"
 #include "object.h"
 
-/* Overheads of the keyspace (entry_layout.h, bucket.h). */
-#define ENTRY_HEAD_BYTES 4
-#define BUCKET_BYTES 64
-#define BUCKET_KEYS 7
-#define KEY_BYTES_LEAST 17 /* the smallest entry, and its part of a full bucket */
-/* These vary, and count only for the upper bound. */
-#define INDEX_SPARE_KEY_BYTES 12
-#define S3FIFO_KEY_BYTES 20
 #define NODE_BYTES ((uint64_t)1 << 20)
 #define BULK_LIMIT_LEAST ((uint64_t)1 << 20) /* of proto-max-bulk-len */
 
 struct bounds {
     uint64_t least, most;
 };
+
+/* Returns the size of the smallest entry, with its part of a full bucket. */
+static size_t key_bytes_least(void)
+{
+    const struct slice empty = {0};
+    return ks_mem_usable(entry_short_size(empty, empty)) + sizeof(struct bucket) / BUCKET_WORDS;
+}
 
 static size_t with_length(size_t len)
 {
@@ -29,7 +29,7 @@ static size_t with_length(size_t len)
 static size_t key_bytes(struct slice key, const struct rdb_value *v, bool has_ttl)
 {
     struct embedding embedding;
-    size_t head = ENTRY_HEAD_BYTES + with_length(key.len) + (has_ttl ? sizeof(int64_t) : 0);
+    size_t head = sizeof(struct entry) + with_length(key.len) + (has_ttl ? sizeof(int64_t) : 0);
     size_t block = EMBEDDED_POINTER_BYTES, outside = 0;
     if (!v->object)
         return v->big ? ks_mem_usable(head + sizeof(void *)) + bigstr_mem_bytes(v->big)
@@ -45,8 +45,8 @@ void restore_need_add(struct restore_need *need, struct slice key, const struct 
                       bool has_ttl)
 {
     size_t bytes = key_bytes(key, v, has_ttl);
-    need->bytes += bytes + (need->keys++ % BUCKET_KEYS ? 0 : BUCKET_BYTES);
-    need->last_bytes += bytes + (need->last_keys++ % BUCKET_KEYS ? 0 : BUCKET_BYTES);
+    need->bytes += bytes + (need->keys++ % BUCKET_WORDS ? 0 : sizeof(struct bucket));
+    need->last_bytes += bytes + (need->last_keys++ % BUCKET_WORDS ? 0 : sizeof(struct bucket));
     if (v->big && bigstr_len(v->big) > need->longest_string)
         need->longest_string = bigstr_len(v->big);
 }
@@ -82,7 +82,7 @@ static struct bounds kept_bytes(const struct survey *s, unsigned index, uint64_t
         all += keys;
         untouched += s->options->slots[slot] ? 0 : keys;
     }
-    return (struct bounds){s->has_keys && untouched == all ? used : untouched * KEY_BYTES_LEAST,
+    return (struct bounds){s->has_keys && untouched == all ? used : untouched * key_bytes_least(),
                            used};
 }
 
@@ -97,10 +97,10 @@ static bool memory_fits(const struct survey *s, unsigned index, struct restore_n
         return true;
     used -= buffers < used ? buffers : used;
     if (strstr(member_field(m, "maxmemory_policy"), "s3"))
-        need.bytes += need.keys * S3FIFO_KEY_BYTES;
+        need.bytes += need.keys * RESTORE_S3FIFO_KEY_BYTES;
     struct bounds kept = kept_bytes(s, index, used);
     uint64_t least = kept.least + need.last_bytes;
-    uint64_t most = kept.most + need.bytes + need.keys * INDEX_SPARE_KEY_BYTES;
+    uint64_t most = kept.most + need.bytes + need.keys * RESTORE_INDEX_SPARE_KEY_BYTES;
     if (least > limit && !s->options->force)
         return TOOL_FAIL("%s would need at least %s, but its %s is %s. Increase that, or pass "
                          "--force to risk an incomplete restore",

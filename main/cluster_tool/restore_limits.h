@@ -4,6 +4,11 @@
 #include "rdb_value.h"
 #include "tool_inspect.h"
 
+/* Overheads of a key that vary, and count only for the upper bound. restore_limits_test.c compares
+ * both bounds with a real keyspace. */
+#define RESTORE_INDEX_SPARE_KEY_BYTES 12
+#define RESTORE_S3FIFO_KEY_BYTES 20
+
 struct restore_need {
     uint64_t keys, bytes, longest_string;
     /* Of the last file with keys in the slot. It may overwrite those of all earlier files. */
