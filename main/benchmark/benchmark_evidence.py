@@ -92,6 +92,13 @@ def peer_evidence(trial: Trial, setup: Setup, shards: list[Interval]) -> Trial:
     return trial._replace(busy=busy, commands=[shard.increase("total_commands_processed") for shard in shards])
 
 
+def small_page_roles(output: dict[str, Any], intervals: list[Interval], client_nic: str) -> list[str]:
+    """Returns the roles that have a DPDK port but no hugepages. The arguments are as for make_trial()."""
+    roles = [role for role, interval in zip(("server", "replica"), intervals)
+             if interval.after["info"].get("hugepages") == "no" and interval.after["info"]["port_driver"] != "kernel"]
+    return roles + ["generator"] * (client_nic != "kernel" and not output["generator"]["hugepages"])
+
+
 def make_trial(output: dict[str, Any], intervals: list[Interval], setup: Setup, link: Link, pipeline: int) -> Trial:
     """output is the generator's JSON. intervals has the node or the shards, and then any replica."""
     node, generator, replies = intervals[0], output["generator"], max(output["replies"], 1)

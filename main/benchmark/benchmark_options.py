@@ -8,6 +8,7 @@ import time
 from typing import NamedTuple
 
 VERSION = "unknown"  # meson.build replaces this line
+LCORES_MAX = 62  # of the node and of the generator
 USAGE = """Usage: slotwire-benchmark [[USER@]SERVER] [option ...]
 
 Measures slotwire on SERVER, with load from this machine, and writes one HTML
@@ -57,7 +58,8 @@ argument, and 3 after a signal. The report keeps the points measured until then.
   --steps COUNT         Trials in a search (default 6; on one machine, 4).
   --repeats COUNT       Searches for each point (default 3).
   --report FILE         The report (default slotwire-benchmark-TIME.html).
-  --dry-run             Run slotwire doctor, print the plan, and exit.
+  --dry-run             Run slotwire doctor, print the plan, and exit. The exit
+                        code is 1 if a program of the plan would not start.
   --ssh COMMAND         The SSH client with its options (default ssh).
   --remote-path FILE    This program on the other machines, if not in PATH.
   --sudo                Use sudo -n on each machine that has a DPDK port.
@@ -119,7 +121,7 @@ def ipv4_address(text: str) -> str:
 
 
 def check_options(options: argparse.Namespace) -> None:
-    for name, low, high in (("port", 1, 55000), ("mtu", 576, 9216), ("link-mbits", 0, 1e7), ("p99", 0.001, 60000),
+    for name, low, high in (("port", 1, 55000), ("mtu", 576, 9600), ("link-mbits", 0, 1e7), ("p99", 0.001, 60000),
                             ("connections", 1, 1000), ("keys", 1, 10**9), ("seconds", 0.05, 3600), ("steps", 1, 20),
                             ("repeats", 1, 100), ("timeout", 2, 3600)):
         if not low <= getattr(options, name.replace("-", "_")) <= high:
@@ -129,8 +131,10 @@ def check_options(options: argparse.Namespace) -> None:
             raise Failure(f"a DPDK port needs --{role}-ip with an unused ADDRESS/PREFIX")
     if set(options.workloads) - set(WORKLOADS):
         raise Failure("--workloads takes these names: " + ",".join(WORKLOADS))
-    if 0 in options.lcores:
-        raise Failure("--lcores takes counts from 1")
+    if not all(1 <= count <= LCORES_MAX for count in options.lcores):
+        raise Failure(f"--lcores takes counts from 1 to {LCORES_MAX}")
+    if len(options.client_cpus) > LCORES_MAX:
+        raise Failure(f"--client-cpus takes at most {LCORES_MAX} CPUs")
     if options.server.startswith("-") or options.replica.startswith("-"):
         raise Failure("an SSH address cannot start with a hyphen")
     if (options.aof or options.replica) and all(WORKLOADS[name].command != "set" for name in options.workloads):

@@ -2,9 +2,8 @@
 import argparse
 from typing import NamedTuple
 
-from benchmark_options import WORKLOADS, Failure
+from benchmark_options import LCORES_MAX, WORKLOADS, Failure
 
-LCORES_MAX = 64  # the node's limit
 CONNECTIONS_MAX = 28000  # the ephemeral ports of the generator's one address
 
 

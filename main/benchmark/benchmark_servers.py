@@ -6,7 +6,7 @@ import secrets
 import time
 from typing import Any, Callable
 
-from benchmark_evidence import LOG_IN_FLIGHT, Interval, Link, info_number, make_trial
+from benchmark_evidence import LOG_IN_FLIGHT, Interval, Link, info_number, make_trial, small_page_roles
 from benchmark_machine import Machine
 from benchmark_options import Failure, Workload
 from benchmark_plan import Setup
@@ -45,6 +45,7 @@ class Servers:
         self.connections = max(options.connections * (1 if setup.sharded else setup.lcores), len(self.client.cpus))
         self.password = secrets.token_hex(16)
         self.link = Link(0, options.mtu, False)
+        self.small_pages: set[str] = set()  # the roles whose DPDK port had no hugepages in a trial
 
     def ask(self, name: str, *words: object) -> str:
         return self.server.call("ask", name, self.password, words)
@@ -189,4 +190,5 @@ class Servers:
         for counter in "errors", "misses", "lost_connections":
             if output[counter]:
                 raise Failure(f"the trial is invalid: the generator counted {output[counter]} {counter}")
+        self.small_pages.update(small_page_roles(output, intervals, self.client.nic))
         return make_trial(output, intervals, self.setup, self.link_under_load(intervals[0].before), workload.pipeline)

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
 
-from benchmark_evidence import Interval, Link, make_trial
+from benchmark_evidence import Interval, Link, make_trial, small_page_roles
 from benchmark_options import WORKLOADS, Failure, parse_options
 from benchmark_page import render_page
 from benchmark_plan import Setup, estimate_seconds, lcore_counts, plan_setups, share_cores
@@ -91,6 +91,15 @@ class Limits(unittest.TestCase):
         self.assertEqual((trial.busy, trial.sender, trial.preempted), ([0.5, 1], 1, 0.25))
         self.assertEqual([round(share, 2) for _, share in [*trial.stages, *trial.backlogs]], [0.75, 0.25, 0, 0.5])
 
+    def test_small_pages_are_reported(self) -> None:
+        dpdk, huge, kernel, peer = (Interval({}, {"info": info}) for info in (
+            dict(port_driver="net_ice", hugepages="no"), dict(port_driver="net_ice", hugepages="yes"),
+            dict(port_driver="kernel", hugepages="no"), {}))
+        small_output, huge_output = ({"generator": {"hugepages": value}} for value in (False, True))
+        self.assertEqual(small_page_roles(small_output, [huge, dpdk], "pci:3b:00.0"), ["replica", "generator"])
+        self.assertEqual(small_page_roles(huge_output, [dpdk, kernel], "pci:3b:00.0"), ["server"])
+        self.assertEqual(small_page_roles(small_output, [peer] * 3, "kernel"), [])
+
 
 class Program(unittest.TestCase):
     def test_plan(self) -> None:
@@ -98,6 +107,7 @@ class Program(unittest.TestCase):
         self.assertEqual(share_cores([1, 0], [1], 1), ([0], []))
         self.assertEqual(share_cores([0], [0], 1), ([0], []))
         self.assertEqual(lcore_counts(parse_options(["host"]), 11), [1, 2, 4, 8, 11])
+        self.assertEqual(lcore_counts(parse_options(["host"]), 63)[-2:], [32, 62])
         self.assertRaises(Failure, lcore_counts, parse_options(["--lcores", "1-3"]), 2)
         self.assertRaisesRegex(Failure, "at most 875", plan_setups, parse_options(["--connections", "876"]), [1, 32], {})
         options = parse_options([])
@@ -106,7 +116,7 @@ class Program(unittest.TestCase):
 
     def test_invalid_arguments(self) -> None:
         for words in ("--lcores 0", "--lcores 3-1", "--p99 nan", "--workloads x", "--server-nic tap:a", "--server-ip 0.0.0.0",
-                      "--aof --workloads get", "--replica=-x", "--replica host"):
+                      "--aof --workloads get", "--replica=-x", "--replica host", "--lcores 63", "--client-cpus 0-62"):
             with self.assertRaisesRegex(SystemExit, "2", msg=words), contextlib.redirect_stderr(io.StringIO()):
                 parse_options(words.split())
 

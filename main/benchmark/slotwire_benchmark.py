@@ -36,6 +36,7 @@ class Run:
         self.options, self.started = options, time.monotonic()
         self.machines: dict[str, Machine] = {}
         self.trials_done = self.trials_left = 0
+        self.startable = True  # slotwire doctor has found nothing that prevents a start
         self.data: dict[str, Any] = {
             "version": VERSION, "date": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()),
             "command": shlex.join(["slotwire-benchmark", *sys.argv[1:]]),
@@ -43,8 +44,9 @@ class Run:
             "machines": {}, "logs": {}, "notes": [], "planned": 0, "points": []}
 
     def note(self, text: str) -> None:
-        self.data["notes"].append(text)
-        say(text)
+        if text not in self.data["notes"]:
+            self.data["notes"].append(text)
+            say(text)
 
     def connect(self) -> None:
         hosts = {"server": self.options.server, "client": ""}
@@ -81,6 +83,8 @@ class Run:
             raise Failure(f"slotwire doctor rejects the settings of the {machine.role}")
         if status:
             self.note(f"{title} found problems, which may lower the results or prevent a start.")
+        if re.search(r"^(STOP|user) |^The node would not start", text, re.M):
+            self.startable = False
         self.data["logs"][title] = text
         self.data["machines"][machine.role] = {
             **machine.facts["hardware"], "Port": f"{machine.nic} {machine.ip}",
@@ -147,6 +151,9 @@ class Run:
                           key=lambda outcome: outcome.rate)
         median = outcomes[(len(outcomes) - 1) // 2]
         verdict = explain(median, peak, p99_us)
+        for role in sorted(servers.small_pages):
+            self.note(f"{setup.series}, lcores {setup.lcores}: the {role} had its packet buffers in small pages, which "
+                      "may lower the results. slotwire doctor prints how many hugepages to reserve.")
         self.data["points"].append({
             "series": setup.series, "lcores": setup.lcores, "workload": name, "rate": median.rate,
             "rates": [outcome.rate for outcome in outcomes], **verdict._asdict(),
@@ -194,7 +201,7 @@ def main() -> int:
         run.connect()
         setups = run.plan()
         if run.options.dry_run:
-            return 0
+            return int(not run.startable)
         run.measure(setups)
         status = int(len(run.data["points"]) < run.data["planned"])
     except KeyboardInterrupt:
