@@ -44,6 +44,7 @@ if cmocka.found()
     executable('supervisor_test', 'supervisor_test.c', 'supervisor.c', dependencies: [common_dep, cmocka]),
     suite: 'unit')
   test('main/benchmark', find_program('benchmark/benchmark_test.py'), suite: 'unit')
+  test('main/tool_constants', find_program('tool_constants_test.py'), suite: 'unit')
   test('main/supervised', find_program('supervised_test.py'), args: slotwire, suite: 'unit')
   test('main/watchdog', find_program('watchdog_test.py'), args: slotwire, suite: 'unit', timeout: 300)
   test('main/restore', find_program('restore_test.py'), args: slotwire, suite: 'unit', timeout: 300)
