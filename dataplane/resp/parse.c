@@ -1,6 +1,7 @@
 #include "parse.h"
 #include <stdlib.h>
 #include "check.h"
+#include "grow_toward.h"
 #include "hot.h"
 #include "numbers.h"
 #include "reserve.h"
@@ -71,10 +72,7 @@ void resp_parser_trim(struct resp_parser *p)
 
 size_t resp_parser_mem_bytes(const struct resp_parser *p)
 {
-    uint32_t used = p->table_size;
-    if (used > RESP_TABLE_MOVE_MAX)
-        used = p->argc > RESP_TABLE_MOVE_MAX ? p->argc : RESP_TABLE_MOVE_MAX;
-    return used * sizeof(*p->table);
+    return p->table_size * sizeof(*p->table);
 }
 
 /* Returns false if there is no memory. */
@@ -82,12 +80,10 @@ static bool table_grow(struct resp_parser *p)
 {
     uint32_t doubled = p->table_size ? p->table_size * 2 : TABLE_FIRST_SIZE;
     uint32_t announced = p->argc + p->args_left, size = doubled;
-    if (announced > RESP_TABLE_RESERVE_MAX)
-        announced = RESP_TABLE_RESERVE_MAX;
-    if (size > RESP_TABLE_MOVE_MAX && size < announced)
-        size = announced;
+    if (size > RESP_TABLE_DOUBLE_MAX && size < announced)
+        size = (uint32_t)grow_toward(p->table_size + 1, announced, RESP_TABLE_AHEAD_FACTOR);
     struct slice *table = realloc(p->table, size * sizeof(*table));
-    if (!table) { /* no address space for all of them */
+    if (!table) { /* no memory for so many */
         size = doubled;
         table = reserve_realloc(p->table, size * sizeof(*table));
     }

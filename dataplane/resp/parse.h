@@ -2,11 +2,11 @@
  *
  * Bytes are looked at once, split where they may. A command that lies whole in the given bytes is
  * returned as slices into them, without a copy; of an unfinished one the parser keeps slices that
- * follow when the caller has moved the bytes (into a query buffer) between calls. Nothing is
- * allocated ahead of the data: argument tables grow as arguments arrive, and a table of more than
- * RESP_TABLE_MOVE_MAX arguments gets address space for all that are announced, so that it never
- * moves. So no call takes longer than the bytes given to it for the first time, and the arguments
- * before them if those bytes moved. Pure.
+ * follow when the caller has moved the bytes (into a query buffer) between calls. Argument tables
+ * grow as arguments arrive: by doubling, and from RESP_TABLE_DOUBLE_MAX arguments on in larger
+ * steps towards the announced number. So no call takes longer than the bytes given to it for the
+ * first time, and the arguments before them if those bytes or the table moved. The parser is
+ * pure.
  *
  * As Redis reads requests, with three differences, all towards refusing: a bulk must end in CRLF, a
  * header line too, and an inline request with a NUL is refused at once. */
@@ -30,10 +30,10 @@ struct resp_limits {
 };
 #define RESP_INLINE_MAX 65536
 
-/* Tables up to here double and move. */
-#define RESP_TABLE_MOVE_MAX 4096
-/* Above this many announced arguments (1 GB of table) they double again. */
-#define RESP_TABLE_RESERVE_MAX (1u << 26)
+/* Tables up to here double. */
+#define RESP_TABLE_DOUBLE_MAX 65536
+/* A larger table has at most this many entries for each argument that has arrived. */
+#define RESP_TABLE_AHEAD_FACTOR 32
 
 /* Parser state of one connection: all zero = at the start of a command. The table of an unfinished
  * command is allocated apart, and so are the bytes of unquoted inline arguments. */

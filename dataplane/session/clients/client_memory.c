@@ -284,6 +284,12 @@ static struct totals totals_of(const struct node *node)
     return all;
 }
 
+bool client_memory_is_plentiful(const struct session *s, size_t bytes)
+{
+    return !limit_applies(s) ||
+           totals_of(s->worker->node).bytes + bytes <= config_clients_limit(s->worker->config) / 2;
+}
+
 static void enforce(struct worker *w);
 
 static void mail_run(struct mail *mail, void *worker)
@@ -324,6 +330,7 @@ static void enforce(struct worker *w)
             orphan_evict(container_from(c, struct orphan, client));
             continue;
         }
+        session_query_trim(c->session);
         /* It may have released memory or become exempt since it was measured. */
         if (is_limited(c->session) && session_mem_bytes(c->session) + c->pending_bytes >= c->bytes)
             evict(c->session);

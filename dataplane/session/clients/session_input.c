@@ -4,10 +4,12 @@
 #include "client_memory.h"
 #include "copy_cold.h"
 #include "import_session.h"
+#include "ks_memory.h"
 #include "lent.h"
 #include "metrics.h"
 #include "log.h"
 #include "query_lend.h"
+#include "query_size.h"
 #include "reserve.h"
 #include "session_private.h"
 #include "upcalls.h"
@@ -25,17 +27,8 @@
 #define INPUT_BULK_BYTES (128 * 1024)
 /* The most that is read from a kernel socket straight into the query buffer at a time. */
 #define INPUT_DIRECT_BYTES (256 * 1024)
-#define QUERY_SIZE_FIRST 512
-/* A client that has sent this much gets room for all of the argument that it has announced. One
- * full TCP segment is enough, so that the buffer does not move for each of the next ones. */
-#define QUERY_TRUST_MIN 1024
-/* So few arguments after a value up to this size are taken to be options, as in SET ... EX. */
-#define QUERY_OPTIONS_MAX 5
-#define QUERY_OPTIONS_AFTER_MAX ((size_t)2 << 20)
-/* Up to here the buffer doubles and moves. Then it gets address space for all that the client may
- * send, and memory as the bytes come. */
-#define QUERY_MOVE_MAX (64 * 1024)
-#define QUERY_RESERVE_MAX ((size_t)1 << 30) /* behind it the buffer doubles again */
+/* Bytes moved to a larger query buffer in one loop iteration. */
+#define QUERY_MOVE_BYTES (256 * 1024)
 /* Smaller arguments are cheaper to copy than to take over with their buffer. */
 #define ARGS_TAKE_MIN (16 * 1024)
 
@@ -46,6 +39,11 @@ struct own_input {
      * because a large command takes the whole query buffer along (args_take()). */
     struct outbuf ahead;
     struct lent *lent; /* session_query_lend(); only with SESSION_QUERY_KEPT */
+    /* The buffer that replaces a full query buffer, which takes no input until it has moved. */
+    struct query_move {
+        uint8_t *to; /* NULL: no move is in progress */
+        size_t size, moved;
+    } move;
 };
 
 static struct own_input *own_of(const struct session *s)
@@ -110,6 +108,14 @@ static void lending_end(struct session *s)
     own_of(s)->lent = NULL;
 }
 
+static void move_cancel(struct session *s)
+{
+    if (likely_true(!own_of(s)->move.to))
+        return;
+    free(own_of(s)->move.to);
+    own_of(s)->move.to = NULL;
+}
+
 void session_input_free(struct session *s)
 {
     if (s->input->shared)
@@ -117,6 +123,7 @@ void session_input_free(struct session *s)
     resp_parser_free(&s->input->parser);
     if (!(s->flags & SESSION_QUERY_KEPT))
         free(s->input->query);
+    move_cancel(s);
     lending_end(s);
     outbuf_clear(ahead_of(s));
     free(s->input);
@@ -144,9 +151,10 @@ void session_input_put_off(struct session *s)
 
 size_t session_query_mem_bytes(const struct session *s)
 {
-    if (s->input->query_size <= QUERY_MOVE_MAX)
-        return s->input->query_size;
-    return s->input->query_len > QUERY_MOVE_MAX ? s->input->query_len : QUERY_MOVE_MAX;
+    /* A move counts only its target, so that a command which fits the limit can be received. */
+    if (s->input->query && own_of(s)->move.to)
+        return own_of(s)->move.size;
+    return s->input->query_size;
 }
 
 static size_t query_limit_bytes(const struct session *s)
@@ -155,20 +163,16 @@ static size_t query_limit_bytes(const struct session *s)
            (session_imports(s) ? IMPORT_EXTRA_BYTES : 0);
 }
 
-/* All of the command, or what the limit lets through at most: it is looked at after each burst. */
-static size_t query_reserve_size(const struct session *s)
+static size_t query_size_for(const struct session *s, size_t need)
 {
-    const struct resp_parser *p = &s->input->parser;
-    size_t limit = query_limit_bytes(s);
-    size_t command = resp_parser_command_bytes(p), bulk_end = resp_parser_bulk_end(p);
-    if (limit > QUERY_RESERVE_MAX)
-        limit = QUERY_RESERVE_MAX;
-    if (!command && bulk_end && bulk_end <= QUERY_OPTIONS_AFTER_MAX &&
-        p->args_left <= 1 + QUERY_OPTIONS_MAX)
-        command = bulk_end + 2 * INPUT_BURST_BYTES;
-    else if (command && s->stream->ops->read_into)
-        command++; /* query_read_direct() asks for more than the command */
-    return command && command < limit ? command : limit + QUERY_MOVE_MAX;
+    struct query_growth g = {.parser = &s->input->parser,
+                             .size = s->input->query_size,
+                             .need = need,
+                             .limit = query_limit_bytes(s)};
+    size_t size = query_size_next(&g, QUERY_AHEAD_FACTOR);
+    if (size > CLIENT_LARGE_BYTES && !client_memory_is_plentiful(s, size - g.size))
+        return query_size_next(&g, QUERY_AHEAD_FACTOR_SCARCE);
+    return size;
 }
 
 static void close_for_memory(struct session *s, size_t size)
@@ -179,34 +183,65 @@ static void close_for_memory(struct session *s, size_t size)
     session_close(s, false);
 }
 
-/* False: out of memory, the session was closed. */
-static bool query_grow(struct session *s, size_t need)
+static void query_set(struct session *s, uint8_t *query, size_t size)
 {
-    size_t doubled = s->input->query_size ? s->input->query_size : QUERY_SIZE_FIRST;
-    while (doubled < need)
-        doubled *= 2;
-    size_t size = doubled, reserve = query_reserve_size(s);
-    size_t announced = need > QUERY_TRUST_MIN ? resp_parser_bulk_end(&s->input->parser) : 0;
-    while (size < announced && size <= QUERY_MOVE_MAX)
-        size *= 2;
-    /* A buffer that outgrows its first reservation at least doubles. */
-    bool reserved = s->input->query_size > QUERY_MOVE_MAX;
-    if (size > QUERY_MOVE_MAX && reserve >= (reserved ? size : need))
-        size = reserve;
-    uint8_t *query = realloc(s->input->query, size);
-    if (!query) { /* no address space for all of it */
-        size = doubled;
-        query = size <= QUERY_MOVE_MAX ? reserve_realloc(s->input->query, size)
-                                       : realloc(s->input->query, size);
-    }
-    if (!query) {
-        close_for_memory(s, size);
-        return false;
-    }
     s->input->query = query;
     s->input->query_size = size;
     if (size > QUERY_LONG_BYTES)
         s->flags |= SESSION_QUERY_LONG;
+}
+
+/* Like realloc(), to the next size of the query buffer, which it stores in *size. Returns NULL if
+ * it has closed the session for lack of memory. */
+static uint8_t *query_realloc(struct session *s, uint8_t *buffer, size_t need, size_t *size)
+{
+    *size = query_size_for(s, need);
+    uint8_t *larger = realloc(buffer, *size);
+    if (larger)
+        return larger;
+    if (*size > 2 * need)
+        *size = 2 * need;
+    larger = *size <= QUERY_SMALL_MAX ? reserve_realloc(buffer, *size) : realloc(buffer, *size);
+    if (!larger)
+        close_for_memory(s, *size);
+    return larger;
+}
+
+/* Grows the buffer in one step. Returns false if it has closed the session. */
+static bool query_grow(struct session *s, size_t need)
+{
+    size_t size;
+    uint8_t *query = query_realloc(s, s->input->query, need, &size);
+    if (query)
+        query_set(s, query, size);
+    return query != NULL;
+}
+
+static bool query_moves_in_steps(const struct session *s)
+{
+    return s->input->query_size > QUERY_MOVE_BYTES;
+}
+
+/* Does one step of growing a full buffer. Returns true once it has grown. */
+static bool query_move_step(struct session *s)
+{
+    struct session_input *in = s->input;
+    struct query_move *m = &own_of(s)->move;
+    if (!m->to) {
+        m->moved = 0;
+        m->to = query_realloc(s, NULL, in->query_len + 1, &m->size);
+        if (!m->to)
+            return false;
+    }
+    size_t left = in->query_len - m->moved;
+    size_t step = left < QUERY_MOVE_BYTES ? left : QUERY_MOVE_BYTES;
+    copy_cold(m->to + m->moved, in->query + m->moved, step, m->size - m->moved);
+    m->moved += step;
+    if (m->moved < in->query_len)
+        return false;
+    free(in->query);
+    query_set(s, m->to, m->size);
+    m->to = NULL;
     return true;
 }
 
@@ -217,27 +252,49 @@ static void query_append(struct session *s, struct slice piece)
         return;
     uint8_t *to = s->input->query + s->input->query_len;
     /* A small buffer is reused by the next command, but a large one becomes the stored value. */
-    if (likely_false(s->input->query_size > QUERY_MOVE_MAX))
+    if (likely_false(s->input->query_size > QUERY_SMALL_MAX))
         copy_cold(to, piece.data, piece.len, s->input->query_size - s->input->query_len);
     else
         memcpy(to, piece.data, piece.len);
     s->input->query_len = len;
 }
 
-/* Gives address space back that was never used; the bytes stay where they are. */
+/* Returns true if the buffer was sized for a much longer command than it holds. */
+static bool query_is_oversized(const struct session *s)
+{
+    return s->input->query_size > QUERY_SMALL_MAX && s->input->query_size / 2 > s->input->query_len;
+}
+
+/* Frees the unused end of a large buffer; the bytes stay where they are. That end is too small for
+ * the next buffer of the same size, so a stored value must not keep an oversized one. */
 static void query_shrink(struct session *s)
 {
+    struct session_input *in = s->input;
+    if (in->query_size <= QUERY_SMALL_MAX)
+        return;
+    size_t size = in->query_len > QUERY_SMALL_MAX ? in->query_len : QUERY_SMALL_MAX;
 #ifndef SW_SANITIZE
-    if (s->input->query_size > QUERY_MOVE_MAX &&
-        s->input->query_size > nallocx(s->input->query_len, 0))
-        s->input->query_size = xallocx(s->input->query, s->input->query_len, 0, 0);
+    if (in->query_size > nallocx(size, 0))
+        (void)xallocx(in->query, size, 0, 0);
 #endif
+    in->query_size = size;
+}
+
+void session_query_trim(struct session *s)
+{
+    if (!s->input->query || s->flags & SESSION_QUERY_KEPT)
+        return;
+    if (own_of(s)->move.size / 2 > s->input->query_len + 1)
+        move_cancel(s);
+    if (query_is_oversized(s))
+        query_shrink(s);
 }
 
 static void query_drop(struct session *s)
 {
     if (!(s->flags & SESSION_QUERY_KEPT))
         free(s->input->query);
+    move_cancel(s);
     s->flags &= ~(uint32_t)(SESSION_QUERY_KEPT | SESSION_QUERY_LONG);
     s->input->query = NULL;
     s->input->query_len = s->input->query_size = s->input->query_pos = 0;
@@ -276,10 +333,18 @@ static void query_fill(struct session *s)
         s->input->query_len -= s->input->query_pos;
         memmove(s->input->query, s->input->query + s->input->query_pos, s->input->query_len);
         s->input->query_pos = 0;
+        move_cancel(s);
     }
     size_t moved = 0, burst = query_burst_bytes(s);
+    bool is_full = s->input->query_len == s->input->query_size;
+    if (likely_false(query_moves_in_steps(s)) && is_full && burst > 0 &&
+        (piece_peek(s).len == 0 || !query_move_step(s)))
+        return;
     while (moved < burst && !(s->flags & SESSION_CLOSING)) {
         struct slice piece = piece_peek(s);
+        size_t space = s->input->query_size - s->input->query_len;
+        if (likely_false(query_moves_in_steps(s)) && piece.len > space)
+            piece.len = space;
         if (piece.len == 0)
             break;
         if (piece.len > burst - moved)
@@ -367,9 +432,9 @@ static void query_read_direct(struct session *s)
     size_t end = in->query_pos + resp_parser_bulk_end(&in->parser);
     if (end <= in->query_len + INPUT_BURST_BYTES || s->flags & (SESSION_CLOSING | SESSION_PARKED))
         return;
-    /* The buffer may have been sized before the argument's length was parsed. */
-    if (end > in->query_size && in->query_size <= QUERY_MOVE_MAX && in->query_pos == 0 &&
-        in->query_len > QUERY_TRUST_MIN && !query_grow(s, in->query_len))
+    bool is_full = in->query_len == in->query_size;
+    if (is_full && !query_moves_in_steps(s) && in->query_pos == 0 &&
+        !query_grow(s, in->query_len + 1))
         return;
     /* Asking for more than the argument shows whether the socket is empty afterwards. */
     end += INPUT_BURST_BYTES;
@@ -399,7 +464,8 @@ static __attribute__((noinline)) bool own_done(struct session *s, size_t used)
         return false;
     if (!s->input->query && resp_parser_idle(&s->input->parser) && !session_input_ahead(s))
         session_input_free(s);
-    if (s->input->query_size < CLIENT_LARGE_BYTES && !s->transaction && !client_is_large(s))
+    bool keeps_args = s->transaction || s->flags & SESSION_PARKED;
+    if (s->input->query_size < CLIENT_LARGE_BYTES && !keeps_args && !client_is_large(s))
         return true;
     client_memory_update(s);
     return !(s->flags & SESSION_CLOSING);
@@ -496,14 +562,19 @@ static bool args_take(struct session *s, const struct slice *argv, uint32_t argc
     bool table = p->table_busy && argv == p->table;
     if (!table && args_bytes(argv, argc) < ARGS_TAKE_MIN)
         return false;
+    bool oversized = query_is_oversized(s);
+    if (oversized && s->input->query_len <= HUGE_PAGE)
+        return false; /* it may occupy a huge page, which a copy would share */
     kept->argv = table ? table_take(p) : malloc(argc * sizeof(*argv));
     if (!kept->argv)
         return false;
     if (!table)
         memcpy(kept->argv, argv, argc * sizeof(*argv));
-    query_shrink(s);
+    /* call_lend() tells an oversized buffer by its size. Queued commands do not lend theirs. */
+    if (!oversized || s->flags & SESSION_MULTI)
+        query_shrink(s);
     kept->bytes = s->input->query;
-    kept->size = session_query_mem_bytes(s) + argc * sizeof(*argv);
+    kept->size = s->input->query_size + argc * sizeof(*argv);
     s->flags |= SESSION_QUERY_KEPT;
     return true;
 }
@@ -514,7 +585,7 @@ struct lent *session_query_lend(struct session *s, struct slice value)
     if ((s->flags & (SESSION_QUERY_LONG | SESSION_QUERY_KEPT | SESSION_PRIMARY)) !=
             SESSION_QUERY_LONG ||
         (uintptr_t)value.data - (uintptr_t)in->query >= in->query_len ||
-        value.len < in->query_len - in->query_len / 4)
+        value.len < in->query_len - in->query_len / 4 || query_is_oversized(s))
         return NULL;
     query_shrink(s);
     own_of(s)->lent = lent_new(in->query);

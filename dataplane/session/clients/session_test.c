@@ -196,6 +196,37 @@ static void a_lent_buffer_outlives_its_session(void **state)
     test_stream_free(t);
 }
 
+/* No iteration may copy all that has arrived, and the client may leave during a move. */
+static void a_large_buffer_moves_in_steps(void **state)
+{
+    enum { LEN = 20 << 20 };
+    static const char header[] = "*2\r\n$4\r\nECHO\r\n$20971520\r\n";
+    uint8_t *bytes = malloc(LEN);
+    for (size_t i = 0; i < LEN; i++)
+        bytes[i] = (uint8_t)(i % 251);
+    for (int leaves = 0; leaves < 2; leaves++) {
+        struct test_stream *t;
+        struct session *s = connect_to(&t);
+        unsigned steps = 0;
+        test_stream_push(t, header, strlen(header));
+        assert_int_equal(parse_all(s, 1), 0);
+        test_stream_push(t, bytes, LEN);
+        while (session_input_pending(s) && !(leaves && steps > 0)) {
+            size_t before = s->input->query_len;
+            assert_int_equal(parse_all(s, 1), 0);
+            steps += s->input->query_len == before;
+            assert_true(session_mem_bytes(s) >= s->input->query_size);
+        }
+        assert_true(steps > 0);
+        if (!leaves)
+            assert_memory_equal(s->input->query + strlen(header), bytes, LEN);
+        session_close(s, false);
+        session_reap(worker);
+        test_stream_free(t);
+    }
+    free(bytes);
+}
+
 static void sessions_are_found_by_id(void **state)
 {
     enum { COUNT = 500 };
@@ -323,6 +354,7 @@ int main(void)
         WITH_WORKER(any_split_and_any_budget_give_all_commands),
         WITH_WORKER(the_first_full_segment_sizes_the_buffer),
         WITH_WORKER(a_lent_buffer_outlives_its_session),
+        WITH_WORKER(a_large_buffer_moves_in_steps),
         WITH_WORKER(sessions_are_found_by_id),
         WITH_WORKER(waiting_sessions_are_woken_in_the_end),
         WITH_WORKER(held_sessions_are_woken_only_by_the_reap),
