@@ -23,10 +23,14 @@ static void chunk_release(void *arg)
 #define WRITE_STEP (4 * (size_t)BIGSTR_CHUNK)
 #define WRITE_COST 2 /* per 1024 bytes */
 #define LEND_COST 8  /* per step of what is not copied */
+/* A reference seals the string, so that the next edit copies a chunk. Copying a range of up to this
+ * many bytes costs less. */
+#define RANGE_COPY_MAX THRESHOLD(BUFFERS, 16384u, 64u)
 
 static bool fill(struct call *c, struct bigstr *b, size_t offset, struct slice data,
                  struct lent *lent)
 {
+    size_t start = offset;
     while (data.len > 0) {
         size_t step = WRITE_STEP - offset % BIGSTR_CHUNK;
         if (step > data.len)
@@ -37,6 +41,8 @@ static bool fill(struct call *c, struct bigstr *b, size_t offset, struct slice d
         offset += step;
         call_pace(c, lent ? LEND_COST : WRITE_COST * work_cost(step));
     }
+    if (lent)
+        bigstr_count_lent(b, start, offset - start, lent);
     return true;
 }
 
@@ -84,6 +90,13 @@ bool string_keep_expiry(struct call *c, const struct key *key, struct slice valu
 /* Parts of a large string freed per piece. */
 #define FREE_PIECE 128
 
+/* A reference keeps the whole string allocated after its key has changed, but the client is charged
+ * only for the range. So a range of less than half of the string is copied. */
+static bool range_is_copied(const struct bigstr *b, size_t len)
+{
+    return len < bigstr_len(b) / 2;
+}
+
 /* A time-sliced call holds b, because the entry may be gone after the first slice. Any other call
  * avoids that reference, whose counter all readers of the value share. */
 static void big_reply_range(struct call *c, struct bigstr *b, size_t offset, size_t len)
@@ -94,13 +107,17 @@ static void big_reply_range(struct call *c, struct bigstr *b, size_t offset, siz
     if (r->muted)
         return;
     bool holds = call_is_time_sliced(c) || call_is_nested(c);
+    bool copies = range_is_copied(b, len);
     if (holds)
         bigstr_get(b);
     while (len > 0) {
         struct slice piece = bigstr_peek(b, offset);
         size_t take = piece.len < len ? piece.len : len;
-        outbuf_append_ref(r->out, piece.data, take, chunk_release, bigstr_get(b));
-        call_pace(c, REPLY_CHUNK_COST);
+        if (copies)
+            reply_raw(r, slice_from(piece.data, take));
+        else
+            outbuf_append_ref(r->out, piece.data, take, chunk_release, bigstr_get(b));
+        call_pace(c, copies ? WRITE_COST * work_cost(take) : REPLY_CHUNK_COST);
         offset += take;
         len -= take;
     }
@@ -111,8 +128,11 @@ static void big_reply_range(struct call *c, struct bigstr *b, size_t offset, siz
 
 bool string_reply_is_long(struct call *c, const struct entry *e, size_t len)
 {
-    return e && entry_type(e) == OBJ_STRING && entry_big(e) &&
-           call_is_long(c, REPLY_CHUNK_COST * len / BIGSTR_CHUNK);
+    if (!e || entry_type(e) != OBJ_STRING || !entry_big(e))
+        return false;
+    if (likely_false(range_is_copied(entry_big(e), len)) && len > RANGE_COPY_MAX)
+        return call_is_long(c, work_cost(len));
+    return call_is_long(c, REPLY_CHUNK_COST * len / BIGSTR_CHUNK);
 }
 
 void string_reply(struct call *c, const struct entry *e)
@@ -123,10 +143,6 @@ void string_reply(struct call *c, const struct entry *e)
     else
         big_reply_range(c, b, 0, bigstr_len(b));
 }
-
-/* A reference seals the string, so that the next edit copies a chunk. Copying a range of up to this
- * many bytes costs less. */
-#define RANGE_COPY_MAX THRESHOLD(BUFFERS, 16384u, 64u)
 
 static void big_reply_copy(struct reply *r, const struct bigstr *b, size_t offset, size_t len)
 {

@@ -388,6 +388,16 @@ bool bigstr_write_lent(struct bigstr *b, size_t offset, struct slice data, struc
     return written;
 }
 
+void bigstr_count_lent(struct bigstr *b, size_t offset, size_t len, const struct lent *lent)
+{
+    size_t copied = (BIGSTR_CHUNK - offset % BIGSTR_CHUNK) % BIGSTR_CHUNK;
+    if (len <= copied)
+        return;
+    size_t rest = lent_mem_bytes(lent) - (len - copied);
+    b->mem_bytes += rest;
+    b->fresh_bytes += rest;
+}
+
 bool bigstr_write_own(struct bigstr *b, size_t offset, struct slice data)
 {
     return bigstr_write_lent(b, offset, data, NULL);

@@ -45,6 +45,9 @@ bool bigstr_write_own(struct bigstr *b, size_t offset, struct slice data);
 /* The same without a copy of what fills chunks that were not there: it stays where it is, in memory
  * from lent, and nobody else may write there any more. */
 bool bigstr_write_lent(struct bigstr *b, size_t offset, struct slice data, struct lent *lent);
+/* Counts the rest of lent's memory as b's, because the lent chunks keep all of it allocated. Call
+ * it once, after bigstr_write_lent() has appended len bytes from lent at offset. */
+void bigstr_count_lent(struct bigstr *b, size_t offset, size_t len, const struct lent *lent);
 /* Contiguous bytes from offset on (at most to the end of their chunk); empty at the end. */
 struct slice bigstr_peek(const struct bigstr *b, size_t offset);
 /* Prefetches one level of the way to the first bytes. Each level reads the previous one, so call it

@@ -1,4 +1,5 @@
 #include "lent.h"
+#include <malloc.h>
 #include <stdatomic.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -22,6 +23,11 @@ struct lent *lent_get(struct lent *l)
 {
     atomic_fetch_add_explicit(&l->refs, 1, memory_order_relaxed);
     return l;
+}
+
+size_t lent_mem_bytes(const struct lent *l)
+{
+    return malloc_usable_size(l->memory);
 }
 
 void lent_put(struct lent *l)

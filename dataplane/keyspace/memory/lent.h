@@ -4,6 +4,7 @@
  * Any thread. A count is raised relaxed by a holder of another reference; put is acquire-release,
  * so that whoever frees sees all that other holders did before. */
 #pragma once
+#include <stddef.h>
 
 struct lent;
 
@@ -12,3 +13,5 @@ struct lent;
 struct lent *lent_new(void *memory);
 struct lent *lent_get(struct lent *l); /* one more reference */
 void lent_put(struct lent *l);
+/* Returns the number of bytes that the memory takes from the heap. */
+size_t lent_mem_bytes(const struct lent *l);
