@@ -128,6 +128,74 @@ static void unfinished_commands_count(void **state)
     assert_in_range(closed_count(), CLIENTS - 5, CLIENTS - 1);
 }
 
+/* Returns a command with an argument of len bytes between two texts. The caller frees it. */
+static char *long_command(const char *before, size_t len, const char *after)
+{
+    char *text = malloc(strlen(before) + len + strlen(after) + 32);
+    int at = sprintf(text, "%s$%zu\r\n", before, len);
+    memset(text + at, 'x', len);
+    sprintf(text + (size_t)at + len, "\r\n%s", after);
+    return text;
+}
+
+static void send_from_twenty_clients(char *command)
+{
+    for (unsigned i = 0; i < 20; i++)
+        test_send_pieces(clients[i], command, strlen(command), 16 * KB);
+    free(command);
+}
+
+static void names_of_watched_keys_count(void **state)
+{
+    send_from_twenty_clients(long_command("*2\r\n$5\r\nWATCH\r\n", 200 * KB, ""));
+    assert_in_range(closed_count(), 15, 17);
+}
+
+static void arguments_of_blocked_commands_count(void **state)
+{
+    send_from_twenty_clients(long_command("*3\r\n$5\r\nBLPOP\r\n", 100 * KB, "$1\r\n0\r\n"));
+    assert_in_range(closed_count(), 15, 17);
+}
+
+static void tracked_prefixes_count(void **state)
+{
+    char *command = malloc(64 * KB);
+    int at = sprintf(command, "CLIENT TRACKING ON BCAST");
+    for (int i = 0; i < 15; i++)
+        at += sprintf(command + at, " PREFIX %04000d", i);
+    sprintf(command + at, "\r\n");
+    test_send(admin, command, strlen(command));
+    free(command);
+    assert_string_equal(test_replies(admin, NULL), "+OK\r\n");
+    TEST_SEND(admin, "CLIENT INFO\r\n");
+    const char *total = strstr(test_replies(admin, NULL), "tot-mem=");
+    assert_in_range(atol(total + strlen("tot-mem=")), 15 * 4000, 80 * KB);
+}
+
+static void a_client_is_charged_once_for_a_buffer_that_its_command_keeps(void **state)
+{
+    char *set = long_command("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n", 600 * KB, "");
+    test_send_pieces(clients[0], set, strlen(set), 1448);
+    assert_string_equal(test_replies(clients[0], NULL), "+OK\r\n");
+    TEST_SAYS(clients[0], "MULTI\r\n", "+OK\r\n");
+    test_send_pieces(clients[0], set, strlen(set), 1448);
+    TEST_SAYS(clients[0], "EXEC\r\n", "+QUEUED\r\n*1\r\n+OK\r\n");
+    free(set);
+}
+
+static void a_value_is_charged_for_the_whole_buffer_that_it_keeps(void **state)
+{
+    char *key = long_command("*3\r\n$4\r\nMSET\r\n$1\r\nk\r\n", 400 * KB, "");
+    char *mset = long_command(key, 100 * KB, "$1\r\n1\r\n");
+    mset[1] = '5';
+    test_send_pieces(admin, mset, strlen(mset), 1448);
+    assert_string_equal(test_replies(admin, NULL), "+OK\r\n");
+    TEST_SEND(admin, "MEMORY USAGE k\r\n");
+    assert_in_range(atol(test_replies(admin, NULL) + 1), 500 * KB, 700 * KB);
+    free(key);
+    free(mset);
+}
+
 static void clients_that_read_are_not_evicted(void **state)
 {
     list_create("l", 150, 2 * KB);
@@ -203,6 +271,11 @@ int main(void)
         TEST(unread_replies_stay_within_the_limit),
         TEST(incomplete_replies_count),
         TEST(unfinished_commands_count),
+        TEST(names_of_watched_keys_count),
+        TEST(arguments_of_blocked_commands_count),
+        TEST(tracked_prefixes_count),
+        TEST(a_client_is_charged_once_for_a_buffer_that_its_command_keeps),
+        TEST(a_value_is_charged_for_the_whole_buffer_that_it_keeps),
         TEST(clients_that_read_are_not_evicted),
         TEST(the_largest_client_is_evicted_on_another_lcore),
         TEST(exempt_clients_do_not_count),

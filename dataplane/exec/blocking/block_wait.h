@@ -33,6 +33,7 @@ struct block_wait {
     struct session *session; /* w, r: its lcore; NULL: the client has gone */
     struct call call;        /* as it came, without session */
     struct kept_args args;
+    size_t mem_bytes; /* all that the wait holds, for maxmemory-clients */
     struct key room[COMMAND_KEYS_INLINE], *keys_allocated;
     _Atomic(uint8_t) status;
     enum obj_type type;

@@ -66,6 +66,15 @@ static uint64_t again_at(const struct worker *w, const struct block_wait *wait)
     return wait->end_us && wait->end_us < again_us ? wait->end_us : again_us;
 }
 
+/* The keyspace keeps another copy of each key's name, in the queue of its waiting clients. */
+static size_t wait_measure(const struct block_wait *wait)
+{
+    size_t bytes = sizeof(*wait) + wait->args.size;
+    for (uint32_t i = 0; i < wait->call.key_count; i++)
+        bytes += sizeof(struct block_place) + sizeof(struct key) + wait->call.keys[i].name.len;
+    return bytes;
+}
+
 static struct block_wait *wait_new(struct call *c, const struct block_on *on)
 {
     struct block_wait *wait = calloc(1, sizeof(*wait) + on->key_count * sizeof(struct block_place));
@@ -91,6 +100,7 @@ static struct block_wait *wait_new(struct call *c, const struct block_on *on)
     };
     command_keys_find(&wait->call, wait->room, &wait->keys_allocated);
     CHECK(wait->call.key_count == c->key_count);
+    wait->mem_bytes = wait_measure(wait);
     if (c->session->flags & SESSION_TRACKS) {
         wait->changes.owner = c->worker;
         wait->changes.spared = c->tracks & CALL_SPARES ? c->session->id : 0;
@@ -267,7 +277,14 @@ static bool wait_unblock(struct session *s, const char *error)
     return wait_end(s->parked, error);
 }
 
-static const struct park_reason for_keys = {.cancel = wait_cancel, .unblock = wait_unblock};
+static size_t wait_mem_bytes(const struct session *s)
+{
+    const struct block_wait *wait = s->parked;
+    return wait->mem_bytes;
+}
+
+static const struct park_reason for_keys = {
+    .cancel = wait_cancel, .unblock = wait_unblock, .mem_bytes = wait_mem_bytes};
 
 void blocking_park(struct call *c)
 {

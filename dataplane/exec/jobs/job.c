@@ -167,7 +167,13 @@ static void job_abandon(struct session *s)
     j->due_us = 0;
 }
 
-static const struct park_reason for_job = {.cancel = job_abandon};
+static size_t job_mem_bytes(const struct session *s)
+{
+    const struct job *j = s->parked;
+    return j->args.size;
+}
+
+static const struct park_reason for_job = {.cancel = job_abandon, .mem_bytes = job_mem_bytes};
 static const struct park_reason for_kept_job = {.keeps_session = true};
 
 /* False: out of memory. */

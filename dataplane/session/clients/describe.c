@@ -6,6 +6,7 @@
 #include "compat.h"
 #include "held_replies.h"
 #include "log.h"
+#include "park.h"
 #include "reserve.h"
 #include "session_private.h"
 #include "rules.h"
@@ -14,11 +15,21 @@
 #include "tracking.h"
 #include "transaction.h"
 
+/* The arguments of the command that is being received, or is suspended. */
+static size_t arguments_mem_bytes(const struct session *s)
+{
+    size_t bytes = resp_parser_mem_bytes(&s->input->parser);
+    if (s->flags & SESSION_PARKED && s->park_reason->mem_bytes)
+        bytes += s->park_reason->mem_bytes(s);
+    return bytes;
+}
+
 size_t session_mem_bytes(const struct session *s)
 {
-    size_t bytes = sizeof(*s) + session_query_mem_bytes(s) +
-                   resp_parser_mem_bytes(&s->input->parser) + transaction_mem_bytes(s) +
-                   subscriptions_mem_bytes(s);
+    size_t bytes = sizeof(*s) + arguments_mem_bytes(s) + transaction_mem_bytes(s) +
+                   subscriptions_mem_bytes(s) + tracking_prefixes_mem_bytes(s);
+    if (!(s->flags & SESSION_QUERY_KEPT)) /* otherwise its new owner counts it */
+        bytes += session_query_mem_bytes(s);
     if (session_input_ahead(s))
         bytes += session_input_ahead(s)->mem_bytes;
     if (s->stream)
@@ -82,7 +93,7 @@ static struct describe_sizes describe_sizes_of(const struct session *s)
     return (struct describe_sizes){
         .query = s->input->query_len - s->input->query_pos + (ahead ? ahead->len : 0),
         .query_free = session_query_mem_bytes(s) - s->input->query_len,
-        .arguments = resp_parser_mem_bytes(&s->input->parser),
+        .arguments = arguments_mem_bytes(s),
         .transaction = transaction_mem_bytes(s),
         .out = out ? out->len : 0,
         .out_mem = (out ? out->mem_bytes : 0) + session_held_bytes(s),

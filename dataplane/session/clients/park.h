@@ -26,6 +26,9 @@ struct park_reason {
     /* Set for blocking commands such as BLPOP and WAIT. Ends the wait with the error, or as a
      * timeout if that is NULL. Returns false if the client is already being served. */
     bool (*unblock)(struct session *s, const char *error);
+    /* Returns the memory that a suspended command holds, which counts as the client's. May be NULL.
+     * The owner must not measure or flush the client between freeing s->parked and unparking. */
+    size_t (*mem_bytes)(const struct session *s);
 };
 
 /* The answer comes by mail, and finds the client with session_parked_on(). */

@@ -99,6 +99,7 @@ void transaction_watch(struct session *s, const struct key *key)
         session_count_add(&s->worker->sessions->watchers, 1);
     k->next = t->watched;
     t->watched = k;
+    t->watched_bytes += sizeof(*k) + k->key.name.len;
     database_index_add(&s->worker->sessions->watched_keys, k->database, &k->in_database);
 }
 
@@ -108,6 +109,7 @@ static bool unwatch_some(struct transaction *t, uint32_t *budget)
     for (; t->watched && *budget > 0; --*budget) {
         struct watched_key *k = t->watched;
         t->watched = k->next;
+        t->watched_bytes -= sizeof(*k) + k->key.name.len;
         if (!t->watched)
             session_count_add(&t->worker->sessions->watchers, -1);
         chain_table_remove(&t->watched_table, &k->node);
@@ -212,6 +214,5 @@ void transaction_discard(struct session *s)
 size_t transaction_mem_bytes(const struct session *s)
 {
     const struct transaction *t = s->transaction;
-    return t ? sizeof(*t) + t->queue_bytes + t->watched_table.count * sizeof(struct watched_key)
-             : 0;
+    return t ? sizeof(*t) + t->queue_bytes + t->watched_bytes : 0;
 }

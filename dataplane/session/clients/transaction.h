@@ -46,6 +46,7 @@ struct transaction {
     uint16_t database;                   /* behind what is queued */
     uint64_t arg_count;                  /* of all queued commands */
     size_t queue_bytes;
+    size_t watched_bytes; /* of the watched keys, with their names */
     struct watched_key *watched;
     struct chain_table watched_table; /* the same, by hash */
     _Atomic(bool) dirty;              /* a watched key changed */

@@ -114,6 +114,15 @@ void tracking_prefix_add(struct session *s, struct slice prefix)
     tracking_prefix_hold(s->worker, prefix);
 }
 
+size_t tracking_prefixes_mem_bytes(const struct session *s)
+{
+    const struct tracker *c = tracker_of(s);
+    size_t bytes = 0;
+    for (const struct prefix_client *l = c ? c->prefixes : NULL; l; l = l->client_next)
+        bytes += sizeof(*l) + sizeof(*l->prefix) + l->prefix->len;
+    return bytes;
+}
+
 static void listener_free(struct tracking *t, struct prefix_client *l)
 {
     struct prefix *p = l->prefix;

@@ -80,6 +80,8 @@ const struct tracking_state *tracking_of(const struct session *s);
 void tracking_prefix_hold(struct worker *w, struct slice prefix);
 void tracking_prefix_release(struct worker *w, struct slice prefix);
 void tracking_prefix_add(struct session *s, struct slice prefix);
+/* Returns the memory of the client's prefixes, as if it shared none with other clients. */
+size_t tracking_prefixes_mem_bytes(const struct session *s);
 /* Calls each() for every prefix of the client. */
 void tracking_prefixes(const struct session *s, void (*each)(void *arg, struct slice prefix),
                        void *arg);
