@@ -67,6 +67,7 @@ lab_tests = {
   'user_flood': [files('lab/user_flood.sh')],
   'pipelines': [files('lab/pipelines.sh')],
   'large_values': [files('lab/large_values.sh')],
+  'request_memory': [files('lab/request_memory.sh')],
   'sync_replication': [files('lab/sync_replication.sh')],
   'bad_resp': [files('lab/bad_resp.sh')],
   'bytes': [files('lab/bytes.sh')],
