@@ -97,15 +97,25 @@ static unsigned frame_host(const struct dpdk_lcore *g, struct rte_mbuf *m)
     return host < g->options->addresses ? host : 0;
 }
 
+static void host_receive(struct host *h, struct rte_mbuf **frames, uint16_t n)
+{
+    netif_receive(h->net, frames, n);
+}
+
+static void host_forwarded_input(struct host *h, struct rte_mbuf **frames, uint16_t n)
+{
+    tcp_forwarded_input(h->tcp, frames, n);
+}
+
 static void frames_input(struct dpdk_lcore *g, struct rte_mbuf **frames, uint16_t n,
-                         void (*input)(struct netif *, struct rte_mbuf **, uint16_t))
+                         void (*input)(struct host *, struct rte_mbuf **, uint16_t))
 {
     if (n > 0 && g->options->addresses == 1) {
-        input(g->hosts[0].net, frames, n);
+        input(&g->hosts[0], frames, n);
         return;
     }
     for (uint16_t i = 0; i < n; i++)
-        input(g->hosts[frame_host(g, frames[i])].net, &frames[i], 1);
+        input(&g->hosts[frame_host(g, frames[i])], &frames[i], 1);
 }
 
 static void frame_forward(void *arg, uint16_t owner, struct rte_mbuf *frame)
@@ -148,11 +158,11 @@ static bool receive(struct dpdk_lcore *g)
 {
     struct rte_mbuf *frames[RX_BURST];
     uint16_t received = g->queue->rx(g->queue, frames, RX_BURST);
-    frames_input(g, frames, received, netif_receive);
+    frames_input(g, frames, received, host_receive);
     if (run.count == 1)
         return received > 0;
     unsigned n = rte_ring_sc_dequeue_burst(g->forwarded, (void **)frames, RX_BURST, NULL);
-    frames_input(g, frames, (uint16_t)n, netif_input);
+    frames_input(g, frames, (uint16_t)n, host_forwarded_input);
     mailbox_run(&g->mailbox, g, RX_BURST);
     return received + n > 0;
 }
@@ -318,8 +328,11 @@ static struct port *port_start(const struct loadgen_options *o, struct eal *eal,
                                         .vlan = (uint16_t)o->vlan,
                                         .rss_key = rss_key,
                                         .large_segments = true};
-    struct port *port = NULL;
-    if (!eal_start(&eal_options, eal, err) || (port = port_open(&port_options, eal, err)) == NULL)
+    bool started = eal_start(&eal_options, eal, err);
+    if (started && o->is_device && !eal->hugepages)
+        small_pages_report(eal);
+    struct port *port = started ? port_open(&port_options, eal, err) : NULL;
+    if (port == NULL)
         fprintf(stderr, "loadgen: %s\n", err);
     return port;
 }
@@ -332,8 +345,6 @@ static bool dpdk_open(const struct loadgen_options *o, unsigned lcores)
     run.port = port_start(o, &run.eal, run.rss_key);
     if (run.port == NULL)
         return false;
-    if (o->is_device && !run.eal.hugepages)
-        small_pages_report(&run.eal);
     if (lcores_build(o, run.port, run.rss_key))
         return true;
     fputs("loadgen: cannot set up the TCP stacks: out of memory\n", stderr);

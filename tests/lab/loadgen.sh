@@ -79,6 +79,9 @@ pages=$("${SLOTWIRE_BINARY:-$(dirname "${loadgen[0]}")/../main/slotwire}" doctor
 if [ -n "$pages" ]; then # otherwise this host has enough, or supports none
   expect 1 ": ${pages%%$'\n'*} free pages of" "${port[@]}" --connections 62 --huge
 fi
+if ! grep -q '^[1-9]' /sys/kernel/mm/hugepages/*/free_hugepages; then
+  expect 1 "warning: using small pages" --nic pci:ffff:ff:1f.7 # the warning precedes the failure to find the device
+fi
 
 echo "a signal ends the run with its results; with_lab checks that no connection remains"
 cli config resetstat
