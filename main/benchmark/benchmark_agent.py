@@ -63,7 +63,7 @@ class Agent:
         self.directory = os.path.abspath(tempfile.mkdtemp(prefix="slotwire-benchmark.", dir=directory))
         os.chmod(self.directory, 0o711)  # each process has a private directory in it, possibly as another user
         os.chdir(self.directory)  # the path of a Unix socket must be short
-        return {"version": VERSION, "hardware": hardware(), "cores": physical_cores(nic),
+        return {"version": VERSION, "directory": self.directory, "hardware": hardware(), "cores": physical_cores(nic),
                 "boot": read_text("/proc/sys/kernel/random/boot_id"), "network": os.readlink("/proc/self/ns/net")}
 
     def find(self, program: str) -> str:
@@ -82,6 +82,11 @@ class Agent:
 
     def link(self, ip: str) -> dict[str, float]:
         return kernel_link(ip)
+
+    def symlink(self, target: str, name: str) -> None:
+        """Gives a file a short name in the agent's directory, because the path of a Unix socket is limited."""
+        with contextlib.suppress(FileExistsError):
+            os.symlink(target, name)
 
     def start(self, name: str, words: list[str], cpus: list[int], files: dict[str, str]) -> None:
         """Starts a process in a new directory. The generator's output goes to read(), a server's to its log."""

@@ -96,7 +96,8 @@ def small_page_roles(output: dict[str, Any], intervals: list[Interval], client_n
     """Returns the roles that have a DPDK port but no hugepages. The arguments are as for make_trial()."""
     roles = [role for role, interval in zip(("server", "replica"), intervals)
              if interval.after["info"].get("hugepages") == "no" and interval.after["info"]["port_driver"] != "kernel"]
-    return roles + ["generator"] * (client_nic != "kernel" and not output["generator"]["hugepages"])
+    wants_hugepages = re.search(r"\b(pci|vmbus):", client_nic) is not None  # on other ports, the generator takes none
+    return roles + ["generator"] * (wants_hugepages and not output["generator"]["hugepages"])
 
 
 def make_trial(output: dict[str, Any], intervals: list[Interval], setup: Setup, link: Link, pipeline: int) -> Trial:

@@ -14,8 +14,12 @@ USAGE = """Usage: slotwire-benchmark [[USER@]SERVER] [option ...]
 Measures slotwire on SERVER, with load from this machine, and writes one HTML
 report. For each number of lcores and each workload, it searches for the highest
 rate whose p99 latency meets a limit, and names what limited that rate. Valkey
-or Redis, if SERVER has one, gets the same cores. Without arguments, it runs on
-this machine's loopback in less than five minutes.
+or Redis, if SERVER has one, gets the same cores.
+
+Without SERVER, it runs on this machine, and needs neither root nor hugepages.
+It measures the node over vhost, which bypasses the kernel, and the node and its
+peer on kernel sockets. --server-nic, --client-nic or --server-ip omits vhost.
+Without arguments, it takes less than five minutes.
 
 SERVER needs the same version of slotwire, Python 3.9 and an SSH login without a
 prompt. The command writes only to servers that it has started, and rebinds no
@@ -153,7 +157,7 @@ def parse_options(words: list[str]) -> argparse.Namespace:
     add("server", nargs="?", default="")
     add("--version", action="version", version=f"slotwire-benchmark {VERSION}")
     for role in "server", "client", "replica":
-        add(f"--{role}-nic", default="kernel")
+        add(f"--{role}-nic")
         add(f"--{role}-cpus", type=number_list, default=[])
     for role in "server", "client", "replica", "peer":
         add(f"--{role}-ip", type=ipv4_address, default=argparse.SUPPRESS)
@@ -175,6 +179,9 @@ def parse_options(words: list[str]) -> argparse.Namespace:
         parser.set_defaults(p99=5, seconds=0.25, steps=4,
                             workloads=[name for name in WORKLOADS if not name.endswith("large-pipelined")])
     options = parser.parse_args(words, argparse.Namespace(server_ip="", client_ip="", replica_ip="", peer_ip=""))
+    options.vhost = not (options.server or options.server_nic or options.client_nic or options.server_ip)
+    for name in "server_nic", "client_nic", "replica_nic":
+        setattr(options, name, getattr(options, name) or "kernel")
     try:
         check_options(options)
     except Failure as failure:

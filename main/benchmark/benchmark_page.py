@@ -6,6 +6,7 @@ from typing import Any, Iterable, Sequence
 
 from benchmark_options import WORKLOADS
 from benchmark_search import GENERATOR, IMBALANCE, LCORES, RSS, SERIAL, UNDETERMINED, WIRE
+from benchmark_text import LIMIT_PHRASES, Point, by_workload, comparison_scope, cores_and_limit, counted, short_rate, spread
 
 COLOURS = "#0b62c4", "#c8500a", "#12805c", "#9446b0", "#8a6d00", "#c2255c", "#495867"
 LIMITS = {  # the letter in a plot, and the advice
@@ -20,15 +21,9 @@ LIMITS = {  # the letter in a plot, and the advice
 STYLE = """body{font:15px/1.45 system-ui,sans-serif;color:#1c2530;background:#fff;max-width:1120px;margin:24px auto;
 padding:0 16px}h2{margin:36px 0 8px}table{border-collapse:collapse;width:100%;font-size:14px}.table{overflow-x:auto}
 th,td{text-align:left;vertical-align:top;padding:4px 14px 4px 0;border-bottom:1px solid #dde2e8}
-td:not(:last-child){white-space:nowrap}svg{width:550px;max-width:100%;font-size:12px}small{color:#586574}
+td:not(:last-child){white-space:nowrap}th small{font-weight:400}svg{width:550px;max-width:100%;font-size:12px}small{color:#586574}
 pre{background:#f4f6f8;padding:10px;white-space:pre-wrap;overflow-wrap:anywhere}summary{cursor:pointer;margin:6px 0}
 .note{background:#fff6dd;padding:6px 10px;margin:6px 0;white-space:pre-wrap}.key{margin-right:18px}a{color:#0b62c4}"""
-Point = dict[str, Any]
-
-
-def short_rate(rate: float) -> str:
-    rate = float(f"{rate:.3g}")
-    return f"{rate / 1e6:g} M" if rate >= 1e6 else f"{rate / 1e3:g} k" if rate >= 1e3 else f"{rate:g}"
 
 
 def linear_ticks(top: float) -> list[float]:
@@ -74,6 +69,24 @@ class Plot:
         return "".join(self.parts) + "</svg>"
 
 
+def throughput_bars(points: list[Point], colours: dict[str, str]) -> str:
+    """Draws a bar for each of the points, which have one lcore count. A whisker spans the repeats."""
+    title = f"Requests per second within the latency limit, on {counted(points[0]['lcores'], 'core')}"
+    scale = 440 / max(1, *(max(point["rates"]) for point in points))  # leaves space for the figure
+    pitch = min(80, 264 // len(points))
+    thickness = min(28, pitch - 24)
+    parts = [f'<svg viewBox="0 0 550 300" role="img" aria-label="{title}"><text y="18" font-weight="600">{title}</text>']
+    for index, point in enumerate(points):
+        top = 52 + index * pitch
+        middle = top + thickness // 2
+        low, median, high = (round(scale * rate) for rate in (min(point["rates"]), point["rate"], max(point["rates"])))
+        parts.append(f'<g><title>{escape(point["evidence"])}</title><text y="{top - 5}">{escape(point["series"])} '
+                     f'({escape(point["path"])})</text><rect y="{top}" width="{median}" height="{thickness}" '
+                     f'fill="{colours[point["series"]]}"/><path d="M{low} {middle - 4}v8m0 -4H{high}m0 -4v8" fill="none" '
+                     f'stroke="#1c2530"/><text x="{high + 6}" y="{middle + 4}">{rate_label(point)}</text></g>')
+    return "".join(parts) + "</svg>"
+
+
 def throughput_plot(points: list[Point], colours: dict[str, str]) -> str:
     top = max(max(point["rates"]) for point in points)
     wires: dict[str, float] = {}  # one for each distinct limit; a distant one would flatten the curves
@@ -102,7 +115,7 @@ def latency_plot(points: list[Point], colours: dict[str, str], p99_us: float) ->
         return math.log10(max(microseconds, 1))
     trials = [(point["series"], trial) for point in points for trial in point["trials"] if trial["offered"]]
     heights = [height(p99_us), *(height(trial["p99_us"]) for _, trial in trials)]
-    plot = Plot(f"p99 latency against load, lcores: {points[0]['lcores']}", "offered requests per second",
+    plot = Plot(f"p99 latency against load, on {counted(points[0]['lcores'], 'core')}", "offered requests per second",
                 {x: short_rate(x) for x in linear_ticks(max(trial["offered"] for _, trial in trials))},
                 {y: f"{10 ** (y % 3)} {('µs', 'ms', 's', 'ks')[y // 3]}"
                  for y in range(int(min(heights)), int(max(heights)) + 2)})
@@ -123,8 +136,21 @@ def html_table(head: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
             "".join("<tr>" + "".join(f"<td>{cell}" for cell in row) for row in rows) + "</table></div>")
 
 
-def rate_cell(point: Point) -> str:
-    return f"<b>{short_rate(point['rate'])}</b>" if point["rate"] else "limit not met"
+def rate_label(point: Point) -> str:
+    return short_rate(point["rate"]) if point["rate"] else "p99 not met"
+
+
+def rate_cell(label: str, rates: list[float]) -> str:
+    return f"<b>{label}</b>" + (f" <small>{spread(rates)}</small>" if len(rates) > 1 and any(rates) else "")
+
+
+def result_row(point: Point) -> list[str]:
+    wire = f" The link allows {short_rate(point['wire_rate'])}." if point["wire_rate"] else ""
+    return [escape(point["series"]), f"{escape(point['path'])}<br><small>client: {escape(point['client'])}</small>",
+            rate_cell(rate_label(point), point["rates"]),
+            f"{rate_cell(short_rate(point['peak_rate']), point['peak_rates'])}<br><small>"
+            f"{LIMIT_PHRASES[point['peak_limit']]}</small>",
+            f"<b>{cores_and_limit(point)}</b>: {escape(point['evidence'])}.{wire}"]
 
 
 def workload_section(name: str, points: list[Point], colours: dict[str, str], p99_us: float) -> str:
@@ -132,20 +158,22 @@ def workload_section(name: str, points: list[Point], colours: dict[str, str], p9
     *fewer, most = (latency_plot([point for point in points if point["lcores"] == count], colours, p99_us)
                     for count in sorted({point["lcores"] for point in points}))
     keys = "".join(f'<span class="key" style="color:{colour}">● {escape(series)}</span> ' for series, colour in colours.items())
-    rows = [(escape(p["series"]), p["lcores"], rate_cell(p), f"{short_rate(min(p['rates']))} to {short_rate(max(p['rates']))}",
-             f"{short_rate(p['peak_rate'])} <small>{p['peak_limit']}</small>",
-             short_rate(p["wire_rate"]) if p["wire_rate"] else "unknown", f"<b>{p['limit']}</b>: {escape(p['evidence'])}")
-            for p in points]
-    return (f'<h2 id="{name}">{WORKLOADS[name].title}</h2><p>{keys}</p>' + throughput_plot(points, colours) + most +
-            html_table(("Server", "Lcores", "Requests/s", "Spread", "Closed loop", "Wire", "Limited by"), rows) +
+    throughput = throughput_plot(points, colours) if fewer else throughput_bars(points, colours)
+    return (f'<h2 id="{name}">{WORKLOADS[name].title}</h2><p>{keys}</p>' + throughput + most +
+            html_table(("Server", "Path and client", "Requests/s", "Closed loop", "Cores and limit"), map(result_row, points)) +
             (f"<details><summary>Latency with fewer lcores</summary>{''.join(fewer)}</details>" if fewer else ""))
 
 
 def summary_table(groups: dict[str, list[Point]], series: list[str]) -> str:
     def cell(points: list[Point]) -> str:
         best = max(points, key=lambda point: point["rate"], default=None)
-        return f"{rate_cell(best)} <small>on {best['lcores']}; {best['limit']}</small>" if best else ""
-    return html_table(["Best rate, its lcores and its limit", *(escape(name) for name in series)],
+        return f"{rate_cell(rate_label(best), best['rates'])}<br><small>{cores_and_limit(best)}</small>" if best else ""
+
+    def heading(name: str) -> str:
+        point = next(point for points in groups.values() for point in points if point["series"] == name)
+        client = point["client"].rpartition(", ")[0]  # without its CPUs, which can vary with the lcores
+        return f"{escape(name)}<br><small>{escape(point['path'])}<br>client: {escape(client)}</small>"
+    return html_table(["Best rate, in requests/s", *map(heading, series)],
                       [[f'<a href="#{name}">{WORKLOADS[name].title}</a>',
                         *(cell([point for point in points if point["series"] == one]) for one in series)]
                        for name, points in groups.items()])
@@ -155,9 +183,7 @@ def render_page(data: dict[str, Any]) -> str:
     settings, machines = data["settings"], data["machines"]
     series = list(dict.fromkeys(point["series"] for point in data["points"]))
     colours = {name: COLOURS[index % len(COLOURS)] for index, name in enumerate(series)}
-    groups: dict[str, list[Point]] = {}
-    for point in data["points"]:
-        groups.setdefault(point["workload"], []).append(point)
+    groups = by_workload(data["points"])
     notes = list(data["notes"])
     if len(data["points"]) < data["planned"]:
         notes.append(f"This report is incomplete: it has {len(data['points'])} of {data['planned']} points.")
@@ -167,12 +193,14 @@ def render_page(data: dict[str, Any]) -> str:
         f"<title>slotwire benchmark, {data['date']}</title><style>{STYLE}</style><h1>slotwire benchmark</h1>",
         f"<p>{data['date']}. Each point is the highest rate with a <b>p99 latency of at most {settings['p99']:g} ms</b>, "
         f"measured from the time at which each request was due. It is the median of the searches ({settings['repeats']} "
-        f"for each point, in trials of {settings['seconds']:g} s), and its bar is their range. Its letter "
-        '<a href="#limits">names the limit</a>. The closed loop has no latency limit.</p>',
+        f"for each point, in trials of {settings['seconds']:g} s), and is shown with their range and "
+        '<a href="#limits">its limit</a>. The closed loop has no latency limit.</p>',
         *(f'<p class="note">{escape(note)}</p>' for note in notes), summary_table(groups, series),
+        "<h2>What the comparison shows</h2>", *(f"<p>{text}</p>" for text in comparison_scope(data["points"])),
         *(workload_section(name, points, colours, settings["p99"] * 1000) for name, points in groups.items()),
         '<h2 id="limits">Limits</h2>',
-        html_table(("Letter", "Limit", "Meaning"), [(letter, name, text) for name, (letter, text) in LIMITS.items()]),
+        html_table(("Letter in a curve", "Result", "Meaning"),
+                   [(letter, LIMIT_PHRASES[name], text) for name, (letter, text) in LIMITS.items()]),
         "<h2>Hardware</h2>",
         html_table(["", *map(str.title, machines)], [[name, *(escape(m.get(name, "")) for m in machines.values())] for name in facts]),
         *(f"<details><summary>{escape(title)}</summary><pre>{escape(text)}</pre></details>"

@@ -4,27 +4,49 @@ import json
 import re
 import secrets
 import time
-from typing import Any, Callable
+from typing import Any, Callable, NamedTuple
 
 from benchmark_evidence import LOG_IN_FLIGHT, Interval, Link, info_number, make_trial, small_page_roles
 from benchmark_machine import Machine
 from benchmark_options import Failure, Workload
 from benchmark_plan import Setup
 from benchmark_search import Trial
+from benchmark_text import counted
 
 SLOTS = 16384
 WAIT_SECONDS = 120
+
+
+class Port(NamedTuple):
+    """The port of a node or of the generator, and the CPUs of its lcores."""
+    nic: str
+    ip: str
+    cpus: list[int]
+
+
+def machine_port(machine: Machine, lcores: int) -> Port:
+    return Port(machine.nic, machine.ip, machine.cpus[:lcores])
+
+
+def setup_ports(setup: Setup, server: Machine, client: Machine, peer_ip: str) -> tuple[Port, Port]:
+    """Returns the ports of the server and of the generator. The addresses over vhost exist on no network."""
+    cpus = server.cpus[:setup.lcores]
+    if setup.vhost:
+        return (Port("vhost:vhost", "192.0.2.1/24", cpus),
+                Port("virtio-user:../vhost", "192.0.2.2/24", client.cpus[:setup.lcores]))
+    port = Port("kernel", peer_ip or server.ip, cpus) if setup.peer else machine_port(server, setup.lcores)
+    return port, machine_port(client, len(client.cpus))
 
 
 def cpu_ranges(cpus: list[int]) -> str:
     return ",".join(map(str, cpus)) if len(cpus) > 1 else f"{cpus[0]}-{cpus[0]}"  # a single number would be a count
 
 
-def port_directives(machine: Machine, lcores: int) -> list[str]:
-    lines = [f"nic {machine.nic}", f"lcores {cpu_ranges(machine.cpus[:lcores])}"]
-    if machine.nic != "kernel":
-        return lines + [f"ip {machine.ip}", f"mtu {machine.options.mtu}"]
-    return lines + [f"bind {machine.ip.split('/')[0] or '127.0.0.1'}"]
+def port_directives(port: Port, mtu: int) -> list[str]:
+    lines = [f"nic {port.nic}", f"lcores {cpu_ranges(port.cpus)}"]
+    if port.nic != "kernel":
+        return lines + [f"ip {port.ip}", f"mtu {mtu}"]
+    return lines + [f"bind {port.ip.split('/')[0] or '127.0.0.1'}"]
 
 
 def wait_for(what: str, condition: Callable[[], bool]) -> None:
@@ -40,12 +62,21 @@ class Servers:
         self.setup, self.options = setup, options
         self.server, self.client = machines["server"], machines["client"]
         self.replica = machines["replica"] if setup.replica else None
-        self.ip = (options.peer_ip if setup.peer and options.peer_ip else self.server.ip).split("/")[0]
+        self.server_port, self.client_port = setup_ports(setup, self.server, self.client, options.peer_ip)
+        self.ip = self.server_port.ip.split("/")[0]
         self.names = [f"shard{index}" for index in range(setup.lcores)] if setup.sharded else ["server"]
-        self.connections = max(options.connections * (1 if setup.sharded else setup.lcores), len(self.client.cpus))
+        self.connections = max(options.connections * (1 if setup.sharded else setup.lcores), len(self.client_port.cpus))
         self.password = secrets.token_hex(16)
         self.link = Link(0, options.mtu, False)
         self.small_pages: set[str] = set()  # the roles whose DPDK port had no hugepages in a trial
+
+    def labels(self) -> dict[str, str]:
+        """Returns the names of the server's path and of the client, for the report."""
+        def stack(port: Port) -> str:
+            return "kernel sockets" if port.nic == "kernel" else f"DPDK, {port.nic.split(':')[0]}"
+        loopback = not self.setup.vhost and self.server.shares_network(self.client)
+        return {"path": stack(self.server_port) + ", loopback" * loopback,
+                "client": f"{stack(self.client_port)}, {counted(len(self.client_port.cpus), 'CPU')}"}
 
     def ask(self, name: str, *words: object) -> str:
         return self.server.call("ask", name, self.password, words)
@@ -64,10 +95,11 @@ class Servers:
         machine.call("start", name, [self.setup.peer or "slotwire", "./conf"], cpus, {"conf": "\n".join(lines)})
         wait_for(f"the {name} to start", lambda: machine.call("ready", name, self.password))
 
-    def start_node(self, machine: Machine, lines: list[str]) -> None:
-        lines = [*self.options.directive, *port_directives(machine, self.setup.lcores), *lines,
+    def start_node(self, machine: Machine, port: Port, lines: list[str]) -> None:
+        defaults = ["hugepages no"] if self.setup.vhost else []  # so that the result does not depend on the host's
+        lines = [*defaults, *self.options.directive, *port_directives(port, self.options.mtu), *lines,
                  "repl-diskless-sync-delay 0", f"appendonly {'yes' if self.setup.aof else 'no'}"]
-        self.launch(machine, machine.role, machine.cpus[:self.setup.lcores] + machine.spare, lines)
+        self.launch(machine, machine.role, port.cpus + machine.spare, lines)
 
     def start_shards(self) -> None:
         port, count = self.options.port, len(self.names)
@@ -90,10 +122,13 @@ class Servers:
                         [f"bind {self.ip}", f"port {port}", f"io-threads {lcores}", "io-threads-do-reads yes"])
             self.server.call("pin_io_threads", "server", self.server.cpus[:lcores])
         else:
-            self.start_node(self.server, [f"port {port}"])
+            self.start_node(self.server, self.server_port, [f"port {port}"])
+        if self.setup.vhost:
+            self.client.call("symlink", self.server.facts["directory"] + "/server/vhost", "vhost")
         self.prove_identity()
         if self.replica:
-            self.start_node(self.replica, [f"port {port + 1}", f"replicaof {self.ip} {port}", f"masterauth {self.password}"])
+            self.start_node(self.replica, machine_port(self.replica, lcores),
+                            [f"port {port + 1}", f"replicaof {self.ip} {port}", f"masterauth {self.password}"])
             wait_for(f"the replica to connect to {self.ip}:{port}", self.drained)
         self.link = self.find_link()
 
@@ -103,13 +138,15 @@ class Servers:
         Every later connection must authenticate with the random password too, which any other server rejects."""
         problem = f"cannot confirm that {self.ip}:{self.options.port} is the server of this run, so nothing was written"
         try:
-            self.generate(["--command", "ping", "--seconds", 0.2, "--connections", len(self.client.cpus)], 0)
+            self.generate(["--command", "ping", "--seconds", 0.2, "--connections", len(self.client_port.cpus)], 0)
         except Failure as failure:
             raise Failure(f"{problem}. Check the addresses, the cable and the firewall. Cause, {failure}")
         if not re.search(r"cmdstat_ping:calls=[1-9]", self.ask(self.names[0], "INFO", "commandstats")):
             raise Failure(f"{problem}: that process received none of the generator's PINGs")
 
     def find_link(self) -> Link:
+        if self.setup.vhost:
+            return Link(0, self.options.mtu, False)
         links = [self.client.call("link", self.ip)] if self.client.nic == "kernel" else []
         if self.setup.peer or self.server.nic == "kernel":
             links.append(self.server.call("link", self.ip))
@@ -120,6 +157,8 @@ class Servers:
 
     def link_under_load(self, node: dict[str, Any]) -> Link:
         """Adds what a DPDK node reports. On a direct cable, it has a link only while the generator runs."""
+        if self.setup.vhost:
+            return self.link  # the driver makes up a speed
         mbits = min(filter(None, (self.link.mbits, info_number(node, "link_speed_mbps"))), default=0)
         return self.link._replace(mbits=self.options.link_mbits or mbits,
                                   mtu=min(self.link.mtu, int(info_number(node, "port_mtu")) or self.link.mtu))
@@ -132,12 +171,12 @@ class Servers:
 
     def generate(self, arguments: list[object], seconds: float) -> tuple[str, list[Interval]]:
         """Runs the generator. With --json, returns that text and the servers' counters for the measured interval."""
-        client = self.client
-        words = ["slotwire-loadgen", "--nic", client.nic, "--lcores", cpu_ranges(client.cpus), "--server", self.ip,
+        client, port = self.client, self.client_port
+        words = ["slotwire-loadgen", "--nic", port.nic, "--lcores", cpu_ranges(port.cpus), "--server", self.ip,
                  "--port", self.options.port, "--pass-file", "password", *arguments]
-        if client.nic != "kernel":
-            words += ["--ip", client.ip, "--mtu", self.options.mtu]
-        client.call("start", "generator", list(map(str, words)), client.cpus + client.spare, {"password": self.password})
+        if port.nic != "kernel":
+            words += ["--ip", port.ip, "--mtu", self.options.mtu]
+        client.call("start", "generator", list(map(str, words)), port.cpus + client.spare, {"password": self.password})
         marks = ["loadgen measuring", "loadgen measured"] if "--json" in arguments else []
         deadline, output, samples = time.monotonic() + seconds + WAIT_SECONDS, "", []
         while (text := client.call("read")) is not None:
@@ -190,5 +229,6 @@ class Servers:
         for counter in "errors", "misses", "lost_connections":
             if output[counter]:
                 raise Failure(f"the trial is invalid: the generator counted {output[counter]} {counter}")
-        self.small_pages.update(small_page_roles(output, intervals, self.client.nic))
+        if not self.setup.vhost:  # which is meant to use small pages
+            self.small_pages.update(small_page_roles(output, intervals, self.client_port.nic))
         return make_trial(output, intervals, self.setup, self.link_under_load(intervals[0].before), workload.pipeline)

@@ -12,11 +12,18 @@ from unittest.mock import Mock
 from benchmark_evidence import Interval, Link, make_trial, small_page_roles
 from benchmark_options import WORKLOADS, Failure, parse_options
 from benchmark_page import render_page
-from benchmark_plan import Setup, estimate_seconds, lcore_counts, plan_setups, share_cores
+from benchmark_plan import Setup, estimate_seconds, fit_time_limit, lcore_counts, plan_setups, share_cores
 from benchmark_search import Outcome, Trial, explain, meets, name_limit, search, wire_limit
 from benchmark_servers import Servers
+from benchmark_text import comparison_scope, results_text
 
 OVERLOADED = Trial(1200, 1000, 50000, generator_busy=0.3, busy=[0.4, 0.4], commands=[500, 500], rss=True)
+VHOST_POINT = dict(series="slotwire over vhost", peer=False, path="DPDK, vhost", client="DPDK, virtio-user, 1 CPU", lcores=1,
+                   workload="get", rate=2000, rates=[1000, 2000, 4000], limit="lcores", evidence="", wire_rate=0,
+                   peak_rate=6000, peak_rates=[5000, 6000, 7000], peak_limit="wire", trials=[{"offered": 1, "p99_us": 0}])
+KERNEL_POINT = dict(VHOST_POINT, series="slotwire", path="kernel sockets, loopback", client="kernel sockets, 1 CPU")
+PEER_POINT = dict(KERNEL_POINT, series="Valkey", peer=True, limit="generator")
+RUN_DATA = dict(date="", command="", settings=dict(p99=1, repeats=3, seconds=1), machines={}, logs={}, notes=[], planned=2)
 
 
 class Search(unittest.TestCase):
@@ -109,10 +116,22 @@ class Program(unittest.TestCase):
         self.assertEqual(lcore_counts(parse_options(["host"]), 11), [1, 2, 4, 8, 11])
         self.assertEqual(lcore_counts(parse_options(["host"]), 63)[-2:], [32, 62])
         self.assertRaises(Failure, lcore_counts, parse_options(["--lcores", "1-3"]), 2)
-        self.assertRaisesRegex(Failure, "at most 875", plan_setups, parse_options(["--connections", "876"]), [1, 32], {})
+        self.assertRaisesRegex(Failure, "at most 875", plan_setups, parse_options(["--connections", "876"]), [1, 32], {}, 1)
+
+    def test_a_run_without_arguments_compares_three_servers_in_time(self) -> None:
         options = parse_options([])
-        setups = plan_setups(options, lcore_counts(options, 128), {"Valkey": "valkey-server"})
-        self.assertLess(estimate_seconds(options, setups), options.time_limit)
+        for cpus, workloads in (1, 7), (128, 3):
+            setups = fit_time_limit(options, plan_setups(options, lcore_counts(options, cpus), {"Valkey": "x"}, cpus))
+            self.assertLess(estimate_seconds(options, setups), options.time_limit)
+            self.assertEqual([(setup.vhost, setup.peer) for setup in setups if setup.lcores == 1],
+                             [(True, ""), (False, ""), (False, "x")])
+            self.assertEqual({tuple(setup.workloads) for setup in setups}, {tuple(options.workloads[:workloads])})
+
+    def test_vhost_is_planned_only_without_a_chosen_path(self) -> None:
+        for words, client_cpus, counts in (("--aof", 16, [1, 8]), ("--aof", 7, [1]), ("host", 16, []),
+                                           ("--server-nic kernel", 16, []), ("--server-ip 192.0.2.1", 16, [])):
+            setups = plan_setups(parse_options(words.split()), [1, 8, 9], {}, client_cpus)
+            self.assertEqual([setup.lcores for setup in setups if setup.vhost], counts, words)
 
     def test_invalid_arguments(self) -> None:
         for words in ("--lcores 0", "--lcores 3-1", "--p99 nan", "--workloads x", "--server-nic tap:a", "--server-ip 0.0.0.0",
@@ -121,7 +140,7 @@ class Program(unittest.TestCase):
                 parse_options(words.split())
 
     def test_an_incomplete_fill_fails(self) -> None:
-        machines = {"server": Mock(ip="", call=lambda *_: "1"), "client": Mock(cpus=[0], spare=[], call=lambda *_: None)}
+        machines = {"server": Mock(ip="", cpus=[0], call=lambda *_: "1"), "client": Mock(cpus=[0], spare=[], call=lambda *_: None)}
         servers = Servers(Setup("", 1, []), dict(machines), parse_options(["--keys", "1"]))
         servers.fill(WORKLOADS["get"])
         for name in "hot", "set-large":
@@ -135,13 +154,32 @@ class Program(unittest.TestCase):
 
     def test_page_escapes_text_and_keeps_the_data(self) -> None:
         text = "</pre><script>&amp;"
-        point = dict(series=text, lcores=1, workload="get", rate=0, rates=[0], limit="wire", evidence=text, wire_rate=0,
-                     peak_rate=0, peak_limit="wire", trials=[{"offered": 1, "p99_us": 0}])
-        data = dict(date="", command=text, settings=dict(p99=1, repeats=1, seconds=1), machines={"server": {"CPU": text}},
-                    logs={text: text}, notes=[text], planned=2, points=[point])
-        page = render_page(data)
-        self.assertNotRegex(page, r'<script|src=|href="[^#]')
-        self.assertEqual(json.loads(page.split('<pre id="data">')[1].split("</pre>")[0]), data)
+        point = dict(VHOST_POINT, series=text, path=text, client=text + ", 1 CPU", evidence=text, rate=0, rates=[0])
+        for points in [point], [point, dict(point, lcores=2)]:
+            data = dict(RUN_DATA, command=text, machines={"server": {"CPU": text}}, logs={text: text}, notes=[text],
+                        points=points)
+            page = render_page(data)
+            self.assertNotRegex(page, r'<script|src=|href="[^#]')
+            self.assertEqual(json.loads(page.split('<pre id="data">')[1].split("</pre>")[0]), data)
+
+    def test_results_name_the_path_the_client_the_spread_and_the_limit(self) -> None:
+        points = [VHOST_POINT, KERNEL_POINT, PEER_POINT]
+        for text in results_text(points, 1), render_page(dict(RUN_DATA, points=points)).split("Raw data")[0]:
+            for part in ("DPDK, vhost", "DPDK, virtio-user, 1 CPU", "kernel sockets, loopback", "1 k to 4 k", "5 k to 7 k",
+                         "1 lcore, limited by the server", "1 core, limited by the generator", "They do not show"):
+                self.assertIn(part, " ".join(text.split()))
+
+    def test_one_core_gets_bars(self) -> None:
+        page = render_page(dict(RUN_DATA, points=[VHOST_POINT, dict(PEER_POINT, rate=1000)]))
+        self.assertEqual(re.findall(r'<rect [^>]*width="(\d+)"', page), ["220", "110"])
+        self.assertNotIn("<rect", render_page(dict(RUN_DATA, points=[VHOST_POINT, dict(VHOST_POINT, lcores=2)])))
+
+    def test_the_explanation_describes_only_the_measured_rows(self) -> None:
+        topics = "Over vhost", "the servers alone", "cannot use a DPDK port"
+        for points, expected in (([KERNEL_POINT], []), ([KERNEL_POINT, PEER_POINT], [1]), ([VHOST_POINT, KERNEL_POINT], [0]),
+                                 ([dict(VHOST_POINT, path="DPDK, pci"), PEER_POINT], [2])):
+            text = " ".join(comparison_scope(points))
+            self.assertEqual([index for index, topic in enumerate(topics) if topic in text], expected)
 
     def test_modules_can_share_a_namespace(self) -> None:
         source = "".join(path.read_text("utf-8") for path in Path(__file__).parent.glob("*.py"))

@@ -14,10 +14,11 @@ from typing import Any
 from benchmark_agent import STOP_SIGNALS, ignore_signals, interrupt_once, serve_agent
 from benchmark_machine import Lost, Machine
 from benchmark_options import VERSION, WORKLOADS, Failure, parse_options
-from benchmark_page import render_page, short_rate
-from benchmark_plan import Setup, estimate_seconds, lcore_counts, plan_setups, share_cores, trials_per_point
+from benchmark_page import render_page
+from benchmark_plan import Setup, estimate_seconds, fit_time_limit, lcore_counts, plan_setups, share_cores, trials_per_point
 from benchmark_search import Trial, explain, name_limit, search
-from benchmark_servers import Servers, port_directives
+from benchmark_servers import Servers, machine_port, port_directives
+from benchmark_text import median_and_spread, results_text, short_rate
 
 GENERATOR_LCORES = 16  # by default; some NICs have no more queues
 
@@ -75,7 +76,8 @@ class Run:
         """Runs slotwire doctor. Its findings do not stop the run, because fewer lcores may still work."""
         client = machine.role == "client"
         lcores = len(machine.cpus) if client else lcores
-        lines = [*([] if client else self.options.directive), *port_directives(machine, lcores), "requirepass unused"]
+        lines = [*([] if client else self.options.directive), *port_directives(machine_port(machine, lcores), self.options.mtu),
+                 "requirepass unused"]
         status, text = machine.call("run", ["slotwire", "doctor", "-"], "\n".join(lines) + "\n")
         title = f"slotwire doctor for the {machine.role} ({machine.name})"
         say(f"{title}:\n  " + text.replace("\n", "\n  "))
@@ -115,13 +117,19 @@ class Run:
         counts = lcore_counts(options, len(server.cpus))
         for machine in self.machines.values():
             self.examine(machine, counts[-1])
-        setups = plan_setups(options, counts, self.find_peers())
+        setups = fit_time_limit(options, plan_setups(options, counts, self.find_peers(), len(self.machines["client"].cpus)))
+        workloads = setups[0].workloads
+        if workloads != options.workloads:
+            self.note(f"To end within five minutes, the run omits {', '.join(options.workloads[len(workloads):])}. Any "
+                      "option lifts that limit.")
         self.data["planned"] = sum(len(setup.workloads) for setup in setups)
-        say(f"\nPlan: the highest rate with a p99 of at most {options.p99:g} ms, for {', '.join(options.workloads)}")
+        say(f"\nPlan: the highest rate with a p99 of at most {options.p99:g} ms, for {', '.join(workloads)}")
         for role, facts in self.data["machines"].items():
             say(f"  {role}: {self.machines[role].name}, nic {facts['Port'].strip()}, CPUs {facts['CPUs for lcores']}")
         for series in dict.fromkeys(setup.series for setup in setups):
-            say(f"  {series}: lcores " + ", ".join(str(setup.lcores) for setup in setups if setup.series == series))
+            own = [setup for setup in setups if setup.series == series]
+            path = Servers(own[0], self.machines, options).labels()["path"]
+            say(f"  {series} ({path}): lcores " + ", ".join(str(setup.lcores) for setup in own))
         say(f"  points: {self.data['planned']}, in about {duration(estimate_seconds(options, setups))}. "
             f"{options.report} is updated after each.\n")
         return setups
@@ -145,7 +153,8 @@ class Run:
                 say(f"{self.progress()} {name}: {short_rate(trials[-1].rate)}/s, p99 {trials[-1].p99_us:.0f} us", "")
             return trials[-1]
         servers.fill(WORKLOADS[name])
-        peak = run(0)
+        peaks = sorted((run(0) for _ in range(options.repeats)), key=lambda trial: trial.rate)
+        peak = peaks[(len(peaks) - 1) // 2]
         run(max(1, round(peak.rate / 5)))  # the search may not visit the flat part of the latency curve
         outcomes = sorted((search(run, peak.rate, p99_us, options.steps) for _ in range(options.repeats)),
                           key=lambda outcome: outcome.rate)
@@ -154,14 +163,16 @@ class Run:
         for role in sorted(servers.small_pages):
             self.note(f"{setup.series}, lcores {setup.lcores}: the {role} had its packet buffers in small pages, which "
                       "may lower the results. slotwire doctor prints how many hugepages to reserve.")
+        rates = [outcome.rate for outcome in outcomes]
         self.data["points"].append({
-            "series": setup.series, "lcores": setup.lcores, "workload": name, "rate": median.rate,
-            "rates": [outcome.rate for outcome in outcomes], **verdict._asdict(),
+            "series": setup.series, "peer": bool(setup.peer), **servers.labels(), "lcores": setup.lcores,
+            "workload": name, "rate": median.rate, "rates": rates, **verdict._asdict(),
             "wire_rate": max(trials, key=lambda trial: trial.rate).wire_rate,
-            "peak_rate": peak.rate, "peak_limit": name_limit(peak, p99_us).limit,
+            "peak_rate": peak.rate, "peak_rates": [trial.rate for trial in peaks],
+            "peak_limit": name_limit(peak, p99_us).limit,
             "trials": [trial._asdict() for trial in trials]})
         self.write_report()
-        result = f"{short_rate(median.rate)}/s" if median.rate else "no rate met the latency limit"
+        result = f"{median_and_spread(median.rate, rates)} requests/s" if median.rate else "no rate met the latency limit"
         say(f"{self.progress()} {label}: {result}; limit: {verdict.limit} ({verdict.evidence})")
 
     def measure(self, setups: list[Setup]) -> None:
@@ -176,7 +187,7 @@ class Run:
                 for name in setup.workloads:
                     self.measure_point(servers, name)
             except Failure as failure:
-                if not self.data["points"]:
+                if not self.data["points"] and not setup.vhost:  # kernel sockets may work where DPDK does not
                     raise
                 self.note(f"{setup.series}, lcores {setup.lcores}, failed: {failure}")
             for machine in reversed(self.machines.values()):
@@ -214,6 +225,7 @@ def main() -> int:
         for machine in reversed(run.machines.values()):
             machine.close()
     if run.data["points"]:
+        say("\n" + results_text(run.data["points"], run.options.p99) + "\n")
         try:
             run.write_report()
         except OSError as error:

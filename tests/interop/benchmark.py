@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import re
+import shutil
 import signal
 import socket
 import subprocess
@@ -92,6 +93,29 @@ def test_dpdk_port():
     assert clean() and len({point["series"] for point in points()}) == 3 and "STOP" not in report.read_text()
 
 
+def test_one_machine():
+    """An ordinary user gets vhost, kernel sockets and the peer. The directory's name is too long for a socket's address."""
+    home = work / "home"
+    deep = home / ("d" * 110)
+    deep.mkdir(parents=True)
+    work.chmod(0o711)
+    for program in "slotwire", "slotwire-loadgen", "slotwire-benchmark":  # the build directory may be private
+        shutil.copy(work / "bin" / program, home)
+    for directory in home, deep:
+        os.chown(directory, 65534, 65534)
+    output = finish(subprocess.Popen(
+        [home / "slotwire-benchmark", "--dir", deep, "--report", home / "report.html", "--peer", "redis-server",
+         *"--seconds 0.1 --steps 1 --repeats 2 --keys 100 --connections 2 --lcores 1 --workloads get".split()],
+        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, user=65534, group=65534, extra_groups=[], cwd=home), 0)
+    shutil.copy(home / "report.html", report)
+    vhost, kernel, peer = points()
+    assert (vhost["path"], vhost["client"], vhost["wire_rate"]) == ("DPDK, vhost", "DPDK, virtio-user, 1 CPU", 0), vhost
+    assert any(trial["rate"] and trial["rss"] and sum(trial["commands"]) for trial in vhost["trials"]), vhost
+    assert kernel["path"] == peer["path"] == "kernel sockets, loopback" and kernel["client"] == peer["client"]
+    assert len(vhost["rates"]) == len(vhost["peak_rates"]) == 2 and "Over vhost" in output
+    assert not list(deep.iterdir())
+
+
 def test_other_server():
     """From the client, the node's address leads to another server, which even accepts any password."""
     received = bytearray()
@@ -133,6 +157,7 @@ def test_lost_connection():
     wait_until(clean)
 
 
-for test in test_report, test_dpdk_port, test_other_server, test_ctrl_c, test_killed, test_lost_connection:
+for test in (test_report, test_dpdk_port, test_one_machine, test_other_server, test_ctrl_c, test_killed,
+             test_lost_connection):
     print("==", test.__name__, flush=True)
     test()
