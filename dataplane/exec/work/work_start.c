@@ -298,7 +298,8 @@ bool work_drop_waiting(struct worker *w)
     return false;
 }
 
-/* Returns NULL if the keys cannot be claimed immediately, or memory is short. */
+/* Returns NULL if the keys cannot be claimed immediately, or memory is short. The claim must not go
+ * ahead of queued ones: overlapping scripts would keep a write barrier waiting forever. */
 static struct claim *claim_locked_keys(struct call *c, bool slots)
 {
     struct claim *claim = claim_new(c->key_count);
@@ -311,7 +312,6 @@ static struct claim *claim_locked_keys(struct call *c, bool slots)
             claim_add_key(claim, &c->keys[i], true);
     }
     claim_show(claim);
-    claim_go_ahead(claim);
     if (ks_claim_at_once(c->ks, claim))
         return claim;
     claim_free(claim);
