@@ -41,7 +41,8 @@ foreach name : ['admit/maxmemory', 'admit/redirect', 'blocking/blocking', 'dispa
                 'dispatch/dispatch', 'effects/expiry_order', 'effects/replay_random',
                 'effects/notify', 'effects/propagate', 'effects/propagate_order', 'gate/gate',
                 'gate/gate_effects', 'gate/gate_limits', 'gate/gate_policy', 'jobs/job', 'statistics/key_sketch',
-                'statistics/monitor', 'statistics/stats', 'values/aggregate', 'work/disconnect', 'work/large', 'work/work']
+                'statistics/monitor', 'statistics/stats', 'values/aggregate', 'work/disconnect', 'work/large',
+                'work/starvation', 'work/work']
   node_tests += {name: files(name + '_test.c')}
 endforeach
 foreach name : ['blocking/blocking_race', 'dispatch/hot_read', 'gate/gate_race', 'statistics/hotkeys', 'statistics/latency',

@@ -5,6 +5,7 @@
 #include "config.h"
 #include "defrag_status.h"
 #include "object_defrag.h"
+#include "turn.h"
 
 #define SLICE_US 25
 #define PAUSE_US 100000
@@ -41,7 +42,7 @@ static bool pass_may_help(const struct defrag_cycle *c, const struct defrag_samp
         return false;
     bool last_helped = now->wasted_bytes < c->begun.wasted_bytes - c->begun.wasted_bytes / 32;
     bool has_grown = now->wasted_bytes > c->least_wasted_bytes + c->least_wasted_bytes / 8;
-    bool has_changed = now->changes != c->begun.changes || c->pass.skipped;
+    bool has_changed = now->changes != c->begun.changes;
     return last_helped || has_grown || (has_changed && now->now_us >= c->ended_us + RETRY_US);
 }
 
@@ -109,5 +110,8 @@ void defrag_cycle_slice(struct defrag_cycle *c, struct ks *ks, uint64_t now_us, 
     }
     /* A slice in which the thread was descheduled must not postpone the next one for seconds. */
     took_us = took_us < 4 * SLICE_US ? took_us : 4 * SLICE_US;
-    c->due_us = now_us + took_us * 100 / c->percent;
+    /* The slices of a turn run ahead of their time, so their pauses add up. */
+    if (ks_turn_left(ks, TURN_DEFRAG) == 0 || c->due_us < now_us)
+        c->due_us = now_us;
+    c->due_us += took_us * 100 / c->percent;
 }

@@ -38,5 +38,6 @@ void defrag_cycle_plan(struct defrag_cycle *c, const struct config *config,
                        const struct defrag_sample *now);
 /* The same with the node's current figures; also publishes the state for INFO. */
 void defrag_cycle_cron(struct defrag_cycle *c, struct ks *ks, unsigned lcore, uint64_t now_us);
-/* Runs one time slice. Call it when due_us has passed. If paused, it only schedules the next. */
+/* Runs one time slice. Call it when due_us has passed, or the pass has its turn (turn.h). If
+ * paused, it only schedules the next. */
 void defrag_cycle_slice(struct defrag_cycle *c, struct ks *ks, uint64_t now_us, bool paused);

@@ -26,6 +26,7 @@
 #include "slot_drop.h"
 #include "snapshot.h"
 #include "tls_stream.h"
+#include "turn.h"
 #include "upcalls_register.h"
 #include "work.h"
 #include "worker_tables.h"
@@ -194,7 +195,8 @@ static bool lcore_build_worker(struct lcore *l)
         ks_declare_alone(w->ks);
     w->tls = tls_new(&(struct tls_options){
         .home = &w->mailbox, .now_us = &w->now_us, .waits = &w->tls_waits, .config = &w->config});
-    return w->ks != NULL && w->tls != NULL && mailbox_init(&w->mailbox) && worker_tables_new(w);
+    return w->ks != NULL && w->tls != NULL && mailbox_init(&w->mailbox) && worker_tables_new(w) &&
+           ks_turns_start(w->ks, &w->mailbox);
 }
 
 struct lcore *lcore_new(const struct lcore_config *config)

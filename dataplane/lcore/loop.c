@@ -45,6 +45,7 @@
 #include "subscribe.h"
 #include "tcp_orphan.h"
 #include "tls_stream.h"
+#include "turn.h"
 #include "work.h"
 
 #define RX_BURST 32
@@ -353,11 +354,22 @@ static bool lcore_exports(struct lcore *l, uint64_t start, bool work, bool serve
 static bool lcore_defrag(struct lcore *l)
 {
     struct worker *w = &l->worker;
-    if (likely_true(w->now_us < l->defrag.due_us))
-        return false;
     bool paused = w->ks->crowded || (w->write_limits & WRITES_NO_MEMORY);
     defrag_cycle_slice(&l->defrag, w->ks, w->now_us, paused);
     return !paused;
+}
+
+/* Long commands wait while background work has its turn, so that work is not paced meanwhile. */
+static bool lcore_turns(struct lcore *l)
+{
+    struct ks *ks = l->worker.ks;
+    if (likely_true(!ks_turns_run(ks)))
+        return false;
+    if (ks_turn_left(ks, TURN_EXPIRY) > 0 || ks_turn_left(ks, TURN_LOCAL_EXPIRY) > 0)
+        l->expire_due_us = 0;
+    if (ks_turn_left(ks, TURN_DEFRAG) > 0 && l->defrag.percent > 0)
+        (void)lcore_defrag(l);
+    return true;
 }
 
 /* A turn of the clients takes several iterations if their batch is cut, or if input is deferred. A
@@ -437,7 +449,9 @@ bool lcore_round(struct lcore *l)
         work |= lcore_exports(l, start, work, served);
     if (likely_false(l->worker.replicas->scrub.tasks != NULL))
         work |= scrub_tasks_run(&l->worker, SCRUB_BUDGET_US);
-    work |= lcore_defrag(l);
+    if (likely_false(l->worker.now_us >= l->defrag.due_us))
+        work |= lcore_defrag(l);
+    work |= lcore_turns(l);
     work |= session_queue_count(&l->ready) > 0 || tcp_flush_pending(l->tcp);
     work |= local_streams_pending(&l->local);
     work |= repl_feed_is_pending(&l->worker);
@@ -530,6 +544,7 @@ static void lcore_wind_down(struct lcore *l)
     lcore_reset_rest(l);
     scrub_tasks_finish(&l->worker);
     script_log_stop(&l->worker);
+    ks_turns_stop(l->worker.ks);
 }
 
 int lcore_run(void *arg)

@@ -32,6 +32,7 @@
 #include "replica_wait.h"
 #include "session_queue.h"
 #include "table.h"
+#include "turn.h"
 #include "upcalls_register.h"
 #include "users_change.h"
 #include "work.h"
@@ -82,6 +83,7 @@ static void lcore_start(struct test_node *n, unsigned id)
     rng_seed(&w->rng, 1 + id);
     w->ks = ks_new(n->keyspace, id, 1 + id);
     w->ks->master = true;
+    CHECK(ks_turns_start(w->ks, &w->mailbox));
     if (n->node.lcore_count == 1)
         ks_declare_alone(w->ks);
     n->node.workers[id] = w;
@@ -297,6 +299,7 @@ static bool lcore_loop(struct test_node *n, struct test_lcore *l)
     else
         l->cron_goes_on = session_cron(w, 64);
     busy |= session_reap(w);
+    busy |= ks_turns_run(w->ks);
     session_validate(w);
     ks_reclaim(w->ks, true, 1000);
     return busy || session_queue_count(&l->ready) > 0;

@@ -9,7 +9,6 @@
 #include "aof_resume.h"
 #include "blocking.h"
 #include "check.h"
-#include "claim.h"
 #include "debug_tests.h"
 #include "digest.h"
 #include "families.h"
@@ -20,6 +19,7 @@
 #include "reload.h"
 #include "reserve.h"
 #include "string_value.h"
+#include "turn.h"
 
 enum { DEBUG_NO, DEBUG_YES, DEBUG_LOCAL }; /* words of enable-debug-command */
 
@@ -154,7 +154,7 @@ static enum populate_result populate_one(struct populate_job *p, uint64_t number
     struct entry *e = ks_entry_string(ks, &key, value, EXPIRY_NONE);
     if (!e)
         return POPULATE_NO_MEMORY;
-    bool may = !ks_lock(ks, key.slot) || ks_claim_allows(ks, &key, true);
+    bool may = !ks_lock(ks, key.slot) || ks_turn_allows(ks, TURN_OTHER, &key);
     ks->writes = true;
     bool missing = may && !ks_find(ks, &key, KS_READ_NO_TOUCH | KS_READ_NO_STATS);
     ks->writes = false;

@@ -1,9 +1,9 @@
 #include "site_record_log.h"
 #include <stdlib.h>
-#include "claim.h"
 #include "pause.h"
 #include "propagate.h"
 #include "transaction.h"
+#include "turn.h"
 
 static void record_run(struct call *c)
 {
@@ -49,7 +49,7 @@ bool site_record_try(struct worker *w, const struct site_position *position,
                      const struct hash_slot_set *slots)
 {
     const struct key key = key_of(SAY(SITE_SLOTS_AUX));
-    bool allowed = (!ks_lock(w->ks, key.slot) || ks_claim_allows(w->ks, &key, true)) &&
+    bool allowed = (!ks_lock(w->ks, key.slot) || ks_turn_allows(w->ks, TURN_OTHER, &key)) &&
                    !atomic_load_explicit(&w->node->follows, memory_order_relaxed) &&
                    pause_now(w) == PAUSE_NONE;
     if (allowed)

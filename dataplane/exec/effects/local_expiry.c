@@ -9,6 +9,7 @@
 #include "metrics.h"
 #include "notify.h"
 #include "transaction.h"
+#include "turn.h"
 
 struct note {
     struct chain_node node;
@@ -20,6 +21,7 @@ struct note {
 struct local_expiry {
     struct chain_table by_key;
     STAILQ_HEAD(note_queue, note) queue; /* in the order of their next visit */
+    struct note *claimed;                /* waits for its turn, outside the queue */
 };
 
 static void note_add(struct local_expiry *x, const struct key *key)
@@ -86,26 +88,50 @@ void local_expiry_note(const struct call *c)
                                     .database = q->database});
 }
 
-/* Deletes the key if it has expired. Returns true if it must be visited again. The caller holds the
- * slot's lock, so the write barrier of a promotion has either ended or not begun. */
-static bool key_visit(struct worker *w, const struct key *key, bool claimed)
+enum visit_result { VISIT_DONE, VISIT_AGAIN, VISIT_NEEDS_TURN };
+
+/* Deletes the key if it has expired. The caller holds the slot's lock, so the write barrier of a
+ * promotion has either ended or not begun. */
+static enum visit_result key_visit(struct worker *w, const struct key *key, bool claimed)
 {
     struct ks *ks = w->ks;
     if (ks_is_own(ks))
-        return false; /* ordinary active expiry has taken over */
-    if (claimed && !ks_claim_allows(ks, key, true))
-        return true;
+        return VISIT_DONE; /* ordinary active expiry has taken over */
+    bool allowed = !claimed || ks_claim_allows(ks, key, true);
     ks->applying = true; /* makes an expired key visible */
     const struct entry *e = ks_find_open(ks, key, KS_READ_NO_STATS | KS_READ_NO_TOUCH);
     int64_t expiry_ms = e ? entry_expiry_ms(e) : EXPIRY_NONE;
     bool expired = expiry_ms != EXPIRY_NONE && expiry_ms < ks->now_ms;
-    if (expired && ks_delete(ks, key)) {
+    if (allowed && expired && ks_delete(ks, key)) {
         metric_inc(expired_keys);
         if (w->config->notify_events & NOTIFY_EXPIRED)
             notify_tell(w, "expired", key);
     }
     ks->applying = false;
-    return expiry_ms != EXPIRY_NONE && !expired;
+    bool needs_no_visit = expired || expiry_ms == EXPIRY_NONE;
+    if (!allowed && needs_no_visit) /* a long write may not have set its TTL yet */
+        return VISIT_NEEDS_TURN;
+    return needs_no_visit ? VISIT_DONE : VISIT_AGAIN;
+}
+
+/* Visits a note that is not in the queue, and then stores or frees it. Returns true if it is freed.
+ */
+static bool note_visit(struct worker *w, struct note *note)
+{
+    struct local_expiry *x = w->exec->local_expiry;
+    enum visit_result result = key_visit(w, &note->key, ks_lock(w->ks, note->key.slot));
+    bool takes_turn = result == VISIT_NEEDS_TURN && !x->claimed &&
+                      !ks_turn_allows(w->ks, TURN_LOCAL_EXPIRY, &note->key);
+    ks_unlock(w->ks, note->key.slot);
+    if (takes_turn) {
+        x->claimed = note;
+    } else if (result != VISIT_DONE) {
+        STAILQ_INSERT_TAIL(&x->queue, note, link);
+    } else {
+        chain_table_remove(&x->by_key, &note->node);
+        free(note);
+    }
+    return result == VISIT_DONE;
 }
 
 uint32_t local_expiry_cycle(struct worker *w, uint32_t budget)
@@ -114,18 +140,13 @@ uint32_t local_expiry_cycle(struct worker *w, uint32_t budget)
     uint32_t dropped = 0;
     if (likely_true(!x))
         return 0;
+    if (x->claimed)
+        STAILQ_INSERT_HEAD(&x->queue, x->claimed, link);
+    x->claimed = NULL;
     for (uint32_t left = budget < x->by_key.count ? budget : x->by_key.count; left > 0; left--) {
         struct note *note = STAILQ_FIRST(&x->queue);
         STAILQ_REMOVE_HEAD(&x->queue, link);
-        bool waits = key_visit(w, &note->key, ks_lock(w->ks, note->key.slot));
-        ks_unlock(w->ks, note->key.slot);
-        if (waits) {
-            STAILQ_INSERT_TAIL(&x->queue, note, link);
-            continue;
-        }
-        chain_table_remove(&x->by_key, &note->node);
-        free(note);
-        dropped++;
+        dropped += note_visit(w, note);
     }
     return dropped;
 }

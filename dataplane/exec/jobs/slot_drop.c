@@ -11,6 +11,7 @@
 #include "repl_feed.h"
 #include "reserve.h"
 #include "tracking.h"
+#include "turn.h"
 
 #define PIECE_KEYS 64
 #define PIECE_BUCKETS 256
@@ -75,7 +76,7 @@ static bool drop_piece(struct slot_drop *d, struct worker *w)
     bool claimed = ks_lock(ks, slot);
     bool follows = atomic_load_explicit(&w->node->follows, memory_order_relaxed);
     for (unsigned i = 0; i < p.count && !follows; i++)
-        if (!claimed || ks_claim_allows(ks, &p.keys[i], true))
+        if (!claimed || ks_turn_allows(ks, TURN_OTHER, &p.keys[i]))
             key_drop(w, d->scan.database, &p.keys[i]);
     ks_unlock(ks, slot);
     d->found |= p.count > 0;

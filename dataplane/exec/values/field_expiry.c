@@ -1,5 +1,4 @@
 #include "field_expiry.h"
-#include "claim.h"
 #include "cut.h"
 #include "due.h"
 #include "metrics.h"
@@ -8,6 +7,7 @@
 #include "repl_feed.h"
 #include "repl_log.h"
 #include "shield.h"
+#include "turn.h"
 
 #define FIELDS_MAX 32 /* deleted per call */
 
@@ -92,7 +92,7 @@ static enum expired_step expired_delete_locked(struct worker *w, const struct ke
 {
     if (ks_is_shielded(w->ks->shared, key))
         return EXPIRED_GONE; /* its slot is being imported, and no client reads it */
-    if (!ks_deletes_expired(w->ks) || (claimed && !ks_claim_allows(w->ks, key, true)))
+    if (!ks_deletes_expired(w->ks) || (claimed && !ks_turn_allows(w->ks, TURN_HIDDEN_KEYS, key)))
         return EXPIRED_LATER;
     const struct entry *e = ks_find(w->ks, key, KS_READ_NO_STATS | KS_READ_NO_TOUCH);
     if (!e || entry_type(e) != OBJ_HASH || !encoding_has_times(entry_encoding(e)) ||

@@ -1,6 +1,7 @@
 #include "shield.h"
 #include "hash_slots.h"
 #include "ks_access.h"
+#include "turn.h"
 
 void ks_shield(struct keyspace *k, const uint64_t slots[SLOTS / 64], bool shielded)
 {
@@ -32,8 +33,9 @@ bool ks_evict_shielded(struct ks *ks, const struct key *key)
 {
     struct place place;
     (void)ks_lock(ks, key->slot);
-    bool gone = !index_find(section_root(ks, key->slot), key->hash, key->name, &place) ||
-                entry_drop(ks, key, &place, DROP_EVICTED_SHIELDED);
+    bool gone =
+        !index_find(section_root(ks, key->slot), key->hash, key->name, &place) ||
+        (ks_turn_allows(ks, TURN_OTHER, key) && entry_drop(ks, key, &place, DROP_EVICTED_SHIELDED));
     ks_unlock(ks, key->slot);
     return gone;
 }

@@ -4,6 +4,7 @@
 #include "directory.h"
 #include "embedded.h"
 #include "section.h"
+#include "turn.h"
 
 #define STEP_BUDGET 48
 
@@ -165,14 +166,6 @@ static void object_move(struct ks *ks, struct ks_defrag *d, const struct place *
 static bool key_step(struct ks *ks, struct ks_defrag *d, const struct place *place)
 {
     const struct entry *e = place_entry(place);
-    if (section_claimed(ks->shared, (uint16_t)d->slot)) {
-        struct key key = key_of_entry(e, (uint16_t)d->slot);
-        d->mover.budget -= 4;
-        if (!ks_claim_allows(ks, &key, true)) {
-            d->skipped = true;
-            return true;
-        }
-    }
     if (head_is_inline(entry_head(e)) || entry_is_embedded(e)) {
         entry_move(ks, d, place);
         return true;
@@ -210,6 +203,23 @@ static bool key_visit(struct ks *ks, struct ks_defrag *d, const struct place *pl
 
 /* ---- the walk ---- */
 
+/* Returns false if the key at place is claimed, so that the pass must wait for its turn. */
+static bool key_is_free(struct ks *ks, struct ks_defrag *d, const struct place *place)
+{
+    if (!section_claimed(ks->shared, (uint16_t)d->slot))
+        return true;
+    struct key key = key_of_entry(place_entry(place), (uint16_t)d->slot);
+    d->mover.budget -= 4;
+    return ks_turn_allows(ks, TURN_DEFRAG, &key);
+}
+
+/* [locked] Returns false if the whole keyspace is claimed, so that not even the index may move. */
+static bool index_is_free(struct ks *ks, uint16_t slot)
+{
+    const struct key none = {.slot = slot};
+    return !ks_all_is_claimed(ks) || ks_turn_allows(ks, TURN_DEFRAG, &none);
+}
+
 /* Returns true when the chain is done. If the chain changes between two steps, a key may be visited
  * twice or left for the next pass. */
 static bool chain_step(struct ks *ks, struct ks_defrag *d, struct bucket *head)
@@ -224,7 +234,8 @@ static bool chain_step(struct ks *ks, struct ks_defrag *d, struct bucket *head)
             struct place place = {.head = head, .at = b, .index = i};
             if (!word_is_entry(bucket_word(b, i)))
                 key_end(d);
-            else if (!mover_has_budget(&d->mover) || !key_visit(ks, d, &place))
+            else if (!mover_has_budget(&d->mover) || !key_is_free(ks, d, &place) ||
+                     !key_visit(ks, d, &place))
                 return false;
             d->word = position + 1;
         }
@@ -292,11 +303,10 @@ bool ks_defrag_step(struct ks *ks, struct ks_defrag *d)
         slot_begin(d, slot);
     if (slot == k->slots)
         return false;
-    if (atomic_load_explicit(&k->claims_all, memory_order_relaxed) ||
-        !section_try(ks, (uint16_t)slot))
+    if (!section_try(ks, (uint16_t)slot))
         return true;
     d->mover = (struct mover){.forced = d->mover.forced, .budget = STEP_BUDGET};
-    bool done = slot_step(ks, d);
+    bool done = index_is_free(ks, (uint16_t)slot) && slot_step(ks, d);
     ks_unlock(ks, (uint16_t)slot);
     metric_add(defrag_hits, d->mover.hits);
     metric_add(defrag_misses, d->mover.misses);

@@ -2,7 +2,8 @@
  * (docs/internals/adr/0019-active-defragmentation.md).
  *
  * A move is not a change. It reaches neither watchers, tracking clients, the replication log nor a
- * snapshot, and it keeps the entry's head word and the accounted memory. Claimed keys are skipped.
+ * snapshot, and it keeps the entry's head word and the accounted memory. At a claimed key, the
+ * pass waits for TURN_DEFRAG (turn.h).
  *
  * Memory ordering: blocks that lock-free readers can reach (index, entries, large strings, the
  * first block of an aggregate) are copied under the slot's lock, published with a release store and
@@ -28,7 +29,6 @@ struct defrag_ops {
 struct ks_defrag {
     const struct defrag_ops *ops;
     struct mover mover;
-    bool skipped; /* a claimed key was left out */
 
     uint32_t slot;
     uint64_t prefix;  /* of the hashes in the current bucket chain */
@@ -39,6 +39,6 @@ struct ks_defrag {
     struct mover_cursor value;
 };
 
-/* Does a few microseconds of work, or none if the slot is locked or the whole keyspace is claimed.
+/* Does a few microseconds of work, or none if the slot is locked or a claim is in the way.
  * Returns false when the pass is complete. The caller holds no lock. */
 bool ks_defrag_step(struct ks *ks, struct ks_defrag *d);

@@ -65,12 +65,15 @@ static void claimed_keys_stay(void **state)
     claim_add_key(claim, &claimed, false);
     assert_true(ks_claim(f->ks, claim, NULL, NULL));
     struct ks_defrag d = forced_pass;
-    pass_run(f->ks, &d);
-    assert_true(d.skipped);
+    for (unsigned i = 0; i < 10; i++)
+        assert_true(ks_defrag_step(f->ks, &d));
     assert_ptr_equal(peek(f->ks, claimed), stays);
-    assert_ptr_not_equal(peek(f->ks, other), moves);
     ks_claim_release(f->ks, claim);
     claim_free(claim);
+    pass_run(f->ks, &d);
+    assert_ptr_not_equal(peek(f->ks, claimed), stays);
+    assert_ptr_not_equal(peek(f->ks, other), moves);
+    stays = peek(f->ks, claimed);
 
     claim = claim_new(1);
     claim_add_all(claim, false);

@@ -4,6 +4,7 @@
 #include "reclaim.h"
 #include "reservation.h"
 #include "s3fifo.h"
+#include "turn.h"
 
 #define CREDIT_MAX_BYTES (INT64_C(1) << 20)
 #define COMMAND_BYTES 128 /* what a small command adds besides its arguments, and more */
@@ -42,7 +43,10 @@ bool entry_evict(struct ks *ks, const struct key *key, struct place *place)
         __builtin_prefetch((const char *)e + (at < bytes ? at : bytes - 1), 1);
     if (likely_false(!head_is_inline(entry_head(e)) || ks_cut_lives(ks)))
         ks->p->evict_steps -= size_steps(ks, e);
-    return entry_drop(ks, key, place, DROP_EVICTED);
+    bool evicted = entry_drop(ks, key, place, DROP_EVICTED);
+    if (likely_false(!evicted))
+        (void)ks_turn_allows(ks, TURN_EVICTION, key);
+    return evicted;
 }
 
 static enum evict_result evict_one(struct ks *ks, int policy)
@@ -85,6 +89,9 @@ static enum ks_room evict_slice(struct ks *ks, uint64_t max, int policy, uint64_
     bool tries = p->evict_steps > 0;
     enum ks_room room = evict_some(ks, max, policy, freed);
     p->evict_steps += withheld;
+    /* A claimed key is in use, so it is evicted only if a whole slice finds no other. */
+    if (*freed > 0)
+        ks_turn_satisfy(ks, TURN_EVICTION);
     /* If nothing can be evicted, what other lcores have only reserved must not stop a write. */
     if (likely_false(*freed == 0) && room != KS_ROOM_FREE && tries &&
         ks_used_bytes(ks->shared) <= max)

@@ -7,6 +7,7 @@
 #include "expire.h"
 #include "shield.h"
 #include "slot_due.h"
+#include "turn.h"
 
 #define COST_OF_GROUP 2
 #define COST_OF_CHAIN 2
@@ -25,7 +26,23 @@ struct expiry_slice {
     uint32_t deleted;
     uint32_t chains, blocked_chains;
     bool parts_deleted; /* in the current chain */
+    bool takes_turns;
+    unsigned turn_left; /* ks_turn_left() */
 };
+
+static bool is_shielded(const struct ks *ks, const struct key *key)
+{
+    return atomic_load_explicit(&ks->shared->shields, memory_order_relaxed) > 0 &&
+           ks_is_shielded(ks->shared, key);
+}
+
+/* [locked] Returns true if no claim is in the way of a deletion. */
+static bool claims_allow(struct ks *ks, const struct expiry_slice *x, const struct key *key)
+{
+    if (x->takes_turns)
+        return ks_turn_allows(ks, TURN_EXPIRY, key);
+    return ks_claim_allows(ks, key, true);
+}
 
 /* [locked] Returns the number of keys or parts deleted. */
 static uint32_t entry_visit(struct ks *ks, struct expiry_slice *x, const struct entry *e,
@@ -39,11 +56,13 @@ static uint32_t entry_visit(struct ks *ks, struct expiry_slice *x, const struct 
     if (!is_local && !ks_deletes_expired(ks))
         return 0;
     struct key key = key_of_entry(e, slot);
+    /* The parts of a value that a long write is changing cannot be read, so they may be due. */
+    bool may_be_due =
+        expired || !ks_claim_allows(ks, &key, false) || parts_deadline_ms(ks, e) < ks_now(ks);
+    if (!may_be_due || (!is_local && is_shielded(ks, &key)) || !claims_allow(ks, x, &key))
+        return 0;
     if (expired)
         return key_expire(ks, &key);
-    if (!ks_claim_allows(ks, &key, true) || parts_deadline_ms(ks, e) >= ks_now(ks) ||
-        (!is_local && ks_is_shielded(ks->shared, &key)))
-        return 0;
     uint32_t deleted = x->expire_parts(x->arg, &key);
     x->parts_deleted |= deleted > 0;
     return deleted;
@@ -75,6 +94,28 @@ static bool chain_visit(struct ks *ks, struct expiry_slice *x, const struct buck
     return x->deleted > before;
 }
 
+/* [locked] Returns true if no claim keeps a value with expiring parts in the chain of hash from
+ * being read. */
+static bool chain_is_readable(struct ks *ks, uint16_t slot, uint64_t hash)
+{
+    if (likely_true(!section_claimed(ks->shared, slot)))
+        return true;
+    uint64_t root = slot_root(ks->shared, slot);
+    unsigned depth;
+    const struct bucket *b = root ? index_locate(root, hash, &depth) : NULL;
+    for (; b; b = bucket_next(b)) {
+        for (unsigned i = 0; i < BUCKET_WORDS; i++) {
+            uint64_t word = bucket_word(b, i);
+            if (!word_is_entry(word) || !head_has_parts(entry_head(word_entry(word))))
+                continue;
+            struct key key = key_of_entry(word_entry(word), slot);
+            if (!ks_claim_allows(ks, &key, false))
+                return false;
+        }
+    }
+    return true;
+}
+
 /* [locked] Visits at most one chain. Returns true when the slot is done. */
 static bool slot_step(struct ks *ks, struct expiry_slice *x, uint16_t slot)
 {
@@ -87,9 +128,10 @@ static bool slot_step(struct ks *ks, struct expiry_slice *x, uint16_t slot)
     if (chain) {
         bool deleted = chain_visit(ks, x, chain, slot);
         /* One value can have millions of expired parts. It gets the rest of this slice, and the
-         * pass returns to it after a full circle. */
-        bool postpones = x->parts_deleted && x->budget <= 0;
-        if (deadlines_renew(ks, slot, s.from) < s.before_ms && (!deleted || postpones)) {
+         * pass returns to it after a full circle. In a turn, it gets all slices of the turn. */
+        bool postpones = x->parts_deleted && x->budget <= 0 && x->turn_left <= 1;
+        int64_t first_ms = deadlines_renew(ks, slot, s.from, chain_is_readable(ks, slot, s.from));
+        if (first_ms < s.before_ms && (!deleted || postpones)) {
             unsigned depth;
             (void)index_locate(slot_root(ks->shared, slot), s.from, &depth);
             s.from = prefix_after(s.from, depth);
@@ -102,6 +144,15 @@ static bool slot_step(struct ks *ks, struct expiry_slice *x, uint16_t slot)
     }
     x->pass->from = s.from;
     return s.ended;
+}
+
+/* Returns the bitmap of the group's slots that have a deadline before before_ms. */
+static uint64_t group_due(struct keyspace *k, uint32_t group, int64_t before_ms)
+{
+    uint64_t due = 0;
+    for (unsigned i = 0; i < 64; i++)
+        due |= (uint64_t)due_has_passed(&k->due_slots[group * 64 + i], before_ms) << i;
+    return due;
 }
 
 /* Moves the pass to the next group that has slots to visit, if the budget allows. */
@@ -120,9 +171,7 @@ static void group_seek(struct ks *ks, struct expiry_slice *x)
         if (wanted == 0)
             continue;
         x->budget -= COST_OF_GROUP;
-        uint64_t due = 0;
-        for (unsigned i = 0; i < 64; i++)
-            due |= (uint64_t)due_has_passed(&k->due_slots[group * 64 + i], before_ms) << i;
+        uint64_t due = group_due(k, group, before_ms);
         pass->slots = due & wanted;
         if (due == 0)
             due_group_renew(k, group);
@@ -160,6 +209,20 @@ static void slice_run(struct ks *ks, struct expiry_slice *x)
         if (done)
             slot_leave(k, pass);
     }
+}
+
+/* Restarts the pass at the key whose turn has opened. It then makes a full circle, so the next turn
+ * goes to the next claimed key, and no key can take all turns. */
+static void pass_restart_at(struct ks *ks, struct expiry_pass *pass, struct key key)
+{
+    uint32_t group = key.slot / 64u;
+    uint64_t first = UINT64_C(1) << key.slot % 64;
+    uint64_t later = group_due(ks->shared, group, ks_now(ks)) & ~(first - 1);
+    *pass = (struct expiry_pass){.begun_ms = ks_now(ks),
+                                 .group = group,
+                                 .groups_left = ks->shared->slots / 64,
+                                 .slots = first | later,
+                                 .from = key.hash};
 }
 
 uint32_t ks_expire_cycle(struct ks *ks, uint32_t budget_buckets)
@@ -210,8 +273,12 @@ uint32_t ks_due_cycle(struct ks *ks, uint32_t budget, ks_parts_expire *expire, v
                              .kinds = deletes ? DEADLINES_ALL : 1u << DEADLINE_STREAM,
                              .expire_parts = expire,
                              .arg = arg,
-                             .budget = budget};
-    if (deletes || !p->renewing)
+                             .budget = budget,
+                             .takes_turns = true,
+                             .turn_left = ks_turn_left(ks, TURN_EXPIRY)};
+    if (x.turn_left == TURN_ITERATIONS)
+        pass_restart_at(ks, x.pass, ks_turn_key(ks, TURN_EXPIRY));
+    if (deletes || !p->renewing || x.turn_left > 0)
         slice_run(ks, &x);
     p->renewing = !deletes && !expiry_pass_is_open(x.pass) && renewal_run(ks, x.budget);
     due_times_settle(ks);

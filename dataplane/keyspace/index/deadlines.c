@@ -221,9 +221,9 @@ static void chain_prefetch(const struct bucket *b, unsigned kinds)
 }
 
 /* Reads a chain's deadlines of the known kinds. The owner of a claim changes its value without the
- * lock, so the values of a slot with claims keep the known time. */
-static struct deadline_summary chain_read(const struct ks *ks, uint16_t slot,
-                                          const struct bucket *b, struct deadline_summary known)
+ * lock, so values that are not known to be readable keep the known time. */
+static struct deadline_summary chain_read(const struct ks *ks, const struct bucket *b,
+                                          struct deadline_summary known, bool values_readable)
 {
     struct deadline_summary d = DEADLINES_NONE;
     for (; b; b = bucket_next(b)) {
@@ -236,8 +236,7 @@ static struct deadline_summary chain_read(const struct ks *ks, uint16_t slot,
                 summary_add(&d, DEADLINE_KEY, entry_expiry_ms(e));
             if (!head_has_parts(entry_head(e)) || !(known.kinds >> parts_kind(e) & 1))
                 continue;
-            int64_t when_ms =
-                section_claimed(ks->shared, slot) ? known.first_ms : parts_deadline_ms(ks, e);
+            int64_t when_ms = values_readable ? parts_deadline_ms(ks, e) : known.first_ms;
             if (when_ms != INT64_MAX)
                 summary_add(&d, parts_kind(e), when_ms);
         }
@@ -311,7 +310,8 @@ void deadlines_attach(struct ks *ks, uint16_t slot, uint64_t hash, struct deadli
     for (unsigned i = 0; i < 1u << l.bits; i++)
         chain_prefetch(&l.chains[i], taken.kinds);
     for (unsigned i = 0; i < 1u << l.bits; i++) {
-        struct deadline_summary d = chain_read(ks, slot, &l.chains[i], taken);
+        struct deadline_summary d =
+            chain_read(ks, &l.chains[i], taken, !section_claimed(ks->shared, slot));
         /* Never earlier than before, so the slot's published bound stays valid. */
         int64_t when_ms = visit_ms(ks, d);
         first_ms[i] = d.first_ms = when_ms > taken.first_ms ? when_ms : taken.first_ms;
@@ -443,7 +443,7 @@ const struct bucket *deadlines_seek(struct ks *ks, struct deadline_search *s)
     return leaf_seek(ks, &t, s);
 }
 
-int64_t deadlines_renew(struct ks *ks, uint16_t slot, uint64_t hash)
+int64_t deadlines_renew(struct ks *ks, uint16_t slot, uint64_t hash, bool values_readable)
 {
     struct tree t;
     tree_open(&t, ks->shared, slot, slot_root(ks->shared, slot));
@@ -453,7 +453,7 @@ int64_t deadlines_renew(struct ks *ks, uint16_t slot, uint64_t hash)
         return INT64_MAX;
     struct bucket *head = &l.chains[l.at];
     struct deadline_summary known = {chain_first_ms(n, head), node_kinds(n, 1u << l.at)};
-    struct deadline_summary d = chain_read(ks, slot, head, known);
+    struct deadline_summary d = chain_read(ks, head, known, values_readable);
     if (visit_ms(ks, d) > known.first_ms)
         chain_first_set(n, head, visit_ms(ks, d));
     for (unsigned gone = known.kinds & ~d.kinds; gone; gone &= gone - 1)
@@ -489,8 +489,9 @@ static void leaf_validate(struct ks *ks, const struct tree *t, const struct leaf
 {
     const struct deadline_node *n = tree_find(t, l->index);
     for (unsigned i = 0; i < 1u << l->bits; i++) {
-        struct deadline_summary d = chain_read(ks, t->slot, &l->chains[i],
-                                               (struct deadline_summary){INT64_MAX, DEADLINES_ALL});
+        const struct deadline_summary any = {INT64_MAX, DEADLINES_ALL};
+        struct deadline_summary d =
+            chain_read(ks, &l->chains[i], any, !section_claimed(ks->shared, t->slot));
         unsigned marked = n ? node_kinds(n, 1u << i) : 0;
         CHECK((d.kinds & ~marked) == 0);
         CHECK(!((d.kinds ^ marked) >> DEADLINE_KEY & 1));

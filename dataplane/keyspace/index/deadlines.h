@@ -79,8 +79,9 @@ struct deadline_search {
 /* One step of a search. Returns a chain that may have a deadline before before_ms, with `from` in
  * that chain. Otherwise advances `from` or sets `ended`, and returns NULL. */
 const struct bucket *deadlines_seek(struct ks *ks, struct deadline_search *s);
-/* Recomputes the time of the chain of hash from its entries, and returns it. */
-int64_t deadlines_renew(struct ks *ks, uint16_t slot, uint64_t hash);
+/* Recomputes the time of the chain of hash from its entries, and returns it. The times of parts
+ * are kept unless values_readable says that no claim keeps the chain's values from being read. */
+int64_t deadlines_renew(struct ks *ks, uint16_t slot, uint64_t hash, bool values_readable);
 /* Finds a hash that leads to a random chain with a key that has a TTL. Returns false if none has.
  */
 bool deadlines_pick(struct ks *ks, uint16_t slot, uint64_t *hash);

@@ -9,6 +9,7 @@
 #include "reclaim.h"
 #include "reservation.h"
 #include "s3fifo.h"
+#include "turn.h"
 
 #define RETIRED_CAP_BYTES (UINT64_C(1) << 30)
 #define RANGE_BITS_MAX 8
@@ -267,6 +268,7 @@ void ks_free(struct ks *ks)
     struct ks_private *p = ks->p;
     CHECK(p->held == NO_SLOT);
     CHECK(!p->many);
+    ks_turns_stop(ks);
     while (flush_walk(ks, ks->shared->slots)) {
     }
     retire_fini(ks);

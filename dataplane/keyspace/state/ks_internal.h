@@ -215,6 +215,8 @@ struct ks_private {
     uint32_t backoff_ns;
 
     struct shared_reads shared_reads;
+
+    struct turns *turns; /* turn.h, or NULL */
 };
 
 static inline int64_t ks_now(const struct ks *ks)

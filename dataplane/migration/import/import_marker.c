@@ -1,12 +1,12 @@
 /* Marks the start and the end of an import in the replication log, in Valkey's words. Replicas that
  * do not know CLUSTER SYNCSLOTS get only the keys and their deletion (syncslots_mask.h). */
 #include <stdlib.h>
-#include "claim.h"
 #include "import_private.h"
 #include "numbers.h"
 #include "repl_feed.h"
 #include "replicas_worker.h"
 #include "reserve.h"
+#include "turn.h"
 
 #define WORD(text) slice_from(text, sizeof(text) - 1)
 
@@ -16,7 +16,7 @@ static bool mark(struct worker *w, const struct slice *argv, uint32_t argc)
 {
     const struct key key = key_of(WORD("import"));
     atomic_store_explicit(&w->node->replicas->has_syncslots, true, memory_order_relaxed);
-    bool allowed = !ks_lock(w->ks, key.slot) || ks_claim_allows(w->ks, &key, true);
+    bool allowed = !ks_lock(w->ks, key.slot) || ks_turn_allows(w->ks, TURN_OTHER, &key);
     if (allowed && !import_node_follows(w))
         repl_record(w, 0, argv, argc);
     ks_unlock(w->ks, key.slot);
