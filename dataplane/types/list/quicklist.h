@@ -177,7 +177,8 @@ struct quicklist_search {
     struct listpack_needle needle;
     struct quicklist_pos at;
     bool forward;
-    uint64_t skipped; /* unequal elements before at */
+    uint64_t skipped;                     /* unequal elements before at */
+    struct quicklist_cursor *undo_cursor; /* initially NULL; in the undo log's memory */
 };
 /* Removes the match at s->at and some of the next ones in its node, up to `most` in all. Returns
  * their number, and advances the search. All earlier matches must have been removed. */

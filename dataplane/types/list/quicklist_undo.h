@@ -20,7 +20,7 @@ void quicklist_undo_delete(void *object, const struct undo_step *step,
 void quicklist_undo_delete_more(void *object, const struct undo_step *step,
                                 const struct type_limits *limits);
 
-/* Returns the index of a position for quicklist_read(), which is negative in the tail node. */
+/* Returns the index of a position for quicklist_read(), counted from the nearer end. */
 int64_t quicklist_index_of(const struct quicklist *q, struct quicklist_pos at);
 /* Records a step with the element at `at`, or without a value if at.node is NULL. */
 void quicklist_note(const struct quicklist *q, undo_fn undo, int64_t index,
@@ -29,5 +29,4 @@ void quicklist_note(const struct quicklist *q, undo_fn undo, int64_t index,
 void quicklist_note_trim(const struct quicklist *q, struct quicklist_node *n, bool at_head,
                          size_t count);
 /* Before the search's current match is removed. */
-void quicklist_note_match(const struct quicklist *q, const struct quicklist_search *s,
-                          undo_fn undo);
+void quicklist_note_match(const struct quicklist *q, struct quicklist_search *s, undo_fn undo);

@@ -1,7 +1,8 @@
 /* Changes a list and an array of its elements, under changing compression depths. Each change runs
  * with its first allocation failing, then with its second, and so on. The undo log takes back every
- * run but the last. A frozen view must encode the list as it was, and an uncompressed twin must
- * have the same RDB bytes. Link with --wrap for malloc, calloc and realloc. */
+ * run but the last, with a failing allocation too. A frozen view must encode the list as it was,
+ * and an uncompressed twin must have the same RDB bytes. Link with --wrap for malloc, calloc and
+ * realloc. */
 #include <stdlib.h>
 #include "list.h"
 #include "murmur.h"
@@ -106,7 +107,7 @@ static bool list_change(struct quicklist *q, const struct change *c)
         quicklist_trim(q, c->forward, c->count, NULL);
     } else {
         at = quicklist_read(q, c->forward ? 0 : -1, buffer);
-        struct quicklist_search s = {listpack_needle(value), at, c->forward, 0};
+        struct quicklist_search s = {listpack_needle(value), at, c->forward, 0, NULL};
         for (size_t left = c->count; s.at.node && left > 0;) {
             s.skipped += quicklist_skip_unequal(&s.at, &s.needle, s.forward, UINT32_MAX);
             left -= s.at.node ? quicklist_delete_equal(q, &s, (left + 1) / 2) : 0;
@@ -144,8 +145,11 @@ static void change_with_failures(struct quicklist *q, const struct change *c,
         undo_log_unwatch(&log);
         CHECK(done || failed);
         list_compare(q, done ? after : before, n % 2);
+        allocations = 0;
+        failing = n;
         if (failed)
             undo_log_rollback(&log, q, &limits, NULL);
+        failing = 0;
         scratch_free(&scratch);
     }
 }
@@ -186,7 +190,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         if (m.count > 0) {
             c.kind = data[0] / 2 % 20;
             c.index = data[1] % m.count;
-            c.count = 1 + c.index % 6;
+            c.count = 1 + (c.kind == REMOVE ? c.index : c.index % 6);
         }
         if (i % 50 == 0) {
             quicklist_set_depth(&stressed->elements, data[1] % 4);
