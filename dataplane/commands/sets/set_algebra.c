@@ -1,6 +1,7 @@
 /* Intersections, unions and differences of sets. */
 #include <stdlib.h>
 #include "aggregate.h"
+#include "call_sort.h"
 #include "check.h"
 #include "compat.h"
 #include "families.h"
@@ -54,6 +55,25 @@ static void sources_free(struct sources *s)
 {
     if (s->set != s->inline_room)
         free(s->set);
+}
+
+static int compare_ascending(const void *arg, const void *a, const void *b)
+{
+    size_t x = set_count(a), y = set_count(b);
+    return (x > y) - (x < y);
+}
+
+static int compare_descending(const void *arg, const void *a, const void *b)
+{
+    return compare_ascending(arg, b, a);
+}
+
+/* Sorts the sets after the first, none of which is absent. Their order only saves lookups, so a
+ * lack of memory is harmless. */
+static void others_sort(struct call *c, struct sources *s, const struct call_order *order)
+{
+    if (s->count > 2)
+        (void)call_sort(c, (const void **)s->set + 1, s->count - 1, order);
 }
 
 /* Walks a set whose members are accessed in other sets, and overlaps those cache misses. */
@@ -177,6 +197,8 @@ static void intersection_init(struct intersection *x, struct call *c, struct sou
 {
     CHECK(!s->absent);
     sources_order_smallest(s);
+    /* A small set is the most likely to lack a member. */
+    others_sort(c, s, &(struct call_order){compare_ascending, NULL});
     x->call = c;
     x->sources = s;
     x->steps = 0;
@@ -374,18 +396,20 @@ void cmd_sunionstore(struct call *c)
 static bool in_any_other(const struct sources *s, struct slice member)
 {
     for (uint32_t i = 1; i < s->count; i++) {
-        if (s->set[i] && set_contains(s->set[i], member))
+        if (set_contains(s->set[i], member))
             return true;
     }
     return false;
 }
 
 /* Adds the members of the first set that no other has. False: no memory. */
-static bool add_unmatched(struct call *c, struct set *result, const struct sources *s)
+static bool add_unmatched(struct call *c, struct set *result, struct sources *s)
 {
     struct set_builder b;
     struct probe p;
     struct slice member;
+    /* A large set is the most likely to have a member. */
+    others_sort(c, s, &(struct call_order){compare_descending, NULL});
     set_builder_init(&b, result, call_type_limits(c));
     probe_init(&p, s->set[0], s->set + 1, s->count - 1);
     while (probe_next(&p, &member)) {
@@ -404,8 +428,6 @@ static bool add_then_remove(struct call *c, struct set *result, const struct sou
     for (uint32_t i = 1; i < s->count && set_count(result) > 0; i++) {
         struct probe p;
         struct slice member;
-        if (!s->set[i])
-            continue;
         probe_init(&p, s->set[i], &(const struct set *){result}, 1);
         while (probe_next(&p, &member)) {
             set_remove(result, member);
@@ -420,28 +442,30 @@ static bool looking_up_is_cheaper(const struct sources *s)
 {
     uint64_t lookups = 0, members = 0;
     for (uint32_t i = 0; i < s->count; i++) {
-        if (!s->set[i])
-            continue;
         lookups += set_count(s->set[0]);
         members += set_count(s->set[i]);
     }
     return lookups / 2 <= members;
 }
 
-static bool first_is_repeated(const struct sources *s)
+/* Drops the absent sets after the first. The first counts as absent if it is subtracted too. */
+static void difference_prune(struct sources *s)
 {
+    uint32_t kept = 1;
     for (uint32_t i = 1; i < s->count; i++) {
         if (s->set[i] == s->set[0])
-            return true;
+            s->set[0] = NULL;
+        else if (s->set[i])
+            s->set[kept++] = s->set[i];
     }
-    return false;
+    s->count = kept;
 }
 
 /* NULL: no memory. */
-static struct set *difference_of(struct call *c, const struct sources *s)
+static struct set *difference_of(struct call *c, struct sources *s)
 {
     struct set *result = set_new();
-    if (!result || !s->set[0] || first_is_repeated(s))
+    if (!result || !s->set[0])
         return result;
     bool done =
         looking_up_is_cheaper(s) ? add_unmatched(c, result, s) : add_then_remove(c, result, s);
@@ -466,6 +490,7 @@ void cmd_sdiff(struct call *c)
     struct sources s;
     if (!sources_find(c, 0, &s))
         return;
+    difference_prune(&s);
     if (!call_is_long(c, difference_steps(&s)))
         reply_result(c, difference_of(c, &s));
     sources_free(&s);
@@ -476,6 +501,7 @@ void cmd_sdiffstore(struct call *c)
     struct sources s;
     if (!sources_find(c, 1, &s))
         return;
+    difference_prune(&s);
     if (!call_is_long(c, difference_steps(&s)))
         store_result(c, difference_of(c, &s), "sdiffstore");
     sources_free(&s);

@@ -72,6 +72,9 @@ static void sets_are_combined(void **state)
     SAYS("sdiff a b", "*2\r\n" ONE("1") ONE("2"));
     SAYS("sdiff none a", "*0\r\n");
     SAYS("sdiff a b a", "*0\r\n");
+    SAYS("sadd c 0 2 4 6 8", ":5\r\n");
+    SAYS("sdiff a b none c", "*1\r\n" ONE("1"));
+    SAYS("sinter c a b", "*1\r\n" ONE("4"));
     SAYS("sintercard 2 a b", ":2\r\n");
     SAYS("sintercard 2 a b limit 1", ":1\r\n");
     SAYS("sintercard 2 a none", ":0\r\n");

@@ -224,23 +224,35 @@ static int compare_count(const void *arg, const void *a, const void *b)
     return (x->count > y->count) - (x->count < y->count);
 }
 
+static int compare_count_descending(const void *arg, const void *a, const void *b)
+{
+    return compare_count(arg, b, a);
+}
+
+/* A stable sort. Returns false when out of memory. */
+static bool sources_sort_by(struct call *c, struct source *sources, uint32_t count,
+                            const struct call_order *by)
+{
+    struct source *unsorted = malloc(count * sizeof(*unsorted));
+    const void **order = malloc(count * sizeof(*order));
+    bool done = unsorted && order;
+    for (uint32_t i = 0; done && i < count; i++) {
+        unsorted[i] = sources[i];
+        order[i] = &unsorted[i];
+    }
+    done = done && call_sort(c, order, count, by);
+    for (uint32_t i = 0; done && i < count; i++)
+        sources[i] = *(const struct source *)order[i];
+    free(unsorted);
+    free(order);
+    return done;
+}
+
 /* Smaller sources come first, equal ones as given: sums of floating point depend on the order.
  * False: no memory. */
 static bool sources_sort(struct call *c, struct algebra *a)
 {
-    struct source *unsorted = malloc(a->count * sizeof(*unsorted));
-    const void **order = malloc(a->count * sizeof(*order));
-    bool done = unsorted && order;
-    for (uint32_t i = 0; done && i < a->count; i++) {
-        unsorted[i] = a->sources[i];
-        order[i] = &unsorted[i];
-    }
-    done = done && call_sort(c, order, a->count, &(struct call_order){compare_count, NULL});
-    for (uint32_t i = 0; done && i < a->count; i++)
-        a->sources[i] = *(const struct source *)order[i];
-    free(unsorted);
-    free(order);
-    return done;
+    return sources_sort_by(c, a->sources, a->count, &(struct call_order){compare_count, NULL});
 }
 
 /* About how many members are looked at: those of all sources, or those of the smallest in each. */
@@ -359,9 +371,61 @@ static bool intersection_of(struct call *c, struct algebra *a, struct zset_rows 
     return sources_sort(c, a) && filter(c, a, rows, true);
 }
 
+/* Drops the absent sources after the first. The first counts as empty if it is subtracted too. */
+static void difference_prune(struct algebra *a)
+{
+    uint32_t kept = 1;
+    for (uint32_t i = 1; i < a->count; i++) {
+        if (a->sources[i].object == a->sources[0].object)
+            a->sources[0] = (struct source){0};
+        else if (a->sources[i].object)
+            a->sources[kept++] = a->sources[i];
+    }
+    a->count = kept;
+}
+
+/* Adds to matched the members of the first source that another one has. */
+static bool matches_collect(struct call *c, const struct algebra *a, struct set *matched)
+{
+    const struct type_limits limits = call_type_limits(c);
+    struct source_iter it;
+    struct zset_item item;
+    for (const struct source *s = a->sources + 1; s < a->sources + a->count; s++) {
+        for (source_iter_init(&it, s); source_iter_next(&it, &item);) {
+            double score;
+            source_scores(&a->sources[0], &item.member, 1, &score);
+            if (!isnan(score) && set_add(matched, item.member, &limits) == SET_NO_MEMORY)
+                return false;
+            call_pace(c, 2 * work_cost(item.member.len));
+        }
+    }
+    return true;
+}
+
+/* Replaces the other sources by one set, so that each member of the first needs one lookup. */
+static bool difference_of_merged(struct call *c, struct algebra *a, struct zset_rows *rows)
+{
+    struct set *matched = set_new();
+    if (!matched)
+        return false;
+    bool done = set_convert(matched) && matches_collect(c, a, matched);
+    a->sources[1] = (struct source){.object = matched, .is_set = true};
+    a->count = 2;
+    done = done && filter(c, a, rows, false);
+    call_object_free(c, OBJ_SET, matched);
+    return done;
+}
+
 static bool difference_of(struct call *c, struct algebra *a, struct zset_rows *rows)
 {
-    return filter(c, a, rows, false);
+    uint32_t others = a->count - 1;
+    if (others < 2)
+        return filter(c, a, rows, false);
+    if (a->sources[0].count * others > algebra_steps(a, false))
+        return difference_of_merged(c, a, rows);
+    /* A large source is the most likely to have a member. */
+    const struct call_order descending = {compare_count_descending, NULL};
+    return sources_sort_by(c, a->sources + 1, others, &descending) && filter(c, a, rows, false);
 }
 
 /* ---- commands ---- */
@@ -374,6 +438,8 @@ static void algebra_command(struct call *c, unsigned flags, algebra_fn result_of
     struct algebra a;
     if (!algebra_begin(c, &a, flags))
         return;
+    if (result_of == difference_of)
+        difference_prune(&a);
     uint64_t steps = algebra_steps(&a, result_of == intersection_of);
     /* A difference looks up each member of the first source in the others, and may add it. */
     uint64_t difference_steps = (uint64_t)a.sources[0].count * (a.count + 1);

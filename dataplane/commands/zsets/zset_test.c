@@ -192,6 +192,18 @@ static void members_are_popped(void **state)
     SAYS("zmpop 2 none z max", "*-1\r\n");
 }
 
+/* Many small sources are merged first; fewer or larger ones are searched, the largest first. */
+static void a_difference_is_the_same_by_either_algorithm(void **state)
+{
+    SAYS("zadd a 1 t 2 u 3 v 4 w 5 x 6 y 7 7", ":7\r\n");
+    SAYS("zadd b 9 u\r\nzadd c 9 other\r\nsadd i 7\r\nsadd s t v w x", ":1\r\n:1\r\n:1\r\n:4\r\n");
+    SAYS("zdiff 5 a b none i s withscores", "*2\r\n" ONE("y") ONE("6"));
+    SAYS("zdiff 11 a b c none i s b c i b c withscores", "*2\r\n" ONE("y") ONE("6"));
+    SAYS("zdiff 4 a b a s", "*0\r\n");
+    SAYS("zdiffstore a 9 a b c i b c i b c", ":5\r\n");
+    SAYS("zrange a 0 -1", "*5\r\n" ONE("t") ONE("v") ONE("w") ONE("x") ONE("y"));
+}
+
 static void sets_are_combined_by_weight(void **state)
 {
     SAYS("zadd a 1 x 2 y", ":2\r\n");
@@ -415,6 +427,7 @@ int main(void)
         TEST(ranges_of_scores_and_members),
         TEST(ranges_are_stored),
         TEST(members_are_popped),
+        TEST(a_difference_is_the_same_by_either_algorithm),
         TEST(sets_are_combined_by_weight),
         TEST(pairs_nest_in_resp3),
         TEST(encodings_change_at_the_configured_limit),
