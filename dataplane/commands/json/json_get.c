@@ -1,6 +1,7 @@
 /* JSON.GET and JSON.MGET. */
 #include "families.h"
 #include "json_reply.h"
+#include "keyhash.h"
 
 #define PATHS_MAX 4096
 
@@ -93,12 +94,32 @@ static bool get_expanded(struct json_call *j, const struct get *g)
     return array_end(j, &array, g->count);
 }
 
-static bool path_repeats(struct json_call *j, const struct get *g, size_t at)
+/* A hash table with linear probing, which is at most half full. */
+struct path_set {
+    const struct slice **cells;
+    size_t size;
+};
+
+static bool path_set_init(struct json_call *j, struct path_set *set, size_t path_count)
 {
-    for (size_t i = 0; i < at && json_spend(&j->work, 5 + g->paths[at].len / 16); i++)
-        if (slice_equal(g->paths[i], g->paths[at]))
-            return true;
-    return false;
+    set->size = 2 * path_count;
+    set->cells = json_scratch(&j->work, set->size * sizeof(*set->cells));
+    if (!set->cells)
+        return false;
+    memset(set->cells, 0, set->size * sizeof(*set->cells));
+    return true;
+}
+
+/* Returns false if the set already has the path. */
+static bool path_set_add(struct json_call *j, struct path_set *set, const struct slice *path)
+{
+    size_t at = key_hash(*path) % set->size;
+    json_spend(&j->work, 20 + path->len / 8);
+    for (; set->cells[at]; at = (at + 1) % set->size)
+        if (slice_equal(*set->cells[at], *path))
+            return false;
+    set->cells[at] = path;
+    return true;
 }
 
 /* As in RedisJSON, the object omits paths with a syntax error. */
@@ -106,8 +127,11 @@ static bool get_several(struct json_call *j, const struct get *g)
 {
     struct json_result *first = NULL, **link = &first;
     struct json_path path;
+    struct path_set seen;
+    if (!path_set_init(j, &seen, g->count))
+        return false;
     for (size_t i = 0; i < g->count && json_path_try(j, g->paths[i], &path); i++) {
-        if (path.is_invalid || path_repeats(j, g, i))
+        if (path.is_invalid || !path_set_add(j, &seen, &g->paths[i]))
             continue;
         struct json_result *r = json_scratch(&j->work, sizeof(*r));
         uint8_t *name = json_scratch(&j->work, JSON_ESCAPE_MAX * g->paths[i].len + 2);
