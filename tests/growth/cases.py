@@ -1,4 +1,4 @@
-"""Reads cases.txt, which describes the notation, and turns its steps into requests."""
+"""Reads the cases, whose notation cases.txt describes, and turns their steps into requests."""
 import functools
 import re
 from pathlib import Path
@@ -6,10 +6,13 @@ from pathlib import Path
 from node import request, resp
 
 FIRST_ID = 100000
-# Runs the commands in ARGV, each of which follows its number of words.
-SCRIPT = ("local i, r = 1; while ARGV[i] do local n = tonumber(ARGV[i]); "
-          "r = redis.call(unpack(ARGV, i + 1, i + n)); i = i + n + 1 end; return r")
-MARKS = {"elements", "keys", "clients", "square", "cluster", "direct", "idle", "crowd", "from"}
+# Runs the commands from ARGV[2] on, each of which follows its number of words. It then reads the key in ARGV[1], if there is
+# one. That key is not declared, so the node rolls the script back and restarts it.
+SCRIPT = ("local i, r = 2; while ARGV[i] do local n = tonumber(ARGV[i]); "
+          "r = redis.call(unpack(ARGV, i + 1, i + n)); i = i + n + 1 end; "
+          "if ARGV[1] ~= '' then redis.call('EXISTS', ARGV[1]) end; return r")
+MARKS = {"elements", "keys", "clients", "subscriptions", "square", "cluster", "direct", "idle", "crowd", "subscriber", "from",
+         "limit"}
 
 
 def rows(name):
@@ -26,15 +29,19 @@ def repeated(text, count):
     return " ".join([text.replace("#", str(FIRST_ID + i)) for i in range(count)])
 
 
+def commands_of(step, values):
+    step = re.sub(r"\$(?!reply|undelivered)([a-z]+)", lambda m: str(values[m[1]]), step).replace("@", "{t}")
+    step = re.sub(r"<(.*?)>", lambda m: repeated(m[1], values["n"]), step).replace("$undelivered", ">")
+    return [words_of(part, values) for part in step.split("&") if part.strip()]
+
+
 def words_of(step, values):
-    step = re.sub(r"<(.*?)>", lambda m: repeated(m[1], values["n"]), step).replace("@", "{t}")
-    step = re.sub(r"\$(?!reply)([a-z]+)", lambda m: str(values[m[1]]), step)
     words = [quoted or word for quoted, word in re.findall(r"'(.*?)'|(\S+)", step)] if "'" in step else step.split()
     return [values["reply"] if word == "$reply" else word.replace("\\n", "\n") for word in words]
 
 
 def pipeline(step, values):
-    return "".join(resp(words_of(part, values)) for part in step.split("&"))
+    return "".join(resp(words) for words in commands_of(step, values))
 
 
 def requests_of(some_steps, values):
@@ -50,6 +57,8 @@ def requests_of(some_steps, values):
             requests += [request("send", 2 + i, data.replace(str(FIRST_ID), str(FIRST_ID + i))) for i in range(values["n"])]
         elif who == "other:":
             requests.append(request("send", 1, pipeline(rest, values)))
+        elif who == "third:":
+            requests.append(request("send", 2, pipeline(rest, values)))
         elif who == "together:":
             requests.append(request("together", 3 * values["n"], pipeline(rest, values)))
         else:
@@ -57,11 +66,12 @@ def requests_of(some_steps, values):
     return requests
 
 
-def script_request(step, values):
-    commands = [words_of(part, values) for part in step.split("&")]
+def script_request(step, values, rolls_back):
+    commands = commands_of(step, values)
     keys = list(dict.fromkeys(word for words in commands for word in words if word.startswith("{t}")))
     arguments = [word for words in commands for word in (str(len(words)), *words)]
-    return request("send", 0, resp(["EVALSHA", values["sha"], str(len(keys)), *keys, *arguments]))
+    undeclared = "undeclared" if rolls_back else ""
+    return request("send", 0, resp(["EVALSHA", values["sha"], str(len(keys)), *keys, undeclared, *arguments]))
 
 
 class Case:
@@ -78,9 +88,13 @@ class Case:
             self.after.append("DEL " + " ".join(scratch))
         self.commands = []
         parts = [] if self.measured.startswith("config:") else self.measured.removeprefix("together:").split("&")
-        for words in (part.lower().split() for part in parts):
+        for words in filter(None, (part.strip(" <>").lower().split() for part in parts)):
             self.commands.append("|".join(words[:2]) if "|".join(words[:2]) in table else words[0])
         self.writes = not self.commands or any(table[name].writes for name in self.commands)
         in_scripts = self.commands and all(table[name].in_scripts for name in self.commands)
         self.modes = ["direct", "script"] if in_scripts and "direct" not in self.marks else ["direct"]
         self.has_elements = bool(re.search(r"<|\$n\b|@(?![xy]\b|small)", line))
+        self.has_position = bool(re.search(r"\$(index|offset|mid|near)\b", self.measured))
+        # A script with very many keys takes the whole keyspace from its start, and is never rolled back.
+        has_many_keys = re.search(r"<[^>]*@\w*#", self.measured) and "limit" not in self.marks
+        self.rolls_back = self.writes and "script" in self.modes and "@" in self.measured and not has_many_keys

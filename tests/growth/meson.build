@@ -16,6 +16,10 @@ else
       '-L' + valgrind.get_variable('libdir') / 'valgrind', '-lcoregrind-amd64-linux', '-lvex-amd64-linux', '-lgcc',
       '-lgcc-sup-amd64-linux'])
   growth_args = [growth_counter, executable('probe', 'probe.c', build_by_default: false,
-    link_args: '-Wl,--wrap=mallctl,--wrap=session_cron,--wrap=session_validate', dependencies: [test_node_dep, test_program])]
+    link_args: '-Wl,--wrap=mallctl,--wrap=session_cron,--wrap=session_validate,--wrap=script_undo_rollback',
+    dependencies: [test_node_dep, test_program])]
 endif
-test('commands/growth', files('run.py'), args: growth_args, suite: 'unit', timeout: 300)
+test('commands/growth', files('run.py'), args: growth_args + ['--dimensions', 'elements,keys,clients'], suite: 'unit', timeout: 300)
+foreach dimension : ['arguments', 'positions', 'rollback', 'subscriptions']
+  test('commands/growth_' + dimension, files('run.py'), args: growth_args + ['--dimensions', dimension], suite: 'unit', timeout: 300)
+endforeach

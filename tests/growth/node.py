@@ -5,8 +5,8 @@ import subprocess
 import tempfile
 from collections import namedtuple
 
-Result = namedtuple("Result", "work logged reply")
-Command = namedtuple("Command", "in_scripts writes complexity")
+Result = namedtuple("Result", "work logged rollbacks reply")
+Command = namedtuple("Command", "in_scripts writes variadic complexity")
 
 ENVIRONMENT = {
     "VALGRIND_LAUNCHER": "valgrind",  # a tool requires the variable, but uses it only for child processes
@@ -36,7 +36,8 @@ class Node:
         assert len(idle) == 1 and 0 not in idle, f"the counter is not exact: an idle node costs {idle}"
         self.ping_work = min(result.work for result in self.run([request("send", 0, resp(["PING"]))] * 8))
         rows = (row.split("\t") for row in self.run([request("table")])[0].reply.splitlines())
-        self.table = {name: Command(scripts == "1", writes == "1", text) for name, scripts, writes, text in rows}
+        self.table = {name: Command(scripts == "1", writes == "1", variadic == "1", text)
+                      for name, scripts, writes, variadic, text in rows}
 
     def run(self, requests):
         batch = b"".join(requests) + request("flush")
@@ -48,8 +49,8 @@ class Node:
         for _ in requests:
             line = self.output.readline()
             assert line, f"the node has exited during {[text[:80] for text in requests[:4]]}"
-            work, logged, length = map(int, line.split())
-            results.append(Result(work, logged, self.output.read(length).decode("latin-1")))
+            work, logged, rollbacks, length = map(int, line.split())
+            results.append(Result(work, logged, rollbacks, self.output.read(length).decode("latin-1")))
         return results
 
     def close(self):

@@ -8,10 +8,10 @@
  *   wait        advances the node's time by NUMBER milliseconds
  *   cluster     makes the node the primary of all slots, or standalone if NUMBER is 0
  *   disconnect  closes all clients
- *   table       lists the commands: name, allowed in scripts, writes, complexity
+ *   table       lists the commands: name, allowed in scripts, writes, variadic, complexity
  *   flush       ends a batch of requests, and has no result
  *
- * A result is a line "WORK LOGGED_BYTES LENGTH", followed by the reply.
+ * A result is a line "WORK LOGGED_BYTES ROLLBACKS LENGTH", followed by the reply.
  *
  * stdin is a file, because the short reads of a pipe would change the count, and with it the clock.
  * stdout is a socket, on which the driver sends one byte when it has appended a batch. */
@@ -26,6 +26,7 @@
 #include "cpu.h"
 #include "qsbr.h"
 #include "repl_feed.h"
+#include "script_undo.h"
 #include "test_node.h"
 
 #define CLIENTS_MAX 4096
@@ -35,6 +36,7 @@
 static struct test_node *node;
 static struct test_client *clients[CLIENTS_MAX];
 static struct cluster_shared cluster = {.lease_until_us = UINT64_MAX};
+static unsigned rollbacks; /* of scripts, during the current request */
 
 /* These replace libc's functions, also for the allocator, so that every run is the same. */
 int clock_gettime(clockid_t id, struct timespec *now)
@@ -93,6 +95,14 @@ void __wrap_session_validate(struct worker *w)
 {
 }
 
+void __real_script_undo_rollback(struct script_run *run);
+void __wrap_script_undo_rollback(struct script_run *run);
+void __wrap_script_undo_rollback(struct script_run *run)
+{
+    rollbacks++;
+    __real_script_undo_rollback(run);
+}
+
 static void cluster_switch(bool on)
 {
     if (!atomic_load(&cluster.view)) {
@@ -108,11 +118,20 @@ static void cluster_switch(bool on)
     test_node_shared(node)->cluster = on ? &cluster : NULL;
 }
 
+static bool is_variadic(const struct command_arg *args)
+{
+    for (const struct command_arg *arg = args; arg && arg->name; arg++) {
+        if (arg->flags & ARG_MULTIPLE || is_variadic(arg->children))
+            return true;
+    }
+    return false;
+}
+
 static void command_print(FILE *out, const struct command *c)
 {
     if (c->handler)
-        fprintf(out, "%s\t%d\t%d\t%s\n", c->full_name, !(c->flags & CMD_NOSCRIPT),
-                !!(c->flags & CMD_WRITE), c->complexity ? c->complexity : "");
+        fprintf(out, "%s\t%d\t%d\t%d\t%s\n", c->full_name, !(c->flags & CMD_NOSCRIPT),
+                !!(c->flags & CMD_WRITE), is_variadic(c->args), c->complexity ? c->complexity : "");
     for (const struct command *sub = c->subcommands; sub && sub->name; sub++)
         command_print(out, sub);
 }
@@ -126,7 +145,7 @@ static void table_print(FILE *out)
     for (unsigned i = 0; i < command_count(); i++)
         command_print(rows, command_at(i));
     CHECK(fclose(rows) == 0);
-    fprintf(out, "0 0 %zu\n%s", len, text);
+    fprintf(out, "0 0 0 %zu\n%s", len, text);
     free(text);
 }
 
@@ -167,12 +186,13 @@ static void serve(FILE *out, const char *verb, unsigned number, char *bytes, siz
         test_node_disconnect(node);
         memset(clients, 0, sizeof(clients));
     }
+    rollbacks = 0;
     struct repl_log *log = test_node_shared(node)->repl_log;
     uint64_t log_start = repl_log_end(log), start = cpu_counter();
     run_until_idle();
     size_t work = cpu_counter() - start, logged = repl_log_end(log) - log_start, reply_len = 0;
     const char *reply = client ? test_replies(client, &reply_len) : "";
-    fprintf(out, "%zu %zu %zu\n", work, logged, reply_len);
+    fprintf(out, "%zu %zu %u %zu\n", work, logged, rollbacks, reply_len);
     fwrite(reply, 1, reply_len, out);
 }
 
