@@ -17,7 +17,7 @@ OMITTED = (
     "allocations", "bench/*", "bench_help", "layers", "manual/*", "missing_packages", "nemesis_*", "package_documents",
     "symbols", "test_plan", "types/missing_operation",
     # They need Valgrind or procps.
-    "commands/growth", "main/log_output", "main/watchdog",
+    "commands/growth*", "main/log_output", "main/watchdog",
     # They depend on the host's settings or load.
     "keyspace/huge_pages", "main/refusals", "scripts/script_time",
     # They are slow.
