@@ -81,7 +81,7 @@ def check_the_rule(root):
     step(True, {"main/a.c": "2"})
     step(True, {"CHANGELOG.md": "## 1.0.0\nReleased on 2027-01-02."})
     released = f"## 1.0.0\nCommit {git(root, 'rev-parse', 'HEAD')[0]}, 2027-01-02.\n"
-    step(True, {"main/a_test.c": "1", "docs/a.md": "1"})
+    step(True, {"main/a_test.c": "1", "main/a.md": "1"})
     step(False, {"main/a.c": "3"})
     step(True, {"main/a.c": "2", "CHANGELOG.md": released})
     step(False, {"common/new.c": "1"})
