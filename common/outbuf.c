@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "cpu.h"
 #include "hot.h"
+#include "outbuf_shared.h"
 #include "reserve.h"
 
 #define BLOCK_FIRST_SIZE 512
@@ -19,6 +20,7 @@ struct outbuf_ref {
     struct outbuf_block block;
     void (*release)(void *arg); /* NULL: a later piece of the same reference releases it, or done */
     void *arg;
+    bool shared; /* outbuf_shared.h */
 };
 
 static bool block_is_ref(const struct outbuf_block *block)
@@ -26,8 +28,15 @@ static bool block_is_ref(const struct outbuf_block *block)
     return block->data != (const uint8_t *)(block + 1);
 }
 
+static bool block_is_shared(const struct outbuf_block *block)
+{
+    return block_is_ref(block) && ((const struct outbuf_ref *)block)->shared;
+}
+
 static size_t block_mem_bytes(const struct outbuf_block *block)
 {
+    if (block_is_shared(block))
+        return sizeof(struct outbuf_ref);
     if (block_is_ref(block))
         return sizeof(struct outbuf_ref) + block->len;
     return sizeof(*block) + block->capacity;
@@ -195,6 +204,7 @@ void outbuf_append_ref(struct outbuf *out, const uint8_t *data, size_t len,
         ref->block.capacity = (uint32_t)piece;
         ref->release = piece == len ? release : NULL;
         ref->arg = arg;
+        ref->shared = false;
         block_link(out, &ref->block);
         out->len += piece;
         data += piece;
@@ -204,6 +214,50 @@ void outbuf_append_ref(struct outbuf *out, const uint8_t *data, size_t len,
     }
     if (release)
         release(arg);
+}
+
+void outbuf_shared_release(struct outbuf_shared *shared)
+{
+    if (--shared->references == 0)
+        shared->free(shared);
+}
+
+static void shared_release(void *shared)
+{
+    outbuf_shared_release(shared);
+}
+
+bool outbuf_ends_with_shared(const struct outbuf *out, const struct outbuf_shared *shared)
+{
+    return out->tail && block_is_shared(out->tail) &&
+           ((const struct outbuf_ref *)out->tail)->arg == shared;
+}
+
+void outbuf_append_shared(struct outbuf *out, struct slice bytes, struct outbuf_shared *shared)
+{
+    while (bytes.len > 0 && !out->failed) {
+        struct outbuf_block *tail = out->tail;
+        bool continues = outbuf_ends_with_shared(out, shared) &&
+                         tail->data + tail->len == bytes.data && tail->len < UINT32_MAX;
+        if (!continues) {
+            struct outbuf_ref *ref = block_alloc(out, sizeof(*ref));
+            if (!ref)
+                return;
+            *ref = (struct outbuf_ref){.block.data = (uint8_t *)(uintptr_t)bytes.data,
+                                       .release = shared_release,
+                                       .arg = shared,
+                                       .shared = true};
+            shared->references++;
+            tail = &ref->block;
+            block_link(out, tail);
+        }
+        uint32_t room = UINT32_MAX - tail->len;
+        uint32_t len = bytes.len < room ? (uint32_t)bytes.len : room;
+        tail->len += len;
+        tail->capacity = tail->len;
+        out->len += len;
+        bytes = slice_from(bytes.data + len, bytes.len - len);
+    }
 }
 
 void outbuf_splice(struct outbuf *out, struct outbuf *from)
@@ -233,7 +287,7 @@ void outbuf_truncate(struct outbuf *out, size_t len)
     out->len -= len;
     if (out->len == 0) {
         for (struct outbuf_block *b = out->tail; b && len > 0; b = b->prev) {
-            CHECK(!block_is_ref(b));
+            CHECK(!block_is_ref(b) || block_is_shared(b));
             len -= len < b->len ? len : b->len;
         }
         outbuf_clear(out);
@@ -241,9 +295,11 @@ void outbuf_truncate(struct outbuf *out, size_t len)
     }
     while (len > 0) {
         struct outbuf_block *block = out->tail;
-        CHECK(!block_is_ref(block));
+        CHECK(!block_is_ref(block) || block_is_shared(block));
         size_t piece = len < block->len ? len : block->len;
         block->len -= (uint32_t)piece;
+        if (block_is_shared(block))
+            block->capacity = block->len;
         len -= piece;
         if (block->len == 0)
             block_free(out, block);

@@ -5,6 +5,7 @@
 #include <cmocka.h>
 #include <stdlib.h>
 #include "outbuf.h"
+#include "outbuf_shared.h"
 #include "rng.h"
 #include "test_size.h"
 
@@ -160,6 +161,9 @@ struct ref {
     uint8_t data[];
 };
 
+static uint8_t shared_bytes[100000];
+static struct outbuf_shared shared_text = {.references = 1};
+
 static void ref_free(void *arg)
 {
     struct ref *ref = arg;
@@ -186,9 +190,29 @@ static void model_add(struct model *model, const uint8_t *data, size_t len, bool
     model->len += len;
 }
 
+/* Consecutive parts of one shared text, so that references grow. */
+static void step_share(struct outbuf *out, struct model *model, struct rng *rng)
+{
+    static size_t used;
+    size_t len = 1 + random_len(rng);
+    if (model->len + len > MODEL_SIZE)
+        return;
+    if (used == 0)
+        fill_random(rng, shared_bytes, sizeof(shared_bytes));
+    if (used + len > sizeof(shared_bytes))
+        used = 1;
+    outbuf_append_shared(out, slice_from(shared_bytes + used, len), &shared_text);
+    model_add(model, shared_bytes + used, len, true);
+    used += len;
+}
+
 static void step_write(struct outbuf *out, struct model *model, struct rng *rng)
 {
     static uint8_t data[40000];
+    if (rng_below(rng, 3) == 0) {
+        step_share(out, model, rng);
+        return;
+    }
     size_t len = random_len(rng);
     if (model->len + len > MODEL_SIZE)
         return;
@@ -294,17 +318,19 @@ static void step_read(struct outbuf *out, struct outbuf_cursor *cursor, struct m
 
 static void expect_sums(const struct outbuf *out, const struct model *model)
 {
-    size_t queued = 0;
+    size_t queued = 0, shared = 0;
     uint32_t blocks = 0;
     for (const struct outbuf_block *b = out->head; b; b = b->next) {
         assert_ptr_equal(b->next ? b->next->prev : out->tail, b);
         queued += b->len;
+        if ((uintptr_t)b->data - (uintptr_t)shared_bytes < sizeof(shared_bytes))
+            shared += b->len;
         blocks++;
     }
     assert_int_equal(queued - out->head_skip, out->len);
     assert_int_equal(blocks, out->block_count);
     assert_int_equal(out->len, model->len);
-    assert_true(out->mem_bytes >= out->len);
+    assert_true(out->mem_bytes + shared >= out->len);
 }
 
 static void run_model(uint64_t seed)
@@ -339,6 +365,7 @@ static void run_model(uint64_t seed)
     }
     outbuf_clear(&out);
     assert_int_equal(model.refs_live, 0);
+    assert_int_equal(shared_text.references, 1);
     assert_int_equal(out.mem_bytes, 0);
 }
 
