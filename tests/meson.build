@@ -62,6 +62,7 @@ lab_tests = {
   'bad_frames': [files('lab/bad_frames.sh')],
   'sentinel': [files('lab/sentinel.sh')],
   'subscribers': [files('lab/subscribers.sh')],
+  'publish_burst': [files('lab/publish_burst.sh')],
   'many_requests': [files('lab/many_requests.sh')],
   'one_queue': [files('lab/one_queue.sh')],
   'user_flood': [files('lab/user_flood.sh')],

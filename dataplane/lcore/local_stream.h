@@ -94,6 +94,12 @@ static inline bool local_streams_pending(const struct local_streams *set)
             set->nodes_writing.next != &set->nodes_writing);
 }
 
+/* Returns true if a write to a client is waiting for the next loop iteration. */
+static inline bool local_streams_are_writing(const struct local_streams *set)
+{
+    return set->writing.next != &set->writing;
+}
+
 /* Limits a time for lag_turn_begin() to the time up to which local input has been read. */
 static inline uint64_t local_streams_served_us(const struct local_streams *set, uint64_t round_us)
 {

@@ -7,6 +7,7 @@
 #include "clock.h"
 #include "due.h"
 #include "export.h"
+#include "fanout.h"
 #include "field_expiry.h"
 #include "feed.h"
 #include "follow_view.h"
@@ -398,6 +399,18 @@ static bool lcore_commands(struct lcore *l)
     return work;
 }
 
+/* Returns true if a transport has work left for the next iteration. Fan-outs slow down while that
+ * is output. */
+static bool lcore_transports_pending(struct lcore *l)
+{
+    bool sends = tcp_flush_pending(l->tcp) || l->worker.tls_waits;
+    if (likely_true(!sends && !local_streams_pending(&l->local)))
+        return false;
+    if (sends || local_streams_are_writing(&l->local))
+        fanouts_note_behind(&l->worker);
+    return true;
+}
+
 bool lcore_round(struct lcore *l)
 {
     uint64_t start = l->stage_tsc = clock_tsc();
@@ -452,8 +465,8 @@ bool lcore_round(struct lcore *l)
     if (likely_false(l->worker.now_us >= l->defrag.due_us))
         work |= lcore_defrag(l);
     work |= lcore_turns(l);
-    work |= session_queue_count(&l->ready) > 0 || tcp_flush_pending(l->tcp);
-    work |= local_streams_pending(&l->local);
+    work |= session_queue_count(&l->ready) > 0;
+    work |= lcore_transports_pending(l);
     work |= repl_feed_is_pending(&l->worker);
     work |= ks_reclaim(l->worker.ks, false, RECLAIM_BUDGET) == KS_RECLAIM_MORE;
     qsbr_quiescent();

@@ -1,10 +1,13 @@
 #include "client_memory.h"
 #include <stdlib.h>
 #include "check.h"
+#include "fanout.h"
 #include "log.h"
+#include "outbuf_shared.h"
 #include "session_private.h"
 
 #define SIZE_CLASSES 64
+#define SHARED_SMALL_BYTES 4096    /* so much shared output counts like a copy */
 #define ORPHAN_TIMEOUT_US 60000000 /* as TCP_ORPHAN_MS, for a stream that has been closed */
 
 struct large_client {
@@ -13,6 +16,7 @@ struct large_client {
     struct session *session;           /* NULL: it is a struct orphan */
     size_t bytes;                      /* includes pending_bytes */
     size_t pending_bytes;
+    size_t shared_bytes; /* the part of `bytes` that is shared output */
 };
 
 struct orphan {
@@ -33,6 +37,8 @@ struct client_memory {
     struct chain_table by_id;
     struct large_client *by_class[SIZE_CLASSES];
     struct orphan *orphans;
+    size_t own_bytes, shared_bytes; /* the sums of all large clients */
+    size_t doomed_bytes;            /* shared output of evicted clients that are not freed yet */
 };
 
 struct client_memory *client_memory_new(void)
@@ -57,26 +63,52 @@ static unsigned highest_bit(uint64_t value)
     return 63 - (unsigned)__builtin_clzll(value);
 }
 
-static void class_insert(struct client_memory *m, struct large_client *c, size_t bytes)
+/* The lcore's chunks of shared output count, unless they are about to be freed or exceed what the
+ * limited clients refer to. */
+static void total_publish(const struct worker *w)
 {
+    struct client_memory *m = w->sessions->memory;
+    size_t chunks = fanouts_mem_bytes(w);
+    size_t shared = chunks > m->doomed_bytes ? chunks - m->doomed_bytes : 0;
+    if (shared > m->shared_bytes)
+        shared = m->shared_bytes;
+    atomic_store_explicit(&m->bytes, m->own_bytes + shared, memory_order_relaxed);
+}
+
+void client_memory_freed(struct worker *w)
+{
+    w->sessions->memory->doomed_bytes = 0;
+    total_publish(w);
+}
+
+static void class_insert(const struct worker *w, struct large_client *c, size_t bytes,
+                         size_t shared_bytes)
+{
+    struct client_memory *m = w->sessions->memory;
     unsigned size_class = highest_bit(bytes);
     c->bytes = bytes;
+    c->shared_bytes = shared_bytes;
     c->from = &m->by_class[size_class];
     c->next = *c->from;
     if (c->next)
         c->next->from = &c->next;
     *c->from = c;
-    atomic_fetch_add_explicit(&m->bytes, bytes, memory_order_relaxed);
+    m->own_bytes += bytes - shared_bytes;
+    m->shared_bytes += shared_bytes;
+    total_publish(w);
     atomic_fetch_or_explicit(&m->classes, UINT64_C(1) << size_class, memory_order_relaxed);
 }
 
-static void class_remove(struct client_memory *m, struct large_client *c)
+static void class_remove(const struct worker *w, struct large_client *c)
 {
+    struct client_memory *m = w->sessions->memory;
     unsigned size_class = highest_bit(c->bytes);
     *c->from = c->next;
     if (c->next)
         c->next->from = c->from;
-    atomic_fetch_sub_explicit(&m->bytes, c->bytes, memory_order_relaxed);
+    m->own_bytes -= c->bytes - c->shared_bytes;
+    m->shared_bytes -= c->shared_bytes;
+    total_publish(w);
     if (!m->by_class[size_class])
         atomic_fetch_and_explicit(&m->classes, ~(UINT64_C(1) << size_class), memory_order_relaxed);
 }
@@ -110,7 +142,7 @@ void client_memory_forget(struct session *s)
     struct large_client *c = large_find(s);
     if (!c)
         return;
-    class_remove(m, c);
+    class_remove(s->worker, c);
     chain_table_remove(&m->by_id, &c->by_id);
     free(c);
     s->output_watch &= ~OUTPUT_WATCH_MEMORY;
@@ -133,6 +165,7 @@ static void evict(struct session *s)
     metric_inc(clients_evicted);
     log_notice("Evicting client: %s", text ? text : "(no memory to describe it)");
     free(text);
+    s->worker->sessions->memory->doomed_bytes += fanout_shared_bytes(s);
     s->reply.muted = true; /* a transaction runs to its end, but its reply must not grow */
     session_close(s, false);
 }
@@ -141,13 +174,14 @@ static void measure(struct session *s, size_t pending_bytes)
 {
     struct client_memory *m = s->worker->sessions->memory;
     size_t bytes = is_limited(s) ? session_mem_bytes(s) + pending_bytes : 0;
-    if (bytes <= CLIENT_LARGE_BYTES) {
+    size_t shared_bytes = is_limited(s) ? fanout_shared_bytes(s) : 0;
+    if (bytes <= CLIENT_LARGE_BYTES && shared_bytes <= SHARED_SMALL_BYTES) {
         client_memory_forget(s);
         return;
     }
     struct large_client *c = large_find(s);
     if (c)
-        class_remove(m, c);
+        class_remove(s->worker, c);
     else
         c = large_new(m, s);
     if (!c) {
@@ -155,20 +189,26 @@ static void measure(struct session *s, size_t pending_bytes)
         return;
     }
     c->pending_bytes = pending_bytes;
-    class_insert(m, c, bytes);
+    class_insert(s->worker, c, bytes, shared_bytes);
 }
 
 /* ---- orphans ---- */
 
+static size_t stream_shared_bytes(const struct stream *stream)
+{
+    return outbuf_shared_bytes(stream->out.len, stream->out.mem_bytes);
+}
+
 static size_t stream_mem_bytes(const struct stream *stream)
 {
-    return stream->out.mem_bytes + (stream->ops->held_bytes ? stream->ops->held_bytes(stream) : 0);
+    size_t held = stream->ops->held_bytes ? stream->ops->held_bytes(stream) : 0;
+    return stream->out.mem_bytes + stream_shared_bytes(stream) + held;
 }
 
 static void orphan_free(struct orphan *o)
 {
     if (!o->evicted)
-        class_remove(o->worker->sessions->memory, &o->client);
+        class_remove(o->worker, &o->client);
     *o->from = o->next;
     if (o->next)
         o->next->from = o->from;
@@ -179,7 +219,6 @@ static void orphan_free(struct orphan *o)
 static void orphan_drained(struct stream *stream)
 {
     struct orphan *o = stream->user;
-    struct client_memory *m = o->worker->sessions->memory;
     size_t bytes = stream_mem_bytes(stream);
     if (o->evicted)
         return;
@@ -189,8 +228,8 @@ static void orphan_drained(struct stream *stream)
         return;
     }
     o->progress_us = o->worker->now_us;
-    class_remove(m, &o->client);
-    class_insert(m, &o->client, bytes);
+    class_remove(o->worker, &o->client);
+    class_insert(o->worker, &o->client, bytes, stream_shared_bytes(stream));
 }
 
 static void orphan_eof(struct stream *stream)
@@ -227,7 +266,7 @@ bool client_memory_adopt(struct session *s)
     if (o->next)
         o->next->from = &o->next;
     m->orphans = o;
-    class_insert(m, &o->client, bytes);
+    class_insert(s->worker, &o->client, bytes, stream_shared_bytes(stream));
     stream->user = o;
     stream->user_ops = &orphan_ops;
     stream_discard_input(stream);
@@ -243,7 +282,8 @@ static void orphan_evict(struct orphan *o)
     metric_inc(clients_evicted);
     log_notice("Evicting client: addr=%s (closed, but its unread replies still use %zu bytes)",
                peer, o->client.bytes);
-    class_remove(o->worker->sessions->memory, &o->client);
+    o->worker->sessions->memory->doomed_bytes += o->client.shared_bytes;
+    class_remove(o->worker, &o->client);
     o->evicted = true;
     o->worker->sessions->orphans_evicted = true;
 }
@@ -257,6 +297,7 @@ void client_memory_sweep(struct worker *w)
         if (o->evicted || w->now_us - o->progress_us > ORPHAN_TIMEOUT_US) {
             orphan_free(o);
             stream->ops->abort(stream);
+            client_memory_freed(w);
         }
     }
 }
@@ -365,7 +406,8 @@ void client_memory_scan(struct session *s, size_t bytes)
 {
     struct worker *w = s->worker;
     struct session_list *l = w->sessions;
-    if (bytes > CLIENT_LARGE_BYTES || client_is_large(s))
+    if (bytes > CLIENT_LARGE_BYTES || client_is_large(s) ||
+        fanout_shared_bytes(s) > SHARED_SMALL_BYTES)
         client_memory_update(s);
     if (client_is_large(s) || !is_limited(s))
         return;

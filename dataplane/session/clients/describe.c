@@ -4,6 +4,7 @@
 #include "client_names.h"
 #include "client_stats.h"
 #include "compat.h"
+#include "fanout.h"
 #include "held_replies.h"
 #include "log.h"
 #include "park.h"
@@ -36,7 +37,7 @@ size_t session_mem_bytes(const struct session *s)
         bytes += s->stream->out.mem_bytes;
     if (s->stream && s->stream->ops->held_bytes)
         bytes += s->stream->ops->held_bytes(s->stream);
-    return bytes + session_held_bytes(s) + client_attrs_mem_bytes(s);
+    return bytes + session_held_bytes(s) + fanout_shared_bytes(s) + client_attrs_mem_bytes(s);
 }
 
 /* One letter per flag, as in Redis, or "N" if there is none. */
@@ -96,7 +97,7 @@ static struct describe_sizes describe_sizes_of(const struct session *s)
         .arguments = arguments_mem_bytes(s),
         .transaction = transaction_mem_bytes(s),
         .out = out ? out->len : 0,
-        .out_mem = (out ? out->mem_bytes : 0) + session_held_bytes(s),
+        .out_mem = (out ? out->mem_bytes : 0) + session_held_bytes(s) + fanout_shared_bytes(s),
         .blocks = out ? out->block_count : 0,
         .total = session_mem_bytes(s),
     };

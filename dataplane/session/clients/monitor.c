@@ -1,6 +1,7 @@
 #include "monitor.h"
 #include <stdlib.h>
 #include "check.h"
+#include "fanout.h"
 #include "out_of_memory.h"
 #include "reserve.h"
 #include "session.h"
@@ -8,6 +9,7 @@
 struct monitors {
     struct session **all;
     uint32_t count, size;
+    struct fanout lines;
 };
 
 /* One line for one lcore. */
@@ -28,6 +30,7 @@ void monitors_free(struct monitors *m)
     if (!m)
         return;
     CHECK(m->count == 0);
+    fanout_end(&m->lines);
     free(m->all);
     free(m);
 }
@@ -75,13 +78,15 @@ static void mail_arrived(struct mail *mail, void *receiver)
 {
     struct monitor_mail *m = container_from(mail, struct monitor_mail, mail);
     struct worker *w = receiver;
+    fanout_next(&w->monitors->lines);
     for (uint32_t i = 0; i < w->monitors->count; i++) {
         struct session *s = w->monitors->all[i];
         if (!s->stream || s->flags & (SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY))
             continue;
         if (m->len == 0)
             session_out_of_memory(s, "MONITOR output");
-        outbuf_append(s->reply.out, m->bytes, m->len);
+        else
+            fanout_append(&w->monitors->lines, s, slice_from(m->bytes, m->len));
         session_flush_push(s, m->len);
     }
     backlog_discharge(w, m->charge);

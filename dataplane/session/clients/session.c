@@ -4,6 +4,7 @@
 #include "client_memory.h"
 #include "client_names.h"
 #include "client_stats.h"
+#include "fanout.h"
 #include "gather.h"
 #include "hot.h"
 #include "import_session.h"
@@ -26,6 +27,7 @@ struct session_list *session_list_new(void)
 {
     struct session_list *l = must_calloc(1, sizeof(*l));
     MUST(l->memory = client_memory_new());
+    MUST(l->fanouts = fanouts_new());
     l->input.shared = true;
     resp_parser_init(&l->input.parser);
     return l;
@@ -365,6 +367,7 @@ bool session_reap(struct worker *w)
         }
         *place = s->closing_next;
         session_end(s);
+        client_memory_freed(w);
     }
     return more || w->sessions->trash != NULL;
 }
@@ -380,6 +383,7 @@ void session_list_free(struct session_list *l)
     }
     transaction_trash_free(l, UINT32_MAX);
     client_memory_free(l->memory);
+    fanouts_free(l->fanouts);
     free(l);
 }
 
@@ -503,6 +507,10 @@ void session_flush_push(struct session *s, size_t bytes)
     if (likely_false(s->flags & SESSION_METERED))
         meter_exempt(s, bytes);
     session_flush(s);
+    /* session_flush() tests only the queue's own memory, which excludes shared bytes. */
+    if (s->stream && s->stream->out.len > OUTPUT_UNCOUNTED_BYTES && !s->output_watch &&
+        s->stream->out.mem_bytes <= OUTPUT_UNCOUNTED_BYTES)
+        session_check_output(s);
 }
 
 /* ---- finding ---- */

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include "check.h"
 #include "client_memory.h"
+#include "fanout.h"
 #include "import_session.h"
 #include "log.h"
 #include "out_of_memory.h"
@@ -64,7 +65,7 @@ static void output_limits_check(struct session *s)
     if (s->flags & (SESSION_CLOSING | SESSION_REPLICA) || !s->stream)
         return; /* a replica's limit counts what it has not been sent yet: replica_link.c */
     const uint32_t flags = OUTPUT_WATCH_MEMORY | OUTPUT_WATCH_HELD;
-    size_t queued = s->stream->out.mem_bytes + session_held_bytes(s);
+    size_t queued = s->stream->out.mem_bytes + session_held_bytes(s) + fanout_shared_bytes(s);
     size_t bytes = queued > OUTPUT_UNCOUNTED_BYTES ? queued : 0;
     const struct output_limit *limit = &s->worker->config->client_output_limit[session_class(s)];
     if (limit->hard_bytes && bytes >= limit->hard_bytes) {

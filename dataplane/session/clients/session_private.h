@@ -24,6 +24,7 @@ struct session_list {
     struct client_names *names;   /* that clients share */
     uint32_t names_shared;        /* how many */
     struct client_memory *memory; /* client_memory.h */
+    struct fanouts *fanouts;      /* fanout.h */
     bool orphans_evicted;         /* client_memory_sweep() has streams to abort */
     uint64_t refusal_log_due_us;  /* no refused client is logged before this time */
     /* Clients with subscriptions, and with watched keys; w: this lcore, r: INFO on any, relaxed. */
@@ -54,6 +55,8 @@ void session_wake_unless_parked(struct session *s);
 void stream_discard_input(struct stream *stream);
 /* session.c: closes the stream after its queued bytes, without a reset. */
 void stream_end_in_order(struct stream *stream);
+/* client_memory.c: call after freeing a session. Shared output that remains is held by others. */
+void client_memory_freed(struct worker *w);
 /* session_limits.c: closes s when its output is over a limit, and enforces maxmemory-clients. */
 void session_check_output(struct session *s);
 /* What no limit counts, as in Redis: a limit of a few bytes leaves the node reachable. */

@@ -49,7 +49,7 @@ struct channels_walk {
     const struct channels *channels;
     enum channel_kind kind;
     struct slice
-        name;      /* that channel or pattern; may lie elsewhere for each piece; data NULL: any */
+        name; /* that channel or pattern; may lie elsewhere for each piece; data NULL: any */
     struct channel *at;
     struct glob glob;
 };

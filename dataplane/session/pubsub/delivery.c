@@ -44,17 +44,20 @@ static bool publication_render(struct publication *pub, uint8_t protocol)
 }
 
 /* CLIENT REPLY OFF does not silence messages. */
-uint32_t publication_send(struct publication *pub, struct session *s)
+uint32_t publication_send(struct publication *pub, struct session *s, struct fanout sources[2])
 {
     if (s->flags & SESSION_CLOSING || !s->stream)
         return 1;
     unsigned i = s->reply.protocol - 2u;
+    if (!pub->rendered[i])
+        fanout_next(&sources[i]);
     if (pub->lost || (!pub->rendered[i] && !publication_render(pub, s->reply.protocol))) {
         session_out_of_memory(s, "a pub/sub message"); /* closing signals the lost message */
         return 1;
     }
-    outbuf_append(session_out(s), pub->rendered[i], pub->rendered_len[i]);
+    fanout_append(&sources[i], s, slice_from(pub->rendered[i], pub->rendered_len[i]));
     session_flush_push(s, pub->rendered_len[i]);
+    fanout_pace_add(&deliveries_of(s->worker)->pace, s, pub->rendered_len[i]);
     return 1 + (uint32_t)(pub->rendered_len[i] / DELIVERY_UNIT_BYTES);
 }
 
@@ -64,6 +67,11 @@ uint32_t publication_send(struct publication *pub, struct session *s)
 static bool delivery_go_on(struct worker *w, struct deliveries *all, struct delivery *d)
 {
     while (all->units_left > 0) {
+        /* A delivery that has no subscriber left is finished without waiting. */
+        if (all->at && fanout_pace_waits(&all->pace, w)) {
+            all->units_left = 0;
+            break;
+        }
         uint32_t units = cursor_step(w, d);
         if (units == 0)
             return true;

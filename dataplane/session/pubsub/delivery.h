@@ -3,11 +3,13 @@
  *
  * Owner: the lcore. Deliveries are done one after the other in the order in which they came, so
  * that every subscriber gets its messages in that order; a round of the loop does DELIVERY_PIECE
- * units of work. A subscription gets no delivery that was queued before it, but see catch_up.h. */
+ * units of work, or less while the transports are behind (fanout.h). A subscription gets no
+ * delivery that was queued before it, but see catch_up.h. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include "fanout.h"
 #include "mailbox.h"
 #include "numbers.h"
 #include "slice.h"
@@ -49,6 +51,7 @@ struct deliveries {
     uint32_t units_left;           /* … and what it may still do */
     uint64_t last_fetched;         /* the sequence of the newest fetched delivery */
     uint64_t relayed_us;           /* of the last message that came through another lcore */
+    struct fanout_pace pace;
     struct mail turn;              /* to itself, while some wait */
 };
 
@@ -68,8 +71,9 @@ void publication_free(struct publication *pub);
 /* ---- for subscribe.c, which knows the cursor's ends ---- */
 /* From now on to subscribers of a pattern. */
 void publication_pattern(struct publication *pub, struct slice pattern);
-/* Units that it took. */
-uint32_t publication_send(struct publication *pub, struct session *s);
+/* sources are those of the subscription's topic, for RESP2 and RESP3. Returns the units that it
+ * took. */
+uint32_t publication_send(struct publication *pub, struct session *s, struct fanout sources[2]);
 
 /* ---- publish.c ---- */
 /* Queues a copy of a message that catch_up_run() has fetched, and takes a reference to c. */

@@ -17,7 +17,8 @@ struct topic {
     struct chain_node node; /* in pubsub->topics[kind] */
     LIST_ENTRY(topic) link; /* all of the kind: patterns are walked */
     LIST_HEAD(subscription_list, subscription) list;
-    struct slice name; /* behind the struct */
+    struct slice name;        /* behind the struct */
+    struct fanout sources[2]; /* of its messages in RESP2 and RESP3 */
 };
 
 struct subscription {
@@ -115,6 +116,8 @@ static void topic_free(struct pubsub *p, enum channel_kind kind, struct topic *t
         cursor_to_pattern(&p->deliveries, LIST_NEXT(t, link));
     chain_table_remove(&p->topics[kind], &t->node);
     LIST_REMOVE(t, link);
+    for (size_t i = 0; i < count_of(t->sources); i++)
+        fanout_end(&t->sources[i]);
     free(t);
 }
 
@@ -491,7 +494,7 @@ uint32_t cursor_step(struct worker *w, struct delivery *d)
         if (!d->catch_up && d->pub.sequence > *delivered)
             *delivered = d->pub.sequence;
         sub->has_received |= d->pub.sequence != 0;
-        return publication_send(&d->pub, sub->session);
+        return publication_send(&d->pub, sub->session, sub->topic->sources);
     }
     if (!all->pattern)
         return 0;

@@ -76,7 +76,9 @@ static void message_write(struct session *s, bool redirected, const struct slice
     struct reply r = {.out = session_out(s), .protocol = s->reply.protocol};
     size_t before = r.out->len;
     message_encode(&r, key);
-    session_flush_push(s, r.out->len - before);
+    size_t bytes = r.out->len - before;
+    session_flush_push(s, bytes);
+    fanout_pace_add(&s->worker->tracking->queue.pace, s, bytes);
 }
 
 static void batch_encode(struct invalidation_batch *b)
@@ -93,13 +95,8 @@ static void batch_encode(struct invalidation_batch *b)
     b->encoded = true;
 }
 
-/* Sends the messages for a set of the batch's keys. Returns the cost in budget units. */
-static uint32_t batch_write(struct session *s, struct invalidation_batch *b, uint64_t keys)
+static void batch_copy(struct outbuf *out, const struct invalidation_batch *b, uint64_t keys)
 {
-    struct outbuf *out = session_out(s);
-    size_t before = out->len;
-    if (!b->encoded)
-        batch_encode(b);
     while (keys) {
         uint64_t rest = keys & (keys + (keys & -keys)); /* without the lowest run of bits */
         size_t from = b->starts[__builtin_ctzll(keys)];
@@ -107,9 +104,44 @@ static uint32_t batch_write(struct session *s, struct invalidation_batch *b, uin
         outbuf_append(out, b->text + from, to - from);
         keys = rest;
     }
-    size_t bytes = out->len - before;
+}
+
+/* Sends the messages for a set of the batch's keys. Returns the cost in budget units. */
+static uint32_t batch_write(struct session *s, struct invalidation_batch *b, uint64_t keys)
+{
+    size_t bytes;
+    if (!b->encoded)
+        batch_encode(b);
+    if (keys == UINT64_MAX >> (INVALIDATION_BATCH - b->count)) {
+        bytes = b->starts[b->count];
+        fanout_append(&b->whole, s, slice_from(b->text, bytes));
+    } else {
+        struct outbuf *out = session_out(s);
+        size_t before = out->len;
+        batch_copy(out, b, keys);
+        bytes = out->len - before;
+    }
     session_flush_push(s, bytes);
+    fanout_pace_add(&s->worker->tracking->queue.pace, s, bytes);
     return (uint32_t)(bytes / UNIT_BYTES);
+}
+
+/* Sends the message for a batch's only key, which is too long for its text. Returns the cost in
+ * budget units. */
+static uint32_t long_key_write(struct session *s, struct invalidation_batch *b)
+{
+    struct reply r = {.out = session_out(s), .protocol = 3};
+    size_t before = r.out->len;
+    reply_push(&r, 2);
+    reply_bulk_str(&r, "invalidate");
+    reply_array(&r, 1);
+    reply_bulk_begin(&r, b->names[0].len);
+    fanout_append(&b->whole, s, b->names[0]);
+    outbuf_append(r.out, "\r\n", 2);
+    size_t bytes = r.out->len - before;
+    session_flush_push(s, bytes);
+    fanout_pace_add(&s->worker->tracking->queue.pace, s, bytes);
+    return 1 + (uint32_t)(bytes / UNIT_BYTES);
 }
 
 static void redirect_broke(struct tracker *c)
@@ -276,8 +308,8 @@ static bool takes_encoded(const struct tracker *c)
 static uint32_t client_notify_keys(struct tracker *c, struct invalidation_batch *b, uint64_t keys)
 {
     uint32_t units = 0;
-    if (keys && !b->too_long && takes_encoded(c))
-        return batch_write(c->session, b, keys);
+    if (keys && takes_encoded(c))
+        return b->too_long ? long_key_write(c->session, b) : batch_write(c->session, b, keys);
     for (; keys; keys &= keys - 1) {
         const struct invalidation *m = b->changes[__builtin_ctzll(keys)];
         units += client_notify(c, &m->key.name, m->database);
@@ -339,6 +371,7 @@ static void batch_fill(struct invalidation_batch *b, const struct invalidation *
     size_t bytes = MESSAGE_FRAMING_BYTES + m->key.name.len;
     b->too_long = bytes > sizeof(b->text);
     b->encoded = false;
+    fanout_end(&b->whole); /* other clients may get this batch, so it has a chunk of its own */
     do {
         b->changes[b->count] = m;
         b->names[b->count++] = m->key.name;
@@ -434,7 +467,7 @@ static void deliver_some(struct tracking *t)
     if (q->round != round)
         q->units_left = UNITS_PER_ITERATION;
     q->round = round;
-    while (q->first && q->units_left > 0) {
+    while (q->first && q->units_left > 0 && !fanout_pace_waits(&q->pace, t->worker)) {
         if (q->batch.count == 0)
             begin(t);
         uint32_t units = step(t);
@@ -471,6 +504,7 @@ void invalidations_drop(struct tracking *t)
     }
     t->queue.key = NULL;
     t->queue.batch.count = 0;
+    fanout_end(&t->queue.batch.whole);
     while (t->queue.first)
         first_done(t);
 }

@@ -2,6 +2,7 @@
  * tracked_prefixes.c (BCAST) and invalidate.c (delivery). */
 #pragma once
 #include <sys/queue.h>
+#include "fanout.h"
 #include "tracking.h"
 #include "tracking_served.h"
 
@@ -80,6 +81,7 @@ struct invalidation_batch {
     bool encoded;                            /* starts and text are valid */
     uint16_t starts[INVALIDATION_BATCH + 1]; /* of each key's message in text */
     uint8_t text[INVALIDATION_TEXT_BYTES];   /* RESP3 */
+    struct fanout whole;                     /* shares text among the clients that get all of it */
 };
 
 /* The lcore's queue of invalidations, in arrival order (invalidate.c). */
@@ -96,6 +98,7 @@ struct invalidations {
     struct tracker *client;           /* the next client, when all keys are invalidated */
     uint64_t round;                   /* the loop iteration that units_left belongs to */
     uint32_t units_left;              /* remaining budget */
+    struct fanout_pace pace;
     bool turn_posted;
     struct mail turn; /* posted to this lcore while work is left */
 };
