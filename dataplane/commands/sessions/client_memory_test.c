@@ -157,6 +157,28 @@ static void arguments_of_blocked_commands_count(void **state)
     assert_in_range(closed_count(), 15, 17);
 }
 
+/* Only lcore 1 runs, so the command on lcore 0 keeps its claim. */
+static void arguments_of_commands_that_wait_for_a_claim_count(void **state)
+{
+    char *command = long_command("*3\r\n$5\r\nRPUSH\r\n$1\r\nl\r\n", 200 * KB, "");
+    size_t len = strlen(command);
+    list_create("l", 100000, 10);
+    test_node_job_budget(node, 0);
+    push(admin, "LREM l 0 y\r\n");
+    for (unsigned i = 0; i < 2 * LCORES; i++)
+        (void)test_lcore_run(node, i % LCORES);
+    for (unsigned i = 0; i < 20; i++) {
+        struct test_client *c = clients[i * LCORES + 1];
+        test_stream_push(c->stream, command, len / 2);
+        test_stream_push(c->stream, command + len / 2, len - len / 2);
+        for (unsigned round = 0; round < 5; round++)
+            (void)test_lcore_run(node, 1);
+    }
+    assert_in_range(closed_count(), 15, 17);
+    test_node_run(node);
+    free(command);
+}
+
 static void tracked_prefixes_count(void **state)
 {
     char *command = malloc(64 * KB);
@@ -273,6 +295,7 @@ int main(void)
         TEST(unfinished_commands_count),
         TEST(names_of_watched_keys_count),
         TEST(arguments_of_blocked_commands_count),
+        TEST(arguments_of_commands_that_wait_for_a_claim_count),
         TEST(tracked_prefixes_count),
         TEST(a_client_is_charged_once_for_a_buffer_that_its_command_keeps),
         TEST(a_value_is_charged_for_the_whole_buffer_that_it_keeps),

@@ -117,7 +117,13 @@ static void work_cancel(struct session *s)
         w->cancelled = true;
 }
 
-static const struct park_reason for_claim = {.cancel = work_cancel};
+static size_t work_mem_bytes(const struct session *s)
+{
+    const struct work *w = s->parked;
+    return w->args.size;
+}
+
+static const struct park_reason for_claim = {.cancel = work_cancel, .mem_bytes = work_mem_bytes};
 
 /* ---- starting ---- */
 
