@@ -33,7 +33,7 @@ struct resp_limits {
 /* Tables up to here double. */
 #define RESP_TABLE_DOUBLE_MAX 65536
 /* A larger table has at most this many entries for each argument that has arrived. */
-#define RESP_TABLE_AHEAD_FACTOR 32
+#define RESP_TABLE_AHEAD_FACTOR 8
 
 /* Parser state of one connection: all zero = at the start of a command. The table of an unfinished
  * command is allocated apart, and so are the bytes of unquoted inline arguments. */
