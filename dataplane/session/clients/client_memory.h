@@ -7,6 +7,9 @@
  * Clients are evicted by size class (powers of two), the highest class of all lcores first.
  * Replicas, the primary and CLIENT NO-EVICT clients are neither counted nor evicted.
  *
+ * Output that clients share (fanout.h) counts once for the limit, but in full for each client's
+ * size class. A client with more than a little of it is accounted for as a large one.
+ *
  * A client that closes in order (QUIT, end of input) may leave a large reply unread. Its stream
  * outlives the session as an orphan, which counts and can be evicted like a client.
  *
