@@ -197,10 +197,8 @@ static bool needs_progress(const struct load *l)
     return !l->may_block || l->plan.mix.fill || l->plan.rate > 0 || l->plan.cluster;
 }
 
-void load_poll(struct load *l)
+static void clients_poll(struct load *l)
 {
-    if (l->failed || (l->started && !l->running))
-        return;
     if (l->running && l->plan.rate > 0)
         lateness_sample(l);
     if (l->running && l->now_ns >= l->progress.due_ns && needs_progress(l))
@@ -211,6 +209,15 @@ void load_poll(struct load *l)
     }
     for (unsigned i = 0; i < l->server_count; i++)
         server_poll(l, l->servers[i]);
+}
+
+void load_poll(struct load *l)
+{
+    if (l->failed)
+        return;
+    if (!l->started || l->running)
+        clients_poll(l);
+    /* TLS continues after load_stop(), because it may still have to send the last requests. */
     if (l->tls != NULL) {
         mailbox_run(&l->mailbox, l, MAIL_BURST);
         tls_flush(l->tls);

@@ -130,6 +130,9 @@ holds "3000 <= $(cli strlen s:1000299) <= 9000 and 4000 < $(cli ttl s:1000299) <
 expect 0 "Total count += +400]" --fill --each --keys 400 --command 'GET s:#' --rate 4000 --pipeline 3 --hdr -
 holds "(hits, misses, unanswered, offered_rate, generator['lcores']) == (300, 100, 0, 4000, 2)"
 expect 0 "^loadgen received 15 bytes" --fill --keys 3 --command 'DEL s:#'
+echo "requests that wait for encryption at the end of a run are still sent"
+expect 0 "^loadgen measured" --command set --keys 1 --value-bytes 1000000 --pipeline 8 --seconds 0.01 --port 7000 \
+  --cert "$certs/client.crt" --key "$certs/client.key"
 expect 0 "using only the last --command" --command 'NOSUCH' --command ping --seconds 0.1
 cli config set requirepass ''
 unset SLOTWIRE_PASSWORD
