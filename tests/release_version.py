@@ -93,6 +93,9 @@ def check_the_rule(root):
 def main():
     if not shutil.which("git"):
         return SKIP
+    # Git exports these to hooks and to rebase --exec. They would direct the test's commits to the real repository.
+    for name in git(ROOT, "rev-parse", "--local-env-vars"):
+        os.environ.pop(name, None)
     os.environ["GIT_CONFIG_GLOBAL"] = os.devnull
     with tempfile.TemporaryDirectory() as directory:
         check_the_rule(Path(directory))
