@@ -51,6 +51,7 @@ CASES = {
     "sets": [
         ("SADD s 1", "SADD s 2 70000 WIDE"), ("SADD s WIDE; SADD t 1", "SMOVE t s 1; SUNIONSTORE u s t; SINTERCARD 2 s u"),
         ("SADD s 1 2; SADD t 3", "SMOVE s t 1; SDIFF s t"), ("SADD s MANY", "~SPOP s 15; SRANDMEMBER s 3; SSCAN s 0"),
+        ("SADD s 1 2 3; SADD t 1 2; SADD u 1", "SINTER s t u; SDIFF s u t"),
         ("CONFIG SET redis-compatibility 7.4; SADD s 1; SADD t 2 1 a", "SADD s 2 b; SINTERSTORE i s t; SADD t WIDE"),
         ("CONFIG SET redis-compatibility 7.0; SADD s CROWD; SADD t 1 2 a",
          "SINTERSTORE i s t; SDIFFSTORE d t s; SREM s 1; SMISMEMBER s MANY")],
@@ -61,6 +62,7 @@ CASES = {
         ("GEOADD g 1 1 a", "GEOADD g 1.1 1 b 1.2 1 c; GEOSEARCHSTORE d g FROMMEMBER a BYRADIUS 99 km ASC"),
         ("GEOADD g 1 1 a 2 2 b", "GEOSEARCHSTORE d g BYPOLYGON 3 0 0 5 0 2 5; ZUNIONSTORE u 2 g d AGGREGATE COUNT"),
         ("GEOADD g 1 1 a; SET d x; SET u x", "GEOSEARCHSTORE d g BYPOLYGON 3 0 0 5 0 2 5; ZUNIONSTORE u 1 g AGGREGATE COUNT"),
+        ("SADD s MANY WIDE; SADD t WIDE; ZADD y 1 m1", "ZDIFF 6 s t y t y t; ZDIFF 3 y s t"),  # merges the others, or sorts them
         ("ZADD z SCORED; SADD s a", "~ZDIFFSTORE d 2 z s; ZRANDMEMBER z 1; ZSCAN z 0; BZMPOP 0 1 z MIN COUNT 2")],
     "streams": [
         (STREAM, "XADD x MAXLEN 2 3-1 c LONG; XRANGE x - +; XDEL x 2-1"),
