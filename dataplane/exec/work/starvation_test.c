@@ -430,7 +430,7 @@ static void test_claimed_keys_take_turns(void **state)
             int len = snprintf(text, sizeof(text),
                                "EVAL \"for i = 1, %u do redis.call('HSETEX', KEYS[1], 'PX', i, "
                                "'FIELDS', 1, i, i) end\" 1 %s\r\n",
-                               i == last ? 1 : ITERATIONS_MAX, names[i]);
+                               i == last ? 1u : (unsigned)ITERATIONS_MAX, names[i]);
             test_send(client, text, (size_t)len);
         }
         for (unsigned i = 0; i < KEYS_MAX; i++)
