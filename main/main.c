@@ -58,8 +58,11 @@
 #include "supervisor.h"
 #include "usage.h"
 #include "work.h"
+#include "work_dir.h"
 
 #define FILES_AT_START 2048 /* local_listeners.c raises the limit further, for maxclients */
+/* A shutdown waits this long for the check of the AOF's files, which a slow disk can delay. */
+#define AOF_CHECK_WAIT_US 1000000
 
 struct run {
     struct machine *machine;
@@ -74,6 +77,7 @@ struct run {
     bool saves_last;     /* before the end */
     bool locks_out;      /* lockout_warning has been logged and still applies */
     bool bus_exposed;    /* the same for the warning about the cluster bus */
+    uint64_t dir_changes;        /* the last work_dir_changes() that was handled */
 };
 
 static int fail(const char *text)
@@ -233,6 +237,7 @@ static void writable_replica_check(const struct run *run)
 static void on_configured(void *arg)
 {
     aof_dir_check(((struct run *)arg)->machine->node.persistence->aof);
+    work_dir_names_set(config_get());
     writable_replica_check(arg);
     warn_of_new_lockout(arg);
     resources_check_maxmemory(config_get()->maxmemory_bytes);
@@ -255,6 +260,7 @@ static void on_stopping(void *arg, const char *why)
     if (run->serves && config_get()->appendonly && !aof_is_whole(&run->machine->node))
         log_warning("The append-only file does not contain the current dataset, because its "
                     "rewrite has not finished. The next start will load older data");
+    work_dir_watch_stop();
     supervisor_stopping();
     reset_guard_stopping();
     run->aof.stopping = true;
@@ -283,12 +289,25 @@ static bool is_hung(struct run *run, uint64_t now_us)
            !script_running_advanced(&run->machine->node, recent_us);
 }
 
+/* The RDB file is lost with dir. If dir cannot be restored, the save fails as on a bad disk. */
+static void dir_loss_follow(struct run *run)
+{
+    uint64_t changes = work_dir_changes();
+    if (!run->serves || changes == run->dir_changes)
+        return;
+    run->dir_changes = changes;
+    struct rdb_saves *saves = run->machine->node.persistence->rdb_saves;
+    if (config_get()->save[0] || atomic_load_explicit(&saves->count, memory_order_relaxed) > 0)
+        atomic_store_explicit(&saves->scheduled, true, memory_order_relaxed);
+}
+
 static void on_tick(void *arg, uint64_t now_us)
 {
     struct run *run = arg;
     machine_watch(run->machine, now_us);
     machine_addresses_tick(run->machine, now_us);
     reload_aof_tick(&run->reload, now_us);
+    dir_loss_follow(run);
     resync_progress_tick(&run->resyncs, &run->machine->node.repl, now_us);
     crash_report_configuration(config_get());
     warn_of_new_lockout(run);
@@ -445,6 +464,9 @@ static int machine_run(struct machine *m, struct control *control, struct run *r
         return EXIT_FAILURE;
     start_guard_end();
     log_start();
+    if (!work_dir_watch_start())
+        log_warning(
+            "Cannot start the thread that checks dir. Its loss is noticed at the next save");
     if (begun == BOOT_LOAD_NONE)
         control_no_file(control);
     machine_launch(m);
@@ -537,6 +559,7 @@ static int process_run(struct config *config, const char *path, struct config_tr
     clock_init();
     metrics_attach(LCORES_MAX - 1);
     config_publish(config);
+    work_dir_names_set(config);
     machine_guard(config);
     crash_report_begin();
     crash_report_configuration(config);

@@ -19,6 +19,7 @@
 #include "redis_directives.h"
 #include "tls_context.h"
 #include "acceptor.h"
+#include "work_dir.h"
 
 #define NAME_SHOWN 128 /* bytes of a client's word in an error */
 
@@ -55,7 +56,7 @@ static bool dir_name(struct config *config)
 
 static bool dir_enter(const struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
 {
-    if (chdir(config->dir) == 0)
+    if (work_dir_enter(config->dir))
         return true;
     return refuse(err, "can't change to dir '%.256s': %s; create it, or set another dir",
                   config->dir, strerror(errno));
@@ -312,7 +313,7 @@ static bool set_secrets(const struct config *next, const struct slice *words, ui
 
 static bool set_dir(struct config *next, char *err)
 {
-    if (chdir(next->dir) != 0)
+    if (!work_dir_enter(next->dir))
         return refuse_set(err, slice_str("dir"), strerror(errno));
     return dir_name(next) ||
            refuse_set(err, slice_str("dir"), "can't get the absolute path of the directory");
@@ -330,7 +331,7 @@ static bool set_take_effect(struct config *next, const struct config *before,
         (tls_at < word_count && !set_tls(next, words[tls_at], &tls, err)) ||
         !set_secrets(next, words, word_count, err)) {
         tls_contexts_free(&tls);
-        if (moves && chdir(before->dir) != 0)
+        if (moves && !work_dir_enter(before->dir))
             log_warning("Cannot change back to dir %s after the failed CONFIG SET: %s", before->dir,
                         strerror(errno));
         return false;

@@ -18,6 +18,7 @@
 #include "log.h"
 #include "persistence_worker.h"
 #include "rdb_save.h"
+#include "work_dir.h"
 
 #define SYNC_BYTES (4u << 20)
 #define POLL_NS 1000000
@@ -39,6 +40,7 @@ struct rdb_writer_thread {
     /* The thread's, until the mail. */
     int place_fd, folder_fd, fd;
     uint64_t unsynced;
+    uint64_t dir_changes; /* work_dir_changes() when the file was created */
     char name[RDB_WRITER_NAME_SIZE], temporary[64];
     char manifest[2 * 256 + 16]; /* of the AOF, if dbfilename is saved with appendonly yes */
     char error[RDB_WRITER_ERROR_SIZE];
@@ -62,11 +64,32 @@ static bool stopped(const struct rdb_writer_thread *t)
 
 /* ---- the file ---- */
 
+/* Fails a file in dir if that directory is lost and cannot be restored. */
+static bool dir_is_usable(struct rdb_writer_thread *t)
+{
+    char why[DIR_RESTORE_ERROR_SIZE];
+    if (t->place_fd != AT_FDCWD || work_dir_restore(why))
+        return true;
+    snprintf(t->error, sizeof(t->error), "%s", why);
+    return false;
+}
+
+/* A start would not find a file in a directory that was renamed during the save. */
+static void dir_confirm(struct rdb_writer_thread *t)
+{
+    if (!t->error[0] && t->place_fd == AT_FDCWD && dir_is_usable(t) &&
+        work_dir_changes() != t->dir_changes)
+        snprintf(t->error, sizeof(t->error), "dir was deleted or renamed during the save");
+}
+
 static void file_open(struct rdb_writer_thread *t)
 {
     const int flags = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC;
     if (t->ops && (t->place_fd = t->ops->open(t->arg, t->name, t->error)) < 0)
         return;
+    if (!dir_is_usable(t))
+        return;
+    t->dir_changes = work_dir_changes();
     t->folder_fd = dir_open(t->place_fd, ".");
     if (t->folder_fd >= 0)
         t->fd = openat(t->folder_fd, t->temporary, flags, 0644);
@@ -133,6 +156,7 @@ static void file_finish(struct rdb_writer_thread *t)
 {
     if (!t->error[0] && fsync(t->fd) != 0)
         fail(t, "can't sync the temporary file");
+    dir_confirm(t);
     cancellation_check(t, true);
     if (!t->error[0] && renameat(t->folder_fd, t->temporary, t->folder_fd, t->name) != 0)
         fail(t, "can't rename the temporary file");

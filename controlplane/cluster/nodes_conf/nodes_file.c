@@ -12,8 +12,10 @@
 #include "file_write.h"
 #include "log.h"
 #include "nodes_conf.h"
+#include "rdb_crc.h"
 #include "startup_retry.h"
 #include "reserve.h"
+#include "work_dir.h"
 
 struct nodes_file {
     int folder_fd, lock_fd;
@@ -22,6 +24,10 @@ struct nodes_file {
     char name[NAME_MAX + 1], tmp_name[NAME_MAX + 1], lock_name[NAME_MAX + 1];
     struct nodes_file *copy; /* in the next working directory; NULL: there was none */
     struct stat refused;     /* the last directory that could not get a copy */
+    char home[PATH_MAX];     /* the absolute path of folder_fd; empty: unknown */
+    struct stat current;     /* of current_fd, when its text was last read or written */
+    uint64_t checksum;       /* of that text */
+    bool abandoned;          /* a copy whose last replacement has failed */
 };
 
 static bool fail(const struct nodes_file *f, char *err, const char *what)
@@ -112,8 +118,20 @@ static bool open_folder(struct nodes_file *f, const char *path, char *err)
     char folder[PATH_MAX];
     if (!split_path(f, path, folder))
         return fail(f, err, "invalid file name");
+    path_absolute(f->home, sizeof(f->home), folder);
     f->folder_fd = dir_open(AT_FDCWD, folder);
     return f->folder_fd >= 0 || fail(f, err, "can't open the directory");
+}
+
+/* Returns false if the file cannot be read. */
+static bool checksum_read(int fd, uint64_t *checksum)
+{
+    uint8_t chunk[4096];
+    ssize_t len;
+    *checksum = 0;
+    for (off_t at = 0; (len = pread(fd, chunk, sizeof(chunk), at)) > 0; at += len)
+        *checksum = rdb_crc(*checksum, chunk, (size_t)len);
+    return len == 0;
 }
 
 static bool open_all(struct nodes_file *f, const char *path, char *err)
@@ -125,6 +143,9 @@ static bool open_all(struct nodes_file *f, const char *path, char *err)
         return fail(f, err, "can't open the lock file");
     if (!lock(f, f->lock_name, &f->lock_fd, err) || !open_current(f, true, err))
         return false;
+    if (f->current_fd >= 0 && fstat(f->current_fd, &f->current) == 0 &&
+        f->current.st_size <= NODES_CONF_SIZE_MAX)
+        (void)checksum_read(f->current_fd, &f->checksum);
     (void)unlinkat(f->folder_fd, f->tmp_name, 0);
     return true;
 }
@@ -202,6 +223,91 @@ bool nodes_file_read(struct nodes_file *f, char **text, size_t *len,
     return fail(f, err, "can't read the file");
 }
 
+/* ---- files that were deleted, renamed or replaced ---- */
+
+static bool is_at_home(const struct nodes_file *f)
+{
+    return f->home[0] == '\0' || path_check(AT_FDCWD, f->home, f->folder_fd) == PATH_SAME;
+}
+
+/* Returns true if the name in that directory leads to the file that this node last wrote. */
+static bool is_unchanged(const struct nodes_file *f, int folder_fd)
+{
+    struct stat found;
+    if (fstatat(folder_fd, f->name, &found, 0) != 0)
+        return f->current_fd < 0 || !path_error_is_loss(errno);
+    return stat_is_same_file(&found, &f->current) && found.st_size == f->current.st_size &&
+           found.st_mtim.tv_sec == f->current.st_mtim.tv_sec &&
+           found.st_mtim.tv_nsec == f->current.st_mtim.tv_nsec;
+}
+
+static bool is_intact(const struct nodes_file *f)
+{
+    return is_at_home(f) && is_unchanged(f, f->folder_fd) &&
+           path_check(f->folder_fd, f->lock_name, f->lock_fd) == PATH_SAME;
+}
+
+bool nodes_file_is_intact(const struct nodes_file *f)
+{
+    for (; f; f = f->copy) {
+        if (!f->abandoned && !is_intact(f))
+            return false;
+    }
+    return true;
+}
+
+/* An empty file, or one with this node's last text, holds nothing that could be lost. */
+static bool may_overwrite(const struct nodes_file *f, int folder_fd, char *err)
+{
+    struct stat found;
+    uint64_t checksum;
+    if (is_unchanged(f, folder_fd))
+        return true;
+    int fd = openat(folder_fd, f->name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0)
+        return errno == ENOENT || fail(f, err, "can't open the file");
+    bool ours = fstat(fd, &found) == 0 && S_ISREG(found.st_mode) &&
+                (found.st_size == 0 || (found.st_size == f->current.st_size &&
+                                        checksum_read(fd, &checksum) && checksum == f->checksum));
+    close(fd);
+    if (!ours)
+        snprintf(err, NODES_FILE_ERROR_SIZE,
+                 "%.300s is not the file that this node wrote. Move it away", f->path);
+    return ours;
+}
+
+static bool lock_restore(struct nodes_file *f, char *err)
+{
+    if (path_check(f->folder_fd, f->lock_name, f->lock_fd) == PATH_SAME)
+        return true;
+    int fd = openat(f->folder_fd, f->lock_name, O_RDONLY | O_CREAT | O_CLOEXEC, 0644);
+    if (fd < 0)
+        return fail(f, err, "can't open the lock file");
+    if (!lock(f, f->lock_name, &fd, err)) {
+        close_fd(&fd);
+        return false;
+    }
+    close_fd(&f->lock_fd);
+    f->lock_fd = fd;
+    return true;
+}
+
+/* Prepares a replacement: the directory is at its path and locked, and has no other node's file. */
+static bool place_restore(struct nodes_file *f, char *err)
+{
+    _Static_assert(NODES_FILE_ERROR_SIZE >= DIR_RESTORE_ERROR_SIZE, "err is passed on");
+    if (is_at_home(f))
+        return may_overwrite(f, f->folder_fd, err) && lock_restore(f, err);
+    int fd = work_dir_restore(err) ? dir_restore(f->home, f->folder_fd, err) : -1;
+    if (fd < 0 || !may_overwrite(f, fd, err)) {
+        close_fd(&fd);
+        return false;
+    }
+    close_fd(&f->folder_fd);
+    f->folder_fd = fd;
+    return lock_restore(f, err);
+}
+
 /* ---- replacing ---- */
 
 static bool write_tmp(struct nodes_file *f, struct slice text, char *err)
@@ -241,24 +347,25 @@ static bool rename_tmp(struct nodes_file *f, char *err)
 
 static bool replace(struct nodes_file *f, struct slice text, char *err)
 {
-    if (!write_tmp(f, text, err) || !rename_tmp(f, err)) {
+    if (!place_restore(f, err))
+        return false;
+    /* The file may also have been replaced during the sync. */
+    if (!write_tmp(f, text, err) || !may_overwrite(f, f->folder_fd, err) || !rename_tmp(f, err)) {
         (void)unlinkat(f->folder_fd, f->tmp_name, 0);
         return false;
     }
+    (void)fstat(f->current_fd, &f->current);
+    f->checksum = rdb_crc(0, text.data, text.len);
     return dir_sync(f->folder_fd) || fail(f, err, "can't sync the directory");
 }
 
 /* ---- the copy after CONFIG SET dir ---- */
 
-static bool is_same(const struct stat *a, const struct stat *b)
-{
-    return a->st_dev == b->st_dev && a->st_ino == b->st_ino;
-}
-
 /* A start from an outdated copy could vote twice in an epoch, so the copy is deleted. */
 static void copy_delete(const struct nodes_file *copy)
 {
-    if (unlinkat(copy->folder_fd, copy->name, 0) == 0)
+    if (may_overwrite(copy, copy->folder_fd, (char[NODES_FILE_ERROR_SIZE]){0}) &&
+        unlinkat(copy->folder_fd, copy->name, 0) == 0)
         (void)dir_sync(copy->folder_fd);
 }
 
@@ -308,7 +415,7 @@ static void copies_follow(struct nodes_file *f, struct slice text)
     if (!split_path(&names, f->path, folder) || stat(folder, &now) != 0)
         return;
     for (struct nodes_file *at = f; at; last = at, at = at->copy, count++) {
-        if (fstat(at->folder_fd, &known) != 0 || !is_same(&now, &known))
+        if (fstat(at->folder_fd, &known) != 0 || !stat_is_same_file(&now, &known))
             continue;
         for (const struct nodes_file *later = at->copy; later; later = later->copy)
             copy_delete(later);
@@ -318,7 +425,7 @@ static void copies_follow(struct nodes_file *f, struct slice text)
     }
     if (count <= COPIES_MAX && (last->copy = copy_open(f->path, text, err)))
         return;
-    if (!is_same(&now, &f->refused))
+    if (!stat_is_same_file(&now, &f->refused))
         copy_warn(err);
     f->refused = now;
 }
@@ -327,10 +434,14 @@ bool nodes_file_replace(struct nodes_file *f, struct slice text, char err[NODES_
 {
     if (!replace(f, text, err))
         return false;
+    char why[NODES_FILE_ERROR_SIZE];
+    /* First, so that a restored dir is not taken for one more directory. */
+    for (struct nodes_file *copy = f->copy; copy; copy = copy->copy)
+        (void)place_restore(copy, why);
     copies_follow(f, text);
     for (struct nodes_file *copy = f->copy; copy; copy = copy->copy) {
-        char why[NODES_FILE_ERROR_SIZE];
-        if (!replace(copy, text, why)) {
+        copy->abandoned = !replace(copy, text, why);
+        if (copy->abandoned) {
             copy_warn(why);
             copy_delete(copy);
         }

@@ -5,8 +5,10 @@
 #include <string.h>
 #include "beside.h"
 #include "check.h"
+#include "log.h"
 #include "metrics.h"
 #include "reserve.h"
+#include "work_dir.h"
 
 struct save {
     uint64_t ticket;
@@ -27,6 +29,9 @@ struct nodes_writer {
     char error[NODES_FILE_ERROR_SIZE];
     struct mail end; /* control -> helper, once */
     bool end_seen;   /* helper */
+    /* Helper. */
+    struct save last; /* text NULL: there is no file yet */
+    enum files_state state;
     /* Control. */
     struct save next; /* text NULL: none waits */
     bool busy, stopped;
@@ -37,12 +42,47 @@ struct nodes_writer {
 
 static void on_saved(struct mail *mail, void *control);
 
+static void state_set(struct nodes_writer *w, enum files_state state)
+{
+    w->state = state;
+    work_dir_cluster_file_set(state);
+}
+
+/* Returns true if the file is lost, now or still. */
+static bool loss_check(struct nodes_writer *w)
+{
+    if (w->state == FILES_PRESENT && !nodes_file_is_intact(w->file))
+        state_set(w, FILES_RESTORING);
+    return w->state != FILES_PRESENT;
+}
+
+static bool last_write(struct nodes_writer *w, char error[NODES_FILE_ERROR_SIZE])
+{
+    bool lost = loss_check(w);
+    bool ok = nodes_file_replace(w->file, slice_from(w->last.text, w->last.len), error);
+    if (!lost)
+        return ok;
+    if (ok)
+        log_warning("cluster-config-file or its lock file was lost, and has been written again");
+    else if (w->state != FILES_BLOCKED)
+        log_warning("Cannot restore cluster-config-file: %s", error);
+    state_set(w, ok ? FILES_PRESENT : FILES_BLOCKED);
+    return ok;
+}
+
+static void file_watch(struct nodes_writer *w)
+{
+    if (w->last.text && loss_check(w))
+        (void)last_write(w, (char[NODES_FILE_ERROR_SIZE]){0});
+}
+
 static void on_work(struct mail *mail, void *helper)
 {
     struct nodes_writer *w = helper;
-    w->ok = nodes_file_replace(w->file, slice_from(w->save.text, w->save.len), w->error);
-    free(w->save.text);
+    free(w->last.text);
+    w->last = w->save;
     w->save.text = NULL;
+    w->ok = last_write(w, w->error);
     w->work.run = on_saved;
     mail_post(w->control, &w->work);
 }
@@ -57,12 +97,17 @@ static void *helper_main(void *arg)
 {
     struct nodes_writer *w = arg;
     struct pollfd wake = {.fd = w->helper.event_fd, .events = POLLIN};
+    (void)nodes_file_read(w->file, &w->last.text, &w->last.len, (char[NODES_FILE_ERROR_SIZE]){0});
     while (!w->end_seen) {
         if (mailbox_run(&w->helper, w, 1) > 0 || !mailbox_sleep_begin(&w->helper))
             continue;
-        (void)poll(&wake, 1, -1);
+        bool idle = poll(&wake, 1, PATH_CHECK_US / 1000) == 0;
         mailbox_sleep_end(&w->helper);
+        if (idle)
+            file_watch(w);
     }
+    file_watch(w);
+    free(w->last.text);
     return NULL;
 }
 

@@ -3,7 +3,11 @@
  * Owner: the control thread makes every call here; done runs on it too, by mail. One save is under
  * way, at most one waits: a newer one takes the place of the one that waits, since its text says
  * everything, and what is told of the newer ticket holds for the older. So memory is bounded by
- * three texts. A disk that is slow or fails is told, never waited for.
+ * three texts, and the last one that the helper keeps. A disk that is slow or fails is told, never
+ * waited for.
+ *
+ * The helper also checks the file periodically and before it exits. If the file is lost, it writes
+ * the last text again, and reports the state to work_dir.h meanwhile.
  *
  * Memory ordering: a save belongs to one thread at a time and changes hands by mail_post() and its
  * receiver's acquire. */

@@ -10,6 +10,7 @@
 #include "dir_sync.h"
 #include "log.h"
 #include "reserve.h"
+#include "work_dir.h"
 
 struct marker_job {
     pthread_t thread;
@@ -39,7 +40,9 @@ static int marker_write(const char *path)
 static void *job_main(void *arg)
 {
     struct marker_job *job = arg;
-    if (job->wanted)
+    if (!work_dir_restore((char[DIR_RESTORE_ERROR_SIZE]){0}))
+        job->error = ESTALE; /* the path may lead to another node's marker */
+    else if (job->wanted)
         job->error = marker_write(job->path);
     else
         job->error = unlink(job->path) != 0 && errno != ENOENT ? errno : 0;
@@ -93,6 +96,11 @@ void replicas_marker_want(struct replicas_marker *m, bool wanted, uint64_t now_u
 {
     if (m->job != NULL && atomic_load_explicit(&m->job->over, memory_order_acquire))
         job_take(m, now_us);
+    if (m->job == NULL && m->dir_changes != work_dir_changes()) {
+        m->dir_changes = work_dir_changes();
+        m->failed |= m->there;
+        m->retry_us = 0;
+    }
     /* After an error either may be there. */
     if (m->job == NULL && (m->there != wanted || m->failed) && now_us >= m->retry_us)
         job_start(m, wanted);

@@ -17,6 +17,7 @@ struct replicas_marker {
     bool there;
     struct marker_job *job; /* NULL: none is under way */
     uint64_t retry_us;
+    uint64_t dir_changes; /* work_dir_changes(): the marker is lost with dir */
     bool failed; /* the last time; logged already */
 };
 

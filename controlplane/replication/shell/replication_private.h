@@ -54,6 +54,7 @@ struct repl_yield {
     bool has_file;           /* dbfilename has keys */
     bool had_keys;           /* the node had keys in the previous round */
     uint64_t saves_seen;     /* has_file accounts for this many saves */
+    uint64_t dir_changes;    /* and for this work_dir_changes() */
     bool copied;             /* replicas have what no file here has */
     uint64_t unwanted_us;    /* the marker is since then; 0: it is wanted */
 };

@@ -11,6 +11,7 @@
 #include "log.h"
 #include "metrics.h"
 #include "replication_private.h"
+#include "work_dir.h"
 
 /* Unwanted for so long, it goes: data sets may be empty for moments. */
 #define REMOVE_AFTER_US 10000000
@@ -21,6 +22,10 @@ static void place_follow(struct repl_shell *s)
     struct repl_yield *y = &s->yield;
     char folder[PATH_MAX / 2], path[PATH_MAX];
     const struct config *config = config_get();
+    if (y->dir_changes != work_dir_changes()) {
+        y->dir_changes = work_dir_changes();
+        y->has_file = false;
+    }
     if (y->config_version == config->version)
         return;
     if (getcwd(folder, sizeof(folder)) == NULL)

@@ -39,11 +39,34 @@ static void disk_access(uint64_t ns)
         sleep_ns(5 * MS);
 }
 
-/* Stores the absolute path, and returns its inode. Returns NULL and sets errno if there is none. */
+/* Returns the inode of a descriptor, or of the working directory. */
+static struct inode *inode_of(int fd)
+{
+    if (fd != AT_FDCWD)
+        return open_file_get(fd)->inode;
+    struct inode *entered = current->process->directory_inode;
+    return entered != NULL ? entered : disk_find(host()->disk, "/");
+}
+
+/* A directory that was deleted stays empty, even if another one has its path now. */
+static bool is_deleted(int directory)
+{
+    const char *path =
+        directory == AT_FDCWD ? current->process->directory : open_file_get(directory)->path;
+    return path[0] != '\0' && disk_find(host()->disk, path) != inode_of(directory);
+}
+
+/* Stores the absolute path, and returns its inode. Returns NULL and sets errno if there is none.
+ * The path is empty if it cannot be created either. */
 static struct inode *resolve(int directory, const char *name, char path[PATH_SIZE])
 {
     char joined[2 * PATH_SIZE + 2], *rest;
     size_t len = 0;
+    if (name[0] != '/' && is_deleted(directory)) {
+        path[0] = '\0';
+        errno = ENOENT;
+        return NULL;
+    }
     snprintf(joined, sizeof(joined), "%s/%.*s",
              name[0] == '/'          ? ""
              : directory == AT_FDCWD ? current->process->directory
@@ -62,8 +85,10 @@ static struct inode *resolve(int directory, const char *name, char path[PATH_SIZ
 static bool may_create(const char *path)
 {
     char parent[PATH_SIZE];
-    snprintf(parent, sizeof(parent), "%.*s", (int)(strrchr(path, '/') - path), path);
     errno = ENOENT;
+    if (path[0] == '\0')
+        return false;
+    snprintf(parent, sizeof(parent), "%.*s", (int)(strrchr(path, '/') - path), path);
     return parent[0] == '\0' || disk_find(host()->disk, parent) != NULL;
 }
 
@@ -235,10 +260,10 @@ int os_fsync(int fd)
         f->sync_failures = f->inode->sync_failures;
         return refuse(f->inode->sync_error);
     }
-    if (f->inode->is_directory)
-        disk_sync_directory(host()->disk, f->path);
-    else
+    if (!f->inode->is_directory)
         inode_sync(f->inode, len);
+    else if (!is_deleted(fd))
+        disk_sync_directory(host()->disk, f->path);
     return 0;
 }
 
@@ -289,6 +314,8 @@ int os_fstat(int fd, struct stat *to)
 
 int os_fstatat(int directory, const char *name, struct stat *to, int flags)
 {
+    if (flags & AT_EMPTY_PATH)
+        return stat_store(inode_of(directory), to);
     return stat_store(resolve(directory, name, (char[PATH_SIZE]){0}), to);
 }
 
@@ -307,7 +334,7 @@ static struct statx_timestamp timestamp_from(int64_t ns)
 
 int os_statx(int fd, const char *empty, int flags, unsigned mask, struct statx *to)
 {
-    const struct inode *inode = open_file_get(fd)->inode;
+    const struct inode *inode = inode_of(fd);
     *to = (struct statx){.stx_mask = STATX_BTIME,
                          .stx_btime = timestamp_from(inode->born_ns),
                          .stx_mtime = timestamp_from(inode->modified_ns),
@@ -448,10 +475,18 @@ ssize_t os_readlink(const char *path, char *to, size_t size)
 int os_chdir(const char *name)
 {
     char path[PATH_SIZE];
-    const struct inode *inode = resolve(AT_FDCWD, name, path);
+    struct inode *inode = resolve(AT_FDCWD, name, path);
     if (inode == NULL || !inode->is_directory)
         return refuse(inode == NULL ? ENOENT : ENOTDIR);
     strcpy(current->process->directory, path);
+    current->process->directory_inode = inode;
+    return 0;
+}
+
+int os_fchdir(int fd)
+{
+    strcpy(current->process->directory, open_file_get(fd)->path);
+    current->process->directory_inode = inode_of(fd);
     return 0;
 }
 
