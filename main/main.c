@@ -8,6 +8,7 @@
 #include "aof_move.h"
 #include "aof_resume.h"
 #include "aof_rewrite.h"
+#include "aof_watch.h"
 #include "barrier_hold.h"
 #include "boot_aof.h"
 #include "boot_load.h"
@@ -77,6 +78,7 @@ struct run {
     bool saves_last;     /* before the end */
     bool locks_out;      /* lockout_warning has been logged and still applies */
     bool bus_exposed;    /* the same for the warning about the cluster bus */
+    uint64_t aof_check_until_us; /* 0: this shutdown has not requested the check yet */
     uint64_t dir_changes;        /* the last work_dir_changes() that was handled */
 };
 
@@ -181,14 +183,35 @@ static void on_hold(void *arg, bool hold)
     barrier_hold_clients(&((struct run *)arg)->machine->node, hold);
 }
 
-/* A replica gets its data anew. */
+/* The files may have been deleted since their last periodic check. */
+static bool aof_check_is_pending(struct run *run)
+{
+    struct aof *aof = run->machine->node.persistence->aof;
+    if (run->aof_check_until_us == 0) {
+        run->aof_check_until_us = clock_now_us() + AOF_CHECK_WAIT_US;
+        aof_watch_request(aof);
+    }
+    return aof_watch_is_pending(aof) && clock_now_us() < run->aof_check_until_us;
+}
+
+/* A replica gets its data again, but would not start from files that are half restored. */
+static bool replica_awaits_aof(struct node *node)
+{
+    return aof_is_restoring(node->persistence->aof) && !aof_fails(node) &&
+           load_state_get(&node->load) == LOAD_NONE;
+}
+
 static enum control_end_file on_file(void *arg)
 {
     struct run *run = arg;
-    const struct node *node = &run->machine->node;
+    struct node *node = &run->machine->node;
+    if (!run->serves || !config_get()->appendonly)
+        return CONTROL_FILE_WHOLE;
+    if (aof_check_is_pending(run))
+        return CONTROL_FILE_CHECKS;
     bool fails = aof_fails(node);
-    if (!run->serves || !config_get()->appendonly || (aof_is_whole(node) && !fails) ||
-        atomic_load_explicit(&node->follows, memory_order_relaxed))
+    bool is_replica = atomic_load_explicit(&node->follows, memory_order_relaxed);
+    if ((aof_is_whole(node) && !fails) || (is_replica && !replica_awaits_aof(node)))
         return CONTROL_FILE_WHOLE;
     run->saves_last = !fails;
     if (fails && !atomic_load_explicit(&node->persistence->aof->opened, memory_order_acquire))
@@ -198,7 +221,9 @@ static enum control_end_file on_file(void *arg)
 
 static void on_stays(void *arg)
 {
-    ((struct run *)arg)->saves_last = false;
+    struct run *run = arg;
+    run->saves_last = false;
+    run->aof_check_until_us = 0;
 }
 
 static enum admin_outcome on_load_file(void *arg, struct admin_request *request)

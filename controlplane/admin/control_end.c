@@ -218,6 +218,9 @@ static void file_round(struct control_server *server)
         log_warning("The append-only file does not contain the whole dataset, can't exit. Use "
                     "SHUTDOWN FORCE to exit anyway.");
         stay(server, failed);
+    } else if (file == CONTROL_FILE_GROWS && !server->end.file_awaited) {
+        log_notice("Waiting for the AOF rewrite to finish before shutting down.");
+        server->end.file_awaited = true;
     }
 }
 
@@ -231,8 +234,8 @@ static void file_or_hold(struct control_server *server)
     } else if (file_of(end) == CONTROL_FILE_WHOLE) {
         hold_or_leave(server);
     } else {
-        log_notice("Waiting for the AOF rewrite to finish before shutting down.");
         end->stage = CONTROL_END_FILE;
+        end->file_awaited = false;
     }
 }
 

@@ -25,8 +25,9 @@
 struct control_server;
 
 enum control_end_file {
-    CONTROL_FILE_WHOLE, /* or there is none */
-    CONTROL_FILE_GROWS, /* it is to get the data set */
+    CONTROL_FILE_WHOLE,  /* or there is none */
+    CONTROL_FILE_GROWS,  /* it is to get the data set */
+    CONTROL_FILE_CHECKS, /* its thread is checking that the files still exist */
     CONTROL_FILE_FAILED,
     CONTROL_FILE_CLOSED, /* it cannot even be opened */
 };
@@ -71,6 +72,7 @@ struct control_end {
     const char *why, *signal;     /* NULL: none has come */
     const char *refusal;          /* of those who ask, once it is given up */
     struct admin_request *askers; /* by next; NULL: a signal */
+    bool file_awaited;            /* the wait for the AOF rewrite has been logged */
 };
 
 /* A signal: "SIGTERM", "SIGINT"; shutdown-on-sigterm and -sigint say how. */

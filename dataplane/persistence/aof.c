@@ -15,6 +15,7 @@
 #include "aof_repair.h"
 #include "aof_resume.h"
 #include "aof_thread.h"
+#include "aof_watch.h"
 #include "beside.h"
 #include "check.h"
 #include "clock.h"
@@ -55,7 +56,7 @@ void aof_fatal(const struct aof *a, const char *what)
     _exit(EXIT_FAILURE);
 }
 
-static bool trouble_goes_on(struct aof *a, const char *what, const char *why)
+bool aof_trouble(struct aof *a, const char *what, const char *why)
 {
     uint64_t now_us = clock_now_us();
     atomic_store_explicit(&a->failed, true, memory_order_relaxed);
@@ -73,7 +74,7 @@ static bool trouble_goes_on(struct aof *a, const char *what, const char *why)
 bool aof_error(struct aof *a, const char *what)
 {
     atomic_store_explicit(&a->error, errno, memory_order_relaxed);
-    return trouble_goes_on(a, what, strerror(errno));
+    return aof_trouble(a, what, strerror(errno)) && aof_watch_poll(a);
 }
 
 const char *aof_refusal(const struct node *node, bool script)
@@ -94,7 +95,7 @@ const char *aof_refusal(const struct node *node, bool script)
 
 void aof_error_clear(struct aof *a)
 {
-    if (!atomic_load_explicit(&a->failed, memory_order_relaxed))
+    if (!atomic_load_explicit(&a->failed, memory_order_relaxed) || aof_is_lost(a))
         return;
     log_notice("The append-only file can be written again");
     a->told_us = 0;
@@ -128,6 +129,8 @@ static ssize_t parts_write(int fd, const struct slice *parts, unsigned count, si
  * file then ends after a whole part. */
 static unsigned parts_append(struct aof *a, const struct slice *parts, unsigned count)
 {
+    if (aof_is_lost(a))
+        return 0;
     if (a->syncers.opened == 0 && a->synced_size == a->fd_size && a->manifest.count > 0)
         aof_syncers_open(&a->syncers, a->folder_fd, a->manifest.files[a->manifest.count - 1].name,
                          a->fd);
@@ -149,7 +152,8 @@ static unsigned parts_append(struct aof *a, const struct slice *parts, unsigned 
         if (more > 0) {
             done += (size_t)more;
         } else if (!aof_error(a, "written")) {
-            (void)!ftruncate(a->fd, (off_t)a->fd_size);
+            if (!aof_is_lost(a) || !a->watch.replaced)
+                (void)!ftruncate(a->fd, (off_t)a->fd_size);
             return whole;
         }
     }
@@ -229,7 +233,7 @@ static void open_now(struct aof *a)
     char error[AOF_ERROR_SIZE] = "out of memory";
     atomic_store_explicit(&a->error, 0, memory_order_relaxed);
     while (!aof_files_open(a, AOF_TO_ENABLE, error)) {
-        (void)trouble_goes_on(a, "opened", error);
+        (void)aof_trouble(a, "opened", error);
         if (has_to_stop(a))
             return;
     }
@@ -244,7 +248,7 @@ static void thread_sleep(struct aof *a)
         return;
     uint64_t now_us = clock_now_us(), due_us = aof_sync_due_us(a);
     uint64_t us = due_us - now_us < SLEEP_US ? due_us - now_us : SLEEP_US;
-    if (now_us < due_us && !has_to_stop(a) &&
+    if (now_us < due_us && !has_to_stop(a) && !aof_watch_is_pending(a) &&
         (!a->log.block || chain_reader_peek(&a->log).len == 0))
         (void)ppoll(&woken, 1, &(struct timespec){.tv_nsec = (long)us * 1000}, NULL);
     mailbox_sleep_end(&a->orders);
@@ -270,6 +274,7 @@ static void *thread_main(void *arg)
     for (bool stop = false; !stop;) {
         stop = has_to_stop(a);
         (void)mailbox_run(&a->orders, a, ORDERS_MAX);
+        aof_watch_run(a);
         uint64_t some = aof_copy(a, stop ? UINT64_MAX : ROUND_BYTES);
         aof_sync_run(a);
         aof_anchor_write(a);
@@ -304,6 +309,7 @@ static void begin_anew(struct aof *a, const struct config *config)
         pthread_join(a->thread, NULL);
     a->started = false;
     a->disjoint = false;
+    aof_watch_reset(a);
     atomic_store_explicit(&a->stop, false, memory_order_relaxed);
     atomic_store_explicit(&a->opened, false, memory_order_relaxed);
     atomic_store_explicit(&a->failed, false, memory_order_relaxed);

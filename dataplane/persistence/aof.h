@@ -57,6 +57,16 @@ struct aof_stamp {
     int64_t written_s; /* that timestamp; 0: none */
 };
 
+/* See aof_watch.h. The AOF thread writes all fields except `requested`. */
+struct aof_watch {
+    char home[PATH_MAX]; /* where a start looks for the open directory; absolute; empty: unknown */
+    uint64_t checked_us;
+    bool replaced; /* the last loss was to other files */
+    _Atomic(bool) lost, restoring;
+    _Atomic(bool) requested;  /* w: any, then the thread */
+    _Atomic(uint64_t) losses; /* relaxed */
+};
+
 /* See aof_commit.h for both. */
 struct aof_listeners {
     _Alignas(CACHE_LINE) _Atomic(uint64_t) lcores; /* a bit for each that is to be woken */
@@ -84,7 +94,10 @@ struct aof {
     int folder_fd;             /* -1: not open */
     int lock_fd;               /* the same; keeps other nodes away */
     struct aof_manifest manifest;
+    uint64_t manifest_checksum; /* of the text that was last read or written */
+    struct aof_watch watch;
     int fd;                  /* the last increment; -1: none */
+    uint64_t fd_seq;         /* its sequence number */
     uint64_t fd_size;        /* whole bytes of the log in it */
     struct chain_reader log; /* the next byte to write */
     uint64_t rewrite_seq;    /* the increment that follows the base under way */
@@ -143,7 +156,7 @@ struct aof {
     _Atomic(uint64_t) began_us;           /* the last rewrite */
     _Atomic(int64_t) took_s;              /* the same; -1: there was none */
     struct aof_detached detached;
-    _Atomic(uint64_t) breaks; /* calls of aof_break(); w: in a barrier */
+    _Atomic(uint64_t) breaks; /* aof_break(), and lost files; w: in a barrier, or the thread */
     _Atomic(uint64_t) spoilt; /* 1 + repl_log_restarts() at the last aof_spoil(); 0: none */
     _Atomic(struct aof_payload *) payload; /* aof_payload.h; NULL: none is offered */
     /* 1 + repl_log_restarts() of that payload, until `rewriting` is set for it; 0: none */

@@ -59,6 +59,10 @@ uint64_t aof_committed(const struct node *node, enum aof_hold hold)
          atomic_load_explicit(&a->vouched, memory_order_seq_cst)))
         return 0;
     uint64_t offset = file_offset(a, hold, restarts);
+    /* The AOF thread opens a gap before it stops following the log for lost files. */
+    if (likely_false(offset == UINT64_MAX) && state == AOF_STATE_WHOLE &&
+        aof_state(node) == AOF_STATE_GAP)
+        return 0;
     return repl_log_restarts(log) == restarts ? offset : 0;
 }
 

@@ -21,7 +21,7 @@ enum aof_state {
 /* Decides whether the files describe the dataset. Replies, elections and INFO all depend on it. */
 enum aof_state aof_state(const struct node *node);
 /* Returns a number that grows whenever the dataset changes in a way that the log does not record:
- * at a restart of the log, and at aof_break(). */
+ * at a restart of the log, and at aof_break(). It also grows when the files are lost. */
 uint64_t aof_history(const struct node *node);
 /* In a write barrier: records such a change. Only a base that is cut later closes the gap. */
 void aof_break(const struct node *node);

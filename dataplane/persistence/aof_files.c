@@ -22,6 +22,7 @@
 #include "rdb_crc.h"
 #include "rdb_temporary.h"
 #include "startup_retry.h"
+#include "work_dir.h"
 
 #define MANIFEST_MAX_BYTES ((off_t)8 << 20)
 #define COPY_BYTES ((size_t)64 << 20)
@@ -36,7 +37,7 @@ static void manifest_names(const struct aof *a, char name[MANIFEST_NAME_SIZE],
     snprintf(temporary, MANIFEST_NAME_SIZE, AOF_TEMPORARY_MANIFEST, a->name);
 }
 
-bool aof_manifest_write(const struct aof *a)
+bool aof_manifest_write(struct aof *a)
 {
     char name[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE];
     size_t len;
@@ -47,10 +48,14 @@ bool aof_manifest_write(const struct aof *a)
     int fd = openat(a->folder_fd, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC,
                     0644);
     bool good = fd >= 0 && file_write_all(fd, slice_from(text, len)) && fsync(fd) == 0;
+    uint64_t checksum = rdb_crc(0, text, len);
     free(text);
     if (fd >= 0)
         close(fd);
-    return good && renameat(a->folder_fd, temporary, a->folder_fd, name) == 0;
+    if (!good || renameat(a->folder_fd, temporary, a->folder_fd, name) != 0)
+        return false;
+    a->manifest_checksum = checksum;
+    return true;
 }
 
 bool aof_directory_sync(const struct aof *a)
@@ -86,7 +91,9 @@ static bool manifest_read(struct aof *a, char error[AOF_ERROR_SIZE])
     else
         good =
             aof_manifest_parse(&a->manifest, slice_from(text, (size_t)len), history_keep, a, why);
-    if (!good)
+    if (good)
+        a->manifest_checksum = rdb_crc(0, text, (size_t)len);
+    else
         snprintf(error, AOF_ERROR_SIZE, "%s: %.200s", name, why);
     free(text);
     if (fd >= 0)
@@ -280,6 +287,8 @@ static bool files_begin(struct aof *a, enum aof_purpose purpose, char error[AOF_
         return false;
     if (purpose == AOF_TO_DETACH)
         return true;
+    if (starts)
+        aof_moved_warn_lost(a);
     if ((!starts || base_from(a, source)) && aof_incr_new(a) && aof_manifest_write(a) &&
         aof_directory_sync(a)) {
         if (source == a->name)
@@ -549,6 +558,8 @@ static bool detached_is_current(const struct aof *a, char error[AOF_ERROR_SIZE])
 static bool directory_open(struct aof *a, const char *path, bool creates,
                            char error[AOF_ERROR_SIZE])
 {
+    if (path[0] != '/' && !work_dir_restore(error))
+        return false;
     /* Also if it exists: the process that created it may have died before it synced the parent. */
     if (!creates || ((mkdir(path, 0755) == 0 || errno == EEXIST) && dir_sync_of(path)))
         a->folder_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -559,6 +570,7 @@ static bool directory_open(struct aof *a, const char *path, bool creates,
     }
     char real[PATH_MAX];
     aof_path_set(a, realpath(path, real) ? real : "");
+    path_absolute(a->watch.home, sizeof(a->watch.home), path);
     snprintf(error, AOF_ERROR_SIZE,
              "the directory %.128s is in use by another node: set another dir or appenddirname",
              path);
@@ -607,6 +619,22 @@ static bool manifest_open(struct aof *a, enum aof_purpose purpose, char error[AO
     return manifest_read(a, error) || (error[0] == '\0' && files_begin(a, purpose, error));
 }
 
+/* Returns false, with the operator's choices in error, if a file of the manifest is missing. */
+static bool listed_files_exist(const struct aof *a, char error[AOF_ERROR_SIZE])
+{
+    for (size_t i = 0; i < a->manifest.count; i++) {
+        const char *name = a->manifest.files[i].name;
+        if (faccessat(a->folder_fd, name, F_OK, 0) == 0 || errno != ENOENT)
+            continue;
+        snprintf(error, AOF_ERROR_SIZE,
+                 "%.128s: %s. Restore that file or a backup. To start from the RDB file, or as an "
+                 "empty replica, move the directory %.128s away",
+                 name, strerror(ENOENT), a->path);
+        return false;
+    }
+    return true;
+}
+
 bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE])
 {
     bool starts = purpose == AOF_TO_LOAD;
@@ -614,7 +642,8 @@ bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERRO
         aof_files_close(a);
         return false;
     }
-    if (starts && (!files_begin_late(a, error) || !detached_is_current(a, error))) {
+    if (starts && (!listed_files_exist(a, error) || !files_begin_late(a, error) ||
+                   !detached_is_current(a, error))) {
         aof_files_close(a);
         return false;
     }
@@ -634,10 +663,11 @@ bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERRO
 
 /* ---- incremental files ---- */
 
-static bool incr_open(struct aof *a, const char *name, int flags)
+static bool incr_open(struct aof *a, const struct aof_file *file, int flags)
 {
     struct stat stat;
-    int fd = openat(a->folder_fd, name, O_RDWR | O_APPEND | O_NOFOLLOW | O_CLOEXEC | flags, 0644);
+    int fd =
+        openat(a->folder_fd, file->name, O_RDWR | O_APPEND | O_NOFOLLOW | O_CLOEXEC | flags, 0644);
     if (fd < 0)
         return false;
     if (fstat(fd, &stat) != 0) {
@@ -647,6 +677,7 @@ static bool incr_open(struct aof *a, const char *name, int flags)
     if (a->fd >= 0)
         close(a->fd);
     a->fd = fd;
+    a->fd_seq = file->seq;
     a->fd_size = a->synced_size = a->allocated_size = (uint64_t)stat.st_size;
     return true;
 }
@@ -662,7 +693,7 @@ bool aof_incr_create(struct aof *a, uint64_t seq)
     if (snprintf(file.name, sizeof(file.name), "%.200s.%llu.incr.aof", a->name,
                  (unsigned long long)file.seq) < 0)
         return false;
-    return incr_open(a, file.name, O_CREAT | O_TRUNC) && aof_manifest_add(&a->manifest, &file);
+    return incr_open(a, &file, O_CREAT | O_TRUNC) && aof_manifest_add(&a->manifest, &file);
 }
 
 bool aof_incr_last(struct aof *a)
@@ -670,7 +701,7 @@ bool aof_incr_last(struct aof *a)
     const struct aof_manifest *m = &a->manifest;
     if (m->count == 0 || m->files[m->count - 1].type != AOF_INCR)
         return aof_incr_new(a) && aof_manifest_write(a) && aof_directory_sync(a);
-    return incr_open(a, m->files[m->count - 1].name, 0);
+    return incr_open(a, &m->files[m->count - 1], 0);
 }
 
 bool aof_truncate(struct aof *a, const char *name, uint64_t size)

@@ -17,7 +17,7 @@ void aof_files_close(struct aof *a);
  * again. Only for a node that has failed to load it, and exits. */
 void aof_import_undo(const struct aof *a);
 /* Replaces the manifest: temporary file, fsync, rename. False: the old one is there. */
-bool aof_manifest_write(const struct aof *a);
+bool aof_manifest_write(struct aof *a);
 /* Then it is sure to be found. */
 bool aof_directory_sync(const struct aof *a);
 /* Closes a file that has no name. Freeing its blocks can take seconds, so a helper thread does that

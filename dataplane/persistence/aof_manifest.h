@@ -23,10 +23,18 @@
 
 enum aof_type { AOF_BASE = 'b', AOF_INCR = 'i', AOF_HISTORY = 'h' };
 
+/* How aof_watch.h recognises a file. It is not stored in the manifest. */
+struct aof_file_seen {
+    bool known;
+    uint64_t inode, size;
+    int64_t modified_ns;
+};
+
 struct aof_file {
     char name[AOF_NAME_SIZE];
     uint64_t seq;
     enum aof_type type;
+    struct aof_file_seen seen;
 };
 
 struct aof_manifest {

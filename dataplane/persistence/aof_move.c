@@ -8,6 +8,8 @@
 #include "aof_files.h"
 #include "aof_repair.h"
 #include "aof_thread.h"
+#include "aof_watch.h"
+#include "dir_restore.h"
 #include "dir_sync.h"
 #include "file_write.h"
 #include "log.h"
@@ -47,6 +49,9 @@ static bool reference_read(const struct aof *a, int folder_fd, char path[PATH_MA
     const char *target = strtok_r(text, "\r\n", &rest), *own = strtok_r(NULL, "\r\n", &rest);
     /* A node that started from a copy of the directory would take the files from their owner. */
     bool valid = target && (!own || is_directory(folder_fd, own));
+    /* Version 0.4.0 made a directory refer to itself when it tried to replace a deleted one. */
+    if (valid && is_directory(folder_fd, target))
+        return false;
     snprintf(path, PATH_MAX, "%s", valid ? target : "");
     return true;
 }
@@ -69,6 +74,16 @@ bool aof_leads_to(const struct aof *a, const char *from, const char *to)
         close(fd);
     }
     return arrived;
+}
+
+void aof_moved_warn_lost(const struct aof *a)
+{
+    char name[NAME_SIZE];
+    if (faccessat(a->folder_fd, name_with(a, "moved", name), F_OK, 0) == 0 &&
+        !aof_moved_to(a, (char[PATH_MAX]){0}))
+        log_warning("%s was deleted or renamed while an earlier version was using it. The node "
+                    "starts from the RDB file, if there is one, without the later writes",
+                    a->path);
 }
 
 void aof_moved_forget(const struct aof *a)
@@ -166,16 +181,12 @@ static bool dir_has_reference(const struct aof *a)
     return aof_leads_to(a, a->folder, a->path);
 }
 
-static bool is_deleted(const struct aof *a)
-{
-    struct stat used;
-    return fstat(a->folder_fd, &used) == 0 && used.st_nlink == 0;
-}
-
-/* Returns true if the open directory is not appenddirname in the current dir. */
+/* Returns true if the open directory is not appenddirname in the current dir. A directory that has
+ * lost its own path is restored instead (aof_watch.h). */
 static bool is_elsewhere(const struct aof *a)
 {
-    return a->folder_fd >= 0 && !is_directory(a->folder_fd, a->folder);
+    return a->folder_fd >= 0 && !is_directory(a->folder_fd, a->folder) &&
+           path_check(AT_FDCWD, a->watch.home, a->folder_fd) == PATH_SAME;
 }
 
 /* A running rewrite may be a move to the previous dir, so the check waits for its end. */
@@ -192,8 +203,12 @@ void aof_dir_follow(struct aof *a)
 
 int aof_base_place(struct aof *a, char name[AOF_NAME_SIZE], char error[AOF_ERROR_SIZE])
 {
+    if (aof_is_lost(a)) {
+        snprintf(error, AOF_ERROR_SIZE, "the files were deleted or replaced");
+        return -1;
+    }
     bool requested = atomic_exchange_explicit(&a->may_move, false, memory_order_relaxed);
-    if (!is_elsewhere(a) || !(requested || dir_has_reference(a) || is_deleted(a))) {
+    if (!is_elsewhere(a) || !(requested || dir_has_reference(a))) {
         aof_base_name(a, name);
         return a->folder_fd;
     }
@@ -275,7 +290,10 @@ static void destination_adopt(struct aof *a, struct aof *to)
     a->fd = to->fd;
     a->folder_fd = to->folder_fd;
     a->lock_fd = to->lock_fd;
+    a->fd_seq = to->fd_seq;
     a->manifest = to->manifest;
+    a->manifest_checksum = to->manifest_checksum;
+    memcpy(a->watch.home, to->watch.home, sizeof(a->watch.home));
     a->allocated_size = a->fd_size;
     aof_path_set(a, to->path);
     to->fd = to->folder_fd = to->lock_fd = -1;

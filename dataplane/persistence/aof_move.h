@@ -1,6 +1,6 @@
-/* Moves the AOF by a rewrite, after CONFIG SET dir or after its directory was deleted. The base is
- * written to the new directory, while the old files stay complete. The last incremental file is
- * then copied, and the new manifest takes over.
+/* Moves the AOF by a rewrite, after CONFIG SET dir. The base is written to the new directory, while
+ * the old files stay complete. The last incremental file is then copied, and the new manifest takes
+ * over.
  *
  * The configuration file may name either dir. The directory that lacks the files therefore has a
  * reference: <appendfilename>.moved, with the absolute paths of the other directory and of its own,
@@ -33,6 +33,9 @@ bool aof_move_finish(struct aof *a, bool has_base);
 /* Returns true, and sets path, if the open directory refers to another one. The path is empty if
  * the reference cannot be read, or was copied from another directory. */
 bool aof_moved_to(const struct aof *a, char path[PATH_MAX]);
+/* Call it before a start creates the first files. Logs a warning if the directory refers to itself,
+ * which does not count as a reference. */
+void aof_moved_warn_lost(const struct aof *a);
 /* Deletes that reference. */
 void aof_moved_forget(const struct aof *a);
 /* Returns true if both are the same directory, or references lead from the first to the second. */

@@ -10,6 +10,7 @@
 #include "aof_move.h"
 #include "aof_repair.h"
 #include "aof_thread.h"
+#include "aof_watch.h"
 #include "check.h"
 #include "clock.h"
 #include "log.h"
@@ -42,6 +43,7 @@ static bool incr_follow(struct aof *a)
 {
     int old = a->fd;
     uint64_t old_size = a->fd_size; /* and all of it is synced */
+    uint64_t old_seq = a->fd_seq;
     a->fd = -1;
     if (aof_incr_new(a)) {
         if (manifest_replace(a)) {
@@ -55,6 +57,7 @@ static bool incr_follow(struct aof *a)
     if (a->fd >= 0)
         close(a->fd);
     a->fd = old;
+    a->fd_seq = old_seq;
     a->fd_size = a->synced_size = old_size;
     return false;
 }
@@ -89,7 +92,8 @@ bool aof_cut_apply(struct aof *a, struct aof_cut *cut, bool disjoint)
     aof_sync_now(a);
     a->rewrite_seq = 0;
     bool whole = a->log.offset == cut->log.offset; /* else the node ends, and the disk is full */
-    bool begun = disjoint || a->disjoint ? incr_begin_anew(a) : whole && incr_follow(a);
+    bool continues = !disjoint && !a->disjoint && a->log.block;
+    bool begun = aof_watch_check(a) && (continues ? whole && incr_follow(a) : incr_begin_anew(a));
     if (begun) {
         chain_reader_close(&a->log);
         a->log = cut->log;
@@ -146,6 +150,8 @@ static bool base_take(struct aof *a)
 static void whole_publish(struct aof *a)
 {
     a->disjoint = false;
+    aof_watch_base_installed(a);
+    (void)aof_watch_check(a);  /* records the identity of the base */
     if (aof_lock_is_legacy(a)) /* no command of that version is left */
         (void)aof_lock_mark(a);
     if (config_aof_hold() != AOF_HOLD_NONE &&
@@ -168,7 +174,7 @@ static void base_remove(const struct aof *a)
 
 bool aof_base_install(struct aof *a)
 {
-    bool ok = a->rewrite_seq > 0 && base_take(a);
+    bool ok = a->rewrite_seq > 0 && aof_watch_check(a) && base_take(a);
     if (ok)
         whole_publish(a);
     else
@@ -193,12 +199,13 @@ static void base_done_run(struct mail *mail, void *receiver)
 {
     struct base_done *done = (struct base_done *)mail;
     struct aof *a = receiver;
-    bool ok = done->outcome == AOF_REWRITTEN;
+    bool intact = aof_watch_check(a), ok = done->outcome == AOF_REWRITTEN;
     if (!a->destination)
         ok = ok && aof_base_install(a);
-    else if ((ok = aof_move_finish(a, ok)))
+    else if ((ok = aof_move_finish(a, ok && intact)))
         whole_publish(a);
-    if (done->outcome != AOF_GIVEN_UP)
+    /* A loss of the files is no failure of this rewrite, and another one follows. */
+    if (done->outcome != AOF_GIVEN_UP && !aof_is_lost(a))
         aof_rewrite_note(a, ok);
     atomic_store_explicit(&a->rewriting, false, memory_order_release);
     free(done);

@@ -9,6 +9,7 @@
 #include "aof_commit.h"
 #include "aof_files.h"
 #include "aof_thread.h"
+#include "aof_watch.h"
 #include "log.h"
 #include "persistence_worker.h"
 #include "repl_log.h"
@@ -53,8 +54,9 @@ static void install_run(struct mail *mail, void *receiver)
 {
     struct aof_payload *p = (struct aof_payload *)mail;
     struct aof *a = receiver;
+    bool intact = aof_watch_check(a);
     /* A snapshot of Redis must not be taken for one that an earlier version has continued. */
-    if ((!aof_lock_is_legacy(a) || aof_lock_mark(a)) && file_link(a, p->fd)) {
+    if (intact && (!aof_lock_is_legacy(a) || aof_lock_mark(a)) && file_link(a, p->fd)) {
         (void)aof_cut_apply(a, &p->cut, true);
         if (aof_base_install(a))
             log_notice("The primary's dataset is the new base of the append-only file");
@@ -62,7 +64,7 @@ static void install_run(struct mail *mail, void *receiver)
         free(p);
     } else {
         log_notice("Cannot use the primary's dataset as the base of the append-only file: %s",
-                   strerror(errno));
+                   intact ? strerror(errno) : "its files are lost");
         aof_payload_free(p);
     }
     atomic_store_explicit(&a->scheduled, true, memory_order_relaxed);

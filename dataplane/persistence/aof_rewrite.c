@@ -4,6 +4,7 @@
 #include "aof_detached.h"
 #include "aof_move.h"
 #include "aof_payload.h"
+#include "aof_watch.h"
 #include "barrier.h"
 #include "check.h"
 #include "config.h"
@@ -93,7 +94,7 @@ static bool rewrite_start(struct worker *w)
 static void rewrite_begin(struct worker *w, struct aof *a)
 {
     atomic_store_explicit(&a->began_us, w->now_us, memory_order_relaxed);
-    atomic_store_explicit(&a->rewriting, true, memory_order_relaxed);
+    atomic_store_explicit(&a->rewriting, true, memory_order_seq_cst); /* aof_watch.h */
     if (!rewrite_start(w)) {
         atomic_store_explicit(&a->rewriting, false, memory_order_relaxed);
         return;
@@ -151,6 +152,7 @@ static struct aof_switch_input look(const struct worker *w, const struct aof *a)
         .rewriting = rewriting,
         .hindered = snapshot_runs(w->node) || rdb_last_save_runs(w->node) ||
                     atomic_load_explicit(&a->offered, memory_order_relaxed) != 0,
+        .lost = aof_is_lost(a),
         .requested = atomic_load_explicit(&a->scheduled, memory_order_acquire),
         .whole = aof_is_whole(w->node),
         .grown = has_grown(w, a),

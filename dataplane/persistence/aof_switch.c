@@ -2,7 +2,7 @@
 
 static bool is_rewrite_due(const struct aof_switch *s, const struct aof_switch_input *seen)
 {
-    if (!seen->opened || seen->rewriting || seen->hindered)
+    if (!seen->opened || seen->rewriting || seen->hindered || seen->lost)
         return false;
     if (seen->requested)
         return true;
@@ -28,7 +28,7 @@ static enum aof_action tick_on(struct aof_switch *s, const struct aof_switch_inp
         return AOF_ACTION_NONE;
     }
     s->begin_us = 0;
-    if (!seen->wanted && seen->rewriting)
+    if ((!seen->wanted || seen->lost) && seen->rewriting)
         return AOF_ACTION_ABORT; /* the rewrite uses the thread's open files */
     if (!seen->wanted) {
         s->state = AOF_SWITCH_TO_OFF;
@@ -60,6 +60,6 @@ enum aof_action aof_switch_in_barrier(struct aof_switch *s, const struct aof_swi
 bool aof_switch_rewrites(const struct aof_switch_input *seen, bool *waits)
 {
     bool due = seen->wanted && (seen->requested || (!seen->whole && !seen->failed));
-    *waits = !seen->rewriting && due && seen->hindered;
+    *waits = !seen->rewriting && due && (seen->hindered || seen->lost);
     return seen->rewriting || (due && !*waits);
 }

@@ -33,6 +33,7 @@ struct aof_switch_input {
     bool opened;    /* the thread has opened its files */
     bool rewriting; /* until the thread has installed the new base or seen the failure */
     bool hindered;  /* another snapshot is being taken */
+    bool lost;      /* the files are gone, and the thread has no directory for new ones yet */
     bool requested; /* by BGREWRITEAOF or an equivalent */
     bool whole;     /* the files hold the dataset, and the log continues from them */
     bool grown;     /* beyond auto-aof-rewrite-* */
@@ -53,6 +54,6 @@ enum aof_action aof_switch_tick(struct aof_switch *s, const struct aof_switch_in
 /* Called inside the write barrier that AOF_ACTION_BARRIER requested. */
 enum aof_action aof_switch_in_barrier(struct aof_switch *s, const struct aof_switch_input *seen);
 /* Returns true if a rewrite is running or about to start. Sets *waits if one is due but must wait
- * for another snapshot. If neither holds and the last rewrite has not failed, an enabled AOF
- * contains the whole dataset. */
+ * for another snapshot or for its directory. If neither holds and the last rewrite has not failed,
+ * an enabled AOF contains the whole dataset. */
 bool aof_switch_rewrites(const struct aof_switch_input *seen, bool *waits);

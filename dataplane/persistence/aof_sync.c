@@ -11,6 +11,7 @@
 #include "aof_position.h"
 #include "aof_repair.h"
 #include "aof_thread.h"
+#include "aof_watch.h"
 #include "clock.h"
 
 #define CHUNK_BYTES 16384
@@ -74,15 +75,18 @@ static bool node_shuts_down(const struct aof *a)
 
 /* Handles a failed sync, whose cause is in errno. If the disk is full, waits and writes the
  * unsynced bytes again. Returns true if the sync is to be retried, false if the AOF was turned off
- * meanwhile. In all other cases the process exits. */
+ * meanwhile or its files are lost. In all other cases the process exits. */
 static bool wait_for_disk_space(struct aof *a)
 {
     do {
         int why = errno;
+        if (!aof_watch_check(a))
+            return false;
+        errno = why;
         bool whole = a->fd_size - a->synced_size == a->tail.len;
         bool full = why == ENOSPC || why == EDQUOT;
         bool retry = full && whole && aof_error(a, "synced");
-        if (!retry && full && whole && !node_shuts_down(a))
+        if (!retry && full && whole && (!node_shuts_down(a) || aof_is_lost(a)))
             return false;
         /* No client has seen these bytes, and after a reboot the file could have holes in them. */
         if (!retry && whole && config_aof_hold() == AOF_HOLD_SYNCED &&
@@ -166,7 +170,7 @@ static void sync_end(struct aof *a, struct aof_point point, bool synced)
     else if (a->tail.len > unsynced)
         outbuf_drop(&a->tail, a->tail.len - (size_t)unsynced);
     a->synced_size = point.size;
-    if (!synced)
+    if (!synced || !aof_watch_confirm(a))
         return;
     if (!a->disjoint) {
         position_write(a);
@@ -200,6 +204,15 @@ void aof_sync_now(struct aof *a)
 {
     sync_here(a, 0);
     aof_syncers_close(&a->syncers); /* the next write may go to another file */
+}
+
+void aof_sync_abandon(struct aof *a)
+{
+    while (a->syncers.busy > 0)
+        (void)aof_syncers_take(&a->syncers);
+    aof_syncers_close(&a->syncers);
+    outbuf_clear(&a->tail);
+    a->synced_size = a->fd_size;
 }
 
 static bool must_take_result(const struct aof *a)

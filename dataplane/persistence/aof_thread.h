@@ -7,8 +7,10 @@
  * is the failed operation, e.g. "written". */
 void aof_fatal(const struct aof *a, const char *what);
 /* Handles the error in errno: write commands are refused until aof_error_clear(). Returns true to
- * retry, false if the AOF is being stopped or turned off. */
+ * retry, false if the AOF is being stopped or turned off, or if its files are lost. */
 bool aof_error(struct aof *a, const char *what);
+/* The same for a cause that is no errno. */
+bool aof_trouble(struct aof *a, const char *what, const char *why);
 void aof_error_clear(struct aof *a);
 /* Appends to the last incremental file, retrying on errors. Returns false, after truncating a
  * partial write, if aof_error() ends the retries. */
@@ -25,6 +27,8 @@ bool aof_append_text(struct aof *a, struct slice text);
 /* Syncs all appended data. A failure exits the process, except that a full disk is waited for
  * until the sync succeeds or the AOF is turned off, unless appendfsync is no. */
 void aof_sync_now(struct aof *a);
+/* Waits for the running syncs, and forgets their results and the unsynced data. */
+void aof_sync_abandon(struct aof *a);
 /* Publishes a finished sync, and starts the next one if it is due. */
 void aof_sync_run(struct aof *a);
 /* Returns when aof_sync_run() is due, by clock_now_us(), unless a sync finishes earlier. */

@@ -201,6 +201,23 @@ static void test_moves_with_its_folder_not_with_ours(void **state)
     nodes_file_close(f);
 }
 
+/* Only the text tells an operator's file from a copy of the node's own. */
+static void test_replaced_by_another_file(void **state)
+{
+    struct nodes_file *f = open_file();
+    assert_true(nodes_file_replace(f, old, err));
+    assert_true(nodes_file_is_intact(f));
+    assert_int_equal(unlink(path()), 0);
+    test_file_write(path(), new_text, old.len);
+    assert_false(nodes_file_is_intact(f));
+    assert_false(nodes_file_replace(f, old, err));
+    assert_non_null(strstr(err, "is not the file that this node wrote"));
+    test_file_write(path(), old_text, old.len);
+    assert_true(nodes_file_replace(f, new, err));
+    assert_true(nodes_file_is_intact(f));
+    nodes_file_close(f);
+}
+
 /* A disk whose fsync fails: a FIFO has none. */
 static void test_sync_that_fails(void **state)
 {
@@ -396,6 +413,7 @@ int main(void)
         FILE_TEST(test_remains_are_removed),
         FILE_TEST(test_no_file_of_ours),
         FILE_TEST(test_moves_with_its_folder_not_with_ours),
+        FILE_TEST(test_replaced_by_another_file),
         FILE_TEST(test_sync_that_fails),
         FILE_TEST(test_full_disk),
         FILE_TEST(test_read_only_disk),

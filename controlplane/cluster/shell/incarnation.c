@@ -1,10 +1,12 @@
 #include "incarnation.h"
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 #include "config.h"
+#include "dir_restore.h"
 #include "log.h"
 #include "rng.h"
 
@@ -31,12 +33,20 @@ static void path_make(char path[PATH_MAX], const char *dir, const char *name, co
 static void proof_init(struct incarnation_proof *proof, const char *dir, const char *name)
 {
     path_make(proof->path, dir, name, INCARNATION_FILE_SUFFIX);
-    proof->may_exist = access(proof->path, F_OK) == 0;
+    proof->may_exist = stat(proof->path, &proof->written) == 0;
+}
+
+/* The path can lead to other files than this node's, if its directory was replaced. */
+static bool proof_is_foreign(const struct incarnation_proof *proof)
+{
+    struct stat found;
+    return proof->written.st_ino != 0 && stat(proof->path, &found) == 0 &&
+           !stat_is_same_file(&found, &proof->written);
 }
 
 static bool proof_remove(struct incarnation_proof *proof)
 {
-    if (proof->may_exist && !incarnation_file_remove(proof->path)) {
+    if (proof->may_exist && !proof_is_foreign(proof) && !incarnation_file_remove(proof->path)) {
         log_warning("Cannot remove %s: %s", proof->path, strerror(errno));
         return false;
     }
@@ -53,11 +63,20 @@ static bool proof_write(struct incarnation *inc, struct incarnation_proof *proof
         log_warning("Cannot write %s: %s. A restart will remove this node from the in-sync set",
                     proof->path, strerror(errno));
     inc->write_failed = !written;
+    if (stat(proof->path, &proof->written) != 0)
+        proof->written.st_ino = 0;
     return written;
 }
 
 static void position_begin(struct incarnation *inc, uint64_t position)
 {
+    if (inc->position_fd >= 0 &&
+        path_check(AT_FDCWD, inc->position_path, inc->position_fd) == PATH_MISSING) {
+        if (inc->former_position_fd >= 0)
+            close(inc->former_position_fd);
+        inc->former_position_fd = inc->position_fd;
+        inc->position_fd = -1;
+    }
     if (!position_file_write(inc->position_path, &inc->position_fd, inc->value, position) &&
         !inc->write_failed)
         log_warning("Cannot write %s: %s. A restart may not detect an AOF that is too old",
@@ -91,7 +110,7 @@ void incarnation_init(struct incarnation *inc, const struct config *config)
     proof_init(&inc->aof, config->dir, aof_name);
     proof_init(&inc->rdb, config->dir, config->cluster_config_file);
     path_make(inc->position_path, config->dir, config->cluster_config_file, POSITION_FILE_SUFFIX);
-    inc->position_fd = -1;
+    inc->position_fd = inc->former_position_fd = -1;
     if (inc->aof.may_exist && aof_is_replaced(config, aof_name) && !proof_remove(&inc->aof))
         inc->dir_changed = true;
 }
@@ -155,7 +174,10 @@ void incarnation_aof_follow(struct incarnation *inc, const char *node_id, bool w
                             const struct data_files *files)
 {
     char subject[INCARNATION_SUBJECT_SIZE];
-    if (!wanted || !files->aof_whole || inc->value == 0 || inc->dir_changed) {
+    /* The proof is lost with the AOF, which may have been restored since the last call. */
+    bool was_lost = files->aof_losses != inc->aof_losses;
+    inc->aof_losses = files->aof_losses;
+    if (!wanted || was_lost || !files->aof_whole || inc->value == 0 || inc->dir_changed) {
         inc->sync_goal = 0;
         if (inc->aof_proven)
             (void)incarnation_proofs_remove(inc);
@@ -176,7 +198,8 @@ void incarnation_aof_follow(struct incarnation *inc, const char *node_id, bool w
 void incarnation_exit_prepare(struct incarnation *inc, const char *node_id, const char *replid,
                               const struct data_files *files)
 {
-    if (inc->value == 0 || inc->aof_proven || !files->log_settled)
+    bool is_proven = inc->aof_proven && files->aof_losses == inc->aof_losses;
+    if (inc->value == 0 || is_proven || !files->log_settled)
         return;
     if (files->aof_whole && files->aof_written >= files->log_end && !inc->dir_changed) {
         aof_subject(inc->exit_subject, node_id);
@@ -195,5 +218,7 @@ void incarnation_exit(struct incarnation *inc)
     inc->exit_proof = NULL;
     if (inc->position_path[0] != '\0' && inc->position_fd >= 0)
         close(inc->position_fd);
-    inc->position_fd = -1;
+    if (inc->position_path[0] != '\0' && inc->former_position_fd >= 0)
+        close(inc->former_position_fd);
+    inc->position_fd = inc->former_position_fd = -1;
 }

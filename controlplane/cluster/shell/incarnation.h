@@ -13,6 +13,7 @@
  * Owner: the control thread. */
 #pragma once
 #include <limits.h>
+#include <sys/stat.h>
 #include "incarnation_file.h"
 
 struct config;
@@ -25,11 +26,13 @@ struct data_files {
     uint64_t log_end, aof_written, aof_synced;
     uint64_t aof_position, aof_loaded_position; /* as in struct aof */
     uint64_t aof_durable, aof_stalled_us;       /* as in aof_commit.h */
+    uint64_t aof_losses;                        /* how often its files were deleted or replaced */
 };
 
 struct incarnation_proof {
     char path[PATH_MAX];
     bool may_exist;
+    struct stat written; /* st_ino is 0 if the file is unknown */
 };
 
 struct incarnation {
@@ -37,6 +40,9 @@ struct incarnation {
     struct incarnation_proof aof, rdb;
     char position_path[PATH_MAX];
     int position_fd; /* -1: not open */
+    /* Of a position file that was deleted. The AOF thread may still be using it. -1: none. */
+    int former_position_fd;
+    uint64_t aof_losses; /* at the last incarnation_aof_follow() */
     /* Of a value that an earlier run has left; otherwise 0. */
     uint64_t loaded_position;
     bool touched;

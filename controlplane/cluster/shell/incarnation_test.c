@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -23,7 +24,7 @@ static uint64_t first; /* the value of the first run */
 static const struct incarnation_data always = {.node_id = "node", .aof = true, .aof_always = true};
 static const struct incarnation_data everysec = {.node_id = "node", .aof = true};
 static const struct incarnation_data rdb = {.node_id = "node", .replid = "history", .offset = 90};
-static const struct data_files synced = {true, true, false, 90, 90, 90, 500, 0, 0, 0};
+static const struct data_files synced = {true, true, false, 90, 90, 90, 500, 0, 0, 0, 0};
 static const struct data_files no_aof = {.log_settled = true, .log_end = 90};
 
 static int setup(void **state)
@@ -100,7 +101,7 @@ static void test_incomplete_shutdown_proves_nothing(void **state)
 {
     shut_down("history", &(struct data_files){.log_end = 90});
     assert_false(restart(&rdb));
-    shut_down(NULL, &(struct data_files){true, true, false, 90, 89, 89, 0, 0, 0, 0});
+    shut_down(NULL, &(struct data_files){true, true, false, 90, 89, 89, 0, 0, 0, 0, 0});
     assert_false(restart(&everysec));
 }
 
@@ -120,11 +121,33 @@ static void test_aof_proof_waits_for_earlier_writes(void **state)
 {
     for (unsigned i = 0; i < 3; i++)
         incarnation_aof_follow(&inc, "node", true,
-                               &(struct data_files){true, true, false, 90, 90, 89, 0, 0, 0, 0});
+                               &(struct data_files){true, true, false, 90, 90, 89, 0, 0, 0, 0, 0});
     assert_false(inc.aof_proven);
     incarnation_aof_follow(&inc, "node", true,
-                           &(struct data_files){true, true, false, 200, 200, 90, 0, 0, 0, 0});
+                           &(struct data_files){true, true, false, 200, 200, 90, 0, 0, 0, 0, 0});
     assert_true(restart(&always));
+}
+
+/* The AOF can be lost and restored between two calls. */
+static void test_aof_proof_is_written_again(void **state)
+{
+    struct data_files restored = synced;
+    restored.aof_losses = 1;
+    prove_aof();
+    assert_int_equal(unlink(inc.aof.path) | unlink(inc.position_path), 0);
+    for (unsigned i = 0; i < 3; i++)
+        incarnation_aof_follow(&inc, "node", true, &restored);
+    assert_int_equal(access(inc.position_path, F_OK), 0);
+    assert_true(restart(&always));
+}
+
+static void test_foreign_proof_stays(void **state)
+{
+    prove_aof();
+    test_file_write("other", "other", 5);
+    assert_int_equal(rename("other", inc.aof.path), 0);
+    assert_true(incarnation_proofs_remove(&inc));
+    assert_int_equal(access(inc.aof.path, F_OK), 0);
 }
 
 static void test_aof_proof_ends(void **state)
@@ -206,6 +229,8 @@ int main(void)
         TEST(test_incomplete_shutdown_proves_nothing),
         TEST(test_aof_proof_lasts_only_with_always),
         TEST(test_aof_proof_waits_for_earlier_writes),
+        TEST(test_aof_proof_is_written_again),
+        TEST(test_foreign_proof_stays),
         TEST(test_aof_proof_ends),
         TEST(test_replaced_aof),
         TEST(test_older_aof_is_rejected),
