@@ -124,6 +124,7 @@ foreach name, command : {
   'aof_peers': ['aof.sh', 'synchronised lost shared'],
   'durable_peers': ['durable_peers.sh', ''],
   'last_copy': ['last_copy.sh', 'redis'],
+  'lost_files': ['lost_files_real.sh', ''],
   'scrub_peers': ['scrub.sh', 'peers'],
   'slot_migration_valkey_cli': ['slot_migration.sh', 'valkey-cli'],
 }

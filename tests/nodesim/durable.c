@@ -11,7 +11,7 @@ static struct text scratch;
 
 static void files_require(const struct server *n, const char *damage)
 {
-    if (damage != NULL)
+    if (damage != NULL && !n->files_lost)
         fail("the files would not load", "after a power cut of %s now: %s", n->name, damage);
 }
 
@@ -19,6 +19,7 @@ void evidence_take(void *evidence)
 {
     struct evidence *e = evidence;
     e->resynced = e->node->resynced;
+    e->files_lost = e->node->files_lost;
     e->members = has(sync) ? votes_members(e->node) : 0;
     each_node (n) {
         struct text *list = &e->synced[n - nodes];
@@ -67,6 +68,8 @@ void durable_check_reply(const struct evidence *e, const struct operation *op)
             require("reply before the write", op->node, &e->written, op);
         return;
     }
+    if (!op->appends && e->files_lost)
+        return; /* reads continue while the node restores its files */
     if (!op->appends && e->resynced && !has(sync))
         return; /* a promoted replica serves reads while it waits for its new base */
     require("reply before the sync", op->node, &e->synced[op->node - nodes], op);
@@ -90,6 +93,8 @@ void durable_check_claim(const struct evidence *e, const struct operation *op, b
 {
     unsigned copies = 0;
     if (op->node->replaced_ns > op->start_ns)
+        return;
+    if (e->files_lost && op->start_ns < e->promised_since_ns[op->node - nodes])
         return;
     situation_note(e->of_rdb ? "checked: SAVE" : "checked: WAITAOF");
     if (local)

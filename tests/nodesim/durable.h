@@ -12,7 +12,7 @@ struct evidence {
     struct text synced[NODES_MAX]; /* the list in the files of each node of the shard */
     struct text written;           /* and in the node's own page cache */
     uint64_t promised_since_ns[NODES_MAX];
-    bool resynced;
+    bool resynced, files_lost;
     unsigned members; /* a bit for each node of the in-sync set whose files no fault has replaced */
 };
 

@@ -375,6 +375,12 @@ static void disk_slow(struct server *n, uint64_t ns)
     host->sync_ns -= extra_ns;
 }
 
+static void deletion(struct server *n, uint64_t ns)
+{
+    failover_allow();
+    files_lose(n, ns);
+}
+
 static void commands(struct server *n, uint64_t ns)
 {
     operator_commands(n);
@@ -409,6 +415,11 @@ static bool may_relax(const struct server *n)
     return has(aof) && !has(sync) && !n->is_arbiter;
 }
 
+static bool has_files(const struct server *n)
+{
+    return has(aof) || is_clustered();
+}
+
 /* nodes.conf would have to move too. */
 static bool may_move(const struct server *n)
 {
@@ -432,6 +443,7 @@ static const struct fault {
     {fsync_relax, F_always, OWNS, 1, may_relax},
     {aof_switch, F_reconfigure, OWNS, 2, may_relax},
     {directory_change, F_reconfigure, OWNS, 1, may_move},
+    {deletion, F_deletion, OWNS, 4, has_files},
     {resync, F_replicated, OWNS, 4, is_standalone_replica},
     {leader_replace, F_promotion, OWNS, 12, is_standalone_replica},
     {pause_node, F_pause, OWNS, 1, NULL},

@@ -21,6 +21,7 @@ void rollback_allow(const struct server *n);
 void fsync_relax(struct server *n, uint64_t ns);
 void aof_switch(struct server *n, uint64_t ns);
 void directory_change(struct server *n, uint64_t ns);
+void files_lose(struct server *n, uint64_t ns);
 void resync(struct server *replica, uint64_t ns);
 void leader_replace(struct server *replica, uint64_t ns);
 

@@ -29,6 +29,7 @@ nodesim_tests = {
   'seeds': ['--seeds', '10', '--episodes', '2'],
   'standalone': ['--seeds', '6', '--episodes', '2', '--with', 'replicated,commands,lcores,stalls,ttls,scripts,aof'],
   'power': ['--seeds', '30', '--episodes', '2', '--with', 'single,aof,always,power', '--without', 'all'],
+  'deletion': ['--seeds', '10', '--episodes', '2', '--with', 'single,aof,always,deletion,power', '--without', 'all'],
   'secret': ['--seeds', '4', '--episodes', '2', '--with', 'site,secret,kill,partition', '--without', 'audit,churn,commands,wild'],
   'site': ['--seeds', '6', '--episodes', '2', '--with', 'site,sync,aof,always', '--without', 'audit,churn,commands,wild,allocations'],
 }
@@ -53,6 +54,7 @@ simulated_labs = {
   'aof_resume_site_async': ['aof_resume.sh', 'site_async'],
   'durable': ['sites.sh', 'durable'],
   'durable_files': ['sites.sh', 'durable_files'],
+  'lost_files': ['sites.sh', 'lost_files'],
   'durable_cluster': ['sites.sh', 'durable_cluster'],
   'crash_files': ['crash_files.sh', ''],
   'damaged_aof': ['damaged_aof.sh', ''],

@@ -56,7 +56,8 @@
     X(zero_tails, "a power cut leaves zeros in place of unsynced data") \
     X(written, "aof-write-before-reply yes, so that a kill excuses no loss") \
     X(secret, "the cluster secret is switched on, rotated and switched off") \
-    X(churn, "collections grow and shrink, and frozen views are read slowly")
+    X(churn, "collections grow and shrink, and frozen views are read slowly") \
+    X(deletion, "files are deleted or replaced under a running node")
 // clang-format on
 
 #define FEATURE_ENUM(name, meaning) F_##name,

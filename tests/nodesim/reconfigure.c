@@ -1,10 +1,16 @@
-/* What an operator changes on a running node: its role, and how it persists its data. */
+/* What an operator changes on a running node: its role, how it persists its data, and its files. */
 #include <stdio.h>
+#include <string.h>
+#include "disk.h"
 #include "faults.h"
 #include "lists.h"
+#include "stored.h"
 
 #define MOVED_DIRECTORY "/moved"
 #define LINK_TIMEOUT_NS (3 * SECONDS)
+#define NOTICE_BOUND_NS SECONDS /* for a lost file */
+#define FOREIGN_MANIFEST "file appendonly.aof.999999.base.rdb seq 999999 type b\n"
+#define MANIFEST_PATH "/appendonlydir/appendonly.aof.manifest"
 
 static uint64_t below(uint64_t limit)
 {
@@ -99,6 +105,96 @@ void directory_change(struct server *n, uint64_t ns)
         kill_node(n, 0);
     insist(n, "INFO persistence", "\nloading:0");
     files_move(n, "");
+}
+
+/* ---- accidents with files ---- */
+
+/* Deletes the files in the AOF's directory whose names contain that text. */
+static void aof_files_delete(const struct server *n, const char *text)
+{
+    const struct names names = n->host->disk->current;
+    for (const struct name *name = names.list; name < names.list + names.count; name++) {
+        if (path_is_in(name->path, "/appendonlydir") && strstr(name->path, text) != NULL)
+            disk_remove(n->host->disk, name->path);
+    }
+}
+
+/* Another AOF has the place of the node's for a while, and must not be changed. */
+static void aof_replace(struct server *n, uint64_t ns)
+{
+    struct disk *disk = n->host->disk;
+    note("%s: another AOF replaces its own for %.3f s", n->name, (double)ns / SECONDS);
+    disk_remove(disk, "/appendonlydir");
+    disk_mkdir(n->host, "/appendonlydir");
+    disk_put(n->host, MANIFEST_PATH, FOREIGN_MANIFEST);
+    const struct inode *manifest = disk_find(disk, MANIFEST_PATH);
+    const uint64_t overwrites = manifest->overwrites;
+    sleep_ns(ns);
+    unsigned count = 0;
+    for (unsigned i = 0; i < disk->current.count; i++)
+        count += path_is_in(disk->current.list[i].path, "/appendonlydir") &&
+                 strstr(disk->current.list[i].path, ".incarnation") == NULL;
+    if (disk_find(disk, MANIFEST_PATH) != manifest || manifest->overwrites != overwrites ||
+        count != 1)
+        fail("other files changed", "%s has written to a directory that is not its own", n->name);
+    disk_remove(disk, below(2) ? "/appendonlydir" : MANIFEST_PATH);
+}
+
+static void files_delete(struct server *n, bool has_aof)
+{
+    static const char *const parts[] = {".base.", ".incr.", ".manifest", ".lock", "appendonly."};
+    if (is_clustered() && (!has_aof || below(2))) {
+        note("%s: nodes.conf is deleted", n->name);
+        disk_remove(n->host->disk, below(2) ? "/nodes.conf" : "/nodes.conf.lock");
+    }
+    uint64_t choice = below(count_of(parts) + 2);
+    if (has_aof && choice < count_of(parts)) {
+        note("%s: the AOF's files *%s* are deleted", n->name, parts[choice]);
+        aof_files_delete(n, parts[choice]);
+    } else if (has_aof) {
+        note("%s: appendonlydir is deleted", n->name);
+        disk_remove(n->host->disk, "/appendonlydir");
+    }
+}
+
+static bool files_are_whole(const struct server *n, bool has_aof)
+{
+    static struct text list;
+    const struct disk *disk = n->host->disk;
+    bool aof_whole = disk_find_after(disk, 0, "/appendonlydir") != NULL &&
+                     disk_find_after(disk, 0, MANIFEST_PATH) != NULL &&
+                     disk_find(disk, "/appendonlydir/appendonly.aof.lock") != NULL &&
+                     stored_in_aof(n, AFTER_POWER_CUT, 0, &list) == NULL;
+    bool conf_whole = disk_find_after(disk, 0, "/nodes.conf") != NULL &&
+                      disk_find(disk, "/nodes.conf.lock") != NULL;
+    return (aof_whole || !has_aof) && (conf_whole || !is_clustered());
+}
+
+/* The node has a second to notice. Every write that it acknowledges later must be in its files. */
+void files_lose(struct server *n, uint64_t ns)
+{
+    bool has_aof = has(aof) && !n->is_arbiter;
+    if (n->may_exit || !reply_await(n, "INFO persistence", "\nloading:0", MS) ||
+        !files_are_whole(n, has_aof))
+        return; /* a start would be refused until the files are whole */
+    n->files_lost = n->files_replaced = true;
+    n->deleted_conf = disk_find(n->host->disk, "/nodes.conf");
+    n->promised_since_ns = now_ns + NOTICE_BOUND_NS;
+    if (has_aof && below(4) == 0)
+        aof_replace(n, NOTICE_BOUND_NS + ns);
+    else
+        files_delete(n, has_aof);
+    sleep_ns(NOTICE_BOUND_NS);
+    clients_rush(n);
+    for (uint64_t end_ns = now_ns + 2 * SERVICE_BOUND_NS; !files_are_whole(n, has_aof);) {
+        if (now_ns > end_ns)
+            fail("files not restored", "%s", n->name);
+        sleep_ns(10 * MS);
+    }
+    if (has_aof)
+        insist(n, "INFO persistence", "aof_has_dataset:1");
+    note("%s has restored its files", n->name);
+    n->files_lost = false;
 }
 
 /* ---- roles outside a cluster ---- */

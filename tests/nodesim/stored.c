@@ -328,6 +328,8 @@ const char *stored_nodes_conf(const struct server *n, enum crash crash)
     const struct inode *file = crash == AFTER_KILL
                                    ? disk_find(n->host->disk, "/nodes.conf")
                                    : disk_find_after(n->host->disk, 0, "/nodes.conf");
+    if (file == NULL && n->files_lost)
+        file = n->deleted_conf;
     if (file == NULL || file->data.len == 0)
         return NULL;
     text.len = 0;

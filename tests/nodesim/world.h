@@ -22,6 +22,8 @@ struct server {
     uint64_t promised_since_ns; /* the durability of the plan; NEVER: the operator has lowered it */
     uint64_t logged_ns;         /* its last log line */
     bool files_replaced;        /* by a fault of this episode */
+    bool files_lost;            /* under the running node, which has yet to restore them */
+    const struct inode *deleted_conf; /* the nodes.conf that such a fault has deleted */
     bool resynced;              /* in this episode, and its AOF may still lack the new base */
     bool has_loaded;            /* its files, since it started */
     bool is_arbiter;

@@ -1,0 +1,292 @@
+#!/usr/bin/env python3
+"""Files are deleted or replaced under a running node, on simulated disks. lost_files_real.py has renames and mounts."""
+import shutil
+import time
+
+from cluster import expect, ok, within
+from held import CLOSED, HELD, disk, field, reply, send
+from sites import DURABLE, NODES, await_reply, boot, run_cases, site
+
+NODE, OTHER = NODES[:2]
+PLAIN = "cluster-enabled no", "lcores 2", "repl-diskless-sync-delay 0", "enable-protected-configs yes"
+AOF = "appendonly yes", "appendfsync always"
+ALWAYS = *PLAIN, *AOF
+FOREIGN = b"not written by this node\n"
+SHUTDOWN_REFUSED = b"ERR Errors trying to SHUTDOWN. Check logs."
+
+
+def restart(node, action="power_cut"):
+    node.lab(action)
+    node.forget()
+    node.start()
+
+
+def remove(node, pattern):
+    paths = list(node.file("").glob(pattern))
+    expect("files match " + pattern, bool(paths), True)
+    for path in paths:
+        if path.is_dir():
+            shutil.rmtree(path)
+        else:
+            path.unlink()
+
+
+def contents(directory):
+    return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
+
+
+def has_dataset(node):
+    return field(node, "persistence", "aof_has_dataset") == "1"
+
+
+def boot_with_base(*directives):
+    boot(NODE, *directives)
+    ok(NODE, "SET", "base", 1)
+    NODE.call("BGREWRITEAOF")
+    within(5, "the rewrite ends", lambda: field(NODE, "persistence", "aof_rewrites") == "1")
+    ok(NODE, "SET", "incr", 1)
+
+
+def move_to_subdirectory(*directives):
+    """The simulated root cannot be deleted."""
+    boot(NODE, *directives)
+    NODE.file("data").mkdir()
+    NODE.file("data/node").mkdir()
+    NODE.stop()
+    with NODE.file("slotwire.conf").open("a") as file:
+        file.write("dir /data/node\n")
+    NODE.start()
+
+
+def writes_are_refused(node):
+    """The first write may have run before the node noticed, and is then held."""
+    time.sleep(1)
+    expect("the first write is acknowledged", reply(send(node, "SET refused 1"), 1) == b"OK", False)
+    expect("a later write", node.call("SET", "refused", 2)[:7], b"MISCONF")
+
+
+def survives(node, *keys):
+    await_reply(node, b"OK", "SET", "after", 1)
+    restart(node)
+    within(30, "the data is there", lambda: [node.call("GET", key) for key in (*keys, "after")] == [b"1"] * (len(keys) + 1))
+
+
+def deleted():
+    """Each kind of file returns without a command. A write that is acknowledged a second later is durable."""
+    for name in "", "/*", "/*.base.rdb", "/*.incr.aof", "/*.manifest", "/*.lock":
+        boot_with_base(*ALWAYS)
+        remove(NODE, "appendonlydir" + name)
+        time.sleep(1)
+        expect("the lock file exists", NODE.file("appendonlydir/appendonly.aof.lock").exists(), True)
+        expect("the lock file", NODE.file("appendonlydir/appendonly.aof.lock").stat().st_size, 1)
+        survives(NODE, "base", "incr")
+
+
+def unrestorable():
+    """While the rewrite fails, the node serves reads and acknowledges no write."""
+    boot_with_base(*ALWAYS)
+    NODE.file("appendonlydir/appendonly.aof.2.base.rdb").mkdir()
+    remove(NODE, "appendonlydir/*.1.base.rdb")
+    writes_are_refused(NODE)
+    expect("a read", NODE.call("GET", "base"), b"1")
+    remove(NODE, "appendonlydir/*.2.base.rdb")
+    survives(NODE, "base", "incr")
+
+
+def idle():
+    """A node without writes notices too, with any appendfsync."""
+    for sync in "everysec", "no":
+        boot_with_base(*PLAIN, "appendonly yes", "appendfsync " + sync)
+        with disk(NODE, "hang_syncs"):
+            remove(NODE, "appendonlydir")
+            time.sleep(1)
+            expect("aof_has_dataset", has_dataset(NODE), False)
+        within(2, "the files are restored", lambda: has_dataset(NODE))
+        restart(NODE)
+        expect("the data", NODE.call("MGET", "base", "incr"), [b"1"] * 2)
+
+
+def during_rewrite():
+    """The deletion precedes BGREWRITEAOF, or hits any step of a rewrite or of the previous repair."""
+    boot_with_base(*ALWAYS, "hz 100")
+    for delay_ms in range(0, 40, 2):
+        if delay_ms > 0:
+            NODE.call("BGREWRITEAOF")
+        time.sleep(delay_ms / 2000)
+        remove(NODE, "appendonlydir")
+        NODE.call("BGREWRITEAOF")
+        time.sleep(delay_ms / 1000)
+        if delay_ms % 4 and NODE.file("appendonlydir").exists():
+            remove(NODE, "appendonlydir")
+        time.sleep(1)
+        expect("INCR", NODE.call("INCR", "n"), delay_ms // 2 + 1)
+        expect("the status", field(NODE, "persistence", "aof_last_bgrewrite_status"), "ok")
+        restart(NODE)
+    expect("the data", NODE.call("MGET", "base", "incr"), [b"1"] * 2)
+
+
+def full_disk():
+    """The operator makes room by deleting the AOF, while a write is being retried."""
+    boot_with_base(*ALWAYS)
+    with disk(NODE, "fill_disk"):
+        writer = send(NODE, "SET held 1")
+        expect("SET", reply(writer, 1), HELD)
+        remove(NODE, "appendonlydir/*.base.rdb")
+        time.sleep(1)
+    expect("SET", reply(writer, 10), b"OK")
+    survives(NODE, "base", "incr", "held")
+
+
+def replaced():
+    """Other files stay unchanged, whether they have new inodes or were copied over the node's."""
+    for name in "*.base.rdb", "*.incr.aof", "*.manifest":
+        for how in "in place", "new file", "new directory":
+            boot_with_base(*ALWAYS)
+            path, = NODE.file("appendonlydir").glob(name)
+            if how == "new file":
+                path.unlink()
+            elif how == "new directory":
+                remove(NODE, "appendonlydir")
+                path.parent.mkdir()
+            path.write_bytes(FOREIGN)
+            before = contents(NODE.file("appendonlydir"))
+            writes_are_refused(NODE)
+            NODE.call("BGREWRITEAOF")
+            expect("SHUTDOWN", NODE.call("SHUTDOWN"), SHUTDOWN_REFUSED)
+            time.sleep(1)
+            expect("the files, with %s %s" % (name, how), contents(NODE.file("appendonlydir")), before)
+            path.unlink()
+            survives(NODE, "base", "incr")
+
+
+def escape():
+    """CONFIG SET dir and BGREWRITEAOF leave a place that stays unusable."""
+    boot_with_base(*ALWAYS)
+    NODE.file("appendonlydir/appendonly.aof.manifest").write_bytes(FOREIGN)
+    before = contents(NODE.file("appendonlydir"))
+    writes_are_refused(NODE)
+    NODE.file("new").mkdir()
+    ok(NODE, "CONFIG", "SET", "dir", "/new")
+    NODE.call("BGREWRITEAOF")
+    within(5, "the files are restored", lambda: has_dataset(NODE))
+    ok(NODE, "CONFIG", "REWRITE")
+    expect("the other files", contents(NODE.file("appendonlydir")), before)
+    survives(NODE, "base", "incr")
+
+
+def shutdown():
+    """A shutdown that follows the deletion immediately waits for the new files, also on a replica."""
+    for is_replica in False, True:
+        boot_with_base(*ALWAYS)
+        if is_replica:
+            boot(OTHER, *PLAIN)
+            OTHER.call("MSET", "base", 1, "incr", 1)
+            ok(NODE, "REPLICAOF", OTHER.host, 6379)
+            within(5, "the resync ends", lambda: field(NODE, "replication", "master_link_status") == "up")
+            time.sleep(1)
+        remove(NODE, "appendonlydir")
+        expect("SHUTDOWN", reply(send(NODE, "SHUTDOWN"), 5), CLOSED)
+        time.sleep(1)
+        restart(NODE)
+        expect("the data", NODE.call("MGET", "base", "incr"), [b"1"] * 2)
+
+
+def left_behind():
+    """A crash during the repair, and a failed repair by version 0.4.0."""
+    for name, remedy in ("", "move the AOF files"), ("/*.base.rdb", "move the directory"):
+        boot_with_base(*ALWAYS)
+        ok(NODE, "SAVE")
+        remove(NODE, "appendonlydir" + name)
+        incr = NODE.file("appendonlydir/appendonly.aof.3.incr.aof")
+        with disk(NODE, "slow_syncs"):
+            for _ in range(2000):
+                if incr.exists() and incr.stat().st_size > 0:
+                    break
+                time.sleep(0.001)
+            NODE.kill()
+        expect("the remedy is named", remedy in NODE.refusal(), True)
+        remove(NODE, "appendonlydir")
+        NODE.start()
+        expect("the RDB file's data", NODE.call("MGET", "base", "incr"), [b"1"] * 2)
+    NODE.stop()
+    remove(NODE, "appendonlydir/*")
+    NODE.file("appendonlydir/appendonly.aof.moved").write_text("/appendonlydir\n/appendonlydir\n")
+    NODE.start()
+    survives(NODE, "base", "incr")
+
+
+def whole_dir():
+    """dir returns with its parent, the AOF, the RDB file and the marker."""
+    move_to_subdirectory(*ALWAYS, "save 3600 1")
+    boot(OTHER, *PLAIN, "replicaof %s 6379" % NODE.host)
+    ok(NODE, "SET", "before", 1)
+    within(5, "the marker exists", NODE.file("data/node/dump.rdb.replicas").exists)
+    remove(NODE, "data")
+    time.sleep(1)
+    expect("the files", sorted(path.name for path in NODE.file("data/node").iterdir()),
+           ["appendonlydir", "dump.rdb", "dump.rdb.replicas"])
+    survives(NODE, "before")
+
+
+def dir_with_other_rdb():
+    """Without an AOF, the failed save stops the writes."""
+    move_to_subdirectory(*PLAIN, "save 3600 1")
+    ok(NODE, "SET", "before", 1)
+    remove(NODE, "data/node")
+    NODE.file("data/node").mkdir()
+    NODE.file("data/node/dump.rdb").write_bytes(FOREIGN)
+    writes_are_refused(NODE)
+    expect("SAVE fails", NODE.call("SAVE") == b"OK", False)
+    expect("SHUTDOWN", NODE.call("SHUTDOWN"), SHUTDOWN_REFUSED)
+    expect("the other file", NODE.file("data/node/dump.rdb").read_bytes(), FOREIGN)
+    remove(NODE, "data/node/dump.rdb")
+    time.sleep(1)
+    ok(NODE, "SET", "after", 1)
+    restart(NODE)
+    expect("the data", NODE.call("GET", "before"), b"1")
+
+
+def cluster_files():
+    """A primary, its in-sync replica and the arbiter lose everything, and keep their identities."""
+    nodes = site(*DURABLE, "repl-diskless-sync-delay 0")
+    await_reply(nodes[0], b"OK", "SET", "before", 1)
+    time.sleep(3)  # for the replica to join the in-sync set
+    ids = [node.call("CLUSTER", "MYID") for node in nodes]
+    for node in nodes:
+        remove(node, "nodes.conf*")
+    for node in nodes[:2]:
+        remove(node, "appendonlydir")
+    time.sleep(1)
+    expect("nodes.conf", [node.file("nodes.conf").exists() and node.file("nodes.conf.lock").exists() for node in nodes], [True] * 3)
+    await_reply(nodes[0], b"OK", "SET", "after", 1)
+    time.sleep(1)
+    expect("the position files", [node.file("nodes.conf.aof-position").exists() for node in nodes[:2]], [True] * 2)
+    for node in nodes:
+        node.lab("power_cut")
+        node.forget()
+    for node in nodes:
+        node.start()
+    expect("the IDs", [node.call("CLUSTER", "MYID") for node in nodes], ids)
+    within(30, "the shard serves", lambda: any([node.call("GET", "before"), node.call("GET", "after")] == [b"1"] * 2 for node in nodes[:2]))
+
+
+def other_nodes_conf():
+    """always acknowledges nothing while a start would not be this node's."""
+    boot(NODE, *AOF)
+    ok(NODE, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    await_reply(NODE, b"OK", "SET", "before", 1)
+    identity = NODE.call("CLUSTER", "MYID")
+    NODE.file("nodes.conf").write_bytes(FOREIGN)
+    writes_are_refused(NODE)
+    expect("CLUSTER SAVECONFIG succeeds", reply(send(NODE, "CLUSTER SAVECONFIG"), 1) == b"OK", False)
+    expect("the other file", NODE.file("nodes.conf").read_bytes(), FOREIGN)
+    remove(NODE, "nodes.conf")
+    survives(NODE, "before")
+    remove(NODE, "nodes.conf")
+    NODE.stop()
+    NODE.start()
+    expect("the ID", NODE.call("CLUSTER", "MYID"), identity)
+
+
+run_cases(deleted, unrestorable, idle, during_rewrite, full_disk, replaced, escape, shutdown, left_behind, whole_dir,
+          dir_with_other_rdb, cluster_files, other_nodes_conf)

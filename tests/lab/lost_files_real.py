@@ -1,0 +1,77 @@
+#!/usr/bin/env python3
+"""What the simulated disk of lost_files.py lacks: renamed directories, other mounts, and the locks of other processes."""
+import fcntl
+import os
+import shutil
+import tempfile
+
+from cluster import Ours, end_with, expect, ok, within
+from held import field, send
+
+NODE = Ours(1)
+DIR = NODE.file("data")
+AOF = DIR / "appendonlydir"
+FILES = AOF / "appendonly.aof.manifest", DIR / "nodes.conf"
+LOCKS = AOF / "appendonly.aof.lock", DIR / "nodes.conf.lock", DIR / "nodes.conf"
+
+
+def is_locked(path):
+    with open(path, "rb") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+    return False
+
+
+def await_refusal():
+    """A write that has run before the node noticed is held, so each attempt has its own client."""
+    within(30, "writes are refused", lambda: send(NODE, "SET probe 1") and NODE.call("PING").startswith(b"MISCONF"))
+
+
+def restored(key):
+    """The node writes and locks its files again, and a start finds every key."""
+    within(30, "the files return", lambda: all(path.exists() for path in FILES + LOCKS) and
+           field(NODE, "persistence", "aof_has_dataset") == "1" and NODE.call("SET", key, 1) == b"OK")
+    expect("the locks", [is_locked(path) for path in LOCKS], [True] * len(LOCKS))
+    state = NODE.call("CLUSTER", "MYID"), NODE.call("DEBUG", "DIGEST")
+    NODE.kill()
+    NODE.start()
+    expect("after " + key, (NODE.call("CLUSTER", "MYID"), NODE.call("DEBUG", "DIGEST")), state)
+
+
+def main():
+    NODE.stop()
+    DIR.mkdir()
+    NODE.append("slotwire.conf", "dir %s" % DIR)
+    NODE.start()
+    ok(NODE, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    restored("the start")
+
+    AOF.rename(DIR / "renamed")
+    restored("a rename of appendonlydir")
+
+    DIR.rename(NODE.file("renamed"))
+    within(30, "the RDB file returns", (DIR / "dump.rdb").exists)
+    restored("a rename of dir")
+
+    for directory in AOF, DIR:
+        with tempfile.TemporaryDirectory(dir="/dev/shm") as other_mount:
+            NODE.lab("pause")
+            shutil.rmtree(directory)
+            directory.symlink_to(other_mount)
+            NODE.lab("resume")
+            await_refusal()
+            expect("the other mount", os.listdir(other_mount), [])
+            directory.unlink()
+        restored("another mount at " + directory.name)
+
+    for path in LOCKS[:2]:
+        with open(DIR / "other.lock", "wb") as other:
+            fcntl.flock(other, fcntl.LOCK_EX)
+            os.rename(other.name, path)
+            await_refusal()
+        restored("another holder of " + path.name)
+
+
+end_with(main)
