@@ -8,10 +8,9 @@
 #include <string.h>
 #include <unistd.h>
 #include "beside.h"
-#include "config.h"
 #include "log.h"
 
-enum { NAME_RDB, NAME_MANIFEST, NAME_CLUSTER, NAME_COUNT };
+#define NAME_COUNT 3
 #define NAME_SIZE (2 * NAME_MAX + 16)
 
 struct place {
@@ -42,15 +41,12 @@ bool work_dir_enter(const char *path)
     return entered;
 }
 
-void work_dir_names_set(const struct config *config)
+void work_dir_names_set(const char *rdb, const char *manifest, const char *cluster)
 {
-    bool has_cluster_file = config->cluster_enabled && config->cluster_config_file[0] != '/';
+    const char *const names[NAME_COUNT] = {rdb, manifest, cluster};
     pthread_mutex_lock(&lock);
-    snprintf(place.names[NAME_RDB], NAME_SIZE, "%s", config->db_filename);
-    snprintf(place.names[NAME_MANIFEST], NAME_SIZE, "%s/%s.manifest", config->appenddirname,
-             config->appendfilename);
-    snprintf(place.names[NAME_CLUSTER], NAME_SIZE, "%s",
-             has_cluster_file ? config->cluster_config_file : "");
+    for (unsigned i = 0; i < NAME_COUNT; i++)
+        snprintf(place.names[i], NAME_SIZE, "%s", names[i][0] == '/' ? "" : names[i]);
     pthread_mutex_unlock(&lock);
 }
 

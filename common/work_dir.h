@@ -11,8 +11,6 @@
 #include <stdint.h>
 #include "dir_restore.h"
 
-struct config;
-
 /* In the order of severity. */
 enum files_state {
     FILES_PRESENT,
@@ -24,8 +22,9 @@ enum files_state {
 
 /* Changes the working directory. Returns false, with errno, on failure. */
 bool work_dir_enter(const char *path);
-/* Copies the names of the data files that must not be overwritten in another directory. */
-void work_dir_names_set(const struct config *config);
+/* Copies the names of the data files that must not be overwritten in another directory. They are
+ * relative to dir. An empty or absolute name is ignored. */
+void work_dir_names_set(const char *rdb, const char *manifest, const char *cluster);
 /* Starts a thread that calls work_dir_restore() periodically. Returns false if it cannot. */
 bool work_dir_watch_start(void);
 /* Does not wait for that thread. */

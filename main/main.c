@@ -259,10 +259,19 @@ static void writable_replica_check(const struct run *run)
         aof_resume_forbid(&run->machine->node);
 }
 
+static void data_names_follow(const struct config *config)
+{
+    char manifest[PATH_MAX];
+    snprintf(manifest, sizeof(manifest), "%s/%s.manifest", config->appenddirname,
+             config->appendfilename);
+    work_dir_names_set(config->db_filename, manifest,
+                       config->cluster_enabled ? config->cluster_config_file : "");
+}
+
 static void on_configured(void *arg)
 {
     aof_dir_check(((struct run *)arg)->machine->node.persistence->aof);
-    work_dir_names_set(config_get());
+    data_names_follow(config_get());
     writable_replica_check(arg);
     warn_of_new_lockout(arg);
     resources_check_maxmemory(config_get()->maxmemory_bytes);
@@ -584,7 +593,7 @@ static int process_run(struct config *config, const char *path, struct config_tr
     clock_init();
     metrics_attach(LCORES_MAX - 1);
     config_publish(config);
-    work_dir_names_set(config);
+    data_names_follow(config);
     machine_guard(config);
     crash_report_begin();
     crash_report_configuration(config);
