@@ -44,9 +44,6 @@ void client_memory_scan(struct session *s, size_t bytes);
 /* Returns true if the clients would use at most half of the limit with this many more bytes, or if
  * the limit does not apply to s. Only then may s allocate far ahead of its needs. */
 bool client_memory_is_plentiful(const struct session *s, size_t bytes);
-/* session_input.c: frees what the query buffer has allocated far ahead of its contents, which do
- * not move. A client is evicted only if that is not enough. */
-void session_query_trim(struct session *s);
 /* Stops accounting for a client that closes. */
 void client_memory_forget(struct session *s);
 

@@ -61,8 +61,11 @@ void client_memory_freed(struct worker *w);
 void session_check_output(struct session *s);
 /* What no limit counts, as in Redis: a limit of a few bytes leaves the node reachable. */
 #define OUTPUT_UNCOUNTED_BYTES (16 * 1024)
-/* session_input.c: of the query buffer, without address space that is not used yet. */
+/* session_input.c: the capacity of the query buffer, or of the larger one that it is moving to. */
 size_t session_query_mem_bytes(const struct session *s);
+/* session_input.c: frees what the query buffer has allocated far ahead of its contents, which do
+ * not move. A client is evicted only if that is not enough. */
+void session_query_trim(struct session *s);
 /* session_input.c: the input that session_read_ahead() has queued, or NULL if there is none. */
 const struct outbuf *session_input_ahead(const struct session *s);
 void session_input_free(struct session *s);
