@@ -20,7 +20,8 @@ struct outbuf_ref {
     struct outbuf_block block;
     void (*release)(void *arg); /* NULL: a later piece of the same reference releases it, or done */
     void *arg;
-    bool shared; /* outbuf_shared.h */
+    size_t earlier_bytes; /* of freed references to the same memory, which this one still holds */
+    bool shared;          /* outbuf_shared.h */
 };
 
 static bool block_is_ref(const struct outbuf_block *block)
@@ -33,12 +34,17 @@ static bool block_is_shared(const struct outbuf_block *block)
     return block_is_ref(block) && ((const struct outbuf_ref *)block)->shared;
 }
 
+static size_t ref_held_bytes(const struct outbuf_ref *ref)
+{
+    return ref->block.len + ref->earlier_bytes;
+}
+
 static size_t block_mem_bytes(const struct outbuf_block *block)
 {
     if (block_is_shared(block))
         return sizeof(struct outbuf_ref);
     if (block_is_ref(block))
-        return sizeof(struct outbuf_ref) + block->len;
+        return sizeof(struct outbuf_ref) + ref_held_bytes((const struct outbuf_ref *)block);
     return sizeof(*block) + block->capacity;
 }
 
@@ -78,6 +84,19 @@ static void ref_release(struct outbuf_block *block)
         release(ref->arg);
 }
 
+/* Adjacent references with one owner are parts of one value, which stays allocated until the last
+ * of them is released. So the next one is charged for the part that leaves. */
+static void ref_pass_charge(struct outbuf *out, const struct outbuf_ref *ref)
+{
+    if (!ref->block.next || !block_is_ref(ref->block.next) || ref->shared)
+        return;
+    struct outbuf_ref *next = container_from(ref->block.next, struct outbuf_ref, block);
+    if (next->arg != ref->arg || !next->release)
+        return;
+    next->earlier_bytes = ref_held_bytes(ref);
+    out->mem_bytes += next->earlier_bytes;
+}
+
 /* Unlinks and frees; a reference is released first. */
 static void block_free(struct outbuf *out, struct outbuf_block *block)
 {
@@ -92,8 +111,10 @@ static void block_free(struct outbuf *out, struct outbuf_block *block)
     out->block_count--;
     out->mem_bytes -= block_mem_bytes(block);
     if (block_is_ref(block)) {
+        struct outbuf_ref *ref = container_from(block, struct outbuf_ref, block);
+        ref_pass_charge(out, ref);
         ref_release(block);
-        free(container_from(block, struct outbuf_ref, block));
+        free(ref);
     } else {
         free(block);
     }
@@ -204,6 +225,7 @@ void outbuf_append_ref(struct outbuf *out, const uint8_t *data, size_t len,
         ref->block.capacity = (uint32_t)piece;
         ref->release = piece == len ? release : NULL;
         ref->arg = arg;
+        ref->earlier_bytes = 0;
         ref->shared = false;
         block_link(out, &ref->block);
         out->len += piece;

@@ -392,6 +392,31 @@ static void test_random_operations_equal_the_model(void **state)
         run_model(seed);
 }
 
+/* The second reply has the same owner, but does not inherit the charge of the first. */
+static void test_a_value_is_charged_until_its_last_part_leaves(void **state)
+{
+    enum { PARTS = 20, PART = 10000, VALUE = PARTS * PART, HEADERS_MAX = 5000 };
+    static const uint8_t part[PART];
+    int one = 1;
+    struct outbuf out;
+    outbuf_init(&out);
+    released = 0;
+    for (unsigned reply = 0; reply < 2; reply++) {
+        for (unsigned i = 0; i < PARTS; i++)
+            outbuf_append_ref(&out, part, PART, count_release, &one);
+        outbuf_append(&out, "\r\n", 2);
+    }
+    for (size_t values = 2; values > 0; values--) {
+        for (unsigned i = 0; i < 2 * PARTS; i++) {
+            assert_in_range(out.mem_bytes, values * VALUE, values * VALUE + HEADERS_MAX);
+            outbuf_drop(&out, PART / 2);
+        }
+        outbuf_drop(&out, 2);
+    }
+    assert_int_equal(out.mem_bytes, 0);
+    assert_int_equal(released, 2 * PARTS);
+}
+
 static void test_splice_moves_bytes_in_place(void **state)
 {
     struct outbuf out, aside;
@@ -528,6 +553,7 @@ int main(void)
         cmocka_unit_test(test_reference_is_released_once),
         cmocka_unit_test(test_headers_between_references_are_small),
         cmocka_unit_test(test_cursor_at_the_front_stays_valid),
+        cmocka_unit_test(test_a_value_is_charged_until_its_last_part_leaves),
         cmocka_unit_test(test_splice_moves_bytes_in_place),
         cmocka_unit_test(test_split_moves_the_newest_bytes),
         cmocka_unit_test(test_take_moves_bytes_out),
