@@ -233,6 +233,27 @@ static void the_query_buffer_has_a_limit(void **state)
     free(junk);
 }
 
+/* Sends EXISTS with this many keys of one byte. Each takes 7 bytes, and 16 in the table. */
+static void exists_send(unsigned keys)
+{
+    char *text = malloc(32 + 7 * (size_t)keys);
+    int len = sprintf(text, "*%u\r\n$6\r\nEXISTS\r\n", keys + 1);
+    for (unsigned i = 0; i < keys; i++)
+        len += sprintf(text + len, "$1\r\nk\r\n");
+    test_send_pieces(client, text, (size_t)len, 1448);
+    free(text);
+}
+
+static void the_query_limit_counts_only_arguments_that_have_arrived(void **state)
+{
+    test_node_config(node, "client-query-buffer-limit", "1mb");
+    exists_send(40000);
+    assert_false(test_is_closed(client));
+    assert_string_equal(test_replies(client, NULL), ":0\r\n");
+    exists_send(50000);
+    assert_true(client->stream->aborted);
+}
+
 static void statistics_count_what_happened(void **state)
 {
     const struct command *set = command_lookup(slice_str("set"));
@@ -333,6 +354,7 @@ int main(void)
         WITH_NODE(a_deep_pipeline_is_answered_in_order),
         WITH_NODE(announced_data_costs_nothing),
         WITH_NODE(the_query_buffer_has_a_limit),
+        WITH_NODE(the_query_limit_counts_only_arguments_that_have_arrived),
         WITH_NODE(statistics_count_what_happened),
         WITH_NODE(keys_stand_where_the_rows_say),
         WITH_NODE(a_key_that_is_counted_is_hashed_ahead),

@@ -370,10 +370,11 @@ struct slice session_input_begin(struct session *s)
     return query_rest(s);
 }
 
+/* This limit counts what has arrived, and not the unused capacity of the buffer or the table. */
 static bool query_within_limit(struct session *s)
 {
-    size_t bytes =
-        s->input->query_len + resp_parser_mem_bytes(&s->input->parser) + ahead_of(s)->len;
+    size_t table_bytes = s->input->parser.argc * sizeof(struct slice);
+    size_t bytes = s->input->query_len + table_bytes + ahead_of(s)->len;
     if (likely_true(bytes <= query_limit_bytes(s)))
         return true;
     metric_inc(clients_query_limit);
