@@ -111,16 +111,14 @@ void tracking_prefix_add(struct session *s, struct slice prefix)
     LIST_INSERT_HEAD(&l->prefix->clients, l, link);
     l->client_next = c->prefixes;
     c->prefixes = l;
+    c->prefixes_bytes += sizeof(*l) + sizeof(*l->prefix) + prefix.len;
     tracking_prefix_hold(s->worker, prefix);
 }
 
 size_t tracking_prefixes_mem_bytes(const struct session *s)
 {
     const struct tracker *c = tracker_of(s);
-    size_t bytes = 0;
-    for (const struct prefix_client *l = c ? c->prefixes : NULL; l; l = l->client_next)
-        bytes += sizeof(*l) + sizeof(*l->prefix) + l->prefix->len;
-    return bytes;
+    return c ? c->prefixes_bytes : 0;
 }
 
 static void listener_free(struct tracking *t, struct prefix_client *l)
@@ -140,6 +138,7 @@ void prefixes_drop(struct tracking *t, struct tracker *c)
     if (c->due)
         LIST_REMOVE(c, due_link);
     c->due = 0;
+    c->prefixes_bytes = 0;
     while (c->prefixes) {
         struct prefix_client *l = c->prefixes;
         c->prefixes = l->client_next;

@@ -32,6 +32,7 @@ struct tracker {
     struct tracking_state state;
     struct reads *reads;
     struct prefix_client *prefixes;
+    size_t prefixes_bytes;    /* tracking_prefixes_mem_bytes() */
     LIST_ENTRY(tracker) link; /* in tracking->all */
     struct held_message *held, **held_end;
     size_t held_bytes;
