@@ -179,6 +179,19 @@ static void arguments_of_commands_that_wait_for_a_claim_count(void **state)
     free(command);
 }
 
+static void names_of_subscriptions_count(void **state)
+{
+    char *command = long_command("*2\r\n$9\r\nSUBSCRIBE\r\n", 100 * KB, "");
+    for (unsigned i = 0; i < 20; i++) {
+        command[KB] = (char)('a' + i);
+        test_send_pieces(clients[i], command, strlen(command), 16 * KB);
+        if (!test_is_closed(clients[i]))
+            (void)test_replies(clients[i], NULL);
+    }
+    free(command);
+    assert_in_range(closed_count(), 15, 17);
+}
+
 static void tracked_prefixes_count(void **state)
 {
     char *command = malloc(64 * KB);
@@ -296,6 +309,7 @@ int main(void)
         TEST(names_of_watched_keys_count),
         TEST(arguments_of_blocked_commands_count),
         TEST(arguments_of_commands_that_wait_for_a_claim_count),
+        TEST(names_of_subscriptions_count),
         TEST(tracked_prefixes_count),
         TEST(a_client_is_charged_once_for_a_buffer_that_its_command_keeps),
         TEST(a_value_is_charged_for_the_whole_buffer_that_it_keeps),

@@ -53,6 +53,7 @@ struct pubsub {
 struct subscriptions {
     struct subscription_list list[CHANNEL_KINDS];
     uint32_t count[CHANNEL_KINDS];
+    size_t name_bytes; /* of their topics */
     /* While a command is postponed: the delivery that it waits for (0: none), and the horizon of
      * the client's input. */
     uint64_t awaited, since_us;
@@ -144,6 +145,7 @@ static void subscription_link(struct subscription *sub, enum channel_kind kind)
     LIST_INSERT_HEAD(&sub->topic->list, sub, topic_link);
     LIST_INSERT_HEAD(&of->list[kind], sub, session_link);
     of->count[kind]++;
+    of->name_bytes += sub->topic->name.len;
 }
 
 static void subscription_unlink(struct subscription *sub, enum channel_kind kind)
@@ -152,6 +154,7 @@ static void subscription_unlink(struct subscription *sub, enum channel_kind kind
     LIST_REMOVE(sub, topic_link);
     LIST_REMOVE(sub, session_link);
     of->count[kind]--;
+    of->name_bytes -= sub->topic->name.len;
 }
 
 static uint64_t earlier(uint64_t a_us, uint64_t b_us)
@@ -413,10 +416,15 @@ size_t subscriptions_all(const struct session *s)
     return count;
 }
 
+/* Counts the names as if no other client shared them. The node's channel table has a second copy.
+ */
 size_t subscriptions_mem_bytes(const struct session *s)
 {
     size_t count = subscriptions_all(s);
-    return count * sizeof(struct subscription) + (count ? sizeof(struct subscriptions) : 0);
+    if (count == 0)
+        return 0;
+    return sizeof(struct subscriptions) + count * sizeof(struct subscription) +
+           2 * s->subscriptions->name_bytes;
 }
 
 bool subscriptions_fit(const struct session *s,
