@@ -221,12 +221,12 @@ static void a_client_is_charged_once_for_a_buffer_that_its_command_keeps(void **
 static void a_value_is_charged_for_the_whole_buffer_that_it_keeps(void **state)
 {
     char *key = long_command("*3\r\n$4\r\nMSET\r\n$1\r\nk\r\n", 400 * KB, "");
-    char *mset = long_command(key, 100 * KB, "$1\r\n1\r\n");
+    char *mset = long_command(key, 80 * KB, "$1\r\n1\r\n");
     mset[1] = '5';
     test_send_pieces(admin, mset, strlen(mset), 1448);
     assert_string_equal(test_replies(admin, NULL), "+OK\r\n");
     TEST_SEND(admin, "MEMORY USAGE k\r\n");
-    assert_in_range(atol(test_replies(admin, NULL) + 1), 500 * KB, 700 * KB);
+    assert_in_range(atol(test_replies(admin, NULL) + 1), 480 * KB, 700 * KB);
     free(key);
     free(mset);
 }
