@@ -11,6 +11,7 @@
 #include "fanout.h"
 #include "metrics.h"
 #include "rng.h"
+#include "subscribe.h"
 #include "test_node.h"
 
 enum { LCORES = 2, CLIENTS = 100, KB = 1024, LIMIT = 4096 * KB, BURST = 400 * KB };
@@ -82,6 +83,19 @@ static size_t queued(const struct test_client *c)
     return c->stream->stream.out.len;
 }
 
+static void expect_numbered(struct test_client *c, unsigned count, size_t len)
+{
+    const char *at = test_replies(c, NULL);
+    for (unsigned n = 0; n < count; n++) {
+        char number[16];
+        sprintf(number, "%06um", n);
+        while (*at && strncmp(at, number, 7) != 0)
+            at++;
+        assert_true(*at && memcmp(at + 6, payload, len - 6) == 0 && at[len] != 'm');
+        at += len;
+    }
+}
+
 /* Every client has the count numbered strings in order, and copies would have exceeded the limit.
  */
 static void expect_shared(unsigned count, size_t len)
@@ -91,15 +105,7 @@ static void expect_shared(unsigned count, size_t len)
     for (unsigned i = 0; i < CLIENTS; i++) {
         memory += clients[i]->stream->stream.out.mem_bytes;
         copies += queued(clients[i]);
-        const char *at = test_replies(clients[i], NULL);
-        for (unsigned n = 0; n < count; n++) {
-            char number[16];
-            sprintf(number, "%06um", n);
-            while (*at && strncmp(at, number, 7) != 0)
-                at++;
-            assert_true(*at && memcmp(at + 6, payload, len - 6) == 0 && at[len] != 'm');
-            at += len;
-        }
+        expect_numbered(clients[i], count, len);
     }
     assert_true(copies > 2 * LIMIT && memory < LIMIT);
     assert_int_equal(chunk_bytes(), 0);
@@ -264,16 +270,46 @@ static void producers_wait_for_the_transport(void **state)
     }
 }
 
+/* Runs lcore 0 while its transport sends nothing. */
+static void run_behind(unsigned iterations)
+{
+    for (unsigned i = 0; i < iterations; i++) {
+        fanouts_note_behind(test_worker(node, 0));
+        (void)test_lcore_run(node, 0);
+    }
+}
+
 static void a_stuck_transport_does_not_stop_deliveries(void **state)
 {
     say(clients[0], "SUBSCRIBE x\r\n");
     for (unsigned n = 0; n < 20; n++)
         publish_push('x', n, 5000);
-    for (unsigned i = 0; i < 200; i++) {
-        fanouts_note_behind(test_worker(node, 0));
-        (void)test_lcore_run(node, 0);
-    }
+    run_behind(200);
     assert_true(queued(clients[0]) > 20 * 5000);
+}
+
+static bool bus_message_is_taken(void)
+{
+    const struct publication pub = {.channel = slice_str("x"), .message = slice_str(payload)};
+    struct worker *w = test_worker(node, 1);
+    w->lag.horizon_us = w->now_us;
+    return publish_from_cluster(w, &pub, w->now_us);
+}
+
+/* The bus drops a message that finds no room in time. */
+static void a_full_lcore_makes_room_without_its_transport(void **state)
+{
+    test_node_config(node, "maxmemory-clients", "0");
+    for (unsigned i = 0; i < CLIENTS; i += 2)
+        say(clients[i], "SUBSCRIBE x\r\n");
+    unsigned taken = 0;
+    while (bus_message_is_taken())
+        taken++;
+    for (unsigned n = 0; n < 3; n++) {
+        run_behind(CLIENTS);
+        assert_true(bus_message_is_taken());
+    }
+    assert_in_range(queued(clients[0]), BURST, taken / 2 * BURST); /* the rest is still paced */
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -288,6 +324,7 @@ int main(void)
         TEST(output_that_only_an_exempt_client_holds_does_not_count),
         TEST(producers_wait_for_the_transport),
         TEST(a_stuck_transport_does_not_stop_deliveries),
+        TEST(a_full_lcore_makes_room_without_its_transport),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

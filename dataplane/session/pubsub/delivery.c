@@ -63,12 +63,21 @@ uint32_t publication_send(struct publication *pub, struct session *s, struct fan
 
 /* ---- a round's share ---- */
 
+/* A full lcore (backlog.h) is not paced. It holds up replication, and the bus drops the messages
+ * that find no room in time. */
+static bool waits_for_transports(const struct worker *w, struct deliveries *all)
+{
+    return fanout_pace_waits(&all->pace, w) &&
+           atomic_load_explicit(&w->publish_in_flight_bytes, memory_order_relaxed) <=
+               PUBLISH_IN_FLIGHT_MAX;
+}
+
 /* True: all of d is delivered. */
 static bool delivery_go_on(struct worker *w, struct deliveries *all, struct delivery *d)
 {
     while (all->units_left > 0) {
         /* A delivery that has no subscriber left is finished without waiting. */
-        if (all->at && fanout_pace_waits(&all->pace, w)) {
+        if (all->at && waits_for_transports(w, all)) {
             all->units_left = 0;
             break;
         }
