@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <cmocka.h>
+#include "dispatch.h"
 #include "fanout.h"
 #include "metrics.h"
 #include "rng.h"
@@ -312,6 +313,25 @@ static void a_full_lcore_makes_room_without_its_transport(void **state)
     assert_in_range(queued(clients[0]), BURST, taken / 2 * BURST); /* the rest is still paced */
 }
 
+static void replication_does_not_wait_for_the_transport(void **state)
+{
+    enum { MESSAGES = 20 };
+    for (unsigned i = 0; i < CLIENTS; i += 2)
+        say(clients[i], "SUBSCRIBE x\r\n");
+    struct session *primary = sender->stream->stream.user;
+    primary->flags |= SESSION_PRIMARY;
+    for (unsigned n = 0; n < MESSAGES; n++) {
+        const char *text = strchr(bulk(n, 10 * KB), '\n') + 1;
+        const struct slice argv[] = {slice_str("PUBLISH"), slice_str("x"),
+                                     slice_from(text, 10 * KB)};
+        command_execute(primary, argv, count_of(argv), NULL);
+        assert_false(test_is_waiting(sender));
+        run_behind(1);
+    }
+    test_node_run(node);
+    expect_numbered(clients[0], MESSAGES, 10 * KB);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -325,6 +345,7 @@ int main(void)
         TEST(producers_wait_for_the_transport),
         TEST(a_stuck_transport_does_not_stop_deliveries),
         TEST(a_full_lcore_makes_room_without_its_transport),
+        TEST(replication_does_not_wait_for_the_transport),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -116,10 +116,11 @@ struct publishing {
     bool may_park;
 };
 
-/* A time-sliced SPUBLISH has parked its client already, and its job ends that wait. */
+/* A time-sliced SPUBLISH has parked its client already, and its job ends that wait. The
+ * primary's writes must not wait for deliveries, which go at the pace of the transports. */
 static bool may_park(const struct call *c)
 {
-    return call_may_block(c) && !call_is_time_sliced(c);
+    return call_may_block(c) && !call_is_time_sliced(c) && !(c->session->flags & SESSION_PRIMARY);
 }
 
 static void publishing_free(struct job *j)
