@@ -17,7 +17,7 @@ simulated_os = static_library('simulated_os',
 
 nodesim_program = executable('nodesim',
   'churn.c', 'client.c', 'copies.c', 'faults.c', 'history.c', 'lists.c', 'main.c', 'operator.c', 'plan.c', 'scenario.c', 'traffic.c',
-  'durable.c', 'list_history.c', 'reconfigure.c', 'stored.c', 'votes.c',
+  'durable.c', 'list_history.c', 'overdue.c', 'reconfigure.c', 'stored.c', 'votes.c',
   'audit.c', 'audit_traffic.c', 'invariants.c', 'secrets.c', 'world.c', '../../dataplane/testing/random_command.c',
   c_args: nodesim_args, export_dynamic: true, link_whole: simulated_os, include_directories: ['os', '../../dataplane/testing'],
   dependencies: [commands_dep, dependency('hiredis', include_type: 'system')])
@@ -29,6 +29,7 @@ nodesim_tests = {
   'seeds': ['--seeds', '10', '--episodes', '2'],
   'standalone': ['--seeds', '6', '--episodes', '2', '--with', 'replicated,commands,lcores,stalls,ttls,scripts,aof'],
   'power': ['--seeds', '30', '--episodes', '2', '--with', 'single,aof,always,power', '--without', 'all'],
+  'expiry': ['--seeds', '2', '--episodes', '0', '--with', 'single,ttls,slow_cpus', '--without', 'all'],
   'deletion': ['--seeds', '10', '--episodes', '2', '--with', 'single,aof,always,deletion,power', '--without', 'all'],
   'secret': ['--seeds', '4', '--episodes', '2', '--with', 'site,secret,kill,partition', '--without', 'audit,churn,commands,wild'],
   'site': ['--seeds', '6', '--episodes', '2', '--with', 'site,sync,aof,always', '--without', 'audit,churn,commands,wild,allocations'],

@@ -25,6 +25,7 @@ MUTANTS = (
     ("seeds", "aof.c", "(parts[0].data + skip)", "(parts[0].data)"),
     ("seeds", "repl_merge.c", "(l, part->last_database)", "(l, part->first_database)"),
     ("seeds", "list_block.c", "end_name(from_head), end_name(to_head));", "end_name(from_head), end_name(from_head));"),
+    ("seeds", "turn.c", "t->wanted && !t->claim", "false"),
     ("durable power_cuts", "aof_commit.c", "? &a->synced :", "? &a->written :"),
     ("durable power_cuts", "aof_sync.c", "sync_end(a, s->point,", "sync_end(a, (struct aof_point){a->fd_size, a->log.offset},"),
     ("durable overlapping_syncs", "aof_syncer.c", "s->point = point;", "s->point = all->ring[all->first].point = point;"),

@@ -8,6 +8,7 @@
 #include "durable.h"
 #include "faults.h"
 #include "lists.h"
+#include "overdue.h"
 #include "secrets.h"
 #include "traffic.h"
 #include "votes.h"
@@ -200,6 +201,8 @@ void scenario_run(void *arg)
     service_await();
     for (struct server *n = nodes; n < nodes + node_count && is_clustered(); n++)
         n->shard = node_upstream(n);
+    if (has(ttls))
+        overdue_check();
     if (has(secret))
         spawn(secrets_rotate, NULL);
     for (unsigned i = 1; i <= plan.episodes; i++)
