@@ -8,6 +8,7 @@
 #include <string.h>
 #include <cmocka.h>
 #include "barrier.h"
+#include "barrier_hold.h"
 #include "claim.h"
 #include "defrag.h"
 #include "due.h"
@@ -524,6 +525,31 @@ static void test_short_commands_pass_an_open_turn(void **state)
     node_end();
 }
 
+/* A failover holds its barrier until a replica has caught up, which may take a full sync. */
+static void test_no_turn_waits_behind_a_failover(void **state)
+{
+    static bool (*const steps[])(void) = {barrier_step, snapshot_step, slot_claim_step};
+    for (size_t s = 0; s < count_of(steps); s++) {
+        node_begin();
+        key_prepare();
+        barrier_hold_clients(worker->node, true);
+        struct write_barrier *held = write_barrier_begin(worker, on_still, NULL);
+        for (; iteration < TURN_ITERATIONS; iterate())
+            assert_false(defrag_step());
+        assert_true(finished);
+
+        finished = false;
+        for (iteration = 0; !steps[s](); iterate())
+            assert_true(iteration < ITERATIONS_MAX);
+
+        write_barrier_end(held);
+        barrier_hold_clients(worker->node, false);
+        for (; !defrag_step(); iterate())
+            assert_true(iteration < ITERATIONS_MAX);
+        node_end();
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -534,6 +560,7 @@ int main(void)
         cmocka_unit_test(test_no_turns_for_fields_that_are_not_due),
         cmocka_unit_test(test_eviction_prefers_keys_without_claims),
         cmocka_unit_test(test_short_commands_pass_an_open_turn),
+        cmocka_unit_test(test_no_turn_waits_behind_a_failover),
         cmocka_unit_test(test_overlapping_scripts_let_queued_claims_in),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -76,6 +76,13 @@ static void turn_advance(struct ks *ks, struct turn *t)
     t->used = t->wanted = false;
 }
 
+static void turn_withdraw(struct ks *ks, struct turn *t)
+{
+    if (t->claim)
+        turn_end(ks, t);
+    t->used = t->wanted = false;
+}
+
 bool ks_turns_start(struct ks *ks, struct mailbox *mailbox)
 {
     struct turns *turns = calloc(1, sizeof(*turns));
@@ -91,8 +98,7 @@ void ks_turns_stop(struct ks *ks)
 {
     struct turns *turns = ks->p->turns;
     for (unsigned user = 0; turns && user < TURN_USERS; user++)
-        if (turns->of[user].claim)
-            turn_end(ks, &turns->of[user]);
+        turn_withdraw(ks, &turns->of[user]);
     free(turns);
     ks->p->turns = NULL;
 }
@@ -102,11 +108,18 @@ bool ks_turns_run(struct ks *ks)
     struct turns *turns = ks->p->turns;
     if (likely_true(!turns || !turns->any))
         return false;
+    /* FAILOVER pauses writes and holds a barrier. A turn behind it would keep other barriers
+     * waiting, such as that of the snapshot which the failover's replica needs. */
+    bool paused = ks->is_paused && ks->is_paused(ks->hook_arg);
     bool work = false;
     turns->any = false;
     for (struct turn *t = turns->of; t < turns->of + TURN_USERS; t++) {
-        work |= t->iterations_left > 0; /* its end may grant claims of this lcore */
-        turn_advance(ks, t);
+        /* Its end may grant claims of this lcore. */
+        work |= t->iterations_left > 0 || (paused && t->claim);
+        if (paused)
+            turn_withdraw(ks, t);
+        else
+            turn_advance(ks, t);
         turns->any |= t->claim != NULL;
         work |= t->iterations_left > 0;
     }

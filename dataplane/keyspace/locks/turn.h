@@ -7,7 +7,8 @@
  *
  * A turn grants no access. Its user still locks the slot and checks each key, and must retry in
  * the next loop iteration after the turn has opened. The turn ends after an iteration in which its
- * user has not used it or has met another claim, and after TURN_ITERATIONS at the latest.
+ * user has not used it or has met another claim, and after TURN_ITERATIONS at the latest. There are
+ * no turns while writes are paused.
  *
  * Owner: the lcore of ks, which has at most one turn for each user. Memory ordering: the lcore that
  * grants a turn sets its flag with release, and then wakes the owner, which loads it with acquire.
