@@ -58,7 +58,7 @@ struct call_stack {
     struct work *work; /* set by call_may_continue() */
 };
 /* [locked] Called on that fiber before it first yields; claims the locked keys, or their whole
- * slots. Returns false if a conflicting claim has been granted, if FLUSHALL has run, if
+ * slots. Returns false if a conflicting claim is granted or queued, if FLUSHALL has run, if
  * work_awaits_disk(), or when out of memory. The handler must then undo its changes and finish with
  * CALL_NEEDS_CLAIM. */
 bool call_may_continue(struct call *c, bool slots);
