@@ -10,6 +10,7 @@
 #include "clock.h"
 #include "check.h"
 #include "export.h"
+#include "host.h"
 #include "idle.h"
 #include "job.h"
 #include "lcore.h"
@@ -85,7 +86,7 @@ static bool lcore_build_network(struct lcore *l)
 {
     const struct lcore_config *c = &l->config;
     l->net = netif_new(c->queue, &c->net, tcp_l4_ops(), NULL);
-    if (l->net == NULL)
+    if (l->net == NULL || (c->host != NULL && !host_begin(l->net, c->host)))
         return false;
     l->net->neighbour_learned = lcore_neighbour_learned;
     l->net->neighbour_arg = l;

@@ -24,6 +24,7 @@ struct session;
 struct batch;
 struct bus_links;
 struct bus_path;
+struct host_net;
 struct idle;
 struct link_stream;
 struct tcp_orphan;
@@ -33,6 +34,7 @@ struct lcore_config {
     struct node *node;
     struct keyspace *keyspace;
     struct port_queue *queue; /* NULL: all connections use kernel sockets (no_port.h) */
+    struct host_net *host;    /* NULL unless the queue belongs to a shared interface */
     const struct flow_steering *steering; /* for net and tcp, too */
     struct netif_config net;
     struct tcp_config tcp;
@@ -81,6 +83,8 @@ struct lcore {
     uint32_t left_told;     /* of config.left, each LEFT_TIMES times */
     void (*autoconf_received)(struct mail *mail, void *control); /* autoconf_mail.h */
     struct mail probes_done; /* posted once, when the floating IPs have been probed */
+    struct mail host_changed; /* host_mail.h */
+    _Atomic(bool) host_change_posted;
     struct ticket_fetch ticket_fetch;
     struct steer_batch foreign;
 

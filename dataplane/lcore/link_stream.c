@@ -207,7 +207,8 @@ static enum stream_end late_why(const struct link_stream *ls)
 {
     struct ip_addr address;
     memcpy(address.b, ls->link->address, sizeof(address.b));
-    if (ls->connecting && !ls->lcore->no_port && !netif_reachable(ls->lcore->net, &address))
+    bool has_own_routes = !ls->lcore->no_port && ls->lcore->config.host == NULL;
+    if (ls->connecting && has_own_routes && !netif_reachable(ls->lcore->net, &address))
         return STREAM_END_UNREACHABLE;
     return STREAM_END_TIMEOUT;
 }

@@ -39,7 +39,7 @@ static bool is_our_group(const struct netif *n, const struct ip_addr *a)
 /* Not to an address that stays: a floating one, or a group that we are in. */
 static __attribute__((noinline)) bool is_for_us(const struct netif *n, struct ip_packet *p)
 {
-    if (floating_holds(n, &p->l4.dst))
+    if (netif_is_local(n, &p->l4.dst))
         return !netif_is_local(n, &p->l4.src);
     p->group = true;
     return is_our_group(n, &p->l4.dst);

@@ -5,7 +5,7 @@ net_sources = files(
   'arp.c', 'eth.c', 'floating.c', 'flow.c', 'flow_frame.c', 'fragment_out.c', 'icmp4.c', 'icmp6.c', 'icmp_reply.c', 'ip4.c',
   'ip6.c', 'ip6_headers.c', 'ip_deliver.c', 'mld.c', 'ndp.c', 'neigh.c', 'net_buf.c',
   'net_checksum.c', 'net_output.c', 'netif.c', 'reassembly.c', 'route.c', 'trunk.c')
-net_sources += files('conflict.c', 'icmp_error.c', 'ip4_options.c', 'proxy_arp.c', 'udp.c')
+net_sources += files('conflict.c', 'host.c', 'icmp_error.c', 'ip4_options.c', 'proxy_arp.c', 'udp.c')
 net_lib = static_library('net', net_sources,
   include_directories: inc_net, c_pch: dpdk_pch,
   dependencies: [common_dep, dpdk_headers])

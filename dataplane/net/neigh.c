@@ -3,6 +3,7 @@
 #include <string.h>
 #include <rte_mbuf.h>
 #include "check.h"
+#include "host.h"
 #include "net_output.h"
 
 #define EVICT_LOOKS 16
@@ -140,7 +141,9 @@ static void ask(struct netif *n, struct neighbour *e, const uint8_t *mac)
     e->asked_us = n->now_us;
     if (e->tries < NEIGHBOUR_TRIES_MAX)
         e->tries++;
-    if (ip_addr_is4(&e->addr))
+    if (n->host != NULL)
+        n->host->net->neighbour_request(n->host->net, &e->addr);
+    else if (ip_addr_is4(&e->addr))
         arp_ask(n, e->addr.w[3], mac);
     else
         ndp_ask(n, &e->addr, mac);
@@ -232,6 +235,24 @@ void neigh_heard(struct netif *n, const struct ip_addr *a, const uint8_t mac[6],
             e->tries = 0;
         ask(n, e, NULL);
     }
+}
+
+void neigh_follow_kernel(struct netif *n, const struct host_neighbour *neighbour)
+{
+    struct neighbour *e = neigh_find(n->neighbours, &neighbour->address);
+    if (e == NULL)
+        return;
+    if (!neighbour->failed) {
+        entry_confirm(n, e, neighbour->mac);
+    } else if (e->state == NEIGHBOUR_REACHABLE) {
+        e->state = NEIGHBOUR_STALE; /* its next use makes the kernel resolve it again */
+        generation_move(n->neighbours);
+    }
+}
+
+void neigh_paths_forget(struct neighbours *nb)
+{
+    generation_move(nb);
 }
 
 /* A request stayed unanswered for an interval. */

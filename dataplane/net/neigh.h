@@ -17,6 +17,7 @@
 #include <stdint.h>
 #include "ip_addr.h"
 
+struct host_neighbour;
 struct netif;
 struct rte_mbuf;
 
@@ -88,6 +89,10 @@ void neigh_queue(struct netif *n, struct neighbour *e, struct rte_mbuf *m);
 
 /* Somebody says that a has this MAC; solicited: in a message to us alone that answers a request. */
 void neigh_heard(struct netif *n, const struct ip_addr *a, const uint8_t mac[6], bool solicited);
+/* On a shared interface, the kernel answers the requests and reports later changes. */
+void neigh_follow_kernel(struct netif *n, const struct host_neighbour *neighbour);
+/* Makes every net_path look up its route and its neighbour again. */
+void neigh_paths_forget(struct neighbours *nb);
 
 void neigh_tick(struct netif *n);
 uint64_t neigh_deadline_us(const struct neighbours *nb);

@@ -167,7 +167,10 @@ path_refresh(struct netif *n, struct net_path *path, const struct ip_addr *src,
 {
     struct ip_addr hop;
     if (!route_next_hop(n, src, dst, &hop)) {
-        if (path->mac_from_peer && !netif_is_local(n, dst))
+        /* The host may have moved the route to another interface, which a connection cannot follow.
+         */
+        bool has_mac = path->mac_from_peer || (n->host != NULL && path->resolved);
+        if (has_mac && !netif_is_local(n, dst))
             return PATH_SEND;
         n->stats->tx_no_route++;
         return PATH_DROP;

@@ -35,7 +35,7 @@ static uint32_t mask4_of(unsigned prefix)
 struct netif *netif_new(struct port_queue *q, const struct netif_config *c, const struct l4_ops *l4,
                         void *l4_arg)
 {
-    CHECK(c->steering != NULL && c->prefix4 <= 32 && c->prefix6 <= 128 && c->mtu >= 576);
+    CHECK(c->steering != NULL && c->prefix4 <= 32 && c->prefix6 <= 128 && c->mtu >= NET_MTU_MIN);
     struct netif *n = calloc(1, sizeof *n);
     if (n == NULL)
         return NULL;
@@ -79,6 +79,7 @@ void netif_free(struct netif *n)
     free(n->limits);
     free(n->stats);
     free(n->autoconf);
+    free(n->host);
     free(n);
 }
 
@@ -99,6 +100,8 @@ uint64_t netif_deadline_us(const struct netif *n)
 
 void netif_announce(struct netif *n)
 {
+    if (n->host != NULL)
+        return;
     struct ip_addr own[NETIF_ADDRESSES_MAX];
     unsigned count = netif_addresses(n, own);
     for (unsigned i = 0; i < count; i++) {

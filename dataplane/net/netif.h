@@ -71,6 +71,7 @@ struct netif_config {
  * (ECT(0) of RFC 3168). */
 #define NET_TX_ECT (UINT64_C(1) << RTE_MBUF_OUTL2_LEN_OFS)
 
+#define NET_MTU_MIN 576
 #define NET_TX_BURST 64       /* frames per call of the port */
 #define NET_TX_QUEUE_MAX 256  /* frames that wait for a port that is full */
 #define NET_TX_STALL_US 10000 /* a port that takes nothing for so long loses what waits */
@@ -108,6 +109,7 @@ struct netif {
     struct conflicts *conflicts; /* conflict.h */
     uint64_t mld_v1_until_us;    /* an MLDv1 querier counts as present until then */
     struct autoconf *autoconf; /* autoconf.h; NULL without DHCP and router advertisements */
+    struct host *host;         /* host.h; NULL unless the interface is shared with the kernel */
 };
 
 /* Allocates what it needs; NULL with err when it cannot. */

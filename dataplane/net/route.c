@@ -2,6 +2,7 @@
  * its static routes and the default gateway. A packet with a given source address uses only the
  * routes of that address's network, so replies leave by the network on which the request came. */
 #include "autoconf.h"
+#include "host.h"
 #include "net_output.h"
 
 #define ANY_NETWORK NETWORKS_MAX
@@ -116,6 +117,12 @@ static struct route route_find(const struct netif *n, unsigned network, const st
 bool route_next_hop(const struct netif *n, const struct ip_addr *src, const struct ip_addr *dst,
                     struct ip_addr *hop)
 {
+    if (n->host != NULL) {
+        const struct host_route *route = host_route(n->host, src, dst);
+        if (route != NULL)
+            *hop = route->hop;
+        return route != NULL;
+    }
     unsigned network = src != NULL ? networks_find(n->config.networks, src) : ANY_NETWORK;
     struct route r = route_find(n, network, dst);
     *hop = r.hop;
@@ -147,6 +154,8 @@ bool netif_source_for(const struct netif *n, const struct ip_addr *dst, struct i
 
 bool netif_is_local(const struct netif *n, const struct ip_addr *a)
 {
+    if (n->host != NULL)
+        return host_holds(n->host, a);
     return netif_is_own(n, a) || floating_holds(n, a);
 }
 
@@ -173,6 +182,9 @@ unsigned netif_addresses(const struct netif *n, struct ip_addr out[NETIF_ADDRESS
 uint16_t netif_l4_mtu(const struct netif *n, const struct ip_addr *dst)
 {
     uint16_t mtu = n->config.mtu;
+    const struct host_route *route = n->host != NULL ? host_route(n->host, NULL, dst) : NULL;
+    if (route != NULL && route->mtu >= NET_MTU_MIN && route->mtu < mtu)
+        mtu = route->mtu;
     if (n->autoconf != NULL && route_find(n, ANY_NETWORK, dst).network == 0)
         mtu = ip_addr_is4(dst) ? n->autoconf->settings.mtu4 : n->autoconf->settings.mtu6;
     return (uint16_t)(mtu - (ip_addr_is4(dst) ? 20 : 40));

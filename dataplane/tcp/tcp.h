@@ -63,6 +63,7 @@ struct stream *tcp_connect(struct tcp *t, const struct ip_addr *dst, uint16_t ds
 
 struct tcp_target {
     struct ip_addr address;
+    struct ip_addr source; /* all zero: that of the route. A shared interface requires one. */
     uint16_t port, src_port;
     enum traffic_class traffic;
 };

@@ -1,6 +1,8 @@
 /* Active opens: RFC 9293, 3.10.1 and 3.10.7.3; the port makes the flow ours
  * (docs/internals/dataplane-rules.md, 1). */
 #include <string.h>
+#include "host.h"
+#include "net_output.h"
 #include "tcp_engine.h"
 
 struct port_search {
@@ -19,10 +21,27 @@ static bool port_in_use(void *arg, uint16_t port)
     return tcp_table_find(search->t, &search->tuple, hash, &number) != NULL;
 }
 
+/* Returns a free port that the kernel has reserved and that hashes to this lcore, or 0. */
+static uint16_t reserved_port_pick(struct port_search *search)
+{
+    struct tcp *t = search->t;
+    const struct host_net *net = t->nif->host->net;
+    for (unsigned tries = 0; tries < net->port_count; tries++) {
+        uint16_t port = net->ports[t->port_cursor++ % net->port_count];
+        search->tuple.local_port = port;
+        uint16_t owner = flow_owner_of_hash(t->config.steering, tcp_flow_hash(t, &search->tuple));
+        if (owner == t->config.lcore && !port_in_use(search, port))
+            return port;
+    }
+    return 0;
+}
+
 static bool port_choose(struct tcp *t, struct flow_tuple *tuple, uint16_t src_port)
 {
     struct port_search search = {.t = t, .tuple = *tuple};
-    if (src_port == 0)
+    if (t->nif->host != NULL)
+        src_port = reserved_port_pick(&search);
+    else if (src_port == 0)
         src_port = flow_pick_port(t->config.steering, tuple, t->config.lcore, &t->port_cursor,
                                   port_in_use, &search);
     else if (port_in_use(&search, src_port))
@@ -42,9 +61,10 @@ struct stream *tcp_connect_to(struct tcp *t, const struct tcp_target *to,
                               const struct stream_user_ops *user_ops, void *user)
 {
     tcp_clock(t);
-    struct flow_tuple tuple = {.remote = to->address, .remote_port = to->port};
-    if (to->port == 0 || !netif_source_as(t->nif, to->traffic, &to->address, &tuple.local) ||
-        !port_choose(t, &tuple, to->src_port)) {
+    struct flow_tuple tuple = {.remote = to->address, .local = to->source, .remote_port = to->port};
+    bool has_source = !ip_addr_is_zero(&tuple.local) ||
+                      netif_source_as(t->nif, to->traffic, &to->address, &tuple.local);
+    if (to->port == 0 || !has_source || !port_choose(t, &tuple, to->src_port)) {
         t->stats.connect_failures++;
         return NULL;
     }

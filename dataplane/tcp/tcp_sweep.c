@@ -1,6 +1,7 @@
 /* Applies keepalive and address changes to existing connections incrementally, so that a loop
  * iteration stays short even with 100,000 connections. */
 #include "tcp_engine.h"
+#include "tcp_pmtu.h"
 
 static void begin(struct tcp *t, enum tcp_change change)
 {
@@ -46,6 +47,13 @@ static void follow_addresses(struct tcp *t, struct tcp_conn *c)
     tcp_conn_abort(t, c, STREAM_END_ABORTED);
 }
 
+/* The host can lower the MTU of a shared interface. */
+static void follow_mtu(struct tcp *t, struct tcp_conn *c)
+{
+    if (t->nif->host != NULL && c->state != TCP_CLOSED)
+        tcp_pmtu_too_big(t, c, t->nif->config.mtu);
+}
+
 void tcp_sweep(struct tcp *t)
 {
     if (t->sweep_rests) {
@@ -54,8 +62,10 @@ void tcp_sweep(struct tcp *t)
     }
     for (uint32_t i = 0; i < TCP_SWEEP && t->sweep; i++) {
         struct tcp_conn *c = conn_at(t, t->sweep--);
-        if (t->changed & TCP_CHANGE_ADDRESSES)
+        if (t->changed & TCP_CHANGE_ADDRESSES) {
             follow_addresses(t, c);
+            follow_mtu(t, c);
+        }
         if (t->changed & TCP_CHANGE_KEEPALIVE)
             follow_keepalive(t, c);
     }
