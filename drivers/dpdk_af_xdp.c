@@ -35,6 +35,8 @@ int __wrap_xsk_umem__create(struct xsk_umem **umem, void *area, __u64 size,
                             const struct xsk_umem_config *config)
 {
     struct pool_search search = {.area = (uintptr_t)area};
+    if (!(config->flags & XDP_UMEM_UNALIGNED_CHUNK_FLAG)) /* not a pool: xdp_socket.h */
+        return __real_xsk_umem__create(umem, area, size, fill, done, config);
     rte_mempool_walk(pool_match, &search);
     if (search.end == 0) {
         RTE_LOG(ERR, MEMPOOL,

@@ -18,9 +18,11 @@ drivers_lib = static_library('drivers', dpdk_workarounds, 'port_claim.c', 'port_
   'ethdev_fallback.c', 'ethdev_watchdog.c', 'nic_quirks.c', 'port_monitor.c',
   'offload.c', 'port_ethdev.c', 'port_fault.c',
   'port_device.c', 'port_standby.c', 'port_memory.c', 'port_open.c', 'port_probe.c', 'port_spec.c', 'port_tap.c', 'port_vlan.c',
-  'capabilities.c', 'dpdk_ioctl.c', 'port_privileges.c', 'report.c', 'rss_hash.c', 'tx_stage.c',
+  'capabilities.c', 'dpdk_ioctl.c', 'port_privileges.c', 'report.c', 'rss_hash.c', 'tx_stage.c', 'virtio_header.c',
+  'bpf_assembler.c', 'host_netlink.c', 'host_watch.c', 'port_shared.c', 'shared_check.c', 'shared_interface.c',
+  'xdp_endpoints.c', 'xdp_program.c', 'xdp_socket.c',
   include_directories: inc_drivers, c_pch: dpdk_pch,
-  dependencies: [common_dep, dpdk_headers])
+  dependencies: [common_dep, dpdk_headers, dependency('libbpf', version: '>=1.0'), dependency('libmnl'), dependency('libxdp')])
 
 # DPDK for executables, as a list of archives: Debian's own static list names libraries that it does not have. The
 # list is derived from the installed archives, because every DPDK release adds, renames and removes some.
@@ -131,7 +133,8 @@ if cmocka.found()
   drivers_tests = {
     'unit': ['capturer', 'dpdk_intr', 'dpdk_log', 'port_spec', 'eal', 'eal_args', 'drivers_linked', 'fault_spec', 'offload', 'port_nic', 'port_nic_setup', 'port_fault',
       'port_memory', 'port_vlan'],
-    'port': ['port_standby', 'port_probe', 'port_queues', 'port_tap', 'port_veth', 'port_virtio'], # in network namespaces of their own: need root
+    'port': ['port_standby', 'port_probe', 'port_queues', 'port_tap', 'port_veth', 'port_virtio',
+      'xdp_program'], # in network namespaces of their own: need root
     'vm': ['eal_together'], # changes the machine's hugepages
   }
   foreach suite, names : drivers_tests

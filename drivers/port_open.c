@@ -9,10 +9,12 @@
 #include "ethdev_filters.h"
 #include "port_ethdev.h"
 #include "port_fault.h"
+#include "port_shared.h"
 #include "port_spec.h"
 
 struct port {
-    struct ethdev_port *ethdev;
+    struct ethdev_port *ethdev; /* NULL for a shared interface */
+    struct shared_port *shared;
     struct port_queue
         *queue[EAL_LCORES_MAX]; /* what the lcores see: the ethdev's, or its wrapper */
     bool faulty;
@@ -59,6 +61,20 @@ static bool queues_set(struct port *port, const struct fault_spec *fault)
     return true;
 }
 
+/* Frees the port on failure. */
+static struct port *shared_open(struct port *port, struct shared_interface *interface,
+                                const struct eal *eal, char err[PORT_ERROR_SIZE])
+{
+    port->shared = shared_port_open(interface, eal, err);
+    if (port->shared == NULL) {
+        free(port);
+        return NULL;
+    }
+    for (int i = 0; i < eal->lcore_count; i++)
+        port->queue[i] = shared_port_queue(port->shared, i);
+    return port;
+}
+
 struct port *port_open(const struct port_options *options, const struct eal *eal,
                        char err[PORT_ERROR_SIZE])
 {
@@ -72,6 +88,8 @@ struct port *port_open(const struct port_options *options, const struct eal *eal
         snprintf(err, PORT_ERROR_SIZE, "nic: out of memory");
         return NULL;
     }
+    if (options->shared != NULL)
+        return shared_open(port, options->shared, eal, err);
     struct port_options effective = *options;
     effective.large_segments &= !fault_spec_any(&fault);
     port->ethdev = ethdev_open(&effective, &spec, eal, err);
@@ -88,7 +106,7 @@ struct port *port_open(const struct port_options *options, const struct eal *eal
 
 struct port_queue *port_queue_get(struct port *port, int index)
 {
-    CHECK(index >= 0 && index < port->ethdev->queue_count);
+    CHECK(index >= 0 && index < port_info_get(port)->queue_count);
     return port->queue[index];
 }
 
@@ -99,22 +117,36 @@ const struct port_info *port_info_get(const struct port *port)
 
 struct capture_hook *port_capture_hook(struct port *port, int index)
 {
-    CHECK(index >= 0 && index < port->ethdev->queue_count);
+    CHECK(index >= 0 && index < port_info_get(port)->queue_count);
+    if (port->shared != NULL)
+        return shared_port_capture_hook(port->shared, index);
     return &port->ethdev->queue[index].stage.capture;
+}
+
+struct host_watch *port_host_watch(struct port *port)
+{
+    return port->shared != NULL ? shared_port_watch(port->shared) : NULL;
 }
 
 uint16_t port_device_id(const struct port *port)
 {
+    if (port->shared != NULL)
+        return RTE_MAX_ETHPORTS;
     return port->ethdev->port_id;
 }
 
 void port_poll(struct port *port)
 {
-    ethdev_poll(port->ethdev);
+    if (port->shared != NULL)
+        shared_port_poll(port->shared);
+    else
+        ethdev_poll(port->ethdev);
 }
 
 struct port_link port_link_get(const struct port *port)
 {
+    if (port->shared != NULL)
+        return shared_port_link(port->shared);
     const struct ethdev_port *e = port->ethdev;
     bool up = __atomic_load_n(&e->link, __ATOMIC_RELAXED) > 0;
     return (struct port_link){
@@ -125,6 +157,8 @@ struct port_link port_link_get(const struct port *port)
 
 bool port_bond_get(const struct port *port, struct port_bond *bond)
 {
+    if (port->shared != NULL)
+        return false;
     if (port->ethdev->bond != NULL)
         ethdev_bond_status(port->ethdev, bond);
     return port->ethdev->bond != NULL;
@@ -133,13 +167,16 @@ bool port_bond_get(const struct port *port, struct port_bond *bond)
 void port_floating_follow(struct port *port, const char *floating_ip)
 {
     struct ethdev_port *e = port->ethdev;
-    for (int i = 0; i < port_spec_member_count(&e->spec); i++)
+    for (int i = 0; e != NULL && i < port_spec_member_count(&e->spec); i++)
         ethdev_groups_follow(e->bond != NULL ? e->bond->member[i].port : e, floating_ip);
 }
 
 bool port_stats_get(const struct port *port, struct port_stats *stats)
 {
-    return ethdev_stats(port->ethdev, stats);
+    if (port->shared == NULL)
+        return ethdev_stats(port->ethdev, stats);
+    shared_port_stats(port->shared, stats);
+    return true;
 }
 
 /* The node reads and writes TAP queues itself, so that driver's counters stay at zero. The vhost
@@ -153,12 +190,14 @@ static bool xstats_are_readable(const struct ethdev_port *port)
 void port_xstats_each(const struct port *port,
                       void (*each)(void *arg, const char *name, uint64_t value), void *arg)
 {
-    if (xstats_are_readable(port->ethdev))
+    if (port->shared == NULL && xstats_are_readable(port->ethdev))
         ethdev_xstats_each(port->ethdev->port_id, each, arg);
 }
 
 struct port_health port_health_get(const struct port *port)
 {
+    if (port->shared != NULL)
+        return (struct port_health){0};
     const struct ethdev_port *e = port->ethdev;
     uint32_t refused = __atomic_load_n(&e->refused, __ATOMIC_RELAXED);
     struct port_health health = {
@@ -172,6 +211,8 @@ struct port_health port_health_get(const struct port *port)
 
 struct port_bursts port_bursts_get(const struct port *port)
 {
+    if (port->shared != NULL)
+        return shared_port_bursts(port->shared);
     pthread_mutex_lock(&port->ethdev->bursts_lock);
     const struct port_bursts bursts = port->ethdev->bursts;
     pthread_mutex_unlock(&port->ethdev->bursts_lock);
@@ -182,6 +223,11 @@ void port_close(struct port *port)
 {
     if (port == NULL)
         return;
+    if (port->shared != NULL) {
+        shared_port_close(port->shared);
+        free(port);
+        return;
+    }
     int count = port->ethdev->queue_count;
     /* The driver first: it may still hold frames made of the wrapper's buffers. */
     ethdev_close(port->ethdev);

@@ -16,6 +16,9 @@
 
 #define PORT_ERROR_SIZE 512
 
+struct host_watch;
+struct shared_interface;
+
 struct port_options {
     const char *nic;   /* tap:NAME, af_packet:IFACE, af_xdp:IFACE, virtio-user:SOCKET[,server],
                         * vhost:SOCKET[,client], memif:SOCKET[,server][,id=N],
@@ -33,6 +36,8 @@ struct port_options {
     /* Exchange TCP segments of up to 64 KB with a peer on the same machine (TAP, vhost,
      * virtio-user); they arrive as chains. Ignored with a fault, which applies to wire frames. */
     bool large_segments;
+    /* If not NULL, the port borrows this interface, and ignores the other options. */
+    struct shared_interface *shared;
 };
 
 struct capture_hook;
@@ -48,7 +53,9 @@ struct port *port_open(const struct port_options *options, const struct eal *eal
 struct port_queue *port_queue_get(struct port *port, int index);
 /* Where a packet capture looks at the queue of lcore index. */
 struct capture_hook *port_capture_hook(struct port *port, int index);
-/* DPDK's number of the port. */
+/* Returns the watcher of a shared interface, or NULL for any other port. */
+struct host_watch *port_host_watch(struct port *port);
+/* DPDK's number of the port; an invalid one for a shared interface. */
 uint16_t port_device_id(const struct port *port);
 const struct port_info *port_info_get(const struct port *port);
 /* Follows the link, sets link_up of every queue, and resets a device that has stalled or asks for

@@ -20,6 +20,7 @@
 #define NET_ADMIN CAPABILITY(CAP_NET_ADMIN)
 #define NET_RAW CAPABILITY(CAP_NET_RAW)
 #define SYS_ADMIN CAPABILITY(CAP_SYS_ADMIN)
+#define BPF CAPABILITY(CAP_BPF)
 
 /* From 25.11, the TAP driver configures the interface through netlink, bypassing dpdk_ioctl.h. */
 #define TAP_ALWAYS_NEEDS_ADMIN (RTE_VERSION >= RTE_VERSION_NUM(25, 11, 0, 0))
@@ -55,6 +56,8 @@ static uint64_t needed(const struct port_spec *spec, uint16_t mtu)
     case PORT_KIND_AF_PACKET:
         return NET_RAW | (interface_is_up(spec) ? 0 : NET_ADMIN);
     case PORT_KIND_AF_XDP:
+        if (spec->shared)
+            return NET_RAW | NET_ADMIN | (capabilities_effective() & SYS_ADMIN ? 0 : BPF);
         /* libxdp looks up BPF maps by ID, for which CAP_BPF is not enough. */
         return NET_RAW | NET_ADMIN | SYS_ADMIN;
     default:
@@ -80,6 +83,7 @@ void port_privileges_explain(const struct port_spec *spec, uint16_t mtu, uint64_
         const char *name;
     } names[] = {{NET_RAW, "CAP_NET_RAW"},
                  {NET_ADMIN, "CAP_NET_ADMIN"},
+                 {BPF, "CAP_BPF"},
                  {SYS_ADMIN, "CAP_SYS_ADMIN"},
                  {CAPABILITY(CAP_IPC_LOCK), "CAP_IPC_LOCK (or a higher ulimit -l)"}};
     char list[128] = "", other[192] = "";

@@ -196,6 +196,10 @@ static bool option_parse(struct port_spec *spec, struct slice word)
         spec->persist = true;
         return true;
     }
+    if (spec->kind == PORT_KIND_AF_XDP && slice_equal(word, slice_str("shared"))) {
+        spec->shared = true;
+        return true;
+    }
     if (spec->kind != PORT_KIND_MEMIF || word.len <= id_len || word.len > id_len + 8 ||
         memcmp(word.data, id_key, id_len) != 0)
         return false;

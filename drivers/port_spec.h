@@ -59,6 +59,7 @@ struct port_spec {
     char args[PORT_SPEC_ARGS_SIZE];     /* key=value,... for the driver of a device, or "" */
     bool server;                        /* makes the socket instead of connecting to it */
     bool persist;                       /* tap only: the interface outlives the node */
+    bool shared;                        /* af_xdp only: the host keeps using the interface */
     bool lro;                           /* pci and vmbus only: request LRO */
     bool no_lro;                        /* pci and vmbus only: no LRO by default */
     uint32_t id;                        /* memif only */

@@ -12,6 +12,7 @@
 #include <rte_ip.h>
 #include <rte_mbuf.h>
 #include <rte_tcp.h>
+#include "virtio_header.h"
 
 #define SEGMENTS_MAX 64
 #define FRAME_BYTES_MAX (65536 + 64) /* the largest IP packet and its link-layer headers */
@@ -200,25 +201,6 @@ uint16_t tap_rx_burst(struct tap_queue *tap, struct rte_mempool *pool, struct rt
 
 /* --- sending --- */
 
-/* Linux expects the checksum of the pseudo-header with the length of the whole packet, also for
- * segmentation, where DPDK's convention omits the length. */
-static void offloads_request(struct rte_mbuf *frame, struct virtio_net_hdr *net)
-{
-    bool ip4 = (frame->ol_flags & RTE_MBUF_F_TX_IPV4) != 0;
-    const void *ip = rte_pktmbuf_mtod_offset(frame, const void *, frame->l2_len);
-    uint16_t sum = ip4 ? rte_ipv4_phdr_cksum(ip, 0) : rte_ipv6_phdr_cksum(ip, 0);
-    net->flags = VIRTIO_NET_HDR_F_NEEDS_CSUM;
-    net->csum_start = (uint16_t)(frame->l2_len + frame->l3_len);
-    net->csum_offset = offsetof(struct rte_tcp_hdr, cksum);
-    memcpy(rte_pktmbuf_mtod_offset(frame, char *, net->csum_start + net->csum_offset), &sum,
-           sizeof(sum));
-    if (!(frame->ol_flags & RTE_MBUF_F_TX_TCP_SEG))
-        return;
-    net->gso_type = ip4 ? VIRTIO_NET_HDR_GSO_TCPV4 : VIRTIO_NET_HDR_GSO_TCPV6;
-    net->gso_size = frame->tso_segsz;
-    net->hdr_len = (uint16_t)(net->csum_start + frame->l4_len);
-}
-
 static ssize_t frame_write(const struct tap_queue *tap, struct rte_mbuf *frame)
 {
     struct prefix prefix = {0};
@@ -228,9 +210,7 @@ static ssize_t frame_write(const struct tap_queue *tap, struct rte_mbuf *frame)
         errno = EMSGSIZE;
         return -1;
     }
-    if ((frame->ol_flags & RTE_MBUF_F_TX_TCP_SEG) ||
-        (frame->ol_flags & RTE_MBUF_F_TX_L4_MASK) == RTE_MBUF_F_TX_TCP_CKSUM)
-        offloads_request(frame, &prefix.net);
+    virtio_header_fill(&prefix.net, frame);
     part[0] = (struct iovec){&prefix, tap->header ? sizeof(prefix) : sizeof(prefix.info)};
     for (const struct rte_mbuf *seg = frame; seg != NULL; seg = seg->next)
         part[count++] = (struct iovec){rte_pktmbuf_mtod(seg, void *), rte_pktmbuf_data_len(seg)};

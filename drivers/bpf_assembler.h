@@ -1,0 +1,42 @@
+/* Builds an eBPF program from instructions and labels, so that building slotwire needs no BPF
+ * compiler. The functions are named after the instructions of RFC 9669. Pure. */
+#pragma once
+#include <linux/bpf.h>
+#include <stdint.h>
+
+#define ASSEMBLER_INSTRUCTIONS_MAX 256
+#define ASSEMBLER_LABELS_MAX 32
+
+/* Zeroed at first. Exceeding a bound is a programming error. */
+struct assembler {
+    struct bpf_insn code[ASSEMBLER_INSTRUCTIONS_MAX];
+    unsigned count;
+    unsigned label_at[ASSEMBLER_LABELS_MAX];
+};
+
+enum bpf_register { R0, R1, R2, R3, R4, R5, R6, R7, R8, R9, FRAME_POINTER };
+
+/* to = to OPERATION operand, in 64 bits. The operation is BPF_MOV, BPF_ADD, BPF_AND and so on. */
+void asm_alu(struct assembler *a, int operation, enum bpf_register to, int32_t operand);
+void asm_move(struct assembler *a, enum bpf_register to, enum bpf_register from);
+/* to = the address of the stack slot at this negative offset. */
+void asm_stack_address(struct assembler *a, enum bpf_register to, int offset);
+void asm_map(struct assembler *a, enum bpf_register to, int map_fd);
+
+/* The size is BPF_B, BPF_H, BPF_W or BPF_DW. */
+void asm_load(struct assembler *a, int size, enum bpf_register to, enum bpf_register base,
+              int offset);
+void asm_stack_store(struct assembler *a, int size, int offset, enum bpf_register from);
+void asm_stack_set(struct assembler *a, int size, int offset, int32_t value);
+
+/* Jumps forward to the label if `left CONDITION right`. The condition is BPF_JEQ and so on. */
+void asm_jump_if(struct assembler *a, enum bpf_register left, int condition, int32_t right,
+                 unsigned label);
+void asm_jump(struct assembler *a, unsigned label);
+void asm_label(struct assembler *a, unsigned label);
+/* Calls a helper with the arguments in R1 to R5, which it destroys. The result is in R0. */
+void asm_call(struct assembler *a, enum bpf_func_id helper);
+void asm_exit(struct assembler *a);
+
+/* Resolves the labels. Call it once, after the last instruction. */
+void asm_finish(struct assembler *a);

@@ -1,0 +1,44 @@
+/* Keeps the XDP program's endpoint map equal to the node's ports on the interface's addresses. The
+ * kernel holds each of these ports for the node, so that no other process can use it: the listening
+ * ports by the node's kernel listeners, and the outgoing ports by sockets of this module.
+ *
+ * Any thread; a mutex serialises the updates. */
+#pragma once
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include "host_net.h"
+
+#define XDP_LISTENERS_MAX 48
+#define XDP_OUTGOING_PORTS_MAX 256
+/* Former listening endpoints that keep their connections. Further ones lose them. */
+#define XDP_RETIRED_MAX 256
+#define XDP_ENDPOINTS_MAX \
+    (HOST_ADDRESSES_MAX * (XDP_LISTENERS_MAX + XDP_OUTGOING_PORTS_MAX) + XDP_RETIRED_MAX)
+
+struct xdp_listener {
+    struct ip_addr address; /* 0.0.0.0 and :: match all addresses of their family */
+    uint16_t port;
+};
+
+struct xdp_endpoints {
+    int map_fd;
+    unsigned port_count;
+    uint16_t ports[XDP_OUTGOING_PORTS_MAX];
+    int port_fds[XDP_OUTGOING_PORTS_MAX];
+
+    pthread_mutex_t lock; /* for the following fields and the map */
+    unsigned address_count, listener_count;
+    struct ip_addr addresses[HOST_ADDRESSES_MAX];
+    struct xdp_listener listeners[XDP_LISTENERS_MAX];
+};
+
+/* Reserves outgoing ports for that many lcores, as far as the kernel has some. Borrows map_fd. */
+void xdp_endpoints_init(struct xdp_endpoints *e, int map_fd, unsigned lcore_count);
+/* Releases the ports. The program must be detached. */
+void xdp_endpoints_fini(struct xdp_endpoints *e);
+/* Both functions replace the earlier list, and log a failure to update the map. */
+void xdp_endpoints_set_addresses(struct xdp_endpoints *e, const struct ip_addr *addresses,
+                                 unsigned count);
+void xdp_endpoints_set_listeners(struct xdp_endpoints *e, const struct xdp_listener *listeners,
+                                 unsigned count);

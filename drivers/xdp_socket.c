@@ -1,0 +1,159 @@
+#include "xdp_socket.h"
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+#include <rte_ether.h>
+#include <rte_ip.h>
+#include <rte_mbuf.h>
+#include <rte_tcp.h>
+#include <xdp/xsk.h>
+#include "check.h"
+
+#define COMPLETION_ENTRIES 1 /* the ring must exist, although the socket never transmits */
+
+struct xdp_socket {
+    struct xsk_ring_cons received;
+    struct xsk_ring_prod fill; /* has room for all frames */
+    uint8_t *frames;
+    uint64_t packets, bytes, no_buffer; /* relaxed, for xdp_socket_stats() */
+    struct xsk_ring_cons completion;
+    struct xsk_umem *umem;
+    struct xsk_socket *socket;
+};
+
+/* Returns 0 or a negative errno value. */
+static int socket_bind(struct xdp_socket *s, const char *interface, uint32_t queue)
+{
+    const struct xsk_umem_config umem = {.fill_size = XDP_SOCKET_FRAMES,
+                                         .comp_size = COMPLETION_ENTRIES,
+                                         .frame_size = XDP_SOCKET_FRAME_BYTES};
+    const struct xsk_socket_config socket = {.rx_size = XDP_SOCKET_FRAMES,
+                                             .libxdp_flags = XSK_LIBXDP_FLAGS__INHIBIT_PROG_LOAD,
+                                             .bind_flags = XDP_COPY};
+    int error = xsk_umem__create(&s->umem, s->frames, XDP_SOCKET_LOCKED_BYTES, &s->fill,
+                                 &s->completion, &umem);
+    if (error != 0)
+        return error;
+    return xsk_socket__create(&s->socket, interface, queue, s->umem, &s->received, NULL, &socket);
+}
+
+struct xdp_socket *xdp_socket_open(const char *interface, uint32_t queue)
+{
+    struct xdp_socket *s = aligned_alloc(RTE_CACHE_LINE_SIZE, RTE_CACHE_LINE_ROUNDUP(sizeof(*s)));
+    if (s == NULL)
+        return NULL;
+    *s = (struct xdp_socket){.frames = mmap(NULL, XDP_SOCKET_LOCKED_BYTES, PROT_READ | PROT_WRITE,
+                                            MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)};
+    int error = -ENOMEM;
+    if (s->frames != MAP_FAILED)
+        error = socket_bind(s, interface, queue);
+    if (error != 0) {
+        xdp_socket_close(s);
+        errno = -error;
+        return NULL;
+    }
+    uint32_t at = 0;
+    CHECK(xsk_ring_prod__reserve(&s->fill, XDP_SOCKET_FRAMES, &at) == XDP_SOCKET_FRAMES);
+    for (uint32_t i = 0; i < XDP_SOCKET_FRAMES; i++)
+        *xsk_ring_prod__fill_addr(&s->fill, at + i) = (uint64_t)i * XDP_SOCKET_FRAME_BYTES;
+    xsk_ring_prod__submit(&s->fill, XDP_SOCKET_FRAMES);
+    return s;
+}
+
+void xdp_socket_close(struct xdp_socket *s)
+{
+    if (s->socket != NULL)
+        xsk_socket__delete(s->socket);
+    if (s->umem != NULL)
+        (void)xsk_umem__delete(s->umem);
+    if (s->frames != MAP_FAILED)
+        munmap(s->frames, XDP_SOCKET_LOCKED_BYTES);
+    free(s);
+}
+
+int xdp_socket_fd(const struct xdp_socket *s)
+{
+    return xsk_socket__fd(s->socket);
+}
+
+/* Returns false for all packets that the stack's slow path must check itself. */
+static bool has_good_tcp_checksum(const struct rte_mbuf *m)
+{
+    const struct rte_ether_hdr *eth = rte_pktmbuf_mtod(m, const struct rte_ether_hdr *);
+    const struct rte_ipv4_hdr *ip = (const void *)(eth + 1);
+    const struct rte_tcp_hdr *tcp = (const void *)(ip + 1);
+    const uint16_t fragment_bits = RTE_BE16(RTE_IPV4_HDR_MF_FLAG | RTE_IPV4_HDR_OFFSET_MASK);
+    if (m->data_len < sizeof(*eth) + sizeof(*ip) + sizeof(*tcp) ||
+        eth->ether_type != RTE_BE16(RTE_ETHER_TYPE_IPV4) || ip->version_ihl != RTE_IPV4_VHL_DEF ||
+        ip->next_proto_id != IPPROTO_TCP || (ip->fragment_offset & fragment_bits) != 0 ||
+        rte_be_to_cpu_16(ip->total_length) != m->data_len - sizeof(*eth))
+        return false;
+    uint32_t sum = rte_ipv4_phdr_cksum(ip, 0);
+    if (tcp->cksum == sum) /* a partial checksum: PORT_RX_HALF_SUMMED */
+        return true;
+    sum += rte_raw_cksum(tcp, m->data_len - sizeof(*eth) - sizeof(*ip));
+    return (sum & UINT16_MAX) + (sum >> 16) == UINT16_MAX;
+}
+
+static void frame_copy(struct rte_mbuf *m, const uint8_t *frame, uint32_t len)
+{
+    memcpy(rte_pktmbuf_mtod(m, void *), frame, len);
+    m->data_len = (uint16_t)len;
+    m->pkt_len = len;
+    if (has_good_tcp_checksum(m))
+        m->ol_flags |= RTE_MBUF_F_RX_L4_CKSUM_GOOD;
+}
+
+static void counter_add(uint64_t *counter, uint64_t value)
+{
+    __atomic_store_n(counter, *counter + value, __ATOMIC_RELAXED);
+}
+
+uint16_t xdp_socket_receive(struct xdp_socket *s, struct rte_mempool *pool,
+                            struct rte_mbuf **frames, uint16_t n)
+{
+    uint32_t from = 0, to = 0;
+    uint32_t count = xsk_ring_cons__peek(&s->received, n, &from);
+    if (count == 0)
+        return 0;
+    /* The kernel publishes its position in the fill ring after the packets. */
+    if (unlikely(xsk_ring_prod__reserve(&s->fill, count, &to) != count)) {
+        xsk_ring_cons__cancel(&s->received, count);
+        return 0;
+    }
+    bool has_mbufs = rte_pktmbuf_alloc_bulk(pool, frames, count) == 0;
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct xdp_desc *packet = xsk_ring_cons__rx_desc(&s->received, from + i);
+        if (likely(has_mbufs))
+            frame_copy(frames[i], s->frames + packet->addr, packet->len);
+        bytes += packet->len;
+        *xsk_ring_prod__fill_addr(&s->fill, to + i) = packet->addr;
+    }
+    xsk_ring_cons__release(&s->received, count);
+    xsk_ring_prod__submit(&s->fill, count);
+    if (unlikely(!has_mbufs)) {
+        counter_add(&s->no_buffer, count);
+        return 0;
+    }
+    counter_add(&s->packets, count);
+    counter_add(&s->bytes, bytes);
+    return (uint16_t)count;
+}
+
+struct xdp_socket_stats xdp_socket_stats(const struct xdp_socket *s)
+{
+    struct xdp_statistics kernel = {0};
+    socklen_t len = sizeof(kernel);
+    (void)getsockopt(xdp_socket_fd(s), SOL_XDP, XDP_STATISTICS, &kernel, &len);
+    struct xdp_socket_stats stats = {.packets = __atomic_load_n(&s->packets, __ATOMIC_RELAXED),
+                                     .bytes = __atomic_load_n(&s->bytes, __ATOMIC_RELAXED),
+                                     .no_buffer = __atomic_load_n(&s->no_buffer, __ATOMIC_RELAXED),
+                                     .missed =
+                                         kernel.rx_ring_full + kernel.rx_fill_ring_empty_descs};
+    /* rx_dropped also counts the packets that found the fill ring empty. */
+    if (kernel.rx_dropped > kernel.rx_fill_ring_empty_descs)
+        stats.too_long = kernel.rx_dropped - kernel.rx_fill_ring_empty_descs;
+    return stats;
+}
