@@ -3,10 +3,12 @@
 #include <stdlib.h>
 #include <unistd.h>
 #include "check.h"
+#include "config_kernel.h"
 #include "doctor_report.h"
 #include "eal_args.h"
 #include "port_spec.h"
 #include "reserve.h"
+#include "shared_check.h"
 
 #define SMALL_PAGE_BYTES 4096
 
@@ -38,6 +40,7 @@ struct run {
     struct doctor_needs needs;
     struct doctor_findings findings;
     struct eal_machine eal_machine;
+    char refusal[SHARED_ERROR_SIZE];
     bool hugepages; /* the node would use hugepages */
 };
 
@@ -100,6 +103,10 @@ static void needs_of_port(struct run *v, const struct doctor_files *files,
     if (kind->vdev == NULL) {
         v->needs.port = DOCTOR_PORT_DEVICE;
         doctor_device_probe(files, &v->program, spec->target, device);
+    } else if (spec->shared) {
+        v->needs.port = DOCTOR_PORT_SOFTWARE; /* the node changes no setting of the interface */
+        if (v->needs.refused[0] == '\0' && !shared_check(spec->target, v->refusal))
+            v->needs.refused = v->refusal;
     } else if (kind->netdev) {
         v->needs.port = DOCTOR_PORT_INTERFACE;
         v->needs.af_xdp = spec->kind == PORT_KIND_AF_XDP;
@@ -156,6 +163,8 @@ static size_t locked_bytes(const struct run *v, const struct config *config,
 {
     const struct port_device device = {.queue_count = v->needs.lcore_count,
                                        .mtu = (uint16_t)config->mtu};
+    if (spec->shared)
+        return shared_check_locked_bytes(spec->target);
     if (spec->kind != PORT_KIND_AF_XDP)
         return port_spec_locked_bytes(spec, &device);
     return eal_pools_bytes(v->needs.lcore_count, (uint32_t)config->packet_buffers,
@@ -218,7 +227,7 @@ static void note_print(const char *note)
 enum doctor_outcome doctor_run(const struct doctor_files *files, const struct config *config,
                                const struct config_trace *trace, const char *refused)
 {
-    if (config != NULL && config->kernel_sockets) {
+    if (config != NULL && !config_has_port(config)) {
         config_trace_notes(trace, note_print);
         if (refused[0] != '\0')
             printf("The node would not start: %s\n", refused);

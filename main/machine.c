@@ -9,6 +9,7 @@
 #include "clock.h"
 #include "cluster_view.h"
 #include "command.h"
+#include "config_kernel.h"
 #include "config_lease.h"
 #include "config_tcp.h"
 #include "control.h"
@@ -16,6 +17,7 @@
 #include "eal_args.h"
 #include "free_pages.h"
 #include "hash_slots.h"
+#include "host_watch.h"
 #include "huge_pages.h"
 #include "idle.h"
 #include "keyspace.h"
@@ -28,6 +30,7 @@
 #include "machine_capture.h"
 #include "machine_info.h"
 #include "machine_kernel.h"
+#include "machine_shared.h"
 #include "numa_policy.h"
 #include "object.h"
 #include "port_privileges.h"
@@ -41,6 +44,7 @@
 #include "resources.h"
 #include "rng.h"
 #include "role.h"
+#include "shared_interface.h"
 #include "snapshot.h"
 #include "table.h"
 #include "users_serve.h"
@@ -204,6 +208,8 @@ static struct lcore_config machine_lcore_config(struct machine *m, unsigned id,
         memcpy(l.net.mac, port_info_get(m->port)->mac, 6);
         l.net.mtu = port_info_get(m->port)->mtu;
     }
+    if (m->shared != NULL)
+        l.host = host_watch_net(port_host_watch(m->port), id);
     if (m->port != NULL && id == 0) {
         m->left = orphan_file_take(ORPHAN_FILE, l.tcp.conns_max * m->lcore_count, &l.left_count);
         l.left = m->left;
@@ -236,21 +242,22 @@ static bool machine_build_lcores(struct machine *m, char err[MACHINE_ERROR_SIZE]
     return true;
 }
 
-void machine_guard(const struct config *c)
+bool machine_guard(struct machine *m, const struct config *c, char err[MACHINE_ERROR_SIZE])
 {
     struct reset_guard_options options = {.config = c, .conns_max = conns_max(c)};
     char ignored[MACHINE_ERROR_SIZE];
-    if (c->kernel_sockets) {
+    if (!config_has_port(c)) {
         machine_kernel_drop_capabilities();
-        return; /* the kernel closes the sockets of a dead process */
+        return true; /* the kernel closes the sockets of a dead process */
     }
     int lcores = eal_lcores_check(c->lcores, ignored);
     if (lcores <= 0 || !port_spec_parse(c->nic, &options.port, ignored))
-        return; /* said when the machine is built */
+        return true; /* said when the machine is built */
     port_privileges_reduce(&options.port, (uint16_t)c->mtu);
     networks_get(c, &options.networks);
     options.engines = (unsigned)lcores;
     reset_guard_begin(&options);
+    return !options.port.shared || machine_shared_open(m, &options.port, options.engines, err);
 }
 
 static void machine_arm_guard(const struct machine *m)
@@ -318,7 +325,7 @@ static bool port_check(const struct config *c, char err[MACHINE_ERROR_SIZE])
         snprintf(err, MACHINE_ERROR_SIZE, "%s", why);
         return false;
     }
-    if (c->ip[0] == '\0' && c->ip6[0] == '\0') {
+    if (c->ip[0] == '\0' && c->ip6[0] == '\0' && !config_shares_interface(c)) {
         snprintf(err, MACHINE_ERROR_SIZE,
                  "the node has no address: set 'ip', for example ip 10.77.0.1/24%s",
                  c->nic[0] == '\0' ? ", or use the host's addresses with nic kernel" : "");
@@ -346,7 +353,7 @@ static bool port_check(const struct config *c, char err[MACHINE_ERROR_SIZE])
 bool machine_check(const struct config *c, char err[MACHINE_ERROR_SIZE])
 {
     struct users_file users = {0};
-    bool good = (c->kernel_sockets ? eal_lcores_check(c->lcores, err) > 0 : port_check(c, err)) &&
+    bool good = (config_has_port(c) ? port_check(c, err) : eal_lcores_check(c->lcores, err) > 0) &&
                 machine_commands(c, err) && machine_users(c, &users, err);
     users_file_free(&users);
     return good;
@@ -396,6 +403,7 @@ static bool port_begin(struct machine *m, const uint8_t *rss_key, char err[MACHI
     const struct config *c = config_get();
     struct eal_options eal = eal_options_from(c);
     struct port_options port = port_options_from(c, rss_key);
+    port.shared = m->shared;
     eal.lcores = resources_claim_cpus(c->lcores, c->nic);
     if (!eal_start(&eal, &m->eal, err) || (m->port = port_open(&port, &m->eal, err)) == NULL)
         return false;
@@ -415,7 +423,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
     resources_check_maxmemory(c->maxmemory_bytes);
     machine_name_node(m);
     struct numa_facts numa = numa_policy_probe();
-    if (!(c->kernel_sockets ? machine_kernel_plan(m, err) : port_begin(m, rss_key, err)))
+    if (!(config_has_port(c) ? port_begin(m, rss_key, err) : machine_kernel_plan(m, err)))
         return false;
     helpers_confine(&m->eal);
     m->node.lcore_count = m->lcore_count;
@@ -452,7 +460,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
         return false;
     }
     machine_arm_guard(m);
-    return monitor_begin(m, err);
+    return machine_shared_begin(m, err) && monitor_begin(m, err);
 }
 
 void machine_launch(struct machine *m)
@@ -483,6 +491,7 @@ void machine_halt(struct machine *m, struct control *control)
         eal_lcores_join(&m->eal);
     else
         machine_kernel_join(m);
+    machine_shared_halt(m);
     control_lcores_joined(control);
     machine_read_last_mail(m, control);
     /* The threads that store a snapshot outlive it, and return its remains by mail. */
@@ -511,6 +520,7 @@ void machine_destroy(struct machine *m)
         return;
     capturer_free(m->capturer);
     port_close(m->port);
+    shared_interface_close(m->shared);
     eal_stop(&m->eal);
 }
 

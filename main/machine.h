@@ -16,9 +16,11 @@
 #define MACHINE_ERROR_SIZE 768
 
 struct control;
+struct shared_interface;
 
 struct machine {
     struct node node;
+    struct shared_interface *shared; /* NULL unless the port is a shared interface */
     struct eal eal;
     struct port *port;            /* NULL with `nic kernel`, as are capturer and monitor */
     pthread_t threads[LCORES_MAX]; /* of the lcores, with `nic kernel` */
@@ -52,8 +54,9 @@ bool machine_check(const struct config *config, char err[MACHINE_ERROR_SIZE]);
 void machine_warn(const struct config *config, void (*tell)(void *arg, const char *warning),
                   void *arg);
 /* Drops the capabilities that the port does not need, and forks the guard (reset_guard.h). Call it
- * before any other thread starts. */
-void machine_guard(const struct config *config);
+ * before any other thread starts. It also opens a shared interface, and returns false, with the
+ * cause in err, if that fails. */
+bool machine_guard(struct machine *m, const struct config *config, char err[MACHINE_ERROR_SIZE]);
 /* Builds everything from the published configuration; false: err says what is missing and what to
  * do. */
 bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_ERROR_SIZE]);

@@ -12,7 +12,8 @@
 void machine_kernel_drop_capabilities(void)
 {
     const uint64_t needless = CAPABILITY(CAP_NET_ADMIN) | CAPABILITY(CAP_NET_RAW) |
-                              CAPABILITY(CAP_SYS_ADMIN) | CAPABILITY(CAP_IPC_LOCK);
+                              CAPABILITY(CAP_SYS_ADMIN) | CAPABILITY(CAP_IPC_LOCK) |
+                              CAPABILITY(CAP_BPF);
     if (geteuid() != 0 && (capabilities_effective() & needless) && !capabilities_keep(~needless))
         log_warning("Cannot drop the capabilities that nic kernel does not need: %s",
                     strerror(errno));

@@ -21,6 +21,7 @@
 #include "config.h"
 #include "config_apply.h"
 #include "config_file.h"
+#include "config_kernel.h"
 #include "config_log.h"
 #include "config_trace.h"
 #include "control.h"
@@ -39,6 +40,7 @@
 #include "machine_autoconf.h"
 #include "machine_capture.h"
 #include "machine_kernel.h"
+#include "machine_shared.h"
 #include "metrics.h"
 #include "numa_policy.h"
 #include "persistence_worker.h"
@@ -276,6 +278,7 @@ static void on_configured(void *arg)
     warn_of_new_lockout(arg);
     resources_check_maxmemory(config_get()->maxmemory_bytes);
     machine_addresses_follow(((struct run *)arg)->machine);
+    machine_shared_follow_listeners(((struct run *)arg)->machine, ((struct run *)arg)->control);
 }
 
 static bool on_will_save(void *arg, const struct config *config)
@@ -340,6 +343,7 @@ static void on_tick(void *arg, uint64_t now_us)
     struct run *run = arg;
     machine_watch(run->machine, now_us);
     machine_addresses_tick(run->machine, now_us);
+    machine_shared_follow_listeners(run->machine, run->control); /* one may have been retried */
     reload_aof_tick(&run->reload, now_us);
     dir_loss_follow(run);
     resync_progress_tick(&run->resyncs, &run->machine->node.repl, now_us);
@@ -485,6 +489,7 @@ static int machine_run(struct machine *m, struct control *control, struct run *r
         run->lcore_mail[i] = &m->lcores[i]->worker.mailbox;
     control_lcores_set(control, run->lcore_mail, m->lcore_count);
     run->control = control;
+    machine_shared_follow_listeners(m, control);
     run->locks_out = lockout_is_active(); /* already logged with the configuration's notes */
     warn_of_exposed_bus(run);
     run->reload = (struct reload_aof){.node = &m->node,
@@ -537,14 +542,15 @@ static void secrets_set(void)
     key_hash_seed_set(seed);
 }
 
+static struct machine machine;
+
 static int node_run(const char *config_path, struct config_trace *trace)
 {
-    static struct machine machine;
     static struct run run = {.machine = &machine};
     static struct cluster_seat seat = {.machine = &machine};
     static struct http_routes routes = {.machine = &machine, .has_loaded = &run.serves};
     char err[MACHINE_ERROR_SIZE];
-    bool clustered = config_get()->cluster_enabled, has_port = !config_get()->kernel_sockets;
+    bool clustered = config_get()->cluster_enabled, has_port = config_has_port(config_get());
     struct cluster_host host = clustered ? cluster_host_make(&seat) : (struct cluster_host){0};
     struct repl_host replication = replication_host_make(&machine);
     struct control_options options = {.config_path = config_path,
@@ -588,13 +594,13 @@ static int node_run(const char *config_path, struct config_trace *trace)
 /* From the process's set-up on: what the configuration names is made, and removed in the end. */
 static int process_run(struct config *config, const char *path, struct config_trace *trace)
 {
-    char err[CONFIG_APPLY_ERROR_SIZE];
+    char err[CONFIG_APPLY_ERROR_SIZE], port_err[MACHINE_ERROR_SIZE];
     process_files_limit(FILES_AT_START);
     clock_init();
     metrics_attach(LCORES_MAX - 1);
     config_publish(config);
     data_names_follow(config);
-    machine_guard(config);
+    bool guarded = machine_guard(&machine, config, port_err);
     crash_report_begin();
     crash_report_configuration(config);
     secrets_set();
@@ -602,7 +608,7 @@ static int process_run(struct config *config, const char *path, struct config_tr
     if (!process_pidfile_write(config->pidfile, err, sizeof(err)))
         log_warning("%s", err);
     qsbr_register();
-    int status = node_run(path, trace);
+    int status = guarded ? node_run(path, trace) : fail_placed(trace, port_err);
     reset_guard_end();
     process_pidfile_remove();
     if (status == EXIT_SUCCESS)

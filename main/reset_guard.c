@@ -69,7 +69,8 @@ static struct {
     pid_t pid;
     int claim;    /* the node's claim on its port, which it shares with a guard that reopens it */
     int listener; /* in the guard: for the next node's request for the port */
-} guard = {.socket = -1, .claim = -1, .listener = -1};
+    int sender; /* in the node: the guard's socket on a shared interface, until it is handed over */
+} guard = {.socket = -1, .claim = -1, .listener = -1, .sender = -1};
 
 static size_t pages(size_t bytes)
 {
@@ -384,6 +385,20 @@ static bool port_reopen(struct response *r)
     return true;
 }
 
+/* On a shared interface, the addresses and all other ports are the host's, and its kernel answers
+ * for the closed ports. The guard therefore receives nothing, and only resets the connections. */
+static void shared_resets_send(struct response *r)
+{
+    for (unsigned step = 0; step < RESET_STEPS; step++) {
+        uint64_t due_us = r->crash_us + reset_times_ms[step] * UINT64_C(1000);
+        uint64_t now_us = clock_now_us();
+        if (due_us > now_us)
+            usleep((useconds_t)(due_us - now_us));
+        resets_send(&r->port);
+        signals_allow();
+    }
+}
+
 static _Noreturn void guard_run(void)
 {
     const bool reopens = port_relay_is_needed(&guard.options.port);
@@ -401,6 +416,11 @@ static _Noreturn void guard_run(void)
     struct response r = {.port.vlan = guard.options.networks.network[0].vlan,
                          .crash_us = clock_now_us(),
                          .end_ms = GUARD_RESPONDS_MS};
+    if (guard.options.port.shared && count > 0) {
+        r.port.fd = fds[0];
+        shared_resets_send(&r);
+        _exit(EXIT_SUCCESS);
+    }
     guard.claim = reopens && count > 0 ? fds[0] : -1;
     guard.listener = port_standby_listen(&guard.options.port);
     port_standby_silence(fds + 1, count - 1);
@@ -464,6 +484,8 @@ void reset_guard_begin(const struct reset_guard_options *options)
     if (ends[1] >= 0)
         close(ends[1]);
     guard.socket = ends[0];
+    if (guard.pid > 0 && options->port.shared) /* the node is about to drop CAP_NET_RAW */
+        guard.sender = port_standby_open(&options->port);
 }
 
 void reset_guard_arm(const struct responder_host *host, const struct eal *eal)
@@ -479,8 +501,12 @@ void reset_guard_arm(const struct responder_host *host, const struct eal *eal)
     guard.memory->physical_addresses = eal->physical_addresses;
     guard.memory->cpu = eal->lcore[0].cpu;
     int queues = port_standby_node_queues(&guard.options.port, fds + 1);
-    fds[0] = port_relay_is_needed(&guard.options.port) ? dup(guard.claim)
-                                                       : port_standby_open(&guard.options.port);
+    if (guard.options.port.shared)
+        fds[0] = guard.sender;
+    else if (port_relay_is_needed(&guard.options.port))
+        fds[0] = dup(guard.claim);
+    else
+        fds[0] = port_standby_open(&guard.options.port);
     if (fds[0] >= 0) {
         size_t bytes = (size_t)(1 + queues) * sizeof(int);
         memcpy(CMSG_DATA(&control.header), fds, bytes);

@@ -37,13 +37,33 @@ static const struct {
     {"capture-secondary", "capture with tcpdump"},
 };
 
+bool config_has_port(const struct config *config)
+{
+    return strcasecmp(config->nic, "kernel") != 0;
+}
+
+bool config_shares_interface(const struct config *config)
+{
+    static const char kind[] = "af_xdp:";
+    const char *option = strrchr(config->nic, ',');
+    return strncmp(config->nic, kind, strlen(kind)) == 0 && option != NULL &&
+           strcmp(option, ",shared") == 0;
+}
+
+/* The host's firewall, which usually protects the bus, does not see a shared interface's ports. */
+static bool shared_bus_is_open(const struct config *config)
+{
+    return config_shares_interface(config) && config->cluster_enabled && !config->tls_cluster &&
+           config->cluster_secret_file[0] == '\0' && config->cluster_bus_allow[0] == '\0';
+}
+
 void config_kernel_follow(struct config *config, const char *name)
 {
     config->bind_given |= strcmp(name, "bind") == 0;
     config->protected_mode_given |= strcmp(name, "protected-mode") == 0;
     if (strcmp(name, "nic") != 0)
         return;
-    config->kernel_sockets = strcasecmp(config->nic, "kernel") == 0;
+    config->kernel_sockets = !config_has_port(config) || config_shares_interface(config);
     if (!config->protected_mode_given)
         config->protected_mode = config->kernel_sockets;
     if (!config->bind_given) {
@@ -62,6 +82,17 @@ bool config_kernel_validate(const struct config *config, char err[CONFIG_ERROR_S
                  "%s needs a DPDK port, because it configures the node's own TCP/IP stack. With "
                  "nic kernel, %s",
                  refused[i].name, refused[i].instead);
+        if (config_shares_interface(config))
+            snprintf(err, CONFIG_ERROR_SIZE,
+                     "%s is not available on a shared interface, whose network configuration is "
+                     "the host's. Remove the directive",
+                     refused[i].name);
+        return false;
+    }
+    if (shared_bus_is_open(config)) {
+        snprintf(err, CONFIG_ERROR_SIZE,
+                 "the host's firewall cannot protect the cluster bus on a shared interface: set "
+                 "cluster-secret-file, tls-cluster or cluster-bus-allow");
         return false;
     }
     if (config->bind_source_addr[0] == '\0' ||

@@ -1,6 +1,12 @@
-/* The defaults and restrictions of `nic kernel`. Pure; for config_set() and config_validate(). */
+/* The defaults and restrictions of `nic kernel` and of a shared interface. Pure. */
 #pragma once
 #include "config.h"
+
+/* Returns false for `nic kernel`. */
+bool config_has_port(const struct config *config);
+/* Returns true for `nic af_xdp:IFACE,shared`, which has a port in addition to all that
+ * config.kernel_sockets implies. */
+bool config_shares_interface(const struct config *config);
 
 /* Call it after the named directive was set. It keeps kernel_sockets up to date, and the defaults
  * that depend on it, whatever the order of the directives. */

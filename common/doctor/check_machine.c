@@ -332,7 +332,7 @@ static void check_kernel(const struct doctor_machine *m, const struct doctor_dev
 static void check_lock(const struct doctor_machine *m, const struct doctor_needs *needs,
                        struct doctor_findings *findings)
 {
-    if (needs->port != DOCTOR_PORT_INTERFACE)
+    if (needs->port != DOCTOR_PORT_INTERFACE && needs->lock_bytes == 0)
         return;
     doctor_mark_checked(findings, DOCTOR_LOCK);
     if (!m->lock_limited || m->lock_bytes >= needs->lock_bytes)

@@ -215,6 +215,12 @@ void control_ports_follow(struct control *c)
     local_listeners_follow(&c->ways);
 }
 
+void control_listeners_each(const struct control *c,
+                            void (*each)(void *arg, const char *address, uint16_t port), void *arg)
+{
+    local_listeners_each(&c->ways, each, arg);
+}
+
 bool control_begins_as_replica(const struct control *c)
 {
     return c->server.cluster != NULL && cluster_shell_is_replica(c->server.cluster);

@@ -52,6 +52,9 @@ bool local_listeners_try(struct local_listeners *listeners, const struct config 
 /* Called after CONFIG SET, whether it has succeeded or not: moves the listeners to the published
  * addresses and ports, and adjusts the open file limit to maxclients. */
 void local_listeners_follow(struct local_listeners *listeners);
+/* Calls each() for every open TCP listener, with its numeric address. */
+void local_listeners_each(const struct local_listeners *listeners,
+                          void (*each)(void *arg, const char *address, uint16_t port), void *arg);
 /* Called several times per second. */
 void local_listeners_tick(struct local_listeners *listeners, uint64_t now_us);
 /* Stops accepting connections. */

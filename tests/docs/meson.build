@@ -1,7 +1,7 @@
 # The manual: its links, and the examples of each page.
 example_pages = ['README.md']
 foreach name : ['acl', 'bonding', 'cluster-secret', 'caching', 'cluster', 'configuration', 'containers', 'floating-ips', 'install', 'json',
-  'kernel-sockets', 'migrating-from-redis', 'networks', 'nic-setup', 'persistence', 'replication', 'service', 'slot-migration',
+  'kernel-sockets', 'migrating-from-redis', 'networks', 'nic-setup', 'persistence', 'replication', 'service', 'shared-interface', 'slot-migration',
   'sync-replication', 'tls', 'two-servers', 'bloom-filters']
   example_pages += 'docs/guide/' + name + '.md'
 endforeach

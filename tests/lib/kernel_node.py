@@ -27,14 +27,15 @@ def enter(namespace):
 class Host:
     """A namespace with the addresses 10.77.0.NUMBER and fd77::NUMBER. Its bridge port is called swNUMBER."""
 
-    def __init__(self, number):
+    def __init__(self, number, queues=1):
         self.ip, self.ip6 = f"10.77.0.{number}", f"fd77::{number}"
         holder = subprocess.Popen(["unshare", "-n", "sh", "-c", "echo; read -r _"], stdin=subprocess.PIPE,
                                   stdout=subprocess.PIPE)
         holder.stdout.readline()
         self.holder, self.path = holder, f"/proc/{holder.pid}/ns/net"
-        run("ip", "link", "add", f"sw{number}", "master", "br0", "up", "type", "veth", "peer", "name", "eth0", "netns",
-            holder.pid)
+        counts = "numrxqueues", queues, "numtxqueues", queues
+        run("ip", "link", "add", f"sw{number}", "master", "br0", "up", *counts, "type", "veth", "peer", "name", "eth0",
+            *counts, "netns", holder.pid)
         with self.inside():
             run("sh", "-ec", f"sysctl -qw net.ipv6.conf.all.disable_ipv6=0; ip link set lo up; ip link set eth0 up; "
                 f"ip addr add {self.ip}/24 dev eth0; ip addr add {self.ip6}/64 dev eth0 nodad")
@@ -56,6 +57,8 @@ class Host:
 
 class Kernel(Node):
     """A node on a host. directives are the lines of its configuration file; prefix is a command that wraps it."""
+    nic = "kernel"
+    capabilities = ()
 
     def __init__(self, machine, *directives, port=6379, prefix=()):
         super().__init__(machine.ip, port)
@@ -71,12 +74,13 @@ class Kernel(Node):
     def launch(self, *arguments):
         self.forget()
         self.logged = len(self.log())
+        kept = ",".join(["-all", *("+" + name for name in self.capabilities)])
         # The user may be unable to enter the build directory.
         with open(BINARY, "rb") as binary, open(self.directory + "/log", "a") as log, self.machine.inside():
             self.process = subprocess.Popen(
                 [*self.prefix, "setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups",
-                 "--bounding-set=-all", "--no-new-privs", "--pdeathsig=KILL", f"/proc/self/fd/{binary.fileno()}",
-                 self.config, "--nic", "kernel", *arguments],
+                 f"--bounding-set={kept}", f"--inh-caps={kept}", f"--ambient-caps={kept}", "--no-new-privs",
+                 "--pdeathsig=KILL", f"/proc/self/fd/{binary.fileno()}", self.config, "--nic", self.nic, *arguments],
                 pass_fds=[binary.fileno()], stdout=log, stderr=log, cwd="/")
         return self
 
