@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
 # GET and SET on kernel sockets, TAP and vhost with one binary, next to Valkey: throughput and CPU time per request
 #
-# TRANSPORTS selects slotwire's rows. VALKEY is the path of valkey-server; by default it is taken from PATH or installed
+# TRANSPORTS selects the rows: kernel, tap, vhost, af_xdp, shared (the host's interface), and redis-8.8 as a second peer.
+# With CLIENT=af_xdp, the client bypasses the kernel on the veth pairs. RPS=yes runs each kernel's TCP input on its own
+# side's CPU. VALUE_BYTES is the size of the values. VALKEY is the path of valkey-server; by default it is taken from PATH or installed
 # from conda-forge with micromamba. Without either, or with VALKEY=no, the comparison server is redis-server.
 # AGAINST is a second slotwire binary, which is measured on kernel sockets.
 # ONLY is a regular expression that selects among get-1, get-16, set-1 and set-16.
@@ -14,6 +16,7 @@
 
 transports=${TRANSPORTS:-kernel tap vhost} valkey=${VALKEY:-} against=${AGAINST:-} only=${ONLY:-.}
 rounds=${ROUNDS:-7} seconds=${SECONDS_PER_RUN:-0.5} connections=${CONNECTIONS:-50}
+client=${CLIENT:-kernel} rps=${RPS:-no} value_bytes=${VALUE_BYTES:-}
 ns=swbench-$$
 declare -A pid net
 
@@ -29,6 +32,9 @@ server_start() {
     against) directives=('nic kernel' "bind $ip") binary=$against ;;
     tap) directives=("nic tap:$link" "ip $ip/24" 'hugepages no') ;;
     vhost) directives=("nic vhost:$dir/vhost.sock" "ip $ip/24" 'hugepages no' 'packet-buffers 32768') ;;
+    af_xdp) directives=('nic af_xdp:eth0' "ip $ip/24" 'hugepages no') ;;
+    shared) directives=('nic af_xdp:eth0,shared' 'hugepages no') ;;
+    redis-8.8) directives=("bind $ip") binary=$("$root/tests/lib/with_peer" redis-8.8 sh -c 'command -v redis-server') ;;
     "$peer") directives=("bind $ip") binary=$valkey ;;
     *) die "unknown transport '$server' in TRANSPORTS" ;;
   esac
@@ -37,8 +43,12 @@ server_start() {
     ip netns add "$home"
     namespaces+=("$home")
     ip -n "$ns" link add "$link" type veth peer name eth0 netns "$home"
-    ip -n "$home" addr add "$ip/24" dev eth0
+    [ "$server" = af_xdp ] || ip -n "$home" addr add "$ip/24" dev eth0
     ip -n "$home" link set eth0 up
+    if [ "$rps" = yes ]; then
+      ip netns exec "$home" sh -c 'echo 1 > /sys/class/net/eth0/queues/rx-0/rps_cpus'
+      ip netns exec "$ns" sh -c "echo 2 > /sys/class/net/$link/queues/rx-0/rps_cpus"
+    fi
   fi
   printf '%s\n' "dir $dir" 'save ""' 'protected-mode no' "${directives[@]}" > "$dir/conf"
   start "$dir/log" ip netns exec "$home" taskset -c 0 "$binary" "$dir/conf"
@@ -48,16 +58,17 @@ server_start() {
     sleep 0.05
   done
   [ "$server" != vhost ] || return 0
-  ip -n "$ns" addr add "${net[$server]}.2/24" dev "$link"
+  [ "$client" = af_xdp ] || ip -n "$ns" addr add "${net[$server]}.2/24" dev "$link"
   ip -n "$ns" link set "$link" up
 }
 
 # load SERVER OPTION...: runs the client on CPU 1.
 load() {
   local nic=(--nic kernel)
+  [ "$client" != af_xdp ] || nic=(--nic "af_xdp:sw${net[$1]##*.}" --ip "${net[$1]}.2/24")
   [ "$1" != vhost ] || nic=(--nic "virtio-user:$work/vhost/vhost.sock" --ip "${net[$1]}.2/24")
   ip netns exec "$ns" taskset -c 1 "$build_dir/bench/slotwire-loadgen" "${nic[@]}" --lcores 1-1 --server "${net[$1]}.1" \
-    --connections "$connections" "${@:2}" 2> "$work/client.log" ||
+    --connections "$connections" ${value_bytes:+--value-bytes "$value_bytes"} "${@:2}" 2> "$work/client.log" ||
     die "the client failed on $1: $(tail -n 3 "$work/client.log" "$work/$1/log")"
 }
 
@@ -98,7 +109,7 @@ report() {
   } >> "$work/figures"
 }
 
-table_row() { printf '%-7s %-8s %10s %6s %12s %8s %10s %7s %7s\n' "$@"; }
+table_row() { printf '%-7s %-9s %10s %6s %12s %8s %10s %7s %7s\n' "$@"; }
 
 peer=valkey
 if [ "$valkey" = no ] || ! { [ -n "$valkey" ] || command -v valkey-server || command -v micromamba; } > /dev/null; then
