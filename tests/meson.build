@@ -285,6 +285,7 @@ if is_variable('launcher')
     is_parallel: false)
   test('package/image', files('package/image.sh'), suite: 'package', timeout: 7200, is_parallel: false)
   test('package/service_vm', files('package/service_vm.sh'), suite: 'package', timeout: 7200, is_parallel: false)
+  test('package/shared_vm', files('package/shared_vm.sh'), suite: 'package', timeout: 7200, is_parallel: false)
 endif
 # Each builds an earlier release, and the tests of one release share that build.
 synchronous = 'sync-replication yes;min-sync-replicas 0;appendfsync always'

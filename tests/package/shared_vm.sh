@@ -1,0 +1,92 @@
+#!/usr/bin/env bash
+# Runs the packaged service on the only NIC of a virtual machine, which DHCP configures. One SSH session must survive
+# the start, full load, a stopped node and kill -9. packages.sh describes how to supply a package.
+# shellcheck source=scripts/lib.sh disable=SC2016,SC2154
+. "$(dirname "$0")/../../scripts/lib.sh"
+
+if [ -z "${SLOTWIRE_GUEST:-}" ]; then
+  grep -qx VERSION_CODENAME=bookworm /etc/os-release || { say "skipped: the guest needs a package for Debian 12"; exit 77; }
+  # shellcheck source=tests/package/packages.sh
+  . "$root/tests/package/packages.sh"
+  mkdir -p "$root/build-package/vm"
+  current_package "$root/build-package/vm/current.deb"
+  exec "$root/scripts/vm" remote "$root/tests/package/shared_vm.sh"
+fi
+
+password=only-for-this-test
+export REDISCLI_AUTH=$password
+cli() { timeout 120 redis-cli -h "$SLOTWIRE_GUEST" "$@"; }
+fail() {
+  echo "FAIL: $*"
+  timeout 60 $SSH 'journalctl --no-pager -n 20 -u slotwire; tail -n 30 /var/log/slotwire/*.log' || true
+  exit 1
+}
+
+# in_session COMMAND: runs a command in the one SSH session, and sets $answer to its one line of output.
+in_session() {
+  echo "echo \"\$($1)\"" >&"${session[1]}"
+  read -r -t 300 answer <&"${session[0]}" || fail "the SSH session does not answer '$1'"
+}
+
+# eventually COMMAND ANSWER
+eventually() {
+  local until=$((SECONDS + 240))
+  until in_session "$1" && [ "$answer" = "$2" ]; do
+    [ $SECONDS -lt $until ] || fail "'$1' prints '$answer', not '$2'"
+    sleep 1
+  done
+}
+
+programs='ip link | grep -c prog/xdp'
+signal() { in_session "systemctl kill --kill-whom=main --signal=$1 slotwire"; }
+
+$SSH 'cat > /current.deb && dpkg --install /current.deb > /dev/null' < "$root/build-package/vm/current.deb"
+coproc session { $SSH bash; }
+eventually 'ls /sys/class/net | grep -vcx lo' 1
+in_session 'ls /sys/class/net | grep -vx lo'
+interface=$answer
+
+say "== the service refuses the mode without the manual's drop-in, and starts with it"
+in_session "sed -i -e '/^ip /d; /^bind /d' -e 's/^nic .*/nic af_xdp:$interface,shared\\nrequirepass $password/' /etc/slotwire/slotwire.conf"
+! $SSH systemctl restart slotwire 2> /dev/null || fail "the default unit has enough privileges"
+eventually 'grep -c -m 1 CAP_BPF /var/log/slotwire/slotwire.log' 1
+$SSH 'systemctl stop slotwire; systemctl reset-failed slotwire' 2> /dev/null || true
+sed -n '/^## Run the service/,/^## /p' "$root/docs/guide/shared-interface.md" | sed -n '/^```sh/,/^```$/{/^```/!p}' |
+  $SSH sh -e || fail "the service does not start"
+eventually "$programs" 1
+eventually 'ps -o user= -p "$(systemctl show --value -p MainPID slotwire)"' slotwire
+eventually 'grep CapPrm "/proc/$(systemctl show --value -p MainPID slotwire)/status" | cut -f2' 0000000000000000
+[ "$(cli set written before)" = OK ] || fail "no reply from the network"
+cli info slotwire | grep -q '^port_driver:xdp_native' || fail "virtio-net does not use native XDP"
+
+say "== the session and the DHCP client work under full load"
+lease="ip -4 -o addr show $interface | sed 's/.*valid_lft \\([0-9]*\\).*/\\1/'"
+redis-benchmark -h "$SLOTWIRE_GUEST" -a $password -q -l -c 100 -P 16 -d 3000 -t get,ping_mbulk > /dev/null 2>&1 &
+load=$!
+trap 'kill $load 2> /dev/null || true' EXIT
+eventually "[ \$($lease) -lt 100 ] && echo aged" aged
+eventually "[ \$($lease) -ge 100 ] && echo renewed" renewed
+kill -0 $load || fail "the load has ended early"
+eventually 'ss -Htn state established sport = :6379 | wc -l' 0
+[ "$(cli info slotwire | sed -n 's/^tcp_fast_path_in:\([0-9]*\).*/\1/p')" -gt 1000 ] || fail "the fast path is not used"
+
+say "== the session works while the node is stopped"
+signal STOP
+eventually 'head -c 3000000 /dev/zero | wc -c' 3000000
+[ "$($SSH wc -c < /bin/bash)" = "$(wc -c < /bin/bash)" ] || fail "a transfer to the host"
+signal CONT
+
+say "== after kill -9, an idle client is reset, no program stays, and the service comes back"
+exec {idle}<> "/dev/tcp/$SLOTWIRE_GUEST/6379"
+printf 'AUTH %s\r\n' $password >&$idle
+read -r -t 120 _ <&$idle || fail "no reply to AUTH"
+in_session 'mkdir -p /run/systemd/system/slotwire.service.d; printf "[Service]\nRestart=no\n" > /run/systemd/system/slotwire.service.d/stay.conf; systemctl daemon-reload'
+signal KILL
+status=0
+read -r -t 120 _ <&$idle 2> /dev/null || status=$?
+[ $status = 1 ] || fail "the idle client was not reset"
+eventually "$programs" 0
+$SSH systemctl start slotwire || fail "the service does not start again"
+[ "$(cli get written)" = before ] || fail "no reply after the crash"
+eventually "$programs" 1
+say "ok"
