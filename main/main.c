@@ -298,6 +298,7 @@ static void on_stopping(void *arg, const char *why)
         log_warning("The append-only file does not contain the current dataset, because its "
                     "rewrite has not finished. The next start will load older data");
     work_dir_watch_stop();
+    machine_shared_follow_listeners(run->machine, run->control); /* they are closed */
     supervisor_stopping();
     reset_guard_stopping();
     run->aof.stopping = true;

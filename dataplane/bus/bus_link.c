@@ -340,6 +340,16 @@ uint64_t bus_links_deadline_us(const struct bus_links *l)
     return e ? e->silent_until_us : UINT64_MAX;
 }
 
+void bus_links_close(struct bus_links *l)
+{
+    struct bus_end *e;
+    TAILQ_FOREACH(e, &l->all, in_all)
+    {
+        if (e->stream)
+            bus_end_close(e);
+    }
+}
+
 void bus_links_end(struct bus_links *l)
 {
     struct bus_end *e;

@@ -75,6 +75,8 @@ void bus_links_publish(struct bus_links *l, struct cluster_publication *p);
 bool bus_links_answered(struct bus_links *l);
 /* When bus_links_run() has to be called though nothing has arrived; UINT64_MAX: never. */
 uint64_t bus_links_deadline_us(const struct bus_links *l);
+/* Closes every link in order, so that no peer takes the end for a crash; control is told. */
+void bus_links_close(struct bus_links *l);
 /* The lcore ends: resets every link; control is told. */
 void bus_links_end(struct bus_links *l);
 /* When the control thread has ended too, before the streams' transport is freed: resets what is

@@ -545,6 +545,8 @@ static void lcore_wind_down(struct lcore *l)
     link_streams_end(l);
     if (l->bus != NULL) {
         bus_auth_end(l->bus_auth);
+        if (l->config.host != NULL) /* a reset, and then the kernel's refusal, signal a crash */
+            bus_links_close(l->bus);
         bus_links_end(l->bus);
     }
     uint64_t until_us = clock_now_us() + CLOSE_WAIT_US;

@@ -293,6 +293,12 @@ def test_outgoing():
         replicate("10.77.0.1", 6379, 1)
 
 
+def await_links(nodes, primary):
+    for node in nodes:
+        within(120, "all links are up", lambda: len(node.call("CLUSTER", "LINKS")) == 2 * (len(nodes) - 1)
+               and b"disconnected" not in node.call("CLUSTER", "NODES") and node.call("CLUSTER", "REPLICAS", primary.id()))
+
+
 def test_cluster():
     """Four primaries and a replica on shared interfaces join a Valkey node, and detect a crash."""
     directives = *OPEN, "cluster-enabled yes", "cluster-node-timeout 30000", "cluster-bus-allow 10.77.0.0/24"
@@ -311,10 +317,16 @@ def test_cluster():
         keys = [b"key%d" % i for i in range(200)]
         on_owners(nodes, [(key, "SET", key, key) for key in keys])
         within(120, "the replica has the keys", lambda: replica.call("DBSIZE") == victim.call("DBSIZE"))
-        for node in nodes:
-            within(120, "all links are up", lambda: len(node.call("CLUSTER", "LINKS")) == 2 * (len(nodes) - 1)
-                   and node.call("CLUSTER", "REPLICAS", victim.id()))
+        await_links(nodes, victim)
         expect("the kernel's connections", kernel_connections(victim.machine, "sport > :0"), 0)
+
+        others[0].stop()
+        others[0].start()
+        all_ok(nodes, 120)
+        await_links(nodes, victim)
+        assert not any(node.has_logged("has died") for node in [victim, *others]), "a shutdown counts as a crash"
+        on_owners(nodes, [(key, "SET", key, key) for key in keys])
+        expect("WAIT", victim.call("WAIT", 1, 15000), 1)
 
         dead = victim.id()
         victim.kill()
