@@ -41,6 +41,9 @@ struct host_net {
     void (*neighbour_request)(struct host_net *host, const struct ip_addr *address);
     /* Returns false if there is no further change of a neighbour. A late caller misses some. */
     bool (*neighbour_next)(struct host_net *host, struct host_neighbour *neighbour);
+    /* Has the port receive the packets of an outgoing connection. Returns false on failure. */
+    bool (*connection_add)(struct host_net *host, uint16_t local_port, const struct ip_addr *remote,
+                           uint16_t remote_port);
     /* The TCP ports that are reserved for outgoing connections. Constant. */
     const uint16_t *ports;
     unsigned port_count;

@@ -85,6 +85,13 @@ static bool neighbour_next(struct host_net *net, struct host_neighbour *neighbou
     return found;
 }
 
+static bool connection_add(struct host_net *net, uint16_t local_port, const struct ip_addr *remote,
+                           uint16_t remote_port)
+{
+    return xdp_endpoints_connect(view_of(net)->watch->options.endpoints, local_port, remote,
+                                 remote_port);
+}
+
 /* ---- on the thread ---- */
 
 static void neighbour_publish(void *watch, const struct host_neighbour *neighbour)
@@ -217,6 +224,7 @@ static bool views_init(struct host_watch *w)
                                                   .route_get = route_get,
                                                   .neighbour_request = neighbour_request,
                                                   .neighbour_next = neighbour_next,
+                                                  .connection_add = connection_add,
                                                   .ports = endpoints->ports,
                                                   .port_count = endpoints->port_count},
                                           .watch = w,

@@ -125,7 +125,7 @@ struct shared_interface *shared_interface_open(const char *name, unsigned lcore_
         shared_interface_close(s);
         return NULL;
     }
-    xdp_endpoints_init(&s->endpoints, s->program.endpoints, lcore_count);
+    xdp_endpoints_init(&s->endpoints, &s->program, lcore_count);
     return s;
 }
 

@@ -6,7 +6,6 @@
 #include <bpf/bpf.h>
 #include "check.h"
 #include "log.h"
-#include "xdp_program.h"
 
 /* A connection needs a port that hashes to its lcore. Without one, it uses a kernel socket. */
 #define PORTS_PER_LCORE 16
@@ -38,9 +37,10 @@ static int port_reserve(uint16_t *port)
     return fd;
 }
 
-void xdp_endpoints_init(struct xdp_endpoints *e, int map_fd, unsigned lcore_count)
+void xdp_endpoints_init(struct xdp_endpoints *e, const struct xdp_program *program,
+                        unsigned lcore_count)
 {
-    *e = (struct xdp_endpoints){.map_fd = map_fd, .lock = PTHREAD_MUTEX_INITIALIZER};
+    *e = (struct xdp_endpoints){.program = program, .lock = PTHREAD_MUTEX_INITIALIZER};
     while (e->port_count < lcore_count * PORTS_PER_LCORE &&
            e->port_count < XDP_OUTGOING_PORTS_MAX) {
         e->port_fds[e->port_count] = port_reserve(&e->ports[e->port_count]);
@@ -54,6 +54,14 @@ void xdp_endpoints_fini(struct xdp_endpoints *e)
 {
     while (e->port_count > 0)
         close(e->port_fds[--e->port_count]);
+}
+
+bool xdp_endpoints_connect(const struct xdp_endpoints *e, uint16_t local_port,
+                           const struct ip_addr *remote, uint16_t remote_port)
+{
+    const struct xdp_connection key = {htons(remote_port), htons(local_port), remote->w[3]};
+    const uint32_t unused = 0;
+    return bpf_map_update_elem(e->program->connections, &key, &unused, BPF_ANY) == 0;
 }
 
 static bool listener_covers(const struct xdp_listener *l, const struct ip_addr *address)
@@ -90,25 +98,24 @@ static void map_prune(const struct xdp_endpoints *e)
     const uint32_t retired = XDP_ENDPOINT_RETIRED;
     unsigned retired_count = 0;
     struct xdp_endpoint next;
-    for (bool more = bpf_map_get_next_key(e->map_fd, NULL, &next) == 0; more;) {
+    for (bool more = bpf_map_get_next_key(e->program->endpoints, NULL, &next) == 0; more;) {
         const struct xdp_endpoint key = next;
-        more = bpf_map_get_next_key(e->map_fd, &key, &next) == 0;
+        more = bpf_map_get_next_key(e->program->endpoints, &key, &next) == 0;
         bool keeps_address = has_address(e, &key.address);
         if (keeps_address && has_port(e, &key))
             continue;
         if (!keeps_address || ++retired_count > XDP_RETIRED_MAX)
-            (void)bpf_map_delete_elem(e->map_fd, &key);
+            (void)bpf_map_delete_elem(e->program->endpoints, &key);
         else
-            (void)bpf_map_update_elem(e->map_fd, &key, &retired, BPF_EXIST);
+            (void)bpf_map_update_elem(e->program->endpoints, &key, &retired, BPF_EXIST);
     }
 }
 
-static bool map_activate(const struct xdp_endpoints *e, const struct ip_addr *address,
-                         uint16_t port)
+static bool map_add(const struct xdp_endpoints *e, const struct ip_addr *address, uint16_t port,
+                    uint32_t state)
 {
     const struct xdp_endpoint key = {.address = *address, .port = htons(port)};
-    const uint32_t active = XDP_ENDPOINT_ACTIVE;
-    return bpf_map_update_elem(e->map_fd, &key, &active, BPF_ANY) == 0;
+    return bpf_map_update_elem(e->program->endpoints, &key, &state, BPF_ANY) == 0;
 }
 
 static void map_update(const struct xdp_endpoints *e)
@@ -118,10 +125,10 @@ static void map_update(const struct xdp_endpoints *e)
     for (unsigned a = 0; a < e->address_count; a++) {
         const struct ip_addr *address = &e->addresses[a];
         for (unsigned i = 0; i < e->port_count; i++)
-            complete &= map_activate(e, address, e->ports[i]);
+            complete &= map_add(e, address, e->ports[i], XDP_ENDPOINT_OUTGOING);
         for (unsigned i = 0; i < e->listener_count; i++)
             if (listener_covers(&e->listeners[i], address))
-                complete &= map_activate(e, address, e->listeners[i].port);
+                complete &= map_add(e, address, e->listeners[i].port, XDP_ENDPOINT_ACTIVE);
     }
     if (!complete)
         log_warning("Cannot update the ports of the XDP program: %s", strerror(errno));

@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include "host_net.h"
+#include "xdp_program.h"
 
 #define XDP_LISTENERS_MAX 48
 #define XDP_OUTGOING_PORTS_MAX 256
@@ -22,7 +23,7 @@ struct xdp_listener {
 };
 
 struct xdp_endpoints {
-    int map_fd;
+    const struct xdp_program *program;
     unsigned port_count;
     uint16_t ports[XDP_OUTGOING_PORTS_MAX];
     int port_fds[XDP_OUTGOING_PORTS_MAX];
@@ -33,10 +34,14 @@ struct xdp_endpoints {
     struct xdp_listener listeners[XDP_LISTENERS_MAX];
 };
 
-/* Reserves outgoing ports for that many lcores, as far as the kernel has some. Borrows map_fd. */
-void xdp_endpoints_init(struct xdp_endpoints *e, int map_fd, unsigned lcore_count);
+/* Reserves outgoing ports for that many lcores, as far as the kernel has some. */
+void xdp_endpoints_init(struct xdp_endpoints *e, const struct xdp_program *program,
+                        unsigned lcore_count);
 /* Releases the ports. The program must be detached. */
 void xdp_endpoints_fini(struct xdp_endpoints *e);
+/* As host_net.connection_add(). Takes no lock. */
+bool xdp_endpoints_connect(const struct xdp_endpoints *e, uint16_t local_port,
+                           const struct ip_addr *remote, uint16_t remote_port);
 /* Both functions replace the earlier list, and log a failure to update the map. */
 void xdp_endpoints_set_addresses(struct xdp_endpoints *e, const struct ip_addr *addresses,
                                  unsigned count);

@@ -14,6 +14,7 @@
 #include "bpf_assembler.h"
 
 #define FRAGMENTED_PACKETS_MAX 1024
+#define CONNECTIONS_MAX 65536
 
 /* Registers that helper calls preserve. */
 #define CONTEXT R6
@@ -37,7 +38,8 @@ enum {
     IP6 = TCP - IP6_LEN,
     ETHERNET = IP4 - ETH_HLEN,
     ENDPOINT = IP6 - (int)sizeof(struct xdp_endpoint),
-    FRAGMENT_KEY = ENDPOINT - 16, /* source, destination, identification */
+    CONNECTION = ENDPOINT - (int)sizeof(struct xdp_connection),
+    FRAGMENT_KEY = CONNECTION - 16, /* source, destination, identification */
     ICMP = FRAGMENT_KEY - 56,
     QUOTE = ICMP + ICMP_LEN,
 };
@@ -45,6 +47,8 @@ enum {
 
 #define IP4_FIELD(name) ((int)offsetof(struct iphdr, name))
 #define IP6_FIELD(name) ((int)offsetof(struct ip6_hdr, name))
+#define CONNECTION_FIELD(name) (CONNECTION + (int)offsetof(struct xdp_connection, name))
+#define IP6_TAIL 12 /* the offset of an address's last four bytes */
 #define ENDPOINT_PORT (ENDPOINT + (int)offsetof(struct xdp_endpoint, port))
 
 enum label {
@@ -54,6 +58,7 @@ enum label {
     IS_LATER_FRAGMENT,
     IS_SEGMENT,
     IS_QUOTE,
+    IS_RETIRED,
     RETIRED_IP6,
     RETIRED_LOOKUP,
     NODE_SEGMENT,
@@ -117,6 +122,14 @@ static void endpoint_port(struct assembler *a, int from)
     asm_stack_store(a, BPF_DW, ENDPOINT_PORT, R1);
 }
 
+static void quoted_ports(struct assembler *a, int tcp)
+{
+    const int source = tcp + (int)offsetof(struct tcphdr, source);
+    endpoint_port(a, source);
+    stack_copy(a, BPF_H, CONNECTION_FIELD(local_port), source);
+    stack_copy(a, BPF_H, CONNECTION_FIELD(remote_port), tcp + (int)offsetof(struct tcphdr, dest));
+}
+
 static void map_call(struct assembler *a, enum bpf_func_id helper, int map_fd, int key)
 {
     asm_map(a, R1, map_fd);
@@ -141,6 +154,7 @@ static void ip4_build(struct assembler *a, const struct xdp_program *p)
     asm_stack_store(a, BPF_DW, FRAGMENT_KEY + 8, R1);
     asm_jump_if(a, FIRST_FRAGMENT, BPF_JSET, htons(IP_OFFMASK), IS_LATER_FRAGMENT);
     endpoint_address4(a, IP4 + IP4_FIELD(daddr));
+    stack_copy(a, BPF_W, CONNECTION_FIELD(remote_address), IP4 + IP4_FIELD(saddr));
     asm_jump(a, IS_SEGMENT);
 
     asm_label(a, IS_LATER_FRAGMENT);
@@ -157,7 +171,8 @@ static void ip4_build(struct assembler *a, const struct xdp_program *p)
     byte_require(a, QUOTE, IP4_MIN_VERSION_IHL, PASS); /* the node sends no options */
     byte_require(a, QUOTE + IP4_FIELD(protocol), IPPROTO_TCP, PASS);
     endpoint_address4(a, QUOTE + IP4_FIELD(saddr));
-    endpoint_port(a, QUOTE + IP4_LEN);
+    stack_copy(a, BPF_W, CONNECTION_FIELD(remote_address), QUOTE + IP4_FIELD(daddr));
+    quoted_ports(a, QUOTE + IP4_LEN);
     asm_jump(a, IS_QUOTE);
 }
 
@@ -165,12 +180,13 @@ static void ip6_build(struct assembler *a)
 {
     asm_alu(a, BPF_MOV, FAMILY, 6);
     asm_alu(a, BPF_MOV, FIRST_FRAGMENT, 0);
-    stack_clear(a, FRAGMENT_KEY, ENDPOINT);
+    stack_clear(a, FRAGMENT_KEY, CONNECTION);
     asm_alu(a, BPF_MOV, OFFSET, ETH_HLEN);
     frame_copy(a, IP6, IP6_LEN);
     asm_alu(a, BPF_ADD, OFFSET, IP6_LEN);
     byte_require(a, IP6 + IP6_FIELD(ip6_nxt), IPPROTO_TCP, IS_ICMP6);
     endpoint_address6(a, IP6 + IP6_FIELD(ip6_dst));
+    stack_copy(a, BPF_W, CONNECTION_FIELD(remote_address), IP6 + IP6_FIELD(ip6_src) + IP6_TAIL);
     asm_jump(a, IS_SEGMENT);
 
     asm_label(a, IS_ICMP6);
@@ -182,7 +198,8 @@ static void ip6_build(struct assembler *a)
     asm_jump_if(a, R1, BPF_JGT, ICMP6_PACKET_TOO_BIG, PASS);
     byte_require(a, QUOTE + IP6_FIELD(ip6_nxt), IPPROTO_TCP, PASS);
     endpoint_address6(a, QUOTE + IP6_FIELD(ip6_src));
-    endpoint_port(a, QUOTE + IP6_LEN);
+    stack_copy(a, BPF_W, CONNECTION_FIELD(remote_address), QUOTE + IP6_FIELD(ip6_dst) + IP6_TAIL);
+    quoted_ports(a, QUOTE + IP6_LEN);
 }
 
 static void quote_build(struct assembler *a, const struct xdp_program *p)
@@ -191,6 +208,9 @@ static void quote_build(struct assembler *a, const struct xdp_program *p)
     asm_jump_if(a, R0, BPF_JEQ, 0, PASS);
     asm_load(a, BPF_W, R1, R0, 0);
     asm_jump_if(a, R1, BPF_JEQ, XDP_ENDPOINT_ACTIVE, REDIRECT);
+    asm_jump_if(a, R1, BPF_JEQ, XDP_ENDPOINT_RETIRED, PASS);
+    map_call(a, BPF_FUNC_map_lookup_elem, p->connections, CONNECTION);
+    asm_jump_if(a, R0, BPF_JNE, 0, REDIRECT);
     asm_jump(a, PASS);
 }
 
@@ -225,6 +245,13 @@ static void segment_build(struct assembler *a, const struct xdp_program *p)
     asm_jump_if(a, R0, BPF_JEQ, 0, HOST_SEGMENT);
     asm_load(a, BPF_W, R1, R0, 0);
     asm_jump_if(a, R1, BPF_JEQ, XDP_ENDPOINT_ACTIVE, NODE_SEGMENT);
+    asm_jump_if(a, R1, BPF_JEQ, XDP_ENDPOINT_RETIRED, IS_RETIRED);
+    stack_copy(a, BPF_W, CONNECTION, TCP); /* both ports */
+    map_call(a, BPF_FUNC_map_lookup_elem, p->connections, CONNECTION);
+    asm_jump_if(a, R0, BPF_JNE, 0, NODE_SEGMENT);
+    asm_jump(a, HOST_SEGMENT);
+
+    asm_label(a, IS_RETIRED);
     retired_build(a);
 
     asm_label(a, NODE_SEGMENT);
@@ -274,10 +301,14 @@ static void program_build(struct assembler *a, const struct xdp_program *p)
 bool xdp_program_load(struct xdp_program *p, uint32_t endpoints_max)
 {
     const uint32_t word = sizeof(uint32_t);
-    *p = (struct xdp_program){-1, -1, -1, -1};
+    *p = (struct xdp_program){-1, -1, -1, -1, -1};
     p->endpoints = bpf_map_create(BPF_MAP_TYPE_HASH, "endpoints", sizeof(struct xdp_endpoint), word,
                                   endpoints_max, NULL);
     if (p->endpoints < 0)
+        return false;
+    p->connections = bpf_map_create(BPF_MAP_TYPE_LRU_HASH, "connections",
+                                    sizeof(struct xdp_connection), word, CONNECTIONS_MAX, NULL);
+    if (p->connections < 0)
         return false;
     p->sockets = bpf_map_create(BPF_MAP_TYPE_XSKMAP, "sockets", word, word, XDP_QUEUES_MAX, NULL);
     if (p->sockets < 0)
@@ -294,9 +325,9 @@ bool xdp_program_load(struct xdp_program *p, uint32_t endpoints_max)
 
 void xdp_program_close(struct xdp_program *p)
 {
-    const int fds[] = {p->program, p->fragments, p->sockets, p->endpoints};
+    const int fds[] = {p->program, p->fragments, p->sockets, p->connections, p->endpoints};
     for (size_t i = 0; i < sizeof(fds) / sizeof(fds[0]); i++)
         if (fds[i] >= 0)
             close(fds[i]);
-    *p = (struct xdp_program){-1, -1, -1, -1};
+    *p = (struct xdp_program){-1, -1, -1, -1, -1};
 }

@@ -2,10 +2,10 @@
  * socket of their RX queue, and passes all others to the kernel:
  *
  * - TCP segments to an endpoint in the map: over IPv4 with or without options, and over IPv6
- *   without extension headers.
+ *   without extension headers. An outgoing endpoint also needs an entry in the connection map.
  * - The further IPv4 fragments of such a segment, if its first fragment has arrived before them.
  * - The ICMP errors "destination unreachable" and "packet too big", if they quote a TCP segment
- *   from an active endpoint.
+ *   from such an endpoint, unless it is retired.
  *
  * Any thread. */
 #pragma once
@@ -28,11 +28,20 @@ enum xdp_endpoint_state {
     /* The node has stopped listening, but may still have connections. It receives the segments
      * that have no SYN flag and belong to no socket of the kernel. */
     XDP_ENDPOINT_RETIRED,
+    /* A reserved port. The host's NAT ignores that reservation, so only known peers count. */
+    XDP_ENDPOINT_OUTGOING,
+};
+
+/* The key of the connection map, in network byte order. Its uint32_t value is not used. */
+struct xdp_connection {
+    uint16_t remote_port, local_port;
+    uint32_t remote_address; /* of IPv6, the last four bytes */
 };
 
 /* File descriptors, or -1. */
 struct xdp_program {
     int endpoints; /* a hash map */
+    int connections; /* an LRU map, so that entries need not be deleted */
     int sockets;   /* an XSK map, by RX queue */
     int fragments; /* the program's own state */
     int program;

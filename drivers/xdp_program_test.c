@@ -26,9 +26,10 @@
 #define IDS 3
 
 enum { HOST_ADDRESS, OTHER_ADDRESS, ADDRESSES };
-/* The kernel listens on TAKEN_PORT, which is retired too. */
-enum { ACTIVE_PORT, RETIRED_PORT, TAKEN_PORT, FOREIGN_PORT, PORTS };
-static const uint16_t ports[PORTS] = {6379, 6380, 6381, 22};
+/* The kernel listens on TAKEN_PORT, which is retired too. Only peer 0 has a connection with
+ * OUTGOING_PORT. */
+enum { ACTIVE_PORT, RETIRED_PORT, TAKEN_PORT, OUTGOING_PORT, FOREIGN_PORT, PORTS };
+static const uint16_t ports[PORTS] = {6379, 6380, 6381, 40000, 22};
 
 enum kind { SEGMENT, DATAGRAM, ERROR_TOO_BIG, ERROR_UNREACHABLE, ERROR_OTHER, ARP, KINDS };
 enum part { WHOLE, FIRST_FRAGMENT, MIDDLE_FRAGMENT, LAST_FRAGMENT, PARTS };
@@ -162,7 +163,8 @@ static bool model_is_for_node(const struct packet *p, bool complete)
     bool has_extension = p->ip6 && (p->options > 0 || p->part != WHOLE);
     if (!complete || p->tags > 0 || has_extension || (p->ip6 && p->mapped))
         return false;
-    bool active = p->address == HOST_ADDRESS && p->port == ACTIVE_PORT;
+    bool connected = p->port == OUTGOING_PORT && p->peer == 0;
+    bool active = p->address == HOST_ADDRESS && (p->port == ACTIVE_PORT || connected);
     if (p->kind == ERROR_TOO_BIG || p->kind == ERROR_UNREACHABLE)
         return active && p->part == WHOLE && !p->quotes_udp;
     if (p->kind != SEGMENT)
@@ -208,12 +210,17 @@ static struct packet packet_draw(void)
 
 static void endpoints_add(void)
 {
+    const uint32_t states[] = {XDP_ENDPOINT_ACTIVE, XDP_ENDPOINT_RETIRED, XDP_ENDPOINT_RETIRED,
+                               XDP_ENDPOINT_OUTGOING};
     for (unsigned ip6 = 0; ip6 < 2; ip6++) {
-        for (unsigned port = ACTIVE_PORT; port <= TAKEN_PORT; port++) {
+        for (unsigned port = ACTIVE_PORT; port <= OUTGOING_PORT; port++) {
             const struct xdp_endpoint key = {address_of(ip6, 1), htons(ports[port]), {0}};
-            const uint32_t state = port == ACTIVE_PORT ? XDP_ENDPOINT_ACTIVE : XDP_ENDPOINT_RETIRED;
-            assert_int_equal(bpf_map_update_elem(program.endpoints, &key, &state, BPF_ANY), 0);
+            assert_int_equal(bpf_map_update_elem(program.endpoints, &key, &states[port], BPF_ANY),
+                             0);
         }
+        const struct xdp_connection key = {htons(ports[ACTIVE_PORT]), htons(ports[OUTGOING_PORT]),
+                                           address_of(ip6, 100).w[3]};
+        assert_int_equal(bpf_map_update_elem(program.connections, &key, states, BPF_ANY), 0);
     }
 }
 

@@ -25,12 +25,14 @@ static bool port_in_use(void *arg, uint16_t port)
 static uint16_t reserved_port_pick(struct port_search *search)
 {
     struct tcp *t = search->t;
-    const struct host_net *net = t->nif->host->net;
+    const struct flow_tuple *tuple = &search->tuple;
+    struct host_net *net = t->nif->host->net;
     for (unsigned tries = 0; tries < net->port_count; tries++) {
         uint16_t port = net->ports[t->port_cursor++ % net->port_count];
         search->tuple.local_port = port;
-        uint16_t owner = flow_owner_of_hash(t->config.steering, tcp_flow_hash(t, &search->tuple));
-        if (owner == t->config.lcore && !port_in_use(search, port))
+        uint16_t owner = flow_owner_of_hash(t->config.steering, tcp_flow_hash(t, tuple));
+        if (owner == t->config.lcore && !port_in_use(search, port) &&
+            net->connection_add(net, port, &tuple->remote, tuple->remote_port))
             return port;
     }
     return 0;
