@@ -3,6 +3,7 @@
 #include <linux/if.h>
 #include <linux/if_arp.h>
 #include <linux/rtnetlink.h>
+#include <netinet/in.h>
 #include <stdlib.h>
 #include <libmnl/libmnl.h>
 #include "check.h"
@@ -253,6 +254,7 @@ bool netlink_route_get(struct netlink *n, const struct ip_addr *source,
     info->rtm_family = family_of(destination);
     info->rtm_dst_len = bits_of(destination);
     request_put_address(n, RTA_DST, destination);
+    mnl_attr_put_u8((struct nlmsghdr *)n->buffer, RTA_IP_PROTO, IPPROTO_TCP);
     if (source != NULL) {
         info->rtm_src_len = bits_of(source);
         request_put_address(n, RTA_SRC, source);
@@ -322,6 +324,8 @@ static void event_read(const struct netlink *n, const struct nlmsghdr *message,
         if (((const struct ndmsg *)header)->ndm_ifindex == (int)n->ifindex &&
             neighbour_read(message, &neighbour) != NETLINK_NEIGHBOUR_UNKNOWN)
             events->neighbour(events->arg, &neighbour);
+        /* The kernel avoids a failed router without a notification about the route. */
+        events->routes |= neighbour.failed;
         return;
     case RTM_NEWLINK:
     case RTM_DELLINK:
