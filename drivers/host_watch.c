@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
+#include <bpf/bpf.h>
 #include "beside.h"
 #include "check.h"
 #include "host_netlink.h"
@@ -17,6 +18,7 @@
 #define REQUESTS_BURST 64
 #define RETRY_MS 100 /* after a failed query */
 #define DISCARD_PORT 9
+#define NATIVE_MTU_MAX 3400 /* a frame and XDP's metadata fit into one page */
 #define MTU_MIN 576 /* of the node's stack */
 
 struct lcore_view {
@@ -32,7 +34,8 @@ struct host_watch {
     int requests[2]; /* a pipe of struct ip_addr; closing its write end stops the thread */
     pthread_t thread;
     bool running;
-    bool removed;
+    bool removed, detached;
+    uint32_t first_mtu; /* which the driver has accepted together with the program */
     void (*changed)(void *arg);
     void *arg;
 
@@ -158,6 +161,22 @@ static uint16_t mtu_supported(uint32_t mtu)
     return (uint16_t)mtu;
 }
 
+/* virtio-net checks the MTU only when a program is attached. If the MTU rises afterwards, it drops
+ * the host's large packets. */
+static void mtu_follow(struct host_watch *w, uint32_t mtu)
+{
+    if (w->first_mtu == 0)
+        w->first_mtu = mtu;
+    if (w->detached || w->options.native_link_fd < 0 || mtu <= NATIVE_MTU_MAX ||
+        mtu <= w->first_mtu)
+        return;
+    w->detached = true;
+    (void)bpf_link_detach(w->options.native_link_fd);
+    log_warning("The MTU of the shared interface %s has risen to %u, which native XDP does not "
+                "support. All connections use kernel sockets until the node restarts",
+                w->options.interface, mtu);
+}
+
 /* Publishes the interface's current state. Returns false if a query has failed. */
 static bool link_read(struct host_watch *w)
 {
@@ -170,15 +189,17 @@ static bool link_read(struct host_watch *w)
             return false;
         memcpy(link.mac, kernel.mac, sizeof(link.mac));
         link.mtu = mtu_supported(kernel.mtu);
+        mtu_follow(w, kernel.mtu);
     } else if (errno == ENODEV) {
         log_warning("The shared interface %s has been removed. All connections use kernel sockets "
                     "until the node restarts",
                     w->options.interface);
         w->removed = true;
-        link.address_count = 0;
     } else {
         return false;
     }
+    if (w->removed || w->detached)
+        link.address_count = 0;
     xdp_endpoints_set_addresses(w->options.endpoints, link.addresses, link.address_count);
     pthread_mutex_lock(&w->lock);
     w->link = link;

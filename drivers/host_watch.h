@@ -15,6 +15,7 @@ struct host_watch_options {
     const char *interface; /* for the log */
     unsigned ifindex;
     unsigned lcore_count;
+    int native_link_fd; /* the BPF link of a program in the driver; -1 with generic XDP */
     struct xdp_endpoints *endpoints; /* receives each new address before the lcores do */
 };
 

@@ -86,6 +86,19 @@ static bool ethtool_query(const char *interface, void *command)
     return answered;
 }
 
+bool port_device_delegates_xdp(const char *interface)
+{
+    struct ethtool_drvinfo info = {.cmd = ETHTOOL_GDRVINFO};
+    return ethtool_query(interface, &info) &&
+           (strcmp(info.driver, "bonding") == 0 || strcmp(info.driver, "hv_netvsc") == 0);
+}
+
+bool port_device_merges(const char *interface)
+{
+    struct ethtool_value gro = {.cmd = ETHTOOL_GGRO};
+    return ethtool_query(interface, &gro) && gro.data != 0;
+}
+
 uint32_t port_device_speed_mbps(const char *interface)
 {
     struct ethtool_cmd settings = {.cmd = ETHTOOL_GSET};

@@ -21,5 +21,9 @@ struct port_device_queues {
     int receive; /* all queues that receive frames */
 };
 struct port_device_queues port_device_queues(const char *interface);
+/* Returns true if the interface's driver attaches an XDP program to the devices below it. */
+bool port_device_delegates_xdp(const char *interface);
+/* Returns true if the interface merges received segments in software (GRO). */
+bool port_device_merges(const char *interface);
 /* Returns the link speed of a kernel interface, from ethtool, or 0 if it is unknown. */
 uint32_t port_device_speed_mbps(const char *interface);

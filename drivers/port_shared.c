@@ -207,10 +207,12 @@ static bool port_init(struct shared_port *port, const struct eal *eal)
         if (!queue_init(port, index, &eal->lcore[index]))
             return false;
     }
-    port->watch = host_watch_new(&(struct host_watch_options){.interface = interface->name,
-                                                              .ifindex = interface->ifindex,
-                                                              .lcore_count = interface->lcore_count,
-                                                              .endpoints = &interface->endpoints});
+    port->watch = host_watch_new(
+        &(struct host_watch_options){.interface = interface->name,
+                                     .ifindex = interface->ifindex,
+                                     .lcore_count = interface->lcore_count,
+                                     .native_link_fd = interface->native ? interface->link_fd : -1,
+                                     .endpoints = &interface->endpoints});
     if (port->watch == NULL)
         return false;
     struct host_link link;

@@ -1,5 +1,6 @@
 #include "shared_check.h"
 #include <errno.h>
+#include <glob.h>
 #include <net/if.h>
 #include <sys/utsname.h>
 #include "host_netlink.h"
@@ -37,6 +38,31 @@ static bool link_read(const char *name, struct netlink_link *link, char err[SHAR
     return known || shared_fail(err, "cannot query the interface: %s", strerror(errno));
 }
 
+/* Generic XDP suppresses GRO only on its own interface, not on the devices below a bond, a bridge
+ * or a VLAN. Their merged segments would exceed a frame of the AF_XDP socket. */
+static bool lower_devices_check(const char *name, char err[SHARED_ERROR_SIZE])
+{
+    static const char prefix[] = "lower_";
+    char pattern[64];
+    glob_t found;
+    bool fit = true;
+    snprintf(pattern, sizeof(pattern), "/sys/class/net/%.15s/%s*", name, prefix);
+    if (glob(pattern, 0, NULL, &found) != 0)
+        return true;
+    for (size_t i = 0; i < found.gl_pathc && fit; i++) {
+        const char *lower = strrchr(found.gl_pathv[i], '/') + 1 + strlen(prefix);
+        if (port_device_merges(lower))
+            fit = shared_fail(err,
+                              "the underlying device %s merges received segments, which the node "
+                              "could not receive. Run ethtool -K %s gro off, or use nic kernel",
+                              lower, lower);
+        else
+            fit = lower_devices_check(lower, err);
+    }
+    globfree(&found);
+    return fit;
+}
+
 bool shared_check(const char *name, char err[SHARED_ERROR_SIZE])
 {
     struct netlink_link link;
@@ -45,12 +71,12 @@ bool shared_check(const char *name, char err[SHARED_ERROR_SIZE])
     if (!link.ethernet)
         return shared_fail(err, "the interface is not an Ethernet interface. Use nic kernel");
     if (link.xdp_program_id != 0)
-        return shared_fail(
-            err,
-            "the interface already has the XDP program %u, of another slotwire node or of "
-            "other software (ip link show %s). Stop that, or use nic kernel for this node",
-            link.xdp_program_id, name);
-    return true;
+        return shared_fail(err,
+                           "the interface already has the XDP program %u, of another slotwire node "
+                           "or of other software. Stop that, remove a leftover with ip link set "
+                           "dev %s xdp off, or use nic kernel for this node",
+                           link.xdp_program_id, name);
+    return lower_devices_check(name, err);
 }
 
 size_t shared_check_locked_bytes(const char *name)

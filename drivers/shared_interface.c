@@ -85,13 +85,16 @@ static bool senders_open(struct shared_interface *s, unsigned count, char err[SH
 /* Unlike an attachment through netlink, a BPF link ends with its last descriptor. */
 static int link_create(const struct shared_interface *s, uint32_t mode)
 {
-    const struct bpf_link_create_opts options = {.sz = sizeof(options), .flags = mode};
+    LIBBPF_OPTS(bpf_link_create_opts, options, .flags = mode);
     return bpf_link_create(s->program.program, (int)s->ifindex, BPF_XDP, &options);
 }
 
 static bool program_attach(struct shared_interface *s, char err[SHARED_ERROR_SIZE])
 {
-    s->link_fd = link_create(s, XDP_FLAGS_DRV_MODE);
+    /* A socket accepts no packets from a program that runs on a device below its interface. */
+    errno = EOPNOTSUPP;
+    if (!port_device_delegates_xdp(s->name))
+        s->link_fd = link_create(s, XDP_FLAGS_DRV_MODE);
     s->native = s->link_fd >= 0;
     if (s->native)
         return true;

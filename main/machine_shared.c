@@ -1,6 +1,8 @@
 #include "machine_shared.h"
 #include <stdio.h>
 #include "bind_list.h"
+#include "cluster_secret.h"
+#include "config_kernel.h"
 #include "control.h"
 #include "host_mail.h"
 #include "host_watch.h"
@@ -72,6 +74,12 @@ void machine_shared_follow_listeners(struct machine *m, const struct control *co
     struct listener_list list = {0};
     control_listeners_each(control, listener_add, &list);
     xdp_endpoints_set_listeners(&m->shared->endpoints, list.at, list.count);
+}
+
+bool machine_shared_bus_is_open(const struct config *config)
+{
+    return config->cluster_enabled && config_shares_interface(config) && !config->tls_cluster &&
+           config->cluster_bus_allow[0] == '\0' && cluster_secret_accepts(SECRET_NONE);
 }
 
 void machine_shared_halt(struct machine *m)

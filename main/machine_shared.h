@@ -14,5 +14,7 @@ bool machine_shared_open(struct machine *m, const struct port_spec *spec, unsign
 bool machine_shared_begin(struct machine *m, char err[MACHINE_ERROR_SIZE]);
 /* Gives the XDP program the ports on which the node listens through the kernel. */
 void machine_shared_follow_listeners(struct machine *m, const struct control *control);
+/* Returns true if only a secret protects the bus on a shared interface, and it is optional. */
+bool machine_shared_bus_is_open(const struct config *config);
 /* Stops following the kernel. The lcores must have left their loops. */
 void machine_shared_halt(struct machine *m);

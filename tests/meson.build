@@ -108,7 +108,7 @@ foreach part : ['access', 'listeners', 'replication', 'mixed', 'addresses', 'cra
   test('lab/kernel_' + part, files('lab/kernel.sh'), args: part, suite: 'lab', env: tests_env, timeout: 600,
     depends: slotwire)
 endforeach
-foreach part : ['queues', 'access', 'changes', 'faults', 'outgoing', 'cluster']
+foreach part : ['queues', 'access', 'changes', 'faults', 'bridge', 'outgoing', 'cluster']
   test('lab/shared_' + part, files('lab/shared.sh'), args: part, suite: 'lab', env: tests_env, timeout: 600,
     depends: slotwire)
 endforeach

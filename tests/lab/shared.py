@@ -245,9 +245,15 @@ def test_faults():
         assert "cluster-secret-file, tls-cluster or cluster-bus-allow" in refusal(second, "--cluster-enabled", "yes")
         assert "not available on a shared interface" in refusal(second, "--ip", "10.77.0.9/24")
 
+        # The node detaches its program rather than let a driver drop the host's jumbo frames.
+        node.start()
+        on(host, "ip link set eth0 mtu 9001")
+        within(60, "the program is gone", lambda: not has_program(host))
+        exchange(Client(host.ip))
+        node.stop()
+
         # A veth pair refuses native XDP with jumbo frames. Generic XDP leaves the peer's GSO on.
         run("ip", "link", "set", "sw2", "mtu", 9001, "gso_max_segs", 1)
-        on(host, "ip link set eth0 mtu 9001")
         node.start()
         assert node.has_logged("Using generic XDP")
         counters = info(node, "slotwire")
@@ -263,6 +269,21 @@ def test_faults():
         exchange(local)
         sleeps = int(info(local, "slotwire")["lcore_sleeps"])
         within(60, "the lcore still sleeps", lambda: int(info(local, "slotwire")["lcore_sleeps"]) > sleeps)
+
+
+def test_bridge():
+    """The addresses belong to a bridge, whose port must not merge segments."""
+    host = Host(2)
+    run("ip", "link", "set", "sw2", "gso_max_segs", 1)
+    on(host, f"ip addr flush dev eth0; ip link add br0 up type bridge forward_delay 0; ip link set eth0 master br0; "
+       f"ip addr add {host.ip}/24 dev br0; ethtool -K eth0 gro on")
+    own_sysfs = "unshare", "--mount", "sh", "-ec", 'mount -t sysfs none /sys; exec "$@"', "sh"
+    node = Shared(host, *OPEN, prefix=own_sysfs)
+    node.nic = "af_xdp:br0,shared"
+    assert "ethtool -K eth0 gro off" in refusal(node)
+    on(host, "ethtool -K eth0 gro off")
+    with node:
+        bypassing_client(host, host.ip)
 
 
 def test_outgoing():
