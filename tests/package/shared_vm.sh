@@ -40,7 +40,7 @@ eventually() {
 programs='ip link | grep -c prog/xdp'
 signal() { in_session "systemctl kill --kill-whom=main --signal=$1 slotwire"; }
 
-$SSH 'cat > /current.deb && dpkg --install /current.deb > /dev/null' < "$root/build-package/vm/current.deb"
+$SSH 'systemctl stop redis-server && cat > /current.deb && dpkg --install /current.deb > /dev/null' < "$root/build-package/vm/current.deb"
 coproc session { $SSH bash; }
 eventually 'ls /sys/class/net | grep -vcx lo' 1
 in_session 'ls /sys/class/net | grep -vx lo'
