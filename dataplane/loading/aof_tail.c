@@ -41,12 +41,20 @@ static bool first_byte_take(struct aof_tail *t, uint8_t byte)
     return true;
 }
 
+/* The loader skips a name that begins with '#', which would hide a damaged EXEC. Later in the name
+ * it is valid, because Redis logs the names that rename-command has given. */
+static bool name_byte_take(struct aof_tail *t, uint8_t byte)
+{
+    bool is_first = !t->name_begun;
+    t->name_begun = true;
+    return is_printable(byte) && !(is_first && byte == '#');
+}
+
 static bool argument_byte_take(struct aof_tail *t, uint8_t byte)
 {
     if (t->number > 0) {
         t->number--;
-        /* The loader skips a name that begins with '#', which would hide a damaged EXEC. */
-        return !t->in_name || (is_printable(byte) && byte != '#');
+        return !t->in_name || name_byte_take(t, byte);
     }
     t->in_name = false;
     t->arguments_left--;
@@ -65,6 +73,7 @@ static bool byte_take(struct aof_tail *t, uint8_t byte)
             return digit_take(t, byte, 1, INT32_MAX);
         t->arguments_left = t->number;
         t->in_name = true;
+        t->name_begun = false;
         return t->has_digit && line_end(t, byte, AOF_TAIL_DOLLAR);
     case AOF_TAIL_DOLLAR:
         number_begin(t, AOF_TAIL_LENGTH);

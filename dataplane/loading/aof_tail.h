@@ -29,7 +29,7 @@ struct aof_tail {
     enum aof_tail_state state, after_line;
     uint64_t arguments_left;
     uint64_t number; /* the count or length being read, then the missing bytes of the argument */
-    bool has_digit, in_name;
+    bool has_digit, in_name, name_begun;
 };
 
 /* Checks the next bytes. Returns false at the first byte that cannot continue the prefix; the tail

@@ -64,6 +64,7 @@ static void test_the_first_invalid_byte_is_found(void **state)
         "#TS:1\n",
         "#TS:1\r*",
         "*1\r\n$4\r\n#",
+        "*1\r\n$4\r\nSET#\r\n*1\r\n$4\r\n#",
         "*1\r\n$3\n",
         "\n\r\n*1\r*",
         "*1\r\n$40\r\nEXEC\r",
