@@ -307,6 +307,7 @@ static bool files_begin_late(struct aof *a, char error[AOF_ERROR_SIZE])
     bool good = aof_manifest_seq(&old, AOF_BASE) == 0 && aof_is_empty(a, 0);
     if (!good || access(a->saved, F_OK) != 0)
         return true;
+    aof_unlisted_clear(a); /* an unlisted base may have the name of the copy */
     a->manifest = (struct aof_manifest){0};
     good = base_from(a, a->saved);
     for (size_t i = 0; i < old.count && good; i++)

@@ -87,8 +87,6 @@ struct sweep {
     bool may_delete;
 };
 
-/* A newer base is left alone: a crash has prevented its installation, and the next rewrite replaces
- * it. */
 static void unlisted_clear(void *arg, const char *name)
 {
     const struct sweep *sweep = arg;
@@ -101,7 +99,7 @@ static void unlisted_clear(void *arg, const char *name)
     if (has_base && file.seq < oldest(&a->manifest, file.type)) {
         if (sweep->may_delete)
             (void)unlinkat(a->folder_fd, name, 0);
-    } else if (file.type == AOF_INCR && fstatat(a->folder_fd, name, &stat, 0) == 0 &&
+    } else if (fstatat(a->folder_fd, name, &stat, 0) == 0 && S_ISREG(stat.st_mode) &&
                stat.st_size > 0) {
         aof_keep_unlisted(a, name);
     }

@@ -701,6 +701,17 @@ static void test_files_that_never_had_a_byte(void **state)
     assert_int_equal(unlink("dump.rdb"), 0);
 }
 
+static void test_a_late_first_base_overwrites_no_unlisted_one(void **state)
+{
+    assert_string_equal(open_files(), "");
+    file_write(BASE, "unlisted");
+    file_write("dump.rdb", "saved");
+    assert_string_equal(open_files(), "");
+    assert_string_equal(content(BASE), "saved");
+    assert_string_equal(content(DIR "appendonly.aof.unlisted-1"), "unlisted");
+    assert_int_equal(unlink("dump.rdb"), 0);
+}
+
 /* Turns the AOF on at run time and stops it before the first base is written. */
 static void open_files_later(void)
 {
@@ -811,6 +822,7 @@ int main(void)
         TEST(test_damaged_manifest),
         TEST(test_the_first_base_is_a_copy),
         TEST(test_files_that_never_had_a_byte),
+        TEST(test_a_late_first_base_overwrites_no_unlisted_one),
         TEST(test_first_rewrite_never_completed),
         TEST(test_first_base_on_a_full_disk),
         TEST(test_a_manifest_that_was_half_written),

@@ -10,7 +10,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from aof_node import FOLDER, LAB, NODE, connect, lab  # noqa: E402
+from aof_node import FOLDER, LAB, NODE, connect, lab, rewrite, rewritten  # noqa: E402
 from cluster import end_with, expect  # noqa: E402
 from resp import encode  # noqa: E402
 from seed import default_seed  # noqa: E402
@@ -141,10 +141,24 @@ def wrong_manifests():
     install({**older, MANIFEST: listing(2, 2) + history, BASE % 2: SET, INCR % 2: b""})
     expect("the keys", start(), 1)
     expect("the replaced files", older.keys() & files().keys(), set())
-    for manifest in listing(1), listing(1) + history, listing(None, 2):
+    for manifest, unlisted in (listing(1), [WHOLE]), (listing(1) + history, [WHOLE]), (listing(None, 2), [SET, WHOLE]):
         install({**older, MANIFEST: manifest, INCR % 2: b""})
         expect("the start", start() is not None, True)
-        expect("the unlisted file", files().get("appendonlydir/appendonly.aof.unlisted-1"), WHOLE)
+        expect("the unlisted files", unlisted_files(), sorted(unlisted))
+
+
+def unlisted_files():
+    return sorted(data for name, data in files().items() if ".unlisted-" in name)
+
+
+def newer_base():
+    """An outdated manifest does not list the newest base, whose name the next rewrite uses."""
+    install({MANIFEST: listing(1, 1), BASE % 1: SET, INCR % 1: b"", "appendonlydir/appendonly.aof.2.base.rdb": b"newer"})
+    lab("start")
+    rewritten(connect())
+    rewrite(connect())
+    lab("kill")
+    expect("the unlisted files", unlisted_files(), [b"newer"])
 
 
 def imports():
@@ -158,7 +172,7 @@ def main():
     lab("kill")
     with open(DIRECTORY / "slotwire.conf", "a", encoding="ascii") as file:
         file.write("appendonly yes\n")
-    for scenario in prefixes, conversions, corruptions, bounded_copies, full_disk, wrong_manifests, imports:
+    for scenario in prefixes, conversions, corruptions, bounded_copies, full_disk, wrong_manifests, newer_base, imports:
         if scenario.__name__ in sys.argv[1:] or not sys.argv[1:]:
             print(scenario.__name__, flush=True)
             scenario()
