@@ -1,4 +1,5 @@
 #include "orphan_file.h"
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +13,25 @@ struct header {
     uint32_t record_bytes;
 };
 
-static const struct header ours = {.magic = "SWLEFT1", .record_bytes = sizeof(struct tcp_orphan)};
+#define MAGIC_PREFIX "SWLEFT" /* of every version */
+
+static const struct header ours = {.magic = MAGIC_PREFIX "1",
+                                   .record_bytes = sizeof(struct tcp_orphan)};
+
+/* Returns true if path names a file that is unreadable, or that no node can have written. A full
+ * disk can truncate the header, and a power cut can replace it with zeros. */
+static bool is_foreign(const char *path)
+{
+    static const char zeros[sizeof(MAGIC_PREFIX) - 1];
+    char start[sizeof(zeros)];
+    int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0)
+        return errno != ENOENT;
+    ssize_t len = read(fd, start, sizeof(start));
+    close(fd);
+    return len < 0 || (memcmp(start, MAGIC_PREFIX, (size_t)len) != 0 &&
+                       memcmp(start, zeros, (size_t)len) != 0);
+}
 
 static struct tcp_orphan *records_read(FILE *file, uint32_t max, uint32_t *count)
 {
@@ -31,8 +50,10 @@ static struct tcp_orphan *records_read(FILE *file, uint32_t max, uint32_t *count
 
 struct tcp_orphan *orphan_file_take(const char *path, uint32_t max, uint32_t *count)
 {
-    FILE *file = fopen(path, "re");
     *count = 0;
+    if (is_foreign(path))
+        return NULL;
+    FILE *file = fopen(path, "re");
     if (file == NULL)
         return NULL;
     struct tcp_orphan *left = records_read(file, max, count);
@@ -45,7 +66,7 @@ void orphan_file_write(const char *path, bool (*next)(void *arg, struct tcp_orph
                        void *arg)
 {
     struct tcp_orphan left;
-    if (!next(arg, &left))
+    if (is_foreign(path) || !next(arg, &left))
         return;
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     FILE *file = fd < 0 ? NULL : fdopen(fd, "w");

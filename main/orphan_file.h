@@ -1,5 +1,6 @@
 /* Stores the connections of a crashed node in case the guard process cannot reopen the port. The
- * file is in `dir` and exists only until the next node starts and resets those connections. */
+ * file is in `dir` and exists only until the next node starts and resets those connections. Another
+ * program's file of that name is neither deleted nor overwritten. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>

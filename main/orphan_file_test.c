@@ -38,6 +38,14 @@ static void write_some(uint16_t count)
     orphan_file_write(path, next, &count);
 }
 
+static void write_text(const char *text)
+{
+    FILE *file = fopen(path, "w");
+    assert_non_null(file);
+    fputs(text, file);
+    assert_int_equal(fclose(file), 0);
+}
+
 static void test_records_are_read_once(void **state)
 {
     struct stat st;
@@ -68,7 +76,7 @@ static void test_without_connections_there_is_no_file(void **state)
     assert_int_not_equal(access(path, F_OK), 0);
 }
 
-/* Files truncated by a full disk, and files of another format. */
+/* Files truncated by a full disk, and files of another version. */
 static void test_damaged_files_yield_their_whole_records(void **state)
 {
     static const struct {
@@ -81,13 +89,29 @@ static void test_damaged_files_yield_their_whole_records(void **state)
         assert_int_equal(truncate(path, cut[i].len), 0);
         free(orphan_file_take(path, 100, &count));
         assert_int_equal(count, cut[i].count);
+        assert_int_not_equal(access(path, F_OK), 0);
     }
-    FILE *file = fopen(path, "w");
-    for (int i = 0; i < 1000; i++)
-        fputs("something else", file);
-    fclose(file);
+    write_text("SWLEFT2 and records of another layout");
     assert_null(orphan_file_take(path, 100, &count));
     assert_int_not_equal(access(path, F_OK), 0);
+    write_text("");
+    assert_int_equal(truncate(path, 4096), 0); /* the zeros of a power cut */
+    assert_null(orphan_file_take(path, 100, &count));
+    assert_int_not_equal(access(path, F_OK), 0);
+}
+
+static void test_a_foreign_file_is_neither_deleted_nor_overwritten(void **state)
+{
+    char text[32] = "";
+    uint32_t count;
+    write_text("something else");
+    assert_null(orphan_file_take(path, 100, &count));
+    write_some(5);
+    FILE *file = fopen(path, "r");
+    assert_non_null(file);
+    assert_non_null(fgets(text, sizeof(text), file));
+    fclose(file);
+    assert_string_equal(text, "something else");
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -99,6 +123,7 @@ int main(void)
         TEST(test_no_more_than_asked_for),
         TEST(test_without_connections_there_is_no_file),
         TEST(test_damaged_files_yield_their_whole_records),
+        TEST(test_a_foreign_file_is_neither_deleted_nor_overwritten),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
