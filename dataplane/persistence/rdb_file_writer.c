@@ -18,6 +18,7 @@
 #include "log.h"
 #include "persistence_worker.h"
 #include "rdb_save.h"
+#include "rdb_temporary.h"
 #include "work_dir.h"
 
 #define SYNC_BYTES (4u << 20)
@@ -103,9 +104,8 @@ static void file_open(struct rdb_writer_thread *t)
  * PID shows Redis and earlier versions, which take no lock. */
 static void leftover_remove(const char *name)
 {
-    int pid, end = 0;
-    if (sscanf(name, "temp-%9d.rdb%n", &pid, &end) != 1 || name[end] != '\0' || pid <= 0 ||
-        (pid != getpid() && (kill(pid, 0) == 0 || errno != ESRCH)))
+    int pid = rdb_temporary_pid(name);
+    if (pid == 0 || (pid != getpid() && (kill(pid, 0) == 0 || errno != ESRCH)))
         return;
     int fd = open(name, O_WRONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
@@ -257,7 +257,7 @@ struct rdb_writer_thread *rdb_writer_thread_new(struct worker *w, const struct r
     t->ops = place->ops;
     t->cancellation = place->cancellation;
     snprintf(t->name, sizeof(t->name), "%s", place->ops ? "" : place->name);
-    snprintf(t->temporary, sizeof(t->temporary), "temp-%d.rdb", (int)getpid());
+    rdb_temporary_name(t->temporary, getpid());
     if (place->folder_fd == AT_FDCWD && w->config->appendonly)
         snprintf(t->manifest, sizeof(t->manifest), "%s/%s.manifest", w->config->appenddirname,
                  w->config->appendfilename);

@@ -83,7 +83,7 @@ def refusals():
 
 
 def temporary_files():
-    kept, pid = ["temp-7.rdb", "temp-8.rdb.copy", "temp-backup.rdb"], FIRST.pid()
+    kept, pid = ["temp-7.rdb", "temp-70010131.rdb", "temp-8.rdb.copy", "temp-backup.rdb"], FIRST.pid()
     crash_after("kept")
     configure("dbfilename " + kept[0])
     for name in *kept, "temp-%s.rdb" % pid, "temp-99999.rdb":
