@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include "acceptor.h"
 #include "aof_move.h"
 #include "aof_resume.h"
 #include "aof_rewrite.h"
@@ -372,7 +373,7 @@ static void leave(void)
 {
     eal_abandon();
     if (config_get()->unixsocket[0] != '\0')
-        unlink(config_get()->unixsocket);
+        unix_listen_abandon(config_get()->unixsocket);
     process_pidfile_remove();
 }
 

@@ -231,8 +231,32 @@ def second(node):
     node.end()
 
 
+def abandoned(node):
+    """A signal during startup deletes the node's socket, but no file that has taken its place."""
+    users, writers = os.path.join(node.directory, "users.acl"), []
+    os.mkfifo(users)
+
+    def held():
+        """Lets the configuration's check read an empty file, and holds the read that follows the socket's creation."""
+        writer = os.open(users, os.O_WRONLY | os.O_NONBLOCK)
+        if os.path.exists(node.socket):
+            writers.append(writer)
+        else:
+            os.close(writer)
+        return bool(writers)
+    for replaced in False, True:
+        node.process = node.launch("--aclfile", users)
+        within(PATIENCE_S, "the start waits for aclfile", held)
+        if replaced:
+            os.replace(node.page, node.socket)
+        node.end()
+        os.close(writers.pop())
+        expect("a file at the socket's path", os.path.exists(node.socket), replaced)
+    expect("the cause is logged", node.has_logged("while starting"), True)
+
+
 def main():
-    for scenario in (clock, idle, suspend, nfs_directory, sync, moved, full, killed, second):
+    for scenario in (clock, idle, suspend, nfs_directory, sync, moved, full, killed, second, abandoned):
         with tempfile.TemporaryDirectory(prefix="slotwire-odd-") as place:
             node = Node(place)
             try:
