@@ -36,12 +36,17 @@ static void proof_init(struct incarnation_proof *proof, const char *dir, const c
     proof->may_exist = stat(proof->path, &proof->written) == 0;
 }
 
-/* The path can lead to other files than this node's, if its directory was replaced. */
+/* The path can lead to other files than this node's, if its directory was replaced. Some file
+ * systems renumber the inodes of closed files, so the size and the time identify the proof too. */
 static bool proof_is_foreign(const struct incarnation_proof *proof)
 {
     struct stat found;
-    return proof->written.st_ino != 0 && stat(proof->path, &found) == 0 &&
-           !stat_is_same_file(&found, &proof->written);
+    const struct stat *written = &proof->written;
+    if (written->st_ino == 0 || stat(proof->path, &found) != 0 ||
+        stat_is_same_file(&found, written))
+        return false;
+    return found.st_size != written->st_size || found.st_mtim.tv_sec != written->st_mtim.tv_sec ||
+           found.st_mtim.tv_nsec != written->st_mtim.tv_nsec;
 }
 
 static bool proof_remove(struct incarnation_proof *proof)

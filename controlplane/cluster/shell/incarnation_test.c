@@ -150,6 +150,14 @@ static void test_foreign_proof_stays(void **state)
     assert_int_equal(access(inc.aof.path, F_OK), 0);
 }
 
+static void test_renumbered_proof_is_removed(void **state)
+{
+    prove_aof();
+    inc.aof.written.st_ino++;
+    assert_true(incarnation_proofs_remove(&inc));
+    assert_int_equal(access(inc.aof.path, F_OK), -1);
+}
+
 static void test_aof_proof_ends(void **state)
 {
     prove_aof();
@@ -231,6 +239,7 @@ int main(void)
         TEST(test_aof_proof_waits_for_earlier_writes),
         TEST(test_aof_proof_is_written_again),
         TEST(test_foreign_proof_stays),
+        TEST(test_renumbered_proof_is_removed),
         TEST(test_aof_proof_ends),
         TEST(test_replaced_aof),
         TEST(test_older_aof_is_rejected),
