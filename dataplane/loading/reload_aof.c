@@ -3,6 +3,7 @@
 #include <time.h>
 #include "aof_commit.h"
 #include "aof_rewrite.h"
+#include "aof_watch.h"
 #include "barrier.h"
 #include "clock.h"
 #include "config.h"
@@ -59,15 +60,17 @@ static void on_refused(struct mail *mail, void *control)
 static bool is_complete(const struct reload_aof *r, uint64_t log_end)
 {
     const struct node *node = r->node;
-    const struct aof *a = aof_of(r);
+    struct aof *a = aof_of(r);
     if (!aof_is_on(a) || !aof_is_whole(node) || aof_fails(node) ||
         atomic_load_explicit(&node->follows, memory_order_relaxed) ||
         atomic_load_explicit(&a->rewriting, memory_order_acquire))
         return false;
+    aof_watch_request(a); /* the files may have been deleted since their last periodic check */
     for (unsigned i = 0; i < POLLS_MAX; i++) {
-        if (atomic_load_explicit(&a->written, memory_order_relaxed) >= log_end &&
+        if (!aof_watch_is_pending(a) &&
+            atomic_load_explicit(&a->written, memory_order_relaxed) >= log_end &&
             aof_durable(node) >= log_end)
-            return true;
+            return aof_is_whole(node);
         nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
     }
     return false;

@@ -191,6 +191,15 @@ def shutdown():
         expect("the data", NODE.call("MGET", "base", "incr"), [b"1"] * 2)
 
 
+def reload():
+    """DEBUG LOADAOF directly after the deletion waits for the new files."""
+    for name in "", "/*.base.rdb", "/*.incr.aof":
+        boot_with_base(*ALWAYS)
+        remove(NODE, "appendonlydir" + name)
+        ok(NODE, "DEBUG", "LOADAOF")
+        survives(NODE, "base", "incr")
+
+
 def left_behind():
     """A crash during the repair, and a failed repair by version 0.4.0."""
     for name, remedy in ("", "move the AOF files"), ("/*.base.rdb", "move the directory"):
@@ -288,5 +297,5 @@ def other_nodes_conf():
     expect("the ID", NODE.call("CLUSTER", "MYID"), identity)
 
 
-run_cases(deleted, unrestorable, idle, during_rewrite, full_disk, replaced, escape, shutdown, left_behind, whole_dir,
-          dir_with_other_rdb, cluster_files, other_nodes_conf)
+run_cases(deleted, unrestorable, idle, during_rewrite, full_disk, replaced, escape, shutdown, reload, left_behind,
+          whole_dir, dir_with_other_rdb, cluster_files, other_nodes_conf)
