@@ -7,6 +7,7 @@
 #include "log.h"
 #include "reserve.h"
 #include "startup_retry.h"
+#include "work_dir.h"
 
 #define RETRIES_ENDED UINT64_MAX
 /* Descriptors that are not clients: DPDK has one per hugepage, and the bus two per node. */
@@ -201,6 +202,16 @@ static bool listeners_require(struct local_listeners *listeners, char err[REASON
     return listens;
 }
 
+static struct acceptor_options unix_options(const struct local_listeners *listeners)
+{
+    const struct config *config = config_get();
+    struct acceptor_options options = listeners->options;
+    options.path = config->unixsocket;
+    options.permissions = (unsigned)config->unixsocketperm;
+    options.group = config->unixsocketgroup;
+    return options;
+}
+
 bool local_listeners_open(struct local_listeners *listeners, const struct acceptor_options *common,
                           uint16_t bus_port, char *err, size_t err_size)
 {
@@ -218,10 +229,7 @@ bool local_listeners_open(struct local_listeners *listeners, const struct accept
         snprintf(err, err_size, "%s", why);
     if (!opened || config->unixsocket[0] == '\0')
         return opened;
-    struct acceptor_options options = *common;
-    options.path = config->unixsocket;
-    options.permissions = (unsigned)config->unixsocketperm;
-    options.group = config->unixsocketgroup;
+    const struct acceptor_options options = unix_options(listeners);
     listeners->unix_socket = acceptor_new(&options, err, err_size);
     return listeners->unix_socket != NULL;
 }
@@ -284,12 +292,27 @@ static void listeners_retry(struct local_listeners *listeners, uint64_t now_us)
         listeners->port_until_us = RETRIES_ENDED;
 }
 
+/* A socket file in dir is lost with that directory. */
+static void unix_socket_restore(struct local_listeners *listeners)
+{
+    char err[2 * REASON_SIZE];
+    uint64_t changes = work_dir_changes();
+    if (changes == listeners->dir_changes || work_dir_state() == FILES_BLOCKED)
+        return;
+    listeners->dir_changes = changes;
+    const struct acceptor_options options = unix_options(listeners);
+    if (!acceptor_restore(listeners->unix_socket, &options, err, sizeof(err)))
+        log_warning("The unix socket was lost with dir, and returns at the next start: %s", err);
+}
+
 void local_listeners_tick(struct local_listeners *listeners, uint64_t now_us)
 {
     if (listeners->lcore_count > 0 && listeners->port_until_us != RETRIES_ENDED)
         listeners_retry(listeners, now_us);
-    if (listeners->unix_socket)
+    if (listeners->unix_socket) {
+        unix_socket_restore(listeners);
         acceptor_tick(listeners->unix_socket, now_us);
+    }
     LISTENERS_EACH(listeners, l)
     {
         if (l->acceptor)

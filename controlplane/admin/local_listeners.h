@@ -32,6 +32,8 @@ struct local_listeners {
      * UINT64_MAX: retries have ended. */
     uint64_t port_until_us;
     int64_t maxclients; /* the value that the open file limit was last adjusted to */
+    /* The last work_dir_changes() that was handled. */
+    uint64_t dir_changes;
     bool stopped;
 };
 

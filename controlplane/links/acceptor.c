@@ -320,6 +320,23 @@ bool acceptor_move(struct acceptor *p, const struct acceptor_options *options, c
     return true;
 }
 
+bool acceptor_restore(struct acceptor *p, const struct acceptor_options *options, char *err,
+                      size_t err_size)
+{
+    CHECK(!p->tcp);
+    if (p->fd < 0 || access(p->file, F_OK) == 0 || access(options->path, F_OK) == 0)
+        return true;
+    int fd = unix_listen(options->path, options->permissions, options->group, err, err_size);
+    if (fd < 0)
+        return false;
+    close(p->fd);
+    p->fd = fd;
+    acceptor_name(p, options);
+    if (p->lcore_count > 0)
+        listener_watch(p, true);
+    return true;
+}
+
 void acceptor_tick(struct acceptor *p, uint64_t now_us)
 {
     p->now_us = now_us;

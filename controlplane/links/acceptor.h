@@ -48,6 +48,10 @@ void acceptor_start(struct acceptor *p, struct mailbox *const *lcores, unsigned 
  * above, and no new ones come. */
 bool acceptor_move(struct acceptor *p, const struct acceptor_options *options, char *err,
                    size_t err_size);
+/* For a unix socket: listens again if its file is missing. Returns false, with the reason in err,
+ * if that fails. */
+bool acceptor_restore(struct acceptor *p, const struct acceptor_options *options, char *err,
+                      size_t err_size);
 /* No new clients, the socket file is gone. */
 void acceptor_stop(struct acceptor *p);
 /* Some times per second. */
