@@ -269,12 +269,21 @@ static bool has_other_aof(const struct aof *a, int folder_fd)
            (aof_moved_to(&other, target) && strcmp(target, a->path) != 0);
 }
 
+static bool is_open_directory(const struct aof *a, int folder_fd)
+{
+    struct stat opened, other;
+    return fstat(a->folder_fd, &opened) == 0 && fstat(folder_fd, &other) == 0 &&
+           stat_is_same_file(&opened, &other);
+}
+
 /* Takes folder_fd, which is at path, and continues in it unless it has another AOF. */
 static bool directory_adopt(struct aof *a, int folder_fd, const char *path,
                             char error[AOF_ERROR_SIZE])
 {
     char real[PATH_MAX];
-    bool taken = has_other_aof(a, folder_fd);
+    /* CONFIG SET dir may have followed a rename of the directory. */
+    bool taken = is_open_directory(a, folder_fd) ? has_replaced_files(a, error)
+                                                 : has_other_aof(a, folder_fd);
     if (taken)
         snprintf(error, AOF_ERROR_SIZE,
                  "%.200s is now another directory with AOF files. Move it away, or restore the "

@@ -3,10 +3,11 @@
 import fcntl
 import os
 import shutil
+import socket
 import tempfile
 
 from cluster import Ours, end_with, expect, ok, within
-from held import field, send
+from held import field, reply, send
 
 NODE = Ours(1)
 DIR = NODE.file("data")
@@ -29,21 +30,53 @@ def await_refusal():
     within(30, "writes are refused", lambda: send(NODE, "SET probe 1") and NODE.call("PING").startswith(b"MISCONF"))
 
 
+def restart_keeps_all(what):
+    state = NODE.call("CLUSTER", "MYID"), NODE.call("DEBUG", "DIGEST")
+    NODE.kill()
+    NODE.start()
+    expect("after " + what, (NODE.call("CLUSTER", "MYID"), NODE.call("DEBUG", "DIGEST")), state)
+
+
 def restored(key):
     """The node writes and locks its files again, and a start finds every key."""
     within(30, "the files return", lambda: all(path.exists() for path in FILES + LOCKS) and
            field(NODE, "persistence", "aof_has_dataset") == "1" and NODE.call("SET", key, 1) == b"OK")
     expect("the locks", [is_locked(path) for path in LOCKS], [True] * len(LOCKS))
-    state = NODE.call("CLUSTER", "MYID"), NODE.call("DEBUG", "DIGEST")
-    NODE.kill()
-    NODE.start()
-    expect("after " + key, (NODE.call("CLUSTER", "MYID"), NODE.call("DEBUG", "DIGEST")), state)
+    restart_keeps_all(key)
+
+
+def socket_answers():
+    with socket.socket(socket.AF_UNIX) as client:
+        if client.connect_ex(str(DIR / "s")) != 0:
+            return False
+        client.sendall(b"PING\r\n")
+        return client.recv(7) == b"+PONG\r\n"
+
+
+def escapes():
+    """CONFIG SET dir leaves a path that cannot be restored, for the directory's new name or for an empty directory."""
+    renamed, empty = NODE.file("new-name"), NODE.file("empty")
+    empty.mkdir()
+    for old, aside, new in (DIR, renamed, renamed), (renamed, NODE.file("aside"), empty):
+        NODE.lab("pause")
+        old.rename(aside)
+        old.touch()
+        NODE.lab("resume")
+        await_refusal()
+        expect("CONFIG SET", NODE.call("CONFIG", "SET", "dir", str(new)), b"OK")
+        NODE.call("BGREWRITEAOF")
+        within(30, "writes continue in " + new.name, lambda: field(NODE, "persistence", "aof_has_dataset") == "1" and
+               NODE.call("SAVE") == b"OK" and reply(send(NODE, "SET %s 1" % new.name), 1) == b"OK")
+        ok(NODE, "CONFIG", "REWRITE")
+        restart_keeps_all("the move to " + new.name)
+    expect("an outdated nodes.conf remains", NODE.file("aside/nodes.conf").exists(), False)
 
 
 def main():
     NODE.stop()
     DIR.mkdir()
     NODE.append("slotwire.conf", "dir %s" % DIR)
+    NODE.append("slotwire.conf", "unixsocket s")
     NODE.start()
     ok(NODE, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     restored("the start")
@@ -53,6 +86,7 @@ def main():
 
     DIR.rename(NODE.file("renamed"))
     within(30, "the RDB file returns", (DIR / "dump.rdb").exists)
+    within(30, "the unix socket returns", socket_answers)
     restored("a rename of dir")
 
     for directory in AOF, DIR:
@@ -72,6 +106,8 @@ def main():
             os.rename(other.name, path)
             await_refusal()
         restored("another holder of " + path.name)
+
+    escapes()
 
 
 end_with(main)

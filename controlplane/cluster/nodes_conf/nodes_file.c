@@ -430,9 +430,50 @@ static void copies_follow(struct nodes_file *f, struct slice text)
     f->refused = now;
 }
 
+/* Continues in the first copy's directory, once that has the text. */
+static bool copy_promote(struct nodes_file *f, struct slice text)
+{
+    struct nodes_file *copy = f->copy;
+    if (!copy || !replace(copy, text, (char[NODES_FILE_ERROR_SIZE]){0}))
+        return false;
+    copy_delete(f);
+    const struct nodes_file former = *f;
+    *f = *copy;
+    f->abandoned = false;
+    *copy = former;
+    copy->copy = NULL;
+    nodes_file_close(copy);
+    return true;
+}
+
+/* After CONFIG SET dir, leaves a directory that cannot be restored. Returns true if it has. */
+static bool home_change(struct nodes_file *f, struct slice text)
+{
+    char folder[PATH_MAX], home[PATH_MAX];
+    struct nodes_file names;
+    struct stat now, opened;
+    if (is_at_home(f) || !work_dir_restore((char[DIR_RESTORE_ERROR_SIZE]){0}) ||
+        !split_path(&names, f->path, folder))
+        return false;
+    path_absolute(home, sizeof(home), folder);
+    if (strcmp(home, f->home) == 0 || stat(home, &now) != 0)
+        return false;
+    if (fstat(f->folder_fd, &opened) == 0 && stat_is_same_file(&now, &opened)) {
+        memcpy(f->home, home, sizeof(home)); /* dir is the directory's new name */
+    } else {
+        copies_follow(f, text);
+        if (!copy_promote(f, text))
+            return false;
+    }
+    log_warning("cluster-config-file continues in %s. Run CONFIG REWRITE, because a start in the "
+                "previous dir does not find it",
+                f->home);
+    return true;
+}
+
 bool nodes_file_replace(struct nodes_file *f, struct slice text, char err[NODES_FILE_ERROR_SIZE])
 {
-    if (!replace(f, text, err))
+    if (!replace(f, text, err) && !(home_change(f, text) && replace(f, text, err)))
         return false;
     char why[NODES_FILE_ERROR_SIZE];
     /* First, so that a restored dir is not taken for one more directory. */

@@ -12,7 +12,8 @@
  * each replacement also writes a copy there, so that the node can restart in either one.
  *
  * A replacement first restores the directory and the lock file if they were deleted or renamed. It
- * fails if the path leads to another mount, or to a file with another text than this node's. */
+ * fails if the path leads to another mount, or to a file with another text than this node's. If the
+ * directory cannot be restored and the working directory has changed, the file moves there. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
