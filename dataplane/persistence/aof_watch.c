@@ -231,6 +231,23 @@ static void appending_stop(struct aof *a)
     a->fd = -1;
 }
 
+struct later_files {
+    const struct aof *a;
+    struct finding *finding;
+};
+
+/* Adds a file with data whose name a later rewrite would use. */
+static void later_file_note(void *arg, const char *name)
+{
+    const struct later_files *later = arg;
+    const struct aof *a = later->a;
+    struct aof_file file;
+    struct stat found;
+    if (aof_name_parse(a, name, &file) && file.seq > aof_manifest_seq(&a->manifest, file.type) &&
+        fstatat(a->folder_fd, name, &found, 0) == 0 && found.st_size > 0)
+        finding_add(later->finding, PATH_REPLACED, name);
+}
+
 /* Returns true, and sets error, if the open directory has files that have replaced this node's. */
 static bool has_replaced_files(struct aof *a, char error[AOF_ERROR_SIZE])
 {
@@ -238,8 +255,12 @@ static bool has_replaced_files(struct aof *a, char error[AOF_ERROR_SIZE])
     struct finding f = {PATH_SAME};
     data_files_check(a, &f);
     finding_add(&f, manifest_check(a, name_with(a, "manifest", manifest)), manifest);
+    /* Without a replaced file, these are the leftovers of an interrupted rewrite. */
+    if (a->watch.replaced)
+        aof_each_name(a, later_file_note, &(struct later_files){a, &f});
     if (f.state != PATH_REPLACED)
         return false;
+    a->watch.replaced = true;
     snprintf(error, AOF_ERROR_SIZE,
              "%.200s/%.200s is not the file that this node wrote. Move it away", a->watch.home,
              f.name);

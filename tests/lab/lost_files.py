@@ -159,6 +159,21 @@ def replaced():
             survives(NODE, "base", "incr")
 
 
+def later_names():
+    """Another AOF has the names that the next rewrite would use, and the operator moves away only its manifest."""
+    for name in "2.base.rdb", "3.incr.aof":
+        boot_with_base(*ALWAYS)
+        path = NODE.file("appendonlydir/appendonly.aof." + name)
+        path.write_bytes(FOREIGN)
+        NODE.file("appendonlydir/appendonly.aof.manifest").write_bytes(FOREIGN)
+        writes_are_refused(NODE)
+        remove(NODE, "appendonlydir/*.manifest")
+        writes_are_refused(NODE)
+        expect(name, path.read_bytes(), FOREIGN)
+        path.unlink()
+        survives(NODE, "base", "incr")
+
+
 def escape():
     """CONFIG SET dir and BGREWRITEAOF leave a place that stays unusable."""
     boot_with_base(*ALWAYS)
@@ -297,5 +312,5 @@ def other_nodes_conf():
     expect("the ID", NODE.call("CLUSTER", "MYID"), identity)
 
 
-run_cases(deleted, unrestorable, idle, during_rewrite, full_disk, replaced, escape, shutdown, reload, left_behind,
-          whole_dir, dir_with_other_rdb, cluster_files, other_nodes_conf)
+run_cases(deleted, unrestorable, idle, during_rewrite, full_disk, replaced, later_names, escape, shutdown, reload,
+          left_behind, whole_dir, dir_with_other_rdb, cluster_files, other_nodes_conf)
