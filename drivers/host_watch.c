@@ -19,7 +19,7 @@
 #define RETRY_MS 100 /* after a failed query */
 #define DISCARD_PORT 9
 #define NATIVE_MTU_MAX 3400 /* a frame and XDP's metadata fit into one page */
-#define MTU_MIN 576 /* of the node's stack */
+#define MTU_MIN 576         /* of the node's stack */
 
 struct lcore_view {
     struct host_net net;

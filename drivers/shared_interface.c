@@ -85,7 +85,7 @@ static bool senders_open(struct shared_interface *s, unsigned count, char err[SH
 /* Unlike an attachment through netlink, a BPF link ends with its last descriptor. */
 static int link_create(const struct shared_interface *s, uint32_t mode)
 {
-    LIBBPF_OPTS(bpf_link_create_opts, options, .flags = mode);
+    struct bpf_link_create_opts options = {.sz = sizeof(options), .flags = mode};
     return bpf_link_create(s->program.program, (int)s->ifindex, BPF_XDP, &options);
 }
 

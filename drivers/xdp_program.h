@@ -40,10 +40,10 @@ struct xdp_connection {
 
 /* File descriptors, or -1. */
 struct xdp_program {
-    int endpoints; /* a hash map */
+    int endpoints;   /* a hash map */
     int connections; /* an LRU map, so that entries need not be deleted */
-    int sockets;   /* an XSK map, by RX queue */
-    int fragments; /* the program's own state */
+    int sockets;     /* an XSK map, by RX queue */
+    int fragments;   /* the program's own state */
     int program;
 };
 

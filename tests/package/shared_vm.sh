@@ -18,6 +18,7 @@ export REDISCLI_AUTH=$password
 cli() { timeout 120 redis-cli -h "$SLOTWIRE_GUEST" "$@"; }
 fail() {
   echo "FAIL: $*"
+  # shellcheck disable=SC2086  # a command with its options
   timeout 60 $SSH 'journalctl --no-pager -n 20 -u slotwire; tail -n 30 /var/log/slotwire/*.log' || true
   exit 1
 }
