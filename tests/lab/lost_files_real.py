@@ -53,6 +53,17 @@ def socket_answers():
         return client.recv(7) == b"+PONG\r\n"
 
 
+def edited_nodes_conf():
+    """The refusal of a shutdown names the file that causes it."""
+    with open(DIR / "nodes.conf", "a", encoding="ascii") as file:
+        file.write("edited\n")
+    await_refusal()
+    expect("SHUTDOWN", NODE.call("SHUTDOWN"), b"ERR Errors trying to SHUTDOWN. Check logs.")
+    within(30, "the cause is logged", lambda: b"cluster-config-file, can't exit" in NODE.file("slotwire.log").read_bytes())
+    (DIR / "nodes.conf").unlink()
+    restored("an edit of nodes.conf")
+
+
 def escapes():
     """CONFIG SET dir leaves a path that cannot be restored, for the directory's new name or for an empty directory."""
     renamed, empty = NODE.file("new-name"), NODE.file("empty")
@@ -107,6 +118,7 @@ def main():
             await_refusal()
         restored("another holder of " + path.name)
 
+    edited_nodes_conf()
     escapes()
 
 

@@ -47,7 +47,7 @@ void on_output(const char *name, const char *line)
     n->logged_ns = now_ns;
     n->has_loaded |= strstr(line, "DB loaded") != NULL || episode_start_ns == 0;
     n->lost_log |= strstr(line, "Out of memory for the replication log") != NULL;
-    n->refused_exit |= strstr(line, "does not contain the whole dataset, can't exit") != NULL;
+    n->refused_exit |= strstr(line, "can't exit. Use SHUTDOWN FORCE") != NULL;
     /* The full resync that follows would hide a wrong offset. */
     if (strstr(line, "protocol error in the command stream") && !strstr(line, "memory"))
         fail("a malformed replication stream", "%s: %s", name, line);
