@@ -30,7 +30,8 @@ def localize(line, directory):
 def rejection(lines, binary, directory):
     """Returns the node's error message, or None if it accepts the excerpt. Creates files in directory."""
     names = {line.split()[0] for line in lines if line.split()}
-    required = [] if "nic kernel" in lines else REQUIRED
+    uses_host_addresses = any(re.fullmatch(r"nic (kernel|af_xdp:\S+,shared)", line) for line in lines)
+    required = [] if uses_host_addresses else REQUIRED
     if any(name.startswith("tls-") for name in names):
         required = required + REQUIRED_FOR_TLS
         if not (directory / "ca.crt").exists():
