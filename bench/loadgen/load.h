@@ -22,7 +22,7 @@ struct load_plan {
     unsigned connections; /* of all lcores, to each primary */
     unsigned pipeline, timeout_s, seed;
     unsigned drain_timeout_s; /* replaces timeout_s after load_stop() */
-    double rate; /* requests per second of all lcores; 0: a closed loop */
+    double rate;              /* requests per second of all lcores; 0: a closed loop */
     bool cluster;
     bool tls;                         /* TLS 1.3 without certificate checks */
     const char *cert_file, *key_file; /* the client certificate; may be NULL */

@@ -29,7 +29,7 @@ static struct {
     struct generator *generators[EAL_LCORES_MAX];
     unsigned count;
     FILE *json, *hdr;
-    FILE *progress;                             /* stderr if a result file is stdout */
+    FILE *progress;                                      /* stderr if a result file is stdout */
     atomic_uint connected, measuring, finished, drained; /* lcores */
     atomic_uint connections;
     atomic_uint stop;     /* after a signal, or a failure on any lcore */

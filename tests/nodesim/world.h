@@ -24,8 +24,8 @@ struct server {
     bool files_replaced;        /* by a fault of this episode */
     bool files_lost;            /* under the running node, which has yet to restore them */
     const struct inode *deleted_conf; /* the nodes.conf that such a fault has deleted */
-    bool resynced;              /* in this episode, and its AOF may still lack the new base */
-    bool has_loaded;            /* its files, since it started */
+    bool resynced;                    /* in this episode, and its AOF may still lack the new base */
+    bool has_loaded;                  /* its files, since it started */
     bool is_arbiter;
     bool was_primary;         /* when the episode began */
     bool busy;                /* a fault owns it, and starts it again */
