@@ -31,6 +31,14 @@ static bool group_wanted(const struct wire_eth *eth)
     return eth->type == wire16(WIRE_TYPE_IP6) && eth->dst[0] == 0x33 && eth->dst[1] == 0x33;
 }
 
+/* On a shared interface, the XDP program has chosen the packet by its IP address. The host can have
+ * further MAC addresses, as with macvlan or a bond, and an ipvlan peer has the same one. */
+static bool host_wanted(const struct netif *n, const struct wire_eth *eth)
+{
+    bool unicast = ((eth->dst[0] | eth->src[0]) & 1) == 0;
+    return n->host != NULL && unicast;
+}
+
 static void drop_not_ours(struct netif *n, struct rte_mbuf *m)
 {
     n->stats->rx_not_ours++;
@@ -71,12 +79,14 @@ void eth_input(struct netif *n, struct rte_mbuf *m)
     }
     if (unlikely(n->autoconf != NULL) && autoconf_input(n, m))
         return;
-    if (unlikely(!mac_equal(eth->dst, n->config.mac)) && !group_wanted(eth)) {
+    if (unlikely(!mac_equal(eth->dst, n->config.mac)) && !group_wanted(eth) &&
+        !host_wanted(n, eth)) {
         drop_not_ours(n, m);
         return;
     }
     /* A group as source, or our own frame come back. */
-    if (unlikely((eth->src[0] & 1) != 0 || mac_equal(eth->src, n->config.mac))) {
+    if (unlikely((eth->src[0] & 1) != 0 || mac_equal(eth->src, n->config.mac)) &&
+        !host_wanted(n, eth)) {
         if ((eth->src[0] & 1) == 0)
             conflict_own_frame(n, m);
         drop_not_ours(n, m);
