@@ -207,6 +207,8 @@ static bool port_init(struct shared_port *port, const struct eal *eal)
         if (!queue_init(port, index, &eal->lcore[index]))
             return false;
     }
+    /* The node's listeners are open by now, so the kernel cannot choose one of their ports. */
+    xdp_endpoints_init(&interface->endpoints, &interface->program, interface->lcore_count);
     port->watch = host_watch_new(
         &(struct host_watch_options){.interface = interface->name,
                                      .ifindex = interface->ifindex,

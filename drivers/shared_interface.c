@@ -128,7 +128,6 @@ struct shared_interface *shared_interface_open(const char *name, unsigned lcore_
         shared_interface_close(s);
         return NULL;
     }
-    xdp_endpoints_init(&s->endpoints, &s->program, lcore_count);
     return s;
 }
 

@@ -19,7 +19,7 @@ struct shared_interface {
     struct xdp_program program;
     int link_fd; /* the program's attachment */
     bool native; /* in the driver, not generic XDP */
-    struct xdp_endpoints endpoints;
+    struct xdp_endpoints endpoints; /* zero until shared_port_open() */
     unsigned queue_count;
     struct xdp_socket *queues[XDP_QUEUES_MAX];
     unsigned lcore_count;
