@@ -1,5 +1,6 @@
 #include "host_netlink.h"
 #include <errno.h>
+#include <net/if.h> /* before the kernel's headers, which then omit its definitions */
 #include <linux/if.h>
 #include <linux/if_arp.h>
 #include <linux/rtnetlink.h>
@@ -173,11 +174,14 @@ static int link_parse(const struct nlmsghdr *message, void *arg)
     struct netlink_link *link = arg;
     const struct ifinfomsg *info = mnl_nlmsg_get_payload(message);
     const struct nlattr *mtu = attribute_find(message, sizeof(*info), IFLA_MTU);
+    const struct nlattr *master = attribute_find(message, sizeof(*info), IFLA_MASTER);
     link->ethernet = info->ifi_type == ARPHRD_ETHER &&
                      mac_read(attribute_find(message, sizeof(*info), IFLA_ADDRESS), link->mac);
     link->up = (info->ifi_flags & IFF_UP) && (info->ifi_flags & IFF_RUNNING);
     if (mtu != NULL)
         link->mtu = mnl_attr_get_u32(mtu);
+    if (master != NULL)
+        link->master = mnl_attr_get_u32(master);
     link->xdp_program_id =
         nested_u32(attribute_find(message, sizeof(*info), IFLA_XDP), IFLA_XDP_PROG_ID);
     return MNL_CB_STOP;
@@ -189,6 +193,15 @@ bool netlink_link_get(struct netlink *n, struct netlink_link *link)
     info->ifi_index = (int)n->ifindex;
     *link = (struct netlink_link){0};
     return request_run(n, link_parse, link);
+}
+
+bool netlink_link_find(const char *name, struct netlink_link *link)
+{
+    unsigned ifindex = if_nametoindex(name);
+    struct netlink *n = ifindex != 0 ? netlink_open(ifindex) : NULL;
+    bool found = n != NULL && netlink_link_get(n, link);
+    netlink_close(n);
+    return found;
 }
 
 struct address_dump {
@@ -313,6 +326,17 @@ enum netlink_neighbour_state netlink_neighbour_get(struct netlink *n,
 
 /* ---- notifications ---- */
 
+/* A bridge reports the loss of a port with RTM_DELLINK too, but in its own family. */
+static void link_event_read(const struct netlink *n, const struct nlmsghdr *message,
+                            struct netlink_events *events)
+{
+    const struct ifinfomsg *info = mnl_nlmsg_get_payload(message);
+    if (info->ifi_index != (int)n->ifindex)
+        return;
+    events->link = true;
+    events->removed |= message->nlmsg_type == RTM_DELLINK && info->ifi_family == AF_UNSPEC;
+}
+
 static void event_read(const struct netlink *n, const struct nlmsghdr *message,
                        struct netlink_events *events)
 {
@@ -329,7 +353,7 @@ static void event_read(const struct netlink *n, const struct nlmsghdr *message,
         return;
     case RTM_NEWLINK:
     case RTM_DELLINK:
-        events->link |= ((const struct ifinfomsg *)header)->ifi_index == (int)n->ifindex;
+        link_event_read(n, message, events);
         break;
     case RTM_NEWADDR:
     case RTM_DELADDR:

@@ -18,9 +18,12 @@ struct netlink_link {
     uint8_t mac[6];
     uint32_t mtu;
     uint32_t xdp_program_id; /* 0: none */
+    uint32_t master;         /* the index of its bridge, bond or VRF; 0: none */
 };
 /* Returns false with errno set, which is ENODEV if the interface does not exist. */
 bool netlink_link_get(struct netlink *n, struct netlink_link *link);
+/* The same for the interface that has this name now. Any thread. */
+bool netlink_link_find(const char *name, struct netlink_link *link);
 /* Stores the usable addresses in link. Returns false if the query has failed, or if the addresses
  * have changed during it. */
 bool netlink_addresses_get(struct netlink *n, struct host_link *link);
@@ -39,8 +42,9 @@ enum netlink_neighbour_state netlink_neighbour_get(struct netlink *n,
                                                    struct host_neighbour *neighbour);
 
 struct netlink_events {
-    bool link;   /* the interface or its addresses may have changed */
-    bool routes; /* any route or rule may have changed */
+    bool link;    /* the interface or its addresses may have changed */
+    bool removed; /* the interface has left the network namespace, although it may have returned */
+    bool routes;  /* any route, rule or other interface may have changed */
     /* Called for each neighbour that has a MAC address or has failed. */
     void (*neighbour)(void *arg, const struct host_neighbour *neighbour);
     void *arg;

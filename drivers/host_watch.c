@@ -177,26 +177,35 @@ static void mtu_follow(struct host_watch *w, uint32_t mtu)
                 w->options.interface, mtu);
 }
 
+/* The kernel has unbound the port's sockets, and opening others needs the capabilities that the
+ * node has dropped. An exit could lose data, so the node continues on its kernel sockets. */
+static void removal_note(struct host_watch *w)
+{
+    if (!w->removed)
+        log_warning("The shared interface %s has been removed. All connections use kernel sockets "
+                    "until the node restarts",
+                    w->options.interface);
+    w->removed = true;
+}
+
 /* Publishes the interface's current state. Returns false if a query has failed. */
 static bool link_read(struct host_watch *w)
 {
     struct host_link link = w->link;
     struct netlink_link kernel = {0};
-    if (w->removed)
-        return true;
-    if (netlink_link_get(w->queries, &kernel)) {
+    if (w->removed) {
+        if (!netlink_link_find(w->options.interface, &kernel) && errno != ENODEV)
+            return false;
+    } else if (netlink_link_get(w->queries, &kernel)) {
         if (!netlink_addresses_get(w->queries, &link))
             return false;
         memcpy(link.mac, kernel.mac, sizeof(link.mac));
         link.mtu = mtu_supported(kernel.mtu);
         mtu_follow(w, kernel.mtu);
-    } else if (errno == ENODEV) {
-        log_warning("The shared interface %s has been removed. All connections use kernel sockets "
-                    "until the node restarts",
-                    w->options.interface);
-        w->removed = true;
     } else {
-        return false;
+        if (errno == ENODEV)
+            removal_note(w);
+        return false; /* the next attempt looks for an interface of the same name */
     }
     if (w->removed || w->detached)
         link.address_count = 0;
@@ -224,6 +233,9 @@ static void *watch_run(void *watch)
             netlink_events(w->events, &events);
         if (fds[1].revents != 0 && !requests_serve(w))
             return NULL;
+        if (events.removed)
+            removal_note(w);
+        events.link |= w->removed && events.routes; /* its successor has another index */
         link_is_stale = events.link && !link_read(w);
         if (events.routes) {
             pthread_mutex_lock(&w->lock);

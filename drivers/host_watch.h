@@ -12,7 +12,7 @@ struct host_watch;
 struct xdp_endpoints;
 
 struct host_watch_options {
-    const char *interface; /* for the log */
+    const char *interface;
     unsigned ifindex;
     unsigned lcore_count;
     int native_link_fd; /* the BPF link of a program in the driver; -1 with generic XDP */
@@ -30,5 +30,6 @@ void host_watch_stop(struct host_watch *w);
 void host_watch_free(struct host_watch *w);
 
 struct host_net *host_watch_net(struct host_watch *w, unsigned lcore);
-/* Returns true if the interface exists, is up and has a carrier. Any thread. */
+/* Returns true if the interface is up and has a carrier. After its removal, any interface of the
+ * same name counts, through which the kernel's sockets then serve the clients. Any thread. */
 bool host_watch_link_is_up(struct host_watch *w);

@@ -29,13 +29,11 @@ static bool kernel_check(char err[SHARED_ERROR_SIZE])
 
 static bool link_read(const char *name, struct netlink_link *link, char err[SHARED_ERROR_SIZE])
 {
-    unsigned ifindex = if_nametoindex(name);
-    if (ifindex == 0)
+    if (netlink_link_find(name, link))
+        return true;
+    if (errno == ENODEV)
         return shared_fail(err, "there is no such interface in this network namespace (ip link)");
-    struct netlink *netlink = netlink_open(ifindex);
-    bool known = netlink != NULL && netlink_link_get(netlink, link);
-    netlink_close(netlink);
-    return known || shared_fail(err, "cannot query the interface: %s", strerror(errno));
+    return shared_fail(err, "cannot query the interface: %s", strerror(errno));
 }
 
 /* Generic XDP suppresses GRO only on its own interface, not on the devices below a bond, a bridge
@@ -66,10 +64,16 @@ static bool lower_devices_check(const char *name, char err[SHARED_ERROR_SIZE])
 bool shared_check(const char *name, char err[SHARED_ERROR_SIZE])
 {
     struct netlink_link link;
+    char master[IF_NAMESIZE];
     if (!kernel_check(err) || !link_read(name, &link, err))
         return false;
     if (!link.ethernet)
         return shared_fail(err, "the interface is not an Ethernet interface. Use nic kernel");
+    if (link.master != 0 && if_indextoname(link.master, master) != NULL)
+        return shared_fail(err,
+                           "the interface is a port of %s. Share the interface that has the host's "
+                           "addresses, or use nic kernel",
+                           master);
     if (link.xdp_program_id != 0)
         return shared_fail(err,
                            "the interface already has the XDP program %u, of another slotwire node "
@@ -87,9 +91,8 @@ size_t shared_check_locked_bytes(const char *name)
 void shared_check_await(const char *name)
 {
     struct netlink_link link;
-    char ignored[SHARED_ERROR_SIZE];
     unsigned waited_ms = 0;
-    while (link_read(name, &link, ignored) && link.xdp_program_id != 0 &&
+    while (netlink_link_find(name, &link) && link.xdp_program_id != 0 &&
            startup_retry_wait(&waited_ms))
         continue;
 }
