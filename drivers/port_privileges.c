@@ -48,6 +48,13 @@ static bool tap_is_configured(const struct port_spec *spec, uint16_t mtu)
            interface_ioctl(spec, SIOCGIFMTU, &request) && request.ifr_mtu == mtu;
 }
 
+/* CAP_SYS_ADMIN can replace CAP_BPF, and some seccomp profiles allow bpf() only with it. */
+static uint64_t bpf_capability(void)
+{
+    bool only_admin = (capabilities_effective() & (BPF | SYS_ADMIN)) == SYS_ADMIN;
+    return only_admin ? SYS_ADMIN : BPF;
+}
+
 static uint64_t needed(const struct port_spec *spec, uint16_t mtu)
 {
     switch (spec->kind) {
@@ -57,7 +64,7 @@ static uint64_t needed(const struct port_spec *spec, uint16_t mtu)
         return NET_RAW | (interface_is_up(spec) ? 0 : NET_ADMIN);
     case PORT_KIND_AF_XDP:
         if (spec->shared)
-            return NET_RAW | NET_ADMIN | (capabilities_effective() & SYS_ADMIN ? 0 : BPF);
+            return NET_RAW | NET_ADMIN | bpf_capability();
         /* libxdp looks up BPF maps by ID, for which CAP_BPF is not enough. */
         return NET_RAW | NET_ADMIN | SYS_ADMIN;
     default:

@@ -92,7 +92,7 @@ def test_ports(image):
     expect_settings(image, ["--nic", "kernel"], *kernel)
 
 
-def test_shared_interface(image):
+def test_shared_interface(image, bpf_capability):
     """The container starts as root, with a secret that only root can read."""
     image.write("/etc/passwd", "slotwire:x:54321:54321::/:/bin/false\n")
     image.write("/etc/group", "slotwire:x:54321:\n")
@@ -100,12 +100,13 @@ def test_shared_interface(image):
     (image.root / "etc/root_secret").chmod(0o600)
     node = start(image, "--nic", "af_xdp:eth0,shared", "--hugepages", "no", name="xdp", user=0,
                  environment={"SLOTWIRE_PASSWORD_FILE": "/etc/root_secret"},
-                 capabilities="-all,+setuid,+setgid,+bpf,+net_admin,+net_raw,+ipc_lock")
+                 capabilities=f"-all,+setuid,+setgid,+{bpf_capability},+net_admin,+net_raw,+ipc_lock")
     client = Client(node.ip)
     expect("AUTH", client.call("AUTH", PASSWORD), b"OK")
     expect("the node's own stack has the client", b"tcp_conns_open:1\r" in client.call("INFO", "slotwire"), True)
     status = dict(line.split(":\t") for line in Path(f"/proc/{node.pid()}/status").read_text().splitlines())
     expect("user and capabilities", (set(status["Uid"].split()), int(status["CapPrm"], 16)), ({"54321"}, 0))
+    expect("a warning about a second nic", "overrides nic" in node.log(), False)
     stop(node)
 
 
@@ -115,7 +116,8 @@ def main():
         test_root_and_abort(image)
         test_password(image)
         test_cluster_secret(image)
-        test_shared_interface(image)
+        test_shared_interface(image, "bpf")
+        test_shared_interface(image, "sys_admin")
         test_ports(image)
 
 

@@ -90,6 +90,21 @@ test_single_nodes() {
   node_stop
 }
 
+test_shared_interface() {
+  say "== a shared interface behind -p, with the manual's command"
+  local command
+  command=$(sed -n '/^podman run/,/^```/{/^```/!p}' "$root/docs/guide/shared-interface.md")
+  local -x SLOTWIRE_PASSWORD=a-long-random-text REDISCLI_AUTH=a-long-random-text
+  sh -ec "${command/ run / run --name node }" > /dev/null
+  eventually replies PONG ping
+  head -c 300000 /dev/zero | replies OK -x set large || fail "a large SET"
+  [ "$(timeout 60 redis-cli get large | wc -c)" = 300001 ] || fail "a large GET"
+  replies 'tcp_conns_open:[1-9]' info slotwire || fail "the kernel serves the client"
+  [ "$(podman exec node stat -c %U /proc/1)" = slotwire ] || fail "the node does not run as the user slotwire"
+  podman exec node grep -q '^CapPrm:.0*$' /proc/1/status || fail "the node has kept capabilities"
+  node_stop
+}
+
 compose() {
   podman-compose -p test -f "$root/configs/container/compose.yaml" "$@" >> "$work/compose.log" 2>&1 ||
     fail "podman-compose $*: $(tail "$work/compose.log")"
@@ -140,6 +155,7 @@ if [ "${1:-}" = --run ]; then
   ! mountpoint -q /sys/fs/cgroup/unified || umount /sys/fs/cgroup/unified
   ip link set lo up
   test_single_nodes
+  test_shared_interface
   test_compose
 else
   work=$(mktemp -d /tmp/slotwire-image.XXXXXX)
