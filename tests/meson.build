@@ -108,10 +108,14 @@ foreach part : ['access', 'listeners', 'replication', 'mixed', 'addresses', 'cra
   test('lab/kernel_' + part, files('lab/kernel.sh'), args: part, suite: 'lab', env: tests_env, timeout: 600,
     depends: slotwire)
 endforeach
-foreach part : ['queues', 'access', 'changes', 'faults', 'bridge', 'outgoing', 'cluster']
+foreach part : ['queues', 'access', 'changes', 'faults', 'removal', 'macs', 'bridge', 'outgoing', 'cluster']
   test('lab/shared_' + part, files('lab/shared.sh'), args: part, suite: 'lab', env: tests_env, timeout: 600,
     depends: slotwire)
 endforeach
+test('lab/shared_nemesis', files('lab/nemesis/run.py'),
+  args: ['sync', '--episodes', '2', '--faults', 'kill', 'pause', 'partition'], suite: 'lab', timeout: 600,
+  env: {'SLOTWIRE_BUILD': meson.project_build_root(), 'SLOTWIRE_LAB_KERNEL': 'all', 'SLOTWIRE_LAB_SHARED': '1'},
+  depends: slotwire)
 test('lab/loadgen', files('lab/loadgen.sh'), suite: ['lab', 'vm'], env: tests_env, timeout: 600,
   depends: [slotwire, loadgen])
 

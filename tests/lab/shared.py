@@ -127,6 +127,11 @@ def test_access():
             exchange(client)
         Echo(host, port=6379).check()
 
+    # The ports that the node reserves for outgoing connections must not include its own listening ports.
+    on(host, "sysctl -qw net.ipv4.ip_local_port_range='40000 40009'")
+    with Shared(host, *OPEN, port=40001):
+        bypassing_client(host, host.ip, 40001)
+
 
 def test_changes():
     """The clients are on the far side of a router, which is the lab's namespace."""
@@ -261,14 +266,69 @@ def test_faults():
         bypassing_client(host, host.ip)
         echo.check()
 
-        local = host.client()
         on(host, "ip link set eth0 down; ip link set eth0 up")
         within(60, "the node serves after the link was down", lambda: served_by_node(host, host.ip))
-        on(host, "ip link del eth0")
+
+
+def health(host):
+    return on(host, "curl -s --noproxy '*' http://127.0.0.1:9121/healthz")
+
+
+def test_removal():
+    """The interface is removed and returns. The node keeps its data, and continues on kernel sockets."""
+    host, elsewhere, primary = Host(2), Host(3), Ours(1)
+    configure = f"ip link set eth0 up; ip addr add {host.ip}/24 dev eth0"
+    on(elsewhere, "ip link del eth0")
+
+    def check_recovery(node):
         within(60, "the node reports the removal", lambda: node.has_logged("has been removed"))
+        within(60, "the node is healthy", lambda: health(host) == "ok\n")
+        client = Client(host.ip, timeout=60)
+        expect("the data", client.call("GET", "large") == LARGE, True)
+        ok(client, "REPLICAOF", primary.host, primary.port)
+        within(60, "the link to the primary", lambda: info(client, "replication")["master_link_status"] == "up")
+
+    with Shared(host, *OPEN, "metrics-port 9121") as node:
+        local = host.client()
+        bypassing_client(host, host.ip)
+        on(host, "ip link del eth0")
+        within(60, "the node is unhealthy", lambda: health(host) == "link: the link is down\n")
         exchange(local)
         sleeps = int(info(local, "slotwire")["lcore_sleeps"])
         within(60, "the lcore still sleeps", lambda: int(info(local, "slotwire")["lcore_sleeps"]) > sleeps)
+        run("ip", "link", "add", "sw2", "master", "br0", "up", "type", "veth", "peer", "name", "eth0", "index", 77,
+            "netns", host.holder.pid)
+        run("ip", "neigh", "flush", "dev", "br0")
+        on(host, configure)
+        check_recovery(node)
+
+    # The interface keeps its index and its program, but the kernel has unbound the node's sockets.
+    with Shared(host, *OPEN, "metrics-port 9121") as node:
+        bypassing_client(host, host.ip)
+        node.process.send_signal(signal.SIGSTOP)
+        on(host, f"ip link set eth0 netns {elsewhere.holder.pid}")
+        on(elsewhere, f"ip link set eth0 netns {host.holder.pid}")
+        on(host, configure)
+        node.process.send_signal(signal.SIGCONT)
+        check_recovery(node)
+
+
+def test_macs():
+    """The node accepts the MAC addresses with which the kernel would receive its clients' packets."""
+    host = Host(2)
+    with Shared(host, *OPEN):
+        # By default, a macvlan device also answers ARP requests for the addresses of its parent.
+        on(host, "ip link add name shim link eth0 address 02:00:00:00:77:aa up type macvlan")
+        for address in host.ip, host.ip6:
+            run("ip", "neigh", "replace", address, "lladdr", "02:00:00:00:77:aa", "dev", "br0")
+            bypassing_client(host, address)
+
+    # All ipvlan devices of one parent have its MAC address.
+    host = Host(3)
+    run("sh", "-ec", f"ip link set sw3 nomaster address 02:00:00:00:77:bb; ip route add {host.ip} dev sw3")
+    on(host, "ip link set eth0 address 02:00:00:00:77:bb")
+    with Shared(host, *OPEN):
+        bypassing_client(host, host.ip)
 
 
 def test_bridge():
@@ -279,6 +339,7 @@ def test_bridge():
        f"ip addr add {host.ip}/24 dev br0; ethtool -K eth0 gro on")
     own_sysfs = "unshare", "--mount", "sh", "-ec", 'mount -t sysfs none /sys; exec "$@"', "sh"
     node = Shared(host, *OPEN, prefix=own_sysfs)
+    assert "is a port of br0" in refusal(node)
     node.nic = "af_xdp:br0,shared"
     assert "ethtool -K eth0 gro off" in refusal(node)
     on(host, "ethtool -K eth0 gro off")
