@@ -10,9 +10,35 @@
 
 /* ---- Requests ---- */
 
-/* Returns false if no request is due. */
+static inline void pipeline_start(struct load *l, struct client *c, unsigned count, size_t bytes)
+{
+    c->sent = count;
+    c->answered = 0;
+    l->results.sent_bytes += bytes;
+    c->stream->ops->kick(c->stream);
+}
+
+static hot_noinline bool cycle_send(struct load *l, struct client *c)
+{
+    unsigned index = (unsigned)(c - c->server->clients);
+    unsigned count = cycle_available(l->cycle, index, l->plan.pipeline);
+    if (count == 0)
+        return true; /* in the idle list, it would block the clients that have requests left */
+    if (!load_is_due(l))
+        return false;
+    struct outbuf *out = &c->stream->out;
+    size_t before = out->len;
+    c->due_ns = load_pipeline_add(l, count);
+    cycle_append(l->cycle, index, count, out);
+    pipeline_start(l, c, count, out->len - before);
+    return true;
+}
+
+/* Returns false if the client must wait until a request is due. */
 static inline bool pipeline_send(struct load *l, struct client *c)
 {
+    if (likely_false(l->cycle != NULL))
+        return cycle_send(l, c);
     struct stream *s = c->stream;
     size_t before = s->out.len;
     unsigned count = l->router != NULL ? router_encode(c) : load_take(l, &c->due_ns);
@@ -20,10 +46,7 @@ static inline bool pipeline_send(struct load *l, struct client *c)
         return false;
     if (l->router == NULL)
         mix_append(&l->mix, count, &s->out);
-    c->sent = count;
-    c->answered = 0;
-    l->results.sent_bytes += s->out.len - before;
-    s->ops->kick(s);
+    pipeline_start(l, c, count, s->out.len - before);
     return true;
 }
 

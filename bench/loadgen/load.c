@@ -77,6 +77,17 @@ static bool command_may_block(const char *text)
     return strncasecmp(text, "xread", strlen("xread")) == 0 && strcasestr(text, " block ") != NULL;
 }
 
+static const char *cycle_init(struct load *l)
+{
+    const struct load_plan *plan = &l->plan;
+    struct cycle_share share = {.first = share_start(l, plan->connections, l->host.lcore),
+                                .count = l->clients_per_server,
+                                .total = plan->connections};
+    for (unsigned i = 0; i < plan->cycle.step_count; i++)
+        l->may_block |= command_may_block(plan->cycle.steps[i].text);
+    return cycle_new(&l->cycle, &plan->cycle, share, plan->seed);
+}
+
 const char *load_init(struct load *l, const struct load_plan *plan, const struct load_host *host)
 {
     unsigned me = host->lcore, keys = plan->mix.keys;
@@ -85,6 +96,8 @@ const char *load_init(struct load *l, const struct load_plan *plan, const struct
     l->clients_per_server =
         share_start(l, plan->connections, me + 1) - share_start(l, plan->connections, me);
     const char *failure = mix_init(&l->mix, &plan->mix, (uint64_t)plan->seed << 8 | me);
+    if (failure == NULL && plan->cycle.step_count > 0)
+        failure = cycle_init(l);
     if (failure != NULL)
         return failure;
     for (unsigned i = 0; i < plan->mix.command_count; i++)
@@ -127,6 +140,7 @@ void load_fini(struct load *l)
         free(l->servers[i]);
     }
     mix_fini(&l->mix);
+    cycle_free(l->cycle);
 }
 
 struct load_connections load_connections(const struct load *l)
@@ -194,7 +208,7 @@ static void progress_check(struct load *l, unsigned timeout_s)
 /* Only a closed loop of blocking commands on one server may wait indefinitely. */
 static bool needs_progress(const struct load *l)
 {
-    return !l->may_block || l->plan.mix.fill || l->plan.rate > 0 || l->plan.cluster;
+    return !l->may_block || l->plan.mix.fill || l->plan.rate > 0 || l->plan.cluster || l->finishing;
 }
 
 static void clients_poll(struct load *l)
@@ -227,16 +241,27 @@ void load_poll(struct load *l)
 uint64_t load_deadline_ns(const struct load *l)
 {
     uint64_t latest_ns = l->now_ns + SLEEP_MAX_NS;
-    if (l->tls_waits)
+    if (l->tls_waits || (l->running && load_filled(l))) /* a sleep would count as measured time */
         return l->now_ns;
     /* A pipeline that is overdue waits for a reply. */
     bool waits = l->arrivals.next > (double)l->now_ns && l->arrivals.next < (double)latest_ns;
     return waits ? (uint64_t)l->arrivals.next : latest_ns;
 }
 
+void load_finish(struct load *l)
+{
+    l->finishing = true;
+    l->arrivals.next = INFINITY;
+    l->progress.changed_ns = l->now_ns;
+}
+
 bool load_filled(const struct load *l)
 {
-    return l->outstanding == 0 && mix_available(&l->mix, 1) == 0;
+    if (l->outstanding > 0)
+        return false;
+    if (l->finishing)
+        return true;
+    return l->cycle != NULL ? cycle_ended(l->cycle) : mix_available(&l->mix, 1) == 0;
 }
 
 /* Counts the pipelines that are due and have not been drawn. A long backlog is sampled. */

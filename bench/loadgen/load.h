@@ -9,6 +9,7 @@
 #pragma once
 #include "arrivals.h"
 #include "client.h"
+#include "cycle.h"
 #include "mix.h"
 #include "results.h"
 #include "tls_stream.h"
@@ -28,6 +29,7 @@ struct load_plan {
     const char *cert_file, *key_file; /* the client certificate; may be NULL */
     const char *user;                 /* may be NULL */
     struct slice password;            /* if it is empty and there is no user, AUTH is not sent */
+    struct cycle_plan cycle;          /* if it has steps, it replaces the mix; not in a cluster */
 };
 
 struct load_host {
@@ -45,12 +47,14 @@ struct load {
     bool failed;     /* the run cannot continue; the cause has been printed */
     bool had_errors; /* including those during the warm-up */
     bool may_block;  /* the mix has a blocking command, so silence does not indicate a hang */
+    bool finishing;  /* after load_finish() */
     bool error_printed, tls_waits;
     unsigned clients_per_server, server_count;
     uint64_t outstanding; /* requests that have been drawn, and have no final reply */
     struct load_host host;
     struct router *router;     /* NULL without plan.cluster */
     struct topology *topology; /* the same */
+    struct cycle *cycle;       /* NULL without steps in plan.cycle */
     struct arrivals arrivals;
     struct arrivals samples; /* times at which the lcore's own delay is measured */
     struct {
@@ -89,7 +93,11 @@ struct load_connections {
 struct load_connections load_connections(const struct load *l);
 
 void load_start(struct load *l);
-/* Returns true when all requests of a fill have been answered. */
+/* Stops sending, but continues to measure the requests in flight. Only for a closed loop on one
+ * server. */
+void load_finish(struct load *l);
+/* Returns true when the last request has been answered: that of a fill, of a cycle with a request
+ * count, or before load_finish(). */
 bool load_filled(const struct load *l);
 /* Stops sending, and adds the unanswered requests to the results, with their ages. */
 void load_stop(struct load *l);
@@ -99,14 +107,25 @@ bool load_drained(struct load *l);
 
 /* ---- For the clients and the router ---- */
 
-/* Takes the next pipeline if it is due. Returns its number of requests, or 0. */
+static inline bool load_is_due(const struct load *l)
+{
+    return l->running && l->arrivals.next <= (double)(int64_t)l->now_ns;
+}
+
+/* Accounts for the pipeline that is due. Returns the time at which it was due. */
+static inline uint64_t load_pipeline_add(struct load *l, unsigned count)
+{
+    l->outstanding += count;
+    return l->plan.rate > 0 ? (uint64_t)(int64_t)arrivals_take(&l->arrivals) : l->now_ns;
+}
+
+/* Takes the mix's next pipeline if it is due. Returns its number of requests, or 0. */
 static inline unsigned load_take(struct load *l, uint64_t *due_ns)
 {
-    if (!l->running || l->arrivals.next > (double)(int64_t)l->now_ns)
+    if (!load_is_due(l))
         return 0;
     unsigned count = mix_available(&l->mix, l->plan.pipeline);
-    *due_ns = l->plan.rate > 0 ? (uint64_t)(int64_t)arrivals_take(&l->arrivals) : l->now_ns;
-    l->outstanding += count;
+    *due_ns = load_pipeline_add(l, count);
     return count;
 }
 

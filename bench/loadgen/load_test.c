@@ -99,9 +99,10 @@ static void run_ms(unsigned ms)
     }
 }
 
-static void begin_with(const char *command, double rate, bool cluster)
+static void begin_plan(const char *command, double rate, bool cluster, struct cycle_plan cycle)
 {
     struct load_plan plan = {.mix = {{{command, 1}}, 1, .keys = 100000},
+                             .cycle = cycle,
                              .port = 1,
                              .connections = 8,
                              .pipeline = 2,
@@ -118,6 +119,11 @@ static void begin_with(const char *command, double rate, bool cluster)
     run_ms(1);
     assert_int_equal(load_connections(&t.load).ready, cluster ? 16 : 8);
     load_start(&t.load);
+}
+
+static void begin_with(const char *command, double rate, bool cluster)
+{
+    begin_plan(command, rate, cluster, (struct cycle_plan){0});
 }
 
 static void begin(double rate, bool cluster)
@@ -296,6 +302,51 @@ static void a_cluster_that_has_died_fails_the_run(void **state)
     load_fini(&t.load);
 }
 
+static void each_connection_sends_its_count_of_templates_even_if_it_is_late(void **state)
+{
+    begin_plan("ping", 0, false,
+               (struct cycle_plan){{{"GET __key__", .repeat = 1}}, 1, .requests = 5});
+    t.streams[7].port = 2;
+    t.reply[2] = NULL;
+    run_ms(10);
+    assert_int_equal(t.gets[1], 7 * 5);
+    assert_false(load_filled(&t.load));
+    t.reply[2] = t.reply[1];
+    run_ms(10);
+    assert_int_equal(t.gets[2], 5);
+    assert_true(load_filled(&t.load));
+    assert_int_equal(load_deadline_ns(&t.load), t.load.now_ns);
+    end();
+}
+
+static void finishing_counts_the_requests_in_flight_and_sends_no_more(void **state)
+{
+    for (unsigned steps = 0; steps < 2; steps++) {
+        begin_plan("get", 0, false,
+                   (struct cycle_plan){{{"GET k", .repeat = 1}}, .step_count = steps});
+        run_ms(10);
+        uint64_t before = results->replies;
+        load_finish(&t.load);
+        assert_false(load_filled(&t.load));
+        run_ms(10);
+        assert_true(load_filled(&t.load));
+        assert_int_equal(results->replies, before + 8 * 2);
+        end();
+        assert_int_equal(results->unanswered, 0);
+    }
+}
+
+static void finishing_does_not_wait_forever_for_a_blocking_command(void **state)
+{
+    begin_plan("get", 0, false, (struct cycle_plan){{{"BLPOP q 0", .repeat = 1}}, .step_count = 1});
+    t.reply[1] = NULL;
+    run_ms(1500);
+    assert_false(t.load.failed);
+    load_finish(&t.load);
+    run_ms(1500);
+    assert_false(drain());
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -308,6 +359,9 @@ int main(void)
         cmocka_unit_test(a_server_that_dies_before_its_last_replies_fails_the_run),
         cmocka_unit_test(only_blocking_commands_may_stay_unanswered),
         cmocka_unit_test(a_cluster_that_has_died_fails_the_run),
+        cmocka_unit_test(each_connection_sends_its_count_of_templates_even_if_it_is_late),
+        cmocka_unit_test(finishing_counts_the_requests_in_flight_and_sends_no_more),
+        cmocka_unit_test(finishing_does_not_wait_forever_for_a_blocking_command),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

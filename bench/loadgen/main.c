@@ -120,6 +120,10 @@ static void measure(struct generator *g)
     uint64_t start_ns = l->now_ns, cpu_ns = system_clock_ns(CLOCK_THREAD_CPUTIME_ID);
     uint64_t idle_ns =
         iterate_until(l, o->plan.mix.fill ? UINT64_MAX : start_ns + (uint64_t)(o->seconds * 1e9));
+    if (o->await_replies) {
+        load_finish(l);
+        idle_ns += iterate_until(l, UINT64_MAX);
+    }
     cpu_ns = system_clock_ns(CLOCK_THREAD_CPUTIME_ID) - cpu_ns;
     if (o->plan.mix.fill && !o->hold && !l->failed && !load_filled(l)) {
         fputs("loadgen: the fill was interrupted\n", stderr);
@@ -281,11 +285,27 @@ static bool results_write(struct results *sum, bool link_up)
     return output_write(run.hdr, o->hdr, sum, results_print_hdr) && ok;
 }
 
+/* Writes the requests of the templates instead of sending them. Returns the exit code. */
+static int requests_print(const struct load_plan *plan)
+{
+    struct cycle *cycle;
+    struct cycle_share all = {.count = plan->connections, .total = plan->connections};
+    const char *failure = cycle_new(&cycle, &plan->cycle, all, plan->seed);
+    if (failure == NULL && !cycle_print(cycle, stdout))
+        failure = strerror(errno);
+    if (failure != NULL)
+        fprintf(stderr, "loadgen: cannot print the requests: %s\n", failure);
+    cycle_free(cycle);
+    return failure != NULL;
+}
+
 int main(int argc, char **argv)
 {
     static struct results sum;
     struct loadgen_options *o = &run.options;
     loadgen_options_parse(argc, argv, o);
+    if (o->print)
+        return requests_print(&o->plan);
     run.count = o->lcore_count;
     run.transport = o->kernel ? &transport_kernel : &transport_dpdk;
     run.json = output_open(o->json);

@@ -11,6 +11,7 @@
 #include "file_line.h"
 #include "numbers.h"
 #include "port_spec.h"
+#include "template.h"
 #include "version.h"
 
 #define TIMEOUT_DEFAULT_S 60
@@ -57,6 +58,8 @@ static const char usage[] =
     "                       By default, each connection sends as fast as it can.\n"
     "  --seconds SECONDS    The duration of the measurement (default 5).\n"
     "  --warmup SECONDS     Run this long before the measurement (default 0).\n"
+    "  --await-replies      Extend the measurement until the requests in flight have\n"
+    "                       been answered. For short runs of slow commands.\n"
     "  --command COMMAND    get (default), set, ping, or any command, such as\n"
     "                       'HSET hash:# field __data__'. Each # is a random number\n"
     "                       from 1000000 upwards, __data__ a value, and __ttl__ a\n"
@@ -71,6 +74,19 @@ static const char usage[] =
     "  --fill               Set every key once, and exit.\n"
     "  --each               With --fill, instead run each command that has a # once\n"
     "                       for every number.\n"
+    "  --template COMMAND   Instead of --command: a command with quotes and escapes\n"
+    "                       as in redis-cli, such as 'SET \"my key:__key__\" __data__'.\n"
+    "                       Each connection sends up to 64 templates in order.\n"
+    "  --repeat COUNT       Send the preceding template this often in each cycle.\n"
+    "  --key-order ORDER    How the preceding template draws each __key__: random\n"
+    "                       (default), sequential, gaussian or zipf.\n"
+    "  --key-range MIN-MAX  The numbers for __key__ (default 1-100000).\n"
+    "  --key-slices         Give each connection its own share of that range.\n"
+    "  --stagger            Start the connections at different points of the cycle.\n"
+    "  --random-values      Fill the templates' values with random bytes.\n"
+    "  --requests COUNT     End after this many templates on each connection, or\n"
+    "                       after --seconds.\n"
+    "  --print              Write those requests to standard output, and exit.\n"
     "  --json FILE          Write the results as JSON; - is standard output.\n"
     "  --hdr FILE           Write the latencies in HdrHistogram's percentile format.\n"
     "  --timeout SECONDS    The limit for opening the connections, and for a wait\n"
@@ -97,6 +113,7 @@ static const char usage[] =
 /* The arguments that need further parsing. */
 struct texts {
     const char *server, *gateway, *pass_file;
+    const char *template_option; /* the name of an option that requires --template */
     bool askpass, each, help, version;
 };
 
@@ -108,7 +125,9 @@ struct option_row {
     double *real;
     struct mix_range *range;
     struct mix_plan *command, *weight;
+    struct cycle_plan *step, *repeat, *key_order;
     bool *flag;
+    bool needs_template;
 };
 
 __attribute__((format(printf, 1, 2), noreturn)) static void usage_fail(const char *format, ...)
@@ -150,6 +169,38 @@ static void command_add(struct mix_plan *mix, const char *text)
     mix->commands[mix->command_count++].weight = 1;
 }
 
+static void step_add(struct cycle_plan *cycle, const char *text)
+{
+    struct template_parts parts;
+    const char *failure = template_compile(&parts, text);
+    template_free(&parts);
+    if (failure != NULL)
+        usage_fail("%s", failure);
+    if (cycle->step_count == CYCLE_STEPS_MAX)
+        usage_fail("--template may be given at most %d times", CYCLE_STEPS_MAX);
+    cycle->steps[cycle->step_count++] = (struct cycle_step){.text = text, .repeat = 1};
+}
+
+static struct cycle_step *step_last(const struct option_row *row, struct cycle_plan *cycle)
+{
+    if (cycle->step_count == 0)
+        usage_fail("--%s must follow a --template", row->name);
+    return &cycle->steps[cycle->step_count - 1];
+}
+
+static enum key_order key_order_parse(const char *value)
+{
+    static const char *const names[] = {[KEY_ORDER_RANDOM] = "random",
+                                        [KEY_ORDER_SEQUENTIAL] = "sequential",
+                                        [KEY_ORDER_GAUSSIAN] = "gaussian",
+                                        [KEY_ORDER_ZIPF] = "zipf"};
+    for (unsigned i = 0; i < count_of(names); i++) {
+        if (strcmp(value, names[i]) == 0)
+            return (enum key_order)i;
+    }
+    usage_fail("--key-order must be random, sequential, gaussian or zipf, not '%s'", value);
+}
+
 static void option_store(const struct option_row *row, const char *value)
 {
     if (row->flag != NULL) {
@@ -165,6 +216,12 @@ static void option_store(const struct option_row *row, const char *value)
             usage_fail("--weight must follow a --command");
         row->weight->commands[row->weight->command_count - 1].weight =
             number_parse(row, slice_str(value), value);
+    } else if (row->step != NULL) {
+        step_add(row->step, value);
+    } else if (row->repeat != NULL) {
+        step_last(row, row->repeat)->repeat = number_parse(row, slice_str(value), value);
+    } else if (row->key_order != NULL) {
+        step_last(row, row->key_order)->key_order = key_order_parse(value);
     } else if (row->real != NULL) {
         if (!parse_double(slice_str(value), row->real) || *row->real < 0 || *row->real > row->max)
             usage_fail("--%s must be 0 to %u, not '%s'", row->name, row->max, value);
@@ -175,6 +232,7 @@ static void option_store(const struct option_row *row, const char *value)
 
 static void arguments_read(int argc, char **argv, struct loadgen_options *o, struct texts *t)
 {
+    struct cycle_plan *cycle = &o->plan.cycle;
     const struct option_row rows[] = {
         {"help", .flag = &t->help},
         {"version", .flag = &t->version},
@@ -205,6 +263,16 @@ static void arguments_read(int argc, char **argv, struct loadgen_options *o, str
         {"seed", .number = &o->plan.seed, 0, UINT32_MAX},
         {"fill", .flag = &o->plan.mix.fill},
         {"each", .flag = &t->each},
+        {"await-replies", .flag = &o->await_replies},
+        {"template", .step = cycle},
+        {"repeat", .repeat = cycle, .min = 1, .max = 1000000},
+        {"key-order", .key_order = cycle},
+        {"key-range", .range = &cycle->keys, .max = CYCLE_KEY_MAX, .needs_template = true},
+        {"key-slices", .flag = &cycle->key_slices, .needs_template = true},
+        {"stagger", .flag = &cycle->stagger, .needs_template = true},
+        {"random-values", .flag = &cycle->random_values, .needs_template = true},
+        {"requests", .number = &cycle->requests, 1, UINT32_MAX, .needs_template = true},
+        {"print", .flag = &o->print, .needs_template = true},
         {"json", .text = &o->json},
         {"hdr", .text = &o->hdr},
         {"timeout", .number = &o->plan.timeout_s, 1, 86400},
@@ -227,6 +295,8 @@ static void arguments_read(int argc, char **argv, struct loadgen_options *o, str
         const struct option_row *row = &rows[c == 'h' ? 0 : c - FIRST];
         option_store(row, optarg);
         weighted |= row->weight != NULL;
+        if (row->needs_template)
+            t->template_option = row->name;
     }
     if (optind < argc)
         usage_fail("unexpected argument '%s'", argv[optind]);
@@ -290,6 +360,22 @@ static void lcores_parse(struct loadgen_options *o)
         usage_fail("--connections must be at least the number of lcores");
 }
 
+static void templates_check(const struct loadgen_options *o, const struct texts *t)
+{
+    const struct load_plan *plan = &o->plan;
+    if (plan->cycle.step_count == 0) {
+        if (t->template_option != NULL)
+            usage_fail("--%s requires --template", t->template_option);
+        return;
+    }
+    if (plan->mix.command_count > 0 || plan->mix.fill || plan->mix.zipf > 0 || plan->cluster)
+        usage_fail("--template excludes --command, --fill, --zipf and --cluster");
+    if (plan->cycle.requests > 0 && (plan->rate > 0 || o->warmup_s > 0))
+        usage_fail("--requests excludes --rate and --warmup");
+    if (o->print && plan->cycle.requests == 0)
+        usage_fail("--print requires --requests");
+}
+
 static void combinations_check(const struct loadgen_options *o)
 {
     const struct mix_plan *mix = &o->plan.mix;
@@ -297,6 +383,8 @@ static void combinations_check(const struct loadgen_options *o)
         usage_fail("--seconds must be a positive number");
     if (mix->fill && (o->hold || o->warmup_s > 0))
         usage_fail("--fill and --%s exclude each other", o->hold ? "hold" : "warmup");
+    if (o->await_replies && (o->plan.rate > 0 || o->warmup_s > 0 || o->plan.cluster))
+        usage_fail("--await-replies excludes --rate, --warmup and --cluster");
     if (o->json != NULL && o->hdr != NULL && strcmp(o->json, o->hdr) == 0)
         usage_fail("--json and --hdr need different files");
     if (o->plan.key_file != NULL && o->plan.cert_file == NULL)
@@ -341,6 +429,7 @@ void loadgen_options_parse(int argc, char **argv, struct loadgen_options *o)
                                   .packet_buffers = (unsigned)node_defaults->packet_buffers,
                                   .seconds = 5,
                                   .plan = {.mix = {.keys = 100000, .value_bytes = {32, 32}},
+                                           .cycle = {.keys = {1, 100000}},
                                            .port = 6379,
                                            .connections = 50,
                                            .pipeline = 1,
@@ -356,6 +445,10 @@ void loadgen_options_parse(int argc, char **argv, struct loadgen_options *o)
         fputs(t.help ? usage : "slotwire-loadgen " SLOTWIRE_VERSION "\n", stdout);
         exit(0);
     }
+    templates_check(o, &t);
+    o->plan.cycle.value_bytes = o->plan.mix.value_bytes;
+    if (o->print)
+        return;
     if (t.each && !o->plan.mix.fill)
         usage_fail("--each requires --fill");
     if (o->plan.mix.fill && !t.each) /* a script may pass the same options to fill and to measure */

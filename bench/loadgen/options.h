@@ -14,7 +14,8 @@ struct loadgen_options {
     unsigned prefix;
     unsigned lcore_count, mtu, vlan, addresses, packet_buffers;
     double seconds, warmup_s;
-    bool huge, hold;
+    bool huge, hold, await_replies;
+    bool print;     /* only the plan is valid */
     bool kernel;    /* --nic kernel */
     bool is_device; /* the port is a PCI or VMBus device, or a bond of them */
     struct load_plan plan;

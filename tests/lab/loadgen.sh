@@ -60,6 +60,17 @@ expect 0 "^loadgen answered 20 requests" --lcores 2 --ip fd77::9/64 --server fd7
   --value-bytes 100000 --port 7000 --cert "$certs/client.crt" --key "$certs/client.key"
 [ "$(cli strlen key:0000019)" = 100000 ] || fail "no large value arrived over IPv6 and TLS"
 
+echo "the connections of two lcores send their counted transactions, each on its own keys"
+transactions=(--template MULTI --template 'INCR "a b:__key__"' --key-order sequential --repeat 2 --template EXEC
+  --key-range 1-14 --key-slices --requests 12)
+expect 2 "unbalanced quotes" --template 'GET "a'
+expect 2 "--key-slices requires --template" --key-slices
+expect 0 '^a b:14' "${transactions[@]}" --print
+expect 0 "^loadgen answered 84 requests" "${transactions[@]}" --lcores 2 --pipeline 5 --seconds 600
+[ "$(cli mget 'a b:'{1..14} | sort -u)" = 3 ] || fail "the templates have not reached each key three times"
+expect 0 "^loadgen pending 0 commands" --template PING --seconds 0.05 --await-replies
+cli del 'a b:'{1..14}
+
 echo "--fill gives up on a server that keeps its connections and does not answer"
 cli client pause 600000 write
 for timeout in 1 5 30; do # the limit also applies to opening the connections, which a busy machine may delay
