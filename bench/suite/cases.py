@@ -61,7 +61,8 @@ def arguments(section: dict[str, Any]) -> list[str]:
     return shlex.split(section["arguments"])
 
 
-def parse(spec: dict[str, Any], seconds: int) -> Case:
+def environment(spec: dict[str, Any]) -> tuple[list[str], list[list[str]]]:
+    """Returns the server's directives, and the commands that follow the preload."""
     database = spec.get("dbconfig") or {}
     if "clientconfig" not in spec:
         raise Unsupported("it needs several clients")
@@ -75,7 +76,17 @@ def parse(spec: dict[str, Any], seconds: int) -> Case:
     setup = [words if isinstance(words, list) else shlex.split(words) if '"' in words else words.split()
              for words in listed(database.get("init_commands"))]
     setup += [["EVAL", script, "0"] for script in listed(database.get("init_lua"))]
-    client = client_arguments(arguments(spec["clientconfig"]), seconds)
-    commands = {command.split()[0].strip("\"'").lower() for command in take(list(client), "--command")}
+    return directives, setup
+
+
+def command_name(command: str) -> str:
+    return command.split()[0].strip("\"'").lower()
+
+
+def parse(spec: dict[str, Any], seconds: float) -> Case:
+    directives, setup = environment(spec)
+    database = spec.get("dbconfig") or {}
+    client = client_arguments(arguments(spec["clientconfig"]), int(seconds))
+    commands = set(map(command_name, take(list(client), "--command")))
     preload = pipelined(arguments(database["preload_tool"])) if "preload_tool" in database else []
     return Case(directives, preload, setup, client, commands or {"get", "set", "setex"})

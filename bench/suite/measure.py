@@ -7,12 +7,13 @@ import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
 from resp import Client, Closed, Error
 from stock import ask, info
+from suite import report
 from suite.cases import Case, Unsupported
 
 HOST, FIRST_PORT = "127.0.0.1", 7000
@@ -23,6 +24,14 @@ stopping = threading.Event()
 
 class Failure(Exception):
     pass
+
+
+PROBLEMS = Unsupported, Failure, Closed, OSError
+
+
+def problem_result(cause: Exception) -> dict[str, Any]:
+    """Returns a server's result for one of the PROBLEMS."""
+    return {"unsupported" if isinstance(cause, Unsupported) else "failed": str(cause) or "it has closed the connection"}
 
 
 @contextlib.contextmanager
@@ -67,29 +76,41 @@ def user_ns(sampler: subprocess.Popen[str]) -> int:
     return int(line)
 
 
-def prepare(client: Client, case: Case, load: list[str], log: Path) -> None:
-    for name in case.commands:
+def await_start(process: subprocess.Popen[str], port: int, log: Path) -> None:
+    deadline = time.monotonic() + START_SECONDS
+    while ask((HOST, port), "PING") != b"PONG":
+        if process.poll() is not None or stopping.wait(0.02) or time.monotonic() > deadline:
+            raise Failure(f"it does not start: {last_line(log)}")
+
+
+def require_commands(client: Client, names: Iterable[str]) -> None:
+    for name in names:
         if client.call("COMMAND", "INFO", name) == [None]:
             raise Unsupported(f"it has no command {name.upper()}")
-    if case.preload:
-        memtier(load + case.preload, log)
-        if errors := info(client, "errorstats"):
-            raise Failure(f"errors while loading the data: {errors}")
-    for words in case.setup:
+
+
+def finish_loading(client: Client, setup: list[list[str]]) -> None:
+    if errors := info(client, "errorstats"):
+        raise Failure(f"errors while loading the data: {errors}")
+    for words in setup:
         if isinstance(reply := client.call(*words), Error):
             raise Failure(f"{words[0]} has failed during the setup: {reply.decode(errors='replace')}")
+
+
+def prepare(client: Client, case: Case, load: list[str], log: Path) -> None:
+    require_commands(client, case.commands)
+    if case.preload:
+        memtier(load + case.preload, log)
+    finish_loading(client, case.setup)
 
 
 def run(options: argparse.Namespace, server: str, case: Case, cpu: int, directory: Path) -> dict[str, Any]:
     port, placed = FIRST_PORT + cpu, ["taskset", "-c", str(cpu), "chrt", "-b", "0"]
     command = [*placed, getattr(options, server), *(NODE_ARGUMENTS if server == "slotwire" else ()), "--save", "",
                *case.directives, "--bind", HOST, "--port", str(port), "--dir", str(directory)]
-    load = [*placed, options.memtier, "--server", HOST, "--port", str(port)]
-    deadline = time.monotonic() + START_SECONDS
+    load = [*placed, options.client, "--server", HOST, "--port", str(port)]
     with (directory / "server").open("w") as log, running(command, stdout=log, stderr=log) as process:
-        while ask((HOST, port), "PING") != b"PONG":
-            if process.poll() is not None or stopping.wait(0.02) or time.monotonic() > deadline:
-                raise Failure(f"it does not start: {last_line(directory / 'server')}")
+        await_start(process, port, directory / "server")
         with contextlib.closing(Client(HOST, port, timeout=STEP_SECONDS)) as client:
             prepare(client, case, load, directory / "client")
             keys, before = client.call("DBSIZE"), counters(client, case)
@@ -108,7 +129,15 @@ def measure(options: argparse.Namespace, server: str, case: Case, cpu: int) -> d
     try:
         with tempfile.TemporaryDirectory() as directory:
             return run(options, server, case, cpu, Path(directory))
-    except Unsupported as cause:
-        return {"unsupported": str(cause)}
-    except (Failure, Closed, OSError) as cause:
-        return {"failed": str(cause) or "it has closed the connection"}
+    except PROBLEMS as cause:
+        return problem_result(cause)
+
+
+def turns(number: int) -> tuple[str, ...]:
+    """Returns the servers in the order of a round. The order rotates, because the machine's speed drifts."""
+    first = number % len(report.SERVERS)
+    return report.SERVERS[first:] + report.SERVERS[:first]
+
+
+def measure_rounds(options: argparse.Namespace, case: Case, numbers: range, cpu: int) -> list[report.Round]:
+    return [{server: measure(options, server, case, cpu) for server in turns(number)} for number in numbers]
