@@ -11,6 +11,7 @@
 . "$root/bench/suite/lib.bash"
 
 [ -d "${SUITE:-}" ] || die "set SUITE to a checkout of redis/redis-benchmarks-specification"
+need_hugepages 192
 suite_run "${VALKEY:-}" "${REDIS:-}" --suite "$SUITE" --client "$build_dir/bench/slotwire-loadgen" \
   --only="${ONLY:-.}" --groups "${GROUP:-}" --cases "${CASES:-}" \
   --seconds "${SECONDS_PER_RUN:-0.2}" --rounds "${ROUNDS:-3}" --results "${RESULTS:-$build_dir/suite-dpdk.jsonl}"

@@ -186,8 +186,8 @@ bool cycle_print(struct cycle *c, FILE *to)
     for (unsigned i = 0; i < c->connection_count; i++) {
         for (unsigned count; !ferror(to) && (count = cycle_available(c, i, PRINT_REQUESTS)) > 0;) {
             cycle_append(c, i, count, &out);
-            while (out.len > 0)
-                fwrite(chunk, 1, outbuf_take(&out, chunk, sizeof(chunk)), to);
+            for (size_t len; (len = outbuf_take(&out, chunk, sizeof(chunk))) > 0;)
+                fwrite(chunk, 1, len, to);
         }
     }
     outbuf_clear(&out);

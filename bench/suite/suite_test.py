@@ -112,6 +112,16 @@ class Translation(unittest.TestCase):
         self.assertEqual((load.requests, load.commands), (10, {"set"}))
         self.assertEqual(translated(keys + "--command PING").requests, 99)
 
+    def test_only_repetitions_without_effect_leave_the_preload(self) -> None:
+        def requests(arguments: str) -> int:
+            load = {"tool": cases.TOOL, "arguments": "-n 50 --key-minimum 1 --key-maximum 1 " + arguments}
+            preload = translate.parse({"dbconfig": {"preload_tool": load}, "redis-topologies": ["oss-standalone"], "clientconfig": load}, 1).preload
+            return preload.requests if preload else 0
+
+        self.assertEqual(requests("--command 'SADD __key__ __data__'"), 1)
+        for arguments in ("--command 'RPUSH __key__ a'", "--command 'SADD s __data__' -R", "--command 'SADD s __key__' --key-maximum 2"):
+            self.assertEqual(requests(arguments), 50)
+
     def test_nothing_is_dropped(self) -> None:
         for arguments in ("--reconnect-interval 1", "--expiry-range=1-5", "--data-size-pattern S", "--command 'HELLO 3'",
                           "--key-prefix 'a b'", "--key-pattern P:G", "--pipeline 2000"):

@@ -92,7 +92,7 @@ class Contest:
                    "--bind", HOST, "--port", str(port), "--dir", str(directory)]
         if name == "slotwire":
             command += ["--nic", f"vhost:{self.directory}/vhost", "--ip", f"{NODE_IP}/24", "--lcores", f"{SERVER_CPU}-{SERVER_CPU}",
-                        "--hugepages", "no", "--protected-mode", "no", "--redis-compatibility", "7.4"]
+                        "--hugepages", "yes", "--protected-mode", "no", "--redis-compatibility", "7.4"]
         log = self.stack.enter_context((directory / "log").open("w"))
         return Server(name, port, self.stack.enter_context(running(command, stdout=log, stderr=log)), directory / "log")
 
@@ -178,7 +178,8 @@ class Contest:
         if "multi" not in load.commands:
             command.append("--stagger")
         if server.name == "slotwire":
-            return [*command, "--nic", f"virtio-user:{self.directory}/vhost", "--ip", f"{GENERATOR_IP}/24", "--server", NODE_IP]
+            # The node maps the generator's buffers anew in each run. With small pages, the faults would dominate a short run.
+            return [*command, "--huge", "--nic", f"virtio-user:{self.directory}/vhost", "--ip", f"{GENERATOR_IP}/24", "--server", NODE_IP]
         return [*command, "--nic", "kernel", "--server", HOST]
 
     def run(self, server: Server, number: int) -> dict[str, Any]:
@@ -203,7 +204,7 @@ class Contest:
             self.load_all()
         self.used = True
         results = {}
-        for name in turns(number):
+        for name in turns(number + 1):  # slotwire is last at first, because DPDK accepts no vhost peer in its first second
             if self.servers[name] in self.healthy():
                 results[name] = self.attempt(self.servers[name], lambda server: self.run(server, number))
         return {name: server.problem or results.get(name, {}) for name, server in self.servers.items()}
@@ -224,4 +225,5 @@ def measure_rounds(options: argparse.Namespace, case: Case, numbers: range, cpu:
     with contextlib.ExitStack() as stack:
         contest = Contest(options, case, stack)
         contest.prepare()
-        return [contest.round(number) for number in numbers]
+        rounds = [contest.round(number) for number in numbers]
+    return rounds

@@ -17,6 +17,7 @@ IRRELEVANT_OPTIONS = "--print-percentiles", "--run-count"
 LACKING = {"--reconnect-interval": "the generator does not reconnect",
            "--scan-incremental-iteration": "the generator does not follow SCAN cursors"}
 KEY_ORDERS = {"R": "random", "S": "sequential", "P": "sequential", "G": "gaussian", "Z": "zipf"}
+IDEMPOTENT = {"set", "hset", "hmset", "sadd"}
 STEPS_MAX, PIPELINE_MAX, KEY_MAX = 64, 1024, 4_000_000_000  # the generator's limits
 
 
@@ -36,6 +37,7 @@ class Load:
     cycle_length: int  # in requests
     request_bytes: int  # an estimate of the mean
     commands: set[str]  # in lower case
+    is_idempotent: bool  # only the first cycle changes the data
 
 
 @dataclass
@@ -123,8 +125,10 @@ def translate(given: list[str]) -> Load:
         cycle_bytes += step.repeat * (len(step.text) + step.text.count("__data__") * largest_value)
     connections = int(options["--clients"]) * int(options["--threads"])
     cycle_length = sum(step.repeat for step in steps)
+    commands = {command_name(step.text) for step in steps}
+    is_constant = options["--key-minimum"] == options["--key-maximum"] and "-" not in sizes and "--random-data" not in options
     return Load(templates, connections, int(options["--pipeline"]), request_count(options, connections), cycle_length,
-                cycle_bytes // cycle_length, {command_name(step.text) for step in steps})
+                cycle_bytes // cycle_length, commands, is_constant and commands <= IDEMPOTENT)
 
 
 def parse(spec: dict[str, Any], seconds: float) -> Case:
@@ -133,4 +137,6 @@ def parse(spec: dict[str, Any], seconds: float) -> Case:
     preload = translate(arguments(section)) if section else None
     if preload and not preload.requests:
         raise Unsupported("its preload is timed, so the servers would get different data")
+    if preload and preload.is_idempotent:
+        preload.requests = min(preload.requests, preload.cycle_length)
     return Case(directives, preload, setup, translate(arguments(spec["clientconfig"])), seconds)
