@@ -65,11 +65,14 @@ static const char *digest_check(struct backup_file *f, EVP_MD_CTX *hash)
     return NULL;
 }
 
-const char *backup_file_read(struct backup_file *f, struct rdb_commands *c)
+const char *backup_file_read(struct backup_file *f, struct rdb_commands *c,
+                             const struct type_limits *limits)
 {
     struct config *defaults = config_new();
     rdb_commands_init(c, defaults, UINT16_MAX);
     config_free(defaults);
+    if (limits)
+        c->load.options.limits = *limits;
     FILE *file = fopen(f->path, "r");
     if (!file)
         return strerror(errno);

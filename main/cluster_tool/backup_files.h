@@ -22,8 +22,10 @@ struct backup_file *backup_file_add(struct backup_file **list, const char *direc
                                     const char *name);
 void backup_files_free(struct backup_file *list);
 /* Passes the file through the converter, whose callbacks are set, and records or verifies its
- * digest. Returns NULL, or the cause of a failure. The caller frees c->load in either case. */
-const char *backup_file_read(struct backup_file *f, struct rdb_commands *c);
+ * digest. Values get the encodings for these limits, or for the defaults if that is NULL. Returns
+ * NULL, or the cause of a failure. The caller frees c->load in either case. */
+const char *backup_file_read(struct backup_file *f, struct rdb_commands *c,
+                             const struct type_limits *limits);
 
 void backup_manifest_print(struct text *manifest, const struct backup_file *f);
 /* Appends the files to a list, and overwrites the text. Returns NULL, or the cause of a failure. */

@@ -3,9 +3,10 @@
 #include <stdlib.h>
 #include "bigstr.h"
 #include "bucket.h"
+#include "compat.h"
+#include "config.h"
 #include "embedded.h"
 #include "ks_memory.h"
-#include "object.h"
 
 #define NODE_BYTES ((uint64_t)1 << 20)
 #define BULK_LIMIT_LEAST ((uint64_t)1 << 20) /* of proto-max-bulk-len */
@@ -13,6 +14,31 @@
 struct bounds {
     uint64_t least, most;
 };
+
+bool restore_encodings_read(struct tool_client *c, struct restore_encodings *encodings)
+{
+    const redisReply *pairs = client_call(c, REDIS_REPLY_ARRAY,
+                                          "CONFIG GET *-max-listpack-* set-max-intset-entries "
+                                          "list-compress-depth stream-node-* redis-compatibility");
+    if (!pairs && !c->refused)
+        return TOOL_FAIL("%s", c->error);
+    struct config *config = config_new();
+    encodings->known = pairs != NULL;
+    for (size_t i = 0; pairs && i + 1 < pairs->elements; i += 2) {
+        const redisReply *name = pairs->element[i], *value = pairs->element[i + 1];
+        struct slice word = slice_from(value->str, value->len);
+        char error[CONFIG_ERROR_SIZE];
+        encodings->known &=
+            name->type == REDIS_REPLY_STRING && value->type == REDIS_REPLY_STRING &&
+            config_set(config, slice_from(name->str, name->len), &word, 1, false, error);
+    }
+    encodings->limits = type_limits_of(config);
+    /* type_limits_of() applies the compatibility level of this process, not that of the node. */
+    if (config->redis_compatibility == COMPAT_LEVEL_7_4)
+        encodings->limits.set_listpack_entries = config->set_max_listpack_entries;
+    config_free(config);
+    return true;
+}
 
 /* Returns the size of the smallest entry, with its part of a full bucket. */
 static size_t key_bytes_least(void)
@@ -47,6 +73,8 @@ void restore_need_add(struct restore_need *need, struct slice key, const struct 
     size_t bytes = key_bytes(key, v, has_ttl);
     need->bytes += bytes + (need->keys++ % BUCKET_WORDS ? 0 : sizeof(struct bucket));
     need->last_bytes += bytes + (need->last_keys++ % BUCKET_WORDS ? 0 : sizeof(struct bucket));
+    if (v->object)
+        need->last_object_bytes += bytes - key_bytes_least();
     if (v->big && bigstr_len(v->big) > need->longest_string)
         need->longest_string = bigstr_len(v->big);
 }
@@ -112,7 +140,8 @@ static bool memory_fits(const struct survey *s, unsigned index, struct restore_n
     return true;
 }
 
-bool restore_limits_check(struct survey *s, unsigned index, const struct restore_need needs[SLOTS])
+bool restore_limits_check(struct survey *s, unsigned index, const struct restore_need needs[SLOTS],
+                          bool encodings_known)
 {
     struct restore_need sum = {0};
     for (unsigned slot = 0; slot < SLOTS; slot++) {
@@ -121,8 +150,15 @@ bool restore_limits_check(struct survey *s, unsigned index, const struct restore
         sum.keys += needs[slot].keys;
         sum.bytes += needs[slot].bytes;
         sum.last_bytes += needs[slot].last_bytes;
+        sum.last_object_bytes += needs[slot].last_object_bytes;
         if (needs[slot].longest_string > sum.longest_string)
             sum.longest_string = needs[slot].longest_string;
+    }
+    if (!encodings_known && sum.last_object_bytes > 0) {
+        sum.last_bytes -= sum.last_object_bytes;
+        tool_print("Warning: CONFIG GET does not return the encoding settings of %s, so the tool "
+                   "cannot check that the data fits into its memory.",
+                   s->members[index].client.name);
     }
     return memory_fits(s, index, sum) && strings_fit(&s->members[index].client, sum.longest_string);
 }

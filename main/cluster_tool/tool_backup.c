@@ -192,7 +192,7 @@ static bool file_accept(struct backup *b, const char *node, time_t requested_s,
                         const struct data_age *age)
 {
     b->file_keys = 0;
-    const char *cause = backup_file_read(b->file, &b->reader);
+    const char *cause = backup_file_read(b->file, &b->reader, NULL);
     time_t taken_s = b->reader.load.info.written_s;
     rdb_load_fini(&b->reader.load);
     /* A primary can reuse a snapshot that it has started for a replica. */

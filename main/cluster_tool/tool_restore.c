@@ -43,6 +43,7 @@ struct restore {
     struct target *targets, *targets_end, *current, *owners[SLOTS];
     const struct backup_file *sources[SLOTS]; /* the last file with a key in the slot */
     struct restore_need *needs;               /* by slot */
+    struct restore_encodings encodings;       /* to which the needs apply */
     struct text libraries;                    /* their FUNCTION LOAD commands */
     struct text library_digests;              /* a struct library_digest for each */
     unsigned library_count;
@@ -62,7 +63,7 @@ static int64_t clock_offset_ms(const struct member *m)
 static bool is_wanted(const struct restore *r, unsigned slot)
 {
     const struct tool_options *o = r->survey->options;
-    int64_t offset_ms = r->targets ? r->owners[slot]->clock_offset_ms : r->clock_offset_ms;
+    int64_t offset_ms = r->owners[slot] ? r->owners[slot]->clock_offset_ms : r->clock_offset_ms;
     /* Writing an expired key would delete a live one of the same name. */
     if (rdb_commands_key_expired(&r->reader, (int64_t)tool_now_ms() + offset_ms))
         return false;
@@ -189,6 +190,19 @@ static bool path_add(struct restore *r, const char *path)
     return f || TOOL_FAIL("Out of memory");
 }
 
+static struct outbuf *key_measure(struct rdb_commands *c, unsigned slot, uint16_t database)
+{
+    struct restore *r = container_from(c, struct restore, reader);
+    struct restore_need *need = &r->needs[slot];
+    if (!is_wanted(r, slot))
+        return NULL;
+    if (r->sources[slot] != r->file)
+        need->last_keys = need->last_bytes = need->last_object_bytes = 0;
+    r->sources[slot] = r->file;
+    restore_need_add(need, c->load.file.name, c->value, c->load.file.expiry_ms != EXPIRY_NONE);
+    return NULL;
+}
+
 static struct outbuf *key_count(struct rdb_commands *c, unsigned slot, uint16_t database)
 {
     struct restore *r = container_from(c, struct restore, reader);
@@ -200,16 +214,11 @@ static struct outbuf *key_count(struct rdb_commands *c, unsigned slot, uint16_t 
                    "gets its value from the last one.",
                    r->sources[slot]->path, r->file->path, slot);
     }
-    if (r->sources[slot] != r->file)
-        r->needs[slot].last_keys = r->needs[slot].last_bytes = 0;
-    r->sources[slot] = r->file;
     r->has_objects |= c->value->object != NULL;
     r->has_strings |= c->value->object == NULL;
     r->last_database = database > r->last_database ? database : r->last_database;
     r->keys++;
-    restore_need_add(&r->needs[slot], c->load.file.name, c->value,
-                     c->load.file.expiry_ms != EXPIRY_NONE);
-    return NULL;
+    return key_measure(c, slot, database);
 }
 
 /* Warns if the previous file with this library has another version of it. */
@@ -253,7 +262,8 @@ static bool files_read(struct restore *r)
     r->sent_keys = 0;
     r->reader.pause = commands_send;
     for (r->file = r->files; r->file; r->file = r->file->next) {
-        const char *cause = backup_file_read(r->file, &r->reader);
+        const char *cause =
+            backup_file_read(r->file, &r->reader, r->targets ? NULL : &r->encodings.limits);
         if (!r->targets && !r->file->listed && info->site)
             tool_print("Warning: %s is from a node that is or was a standby. A slot that it was "
                        "copying at the time is incomplete.",
@@ -276,6 +286,28 @@ static bool files_read(struct restore *r)
 }
 
 /* ---- the cluster ---- */
+
+/* Measures the files again if the primary has other encodings than the last node. */
+static bool needs_update(struct restore *r, struct member *m)
+{
+    const struct type_limits measured = r->encodings.limits;
+    if (!restore_encodings_read(&m->client, &r->encodings))
+        return false;
+    if (!r->has_objects || memcmp(&measured, &r->encodings.limits, sizeof(measured)) == 0)
+        return true;
+    /* A node with the directive timeout would close its connection meanwhile. */
+    for (unsigned i = 0; i < r->survey->list.count; i++)
+        client_close(&r->survey->members[i].client);
+    memset(r->needs, 0, SLOTS * sizeof(*r->needs));
+    r->reader.route = key_measure;
+    for (r->file = r->files; r->file; r->file = r->file->next) {
+        const char *cause = backup_file_read(r->file, &r->reader, &r->encodings.limits);
+        rdb_load_fini(&r->reader.load);
+        if (cause)
+            return TOOL_FAIL("Cannot restore %s: %s", r->file->path, cause);
+    }
+    return true;
+}
 
 static bool target_check(struct restore *r, struct target *t)
 {
@@ -305,7 +337,9 @@ static bool target_check(struct restore *r, struct target *t)
     if (!client_call(&m->client, REDIS_REPLY_STATUS, select))
         return TOOL_FAIL("%s. The files need 'cluster-databases %u'", m->client.error,
                          r->last_database + 1u);
-    return restore_limits_check(r->survey, (unsigned)(m - r->survey->members), r->needs);
+    unsigned index = (unsigned)(m - r->survey->members);
+    return needs_update(r, m) &&
+           restore_limits_check(r->survey, index, r->needs, r->encodings.known);
 }
 
 static bool targets_find(struct restore *r)
@@ -426,6 +460,9 @@ static bool restore_check(struct restore *r)
     if (!member_refresh(seed))
         return TOOL_FAIL("%s", seed->client.error);
     r->clock_offset_ms = clock_offset_ms(seed);
+    if (!restore_encodings_read(&seed->client, &r->encodings))
+        return false;
+    client_close(&seed->client); /* it would be idle for as long as the files are read */
     if (!files_read(r))
         return false;
     tool_print("The files are valid, and have %" PRIu64 " keys to restore.", r->keys);
@@ -530,6 +567,17 @@ static bool target_confirm(const struct restore *r, struct target *t, bool *repl
 
 /* ---- the command ---- */
 
+static const char *damage_text(const struct tool_options *o, bool flushed)
+{
+    if (flushed)
+        return "the previous data is deleted, and keys of the files may be missing";
+    if (o->flush)
+        return "some primaries may have deleted their data, and no key is restored";
+    if (o->replace)
+        return "some keys may be overwritten, and a large one may be deleted or incomplete";
+    return "some keys may be written, and a large one only in part";
+}
+
 static bool restore_write(struct restore *r)
 {
     const struct tool_options *o = r->survey->options;
@@ -537,17 +585,20 @@ static bool restore_write(struct restore *r)
         return TOOL_FAIL("Nothing was changed");
     if (o->flush && !o->has_slots && !libraries_try(r))
         return false;
+    /* A process that is killed cannot warn afterwards. */
+    if (o->flush)
+        tool_print("Deleting the previous data. If the restore stops now, keys are missing until "
+                   "you repeat it.");
     bool flushed = o->flush && targets_flush(r), replicated = true;
     bool ok = flushed == o->flush && files_read(r);
     for (struct target *t = r->targets; ok && t < r->targets_end; t++)
         ok = target_confirm(r, t, &replicated);
-    if (!ok)
-        return TOOL_FAIL(
-            "The restore is incomplete: %s. Run it again with %s",
-            flushed    ? "the previous data is deleted, and keys of the files may be missing"
-            : o->flush ? "some primaries may have deleted their data, and no key is restored"
-                       : "some keys may be written, and a large one only in part",
-            o->flush ? "--flush" : "--replace");
+    if (!ok) {
+        tool_error("Warning: %s", damage_text(o, flushed));
+        return TOOL_FAIL("The restore is incomplete. Run it again with %s%s",
+                         o->flush ? "--flush" : "--replace",
+                         o->has_slots ? " and the same --slots" : "");
+    }
     if (!replicated)
         return TOOL_FAIL("The primaries have all restored data, and replication continues. A "
                          "failover before it catches up would lose keys");

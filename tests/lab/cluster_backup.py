@@ -84,7 +84,7 @@ def changing_target():
         ok(a, "CONFIG", "SET", "maxmemory-policy", policy,
            "maxmemory", int(memory["used_memory"]) - int(memory["mem_not_counted_for_evict"]) + 500000)
         refused(target, "/full", "its maxmemory")
-        run("restore", a, "/full", "--flush", "--force", "--yes", code=1, shows=[cause, "incomplete", "data is deleted"])
+        run("restore", a, "/full", "--flush", "--force", "--yes", code=1, shows=[cause, "incomplete", "Warning: the previous data is deleted"])
     ok(a, "CONFIG", "SET", "maxmemory", 0)
     target.each("FLUSHALL")
     ok(b, "CLIENT", "PAUSE", 5000, "WRITE")
@@ -174,6 +174,37 @@ def own_backup():
         expect("the data", cluster.data(), data)
 
 
+def encodings():
+    """Each primary is judged by its own encodings, whichever node the command names."""
+    cluster, = clusters((2, 0))
+    other, node = cluster.nodes
+
+    def limit_memory():
+        memory = info(node, "memory")
+        ok(node, "CONFIG", "SET", "maxmemory", int(memory["used_memory"]) - int(memory["mem_not_counted_for_evict"]) + 300000)
+
+    for directive, compact, large, commands in (
+            ("list-compress-depth", 1, 0, [("RPUSH", "{a}list", *["x" * 500] * 100)] * 40),
+            ("zset-max-listpack-entries", 200, 0, [("ZADD", "{a}%d" % n, *range(400)) for n in range(150)]),
+            ("redis-compatibility", "7.4", "7.0", [("SADD", "{a}%d" % n, *("m%d" % i for i in range(100))) for n in range(400)])):
+        path = "/" + directive
+        ok(node, "FLUSHALL", "SYNC")
+        ok(node, "CONFIG", "SET", "maxmemory", 0, directive, compact)
+        cluster.load(commands)
+        data = cluster.data()
+        run("backup", node, path)
+        limit_memory()
+        for seed in node, other:
+            run("restore", seed, path, "--flush", "--dry-run")
+        ok(node, "ACL", "SETUSER", "default", "-config")
+        run("restore", node, path, "--flush", "--yes", shows=["cannot check that the data fits"])
+        ok(node, "ACL", "SETUSER", "default", "+config")
+        expect("the data", cluster.data(), data)
+        ok(node, "CONFIG", "SET", directive, large)
+        ok(other, "CONFIG", "SET", directive, compact)
+        refused(cluster, path, "%s would need at least" % node)
+
+
 def expired_keys():
     cluster, = clusters((1, 0))
     keys = "string", "list", "fields", "partly"
@@ -235,4 +266,5 @@ def exit_status():
     run(*restore, shows=[str(replica_b), "is complete"], timeout=("--timeout", "4"))
 
 
-run_cases(other_shape, changing_source, changing_target, refusals, own_backup, expired_keys, outdated_sites, exit_status)
+run_cases(other_shape, changing_source, changing_target, refusals, own_backup, encodings, expired_keys, outdated_sites,
+          exit_status)
