@@ -89,13 +89,23 @@ const char *backup_file_read(struct backup_file *f, struct rdb_commands *c,
 
 /* ---- the manifest ---- */
 
+static void ranges_print(struct text *manifest, const struct hash_slot_set *slots)
+{
+    for (unsigned first = 0, last; hash_slot_set_next_range(slots, &first, &last); first = last + 1)
+        text_printf(manifest, " %u-%u", first, last);
+    text_printf(manifest, "\n");
+}
+
 void backup_manifest_print(struct text *manifest, const struct backup_file *f)
 {
     text_printf(manifest, "%s %s", f->digest, strrchr(f->path, '/') + 1);
-    for (unsigned first = 0, last; hash_slot_set_next_range(&f->slots, &first, &last);
-         first = last + 1)
-        text_printf(manifest, " %u-%u", first, last);
-    text_printf(manifest, "\n");
+    ranges_print(manifest, &f->slots);
+}
+
+void backup_manifest_print_omitted(struct text *manifest, const struct hash_slot_set *slots)
+{
+    text_printf(manifest, BACKUP_MANIFEST_OMITTED);
+    ranges_print(manifest, slots);
 }
 
 /* Returns the next line that is neither blank nor a comment, or NULL. A transfer or an editor may
@@ -122,20 +132,24 @@ const char *backup_manifest_parse(char *text, const char *directory, struct back
     if (strcmp(line_next(&text) ?: "", BACKUP_MANIFEST_HEAD) != 0)
         return "unknown format or version";
     for (char *line; (line = line_next(&text));) {
-        const char *digest = strsep(&line, " "), *name = strsep(&line, " ");
-        if (!line || strlen(digest) != BACKUP_DIGEST_SIZE - 1 || strchr(name, '/'))
-            return "a line lacks a digest, a file name or slots";
-        struct backup_file *f = backup_file_add(list, directory, name);
-        if (!f)
-            return strerror(ENOMEM);
-        f->listed = true;
-        memcpy(f->digest, digest, BACKUP_DIGEST_SIZE);
+        const char *digest = strsep(&line, " ");
+        struct backup_file *f = NULL;
+        if (strcmp(digest, BACKUP_MANIFEST_OMITTED) != 0) {
+            const char *name = strsep(&line, " ");
+            if (!line || strlen(digest) != BACKUP_DIGEST_SIZE - 1 || strchr(name, '/'))
+                return "a line lacks a digest, a file name or slots";
+            if (!(f = backup_file_add(list, directory, name)))
+                return strerror(ENOMEM);
+            f->listed = true;
+            memcpy(f->digest, digest, BACKUP_DIGEST_SIZE);
+        }
         for (unsigned first, last; line;) {
             if (!slot_range_parse(strsep(&line, " "), &first, &last) ||
                 memchr(covered + first, 1, last - first + 1))
                 return "a slot range is invalid or listed twice";
             memset(covered + first, true, last - first + 1);
-            hash_slot_set_add(&f->slots, first, last);
+            if (f)
+                hash_slot_set_add(&f->slots, first, last);
         }
     }
     return memchr(covered, 0, SLOTS) ? "it does not cover all slots" : NULL;

@@ -1,5 +1,6 @@
 /* The files of a cluster backup: RDB files, and a manifest that assigns each slot to one of them.
- * After its first line, the manifest has "SHA-256 NAME RANGE..." for each file, and comments. */
+ * After its first line, the manifest has "SHA-256 NAME RANGE..." for each file, and comments. A
+ * backup of some slots lists the others as "omitted RANGE...". */
 #pragma once
 #include "rdb_commands.h"
 #include "text.h"
@@ -7,6 +8,7 @@
 #define BACKUP_MANIFEST "manifest"
 #define BACKUP_MANIFEST_HEAD "slotwire-backup 1"
 #define BACKUP_MANIFEST_WARNING "# Warning: "
+#define BACKUP_MANIFEST_OMITTED "omitted"
 #define BACKUP_DIGEST_SIZE 65
 
 struct backup_file {
@@ -28,6 +30,7 @@ const char *backup_file_read(struct backup_file *f, struct rdb_commands *c,
                              const struct type_limits *limits);
 
 void backup_manifest_print(struct text *manifest, const struct backup_file *f);
+void backup_manifest_print_omitted(struct text *manifest, const struct hash_slot_set *slots);
 /* Appends the files to a list, and overwrites the text. Returns NULL, or the cause of a failure. */
 const char *backup_manifest_parse(char *text, const char *directory, struct backup_file **list);
 /* The same for the manifest in a directory. It also prints the warnings in it. */

@@ -31,7 +31,7 @@ struct backup {
     struct backup_file *files, *file; /* all that were created, and the current one */
     struct rdb_commands reader;
     struct text manifest;
-    bool saved[SLOTS];
+    bool saved[SLOTS]; /* or not wanted */
     bool disk_failed, outdated;
     unsigned file_count;
     uint64_t keys, file_keys;
@@ -129,6 +129,29 @@ static bool snapshot_fetch(struct backup *b, struct tool_client *c, int fd)
     return result == PAYLOAD_DONE || TOOL_FAIL("SYNC failed on %s: %s", c->name, payload.head);
 }
 
+/* Returns true if a standby's primary has a complete copy of these slots. */
+static bool copy_is_complete(struct member *m, const struct hash_slot_set *slots)
+{
+    /* A fenced or halted site drops all positions on CLUSTER SITE FOLLOW, but not its data. */
+    bool intact =
+        member_shows(m, "site_role", "saving") && member_number(m, "site_data_time_ms") == 0;
+    if (member_number(m, "site_slots_missing") == 0 || intact)
+        return true;
+    if (!m->client.options->has_slots ||
+        !client_call(&m->client, REDIS_REPLY_STRING, "CLUSTER SITE STATUS"))
+        return false;
+    for (const char *at = m->client.reply->str; (at = strstr(at, ":first=")); at++) {
+        unsigned first, last;
+        char state[16];
+        if (sscanf(at, ":first=%u,last=%u,state=%15[^,]", &first, &last, state) != 3)
+            return false;
+        for (unsigned slot = first; slot <= last && slot < SLOTS; slot++)
+            if (hash_slot_set_has(slots, slot) && strcmp(state, "missing") == 0)
+                return false;
+    }
+    return true;
+}
+
 /* Removes the slots that the node does not own now from the set. A slot that has left and returned
  * shows in the node's epoch, so `era` gets that, the ID of the process, and a standby's count of
  * the slots that it has copied. */
@@ -144,10 +167,7 @@ static bool ownership_read(struct member *m, struct hash_slot_set *slots, char e
             slots->words[slot / 64] &= ~(UINT64_C(1) << slot % 64);
     bool serves = view.open_slot == SLOTS && member_shows(m, "cluster_state", "ok");
     node_list_free(&view);
-    /* A fenced or halted site drops all positions on CLUSTER SITE FOLLOW, but not its data. */
-    bool intact =
-        member_shows(m, "site_role", "saving") && member_number(m, "site_data_time_ms") == 0;
-    if (member_number(m, "site_slots_missing") > 0 && !intact)
+    if (!copy_is_complete(m, slots))
         return TOOL_FAIL("%s is a standby without a complete copy", m->client.name);
     return (serves && hash_slot_set_ranges(slots) > 0) ||
            TOOL_FAIL("%s is migrating keys or no longer serves its slots", m->client.name);
@@ -214,14 +234,20 @@ static bool file_accept(struct backup *b, const char *node, time_t requested_s,
     return true;
 }
 
-static void shard_save(struct backup *b, unsigned index)
+static struct hash_slot_set slots_unsaved(const struct backup *b, unsigned index)
 {
-    struct member *m = &b->survey->members[index];
     struct hash_slot_set slots = {0};
-    char name[32], before[128], after[128];
     for (unsigned slot = 0; slot < SLOTS; slot++)
         if (!b->saved[slot] && b->survey->list.owners[slot] == index)
             hash_slot_set_add(&slots, slot, slot);
+    return slots;
+}
+
+static void shard_save(struct backup *b, unsigned index)
+{
+    struct member *m = &b->survey->members[index];
+    struct hash_slot_set slots = slots_unsaved(b, index);
+    char name[32], before[128], after[128];
     client_close(&m->client); /* the node may have closed the idle connection */
     if (hash_slot_set_ranges(&slots) == 0 || !ownership_read(m, &slots, before))
         return;
@@ -264,15 +290,14 @@ static bool shards_save(struct backup *b)
 }
 
 /* For a dry run. */
-static bool shards_check(struct survey *s)
+static bool shards_check(const struct backup *b)
 {
-    for (unsigned i = 0; i < s->list.count; i++) {
-        struct member *m = &s->members[i];
-        struct hash_slot_set slots = {0};
+    for (unsigned i = 0; i < b->survey->list.count; i++) {
+        struct member *m = &b->survey->members[i];
+        struct hash_slot_set slots = slots_unsaved(b, i);
         char era[128];
-        if (s->list.nodes[i].slots == 0)
+        if (hash_slot_set_ranges(&slots) == 0)
             continue;
-        hash_slot_set_add(&slots, 0, SLOTS - 1);
         if (!ownership_read(m, &slots, era))
             return false;
         if (!client_call(&m->client, REDIS_REPLY_STATUS, "REPLCONF rdb-only 1") ||
@@ -294,12 +319,18 @@ enum tool_outcome tool_backup(struct survey *s)
     struct node_list seeds;
     if (!survey_discover(s) || !directory_make(b.directory, s->options->dry_run))
         return TOOL_FAILED;
+    struct hash_slot_set omitted = {0};
+    for (unsigned slot = 0; s->options->has_slots && slot < SLOTS; slot++)
+        if ((b.saved[slot] = !s->options->slots[slot]))
+            hash_slot_set_add(&omitted, slot, slot);
     if (s->options->dry_run)
-        return shards_check(s) ? TOOL_DONE : TOOL_FAILED;
+        return shards_check(&b) ? TOOL_DONE : TOOL_FAILED;
     if (survey_view(&s->members[s->list.myself].client, &seeds))
         s->seeds = &seeds;
     tool_catch_signals();
     text_printf(&b.manifest, BACKUP_MANIFEST_HEAD "\n");
+    if (hash_slot_set_ranges(&omitted) > 0)
+        backup_manifest_print_omitted(&b.manifest, &omitted);
     bool ok = shards_save(&b) && manifest_write(&b);
     if (s->seeds)
         node_list_free(&seeds);

@@ -92,7 +92,7 @@ static const char options_help[] =
     "loads that, or RDB files, into an empty cluster of any shape:\n"
     "  --replace             Accept existing keys; overwrite those of the same name.\n"
     "  --flush               Delete all keys and functions first.\n"
-    "  --slots RANGES        Restore and flush only these slots, and no functions.\n"
+    "  --slots RANGES        Save, restore or flush only these slots; no functions.\n"
     "  --force               Restore even if the data may not fit, or is not checked.\n"
     "\n"
     "follow makes the cluster a standby of another, and site-status shows its state:\n"
@@ -318,7 +318,7 @@ static const char *commands_of(int id)
     if (id < OPT_BY || id >= OPT_DRY_RUN)
         return NULL;
     if (id == OPT_SLOTS)
-        return "reshard and restore";
+        return "reshard, backup and restore";
     if (id == OPT_REPLACE || id == OPT_FLUSH)
         return id == OPT_FLUSH ? "restore" : "restore and follow";
     if (id >= OPT_SOURCE)

@@ -190,6 +190,22 @@ static bool path_add(struct restore *r, const char *path)
     return f || TOOL_FAIL("Out of memory");
 }
 
+/* --flush would otherwise delete slots that a backup has omitted. */
+static bool files_cover_slots(const struct restore *r)
+{
+    const struct tool_options *o = r->survey->options;
+    for (unsigned slot = 0; slot < SLOTS; slot++) {
+        const struct backup_file *f = r->files;
+        while (f && !hash_slot_set_has(&f->slots, slot))
+            f = f->next;
+        if (!f && (!o->has_slots || o->slots[slot]))
+            return TOOL_FAIL("The backup omits slot %u. Pass --slots with slots that its manifest "
+                             "lists for a file",
+                             slot);
+    }
+    return true;
+}
+
 static struct outbuf *key_measure(struct rdb_commands *c, unsigned slot, uint16_t database)
 {
     struct restore *r = container_from(c, struct restore, reader);
@@ -454,7 +470,7 @@ static bool restore_check(struct restore *r)
     for (unsigned i = 0; i < o->path_count; i++)
         if (!path_add(r, o->paths[i]))
             return false;
-    if (!survey_list(s))
+    if (!files_cover_slots(r) || !survey_list(s))
         return false;
     struct member *seed = &s->members[s->list.myself];
     if (!member_refresh(seed))

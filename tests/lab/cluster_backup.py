@@ -176,7 +176,7 @@ def own_backup():
 
 def encodings():
     """Each primary is judged by its own encodings, whichever node the command names."""
-    cluster, = clusters((2, 0))
+    cluster, = clusters((2, 0, "set-max-listpack-entries 500"))
     other, node = cluster.nodes
 
     def limit_memory():
@@ -186,7 +186,7 @@ def encodings():
     for directive, compact, large, commands in (
             ("list-compress-depth", 1, 0, [("RPUSH", "{a}list", *["x" * 500] * 100)] * 40),
             ("zset-max-listpack-entries", 200, 0, [("ZADD", "{a}%d" % n, *range(400)) for n in range(150)]),
-            ("redis-compatibility", "7.4", "7.0", [("SADD", "{a}%d" % n, *("m%d" % i for i in range(100))) for n in range(400)])):
+            ("redis-compatibility", "7.4", "7.0", [("SADD", "{a}%d" % n, *("m%d" % i for i in range(500))) for n in range(250)])):
         path = "/" + directive
         ok(node, "FLUSHALL", "SYNC")
         ok(node, "CONFIG", "SET", "maxmemory", 0, directive, compact)
