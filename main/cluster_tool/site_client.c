@@ -37,6 +37,23 @@ bool site_open(struct site *s, struct survey *survey)
     return site_refresh(s) || TOOL_FAIL("%s", contact(s)->client.error);
 }
 
+static void source_init(struct source *source, const struct survey *like, unsigned address_count)
+{
+    source->options = *like->options;
+    source->options.addresses = source->addresses;
+    source->options.address_count = address_count;
+    source->survey.options = &source->options;
+    source->survey.tls = like->tls;
+}
+
+bool source_open_at(struct source *source, const struct survey *like, const char *address)
+{
+    snprintf(source->names[0], CLIENT_NAME_SIZE, "%s", address);
+    source->addresses[0] = source->names[0];
+    source_init(source, like, 1);
+    return site_open(&source->site, &source->survey);
+}
+
 bool source_locate(struct source *source, const struct site *standby)
 {
     char peers[PEERS_SIZE], host[NODE_HOST_SIZE];
@@ -48,11 +65,7 @@ bool source_locate(struct source *source, const struct site *standby)
         source->addresses[count] = source->names[count];
         snprintf(source->names[count], CLIENT_NAME_SIZE, "[%s]:%u", host, port);
     }
-    source->options = *standby->survey->options;
-    source->options.addresses = source->addresses;
-    source->options.address_count = count;
-    source->survey.options = &source->options;
-    source->survey.tls = standby->survey->tls;
+    source_init(source, standby->survey, count);
     return true;
 }
 

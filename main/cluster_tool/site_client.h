@@ -39,6 +39,8 @@ static inline bool has_role(const struct site *s, const char *role)
 bool site_open(struct site *s, struct survey *survey);
 bool source_locate(struct source *source, const struct site *standby);
 bool source_open(struct source *source, const struct site *standby);
+/* Opens the cluster at that address, with the options of another survey. */
+bool source_open_at(struct source *source, const struct survey *like, const char *address);
 
 /* Reads the INFO of any member. Returns false with the contact's error set. */
 bool site_refresh(struct site *s);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #define PATIENCE_S 2 /* for a node that may well be dead */
+#define ELECTION_POLL_MS 500
 
 static bool is_asked(const struct listed_node *n)
 {
@@ -17,8 +18,9 @@ static bool refresh_briefly(struct member *m)
     m->client.options = &brief;
     bool ok = member_refresh(m);
     m->client.options = given;
-    if (!ok)
+    if (!ok && !m->warned)
         tool_print("Warning: %s. Its state is unknown.", m->client.error);
+    m->warned = !ok;
     return ok;
 }
 
@@ -35,26 +37,57 @@ static const char *role_problem(const struct member *m, const char *role)
     return member_has(m, "site_node_error") ? member_field(m, "site_node_error") : NULL;
 }
 
+/* Marks the slots that the member owns in its own view. The tool's list may predate a failover. */
+static void claims_mark(struct member *m, bool claimed[SLOTS])
+{
+    struct node_list view;
+    if (!member_shows(m, "role", "master") || !survey_view(&m->client, &view))
+        return;
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        claimed[slot] |= view.owners[slot] == view.myself;
+    node_list_free(&view);
+}
+
+/* Returns false if the member answers, but still has a problem at the deadline. */
+static bool member_verify_role(struct member *m, const char *role, uint64_t until_ms,
+                               bool claimed[SLOTS])
+{
+    for (; refresh_briefly(m); tool_sleep_ms(POLL_MS)) {
+        const char *problem = role_problem(m, role);
+        if (problem && tool_now_ms() < until_ms)
+            continue;
+        if (problem)
+            tool_print("%s is %s: %s.", m->client.name,
+                       member_has(m, "site_role") ? member_field(m, "site_role") : "without a role",
+                       problem);
+        claims_mark(m, claimed);
+        return !problem;
+    }
+    return true;
+}
+
 bool site_verify_role(struct site *s, const char *role, uint64_t until_ms)
 {
     bool holds = true;
-    for (unsigned i = 0; i < s->survey->list.count; i++) {
-        struct member *m = &s->survey->members[i];
-        while (is_asked(&s->survey->list.nodes[i]) && refresh_briefly(m) && role_problem(m, role)) {
-            if (tool_now_ms() >= until_ms) {
-                tool_print("%s is %s: %s.", m->client.name,
-                           member_has(m, "site_role") ? member_field(m, "site_role")
-                                                      : "without a role",
-                           role_problem(m, role));
-                holds = false;
-                break;
-            }
-            tool_sleep_ms(POLL_MS);
+    unsigned unclaimed;
+    for (;; tool_sleep_ms(ELECTION_POLL_MS)) {
+        bool claimed[SLOTS] = {false};
+        for (unsigned i = 0; i < s->survey->list.count; i++) {
+            struct member *m = &s->survey->members[i];
+            if (is_asked(&s->survey->list.nodes[i]))
+                holds &= member_verify_role(m, role, until_ms, claimed);
+            client_close(&m->client);
         }
-        client_close(&m->client);
+        unclaimed = 0;
+        for (unsigned slot = 0; slot < SLOTS; slot++)
+            unclaimed += !claimed[slot];
+        if (unclaimed == 0 || tool_now_ms() >= until_ms)
+            break;
     }
+    if (unclaimed > 0)
+        tool_print("%u slots have no primary that answers. Run diagnose at that site.", unclaimed);
     (void)site_refresh(s);
-    return holds;
+    return holds && unclaimed == 0;
 }
 
 /* A node of version 0.3 does not report its obstacles. The user may lack these commands. */

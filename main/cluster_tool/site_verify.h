@@ -1,9 +1,10 @@
 /* Asks the nodes themselves whether a command's promise holds. Each function prints the nodes for
- * which it does not, and those that are unreachable, which do not affect the result. */
+ * which it does not, and those that are unreachable. */
 #pragma once
 #include "site_client.h"
 
-/* Waits until every member has this role. At an active site, they must also accept writes. */
+/* Waits until every reachable member has this role, and each slot belongs to one of them. At an
+ * active site, they must also accept writes. */
 bool site_verify_role(struct site *s, const char *role, uint64_t until_ms);
 /* Returns true if every member can save a new role, and every primary could accept writes. */
 bool site_verify_takeover(struct site *s);

@@ -1,23 +1,48 @@
 #include "standby_search.h"
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include "site_client.h"
 
-/* Returns 0 unless the peer belongs to a standby of this site. */
-static uint64_t peer_rank(struct member *peer, const char *site_id)
+#define PEER_TIMEOUT_S 4 /* an address may belong to a node that is long gone */
+
+static bool has_lost_data(const struct member *peer)
 {
-    if (!member_refresh(peer) || !member_shows(peer, "site_source_id", site_id))
+    return member_shows(peer, "site_role", "halted") &&
+           !member_shows(peer, "site_halt_reason", "unsaved-copy");
+}
+
+static uint64_t peer_rank(const struct member *peer)
+{
+    uint64_t needed = has_lost_data(peer), complete = member_shows(peer, "site_promotable", "1");
+    if (!member_shows(peer, "site_role", "halted") && !member_shows(peer, "site_role", "standby"))
         return 0;
-    uint64_t halted = member_shows(peer, "site_role", "halted");
-    uint64_t complete = member_shows(peer, "site_promotable", "1");
-    if (!halted && !member_shows(peer, "site_role", "standby"))
-        return 0;
-    return halted << 63 | complete << 62 | (member_number(peer, "site_data_time_ms") + 1);
+    return needed << 63 | complete << 62 | (member_number(peer, "site_data_time_ms") + 1);
+}
+
+static int rank_compare(const void *a, const void *b)
+{
+    const struct found_standby *first = a, *second = b;
+    return (first->rank < second->rank) - (first->rank > second->rank);
+}
+
+/* Keeps the node with the highest rank for each site. */
+static void peer_add(struct standbys *found, const struct member *peer)
+{
+    struct found_standby *standby = found->list, *end = found->list + found->count;
+    while (standby < end && !member_shows(peer, "site_id", standby->id))
+        standby++;
+    if (standby < end && standby->rank >= peer_rank(peer))
+        return;
+    found->count += standby == end;
+    standby->rank = peer_rank(peer);
+    standby->halted = member_shows(peer, "site_role", "halted");
+    standby->has_lost_data = has_lost_data(peer);
+    snprintf(standby->id, sizeof(standby->id), "%s", member_field(peer, "site_id"));
+    memcpy(standby->name, peer->client.name, sizeof(standby->name));
 }
 
 /* Starts all connections together, so that unreachable peers share one timeout. */
-static unsigned peers_connect(const struct survey *s, const char *addresses, struct member *peers)
+static unsigned peers_connect(const struct tool_client *settings, const char *addresses,
+                              struct member *peers)
 {
     char list[PEERS_SIZE], host[NODE_HOST_SIZE];
     unsigned count = 0, port;
@@ -26,68 +51,124 @@ static unsigned peers_connect(const struct survey *s, const char *addresses, str
         if (!node_address_parse(strsep(&rest, ","), host, &port))
             continue;
         struct tool_client *c = &peers[count++].client;
-        *c = (struct tool_client){.options = s->options, .tls = s->tls};
+        *c = *settings;
         client_address_set(c, host, port);
         client_connect_start(c);
     }
     return count;
 }
 
-struct found_standby standby_search(const struct survey *active)
+void standby_search(const struct survey *active, struct standbys *found)
 {
     const struct member *own = active->members, *end = own + active->list.count;
     while (own < end && !member_shows(own, "site_role", "active"))
         own++;
-    struct found_standby found = {.expected = own < end};
-    struct member *peers = found.expected ? calloc(PEERS_MAX, sizeof(*peers)) : NULL;
+    *found = (struct standbys){.expected = own < end};
+    struct member *peers = found->expected ? calloc(PEERS_MAX, sizeof(*peers)) : NULL;
     if (!peers)
-        return found;
-    unsigned count = peers_connect(active, member_field(own, "site_peers"), peers);
-    uint64_t best = 0;
+        return;
+    struct tool_options brief = *active->options;
+    if (brief.timeout_s > PEER_TIMEOUT_S)
+        brief.timeout_s = PEER_TIMEOUT_S;
+    const struct tool_client settings = {.options = &brief, .tls = active->tls};
+    unsigned count = peers_connect(&settings, member_field(own, "site_peers"), peers);
     for (struct member *peer = peers; peer < peers + count; peer++) {
-        uint64_t rank = peer_rank(peer, member_field(own, "site_id"));
-        if (rank > best) {
-            best = rank;
-            found.halted = member_shows(peer, "site_role", "halted");
-            memcpy(found.name, peer->client.name, sizeof(found.name));
-        }
+        if (!member_refresh(peer))
+            tool_print("Warning: %s. That node of another site was not checked.",
+                       peer->client.error);
+        else if (member_shows(peer, "site_source_id", member_field(own, "site_id")))
+            peer_add(found, peer);
         client_close(&peer->client);
         free(peer->report.data);
     }
     free(peers);
-    return found;
+    qsort(found->list, found->count, sizeof(*found->list), rank_compare);
 }
 
-static void ranges_compare(const struct survey *active, const struct survey *standby)
+bool standbys_have_halted(const struct standbys *found)
 {
-    uint64_t here = 0, there = 0;
-    for (unsigned first = 0, slot = 0; slot < SLOTS; slot++) {
-        here += active->keys[slot];
-        there += standby->keys[slot];
-        if (slot + 1 < SLOTS && active->list.owners[slot + 1] == active->list.owners[first])
-            continue;
-        if (there > here)
-            tool_print("  Slots %u-%u have %" PRIu64 " keys here, and %" PRIu64 " at the standby.",
-                       first, slot, here, there);
-        here = there = 0;
-        first = slot + 1;
+    bool halted = false;
+    for (unsigned i = 0; i < found->count; i++)
+        halted |= found->list[i].halted;
+    return halted;
+}
+
+static void other_close(struct source *other)
+{
+    survey_free(&other->survey);
+    free(other);
+}
+
+/* Returns NULL after printing an error. */
+static struct source *other_open(const struct survey *active, const struct found_standby *standby)
+{
+    struct source *other = calloc(1, sizeof(*other));
+    if (!other) {
+        tool_error("Out of memory");
+        return NULL;
     }
+    if (source_open_at(other, active, standby->name))
+        return other;
+    other_close(other);
+    return NULL;
 }
 
-void standby_surplus_print(struct survey *active, struct found_standby *standby)
+bool standbys_check(const struct survey *active, bool (*check)(struct site *standby))
 {
-    struct tool_options options = *active->options;
-    char *address = standby->name;
-    struct survey *copy = calloc(1, sizeof(*copy));
-    if (!copy)
-        return;
-    options.addresses = &address;
-    options.address_count = 1;
-    copy->options = &options;
-    copy->tls = active->tls;
-    if (survey_list(copy) && survey_measure(copy) && survey_measure(active) && copy->has_keys &&
-        active->has_keys)
-        ranges_compare(active, copy);
-    survey_free(copy);
-    free(copy);
+    struct standbys found;
+    standby_search(active, &found);
+    bool passed = found.count > 0;
+    if (!passed)
+        tool_print("No standby of this site has answered%s.",
+                   active->tls ? "" : "; with site-tls, that needs --tls");
+    for (unsigned i = 0; i < found.count; i++) {
+        struct source *other = other_open(active, &found.list[i]);
+        passed &= other && check(&other->site);
+        if (other)
+            other_close(other);
+    }
+    return passed;
+}
+
+/* Returns false if the node's list is invalid. */
+static bool losses_add(const struct member *m, struct hash_slot_set *lost)
+{
+    const char *field = member_field(m, "site_lost_slots");
+    char *ranges = text_copy(field, strlen(field));
+    bool valid = true;
+    for (char *rest = ranges; valid && rest && rest[0];) {
+        unsigned first, last;
+        if ((valid = slot_range_parse(strsep(&rest, ","), &first, &last)))
+            hash_slot_set_add(lost, first, last);
+    }
+    free(ranges);
+    return valid;
+}
+
+static bool is_checking(const struct site *s)
+{
+    return member_shows(contact(s), "site_lost_slots_complete", "0");
+}
+
+bool standby_losses_read(const struct survey *active, const struct found_standby *standby,
+                         struct hash_slot_set *lost)
+{
+    struct source *other = other_open(active, standby);
+    if (!other)
+        return false;
+    struct site *s = &other->site;
+    uint64_t until_ms = tool_now_ms() + active->options->timeout_s * UINT64_C(1000);
+    while (is_checking(s) && tool_now_ms() < until_ms && site_refresh(s))
+        tool_sleep_ms(POLL_MS);
+    bool complete = has_role(s, "halted") && !is_checking(s);
+    tool_print("The standby %s has halted: %s.", standby->name,
+               member_field(contact(s), "site_error"));
+    /* The bus may not have spread a primary's latest slots yet. */
+    for (unsigned i = 0; i < s->survey->list.count; i++) {
+        struct member *m = &s->survey->members[i];
+        if (i == s->at || (m->usable && member_refresh(m)))
+            complete &= losses_add(m, lost);
+    }
+    other_close(other);
+    return complete;
 }

@@ -1,15 +1,33 @@
-/* Finds the standby from which diagnose can recover an active site's data. The addresses that the
- * site polls may also belong to fenced sites and detached copies, so each of them is queried. */
+/* Finds the standbys of an active site. The addresses that the site polls may also belong to
+ * replaced nodes and detached copies, so each of them is queried. */
 #pragma once
-#include "tool_inspect.h"
+#include "site_client.h"
+#include "slot_moves.h"
 
 struct found_standby {
-    bool expected;               /* the surveyed cluster is an active site */
-    bool halted;                 /* the standby has data that the active site has lost */
-    char name[CLIENT_NAME_SIZE]; /* of one of its nodes; empty if no standby has answered */
+    char name[CLIENT_NAME_SIZE]; /* of one of its nodes */
+    char id[NODE_ID_SIZE];
+    bool halted;
+    bool has_lost_data; /* it has halted because the active site has lost data */
+    uint64_t rank;      /* as a copy to recover from; 0 unless its role is standby or halted */
 };
 
-/* Prefers a halted standby, then a complete one, and then the newest data. Prints nothing. */
-struct found_standby standby_search(const struct survey *active);
-/* Prints the slot ranges in which the standby has more keys than the active site. */
-void standby_surplus_print(struct survey *active, struct found_standby *standby);
+struct standbys {
+    bool expected; /* the surveyed cluster is an active site */
+    unsigned count;
+    /* The sites that name it as their source: those with lost data first, then complete ones,
+     * each by the time of their data. */
+    struct found_standby list[PEERS_MAX];
+};
+
+/* Needs the reports of the members. Prints a warning for each address that does not answer. */
+void standby_search(const struct survey *active, struct standbys *found);
+bool standbys_have_halted(const struct standbys *found);
+
+/* Returns true if at least one standby answers, and check() passes for all that do. */
+bool standbys_check(const struct survey *active, bool (*check)(struct site *standby));
+/* Adds the slots that a halted standby has recorded as lost, and prints its error. Earlier
+ * versions record none. Returns false if the standby has not checked all slots, or does not answer.
+ */
+bool standby_losses_read(const struct survey *active, const struct found_standby *standby,
+                         struct hash_slot_set *lost);

@@ -2,11 +2,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include "standby_search.h"
+#include "recovery_advice.h"
 
 #define LOSES_NEWER "the writes that this copy lacks; the other copies are overwritten"
-#define SPLIT_WARNING \
-    "Make sure that the unreachable nodes are off. Otherwise both sides may accept writes."
 
 struct shard {
     const struct survey *survey;
@@ -21,17 +19,6 @@ struct shard {
     for (uint32_t i = (shard)->head; i != DOMAIN_NONE; i = (shard)->map->nodes[i].next_member)
 
 /* ---- the copies ---- */
-
-static uint64_t key_count(const struct member *m)
-{
-    uint64_t keys = 0;
-    for (size_t at = 0; at < m->report.len; at += strlen(m->report.data + at) + 1) {
-        uint64_t count;
-        if (sscanf(m->report.data + at, " db%*u:keys=%" SCNu64, &count) == 1)
-            keys += count;
-    }
-    return keys;
-}
 
 /* An empty primary reports that it is loading while it waits for a replica. */
 static bool is_empty_primary(const struct member *m)
@@ -50,10 +37,11 @@ static bool is_better(const struct shard *shard, const struct member *a, const s
         ranks[side][1] = !member_has(m, "cluster_lead_obstacle")
                              ? 2
                              : ranks[side][0] && member_has(m, "cluster_lead_override");
-        ranks[side][2] =
-            key_count(m) > 0 ? 1u + shard->map->nodes[m - shard->survey->members].in_sync : 0;
+        ranks[side][2] = member_key_count(m) > 0
+                             ? 1u + shard->map->nodes[m - shard->survey->members].in_sync
+                             : 0;
         ranks[side][3] = comparable ? member_number(m, "master_repl_offset") : 0;
-        ranks[side][4] = key_count(m);
+        ranks[side][4] = member_key_count(m);
     }
     for (size_t i = 0; i < sizeof(ranks[0]) / sizeof(ranks[0][0]); i++)
         if (ranks[0][i] != ranks[1][i])
@@ -95,8 +83,8 @@ static void copies_print(const struct shard *shard)
                        shard->map->nodes[i].in_sync ? ", last listed as in sync" : "");
         else
             tool_print("  Copy:  %s, %s, %" PRIu64 " keys, offset %s of history %.8s%s%s%s",
-                       m->client.name, role, key_count(m), member_field(m, "master_repl_offset"),
-                       member_field(m, "master_replid"),
+                       m->client.name, role, member_key_count(m),
+                       member_field(m, "master_repl_offset"), member_field(m, "master_replid"),
                        member_number(m, "sync_replication_member") ? ", last listed as in sync"
                                                                    : "",
                        obstacle[0] ? ": " : "", obstacle);
@@ -119,7 +107,8 @@ static bool has_current_replica(const struct shard *shard)
 {
     const struct member *best = shard->best;
     return !shard->map->nodes[shard->head].synchronous && best && best != shard->primary &&
-           key_count(best) > 0 && !member_shows(best, "master_link_down_since_seconds", "-1");
+           member_key_count(best) > 0 &&
+           !member_shows(best, "master_link_down_since_seconds", "-1");
 }
 
 static void start_print(const struct shard *shard, uint32_t index)
@@ -170,11 +159,12 @@ static void leader_advise(const struct shard *shard)
     }
     if (!current)
         starts_print(shard);
-    if (!current && shard->primary && key_count(shard->primary) == 0)
+    if (!current && shard->primary && member_key_count(shard->primary) == 0)
         tool_print("  Note:  if the primary's files still exist, restart it with them first.");
     command_print(shard->missing > 0 && !current, best, command,
-                  key_count(best) == 0 ? "ALL DATA of this shard, because this copy has no keys"
-                                       : LOSES_NEWER);
+                  member_key_count(best) == 0
+                      ? "ALL DATA of this shard, because this copy has no keys"
+                      : LOSES_NEWER);
     if (shard->missing > 0)
         tool_print("         " SPLIT_WARNING);
     if (current)
@@ -184,7 +174,8 @@ static void leader_advise(const struct shard *shard)
 static void quorum_advise(const struct shard *shard)
 {
     const struct member *best = shard->best;
-    bool empty = key_count(best) == 0, synchronous = shard->map->nodes[shard->head].synchronous;
+    bool empty = member_key_count(best) == 0,
+         synchronous = shard->map->nodes[shard->head].synchronous;
     bool takes_over = !shard->survey->explicit_voters && best != shard->primary;
     bool first = takes_over && has_current_replica(shard);
     tool_print("  Cause: no majority of the voters is running and able to vote.");
@@ -280,125 +271,6 @@ static void shard_advise(const struct shard *shard)
         primary_advise(shard);
 }
 
-/* ---- slots without any copy in this cluster ---- */
-
-#define REDIS_CLI "    redis-cli -h %s -p %u "
-
-/* Returns the reachable primary with the fewest keys, or NULL. */
-static const struct member *heir_choose(const struct survey *s)
-{
-    const struct member *heir = NULL;
-    for (unsigned i = 0; i < s->list.count; i++)
-        if (s->list.nodes[i].slots > 0 && member_shows(&s->members[i], "role", "master") &&
-            (!heir || key_count(&s->members[i]) < key_count(heir)))
-            heir = &s->members[i];
-    return heir;
-}
-
-/* Appends the ranges of an owner, which may be NODE_NONE. Each number follows its separator. */
-static void ranges_append(struct text *to, const struct survey *s, unsigned owner,
-                          const char separators[2])
-{
-    for (unsigned first = 0, end; first < SLOTS; first = end) {
-        for (end = first + 1; end < SLOTS && s->list.owners[end] == s->list.owners[first];)
-            end++;
-        if (s->list.owners[first] == owner)
-            text_printf(to, "%c%u%c%u", separators[0], first, separators[1], end - 1);
-    }
-}
-
-static bool is_lost(const struct survey *s, const struct domain_map *map, uint32_t head)
-{
-    return map->nodes[head].has_slots && !shard_of(s, map, head).best;
-}
-
-/* The slots need an owner before the restore. A new node that starts with their keys would become
- * a replica of the lost primary. */
-static void adoption_print(const struct survey *s, const struct domain_map *map,
-                           const struct tool_client *heir)
-{
-    /* A lost shard cannot report its mode. If that differs, CLUSTER FORGET names the remedy. */
-    bool synchronous = member_number(heir_choose(s), "sync_replication_enabled");
-    struct text ranges = {0};
-    ranges_append(&ranges, s, NODE_NONE, "  ");
-    for (uint32_t head = 0; head < map->count; head++) {
-        const struct shard shard = {.survey = s, .map = map, .head = head};
-        if (!is_lost(s, map, head))
-            continue;
-        if (synchronous) {
-            tool_print(
-                "    Start an empty node NEW, and repeat the second command until it succeeds:\n"
-                "    redis-cli -h NEW CLUSTER MEET %s %u\n"
-                "    redis-cli -h NEW CLUSTER SYNC ACCEPT-LOSS %s",
-                heir->host, heir->port, s->list.nodes[head].id);
-            continue;
-        }
-        each_copy (i, &shard) {
-            if (s->explicit_voters && map->nodes[i].voter)
-                tool_print("    Remove the voter %s with CLUSTER VOTERS SET.", s->list.nodes[i].id);
-            tool_print(REDIS_CLI "CLUSTER FORGET %s", heir->host, heir->port, s->list.nodes[i].id);
-        }
-        ranges_append(&ranges, s, head, "  ");
-    }
-    if (ranges.len > 0)
-        tool_print(REDIS_CLI "CLUSTER ADDSLOTSRANGE%s", heir->host, heir->port, ranges.data);
-    free(ranges.data);
-}
-
-/* standby is NULL if there is none. */
-static void restore_print(const struct survey *s, const struct domain_map *map, const char *standby,
-                          const char *ranges)
-{
-    const struct tool_client *heir = &heir_choose(s)->client;
-    tool_print("To recover the slots %s from %s, run these commands in order, and STOP if one "
-               "fails. " SPLIT_WARNING,
-               ranges,
-               standby ? "the standby, through a new directory BACKUP"
-                       : "a backup in the directory BACKUP");
-    if (standby)
-        tool_print("    slotwire cluster backup %s BACKUP", standby);
-    adoption_print(s, map, heir);
-    tool_print("    slotwire cluster restore %s BACKUP --slots %s --replace", heir->name, ranges);
-    if (standby)
-        tool_print("    Wait until the site-status of the standby shows the role halted.\n"
-                   "    slotwire cluster follow %s --source %s",
-                   standby, heir->name);
-    tool_print("  Loses: %s.",
-               standby ? "the writes that had not reached the standby (see its site-status), and "
-                         "function libraries that only those shards had"
-                       : "all writes since the backup");
-}
-
-/* One procedure covers all lost shards, because its last step makes the standby drop its copy. */
-static void recovery_advise(const struct survey *s, const struct domain_map *map,
-                            const struct found_standby *found)
-{
-    const char *standby = found->name[0] ? found->name : "STANDBY";
-    if (found->expected && !found->name[0])
-        tool_print("No standby of this site has answered; with site-tls, that needs --tls. STANDBY "
-                   "means a node whose site-status shows the role standby or halted. Without one, "
-                   "use your last backup.");
-    struct text ranges = {0};
-    for (uint32_t i = 0; i < map->count; i++)
-        if (is_lost(s, map, i))
-            ranges_append(&ranges, s, i, ",-");
-    bool has_lost_shard = ranges.len > 0;
-    ranges_append(&ranges, s, NODE_NONE, ",-");
-    if (ranges.len > 0 && heir_choose(s))
-        restore_print(s, map, found->expected ? standby : NULL, ranges.data + 1);
-    else if (has_lost_shard)
-        tool_print(
-            "No primary answers. Recover the other shards first. If there are none, promote a "
-            "standby, or create a new cluster and run 'slotwire cluster restore'.");
-    else if (found->halted && heir_choose(s))
-        restore_print(s, map, standby, "RANGES");
-    else if (found->expected)
-        tool_print("The standby may have a better copy. Before a step that loses data, run "
-                   "'slotwire cluster backup %s BACKUP'.",
-                   standby);
-    free(ranges.data);
-}
-
 /* ---- the cluster ---- */
 
 static bool serves(const struct member *m)
@@ -453,13 +325,16 @@ static unsigned rivals_report(const struct survey *s)
 static bool site_report(const struct survey *s)
 {
     const struct member *m = &s->members[s->list.myself];
+    /* An arbiter does not report the role. */
+    for (unsigned i = 0; i < s->list.count && !member_has(m, "site_role"); i++)
+        m = &s->members[i];
     if (!member_has(m, "site_role") || member_shows(m, "site_role", "active"))
         return false;
     tool_print("This site refuses writes, because its role is %s. For details, run site-status.",
                member_field(m, "site_role"));
     if (member_shows(m, "site_role", "halted"))
-        tool_print("It has keys that its source has lost. Back it up, and run diagnose at the "
-                   "source, which shows the slots and the steps to restore them.");
+        tool_print("  Cause: %s.\n  Next:  run diagnose at the source, which prints the steps.",
+                   member_field(m, "site_error"));
     return !member_shows(m, "site_role", "standby") || !member_shows(m, "site_promotable", "1");
 }
 
@@ -481,14 +356,9 @@ static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map
                    "ADDSLOTSRANGE.",
                    unowned, name_of(s, s->list.myself));
     stopped += site_report(s);
-    struct found_standby standby = standby_search(s);
-    if (standby.halted) {
-        tool_print(
-            "The standby %s has halted, because this site has lost data. Restore only the RANGES "
-            "of the shard that was lost or has restarted; elsewhere, this site's data is newer.",
-            standby.name);
-        standby_surplus_print(s, &standby);
-    } else if (stopped + unowned == 0) {
+    struct standbys standbys;
+    standby_search(s, &standbys);
+    if (stopped + unowned == 0 && !standbys_have_halted(&standbys)) {
         tool_print(
             "Every shard serves. To see whether the cluster survives a further loss, run check.");
         return TOOL_DONE;
@@ -497,7 +367,7 @@ static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map
         if (member_has(m, "cluster_vote_obstacle"))
             tool_print("%s cannot vote: %s.", m->client.name,
                        member_field(m, "cluster_vote_obstacle"));
-    recovery_advise(s, map, &standby);
+    recovery_advise(s, map, &standbys);
     if (s->tls || s->options->password)
         tool_print("Add your options for TLS and authentication to each command.");
     tool_print("Take one step, and then run diagnose again.");

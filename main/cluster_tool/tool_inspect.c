@@ -1,4 +1,5 @@
 #include "tool_inspect.h"
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -49,6 +50,17 @@ const char *member_field(const struct member *m, const char *name)
 uint64_t member_number(const struct member *m, const char *name)
 {
     return strtoull(member_field(m, name), NULL, 10);
+}
+
+uint64_t member_key_count(const struct member *m)
+{
+    uint64_t keys = 0;
+    for (size_t at = 0; at < m->report.len; at += strlen(m->report.data + at) + 1) {
+        uint64_t count;
+        if (sscanf(m->report.data + at, " db%*u:keys=%" SCNu64, &count) == 1)
+            keys += count;
+    }
+    return keys;
 }
 
 /* ---- zones ---- */
@@ -191,9 +203,16 @@ static void view_read(struct survey *s, uint32_t index)
         else if (view.nodes[seen].connected)
             s->members[i].linked = true;
     }
-    for (unsigned slot = 0; slot < SLOTS; slot++)
+    bool is_member = strcmp(view.nodes[view.myself].id, s->list.nodes[index].id) == 0;
+    for (unsigned slot = 0; slot < SLOTS; slot++) {
         if (view.owners[slot] == view.myself)
             s->members[index].claim_end = slot + 1;
+        /* After CLUSTER DELSLOTS, the other nodes may still list the former owner. */
+        if (is_member && s->list.owners[slot] == index && view.owners[slot] == NODE_NONE) {
+            s->list.owners[slot] = NODE_NONE;
+            s->list.nodes[index].slots--;
+        }
+    }
     node_list_free(&view);
 }
 

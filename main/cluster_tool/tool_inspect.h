@@ -14,6 +14,8 @@ bool member_refresh(struct member *m);
 /* Returns a field of the member's INFO or CLUSTER INFO, or "" if it has not reported one. */
 const char *member_field(const struct member *m, const char *name);
 uint64_t member_number(const struct member *m, const char *name);
+/* Returns the keys of all databases in the member's INFO. */
+uint64_t member_key_count(const struct member *m);
 
 static inline bool member_has(const struct member *m, const char *name)
 {

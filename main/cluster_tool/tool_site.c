@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <time.h>
 #include "site_verify.h"
+#include "standby_search.h"
 #include "tool_switchover.h"
 
 #define TIME_SIZE 64
@@ -40,6 +41,9 @@ static bool primary_print(struct member *m, unsigned slots)
         tool_print("  %s: link %s, lag %.3f s, data up to %s", m->client.name, up ? "up" : "down",
                    (double)member_number(m, "site_lag_ms") / 1000,
                    time_text(time, member_number(m, "site_data_time_ms")));
+    uint64_t stale = member_number(m, "site_slots_reconciling");
+    if (up && stale > 0)
+        tool_print("  %s: %" PRIu64 " slots do not follow yet", m->client.name, stale);
     if (member_has(m, "site_error"))
         tool_print("  %s reports: %s", m->client.name, member_field(m, "site_error"));
     if (member_shows(m, "site_backlog_too_small", "1"))
@@ -54,7 +58,7 @@ static bool primary_print(struct member *m, unsigned slots)
                           : "the old site still accepts writes. Repeat 'promote --force'");
         return false;
     }
-    return copies ? up && !member_has(m, "site_error")
+    return copies ? up && stale == 0 && !member_has(m, "site_error")
                   : member_number(m, "site_outgoing_feeds") > 0;
 }
 
@@ -90,12 +94,26 @@ static bool could_take_over(struct site *s)
     return false;
 }
 
-static enum tool_outcome status(struct site *s)
+static bool site_is_healthy(struct site *s)
 {
     char role[32];
     snprintf(role, sizeof(role), "%s", member_field(contact(s), "site_role"));
     bool healthy = status_print(s) == TOOL_DONE;
     healthy &= site_verify_role(s, role, 0);
+    for (unsigned i = 0; i < s->survey->list.count; i++) {
+        const struct member *m = &s->survey->members[i];
+        if (member_number(m, "site_saved_copies") > 0)
+            tool_print("Warning: %s has saved data that its source may lack, last as %s (%s files "
+                       "in all). Delete them when you no longer need them.",
+                       m->client.name, member_field(m, "site_saved_copy_last"),
+                       member_field(m, "site_saved_copies"));
+    }
+    return healthy;
+}
+
+static enum tool_outcome status(struct site *s)
+{
+    bool healthy = site_is_healthy(s);
     if (has_role(s, "standby"))
         healthy &= could_take_over(s);
     if (has_role(s, "active") && !member_has(contact(s), "site_peers")) {
@@ -103,6 +121,10 @@ static enum tool_outcome status(struct site *s)
                                         ? "is a detached copy"
                                         : "polls no standby, and would not notice a promotion");
         healthy = false;
+    } else if (has_role(s, "active")) {
+        /* A primary's count of feeds does not show which slots or standbys lack one. */
+        tool_print("Its standbys:");
+        healthy &= standbys_check(s->survey, site_is_healthy);
     }
     return healthy ? TOOL_DONE : TOOL_AT_RISK;
 }
@@ -137,28 +159,23 @@ static enum tool_outcome follow_check(struct site *standby, struct source *sourc
         return checked == CHECK_FAILED ? site_order_failed(standby) : TOOL_AT_RISK;
     if (strcmp(contact(standby)->client.reply->str, "slotwire") != 0)
         return TOOL_DONE;
-    source->options = *standby->survey->options;
-    snprintf(source->names[0], CLIENT_NAME_SIZE, "%s", source->options.source);
-    source->addresses[0] = source->names[0];
-    source->options.addresses = source->addresses;
-    source->options.address_count = 1;
-    source->survey.options = &source->options;
-    source->survey.tls = standby->survey->tls;
-    return watch(site_open(&source->site, &source->survey) ? &source->site : NULL, standby)
-               ? TOOL_DONE
-               : TOOL_AT_RISK;
+    bool reached = source_open_at(source, standby->survey, standby->survey->options->source);
+    return watch(reached ? &source->site : NULL, standby) ? TOOL_DONE : TOOL_AT_RISK;
 }
 
-/* The standby learns with its next poll that the source polls it. */
-static void watch_await(struct site *standby)
+/* The standby learns with its next poll that the source polls it. Returns false if it does not. */
+static bool watch_await(struct site *standby)
 {
     uint64_t until_ms = site_soon_ms(standby);
+    bool known = true;
     for (unsigned i = 0; i < standby->survey->list.count; i++) {
         struct member *m = &standby->survey->members[i];
         while (member_shows(m, "site_unfenced", "1") && tool_now_ms() < until_ms &&
                member_refresh(m))
             tool_sleep_ms(POLL_MS);
+        known &= !member_shows(m, "site_unfenced", "1");
     }
+    return known;
 }
 
 static enum tool_outcome follow(struct site *standby, struct source *source)
@@ -194,8 +211,7 @@ static enum tool_outcome follow(struct site *standby, struct source *source)
                    watch(source_open(source, standby) ? &source->site : NULL, standby);
     if (site_await_current(standby, site_deadline_ms(standby)) &&
         site_verify_role(standby, "standby", site_soon_ms(standby))) {
-        if (watched)
-            watch_await(standby);
+        watched = watched && (o->wait_s == 0 || watch_await(standby));
         tool_print("The standby is current%s.",
                    watched ? "" : ", but may not be able to fence its source");
         return watched ? TOOL_DONE : TOOL_AT_RISK;

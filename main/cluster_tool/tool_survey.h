@@ -16,6 +16,7 @@ struct member {
     char zone[ZONE_SIZE];  /* for check and create; empty if unknown */
     const char *unseen_by; /* for check: a member that suspects or lacks it, or NULL */
     bool linked;           /* for check: some member has a link to it, and does not suspect it */
+    bool warned;           /* the user has been told that it does not answer */
     unsigned claim_end;    /* 1 + the last slot that it owns in its own view; 0: none */
     struct text report;    /* for member_field(); empty if it has not answered */
     uint64_t used_memory, maxmemory; /* the use that counts against the limit; 0 if unknown */

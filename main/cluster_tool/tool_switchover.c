@@ -3,9 +3,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "site_verify.h"
+#include "standby_search.h"
 #include "tool_cutover.h"
-
-#define REVERSE_LINK_MS 3000
 
 static enum tool_outcome not_started(void)
 {
@@ -159,12 +158,23 @@ static bool start(struct site *source, struct site *standby, enum tool_outcome *
     return started || source->doubt[0];
 }
 
+/* Waits until the site is a current standby. Otherwise it prints the errors of its nodes. */
+static bool follows(struct site *s)
+{
+    uint64_t until_ms = site_deadline_ms(s);
+    if (site_await(s, "standby", UINT64_MAX) && site_await_current(s, until_ms))
+        return site_verify_role(s, "standby", site_soon_ms(s));
+    tool_print("The site of %s is not a current standby.", contact(s)->client.name);
+    (void)site_verify_role(s, "standby", 0);
+    for (struct member *m = s->survey->members; m < s->survey->members + s->survey->list.count; m++)
+        if (member_has(m, "site_error"))
+            tool_print("%s reports: %s", m->client.name, member_field(m, "site_error"));
+    return false;
+}
+
 static enum tool_outcome finish(struct site *active, struct site *old)
 {
-    bool reversed = site_await(old, "standby", UINT64_MAX);
-    reversed &= site_verify_role(old, "standby", site_soon_ms(old));
-    if (reversed)
-        (void)site_await_current(old, tool_now_ms() + REVERSE_LINK_MS);
+    bool reversed = follows(old);
     bool serves = site_verify_role(active, "active", site_deadline_ms(active));
     tool_print("The switchover is complete%s.", !serves ? ", but not every node confirms it"
                                                 : reversed
@@ -212,10 +222,12 @@ enum tool_outcome tool_switchover(struct site *standby, struct source *source)
         return (o->dry_run ? abort_check : switchover_abort)(standby, source);
     if (has_role(standby, "active")) {
         tool_print("This site is already active.");
-        bool sole = site_verify_sole_writer(standby);
-        return site_verify_role(standby, "active", site_deadline_ms(standby)) && sole
-                   ? TOOL_DONE
-                   : TOOL_AT_RISK;
+        bool holds = site_verify_sole_writer(standby);
+        holds &= site_verify_role(standby, "active", site_deadline_ms(standby));
+        /* After a switchover from Redis, there is no other site. */
+        if (member_has(contact(standby), "site_peers"))
+            holds &= standbys_check(standby->survey, follows);
+        return holds ? TOOL_DONE : TOOL_AT_RISK;
     }
     if (has_role(standby, "fenced")) {
         tool_error("Another site has replaced this one. Run 'slotwire cluster follow' first");

@@ -103,6 +103,7 @@ simulated_labs = {
   'site_safety': ['sites.sh', 'site_safety'],
   'site_recovery': ['sites.sh', 'site_recovery'],
   'standby_roles': ['standby.sh', 'standby_roles'],
+  'standby_recovery': ['standby.sh', 'standby_recovery'],
   'standby_switchover': ['standby.sh', 'standby_switchover'],
   'standby_feed': ['standby.sh', 'standby_feed'],
   'sync_migration': ['sync_migration.sh', ''],

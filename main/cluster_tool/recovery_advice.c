@@ -1,0 +1,195 @@
+#include "recovery_advice.h"
+#include <stdlib.h>
+#include <time.h>
+
+#define REDIS_CLI "    redis-cli -h %s -p %u "
+
+/* Returns the reachable primary with the fewest keys, or NULL. */
+static const struct member *heir_choose(const struct survey *s)
+{
+    const struct member *heir = NULL;
+    for (unsigned i = 0; i < s->list.count; i++)
+        if (s->list.nodes[i].slots > 0 && member_shows(&s->members[i], "role", "master") &&
+            (!heir || member_key_count(&s->members[i]) < member_key_count(heir)))
+            heir = &s->members[i];
+    return heir;
+}
+
+/* Adds the slots of an owner, which may be NODE_NONE. */
+static void slots_add(struct hash_slot_set *to, const struct survey *s, unsigned owner)
+{
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (s->list.owners[slot] == owner)
+            hash_slot_set_add(to, slot, slot);
+}
+
+/* Each number follows its separator. The text of an empty set is NULL. The caller frees it. */
+static char *ranges_text(const struct hash_slot_set *slots, const char separators[2])
+{
+    struct text text = {0};
+    for (unsigned first = 0, last; hash_slot_set_next_range(slots, &first, &last); first = last + 1)
+        text_printf(&text, "%c%u%c%u", separators[0], first, separators[1], last);
+    return text.data;
+}
+
+static bool has_copy(const struct standbys *found)
+{
+    return found->count > 0 && found->list[0].rank > 0;
+}
+
+static bool is_lost(const struct survey *s, const struct domain_map *map, uint32_t head)
+{
+    for (uint32_t i = head; i != DOMAIN_NONE; i = map->nodes[i].next_member)
+        if (s->members[i].report.len > 0)
+            return false;
+    return map->nodes[head].has_slots;
+}
+
+/* The slots need an owner before the restore. A new node that starts with their keys would become
+ * a replica of the lost primary. Returns false if all slots have a usable owner. */
+static bool adoption_print(const struct survey *s, const struct domain_map *map,
+                           const struct tool_client *heir)
+{
+    /* A lost shard cannot report its mode. If that differs, CLUSTER FORGET names the remedy. */
+    bool synchronous = member_number(heir_choose(s), "sync_replication_enabled");
+    struct hash_slot_set slots = {0};
+    slots_add(&slots, s, NODE_NONE);
+    bool adopts = hash_slot_set_ranges(&slots) > 0;
+    for (uint32_t head = 0; head < map->count; head++) {
+        if (!is_lost(s, map, head))
+            continue;
+        adopts = true;
+        if (synchronous) {
+            tool_print(
+                "    Start an empty node NEW, and repeat the second command until it succeeds:\n"
+                "    redis-cli -h NEW CLUSTER MEET %s %u\n"
+                "    redis-cli -h NEW CLUSTER SYNC ACCEPT-LOSS %s",
+                heir->host, heir->port, s->list.nodes[head].id);
+            continue;
+        }
+        for (uint32_t i = head; i != DOMAIN_NONE; i = map->nodes[i].next_member) {
+            if (s->explicit_voters && map->nodes[i].voter)
+                tool_print("    Remove the voter %s with CLUSTER VOTERS SET.", s->list.nodes[i].id);
+            tool_print(REDIS_CLI "CLUSTER FORGET %s", heir->host, heir->port, s->list.nodes[i].id);
+        }
+        slots_add(&slots, s, head);
+    }
+    char *ranges = ranges_text(&slots, "  ");
+    if (ranges)
+        tool_print(REDIS_CLI "CLUSTER ADDSLOTSRANGE%s", heir->host, heir->port, ranges);
+    free(ranges);
+    return adopts;
+}
+
+static void backup_recovery_print(const struct survey *s, const struct domain_map *map,
+                                  const char *ranges)
+{
+    const struct tool_client *heir = &heir_choose(s)->client;
+    tool_print("To recover the slots %s from a backup in the directory BACKUP, run these commands "
+               "in order, and STOP if one fails. " SPLIT_WARNING,
+               ranges);
+    adoption_print(s, map, heir);
+    tool_print("    slotwire cluster restore %s BACKUP --slots %s --replace", heir->name, ranges);
+    tool_print("  Loses: all writes since the backup.");
+}
+
+/* Prints the commands that resume the halted standbys, from that index on. */
+static void follows_print(const struct standbys *found, unsigned first, const char *source)
+{
+    for (unsigned i = first; i < found->count; i++)
+        if (found->list[i].halted)
+            tool_print("    slotwire cluster follow %s --source %s", found->list[i].name, source);
+}
+
+/* The standby keeps its copy and its record until the last command, so an interrupted recovery can
+ * start again. The time in the directories' names keeps it away from the earlier backups. */
+static void standby_recovery_print(const struct survey *s, const struct domain_map *map,
+                                   const struct standbys *found, const char *ranges)
+{
+    const struct tool_client *heir = &heir_choose(s)->client;
+    const char *standby = has_copy(found) ? found->list[0].name : "STANDBY";
+    long long now_s = (long long)time(NULL);
+    tool_print("To recover the slots %s from the standby, stop their clients, run these commands "
+               "in order, and STOP if one fails. " SPLIT_WARNING,
+               ranges);
+    tool_print("    slotwire cluster backup %s BACKUP-%lld-standby --slots %s", standby, now_s,
+               ranges);
+    if (adoption_print(s, map, heir))
+        tool_print("    Wait until the site-status of the standby shows the role halted.");
+    tool_print("    slotwire cluster backup %s BACKUP-%lld-active --slots %s", heir->name, now_s,
+               ranges);
+    tool_print("    slotwire cluster restore %s BACKUP-%lld-standby --slots %s --flush", heir->name,
+               now_s, ranges);
+    /* The best standby is last, or a repetition would restore the copy of a worse one. */
+    follows_print(found, 1, heir->name);
+    tool_print("    slotwire cluster follow %s --source %s", standby, heir->name);
+    tool_print("  Loses: the writes to those slots that the standby lacks, and function libraries "
+               "that only the standby has. BACKUP-%lld-active keeps this site's keys.",
+               now_s);
+}
+
+static void unrecorded_print(const struct survey *s)
+{
+    tool_print("It has not recorded which slots were lost. RANGES means those of the shard that "
+               "was lost or has restarted, which the standby's log names. Elsewhere, this site's "
+               "data is newer.");
+    for (unsigned i = 0; i < s->list.count; i++) {
+        struct hash_slot_set slots = {0};
+        slots_add(&slots, s, i);
+        char *ranges = ranges_text(&slots, ",-");
+        if (ranges && s->members[i].report.len > 0)
+            tool_print("  %s has run for %s s, and has the slots %s.", s->members[i].client.name,
+                       member_field(&s->members[i], "uptime_in_seconds"), ranges + 1);
+        free(ranges);
+    }
+}
+
+void recovery_advise(const struct survey *s, const struct domain_map *map,
+                     const struct standbys *found)
+{
+    struct hash_slot_set slots = {0};
+    bool has_lost_data = found->count > 0 && found->list[0].has_lost_data;
+    bool all_checked = !has_lost_data || standby_losses_read(s, &found->list[0], &slots);
+    bool unrecorded = has_lost_data && all_checked && hash_slot_set_ranges(&slots) == 0;
+    if (found->expected && !has_copy(found))
+        tool_print("No standby of this site has answered; with site-tls, that needs --tls. STANDBY "
+                   "means a node whose site-status shows the role standby or halted. Without one, "
+                   "use your last backup.");
+    bool has_lost_shard = false, has_unowned = false;
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        has_unowned |= s->list.owners[slot] == NODE_NONE;
+    slots_add(&slots, s, NODE_NONE);
+    for (uint32_t i = 0; i < map->count; i++) {
+        if (!is_lost(s, map, i))
+            continue;
+        has_lost_shard = true;
+        slots_add(&slots, s, i);
+    }
+    char *ranges = ranges_text(&slots, ",-");
+    if (!heir_choose(s)) {
+        if (has_lost_shard)
+            tool_print("No primary answers. Recover the other shards first. If there are none, "
+                       "promote a standby, or create a new cluster and run 'slotwire cluster "
+                       "restore'.");
+    } else if (!all_checked && !has_lost_shard && !has_unowned) {
+        tool_print("It has not checked all slots yet. For that, it needs the link and all shards "
+                   "of both sites.");
+    } else if (unrecorded && !ranges) {
+        unrecorded_print(s);
+        standby_recovery_print(s, map, found, "RANGES");
+    } else if (ranges && found->expected) {
+        standby_recovery_print(s, map, found, ranges + 1);
+    } else if (ranges) {
+        backup_recovery_print(s, map, ranges + 1);
+    } else if (standbys_have_halted(found)) {
+        tool_print(
+            "A standby has halted, because it cannot save its copy before it resynchronises. "
+            "Free disk space there, or move its diverged-*.rdb files away, and then run:");
+        follows_print(found, 0, heir_choose(s)->client.name);
+    } else if (found->expected) {
+        tool_print("The standby may have a better copy. Before a step that loses data, run "
+                   "'slotwire cluster backup %s BACKUP'.",
+                   has_copy(found) ? found->list[0].name : "STANDBY");
+    }
+    free(ranges);
+}

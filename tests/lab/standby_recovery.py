@@ -1,0 +1,111 @@
+"""Follows the advice of "slotwire cluster diagnose" after the active site has lost data, and checks that the exit status
+of the tool covers every slot."""
+import time
+
+from cluster import Node, expect, key_slot, ok
+from cluster_cli import AT_RISK, await_run, run
+from sites import NODES, SYNC, await_reply, boot, run_cases
+from standby import await_equal, await_site, clusters, link_down
+
+
+def pair(*shapes):
+    active, *standbys = clusters(*shapes)
+    active.fill(100)
+    for standby in standbys:
+        run("follow", standby.nodes[0], "--source", active.nodes[0])
+    return active, *standbys
+
+
+def advice(active, *texts):
+    """Returns the words of each indented line. The simulated host needs absolute paths."""
+    output = run("diagnose", active.nodes[0], code=AT_RISK, shows=texts, timeout=())
+    return [line.replace("BACKUP", "/backup").split() for line in output.splitlines() if line.startswith("    ")]
+
+
+def perform(step):
+    expect("the program", step[:2], ["slotwire", "cluster"])
+    run(*step[2:], "--yes")
+
+
+def within_slots(data, first, last):
+    return {key: value for key, value in data.items() if first <= key_slot(key[1]) <= last}
+
+
+def lost_shard():
+    """The standby keeps the keys of a shard without any node, until the advice has restored them."""
+    for directives in (), SYNC:
+        active, drill, standby = pair((3, 0, *directives), (1, 0), (2, 0))
+        run("promote", drill.nodes[0], "--detach", "--yes")
+        drill.each("FLUSHALL")
+        data, new = active.data(), NODES[-1]
+        active.nodes.pop().kill()
+        time.sleep(5)
+        steps = advice(active, "To recover the slots 10922-16383 from the standby")
+        if directives:
+            boot(new, *directives)
+            active.nodes.append(new)
+        for step in steps:
+            if step[:3] == ["redis-cli", "-h", "NEW"]:
+                await_reply(new, b"OK", *step[3:])
+            elif step[0] == "redis-cli":
+                await_reply(Node(step[2]), b"OK", *step[5:])
+            elif step[0] == "Wait":
+                await_site(standby, "role", "halted")
+                expect("the copy", standby.data(), data)
+            elif step[0] == "slotwire":
+                perform(step)
+        expect("the recovered data", active.data(), data)
+        await_equal(active, standby)
+        run("diagnose", active.nodes[0], timeout=())
+
+
+def some_slots():
+    """A backup with --slots needs only those to be complete, and cannot be used to flush the others."""
+    active, standby, spare = clusters((2, 0), (1, 0), (1, 0))
+    active.fill(100)
+    ok(active.nodes[1], "ACL", "SETUSER", "default", "-cluster|sitefeed")
+    run("follow", standby.nodes[0], "--source", active.nodes[0], "--wait", 5, code=AT_RISK)
+    for slots in [], ["--slots", "8000-8192"]:
+        run("backup", standby.nodes[0], "/some", *slots, "--dry-run", code=1, shows=["without a complete copy"])
+    run("backup", standby.nodes[0], "/some", "--slots", "100-8191")
+    spare.fill(200)
+    before = spare.data()
+    for slots in [], ["--slots", "99-8191"]:
+        run("restore", spare.nodes[0], "/some", *slots, "--flush", "--yes", code=1, shows=["omits slot", "Nothing was changed"])
+    run("restore", spare.nodes[0], "/some", "--slots", "100-8191", "--flush", "--yes")
+    expect("the data", spare.data(),
+           within_slots(before, 0, 99) | within_slots(active.data(), 100, 8191) | within_slots(before, 8192, 16383))
+
+
+def dead_reverse_link():
+    old, new = pair((1, 0), (2, 0))
+    ok(new.nodes[1], "ACL", "SETUSER", "default", "-cluster|sitefeed")
+    for text in "the old site does not follow", "already active":
+        run("switchover", new.nodes[0], "--yes", "--wait", 5, code=AT_RISK, shows=[text, "NOPERM"])
+    ok(new.nodes[1], "ACL", "SETUSER", "default", "+@all")
+    run("switchover", new.nodes[0], "--yes")
+    await_equal(new, old, 0)
+
+
+def every_slot():
+    """Each command fails for a part of the slots, although the node that it names looks well."""
+    active, standby = pair((1, 0), (3, 0, "cluster-require-full-coverage no"))
+    source, (a, _, c) = active.nodes[0], standby.nodes
+    run("site-status", source)
+    c.kill()
+    run("site-status", source, code=AT_RISK, shows=["no primary that answers"])
+    time.sleep(5)
+    with link_down(active, standby):
+        run("promote", a, "--force", "--accept-loss", "--yes", code=AT_RISK, shows=["5462 slots have no primary"])
+
+
+def deleted_slot():
+    cluster, = clusters((3, 0, "cluster-require-full-coverage no"))
+    a, b, _ = cluster.nodes
+    await_run("diagnose", a)
+    ok(b, "CLUSTER", "DELSLOTS", 6000)
+    for command in "diagnose", "check":
+        run(command, a, code=AT_RISK, shows=["1 slots have no owner"])
+
+
+run_cases(lost_shard, some_slots, dead_reverse_link, every_slot, deleted_slot)
