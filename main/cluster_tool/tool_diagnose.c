@@ -370,7 +370,7 @@ static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map
     recovery_advise(s, map, &standbys);
     if (s->tls || s->options->password)
         tool_print("Add your options for TLS and authentication to each command.");
-    tool_print("Take one step, and then run diagnose again.");
+    tool_print("Take one step, or run a list of commands to its end. Then run diagnose again.");
     return TOOL_AT_RISK;
 }
 
