@@ -111,7 +111,40 @@ bool site_record_parse(struct slice record, struct site_position *p, uint64_t sl
            site_ranges_parse(words[11], slots);
 }
 
+void site_stamp_print(struct text *to, const struct site_stamp *stamp)
+{
+    text_printf(to, SITE_STAMP_WORD " ");
+    offset_print(to, &stamp->at);
+    text_printf(to, "%" PRId64, stamp->time_ms);
+}
+
+bool site_stamp_parse(struct slice text, struct site_stamp *stamp)
+{
+    struct slice words[3];
+    if (!slice_equal(part_take(&text, ' '), slice_str(SITE_STAMP_WORD)))
+        return false;
+    for (unsigned i = 0; i < 3; i++)
+        words[i] = part_take(&text, ' ');
+    stamp->origin = SITE_STAMP_LOGGED;
+    return site_offset_parse(words, &stamp->at) && parse_i64(text, &stamp->time_ms);
+}
+
 /* ---- the table ---- */
+
+void site_stamp_set(struct site_slots *t, const struct site_stamp *stamp)
+{
+    pthread_mutex_lock(&t->lock);
+    t->stamp = *stamp;
+    pthread_mutex_unlock(&t->lock);
+}
+
+struct site_stamp site_stamp_get(struct site_slots *t)
+{
+    pthread_mutex_lock(&t->lock);
+    struct site_stamp stamp = t->stamp;
+    pthread_mutex_unlock(&t->lock);
+    return stamp;
+}
 
 static struct site_slot *slots_of(const struct site_slots *t)
 {
@@ -211,6 +244,7 @@ void site_slots_load(struct site_slots *t, struct slice lines)
     uint64_t slots[SLOTS / 64];
     memset(slots, 0xff, sizeof(slots));
     atomic_fetch_add_explicit(&t->loads, 1, memory_order_relaxed);
+    site_stamp_set(t, &(struct site_stamp){0});
     site_slots_put(t, &position, slots);
     while (lines.len > 0)
         if (site_record_parse(part_take(&lines, '\n'), &position, slots))

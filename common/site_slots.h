@@ -17,6 +17,7 @@
 #include "text.h"
 
 #define SITE_RECORD_PREFIX "slotwire-site "
+#define SITE_STAMP_WORD "slotwire-stamp"
 #define SITE_SLOTS_AUX "slotwire-site"
 /* What an outgoing feed adds to node->exports. Unlike other exports, it tolerates any write. */
 #define SITE_FEED_EXPORT 65536u
@@ -46,9 +47,23 @@ struct site_position {
     struct site_offset local; /* this shard's own log has all of that data before here */
 };
 
+/* How far a dataset reaches in the history of its own shard. A primary with outgoing feeds logs a
+ * stamp twice per second, so that a replica or an AOF can show how much it lacks. */
+struct site_stamp {
+    enum {
+        SITE_STAMP_NONE,
+        SITE_STAMP_SNAPSHOT, /* the data ends exactly here; time_ms is rounded down to a second */
+        SITE_STAMP_BASE,     /* of an AOF: any amount of data may follow */
+        SITE_STAMP_LOGGED,   /* the data ends before the next stamp */
+    } origin;
+    int64_t time_ms;
+    struct site_offset at;
+};
+
 struct site_slots {
     pthread_mutex_t lock;
     _Atomic(struct site_slot *) slots; /* [SLOTS]; NULL: there has been no record */
+    struct site_stamp stamp;
     _Atomic(uint64_t) epoch, sealing;
     _Atomic(uint64_t) loads;   /* calls of site_slots_load() */
     _Atomic(uint32_t) senders; /* outgoing feeds; relaxed */
@@ -96,5 +111,13 @@ void site_slots_put(struct site_slots *t, const struct site_position *position,
                     const uint64_t slots[SLOTS / 64]);
 /* Appends the whole table, with one record in each line. */
 void site_slots_save(struct site_slots *t, struct text *to);
-/* Replaces the table with such lines. Invalid ones are ignored. */
+/* Replaces the table with such lines, and clears the stamp. Invalid lines are ignored. */
 void site_slots_load(struct site_slots *t, struct slice lines);
+
+/* ---- stamps ---- */
+
+void site_stamp_print(struct text *to, const struct site_stamp *stamp);
+/* Returns false if the text is not a stamp. The origin is SITE_STAMP_LOGGED. */
+bool site_stamp_parse(struct slice text, struct site_stamp *stamp);
+void site_stamp_set(struct site_slots *t, const struct site_stamp *stamp);
+struct site_stamp site_stamp_get(struct site_slots *t);

@@ -40,11 +40,6 @@ struct machine {
     struct machine_addresses addresses;
     struct port_monitor *monitor;
     struct tcp_orphan *left; /* of the node that was here before (orphan_file.h) */
-    /* The RDB file from which the node has started without an AOF, and site_slots.loads then. */
-    struct {
-        int64_t written_s, offset;
-        uint64_t loads;
-    } boot_snapshot;
 };
 
 /* What the configuration says of port and addresses, before anything is built or opened; false: err

@@ -57,7 +57,6 @@
 #include "rng.h"
 #include "script_running.h"
 #include "http_routes.h"
-#include "standby_host.h"
 #include "start_guard.h"
 #include "supervisor.h"
 #include "usage.h"
@@ -409,8 +408,6 @@ static void on_loaded(void *arg, const struct rdb_load_info *info)
         .offset = info->repl_offset,
         .offset_least = run->aof.begun ? boot_aof_offset_least(&run->aof) : 1,
         .is_snapshot = !run->aof.begun || run->aof.only_seed};
-    if (data.is_snapshot)
-        standby_host_note_snapshot(run->machine, info);
     loading_end(run, &data);
     ready(run);
 }

@@ -72,25 +72,9 @@ static const char *obstacle(void *arg, bool primary)
     return NULL;
 }
 
-static uint64_t load_count(const struct machine *m)
+static const struct repl_view *replication(void *arg)
 {
-    return atomic_load_explicit(&m->node.persistence->site.loads, memory_order_relaxed);
-}
-
-void standby_host_note_snapshot(struct machine *m, const struct rdb_load_info *info)
-{
-    m->boot_snapshot.written_s = info->written_s;
-    m->boot_snapshot.offset = info->repl_offset;
-    m->boot_snapshot.loads = load_count(m);
-}
-
-static struct standby_snapshot snapshot(void *arg)
-{
-    const struct machine *m = machine_of(arg);
-    int64_t written_s = m->boot_snapshot.written_s, offset = m->boot_snapshot.offset;
-    if (m->boot_snapshot.loads != load_count(m) || written_s <= 0 || written_s > INT64_MAX / 1000)
-        return (struct standby_snapshot){0};
-    return (struct standby_snapshot){written_s * 1000, offset < 0 ? UINT64_MAX : (uint64_t)offset};
+    return repl_view_get(&machine_of(arg)->node.repl);
 }
 
 static uint64_t library_count(void *arg)
@@ -101,5 +85,5 @@ static uint64_t library_count(void *arg)
 struct standby_host standby_host_make(struct cluster_seat *seat)
 {
     return (struct standby_host){seat,    positions, slot_key_count, task_start,   feed_assign,
-                                 log_end, obstacle,  snapshot,       library_count};
+                                 log_end, obstacle,  replication,    library_count};
 }

@@ -11,6 +11,7 @@
 #include <stdatomic.h>
 #include "keyhash.h"
 #include "mailbox.h"
+#include "replication_shared.h"
 #include "stream.h"
 
 #define FEED_TEXT_SIZE 256
@@ -23,6 +24,8 @@ struct feed_job {
     uint16_t port;
     uint64_t slots[SLOTS / 64]; /* those that are moving at either site are left out meanwhile */
     bool version_1;             /* the source lacks version 2 of feed_wire.h */
+    /* The history that has been checked. The feed ends if the source has another one by now. */
+    char replid[REPL_ID_SIZE + 1];
     /* NULL for a slotwire source. Otherwise it runs on the lcore and returns a stream that speaks
      * feed_wire.h from its `connected` call on, or NULL. It may set `error` before the stream ends.
      */

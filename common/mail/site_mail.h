@@ -6,6 +6,8 @@
 #include <stdbool.h>
 #include "mailbox.h"
 
+#define SITE_FILE_SIZE 128
+
 enum site_task_kind {
     SITE_TASK_FENCE, /* stops clients' writes, expiry and eviction, in a write barrier */
     SITE_TASK_OPEN,  /* resumes them */
@@ -15,9 +17,10 @@ enum site_task_kind {
 struct site_task {
     struct mail mail; /* first */
     enum site_task_kind kind;
-    char file[128];
+    char file[SITE_FILE_SIZE];
     struct mailbox *control;
     void (*done)(struct mail *mail, void *control);
     bool ok;      /* the result */
+    bool busy;    /* the save has not started, because another snapshot is running */
     void *worker; /* the lcore's */
 };

@@ -49,9 +49,3 @@ struct site_address site_plan_supplier(const struct site_remote *source, unsigne
     choices[count++] = primary;
     return site_remote_address(source, choices[attempt / ATTEMPTS_EACH % count]);
 }
-
-bool site_plan_continues(const struct site_remote *node, const char *replid, uint64_t offset)
-{
-    return replid[0] && (strcmp(replid, node->replid) == 0 ||
-                         (strcmp(replid, node->replid2) == 0 && offset <= node->replid2_end));
-}

@@ -1,4 +1,4 @@
-/* Which feeds a standby primary needs, and whether a source node has lost its data. Pure. */
+/* Which feeds a standby primary needs. Pure. */
 #pragma once
 #include "site_remote.h"
 
@@ -14,11 +14,3 @@ unsigned site_plan_shard_at(const struct site_remote *source, const struct site_
  * replica, so its working replicas come first; `attempt` counts the failures so far. */
 struct site_address site_plan_supplier(const struct site_remote *source, unsigned primary,
                                        unsigned attempt);
-/* Returns true if the node's history includes this position. */
-bool site_plan_continues(const struct site_remote *node, const char *replid, uint64_t offset);
-/* Compares the source's keys after a break in its history with the standby's from before it. The
- * threshold is that of a replica (docs/internals/cluster-rules.md, 22). */
-static inline bool site_plan_would_wipe(uint64_t source_keys, uint64_t own_keys)
-{
-    return source_keys < (own_keys + 9) / 10;
-}

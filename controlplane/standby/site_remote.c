@@ -1,11 +1,9 @@
 #include "site_remote.h"
-#include <inttypes.h>
 #include <stdio.h>
 #include "bus_codec.h"
 #include "handover_record.h"
 #include "numbers.h"
 #include "resp_read.h"
-#include "site_slots.h"
 
 #define PEERS_PER_SITE 6
 
@@ -23,42 +21,6 @@ static bool contains(struct slice text, const char *part)
     return memmem(text.data, text.len, part, strlen(part)) != NULL;
 }
 
-static const char *const break_names[BREAK_KINDS] = {"load", "restart", "adoption"};
-
-void site_break_print(struct text *out, const struct site_break *b)
-{
-    text_printf(out, "%s/%" PRId64 "/%" PRIu64 "/%" PRId64 "/%" PRIu64 "/", break_names[b->kind],
-                b->time_ms, b->keys, b->snapshot_ms, b->snapshot_offset);
-    site_ranges_print(out, b->slots);
-    text_printf(out, ";");
-}
-
-bool site_break_take(struct slice *breaks, struct site_break *b)
-{
-    if (breaks->len == 0)
-        return false;
-    struct slice rest = handover_field_take(breaks, ';'), name = handover_field_take(&rest, '/');
-    b->kind = BREAK_LOAD;
-    while (b->kind < BREAK_ADOPTION && !slice_equal_word(name, break_names[b->kind]))
-        b->kind++; /* an unknown kind gets the strictest check */
-    return rest.data && parse_i64(handover_field_take(&rest, '/'), &b->time_ms) && rest.data &&
-           parse_u64(handover_field_take(&rest, '/'), &b->keys) && rest.data &&
-           parse_i64(handover_field_take(&rest, '/'), &b->snapshot_ms) && rest.data &&
-           parse_u64(handover_field_take(&rest, '/'), &b->snapshot_offset) && rest.data &&
-           site_ranges_parse(rest, b->slots);
-}
-
-static bool history_take(struct site_remote *r, struct slice value)
-{
-    struct site_break b;
-    bool valid = parse_i64(handover_field_take(&value, ';'), &r->clock_ms);
-    r->breaks = value;
-    r->loading |= !contains(value, "load/"); /* INFO may be answered after the load has ended */
-    for (unsigned count = 0; valid && value.len > 0; count++)
-        valid = count <= SLOTS && site_break_take(&value, &b);
-    return valid;
-}
-
 static void printable_append(char out[SITE_ERROR_SIZE], const char *start, struct slice text)
 {
     size_t len = text.len < 160 ? text.len : 160;
@@ -72,8 +34,11 @@ static bool field_take(struct site_remote *r, struct slice name, struct slice va
 {
     uint64_t number = 0;
     (void)parse_u64(value, &number);
-    if (slice_equal_word(name, "history"))
-        return history_take(r, value);
+    if (slice_equal_word(name, "breaks")) {
+        struct slice id = handover_field_take(&value, ';');
+        r->breaks = value;
+        return value.data && (id.len == 0 || node_id_parse(id, r->breaks_replid));
+    }
     if (slice_equal_word(name, "record"))
         return site_record_decode(value, &r->record);
     if (slice_equal_word(name, "stored"))

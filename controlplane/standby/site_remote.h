@@ -21,34 +21,14 @@ struct site_remote {
     /* An error reply: why its site cannot take over. May be empty. */
     char obstacle[SITE_ERROR_SIZE];
     /* With SITE_WITH_HISTORY (standby_history.h). */
-    int64_t clock_ms;
-    struct slice breaks; /* points into the replies; empty: the node reports no history */
+    struct slice breaks; /* points into the replies; data is NULL for Redis and up to 0.4 */
+    char breaks_replid[NODE_ID_SIZE]; /* the history that they lead to; empty: it has no data yet */
     /* From INFO. */
     bool loading; /* or it is a replica whose link is down */
     uint64_t keys, libraries, backlog_bytes;
     char replid[NODE_ID_SIZE], replid2[NODE_ID_SIZE];
     uint64_t replid2_end;
 };
-
-enum site_break_kind {
-    BREAK_LOAD,    /* of the node's present dataset; it counts only while the node is a primary */
-    BREAK_RESTART, /* a load whose data the node has served as a primary */
-    BREAK_ADOPTION,
-    BREAK_KINDS
-};
-
-struct site_break {
-    enum site_break_kind kind;
-    int64_t time_ms;
-    int64_t snapshot_ms; /* these two as in struct standby_snapshot */
-    uint64_t snapshot_offset;
-    uint64_t keys, slots[SLOTS / 64];
-};
-
-/* Appends "KIND/TIME/KEYS/SNAPSHOT-TIME/SNAPSHOT-OFFSET/RANGES;". */
-void site_break_print(struct text *out, const struct site_break *b);
-/* Removes the first break from the text. Returns false if there is none, or an invalid one. */
-bool site_break_take(struct slice *breaks, struct site_break *b);
 
 enum site_requests {
     SITE_WITH_AUTH = 1,

@@ -1,6 +1,4 @@
 /* Applies the site's record to this node, and reports the node's state to the cluster. */
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include "check.h"
 #include "clock.h"
@@ -11,7 +9,6 @@
 
 #define ROUND_US 100000
 #define HURRIED_ROUND_US 10000
-#define SAVE_RETRY_US 2000000
 #define CURRENT_LAG_MS 3000 /* includes the difference between the sites' clocks */
 
 void standby_propose(struct standby *s, const struct site_record *record)
@@ -35,10 +32,29 @@ int64_t standby_lag_ms(const struct standby *s)
 
 /* ---- this shard's slots ---- */
 
+static void migrations_follow(struct standby *s, const struct cluster_view *view,
+                              const uint64_t before[SLOTS / 64])
+{
+    static const uint8_t none[sizeof(view->incoming)];
+    /* The other primaries report the age of their copies only when they are asked. */
+    if (memcmp(view->incoming, none, sizeof(none)) != 0)
+        s->cluster.step(s->cluster.arg, &(struct site_event){.refresh = true});
+    if (standby_slots_first(s->migrated) == SLOTS && s->site->data_ms != 0)
+        s->complete_ms = s->site->data_ms;
+    for (unsigned i = 0; i < SLOTS / 64; i++) {
+        s->migrated[i] |= s->slots[i] & ~before[i];
+        if (s->slots[i] & ~before[i])
+            s->copies.epoch = 0; /* the last file lacks these slots */
+    }
+}
+
 static void view_follow(struct standby *s, const struct cluster_view *view)
 {
     if (view->version == s->view_version)
         return;
+    uint64_t before[SLOTS / 64];
+    bool first = s->view_version == 0;
+    memcpy(before, s->slots, sizeof(before));
     s->view_version = view->version;
     s->primary = view->primary;
     s->replan = true;
@@ -47,6 +63,8 @@ static void view_follow(struct standby *s, const struct cluster_view *view)
     for (unsigned slot = 0; slot < SLOTS && view->self_primary != CLUSTER_VIEW_NONE; slot++)
         if ((view->slots[slot] & CLUSTER_VIEW_OWNER) == view->self_primary)
             s->slots[slot / 64] |= UINT64_C(1) << (slot % 64);
+    if (!first && !site_role_writes(s->record.role))
+        migrations_follow(s, view, before);
 }
 
 unsigned standby_slots_within(const uint64_t *slots, unsigned first, unsigned last)
@@ -94,37 +112,26 @@ static void task_done(struct mail *mail, void *control)
     struct standby *s = container_from(mail, struct standby, task.mail);
     s->task_runs = false;
     s->due_us = 0;
-    if (s->task.kind != SITE_TASK_SAVE) {
-        s->fenced = s->task.kind == SITE_TASK_FENCE;
-    } else if (s->task.ok) {
-        s->saved_us = s->save_started_us;
-        s->error[0] = '\0';
-        log_warning("Saved this shard's data, including any writes that the active site lacks, "
-                    "to %s",
-                    s->task.file);
-    } else {
-        s->save_due_us = s->now_us + SAVE_RETRY_US;
-        snprintf(s->error, sizeof(s->error), "cannot save %s yet: see the log", s->task.file);
-    }
+    s->fenced = s->task.kind == SITE_TASK_FENCE;
 }
 
 static void task_start(struct standby *s, enum site_task_kind kind)
 {
-    const struct cluster_view *view = cluster_view_get(s->cluster.shared);
     s->task = (struct site_task){.kind = kind, .control = s->cluster.control, .done = task_done};
-    /* With the time, a node that restarts empty cannot overwrite its earlier file. */
-    snprintf(s->task.file, sizeof(s->task.file), "diverged-%" PRId64 "-%.8s.rdb", clock_wall_ms(),
-             view->nodes[CLUSTER_VIEW_SELF].id);
     s->task_runs = true;
-    s->save_started_us = s->now_us;
     s->host.task_start(s->host.arg, &s->task);
 }
 
-bool standby_copy_save(struct standby *s, uint64_t since_us)
+/* Only a save that starts after the feeds have ended has all the data. */
+static void saving_continue(struct standby *s)
 {
-    if (s->saved_us < since_us && !s->task_runs && s->now_us >= s->save_due_us)
-        task_start(s, SITE_TASK_SAVE);
-    return s->saved_us >= since_us;
+    if (s->saving == SAVING_RUNS && s->copies.saved) {
+        s->saving = SAVING_DONE;
+    } else if (s->saving != SAVING_DONE && !s->copies.saves) {
+        s->saving = SAVING_RUNS;
+        s->copies.saved = false;
+        standby_copies_save(s);
+    }
 }
 
 static bool has_data(const struct standby *s)
@@ -140,7 +147,7 @@ static bool role_apply(struct standby *s)
     bool writes = site_role_writes(r->role);
     if (r->role != SITE_DEMOTED)
         site_slots_set_sealing(positions, writes ? 0 : SITE_SUPERSEDED);
-    if (s->task_runs && (s->task.kind != SITE_TASK_SAVE || writes))
+    if (s->task_runs || (s->copies.saves && writes))
         return false;
     site_slots_set_epoch(positions, s->fenced ? r->epoch : 0);
     if (writes == s->fenced) {
@@ -152,10 +159,8 @@ static bool role_apply(struct standby *s)
     bool acts = s->site->settled && s->site->serves && has_data(s) && !s->feeds;
     if (r->role == SITE_DEMOTED && acts)
         site_slots_set_sealing(positions, r->generation);
-    if (r->role == SITE_SAVING && acts && s->primary && !s->saved) {
-        s->saving_since_us = s->saving_since_us ?: s->now_us;
-        s->saved = standby_copy_save(s, s->saving_since_us);
-    }
+    if (r->role == SITE_SAVING && acts && s->primary)
+        saving_continue(s);
     return true;
 }
 
@@ -165,7 +170,9 @@ static bool is_ready(struct standby *s)
 {
     uint64_t written, end = s->host.log_end(s->host.arg, &written);
     if (s->record.role == SITE_SAVING)
-        return s->saved;
+        return s->saving == SAVING_DONE;
+    if (s->record.role == SITE_HALTED)
+        return s->primary && standby_feeds_are_checked(s);
     if (s->progress.final < s->progress.slots || !site_role_follows(s->record.role) ||
         !s->site->serves || !has_data(s)) {
         s->final_offset = 0;
@@ -228,9 +235,11 @@ static bool record_follow(struct standby *s)
         incomplete_log(s);
     if (saved->role != s->record.role) /* a site confirms other addresses in each role */
         s->addresses.added = 0;
-    if (saved->role != SITE_SAVING || saved->epoch != s->record.epoch) {
-        s->saved = false;
-        s->saving_since_us = 0;
+    if (saved->role != SITE_SAVING || saved->epoch != s->record.epoch)
+        s->saving = SAVING_WAITS;
+    if (saved->epoch != s->record.epoch) {
+        memset(s->migrated, 0, sizeof(s->migrated));
+        s->complete_ms = s->copies.failures = 0;
     }
     s->record = *saved;
     s->error[0] = '\0';
@@ -244,14 +253,15 @@ static bool record_follow(struct standby *s)
 static bool wants_feeds(const struct standby *s)
 {
     bool finished = s->record.role == SITE_PROMOTING && s->progress.final == s->progress.slots;
-    return site_role_follows(s->record.role) && s->primary && has_data(s) && !finished;
+    bool checks = site_role_follows(s->record.role) || s->record.role == SITE_HALTED;
+    return checks && s->primary && has_data(s) && !finished;
 }
 
 static bool is_unused(const struct standby *s)
 {
     return s->stopped || config_get()->cluster_arbiter ||
            (s->site->record.role == SITE_NONE && s->record.role == SITE_NONE && !s->fenced &&
-            !s->task_runs && !s->command);
+            !s->task_runs && !s->copies.saves && !s->command);
 }
 
 void standby_round(struct standby *s, uint64_t now_us)
@@ -276,10 +286,13 @@ void standby_round(struct standby *s, uint64_t now_us)
     bool applied = role_apply(s), due = now_us >= s->due_us;
     if (due)
         s->progress = progress_measure(s);
+    if (due && s->progress.missing == 0)
+        memset(s->migrated, 0, sizeof(s->migrated));
     standby_poll_round(s);
     standby_feeds_round(s, applied && wants_feeds(s));
     if (due) {
         report(s, applied);
+        standby_copies_scan(s);
         standby_status_publish(s);
         s->due_us = now_us + (standby_hurries(s) || s->command ? HURRIED_ROUND_US : ROUND_US);
     }

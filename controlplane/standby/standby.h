@@ -1,6 +1,6 @@
 /* A node's part in cross-site replication on the control thread: it applies the site's role to the
  * lcores, polls the other site, keeps the feeds of a standby primary running, and serves CLUSTER
- * SITE. The decisions are in site_rules.h and site_plan.h.
+ * SITE. The decisions are in site_rules.h, site_plan.h and site_proof.h.
  *
  * Owner: the control thread. Bounds: one command at a time, and one feed for each source shard. */
 #pragma once
@@ -12,12 +12,6 @@
 #include "site_mail.h"
 #include "site_slots.h"
 #include "site_state.h"
-
-/* Where an RDB file ends in its node's history. */
-struct standby_snapshot {
-    int64_t time_ms; /* rounded down to a second; 0: there is no such file */
-    uint64_t offset; /* in the replication stream; UINT64_MAX: unknown */
-};
 
 /* What the data plane does for it. */
 struct standby_host {
@@ -31,9 +25,7 @@ struct standby_host {
     uint64_t (*log_end)(void *arg, uint64_t *written);
     /* Returns why the node could not do its work at an active site, or NULL. */
     const char *(*obstacle)(void *arg, bool primary);
-    /* Returns the RDB file from which the node has started, unless it has loaded other data since.
-     */
-    struct standby_snapshot (*snapshot)(void *arg);
+    const struct repl_view *(*replication)(void *arg); /* may return NULL */
     uint64_t (*library_count)(void *arg);
 };
 

@@ -1,7 +1,6 @@
 /* The feeds of a standby primary. Before each start, a query checks that the node at that address
  * belongs to the source and has not lost its data. */
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include "check.h"
 #include "config.h"
@@ -11,6 +10,7 @@
 
 #define RETRY_US 200000
 #define REDIS_RETRY_US 1000000 /* each start may cost Redis a fork */
+#define HALTED_RETRY_US 1000000
 #define REDIS_DOUBLINGS 6
 #define RATE_PERIOD_US 5000000
 #define BACKLOG_WARNING_US 600000000
@@ -26,12 +26,11 @@ struct standby_feed {
     bool obsolete; /* freed once the job has ended */
     unsigned attempts, failed_jobs;
     uint64_t due_us;
-    uint64_t empty_since_us; /* when the node was found without its data; 0: it was not */
+    struct standby_guard guard;
     /* The source's nodes are asked for their breaks in the order of their IDs. */
     enum { SURVEY_NONE, SURVEY_RUNS, SURVEY_DONE } survey;
     char surveyed[NODE_ID_SIZE];
-    uint64_t started_us;    /* of the last job; 0: none */
-    uint64_t unanswered_us; /* the first failure of a survey since then; 0: none */
+    bool surveyed_has_slots;
     uint64_t backlog_bytes, needed_bytes, rate_us;
     struct site_offset rate_from;
 };
@@ -79,7 +78,10 @@ static void retry_later(struct standby_feed *f, const char *problem)
         standby_complain(s, &f->to, problem);
     f->attempts++;
     f->survey = SURVEY_NONE;
+    standby_guard_forget(&f->guard);
     f->due_us = s->now_us + (s->record.kind == SITE_SLOTWIRE ? RETRY_US : REDIS_RETRY_US);
+    if (f->guard.checked)
+        f->due_us = s->now_us + HALTED_RETRY_US;
 }
 
 static void on_ended(struct mail *mail, void *control)
@@ -99,25 +101,6 @@ static void on_ended(struct mail *mail, void *control)
     else if (s->record.kind != SITE_SLOTWIRE)
         f->due_us = s->now_us + ((uint64_t)REDIS_RETRY_US << f->failed_jobs);
     f->failed_jobs += f->failed_jobs < REDIS_DOUBLINGS;
-}
-
-/* Only a failover to a replica with the data clears the suspicion. If none comes in time, the
- * record preserves it. */
-static bool has_lost_data(struct standby_feed *f)
-{
-    struct standby *s = f->owner;
-    uint64_t grace_us = standby_guard_grace_us();
-    if (standby_guard_finds_loss(s, &f->probe.remote, f->slots))
-        f->empty_since_us = f->empty_since_us ?: s->now_us;
-    else if (!standby_guard_has_gap(s, &f->probe.remote, f->slots, SITE_SLOT_STALE))
-        f->empty_since_us = 0;
-    if (f->empty_since_us && s->now_us >= f->empty_since_us + grace_us &&
-        s->record.role == SITE_STANDBY) {
-        struct site_record next = s->record;
-        next.role = SITE_HALTED;
-        standby_propose(s, &next);
-    }
-    return f->empty_since_us != 0;
 }
 
 /* Returns true if the slots have all that the demoted source has ever acknowledged. After a
@@ -146,13 +129,11 @@ static const char *probe_obstacle(struct standby_feed *f)
         return obstacle;
     if (is_final(f))
         return "";
-    if (node->loading)
+    if (node->loading || (node->breaks.data && !node->breaks_replid[0]))
         return "it is loading its data, or has no link to its primary";
     struct site_address self = site_remote_address(node, node->list.myself);
     (void)site_plan_slots(node, site_plan_shard_at(node, &self), f->slots, its);
-    if (memcmp(its, f->slots, sizeof(its)) != 0)
-        return "its slots have changed";
-    return has_lost_data(f) ? "it has lost its data, so this site keeps its copy" : NULL;
+    return memcmp(its, f->slots, sizeof(its)) != 0 ? "its slots have changed" : NULL;
 }
 
 static void job_start(struct standby_feed *f)
@@ -164,10 +145,9 @@ static void job_start(struct standby_feed *f)
                                .ended.run = on_ended};
     memcpy(f->job.address, f->probe.address, sizeof(f->job.address));
     memcpy(f->job.slots, f->slots, sizeof(f->slots));
-    slots_remove(s->history.orphans, f->slots);
+    memcpy(f->job.replid, f->guard.evidence.replid, sizeof(f->job.replid));
+    standby_guard_forget(&f->guard);
     f->runs = true;
-    f->started_us = s->now_us;
-    f->unanswered_us = 0;
     s->host.feed_start(s->host.arg, &f->job, s->record.kind);
 }
 
@@ -205,68 +185,56 @@ static void survey_continue(struct standby_feed *f)
 {
     const struct site_remote *source = &f->owner->source;
     const struct listed_node *nodes = source->list.nodes, *next = NULL;
-    for (const struct listed_node *n = nodes; n < nodes + source->list.count; n++)
+    for (const struct listed_node *n = nodes; n < nodes + source->list.count; n++) {
+        if (n->failing && n->slots > 0)
+            standby_guard_collect(&f->guard, NULL, true);
         if (!n->failing && !n->arbiter && !n->handshake && strcmp(n->id, f->surveyed) > 0 &&
             (!next || strcmp(n->id, next->id) < 0))
             next = n;
+    }
     f->survey = next ? SURVEY_RUNS : SURVEY_DONE;
     if (!next)
         return;
     struct site_address to = site_remote_address(source, (unsigned)(next - nodes));
     memcpy(f->surveyed, next->id, sizeof(f->surveyed));
+    f->surveyed_has_slots = next->slots > 0;
     site_query_start(&f->probe, &to, SITE_WITH_INFO | SITE_WITH_HISTORY, f->owner->now_us);
-}
-
-/* Slots that have moved unobserved may have been lost in a shard that had them in between. Returns
- * true if a survey has begun. */
-static bool survey_begin(struct standby_feed *f)
-{
-    if (f->survey == SURVEY_DONE || f->probe.remote.breaks.len == 0 ||
-        !standby_guard_has_gap(f->owner, &f->probe.remote, f->slots, SITE_SLOT_FOLLOWS))
-        return false;
-    f->surveyed[0] = '\0';
-    survey_continue(f);
-    return true;
-}
-
-/* Returns true if the survey can do without the answer of the current node. */
-static bool survey_may_skip(const struct standby_feed *f)
-{
-    struct standby *s = f->owner;
-    /* A feed is replaced when its slots are seen to move, so these have stayed in their shard. */
-    if (f->started_us && standby_guard_has_watched(s, f->started_us))
-        return true;
-    /* That node may be the only one that knows of a loss. */
-    return s->now_us >= f->unanswered_us + standby_guard_grace_us() &&
-           standby_copy_save(s, f->unanswered_us);
 }
 
 static void survey_round(struct standby_feed *f, enum site_query_state state)
 {
-    struct standby *s = f->owner;
     const struct site_remote *node = &f->probe.remote;
-    if (state == QUERY_FAILED) {
-        char problem[SITE_ERROR_SIZE];
-        f->unanswered_us = f->unanswered_us ?: s->now_us;
-        bool skips = survey_may_skip(f);
-        snprintf(problem, sizeof(problem), "%.200s. The check for lost data %s this node",
-                 f->probe.error, skips ? "skips" : "waits for");
-        standby_complain(s, &node->address, problem);
-        if (skips)
-            survey_continue(f);
-        else
-            retry_later(f, "");
-    } else if (state == QUERY_ANSWERED) {
-        if (node->breaks.len > 0 && site_is_other(&s->record, node) &&
-            standby_guard_finds_loss(s, node, f->slots))
-            f->empty_since_us = s->now_us;
+    if (state != QUERY_FAILED && state != QUERY_ANSWERED)
+        return;
+    if (state == QUERY_FAILED)
+        standby_complain(f->owner, &node->address, f->probe.error);
+    bool counts = state == QUERY_ANSWERED && site_is_other(&f->owner->record, node);
+    standby_guard_collect(&f->guard, counts ? node : NULL, f->surveyed_has_slots);
+    survey_continue(f);
+}
+
+/* Starts the job if the guard allows it, and returns whether it has. */
+static bool job_try(struct standby_feed *f)
+{
+    enum guard_result result = standby_guard_check(f->owner, &f->guard, &f->probe.remote, f->slots,
+                                                   f->survey == SURVEY_DONE);
+    if (result == GUARD_PASSES) {
+        job_start(f);
+    } else if (result == GUARD_SURVEYS) {
+        standby_guard_forget(&f->guard); /* the owner is asked again */
+        f->surveyed[0] = '\0';
         survey_continue(f);
+    } else {
+        retry_later(f, "");
     }
+    return result == GUARD_PASSES;
 }
 
 static void feed_round(struct standby_feed *f)
 {
     struct standby *s = f->owner;
+    if (s->record.role == SITE_HALTED)
+        feed_stop(&f->job);
     if (has_conflict(f))
         standby_complain(s, &f->to,
                          "the function libraries of the source's shards conflict. Load the same "
@@ -297,10 +265,8 @@ static void feed_round(struct standby_feed *f)
     }
     if (f->runs)
         backlog_warn(f);
-    else if (survey_begin(f))
+    else if (!job_try(f))
         return;
-    else
-        job_start(f);
     site_query_close(&f->probe);
 }
 
@@ -351,6 +317,7 @@ static void obsolete_remove(struct standby *s, bool all)
         }
         if (f->obsolete && !f->runs) {
             *at = f->next;
+            standby_guard_forget(&f->guard);
             free(f);
         } else {
             at = &f->next;
@@ -390,6 +357,16 @@ bool standby_feeds_are_up(const struct standby *s)
     memcpy(open, s->slots, sizeof(open));
     for (const struct standby_feed *f = s->feeds; f; f = f->next)
         if (is_up(f))
+            slots_remove(open, f->slots);
+    return standby_slots_first(open) == SLOTS;
+}
+
+bool standby_feeds_are_checked(const struct standby *s)
+{
+    uint64_t open[SLOTS / 64];
+    memcpy(open, s->slots, sizeof(open));
+    for (const struct standby_feed *f = s->feeds; f; f = f->next)
+        if (f->guard.checked && !f->obsolete)
             slots_remove(open, f->slots);
     return standby_slots_first(open) == SLOTS;
 }

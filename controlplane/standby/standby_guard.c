@@ -1,171 +1,204 @@
-/* Decides whether a feed would delete the last copy of keys that the source has lost. */
-#include "clock.h"
+#include <stdlib.h>
 #include "config.h"
-#include "site_plan.h"
 #include "standby_private.h"
 
 #define RESUME_MS 5000 /* after a node timeout: the election, and finding the new primary */
-
-/* ---- the source's list of nodes ---- */
 
 uint64_t standby_guard_grace_us(void)
 {
     return ((uint64_t)config_get()->cluster_node_timeout_ms + RESUME_MS) * 1000;
 }
 
-bool standby_guard_has_watched(const struct standby *s, uint64_t since_us)
-{
-    return s->history.outage_end_us <= since_us &&
-           s->now_us < s->history.listed_us + standby_guard_grace_us();
-}
+/* ---- evidence ---- */
 
-/* Returns true if slots cannot have passed between these owners by a migration or a failover. A
- * node that disappears while the link works has been drained. */
-static bool is_adoption(const struct standby *s, unsigned from, const struct node_list *next,
-                        unsigned to)
+/* Redis and versions up to 0.4 show only their last fork. */
+static void info_collect(struct standby_guard *g, const struct site_remote *node)
 {
-    const struct node_list *last = &s->source.list;
-    if (from == NODE_NONE || to == NODE_NONE)
-        return to != NODE_NONE;
-    const char *id = last->nodes[from].id;
-    unsigned heir = node_list_find(last, next->nodes[to].id), still = node_list_find(next, id);
-    if (heir == from || (heir != NODE_NONE && strcmp(last->nodes[heir].primary_id, id) == 0))
-        return false;
-    if (still != NODE_NONE)
-        return next->nodes[still].failing;
-    /* Stopping a drained node also interrupts its feed and the poll, but only briefly. A migration
-     * leaves its target with the higher epoch. */
-    bool drained = last->nodes[from].connected && standby_guard_has_watched(s, s->now_us) &&
-                   next->nodes[to].epoch > last->nodes[from].epoch;
-    return last->nodes[from].failing || (!drained && (s->poll_failed || !standby_feeds_are_up(s)));
-}
-
-void standby_guard_observe(struct standby *s, const struct site_remote *next)
-{
-    struct standby_history *h = &s->history;
-    const uint16_t *from = s->source.list.owners, *to = next->list.owners;
-    uint64_t now_ms = (uint64_t)clock_wall_ms(), data_ms = s->progress.data_ms;
-    bool adopted = false;
-    if (!s->has_source || (s->progress.missing == 0 && data_ms > h->orphans_ms))
-        memset(h->orphans, 0, sizeof(h->orphans));
-    for (unsigned slot = 0; s->has_source && next->kind != SITE_REDIS && slot < SLOTS; slot++) {
-        if (slot == 0 || from[slot] != from[slot - 1] || to[slot] != to[slot - 1])
-            adopted = is_adoption(s, from[slot], &next->list, to[slot]);
-        if (!adopted)
-            continue;
-        h->orphans[slot / 64] |= UINT64_C(1) << slot % 64;
-        h->orphans_ms = now_ms > data_ms ? now_ms : data_ms;
+    struct site_break fork = {.kind = BREAK_FOLLOWED};
+    memcpy(fork.id, node->replid, sizeof(fork.id));
+    if (node->replid2_end > 0) {
+        memcpy(fork.parent, node->replid2, sizeof(fork.parent));
+        fork.offset = node->replid2_end - 1;
     }
-    if (!standby_guard_has_watched(s, s->now_us))
-        h->outage_end_us = s->now_us;
-    h->listed_us = s->now_us;
+    g->has_gaps |= !site_evidence_add(&g->evidence, &fork);
 }
 
-/* ---- breaks ---- */
+void standby_guard_collect(struct standby_guard *g, const struct site_remote *answer,
+                           bool has_slots)
+{
+    struct site_break b;
+    g->has_gaps |= has_slots && !(answer && answer->breaks_replid[0]);
+    g->has_silent_node |= !answer || (answer->breaks.data && !answer->breaks_replid[0]);
+    if (answer && !answer->breaks.data)
+        info_collect(g, answer);
+    for (struct slice rest = answer ? answer->breaks : slice_str(""); rest.len > 0;)
+        g->has_gaps |= !site_break_take(&rest, &b) || !site_evidence_add(&g->evidence, &b);
+}
 
-/* Visits some slots with their positions. */
-struct walk {
-    const struct standby_host *host;
-    const uint64_t *slots;
-    unsigned next, position_end;
-    unsigned slot;
-    uint64_t keys;
-    struct site_position at;
+void standby_guard_forget(struct standby_guard *g)
+{
+    free(g->evidence.breaks);
+    g->evidence = (struct site_evidence){0};
+    g->has_gaps = g->has_silent_node = false;
+}
+
+/* ---- verdicts ---- */
+
+struct findings {
+    uint64_t slots[SITE_LOST + 1][SLOTS / 64], keys[SITE_LOST + 1]; /* by verdict */
+    bool any[SITE_LOST + 1];
 };
 
-static bool walk_next(struct walk *w)
+/* Stores the slots at which the set of some break begins or ends. */
+static void borders_find(const struct site_evidence *e, uint64_t borders[SLOTS / 64])
 {
-    while (w->next < SLOTS && !slots_have(w->slots, w->next))
-        w->next = w->slots[w->next / 64] ? w->next + 1 : (w->next | 63) + 1;
-    if (w->next == SLOTS)
-        return false;
-    w->slot = w->next++;
-    w->keys = w->host->slot_key_count(w->host->arg, w->slot);
-    if (w->slot >= w->position_end)
-        w->position_end = site_slots_get(w->host->positions(w->host->arg), w->slot, &w->at) + 1;
-    return true;
-}
-
-static bool continues(const struct site_remote *node, const struct site_position *at)
-{
-    return (at->final_generation != 0 && at->final_generation == node->inherited) ||
-           site_plan_continues(node, at->source.id, at->source.offset);
-}
-
-/* Returns true if the position has writes that the loaded snapshot lacks. Within the second in
- * which the snapshot was taken, only the offsets show the order. */
-static bool is_after_snapshot(const struct site_break *b, const struct site_position *at)
-{
-    if (b->snapshot_ms <= 0 || at->time_ms < b->snapshot_ms)
-        return false;
-    if (at->source.offset < b->snapshot_offset)
-        return at->time_ms - b->snapshot_ms >= 1000;
-    return at->source.offset > b->snapshot_offset;
-}
-
-/* A shard without keys can still lose its function libraries. Without a history, such a shard
- * cannot be told from a new one, unless it is the only one. */
-static bool lacks_libraries(const struct standby *s, const struct site_remote *node,
-                            const struct site_break *b)
-{
-    return b->keys == 0 && (node->breaks.len > 0 || node->list.count <= 1) &&
-           node->libraries < s->host.library_count(s->host.arg);
-}
-
-static bool break_is_loss(const struct standby *s, const struct site_remote *node,
-                          struct site_break *b, const uint64_t *slots)
-{
-    bool adoption = b->kind == BREAK_ADOPTION, bare = lacks_libraries(s, node, b);
-    uint64_t keys = 0;
-    for (unsigned i = 0; i < SLOTS / 64; i++)
-        b->slots[i] &= slots[i];
-    for (struct walk w = {.host = &s->host, .slots = b->slots}; walk_next(&w);) {
-        bool orphan = slots_have(s->history.orphans, w.slot);
-        if (w.at.state == SITE_SLOT_NONE) {
-            /* It has no time, for example after a migration at this site. */
-            keys += orphan && adoption ? w.keys : 0;
-            continue;
+    for (const struct site_break *b = e->breaks; b < e->breaks + e->count; b++) {
+        uint64_t carry = 0;
+        for (unsigned i = 0; i < SLOTS / 64; i++) {
+            borders[i] |= b->slots[i] ^ (b->slots[i] << 1 | carry);
+            carry = b->slots[i] >> 63;
         }
-        bool related = continues(node, &w.at), later = b->time_ms > w.at.time_ms;
-        if (!adoption && later && !related &&
-            (bare || (w.keys > 0 && (orphan || is_after_snapshot(b, &w.at)))))
-            return true;
-        /* A node whose clock is behind the position may have dated the break too early. */
-        bool doubtful = !related && node->clock_ms < w.at.time_ms &&
-                        (adoption ? orphan : node->keys == b->keys);
-        keys += doubtful || (later && (adoption || !related)) ? w.keys : 0;
     }
-    return site_plan_would_wipe(b->keys, keys);
 }
 
-bool standby_guard_finds_loss(const struct standby *s, const struct site_remote *node,
-                              const uint64_t slots[SLOTS / 64])
+/* A slot without a position has no complete copy, unless it has migrated within this site. */
+static enum site_verdict slot_judge(const struct standby *s, const struct site_evidence *e,
+                                    const struct site_position *at, unsigned slot)
 {
-    /* A node that reports no history may have loaded its data just now. */
-    struct site_break b = {.time_ms = INT64_MAX, .keys = node->keys};
-    memset(b.slots, 0xff, sizeof(b.slots));
-    if (node->breaks.len == 0)
-        return break_is_loss(s, node, &b, slots);
-    bool primary = node->list.count == 0 || node->list.nodes[node->list.myself].primary;
-    for (struct slice rest = node->breaks; site_break_take(&rest, &b);)
-        if ((b.kind != BREAK_LOAD || primary) && break_is_loss(s, node, &b, slots))
-            return true;
-    return false;
+    if (at->state != SITE_SLOT_NONE)
+        return site_proof_judge(e, at, slot);
+    if (!slots_have(s->migrated, slot) || s->complete_ms == 0)
+        return SITE_CONTAINED;
+    return site_proof_judge(e, &(struct site_position){.time_ms = (int64_t)s->complete_ms}, slot);
 }
 
-bool standby_guard_has_gap(const struct standby *s, const struct site_remote *owner,
-                           const uint64_t slots[SLOTS / 64], enum site_slot_state least)
+static void slots_judge(const struct standby *s, const struct site_evidence *e,
+                        const uint64_t *slots, struct findings *found)
 {
-    for (struct walk w = {.host = &s->host, .slots = slots}; walk_next(&w);)
-        if (w.keys > 0 && w.at.state >= least && !continues(owner, &w.at))
-            return true;
-    return false;
+    uint64_t borders[SLOTS / 64] = {0};
+    borders_find(e, borders);
+    for (unsigned first = 0, last; first < SLOTS; first = last + 1) {
+        struct site_position at;
+        enum site_verdict verdict = SITE_CONTAINED;
+        last = site_slots_get(s->host.positions(s->host.arg), first, &at);
+        for (unsigned slot = first; slot <= last; slot++) {
+            if (!slots_have(slots, slot))
+                continue;
+            bool repeats = slot > first && slots_have(slots, slot - 1) &&
+                           !slots_have(borders, slot) &&
+                           slots_have(s->migrated, slot) == slots_have(s->migrated, slot - 1);
+            if (!repeats)
+                verdict = slot_judge(s, e, &at, slot);
+            if (verdict == SITE_CONTAINED)
+                continue;
+            found->any[verdict] = true;
+            found->slots[verdict][slot / 64] |= UINT64_C(1) << slot % 64;
+            found->keys[verdict] += s->host.slot_key_count(s->host.arg, slot);
+        }
+    }
+}
+
+/* Returns true if a reconciliation could delete or overwrite something in these slots. */
+static bool is_at_stake(const struct standby *s, const struct site_remote *owner,
+                        const struct findings *found, enum site_verdict verdict)
+{
+    bool lacks_libraries = owner->libraries < s->host.library_count(s->host.arg);
+    return found->keys[verdict] > 0 || (found->any[verdict] && lacks_libraries);
+}
+
+/* Returns true, and stores the slots, if the site must halt for them. */
+static bool loss_find(const struct standby *s, const struct site_remote *owner,
+                      const struct findings *found, struct site_loss *loss)
+{
+    bool wiped = site_proof_is_wipe(owner->keys, found->keys[SITE_UNPROVED]);
+    *loss = (struct site_loss){.epoch = s->record.epoch};
+    for (unsigned i = 0; i < SLOTS / 64; i++)
+        loss->slots[i] = found->slots[SITE_LOST][i] | found->slots[SITE_EMPTIED][i] |
+                         (wiped ? found->slots[SITE_UNPROVED][i] : 0);
+    return wiped || found->any[SITE_LOST] || is_at_stake(s, owner, found, SITE_EMPTIED);
+}
+
+/* ---- actions ---- */
+
+static void halt(struct standby *s, const struct site_loss *loss)
+{
+    struct site_record next = s->record;
+    next.role = SITE_HALTED;
+    if (s->record.role == SITE_STANDBY || s->record.role == SITE_HALTED)
+        s->cluster.step(s->cluster.arg, &(struct site_event){.loss = loss, .proposal = &next});
+}
+
+/* A failover to a replica with the data may still undo the loss. */
+static const char *loss_obstacle(struct standby *s, struct standby_guard *g,
+                                 const struct site_loss *loss)
+{
+    if (g->lost_since_us == 0)
+        g->lost_since_us = s->now_us;
+    if (s->record.role == SITE_HALTED || s->now_us >= g->lost_since_us + standby_guard_grace_us())
+        halt(s, loss);
+    return "it has lost its data, so this site keeps its copy";
+}
+
+/* Returns NULL once a file has the present state of the slots. */
+static const char *unproved_obstacle(struct standby *s, struct standby_guard *g,
+                                     const uint64_t *slots)
+{
+    if (standby_copies_cover(s, slots))
+        return NULL;
+    if (g->silent_since_us == 0)
+        g->silent_since_us = s->now_us;
+    if (g->has_silent_node && s->now_us < g->silent_since_us + standby_guard_grace_us())
+        return "the check for lost data waits for another node of the source";
+    if (standby_copies_are_refused(s))
+        halt(s, NULL);
+    else
+        standby_copies_save(s);
+    return "it cannot prove that its history contains this site's data, which is saved first";
+}
+
+enum guard_result standby_guard_check(struct standby *s, struct standby_guard *g,
+                                      const struct site_remote *owner,
+                                      const uint64_t slots[SLOTS / 64], bool surveyed)
+{
+    struct site_evidence *e = &g->evidence;
+    struct findings found = {0};
+    struct site_loss loss;
+    const char *obstacle = NULL;
+    standby_guard_collect(g, owner, true);
+    memcpy(e->replid, owner->breaks.data ? owner->breaks_replid : owner->replid, sizeof(e->replid));
+    e->inherited = owner->inherited;
+    e->complete = surveyed && !g->has_gaps;
+    slots_judge(s, e, slots, &found);
+    if (found.any[SITE_UNPROVED] && owner->breaks.data && !surveyed)
+        return GUARD_SURVEYS;
+
+    g->checked = s->record.role == SITE_HALTED;
+    if (loss_find(s, owner, &found, &loss)) {
+        obstacle = loss_obstacle(s, g, &loss);
+    } else {
+        g->lost_since_us = 0;
+        if (!g->checked && is_at_stake(s, owner, &found, SITE_UNPROVED))
+            obstacle = unproved_obstacle(s, g, found.slots[SITE_UNPROVED]);
+    }
+    if (s->record.role == SITE_HALTED)
+        return GUARD_HOLDS;
+    if (obstacle) {
+        standby_complain(s, &owner->address, obstacle);
+        return GUARD_HOLDS;
+    }
+    g->silent_since_us = 0;
+    return GUARD_PASSES;
 }
 
 bool standby_guard_knows(const struct standby *s, const struct site_remote *node)
 {
-    for (struct walk w = {.host = &s->host, .slots = s->slots}; walk_next(&w);)
-        if (w.at.state == SITE_SLOT_FOLLOWS && site_plan_continues(node, w.at.source.id, 0))
+    for (unsigned first = 0, last; first < SLOTS; first = last + 1) {
+        struct site_position at;
+        last = site_slots_get(s->host.positions(s->host.arg), first, &at);
+        if (at.state == SITE_SLOT_FOLLOWS && at.source.id[0] &&
+            standby_slots_within(s->slots, first, last) > 0 &&
+            (strcmp(at.source.id, node->replid) == 0 || strcmp(at.source.id, node->replid2) == 0))
             return true;
+    }
     return false;
 }

@@ -1,10 +1,13 @@
 /* Records the breaks in the history of this shard's slots, for the standbys of this site. */
 #include <inttypes.h>
 #include <stdlib.h>
+#include "check.h"
 #include "clock.h"
 #include "standby_private.h"
 
 #define CLOCK_STEP_MS 1000
+#define AOF_TAIL_MS 2000
+#define SNAPSHOT_TIME_STEP_MS 1000 /* the resolution of an RDB file's time */
 
 enum {
     OWNED = 1,    /* this shard is its owner, or was the last one */
@@ -31,113 +34,162 @@ static int64_t wall_ms_at(uint64_t at_us)
     return (clock_wall_us() - (int64_t)(clock_now_us() - at_us)) / 1000;
 }
 
-/* A break of an earlier process is dated no later than limit_ms. */
-static void break_print(struct text *out, const struct history_break *b, int64_t limit_ms)
+/* A break of an earlier process is dated no later than latest_ms. */
+static struct site_break break_date(const struct history_break *b, int64_t latest_ms)
 {
     struct site_break dated = b->what;
     if (b->at_us != 0)
         dated.time_ms = wall_ms_at(b->at_us);
-    else if (dated.time_ms > limit_ms)
-        dated.time_ms = limit_ms;
-    site_break_print(out, &dated);
+    else if (dated.time_ms > latest_ms)
+        dated.time_ms = latest_ms;
+    return dated;
+}
+
+static void breaks_print(const struct standby_history *h, int64_t latest_ms, struct text *out)
+{
+    for (unsigned i = 0; i < h->count; i++) {
+        struct site_break dated = break_date(&h->kept[i], latest_ms);
+        site_break_print(out, &dated);
+    }
 }
 
 static void breaks_save(struct standby *s)
 {
     struct standby_history *h = &s->history;
     struct text text = {0};
-    for (unsigned i = 0; i < h->count; i++)
-        break_print(&text, &h->kept[i], INT64_MAX);
+    breaks_print(h, INT64_MAX, &text);
     h->unsaved = false;
     h->saved_start_ms = wall_ms_at(h->started_us);
     s->cluster.step(s->cluster.arg, &(struct site_event){.breaks = text.data});
     free(text.data);
 }
 
-/* Replaces the two oldest breaks of the more frequent kind with one that is as strict as both. */
-static void breaks_merge(struct standby_history *h)
+static void slots_join(struct site_break *to, const struct site_break *from)
 {
-    unsigned adoptions = 0, at[2] = {0};
-    for (unsigned i = 0; i < h->count; i++)
-        adoptions += h->kept[i].what.kind == BREAK_ADOPTION;
-    for (unsigned i = 0, found = 0; found < 2 && i < h->count; i++)
-        if ((h->kept[i].what.kind == BREAK_ADOPTION) == (2 * adoptions > h->count))
-            at[found++] = i;
-    struct site_break *from = &h->kept[at[0]].what, *to = &h->kept[at[1]].what;
     for (unsigned i = 0; i < SLOTS / 64; i++)
         to->slots[i] |= from->slots[i];
-    if (from->keys < to->keys)
-        to->keys = from->keys;
-    if (from->snapshot_ms > 0 && (to->snapshot_ms == 0 || from->snapshot_ms < to->snapshot_ms))
-        to->snapshot_ms = from->snapshot_ms;
-    if (from->snapshot_offset != to->snapshot_offset)
-        to->snapshot_offset = 0;
-    h->count--;
-    memmove(&h->kept[at[0]], &h->kept[at[0] + 1], (h->count - at[0]) * sizeof(*h->kept));
 }
 
-static void break_keep(struct standby *s, const struct history_break *b, enum site_break_kind kind)
+static void break_keep(struct standby *s, struct site_break *b)
 {
     struct standby_history *h = &s->history;
-    if (h->load.at_us == 0 || standby_slots_first(b->what.slots) == SLOTS)
-        return;
-    if (h->count == HISTORY_BREAKS_MAX)
-        breaks_merge(h);
-    h->kept[h->count] = *b;
-    h->kept[h->count++].what.kind = kind;
+    if (b->kind == BREAK_IMPORT && h->count > 0 && h->kept[h->count - 1].what.kind == b->kind)
+        slots_join(b, &h->kept[--h->count].what); /* a reshard has many batches */
+    if (h->count == HISTORY_BREAKS_MAX) {
+        struct site_break forgotten = {.kind = BREAK_UNKNOWN, .time_ms = h->kept[1].what.time_ms};
+        slots_join(&forgotten, &h->kept[0].what);
+        slots_join(&forgotten, &h->kept[1].what);
+        h->kept[1].what = forgotten;
+        memmove(h->kept, h->kept + 1, --h->count * sizeof(*h->kept));
+    }
+    h->kept[h->count++] = (struct history_break){s->now_us, *b};
     h->unsaved = true;
 }
 
+/* ---- arrivals ---- */
+
 /* A replica does not see every migration, so it takes any slot of a working shard for migrated. */
+static enum site_break_kind arrival_kind(uint8_t before, uint8_t now, bool leads)
+{
+    bool imported = !leads || (before | now) & IMPORTED;
+    if (before & ORPHANED)
+        return imported ? BREAK_UNKNOWN : BREAK_ADOPTION;
+    return imported ? BREAK_IMPORT : BREAK_UNKNOWN;
+}
+
 static void view_follow(struct standby *s, const struct cluster_view *view)
 {
     struct standby_history *h = &s->history;
-    struct history_break adoption = {.at_us = s->now_us};
-    bool leads = h->primary && view->primary;
+    struct site_break arrivals[] = {
+        {.kind = BREAK_IMPORT}, {.kind = BREAK_ADOPTION}, {.kind = BREAK_UNKNOWN}};
     for (unsigned slot = 0; slot < SLOTS; slot++) {
         uint8_t before = h->states[slot], now = state_of(view, slot, before);
-        bool imported = !leads || (before | now) & IMPORTED;
         h->states[slot] = now;
-        if (before & OWNED || !(now & OWNED) || (imported && !(before & ORPHANED)))
+        if (before & OWNED || !(now & OWNED))
             continue;
-        adoption.what.slots[slot / 64] |= UINT64_C(1) << slot % 64;
-        /* Otherwise its keys are new, or from a backup. */
-        if (imported || !(before & ORPHANED))
-            adoption.what.keys += s->host.slot_key_count(s->host.arg, slot);
+        enum site_break_kind kind = arrival_kind(before, now, h->primary && view->primary);
+        arrivals[kind - BREAK_IMPORT].slots[slot / 64] |= UINT64_C(1) << slot % 64;
     }
     h->primary = view->primary;
     h->view_version = view->version;
-    break_keep(s, &adoption, BREAK_ADOPTION);
+    for (unsigned i = 0; h->has_data && i < count_of(arrivals); i++)
+        if (standby_slots_first(arrivals[i].slots) < SLOTS)
+            break_keep(s, &arrivals[i]);
 }
 
-static void load_note(struct standby *s)
+/* ---- forks ---- */
+
+/* The node has had this data as a primary or as a linked replica. */
+static void live_fork_describe(const struct standby_history *h, const struct site_stamp *stamp,
+                               struct site_break *fork)
+{
+    if (fork->parent[0]) {
+        fork->kind = BREAK_FAILOVER;
+        if (stamp->origin == SITE_STAMP_LOGGED && strcmp(stamp->at.id, fork->parent) == 0)
+            fork->limit_ms = stamp->time_ms + (int64_t)(standby_guard_grace_us() / 1000);
+    } else if (h->led) {
+        fork->kind = BREAK_RENAME;
+        memcpy(fork->parent, h->replid, sizeof(fork->parent));
+        fork->offset = INT64_MAX;
+    }
+}
+
+/* The node has its data from files, even if it has started as a replica. */
+static void loaded_fork_describe(const struct site_stamp *stamp, struct site_break *fork)
+{
+    bool is_exact = fork->parent[0] || stamp->origin == SITE_STAMP_SNAPSHOT;
+    if (!fork->parent[0]) {
+        memcpy(fork->parent, stamp->at.id, sizeof(fork->parent));
+        fork->offset = stamp->at.offset;
+    }
+    fork->kind = is_exact ? BREAK_SNAPSHOT : BREAK_AOF;
+    if (!is_exact && !fork->parent[0] && fork->keys == 0)
+        fork->kind = BREAK_EMPTY;
+    if (stamp->origin == SITE_STAMP_SNAPSHOT && stamp->time_ms > 0)
+        fork->limit_ms = stamp->time_ms + SNAPSHOT_TIME_STEP_MS;
+    else if (stamp->origin == SITE_STAMP_LOGGED && !is_exact)
+        fork->limit_ms = stamp->time_ms + AOF_TAIL_MS;
+}
+
+static void fork_note(struct standby *s, const struct repl_view *repl)
 {
     struct standby_history *h = &s->history;
-    struct standby_snapshot snapshot = s->host.snapshot(s->host.arg);
-    h->load = (struct history_break){
-        s->now_us, {.snapshot_ms = snapshot.time_ms, .snapshot_offset = snapshot.offset}};
-    h->load_pending = true;
+    struct site_stamp stamp = site_stamp_get(s->host.positions(s->host.arg));
+    struct site_break fork = {.kind = BREAK_FOLLOWED};
+    for (unsigned i = 0; i < h->count; i++)
+        if (strcmp(h->kept[i].what.id, repl->replid) == 0)
+            return;
+    memcpy(fork.id, repl->replid, sizeof(fork.id));
+    if (repl->second_offset > 0) {
+        memcpy(fork.parent, repl->replid2, sizeof(fork.parent));
+        fork.offset = (uint64_t)repl->second_offset - 1;
+    }
     for (unsigned slot = 0; slot < SLOTS; slot++) {
         if (!(h->states[slot] & OWNED))
             continue;
-        h->load.what.slots[slot / 64] |= UINT64_C(1) << slot % 64;
-        h->load.what.keys += s->host.slot_key_count(s->host.arg, slot);
+        fork.slots[slot / 64] |= UINT64_C(1) << slot % 64;
+        fork.keys += s->host.slot_key_count(s->host.arg, slot);
     }
+    if (repl->role == REPL_ROLE_PRIMARY && h->replid[0])
+        live_fork_describe(h, &stamp, &fork);
+    else if (repl->role == REPL_ROLE_PRIMARY)
+        loaded_fork_describe(&stamp, &fork);
+    break_keep(s, &fork);
 }
 
-/* A replica or a standby receives what its file lacks. A primary's load is final once it serves. */
-static void load_settle(struct standby *s, const struct cluster_view *view)
+/* A primary's files count once it serves them. Until then, a replica may still replace it. */
+static bool has_history(const struct standby *s, const struct cluster_view *view,
+                        const struct repl_view *repl)
 {
-    struct standby_history *h = &s->history;
-    enum site_role role = s->site->record.role;
-    if (!view->primary || (role != SITE_ACTIVE && role != SITE_DEMOTED)) {
-        h->load.what.snapshot_ms = 0;
-        h->load_pending = false;
-    } else if (view->ok && view->sync.refusal == SYNC_REFUSAL_NONE) {
-        break_keep(s, &h->load, BREAK_RESTART);
-        h->load_pending = false;
-    }
+    if (!view || !repl || !s->cluster.has_data(s->cluster.arg))
+        return false;
+    if (!view->primary)
+        return repl->link == REPL_LINK_CONNECTED;
+    bool serves = view->ok && !sync_refuses_reads(view->sync.refusal);
+    return repl->role == REPL_ROLE_PRIMARY && (serves || s->history.replid[0]);
 }
+
+/* ---- the interface ---- */
 
 void standby_history_init(struct standby *s)
 {
@@ -157,17 +209,21 @@ void standby_history_follow(struct standby *s)
         atomic_load_explicit(&s->host.positions(s->host.arg)->loads, memory_order_relaxed);
     if (!view)
         return;
-    if (loads != h->loads)
-        h->load.at_us = 0;
-    h->loads = loads;
+    if (loads != h->loads) {
+        h->loads = loads;
+        h->has_data = false;
+        h->replid[0] = '\0';
+    }
     if (view->version != h->view_version)
         view_follow(s, view);
-    if (!s->cluster.has_data(s->cluster.arg))
+    h->has_data |= s->cluster.has_data(s->cluster.arg);
+    const struct repl_view *repl = s->host.replication(s->host.arg);
+    if (!has_history(s, view, repl))
         return;
-    if (h->load.at_us == 0)
-        load_note(s);
-    if (h->load_pending)
-        load_settle(s, view);
+    if (strcmp(repl->replid, h->replid) != 0)
+        fork_note(s, repl);
+    memcpy(h->replid, repl->replid, sizeof(h->replid));
+    h->led = view->primary;
 }
 
 void standby_history_save(struct standby *s)
@@ -180,16 +236,34 @@ void standby_history_save(struct standby *s)
         breaks_save(s);
 }
 
+/* A standby up to version 0.4 knows restarts and adoptions, and waits until there is a load. */
+static void earlier_format_print(const struct standby_history *h, bool ready, struct text *out)
+{
+    text_printf(out, "history:%" PRId64 ";%s", clock_wall_ms(), ready ? "load/0/0/0/0/-;" : "");
+    for (unsigned i = 0; i < h->count; i++) {
+        struct site_break b = break_date(&h->kept[i], wall_ms_at(h->started_us));
+        bool restart = b.kind == BREAK_AOF || b.kind == BREAK_SNAPSHOT || b.kind == BREAK_EMPTY;
+        bool dated = b.kind == BREAK_SNAPSHOT && b.limit_ms != 0;
+        if (!restart && b.kind != BREAK_ADOPTION)
+            continue;
+        text_printf(out, "%s/%" PRId64 "/%" PRIu64 "/%" PRId64 "/%" PRIu64 "/",
+                    restart ? "restart" : "adoption", b.time_ms, b.keys,
+                    dated ? b.limit_ms - SNAPSHOT_TIME_STEP_MS : 0,
+                    b.parent[0] ? b.offset : UINT64_MAX);
+        site_ranges_print(out, b.slots);
+        text_printf(out, ";");
+    }
+}
+
 void standby_history_print(const struct standby *s, struct text *out)
 {
     const struct standby_history *h = &s->history;
+    bool ready =
+        has_history(s, cluster_view_get(s->cluster.shared), s->host.replication(s->host.arg));
     standby_siteinfo_print(s, out);
-    if (h->load.at_us == 0 && h->count == 0)
-        return;
-    text_printf(out, "history:%" PRId64 ";", clock_wall_ms());
-    if (h->load.at_us != 0)
-        break_print(out, &h->load, INT64_MAX);
-    for (unsigned i = 0; i < h->count; i++)
-        break_print(out, &h->kept[i], wall_ms_at(h->started_us));
+    text_printf(out, "breaks:%s;", ready ? h->replid : "");
+    breaks_print(h, wall_ms_at(h->started_us), out);
+    text_printf(out, "\r\n");
+    earlier_format_print(h, ready, out);
     text_printf(out, "\r\n");
 }

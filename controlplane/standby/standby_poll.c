@@ -157,7 +157,6 @@ static void redis_identity_follow(struct standby *s, const struct site_remote *r
 
 static void source_take(struct standby *s, struct site_remote *remote)
 {
-    standby_guard_observe(s, remote);
     if (memcmp(s->source.list.owners, remote->list.owners, sizeof(remote->list.owners)) != 0)
         s->source_since_us = s->now_us;
     node_list_free(&s->source.list);
@@ -188,7 +187,7 @@ static const char *answer_take(struct standby *s, struct site_remote *remote)
     if (!fits)
         return "this site polls too many addresses. Run CLUSTER SITE WATCH without one, and repeat "
                "'follow' for each standby";
-    if (!site_role_follows(s->record.role))
+    if (!site_role_follows(s->record.role) && s->record.role != SITE_HALTED)
         return NULL;
     redis_identity_follow(s, remote);
     const char *obstacle = site_source_obstacle(&s->record, remote);
@@ -201,12 +200,12 @@ void standby_poll_round(struct standby *s)
 {
     enum site_role role = s->record.role;
     unsigned count = site_peers_count(s->record.peers);
-    bool follows = site_role_follows(role);
+    bool follows = site_role_follows(role) || role == SITE_HALTED;
     if (count == 0 || !(follows || role == SITE_DEMOTED || (role == SITE_ACTIVE && s->primary))) {
         standby_poll_reset(s);
         return;
     }
-    bool searches = follows && s->primary && !standby_feeds_are_up(s);
+    bool searches = site_role_follows(role) && s->primary && !standby_feeds_are_up(s);
     bool hurries = standby_hurries(s) && !s->poll_failed;
     uint64_t pause_us = hurries ? HURRIED_POLL_US : searches ? SEARCH_POLL_US : POLL_US;
     if (s->poll.state == QUERY_IDLE && s->now_us >= s->polled_us + pause_us) {

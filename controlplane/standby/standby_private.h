@@ -4,6 +4,8 @@
 #include "site_query.h"
 #include "site_rules.h"
 #include "standby.h"
+#include "standby_copies.h"
+#include "standby_guard.h"
 #include "standby_history.h"
 
 struct standby_feed;
@@ -33,13 +35,13 @@ struct standby {
     bool primary, loading;
     uint64_t slots[SLOTS / 64]; /* of this node's shard */
     struct standby_progress progress;
+    /* Slots lose their positions when they migrate within this site. Until all have one again,
+     * their copies are at least as new as the site's oldest one before that. */
+    uint64_t migrated[SLOTS / 64], complete_ms;
     uint64_t final_offset; /* the log's end when all final marks were seen; 0: they are not there */
     struct site_task task;
     bool task_runs, fenced;
-    bool saved;               /* during SITE_SAVING */
-    uint64_t saving_since_us; /* the same: when the feeds had ended; 0: not yet */
-    uint64_t save_due_us, save_started_us;
-    uint64_t saved_us; /* the start of the last successful save */
+    enum { SAVING_WAITS, SAVING_RUNS, SAVING_DONE } saving; /* during SITE_SAVING */
 
     /* standby_poll.c */
     struct site_query poll;
@@ -62,6 +64,7 @@ struct standby {
     uint64_t small_backlog_us;   /* until when that warning lasts */
 
     struct standby_history history;
+    struct standby_copies copies;
 
     /* standby_status.c */
     char error[SITE_ERROR_SIZE];
@@ -80,9 +83,6 @@ unsigned standby_slots_first(const uint64_t *slots);
 /* Returns how many of the slots are in the range. */
 unsigned standby_slots_within(const uint64_t *slots, unsigned first, unsigned last);
 void standby_propose(struct standby *s, const struct site_record *record);
-/* Returns true if this primary has saved a diverged-*.rdb since that time. Otherwise it starts a
- * save if it can, and the caller tries again later. */
-bool standby_copy_save(struct standby *s, uint64_t since_us);
 /* Returns true if a switchover is waiting for this site. */
 bool standby_hurries(const struct standby *s);
 /* Returns the age of the oldest copy in this shard, or -1 if a slot has none. */
@@ -92,7 +92,7 @@ void standby_poll_round(struct standby *s);
 void standby_poll_reset(struct standby *s);
 
 /* Starts and stops feeds. Without `wanted`, it stops them all; s->feeds is NULL once they have
- * ended. */
+ * ended. A halted site only checks their slots. */
 void standby_feeds_round(struct standby *s, bool wanted);
 /* Returns the number of running feeds, and adds the counts of all feeds so far. */
 unsigned standby_feeds_count(const struct standby *s, struct standby_counts *counts);
@@ -100,6 +100,8 @@ unsigned standby_feeds_count(const struct standby *s, struct standby_counts *cou
 bool standby_feeds_are_up(const struct standby *s);
 /* Returns true if this primary cannot hold the function libraries of all its source shards. */
 bool standby_feeds_conflict(const struct standby *s);
+/* Returns true if this primary has checked all its slots since the site has halted. */
+bool standby_feeds_are_checked(const struct standby *s);
 void standby_feeds_free(struct standby *s);
 
 void standby_command_round(struct standby *s);

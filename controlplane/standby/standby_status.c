@@ -6,9 +6,7 @@
 #include "standby_private.h"
 
 #define LOG_PAUSE_US 10000000
-#define HALTED                                                                                    \
-    "the source has lost its data. Promote this site, or follow the source with REPLACE to drop " \
-    "this copy"
+#define ERROR_RANGES_MAX 120 /* characters */
 
 void standby_complain(struct standby *s, const struct site_address *about, const char *problem)
 {
@@ -46,6 +44,44 @@ bool standby_site_obstacle(const struct standby *s, unsigned flags, char text[SI
              s->site->any & SITE_UNSAVED ? "cannot save its cluster-config-file"
                                          : "cannot accept writes: see its site_node_error");
     return true;
+}
+
+/* Returns the number of recorded slots, and stores their ranges unless there are none. */
+static unsigned lost_slots_get(const struct standby *s, struct text *ranges)
+{
+    const struct site_loss *loss = &s->site->loss;
+    if (s->record.role != SITE_HALTED || loss->epoch != s->record.epoch)
+        return 0;
+    site_ranges_print(ranges, loss->slots);
+    return standby_slots_within(loss->slots, 0, SLOTS - 1);
+}
+
+static void halt_print(const struct standby *s, struct text *out)
+{
+    struct text ranges = {0};
+    unsigned lost = lost_slots_get(s, &ranges);
+    bool halted = s->record.role == SITE_HALTED;
+    const char *reason = lost > 0 ? "lost-data" : "unsaved-copy";
+    if (s->record.role != SITE_ACTIVE) {
+        text_printf(out, "site_halt_reason:%s\r\nsite_lost_slots:%s\r\n", halted ? reason : "",
+                    lost > 0 ? ranges.data : "");
+        text_printf(out, "site_lost_slot_count:%u\r\nsite_lost_slots_complete:%d\r\n", lost,
+                    halted && s->site->primaries & SITE_READY);
+    }
+    text_printf(out, "site_error:");
+    if (lost > 0)
+        text_printf(out,
+                    "the source has lost its data in the slots %.*s%s. Promote this site, or run "
+                    "'slotwire cluster diagnose' at the source",
+                    ERROR_RANGES_MAX, ranges.data, ranges.len > ERROR_RANGES_MAX ? "..." : "");
+    else if (halted)
+        text_printf(out, "the source cannot prove its history, and this site cannot save its copy. "
+                         "Check the free disk space and site-saved-copies-limit, and then run "
+                         "'slotwire cluster follow'");
+    else
+        text_printf(out, "%s", s->error);
+    text_printf(out, "\r\n");
+    free(ranges.data);
 }
 
 static void copy_print(const struct standby *s, struct text *out)
@@ -94,7 +130,10 @@ static void info_print(const struct standby *s, struct text *out)
     text_printf(out, "site_detached:%d\r\nsite_unfenced:%d\r\nsite_node_error:%s\r\n",
                 site_is_detached(r), r->role == SITE_ACTIVE ? s->rival[0] != '\0' : s->unwatched,
                 obstacle ? obstacle : "");
-    text_printf(out, "site_error:%s\r\n", r->role == SITE_HALTED ? HALTED : s->error);
+    text_printf(out, "site_saved_copies:%" PRIu64 "\r\nsite_saved_copies_bytes:%" PRIu64 "\r\n",
+                s->copies.count, s->copies.bytes);
+    text_printf(out, "site_saved_copy_last:%s\r\n", s->copies.last);
+    halt_print(s, out);
 }
 
 void standby_status_publish(struct standby *s)
@@ -106,7 +145,8 @@ void standby_status_publish(struct standby *s)
         memcpy(view->info, text.data, text.len);
         view->own_data = s->record.role == SITE_DEMOTED || s->record.role == SITE_ACTIVE;
         /* While neither site is active, a redirect would only lead back. */
-        if (s->has_source && !standby_hurries(s) && s->source.record.role != SITE_DEMOTED)
+        if (s->has_source && s->record.role != SITE_HALTED && !standby_hurries(s) &&
+            s->source.record.role != SITE_DEMOTED)
             snprintf(view->active, sizeof(view->active), "%s:%u", s->source.address.host,
                      s->source.address.port);
     }

@@ -393,6 +393,11 @@ static void on_base(void *arg, const struct rdb_load_info *info)
     b->base_offset = info->repl_offset > 0 ? (uint64_t)info->repl_offset : 0;
     b->only_seed =
         file_at(b, 0)->seq == 1 && b->base.size == b->base.end && aof_is_empty(aof_of(b), 1);
+    if (!b->only_seed) {
+        struct site_stamp stamp = site_stamp_get(&b->node->persistence->site);
+        stamp.origin = SITE_STAMP_BASE;
+        site_stamp_set(&b->node->persistence->site, &stamp);
+    }
     if (b->base.size > b->base.end)
         b->from = b->base.end; /* Redis before 7.0 went on in the same file */
     else

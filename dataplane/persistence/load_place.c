@@ -18,6 +18,18 @@ struct placing {
     uint64_t log_end;
 };
 
+static void stamp_take(struct site_slots *site, const struct rdb_load_info *info)
+{
+    struct site_stamp stamp = {.origin = SITE_STAMP_SNAPSHOT};
+    if (info->written_s > 0 && info->written_s < INT64_MAX / 1000)
+        stamp.time_ms = info->written_s * 1000;
+    if (info->repl_offset >= 0 && strspn(info->repl_id, "0123456789abcdef") == REPL_ID_SIZE) {
+        memcpy(stamp.at.id, info->repl_id, REPL_ID_SIZE);
+        stamp.at.offset = (uint64_t)info->repl_offset;
+    }
+    site_stamp_set(site, &stamp);
+}
+
 static void exchange(struct placing *p)
 {
     struct load_result *result = p->result;
@@ -39,6 +51,7 @@ static void exchange(struct placing *p)
     result->info.moves = NULL;
     if (result->info.site && p->worker->node->cluster)
         site_slots_load(site, slice_str(result->info.site));
+    stamp_take(site, &result->info);
 }
 
 static void placing_end(struct placing *p)

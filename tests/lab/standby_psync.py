@@ -10,7 +10,7 @@ from cluster_cli import run, running  # noqa: E402
 from redis_source import RedisCluster, Writer, await_current, await_values, fill_modules, fill_varied, full_resyncs, values  # noqa: E402
 from seed import default_seed  # noqa: E402
 from sites import NODES, boot, run_cases  # noqa: E402
-from standby import await_equal, clusters, link_delay, link_down  # noqa: E402
+from standby import await_equal, await_site, clusters, link_delay, link_down  # noqa: E402
 from stock import info  # noqa: E402
 
 
@@ -111,6 +111,26 @@ def whole_databases():
     within(30, "the error names the remedy", lambda: "cluster-databases" in info(standby.owner("a"), "site")["site_error"])
 
 
+def older_snapshot():
+    """Replication IDs cannot tell this restart from a failover, so each primary saves its copy. An empty restart halts."""
+    server, source, standby = start(2, 0)
+    source.load(("SET", "key:%d" % n, n) for n in range(100))
+    standby.follow(source)
+    await_current(source, standby)
+    ok(server, "SAVE")
+    ok(server, "MSET", "a", "only in the copy", "b", "only in the copy")
+    await_equal(source, standby)
+    server.kill()
+    server.start()
+    await_equal(source, standby)
+    for node in standby.nodes:
+        expect("the files", [b"only in the copy" in path.read_bytes() for path in node.file("").glob("diverged-*.rdb")], [True])
+    data = standby.data()
+    boot(server, "cluster-enabled no")
+    await_site(standby, "lost_slots", "0-16383")
+    expect("the copy", standby.data(), data)
+
+
 def cutover():
     server, source, standby = start(2, 1)
     node, short = standby.nodes[0], ("--wait", "3")
@@ -142,4 +162,4 @@ def cutover():
     expect("a write to the source", server.call("SET", "a", 1)[:10], b"NOREPLICAS")
 
 
-run_cases(faults, expiry_during_copy, whole_databases, cutover)
+run_cases(faults, expiry_during_copy, whole_databases, older_snapshot, cutover)

@@ -104,12 +104,12 @@ def live_cluster():
 
 
 def lost_shard():
-    """The standby keeps the keys and the library of a shard whose slots a survivor has adopted."""
-    standby, = clusters((1, 0))
+    """The standby saves the keys and the library of a shard whose slots a survivor has adopted."""
+    standby, = clusters((1, 0, "rdbcompression no"))
     node = standby.nodes[0]
     with servers(2, *CLUSTER) as source:
         heir, lost = source.form(2).nodes
-        source.load([("SET", "a", 1), ("SET", "b", 2)])
+        source.load([("SET", "a", "only in the copy"), ("SET", "b", 2)])
         lost.call("FUNCTION", "LOAD", LIBRARY % ("second", "second"))
         run("follow", node, "--source", heir)
         name = lost.id()
@@ -117,8 +117,9 @@ def lost_shard():
         within(30, "the feed ends", lambda: info(node, "site")["site_link_up"] == "0")
         ok(heir, "CLUSTER", "FORGET", name)
         ok(heir, "CLUSTER", "ADDSLOTSRANGE", 8192, 16383)
-        within(30, "the standby notices", lambda: "lost its data" in info(node, "site")["site_error"])
-        expect("its copy", [node.call("GET", "a"), len(node.call("FUNCTION", "LIST"))], [b"1", 1])
+        within(30, "the standby follows", lambda: node.call("GET", "a") is None)
+        path, = node.file("").glob("diverged-*.rdb")
+        expect("its copy", [text in path.read_bytes() for text in (b"only in the copy", b"name=second")], [True, True])
 
 
 def scale_in(reset=False):

@@ -373,34 +373,6 @@ def restart(active, node):
     all_ok(active.nodes)
 
 
-def lost_shard():
-    """The commands that diagnose prints recover a shard from the standby, which keeps its keys meanwhile."""
-    for directives in (), SYNC:
-        active, drill, standby = pair((3, 0, *directives), (1, 0), (2, 0))
-        run("promote", drill.nodes[0], "--detach", "--yes")
-        drill.each("FLUSHALL")
-        data, new = active.data(), NODES[-1]
-        active.nodes.pop().kill()
-        time.sleep(5)
-        output = run("diagnose", active.nodes[0], code=AT_RISK, shows=["from the standby"], timeout=())
-        if directives:
-            boot(new, *directives)
-            active.nodes.append(new)
-        output = output.replace("NEW", new.host + " -p 6379").replace("BACKUP", "/lost%d" % len(directives))
-        for program, *words in map(str.split, output.splitlines()):
-            if program == "redis-cli":
-                await_reply(Node(words[1]), b"OK", *words[4:])
-            elif program == "slotwire":
-                if words[1] == "restore":
-                    await_site(standby, "role", "halted")
-                    expect("the copy", standby.data(), data)
-                    run("diagnose", active.nodes[0], code=AT_RISK, shows=["has halted", "-16383 have"], timeout=())
-                run(*words[1:], *["--yes"] * (words[1] == "restore"))
-        expect("the recovered data", active.data(), data)
-        await_equal(active, standby)
-        run("diagnose", active.nodes[0], timeout=())
-
-
 def unobserved_losses():
     """New keys, migrations and restarts do not hide a loss from a standby that was cut off."""
     def moves_on(active):
@@ -520,7 +492,7 @@ def unanswering_primary():
         node.start()
         time.sleep(3)
         node.lab("fill_disk")
-        time.sleep(20)
+        await_reply(node, b"cannot save diverged", "INFO", "site")
         expect("the key while nothing can be saved", node.call("GET", "a"), b"the last copy")
         node.lab("free_disk")
         ok(one, "SET", "a", "new")
@@ -635,6 +607,6 @@ def small_backlog():
 
 run_cases(clients, expiry, forced_and_failback, wrong_direction, incomplete_copy, mistakes, link_user, source_loses_data,
           flush_while_disconnected, arbiters_and_new_nodes, reset, small_backlog, drill, data_only_on_a_replica,
-          flush_after_switchover, reused_node, reset_and_rejoin, unobserved_losses, unobserved_deletions, lost_shard,
+          flush_after_switchover, reused_node, reset_and_rejoin, unobserved_losses, unobserved_deletions,
           fence_without_disks, replaced_nodes, unanswering_replica, replaced_while_away, losses_across_restarts,
           older_snapshot, only_libraries, unanswering_primary, backup_while_saving, slow_shutdown)

@@ -25,7 +25,8 @@ static bool spreads_unsaved(const struct site_state *s)
     return s->ticket != 0 && (stays || next->role == SITE_FENCED);
 }
 
-/* Version 0.3 ignores the second record, and flags that it does not know. */
+/* Version 0.3 ignores the second record, and flags that it does not know. Versions up to 0.4
+ * ignore the lost slots, which are the last word. */
 static void message_send(struct cluster *c, const struct cluster_node *to,
                          enum cluster_message type)
 {
@@ -38,6 +39,10 @@ static void message_send(struct cluster *c, const struct cluster_node *to,
     if (spreads_unsaved(s)) {
         text_printf(&text, " ");
         site_record_encode(&text, &s->decided);
+    }
+    if (s->decided.role == SITE_HALTED && s->summary.loss.epoch == s->decided.epoch) {
+        text_printf(&text, " ");
+        site_loss_encode(&text, &s->summary.loss);
     }
     cluster_message_send(c, to, type, slice_from(text.data, text.len));
     free(text.data);
@@ -78,6 +83,19 @@ static void record_take(struct cluster *c, const struct site_record *record)
         record_adopt(c);
         s->report.flags = flags | SITE_UNSAVED;
     } else if (spreads_unsaved(s)) {
+        (void)round_start(c);
+    }
+}
+
+static void loss_take(struct cluster *c, const struct site_loss *loss)
+{
+    struct site_state *s = &c->site;
+    if (loss->epoch != s->decided.epoch)
+        return;
+    if (s->summary.loss.epoch != loss->epoch)
+        s->summary.loss.epoch = 0; /* it may be from another cluster, with any epoch */
+    if (site_loss_merge(&s->summary.loss, loss)) {
+        (void)cluster_persist_now(c);
         (void)round_start(c);
     }
 }
@@ -155,10 +173,16 @@ void site_message_take(struct cluster *c, struct cluster_node *sender, const str
     sender->site.received_us = c->now_us;
     received_take(c, sender, &record);
     sender->site.obeys = false;
-    if (rest.data && site_record_decode(handover_field_take(&rest, ' '), &record)) {
-        received_take(c, sender, &record);
-        sender->site.obeys =
-            site_role_follows(record.role) && site_record_compare(&record, &s->summary.record) == 0;
+    while (rest.data) {
+        struct slice word = handover_field_take(&rest, ' ');
+        struct site_loss loss;
+        if (site_loss_decode(word, &loss)) {
+            loss_take(c, &loss);
+        } else if (site_record_decode(word, &record)) {
+            received_take(c, sender, &record);
+            sender->site.obeys = site_role_follows(record.role) &&
+                                 site_record_compare(&record, &s->summary.record) == 0;
+        }
     }
     if (numbers[FLAGS] & SITE_TESTS)
         disk_test(c);
@@ -177,6 +201,8 @@ void site_event_take(struct cluster *c, const struct site_event *event)
         s->summary.breaks = text_copy(event->breaks, strlen(event->breaks));
         (void)cluster_persist_now(c);
     }
+    if (event->loss)
+        loss_take(c, event->loss);
     if (event->tests_disks)
         disk_test(c);
     if (event->report)

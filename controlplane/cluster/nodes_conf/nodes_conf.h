@@ -24,8 +24,8 @@
  * primaries with slots.
  *
  * The line "vars site <record>" (site_record.h) lacks that word too unless the site is active,
- * because those servers would accept writes. "vars site-breaks <breaks>" (standby_history.h) may
- * follow it.
+ * because those servers would accept writes. "vars site-breaks <breaks>" (standby_history.h) and
+ * "vars site-lost <slots>" (struct site_loss) may follow it.
  *
  * Strict where stock nodes are not: what they would ignore or round may be a damaged file, and a
  * node that starts with less than it had promised breaks its votes. Nothing is repaired.
@@ -88,6 +88,7 @@ struct nodes_conf {
     struct voter_register voters;
     struct site_record site;
     char *site_breaks; /* NULL: none */
+    struct site_loss site_loss;
     bool has_checksum;
     bool has_aux; /* shard ids and names were in the lines, as 7.2 writes them */
 };
@@ -114,7 +115,8 @@ void nodes_conf_print_register(struct text *out, const struct sync_register *sto
 void nodes_conf_print_absent(struct text *out, const char *id);
 /* Prints nothing for the initial state. */
 void nodes_conf_print_voters(struct text *out, const struct voter_register *stored);
-void nodes_conf_print_site(struct text *out, const struct site_record *record, const char *breaks);
+void nodes_conf_print_site(struct text *out, const struct site_record *record, const char *breaks,
+                           const struct site_loss *loss);
 /* The last line; out holds the whole file before it. */
 void nodes_conf_print_vars(struct text *out, uint64_t current_epoch, uint64_t last_vote_epoch,
                            bool checksum);

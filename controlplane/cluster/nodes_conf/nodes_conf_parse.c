@@ -573,6 +573,8 @@ static bool read_var(struct reader *r, struct slice name, struct slice value, st
         return read_site(r, value);
     if (word_is(name, "site-breaks"))
         return read_breaks(r, value);
+    if (word_is(name, "site-lost"))
+        return site_loss_decode(value, &r->conf->site_loss) || refuse(r, "invalid site-lost entry");
     size_t prefix = strlen(NODES_CONF_SHARD_VAR);
     if (starts_with(name, NODES_CONF_SHARD_VAR))
         return read_shard(r, slice_from(name.data + prefix, name.len - prefix), value);

@@ -119,7 +119,8 @@ void nodes_conf_print_handover(struct text *out, const struct handover_record *r
     text_printf(out, "\n");
 }
 
-void nodes_conf_print_site(struct text *out, const struct site_record *record, const char *breaks)
+void nodes_conf_print_site(struct text *out, const struct site_record *record, const char *breaks,
+                           const struct site_loss *loss)
 {
     if (record->role == SITE_NONE)
         return;
@@ -127,6 +128,10 @@ void nodes_conf_print_site(struct text *out, const struct site_record *record, c
     site_record_encode(out, record);
     if (breaks)
         text_printf(out, "\nvars site-breaks %s", breaks);
+    if (loss->epoch != 0 && loss->epoch == record->epoch) {
+        text_printf(out, "\nvars site-lost ");
+        site_loss_encode(out, loss);
+    }
     text_printf(out, "\n");
 }
 
@@ -199,6 +204,6 @@ void nodes_conf_print(struct text *out, const struct nodes_conf *conf)
     for (uint32_t i = 0; i < conf->register_count; i++)
         nodes_conf_print_register(out, &conf->registers[i]);
     nodes_conf_print_voters(out, &conf->voters);
-    nodes_conf_print_site(out, &conf->site, conf->site_breaks);
+    nodes_conf_print_site(out, &conf->site, conf->site_breaks, &conf->site_loss);
     nodes_conf_print_vars(out, conf->current_epoch, conf->last_vote_epoch, conf->has_checksum);
 }

@@ -4,6 +4,7 @@
 #include "handover_record.h"
 #include "name_lookup.h"
 #include "numbers.h"
+#include "site_slots.h"
 
 const char *const site_role_names[SITE_ROLES] = {
     "none", "demoted", "promoting", "saving", "standby", "aborting", "halted", "active", "fenced"};
@@ -150,4 +151,29 @@ bool site_record_merge(struct site_record *own, const struct site_record *receiv
     if (contested)
         own->role = SITE_ABORTING;
     return true;
+}
+
+/* ---- lost slots ---- */
+
+bool site_loss_decode(struct slice text, struct site_loss *loss)
+{
+    return number_take(&text, &loss->epoch) && site_ranges_parse(text, loss->slots);
+}
+
+void site_loss_encode(struct text *out, const struct site_loss *loss)
+{
+    text_printf(out, "%" PRIu64 "/", loss->epoch);
+    site_ranges_print(out, loss->slots);
+}
+
+bool site_loss_merge(struct site_loss *own, const struct site_loss *received)
+{
+    bool changed = received->epoch > own->epoch;
+    if (changed)
+        *own = *received;
+    for (unsigned i = 0; received->epoch == own->epoch && i < SLOTS / 64; i++) {
+        changed |= (received->slots[i] & ~own->slots[i]) != 0;
+        own->slots[i] |= received->slots[i];
+    }
+    return changed;
 }

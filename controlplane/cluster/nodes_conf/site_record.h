@@ -2,6 +2,7 @@
  * and a newer record replaces an older one. Pure. */
 #pragma once
 #include "bus_wire.h"
+#include "keyhash.h"
 #include "slice.h"
 #include "text.h"
 
@@ -62,6 +63,18 @@ void site_record_encode(struct text *out, const struct site_record *record);
 int site_record_compare(const struct site_record *a, const struct site_record *b);
 /* Stores a received record if it is newer, and returns whether it was. */
 bool site_record_merge(struct site_record *own, const struct site_record *received);
+
+/* The slots for which a standby has halted. They count only while its record has this epoch. */
+struct site_loss {
+    uint64_t epoch; /* 0: none */
+    uint64_t slots[SLOTS / 64];
+};
+
+/* The text is the word "EPOCH/RANGES". Returns false if it is invalid. */
+bool site_loss_decode(struct slice text, struct site_loss *loss);
+void site_loss_encode(struct text *out, const struct site_loss *loss);
+/* Adds the slots of the same epoch, or takes those of a later one. Returns true after a change. */
+bool site_loss_merge(struct site_loss *own, const struct site_loss *received);
 
 struct site_address {
     char host[SITE_HOST_SIZE];

@@ -97,6 +97,7 @@ bool cluster_load(struct cluster *c, const struct nodes_conf *saved)
     sync_load(c, saved);
     c->voters.stored = saved->voters;
     c->site.decided = c->site.summary.record = saved->site;
+    c->site.summary.loss = saved->site_loss;
     if (saved->site_breaks)
         c->site.summary.breaks = text_copy(saved->site_breaks, strlen(saved->site_breaks));
     c->current_epoch = saved->current_epoch;

@@ -8,7 +8,7 @@ enum site_flags {
     SITE_HAS_KEYS = 2,
     SITE_COMPLETE = 4, /* it has a complete copy of each slot of its shard */
     SITE_CURRENT = 8,  /* those copies follow the source closely */
-    SITE_READY = 16,   /* it has all final marks; with SITE_SAVING, it has saved its data */
+    SITE_READY = 16,   /* it has all final marks, or has finished its saving or halted work */
     SITE_MOVING = 32,  /* it takes part in a slot migration */
     SITE_LINKED = 64,  /* its feeds run, and the source answers its polls */
     SITE_AWAITS_DATA =
@@ -50,12 +50,14 @@ struct site_summary {
     char awaited[BUS_NAME_SIZE + 1]; /* a server that prevents settled or fresh; may be empty */
     char unfit[BUS_NAME_SIZE + 1];   /* one with SITE_UNSAVED, or else with SITE_UNFIT */
     char *breaks; /* this node's, as in nodes.conf (standby_history.h); NULL: none */
+    struct site_loss loss; /* the union of all nodes' findings */
 };
 
 struct site_event {
     const struct site_report *report;   /* NULL: unchanged */
     const struct site_record *proposal; /* NULL: none. An empty id or group gets a new one. */
     const char *breaks;                 /* copied, and saved in the background; NULL: unchanged */
+    const struct site_loss *loss;       /* added to the summary's; NULL: none */
     bool refresh;                       /* asks every node again */
     bool tests_disks;                   /* with refresh: each node also writes its nodes.conf */
 };

@@ -2,6 +2,8 @@
 #include <stdlib.h>
 #include "pause.h"
 #include "propagate.h"
+#include "repl_log.h"
+#include "request.h"
 #include "transaction.h"
 #include "turn.h"
 
@@ -45,15 +47,41 @@ void site_record_log(struct worker *w, const struct site_position *position,
 
 /* It behaves like a write to a key. The role changes in a write barrier, and only the primary's
  * stream may enter the log of a replica. */
+static bool may_log(struct worker *w, const struct key *key)
+{
+    return (!ks_lock(w->ks, key->slot) || ks_turn_allows(w->ks, TURN_OTHER, key)) &&
+           !atomic_load_explicit(&w->node->follows, memory_order_relaxed) &&
+           pause_now(w) == PAUSE_NONE;
+}
+
 bool site_record_try(struct worker *w, const struct site_position *position,
                      const struct hash_slot_set *slots)
 {
     const struct key key = key_of(SAY(SITE_SLOTS_AUX));
-    bool allowed = (!ks_lock(w->ks, key.slot) || ks_turn_allows(w->ks, TURN_OTHER, &key)) &&
-                   !atomic_load_explicit(&w->node->follows, memory_order_relaxed) &&
-                   pause_now(w) == PAUSE_NONE;
+    bool allowed = may_log(w, &key);
     if (allowed)
         site_record_log(w, position, slots);
+    ks_unlock(w->ks, key.slot);
+    return allowed;
+}
+
+bool site_stamp_try(struct worker *w)
+{
+    const struct key key = key_of(SAY(SITE_SLOTS_AUX));
+    bool allowed = may_log(w, &key) && repl_log_on(w->node->repl_log);
+    if (allowed) {
+        struct site_stamp stamp = {.time_ms = w->now_ms,
+                                   .at.offset = repl_log_end(w->node->repl_log)};
+        struct text text = {0}, command = {0};
+        memcpy(stamp.at.id, repl_view_get(&w->node->repl)->replid, REPL_ID_SIZE);
+        site_stamp_print(&text, &stamp);
+        const struct slice argv[] = {SAY("PING"), slice_from(text.data, text.len)};
+        request_append(&command, argv, count_of(argv));
+        repl_log_append(w->node->repl_log, slice_from(command.data, command.len),
+                        REPL_SAME_DATABASE);
+        free(command.data);
+        free(text.data);
+    }
     ks_unlock(w->ks, key.slot);
     return allowed;
 }

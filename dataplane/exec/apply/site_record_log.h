@@ -17,3 +17,5 @@ void site_record_log(struct worker *w, const struct site_position *position,
  * or a pause is in the way. */
 bool site_record_try(struct worker *w, const struct site_position *position,
                      const struct hash_slot_set *slots);
+/* Logs a stamp for the log's present end, under the same conditions. */
+bool site_stamp_try(struct worker *w);

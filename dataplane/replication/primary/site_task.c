@@ -28,10 +28,15 @@ static void task_run(struct mail *mail, void *worker)
 {
     struct site_task *task = container_from(mail, struct site_task, mail);
     task->worker = worker;
-    if (task->kind != SITE_TASK_SAVE)
+    if (task->kind != SITE_TASK_SAVE) {
         write_barrier(worker, in_barrier, task);
-    else if (rdb_save_copy_start(worker, task->file, answer, task) != SAVE_STARTED)
+        return;
+    }
+    enum save_start start = rdb_save_copy_start(worker, task->file, answer, task);
+    if (start != SAVE_STARTED) {
+        task->busy = start == SAVE_LATER;
         answer(task, false);
+    }
 }
 
 void site_task_start(struct worker *w, struct site_task *task)

@@ -178,11 +178,16 @@ static enum inspected subcommand_inspect(struct follower *f, const struct follow
     return INSPECTED_STOP;
 }
 
-/* PING with an argument may be a record of a standby's slot table, or the mark of a scrub. */
+/* PING with an argument may be a stamp, a record of a standby's slot table, or a scrub's mark. */
 static enum inspected ping_inspect(struct follower *f, const struct follower_command *c)
 {
     struct site_position position;
     struct hash_slot_set slots;
+    struct site_stamp stamp;
+    if (site_stamp_parse(c->hint.argv[1], &stamp)) {
+        site_stamp_set(&f->worker->node->persistence->site, &stamp);
+        return INSPECTED_DONE;
+    }
     if (!f->worker->node->cluster || !site_record_parse(c->hint.argv[1], &position, slots.words))
         return follower_scrub_inspect(f, c);
     if (f->session->flags & SESSION_MULTI) {

@@ -117,6 +117,8 @@ void digest_set_free(struct digest_set *set);
 /* Returns false if the slot may have left this shard since that offset of the log, which would then
  * have the deletion and the import of its keys. */
 bool feed_slot_stayed(const struct node *node, unsigned slot, uint64_t offset);
+/* Logs a stamp (site_slots.h) if an AOF or a replica would get it. Returns whether it has. */
+bool feed_log_stamp(struct worker *w);
 /* Returns the seal that all of these slots have for the generation, or 0. */
 uint64_t feed_seal_of(struct site_slots *table, const struct hash_slot_set *slots,
                       uint64_t generation);

@@ -1,5 +1,6 @@
 /* What a node does for feeds even while it has none: it follows the slots that leave its shard, and
- * seals its slots for a switchover. */
+ * seals its slots for a switchover. While it has outgoing feeds, it also stamps its log. */
+#include "aof.h"
 #include "barrier.h"
 #include "cluster_view.h"
 #include "feed_link.h"
@@ -9,8 +10,10 @@
 #include "reserve.h"
 #include "site_record_log.h"
 
+#define STAMP_PERIOD_US 500000
+
 struct feed_watch {
-    uint64_t view_version, log_restarts;
+    uint64_t view_version, log_restarts, stamp_due_us;
     struct hash_slot_set here;
     bool seals; /* a write barrier has been requested */
     /* Other lcores read these, under the mutex of the slot table, which also covers `here`. */
@@ -124,6 +127,22 @@ static void seal_in_barrier(void *worker, uint64_t log_end)
         site_record_log(w, &p, &watch->here);
 }
 
+/* ---- stamps ---- */
+
+bool feed_log_stamp(struct worker *w)
+{
+    bool is_read = aof_is_on(w->node->persistence->aof) || repl_replicas_count(&w->node->repl) > 0;
+    return is_read && feed_node_leads(w) && !rdb_last_save_runs(w->node) && site_stamp_try(w);
+}
+
+/* An idle log needs stamps too: a crash may lose the first write after a pause, and its stamp. */
+static void stamps_continue(struct worker *w, struct feed_watch *watch)
+{
+    bool sends = atomic_load_explicit(&feed_table(w)->senders, memory_order_relaxed) > 0;
+    if (sends && w->now_us >= watch->stamp_due_us && feed_log_stamp(w))
+        watch->stamp_due_us = w->now_us + STAMP_PERIOD_US;
+}
+
 void feeds_watch(struct worker *w)
 {
     const struct cluster_view *view = w->node->cluster ? cluster_view_get(w->node->cluster) : NULL;
@@ -136,6 +155,7 @@ void feeds_watch(struct worker *w)
         atomic_store_explicit(&w->node->persistence->feed_watch, watch, memory_order_release);
     }
     view_follow(w, watch, view);
+    stamps_continue(w, watch);
     if (atomic_load_explicit(&feed_table(w)->epoch, memory_order_relaxed) == 0 || !view->primary ||
         !feed_node_leads(w))
         return;

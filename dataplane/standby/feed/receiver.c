@@ -141,6 +141,13 @@ static bool mark_take(struct receiver *r, const struct slice *words)
     if (!site_offset_parse(words, &p.source) || !parse_i64(words[3], &p.time_ms) || p.time_ms < 0 ||
         !parse_u64(words[4], &generation) || !parse_u64(words[5], &seal))
         return false;
+    /* A slotwire source sends a mark before it changes any key. psync_start() checks Redis. */
+    bool first = !atomic_load_explicit(&r->job->up, memory_order_relaxed);
+    if (first && !r->job->open &&
+        strncmp(p.source.id, r->job->replid, strlen(r->job->replid)) != 0) {
+        export_fail(x, "%s", "");
+        return true;
+    }
     if (p.time_ms == 0)
         p.time_ms = receiver_oldest_ms(r, &r->live);
     receiver_functions_merge(r);

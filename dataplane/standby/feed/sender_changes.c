@@ -196,6 +196,16 @@ static void keyless_take(struct sender *s, const struct command *command,
     slots_lose(s, slots);
 }
 
+/* A snapshot that lacks only heartbeats has lost nothing, so they move the standby's position only
+ * before it would leave the backlog. */
+static bool is_skipped_heartbeat(const struct sender *s, const struct resp_command *r)
+{
+    const struct export *x = &s->link.export;
+    struct site_stamp stamp;
+    return (r->argc == 1 || site_stamp_parse(r->argv[1], &stamp)) &&
+           x->changes.reader.offset - s->offset < x->worker->config->repl_backlog_bytes / 4;
+}
+
 static void other_take(struct sender *s, const struct command *command,
                        const struct resp_command *r)
 {
@@ -217,7 +227,8 @@ static void other_take(struct sender *s, const struct command *command,
         s->advances = false; /* or each GETACK would cause a mark, and that the next GETACK */
     }
     /* Heartbeats and scrubs can follow the final snapshot, and the restarted node lacks them. */
-    if (command->role == ROLE_PING && rdb_last_save_runs(x->worker->node))
+    if (command->role == ROLE_PING &&
+        (rdb_last_save_runs(x->worker->node) || is_skipped_heartbeat(s, r)))
         s->advances = false;
 }
 

@@ -143,6 +143,7 @@ static void feed_open(struct sender *s)
     memset(resume->offsets, 0xff, sizeof(resume->offsets));
     resume->least.offset = NO_OFFSET;
     export_changes_open(x);
+    (void)feed_log_stamp(x->worker); /* the last one may be much older than the first mark */
     request_read(s, resume);
     if (!x->failed && resume->least.offset != NO_OFFSET) {
         if (repl_log_open(node->repl_log, &reader, resume->least.offset)) {

@@ -146,6 +146,8 @@ static bool history_read(struct psync *p)
     if (!reply || reply[0] != '$' || reply[1] == '-')
         return refused(p, "INFO", reply);
     struct slice info = WORD(reply);
+    if (strncmp(p->job->replid, psync_field(info, "\nmaster_replid:"), strlen(p->job->replid)) != 0)
+        return false; /* without an error, so that the new history is checked immediately */
     bool has_valkey_json = psync_field(info, "\nmodule:name=json")[0] == ',';
     ks_set_json_rules(p->worker->ks->shared,
                       has_valkey_json ? JSON_RULES_VALKEY : JSON_RULES_REDIS);

@@ -1,0 +1,234 @@
+"""A standby follows a history that its source proves, halts for the slots that it has lost, and otherwise saves a copy."""
+import re
+import shutil
+import time
+
+from cluster import all_ok, await_link, expect, ok, promote, within
+from sites import NODES, await_reply, boot, run_cases
+from standby import Cluster, await_equal, await_site, clusters, link_down, site_field
+
+AOF = "appendonly yes"
+
+
+def pair(*shapes):
+    active, standby = clusters(*shapes)
+    active.fill(100)
+    standby.follow(active)
+    await_site(standby, "current", 1)
+    await_equal(active, standby)
+    return active, standby
+
+
+def copies(cluster):
+    return [path for node in cluster.nodes for path in node.file("").glob("diverged-*.rdb")]
+
+
+def write(active, standby, prefix):
+    active.fill(50, prefix)
+    await_equal(active, standby)
+
+
+def expect_follows(active, standby, saved=0):
+    write(active, standby, "at %f" % time.monotonic())
+    await_site(standby, "current", 1)
+    expect("saved copies", len(copies(standby)), saved)
+
+
+def expect_halt(standby, data, slots, reason="lost-data"):
+    await_site(standby, "halt_reason", reason)
+    await_site(standby, "lost_slots_complete", 1)
+    await_site(standby, "lost_slots", slots)
+    expect("the copy", standby.data(), data)
+
+
+def restart(*nodes):
+    for node in nodes:
+        node.kill()
+    for node in nodes:
+        node.start()
+
+
+def forget_breaks(node):
+    conf = node.file("nodes.conf")
+    conf.write_text(re.sub(r"vars site-breaks .*\n| checksum \w+", "", conf.read_text()))
+
+
+def replica_with_old_snapshot():
+    """Its promotion is no failover. Every node of the standby keeps the slots, and adds those of a later loss."""
+    active, standby = pair((2, 1, 'save ""'), (2, 1, AOF))
+    first, primary, first_replica, replica = active.nodes
+    for node in first, replica:
+        ok(node, "SAVE")
+    write(active, standby, "later")
+    data = standby.data()
+    primary.kill()
+    restart(replica)
+    promote(replica, "TAKEOVER")
+    expect_halt(standby, data, "8192-16383")
+    expect("the error", "8192-16383" in site_field(standby.nodes[0], "error"), True)
+    with link_down(active, standby):
+        promote(standby.nodes[3])
+        time.sleep(1)
+        restart(*standby.nodes)
+        await_site(standby, "lost_slots", "8192-16383")
+    first_replica.kill()
+    restart(first)
+    await_site(standby, "lost_slots", "0-16383")
+    standby.follow(active, "REPLACE")
+    await_site(standby, "lost_slots", "")
+
+
+def aof_tails():
+    """Crashes are followed, also after an idle time. Files that lack more than the bound are not."""
+    active, standby = pair((2, 0, AOF), (1, 0))
+    node = active.nodes[1]
+    for pause in 2, 10:
+        time.sleep(pause)
+        active.fill(50, "unsynced")
+        time.sleep(0.1)
+        node.lab("power_cut")
+        node.forget()
+        node.start()
+        all_ok(active.nodes)
+        expect_follows(active, standby)
+    time.sleep(2)
+    shutil.copytree(node.file("appendonlydir"), node.file("old"))
+    time.sleep(3)
+    write(active, standby, "later")
+    data = standby.data()
+    node.kill()
+    shutil.rmtree(node.file("appendonlydir"))
+    shutil.copytree(node.file("old"), node.file("appendonlydir"), copy_function=shutil.copyfile)
+    node.start()
+    expect_halt(standby, data, "8192-16383")
+
+
+def failover_tails():
+    for cut_s, follows in (2, True), (9, False):
+        active, standby = pair((1, 1), (1, 0))
+        primary, replica = active.nodes
+        time.sleep(1)
+        with link_down(Cluster([primary]), Cluster([replica])):
+            time.sleep(cut_s)
+            write(Cluster([primary]), standby, "unreplicated")
+            data = standby.data()
+            primary.kill()
+        promote(replica, "TAKEOVER")
+        await_reply(replica, b"cluster_state:ok", "CLUSTER", "INFO")
+        if follows:
+            expect_follows(active, standby)
+        else:
+            expect_halt(standby, data, "0-16383")
+
+
+def replaced_machines():
+    """During an outage, a first replacement keeps the proof. A second one removes its last witness."""
+    active, standby = pair((1, 0, AOF), (1, 0))
+    spares = iter(NODES[2:])
+    for replacements, saved in (1, 0), (2, 1):
+        with link_down(active, standby):
+            time.sleep(8)
+            for _ in range(replacements):
+                (old,), new = active.nodes, next(spares)
+                boot(new, AOF)
+                ok(new, "CLUSTER", "MEET", old.host, old.port)
+                await_reply(new, b"OK", "CLUSTER", "REPLICATE", old.id())
+                await_link(new)
+                time.sleep(1)
+                promote(new)
+                name = old.id()
+                old.stop()
+                ok(new, "CLUSTER", "FORGET", name)
+                new.stop()
+                new.start()
+                active.nodes = [new]
+                all_ok(active.nodes)
+                active.fill(10, "unobserved")
+        standby.follow(active)  # no address of the source is left
+        expect_follows(active, standby, saved)
+
+
+def lose_witness(active, standby):
+    """The source restarts twice, and forgets the first restart."""
+    with link_down(active, standby):
+        for _ in range(2):
+            for node in active.nodes:
+                node.stop()
+                forget_breaks(node)
+                node.start()
+            all_ok(active.nodes)
+            active.fill(20, "unobserved")
+            active.call("DEL", "precious")
+
+
+def saved_copies():
+    """One file covers all feeds, stays until the operator removes it, and counts towards the limit."""
+    active, standby = pair((2, 0, AOF), (1, 0, "rdbcompression no"))
+    node, = standby.nodes
+    ok(active, "SET", "precious", "only in the copy")
+    await_equal(active, standby)
+    lose_witness(active, standby)
+    expect_follows(active, standby, 1)
+    path, = copies(standby)
+    expect("the key is in the file", b"only in the copy" in path.read_bytes(), True)
+    expect("the status", [site_field(node, "saved_" + name) for name in ("copies", "copies_bytes", "copy_last")],
+           ["1", str(path.stat().st_size), path.name])
+
+    standby.configure("site-saved-copies-limit", path.stat().st_size)
+    data = standby.data()
+    lose_witness(active, standby)
+    expect_halt(standby, data, "", "unsaved-copy")
+    standby.follow(active)
+    expect_follows(active, standby, 2)
+    for path in copies(standby):
+        path.unlink()
+    await_site(standby, "saved_copies", 0)
+
+    data = standby.data()
+    node.lab("fill_disk")
+    lose_witness(active, standby)
+    time.sleep(20)
+    expect("the copy while the disk is full", standby.data(), data)
+    node.lab("free_disk")
+    expect_halt(standby, data, "", "unsaved-copy")
+
+
+def unproved_wipe():
+    active, standby = pair((1, 0, AOF), (1, 0))
+    data = standby.data()
+    with link_down(active, standby):
+        time.sleep(11)
+        ok(active.nodes[0], "FLUSHALL")
+        node = active.nodes[0]
+        for _ in range(2):
+            node.stop()
+            forget_breaks(node)
+            node.start()
+            all_ok(active.nodes)
+            ok(node, "SET", "unobserved", 1)
+    expect_halt(standby, data, "0-16383")
+
+
+def migrations():
+    """They need no copy at either site, and do not hide a loss."""
+    active, standby = pair((2, 0, 'save ""'), (2, 0))
+
+    def move(cluster, first, last, source, target):
+        ok(cluster.nodes[source], "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", first, last, "NODE", cluster.nodes[target].id())
+        within(30, "the slots have moved", lambda: cluster.owner(first) is cluster.nodes[target])
+
+    for cluster in active, standby:
+        move(cluster, 0, 999, 0, 1)
+        expect_follows(active, standby)
+        with link_down(active, standby):
+            move(cluster, 0, 999, 1, 0)
+        expect_follows(active, standby)
+    keys = len(standby.data())
+    with link_down(active, standby):
+        move(standby, 8192, 16000, 1, 0)
+        restart(active.nodes[1])
+    await_site(standby, "lost_slots", "8192-16383")
+    expect("the keys", sum(standby.each("DBSIZE").values()), keys)
+
+
+run_cases(replica_with_old_snapshot, aof_tails, failover_tails, replaced_machines, saved_copies, unproved_wipe, migrations)
