@@ -54,7 +54,7 @@ for who in node redis; do
   grep -q 'errors: 0,' "$work/fill" || die "cannot load the data set into $who: $(tail -n 1 "$work/fill" "$work/$who.log")"
 done
 
-python3 "$root/bench/commands.py" list | grep -E "$only" > "$work/list" ||
+python3 "$root/bench/commands.py" list | grep -E -- "$only" > "$work/list" ||
   die "no command matches ONLY='$only'; scripts/bench suite measures the other commands"
 status=0
 for ((r = 1; r <= rounds; r++)); do

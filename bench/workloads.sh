@@ -186,7 +186,7 @@ done
 servers=(slotwire) pids=() nodes=() primaries=()
 [ -z "$against" ] || servers+=(against)
 [ "$valkey" = no ] || { find_valkey; servers+=(valkey); }
-mapfile -t rows < <(printf '%s\n' "${rows[@]}" | grep -E "$only")
+mapfile -t rows < <(printf '%s\n' "${rows[@]}" | grep -E -- "$only")
 [ ${#rows[@]} != 0 ] || die "no row matches ONLY='$only'"
 if [ -n "$profile" ]; then
   [[ $(readelf -SW "$node_binary") = *.debug_line* ]] || die "PROFILE needs a binary with line tables: meson configure $build_dir -Dc_args=-g1"
