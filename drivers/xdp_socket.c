@@ -6,11 +6,14 @@
 #include <rte_ether.h>
 #include <rte_ip.h>
 #include <rte_mbuf.h>
+#include <rte_prefetch.h>
 #include <rte_tcp.h>
 #include <xdp/xsk.h>
 #include "check.h"
 
 #define COMPLETION_ENTRIES 1 /* the ring must exist, although the socket never transmits */
+/* Covers a small request. In a longer packet, the processor's own prefetcher takes over. */
+#define PREFETCH_BYTES (3u * RTE_CACHE_LINE_SIZE)
 
 struct xdp_socket {
     struct xsk_ring_cons received;
@@ -96,6 +99,18 @@ static bool has_good_tcp_checksum(const struct rte_mbuf *m)
     return (sum & UINT16_MAX) + (sum >> 16) == UINT16_MAX;
 }
 
+/* The kernel may have written the packets on another core. Without this, each copy would wait for
+ * its own cache misses. */
+static void frames_prefetch(const struct xdp_socket *s, uint32_t from, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        const struct xdp_desc *packet = xsk_ring_cons__rx_desc(&s->received, from + i);
+        uint32_t bytes = RTE_MIN(packet->len, PREFETCH_BYTES);
+        for (uint32_t at = 0; at < bytes; at += RTE_CACHE_LINE_SIZE)
+            rte_prefetch0(s->frames + packet->addr + at);
+    }
+}
+
 static void frame_copy(struct rte_mbuf *m, const uint8_t *frame, uint32_t len)
 {
     memcpy(rte_pktmbuf_mtod(m, void *), frame, len);
@@ -122,6 +137,7 @@ uint16_t xdp_socket_receive(struct xdp_socket *s, struct rte_mempool *pool,
         xsk_ring_cons__cancel(&s->received, count);
         return 0;
     }
+    frames_prefetch(s, from, count);
     bool has_mbufs = rte_pktmbuf_alloc_bulk(pool, frames, count) == 0;
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < count; i++) {
