@@ -109,6 +109,14 @@ report() {
   } >> "$work/figures"
 }
 
+# report_sharing ROW: the rate on the shared interface, relative to the dedicated port in the same round.
+report_sharing() {
+  local ratios
+  [ -f "$work/$1.shared" ] && [ -f "$work/$1.af_xdp" ] || return 0
+  ratios=$(paste "$work/$1.shared" "$work/$1.af_xdp" | awk '{printf "%.2f\n", $1 / $5}')
+  say "$1: shared reaches $(median <<< "$ratios") ($(range <<< "$ratios")) of af_xdp"
+}
+
 table_row() { printf '%-7s %-9s %10s %6s %12s %8s %10s %7s %7s\n' "$@"; }
 
 peer=valkey
@@ -116,7 +124,7 @@ if [ "$valkey" = no ] || ! { [ -n "$valkey" ] || command -v valkey-server || com
   peer=redis valkey=redis-server
 fi
 find_valkey
-mapfile -t rows < <(printf '%s\n' {get,set}-{1,16} | grep -E "$only")
+mapfile -t rows < <(printf '%s\n' {get,set}-{1,16} | grep -E -- "$only")
 [ ${#rows[@]} != 0 ] || die "no row matches ONLY='$only'"
 read -r -a servers <<< "$peer $transports${against:+ against}"
 ip netns add "$ns"
@@ -135,6 +143,7 @@ for row in "${rows[@]}"; do
     done
   done
   for server in "${servers[@]}"; do report "$row" "$server"; done
+  report_sharing "$row"
 done
 say
 cat "$work/figures"
