@@ -78,8 +78,7 @@ void machine_shared_follow_listeners(struct machine *m, const struct control *co
 
 bool machine_shared_bus_is_open(const struct config *config)
 {
-    return config->cluster_enabled && config_shares_interface(config) && !config->tls_cluster &&
-           config->cluster_bus_allow[0] == '\0' && cluster_secret_accepts(SECRET_NONE);
+    return config_shared_bus_needs_secret(config) && cluster_secret_accepts(SECRET_NONE);
 }
 
 void machine_shared_halt(struct machine *m)

@@ -50,11 +50,11 @@ bool config_shares_interface(const struct config *config)
            strcmp(option, ",shared") == 0;
 }
 
-/* The host's firewall, which usually protects the bus, does not see a shared interface's ports. */
-static bool shared_bus_is_open(const struct config *config)
+bool config_shared_bus_needs_secret(const struct config *config)
 {
+    const char *first_network = config->cluster_bus_allow + strspn(config->cluster_bus_allow, " ,");
     return config_shares_interface(config) && config->cluster_enabled && !config->tls_cluster &&
-           config->cluster_secret_file[0] == '\0' && config->cluster_bus_allow[0] == '\0';
+           *first_network == '\0';
 }
 
 void config_kernel_follow(struct config *config, const char *name)
@@ -89,7 +89,7 @@ bool config_kernel_validate(const struct config *config, char err[CONFIG_ERROR_S
                      refused[i].name);
         return false;
     }
-    if (shared_bus_is_open(config)) {
+    if (config_shared_bus_needs_secret(config) && config->cluster_secret_file[0] == '\0') {
         snprintf(err, CONFIG_ERROR_SIZE,
                  "the host's firewall cannot protect the cluster bus on a shared interface: set "
                  "cluster-secret-file, tls-cluster or cluster-bus-allow");
