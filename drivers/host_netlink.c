@@ -206,31 +206,56 @@ bool netlink_link_find(const char *name, struct netlink_link *link)
 
 struct address_dump {
     unsigned ifindex;
-    struct host_link *link;
+    struct host_link before, *link;
 };
+
+static bool was_listed(const struct address_dump *dump, const struct ip_addr *address)
+{
+    for (unsigned i = 0; i < dump->before.address_count; i++)
+        if (ip_addr_equal(&dump->before.addresses[i], address))
+            return true;
+    return false;
+}
+
+/* In a full list, an address that may have connections replaces the last new one. */
+static void address_add(const struct address_dump *dump, const struct ip_addr *address)
+{
+    struct host_link *link = dump->link;
+    if (link->address_count < HOST_ADDRESSES_MAX) {
+        link->addresses[link->address_count++] = *address;
+        return;
+    }
+    if (!was_listed(dump, address))
+        return;
+    for (int i = HOST_ADDRESSES_MAX - 1; i >= 0; i--) {
+        if (!was_listed(dump, &link->addresses[i])) {
+            link->addresses[i] = *address;
+            return;
+        }
+    }
+}
 
 static int address_parse(const struct nlmsghdr *message, void *arg)
 {
     const struct address_dump *dump = arg;
-    struct host_link *link = dump->link;
     const struct ifaddrmsg *info = mnl_nlmsg_get_payload(message);
     bool link_local = info->ifa_family == AF_INET6 && info->ifa_scope == RT_SCOPE_LINK;
-    if (info->ifa_index != dump->ifindex || link_local || (info->ifa_flags & IFA_F_TENTATIVE) ||
-        link->address_count == HOST_ADDRESSES_MAX)
+    if (info->ifa_index != dump->ifindex || link_local || (info->ifa_flags & IFA_F_TENTATIVE))
         return MNL_CB_OK;
     /* On a point-to-point link, IFA_ADDRESS is the peer's address. */
-    struct ip_addr *address = &link->addresses[link->address_count];
-    if (address_read(attribute_find(message, sizeof(*info), IFA_LOCAL), address) ||
-        address_read(attribute_find(message, sizeof(*info), IFA_ADDRESS), address))
-        link->address_count++;
+    struct ip_addr address;
+    if (address_read(attribute_find(message, sizeof(*info), IFA_LOCAL), &address) ||
+        address_read(attribute_find(message, sizeof(*info), IFA_ADDRESS), &address))
+        address_add(dump, &address);
     return MNL_CB_OK;
 }
 
 bool netlink_addresses_get(struct netlink *n, struct host_link *link)
 {
+    struct address_dump dump = {.ifindex = n->ifindex, .before = *link, .link = link};
     (void)request_begin(n, RTM_GETADDR, NLM_F_DUMP, sizeof(struct ifaddrmsg));
     link->address_count = 0;
-    return request_run(n, address_parse, &(struct address_dump){n->ifindex, link});
+    return request_run(n, address_parse, &dump);
 }
 
 /* ---- routes ---- */

@@ -24,8 +24,8 @@ struct netlink_link {
 bool netlink_link_get(struct netlink *n, struct netlink_link *link);
 /* The same for the interface that has this name now. Any thread. */
 bool netlink_link_find(const char *name, struct netlink_link *link);
-/* Stores the usable addresses in link. Returns false if the query has failed, or if the addresses
- * have changed during it. */
+/* Stores the usable addresses in link. If there are too many, those that it already has come first.
+ * Returns false if the query has failed, or if the addresses have changed during it. */
 bool netlink_addresses_get(struct netlink *n, struct host_link *link);
 /* As host_net.route_get(). */
 bool netlink_route_get(struct netlink *n, const struct ip_addr *source,

@@ -195,10 +195,17 @@ def test_changes():
         for echo in echoes:
             echo.check()
 
+        # The kernel lists more new addresses than the node can serve before the clients' IPv6 address.
+        on(host, "for i in $(seq 100 140); do ip addr add 10.77.0.$i/24 dev eth0; done; ip addr del 10.77.0.100/24 dev eth0")
+        within(60, "the node has a further address", lambda: served_by_node(host, "10.77.0.130"))
+        check(clients)
+
 
 def served_by_node(host, address):
-    with contextlib.closing(Client(address)) as client:
+    """The node resets a connection of the kernel when it takes the address over."""
+    with contextlib.suppress(Closed, ConnectionResetError), contextlib.closing(Client(address)) as client:
         return client.call("PING") == b"PONG" and kernel_connections(host, f"dport = :{client.sock.getsockname()[1]}") == 0
+    return False
 
 
 def refusal(node, *arguments):
@@ -248,6 +255,7 @@ def test_faults():
         second.capabilities = ()
         assert "CAP_NET_RAW, CAP_NET_ADMIN, CAP_BPF" in refusal(second)
         assert "cluster-secret-file, tls-cluster or cluster-bus-allow" in refusal(second, "--cluster-enabled", "yes")
+        assert "tls-cluster or cluster-bus-allow" in refusal(second, "--cluster-enabled", "yes", "--cluster-bus-allow", ",")
         assert "not available on a shared interface" in refusal(second, "--ip", "10.77.0.9/24")
 
         # The node detaches its program rather than let a driver drop the host's jumbo frames.
