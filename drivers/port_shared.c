@@ -323,7 +323,7 @@ void shared_port_stats(struct shared_port *port, struct port_stats *stats)
     if (stats->rx_errors > 0 && !port->told_too_long) {
         port->told_too_long = true;
         log_warning("port %s: dropping received segments that exceed the MSS, so large requests "
-                    "are slow. On a veth pair, run ip link set PEER gso_max_segs 1; on a NIC, run "
+                    "can stall. On a veth pair, run ip link set PEER gso_max_segs 1; on a NIC, run "
                     "ethtool -K %s rx-gro-hw off lro off; or use nic kernel",
                     port->info.name, port->interface->name);
     }

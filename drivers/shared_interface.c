@@ -23,7 +23,8 @@ static bool program_load(struct shared_interface *s, char err[SHARED_ERROR_SIZE]
         return shared_fail(
             err,
             "cannot load the XDP program: %s. The node needs CAP_BPF and CAP_NET_ADMIN "
-            "outside of a user namespace, and no filter may forbid the bpf() system call",
+            "outside of a user namespace, and no filter may forbid the bpf() system call. "
+            "Podman's filter may allow it only with CAP_SYS_ADMIN",
             strerror(errno));
     return shared_fail(err, "cannot load the XDP program: %s. Use nic kernel", strerror(errno));
 }
