@@ -240,8 +240,7 @@ static void gossip_section(struct cluster *c, struct bus_writer *w, uint32_t wan
     for (uint32_t i = 0; i < c->node_count && written < GOSSIP_MAX; i++) {
         const struct cluster_node *n = c->nodes[i];
         /* A node that has lost nodes.conf answers with a new ID, and the old one must fail. */
-        bool hidden = node_has(n, BUS_NODE_NOADDR) && !cluster_voters_explicit(c);
-        if (!node_has(n, BUS_NODE_PFAIL) || node_has(n, BUS_NODE_HANDSHAKE) || hidden)
+        if (!node_has(n, BUS_NODE_PFAIL) || node_has(n, BUS_NODE_HANDSHAKE))
             continue;
         gossip_write(c, w, n);
         written++;

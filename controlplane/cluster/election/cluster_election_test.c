@@ -22,6 +22,33 @@ static void a_primary_dies(void **state)
     assert_int_equal(counts(3, false), 1);
 }
 
+/* Its address answers with a new ID before any node suspects the old one. */
+static void a_primary_restarts_without_its_files(void **state)
+{
+    (void)state;
+    begin(3, 6);
+    test_net_crash(net, 0);
+    test_net_restart_empty(net, 0);
+    test_net_run(net, 5000);
+    assert_int_equal(test_net_owner(net, 1, 0), 3);
+}
+
+/* Their files then have no address for it, so they never send it a PING. */
+static void the_voters_restart_after_a_primary_without_its_files(void **state)
+{
+    (void)state;
+    begin(3, 6);
+    test_net_crash(net, 0);
+    test_net_restart_empty(net, 0);
+    test_net_run(net, 500);
+    for (unsigned voter = 1; voter < 3; voter++) {
+        test_net_crash(net, voter);
+        test_net_restart(net, voter);
+    }
+    test_net_run(net, 8000);
+    assert_int_equal(test_net_owner(net, 1, 0), 3);
+}
+
 /* A voter has one vote per epoch: the elections overlap, in distinct epochs. */
 static void two_die_at_once(void **state)
 {
@@ -347,6 +374,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(a_primary_dies, end),
+        cmocka_unit_test_teardown(a_primary_restarts_without_its_files, end),
+        cmocka_unit_test_teardown(the_voters_restart_after_a_primary_without_its_files, end),
         cmocka_unit_test_teardown(two_die_at_once, end),
         cmocka_unit_test_teardown(seven_of_fifteen_die_at_once, end),
         cmocka_unit_test_teardown(a_diverged_replica_ranks_last_until_it_is_repaired, end),

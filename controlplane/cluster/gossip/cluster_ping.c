@@ -158,7 +158,7 @@ static void probe_later(struct cluster *c, uint64_t at_us)
 static void node_tick(struct cluster *c, struct cluster_node *n)
 {
     /* After a restart no link is opened to a node without an address, but it must still fail. */
-    if (n->ping_sent_us == 0 && node_has(n, BUS_NODE_NOADDR) && cluster_voters_explicit(c))
+    if (n->ping_sent_us == 0 && node_has(n, BUS_NODE_NOADDR))
         n->ping_sent_us = c->now_us;
     if (n->ping_sent_us == 0) {
         uint64_t next_us = cluster_probe_due_us(c, n);
