@@ -6,8 +6,10 @@ Runs inside a lab in cluster mode, whose nodes were started from OLD. The shapes
   plain    three shards of two nodes, with only what 0.1.0 supports
   shards   the same, with an ACL file and the data of upgrade_data.py, as in all following shapes
   arbiter  one shard of two nodes, and an arbiter
-  standby  one shard of two nodes, and a standby of that size"""
+  standby  one shard of two nodes, and a standby of that size
+  sites    the same; while their versions differ, each site follows the other one and reconciles with it"""
 import contextlib
+import itertools
 import os
 import shutil
 import subprocess
@@ -17,7 +19,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import upgrade_data  # noqa: E402
-from cluster import Node, Ours, all_ok, end_with, expect, ok, promote, slot_owners, key_slot, tool_ok, within  # noqa: E402
+from cluster import SLOTS, Node, Ours, all_ok, end_with, expect, ok, promote, slot_owners, key_slot, tool_ok, within  # noqa: E402
 from resp import Client, Closed, Error  # noqa: E402
 
 KEYS = [b"{b}numbers", b"{c}numbers", b"{a}numbers"]  # one in each third of the slots
@@ -32,7 +34,7 @@ class Writer(threading.Thread):
         self.key, self.hosts, self.acknowledged = key, hosts, 0
 
     def run(self):
-        node = Node(self.hosts[0])
+        node, attempts = Node(self.hosts[0]), itertools.count(1)
         while True:
             try:
                 reply = node.call("SADD", self.key, self.acknowledged)
@@ -45,7 +47,7 @@ class Writer(threading.Thread):
                 node = Node(reply.split()[2].decode().split(":")[0])
             else:
                 node.forget()
-                node = Node(self.hosts[(self.hosts.index(node.host) + 1) % len(self.hosts)])
+                node = Node(self.hosts[next(attempts) % len(self.hosts)])
             time.sleep(0.002)
 
     def await_progress(self):
@@ -109,8 +111,8 @@ class Deployment:
 
     def __init__(self, old, shape):
         self.old, self.shape, self.steps = old, shape, 0
-        self.nodes = [Ours(1 + i) for i in range({"arbiter": 3, "standby": 4}.get(shape, 6))]
-        self.sites = [self.nodes[:2], self.nodes[2:]] if shape == "standby" else [self.nodes]  # the active one first
+        self.nodes = [Ours(1 + i) for i in range({"arbiter": 3, "standby": 4, "sites": 4}.get(shape, 6))]
+        self.sites = [self.nodes[:2], self.nodes[2:]] if len(self.nodes) == 4 else [self.nodes]  # the active one first
         # JSON, Bloom filters and the cluster secret came with the same release.
         self.modules = self.nodes[0].call("CONFIG", "GET", "cluster-secret-file") != []
         self.synchronous = b"yes" in self.nodes[0].call("CONFIG", "GET", "sync-replication")
@@ -199,15 +201,43 @@ class Deployment:
         self.restart(primary, binary)
         self.settle(writer, primary, replica, site)
 
+    def switch_over(self, tool):
+        expect("switchover", cluster_tool(tool, "switchover", self.sites[1][0], "--yes"), True)
+        self.sites.reverse()
+        for writer in self.writers:
+            writer.hosts = [node.host for node in self.sites[0]]
+            writer.await_progress()
+            self.verify(writer)
+
+    def restart_history(self, writer):
+        """The active primary restarts with all its data but a new replication ID, so the standby must reconcile."""
+        primary, replica = shard_of(writer.key, self.sites[0])
+        binary, follower = os.readlink("/proc/%d/exe" % primary.pid()), shard_of(writer.key, self.sites[1])[0]
+        reconciled = int(info(follower)["site_reconciled_slots"])
+        await_rewrite(primary)
+        primary.stop()
+        primary.file("appendonlydir/appendonly.aof.resume").unlink()
+        primary.lab("start", SLOTWIRE_BINARY=binary)
+        within(PATIENCE_S, "the standby reconciles", lambda: int(info(follower)["site_reconciled_slots"]) >= reconciled + SLOTS)
+        self.settle(writer, replica, primary, self.sites[0])
+
+    def mix_sites(self, binary):
+        """Ends with the same roles. Each version's tool does one of the switchovers."""
+        for tool in binary, os.readlink("/proc/%d/exe" % self.sites[0][0].pid()):
+            self.restart_history(self.writers[0])
+            self.switch_over(tool)
+
     def change_to(self, binary):
-        for site in reversed(self.sites):
+        for site in self.sites[::-1]:
+            if self.shape == "sites" and site is self.sites[0]:
+                self.mix_sites(binary)
             for writer in self.writers:
                 self.change_shard(writer, site, binary)
         if self.shape == "arbiter":
             self.restart(self.nodes[2], binary)
             all_ok(self.nodes, PATIENCE_S)
         if self.shape != "plain":
-            command = "site-status" if self.shape == "standby" else "check"
+            command = "site-status" if len(self.sites) > 1 else "check"
             within(PATIENCE_S, "%s succeeds" % command, lambda: cluster_tool(binary, command, self.sites[-1][0]))
         for writer in self.writers:
             self.verify(writer)

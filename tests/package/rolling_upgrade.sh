@@ -16,7 +16,7 @@ if [ -z "$old" ]; then
 fi
 case $shape in
   arbiter) nodes=3 && export SLOTWIRE_EXTRA_3='cluster-arbiter yes;sync-replication no;appendonly no' ;;
-  standby) nodes=4 ;;
+  standby | sites) nodes=4 ;;
 esac
 SLOTWIRE_BINARY=$old SLOTWIRE_EXTRA="appendonly yes;cluster-node-timeout 15000${2:+;$2}" exec "$root/tests/lib/with_lab" \
   $nodes cluster python3 "$root/tests/package/rolling_upgrade.py" "$old" "$node_binary" "$shape"
