@@ -156,6 +156,7 @@ test('lab/allocation_sweep_sessions', files('lab/allocation_sweep.sh'), args: [f
 test('lab/module_replicas', files('lab/module_replicas.sh'), suite: 'lab', env: tests_env, timeout: 120, depends: slotwire)
 test('nemesis_checker', files('lab/nemesis/checker_test.py'), suite: 'unit')
 test('nemesis_standby_checker', files('lab/nemesis/standby_checker_test.py'), suite: 'unit')
+test('nemesis_standby_rewind_checker', files('lab/nemesis/standby_rewind_checker_test.py'), suite: 'unit')
 
 odd_kernel = shared_module('odd_kernel', 'lab/odd_kernel.c', name_prefix: '', build_by_default: false,
   override_options: 'b_sanitize=none')
@@ -301,6 +302,7 @@ foreach name, args : {
   '_94e635a': ['94e635a', 'redis-compatibility 7.4;aof-write-before-reply yes', 'shards'],
   '_94e635a_arbiter': ['94e635a', synchronous, 'arbiter'],
   '_94e635a_standby': ['94e635a', '', 'standby'],
+  '_9390eec_sites': ['9390eec', '', 'sites'],
 }
   test('package/rolling_upgrade' + name, files('package/rolling_upgrade.sh'), args: args, suite: 'package', env: tests_env,
     timeout: 1800, is_parallel: false, depends: slotwire)

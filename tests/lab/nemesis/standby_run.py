@@ -5,7 +5,6 @@ The seed gives each site a shape, a mix of faults and directives. In each episod
 and the operator may change sites. Then both must converge and have equal data, and standby_checker.py judges the history.
 The nodes that remain form a third site with faults of its own. standby_interludes.py has the events between episodes."""
 import argparse
-import itertools
 import math
 import os
 import random
@@ -24,6 +23,7 @@ from faults import Reshard  # noqa: E402
 from history import APPEND, OK  # noqa: E402
 from mixes import DIRECTIVES, INTEGRITY, MIXES, Mix  # noqa: E402
 from seed import default_seed  # noqa: E402
+from seed_search import run_seeds  # noqa: E402
 from shards import RECOVERY_SECONDS, UNAVAILABLE, Shards, address, call, eventually, explain_failure, require  # noqa: E402
 from standby import await_equal, link_down  # noqa: E402
 from standby_checker import ANOMALIES, check  # noqa: E402
@@ -107,21 +107,6 @@ def start_lab(options, **output):
     count = nodes[-1] + len(third_nodes(options))
     return subprocess.run([os.path.join(LIB, "with_lab"), str(count), "cluster", sys.executable, os.path.abspath(__file__),
                            *sys.argv[1:], "--seed", str(options.seed), "--in-lab"], env=environment, check=False, **output)
-
-
-def run_seeds(options):
-    end, failed, count = time.monotonic() + 60 * (options.minutes or math.inf), [], 0
-    for options.seed in itertools.islice(itertools.count(options.seed), options.seeds):
-        if time.monotonic() > end:
-            break
-        done = start_lab(options, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
-        lines = done.stdout.split("\n--- /")[0].splitlines()
-        verdict = next((line for line in lines if line.startswith(("FAILED", "SystemExit", "passed"))), lines[-1])
-        print("seed %d: %.400s" % (options.seed, lines[-1] if done.returncode and "passed" in verdict else verdict), flush=True)
-        failed += [options.seed] * (done.returncode != 0)
-        count += 1
-    print("%d of %d seeds failed; --seed N repeats one: %s" % (len(failed), count, failed))
-    return bool(failed)
 
 
 class Run:
@@ -285,7 +270,7 @@ def main():
     if not os.environ.get("SLOTWIRE_NODESIM"):
         sys.exit("set SLOTWIRE_NODESIM to the simulator's build; see docs/internals/simulator.md")
     if not options.in_lab:
-        return run_seeds(options) if options.seeds or options.minutes else start_lab(options).returncode
+        return run_seeds(options, start_lab) if options.seeds or options.minutes else start_lab(options).returncode
     run = Run(options)
     try:
         run.begin()

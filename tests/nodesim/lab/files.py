@@ -12,6 +12,7 @@ from library import Entry, c
 
 LAB = os.environ["LAB_DIR"]
 LOG = "/slotwire.log"  # the node's standard output, which is not on its disk
+TOOL_HOST = 11  # HOSTS_MAX - 1
 NODE_PATH = re.compile(re.escape(LAB) + r"/node-(\d+)")
 EVENTS = {"open", "os.listdir", "os.scandir", "os.mkdir", "os.remove", "os.rename", "os.rmdir", "os.truncate", "os.chown"}
 
@@ -32,6 +33,18 @@ def version(status):
     return status.st_mtime_ns, status.st_ctime_ns, status.st_size
 
 
+def entries_of(host):
+    entries = itertools.takewhile(lambda pair: c.lab_file_get(host, pair[0], ctypes.byref(pair[1])),
+                                  ((index, Entry()) for index in itertools.count()))
+    return {os.fsdecode(entry.path): entry for _, entry in entries if entry.path != b"/"}
+
+
+def tool_files():
+    """Returns {path: content} for the files that "slotwire cluster" has written."""
+    return {path: ctypes.string_at(entry.data, entry.len) for path, entry in entries_of(TOOL_HOST).items()
+            if not entry.is_directory}
+
+
 class Mirror:
     def __init__(self, number):
         self.host, self.root, self.copies = number - 1, "%s/node-%d" % (LAB, number), {}
@@ -39,9 +52,7 @@ class Mirror:
         mirrors[number] = self
 
     def entries(self):
-        entries = itertools.takewhile(lambda pair: c.lab_file_get(self.host, pair[0], ctypes.byref(pair[1])),
-                                      ((index, Entry()) for index in itertools.count()))
-        return {os.fsdecode(entry.path): entry for _, entry in entries if entry.path != b"/"}
+        return entries_of(self.host)
 
     def show(self):
         entries = self.entries()

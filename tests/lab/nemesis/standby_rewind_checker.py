@@ -1,0 +1,195 @@
+"""Checks that a standby gives up a state only as docs/operations/standby.md allows, and that it halts for exactly the
+slots that its source has lost. It sees only what the test has done and read.
+
+The test writes to a few *probe* slots. A probe's *state* is the set of its (key, value) pairs, and no value is written
+twice. Each probe stands for a range of slots that always have the same owner."""
+import math
+from dataclasses import dataclass, field
+
+ANOMALIES = {
+    "vanished": "the standby has given up a state that is not superseded, saved, within the bound or accepted as lost",
+    "false_halt": "the standby has halted, although its source has lost nothing beyond the bound",
+    "excess_slots": "recorded as lost, although the source has the standby's state",
+    "missing_slots": "not recorded, although the source lacks the standby's state and no file has it",
+    "not_restored": "differs from the halted standby after the advised recovery",
+    "touched": "changed by the advised recovery, although it was not recorded",
+    "no_backup": "overwritten by the advised recovery without a backup",
+}
+EMPTY = frozenset()
+NO_TAIL = -1
+
+
+@dataclass
+class Write:
+    """An acknowledged write at the active site."""
+    time: float
+    probe: int
+    before: frozenset
+    after: frozenset
+
+
+@dataclass
+class Sighting:
+    """A state that a standby has served, or that one of its saved files has."""
+    time: float
+    probe: int
+    state: frozenset
+
+
+@dataclass
+class Crash:
+    """Nodes of one shard of the active site have restarted. The dictionaries have a state for each of its probes."""
+    time: float
+    written: dict  # at the source before
+    held: dict  # at the standby, which may lack some probes
+    survived: dict  # at the source afterwards
+    tail_seconds: float = NO_TAIL  # the manual's bound on the writes that the standby then drops too
+
+
+@dataclass
+class Rewind:
+    """A primary of the standby has restarted from files that may lack its latest state."""
+    time: float
+    probes: set
+    since: float  # no loss that the source had overcome before this time can show in those files
+
+
+@dataclass
+class Halt:
+    time: float
+    since: float  # when the sites were last equal
+    recorded: set  # slots
+    held: dict
+    source: dict
+
+
+@dataclass
+class Recovery:
+    """The operator has followed the advice. The dictionaries have a state for each probe."""
+    recorded: set
+    held: dict
+    before: dict  # at the active site
+    after: dict
+    backups: list  # a dictionary for each file
+
+
+@dataclass
+class Ledger:
+    """The lists are in the order of time."""
+    ranges: dict  # the slots that each probe stands for
+    writes: list = field(default_factory=list)
+    served: list = field(default_factory=list)
+    saved: list = field(default_factory=list)
+    accepted: list = field(default_factory=list)  # the states that the operator has discarded with --replace
+    crashes: list = field(default_factory=list)
+    rewinds: list = field(default_factory=list)
+    halts: list = field(default_factory=list)
+    recoveries: list = field(default_factory=list)
+
+
+def _origin(ledger, held):
+    """Returns the write that has produced a state, or None. Only a deletion can produce a state a second time."""
+    return next((write for write in reversed(ledger.writes)
+                 if (write.probe, write.after) == (held.probe, held.state) and write.time <= held.time), None)
+
+
+def _contains(ledger, state, held):
+    """Returns whether a state is the held one, or results from it by acknowledged writes."""
+    origin, reached = _origin(ledger, held), {held.state}
+    for write in ledger.writes:
+        if write.probe == held.probe and write.before in reached and (origin is None or write.time > origin.time):
+            reached.add(write.after)
+    return state in reached
+
+
+def _lost_seconds(ledger, crash, held):
+    """Returns the least and the greatest time by which the surviving state can lag behind the standby's position."""
+    write = newest = _origin(ledger, held)
+    while write and write.before != crash.survived[held.probe]:
+        write = _origin(ledger, Sighting(math.nextafter(write.time, -math.inf), held.probe, write.before))
+    if write is None:
+        return math.inf, math.inf
+    kept = _origin(ledger, Sighting(write.time, held.probe, write.before))
+    return newest.time - write.time, crash.time - kept.time if kept else math.inf
+
+
+def _may_be_tail(ledger, state, held):
+    """Returns whether a crash within the bound leads from the held state to this one."""
+    return any(crash.held.get(held.probe) == held.state and _lost_seconds(ledger, crash, held)[0] <= crash.tail_seconds
+               and _contains(ledger, state, Sighting(crash.time, held.probe, crash.survived[held.probe]))
+               for crash in ledger.crashes)
+
+
+def _is_saved(ledger, held, until):
+    return any(copy.probe == held.probe and copy.time <= until and _contains(ledger, copy.state, held) for copy in ledger.saved)
+
+
+def _may_replace(ledger, held, state, time):
+    return _contains(ledger, state, held) or _is_saved(ledger, held, time) or _may_be_tail(ledger, state, held)
+
+
+def _check_changes(ledger):
+    latest = {}
+    for seen in ledger.served:
+        held, latest[seen.probe] = latest.get(seen.probe, seen), seen
+        if held.state == seen.state or _may_replace(ledger, held, seen.state, seen.time):
+            continue
+        rewound = any(seen.probe in rewind.probes and held.time <= rewind.time <= seen.time for rewind in ledger.rewinds)
+        accepted = any((given.probe, given.state) == (held.probe, held.state) and given.time <= seen.time
+                       for given in ledger.accepted)
+        if not rewound and not accepted:
+            yield "vanished", "slot %d at %.3f" % (seen.probe, seen.time)
+
+
+def _justifies_halt(ledger, crash, halt):
+    """A position covers a whole shard, so the loss of one probe justifies a halt for all probes of the crash."""
+    if crash.survived == crash.written or crash.time > halt.time:
+        return False
+    if any(halt.since <= rewind.time <= halt.time and rewind.since <= crash.time and rewind.probes & crash.survived.keys()
+           for rewind in ledger.rewinds):
+        return True
+    if crash.time < halt.since:
+        return False
+    sightings = [Sighting(crash.time, probe, state) for probe, state in crash.held.items()]
+    lost = [held for held in sightings if not _contains(ledger, crash.survived[held.probe], held)]
+    return any(_lost_seconds(ledger, crash, held)[1] > crash.tail_seconds for held in lost)
+
+
+def _describe(slots):
+    return "%d slots from %d to %d" % (len(slots), min(slots), max(slots))
+
+
+def _check_halt(ledger, halt):
+    allowed = {slot for crash in ledger.crashes if _justifies_halt(ledger, crash, halt)
+               for probe in crash.survived for slot in ledger.ranges[probe]}
+    required = {slot for probe, state in halt.held.items()
+                if not _may_replace(ledger, Sighting(halt.time, probe, state), halt.source[probe], halt.time)
+                for slot in ledger.ranges[probe]}
+    if not allowed:
+        yield "false_halt", "at %.3f" % halt.time
+    elif halt.recorded - allowed:
+        yield "excess_slots", _describe(halt.recorded - allowed)
+    if required - halt.recorded:
+        yield "missing_slots", _describe(required - halt.recorded)
+
+
+def _check_recovery(recovery):
+    for probe, before in recovery.before.items():
+        if probe not in recovery.recorded:
+            if recovery.after[probe] != before:
+                yield "touched", "slot %d" % probe
+            continue
+        if recovery.after[probe] != recovery.held.get(probe):
+            yield "not_restored", "slot %d" % probe
+        if before != EMPTY and not any(backup.get(probe) == before for backup in recovery.backups):
+            yield "no_backup", "slot %d" % probe
+
+
+def check(ledger):
+    """Returns the places for each name in ANOMALIES that occurs."""
+    findings = list(_check_changes(ledger))
+    for halt in ledger.halts:
+        findings += _check_halt(ledger, halt)
+    for recovery in ledger.recoveries:
+        findings += _check_recovery(recovery)
+    return {name: [place for found, place in findings if found == name] for name, _ in findings}
