@@ -187,14 +187,20 @@ static void failed_zones_read(struct survey *s, const struct domain_map *map,
     }
 }
 
-/* A link can fail while the nodes at both of its ends look well to all others. */
-static void view_read(struct survey *s, uint32_t index)
+/* A link can fail while the nodes at both of its ends look well to all others. Returns false if
+ * another node answers at the member's address, unless that claims slots and so may be a rival. */
+static bool view_read(struct survey *s, uint32_t index)
 {
     struct tool_client *c = &s->members[index].client;
     struct node_list view;
     if (!survey_view(c, &view)) {
         tool_print("Warning: %s. Its links are not checked.", c->error);
-        return;
+        return true;
+    }
+    bool is_member = strcmp(view.nodes[view.myself].id, s->list.nodes[index].id) == 0;
+    if (!is_member && view.nodes[view.myself].slots == 0) {
+        node_list_free(&view);
+        return false;
     }
     for (uint32_t i = 0; i < s->list.count; i++) {
         unsigned seen = node_list_find(&view, s->list.nodes[i].id);
@@ -203,7 +209,6 @@ static void view_read(struct survey *s, uint32_t index)
         else if (view.nodes[seen].connected)
             s->members[i].linked = true;
     }
-    bool is_member = strcmp(view.nodes[view.myself].id, s->list.nodes[index].id) == 0;
     for (unsigned slot = 0; slot < SLOTS; slot++) {
         if (view.owners[slot] == view.myself)
             s->members[index].claim_end = slot + 1;
@@ -214,6 +219,7 @@ static void view_read(struct survey *s, uint32_t index)
         }
     }
     node_list_free(&view);
+    return true;
 }
 
 /* A Redis node refuses CLUSTER INFO while it loads, and has none of these fields anyway. */
@@ -266,8 +272,13 @@ static bool member_read(struct survey *s, struct domain_map *map, uint32_t index
         tool_print("Warning: the version of %s does not report its shard's witnesses, so they are "
                    "not checked.",
                    m->client.name);
-    view_read(s, index); /* this frees the previous reply */
-    return readiness_read(m, n);
+    if (view_read(s, index)) /* this frees the previous reply */
+        return readiness_read(m, n);
+    tool_print("Warning: the node at %s has another ID than the member %s, which counts as failed.",
+               m->client.name, s->list.nodes[index].id);
+    m->report.len = 0;
+    n->works = false;
+    return true;
 }
 
 /* Connects to several members concurrently, so that the nodes of a lost server share one wait. */

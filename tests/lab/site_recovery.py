@@ -72,6 +72,23 @@ def empty_primary():
     starter.wait()
 
 
+def stranger_at_an_address():
+    """The primary is empty, and its replica has restarted without any files."""
+    a, b = NODES[:2]
+    for node in a, b:
+        boot(node)
+    run("create", a, b, "--yes", "--force")
+    ok(a, "SET", "key", "lost")
+    expect("WAIT", a.call("WAIT", 1, 0), 1)
+    time.sleep(2)
+    a.kill()
+    boot(b)
+    starter = a.launch()
+    run("diagnose", a, code=AT_RISK, shows=["%r, replica, unreachable" % b, "empty-primary-restart serve"])
+    ok(a, "CONFIG", "SET", "empty-primary-restart", "serve")
+    starter.wait()
+
+
 def lost_majority(restarts=False):
     """Asynchronous primaries that return with older files would overwrite their replicas."""
     nodes = NODES[:6]
@@ -153,5 +170,5 @@ def restricted_handover():
     await_reply(b, b"kept", "GET", "key")
 
 
-run_cases(no_quorum, no_member, last_member_down, no_candidate, few_replicas, empty_primary, lost_majority,
-          empty_majority, split_brain, drained_server, drained_voters, restricted_handover)
+run_cases(no_quorum, no_member, last_member_down, no_candidate, few_replicas, empty_primary, stranger_at_an_address,
+          lost_majority, empty_majority, split_brain, drained_server, drained_voters, restricted_handover)
