@@ -103,6 +103,7 @@ simulated_labs = {
   'site_safety': ['sites.sh', 'site_safety'],
   'site_recovery': ['sites.sh', 'site_recovery'],
   'standby_roles': ['standby.sh', 'standby_roles'],
+  'standby_released': ['standby.sh', 'standby_released'],
   'standby_recovery': ['standby.sh', 'standby_recovery'],
   'standby_switchover': ['standby.sh', 'standby_switchover'],
   'standby_feed': ['standby.sh', 'standby_feed'],
@@ -119,6 +120,7 @@ simulated_labs = {
   'nemesis_site': ['nemesis/run.py', 'site --episodes 3 --alone isolate disaster --faults voters commands replace'],
   'nemesis_site_shards': ['nemesis/run.py', 'site --shards 3'],
   'nemesis_standby': ['nemesis/standby_run.py', '--episodes 6'],
+  'nemesis_standby_rewind': ['nemesis/standby_rewind_run.py', '--seeds 3'],
   'nemesis_standby_control': ['nemesis/standby_run.py', '--control --changes force --episodes 4 --faults'],
   'nemesis_sync_control': ['nemesis/run.py', 'sync --control --faults depose --overlap 1 --episodes 3'],
 }
