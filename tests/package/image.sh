@@ -93,6 +93,7 @@ test_single_nodes() {
 test_shared_interface() {
   say "== a shared interface behind -p, with the manual's command"
   local command
+  # shellcheck disable=SC2016  # the backquotes are Markdown
   command=$(sed -n '/^podman run/,/^```/{/^```/!p}' "$root/docs/guide/shared-interface.md")
   local -x SLOTWIRE_PASSWORD=a-long-random-text REDISCLI_AUTH=a-long-random-text
   sh -ec "${command/ run / run --name node }" > /dev/null
