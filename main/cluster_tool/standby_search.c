@@ -35,6 +35,7 @@ static void peer_add(struct standbys *found, const struct member *peer)
     found->count += standby == end;
     standby->rank = peer_rank(peer);
     standby->halted = member_shows(peer, "site_role", "halted");
+    standby->current = member_shows(peer, "site_current", "1");
     standby->has_lost_data = has_lost_data(peer);
     snprintf(standby->id, sizeof(standby->id), "%s", member_field(peer, "site_id"));
     memcpy(standby->name, peer->client.name, sizeof(standby->name));

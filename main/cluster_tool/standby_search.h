@@ -7,7 +7,7 @@
 struct found_standby {
     char name[CLIENT_NAME_SIZE]; /* of one of its nodes */
     char id[NODE_ID_SIZE];
-    bool halted;
+    bool halted, current;
     bool has_lost_data; /* it has halted because the active site has lost data */
     uint64_t rank;      /* as a copy to recover from; 0 unless its role is standby or halted */
 };

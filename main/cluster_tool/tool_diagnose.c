@@ -359,6 +359,12 @@ static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map
     struct standbys standbys;
     standby_search(s, &standbys);
     if (stopped + unowned == 0 && !standbys_have_halted(&standbys)) {
+        /* A standby waits for a failover before it halts. */
+        for (unsigned i = 0; i < standbys.count; i++)
+            if (!standbys.list[i].current)
+                tool_print("Warning: the standby %s is not current. If its site-status later shows "
+                           "the role halted, run diagnose again.",
+                           standbys.list[i].name);
         tool_print(
             "Every shard serves. To see whether the cluster survives a further loss, run check.");
         return TOOL_DONE;

@@ -2,7 +2,7 @@
 of the tool covers every slot."""
 import time
 
-from cluster import Node, expect, key_slot, ok
+from cluster import Node, all_ok, expect, key_slot, ok
 from cluster_cli import AT_RISK, await_run, run
 from sites import NODES, SYNC, await_reply, boot, run_cases
 from standby import await_equal, await_site, clusters, link_down
@@ -27,8 +27,55 @@ def perform(step):
     run(*step[2:], "--yes")
 
 
+def restart(active, node):
+    node.kill()
+    node.start()
+    all_ok(active.nodes)
+
+
 def within_slots(data, first, last):
     return {key: value for key, value in data.items() if first <= key_slot(key[1]) <= last}
+
+
+def older_snapshot():
+    """The shard that loses writes gains keys, and a healthy one has fewer keys than the standby."""
+    active, standby, second = pair((3, 0), (2, 0), (1, 0))
+    shard = active.nodes[2]
+    active.load(("SET", "{a}job%d" % n, "pending") for n in range(20))
+    ok(shard, "SAVE")
+    time.sleep(2)
+    active.load([*(("DEL", "{a}job%d" % n) for n in range(19)), ("SET", "{a}job19", "done")])
+    for site in standby, second:
+        await_equal(active, site)
+    copy = within_slots(standby.data(), 10922, 16383)
+    with link_down(active, standby), link_down(active, second):
+        restart(active, shard)
+        await_site(standby, "current", 0)
+        run("diagnose", shard, shows=["is not current"], timeout=())
+    for site in standby, second:
+        await_site(site, "role", "halted")
+    active.load([("SET", "{a}later", 1), *(("DEL", key) for key in active.nodes[0].call("KEYS", "*")[:5])])
+    before = active.data()
+    run("site-status", active.nodes[0], code=AT_RISK, shows=["Role: halted"])
+
+    first = advice(active, "To recover the slots 10922-16383 from the standby")
+    expect("the steps", [step[2] for step in first], ["backup", "backup", "restore", "follow", "follow"])
+    for step in first[:2]:
+        perform(step)
+    ok(shard, "CONFIG", "SET", "maxmemory", 1)  # stops the restore after its flush
+    run(*first[2][2:], "--yes", "--force", code=1, shows=["Warning: the previous data is deleted", "same --slots"])
+    ok(shard, "CONFIG", "SET", "maxmemory", 0)
+    for count in 3, 4, None:  # each attempt gets further
+        time.sleep(3)
+        for step in advice(active, "10922-16383")[:count]:
+            perform(step)
+        expect("the data", active.data(), within_slots(before, 0, 10921) | copy)
+    for site in standby, second:
+        await_equal(active, site)
+    run("diagnose", active.nodes[0], timeout=())
+    run("site-status", active.nodes[0])
+    run("restore", shard, first[1][4], "--slots", "10922-16383", "--flush", "--yes")
+    expect("the data from the first backup of the active site", active.data(), before)
 
 
 def lost_shard():
@@ -108,4 +155,4 @@ def deleted_slot():
         run(command, a, code=AT_RISK, shows=["1 slots have no owner"])
 
 
-run_cases(lost_shard, some_slots, dead_reverse_link, every_slot, deleted_slot)
+run_cases(older_snapshot, lost_shard, some_slots, dead_reverse_link, every_slot, deleted_slot)
