@@ -1,10 +1,10 @@
 """The roles of a site: what clients see, forced promotion and failback, and the operator's mistakes."""
 import time
 
-from cluster import Node, all_ok, await_link, expect, ok, promote, within
+from cluster import all_ok, await_link, expect, ok, promote, within
 from cluster_cli import AT_RISK, run
 from resp import Client
-from sites import NODES, SYNC, await_reply, boot, run_cases, site
+from sites import NODES, await_reply, boot, run_cases, site
 from standby import Cluster, await_equal, await_site, clusters, link_delay, link_down, site_field
 
 LINK_USER = "user link on >secret %R~* +info +cluster|nodes +cluster|siteinfo +cluster|sitefeed", "site-user link"

@@ -105,6 +105,7 @@ simulated_labs = {
   'standby_roles': ['standby.sh', 'standby_roles'],
   'standby_released': ['standby.sh', 'standby_released'],
   'standby_recovery': ['standby.sh', 'standby_recovery'],
+  'standby_history': ['standby.sh', 'standby_history'],
   'standby_switchover': ['standby.sh', 'standby_switchover'],
   'standby_feed': ['standby.sh', 'standby_feed'],
   'sync_migration': ['sync_migration.sh', ''],
