@@ -10,6 +10,7 @@ import partition  # noqa: E402
 from cluster import Node, expect, ok  # noqa: E402
 from cluster_cli import AT_RISK, await_run, run  # noqa: E402
 from sites import DURABLE, NODES, SYNC, await_reply, boot, is_primary, run_cases, site  # noqa: E402
+from standby import clusters  # noqa: E402
 
 
 def filled(*directives):
@@ -86,6 +87,30 @@ def stranger_at_an_address():
     starter = a.launch()
     run("diagnose", a, code=AT_RISK, shows=["%r, replica, unreachable" % b, "empty-primary-restart serve"])
     ok(a, "CONFIG", "SET", "empty-primary-restart", "serve")
+    starter.wait()
+
+
+def empty_primary_with_a_standby():
+    """The nodes exchange the site's record on each new link, which must not make the silent primary look alive."""
+    active, standby = clusters((3, 0, "cluster-node-timeout 1000"), (1, 0))
+    empty, voter, _ = active.nodes
+    replica = NODES[4]
+    boot(replica, "cluster-node-timeout 1000")
+    ok(replica, "CLUSTER", "MEET", empty.host, empty.port)
+    await_reply(replica, b"OK", "CLUSTER", "REPLICATE", empty.id())
+    active.fill(30)
+    expect("WAIT", empty.call("WAIT", 1, 0), 1)
+    run("follow", standby.nodes[0], "--source", empty, "--yes")
+    replica.kill()
+    empty.kill()
+    voter.kill()
+    starter = empty.launch()
+    for pause in 2.5, 0.3, 0.6, 0.9:
+        voter.kill()
+        time.sleep(pause)
+        voter.start()
+        await_reply(voter, b"%s:6379@16379 master,fail" % empty.host.encode(), "CLUSTER", "NODES")
+    ok(empty, "CONFIG", "SET", "empty-primary-restart", "serve")
     starter.wait()
 
 
@@ -171,4 +196,5 @@ def restricted_handover():
 
 
 run_cases(no_quorum, no_member, last_member_down, no_candidate, few_replicas, empty_primary, stranger_at_an_address,
-          lost_majority, empty_majority, split_brain, drained_server, drained_voters, restricted_handover)
+          empty_primary_with_a_standby, lost_majority, empty_majority, split_brain, drained_server, drained_voters,
+          restricted_handover)

@@ -31,6 +31,9 @@ static void message_send(struct cluster *c, const struct cluster_node *to,
                          enum cluster_message type)
 {
     const struct site_state *s = &c->site;
+    /* An empty primary must fail, and any message would count as a sign of life. */
+    if (c->env.yields && c->env.yields(c->env.ctx))
+        return;
     struct text text = {0};
     text_printf(&text, "%" PRIu64 " %" PRIu64 " %u %" PRIu64 " ", s->round, to->site.round,
                 s->report.flags | (to->site.answered < s->test_round ? SITE_TESTS : 0),
