@@ -128,6 +128,9 @@ class Run:
 
     def strike(self):
         site = self.rng.choice([self.active, self.active, self.active, self.standby])
+        if site is self.active and site.has_aof and self.rng.random() < 0.6:
+            time.sleep(AOF_TAIL_SECONDS + 0.1)
+            self.write()
         shards = site.shards if self.rng.random() < 0.15 else [self.rng.choice(site.shards)]
         victims = {}
         for shard in shards:
@@ -215,8 +218,8 @@ class Run:
                 continue
             if heir not in victims:
                 crash.tail_seconds = FAILOVER_TAIL_SECONDS
-            elif self.active.has_aof and victims[heir] in ("current", "old state"):
-                crash.tail_seconds = AOF_TAIL_SECONDS
+            elif self.active.has_aof and victims[heir] != "no data":
+                crash.tail_seconds = AOF_TAIL_SECONDS  # a copy that recent equals an AOF without its end
 
     def restore_service(self, site, crashes):
         """Follows diagnose until every slot is served. Returns the crashes whose slots it has not restored from the standby."""
@@ -289,6 +292,9 @@ class Run:
         for line in advice.procedure:
             if line == AWAIT_HALT:
                 recorded = self.await_halt(before)
+                if recorded > slots_in(named[1]):
+                    self.recover(Advice(self.active), recorded)
+                    return
             else:
                 self.run_advice(self.active, line)
         if slots_in(named[1]) != recorded:
@@ -322,7 +328,7 @@ class Run:
         elif choice < 0.85:
             self.follow()
         else:
-            self.ledger.accepted += [Sighting(time.monotonic(), *entry) for entry in self.observe().items()]
+            self.ledger.accepted += [Sighting(time.monotonic(), *entry) for entry in self.data.held.items()]
             self.follow("--replace")
 
     def follows(self, since_ms):

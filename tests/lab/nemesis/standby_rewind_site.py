@@ -1,5 +1,6 @@
 """A site whose nodes restart from earlier states of their files, and the operator's work that makes it whole again. The
 shards have no fixed members, because a lost one is rebuilt from whichever nodes are free."""
+import re
 import shutil
 import time
 from dataclasses import dataclass
@@ -151,6 +152,14 @@ class RewindSite:
         require(not self.meet(self.nodes), "some nodes have not met")
         self.strangers.clear()
 
+    def close_slots(self):
+        """As in Redis, a primary that loads keys of another shard's slot marks that slot as importing. They are outdated."""
+        for node in self.nodes:
+            for slot in map(int, re.findall(rb"\[(\d+)-<-", call(node, "CLUSTER", "NODES"))):
+                for key in call(node, "CLUSTER", "GETKEYSINSLOT", slot, 100):
+                    Ours(node).pipeline([("ASKING",), ("DEL", key)])
+                call(node, "CLUSTER", "SETSLOT", slot, "STABLE")
+
     def employ(self, node, shards):
         """Makes a node without a shard the primary of a lost one, or a replica."""
         if len(shards) < self.shard_count and call(node, "ROLE")[0] == b"master":
@@ -165,6 +174,7 @@ class RewindSite:
         """Returns the shards if every node is a working member of one."""
         self.introduce()
         shards = self.serving_shards()
+        self.close_slots()
         for node in self.nodes:
             if not any(node in shard.nodes for shard in shards):
                 self.employ(node, shards)
