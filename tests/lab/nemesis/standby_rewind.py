@@ -3,6 +3,7 @@
 In each round, nodes of either site restart from earlier states of their files, between planned changes and often while the
 link is down. Then the standby must follow again or halt, and the operator follows the advice of diagnose.
 standby_rewind_checker.py judges the result."""
+import itertools
 import random
 import re
 import sys
@@ -47,7 +48,7 @@ class Run:
         (self.active, self.standby), (self.spare,) = sites, free
         self.ledger = Ledger(RANGE_OF)
         self.data = Data(self.rng, self.ledger)
-        self.outage, self.equal_at, self.has_replaced = None, 0, False
+        self.outage, self.round_at, self.equal_at, self.has_replaced = None, 0, 0, False
 
     def observe(self):
         return self.data.observe(self.standby)
@@ -224,6 +225,7 @@ class Run:
     def restore_service(self, site, crashes):
         """Follows diagnose until every slot is served. Returns the crashes whose slots it has not restored from the standby."""
         end, advice_at = time.monotonic() + RECOVERY_SECONDS, time.monotonic() + PATIENCE_SECONDS
+        attempts = itertools.count()
         while True:
             try:
                 site.shards = site.serving_shards()
@@ -237,7 +239,7 @@ class Run:
             with suppress(*UNAVAILABLE):
                 if site.meet(site.members()):  # an old nodes.conf may lack some of them
                     time.sleep(PATIENCE_SECONDS)
-            advice = Advice(site)
+            advice = Advice(site, next(attempts))
             if not advice.adoption:
                 advice.take_step()
             elif site is self.active and not self.outage and self.is_complete() and self.rng.random() < 0.7:
@@ -308,7 +310,7 @@ class Run:
 
     def resolve_unsaved(self):
         """The standby could not prove anything, so the active site must stay as it is."""
-        if self.may_save or not any(event.time >= self.equal_at for event in self.ledger.crashes + self.ledger.rewinds):
+        if self.may_save or not any(event.time >= self.round_at for event in self.ledger.crashes + self.ledger.rewinds):
             raise Failed("the standby has halted for a copy that it could save, or did not need")
         if any(line.startswith("slotwire cluster restore") for line in Advice(self.active).procedure):
             raise Failed("diagnose advises a restore without a proven loss")
@@ -378,6 +380,7 @@ class Run:
         losses = self.rng.choices([self.strike, self.depose], [4, 1], k=self.rng.choice([0, 1, 1, 1, 2]))
         steps = losses + self.rng.sample(planned, self.rng.randint(1, 3)) + [self.cut_link] * (self.rng.random() < 0.6)
         self.rng.shuffle(steps)
+        self.round_at = time.monotonic()
         if self.rng.random() < 0.1:
             self.switch_over()
         self.write()

@@ -41,8 +41,11 @@ def redis_cli(line):
 
 
 class Advice:
-    def __init__(self, site):
-        self.status, self.output = tool("diagnose", *site.addresses())
+    def __init__(self, site, attempt=0):
+        """Each attempt names another node first, because diagnose may advise asking another one."""
+        addresses = site.addresses()
+        first = attempt % len(addresses)
+        self.status, self.output = tool("diagnose", *addresses[first:], *addresses[:first])
         self.procedure = re.findall(r"^    (\S.*)$", self.output, re.M)
         self.adoption = [line for line in self.procedure if line.startswith("redis-cli")]
 
