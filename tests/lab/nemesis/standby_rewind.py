@@ -295,6 +295,7 @@ class Run:
             if line == AWAIT_HALT:
                 recorded = self.await_halt(before)
                 if recorded > slots_in(named[1]):
+                    time.sleep(PATIENCE_SECONDS)  # all nodes must know the new owner
                     self.recover(Advice(self.active), recorded)
                     return
             else:

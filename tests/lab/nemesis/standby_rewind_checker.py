@@ -93,6 +93,16 @@ def _origin(ledger, held):
                  if (write.probe, write.after) == (held.probe, held.state) and write.time <= held.time), None)
 
 
+def _first_sighting(ledger, held):
+    """Returns since when the standby has served a state. The source may have produced an equal one since, as during an outage."""
+    for seen in reversed(ledger.served):
+        if seen.probe == held.probe and seen.time <= held.time:
+            if seen.state != held.state:
+                break
+            held = seen
+    return held
+
+
 def _contains(ledger, state, held):
     """Returns whether a state is the held one, or results from it by acknowledged writes."""
     origin, reached = _origin(ledger, held), {held.state}
@@ -125,6 +135,7 @@ def _is_saved(ledger, held, until):
 
 
 def _may_replace(ledger, held, state, time):
+    held = _first_sighting(ledger, held)
     return _contains(ledger, state, held) or _is_saved(ledger, held, time) or _may_be_tail(ledger, state, held)
 
 
@@ -150,7 +161,7 @@ def _justifies_halt(ledger, crash, halt):
         return True
     if crash.time < halt.since:
         return False
-    sightings = [Sighting(crash.time, probe, state) for probe, state in crash.held.items()]
+    sightings = [_first_sighting(ledger, Sighting(crash.time, probe, state)) for probe, state in crash.held.items()]
     lost = [held for held in sightings if not _contains(ledger, crash.survived[held.probe], held)]
     return any(_lost_seconds(ledger, crash, held)[1] > crash.tail_seconds for held in lost)
 

@@ -61,6 +61,12 @@ class Changes(unittest.TestCase):
         self.assertEqual(change(NEW, OLD, crashes=[crash(OLD, tail_seconds=6)]), {"vanished"})
         self.assertEqual(change(NEW, OLD, crashes=[crash(MIDDLE, tail_seconds=6)]), {"vanished"})
 
+    def test_an_equal_later_state_does_not_lengthen_a_tail(self):
+        writes = [Write(18.5, LOST, NEW, EMPTY), Write(20, LOST, NEW, BRANCH), Write(28, LOST, BRANCH, EMPTY),
+                  Write(LATER, LOST, EMPTY, OTHER)]
+        served = [Sighting(CRASHED, LOST, EMPTY), Sighting(29, LOST, EMPTY), Sighting(LATER, LOST, BRANCH)]
+        self.assertEqual(check(Ledger(RANGES, WRITES + writes, served, crashes=[crash(NEW, EMPTY, tail_seconds=2)])), {})
+
     def test_old_files_have_no_tail(self):
         self.assertEqual(change(NEW, MIDDLE, crashes=[crash(MIDDLE)]), {"vanished"})
 
