@@ -224,8 +224,8 @@ static bool port_init(struct shared_port *port, const struct eal *eal)
     snprintf(info->driver, sizeof(info->driver), interface->native ? "xdp_native" : "xdp_generic");
     memcpy(info->mac, link.mac, sizeof(info->mac));
     info->mtu = link.mtu;
-    info->caps =
-        PORT_TX_CHECKSUM | PORT_TX_TSO | PORT_TX_MULTI_SEG | PORT_TX_EXTBUF | PORT_RX_HALF_SUMMED;
+    info->caps = PORT_TX_CHECKSUM | PORT_TX_TSO | PORT_TX_MULTI_SEG | PORT_TX_EXTBUF |
+                 PORT_RX_SCATTER | PORT_RX_HALF_SUMMED;
     info->tx_segments = FRAME_SEGMENTS_MAX;
     info->rss_entries = RSS_ENTRIES_MAX;
     info->numa_node = -1;
@@ -260,6 +260,8 @@ void shared_port_close(struct shared_port *port)
     for (unsigned i = 0; i < port->info.queue_count; i++) {
         struct shared_queue *q = &port->queues[i];
         tx_stage_drop(&q->stage);
+        for (unsigned j = 0; j < q->socket_count; j++)
+            xdp_socket_drop_unfinished(q->sockets[j]);
         rte_mempool_free(q->stage.offload.indirect);
         if (q->base.wake_fd >= 0)
             close(q->base.wake_fd);
@@ -324,7 +326,7 @@ void shared_port_stats(struct shared_port *port, struct port_stats *stats)
         port->told_too_long = true;
         log_warning("port %s: dropping received segments that exceed the MSS, so large requests "
                     "can stall. On a veth pair, run ip link set PEER gso_max_segs 1; on a NIC, run "
-                    "ethtool -K %s rx-gro-hw off lro off; or use nic kernel",
+                    "ethtool -K %s rx-gro-hw off lro off; or use Linux 6.6 or nic kernel",
                     port->info.name, port->interface->name);
     }
 }

@@ -15,10 +15,18 @@
 /* Covers a small request. In a longer packet, the processor's own prefetcher takes over. */
 #define PREFETCH_BYTES (3u * RTE_CACHE_LINE_SIZE)
 
+/* Linux 6.6 has added packets that span several frames. Older headers lack these names. */
+#ifndef XDP_USE_SG
+#define XDP_USE_SG (1 << 4)
+#define XDP_PKT_CONTD (1 << 0)
+#endif
+
 struct xdp_socket {
     struct xsk_ring_cons received;
     struct xsk_ring_prod fill; /* has room for all frames */
     uint8_t *frames;
+    struct rte_mbuf *unfinished;        /* the packet that the next frame continues, or NULL */
+    bool discarding;                    /* the next frame continues a packet that was dropped */
     uint64_t packets, bytes, no_buffer; /* relaxed, for xdp_socket_stats() */
     struct xsk_ring_cons completion;
     struct xsk_umem *umem;
@@ -26,14 +34,14 @@ struct xdp_socket {
 };
 
 /* Returns 0 or a negative errno value. */
-static int socket_bind(struct xdp_socket *s, const char *interface, uint32_t queue)
+static int socket_bind(struct xdp_socket *s, const char *interface, uint32_t queue, uint16_t flags)
 {
     const struct xsk_umem_config umem = {.fill_size = XDP_SOCKET_FRAMES,
                                          .comp_size = COMPLETION_ENTRIES,
                                          .frame_size = XDP_SOCKET_FRAME_BYTES};
     const struct xsk_socket_config socket = {.rx_size = XDP_SOCKET_FRAMES,
                                              .libxdp_flags = XSK_LIBXDP_FLAGS__INHIBIT_PROG_LOAD,
-                                             .bind_flags = XDP_COPY};
+                                             .bind_flags = XDP_COPY | flags};
     int error = xsk_umem__create(&s->umem, s->frames, XDP_SOCKET_LOCKED_BYTES, &s->fill,
                                  &s->completion, &umem);
     if (error != 0)
@@ -41,7 +49,7 @@ static int socket_bind(struct xdp_socket *s, const char *interface, uint32_t que
     return xsk_socket__create(&s->socket, interface, queue, s->umem, &s->received, NULL, &socket);
 }
 
-struct xdp_socket *xdp_socket_open(const char *interface, uint32_t queue)
+static struct xdp_socket *socket_open(const char *interface, uint32_t queue, uint16_t flags)
 {
     struct xdp_socket *s = aligned_alloc(RTE_CACHE_LINE_SIZE, RTE_CACHE_LINE_ROUNDUP(sizeof(*s)));
     if (s == NULL)
@@ -50,7 +58,7 @@ struct xdp_socket *xdp_socket_open(const char *interface, uint32_t queue)
                                             MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)};
     int error = -ENOMEM;
     if (s->frames != MAP_FAILED)
-        error = socket_bind(s, interface, queue);
+        error = socket_bind(s, interface, queue, flags);
     if (error != 0) {
         xdp_socket_close(s);
         errno = -error;
@@ -62,6 +70,20 @@ struct xdp_socket *xdp_socket_open(const char *interface, uint32_t queue)
         *xsk_ring_prod__fill_addr(&s->fill, at + i) = (uint64_t)i * XDP_SOCKET_FRAME_BYTES;
     xsk_ring_prod__submit(&s->fill, XDP_SOCKET_FRAMES);
     return s;
+}
+
+struct xdp_socket *xdp_socket_open(const char *interface, uint32_t queue)
+{
+    struct xdp_socket *s = socket_open(interface, queue, XDP_USE_SG);
+    if (s == NULL && errno == EINVAL)
+        return socket_open(interface, queue, 0);
+    return s;
+}
+
+void xdp_socket_drop_unfinished(struct xdp_socket *s)
+{
+    rte_pktmbuf_free(s->unfinished);
+    s->unfinished = NULL;
 }
 
 void xdp_socket_close(struct xdp_socket *s)
@@ -104,20 +126,51 @@ static bool has_good_tcp_checksum(const struct rte_mbuf *m)
 static void frames_prefetch(const struct xdp_socket *s, uint32_t from, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        const struct xdp_desc *packet = xsk_ring_cons__rx_desc(&s->received, from + i);
-        uint32_t bytes = RTE_MIN(packet->len, PREFETCH_BYTES);
+        const struct xdp_desc *frame = xsk_ring_cons__rx_desc(&s->received, from + i);
+        uint32_t bytes = RTE_MIN(frame->len, PREFETCH_BYTES);
         for (uint32_t at = 0; at < bytes; at += RTE_CACHE_LINE_SIZE)
-            rte_prefetch0(s->frames + packet->addr + at);
+            rte_prefetch0(s->frames + frame->addr + at);
     }
 }
 
-static void frame_copy(struct rte_mbuf *m, const uint8_t *frame, uint32_t len)
+/* Appends m, which holds one frame, to its packet. Returns the packet if that is complete. */
+static struct rte_mbuf *packet_join(struct xdp_socket *s, struct rte_mbuf *m, bool continued)
 {
-    memcpy(rte_pktmbuf_mtod(m, void *), frame, len);
-    m->data_len = (uint16_t)len;
-    m->pkt_len = len;
+    if (s->discarding) {
+        rte_pktmbuf_free(m);
+        s->discarding = continued;
+        return NULL;
+    }
+    if (s->unfinished == NULL)
+        s->unfinished = m;
+    else /* Even the kernel's largest packet has far fewer frames than a chain may have. */
+        CHECK(rte_pktmbuf_chain(s->unfinished, m) == 0);
+    if (continued)
+        return NULL;
+    struct rte_mbuf *packet = s->unfinished;
+    s->unfinished = NULL;
+    return packet;
+}
+
+/* Copies the frame into m. Returns the packet that it completes, or NULL. */
+static struct rte_mbuf *frame_take(struct xdp_socket *s, const struct xdp_desc *frame,
+                                   struct rte_mbuf *m)
+{
+    bool continued = (frame->options & XDP_PKT_CONTD) != 0;
+    memcpy(rte_pktmbuf_mtod(m, void *), s->frames + frame->addr, frame->len);
+    m->data_len = (uint16_t)frame->len;
+    m->pkt_len = frame->len;
+    if (unlikely(continued || s->unfinished != NULL || s->discarding))
+        return packet_join(s, m, continued);
     if (has_good_tcp_checksum(m))
         m->ol_flags |= RTE_MBUF_F_RX_L4_CKSUM_GOOD;
+    return m;
+}
+
+static void frame_drop(struct xdp_socket *s, const struct xdp_desc *frame)
+{
+    xdp_socket_drop_unfinished(s);
+    s->discarding = (frame->options & XDP_PKT_CONTD) != 0;
 }
 
 static void counter_add(uint64_t *counter, uint64_t value)
@@ -126,7 +179,7 @@ static void counter_add(uint64_t *counter, uint64_t value)
 }
 
 uint16_t xdp_socket_receive(struct xdp_socket *s, struct rte_mempool *pool,
-                            struct rte_mbuf **frames, uint16_t n)
+                            struct rte_mbuf **packets, uint16_t n)
 {
     uint32_t from = 0, to = 0;
     uint32_t count = xsk_ring_cons__peek(&s->received, n, &from);
@@ -138,14 +191,20 @@ uint16_t xdp_socket_receive(struct xdp_socket *s, struct rte_mempool *pool,
         return 0;
     }
     frames_prefetch(s, from, count);
-    bool has_mbufs = rte_pktmbuf_alloc_bulk(pool, frames, count) == 0;
+    bool has_mbufs = rte_pktmbuf_alloc_bulk(pool, packets, count) == 0;
     uint64_t bytes = 0;
+    uint16_t complete = 0;
     for (uint32_t i = 0; i < count; i++) {
-        const struct xdp_desc *packet = xsk_ring_cons__rx_desc(&s->received, from + i);
+        const struct xdp_desc *frame = xsk_ring_cons__rx_desc(&s->received, from + i);
+        struct rte_mbuf *packet = NULL;
         if (likely(has_mbufs))
-            frame_copy(frames[i], s->frames + packet->addr, packet->len);
-        bytes += packet->len;
-        *xsk_ring_prod__fill_addr(&s->fill, to + i) = packet->addr;
+            packet = frame_take(s, frame, packets[i]);
+        else
+            frame_drop(s, frame);
+        if (likely(packet != NULL))
+            packets[complete++] = packet;
+        bytes += frame->len;
+        *xsk_ring_prod__fill_addr(&s->fill, to + i) = frame->addr;
     }
     xsk_ring_cons__release(&s->received, count);
     xsk_ring_prod__submit(&s->fill, count);
@@ -153,9 +212,9 @@ uint16_t xdp_socket_receive(struct xdp_socket *s, struct rte_mempool *pool,
         counter_add(&s->no_buffer, count);
         return 0;
     }
-    counter_add(&s->packets, count);
+    counter_add(&s->packets, complete);
     counter_add(&s->bytes, bytes);
-    return (uint16_t)count;
+    return complete;
 }
 
 struct xdp_socket_stats xdp_socket_stats(const struct xdp_socket *s)

@@ -26,14 +26,16 @@ int xdp_socket_fd(const struct xdp_socket *s);
 
 /* Copies at most n packets into mbufs of the pool, and returns their number. Makes no system call.
  * Marks the TCP checksum of a plain IPv4 packet as good if it is, which TCP's fast path requires.
- */
+ * From Linux 6.6 on, a packet that exceeds a frame arrives as a chain, perhaps in a later call. */
 uint16_t xdp_socket_receive(struct xdp_socket *s, struct rte_mempool *pool,
-                            struct rte_mbuf **frames, uint16_t n);
+                            struct rte_mbuf **packets, uint16_t n);
+/* Frees the beginning of such a packet. Call it before the pool is destroyed. */
+void xdp_socket_drop_unfinished(struct xdp_socket *s);
 
 struct xdp_socket_stats {
     uint64_t packets, bytes;
     uint64_t no_buffer; /* dropped for lack of an mbuf */
     uint64_t missed;    /* dropped because the lcore was late */
-    uint64_t too_long;  /* dropped because they exceed a frame of the UMEM */
+    uint64_t too_long;  /* dropped because they exceed a frame, before Linux 6.6 */
 };
 struct xdp_socket_stats xdp_socket_stats(const struct xdp_socket *s);

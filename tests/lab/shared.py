@@ -3,6 +3,7 @@ A connection that the node's own stack serves is one that the host's kernel does
 import contextlib
 import os
 import random
+import re
 import signal
 import socket
 import subprocess
@@ -266,7 +267,8 @@ def test_faults():
         node.stop()
 
         # A veth pair refuses native XDP with jumbo frames. Generic XDP leaves the peer's GSO on.
-        run("ip", "link", "set", "sw2", "mtu", 9001, "gso_max_segs", 1)
+        run("ip", "link", "set", "sw2", "mtu", 9001)
+        segment_for_old_kernels("sw2")
         node.start()
         assert node.has_logged("Using generic XDP")
         counters = info(node, "slotwire")
@@ -276,6 +278,12 @@ def test_faults():
 
         on(host, "ip link set eth0 down; ip link set eth0 up")
         within(60, "the node serves after the link was down", lambda: served_by_node(host, host.ip))
+
+
+def segment_for_old_kernels(peer):
+    """Before Linux 6.6, an AF_XDP socket cannot receive the unsegmented packets that generic XDP gets from a veth peer."""
+    if tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) < (6, 6):
+        run("ip", "link", "set", peer, "gso_max_segs", 1)
 
 
 def health(host):
@@ -342,7 +350,7 @@ def test_macs():
 def test_bridge():
     """The addresses belong to a bridge, whose port must not merge segments."""
     host = Host(2)
-    run("ip", "link", "set", "sw2", "gso_max_segs", 1)
+    segment_for_old_kernels("sw2")
     on(host, f"ip addr flush dev eth0; ip link add br0 up type bridge forward_delay 0; ip link set eth0 master br0; "
        f"ip addr add {host.ip}/24 dev br0; ethtool -K eth0 gro on")
     own_sysfs = "unshare", "--mount", "sh", "-ec", 'mount -t sysfs none /sys; exec "$@"', "sh"
