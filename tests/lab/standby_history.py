@@ -4,6 +4,7 @@ import shutil
 import time
 
 from cluster import all_ok, await_link, expect, ok, promote, within
+from cluster_cli import AT_RISK, run
 from sites import NODES, await_reply, boot, run_cases
 from standby import Cluster, await_equal, await_site, clusters, link_down, site_field
 
@@ -165,6 +166,7 @@ def saved_copies():
     """One file covers all feeds, stays until the operator removes it, and counts towards the limit."""
     active, standby = pair((2, 0, AOF), (1, 0, "rdbcompression no"))
     node, = standby.nodes
+    run("follow", node, "--source", active.nodes[0])  # diagnose finds only a standby that the site polls
     ok(active, "SET", "precious", "only in the copy")
     await_equal(active, standby)
     lose_witness(active, standby)
@@ -178,8 +180,12 @@ def saved_copies():
     data = standby.data()
     lose_witness(active, standby)
     expect_halt(standby, data, "", "unsaved-copy")
-    standby.follow(active)
+    advice = run("diagnose", active.nodes[0], code=AT_RISK, shows=["cannot save its copy"], timeout=())
+    step, = (line.split()[2:] for line in advice.splitlines() if line.startswith("    slotwire"))
+    expect("the only advised command", step[0], "follow")
+    run(*step)
     expect_follows(active, standby, 2)
+    run("site-status", node, shows=["has saved data that its source may lack"])
     for path in copies(standby):
         path.unlink()
     await_site(standby, "saved_copies", 0)

@@ -150,6 +150,8 @@ def deleted_slot():
     cluster, = clusters((3, 0, "cluster-require-full-coverage no"))
     a, b, _ = cluster.nodes
     await_run("diagnose", a)
+    ok(b, "CLUSTER", "SETSLOT", 7, "IMPORTING", a.id())
+    run("diagnose", a, shows=["slot 7 is open on %r" % b])
     ok(b, "CLUSTER", "DELSLOTS", 6000)
     for command in "diagnose", "check":
         run(command, a, code=AT_RISK, shows=["1 slots have no owner"])
