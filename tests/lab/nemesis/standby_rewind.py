@@ -202,7 +202,8 @@ class Run:
         else:
             crashes = [Crash(ended_at, {probe: written[probe] for probe in shard.probes},
                              {probe: held[probe] for probe in shard.probes if probe in held},
-                             dict.fromkeys(shard.probes, EMPTY)) for shard in struck]
+                             dict.fromkeys(shard.probes, EMPTY), imported=frozenset(site.moved & set(shard.probes)))
+                       for shard in struck]
             self.ledger.crashes += crashes
             self.complete(self.restore_service(site, crashes), victims)
         site.make_whole()
@@ -358,6 +359,8 @@ class Run:
         eventually("the standby reports its saved files", self.reports_saved_files)
         self.tally["saved files"] += len(self.data.files)
         self.data.remove_saved_files(self.standby.nodes)
+        for site in self.active, self.standby:
+            site.moved.clear()
         self.equal_at, self.has_replaced = time.monotonic(), False
 
     def reports_saved_files(self):

@@ -44,6 +44,7 @@ class Crash:
     held: dict  # at the standby, which may lack some probes
     survived: dict  # at the source afterwards
     tail_seconds: float = NO_TAIL  # the manual's bound on the writes that the standby then drops too
+    imported: frozenset = EMPTY  # probes that had migrated here since the sites were last equal
 
 
 @dataclass
@@ -162,6 +163,9 @@ def _justifies_halt(ledger, crash, halt):
     if crash.time < halt.since:
         return False
     sightings = [_first_sighting(ledger, Sighting(crash.time, probe, state)) for probe, state in crash.held.items()]
+    # A restored link can still deliver writes from before the crash.
+    sightings += [held for held in (_first_sighting(ledger, Sighting(halt.time, *entry)) for entry in halt.held.items())
+                  if held.probe in crash.written and _contains(ledger, crash.written[held.probe], held)]
     lost = [held for held in sightings if not _contains(ledger, crash.survived[held.probe], held)]
     return any(_lost_seconds(ledger, crash, held)[1] > crash.tail_seconds for held in lost)
 
@@ -173,7 +177,9 @@ def _describe(slots):
 def _check_halt(ledger, halt):
     allowed = {slot for crash in ledger.crashes if _justifies_halt(ledger, crash, halt)
                for probe in crash.survived for slot in ledger.ranges[probe]}
-    required = {slot for probe, state in halt.held.items()
+    # The standby may have no position in the new owner's history, and then no proof. It must still save those slots.
+    unproved = {probe for crash in ledger.crashes if crash.time >= halt.since for probe in crash.imported}
+    required = {slot for probe, state in halt.held.items() if probe not in unproved
                 if not _may_replace(ledger, Sighting(halt.time, probe, state), halt.source[probe], halt.time)
                 for slot in ledger.ranges[probe]}
     if not allowed:

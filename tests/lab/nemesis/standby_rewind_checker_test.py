@@ -91,12 +91,19 @@ class Halts(unittest.TestCase):
     def test_a_saved_slot_need_not_be_recorded(self):
         self.assertEqual(halt((), crash(OLD), saved=[Sighting(HALTED, LOST, NEW)]), set())
 
+    def test_a_migrated_slot_need_not_be_recorded_but_must_not_vanish(self):
+        self.assertEqual(halt((), crash(OLD, imported={LOST})), set())
+        self.assertEqual(change(NEW, OLD, crashes=[crash(OLD, imported={LOST})]), {"vanished"})
+
     def test_a_halt_needs_a_loss(self):
         self.assertEqual(halt(range(10), source=NEW), {"false_halt"})
         self.assertEqual(halt(range(10), crash(NEW), source=NEW), {"false_halt"})
 
     def test_writes_that_never_reached_the_standby_are_no_reason(self):
         self.assertEqual(halt(range(10), crash(MIDDLE, held=OLD), source=MIDDLE, held=OLD), {"false_halt"})
+
+    def test_writes_that_arrive_after_the_crash_are_a_reason(self):
+        self.assertEqual(halt(range(10), crash(OLD, held=OLD)), set())
 
     def test_a_tail_is_no_reason(self):
         self.assertEqual(halt(range(10), crash(MIDDLE, tail_seconds=10), source=MIDDLE), {"false_halt"})

@@ -9,6 +9,7 @@ from clients import tags_in
 from cluster import SLOTS, Ours, key_slot, promote
 from shards import address, call, eventually, fields, require
 from sites import NODES, boot
+from slot_jobs import jobs
 from standby import Cluster
 
 # The ranges move between shards only as a whole. Each has two probes.
@@ -71,6 +72,7 @@ class RewindSite:
         self.nodes, self.shard_count, self.directives = list(nodes), shard_count, directives
         self.has_aof, self.synchronous = "appendonly yes" in directives, "sync-replication yes" in directives
         self.copies = {node: [] for node in nodes}
+        self.moved = set()  # probes, since the sites were last equal
         self.strangers = set()  # nodes that have started without any files, and have not been introduced yet
         for node in nodes:
             boot(NODES[node - 1], *directives)
@@ -162,7 +164,10 @@ class RewindSite:
 
     def employ(self, node, shards):
         """Makes a node without a shard the primary of a lost one, or a replica."""
-        if len(shards) < self.shard_count and call(node, "ROLE")[0] == b"master":
+        is_primary = call(node, "ROLE")[0] == b"master"
+        if is_primary and call(node, "DBSIZE") > 0 and not jobs(Ours(node)):
+            call(node, "FLUSHALL")  # its old nodes.conf has made it take over a shard that it did not know
+        elif is_primary and len(shards) < self.shard_count:
             donor = max(shards, key=lambda shard: len(shard.probes))
             self.start_move(donor.nodes[0], donor.probes[-1], node)
             time.sleep(0.5)
@@ -196,6 +201,7 @@ class RewindSite:
 
     def start_move(self, source, probe, target):
         self.drop_states()
+        self.moved.update(other for other in TAGS if other in RANGE_OF[probe])
         call(source, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", RANGE_OF[probe][0], RANGE_OF[probe][-1], "NODE",
              call(target, "CLUSTER", "MYID"))
 
