@@ -184,8 +184,8 @@ class Run:
             Ours(node).lab(action)
         ended_at = time.monotonic()
         while_down()
+        time.sleep(0.05)  # the test's view of the disks then shows the result of a power cut
         if site is self.active:
-            time.sleep(0.05)
             self.observe()
         held, written = dict(self.data.held), dict(self.data.written)
         since = min([self.change_files(site, node, kind) for node, kind in victims.items()])
@@ -288,20 +288,23 @@ class Run:
     def recover(self, advice, recorded=None):
         """Runs the whole procedure. With a lost shard, the standby halts only in its course."""
         held, old_files = self.observe(), files.tool_files()
-        before = {**dict.fromkeys(TAGS, EMPTY), **readable_states(self.active)}
         named = re.search(r"To recover the slots (\S+) from the standby", advice.output)
         if advice.status != AT_RISK or not named:
             raise Failed("diagnose exits with %d, and advises no recovery" % advice.status)
+        # Without a quorum, the surviving shards are unreadable too.
+        lost = slots_in(named[1])
+        before = {probe: EMPTY if probe in lost else state for probe, state in self.data.written.items()}
+        before.update(readable_states(self.active))
         for line in advice.procedure:
             if line == AWAIT_HALT:
                 recorded = self.await_halt(before)
-                if recorded > slots_in(named[1]):
+                if recorded > lost:
                     time.sleep(PATIENCE_SECONDS)  # all nodes must know the new owner
                     self.recover(Advice(self.active), recorded)
                     return
             else:
                 self.run_advice(self.active, line)
-        if slots_in(named[1]) != recorded:
+        if lost != recorded:
             raise Failed("diagnose names other slots than the recorded ones: " + named[1])
         self.active.shards = eventually("the active site serves", self.active.serving_shards)
         backups = [states_in_file(content) for path, content in files.tool_files().items()
