@@ -205,8 +205,11 @@ static bool gossip_fits(const struct cluster *c, const struct cluster_node *n)
 {
     if (n == c->self || n->gossip_mark == c->gossip_sequence)
         return false;
-    if (node_has(n, BUS_NODE_PFAIL | BUS_NODE_HANDSHAKE | BUS_NODE_NOADDR))
+    if (node_has(n, BUS_NODE_PFAIL | BUS_NODE_HANDSHAKE))
         return false; /* those in PFAIL are written besides */
+    /* Its replicas may have missed the FAIL message. */
+    if (node_has(n, BUS_NODE_NOADDR))
+        return node_has(n, BUS_NODE_FAIL) && n->slot_count > 0;
     return (n->link && n->link->up) || n->slot_count > 0 || failure_is_missed(c, n);
 }
 

@@ -49,6 +49,24 @@ static void the_voters_restart_after_a_primary_without_its_files(void **state)
     assert_int_equal(test_net_owner(net, 1, 0), 3);
 }
 
+/* The replica has missed the FAIL message, so only gossip can inform it. */
+static void the_replica_returns_after_a_primary_without_its_files(void **state)
+{
+    (void)state;
+    begin(3, 6);
+    char lost_id[BUS_NAME_SIZE + 1];
+    strcpy(lost_id, cluster_self_id(test_net_node(net, 0)));
+    test_net_crash(net, 0);
+    test_net_crash(net, 3);
+    test_net_restart_empty(net, 0);
+    test_net_run(net, 8000);
+    test_net_restart(net, 3);
+    test_net_run(net, 8000);
+    struct cluster_peer peer;
+    assert_true(cluster_peer_get(test_net_node(net, 3), lost_id, &peer));
+    assert_true(peer.flags & BUS_NODE_FAIL);
+}
+
 /* A voter has one vote per epoch: the elections overlap, in distinct epochs. */
 static void two_die_at_once(void **state)
 {
@@ -376,6 +394,7 @@ int main(void)
         cmocka_unit_test_teardown(a_primary_dies, end),
         cmocka_unit_test_teardown(a_primary_restarts_without_its_files, end),
         cmocka_unit_test_teardown(the_voters_restart_after_a_primary_without_its_files, end),
+        cmocka_unit_test_teardown(the_replica_returns_after_a_primary_without_its_files, end),
         cmocka_unit_test_teardown(two_die_at_once, end),
         cmocka_unit_test_teardown(seven_of_fifteen_die_at_once, end),
         cmocka_unit_test_teardown(a_diverged_replica_ranks_last_until_it_is_repaired, end),
