@@ -64,6 +64,12 @@ def judge(results: Round) -> Verdict:
     return Verdict(best["ns"] / own["ns"], "; ".join(notes), peer=better)
 
 
+def needs_equal_counts(results: Round) -> bool:
+    """If the requests change the data, a faster server reaches another state in the same time. Its replies need not show that:
+    HEXPIRE has the same reply, but far less work, once the fields have a deadline."""
+    return judge(results).shares_differ or any(results[name].get("writes") for name in PEERS)
+
+
 def judge_all(rounds: list[Round]) -> Verdict:
     verdicts = sorted(map(judge, rounds), key=lambda verdict: verdict.ratio)
     return Verdict(statistics.median(v.ratio for v in verdicts), verdicts[0].note) if verdicts[0].ratio else verdicts[0]
@@ -93,6 +99,12 @@ def limit(runs: list[dict[str, Any]]) -> str:
 def limits(rounds: list[Round]) -> tuple[str, str]:
     """Returns the limits of slotwire and of the better peer."""
     return limit([results["slotwire"] for results in rounds]), limit([results[judge(results).peer] for results in rounds])
+
+
+def busy_ratio(results: Round) -> float:
+    """Returns the ratio without the time in which a server has waited for the generator."""
+    verdict = judge(results)
+    return verdict.ratio * float(results[verdict.peer]["server_busy"] / results["slotwire"]["server_busy"])
 
 
 def cell(benchmark: str, times_ns: list[float]) -> str:
@@ -133,6 +145,8 @@ def figures(benchmark: str, measured: dict[str, list[Round]]) -> Iterator[str]:
     yield f"least {min(ratio.median for ratio in ratios.values()):.2f} x"
     if benchmark != DPDK:
         return
+    busy_ratios = [statistics.median(map(busy_ratio, rounds)) for rounds in measured.values()]
+    yield f"geometric_mean_per_busy_second {statistics.geometric_mean(busy_ratios):.2f} x"
     limited = {name: limits(rounds) for name, rounds in measured.items()}
     for side, label in enumerate(("slotwire", "peer")):
         yield f"generator_limits_{label} {sum(pair[side] == 'generator' for pair in limited.values())} cases"

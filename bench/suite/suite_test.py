@@ -63,6 +63,17 @@ class Suite(unittest.TestCase):
         verdict = report.judge(results(**shares, redis={"misses": 0.4}))
         self.assertEqual((verdict.ratio, verdict.failed, verdict.shares_differ), (0, True, True))
 
+    def test_writes_need_equal_counts(self) -> None:
+        self.assertFalse(report.needs_equal_counts(results(redis={"writes": False})))
+        self.assertTrue(report.needs_equal_counts(results(redis={"writes": True})))
+        self.assertTrue(report.needs_equal_counts(results(slotwire={"misses": 0.5}, redis={"misses": 0.4})))
+
+    def test_an_idle_peer_does_not_raise_the_busy_ratio(self) -> None:
+        shares = {"slotwire": {"server_busy": 1, "generator_busy": 0.1}, "redis": {"server_busy": 0.6, "generator_busy": 0.7}}
+        figures = list(report.figures(report.DPDK, {"a": [results(**shares)]}))
+        self.assertIn("geometric_mean 2.00 x", figures)
+        self.assertIn("geometric_mean_per_busy_second 1.20 x", figures)
+
     def test_the_row_names_the_limits(self) -> None:
         def row(own: tuple[float, float], peer: tuple[float, float]) -> str:
             busy = [dict(zip(("server_busy", "generator_busy"), shares)) for shares in (own, peer)]

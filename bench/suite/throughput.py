@@ -46,6 +46,9 @@ class Server:
         fields = info(self.client, "slotwire")
         return int(fields["lcore_busy_cycles"]) / int(fields["tsc_hz"])
 
+    def changes(self) -> int:
+        return int(info(self.client, "persistence")["rdb_changes_since_last_save"])
+
 
 def print_requests(generator: str, load: Load, counts: tuple[int, int], seed: int, to: IO[bytes]) -> None:
     """Writes the requests as RESP. The counts are the connections, and the requests of each."""
@@ -185,7 +188,7 @@ class Contest:
     def run(self, server: Server, number: int) -> dict[str, Any]:
         for other in self.servers.values():
             other.process.send_signal(signal.SIGCONT if other is server else signal.SIGSTOP)
-        busy_before = server.busy_seconds()
+        changes_before, busy_before = server.changes(), server.busy_seconds()
         process = subprocess.run(self.generator_command(server, number), capture_output=True, text=True)
         figures = json.loads(process.stdout or "{}")
         # Error replies also give the exit code 1. The report compares their shares.
@@ -195,7 +198,8 @@ class Contest:
         count, seconds = figures["replies"], figures["seconds"]
         return {"ns": seconds * 1e9 / count, "requests": count, "errors": figures["errors"] / count, "misses": figures["misses"] / count,
                 "bytes": figures["received_bytes"] / count, "server_busy": min(1, (server.busy_seconds() - busy_before) / seconds),
-                "generator_busy": figures["generator"]["utilisation"], "equal_count": bool(self.equal_count), **server.facts}
+                "generator_busy": figures["generator"]["utilisation"], "equal_count": bool(self.equal_count),
+                "writes": server.changes() > changes_before, **server.facts}
 
     def run_all(self, number: int) -> report.Round:
         # A case with a request count consumes its data, and a case without data measures its creation.
@@ -210,10 +214,9 @@ class Contest:
         return {name: server.problem or results.get(name, {}) for name, server in self.servers.items()}
 
     def round(self, number: int) -> report.Round:
-        """If the requests change the share of misses or errors, a faster server reaches another state in the same time.
-        The case then starts again with the same number of requests for all servers."""
+        """Starts the case again with the same number of requests for all servers, if equal times are not comparable."""
         results = self.run_all(number)
-        if self.equal_count or not self.healthy() or not report.judge(results).shares_differ:
+        if self.equal_count or not self.healthy() or not report.needs_equal_counts(results):
             return results
         self.equal_count = math.ceil(max(results[name].get("requests", 0) for name in report.PEERS) / self.case.client.connections)
         self.load_all()
