@@ -27,6 +27,7 @@ struct xdp_socket {
     uint8_t *frames;
     struct rte_mbuf *unfinished;        /* the packet that the next frame continues, or NULL */
     bool discarding;                    /* the next frame continues a packet that was dropped */
+    bool joins_frames;                  /* the kernel has accepted XDP_USE_SG */
     uint64_t packets, bytes, no_buffer; /* relaxed, for xdp_socket_stats() */
     struct xsk_ring_cons completion;
     struct xsk_umem *umem;
@@ -34,22 +35,34 @@ struct xdp_socket {
 };
 
 /* Returns 0 or a negative errno value. */
-static int socket_bind(struct xdp_socket *s, const char *interface, uint32_t queue, uint16_t flags)
+static int socket_create(struct xdp_socket *s, const char *interface, uint32_t queue,
+                         uint16_t flags)
+{
+    const struct xsk_socket_config socket = {.rx_size = XDP_SOCKET_FRAMES,
+                                             .libxdp_flags = XSK_LIBXDP_FLAGS__INHIBIT_PROG_LOAD,
+                                             .bind_flags = XDP_COPY | flags};
+    return xsk_socket__create(&s->socket, interface, queue, s->umem, &s->received, NULL, &socket);
+}
+
+/* Returns 0 or a negative errno value. */
+static int socket_bind(struct xdp_socket *s, const char *interface, uint32_t queue)
 {
     const struct xsk_umem_config umem = {.fill_size = XDP_SOCKET_FRAMES,
                                          .comp_size = COMPLETION_ENTRIES,
                                          .frame_size = XDP_SOCKET_FRAME_BYTES};
-    const struct xsk_socket_config socket = {.rx_size = XDP_SOCKET_FRAMES,
-                                             .libxdp_flags = XSK_LIBXDP_FLAGS__INHIBIT_PROG_LOAD,
-                                             .bind_flags = XDP_COPY | flags};
     int error = xsk_umem__create(&s->umem, s->frames, XDP_SOCKET_LOCKED_BYTES, &s->fill,
                                  &s->completion, &umem);
     if (error != 0)
         return error;
-    return xsk_socket__create(&s->socket, interface, queue, s->umem, &s->received, NULL, &socket);
+    error = socket_create(s, interface, queue, XDP_USE_SG);
+    s->joins_frames = error == 0;
+    /* The second attempt keeps the UMEM, because the kernel releases its locked memory late. */
+    if (error == -EINVAL)
+        error = socket_create(s, interface, queue, 0);
+    return error;
 }
 
-static struct xdp_socket *socket_open(const char *interface, uint32_t queue, uint16_t flags)
+struct xdp_socket *xdp_socket_open(const char *interface, uint32_t queue)
 {
     struct xdp_socket *s = aligned_alloc(RTE_CACHE_LINE_SIZE, RTE_CACHE_LINE_ROUNDUP(sizeof(*s)));
     if (s == NULL)
@@ -58,7 +71,7 @@ static struct xdp_socket *socket_open(const char *interface, uint32_t queue, uin
                                             MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)};
     int error = -ENOMEM;
     if (s->frames != MAP_FAILED)
-        error = socket_bind(s, interface, queue, flags);
+        error = socket_bind(s, interface, queue);
     if (error != 0) {
         xdp_socket_close(s);
         errno = -error;
@@ -69,14 +82,6 @@ static struct xdp_socket *socket_open(const char *interface, uint32_t queue, uin
     for (uint32_t i = 0; i < XDP_SOCKET_FRAMES; i++)
         *xsk_ring_prod__fill_addr(&s->fill, at + i) = (uint64_t)i * XDP_SOCKET_FRAME_BYTES;
     xsk_ring_prod__submit(&s->fill, XDP_SOCKET_FRAMES);
-    return s;
-}
-
-struct xdp_socket *xdp_socket_open(const char *interface, uint32_t queue)
-{
-    struct xdp_socket *s = socket_open(interface, queue, XDP_USE_SG);
-    if (s == NULL && errno == EINVAL)
-        return socket_open(interface, queue, 0);
     return s;
 }
 
@@ -228,7 +233,9 @@ struct xdp_socket_stats xdp_socket_stats(const struct xdp_socket *s)
                                      .missed =
                                          kernel.rx_ring_full + kernel.rx_fill_ring_empty_descs};
     /* rx_dropped also counts the packets that found the fill ring empty. */
-    if (kernel.rx_dropped > kernel.rx_fill_ring_empty_descs)
+    if (s->joins_frames)
+        stats.missed = kernel.rx_ring_full + kernel.rx_dropped;
+    else if (kernel.rx_dropped > kernel.rx_fill_ring_empty_descs)
         stats.too_long = kernel.rx_dropped - kernel.rx_fill_ring_empty_descs;
     return stats;
 }
