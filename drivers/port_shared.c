@@ -207,8 +207,9 @@ static bool port_init(struct shared_port *port, const struct eal *eal)
         if (!queue_init(port, index, &eal->lcore[index]))
             return false;
     }
-    /* The node's listeners are open by now, so the kernel cannot choose one of their ports. */
-    xdp_endpoints_init(&interface->endpoints, &interface->program, interface->lcore_count);
+    /* The node's other listeners are open by now, so the kernel cannot choose their ports. */
+    xdp_endpoints_init(&interface->endpoints, &interface->program, interface->lcore_count,
+                       interface->metrics_port);
     port->watch = host_watch_new(
         &(struct host_watch_options){.interface = interface->name,
                                      .ifindex = interface->ifindex,

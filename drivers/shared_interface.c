@@ -111,7 +111,7 @@ static bool program_attach(struct shared_interface *s, char err[SHARED_ERROR_SIZ
 }
 
 struct shared_interface *shared_interface_open(const char *name, unsigned lcore_count,
-                                               char err[SHARED_ERROR_SIZE])
+                                               uint16_t metrics_port, char err[SHARED_ERROR_SIZE])
 {
     shared_check_await(name);
     if (!shared_check(name, err))
@@ -124,6 +124,7 @@ struct shared_interface *shared_interface_open(const char *name, unsigned lcore_
     snprintf(s->name, sizeof(s->name), "%s", name);
     s->ifindex = if_nametoindex(name);
     s->link_fd = -1;
+    s->metrics_port = metrics_port;
     if (!program_load(s, err) || !senders_open(s, lcore_count, err) || !program_attach(s, err) ||
         !queues_open(s, err)) {
         shared_interface_close(s);

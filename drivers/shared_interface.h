@@ -20,6 +20,7 @@ struct shared_interface {
     int link_fd; /* the program's attachment */
     bool native; /* in the driver, not generic XDP */
     struct xdp_endpoints endpoints; /* zero until shared_port_open() */
+    uint16_t metrics_port;          /* its listener opens after shared_port_open(); 0: none */
     unsigned queue_count;
     struct xdp_socket *queues[XDP_QUEUES_MAX];
     unsigned lcore_count;
@@ -29,6 +30,6 @@ struct shared_interface {
 /* Attaches the program without any endpoint, so the kernel still receives all packets. Waits
  * briefly for the objects of a killed node. Returns NULL with the cause and its remedy in err. */
 struct shared_interface *shared_interface_open(const char *name, unsigned lcore_count,
-                                               char err[SHARED_ERROR_SIZE]);
+                                               uint16_t metrics_port, char err[SHARED_ERROR_SIZE]);
 /* Accepts NULL. */
 void shared_interface_close(struct shared_interface *s);

@@ -38,16 +38,22 @@ static int port_reserve(uint16_t *port)
 }
 
 void xdp_endpoints_init(struct xdp_endpoints *e, const struct xdp_program *program,
-                        unsigned lcore_count)
+                        unsigned lcore_count, uint16_t spared_port)
 {
+    int spared_fd = -1; /* held until the end, so that the kernel does not offer its port again */
     *e = (struct xdp_endpoints){.program = program, .lock = PTHREAD_MUTEX_INITIALIZER};
     while (e->port_count < lcore_count * PORTS_PER_LCORE &&
            e->port_count < XDP_OUTGOING_PORTS_MAX) {
-        e->port_fds[e->port_count] = port_reserve(&e->ports[e->port_count]);
-        if (e->port_fds[e->port_count] < 0)
-            return;
-        e->port_count++;
+        int fd = port_reserve(&e->ports[e->port_count]);
+        if (fd < 0)
+            break;
+        if (e->ports[e->port_count] == spared_port)
+            spared_fd = fd;
+        else
+            e->port_fds[e->port_count++] = fd;
     }
+    if (spared_fd >= 0)
+        close(spared_fd);
 }
 
 void xdp_endpoints_fini(struct xdp_endpoints *e)

@@ -34,9 +34,10 @@ struct xdp_endpoints {
     struct xdp_listener listeners[XDP_LISTENERS_MAX];
 };
 
-/* Reserves outgoing ports for that many lcores, as far as the kernel has some. */
+/* Reserves outgoing ports for that many lcores, as far as the kernel has some. Leaves spared_port
+ * free, unless it is 0. */
 void xdp_endpoints_init(struct xdp_endpoints *e, const struct xdp_program *program,
-                        unsigned lcore_count);
+                        unsigned lcore_count, uint16_t spared_port);
 /* Releases the ports. The program must be detached. */
 void xdp_endpoints_fini(struct xdp_endpoints *e);
 /* As host_net.connection_add(). Takes no lock. */

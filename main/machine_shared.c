@@ -18,11 +18,12 @@ bool machine_shared_open(struct machine *m, const struct port_spec *spec, unsign
                          char err[MACHINE_ERROR_SIZE])
 {
     char why[SHARED_ERROR_SIZE];
+    uint16_t metrics_port = (uint16_t)config_get()->metrics_port;
     uint64_t missing = port_privileges_missing(spec, 0);
     if (missing != 0)
         port_privileges_explain(spec, 0, missing, why, sizeof(why));
     else
-        m->shared = shared_interface_open(spec->target, lcore_count, why);
+        m->shared = shared_interface_open(spec->target, lcore_count, metrics_port, why);
     machine_kernel_drop_capabilities();
     if (m->shared == NULL)
         snprintf(err, MACHINE_ERROR_SIZE, "nic af_xdp:%s,shared: %s", spec->target, why);

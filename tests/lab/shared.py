@@ -130,8 +130,10 @@ def test_access():
 
     # The ports that the node reserves for outgoing connections must not include its own listening ports.
     on(host, "sysctl -qw net.ipv4.ip_local_port_range='40000 40009'")
-    with Shared(host, *OPEN, port=40001):
+    with Shared(host, *OPEN, "metrics-port 40003", port=40001):
         bypassing_client(host, host.ip, 40001)
+        on(host, "sysctl -qw net.ipv4.ip_local_port_range='41000 42000'")
+        within(60, "the node is healthy", lambda: health(host, 40003) == "ok\n")
 
 
 def test_changes():
@@ -286,8 +288,8 @@ def segment_for_old_kernels(peer):
         run("ip", "link", "set", peer, "gso_max_segs", 1)
 
 
-def health(host):
-    return on(host, "curl -s --noproxy '*' http://127.0.0.1:9121/healthz")
+def health(host, port=9121):
+    return on(host, f"curl -s --noproxy '*' http://127.0.0.1:{port}/healthz")
 
 
 def test_removal():
