@@ -25,25 +25,36 @@ void steer_foreign(void *lcore, uint16_t owner, struct rte_mbuf *frame)
         steer_flush(l);
 }
 
-/* Returns how many of `count` frames may enter the ring of `to`. A frame in a ring occupies an mbuf
+/* Returns the number of mbufs in the longest of the frames. */
+static unsigned longest_chain(void *const *frames, unsigned count)
+{
+    unsigned longest = 1;
+    for (unsigned i = 0; i < count; i++) {
+        const struct rte_mbuf *frame = frames[i];
+        longest = RTE_MAX(longest, (unsigned)frame->nb_segs);
+    }
+    return longest;
+}
+
+/* Returns how many of `count` frames may enter the ring of `to`. A frame in a ring occupies mbufs
  * of the forwarding lcore, whose pool is smaller than the rings of a few stalled lcores. */
-static unsigned frames_allowed(const struct lcore *l, const struct lcore *to, unsigned count)
+static unsigned frames_allowed(const struct lcore *l, const struct lcore *to, void *const *frames,
+                               unsigned count)
 {
     const struct rte_mempool *pool = l->config.queue->pool;
-    unsigned guaranteed = pool->size / STEER_GUARANTEED_SHARE / l->config.steering->lcore_count;
-    unsigned waiting = rte_ring_count(to->steered);
-    if (waiting + count <= guaranteed)
-        return count;
     if (rte_mempool_ops_get_count(pool) >= pool->size / STEER_RESERVE_SHARE)
         return count;
+    unsigned mbufs = pool->size / STEER_GUARANTEED_SHARE / l->config.steering->lcore_count;
+    unsigned guaranteed = RTE_MAX(mbufs / longest_chain(frames, count), 1u);
+    unsigned waiting = rte_ring_count(to->steered);
     if (waiting >= guaranteed)
         return 0;
-    return guaranteed - waiting;
+    return RTE_MIN(count, guaranteed - waiting);
 }
 
 static void forward(const struct lcore *l, struct lcore *to, void *const *frames, unsigned count)
 {
-    unsigned allowed = frames_allowed(l, to, count);
+    unsigned allowed = frames_allowed(l, to, frames, count);
     unsigned taken = rte_ring_mp_enqueue_burst(to->steered, frames, allowed, NULL);
     metric_add(rx_steered, taken);
     for (unsigned i = taken; i < count; i++) {

@@ -441,6 +441,25 @@ static void test_a_stalled_lcore_leaves_a_reserve(void **state)
     free(held);
 }
 
+/* A large segment is one frame in the ring, but occupies many mbufs. */
+static void test_forwarded_chains_leave_a_reserve(void **state)
+{
+    enum { CHAIN_MBUFS = 40 };
+    struct lcore *l = container_from(node_worker(*state, 0), struct lcore, worker);
+    struct rte_mempool *pool = l->config.queue->pool;
+    struct rte_mbuf *parts[CHAIN_MBUFS], *frames[STEER_BATCH];
+    for (unsigned i = 0; i < pool->size / CHAIN_MBUFS; i++) {
+        assert_int_equal(rte_pktmbuf_alloc_bulk(pool, parts, CHAIN_MBUFS), 0);
+        for (unsigned j = 1; j < CHAIN_MBUFS; j++)
+            assert_int_equal(rte_pktmbuf_chain(parts[0], parts[j]), 0);
+        steer_foreign(l, 1, parts[0]);
+        steer_flush(l);
+    }
+    assert_true(rte_mempool_avail_count(pool) > pool->size / STEER_RESERVE_SHARE / 2);
+    while (!rte_ring_empty(l->peers[1]->steered))
+        rte_pktmbuf_free_bulk(frames, steer_receive(l->peers[1], frames, STEER_BATCH));
+}
+
 static void *lcore_end(void *lcore)
 {
     lcore_stop(lcore);
@@ -519,6 +538,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_ping, node_setup_two, node_teardown),
         cmocka_unit_test_setup_teardown(test_forwarding_in_batches, node_setup_two, node_teardown),
         cmocka_unit_test_setup_teardown(test_a_stalled_lcore_leaves_a_reserve, node_setup_two,
+                                        node_teardown),
+        cmocka_unit_test_setup_teardown(test_forwarded_chains_leave_a_reserve, node_setup_two,
                                         node_teardown),
         cmocka_unit_test_setup_teardown(test_publishers_do_not_wait_for_a_stalled_lcore,
                                         node_setup_two, node_teardown),
