@@ -110,11 +110,20 @@ static void view_follow(struct standby *s, const struct cluster_view *view)
         enum site_break_kind kind = arrival_kind(before, now, h->primary && view->primary);
         arrivals[kind - BREAK_IMPORT].slots[slot / 64] |= UINT64_C(1) << slot % 64;
     }
+    /* If a replica gets slots with a new primary, they have not moved, and it lacks their data. */
+    const char *primary_id = view->nodes[view->self_primary].id;
+    bool joins = !view->primary && strcmp(primary_id, h->primary_id) != 0;
+    for (unsigned i = 0; h->has_data && i < count_of(arrivals); i++) {
+        if (standby_slots_first(arrivals[i].slots) == SLOTS)
+            continue;
+        if (joins)
+            h->replid[0] = '\0';
+        else
+            break_keep(s, &arrivals[i]);
+    }
+    memcpy(h->primary_id, primary_id, sizeof(h->primary_id));
     h->primary = view->primary;
     h->view_version = view->version;
-    for (unsigned i = 0; h->has_data && i < count_of(arrivals); i++)
-        if (standby_slots_first(arrivals[i].slots) < SLOTS)
-            break_keep(s, &arrivals[i]);
 }
 
 /* ---- forks ---- */

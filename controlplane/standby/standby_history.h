@@ -7,6 +7,7 @@
  *
  * Owner: the control thread. Bound: HISTORY_BREAKS_MAX, beyond which the oldest are forgotten. */
 #pragma once
+#include "bus_wire.h"
 #include "site_proof.h"
 
 struct standby;
@@ -33,6 +34,7 @@ struct standby_history {
 
     uint64_t view_version;
     bool primary;
+    char primary_id[BUS_NAME_SIZE + 1]; /* of its shard */
     uint8_t states[SLOTS]; /* in that view */
 };
 

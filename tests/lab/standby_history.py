@@ -122,6 +122,26 @@ def failover_tails():
             expect_halt(standby, data, "0-16383")
 
 
+def add_node(node, cluster, *directives):
+    """Returns once the node records its history, as it does when an operator types the next command."""
+    boot(node, *directives)
+    ok(node, "CLUSTER", "MEET", cluster.nodes[0].host, cluster.nodes[0].port)
+    await_site(Cluster([node]), "role", "active")
+    all_ok([*cluster.nodes, node])
+
+
+def replica_without_data():
+    """A new replica takes over before its first synchronisation, and its former primary then testifies."""
+    active, standby = pair((1, 0), (1, 0))
+    (old,), new, data = active.nodes, NODES[2], standby.data()
+    add_node(new, active)
+    with link_down(active, Cluster([new])):
+        ok(new, "CLUSTER", "REPLICATE", old.id())
+        time.sleep(0.5)
+        promote(new, "TAKEOVER")
+    expect_halt(standby, data, "0-16383")
+
+
 def replaced_machines():
     """During an outage, a first replacement keeps the proof. A second one removes its last witness."""
     active, standby = pair((1, 0, AOF), (1, 0))
@@ -131,8 +151,7 @@ def replaced_machines():
             time.sleep(8)
             for _ in range(replacements):
                 (old,), new = active.nodes, next(spares)
-                boot(new, AOF)
-                ok(new, "CLUSTER", "MEET", old.host, old.port)
+                add_node(new, active, AOF)
                 await_reply(new, b"OK", "CLUSTER", "REPLICATE", old.id())
                 await_link(new)
                 time.sleep(1)
@@ -237,4 +256,5 @@ def migrations():
     expect("the keys", sum(standby.each("DBSIZE").values()), keys)
 
 
-run_cases(replica_with_old_snapshot, aof_tails, failover_tails, replaced_machines, saved_copies, unproved_wipe, migrations)
+run_cases(replica_with_old_snapshot, aof_tails, failover_tails, replica_without_data, replaced_machines, saved_copies,
+          unproved_wipe, migrations)
