@@ -86,7 +86,7 @@ static bool concerns(const struct site_break *b, unsigned slot, int64_t since_ms
 static bool has_arrived(const struct site_evidence *e, unsigned slot, int64_t since_ms)
 {
     for (unsigned i = 0; i < e->count; i++)
-        if (e->breaks[i].kind >= BREAK_IMPORT && concerns(&e->breaks[i], slot, since_ms))
+        if (site_break_is_arrival(&e->breaks[i]) && concerns(&e->breaks[i], slot, since_ms))
             return true;
     return false;
 }

@@ -34,6 +34,11 @@ struct site_break {
     uint64_t keys; /* only for standbys up to version 0.4 */
 };
 
+static inline bool site_break_is_arrival(const struct site_break *b)
+{
+    return b->kind > BREAK_FOLLOWED;
+}
+
 /* Appends "KIND/TIME/KEYS/LIMIT/OFFSET/RANGES/ID/PARENT;". */
 void site_break_print(struct text *out, const struct site_break *b);
 /* Removes the first break from the text. Returns false if there is none, or an invalid one. The

@@ -63,7 +63,11 @@ static void view_follow(struct standby *s, const struct cluster_view *view)
     for (unsigned slot = 0; slot < SLOTS && view->self_primary != CLUSTER_VIEW_NONE; slot++)
         if ((view->slots[slot] & CLUSTER_VIEW_OWNER) == view->self_primary)
             s->slots[slot / 64] |= UINT64_C(1) << (slot % 64);
-    if (!first && !site_role_writes(s->record.role))
+    if (site_role_writes(s->record.role))
+        return;
+    if (first) /* an epoch is the time at which it has started */
+        standby_history_arrivals(&s->history, (int64_t)s->record.epoch, s->migrated);
+    else
         migrations_follow(s, view, before);
 }
 

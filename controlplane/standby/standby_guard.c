@@ -67,8 +67,10 @@ static enum site_verdict slot_judge(const struct standby *s, const struct site_e
 {
     if (at->state != SITE_SLOT_NONE)
         return site_proof_judge(e, at, slot);
-    if (!slots_have(s->migrated, slot) || s->complete_ms == 0)
+    if (!slots_have(s->migrated, slot))
         return SITE_CONTAINED;
+    if (s->complete_ms == 0)
+        return SITE_UNPROVED;
     return site_proof_judge(e, &(struct site_position){.time_ms = (int64_t)s->complete_ms}, slot);
 }
 

@@ -64,21 +64,21 @@ static void breaks_save(struct standby *s)
     free(text.data);
 }
 
-static void slots_join(struct site_break *to, const struct site_break *from)
+static void slots_join(uint64_t to[SLOTS / 64], const struct site_break *from)
 {
     for (unsigned i = 0; i < SLOTS / 64; i++)
-        to->slots[i] |= from->slots[i];
+        to[i] |= from->slots[i];
 }
 
 static void break_keep(struct standby *s, struct site_break *b)
 {
     struct standby_history *h = &s->history;
     if (b->kind == BREAK_IMPORT && h->count > 0 && h->kept[h->count - 1].what.kind == b->kind)
-        slots_join(b, &h->kept[--h->count].what); /* a reshard has many batches */
+        slots_join(b->slots, &h->kept[--h->count].what); /* a reshard has many batches */
     if (h->count == HISTORY_BREAKS_MAX) {
         struct site_break forgotten = {.kind = BREAK_UNKNOWN, .time_ms = h->kept[1].what.time_ms};
-        slots_join(&forgotten, &h->kept[0].what);
-        slots_join(&forgotten, &h->kept[1].what);
+        slots_join(forgotten.slots, &h->kept[0].what);
+        slots_join(forgotten.slots, &h->kept[1].what);
         h->kept[1].what = forgotten;
         memmove(h->kept, h->kept + 1, --h->count * sizeof(*h->kept));
     }
@@ -243,6 +243,16 @@ void standby_history_save(struct standby *s)
     int64_t step_ms = wall_ms_at(h->started_us) - h->saved_start_ms;
     if (h->unsaved || step_ms > CLOCK_STEP_MS || step_ms < -CLOCK_STEP_MS)
         breaks_save(s);
+}
+
+void standby_history_arrivals(const struct standby_history *h, int64_t since_ms,
+                              uint64_t slots[SLOTS / 64])
+{
+    for (unsigned i = 0; i < h->count; i++) {
+        struct site_break b = break_date(&h->kept[i], INT64_MAX);
+        if (site_break_is_arrival(&b) && b.time_ms > since_ms)
+            slots_join(slots, &b);
+    }
 }
 
 /* A standby up to version 0.4 knows restarts and adoptions, and waits until there is a load. */

@@ -44,4 +44,7 @@ void standby_history_init(struct standby *s);
 void standby_history_follow(struct standby *s);
 /* Has nodes.conf saved after a new break or a step of the wall clock. */
 void standby_history_save(struct standby *s);
+/* Adds the slots that have arrived in this shard after that time. */
+void standby_history_arrivals(const struct standby_history *h, int64_t since_ms,
+                              uint64_t slots[SLOTS / 64]);
 void standby_history_print(const struct standby *s, struct text *out);

@@ -234,14 +234,14 @@ def unproved_wipe():
     expect_halt(standby, data, "0-16383")
 
 
+def move(cluster, first, last, source, target):
+    ok(cluster.nodes[source], "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", first, last, "NODE", cluster.nodes[target].id())
+    within(30, "the slots have moved", lambda: cluster.owner(first) is cluster.nodes[target])
+
+
 def migrations():
     """They need no copy at either site, and do not hide a loss."""
     active, standby = pair((2, 0, 'save ""'), (2, 0))
-
-    def move(cluster, first, last, source, target):
-        ok(cluster.nodes[source], "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", first, last, "NODE", cluster.nodes[target].id())
-        within(30, "the slots have moved", lambda: cluster.owner(first) is cluster.nodes[target])
-
     for cluster in active, standby:
         move(cluster, 0, 999, 0, 1)
         expect_follows(active, standby)
@@ -256,5 +256,17 @@ def migrations():
     expect("the keys", sum(standby.each("DBSIZE").values()), keys)
 
 
+def restart_after_migration():
+    """The standby's slots have no position after their migration, and their new owner forgets their age."""
+    active, standby = pair((2, 0, 'save ""'), (2, 0, AOF, "cluster-allow-replica-migration no"))
+    keys = len(standby.data())
+    with link_down(active, standby):
+        move(standby, 8192, 16383, 1, 0)
+        time.sleep(2)
+        restart(standby.nodes[0], active.nodes[1])
+    await_site(standby, "lost_slots", "8192-16383")
+    expect("the keys", sum(standby.each("DBSIZE").values()), keys)
+
+
 run_cases(replica_with_old_snapshot, aof_tails, failover_tails, replica_without_data, replaced_machines, saved_copies,
-          unproved_wipe, migrations)
+          unproved_wipe, migrations, restart_after_migration)
