@@ -9,8 +9,9 @@
 
 /* ---- text ---- */
 
-static const char *const kind_names[BREAK_KINDS] = {
-    "rename", "failover", "aof", "snapshot", "empty", "followed", "import", "adoption", "unknown"};
+static const char *const kind_names[BREAK_KINDS] = {"rename",   "failover", "aof",     "snapshot",
+                                                    "empty",    "followed", "relayed", "import",
+                                                    "adoption", "unknown"};
 
 void site_break_print(struct text *out, const struct site_break *b)
 {
@@ -152,6 +153,8 @@ static enum site_verdict break_judge(const struct site_evidence *e, const struct
     switch (b->kind) {
     case BREAK_IMPORT:
         return SITE_CONTAINED;
+    case BREAK_RELAYED: /* the removed node may have had the slot in between */
+        return b->time_ms - CLOCK_SKEW_MS > at->time_ms ? SITE_UNPROVED : SITE_CONTAINED;
     case BREAK_EMPTY:
     case BREAK_ADOPTION:
         return SITE_EMPTIED;

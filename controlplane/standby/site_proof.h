@@ -16,6 +16,7 @@ enum site_break_kind {
     BREAK_EMPTY,    /* it has started without data */
     BREAK_FOLLOWED, /* a fork of unknown cause, as a replica or a reply to INFO shows it */
     /* Arrivals. */
+    BREAK_RELAYED,  /* by a migration, but a node has been removed since, with its breaks */
     BREAK_IMPORT,   /* by a migration */
     BREAK_ADOPTION, /* from no owner or a failing one, without their data */
     BREAK_UNKNOWN,  /* by other means; also stands for breaks that have been forgotten */

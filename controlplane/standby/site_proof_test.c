@@ -107,6 +107,8 @@ static void a_migrated_slot_needs_every_witness(void **state)
     EXPECT(SITE_LOST, C, MIGRATED FORK("snapshot", 55000, 0, 499, B, A));
     EXPECT(SITE_CONTAINED, C, MIGRATED FORK("snapshot", 55000, 0, 500, B, A));
     EXPECT(SITE_CONTAINED, D, MIGRATED FORK("failover", 70000, 0, 9, D, C));
+    EXPECT(SITE_CONTAINED, C, START_OF_A OTHER_SHARD ARRIVAL("relayed", 55000));
+    EXPECT(SITE_UNPROVED, C, START_OF_A OTHER_SHARD ARRIVAL("relayed", 55001));
     /* These files may be from before the slot's arrival. */
     EXPECT(SITE_UNPROVED, D, MIGRATED FORK("snapshot", 70000, 55000, 9, D, C));
     EXPECT(SITE_UNPROVED, D, MIGRATED FORK("aof", 70000, 40000, 9, D, C));

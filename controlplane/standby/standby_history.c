@@ -97,6 +97,18 @@ static enum site_break_kind arrival_kind(uint8_t before, uint8_t now, bool leads
     return imported ? BREAK_IMPORT : BREAK_UNKNOWN;
 }
 
+/* A removed node can no longer report what has happened to the slots that it has passed on. */
+static void members_follow(struct standby_history *h, const struct cluster_view *view)
+{
+    for (unsigned i = 0; view->node_count < h->node_count && i < h->count; i++) {
+        if (h->kept[i].what.kind == BREAK_IMPORT) {
+            h->kept[i].what.kind = BREAK_RELAYED;
+            h->unsaved = true;
+        }
+    }
+    h->node_count = view->node_count;
+}
+
 static void view_follow(struct standby *s, const struct cluster_view *view)
 {
     struct standby_history *h = &s->history;
@@ -121,6 +133,7 @@ static void view_follow(struct standby *s, const struct cluster_view *view)
         else
             break_keep(s, &arrivals[i]);
     }
+    members_follow(h, view);
     memcpy(h->primary_id, primary_id, sizeof(h->primary_id));
     h->primary = view->primary;
     h->view_version = view->version;

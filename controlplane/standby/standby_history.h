@@ -33,9 +33,10 @@ struct standby_history {
     bool led;                      /* it was a primary then */
 
     uint64_t view_version;
+    uint32_t node_count;
     bool primary;
     char primary_id[BUS_NAME_SIZE + 1]; /* of its shard */
-    uint8_t states[SLOTS]; /* in that view */
+    uint8_t states[SLOTS];              /* in that view */
 };
 
 /* Takes the breaks of nodes.conf. */

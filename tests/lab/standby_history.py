@@ -268,5 +268,27 @@ def restart_after_migration():
     expect("the keys", sum(standby.each("DBSIZE").values()), keys)
 
 
+def removed_relay():
+    """During an outage, a shard gets slots, loses their keys, passes the slots on and is removed."""
+    active, standby = pair((2, 0), (1, 0, "rdbcompression no"))
+    relay = NODES[3]
+    ok(active, "SET", "{b}precious", "only in the copy")  # in slot 3300
+    await_equal(active, standby)
+    with link_down(active, standby):
+        add_node(relay, active, 'save ""')
+        active.nodes.append(relay)
+        name = relay.id()
+        move(active, 3000, 3999, 0, 2)
+        time.sleep(6)
+        restart(relay)
+        all_ok(active.nodes)
+        move(active, 3000, 3999, 2, 1)
+        time.sleep(1)
+        active.nodes.pop().kill()
+        active.each("CLUSTER", "FORGET", name)
+    expect_follows(active, standby, 1)
+    expect("the key is in the file", b"only in the copy" in copies(standby)[0].read_bytes(), True)
+
+
 run_cases(replica_with_old_snapshot, aof_tails, failover_tails, replica_without_data, replaced_machines, saved_copies,
-          unproved_wipe, migrations, restart_after_migration)
+          unproved_wipe, migrations, restart_after_migration, removed_relay)
