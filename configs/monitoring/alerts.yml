@@ -249,6 +249,13 @@ groups:
           summary: "Standby {{ $labels.instance }} is {{ $value | humanizeDuration }} behind the active site."
           runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwirestandbylagging
 
+      - alert: SlotwireSiteSavedCopy
+        expr: slotwire_site_saved_copies > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has saved data that the active site may lack."
+          runbook: /usr/share/doc/slotwire/docs/operations/alerts.md#slotwiresitesavedcopy
+
       - alert: SlotwireSiteStopped
         expr: |
           slotwire_site_role_info{site_role=~"demoted|promoting|aborting|fenced|saving|halted"}

@@ -465,7 +465,8 @@ def site_faults(alerts):
     ACTIVE_SITE.resume()
     alerts.await_quiet(ACTIVE_SITE, STANDBY_SITE)
     alerts.cause(ACTIVE_SITE, "SiteStopped", promote)
-    site(ACTIVE_SITE, "FOLLOW", STANDBY_SITE)
+    alerts.cause(ACTIVE_SITE, "SiteSavedCopy", lambda: site(ACTIVE_SITE, "FOLLOW", STANDBY_SITE))
+    ACTIVE_SITE.file(field(ACTIVE_SITE, "site_saved_copy_last")).unlink()
     alerts.await_quiet(ACTIVE_SITE, STANDBY_SITE)
 
 
