@@ -78,11 +78,21 @@ static void flags_parse(struct listed_node *node, char *text)
     }
 }
 
+/* [SLOT->-ID] or [SLOT-<-ID] */
+static bool open_slot_parse(struct node_list *list, const char *word)
+{
+    if (!number_parse(word + 1, strcspn(word + 1, "-"), SLOTS - 1, &list->open_slot))
+        return false;
+    uint8_t *bitmap = strstr(word, "-<-") ? list->importing : list->migrating;
+    bitmap[list->open_slot / 8] |= (uint8_t)(1u << list->open_slot % 8);
+    return true;
+}
+
 static bool slots_parse(struct node_list *list, const char *word)
 {
     unsigned first, last;
     if (word[0] == '[')
-        return number_parse(word + 1, strcspn(word + 1, "-"), SLOTS - 1, &list->open_slot);
+        return open_slot_parse(list, word);
     if (!slot_range_parse(word, &first, &last))
         return false;
     for (unsigned slot = first; slot <= last; slot++) {
@@ -126,6 +136,8 @@ bool node_list_parse(struct node_list *list, const char *text, size_t len)
     list->count = 0;
     list->myself = NODE_NONE;
     list->open_slot = SLOTS;
+    memset(list->migrating, 0, sizeof(list->migrating));
+    memset(list->importing, 0, sizeof(list->importing));
     memset(list->owners, 0xff, sizeof(list->owners));
     char *copy = strndup(text, len);
     bool ok = copy && list->nodes;

@@ -29,7 +29,14 @@ struct node_list {
     unsigned myself;
     unsigned open_slot;     /* one that is MIGRATING or IMPORTING, or SLOTS */
     uint16_t owners[SLOTS]; /* indexes into nodes, or NODE_NONE */
+    /* Bitmaps of the open slots, for node_list_has(). */
+    uint8_t migrating[SLOTS / 8], importing[SLOTS / 8];
 };
+
+static inline bool node_list_has(const uint8_t bitmap[SLOTS / 8], unsigned slot)
+{
+    return bitmap[slot / 8] >> slot % 8 & 1;
+}
 
 /* Overwrites the list. Returns false, and leaves it empty, if the text is malformed or if memory is
  * exhausted. */

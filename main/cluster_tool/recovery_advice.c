@@ -195,3 +195,51 @@ void recovery_advise(const struct survey *s, const struct domain_map *map,
     }
     free(ranges);
 }
+
+/* Marks the slots that a member is migrating. If its view is unknown, that may be any of its own.
+ */
+static void migrating_add(struct hash_slot_set *to, struct survey *s, unsigned index)
+{
+    struct member *m = &s->members[index];
+    struct node_list view;
+    if (m->report.len > 0 && !m->has_open_slot)
+        return;
+    if (m->report.len == 0 || !survey_view(&m->client, &view)) {
+        slots_add(to, s, index);
+        return;
+    }
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (node_list_has(view.migrating, slot))
+            hash_slot_set_add(to, slot, slot);
+    node_list_free(&view);
+}
+
+void stray_keys_advise(struct survey *s)
+{
+    struct hash_slot_set migrating = {0};
+    slots_add(&migrating, s, NODE_NONE);
+    for (unsigned i = 0; i < s->list.count; i++)
+        migrating_add(&migrating, s, i);
+    for (struct member *m = s->members; m < s->members + s->list.count; m++) {
+        struct hash_slot_set strays = {0};
+        struct node_list view;
+        if (!m->has_open_slot || !survey_view(&m->client, &view))
+            continue;
+        for (unsigned slot = 0; slot < SLOTS; slot++)
+            if (node_list_has(view.importing, slot) && !hash_slot_set_has(&migrating, slot))
+                hash_slot_set_add(&strays, slot, slot);
+        node_list_free(&view);
+        char *ranges = ranges_text(&strays, ",-");
+        if (ranges)
+            tool_print(
+                "Warning: %s is importing the slots %s, but their owners are not migrating them. "
+                "That prevents slot moves, and a backup or restore without --slots. If the node "
+                "has "
+                "restarted from files that predate the slots' move, its keys in them are outdated, "
+                "and '--cluster fix' would bring deleted keys back: run CLUSTER FLUSHSLOT SLOT and "
+                "CLUSTER SETSLOT SLOT STABLE on it for each slot. If a key-by-key move was "
+                "interrupted instead, run 'redis-cli --cluster fix'.",
+                m->client.name, ranges + 1);
+        free(ranges);
+    }
+}

@@ -165,7 +165,8 @@ static bool ownership_read(struct member *m, struct hash_slot_set *slots, char e
     for (unsigned slot = 0; slot < SLOTS; slot++)
         if (view.owners[slot] != view.myself)
             slots->words[slot / 64] &= ~(UINT64_C(1) << slot % 64);
-    bool serves = view.open_slot == SLOTS && member_shows(m, "cluster_state", "ok");
+    bool serves = survey_open_slot(m->client.options, &view) == SLOTS &&
+                  member_shows(m, "cluster_state", "ok");
     node_list_free(&view);
     if (!copy_is_complete(m, slots))
         return TOOL_FAIL("%s is a standby without a complete copy", m->client.name);

@@ -355,6 +355,7 @@ static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map
                    "cluster-config-file, ask another. Otherwise run create, or CLUSTER "
                    "ADDSLOTSRANGE.",
                    unowned, name_of(s, s->list.myself));
+    stray_keys_advise(s);
     stopped += site_report(s);
     struct standbys standbys;
     standby_search(s, &standbys);

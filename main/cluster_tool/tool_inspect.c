@@ -197,11 +197,7 @@ static bool view_read(struct survey *s, uint32_t index)
         tool_print("Warning: %s. Its links are not checked.", c->error);
         return true;
     }
-    if (view.open_slot < SLOTS && s->options->command == COMMAND_DIAGNOSE)
-        tool_print("Warning: slot %u is open on %s, which prevents backup and restore. If that "
-                   "node has restarted with outdated keys of slots that it had given away, delete "
-                   "those keys, and run CLUSTER SETSLOT STABLE for each such slot.",
-                   view.open_slot, c->name);
+    s->members[index].has_open_slot = view.open_slot < SLOTS;
     bool is_member = strcmp(view.nodes[view.myself].id, s->list.nodes[index].id) == 0;
     if (!is_member && view.nodes[view.myself].slots == 0) {
         node_list_free(&view);

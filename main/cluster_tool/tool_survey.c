@@ -21,6 +21,21 @@ bool survey_view(struct tool_client *c, struct node_list *view)
     return false;
 }
 
+static unsigned first_wanted(const struct tool_options *o, const uint8_t *bitmap)
+{
+    unsigned slot = 0;
+    while (slot < SLOTS && !(o->slots[slot] && node_list_has(bitmap, slot)))
+        slot++;
+    return slot;
+}
+
+unsigned survey_open_slot(const struct tool_options *o, const struct node_list *view)
+{
+    if (o->has_slots && (o->command == COMMAND_BACKUP || o->command == COMMAND_RESTORE))
+        return first_wanted(o, view->migrating);
+    return view->open_slot;
+}
+
 bool job_is_finished(const redisReply *job)
 {
     const char *state = reply_text(job, "state");
@@ -172,12 +187,25 @@ static enum health view_compare(const struct survey *s, unsigned index,
     if (strcmp(view->nodes[view->myself].id, s->list.nodes[index].id) != 0)
         return VERDICT(BROKEN, reason, "The node at %s is not the cluster's member %s", name,
                        s->list.nodes[index].id);
-    if (view->open_slot < SLOTS)
+    unsigned open_slot = survey_open_slot(s->options, view);
+    if (open_slot < SLOTS && node_list_has(view->importing, open_slot))
+        return VERDICT(BROKEN, reason,
+                       "Slot %u is open on %s. If its owner lists it as migrating, let that "
+                       "key-by-key migration finish, or run 'valkey-cli --cluster fix' (redis-cli, "
+                       "if only database 0 is used). Otherwise its keys there may be outdated: run "
+                       "'slotwire cluster diagnose'",
+                       open_slot, name);
+    if (open_slot < SLOTS)
         return VERDICT(BROKEN, reason,
                        "Slot %u is open on %s: a key-by-key migration is running or was "
                        "interrupted. Let it finish, or run 'valkey-cli --cluster fix' "
                        "(redis-cli, if only database 0 is used)",
-                       view->open_slot, name);
+                       open_slot, name);
+    unsigned imported = first_wanted(s->options, view->importing);
+    if (imported < SLOTS)
+        tool_print("Warning: %s is importing slot %u. This command uses only the keys of a slot's "
+                   "owner. See 'slotwire cluster diagnose'.",
+                   name, imported);
     for (unsigned slot = 0; slot < SLOTS; slot++) {
         if (strcmp(owner_id(view, slot), owner_id(&s->list, slot)) != 0)
             return VERDICT(UNSETTLED, reason, "%s and %s disagree about the owner of slot %u", name,

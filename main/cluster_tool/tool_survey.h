@@ -17,6 +17,7 @@ struct member {
     const char *unseen_by; /* for check: a member that suspects or lacks it, or NULL */
     bool linked;           /* for check: some member has a link to it, and does not suspect it */
     bool warned;           /* the user has been told that it does not answer */
+    bool has_open_slot;    /* for diagnose */
     unsigned claim_end;    /* 1 + the last slot that it owns in its own view; 0: none */
     struct text report;    /* for member_field(); empty if it has not answered */
     uint64_t used_memory, maxmemory; /* the use that counts against the limit; 0 if unknown */
@@ -39,8 +40,9 @@ struct survey {
 
 /* Only lists the members, in whatever state they are. */
 bool survey_list(struct survey *s);
-/* Succeeds if every slot has a reachable owner, no slot is open, and the primaries agree. It waits
- * for running migrations without a limit, and for other transient states up to the timeout. */
+/* Succeeds if every slot has a reachable owner, no open slot prevents the command, and the
+ * primaries agree. It waits for running migrations without a limit, and for other transient states
+ * up to the timeout. */
 bool survey_discover(struct survey *s);
 /* Fails only if the chosen metric is unavailable. */
 bool survey_measure(struct survey *s);
@@ -53,5 +55,8 @@ unsigned survey_find(const struct survey *s, const char *name);
 unsigned survey_shard_primary(struct survey *s, unsigned index);
 /* Reads a node's CLUSTER NODES. Returns false with the client's error set, and prints nothing. */
 bool survey_view(struct tool_client *c, struct node_list *view);
+/* Returns an open slot of a node's view that prevents the command, or SLOTS. A backup or restore of
+ * some slots only needs their owners to have all keys that clients can see. */
+unsigned survey_open_slot(const struct tool_options *o, const struct node_list *view);
 /* Returns true if an entry of CLUSTER GETSLOTMIGRATIONS is in a final state. */
 bool job_is_finished(const redisReply *job);

@@ -106,6 +106,40 @@ def lost_shard():
         run("diagnose", active.nodes[0], timeout=())
 
 
+def given_away():
+    """A primary restarts with outdated keys of slots that it has given away. One of those is lost at its new owner too."""
+    active, standby = pair((2, 0), (1, 0))
+    a, b = active.nodes
+    slot = key_slot(b"b")
+    active.load(("SET", "{b}%d" % n, n) for n in range(5))
+    for node in a, b:
+        ok(node, "SAVE")
+    run("reshard", a, "--to", b.host, "--slots", slot, "--yes")
+    active.load([("DEL", "{b}0"), ("SET", "{a}later", 1)])
+    time.sleep(2)
+    await_equal(active, standby)
+    data = active.data()
+    for node in a, b:
+        restart(active, node)
+    await_site(standby, "role", "halted")
+    time.sleep(3)
+    for step in advice(active, "%r is importing the slots %d-%d" % (a, slot, slot), "from the standby"):
+        perform(step)
+    run("backup", a, "/unrelated", "--slots", "0-99")
+    run("backup", a, "/all", code=1, shows=["may be outdated"])
+    ok(a, "CLUSTER", "FLUSHSLOT", slot)
+    ok(a, "CLUSTER", "SETSLOT", slot, "STABLE")
+    expect("the data", active.data(), data)
+    await_equal(active, standby)
+
+    ok(b, "CLUSTER", "SETSLOT", 7, "IMPORTING", a.id())
+    ok(a, "CLUSTER", "SETSLOT", 7, "MIGRATING", b.id())
+    expect("advice to delete keys of a running move", "FLUSHSLOT" in run("diagnose", a, timeout=()), False)
+    run("backup", a, "/moving", "--slots", "0-99", code=1, shows=["Slot 7 is open"])
+    run("restore", a, "/unrelated", "--slots", "0-99", "--flush", "--yes", code=1, shows=["Slot 7 is open"])
+    run("restore", a, "/unrelated", "--slots", "8-99", "--flush", "--yes")
+
+
 def some_slots():
     """A backup with --slots needs only those to be complete, and cannot be used to flush the others."""
     active, standby, spare = clusters((2, 0), (1, 0), (1, 0))
@@ -150,11 +184,9 @@ def deleted_slot():
     cluster, = clusters((3, 0, "cluster-require-full-coverage no"))
     a, b, _ = cluster.nodes
     await_run("diagnose", a)
-    ok(b, "CLUSTER", "SETSLOT", 7, "IMPORTING", a.id())
-    run("diagnose", a, shows=["slot 7 is open on %r" % b])
     ok(b, "CLUSTER", "DELSLOTS", 6000)
     for command in "diagnose", "check":
         run(command, a, code=AT_RISK, shows=["1 slots have no owner"])
 
 
-run_cases(older_snapshot, lost_shard, some_slots, dead_reverse_link, every_slot, deleted_slot)
+run_cases(older_snapshot, lost_shard, given_away, some_slots, dead_reverse_link, every_slot, deleted_slot)
