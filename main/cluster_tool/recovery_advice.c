@@ -116,8 +116,9 @@ static void standby_recovery_print(const struct survey *s, const struct domain_m
                ranges);
     /* The standby may still be waiting for a failover in another shard that has lost data. */
     if (adoption_print(s, map, heir))
-        tool_print("    Wait until the site-status of the standby shows the role halted. If it "
-                   "names further slots, stop here and run diagnose again.");
+        tool_print(
+            "    Wait until the site-status of the standby shows the role halted. If it "
+            "names further slots, or the backup has no keys, stop here and run diagnose again.");
     tool_print("    slotwire cluster backup %s BACKUP-%lld-active --slots %s", heir->name, now_s,
                ranges);
     tool_print("    slotwire cluster restore %s BACKUP-%lld-standby --slots %s --flush", heir->name,

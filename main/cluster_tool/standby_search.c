@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #define PEER_TIMEOUT_S 4 /* an address may belong to a node that is long gone */
+#define VERDICT_MS 5000  /* for a standby to reconnect to its source, and to check it */
 
 static bool has_lost_data(const struct member *peer)
 {
@@ -129,6 +130,44 @@ bool standbys_check(const struct survey *active, bool (*check)(struct site *stan
             other_close(other);
     }
     return passed;
+}
+
+static uint64_t latest_clock_ms(const struct survey *s)
+{
+    uint64_t latest_us = 0;
+    for (unsigned i = 0; i < s->list.count; i++)
+        if (member_number(&s->members[i], "server_time_usec") > latest_us)
+            latest_us = member_number(&s->members[i], "server_time_usec");
+    return latest_us / 1000;
+}
+
+/* Returns true if a primary reports a loss before its data has reached that time of the source. */
+static bool primary_finds_loss(struct member *m, uint64_t source_ms, uint64_t until_ms)
+{
+    for (; member_refresh(m); tool_sleep_ms(POLL_MS)) {
+        if (member_number(m, "site_data_time_ms") >= source_ms)
+            return false;
+        if (strstr(member_field(m, "site_error"), "has lost its data"))
+            return true;
+        if (tool_now_ms() >= until_ms)
+            return false;
+    }
+    return false;
+}
+
+bool standby_finds_loss(const struct survey *active, const struct found_standby *standby)
+{
+    struct source *other = other_open(active, standby);
+    if (!other)
+        return false;
+    uint64_t source_ms = latest_clock_ms(active), until_ms = tool_now_ms() + VERDICT_MS;
+    struct survey *s = &other->survey;
+    bool found = false;
+    for (unsigned i = 0; i < s->list.count && !found; i++)
+        if (s->members[i].usable && s->list.nodes[i].slots > 0)
+            found = primary_finds_loss(&s->members[i], source_ms, until_ms);
+    other_close(other);
+    return found;
 }
 
 /* Returns false if the node's list is invalid. */

@@ -26,6 +26,9 @@ bool standbys_have_halted(const struct standbys *found);
 
 /* Returns true if at least one standby answers, and check() passes for all that do. */
 bool standbys_check(const struct survey *active, bool (*check)(struct site *standby));
+/* Waits briefly until the standby has the active site's present state, or has found a loss. Returns
+ * true in the second case, which precedes the halt by the time for a failover. */
+bool standby_finds_loss(const struct survey *active, const struct found_standby *standby);
 /* Adds the slots that a halted standby has recorded as lost, and prints its error. Earlier
  * versions record none. Returns false if the standby has not checked all slots, or does not answer.
  */

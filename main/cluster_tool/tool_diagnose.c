@@ -338,6 +338,26 @@ static bool site_report(const struct survey *s)
     return !member_shows(m, "site_role", "standby") || !member_shows(m, "site_promotable", "1");
 }
 
+/* Returns true if a standby is about to halt. */
+static bool halt_report(const struct survey *s, const struct standbys *standbys)
+{
+    for (unsigned i = 0; i < standbys->count; i++) {
+        const struct found_standby *standby = &standbys->list[i];
+        if (standby->rank > 0 && standby_finds_loss(s, standby)) {
+            tool_print("The standby %s has found that this site has lost data. It halts after "
+                       "cluster-node-timeout plus 5 s, unless a failover brings the data back.\n"
+                       "  Next:  wait for that, and run diagnose again.",
+                       standby->name);
+            return true;
+        }
+        if (!standby->current)
+            tool_print("Warning: the standby %s is not current. If its site-status later shows "
+                       "the role halted, run diagnose again.",
+                       standby->name);
+    }
+    return false;
+}
+
 static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map)
 {
     unsigned stopped = rivals_report(s), unowned = SLOTS;
@@ -360,12 +380,8 @@ static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map
     struct standbys standbys;
     standby_search(s, &standbys);
     if (stopped + unowned == 0 && !standbys_have_halted(&standbys)) {
-        /* A standby waits for a failover before it halts. */
-        for (unsigned i = 0; i < standbys.count; i++)
-            if (!standbys.list[i].current)
-                tool_print("Warning: the standby %s is not current. If its site-status later shows "
-                           "the role halted, run diagnose again.",
-                           standbys.list[i].name);
+        if (halt_report(s, &standbys))
+            return TOOL_AT_RISK;
         tool_print(
             "Every shard serves. To see whether the cluster survives a further loss, run check.");
         return TOOL_DONE;

@@ -52,6 +52,7 @@ def older_snapshot():
         restart(active, shard)
         await_site(standby, "current", 0)
         run("diagnose", shard, shows=["is not current"], timeout=())
+    await_run("diagnose", shard, code=AT_RISK, shows=["has found that this site has lost data"])
     for site in standby, second:
         await_site(site, "role", "halted")
     active.load([("SET", "{a}later", 1), *(("DEL", key) for key in active.nodes[0].call("KEYS", "*")[:5])])
@@ -121,6 +122,7 @@ def given_away():
     data = active.data()
     for node in a, b:
         restart(active, node)
+    run("diagnose", a, code=AT_RISK, timeout=())
     await_site(standby, "role", "halted")
     time.sleep(3)
     for step in advice(active, "%r is importing the slots %d-%d" % (a, slot, slot), "from the standby"):

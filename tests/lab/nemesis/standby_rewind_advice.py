@@ -8,8 +8,8 @@ from cluster import BINARY, Failed
 from shards import UNAVAILABLE, call, eventually
 
 AT_RISK = 4
-AWAIT_HALT = ("Wait until the site-status of the standby shows the role halted. If it names further slots, stop here and run "
-              "diagnose again.")
+AWAIT_HALT = ("Wait until the site-status of the standby shows the role halted. If it names further slots, or the backup "
+              "has no keys, stop here and run diagnose again.")
 START_NODE = "Start an empty node NEW, and repeat the second command until it succeeds:"
 
 
