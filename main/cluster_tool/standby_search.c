@@ -115,16 +115,69 @@ static struct source *other_open(const struct survey *active, const struct found
     return NULL;
 }
 
-bool standbys_check(const struct survey *active, bool (*check)(struct site *standby))
+enum remote_state { REMOTE_CURRENT, REMOTE_BEHIND, REMOTE_ABSENT, REMOTE_UNTESTED };
+
+/* Makes the active site query a node, by the dry run of a switchover to it. */
+static enum remote_state remote_check(struct tool_client *c, const char *host, unsigned port)
+{
+    char command[NODE_HOST_SIZE + 64];
+    snprintf(command, sizeof(command), "CLUSTER SITE CHECK DEMOTE %s %u", host, port);
+    /* The node tests its own slots last. */
+    if (client_call(c, REDIS_REPLY_STATUS, command) || strstr(c->error, "A slot of this site"))
+        return REMOTE_CURRENT;
+    if (strstr(c->error, "Cannot query") || strstr(c->error, "does not belong"))
+        return REMOTE_ABSENT;
+    /* As for site-status at a standby: an earlier version, or a user without the command. */
+    if (c->refused && (!strstr(c->error, ": TRYAGAIN") || strstr(c->error, "Another CLUSTER SITE")))
+        return REMOTE_UNTESTED;
+    return REMOTE_BEHIND;
+}
+
+static bool all_primaries_feed(const struct survey *s)
+{
+    for (unsigned i = 0; i < s->list.count; i++)
+        if (s->list.nodes[i].slots > 0 && member_number(&s->members[i], "site_outgoing_feeds") == 0)
+            return false;
+    return true;
+}
+
+/* The tool's host or credentials may reach only its own site. */
+static bool remotes_check(struct site *active)
+{
+    char peers[PEERS_SIZE], host[NODE_HOST_SIZE];
+    struct tool_client *c = &contact(active)->client;
+    bool confirmed = false;
+    unsigned port;
+    snprintf(peers, sizeof(peers), "%s", member_field(contact(active), "site_peers"));
+    for (char *rest = peers; rest && node_address_parse(strsep(&rest, ","), host, &port);) {
+        enum remote_state state = remote_check(c, host, port);
+        if (state == REMOTE_UNTESTED) {
+            tool_print("Warning: %s. Only the feeds of this site were checked.", c->error);
+            return true;
+        }
+        if (state == REMOTE_CURRENT)
+            tool_print("This site confirms that the standby of %s:%u is current.", host, port);
+        else
+            tool_print("For the node %s:%u: %s", host, port, c->error);
+        if (state == REMOTE_BEHIND)
+            return false;
+        confirmed |= state == REMOTE_CURRENT;
+    }
+    return confirmed;
+}
+
+bool standbys_check(struct site *active, bool (*check)(struct site *standby))
 {
     struct standbys found;
-    standby_search(active, &found);
-    bool passed = found.count > 0;
-    if (!passed)
-        tool_print("No standby of this site has answered%s.",
-                   active->tls ? "" : "; with site-tls, that needs --tls");
+    standby_search(active->survey, &found);
+    if (found.count == 0) {
+        tool_print("No standby of this site has answered the tool%s.",
+                   active->survey->tls ? "" : "; with site-tls, that needs --tls");
+        return all_primaries_feed(active->survey) && remotes_check(active);
+    }
+    bool passed = true;
     for (unsigned i = 0; i < found.count; i++) {
-        struct source *other = other_open(active, &found.list[i]);
+        struct source *other = other_open(active->survey, &found.list[i]);
         passed &= other && check(&other->site);
         if (other)
             other_close(other);

@@ -24,8 +24,9 @@ struct standbys {
 void standby_search(const struct survey *active, struct standbys *found);
 bool standbys_have_halted(const struct standbys *found);
 
-/* Returns true if at least one standby answers, and check() passes for all that do. */
-bool standbys_check(const struct survey *active, bool (*check)(struct site *standby));
+/* Returns true if check() passes for all standbys that answer. If none does, the active site must
+ * confirm that they are current. Needs recent reports of its primaries. */
+bool standbys_check(struct site *active, bool (*check)(struct site *standby));
 /* Waits briefly until the standby has the active site's present state, or has found a loss. Returns
  * true in the second case, which precedes the halt by the time for a failover. */
 bool standby_finds_loss(const struct survey *active, const struct found_standby *standby);

@@ -124,7 +124,7 @@ static enum tool_outcome status(struct site *s)
     } else if (has_role(s, "active")) {
         /* A primary's count of feeds does not show which slots or standbys lack one. */
         tool_print("Its standbys:");
-        healthy &= standbys_check(s->survey, site_is_healthy);
+        healthy &= standbys_check(s, site_is_healthy);
     }
     return healthy ? TOOL_DONE : TOOL_AT_RISK;
 }

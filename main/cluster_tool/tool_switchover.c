@@ -226,7 +226,7 @@ enum tool_outcome tool_switchover(struct site *standby, struct source *source)
         holds &= site_verify_role(standby, "active", site_deadline_ms(standby));
         /* After a switchover from Redis, there is no other site. */
         if (member_has(contact(standby), "site_peers"))
-            holds &= standbys_check(standby->survey, follows);
+            holds &= standbys_check(standby, follows);
         return holds ? TOOL_DONE : TOOL_AT_RISK;
     }
     if (has_role(standby, "fenced")) {

@@ -182,6 +182,19 @@ def every_slot():
         run("promote", a, "--force", "--accept-loss", "--yes", code=AT_RISK, shows=["5462 slots have no primary"])
 
 
+def own_site_only():
+    """The tool's user cannot read the standby, but the active site can."""
+    active, standby = pair((1, 0), (3, 0, "cluster-require-full-coverage no"))
+    source = active.nodes[0]
+    standby.each("ACL", "SETUSER", "link", "on", ">secret", "~*", "+@all")
+    active.configure("site-user", "link", "site-password", "secret")
+    standby.each("ACL", "SETUSER", "default", "-info")
+    run("site-status", source, shows=["This site confirms"])
+    standby.nodes[2].kill()
+    time.sleep(5)
+    run("site-status", source, code=AT_RISK, shows=["No standby of this site has answered"])
+
+
 def deleted_slot():
     cluster, = clusters((3, 0, "cluster-require-full-coverage no"))
     a, b, _ = cluster.nodes
@@ -191,4 +204,4 @@ def deleted_slot():
         run(command, a, code=AT_RISK, shows=["1 slots have no owner"])
 
 
-run_cases(older_snapshot, lost_shard, given_away, some_slots, dead_reverse_link, every_slot, deleted_slot)
+run_cases(older_snapshot, lost_shard, given_away, some_slots, dead_reverse_link, every_slot, own_site_only, deleted_slot)
