@@ -4,7 +4,6 @@
 #include "request.h"
 #include "zset.h"
 
-#define RESTORE_MAX_BYTES ((size_t)128 << 10)
 #define FREE_BUDGET 256
 #define WORD slice_str
 
@@ -72,7 +71,7 @@ static void value_write(struct rdb_commands *c, const struct rdb_value *v, int64
     }
     size_t bytes = v->big ? bigstr_len(v->big) : object_expanded_bytes(v->type, v->object);
     /* A document has no parts, and JSON.SET is subject to json-max-document-size. */
-    if (bytes <= RESTORE_MAX_BYTES || v->type == OBJ_JSON || !parts_write(sink, v))
+    if (bytes <= RDB_COMMANDS_SMALL_BYTES || v->type == OBJ_JSON || !parts_write(sink, v))
         restore_write(c, v, expiry_ms);
     else if (expiry_ms)
         SINK_COMMAND(sink, WORD("PEXPIREAT"), sink->key, SINK_NUMBER(expiry_ms));

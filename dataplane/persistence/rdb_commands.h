@@ -9,6 +9,8 @@
 #include "outbuf.h"
 #include "rdb_load.h"
 
+#define RDB_COMMANDS_SMALL_BYTES ((size_t)128 << 10) /* without compression */
+
 struct rdb_commands {
     /* Returns the queue for a key's commands, with that database selected, or NULL to omit it. */
     struct outbuf *(*route)(struct rdb_commands *c, unsigned slot, uint16_t database);

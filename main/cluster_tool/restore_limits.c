@@ -7,6 +7,7 @@
 #include "config.h"
 #include "embedded.h"
 #include "ks_memory.h"
+#include "restore_layout.h"
 
 #define NODE_BYTES ((uint64_t)1 << 20)
 #define BULK_LIMIT_LEAST ((uint64_t)1 << 20) /* of proto-max-bulk-len */
@@ -52,7 +53,8 @@ static size_t with_length(size_t len)
     return len + (len > INT8_MAX ? 2 : 1);
 }
 
-static size_t key_bytes(struct slice key, const struct rdb_value *v, bool has_ttl)
+static size_t key_bytes(struct slice key, const struct rdb_value *v, bool has_ttl,
+                        const struct type_limits *limits)
 {
     struct embedding embedding;
     size_t head = sizeof(struct entry) + with_length(key.len) + (has_ttl ? sizeof(int64_t) : 0);
@@ -61,16 +63,16 @@ static size_t key_bytes(struct slice key, const struct rdb_value *v, bool has_tt
         return v->big ? ks_mem_usable(head + sizeof(void *)) + bigstr_mem_bytes(v->big)
                       : ks_mem_usable(head + with_length(v->text.len));
     if (!object_embedding(v->type, v->object, &embedding))
-        outside = object_mem_bytes(v->type, v->object);
+        outside = restore_layout_bytes(v, limits);
     else if (embedding.block.len > block)
         block = embedding.block.len;
     return ks_mem_usable(embedded_offset(head) + block) + outside;
 }
 
 void restore_need_add(struct restore_need *need, struct slice key, const struct rdb_value *v,
-                      bool has_ttl)
+                      bool has_ttl, const struct type_limits *limits)
 {
-    size_t bytes = key_bytes(key, v, has_ttl);
+    size_t bytes = key_bytes(key, v, has_ttl, limits);
     need->bytes += bytes + (need->keys++ % BUCKET_WORDS ? 0 : sizeof(struct bucket));
     need->last_bytes += bytes + (need->last_keys++ % BUCKET_WORDS ? 0 : sizeof(struct bucket));
     if (v->object)

@@ -26,9 +26,9 @@ struct restore_encodings {
 /* Returns false, after printing an error, only if the connection has failed. */
 bool restore_encodings_read(struct tool_client *c, struct restore_encodings *encodings);
 
-/* Adds a key to the needs of its slot. */
+/* Adds a key to the needs of its slot. Its value was decoded with these limits. */
 void restore_need_add(struct restore_need *need, struct slice key, const struct rdb_value *v,
-                      bool has_ttl);
+                      bool has_ttl, const struct type_limits *limits);
 /* Compares the needs of a primary's slots, decoded with its encodings, with its limits. Its report
  * must be current, and with --slots, the survey measured. Returns false after printing an error. */
 bool restore_limits_check(struct survey *s, unsigned index, const struct restore_need needs[SLOTS],

@@ -23,7 +23,8 @@ static void bounds_check(struct ks_fixture *f, const char *policy, uint64_t poli
         bool has_ttl = i % 7 == 0;
         memset(text, 'x', i % VALUE_BYTES_MAX);
         test_set(f->ks, key, text, has_ttl ? f->ks->now_ms + 3600000 : EXPIRY_NONE);
-        restore_need_add(&need, key.name, &(struct rdb_value){.text = slice_str(text)}, has_ttl);
+        restore_need_add(&need, key.name, &(struct rdb_value){.text = slice_str(text)}, has_ttl,
+                         NULL);
     }
     upkeep_run(f->ks);
     assert_in_range(ks_used_bytes(f->k) - before, need.last_bytes,

@@ -215,7 +215,8 @@ static struct outbuf *key_measure(struct rdb_commands *c, unsigned slot, uint16_
     if (r->sources[slot] != r->file)
         need->last_keys = need->last_bytes = need->last_object_bytes = 0;
     r->sources[slot] = r->file;
-    restore_need_add(need, c->load.file.name, c->value, c->load.file.expiry_ms != EXPIRY_NONE);
+    restore_need_add(need, c->load.file.name, c->value, c->load.file.expiry_ms != EXPIRY_NONE,
+                     &r->encodings.limits);
     return NULL;
 }
 
