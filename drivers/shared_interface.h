@@ -17,8 +17,8 @@ struct shared_interface {
     char name[IFNAMSIZ];
     unsigned ifindex;
     struct xdp_program program;
-    int link_fd; /* the program's attachment */
-    bool native; /* in the driver, not generic XDP */
+    int link_fd;                    /* the program's attachment */
+    bool native;                    /* in the driver, not generic XDP */
     struct xdp_endpoints endpoints; /* zero until shared_port_open() */
     uint16_t metrics_port;          /* its listener opens after shared_port_open(); 0: none */
     unsigned queue_count;

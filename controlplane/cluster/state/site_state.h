@@ -49,7 +49,7 @@ struct site_summary {
     uint64_t data_ms;   /* the least of those owners; 0: none has one */
     char awaited[BUS_NAME_SIZE + 1]; /* a server that prevents settled or fresh; may be empty */
     char unfit[BUS_NAME_SIZE + 1];   /* one with SITE_UNSAVED, or else with SITE_UNFIT */
-    char *breaks; /* this node's, as in nodes.conf (standby_history.h); NULL: none */
+    char *breaks;          /* this node's, as in nodes.conf (standby_history.h); NULL: none */
     struct site_loss loss; /* the union of all nodes' findings */
 };
 
