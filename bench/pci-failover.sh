@@ -10,7 +10,7 @@ count=${COUNT:-3} ports=${PORTS:-0 1} binaries=${BINARIES:-build-vm/main/slotwir
 # shellcheck disable=SC2016  # expanded in the guest
 "$root/scripts/vm" exec bash -euc '
   for binary in $3; do for port in $2; do for _ in $(seq "$1"); do
-    times=$(SLOTWIRE_BINARY=$PWD/$binary tests/lab/reopen.sh --time "$port") || { echo "$times"; exit 1; }
+    times=$(SLOTWIRE_BINARY=$PWD/$binary tests/lab/nics/reopen.sh --time "$port") || { echo "$times"; exit 1; }
     echo "run $binary $port $times"
   done; done; done' - "$count" "$ports" "$binaries" | sed -u 's/\r//' | tee "$work/runs"
 

@@ -23,65 +23,65 @@ subdir('value_type')
 test('sim/model', files('model/check.py'), suite: 'sim', timeout: 1200)
 
 lab_tests = {
-  'admin': [files('lab/admin.sh')],
-  'asks_for_root': [files('lab/asks_for_root.sh')],
-  'user_lab': [files('lab/user_lab.sh')],
-  'capture': [files('lab/capture.sh')],
-  'guests': [files('lab/guests.sh')],
-  'local_clients': [files('lab/local_clients.sh')],
-  'local_streams': [files('lab/local_streams.sh')],
-  'cluster': [files('lab/cluster.sh')],
-  'cluster_loading': [files('lab/cluster_loading.sh')],
-  'cluster_tool': [files('lab/cluster_tool.sh')],
-  'cluster_tool_access': [files('lab/cluster_tool_access.sh')],
-  'cluster_tools': [files('lab/cluster_tools.sh')],
-  'cluster_failover': [files('lab/cluster_failover.sh')],
-  'cluster_publish': [files('lab/cluster_publish.sh')],
-  'shutdown': [files('lab/shutdown.sh')],
-  'nodes': [files('lab/nodes.sh')],
-  'migrate': [files('lab/migrate.sh')],
-  'tls_clients': [files('lab/tls_clients.sh')],
-  'cluster_secret': [files('lab/cluster_secret.sh')],
-  'metrics': [files('lab/metrics.sh')],
-  'ports': [files('lab/ports.sh')],
-  'host_names': [files('lab/host_names.sh')],
-  'follower': [files('lab/follower.sh')],
-  'defrag': [files('lab/defrag.sh')],
-  'peers': [files('lab/peers.sh')],
-  'installed': [files('lab/installed.sh')],
-  'floating_primary': [files('lab/floating_primary.sh')],
+  'admin': [files('lab/service/admin.sh')],
+  'asks_for_root': [files('lab/service/asks_for_root.sh')],
+  'user_lab': [files('lab/service/user_lab.sh')],
+  'capture': [files('lab/network/capture.sh')],
+  'guests': [files('lab/clients/guests.sh')],
+  'local_clients': [files('lab/clients/local_clients.sh')],
+  'local_streams': [files('lab/clients/local_streams.sh')],
+  'cluster': [files('lab/cluster/cluster.sh')],
+  'cluster_loading': [files('lab/cluster/cluster_loading.sh')],
+  'cluster_tool': [files('lab/cluster/cluster_tool.sh')],
+  'cluster_tool_access': [files('lab/cluster/cluster_tool_access.sh')],
+  'cluster_tools': [files('lab/cluster/cluster_tools.sh')],
+  'cluster_failover': [files('lab/cluster/cluster_failover.sh')],
+  'cluster_publish': [files('lab/cluster/cluster_publish.sh')],
+  'shutdown': [files('lab/service/shutdown.sh')],
+  'nodes': [files('lab/service/nodes.sh')],
+  'migrate': [files('lab/migration/migrate.sh')],
+  'tls_clients': [files('lab/clients/tls_clients.sh')],
+  'cluster_secret': [files('lab/cluster/cluster_secret.sh')],
+  'metrics': [files('lab/service/metrics.sh')],
+  'ports': [files('lab/service/ports.sh')],
+  'host_names': [files('lab/network/host_names.sh')],
+  'follower': [files('lab/replication/follower.sh')],
+  'defrag': [files('lab/memory/defrag.sh')],
+  'peers': [files('lab/network/peers.sh')],
+  'installed': [files('lab/service/installed.sh')],
+  'floating_primary': [files('lab/cluster/floating_primary.sh')],
   'container_entrypoint': [files('container/entrypoint.py')],
   'container_pods': [files('container/pods.py')],
-  'floating': [files('lab/floating.sh')],
-  'autoconf': [files('lab/autoconf.sh')],
-  'keepalived': [files('lab/keepalived.sh')],
-  'responder': [files('lab/responder.sh')],
-  'reopen': [files('lab/reopen.sh')],
-  'orphan_connections': [files('lab/orphan_connections.sh')],
-  'bad_bus': [files('lab/bad_bus.sh')],
-  'bad_frames': [files('lab/bad_frames.sh')],
-  'sentinel': [files('lab/sentinel.sh')],
-  'subscribers': [files('lab/subscribers.sh')],
-  'publish_burst': [files('lab/publish_burst.sh')],
-  'many_requests': [files('lab/many_requests.sh')],
-  'one_queue': [files('lab/one_queue.sh')],
-  'user_flood': [files('lab/user_flood.sh')],
-  'pipelines': [files('lab/pipelines.sh')],
-  'large_values': [files('lab/large_values.sh')],
-  'request_memory': [files('lab/request_memory.sh')],
-  'sync_replication': [files('lab/sync_replication.sh')],
-  'bad_resp': [files('lab/bad_resp.sh')],
-  'bytes': [files('lab/bytes.sh')],
-  'veth': [files('lab/veth.sh')],
-  'host': [files('lab/host.sh')],
-  'path_mtu': [files('lab/path_mtu.sh')],
-  'vlan': [files('lab/vlan.sh')],
-  'networks': [files('lab/networks.py')],
-  'later_replicas': [files('lab/later_replicas.sh')],
-  'dual_channel': [files('lab/dual_channel.sh')],
-  'nics': [files('lab/nics.sh')],
-  'pci_links': [files('lab/pci_links.sh')],
-  'bond': [files('lab/bond.sh')],
+  'floating': [files('lab/network/floating.sh')],
+  'autoconf': [files('lab/network/autoconf.sh')],
+  'keepalived': [files('lab/network/keepalived.sh')],
+  'responder': [files('lab/network/responder.sh')],
+  'reopen': [files('lab/nics/reopen.sh')],
+  'orphan_connections': [files('lab/network/orphan_connections.sh')],
+  'bad_bus': [files('lab/cluster/bad_bus.sh')],
+  'bad_frames': [files('lab/network/bad_frames.sh')],
+  'sentinel': [files('lab/replication/sentinel.sh')],
+  'subscribers': [files('lab/clients/subscribers.sh')],
+  'publish_burst': [files('lab/clients/publish_burst.sh')],
+  'many_requests': [files('lab/clients/many_requests.sh')],
+  'one_queue': [files('lab/nics/one_queue.sh')],
+  'user_flood': [files('lab/clients/user_flood.sh')],
+  'pipelines': [files('lab/clients/pipelines.sh')],
+  'large_values': [files('lab/clients/large_values.sh')],
+  'request_memory': [files('lab/memory/request_memory.sh')],
+  'sync_replication': [files('lab/replication/sync_replication.sh')],
+  'bad_resp': [files('lab/clients/bad_resp.sh')],
+  'bytes': [files('lab/network/bytes.sh')],
+  'veth': [files('lab/nics/veth.sh')],
+  'host': [files('lab/network/host.sh')],
+  'path_mtu': [files('lab/network/path_mtu.sh')],
+  'vlan': [files('lab/network/vlan.sh')],
+  'networks': [files('lab/network/networks.py')],
+  'later_replicas': [files('lab/replication/later_replicas.sh')],
+  'dual_channel': [files('lab/replication/dual_channel.sh')],
+  'nics': [files('lab/nics/nics.sh')],
+  'pci_links': [files('lab/nics/pci_links.sh')],
+  'bond': [files('lab/nics/bond.sh')],
 }
 lab_long = ['bytes', 'cluster', 'cluster_failover', 'cluster_publish', 'cluster_tools',
   'floating', 'follower', 'responder', 'peers', 'sentinel']
@@ -94,47 +94,47 @@ foreach name, command : lab_tests
     priority: priority)
 endforeach
 
-vhost_bridge = executable('vhost_bridge', 'lab/vhost_bridge.c', build_by_default: false,
+vhost_bridge = executable('vhost_bridge', 'lab/nics/vhost_bridge.c', build_by_default: false,
   dependencies: [common_dep, drivers_dep, dpdk_headers, dpdk_link_dep, test_program])
 foreach part : ['port', 'vhost', 'access', 'roles', 'faults', 'mock']
-  test('lab/accept_' + part, files('lab/accept.sh'), args: part, suite: part == 'port' ? ['lab', 'vm'] : 'lab',
+  test('lab/accept_' + part, files('lab/nics/accept.sh'), args: part, suite: part == 'port' ? ['lab', 'vm'] : 'lab',
     env: tests_env, timeout: 600, depends: [slotwire, {'vhost': vhost_bridge, 'mock': slotwire_mock}.get(part, [])],
     priority: part in ['faults', 'mock'] ? 10 : 0)
 endforeach
 # It fails without a device, so it has a suite of its own.
-test('nic/spare', files('lab/spare_nic.sh'), suite: 'nic', env: tests_env, timeout: 1200, depends: slotwire,
+test('nic/spare', files('lab/nics/spare_nic.sh'), suite: 'nic', env: tests_env, timeout: 1200, depends: slotwire,
   is_parallel: false)
 foreach part : ['access', 'listeners', 'replication', 'mixed', 'addresses', 'crash']
-  test('lab/kernel_' + part, files('lab/kernel.sh'), args: part, suite: 'lab', env: tests_env, timeout: 600,
+  test('lab/kernel_' + part, files('lab/network/kernel.sh'), args: part, suite: 'lab', env: tests_env, timeout: 600,
     depends: slotwire)
 endforeach
 foreach part : ['queues', 'access', 'changes', 'faults', 'removal', 'macs', 'bridge', 'outgoing', 'cluster']
-  test('lab/shared_' + part, files('lab/shared.sh'), args: part, suite: 'lab', env: tests_env, timeout: 600,
+  test('lab/shared_' + part, files('lab/nics/shared.sh'), args: part, suite: 'lab', env: tests_env, timeout: 600,
     depends: slotwire)
 endforeach
 test('lab/shared_nemesis', files('lab/nemesis/run.py'),
   args: ['sync', '--episodes', '2', '--faults', 'kill', 'pause', 'partition'], suite: 'lab', timeout: 600,
   env: {'SLOTWIRE_BUILD': meson.project_build_root(), 'SLOTWIRE_LAB_KERNEL': 'all', 'SLOTWIRE_LAB_SHARED': '1'},
   depends: slotwire)
-test('lab/loadgen', files('lab/loadgen.sh'), suite: ['lab', 'vm'], env: tests_env, timeout: 600,
+test('lab/loadgen', files('lab/nics/loadgen.sh'), suite: ['lab', 'vm'], env: tests_env, timeout: 600,
   depends: [slotwire, loadgen])
 
 # A replica of Redis 8 and of Valkey 9.
-foreach name : ['later_primaries', 'atomic_migration']
+foreach name, subject : {'later_primaries': 'replication', 'atomic_migration': 'migration'}
   foreach server : ['redis-8.8', 'valkey-9.1']
-    test('lab/@0@_@1@'.format(name, server.split('-')[0]), files('lab/@0@.sh'.format(name)), args: server, suite: 'lab',
-      env: tests_env, timeout: 600, depends: slotwire)
+    test('lab/@0@_@1@'.format(name, server.split('-')[0]), files('lab' / subject / name + '.sh'), args: server,
+      suite: 'lab', env: tests_env, timeout: 600, depends: slotwire)
   endforeach
 endforeach
 
 # Other parts of these scripts run on simulated nodes; see nodesim/meson.build.
 foreach name, command : {
-  'aof_peers': ['aof.sh', 'synchronised lost shared'],
-  'durable_peers': ['durable_peers.sh', ''],
-  'last_copy': ['last_copy.sh', 'redis'],
-  'lost_files': ['lost_files_real.sh', ''],
-  'scrub_peers': ['scrub.sh', 'peers'],
-  'slot_migration_valkey_cli': ['slot_migration.sh', 'valkey-cli'],
+  'aof_peers': ['persistence/aof.sh', 'synchronised lost shared'],
+  'durable_peers': ['persistence/durable_peers.sh', ''],
+  'last_copy': ['cluster/last_copy.sh', 'redis'],
+  'lost_files': ['persistence/lost_files_real.sh', ''],
+  'scrub_peers': ['replication/scrub.sh', 'peers'],
+  'slot_migration_valkey_cli': ['migration/slot_migration.sh', 'valkey-cli'],
 }
   test('lab/' + name, files('lab' / command[0]), args: command[1].split(), suite: 'lab', env: tests_env, timeout: 600,
     depends: slotwire)
@@ -143,47 +143,47 @@ test('lab/nemesis', files('lab/nemesis/run.py'), args: ['operator', '--directive
   env: tests_env, timeout: 600, depends: slotwire)
 
 foreach part : ['profiles', 'faults']
-  test('lab/mock_nic_' + part, files('lab/mock_nics.sh'), args: part, suite: 'lab', env: tests_env, timeout: 900,
+  test('lab/mock_nic_' + part, files('lab/nics/mock_nics.sh'), args: part, suite: 'lab', env: tests_env, timeout: 900,
     depends: [slotwire, slotwire_mock])
 endforeach
 # Failed allocations: under a real data limit, and one at a time.
 foreach name, stories : {'alone': ['writes', 'large', 'copies', 'saves'], 'copies': ['primary', 'replica']}
-  test('lab/out_of_memory_' + name, files('lab/out_of_memory.sh'), args: stories, suite: 'lab', env: tests_env,
+  test('lab/out_of_memory_' + name, files('lab/memory/out_of_memory.sh'), args: stories, suite: 'lab', env: tests_env,
     timeout: 600, depends: slotwire)
 endforeach
-test('lab/allocation_sweep_sessions', files('lab/allocation_sweep.sh'), args: [failing_allocator, 'lcores', 'sessions'],
+test('lab/allocation_sweep_sessions', files('lab/memory/allocation_sweep.sh'), args: [failing_allocator, 'lcores', 'sessions'],
   suite: 'lab', env: tests_env, timeout: 600, depends: slotwire)
-test('lab/module_replicas', files('lab/module_replicas.sh'), suite: 'lab', env: tests_env, timeout: 120, depends: slotwire)
+test('lab/module_replicas', files('lab/replication/module_replicas.sh'), suite: 'lab', env: tests_env, timeout: 120, depends: slotwire)
 test('nemesis_checker', files('lab/nemesis/checker_test.py'), suite: 'unit')
 test('nemesis_standby_checker', files('lab/nemesis/standby_checker_test.py'), suite: 'unit')
 test('nemesis_standby_rewind_checker', files('lab/nemesis/standby_rewind_checker_test.py'), suite: 'unit')
 
-odd_kernel = shared_module('odd_kernel', 'lab/odd_kernel.c', name_prefix: '', build_by_default: false,
+odd_kernel = shared_module('odd_kernel', 'lab/service/odd_kernel.c', name_prefix: '', build_by_default: false,
   override_options: 'b_sanitize=none')
-test('lab/odd_kernel', files('lab/odd_kernel.sh'), args: odd_kernel, suite: 'lab', env: tests_env,
+test('lab/odd_kernel', files('lab/service/odd_kernel.sh'), args: odd_kernel, suite: 'lab', env: tests_env,
   timeout: 120, depends: slotwire)
 
 foreach story : ['cluster', 'replication', 'tickets', 'reserved']
-  test('lab/tls_' + story, files('lab/tls.sh'), args: story, suite: 'lab', env: tests_env, timeout: 600,
+  test('lab/tls_' + story, files('lab/clients/tls.sh'), args: story, suite: 'lab', env: tests_env, timeout: 600,
     depends: slotwire)
 endforeach
 foreach product : ['redis', 'valkey']
-  test('lab/cluster_with_' + product, files('lab/cluster_neighbours.sh'), args: product, suite: 'lab', env: tests_env,
+  test('lab/cluster_with_' + product, files('lab/cluster/cluster_neighbours.sh'), args: product, suite: 'lab', env: tests_env,
     timeout: 600, depends: slotwire)
 endforeach
-test('lab/cluster_data_loss', files('lab/cluster_data_loss.sh'), suite: 'lab', env: tests_env, timeout: 600,
+test('lab/cluster_data_loss', files('lab/cluster/cluster_data_loss.sh'), suite: 'lab', env: tests_env, timeout: 600,
   depends: slotwire)
-test('lab/congestion', files('lab/congestion.sh'), args: link_relay, suite: 'lab', env: tests_env,
+test('lab/congestion', files('lab/network/congestion.sh'), args: link_relay, suite: 'lab', env: tests_env,
   timeout: 300, depends: slotwire)
-test('lab/worst_link', files('lab/worst_link.sh'), args: link_relay, suite: 'lab', env: tests_env,
+test('lab/worst_link', files('lab/network/worst_link.sh'), args: link_relay, suite: 'lab', env: tests_env,
   timeout: 600, depends: slotwire)
-test('lab/subscribers_cluster', files('lab/subscribers.sh'), args: 'cluster', suite: 'lab', env: tests_env,
+test('lab/subscribers_cluster', files('lab/clients/subscribers.sh'), args: 'cluster', suite: 'lab', env: tests_env,
   timeout: 600, depends: slotwire)
-test('lab/keepalived_replica', files('lab/keepalived.sh'), args: 'replica', suite: 'lab', env: tests_env,
+test('lab/keepalived_replica', files('lab/network/keepalived.sh'), args: 'replica', suite: 'lab', env: tests_env,
   timeout: 600, depends: slotwire)
 
 foreach config : ['standalone', 'lcores']
-  test('lab/replicas_' + config, files('lab/replicas.sh'), args: config, suite: 'lab', env: tests_env,
+  test('lab/replicas_' + config, files('lab/replication/replicas.sh'), args: config, suite: 'lab', env: tests_env,
     timeout: 600, depends: slotwire, priority: 10)
 endforeach
 
@@ -329,21 +329,21 @@ test('interop/benchmark', files('lib/with_sshd'), args: files('interop/benchmark
   timeout: 400, depends: [slotwire, loadgen])
 test('interop/lacp', files('interop/lacp.sh'), suite: 'interop', env: tests_env, timeout: 400, depends: slotwire)
 foreach replicas : ['valkey', 'redis']
-  test('interop/slot_import_' + replicas, files('lab/slot_import.sh'), args: replicas, suite: 'interop', env: tests_env,
+  test('interop/slot_import_' + replicas, files('lab/migration/slot_import.sh'), args: replicas, suite: 'interop', env: tests_env,
     timeout: 600, depends: slotwire)
 endforeach
-test('interop/slot_export', files('lab/slot_export.sh'), suite: 'interop', env: tests_env, timeout: 600, depends: slotwire)
-test('interop/cluster_tool', files('lab/cluster_tool.sh'), args: 'valkey', suite: 'interop', env: tests_env, timeout: 600,
+test('interop/slot_export', files('lab/migration/slot_export.sh'), suite: 'interop', env: tests_env, timeout: 600, depends: slotwire)
+test('interop/cluster_tool', files('lab/cluster/cluster_tool.sh'), args: 'valkey', suite: 'interop', env: tests_env, timeout: 600,
   depends: slotwire)
 foreach server : ['redis-8.8', 'valkey-9.1']
-  test('interop/sync_with_' + server.split('-')[0], files('lab/sync_replication.sh'), args: server, suite: 'interop',
+  test('interop/sync_with_' + server.split('-')[0], files('lab/replication/sync_replication.sh'), args: server, suite: 'interop',
     env: tests_env, timeout: 600, depends: slotwire)
 endforeach
 foreach server : ['redis-7.0', 'redis-8.8', 'valkey-9.1']
-  test('interop/standby_of_' + server, files('lab/redis_source.sh'), args: server, suite: 'interop', env: tests_env,
+  test('interop/standby_of_' + server, files('lab/standby/redis_source.sh'), args: server, suite: 'interop', env: tests_env,
     timeout: 600, depends: slotwire)
 endforeach
-test('interop/standby_mixed', files('lib/with_lab'), args: ['2', 'cluster', 'python3', files('lab/standby_mixed.py')],
+test('interop/standby_mixed', files('lib/with_lab'), args: ['2', 'cluster', 'python3', files('lab/standby/standby_mixed.py')],
   suite: 'interop', env: tests_env, timeout: 300, depends: slotwire)
 test('interop/rtpengine', files('interop/rtpengine.sh'), suite: 'interop', env: tests_env,
   timeout: 150, depends: slotwire)

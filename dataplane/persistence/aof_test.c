@@ -211,7 +211,7 @@ static void test_rewrite_clears_the_unsynced_marker(void **state)
     assert_int_not_equal(access(DIR "appendonly.aof.unsynced", F_OK), 0);
 }
 
-/* tests/lab/detached_aof.py covers the next start. */
+/* tests/lab/persistence/detached_aof.py covers the next start. */
 static void test_bgrewriteaof_while_off(void **state)
 {
     SAYS("SET a 1", OK);

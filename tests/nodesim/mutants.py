@@ -11,7 +11,7 @@ import sys
 import tempfile
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
-SITES = pathlib.Path(__file__).resolve().parents[1] / "lab" / "sites.sh"
+SITES = pathlib.Path(__file__).resolve().parents[1] / "lab" / "cluster" / "sites.sh"
 IMAGE = "tests/nodesim/node.so"
 
 # The test, the source file, a text in it, and its replacement.

@@ -1,0 +1,36 @@
+#!/usr/bin/python3
+"""Thousands of clients each send a write while CLIENT PAUSE blocks them all."""
+import os
+import resource
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
+from cluster import expect  # noqa: E402
+from resp import Client  # noqa: E402
+from stock import info  # noqa: E402
+
+CLIENTS = 3000  # requests may occupy only half of the 2,048 packet buffers
+
+
+def main():
+    resource.setrlimit(resource.RLIMIT_NOFILE, (CLIENTS + 100, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
+    admin = Client("10.77.0.1", timeout=60)
+    clients = [Client("10.77.0.1", timeout=60) for _ in range(CLIENTS)]
+    for c in clients:
+        expect("PING", c.call("PING"), b"PONG")
+    expect("CLIENT PAUSE", admin.call("CLIENT", "PAUSE", "100000", "WRITE"), b"OK")
+    for i, c in enumerate(clients):
+        c.send("INCRBY", "key%d" % i, str(i))
+    late = Client("10.77.0.1", timeout=60)  # one more can still connect, and read
+    expect("a read", late.call("GET", "key0"), None)
+    expect("CLIENT UNPAUSE", admin.call("CLIENT", "UNPAUSE"), b"OK")
+    for i, c in enumerate(clients):
+        expect("reply", c.read(), i)
+    expect("requests dropped", info(admin, "slotwire")["tcp_rx_memory_drops"], "0")
+    for c in [*clients, late, admin]:
+        c.close()
+    print("ok   %d requests have waited" % CLIENTS)
+
+
+main()

@@ -1,0 +1,440 @@
+"""Tests of `nic af_xdp:eth0,shared`. The node runs as nobody on a host of its own, and the test is a remote client.
+A connection that the node's own stack serves is one that the host's kernel does not list. usage: shared.py PART"""
+import contextlib
+import os
+import random
+import re
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
+import cluster  # noqa: E402
+from cluster import BINARY, Ours, all_ok, await_link, end_with, expect, ok, on_owners, tool_ok, within  # noqa: E402
+from kernel_node import Host, Kernel, run  # noqa: E402
+from resp import Client, Closed  # noqa: E402
+from stock import info  # noqa: E402
+
+NIC = "af_xdp:eth0,shared"
+OPEN = "protected-mode no", "hugepages no", "packet-buffers 4096"
+LARGE = random.Random(1).randbytes(300000)
+ECHO_PORT = 7
+
+
+class Shared(Kernel):
+    nic = NIC
+    capabilities = "bpf", "net_admin", "net_raw", "ipc_lock"
+
+
+def on(host, script):
+    with host.inside():
+        return run("sh", "-ec", script)
+
+
+def kernel_connections(host, condition):
+    return len(on(host, f"ss -Htn state established '( {condition} )'").splitlines())
+
+
+def has_program(host):
+    return "xdp" in on(host, "ip link show eth0")
+
+
+def exchange(client):
+    expect("SET", client.call("SET", "large", LARGE), b"OK")
+    expect("GET", client.call("GET", "large") == LARGE, True)
+
+
+def bypassing_client(host, address, port=6379):
+    client = Client(address, port, timeout=60)
+    exchange(client)
+    expect(f"the kernel's connections to {address}",
+           kernel_connections(host, f"dport = :{client.sock.getsockname()[1]}"), 0)
+    return client
+
+
+def is_reset(client):
+    try:
+        client.read()
+    except (Closed, ConnectionResetError):
+        return True
+    return False
+
+
+def is_refused(address, port=6379):
+    try:
+        socket.create_connection((address, port), 60).close()
+    except ConnectionRefusedError:
+        return True
+    return False
+
+
+class Echo:
+    """Another service of the host, with one connection to it."""
+
+    def __init__(self, host, address=None, port=ECHO_PORT):
+        with host.inside():
+            listener = socket.create_server(("::", port), family=socket.AF_INET6, dualstack_ipv6=True)
+        self.client = socket.create_connection((address or host.ip, port), 60)
+        self.server, _ = listener.accept()
+        listener.close()
+
+    def check(self):
+        for sender, receiver in (self.client, self.server), (self.server, self.client):
+            thread = threading.Thread(target=sender.sendall, args=(LARGE,))
+            thread.start()
+            receiver.settimeout(60)
+            expect("the host's own transfer", receiver.makefile("rb").read(len(LARGE)) == LARGE, True)
+            thread.join()
+
+
+def test_queues():
+    for number, (queues, lcores) in enumerate(((1, 1), (4, 1), (1, 3), (3, 2)), 2):
+        host = Host(number, queues)
+        echo = Echo(host)
+        with Shared(host, *OPEN, f"lcores {lcores}") as node:
+            expect("driver", info(node, "slotwire")["port_driver"], "xdp_native")
+            with open(f"/proc/{node.pid()}/status") as status:
+                expect("capabilities", int(status.read().split("CapPrm:")[1].split()[0], 16), 0)
+            clients = [bypassing_client(host, address) for address in (host.ip, host.ip6) * 6]
+            for client in clients:
+                expect("PING", client.call("PING"), b"PONG")
+            assert int(info(node, "slotwire")["tcp_fast_path_in"]) > 0
+            for address in "127.0.0.1", host.ip, host.ip6:
+                exchange(host.client(address))
+            echo.check()
+        expect("the program after a shutdown", has_program(host), False)
+        echo.check()
+
+
+def test_access():
+    host = Host(2)
+    on(host, "ip addr add 10.77.0.102/24 dev eth0")
+    with Shared(host, "hugepages no", "enable-protected-configs yes") as node:
+        local = host.client()
+        assert node.has_logged("the host's firewall does not filter")
+        expect("protected mode", Client(host.ip).read()[:6], b"DENIED")
+        ok(local, "CONFIG", "SET", "protected-mode", "no")
+        old = [bypassing_client(host, address) for address in (host.ip, host.ip6, "10.77.0.102")]
+
+        ok(local, "CONFIG", "SET", "bind", f"127.0.0.1 {host.ip}")
+        expect("addresses outside bind", [is_refused(host.ip6), is_refused("10.77.0.102")], [True, True])
+        ok(old[0], "CONFIG", "SET", "port", 6400)
+        expect("the former port", is_refused(host.ip), True)
+        bypassing_client(host, host.ip, 6400)
+        for client in old:
+            exchange(client)
+        Echo(host, port=6379).check()
+
+    # The ports that the node reserves for outgoing connections must not include its own listening ports.
+    on(host, "sysctl -qw net.ipv4.ip_local_port_range='40000 40009'")
+    with Shared(host, *OPEN, "metrics-port 40003", port=40001):
+        bypassing_client(host, host.ip, 40001)
+        on(host, "sysctl -qw net.ipv4.ip_local_port_range='41000 42000'")
+        within(60, "the node is healthy", lambda: health(host, 40003) == "ok\n")
+
+
+def test_changes():
+    """The clients are on the far side of a router, which is the lab's namespace."""
+    host, remote = Host(2), Host(3)
+    run("sh", "-ec", "sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1; ip link set sw3 nomaster; "
+        "ip addr add 10.78.0.254/24 dev sw3; ip addr add fd78::254/64 dev sw3 nodad")
+    on(remote, "ip addr flush dev eth0 scope global; ip addr add 10.78.0.3/24 dev eth0; "
+       "ip addr add fd78::3/64 dev eth0 nodad; ip route add default via 10.78.0.254; ip route add default via fd78::254")
+    on(host, "ip route add default via 10.77.0.254; ip route add default via fd77::254")
+
+    def connect(address):
+        with remote.inside():
+            client = Client(address, timeout=60)
+        exchange(client)
+        expect("the kernel's connections", kernel_connections(host, f"dport = :{client.sock.getsockname()[1]}"), 0)
+        return client
+
+    def check(clients):
+        for client in clients:
+            exchange(client)
+
+    with Shared(host, *OPEN, "lcores 2") as node:
+        clients = [connect(host.ip), connect(host.ip6)]
+
+        # The router has a new MAC address, and announces it.
+        run("sh", "-ec", "sysctl -qw net.ipv4.conf.br0.arp_notify=1 net.ipv6.conf.br0.ndisc_notify=1; "
+            "ip link set br0 address 02:00:00:00:77:fd")
+        check(clients)
+
+        # The former gateway no longer accepts the host's packets, and the routes lead to another address.
+        on(host, "ip neigh replace 10.77.0.254 lladdr 02:00:00:00:00:99 dev eth0; "
+           "ip neigh replace fd77::254 lladdr 02:00:00:00:00:99 dev eth0")
+        run("sh", "-ec", "ip addr add 10.77.0.253/24 dev br0; ip addr add fd77::253/64 dev br0 nodad")
+        on(host, "ip route replace default via 10.77.0.253; ip route replace default via fd77::253")
+        check(clients)
+        on(host, "ip neigh del 10.77.0.254 dev eth0; ip neigh del fd77::254 dev eth0")
+
+        # A lease is renewed, and then replaced.
+        on(host, "ip addr add 10.77.0.50/24 dev eth0 valid_lft 600 preferred_lft 600")
+        within(60, "the node has the address", lambda: served_by_node(host, "10.77.0.50"))
+        leased = connect("10.77.0.50")
+        on(host, "ip addr change 10.77.0.50/24 dev eth0 valid_lft 900 preferred_lft 900")
+        check([leased, *clients])
+        on(host, "ip addr del 10.77.0.50/24 dev eth0")
+        expect("the client of a removed address is reset", is_reset(leased), True)
+
+        run("ip", "link", "set", "br0", "mtu", 1400)
+        on(host, "ip link set eth0 mtu 1400")
+        check(clients)
+        expect("black holes", info(node, "slotwire")["tcp_pmtu_black_holes"], "0")
+
+        # Only the router knows the smaller MTU of the next link. Each stack needs its own ICMP errors.
+        with remote.inside():
+            echoes = [Echo(host, address) for address in (host.ip, host.ip6)]
+        reduced = int(info(node, "slotwire")["tcp_pmtu_reduced"])
+        run("sh", "-ec", "ip route change 10.78.0.0/24 dev sw3 mtu lock 1300; "
+            "ip route add fd78::3/128 dev sw3 mtu lock 1300")
+        check(clients)
+        counters = info(node, "slotwire")
+        expect("path MTU discovery", (int(counters["tcp_pmtu_reduced"]) - reduced, counters["tcp_pmtu_black_holes"]), (2, "0"))
+        for echo in echoes:
+            echo.check()
+
+        # The kernel lists more new addresses than the node can serve before the clients' IPv6 address.
+        on(host, "for i in $(seq 100 140); do ip addr add 10.77.0.$i/24 dev eth0; done; ip addr del 10.77.0.100/24 dev eth0")
+        within(60, "the node has a further address", lambda: served_by_node(host, "10.77.0.130"))
+        check(clients)
+
+
+def served_by_node(host, address):
+    """The node resets a connection of the kernel when it takes the address over."""
+    with contextlib.suppress(Closed, ConnectionResetError), contextlib.closing(Client(address)) as client:
+        return client.call("PING") == b"PONG" and kernel_connections(host, f"dport = :{client.sock.getsockname()[1]}") == 0
+    return False
+
+
+def refusal(node, *arguments):
+    node.launch(*arguments)
+    expect("exit status", node.process.wait(120), 1)
+    return node.log()[node.logged:]
+
+
+def test_faults():
+    host = Host(2)
+    echo = Echo(host)
+    settings = on(host, "ip -d link show eth0; ip addr show eth0 scope global")
+    with Shared(host, *OPEN) as node:
+        client = bypassing_client(host, host.ip)
+        second = Shared(host, *OPEN, port=6380)
+        assert "already has the XDP program" in refusal(second)
+        with host.inside():
+            doctor = subprocess.run([BINARY, "doctor", "--nic", NIC], capture_output=True, text=True)
+        assert doctor.returncode == 1 and "already has the XDP program" in doctor.stdout, doctor
+
+        # More packets than the stopped node's socket can hold.
+        node.process.send_signal(signal.SIGSTOP)
+        for _ in range(5000):
+            with socket.socket() as knock:
+                knock.setblocking(False)
+                knock.connect_ex((host.ip, 6379))
+        echo.check()
+        node.process.send_signal(signal.SIGCONT)
+        exchange(client)
+        within(60, "the node counts the lost packets", lambda: info(node, "slotwire")["port_rx_missed"] != "0")
+
+        idle = [client, bypassing_client(host, host.ip6)]
+        node.kill()
+        expect("idle clients are reset", [is_reset(client) for client in idle], [True, True])
+        echo.check()
+        within(60, "the program is gone", lambda: not has_program(host))
+        expect("new clients are refused", is_refused(host.ip), True)
+
+        with open(node.directory + "/dump.rdb", "w") as file:
+            file.write("damaged")
+        refusal(node)
+        os.remove(node.directory + "/dump.rdb")
+        within(60, "the interface is as before",
+               lambda: on(host, "ip -d link show eth0; ip addr show eth0 scope global") == settings)
+        echo.check()
+
+        second.capabilities = ()
+        assert "CAP_NET_RAW, CAP_NET_ADMIN, CAP_BPF" in refusal(second)
+        assert "cluster-secret-file, tls-cluster or cluster-bus-allow" in refusal(second, "--cluster-enabled", "yes")
+        assert "tls-cluster or cluster-bus-allow" in refusal(second, "--cluster-enabled", "yes", "--cluster-bus-allow", ",")
+        assert "not available on a shared interface" in refusal(second, "--ip", "10.77.0.9/24")
+
+        # The node detaches its program rather than let a driver drop the host's jumbo frames.
+        node.start()
+        on(host, "ip link set eth0 mtu 9001")
+        within(60, "the program is gone", lambda: not has_program(host))
+        exchange(Client(host.ip))
+        node.stop()
+
+        # A veth pair refuses native XDP with jumbo frames. Generic XDP leaves the peer's GSO on.
+        run("ip", "link", "set", "sw2", "mtu", 9001)
+        segment_for_old_kernels("sw2")
+        node.start()
+        assert node.has_logged("Using generic XDP")
+        counters = info(node, "slotwire")
+        expect("the port", (counters["port_driver"], counters["port_mtu"]), ("xdp_generic", "1500"))
+        bypassing_client(host, host.ip)
+        echo.check()
+
+        on(host, "ip link set eth0 down; ip link set eth0 up")
+        within(60, "the node serves after the link was down", lambda: served_by_node(host, host.ip))
+
+
+def segment_for_old_kernels(peer):
+    """Before Linux 6.6, an AF_XDP socket cannot receive the unsegmented packets that generic XDP gets from a veth peer."""
+    if tuple(map(int, re.findall(r"\d+", os.uname().release)[:2])) < (6, 6):
+        run("ip", "link", "set", peer, "gso_max_segs", 1)
+
+
+def health(host, port=9121):
+    return on(host, f"curl -s --noproxy '*' http://127.0.0.1:{port}/healthz")
+
+
+def test_removal():
+    """The interface is removed and returns. The node keeps its data, and continues on kernel sockets."""
+    host, elsewhere, primary = Host(2), Host(3), Ours(1)
+    configure = f"ip link set eth0 up; ip addr add {host.ip}/24 dev eth0"
+    on(elsewhere, "ip link del eth0")
+
+    def check_recovery(node):
+        within(60, "the node reports the removal", lambda: node.has_logged("has been removed"))
+        within(60, "the node is healthy", lambda: health(host) == "ok\n")
+        client = Client(host.ip, timeout=60)
+        expect("the data", client.call("GET", "large") == LARGE, True)
+        ok(client, "REPLICAOF", primary.host, primary.port)
+        within(60, "the link to the primary", lambda: info(client, "replication")["master_link_status"] == "up")
+
+    with Shared(host, *OPEN, "metrics-port 9121") as node:
+        local = host.client()
+        bypassing_client(host, host.ip)
+        on(host, "ip link del eth0")
+        within(60, "the node is unhealthy", lambda: health(host) == "link: the link is down\n")
+        exchange(local)
+        sleeps = int(info(local, "slotwire")["lcore_sleeps"])
+        within(60, "the lcore still sleeps", lambda: int(info(local, "slotwire")["lcore_sleeps"]) > sleeps)
+        run("ip", "link", "add", "sw2", "master", "br0", "up", "type", "veth", "peer", "name", "eth0", "index", 77,
+            "netns", host.holder.pid)
+        run("ip", "neigh", "flush", "dev", "br0")
+        on(host, configure)
+        check_recovery(node)
+
+    # The interface keeps its index and its program, but the kernel has unbound the node's sockets.
+    with Shared(host, *OPEN, "metrics-port 9121") as node:
+        bypassing_client(host, host.ip)
+        node.process.send_signal(signal.SIGSTOP)
+        on(host, f"ip link set eth0 netns {elsewhere.holder.pid}")
+        on(elsewhere, f"ip link set eth0 netns {host.holder.pid}")
+        on(host, configure)
+        node.process.send_signal(signal.SIGCONT)
+        check_recovery(node)
+
+
+def test_macs():
+    """The node accepts the MAC addresses with which the kernel would receive its clients' packets."""
+    host = Host(2)
+    with Shared(host, *OPEN):
+        # By default, a macvlan device also answers ARP requests for the addresses of its parent.
+        on(host, "ip link add name shim link eth0 address 02:00:00:00:77:aa up type macvlan")
+        for address in host.ip, host.ip6:
+            run("ip", "neigh", "replace", address, "lladdr", "02:00:00:00:77:aa", "dev", "br0")
+            bypassing_client(host, address)
+
+    # All ipvlan devices of one parent have its MAC address.
+    host = Host(3)
+    run("sh", "-ec", f"ip link set sw3 nomaster address 02:00:00:00:77:bb; ip route add {host.ip} dev sw3")
+    on(host, "ip link set eth0 address 02:00:00:00:77:bb")
+    with Shared(host, *OPEN):
+        bypassing_client(host, host.ip)
+
+
+def test_bridge():
+    """The addresses belong to a bridge, whose port must not merge segments."""
+    host = Host(2)
+    segment_for_old_kernels("sw2")
+    on(host, f"ip addr flush dev eth0; ip link add br0 up type bridge forward_delay 0; ip link set eth0 master br0; "
+       f"ip addr add {host.ip}/24 dev br0; ethtool -K eth0 gro on")
+    own_sysfs = "unshare", "--mount", "sh", "-ec", 'mount -t sysfs none /sys; exec "$@"', "sh"
+    node = Shared(host, *OPEN, prefix=own_sysfs)
+    assert "is a port of br0" in refusal(node)
+    node.nic = "af_xdp:br0,shared"
+    assert "ethtool -K eth0 gro off" in refusal(node)
+    on(host, "ethtool -K eth0 gro off")
+    with node:
+        bypassing_client(host, host.ip)
+
+
+def test_outgoing():
+    """A connection uses the node's own stack if, and only if, the kernel routes it through the shared interface."""
+    host, primary = Host(2), Ours(1)
+    ok(primary, "SET", "key", LARGE)
+    with Shared(host, *OPEN, "lcores 2") as node:
+        def replicate(address, port, kernel_sockets):
+            ok(node, "REPLICAOF", "NO", "ONE")
+            ok(node, "FLUSHALL")
+            ok(node, "REPLICAOF", address, port)
+            await_link(node)
+            expect("the key", node.call("GET", "key") == LARGE, True)
+            expect(f"kernel sockets to {address}", kernel_connections(host, f"dport = :{port}"), kernel_sockets)
+
+        replicate("10.77.0.1", 6379, 0)
+        replicate("fd77::1", 6379, 0)
+        with Kernel(host, "protected-mode no", port=6380) as neighbour:
+            ok(neighbour, "SET", "key", LARGE)
+            replicate(host.ip, 6380, 1)
+
+        # A rule, which the main table does not show, selects another interface.
+        run("ip", "link", "add", "side", "master", "br0", "up", "type", "veth", "peer", "name", "eth1", "netns", host.holder.pid)
+        on(host, "sysctl -qw net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.rp_filter=0; "
+           "ip addr add 10.77.0.102/32 dev eth1; ip link set eth1 up; "
+           "ip route add 10.77.0.1 dev eth1 src 10.77.0.102 table 7; ip rule add to 10.77.0.1 table 7")
+        expect("a client on the other interface", Client("10.77.0.102").call("GET", "key") == LARGE, True)
+        replicate("10.77.0.1", 6379, 1)
+
+
+def await_links(nodes, primary):
+    for node in nodes:
+        within(120, "all links are up", lambda: len(node.call("CLUSTER", "LINKS")) == 2 * (len(nodes) - 1)
+               and b"disconnected" not in node.call("CLUSTER", "NODES") and node.call("CLUSTER", "REPLICAS", primary.id()))
+
+
+def test_cluster():
+    """Four primaries and a replica on shared interfaces join a Valkey node, and detect a crash."""
+    directives = *OPEN, "cluster-enabled yes", "cluster-node-timeout 30000", "cluster-bus-allow 10.77.0.0/24"
+    with contextlib.ExitStack() as stack:
+        victim, *others, replica = [stack.enter_context(Shared(Host(i), *directives)) for i in range(2, 7)]
+        valkey, = cluster.stock_nodes([7500], tempfile.mkdtemp(), 30000)
+        stack.callback(cluster.end_stock, [valkey])
+        nodes = [victim, *others, valkey]
+        tool_ok("create", *nodes, "--cluster-yes")
+        nodes.append(replica)
+        for node in nodes[:-1]:
+            ok(replica, "CLUSTER", "MEET", node.host, node.port)
+        all_ok(nodes, 120)
+        ok(replica, "CLUSTER", "REPLICATE", victim.id())
+        await_link(replica)
+        keys = [b"key%d" % i for i in range(200)]
+        on_owners(nodes, [(key, "SET", key, key) for key in keys])
+        within(120, "the replica has the keys", lambda: replica.call("DBSIZE") == victim.call("DBSIZE"))
+        await_links(nodes, victim)
+        expect("the kernel's connections", kernel_connections(victim.machine, "sport > :0"), 0)
+
+        others[0].stop()
+        others[0].start()
+        all_ok(nodes, 120)
+        await_links(nodes, victim)
+        assert not any(node.has_logged("has died") for node in [victim, *others]), "a shutdown counts as a crash"
+        on_owners(nodes, [(key, "SET", key, key) for key in keys])
+        expect("WAIT", victim.call("WAIT", 1, 15000), 1)
+
+        dead = victim.id()
+        victim.kill()
+        nodes.remove(victim)
+        within(120, "the early failover", lambda: all(
+            replica.host.encode() in [shard[2][0] for shard in node.call("CLUSTER", "SLOTS")] for node in nodes))
+        assert all(node.has_logged(f"The process of node {dead} has died") for node in others)
+        expect("the keys", on_owners(nodes, [(key, "GET", key) for key in keys]), keys)
+
+
+end_with(globals()["test_" + sys.argv[1]])
