@@ -1,7 +1,5 @@
 # The load generator and microbenchmarks; scripts/bench runs the comparisons (bench/*.sh).
-histogram = static_library('histogram', 'histogram.c')
-maths = cc.find_library('m')
-subdir('loadgen')
+# The sources are in tools/loadgen. The target is defined here because users' scripts build bench/slotwire-loadgen.
 loadgen = executable('slotwire-loadgen', loadgen_sources, link_args: lto_link_args, dependencies: loadgen_deps)
 # With "install: true", meson install --no-rebuild would fail for those who have built only the node.
 meson.add_install_script('sh', '-c',
@@ -9,8 +7,7 @@ meson.add_install_script('sh', '-c',
   loadgen.full_path(), get_option('prefix') / get_option('bindir'), install_tag: 'runtime')
 executable('keyspace-bench', 'keyspace_bench.c', link_args: lto_link_args,
   dependencies: [common_dep, keyspace_dep])
-executable('slotwire-ping-probe', 'ping_probe.c', dependencies: common_dep,
-  link_with: histogram)
+executable('slotwire-ping-probe', 'ping_probe.c', dependencies: [common_dep, histogram_dep])
 executable('slotwire-tls-load', 'tls_load.c', dependencies: common_dep)
 shared_module('slow_sync', 'slow_sync.c', name_prefix: '', override_options: 'b_sanitize=none')
 executable('slotwire-tls-storm', 'tls_storm.c', dependencies: common_dep)
@@ -21,7 +18,7 @@ executable('rdb-load-bench', 'rdb_load_bench.c', dependencies: persistence_dep)
 executable('snapshot-bench', 'snapshot_bench.c', dependencies: test_node_dep)
 executable('log-bench', 'log_bench.c', dependencies: test_node_dep)
 executable('slice-bench', 'slice_bench.c', '../dataplane/lcore/defrag_cycle.c', include_directories: inc_lcore,
-  link_with: histogram, dependencies: test_node_dep)
+  dependencies: [test_node_dep, histogram_dep])
 test('bench/suite', find_program('suite/suite_test.py'), suite: 'unit')
 test('bench/hit_ratio', find_program('hit_ratio/hit_ratio_test.py'), suite: 'unit')
 subdir('workloads')

@@ -1,5 +1,3 @@
-subdir('accept')
-subdir('benchmark')
 subdir('cluster_tool')
 
 commit_source = custom_target('commit', output: 'commit.c', build_always_stale: true,
@@ -43,7 +41,6 @@ if cmocka.found()
   test('main/supervisor',
     executable('supervisor_test', 'supervisor_test.c', 'supervisor.c', dependencies: [common_dep, cmocka]),
     suite: 'unit')
-  test('main/benchmark', find_program('benchmark/benchmark_test.py'), suite: 'unit')
   test('main/tool_constants', find_program('tool_constants_test.py'), suite: 'unit')
   test('main/supervised', find_program('supervised_test.py'), args: slotwire, suite: 'unit')
   test('main/watchdog', find_program('watchdog_test.py'), args: slotwire, suite: 'unit', timeout: 300)

@@ -7,12 +7,12 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 sys.dont_write_bytecode = True
-sys.path += [str(ROOT / "main/accept")]
+sys.path += [str(ROOT / "tools/accept")]
 import accept_checks  # noqa: E402
 import accept_problems  # noqa: E402
 
-BENCHMARK, ACCEPT, TOOL = "main/benchmark/benchmark_", "main/accept/accept_", "main/cluster_tool/"
-GENERATOR = "bench/loadgen/options.c"
+BENCHMARK, ACCEPT, TOOL = "tools/benchmark/benchmark_", "tools/accept/accept_", "main/cluster_tool/"
+GENERATOR = "tools/loadgen/options.c"
 
 
 def values(path: str, pattern: str) -> list[int]:
@@ -94,7 +94,7 @@ class Constants(unittest.TestCase):
         ports = (1 << 16) - constant("dataplane/net/flow.h", "FLOW_PORT_FIRST")
         self.assertLessEqual(connections, min(ports, generator_range("connections")[1]))
         self.assertLessEqual(2 * connections, directive("maxclients", "max")[0])
-        self.assertEqual(benchmark_range("keys")[1], constant("bench/loadgen/mix.h", "MIX_KEYS_MAX"))
+        self.assertEqual(benchmark_range("keys")[1], constant("tools/loadgen/mix.h", "MIX_KEYS_MAX"))
 
     def test_offload_bits(self) -> None:
         names = {"checksums": "TX_CHECKSUM", "TSO": "TX_TSO", "multi-segment TX": "TX_MULTI_SEG", "RSS hash": "RX_HASH",

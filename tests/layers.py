@@ -4,7 +4,7 @@
 A directory may include headers only from directories below it in that page's drawing, not from those above it or on the
 same row. "name/*" is one layer: the directory and its direct subdirectories may include each other. Every directory
 with sources is in the drawing and has a table row, and every source file that the page or the glossary names exists.
-Tests, benchmarks and testing/ directories may include anything, and the node includes nothing from them.
+Tests, benchmarks, tools and testing/ directories may include anything, and the node includes nothing from them.
 
 Calls follow the same order, whichever header declares the function. The exceptions are declared in *_upcalls.h.
 In dataplane/exec, modules (NAME.c with NAME.h) may not include each other in a cycle, even within one directory.
@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 PAGE = "docs/internals/architecture.md"
 GLOSSARY = "docs/internals/glossary.md"
-NOT_PRODUCT = re.compile(r"(^|/)(tests|bench|testing)/|_test\.c$")
+NOT_PRODUCT = re.compile(r"(^|/)(tests|bench|tools|testing)/|_test\.c$")
 ACYCLIC = "dataplane/exec/"
 HANDLERS = "dataplane/commands/"
 HOW_IT_RUNS = re.compile(r"\b(?:c|call)->(?:(?:held|nested|paced|found|work|verdict)|ks->applying)\b")

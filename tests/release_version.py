@@ -15,7 +15,7 @@ ROOT = Path(__file__).resolve().parent.parent
 SKIP = 77
 UNRELEASED = "Not yet released"
 # The sources of the package's programs and its configuration files.
-PRODUCTION = ["common", "configs", "controlplane", "dataplane", "drivers", "main", "bench/loadgen",
+PRODUCTION = ["common", "configs", "controlplane", "dataplane", "drivers", "main", "tools",
               ":!*_test.*", ":!*/testing/*", ":!*.md", ":!*/meson.build", ":!configs/lab"]
 
 

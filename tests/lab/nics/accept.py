@@ -36,7 +36,7 @@ Client = functools.partial(resp.Client, timeout=PATIENCE_S)
 directory = tempfile.TemporaryDirectory()
 work = Path(directory.name)
 # The command must work as a copy of one file.
-program = shutil.copy(Path(os.environ.get("SLOTWIRE_BUILD", ROOT / "build"), "main/accept/slotwire-accept"), work)
+program = shutil.copy(Path(os.environ.get("SLOTWIRE_BUILD", ROOT / "build"), "tools/accept/slotwire-accept"), work)
 
 
 def spawn(command, env):

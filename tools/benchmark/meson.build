@@ -7,3 +7,6 @@ configure_file(output: 'slotwire-benchmark', capture: true,
   command: ['sed', '-e', '1i #!/usr/bin/env python3', '-e', '/^#!/d', '-e', '/^from benchmark_/d',
             '-e', 's/^VERSION = .*/VERSION = "' + meson.project_version() + '"/', '@INPUT@'],
   install_dir: get_option('bindir'), install_mode: 'rwxr-xr-x', install_tag: 'config')
+if cmocka.found()
+  test('main/benchmark', find_program('benchmark_test.py'), suite: 'unit')
+endif
