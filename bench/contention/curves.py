@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from hit_ratio.plot import HEIGHT, LEFT, STYLES, TOP, line, text
+from bench.memory.hit_ratio.plot import HEIGHT, LEFT, STYLES, TOP, line, text
 
 WIDTH, GAP = 270, 55
 LINE_M_PER_S = 10  # transfers of one cache line

@@ -3,7 +3,7 @@ import math
 from html import escape
 from typing import NamedTuple
 
-from hit_ratio.plot import STYLES, line, text
+from bench.memory.hit_ratio.plot import STYLES, line, text
 
 LEFT, TOP, WIDTH, HEIGHT = 50, 35, 790, 280
 FASTER_COLOUR, SLOWER_COLOUR = STYLES[2][0], STYLES[4][0]  # light enough to show the whiskers

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+sys.path[:0] = [str(parent) for parent in Path(__file__).resolve().parents[1:3]]
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/lib"))
 from resp import Error, Status  # noqa: E402
 from suite import cases, plot, replies, report, translate  # noqa: E402

@@ -1,4 +1,4 @@
-"""Attributes the samples of bench/workloads.sh to the stages of a request.
+"""Attributes the samples of bench/workloads/run.sh to the stages of a request.
 
 usage: stages.py DIRECTORY                     prints cycles per request by stage, for each row and configuration
        stages.py DIRECTORY ROW CONFIGURATION   prints the most expensive functions of one row

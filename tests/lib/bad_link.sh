@@ -5,7 +5,7 @@ near=test-near-$$ far=test-far-$$ between=test-line-$$ relay='' server=''
 # These processes outlive their namespaces, so kill them on any exit. The test may set $server.
 trap 'code=$?; set +e; kill $relay $server 2> /dev/null; (exit $code); finish' EXIT
 
-# link_start PROFILE OPTION...: starts the relay with a profile of bench/bad_links.h, and the node with the options.
+# link_start PROFILE OPTION...: starts the relay with a profile of bench/lib/bad_links.h, and the node with the options.
 link_start() {
   namespaces=("$near" "$far" "$between")
   for netns in "${namespaces[@]}"; do ip netns add "$netns"; done

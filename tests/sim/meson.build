@@ -5,7 +5,7 @@ sim_lib = static_library('sim', 'sim_check.c', 'sim_cluster.c', 'sim_data.c', 's
   'stock_election.c', 'stock_frame.c', 'stock_node.c', 'stock_packet.c',
   dependencies: [cluster_dep, test_helpers])
 sim = executable('sim', 'sim_main.c', link_with: sim_lib, dependencies: [cluster_dep, test_program])
-executable('cluster-sim-bench', '../../bench/cluster_sim_bench.c', link_with: sim_lib,
+executable('cluster-sim-bench', '../../bench/cluster/sim/cluster_sim_bench.c', link_with: sim_lib,
   dependencies: cluster_dep)
 
 test('sim/seeds', sim, args: ['--jobs', '2'], suite: 'sim', priority: 20, timeout: 900)

@@ -1,5 +1,5 @@
 /* Model of an impaired link, shared by the simulator (virtual time) and the relay between two
- * kernels (real time, bench/link_relay.c). Pure: the caller passes the time and the random
+ * kernels (real time, bench/lib/link_relay.c). Pure: the caller passes the time and the random
  * generator. */
 #pragma once
 #include <stdbool.h>

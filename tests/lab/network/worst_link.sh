@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# worst_link.sh RELAY: data must arrive intact over the "worst" link of bench/bad_links.h combined with every nic-fault
+# worst_link.sh RELAY: data must arrive intact over the "worst" link of bench/lib/bad_links.h combined with every nic-fault
 # impairment, with each congestion control.
 set -euo pipefail
 [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs an AF_PACKET port behind a relay"; exit 77; }

@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# Failover of several primaries that die at the same time, against the failover of one
+#
+# Each case is PRIMARIES:KILLED:VALKEY, where VALKEY of the surviving primaries are Valkey 9.1 nodes.
+. "$root/bench/lib/common.sh"
+
+cases=${CASES:-9:4:0 25:8:0 25:8:16} count=${COUNT:-3}
+export SLOTWIRE_LAB=bench-lost-rack SLOTWIRE_EXTRA="cluster-node-timeout 5000;repl-diskless-sync-delay 0"
+export LAB_DIR=/tmp/slotwire-$SLOTWIRE_LAB
+lab() { "$root/scripts/lab" "$@"; }
+trap 'lab down; bench_end' EXIT
+
+for case in $cases; do
+  IFS=: read -r primaries killed valkey <<< "$case"
+  peer=()
+  [ "$valkey" = 0 ] || peer=("$root/tests/lib/with_peer" valkey-9.1)
+  : > "$work/runs"
+  for ((run = 0; run < count; run++)); do
+    lab up $((primaries - valkey + killed + 1)) cluster > /dev/null
+    "${peer[@]}" "$root/scripts/lab" exec python3 "$root/bench/cluster/lost_rack/measure.py" "$primaries" "$killed" "$valkey" "$run" >> "$work/runs"
+    lab down > /dev/null
+  done
+  one=$(cut -d' ' -f1 "$work/runs" | median) all=$(cut -d' ' -f2 "$work/runs" | median)
+  figure "${case//:/_}_one" "$one" ms
+  figure "${case//:/_}_last" "$all" ms
+  figure "${case//:/_}_ratio" "$(ratio "$all" "$one")" x
+done

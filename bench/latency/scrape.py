@@ -1,0 +1,53 @@
+#!/usr/bin/env python3
+"""scrape.py COUNT: the lcore's work per scrape of /metrics. Runs in a lab of one node; see scrape.sh."""
+import os
+import statistics
+import sys
+import time
+from typing import Callable
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "tests", "lib"))
+import scrape  # noqa: E402
+from resp import Client  # noqa: E402
+
+NODE = "10.77.0.1"
+PAUSE_S = 0.021  # longer than the server's interval between scrapes
+
+
+def lcore_counters() -> list[float]:
+    """Reads them through the loopback, which does not involve the lcore."""
+    metrics = scrape.Metrics("127.0.0.1")
+    return [metrics.value(name) for name in ("busy_seconds_total", "busy_loops_total", "long_loops_total")]
+
+
+def measure(name: str, count: int, request: Callable[[], object]) -> None:
+    times = []
+    before = lcore_counters()
+    for _ in range(count):
+        time.sleep(PAUSE_S)
+        start = time.perf_counter()
+        request()
+        times.append(time.perf_counter() - start)
+    busy, loops, long_loops = (after - earlier for after, earlier in zip(lcore_counters(), before))
+    print(f"scrape {name}_response {statistics.median(times) * 1e3:.2f} ms")
+    print(f"scrape {name}_lcore_time {busy / count * 1e6:.1f} us")
+    print(f"scrape {name}_iterations {loops / count:.1f} per_request")
+    print(f"scrape {name}_iterations_over_100us {long_loops / count:.3f} per_request")
+
+
+def once(*command: str) -> None:
+    client = Client(NODE)
+    client.call(*command)
+    client.close()
+
+
+def main() -> None:
+    count = int(sys.argv[1])
+    print(f"scrape size {len(scrape.Metrics(NODE).text)} bytes")
+    measure("loopback", count, lambda: scrape.get("127.0.0.1", "/metrics"))
+    measure("nic", count, lambda: scrape.get(NODE, "/metrics"))
+    measure("info", count, lambda: once("INFO", "everything"))
+    measure("ping", count, lambda: once("PING"))
+
+
+main()

@@ -1,0 +1,18 @@
+# shellcheck shell=bash
+# Shared by suite.sh and suite-dpdk.sh. Sourced after lib.sh.
+
+# suite_run VALKEY REDIS OPTION...: runs suite/main.py in a new network namespace. An empty path selects the pinned release.
+# shellcheck disable=SC2154  # scripts/bench sets name, root, build_dir and node_binary, and lib.sh sets work
+suite_run() {
+  local valkey=$1 redis=$2 ns=swbench-$$
+  need_packages python3-yaml
+  [ -n "$valkey" ] || valkey=$(pinned_peer valkey-9.1) || die "set VALKEY to the path of valkey-server: $valkey"
+  [ -n "$redis" ] || redis=$(pinned_peer redis-8.8) || die "set REDIS to the path of redis-server: $redis"
+  ip netns add "$ns"
+  namespaces+=("$ns")
+  ip -n "$ns" link set lo up
+  TMPDIR=$work PYTHONPATH=$root:$root/tests/lib:$root/bench ip netns exec "$ns" /usr/bin/python3 -B -u -m suite.main \
+    --benchmark "$name" --slotwire "$node_binary" --valkey "$valkey" --redis "$redis" --plot "$build_dir/$name.svg" "${@:3}"
+}
+
+pinned_peer() { "$root/tests/lib/with_peer" "$1" sh -c 'command -v redis-server'; }

@@ -1,0 +1,55 @@
+#!/usr/bin/env bash
+# BullMQ's jobs per second of the server's user time, next to Valkey 9.1 and Redis 8.8
+#
+# One Node.js process adds and completes JOBS jobs in each round. All servers use kernel sockets, and share one CPU with
+# the client under SCHED_BATCH, so that they get full batches and slotwire rarely polls. Needs npm and micromamba.
+# PREFIX is the prefix of the queue's keys. AGAINST is a second slotwire binary.
+# shellcheck source=bench/lib/common.sh
+. "$root/bench/lib/common.sh"
+# shellcheck source=tests/interop/packages.sh
+. "$root/tests/interop/packages.sh"
+
+jobs=${JOBS:-20000} rounds=${ROUNDS:-5} against=${AGAINST:-} prefix=${PREFIX:-}
+[ -n "$prefix" ] || prefix='{bull}'
+read -r -a servers <<< "valkey-9.1 redis-8.8 slotwire${against:+ against}"
+ns=swbench-$$
+inside=(ip netns exec "$ns" taskset -c 0 chrt -b 0)
+declare -A pid rate
+
+server_start() { # SERVER PORT
+  local dir=$work/$1 binary=$node_binary nic='nic kernel'
+  case $1 in
+    against) binary=$against ;;
+    *-*) nic='' binary=$("$root/tests/lib/with_peer" "$1" which redis-server) || die "$binary" ;;
+  esac
+  mkdir "$dir"
+  printf '%s\n' "dir $dir" 'save ""' 'bind 127.0.0.1' "port $2" "$nic" > "$dir/conf"
+  start "$dir/log" "${inside[@]}" "$binary" "$dir/conf"
+  pid[$1]=$!
+  wait_ping 127.0.0.1 "$2" "${inside[@]}"
+}
+
+user_ticks() { cut -d' ' -f14 "/proc/${pid[$1]}/stat"; }
+
+ip netns add "$ns"
+namespaces+=("$ns")
+ip -n "$ns" link set lo up
+cp "$root/bench/throughput/bullmq/jobs.mjs" "$work"
+ln -s "$(realpath "$NODE_MODULES/node_modules")" "$work"
+for i in "${!servers[@]}"; do server_start "${servers[i]}" $((7000 + i)); done
+
+for ((round = 0; round < rounds; round++)); do
+  for i in "${!servers[@]}"; do
+    before=$(user_ticks "${servers[i]}")
+    PREFIX=$prefix "${inside[@]}" node "$work/jobs.mjs" $((7000 + i)) "$jobs"
+    ticks=$(($(user_ticks "${servers[i]}") - before))
+    [ "$ticks" -gt 0 ] || die "JOBS=$jobs is too few to measure"
+    echo $((jobs * $(getconf CLK_TCK) / ticks)) >> "$work/${servers[i]}/rates"
+  done
+done
+for server in "${servers[@]}"; do
+  rate[$server]=$(median < "$work/$server/rates")
+  figure "$server" "${rate[$server]}" jobs/s
+done
+better=$(printf '%s\n' "${rate[valkey-9.1]}" "${rate[redis-8.8]}" | sort -n | tail -n 1)
+figure ratio "$(ratio "${rate[slotwire]}" "$better")" x
