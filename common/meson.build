@@ -1,4 +1,5 @@
-inc_common = include_directories('.', 'bus', 'config', 'cpu', 'doctor', 'mail', 'rdb', 'tls', 'users')
+inc_common = include_directories('.', 'buffers', 'bus', 'cluster', 'config', 'cpu', 'doctor', 'log', 'mail', 'memory',
+  'metrics', 'net', 'os', 'rdb', 'replication', 'resp', 'text', 'tls', 'users')
 # main() of a test that runs a fuzz target: on its seeds, on random input
 fuzz_replay = files('testing/fuzz_replay.c')
 fuzz_random = files('testing/fuzz_random.c')
@@ -17,26 +18,37 @@ endif
 
 common_needs = [urcu, xxhash, threads, jemalloc, lzf, lz4, isal, crypto, ssl, stdcxx]
 common_lib = static_library('common',
-  'allocator.c', 'beside.c', 'byte_chain.c', 'chain_table.c', 'check.c', 'clock.c', 'dir_sync.c', 'double_shortest.c', 'file_line.c', 'glob.c', 'ip_addr.c', 'kernel_socket.c', 'keyhash.c',
-  'json_rules.c', 'log.c', 'log_format.c', 'log_ring.c', 'lz4_stream.c', 'metrics.c', 'name_lookup.c', 'numbers_format.c', 'numbers_parse.c', 'outbuf.c', 'startup_retry.c', 'qsbr.c',
-  'rates.c', 'replication_shared.c', 'request.c', 'reserve.c', 'retired.c', 'rng.c', 'scratch.c', 'site_slots.c', 'slice.c', 'system_log.c', 'text.c', 'version.c', 'words.c',
-  'dir_restore.c', 'work_dir.c', 'failure_domains.c', 'resp_read.c', 'text_format.c',
-  'config/priority_subnets.c', 'tls/tls_admission.c', 'tls/ticket_keys.c', 'tls/tls_tickets.c', 'tls/tls_trust.c', 'tls/key_decoding.c',
+  'check.c', 'keyhash.c', 'rng.c', 'slice.c', 'version.c',
+  'buffers/byte_chain.c', 'buffers/outbuf.c',
   'bus/bus_decode.c', 'bus/bus_encode.c', 'bus/bus_frame.c', 'bus/cluster_view.c', 'bus/node_list.c', 'bus/sync_acks.c',
-  'config/config.c', 'config/config_floating.c', 'config/config_kernel.c', 'config/config_parse.c', 'config/config_print.c', 'config/config_special.c', 'config/config_table.c',
-  'config/networks.c', 'config/networks_parse.c', 'config/config_clamp.c', 'config/config_lease.c', 'config/notify_class.c', 'cpu/cpu.c', 'cpu/stack_switch.S',
-  'doctor/doctor_arguments.c', 'doctor/doctor_cpus.c', 'doctor/doctor_device.c', 'doctor/doctor_drivers.c', 'doctor/doctor_ethtool.c', 'doctor/doctor_files.c',
-  'doctor/doctor_check.c', 'doctor/doctor_machine.c', 'doctor/doctor_report.c', 'doctor/doctor_socket.c', 'doctor/check_device.c', 'doctor/check_machine.c',
-  'doctor/check_speed.c',
-  'mail/admin_mail.c', 'mail/bus_mail.c', 'mail/cluster_mail.c', 'mail/export_mail.c', 'mail/link_mail.c', 'mail/mailbox.c', 'mail/replica_mail.c',
-  'mail/import_mail.c',
+  'cluster/failure_domains.c', 'cluster/site_slots.c',
+  'config/config.c', 'config/config_clamp.c', 'config/config_floating.c', 'config/config_kernel.c', 'config/config_lease.c',
+  'config/config_parse.c', 'config/config_print.c', 'config/config_special.c', 'config/config_table.c', 'config/networks.c',
+  'config/networks_parse.c', 'config/notify_class.c', 'config/priority_subnets.c',
+  'cpu/cpu.c', 'cpu/stack_switch.S',
+  'doctor/check_device.c', 'doctor/check_machine.c', 'doctor/check_speed.c', 'doctor/doctor_arguments.c',
+  'doctor/doctor_check.c', 'doctor/doctor_cpus.c', 'doctor/doctor_device.c', 'doctor/doctor_drivers.c',
+  'doctor/doctor_ethtool.c', 'doctor/doctor_files.c', 'doctor/doctor_machine.c', 'doctor/doctor_report.c',
+  'doctor/doctor_socket.c',
+  'log/log.c', 'log/log_format.c', 'log/log_ring.c', 'log/system_log.c',
+  'mail/admin_mail.c', 'mail/bus_mail.c', 'mail/cluster_mail.c', 'mail/export_mail.c', 'mail/import_mail.c', 'mail/link_mail.c',
+  'mail/mailbox.c', 'mail/replica_mail.c',
+  'memory/allocator.c', 'memory/chain_table.c', 'memory/qsbr.c', 'memory/reserve.c', 'memory/retired.c', 'memory/scratch.c',
+  'metrics/metrics.c', 'metrics/rates.c',
+  'net/ip_addr.c', 'net/kernel_socket.c', 'net/lz4_stream.c', 'net/name_lookup.c',
+  'os/beside.c', 'os/clock.c', 'os/dir_restore.c', 'os/dir_sync.c', 'os/startup_retry.c', 'os/work_dir.c',
   'rdb/rdb_crc.c', 'rdb/rdb_lzf.c', 'rdb/rdb_read.c', 'rdb/rdb_write.c',
-  'tls/tls_bio.c', 'tls/tls_context.c', 'tls/tls_expiry.c', 'tls/tls_files.c', 'tls/tls_handshake.c', 'tls/tls_helpers.c', 'tls/tls_records.c', 'tls/tls_seal.c',
-  'tls/tls_names.c', 'tls/tls_reload.c', 'tls/tls_sealed.c', 'tls/tls_stream.c',
-  'tls/cluster_secret.c', 'tls/secret_file.c', 'tls/session_expiry.c',
-  'users/categories.c', 'users/passwords.c', 'users/pattern_shape.c', 'users/rules.c', 'users/rules_allow.c', 'users/rules_commands.c',
-  'users/quota.c', 'users/rules_databases.c', 'users/rules_limits.c',
-  'users/rules_print.c', 'users/rules_set.c', 'users/users.c', 'users/users_change.c', 'users/users_file.c',
+  'replication/json_rules.c', 'replication/replication_shared.c',
+  'resp/request.c', 'resp/resp_read.c',
+  'text/double_shortest.c', 'text/file_line.c', 'text/glob.c', 'text/numbers_format.c', 'text/numbers_parse.c', 'text/text.c',
+  'text/text_format.c', 'text/words.c',
+  'tls/cluster_secret.c', 'tls/key_decoding.c', 'tls/secret_file.c', 'tls/session_expiry.c', 'tls/ticket_keys.c',
+  'tls/tls_admission.c', 'tls/tls_bio.c', 'tls/tls_context.c', 'tls/tls_expiry.c', 'tls/tls_files.c', 'tls/tls_handshake.c',
+  'tls/tls_helpers.c', 'tls/tls_names.c', 'tls/tls_records.c', 'tls/tls_reload.c', 'tls/tls_seal.c', 'tls/tls_sealed.c',
+  'tls/tls_stream.c', 'tls/tls_tickets.c', 'tls/tls_trust.c',
+  'users/categories.c', 'users/passwords.c', 'users/pattern_shape.c', 'users/quota.c', 'users/rules.c', 'users/rules_allow.c',
+  'users/rules_commands.c', 'users/rules_databases.c', 'users/rules_limits.c', 'users/rules_print.c', 'users/rules_set.c',
+  'users/users.c', 'users/users_change.c', 'users/users_file.c',
   include_directories: inc_common,
   dependencies: common_needs)
 
@@ -67,12 +79,15 @@ test_folder_lib = static_library('test_folder', 'testing/test_folder.c',
   build_by_default: false)
 
 common_tests = {
-  'unit': ['allocator', 'beside', 'chain_table', 'check', 'clock', 'dir_sync', 'double_shortest', 'ip_addr', 'keyhash', 'numbers', 'outbuf', 'replication_shared', 'request', 'rng', 'scratch',
-           'bus/bus_codec', 'bus/bus_frame', 'bus/bus_wire', 'config/networks', 'cpu/cpu', 'doctor/doctor_arguments', 'rdb/rdb', 'rdb/rdb_lzf', 'users/pattern_shape', 'users/rules', 'users/users_file',
-           'config/priority_subnets', 'failure_domains', 'log_format', 'text_format'],
+  'unit': ['buffers/outbuf', 'bus/bus_codec', 'bus/bus_frame', 'bus/bus_wire', 'check', 'cluster/failure_domains',
+    'config/networks', 'config/priority_subnets', 'cpu/cpu', 'doctor/doctor_arguments', 'keyhash', 'log/log_format',
+    'memory/allocator', 'memory/chain_table', 'memory/scratch', 'net/ip_addr', 'os/beside', 'os/clock', 'os/dir_sync',
+    'rdb/rdb', 'rdb/rdb_lzf', 'replication/replication_shared', 'resp/request', 'rng', 'text/double_shortest', 'text/numbers',
+    'text/text_format', 'users/pattern_shape', 'users/rules', 'users/users_file'],
   # With threads: again under ThreadSanitizer.
-  'unit race-tsan': ['byte_chain', 'log', 'metrics', 'name_lookup', 'qsbr', 'bus/cluster_view', 'bus/sync_acks', 'config/config', 'config/config_floating', 'mail/mailbox', 'tls/tls_context',
-                       'site_slots', 'users/quota', 'users/users'],
+  'unit race-tsan': ['buffers/byte_chain', 'bus/cluster_view', 'bus/sync_acks', 'cluster/site_slots', 'config/config',
+    'config/config_floating', 'log/log', 'mail/mailbox', 'memory/qsbr', 'metrics/metrics', 'net/name_lookup', 'tls/tls_context',
+    'users/quota', 'users/users'],
 }
 if cmocka.found()
   foreach suites, names : common_tests
@@ -122,11 +137,11 @@ foreach name : ['config/priority_subnets', 'tls/ticket_keys']
 endforeach
 
 test('common/lz4_stream_fuzz',
-  executable('lz4_stream_fuzz_test', fuzz_random, 'testing/lz4_stream_fuzz.c', link_with: test_stream_lib,
+  executable('lz4_stream_fuzz_test', fuzz_random, 'net/testing/lz4_stream_fuzz.c', link_with: test_stream_lib,
     dependencies: [common_dep, test_program]),
   args: '100', suite: 'unit')
 if get_option('fuzz')
-  fuzzers += executable('lz4_stream_fuzz', 'testing/lz4_stream_fuzz.c', link_with: test_stream_lib,
+  fuzzers += executable('lz4_stream_fuzz', 'net/testing/lz4_stream_fuzz.c', link_with: test_stream_lib,
     dependencies: [common_dep, libfuzzer])
 endif
 
@@ -140,9 +155,9 @@ foreach name, seeds : users_seeds
     args: [files('users/testing' / name + '_fuzz_seeds' / seeds[0], 'users/testing' / name + '_fuzz_seeds' / seeds[1])], suite: 'unit')
 endforeach
 
-resp_seeds = 'testing/resp_read_fuzz_seeds'
+resp_seeds = 'resp/testing/resp_read_fuzz_seeds'
 test('common/resp_read_seeds',
-  executable('resp_read_replay', fuzz_replay, 'testing/resp_read_fuzz.c', dependencies: [common_dep, test_helpers]),
+  executable('resp_read_replay', fuzz_replay, 'resp/testing/resp_read_fuzz.c', dependencies: [common_dep, test_helpers]),
   args: files(resp_seeds / 'replication', resp_seeds / 'resp2', resp_seeds / 'resp3'), suite: 'unit')
 
 test('common/networks_seeds',
@@ -150,7 +165,8 @@ test('common/networks_seeds',
   args: files('config/testing/networks_fuzz_seeds/rack', 'config/testing/networks_fuzz_seeds/refused'), suite: 'unit')
 
 if get_option('fuzz')
-  foreach name : ['bus/bus', 'numbers', 'glob', 'resp_read', 'config/config', 'config/networks', 'users/rules', 'users/users_file']
+  foreach name : ['bus/bus', 'config/config', 'config/networks', 'resp/resp_read', 'text/glob', 'text/numbers', 'users/rules',
+                  'users/users_file']
     fuzzers += executable(fs.name(name) + '_fuzz', fs.parent(name) / 'testing' / fs.name(name) + '_fuzz.c',
       link_with: common_test_lib, dependencies: [common_dep, libfuzzer])
   endforeach

@@ -1,5 +1,5 @@
 # EAL set-up and ports: the only folder that sees rte_ethdev.
-inc_drivers = include_directories('.')
+inc_drivers = include_directories('capture', 'dpdk', 'eal', 'ethdev', 'fault', 'host', 'offload', 'port', 'shared', 'xdp')
 
 # Workarounds for defects in DPDK, which replace these functions at link time.
 dpdk_wraps = ['rte_intr_efd_disable', 'rte_intr_callback_unregister', 'epoll_wait'] # dpdk_intr.c
@@ -7,20 +7,26 @@ dpdk_wraps += 'ioctl' # dpdk_ioctl.c
 dpdk_wraps += 'rte_eth_link_get_nowait' # dpdk_bond.c
 dpdk_workarounds = []
 if dpdk.version().version_compare('<24.07')
-  dpdk_workarounds += 'dpdk_af_xdp.c'
+  dpdk_workarounds += 'dpdk/dpdk_af_xdp.c'
   dpdk_wraps += 'xsk_umem__create'
 endif
 
-drivers_lib = static_library('drivers', dpdk_workarounds, 'port_claim.c', 'port_relay.c',
-  'capture_file.c', 'capture_queue.c', 'capture_tailqs.c', 'capturer.c', 'dpdk_intr.c', 'dpdk_log.c', 'dpdk_nvidia.c', 'eal.c', 'eal_args.c', 'eal_devices.c', 'eal_folders.c', 'eal_machine.c', 'ethdev_error.c', 'ethdev_filters.c',
-  'ethdev_reset.c', 'ethdev_rss.c', 'ethdev_setup.c', 'ethdev_start.c', 'ethdev_tap.c', 'ethdev_wake.c', 'fault_queue.c', 'fault_spec.c',
-  'dpdk_bond.c', 'ethdev_bond.c', 'ethdev_bond_link.c', 'ethdev_bond_queue.c',
-  'ethdev_fallback.c', 'ethdev_watchdog.c', 'nic_quirks.c', 'port_monitor.c',
-  'offload.c', 'port_ethdev.c', 'port_fault.c',
-  'port_device.c', 'port_standby.c', 'port_memory.c', 'port_open.c', 'port_probe.c', 'port_spec.c', 'port_tap.c', 'port_vlan.c',
-  'capabilities.c', 'dpdk_ioctl.c', 'port_privileges.c', 'report.c', 'rss_hash.c', 'tx_stage.c', 'virtio_header.c',
-  'bpf_assembler.c', 'host_netlink.c', 'host_watch.c', 'port_shared.c', 'shared_check.c', 'shared_interface.c',
-  'xdp_endpoints.c', 'xdp_program.c', 'xdp_socket.c',
+drivers_lib = static_library('drivers', dpdk_workarounds,
+  'capture/capture_file.c', 'capture/capture_queue.c', 'capture/capture_tailqs.c', 'capture/capturer.c',
+  'dpdk/dpdk_bond.c', 'dpdk/dpdk_intr.c', 'dpdk/dpdk_ioctl.c', 'dpdk/dpdk_log.c', 'dpdk/dpdk_nvidia.c',
+  'eal/eal.c', 'eal/eal_args.c', 'eal/eal_devices.c', 'eal/eal_folders.c', 'eal/eal_machine.c',
+  'ethdev/ethdev_bond.c', 'ethdev/ethdev_bond_link.c', 'ethdev/ethdev_bond_queue.c', 'ethdev/ethdev_error.c',
+  'ethdev/ethdev_fallback.c', 'ethdev/ethdev_filters.c', 'ethdev/ethdev_reset.c', 'ethdev/ethdev_rss.c',
+  'ethdev/ethdev_setup.c', 'ethdev/ethdev_start.c', 'ethdev/ethdev_tap.c', 'ethdev/ethdev_wake.c', 'ethdev/ethdev_watchdog.c',
+  'ethdev/nic_quirks.c', 'ethdev/port_ethdev.c',
+  'fault/fault_queue.c', 'fault/fault_spec.c', 'fault/port_fault.c',
+  'host/capabilities.c', 'host/host_netlink.c', 'host/host_watch.c',
+  'offload/offload.c', 'offload/rss_hash.c', 'offload/virtio_header.c',
+  'port/port_claim.c', 'port/port_device.c', 'port/port_memory.c', 'port/port_monitor.c', 'port/port_open.c',
+  'port/port_privileges.c', 'port/port_probe.c', 'port/port_relay.c', 'port/port_spec.c', 'port/port_standby.c',
+  'port/port_tap.c', 'port/port_vlan.c', 'port/report.c', 'port/tx_stage.c',
+  'shared/port_shared.c', 'shared/shared_check.c', 'shared/shared_interface.c',
+  'xdp/bpf_assembler.c', 'xdp/xdp_endpoints.c', 'xdp/xdp_program.c', 'xdp/xdp_socket.c',
   include_directories: inc_drivers, c_pch: dpdk_pch,
   dependencies: [common_dep, dpdk_headers, dependency('libbpf', version: '>=1.0'), dependency('libmnl'), dependency('libxdp')])
 
@@ -131,15 +137,17 @@ if cmocka.found()
     test_nic_link_args += '-Wl,--wrap=' + name
   endforeach
   drivers_tests = {
-    'unit': ['capturer', 'dpdk_intr', 'dpdk_log', 'port_spec', 'eal', 'eal_args', 'drivers_linked', 'fault_spec', 'offload', 'port_nic', 'port_nic_setup', 'port_fault',
-      'port_memory', 'port_vlan'],
-    'port': ['port_standby', 'port_probe', 'port_queues', 'port_tap', 'port_veth', 'port_virtio',
-      'xdp_program'], # in network namespaces of their own: need root
-    'vm': ['eal_together'], # changes the machine's hugepages
+    'unit': ['capture/capturer', 'dpdk/dpdk_intr', 'dpdk/dpdk_log', 'drivers_linked', 'eal/eal', 'eal/eal_args',
+      'ethdev/port_nic', 'ethdev/port_nic_setup', 'fault/fault_spec', 'fault/port_fault', 'offload/offload', 'port/port_memory',
+      'port/port_spec', 'port/port_vlan'],
+    'port': ['port/port_probe', 'port/port_queues', 'port/port_standby', 'port/port_tap', 'port/port_veth', 'port/port_virtio',
+      'xdp/xdp_program'], # in network namespaces of their own: need root
+    'vm': ['eal/eal_together'], # changes the machine's hugepages
   }
   foreach suite, names : drivers_tests
-    foreach name : names
-      drivers_test = executable(name + '_test', name + '_test.c', link_with: drivers_test_lib,
+    foreach path : names
+      name = fs.name(path)
+      drivers_test = executable(name + '_test', path + '_test.c', link_with: drivers_test_lib,
         link_args: [name.startswith('port_nic') ? test_nic_link_args : [], name == 'capturer' ? '-Wl,--wrap=aligned_alloc' : []],
         c_args: with_mlx5 ? '-DWITH_MLX5' : [],
         dependencies: [drivers_dep, dpdk_headers, dpdk_link_dep, cmocka])

@@ -62,5 +62,5 @@ void machine_launch(struct machine *m);
 void machine_halt(struct machine *m, struct control *control);
 void machine_destroy(struct machine *m);
 /* Control thread, ten times a second: counters for INFO, lcores whose heart has stopped
- * (logged). The call is a quiescent state (common/qsbr.h). */
+ * (logged). The call is a quiescent state (common/memory/qsbr.h). */
 void machine_watch(struct machine *m, uint64_t now_us);

@@ -43,9 +43,9 @@ def benchmark_range(option: str) -> list[int]:
 
 class Constants(unittest.TestCase):
     def test_lcores(self) -> None:
-        limit = constant("drivers/eal.h", "EAL_LCORES_MAX")
+        limit = constant("drivers/eal/eal.h", "EAL_LCORES_MAX")
         self.assertEqual(constant(BENCHMARK + "options.py", "LCORES_MAX"), limit)
-        self.assertEqual(values("drivers/eal_args.c", r"(?s)more than (\d+) lcores.*1 to (\d+) lcores"), [limit, limit])
+        self.assertEqual(values("drivers/eal/eal_args.c", r"(?s)more than (\d+) lcores.*1 to (\d+) lcores"), [limit, limit])
         self.assertEqual(values("bench/contention/sweep.py", r"^LCORES = .* (\d+)\)"), [limit])
 
     def test_slots(self) -> None:
@@ -87,7 +87,7 @@ class Constants(unittest.TestCase):
 
     def test_doctor_knows_every_cpu(self) -> None:
         self.assertEqual(constant("common/doctor/doctor_cpus.h", "DOCTOR_CPUS_MAX"),
-                         constant("drivers/eal_args.h", "EAL_CPUS_MAX"))
+                         constant("drivers/eal/eal_args.h", "EAL_CPUS_MAX"))
 
     def test_benchmark_stays_within_the_generator_and_the_node(self) -> None:
         connections = constant(BENCHMARK + "plan.py", "CONNECTIONS_MAX")
@@ -100,7 +100,7 @@ class Constants(unittest.TestCase):
         names = {"checksums": "TX_CHECKSUM", "TSO": "TX_TSO", "multi-segment TX": "TX_MULTI_SEG", "RSS hash": "RX_HASH",
                  "RSS": "RX_STEERED", "scattered RX": "RX_SCATTER"}
         for bit, name in accept_checks.OFFLOADS.items():
-            self.assertEqual([bit], values("common/port.h", rf"PORT_{names[name]} = (1 << \d+)"), name)
+            self.assertEqual([bit], values("common/net/port.h", rf"PORT_{names[name]} = (1 << \d+)"), name)
 
     def test_info_fields(self) -> None:
         """The tools read an absent field as 0, so a renamed counter would pass their checks."""

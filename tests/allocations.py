@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """No CHECK() in the node's code tests the result of an allocation: a failed allocation must not abort the node.
 
-Handle NULL, or use common/reserve.h. This finds `x = malloc(...)` or `x = thing_new(...)` followed within three lines by a
+Handle NULL, or use common/memory/reserve.h. This finds `x = malloc(...)` or `x = thing_new(...)` followed within three lines by a
 CHECK() of x, and a CHECK() around such a call."""
 import re
 import sys

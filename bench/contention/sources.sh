@@ -10,7 +10,7 @@ unused="$unused|dispatch/(gate_.*|transaction_run)"
 unused="$unused|jobs/(call_gather|each_lcore|slot_drop)|log/barrier.*|session/visit|clients/session_user"
 unused="$unused|scripts/script_(flags|header|libraries)|.*_test"
 printf '%s\n' \
-  common/byte_chain.c common/chain_table.c common/clock.c common/outbuf.c common/qsbr.c common/mail/cluster_mail.c \
+  common/buffers/byte_chain.c common/memory/chain_table.c common/os/clock.c common/buffers/outbuf.c common/memory/qsbr.c common/mail/cluster_mail.c \
   common/mail/mailbox.c common/bus/cluster_view.c common/config/config.c \
   dataplane/keyspace/key.c dataplane/keyspace/*/*.c \
   dataplane/replication/log/*.c dataplane/replication/primary/replica_link.c \

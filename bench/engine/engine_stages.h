@@ -1,4 +1,4 @@
-/* An lcore's cycles by stage. The node counts the main stages (common/metrics.def). If
+/* An lcore's cycles by stage. The node counts the main stages (common/metrics/metrics.def). If
  * lcore/batch.c is compiled with this file included first, it also counts the stages within a
  * batch. Each stage boundary costs about 25 cycles per batch of up to 64 commands.
  *

@@ -1,4 +1,4 @@
-/* TLS as a stream (common/stream.h) layered on another stream, called below: TCP, a kernel socket
+/* TLS as a stream (common/net/stream.h) layered on another stream, called below: TCP, a kernel socket
  * or memory. The user sees plaintext. OpenSSL performs the handshake and the cryptography; the
  * caller supplies the contexts (certificates, versions, ciphers).
  *

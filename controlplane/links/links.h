@@ -1,5 +1,5 @@
 /* TCP connections of the control thread, through the NIC: an lcore terminates them, here each is a
- * struct stream (common/stream.h) whose calls and callbacks happen on the control thread. What goes
+ * struct stream (common/net/stream.h) whose calls and callbacks happen on the control thread. What goes
  * between is common/mail/link_mail.h.
  *
  * Owner: the control thread. A stream's out queue empties into one buffer that the lcore gives back

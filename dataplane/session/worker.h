@@ -78,7 +78,7 @@ struct node {
     /* An SPUBLISH; runs on an lcore that has a link to the shard. */
     void (*shard_publish)(struct mail *mail, void *worker);
     struct cluster_shared *cluster; /* cluster_view.h; NULL: cluster-enabled no */
-    struct repl_shared repl;        /* common/replication_shared.h */
+    struct repl_shared repl;        /* common/replication/replication_shared.h */
     /* Mail of a replica's seat; runs on the control thread. */
     void (*replica_seat_run)(struct replica_seat *seat, struct seat_mail *mail, void *control);
     /* Rendered by main: what INFO says of ports, EAL and the network stack; appends to out. */

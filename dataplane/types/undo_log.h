@@ -7,7 +7,7 @@
  * deletion of a group or consumer, are not logged.
  *
  * Owner: one thread, which also owns the watched value. Steps are allocated from scratch memory
- * (common/scratch.h), which the owner of the log frees as a whole. */
+ * (common/memory/scratch.h), which the owner of the log frees as a whole. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /* Mailboxes (common/mail/mailbox.c): publication, order and the sleep handshake. Also the other
- * queue with several producers, the ring of log lines (common/log_ring.c). */
+ * queue with several producers, the ring of log lines (common/log/log_ring.c). */
 #include "mailbox.h"
 #include <stdlib.h>
 #include "check.h"

@@ -11,8 +11,8 @@ ordering_keyspace = static_library('ordering_keyspace', keyspace_sources, 'keysp
   dependencies: ordering_needs, build_by_default: false)
 ordering_others = static_library('ordering_others',
   'litmus_scenarios.c', 'mailbox_scenarios.c', 'qsbr_scenarios.c', 'log_scenarios.c',
-  '../../common/byte_chain.c', '../../common/chain_table.c', '../../common/log_ring.c',
-  '../../common/mail/mailbox.c', '../../common/qsbr.c',
+  '../../common/buffers/byte_chain.c', '../../common/memory/chain_table.c', '../../common/log/log_ring.c',
+  '../../common/mail/mailbox.c', '../../common/memory/qsbr.c',
   '../../dataplane/replication/log/repl_feed.c', '../../dataplane/replication/log/repl_log.c',
   '../../dataplane/replication/log/repl_bundle.c', '../../dataplane/replication/log/repl_merge.c',
   '../../dataplane/replication/log/repl_pending.c', '../../dataplane/session/pubsub/channels.c',

@@ -1,4 +1,4 @@
-/* Polled grace periods (common/qsbr.c), and the holds on pub/sub channels that extend them. The
+/* Polled grace periods (common/memory/qsbr.c), and the holds on pub/sub channels that extend them. The
  * model's threads share their thread-local variables, so each scenario has one reader. */
 #include "qsbr.h"
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* The shell around replication's step functions (controlplane/replication/): it brings them time,
  * mail and requests, carries their actions out, and publishes what lcores see
- * (common/replication_shared.h).
+ * (common/replication/replication_shared.h).
  *
  * Owner: the control thread. One file per concern: this one's .c has ids, views and life,
  * replication_primary.c our replicas, replication_replica.c our primary, replication_failover.c

@@ -1,4 +1,4 @@
-/* Sends a struct text (common/text.h) as a reply. */
+/* Sends a struct text (common/text/text.h) as a reply. */
 #pragma once
 #include "reply.h"
 #include "text.h"

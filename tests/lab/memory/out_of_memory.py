@@ -12,7 +12,7 @@ from resp import Client, Closed, Error  # noqa: E402
 from stock import info  # noqa: E402
 
 MB = 1 << 20
-SPARE = 56 * MB  # above what the node has at its start: the headroom of common/reserve.h, and some for data
+SPARE = 56 * MB  # above what the node has at its start: the headroom of common/memory/reserve.h, and some for data
 VALUE = b"v" * 1000
 
 

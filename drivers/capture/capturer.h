@@ -1,4 +1,4 @@
-/* Packet capture of a running port into a pcapng file: what common/capture.h asks for.
+/* Packet capture of a running port into a pcapng file: what common/net/capture.h asks for.
  *
  * A capture has a thread of its own from start to end. It makes buffers and file, puts a queue on
  * each port queue's hook, takes copies out a thousand times a second and writes them in the order

@@ -1,5 +1,5 @@
 /* The thread that follows the kernel's configuration of a shared interface, and implements
- * common/host_net.h. It makes the netlink calls that can wait for the RTNL lock, and sleeps while
+ * common/net/host_net.h. It makes the netlink calls that can wait for the RTNL lock, and sleeps while
  * nothing changes.
  *
  * The functions belong to the control thread, except where noted. A mutex protects the published

@@ -10,7 +10,7 @@
 #include "check.h"
 #include "numbers.h"
 #include "rng.h"
-#include "testing/test_size.h"
+#include "test_size.h"
 
 static void expect_i64(const char *text, int64_t want)
 {
