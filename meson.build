@@ -152,4 +152,8 @@ subdir('tools')
 subdir('bench')
 subdir('main')
 subdir('configs')
+
+# The test setups give every test the root of all Python imports (pyproject.toml).
+python_env = environment()
+python_env.prepend('PYTHONPATH', meson.project_source_root())
 subdir(nodesim ? 'tests/nodesim' : 'tests')

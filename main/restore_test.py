@@ -9,8 +9,7 @@ import sys
 import tempfile
 from typing import Iterator
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "tests", "lib"))
-from cluster import end_with, expect, within  # noqa: E402
+from tests.lib.cluster import end_with, expect, within
 
 IGNORED = "dump.rdb is newer than the append-only file"
 

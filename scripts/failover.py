@@ -10,11 +10,10 @@ import subprocess
 import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "tests", "lib"))
-from cluster import Failed, Ours, all_ok, slot_owners, tool_ok, within  # noqa: E402
-from shard_writer import ShardWriter, tag_in  # noqa: E402
+from tests.lib.cluster import Failed, Ours, all_ok, slot_owners, tool_ok, within
+from tests.lib.shard_writer import ShardWriter, tag_in
 
+HERE = os.path.dirname(os.path.abspath(__file__))
 COLUMN = 0.25  # seconds of the picture that one character stands for
 BEFORE, AFTER = 3, 4
 THIRDS = ((0, 5000), (5600, 10800), (11000, 16383))

@@ -7,6 +7,8 @@ build_dir=${SLOTWIRE_BUILD:-$root/build}
 node_binary=${SLOTWIRE_BINARY:-$build_dir/main/slotwire}
 # su keeps a user's PATH, which lacks the tools of the administrator.
 export PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
+# The root of all Python imports (pyproject.toml). Scripts that start each other add it only once.
+[[ ${PYTHONPATH:-}: == "$root":* ]] || export PYTHONPATH=$root${PYTHONPATH:+:$PYTHONPATH}
 
 # gcc needs make to run link-time optimisation on several CPUs.
 build_packages=(gcc libc6-dev make mold meson ninja-build pkg-config python3 libdpdk-dev liburcu-dev libjemalloc-dev

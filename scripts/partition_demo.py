@@ -3,17 +3,14 @@
 asynchronous and then with synchronous replication, and counts the acknowledged writes that are lost.
 
 scripts/quickstart runs it inside the lab, after failover.py has created the cluster."""
-import os
 import subprocess
-import sys
 import time
 from contextlib import contextmanager
 from typing import Iterator
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "tests", "lib"))
-import sync  # noqa: E402
-from cluster import Failed, Ours, end_with, expect, key_slot, slot_owners, within  # noqa: E402
-from shard_writer import ShardWriter, tag_in  # noqa: E402
+from tests.lib import sync
+from tests.lib.cluster import Failed, Ours, end_with, expect, key_slot, slot_owners, within
+from tests.lib.shard_writer import ShardWriter, tag_in
 
 NODES = [Ours(number) for number in range(1, 7)]
 

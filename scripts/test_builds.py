@@ -8,7 +8,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any, Iterable, Sequence
 
-from test_plan import Graph, Job, PlanError, needed_files, parse_graph
+from scripts.test_plan import Graph, Job, PlanError, needed_files, parse_graph
 
 ROOT = Path(__file__).resolve().parent.parent
 LONG = bool(os.environ.get("SLOTWIRE_LONG"))

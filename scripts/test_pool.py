@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Callable, Iterable, NamedTuple, NoReturn
 
-from test_plan import Duration, Durations, Job, may_start
+from scripts.test_plan import Duration, Durations, Job, may_start
 
 LAB = Path(__file__).resolve().parent / "lab"
 PR_SET_CHILD_SUBREAPER = 36

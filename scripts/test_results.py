@@ -3,7 +3,7 @@ import os
 import re
 import shlex
 
-from test_pool import Result
+from scripts.test_pool import Result
 
 CAUSE = re.compile(r"^(?:FAIL|\S*Error\b|\[  ERROR|\S*SUMMARY:|node \d+:? |.*Test unit written to).*", re.M)
 CRASH = re.compile(r"check failed|crashed by signal|SUMMARY: |runtime error:")  # in a node's log

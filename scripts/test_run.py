@@ -13,12 +13,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Sequence
 
-import test_builds as builds
-import test_plan as plan
-from test_builds import ROOT
-from test_plan import Duration, Job, PlanError
-from test_pool import Pool, Result
-from test_results import report
+from scripts import test_builds as builds, test_plan as plan
+from scripts.test_builds import ROOT
+from scripts.test_plan import Duration, Job, PlanError
+from scripts.test_pool import Pool, Result
+from scripts.test_results import report
 
 DURATIONS = ROOT / "tests/durations.txt"
 DURATIONS_HEADER = """\

@@ -22,7 +22,7 @@ ugly_c() { for i in {1..9}; do printf 'int %s_%s( int a ){ return a+%s ; }\n' "$
 
 mkdir scripts old tests
 cp "$root"/scripts/{check,lib.sh,packages.sh} scripts
-cp "$root"/{.clang-format,.shellcheckrc} .
+cp "$root"/{.clang-format,.shellcheckrc,pyproject.toml} .
 printf '/output\n/ignored.c\n' > .gitignore
 ugly_c old > old/ugly.c
 ugly_c kept > old/kept.c

@@ -4,9 +4,9 @@ tests_env = environment()
 tests_env.set('SLOTWIRE_BUILD', meson.project_build_root())
 
 # A plain "meson test" runs only the tests that are safe on any machine. --gdb and --wrapper need the setup "all".
-add_test_setup('default', is_default: true, timeout_multiplier: 3,
+add_test_setup('default', is_default: true, timeout_multiplier: 3, env: python_env,
   exe_wrapper: [find_program('meson_default.py'), meson.project_build_root()])
-add_test_setup('all', timeout_multiplier: 3)
+add_test_setup('all', timeout_multiplier: 3, env: python_env)
 test('meson_default', files('meson_default_test.py'), args: meson.project_build_root(), suite: 'unit', verbose: true,
   is_parallel: false, priority: -100)
 

@@ -10,7 +10,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-import meson_default
+from tests import meson_default
 
 PROJECT = """project('slotwire')
 add_test_setup('default', is_default: true,

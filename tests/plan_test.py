@@ -1,12 +1,9 @@
 #!/usr/bin/env python3
 """Tests the planner of scripts/test."""
-import sys
 import unittest
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "scripts"))
-import test_plan as plan  # noqa: E402
-from test_plan import Duration, Job  # noqa: E402
+from scripts import test_plan as plan
+from scripts.test_plan import Duration, Job
 
 MANIFEST = """\
 rule c_COMPILER

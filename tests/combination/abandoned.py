@@ -5,8 +5,8 @@ import socket
 import struct
 import time
 
-from cluster import expect, within
-from resp import encode
+from tests.lib.cluster import expect, within
+from tests.lib.resp import encode
 
 COUNT = 1500
 KEYS = ("{t}from", "{t}to")

@@ -8,16 +8,12 @@ import os
 import sys
 import time
 
-TESTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..")
-sys.path[1:1] = [os.path.join(TESTS, "lib"), os.path.join(TESTS, "conformance")]
-import abandoned  # noqa: E402
-import compared  # noqa: E402
-import contended  # noqa: E402
-from cluster import end_with  # noqa: E402
-from mix import FEATURES, Mix  # noqa: E402
-from requests_mixed import choose_keys  # noqa: E402
-from seed import default_seed  # noqa: E402
-from shard import Shard  # noqa: E402
+from tests.combination import abandoned, compared, contended
+from tests.combination.mix import FEATURES, Mix
+from tests.combination.requests_mixed import choose_keys
+from tests.combination.shard import Shard
+from tests.lib.cluster import end_with
+from tests.lib.seed import default_seed
 
 
 def run_round(shard, mix):

@@ -1,9 +1,7 @@
 """First phase of a round: one client sends the same commands and scripts to the node and to redis-server."""
-import differential
-import oracle
-import scripts
-from cluster import Failed
-from requests_mixed import Commands, Scripts
+from tests.combination.requests_mixed import Commands, Scripts
+from tests.conformance import differential, oracle, scripts
+from tests.lib.cluster import Failed
 
 
 def check_data(shard, phase):

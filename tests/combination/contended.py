@@ -6,13 +6,13 @@ import concurrent.futures
 import threading
 import time
 
-import generate
-from abandoned import reset
-from cluster import expect
-from mix import POLICIES
-from requests_mixed import Scripts
-from resp import Client, Closed, encode
-from stock import info
+from tests.combination.abandoned import reset
+from tests.combination.mix import POLICIES
+from tests.combination.requests_mixed import Scripts
+from tests.conformance import generate
+from tests.lib.cluster import expect
+from tests.lib.resp import Client, Closed, encode
+from tests.lib.stock import info
 
 WRITERS = 3
 SHORT_TTL_MS = 30

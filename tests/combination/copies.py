@@ -7,20 +7,17 @@ Some rounds end with a restart of the primary from its AOF."""
 import argparse
 import concurrent.futures
 import itertools
-import os
 import random
-import sys
 import threading
 import time
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", name) for name in ("lib", "conformance")]
-import generate  # noqa: E402
-from cluster import STOCK_IP, Failed, Ours, end_with, expect, within  # noqa: E402
-from contents import caught_up, contents  # noqa: E402
-from resp import Client  # noqa: E402
-from seed import default_seed  # noqa: E402
-from size import test_size  # noqa: E402
-from stock import Stock, info, makes_minus_0  # noqa: E402
+from tests.conformance import generate
+from tests.lib.cluster import STOCK_IP, Failed, Ours, end_with, expect, within
+from tests.lib.contents import caught_up, contents
+from tests.lib.resp import Client
+from tests.lib.seed import default_seed
+from tests.lib.size import test_size
+from tests.lib.stock import Stock, info, makes_minus_0
 
 WRITERS = 4
 BATCHES = 12  # of each writer in a round

@@ -2,8 +2,8 @@
 import os
 import random
 
-from resp import Client, Error, Push
-from cluster import expect
+from tests.lib.cluster import expect
+from tests.lib.resp import Client, Error, Push
 
 FEATURES = ("replica", "aof", "cluster", "lcores", "maxmemory", "acl", "tracking", "events", "read_only", "disconnects",
             "allocator", "general_paths", "defrag")

@@ -1,8 +1,7 @@
 """The conformance suite's random commands and scripts, adapted to a round's features."""
-import generate
-import generate_scripts
-from generate_scripts import Request
-from oracle import omits_command
+from tests.conformance import generate, generate_scripts
+from tests.conformance.generate_scripts import Request
+from tests.conformance.oracle import omits_command
 
 READS = (["GET"], ["HGETALL"], ["SMEMBERS"], ["LRANGE", "0", "-1"], ["ZRANGE", "0", "-1"], ["XRANGE", "-", "+"], ["PFCOUNT"],
          ["STRLEN"], ["TYPE"], ["BITCOUNT"])

@@ -4,10 +4,10 @@ import re
 import shutil
 import subprocess
 
-from cluster import BINARY, ROOT, Failed, Ours, expect, within
-from failing_allocator import FailingAllocator
-from resp import Closed, Error
-from stock import Stock, info
+from tests.lib.cluster import BINARY, ROOT, Failed, Ours, expect, within
+from tests.lib.failing_allocator import FailingAllocator
+from tests.lib.resp import Closed, Error
+from tests.lib.stock import Stock, info
 
 LAB_DIR = os.environ["LAB_DIR"]
 CRASH = re.compile(r"check failed|Sanitizer|runtime error|crashed by signal", re.I)

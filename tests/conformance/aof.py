@@ -14,12 +14,11 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from aof_node import (FOLDER, HOST, NODE, check_folder, connect, lab, last_file, restart, rewrite,  # noqa: E402
-                      rewritten, stock_node)
-from cluster import STOCK_IP, Failed, expect, within  # noqa: E402
-from resp import Client, Error, encode  # noqa: E402
-from writes import some_command  # noqa: E402
+from tests.lib.aof_node import (FOLDER, HOST, NODE, check_folder, connect, lab, last_file, restart, rewrite, rewritten,
+                                stock_node)
+from tests.lib.cluster import STOCK_IP, Failed, expect, within
+from tests.lib.resp import Client, Error, encode
+from tests.lib.writes import some_command
 
 LOCK = pathlib.Path(FOLDER, "appendonly.aof.lock")
 

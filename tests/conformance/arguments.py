@@ -1,7 +1,7 @@
 """Command-line options of the tests that send random commands to slotwire and to a redis-server on loopback."""
 import argparse
 
-from seed import default_seed
+from tests.lib.seed import default_seed
 
 
 def parser():

@@ -3,17 +3,14 @@
 served by a step, with what, and who still waits, must be the same.
 
 usage: blocking.py OURS_HOST THEIRS_PORT [--steps N] [--seed S] [--protocol 2|3] [--clients N]"""
-import os
 import random
 import select
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import arguments  # noqa: E402
-import oracle  # noqa: E402
-from corrected import is_corrected  # noqa: E402
-from resp import Client  # noqa: E402
+from tests.conformance import arguments, oracle
+from tests.conformance.corrected import is_corrected
+from tests.lib.resp import Client
 
 KEYS = [b"a", b"b", b"c", b"{t}x", b"{t}y", b"{t}z"]
 # Streams have keys of their own: Redis serves who waits for a list when it replaces a stream, if somebody waits for any stream.

@@ -3,14 +3,11 @@
 while both are replicas of one primary: replies and what comes of them are equal.
 
 Runs inside a laboratory with two nodes in cluster mode."""
-import os
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import oracle  # noqa: E402
-from cluster import Failed, Ours, all_ok, end_stock, end_with, expect, stock_nodes, tool_ok, within  # noqa: E402
-from cluster_replies import Side, compare, differences, link_list, node_lines, run, shard_list, tables  # noqa: E402
+from tests.conformance import oracle
+from tests.conformance.cluster_replies import Side, compare, differences, link_list, node_lines, run, shard_list, tables
+from tests.lib.cluster import Failed, Ours, all_ok, end_stock, end_with, expect, stock_nodes, tool_ok, within
 
 # What is shown is what the lines before it made.
 ALONE = """

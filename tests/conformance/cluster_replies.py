@@ -3,17 +3,13 @@
 and errors are equal when ids, addresses and slots are given the same names.
 
 Runs inside a laboratory with one node in cluster mode."""
-import os
 import re
 import shlex
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import oracle  # noqa: E402
-from cluster import (Failed, Ours, end_stock, end_with, expect, form, slot_owners, slot_tags,  # noqa: E402
-                     stock_nodes, within)
-from resp import Client  # noqa: E402
+from tests.conformance import oracle
+from tests.lib.cluster import Failed, Ours, end_stock, end_with, expect, form, slot_owners, slot_tags, stock_nodes, within
+from tests.lib.resp import Client
 
 TAGS = slot_tags()
 NOBODY = "0" * 40

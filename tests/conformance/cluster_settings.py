@@ -4,14 +4,11 @@ by IPv6: values that are refused, how nodes are named, what clients hear when a 
 down.
 
 Runs inside a laboratory with one node in cluster mode."""
-import os
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Failed, Ours, end_stock, end_with, expect, form, slot_owners, stock_nodes, within  # noqa: E402
-from cluster_replies import TAGS, Side, compare, differences, linked, node_lines, run, tables  # noqa: E402
-from resp import Client  # noqa: E402
+from tests.conformance.cluster_replies import TAGS, Side, compare, differences, linked, node_lines, run, tables
+from tests.lib.cluster import Failed, Ours, end_stock, end_with, expect, form, slot_owners, stock_nodes, within
+from tests.lib.resp import Client
 
 VALUES = {
     "cluster-announce-hostname": ["a b", "a_b", "a,b", "x/y", "\u00fc", "a" * 256, "..", "1.2.3.4", "A-b.C", ""],

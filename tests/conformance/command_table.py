@@ -14,9 +14,8 @@ import argparse
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import oracle
-from resp import Client, Map
+from tests.conformance import oracle
+from tests.lib.resp import Client, Map
 
 
 def plain(reply):

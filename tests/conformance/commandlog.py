@@ -1,10 +1,10 @@
 """COMMANDLOG against Valkey 9.1, and the redaction of user names against Redis 7.4. Run it with admin.sh."""
 import os
 
-from aof_node import HOST, NODE, restart
-from cluster import expect, within
-from resp import Client
-from stock import Stock, info
+from tests.lib.aof_node import HOST, NODE, restart
+from tests.lib.cluster import expect, within
+from tests.lib.resp import Client
+from tests.lib.stock import Stock, info
 
 LARGE = b"x" * 20000
 FIELDS = [b"%06d" % i for i in range(6000)]

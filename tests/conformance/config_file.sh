@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # config_file.sh NODE: everything that a stock redis-server says of its own configuration, read as a file by NODE.
 # But for the save points that Redis has by default: nobody shall believe that there are any.
-set -euo pipefail
+# shellcheck source=scripts/lib.sh
+. "$(dirname "$0")/../../scripts/lib.sh"
 node=$(realpath "$1")
 dir=$(mktemp -d)
 trap 'kill "$redis" 2> /dev/null || true; wait; rm -rf "$dir"' EXIT
@@ -12,8 +13,7 @@ for ((i = 0; i < 200; i++)); do
   sleep 0.05
 done
 
-here=$(dirname "$0")
-later=$(PYTHONPATH=$here:$here/../lib python3 -B -c 'import oracle; print(*oracle.names_with("directive"))')
+later=$(python3 -c 'from tests.conformance import oracle; print(*oracle.names_with("directive"))')
 
 # name and value on a line each; an empty value is quoted.
 redis-cli -s "$dir/redis.sock" config get '*' > "$dir/all"

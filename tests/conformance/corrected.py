@@ -3,7 +3,7 @@
 is_corrected() accepts the differing replies. The other functions rewrite commands that would make the data diverge."""
 import re
 
-from resp import Error
+from tests.lib.resp import Error
 
 LATER_ERRORS = (b"ERR syntax error", b"ERR value is not an integer or out of range")
 NO_COUNTERPART = b"-9223372036854775808"

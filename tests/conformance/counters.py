@@ -2,13 +2,11 @@
 """Runs the same steps on slotwire and redis-server 7.0 and compares their statistics and introspection replies.
 
 usage: counters.py OURS_HOST THEIRS_PORT"""
-import os
 import re
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from resp import Client  # noqa: E402
+from tests.lib.resp import Client
 
 TIMEOUT_S = 20
 

@@ -3,13 +3,11 @@
 INFO: the same fields, but for those that would tell of what there is not.
 
 usage: debug_replies.py OURS_HOST THEIRS_PORT"""
-import os
 import re
 import socket
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import oracle  # noqa: E402
+from tests.conformance import oracle
 
 KINDS = "string integer double null array set map attrib push bignum verbatim true false nothing".split()
 SAME = [["DEBUG", "PROTOCOL", kind] for kind in KINDS] + [

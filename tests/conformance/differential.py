@@ -5,19 +5,16 @@ usage: differential.py OURS_HOST THEIRS_PORT [--commands N] [--seed S] [--protoc
 
 Prints the seed first; a difference prints the command, both replies and what led there. Every few thousand
 commands DEBUG DIGEST, DBSIZE and the encoding of every key are compared as well; the encodings' thresholds change meanwhile."""
-import os
 import random
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import arguments  # noqa: E402
-import oracle  # noqa: E402
-from resp import Client, Error, Map  # noqa: E402
-from generate import Generator, KEYS  # noqa: E402
-from generate_sort import HASHES  # noqa: E402
-from generate_stream import STREAM_KEYS  # noqa: E402
-from normalise import equal  # noqa: E402
+from tests.conformance import arguments, oracle
+from tests.conformance.generate import Generator, KEYS
+from tests.conformance.generate_sort import HASHES
+from tests.conformance.generate_stream import STREAM_KEYS
+from tests.conformance.normalise import equal
+from tests.lib.resp import Client, Error, Map
 
 BATCH = 40
 CHECK_EVERY = 100  # batches

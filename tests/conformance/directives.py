@@ -8,10 +8,10 @@ import re
 import subprocess
 import tempfile
 
-from aof_node import NODE, connect, lab
-from cluster import BINARY, expect, within
-from resp import Client, Error
-from stock import Stock
+from tests.lib.aof_node import NODE, connect, lab
+from tests.lib.cluster import BINARY, expect, within
+from tests.lib.resp import Client, Error
+from tests.lib.stock import Stock
 
 CONF = os.path.join(NODE, "slotwire.conf")
 # These name the server's own files and sockets.

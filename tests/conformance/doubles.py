@@ -3,15 +3,11 @@
 
 usage: doubles.py OURS_HOST THEIRS_PORT [--doubles N] [--seed S]"""
 import math
-import os
 import random
 import struct
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import arguments  # noqa: E402
-import oracle  # noqa: E402
-from resp import Client  # noqa: E402
+from tests.conformance import arguments, oracle
+from tests.lib.resp import Client
 
 BATCH = 100  # so that the sorted set is a listpack
 ECHO_NUMBERS = "local r = {} for i, text in ipairs(ARGV) do r[i] = redis.call('ECHO', tonumber(text)) end return r"

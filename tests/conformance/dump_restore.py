@@ -15,10 +15,8 @@ import subprocess
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import arguments  # noqa: E402
-import oracle  # noqa: E402
-from resp import Client, Closed, Error  # noqa: E402
+from tests.conformance import arguments, oracle
+from tests.lib.resp import Client, Closed, Error
 
 POLY = 0x95ac9329ac4bc9b5  # 0xad93d23594c935a9, reflected
 FOOTER_BYTES = 10  # the RDB version and the checksum

@@ -15,16 +15,14 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import generate_sort
-import oracle
-import resp
-from corrected import with_sound_range
-from generate import Generator
-from generate_scripts import script_of, timeless
-from seed import default_seed
-from size import test_size
-from stock import makes_minus_0
+from tests.conformance import generate_sort, oracle
+from tests.conformance.corrected import with_sound_range
+from tests.conformance.generate import Generator
+from tests.conformance.generate_scripts import script_of, timeless
+from tests.lib import resp
+from tests.lib.seed import default_seed
+from tests.lib.size import test_size
+from tests.lib.stock import makes_minus_0
 
 # Random, of one side alone, or not of the data.
 LEFT_OUT = {b"SPOP", b"DEBUG", b"CONFIG", b"CLIENT", b"SUBSCRIBE", b"PSUBSCRIBE", b"SSUBSCRIBE", b"HELLO", b"QUIT", b"RESET", b"SHUTDOWN",

@@ -3,15 +3,13 @@
 must be the same, in the same order.
 
 usage: events.py OURS_HOST THEIRS_PORT [--commands N] [--seed S] [--only FAMILY...]"""
-import os
 import random
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import arguments  # noqa: E402
-from resp import Client  # noqa: E402
-from generate import Generator  # noqa: E402
-from normalise import equal  # noqa: E402
+from tests.conformance import arguments
+from tests.conformance.generate import Generator
+from tests.conformance.normalise import equal
+from tests.lib.resp import Client
 
 BATCH = 20
 # What is new is said, too, which A does not contain. Misses (m) are told of where commands read: see notify_test.c.

@@ -2,14 +2,12 @@
 """Compares FUNCTION and FCALL with redis-server. Libraries must replicate in both directions and survive a reload.
 
 usage: functions.py OURS_HOST REDIS_HOST REDIS_PORT"""
-import os
 import re
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import oracle
-from resp import Client
+from tests.conformance import oracle
+from tests.lib.resp import Client
 
 HEAD = "#!lua name=lib\n"
 DUMP_FOOTER_BYTES = 10  # RDB version and checksum

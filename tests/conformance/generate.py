@@ -2,14 +2,10 @@
 Families that are large stand in files of their own, generate_X.py: FAMILIES is a tuple of weights and functions of a Generator."""
 import functools
 
-import generate_bits
-import generate_databases
-import generate_geo
-import generate_sort
-import generate_stream
-import generate_zset
-import oracle
-from corrected import with_counterpart, with_equal_watch
+from tests.conformance import generate_bits, generate_databases
+from tests.conformance import generate_geo, generate_sort
+from tests.conformance import generate_stream, generate_zset, oracle
+from tests.conformance.corrected import with_counterpart, with_equal_watch
 
 FAMILY_FILES = (generate_bits, generate_databases, generate_geo, generate_sort, generate_stream, generate_zset)
 KEYS = [b"k%d" % i for i in range(14)] + [b"{t}a", b"{t}b", b"{t}c", b"", b"\x00bin\xff\r\n", b"k" * 300]

@@ -4,13 +4,13 @@ A Request is a client command with a function that decides whether two replies t
 import hashlib
 import re
 
-import oracle
-from corrected import with_sound_range
-from generate import KEYS, Generator as Commands
-from generate_short import Short
-from generate_sort import with_clear_errno
-from normalise import equal
-from resp import Error
+from tests.conformance import oracle
+from tests.conformance.corrected import with_sound_range
+from tests.conformance.generate import KEYS, Generator as Commands
+from tests.conformance.generate_short import Short
+from tests.conformance.generate_sort import with_clear_errno
+from tests.conformance.normalise import equal
+from tests.lib.resp import Error
 
 FAMILIES = ["string", "generic", "expiry", "bits", "hash", "list", "set", "zset", "stream", "sort", "geo", "odd", "server"]
 # Blocking commands, which never block inside a script.

@@ -1,5 +1,5 @@
 """Generates short scripts like those of applications: one or two commands on their keys, a comparison, a return."""
-from generate import KEYS
+from tests.conformance.generate import KEYS
 
 WORDS = ("a", "7", "-3", "10", "", "007", "1e3", "0x10", " 5", "3.5", "x\r\ny", "123456789012345678", "-0", "v" * 700)
 # Command names and the arguments after the key. None of them replies in an unspecified order.

@@ -1,5 +1,5 @@
 """Random commands on streams: few ids, so that entries, groups and what is pending meet. (generate.py)"""
-import oracle
+from tests.conformance import oracle
 
 GROUPS = [b"g1", b"g2", b"g3"]
 CONSUMERS = [b"alice", b"bob", b"", b"c\x00d"]

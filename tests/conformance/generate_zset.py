@@ -1,5 +1,5 @@
 """Random commands on sorted sets, and on sets beside them. (generate.py)"""
-from corrected import without_nan_products
+from tests.conformance.corrected import without_nan_products
 
 SCORES = [b"0", b"1", b"2", b"3", b"-1", b"0.5", b"-2.5", b"100", b"1e3", b"0.1", b"1e-10", b"1.7e308", b"-1.7e308", b"inf", b"-inf",
           b"+inf", b"3.0", b"0x10", b"9007199254740993", b"123456789012345678", b"1e17", b"-0", b"5e-324", b"0.30000000000000004"]

@@ -10,16 +10,14 @@ import os
 import random
 import re
 import shutil
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import generate_later as g  # noqa: E402
-from cluster import STOCK_IP, Failed, end_with, expect  # noqa: E402
-from events import Listener  # noqa: E402
-from normalise import normalise  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from seed import default_seed  # noqa: E402
-from stock import Stock, info, wait_for  # noqa: E402
+from tests.conformance import generate_later as g
+from tests.conformance.events import Listener
+from tests.conformance.normalise import normalise
+from tests.lib.cluster import STOCK_IP, Failed, end_with, expect
+from tests.lib.resp import Client, Error
+from tests.lib.seed import default_seed
+from tests.lib.stock import Stock, info, wait_for
 
 PORT = 7400
 # The event classes, and the generators. Hash field TTLs come last, because a Redis 7.0 replica ignores them.

@@ -14,11 +14,9 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import generate_lua
-import oracle
-from seed import default_seed
-from size import test_size
+from tests.conformance import generate_lua, oracle
+from tests.lib.seed import default_seed
+from tests.lib.size import test_size
 
 # Runs ARGV[1] and returns its results as text, including the order of table entries unless that depends on addresses.
 SCRIPT = r"""

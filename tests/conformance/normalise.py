@@ -1,7 +1,7 @@
 """What may differ between two correct servers: the order of unordered things, and time that passed."""
-import oracle
-from corrected import is_corrected
-from resp import Error, Map, Set
+from tests.conformance import oracle
+from tests.conformance.corrected import is_corrected
+from tests.lib.resp import Error, Map, Set
 
 # The order of elements is the server's own business; every reply of the command is a set of things.
 UNORDERED = {b"KEYS", b"SMEMBERS", b"SINTER", b"SUNION", b"SDIFF", b"HKEYS", b"HVALS", b"SPOP", b"SRANDMEMBER"}

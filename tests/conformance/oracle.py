@@ -12,7 +12,7 @@ import shutil
 import subprocess
 from typing import NamedTuple
 
-from resp import Map, Verbatim
+from tests.lib.resp import Map, Verbatim
 
 
 class Difference(NamedTuple):

@@ -2,13 +2,11 @@
 """Fills a redis-server with values of every type, by the random commands of generate.py over many keys.
 
 usage: rdb_fill.py PORT SEED COMMANDS"""
-import os
 import random
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import generate  # noqa: E402
-from resp import Client  # noqa: E402
+from tests.conformance import generate
+from tests.lib.resp import Client
 
 # What would stop the server, hold the connection up, or undo the work.
 LEFT_OUT = (b"SHUTDOWN", b"FLUSHALL", b"FLUSHDB", b"MULTI", b"EXEC", b"DISCARD", b"QUIT", b"RESET", b"HELLO", b"CLIENT",

@@ -11,7 +11,9 @@ trap 'code=$?; [ $code = 0 ] || tail -n 20 "$dir/slotwire.log"; lab down; exit $
 ours() { lab exec timeout 20 redis-cli -h 10.77.0.1 "$@"; }
 theirs() { lab exec timeout 20 redis-cli -p 7400 "$@"; }
 same_data() {
-  lab exec env "PYTHONPATH=$here:$root/tests/lib" python3 -B -c 'import sys, oracle, resp
+  lab exec python3 -c 'import sys
+from tests.conformance import oracle
+from tests.lib import resp
 sys.exit(not oracle.same_data(resp.Client("10.77.0.1"), resp.Client("127.0.0.1", 7400)))'
 }
 fail() { echo "FAIL: $*"; exit 1; }

@@ -6,11 +6,9 @@ whether it may start.
 Runs in a lab with one node."""
 import os
 import select
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from resp import Client, Error  # noqa: E402
-from stock import Stock, info, wait_for  # noqa: E402
+from tests.lib.resp import Client, Error
+from tests.lib.stock import Stock, info, wait_for
 
 NODE, HERE = ("10.77.0.1", 6379), "10.77.0.254"
 GET, SET, BOTH = "return redis.call('get', 'k')", "return redis.call('set', KEYS[1] or 'k', 'v')", (

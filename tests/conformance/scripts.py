@@ -2,16 +2,13 @@
 """Random scripts (generate_scripts.py) on this node and on redis-server 7.0: replies and data must be the same.
 
 usage: scripts.py OURS_HOST THEIRS_PORT [--scripts N] [--seed S] [--protocol 2|3] [--differences N]"""
-import os
 import random
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import arguments  # noqa: E402
-import oracle  # noqa: E402
-from resp import Client, encode  # noqa: E402
-from generate_scripts import Generator  # noqa: E402
+from tests.conformance import arguments, oracle
+from tests.conformance.generate_scripts import Generator
+from tests.lib.resp import Client, encode
 
 BATCH = 40  # scripts
 DIGEST_EVERY = 20  # batches

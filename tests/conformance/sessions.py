@@ -3,13 +3,11 @@
 MEMORY STATS. Run it with at_7.4. users.py compares the permissions and their errors.
 
 usage: sessions.py OURS_HOST THEIRS_PORT"""
-import os
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from resp import Client, Closed  # noqa: E402
-from stock import info, wait_for  # noqa: E402
+from tests.lib.resp import Client, Closed
+from tests.lib.stock import info, wait_for
 
 GAUGES = ("pubsub_clients watching_clients total_watched_keys total_blocking_keys total_blocking_keys_on_nokey "
           "blocked_clients").split()

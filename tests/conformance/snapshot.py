@@ -11,10 +11,9 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Failed, expect, within  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from writes import some_command  # noqa: E402
+from tests.lib.cluster import Failed, expect, within
+from tests.lib.resp import Client, Error
+from tests.lib.writes import some_command
 
 BATCH = 10  # commands on their way at once
 COUNTED = "redis.pcall(unpack(ARGV, 2)) for i = 1, 5000 do end return redis.call('SET', KEYS[1], ARGV[1])"

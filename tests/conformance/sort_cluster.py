@@ -3,14 +3,12 @@
 import os
 import random
 import shutil
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import SLOTS, STOCK_IP, end_with, expect, key_slot, within  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from seed import default_seed  # noqa: E402
-from stock import Stock  # noqa: E402
+from tests.lib.cluster import SLOTS, STOCK_IP, end_with, expect, key_slot, within
+from tests.lib.resp import Client, Error
+from tests.lib.seed import default_seed
+from tests.lib.stock import Stock
 
 NODE = "10.77.0.1"
 CLUSTER = ("--cluster-enabled", "yes")

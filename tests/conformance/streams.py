@@ -2,17 +2,15 @@
 
 Node 1 runs at level 7.4 with an AOF. Node 2 runs at level 7.0, as a replica first of node 1 and then of Redis.
 usage: streams.py [COMMANDS [SEED]], in a lab of two nodes with Redis 8.8 as redis-server, and Valkey 9.1."""
-import os
 import pathlib
 import random
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import aof_node  # noqa: E402
-from cluster import end_with, expect, within  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from seed import default_seed  # noqa: E402
-from stock import Stock, info  # noqa: E402
+from tests.lib import aof_node
+from tests.lib.cluster import end_with, expect, within
+from tests.lib.resp import Client, Error
+from tests.lib.seed import default_seed
+from tests.lib.stock import Stock, info
 
 REDIS = ("10.77.0.254", 7488)
 KEYS = ("s1", "s2", "s3")

@@ -6,11 +6,11 @@ import ssl
 import subprocess
 import tempfile
 
-import tls
-from aof_node import HOST, NODE, connect
-from cluster import expect, within
-from resp import Client, Closed, Error, encode
-from stock import Stock, info
+from tests.lib import tls
+from tests.lib.aof_node import HOST, NODE, connect
+from tests.lib.cluster import expect, within
+from tests.lib.resp import Client, Closed, Error, encode
+from tests.lib.stock import Stock, info
 
 TLS_PORT = 7000
 

@@ -7,16 +7,14 @@ invalidate keys that a command left unchanged, such as an LTRIM that removes not
 stream whose groups or last ID have changed.
 
 usage: tracking.py OURS_HOST THEIRS_PORT [--commands N] [--seed S] [--only FAMILY...]"""
-import os
 import random
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import arguments  # noqa: E402
-from resp import Client, Push  # noqa: E402
-from corrected import STREAM_STATE_WRITES  # noqa: E402
-from events import left_out  # noqa: E402
-from generate import Generator, KEYS  # noqa: E402
+from tests.conformance import arguments
+from tests.conformance.corrected import STREAM_STATE_WRITES
+from tests.conformance.events import left_out
+from tests.conformance.generate import Generator, KEYS
+from tests.lib.resp import Client, Push
 
 BATCH = 10
 MARKER = b"{t}marker"

@@ -2,11 +2,11 @@
 import os
 import subprocess
 
-from aof_node import HOST, NODE, restart
-from cluster import end_with, expect, key_slot, within
-from resp import Client, Error, encode
-from stock import Stock, info
-import tls
+from tests.lib import tls
+from tests.lib.aof_node import HOST, NODE, restart
+from tests.lib.cluster import end_with, expect, key_slot, within
+from tests.lib.resp import Client, Error, encode
+from tests.lib.stock import Stock, info
 
 REDIS = "redis-8.8-server"
 TLS_PORT = 6380

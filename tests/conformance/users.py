@@ -7,15 +7,13 @@ Each round changes one user. ACL GETUSER must then match, except that at level 7
 equivalent, because the servers have different command sets. ACL DRYRUN must agree for every command, clients of all
 users must get equal replies (also inside MULTI and scripts), and ACL LOG must have the same entries."""
 import argparse
-import os
 import random
 import re
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import oracle  # noqa: E402
-from resp import Client, Closed, Error  # noqa: E402
-from seed import default_seed  # noqa: E402
+from tests.conformance import oracle
+from tests.lib.resp import Client, Closed, Error
+from tests.lib.seed import default_seed
 
 NAMES = ["ann", "bob", "cid", "default"]
 KEYS = ["a1", "a2", "b", "k:1", "k:22", "other"]

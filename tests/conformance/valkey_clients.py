@@ -8,11 +8,10 @@ import signal
 import subprocess
 import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "lib"))
-from resp import Client, Closed, Error  # noqa: E402
-from stock import Stock, info, wait_for  # noqa: E402
+from tests.lib.resp import Client, Closed, Error
+from tests.lib.stock import Stock, info, wait_for
 
+HERE = os.path.dirname(os.path.abspath(__file__))
 LAB = os.path.join(HERE, "..", "..", "scripts", "lab")
 CAPA = "CLIENT CAPA other ReDirect"
 COMMANDS = [line.split() for line in (

@@ -11,14 +11,13 @@ import random
 import shutil
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import cluster
-from resp import Client, Error
-from seed import default_seed
-from sites import NODES, boot
-from size import test_size
-from standby import Cluster, clusters
-from stock import Stock, info, wait_for
+from tests.lib import cluster
+from tests.lib.resp import Client, Error
+from tests.lib.seed import default_seed
+from tests.lib.sites import NODES, boot
+from tests.lib.size import test_size
+from tests.lib.standby import Cluster, clusters
+from tests.lib.stock import Stock, info, wait_for
 
 NODE = "10.77.0.1"
 KEYS = [f"doc{i}" for i in range(50)]

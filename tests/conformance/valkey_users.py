@@ -1,12 +1,10 @@
 """Compares the database rules of ACLs with Valkey 9.1. Each scenario yields observations, which must be equal."""
-import os
 import shlex
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import expect, ok  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from stock import Stock, info, wait_for  # noqa: E402
+from tests.lib.cluster import expect, ok
+from tests.lib.resp import Client, Error
+from tests.lib.stock import Stock, info, wait_for
 
 NODE, VALKEY = ("10.77.0.1", 6379), ("127.0.0.1", 7401)
 DENIED = b"NOPERM No permissions to access database"

@@ -5,9 +5,9 @@ import signal
 import stat
 from pathlib import Path
 
-from runtime import CONFIG, Container, own_image, stop
-from cluster import end_with, expect
-from resp import Client
+from tests.container.runtime import CONFIG, Container, own_image, stop
+from tests.lib.cluster import end_with, expect
+from tests.lib.resp import Client
 
 PASSWORD = "a \"b\" 'c' \\n $d #é"
 

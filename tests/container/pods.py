@@ -7,9 +7,9 @@ import re
 
 import yaml
 
-from runtime import ROOT, Container, eventually, own_image, stop
-from cluster import end_with, expect, key_slot
-from resp import Client
+from tests.container.runtime import ROOT, Container, eventually, own_image, stop
+from tests.lib.cluster import end_with, expect, key_slot
+from tests.lib.resp import Client
 
 PASSWORD = "a-long-random-text"
 MANIFEST = {item["kind"]: item["spec"]

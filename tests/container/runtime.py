@@ -14,10 +14,9 @@ import tempfile
 import time
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/lib"))
-from cluster import Failed, expect, within
+from tests.lib.cluster import Failed, expect, within
 
+ROOT = Path(__file__).resolve().parents[2]
 PATIENCE = 180  # seconds
 VOLUME_MODE = int(re.search(r"chmod (\d+) /var/lib/slotwire", Path(ROOT, "Containerfile").read_text())[1], 8)
 CONFIG = (ROOT / "configs/slotwire.conf.in").read_text().replace("@data@", "/var/lib/slotwire").replace(

@@ -30,8 +30,8 @@ import time
 import tty
 from pathlib import Path
 
-import excerpts
-from markdown import ROOT, blocks
+from tests.docs import excerpts
+from tests.docs.markdown import ROOT, blocks
 
 BUILD = Path(os.environ.get("SLOTWIRE_BUILD") or ROOT / "build")
 BINARY = Path(os.environ.get("SLOTWIRE_BINARY") or BUILD / "main/slotwire").resolve()

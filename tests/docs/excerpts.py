@@ -6,7 +6,7 @@ replaced with ones that exist here. All other lines reach the node unchanged, wi
 import re
 import subprocess
 
-from markdown import ROOT
+from tests.docs.markdown import ROOT
 
 LOCAL_FILES = {
     "dir": ".", "logfile": "log", "pidfile": "pid", "unixsocket": "socket", "cluster-config-file": "nodes.conf",

@@ -15,7 +15,7 @@ import sys
 from collections import Counter
 from urllib.parse import unquote
 
-from markdown import ROOT, blocks, prose
+from tests.docs.markdown import ROOT, blocks, prose
 
 CODE_SPAN = re.compile(r"(?<!`)(`+)(?!`)((?:[^\n]|\n(?!\n))+?)(?<!`)\1(?!`)")
 LINK = re.compile(r"""\]\(\s*<?([^)\s>]*)|^ {0,3}\[[^\]^]+\]:\s+(\S+)|<(?:img|a)\s[^>]*?(?:src|href)="([^"]*)""", re.M)

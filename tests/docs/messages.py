@@ -9,7 +9,7 @@ matches any text. A `%s` may also be spelt out as another literal of the same st
 import re
 import sys
 
-from markdown import ROOT, prose
+from tests.docs.markdown import ROOT, prose
 
 PAGE = "docs/operations/troubleshooting.md"
 DIRECTORIES = ("common", "controlplane", "dataplane", "drivers", "main")

@@ -3,7 +3,7 @@ import functools
 import re
 from pathlib import Path
 
-from node import request, resp
+from tests.growth.node import request, resp
 
 FIRST_ID = 100000
 # Runs the commands from ARGV[2] on, each of which follows its number of words. It then reads the key in ARGV[1], if there is

@@ -8,8 +8,8 @@ import re
 import sys
 from collections import defaultdict
 
-from cases import FIRST_ID, SCRIPT, Case, requests_of, rows, script_request, steps
-from node import Node, request, resp
+from tests.growth.cases import FIRST_ID, SCRIPT, Case, requests_of, rows, script_request, steps
+from tests.growth.node import Node, request, resp
 
 # The steps are small where the encodings, the rollback and time slicing have their thresholds.
 SIZES = {

@@ -19,13 +19,12 @@ import sys
 import time
 import traceback
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import mock_nic  # noqa: E402
-from cluster import ROOT, Failed, Ours, all_ok, end_with, expect, within  # noqa: E402
-from dnsmasq import Dnsmasq  # noqa: E402
-from resp import Client, Closed  # noqa: E402
-from scrape import PORT, Prometheus  # noqa: E402
-from scrubbing import await_replicas, damage, scrub  # noqa: E402
+from tests.lib import mock_nic
+from tests.lib.cluster import ROOT, Failed, Ours, all_ok, end_with, expect, within
+from tests.lib.dnsmasq import Dnsmasq
+from tests.lib.resp import Client, Closed
+from tests.lib.scrape import PORT, Prometheus
+from tests.lib.scrubbing import await_replicas, damage, scrub
 
 LAB = pathlib.Path(os.environ["LAB_DIR"])
 RULES = pathlib.Path(ROOT, "configs/monitoring/alerts.yml")

@@ -9,16 +9,13 @@ import itertools
 import os
 import select
 import subprocess
-import sys
 import tempfile
 import threading
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "lib"))
-from cluster import (Failed, Ours, all_ok, check_clean, end_stock, end_with, expect, form, on_owners,  # noqa: E402
-                     slot_owners, slot_tags, stock_nodes, tool_ok, within)
-from redirect_client import RedirectClient  # noqa: E402
-from resp import Client, Error  # noqa: E402
+from tests.interop.redirect_client import RedirectClient
+from tests.lib.cluster import (Failed, Ours, all_ok, check_clean, end_stock, end_with, expect, form, on_owners, slot_owners,
+                               slot_tags, stock_nodes, tool_ok, within)
+from tests.lib.resp import Client, Error
 
 MOVING = 16  # slots: the lowest ones, which redis-cli takes first, whoever has them
 FILLERS = 40  # keys in each, so that a slot takes several MIGRATEs

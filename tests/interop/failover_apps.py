@@ -3,15 +3,14 @@ import os
 import re
 import signal
 import subprocess
-import sys
 import threading
 import time
 
+from tests.lib.cluster import Failed, all_ok, tool_ok, within
+from tests.lib.resp import Client, Closed, Error
+from tests.lib.shard_writer import tag_in
+
 HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "lib"))
-from cluster import Failed, all_ok, tool_ok, within  # noqa: E402
-from resp import Client, Closed, Error  # noqa: E402
-from shard_writer import tag_in  # noqa: E402
 
 # In the last third of the slots: redis-py 4.3 cannot look for the new primary when the dead node has the first slots.
 TAG = tag_in(11000, 16383)

@@ -4,13 +4,10 @@ SUBSCRIBE and SSUBSCRIBE must recover automatically; `scripts/bench failover` me
 refreshes its topology after five seconds. That is disabled here, so the server has to redirect it.
 
 Runs in a lab with four nodes in cluster mode."""
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Ours, end_with, within  # noqa: E402
-from failover_apps import LIBRARIES, Applications, form  # noqa: E402
+from tests.interop.failover_apps import LIBRARIES, Applications, form
+from tests.lib.cluster import Ours, end_with, within
 
 TIMEOUT_S = 60  # allows for a busy machine; libraries refresh their topology every 5 s
 # These learn of a new primary only from the old one, also with Redis nodes.

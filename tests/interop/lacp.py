@@ -1,13 +1,11 @@
 """The checks of lacp.sh on a running node. usage: lacp.py LOGFILE"""
-import os
 import pathlib
 import re
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from bond import PATIENCE_S, Traffic, await_states, check_lcores, lose_each_link, members  # noqa: E402
-from cluster import end_with, expect, within  # noqa: E402
+from tests.lib.bond import PATIENCE_S, Traffic, await_states, check_lcores, lose_each_link, members
+from tests.lib.cluster import end_with, expect, within
 
 HOST = "10.88.0.1"
 

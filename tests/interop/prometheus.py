@@ -4,11 +4,9 @@ manual, and promtool accepts the metrics. Runs in a lab of three cluster nodes."
 import os
 import re
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import ROOT, Ours, all_ok, end_with, expect, within  # noqa: E402
-from scrape import Metrics, Prometheus, get  # noqa: E402
+from tests.lib.cluster import ROOT, Ours, all_ok, end_with, expect, within
+from tests.lib.scrape import Metrics, Prometheus, get
 
 NODES = [Ours(1), Ours(2), Ours(3)]
 PATIENCE_S = 60

@@ -2,8 +2,8 @@
 corrects, ASK with ASKING, TRYAGAIN after a moment. One thread's."""
 import time
 
-from cluster import Failed, key_slot
-from resp import Client, Error
+from tests.lib.cluster import Failed, key_slot
+from tests.lib.resp import Client, Error
 
 REDIRECTS_MAX = 400
 TRYAGAIN_MAX = 4000  # at least 20 s: TRYAGAIN lasts until the slot has moved, and redis-cli may stall

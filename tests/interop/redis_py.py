@@ -10,8 +10,7 @@ import time
 import redis
 from redis.cache import CacheConfig
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import tls  # noqa: E402
+from tests.lib import tls
 
 HOST, PORT = sys.argv[1], int(sys.argv[2])
 

@@ -3,7 +3,6 @@
 
 usage: redis_py_cluster.py HOST PORT
 It uses TLS if TLS_FOLDER is set."""
-import os
 import sys
 import time
 
@@ -11,8 +10,7 @@ from redis.cache import CacheConfig
 from redis.cluster import RedisCluster
 from redis.maint_notifications import MaintNotificationsConfig
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import tls  # noqa: E402
+from tests.lib import tls
 
 HOST, PORT = sys.argv[1], int(sys.argv[2])
 KEYS = ["key:%d" % i for i in range(300)]

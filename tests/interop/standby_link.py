@@ -7,22 +7,21 @@ import subprocess
 import sys
 import types
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import tls  # noqa: E402
-from cluster import Failed, end_with, expect, ok, within  # noqa: E402
-from cluster_cli import AT_RISK, run  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from sites import boot  # noqa: E402
-from standby import await_equal, clusters  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib import tls
+from tests.lib.cluster import Failed, end_with, expect, ok, within
+from tests.lib.cluster_cli import AT_RISK, run
+from tests.lib.resp import Client, Error
+from tests.lib.sites import boot
+from tests.lib.standby import await_equal, clusters
+from tests.lib.stock import info
 
 # Neither Debian nor conda-forge has pybreaker. redis.multidb imports it, but does not use it with a Circuit of our own.
 sys.modules["pybreaker"] = types.SimpleNamespace(CircuitBreaker=object, CircuitBreakerListener=object)
-import redis  # noqa: E402
-from redis.asyncio.multidb.healthcheck import PingHealthCheck  # noqa: E402
-from redis.multidb.circuit import State  # noqa: E402
-from redis.multidb.client import MultiDBClient  # noqa: E402
-from redis.multidb.config import DatabaseConfig, InitialHealthCheck, MultiDbConfig  # noqa: E402
+import redis
+from redis.asyncio.multidb.healthcheck import PingHealthCheck
+from redis.multidb.circuit import State
+from redis.multidb.client import MultiDBClient
+from redis.multidb.config import DatabaseConfig, InitialHealthCheck, MultiDbConfig
 
 TLS_PORT = 7000
 PERMISSIONS = "+info", "+cluster|nodes", "+cluster|siteinfo", "+cluster|sitefeed", "%R~*"

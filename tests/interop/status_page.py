@@ -4,15 +4,13 @@ whose clients and peers send markup as names. SLOTWIRE_SCREENSHOTS names a direc
 import contextlib
 import os
 import re
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from browser import Browser  # noqa: E402
-from cluster import Failed, Ours, all_ok, end_with, expect, within  # noqa: E402
-from resp import Client  # noqa: E402
-from scrape import PORT  # noqa: E402
-from standby import Cluster  # noqa: E402
+from tests.lib.browser import Browser
+from tests.lib.cluster import Failed, Ours, all_ok, end_with, expect, within
+from tests.lib.resp import Client
+from tests.lib.scrape import PORT
+from tests.lib.standby import Cluster
 
 PATIENCE_S = 90
 NODES = [Ours(number) for number in range(1, 7)]

@@ -3,13 +3,11 @@
 presents its certificate.
 
 usage: tls_cluster.py HOST PORT"""
-import os
 import sys
 
 from redis.cluster import RedisCluster
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import tls  # noqa: E402
+from tests.lib import tls
 
 HOST, PORT = sys.argv[1], int(sys.argv[2])
 admin = RedisCluster(HOST, PORT, decode_responses=True, **tls.redis_py())

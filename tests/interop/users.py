@@ -3,13 +3,11 @@
 
 usage: users.py HOST [PORT]
 It uses TLS if TLS_FOLDER is set."""
-import os
 import sys
 
 import redis
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import tls  # noqa: E402
+from tests.lib import tls
 
 HOST, PORT = sys.argv[1], int((sys.argv + [6379])[2])
 TLS = tls.redis_py()

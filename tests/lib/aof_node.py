@@ -2,9 +2,9 @@
 import os
 import subprocess
 
-from cluster import Failed, expect, within
-from resp import Client, Error
-from stock import Stock, info
+from tests.lib.cluster import Failed, expect, within
+from tests.lib.resp import Client, Error
+from tests.lib.stock import Stock, info
 
 LAB = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "scripts", "lab")
 NODE = os.path.join(os.environ["LAB_DIR"], "node-1")

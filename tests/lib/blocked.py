@@ -1,6 +1,6 @@
 """Checks that a node notices the disconnect of a blocked client, however much input precedes it."""
-from resp import encode
-from stock import wait_for
+from tests.lib.resp import encode
+from tests.lib.stock import wait_for
 
 PING = encode(("PING",))
 BLPOP = ("BLPOP", "jobs", 0)

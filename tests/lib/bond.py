@@ -5,9 +5,9 @@ import re
 import threading
 import time
 
-from cluster import Failed, expect, within
-from resp import Client
-from scrape import Metrics, get
+from tests.lib.cluster import Failed, expect, within
+from tests.lib.resp import Client
+from tests.lib.scrape import Metrics, get
 
 LOOPBACK = "127.0.0.1"
 PATIENCE_S = 120

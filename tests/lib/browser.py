@@ -5,7 +5,7 @@ import os
 import signal
 import subprocess
 
-from cluster import Failed
+from tests.lib.cluster import Failed
 
 
 class Browser:

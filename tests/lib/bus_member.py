@@ -4,7 +4,7 @@ import socket
 import struct
 import threading
 
-from cluster import SLOTS, STOCK_IP
+from tests.lib.cluster import SLOTS, STOCK_IP
 
 BUS_PORT = 16379
 HEADER = 2256

@@ -9,7 +9,7 @@ import sys
 import time
 import traceback
 
-from resp import Client, Closed, Error
+from tests.lib.resp import Client, Closed, Error
 
 SLOTS = 16384
 STOCK_IP = "10.77.0.254"

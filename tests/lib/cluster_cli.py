@@ -5,7 +5,7 @@ import subprocess
 import threading
 import time
 
-from cluster import BINARY, Failed, within
+from tests.lib.cluster import BINARY, Failed, within
 
 ENVIRONMENT = {name: value for name, value in os.environ.items() if name not in ("SLOTWIRE_PASSWORD", "REDISCLI_AUTH")}
 AT_RISK = 4

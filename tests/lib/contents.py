@@ -1,9 +1,9 @@
 """A server's data in a form that is equal on slotwire, Redis and Valkey. Their DEBUG DIGESTs are not."""
 import time
 
-from cluster import Failed
-from resp import Error
-from stock import info
+from tests.lib.cluster import Failed
+from tests.lib.resp import Error
+from tests.lib.stock import info
 
 READ = {b"string": lambda k: ["GET", k], b"list": lambda k: ["LRANGE", k, 0, -1], b"set": lambda k: ["SMEMBERS", k],
         b"zset": lambda k: ["ZRANGE", k, 0, -1, "WITHSCORES"], b"hash": lambda k: ["HGETALL", k],

@@ -2,7 +2,7 @@
 import os
 import subprocess
 
-from cluster import Failed, within
+from tests.lib.cluster import Failed, within
 
 
 class Dnsmasq:

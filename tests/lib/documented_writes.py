@@ -1,7 +1,7 @@
 """Random write commands that follow the grammar in a server's own COMMAND DOCS, so that no command or option is missed."""
 from typing import NamedTuple
 
-from resp import Error
+from tests.lib.resp import Error
 
 STREAM_MS = 9000000000000  # in the future, so that the IDs of XADD * are predictable
 FAR_S = 4102444800

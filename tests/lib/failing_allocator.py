@@ -15,7 +15,7 @@ import os
 import shlex
 import tempfile
 
-from cluster import BINARY
+from tests.lib.cluster import BINARY
 
 
 class Control(ctypes.Structure):

@@ -2,8 +2,8 @@
 import contextlib
 import time
 
-from cluster import Failed, expect
-from resp import Client, Closed, encode
+from tests.lib.cluster import Failed, expect
+from tests.lib.resp import Client, Closed, encode
 
 HELD, CLOSED = "held", "closed"
 

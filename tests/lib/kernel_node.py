@@ -8,8 +8,8 @@ import subprocess
 import sys
 import tempfile
 
-from cluster import BINARY, Failed, Node, within
-from resp import Client
+from tests.lib.cluster import BINARY, Failed, Node, within
+from tests.lib.resp import Client
 
 NOBODY = 65534
 CLONE_NEWNET = 0x40000000

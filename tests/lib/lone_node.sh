@@ -1,8 +1,9 @@
 # shellcheck shell=bash disable=SC2034  # sourced: the names are used by the others
 # Sourced: a node on a port and in a network that the laboratory does not make. The test adds its namespaces to the list;
 # however it ends, nothing is left of them.
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
-binary=${SLOTWIRE_BINARY:-${SLOTWIRE_BUILD:-$root/build}/main/slotwire}
+# shellcheck source=scripts/lib.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../../scripts/lib.sh"
+binary=$node_binary
 work=$(mktemp -d /tmp/slotwire-lone.XXXXXX)
 node='' namespaces=()
 finish() {

@@ -3,7 +3,7 @@ import re
 import subprocess
 from contextlib import contextmanager
 
-from cluster import Ours
+from tests.lib.cluster import Ours
 
 BUS = "tcp sport 16379", "tcp dport 16379"
 

@@ -2,10 +2,10 @@
 import random
 import threading
 
-from generate import Generator
-from generate_scripts import script_of
-from resp import Client
-from stock import untold
+from tests.conformance.generate import Generator
+from tests.conformance.generate_scripts import script_of
+from tests.lib.resp import Client
+from tests.lib.stock import untold
 
 # These would block or disrupt the load, the server or the connection.
 NOT_LOAD = {b"CLIENT", b"CONFIG", b"DEBUG", b"FLUSHALL", b"FLUSHDB", b"MONITOR", b"QUIT", b"RESET", b"HELLO", b"AUTH",

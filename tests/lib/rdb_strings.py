@@ -2,7 +2,7 @@
 no code with the node."""
 import io
 
-from cluster import Failed
+from tests.lib.cluster import Failed
 
 STRING, SLOT_INFO, AUX, RESIZE, SELECT, END = 0, 244, 250, 251, 254, 255
 LENGTHS_AFTER = {SLOT_INFO: 3, RESIZE: 2, SELECT: 1}

@@ -6,11 +6,11 @@ import tempfile
 import threading
 import time
 
-from cluster import Failed, Node, Stock, end_stock, ok, within
-from contents import contents
-from resp import Closed, Error
-from standby import Cluster
-from stock import info_fields
+from tests.lib.cluster import Failed, Node, Stock, end_stock, ok, within
+from tests.lib.contents import contents
+from tests.lib.resp import Closed, Error
+from tests.lib.standby import Cluster
+from tests.lib.stock import info_fields
 
 LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 7 end)"
 FAR_MS = 4102444800000

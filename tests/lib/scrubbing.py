@@ -1,7 +1,7 @@
 """SCRUB for tests. A node is anything with call() and pipeline()."""
-from cluster import Failed, expect, within
-from resp import Error
-from stock import info
+from tests.lib.cluster import Failed, expect, within
+from tests.lib.resp import Error
+from tests.lib.stock import info
 
 PATIENCE_S = 120
 

@@ -2,9 +2,9 @@
 import os
 import pathlib
 
-from cluster import Ours, within
-from cluster_cli import run
-from stock import info_fields
+from tests.lib.cluster import Ours, within
+from tests.lib.cluster_cli import run
+from tests.lib.stock import info_fields
 
 SERVERS = [Ours(1), Ours(2)]
 ARBITER = Ours(3)

@@ -2,8 +2,8 @@
 import threading
 import time
 
-from cluster import key_slot
-from resp import Client, Closed, Error
+from tests.lib.cluster import key_slot
+from tests.lib.resp import Client, Closed, Error
 
 PATIENCE = 0.25  # seconds for one reply: a dead node does not answer
 

@@ -3,8 +3,8 @@ import itertools
 import shutil
 import sys
 
-from cluster import Ours, end_with, within
-from cluster_cli import run
+from tests.lib.cluster import Ours, end_with, within
+from tests.lib.cluster_cli import run
 
 NODES = list(itertools.takewhile(lambda node: node.file("slotwire.conf").exists(), map(Ours, itertools.count(1))))
 SYNC = "sync-replication yes", "min-sync-replicas 0"

@@ -2,8 +2,8 @@
 
 The handover has fixed time limits of five and ten seconds. A job that exceeds one fails and leaves the slots with the
 source. Such a job is started again a few times. Any other failure is left to the test."""
-from cluster import Failed, within
-from contents import pairs
+from tests.lib.cluster import Failed, within
+from tests.lib.contents import pairs
 
 ENDED = (b"success", b"failed", b"cancelled")
 TIME_LIMITS = (b"did not receive the imported keys in time", b"did not take over during the write pause",

@@ -11,10 +11,10 @@
 import itertools
 import time
 
-import partition
-from cluster import SLOTS, Failed, all_ok, await_link, key_slot, ok, within
-from resp import Closed, Error
-from stock import info
+from tests.lib import partition
+from tests.lib.cluster import SLOTS, Failed, all_ok, await_link, key_slot, ok, within
+from tests.lib.resp import Closed, Error
+from tests.lib.stock import info
 
 TRANSIENT = b"MOVED", b"TRYAGAIN", b"CLUSTERDOWN", b"LOADING"
 tables = itertools.count()
@@ -143,7 +143,7 @@ def data_of(node):
 
 def clusters(*shapes, directives=()):
     """Returns a new cluster for each shape: (shards, replicas per shard, directives of this cluster...)."""
-    from sites import NODES, boot  # it reads the lab's files
+    from tests.lib.sites import NODES, boot  # it reads the lab's files
     free, made = iter(NODES), []
     for shards, replicas, *own in shapes:
         nodes = [next(free) for _ in range(shards * (1 + replicas))]
@@ -199,7 +199,7 @@ def link_down(one, other):
 
 def link_delay(one, other, ms):
     """Sets the mean one-way delay between two clusters. Only a simulated lab has the module `library`."""
-    from library import c
+    from tests.nodesim.lab.library import c
     for a, b in itertools.product(one.nodes, other.nodes):
         c.lab_delay(a.number - 1, b.number - 1, ms)
         c.lab_delay(b.number - 1, a.number - 1, ms)

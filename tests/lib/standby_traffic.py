@@ -4,9 +4,9 @@ import random
 import threading
 import time
 
-from cluster import Failed, Node
-from resp import Closed, Error
-from standby import Cluster
+from tests.lib.cluster import Failed, Node
+from tests.lib.resp import Closed, Error
+from tests.lib.standby import Cluster
 
 TAGS = ["{t%d}" % n for n in range(24)]
 

@@ -5,7 +5,7 @@ import tempfile
 import time
 import traceback
 
-from resp import Client, Closed
+from tests.lib.resp import Client, Closed
 
 
 class Stock:

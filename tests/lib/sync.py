@@ -1,6 +1,6 @@
 """The state of synchronous replication, as an operator sees it."""
-from cluster import Failed, expect, within
-from stock import info_fields
+from tests.lib.cluster import Failed, expect, within
+from tests.lib.stock import info_fields
 
 PREFIX = "sync_replication_"
 

@@ -12,7 +12,7 @@ import sys
 import tempfile
 
 sys.dont_write_bytecode = True
-from verifier import Inconclusive, Verifier  # noqa: E402
+from tests.model.verifier import Inconclusive, Verifier
 
 HERE = pathlib.Path(__file__).resolve().parent
 

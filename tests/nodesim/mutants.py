@@ -73,7 +73,7 @@ def main():
             command = [program, "--minutes", "4"] if test == "seeds" else [SITES, *test.split()]
             done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                                   env={"SLOTWIRE_SEED": "1", **os.environ, "SLOTWIRE_NODESIM": directory})
-        failures = [line for line in done.stdout.splitlines() if line.startswith(("cluster.Failed: ", "FAILED ("))]
+        failures = [line for line in done.stdout.splitlines() if line.startswith(("tests.lib.cluster.Failed: ", "FAILED ("))]
         print("%s: %s\n    %s" % (mutant[0], mutant[2], failures[0] if failures else "SURVIVED"), flush=True)
         survivors += not failures
     sys.exit(survivors)

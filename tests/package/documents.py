@@ -8,9 +8,9 @@ import sys
 import tempfile
 from pathlib import Path
 
+from tests.docs.links import broken_links, with_directories
+
 ROOT = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/docs"))
-from links import broken_links, with_directories
 
 
 def check(directory):

@@ -17,10 +17,9 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import upgrade_data  # noqa: E402
-from cluster import SLOTS, Node, Ours, all_ok, end_with, expect, ok, promote, slot_owners, key_slot, tool_ok, within  # noqa: E402
-from resp import Client, Closed, Error  # noqa: E402
+from tests.lib.cluster import SLOTS, Node, Ours, all_ok, end_with, expect, ok, promote, slot_owners, key_slot, tool_ok, within
+from tests.lib.resp import Client, Closed, Error
+from tests.package import upgrade_data
 
 KEYS = [b"{b}numbers", b"{c}numbers", b"{a}numbers"]  # one in each third of the slots
 PATIENCE_S = 60

@@ -1,8 +1,8 @@
 """The data of rolling_upgrade.py: every type, in a compact and in a large encoding, and in two databases."""
 import contextlib
 
-from cluster import Failed
-from resp import Client, Error
+from tests.lib.cluster import Failed
+from tests.lib.resp import Client, Error
 
 SIZES = {0: 1500, 1: 5}  # elements, by database
 YEAR_2100_MS = 4102444800000

@@ -1,13 +1,11 @@
 #!/usr/bin/env python3
 """Values of toy_type.c survive every path that stores, sends or compares a value."""
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Ours, all_ok, await_link, end_with, expect, key_slot, within  # noqa: E402
-from scrubbing import await_replicas, run_all, scrub  # noqa: E402
-from slot_jobs import Attempts  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import Ours, all_ok, await_link, end_with, expect, key_slot, within
+from tests.lib.scrubbing import await_replicas, run_all, scrub
+from tests.lib.slot_jobs import Attempts
+from tests.lib.stock import info
 
 NODES = SOURCE, REPLICA, TARGET = Ours(1), Ours(2), Ours(3)
 SLOT = key_slot(b"{t}")

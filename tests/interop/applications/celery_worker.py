@@ -7,19 +7,19 @@ import os
 import sys
 import time
 
-from started import Started
+from tests.interop.applications.started import Started
+from tests.lib.stock import wait_for
 
 os.environ["SERVER"] = ":".join(sys.argv[1:3])
 
 from celery import chain, chord, group, uuid  # noqa: E402
 from celery.exceptions import TaskRevokedError  # noqa: E402
-from stock import wait_for  # noqa: E402
 
-import celery_tasks as tasks  # noqa: E402
+from tests.interop.applications import celery_tasks as tasks  # noqa: E402
 
 
 def worker(name, **environment):
-    return Started("/usr/bin/python3", "-m", "celery", "-A", "celery_tasks", "worker", "-c", "2", "-l", "info", "-n", name + "@lab",
+    return Started("/usr/bin/python3", "-m", "celery", "-A", tasks.__name__, "worker", "-c", "2", "-l", "info", "-n", name + "@lab",
                    **environment)
 
 

@@ -8,9 +8,9 @@ import re
 import socket
 import sys
 
-from started import Started
-from resp import Client
-from stock import wait_for
+from tests.interop.applications.started import Started
+from tests.lib.resp import Client
+from tests.lib.stock import wait_for
 
 SIP = ("127.0.0.1", 5060)
 

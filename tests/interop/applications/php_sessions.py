@@ -8,9 +8,9 @@ import sys
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
-from started import Started
-from resp import Client
-from stock import wait_for
+from tests.interop.applications.started import Started
+from tests.lib.resp import Client
+from tests.lib.stock import wait_for
 
 PROCESSES, VISITORS, VISITS = 4, 5, 40
 PAGE = "127.0.0.1:7480"

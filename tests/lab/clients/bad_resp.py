@@ -1,13 +1,11 @@
 #!/usr/bin/env python3
 """Malformed requests and impossible arguments over the wire: each gets the outcome that Redis 7.0 gives (a stock server
 is asked beside), and a neighbour's connection goes on undisturbed. usage: bad_resp.py OURS_HOST REDIS_PORT"""
-import os
 import socket
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from resp import Client  # noqa: E402
+from tests.lib.resp import Client
 
 PING = b"*1\r\n$4\r\nPING\r\n"
 GET = b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"

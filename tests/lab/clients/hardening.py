@@ -2,7 +2,7 @@
 ACL file, and survive CONFIG REWRITE, ACL SAVE and a restart."""
 import re
 
-from cluster import Ours, end_with, expect, ok
+from tests.lib.cluster import Ours, end_with, expect, ok
 
 RULES = "user app on nopass ~* resetchannels +@all -script|debug -module"
 

@@ -1,14 +1,11 @@
 #!/usr/bin/env python3
 """Writes and reads values around the sizes at which buffers and segments change, over IPv4 and IPv6, with both
 congestion controls and during a packet capture. A replica must end up with the same values."""
-import os
 import random
-import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from resp import Client  # noqa: E402
+from tests.lib.resp import Client
 
 PRIMARY, PRIMARY6, REPLICA = "10.77.0.1", "fd77::1", "10.77.0.2"
 EDGES = [2048, 4096, 8192, 14320, 32768, 65160, 65536, 131072, 1 << 20, 2 << 20]

@@ -10,10 +10,9 @@ import subprocess
 import sys
 from typing import Any
 
-sys.path.insert(0, __file__.rsplit("/", 3)[0] + "/lib")
-from blocked import leave_behind_input  # noqa: E402
-from resp import Client, Closed, encode  # noqa: E402
-from stock import wait_for  # noqa: E402
+from tests.lib.blocked import leave_behind_input
+from tests.lib.resp import Client, Closed, encode
+from tests.lib.stock import wait_for
 
 DIRECTORY = sys.argv[1]
 LARGE = random.Random(1).randbytes(6 << 20)  # more than the kernel buffers for one socket

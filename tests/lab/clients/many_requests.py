@@ -1,14 +1,10 @@
 #!/usr/bin/python3
 """Thousands of clients each send a write while CLIENT PAUSE blocks them all."""
-import os
 import resource
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
-from cluster import expect  # noqa: E402
-from resp import Client  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import expect
+from tests.lib.resp import Client
+from tests.lib.stock import info
 
 CLIENTS = 3000  # requests may occupy only half of the 2,048 packet buffers
 

@@ -1,13 +1,10 @@
 #!/usr/bin/python3
 """Sends pipelines with runs of similar requests, split into segments at random offsets. The node handles runs of GETs
 and SETs on a fast path, and each reply must still match its request, in order."""
-import os
 import random
 import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
-from resp import Client, encode  # noqa: E402
+from tests.lib.resp import Client, encode
 
 PIPELINES = 2500
 LENGTHS = (1, 2, 16, 16, 64, 100, 200)

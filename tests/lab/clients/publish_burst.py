@@ -8,9 +8,8 @@ import ssl
 import sys
 import threading
 
-sys.path.insert(0, __file__.rsplit("/", 3)[0] + "/lib")
-from resp import Client, encode  # noqa: E402
-from size import test_size  # noqa: E402
+from tests.lib.resp import Client, encode
+from tests.lib.size import test_size
 
 SUBSCRIBERS = test_size(100, 900)
 BURST_BYTES = 600_000

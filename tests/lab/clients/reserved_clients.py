@@ -5,12 +5,10 @@ use IPv6 or the Unix socket."""
 import os
 import resource
 import socket
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import tls  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from stock import info, wait_for  # noqa: E402
+from tests.lib import tls
+from tests.lib.resp import Client, Error
+from tests.lib.stock import info, wait_for
 
 TLS_PORT = 7000
 FULL = b"ERR max number of clients reached"

@@ -8,10 +8,9 @@ import multiprocessing
 import sys
 import time
 
-sys.path.insert(0, __file__.rsplit("/", 3)[0] + "/lib")
-from resp import Client  # noqa: E402
-from size import test_size  # noqa: E402
-from stock import wait_for  # noqa: E402
+from tests.lib.resp import Client
+from tests.lib.size import test_size
+from tests.lib.stock import wait_for
 
 TIMES = test_size(128, 600)
 TIMES_ELSEWHERE = test_size(64, 200)  # each takes several hops between busy processes

@@ -4,20 +4,17 @@ promoted, and clients are redirected to the TLS or plaintext port that matches t
 or a valid certificate are rejected without delaying the cluster.
 
 Runs in a lab with three nodes in cluster mode, all with tls-cluster."""
-import os
 import socket
 import ssl
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import tls  # noqa: E402
-from cluster import (Ours, Stock, all_ok, check_clean, end_stock, end_with, expect,  # noqa: E402
-                     on_owners, slot_owners, tool_ok, within)
-from resp import Client, Error  # noqa: E402
-from size import test_size  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib import tls
+from tests.lib.cluster import (Ours, Stock, all_ok, check_clean, end_stock, end_with, expect, on_owners, slot_owners, tool_ok,
+                               within)
+from tests.lib.resp import Client, Error
+from tests.lib.size import test_size
+from tests.lib.stock import info
 
 TLS_PORT = 7000
 MOVED_SLOTS = test_size(20, 200)

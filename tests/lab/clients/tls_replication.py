@@ -5,14 +5,12 @@ renewal, primaries without TLS or a trusted certificate, and a Redis Sentinel fa
 Runs in a lab with two nodes, both with tls-replication."""
 import os
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import tls  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from stock import Stock, info, prevent_tilt, standing, wait_for  # noqa: E402
+from tests.lib import tls
+from tests.lib.resp import Client, Error
+from tests.lib.stock import Stock, info, prevent_tilt, standing, wait_for
 
 NODES = ["10.77.0.1", "10.77.0.2"]
 HERE, PLAIN, TLS_PORT, SENTINEL = "10.77.0.254", 7401, 7000, 26401

@@ -5,12 +5,10 @@ import glob
 import os
 import socket
 import ssl
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import tls  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from stock import info, wait_for  # noqa: E402
+from tests.lib import tls
+from tests.lib.resp import Client, Error
+from tests.lib.stock import info, wait_for
 
 NODES, TLS_PORT = ["10.77.0.1", "10.77.0.2"], 7000
 REQUEST = ("REPLCONF", "TICKET-KEYS", 1)

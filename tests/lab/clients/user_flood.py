@@ -1,12 +1,9 @@
 """Backpressure on a rate-limited user, through the node's own TCP. See user_flood.sh."""
-import os
 import socket
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Ours, end_with, expect, ok, within  # noqa: E402
-from resp import Client, encode  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import Ours, end_with, expect, ok, within
+from tests.lib.resp import Client, encode
+from tests.lib.stock import info
 
 NODE = Ours(1)
 CLIENTS, COMMANDS = 24, 300

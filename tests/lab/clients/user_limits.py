@@ -3,12 +3,12 @@ import socket
 import threading
 import time
 
-from cluster import Ours, all_ok, await_link, end_with, expect, ok, promote, within
-from cluster_cli import run
-from held import disk
-from resp import Client, Closed, encode
-from scrape import Metrics
-from stock import info
+from tests.lib.cluster import Ours, all_ok, await_link, end_with, expect, ok, promote, within
+from tests.lib.cluster_cli import run
+from tests.lib.held import disk
+from tests.lib.resp import Client, Closed, encode
+from tests.lib.scrape import Metrics
+from tests.lib.stock import info
 
 NODES = [Ours(number) for number in range(1, 5)]
 NODE, REPLICA = NODES[0], NODES[3]

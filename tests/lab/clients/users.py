@@ -2,8 +2,8 @@
 MIGRATE as a named user. No password may appear in a log."""
 import re
 
-from cluster import Ours, await_link, end_with, expect, ok, within
-from resp import Client
+from tests.lib.cluster import Ours, await_link, end_with, expect, ok, within
+from tests.lib.resp import Client
 
 FIRST, SECOND = Ours(1), Ours(2)
 PASSWORD = "hush-hush"

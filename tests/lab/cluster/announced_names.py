@@ -1,13 +1,10 @@
 #!/usr/bin/env python3
 """A cluster whose nodes have host names in cluster-announce-ip. The simulator resolves node_I.test to 10.77.0.I."""
 import contextlib
-import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Ours, all_ok, await_link, end_with, expect, key_slot, within  # noqa: E402
-from cluster_cli import run  # noqa: E402
-from resp import Closed  # noqa: E402
+from tests.lib.cluster import Ours, all_ok, await_link, end_with, expect, key_slot, within
+from tests.lib.cluster_cli import run
+from tests.lib.resp import Closed
 
 NODES = [Ours(number) for number in range(1, 5)]
 NAMES = [b"node_%d.test" % node.number for node in NODES]

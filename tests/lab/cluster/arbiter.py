@@ -3,11 +3,11 @@ with real processes, Redis and redis-cli."""
 import pathlib
 import re
 
-import sync
-from cluster import ROOT, Ours, all_ok, await_link, end_with, expect, ok, within
-from cluster_cli import AT_RISK, await_risks, await_run
-from partition import dropping
-from resp import Client, Error
+from tests.lib import sync
+from tests.lib.cluster import ROOT, Ours, all_ok, await_link, end_with, expect, ok, within
+from tests.lib.cluster_cli import AT_RISK, await_risks, await_run
+from tests.lib.partition import dropping
+from tests.lib.resp import Client, Error
 
 NODES = FIRST, SECOND, ARBITER = Ours(1), Ours(2), Ours(3)
 PATIENCE_S = 90

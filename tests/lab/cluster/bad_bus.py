@@ -3,16 +3,14 @@
 cluster's state stays as it was, and a client's connection goes on. Row numbers are those of the table of bad input.
 
 Runs inside a laboratory with two nodes in cluster mode."""
-import os
 import random
 import socket
 import struct
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from bus_member import (AUTH_ACK, AUTH_REQUEST, BUS_PORT, FAIL, MEET, MFSTART, MODULE, PING, PONG, PUBLISH,  # noqa: E402
-                        PUBLISHSHARD, STRANGER, UPDATE, frame, gossip)
-from cluster import Ours, expect, within  # noqa: E402
+from tests.lib.bus_member import (AUTH_ACK, AUTH_REQUEST, BUS_PORT, FAIL, MEET, MFSTART, MODULE, PING, PONG, PUBLISH,
+                                  PUBLISHSHARD, STRANGER, UPDATE, frame, gossip)
+from tests.lib.cluster import Ours, expect, within
 
 NOBODY = b"f" * 40
 ALL_SLOTS = b"\xff" * 2048

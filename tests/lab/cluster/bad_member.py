@@ -3,13 +3,10 @@
 was before, one vote several times. Row numbers are those of the table of bad input.
 
 Runs inside a laboratory with two nodes in cluster mode, beside three members that the test plays."""
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from bus_member import AUTH_ACK, FAIL, FAILED, PING, PONG, PRIMARY, REPLICA, Member, gossip  # noqa: E402
-from cluster import STOCK_IP, Ours, expect, within  # noqa: E402
+from tests.lib.bus_member import AUTH_ACK, FAIL, FAILED, PING, PONG, PRIMARY, REPLICA, Member, gossip
+from tests.lib.cluster import STOCK_IP, Ours, expect, within
 
 NOBODY = b"f" * 40
 NODES_MAX = 4096  # docs/reference/limits.md

@@ -2,7 +2,7 @@
 leaves the file unchanged. The parser's unit tests have many more cases, and run under the sanitizers."""
 import re
 
-from cluster import Ours, end_with, expect
+from tests.lib.cluster import Ours, end_with, expect
 
 NODE = Ours(1)
 FILE = NODE.file("nodes.conf")

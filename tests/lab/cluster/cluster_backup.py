@@ -1,15 +1,12 @@
 """slotwire cluster backup and restore, while the clusters change. The files are on the simulated host of the tool."""
-import os
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import expect, key_slot, ok, promote, within  # noqa: E402
-from cluster_cli import run, running  # noqa: E402
-from redis_source import LIBRARY, await_values, fill_varied, values  # noqa: E402
-from sites import run_cases  # noqa: E402
-from standby import await_equal, await_site, clusters, link_down, site_field  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import expect, key_slot, ok, promote, within
+from tests.lib.cluster_cli import run, running
+from tests.lib.redis_source import LIBRARY, await_values, fill_varied, values
+from tests.lib.sites import run_cases
+from tests.lib.standby import await_equal, await_site, clusters, link_down, site_field
+from tests.lib.stock import info
 
 
 def move(source, target, first, last):

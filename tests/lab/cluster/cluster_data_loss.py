@@ -6,13 +6,10 @@ The node timeout is longer than the test, so only a requested failover can promo
 import glob
 import os
 import subprocess
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import (SLOTS, Ours, Stock, all_ok, check_clean, end_stock, end_with, expect, slot_tags, tool,  # noqa: E402
-                     within)
-from stock import info  # noqa: E402
+from tests.lib.cluster import SLOTS, Ours, Stock, all_ok, check_clean, end_stock, end_with, expect, slot_tags, tool, within
+from tests.lib.stock import info
 
 TAGS = slot_tags()
 

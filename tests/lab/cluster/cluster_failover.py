@@ -8,12 +8,10 @@ import sys
 import tempfile
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
-from cluster import (Failed, Ours, all_ok, check_clean, end_stock, end_with, expect, promote,  # noqa: E402
-                     stock_nodes, tool_ok, within)
-from stock import info, wait_for  # noqa: E402
-from shard_writer import ShardWriter, tag_in  # noqa: E402
+from tests.lib.cluster import (Failed, Ours, all_ok, check_clean, end_stock, end_with, expect, promote, stock_nodes, tool_ok,
+                               within)
+from tests.lib.shard_writer import ShardWriter, tag_in
+from tests.lib.stock import info, wait_for
 
 # The node timeout of the Redis nodes. It outlasts a stall. A Redis replica holds one election in four timeouts, which
 # must not be less than the two timeouts (see cluster_failover.sh) that a slotwire node waits between votes.

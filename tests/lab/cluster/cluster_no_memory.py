@@ -3,13 +3,11 @@
 
 A command may return an error or lose its connection, but it never hangs; both nodes survive, and recover afterwards.
 Runs inside a lab with three nodes in cluster mode."""
-import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Failed, Ours, all_ok, end_with, expect, key_slot, within  # noqa: E402
-from failing_allocator import allocator_of  # noqa: E402
-from resp import Closed, Error  # noqa: E402
+from tests.lib.cluster import Failed, Ours, all_ok, end_with, expect, key_slot, within
+from tests.lib.failing_allocator import allocator_of
+from tests.lib.resp import Closed, Error
 
 PERIODS = (2, 3, 5, 7, 11, 17, 29)
 KEY = b"key"

@@ -5,15 +5,12 @@ a stalled node are dropped, counted and logged, without delaying other nodes.
 
 Runs in a lab with four nodes in cluster mode."""
 import os
-import sys
 import tempfile
 import threading
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
-from cluster import Failed, Ours, all_ok, end_stock, end_with, expect, stock_nodes, tool_ok, within  # noqa: E402
-from resp import Client, Closed, encode  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import Failed, Ours, all_ok, end_stock, end_with, expect, stock_nodes, tool_ok, within
+from tests.lib.resp import Client, Closed, encode
+from tests.lib.stock import info
 
 TIMEOUT_MS = 15000
 BURST = [b"%07d" % n + 93 * b"x" for n in range(20000)]

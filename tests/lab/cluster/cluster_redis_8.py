@@ -4,12 +4,10 @@ exchange Valkey's extensions among themselves, but not with Redis. Also: failove
 depend on redis-compatibility."""
 import os
 import signal
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import SLOTS, Ours, Stock, all_ok, await_link, end_stock, end_with, expect, within  # noqa: E402
-from resp import Error  # noqa: E402
+from tests.lib.cluster import SLOTS, Ours, Stock, all_ok, await_link, end_stock, end_with, expect, within
+from tests.lib.resp import Error
 
 
 def first_owner(node):

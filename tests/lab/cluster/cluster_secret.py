@@ -1,20 +1,18 @@
 #!/usr/bin/env python3
 """The cases of cluster_secret.sh. The last node of the lab is an outsider."""
 import contextlib
-import os
 import socket
 import ssl
 import subprocess
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import tls  # noqa: E402
-from bus_member import PING, frame  # noqa: E402
-from cluster import Ours, all_agree, all_ok, await_link, end_with, expect, key_slot, ok, slot_owners, within  # noqa: E402
-from cluster_cli import await_run, run  # noqa: E402
-from shard_writer import ShardWriter  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib import tls
+from tests.lib.bus_member import PING, frame
+from tests.lib.cluster import Ours, all_agree, all_ok, await_link, end_with, expect, key_slot, ok, slot_owners, within
+from tests.lib.cluster_cli import await_run, run
+from tests.lib.shard_writer import ShardWriter
+from tests.lib.stock import info
 
 FIRST, SECOND = "first-secret-" * 3, "second-secret-" * 3
 WARNING = "has a password, but its cluster bus is open"

@@ -10,14 +10,13 @@ import sys
 import tempfile
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import failure_domains
-import tls
-from cluster import (BINARY, SLOTS, STOCK_IP, Failed, Ours, Stock, all_ok, await_link, end_stock, end_with, expect, slot_owners, slot_tags,
-                     stock_nodes, within)
-from resp import Client, Error
-from slot_jobs import ATTEMPTS, TIME_LIMITS
-from stock import info
+from tests.lab.cluster import failure_domains
+from tests.lib import tls
+from tests.lib.cluster import (BINARY, SLOTS, STOCK_IP, Failed, Ours, Stock, all_ok, await_link, end_stock, end_with, expect,
+                               slot_owners, slot_tags, stock_nodes, within)
+from tests.lib.resp import Client, Error
+from tests.lib.slot_jobs import ATTEMPTS, TIME_LIMITS
+from tests.lib.stock import info
 
 ENVIRONMENT = {name: value for name, value in os.environ.items() if name not in ("SLOTWIRE_PASSWORD", "REDISCLI_AUTH")} | {"TERM": "xterm"}
 TAGS = {slot: "{%s}" % tag.decode() for slot, tag in slot_tags().items()}

@@ -1,17 +1,14 @@
 #!/usr/bin/env python3
 """Tests "slotwire cluster create" and "check" on a site that has only TLS ports and users with the documented
 permissions, and "check" with addresses that do not answer."""
-import os
 import pathlib
 import re
 import signal
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import tls  # noqa: E402
-from cluster import ROOT, end_with, expect  # noqa: E402
-from cluster_cli import AT_RISK, await_risks, await_run, run  # noqa: E402
-from kernel_node import Host, Kernel  # noqa: E402
+from tests.lib import tls
+from tests.lib.cluster import ROOT, end_with, expect
+from tests.lib.cluster_cli import AT_RISK, await_risks, await_run, run
+from tests.lib.kernel_node import Host, Kernel
 
 MANUAL = pathlib.Path(ROOT, "docs/reference/command-line.md").read_text()
 PERMISSIONS = {name: re.search(r"`%s` needs\s`(.*?)`" % name, MANUAL)[1] for name in ("create", "check")}

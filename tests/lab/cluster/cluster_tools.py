@@ -3,19 +3,16 @@
 each, and every key has its value. Then what breaks off half-way, which `fix` repairs.
 
 Runs inside a laboratory with four nodes in cluster mode."""
-import os
 import random
 import signal
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import (Ours, Stock, all_ok, check_clean, end_stock, end_with, expect, form,  # noqa: E402
-                     key_slot, on_owners, slot_owners, slot_tags, stock_nodes, tool, tool_ok, within)
-from resp import Client, Error  # noqa: E402
-from size import test_size  # noqa: E402
+from tests.lib.cluster import (Ours, Stock, all_ok, check_clean, end_stock, end_with, expect, form, key_slot, on_owners,
+                               slot_owners, slot_tags, stock_nodes, tool, tool_ok, within)
+from tests.lib.resp import Client, Error
+from tests.lib.size import test_size
 
 TAGS = slot_tags()
 TTL_MS = 10000000

@@ -3,17 +3,14 @@
 addresses and SHUTDOWN FAILOVER. Each kind of node has one shard, with a replica of the other kind.
 
 The node timeout is longer than the test, so only a requested failover can promote a replica."""
-import os
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import tls  # noqa: E402
-from cluster import (SLOTS, Failed, Ours, Stock, all_ok, end_stock, end_with, expect, key_slot,  # noqa: E402
-                     slot_owners, slot_tags, within)
-from resp import Client, Closed, Error  # noqa: E402
+from tests.lib import tls
+from tests.lib.cluster import (SLOTS, Failed, Ours, Stock, all_ok, end_stock, end_with, expect, key_slot, slot_owners,
+                               slot_tags, within)
+from tests.lib.resp import Client, Closed, Error
 
 DATABASES = (0, 1, 15)
 TAGS = slot_tags()

@@ -4,12 +4,10 @@ timeout.
 
 Runs in a lab with four nodes in cluster mode."""
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Ours, all_ok, await_link, end_with, expect, ok, within  # noqa: E402
-from cluster_cli import run  # noqa: E402
-from shard_writer import tag_in  # noqa: E402
+from tests.lib.cluster import Ours, all_ok, await_link, end_with, expect, ok, within
+from tests.lib.cluster_cli import run
+from tests.lib.shard_writer import tag_in
 
 TIMEOUT_MS = 100000  # for the last case: a dead process has 10 s to restart
 KEY = b"{%s}" % tag_in(0, 5000)

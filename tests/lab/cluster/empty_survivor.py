@@ -1,12 +1,8 @@
 #!/usr/bin/env python3
 """CLUSTER VOTERS ACCEPT-LOSS when the survivor is an asynchronous primary that has restarted empty, and is therefore
 silent on the bus. The command is refused on any node until the operator adds EMPTY."""
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Ours, all_ok, await_link, end_with, expect, within  # noqa: E402
-from cluster_cli import AT_RISK, await_run  # noqa: E402
+from tests.lib.cluster import Ours, all_ok, await_link, end_with, expect, within
+from tests.lib.cluster_cli import AT_RISK, await_run
 
 NODES = PRIMARY, REPLICA, SPARE = Ours(1), Ours(2), Ours(3)
 PATIENCE_S = 90

@@ -2,12 +2,10 @@
 """Tests "slotwire cluster create" and "check" on Redis servers and on slotwire nodes, and the nodes' own reports.
 cluster_tool.py runs the part with Redis."""
 import os
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Ours, Stock, check_clean, end_stock, end_with, expect, within  # noqa: E402
-from cluster_cli import AT_RISK, await_risks, run  # noqa: E402
-from scrape import Metrics, get  # noqa: E402
+from tests.lib.cluster import Ours, Stock, check_clean, end_stock, end_with, expect, within
+from tests.lib.cluster_cli import AT_RISK, await_risks, run
+from tests.lib.scrape import Metrics, get
 
 QUORUM = "%s would stop the quorum: no majority of the voters."
 SHARD = "%s would stop the shard of %r: no replica that can be elected."

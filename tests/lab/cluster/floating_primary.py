@@ -3,15 +3,13 @@
 "slotwire cluster create" then extends that shard to a synchronous site with an arbiter."""
 import os
 import re
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import (Failed, Node, Ours, all_ok, check_clean, end_stock, end_with, expect, ok, promote,  # noqa: E402
-                     stock_nodes, tool_ok, within)
-from cluster_cli import AT_RISK, await_risks, run  # noqa: E402
-from partition import dropping  # noqa: E402
-from resp import Client, Closed, Error  # noqa: E402
-from scrape import get  # noqa: E402
+from tests.lib.cluster import (Failed, Node, Ours, all_ok, check_clean, end_stock, end_with, expect, ok, promote, stock_nodes,
+                               tool_ok, within)
+from tests.lib.cluster_cli import AT_RISK, await_risks, run
+from tests.lib.partition import dropping
+from tests.lib.resp import Client, Closed, Error
+from tests.lib.scrape import get
 
 PATIENCE_S = 120
 A, B, THIRD = SITE = [Ours(number) for number in (1, 2, 3)]

@@ -9,11 +9,9 @@ import sys
 import tempfile
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
-from cluster import STOCK_IP, Failed, Ours, Stock, end_stock, end_with, expect, within  # noqa: E402
-from resp import Closed  # noqa: E402
-from stock import ask, info  # noqa: E402
+from tests.lib.cluster import STOCK_IP, Failed, Ours, Stock, end_stock, end_with, expect, within
+from tests.lib.resp import Closed
+from tests.lib.stock import ask, info
 
 KEYS = 100
 CLUSTER = "cluster-enabled yes"

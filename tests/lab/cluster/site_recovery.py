@@ -1,16 +1,13 @@
 #!/usr/bin/env python3
 """Ends outages with the commands that "slotwire cluster diagnose" prints, and stops nodes after drain or by SIGTERM."""
-import os
 import re
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import partition  # noqa: E402
-from cluster import Node, expect, ok  # noqa: E402
-from cluster_cli import AT_RISK, await_run, run  # noqa: E402
-from sites import DURABLE, NODES, SYNC, await_reply, boot, is_primary, run_cases, site  # noqa: E402
-from standby import clusters  # noqa: E402
+from tests.lib import partition
+from tests.lib.cluster import Node, expect, ok
+from tests.lib.cluster_cli import AT_RISK, await_run, run
+from tests.lib.sites import DURABLE, NODES, SYNC, await_reply, boot, is_primary, run_cases, site
+from tests.lib.standby import clusters
 
 
 def filled(*directives):

@@ -1,16 +1,13 @@
 #!/usr/bin/env python3
 """A site that the tools call safe is safe, and an operator's mistake neither stops it nor loses answered writes."""
-import os
 import re
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import partition  # noqa: E402
-from cluster import expect, key_slot, ok, within  # noqa: E402
-from cluster_cli import AT_RISK, await_run, run  # noqa: E402
-from sites import DURABLE, NODES, SYNC, await_reply, boot, is_primary, run_cases, site  # noqa: E402
+from tests.lib import partition
+from tests.lib.cluster import expect, key_slot, ok, within
+from tests.lib.cluster_cli import AT_RISK, await_run, run
+from tests.lib.sites import DURABLE, NODES, SYNC, await_reply, boot, is_primary, run_cases, site
 
 SURVIVES = ["The cluster survives"]
 

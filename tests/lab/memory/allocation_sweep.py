@@ -10,11 +10,10 @@ import os
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Failed, Ours, end_with, expect, within  # noqa: E402
-from failing_allocator import allocator_of  # noqa: E402
-from resp import Client, Closed, Error, Push  # noqa: E402
-from stock import info_fields  # noqa: E402
+from tests.lib.cluster import Failed, Ours, end_with, expect, within
+from tests.lib.failing_allocator import allocator_of
+from tests.lib.resp import Client, Closed, Error, Push
+from tests.lib.stock import info_fields
 
 # Consecutive failures: one, which a retry overcomes, and enough to exhaust the retries.
 RUNS = (1, 12)

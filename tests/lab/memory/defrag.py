@@ -4,10 +4,9 @@ import os
 import random
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import expect  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from stock import wait_for  # noqa: E402
+from tests.lib.cluster import expect
+from tests.lib.resp import Client, Error
+from tests.lib.stock import wait_for
 
 MB = 1 << 20
 LUA_ARENA = 2 * MB  # stays allocated after the first script

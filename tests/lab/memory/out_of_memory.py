@@ -6,10 +6,9 @@ import shutil
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import ROOT, Failed, end_with, expect, within  # noqa: E402
-from resp import Client, Closed, Error  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import ROOT, Failed, end_with, expect, within
+from tests.lib.resp import Client, Closed, Error
+from tests.lib.stock import info
 
 MB = 1 << 20
 SPARE = 56 * MB  # above what the node has at its start: the headroom of common/memory/reserve.h, and some for data

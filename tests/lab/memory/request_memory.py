@@ -2,17 +2,15 @@
 argument counts and pacing of the requests. Each episode draws one shape of request, and repeats it until memory that
 the limits miss would stand out. It runs on the node's own TCP and on kernel sockets, which fill buffers differently."""
 import math
-import os
 import random
 import socket
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import expect  # noqa: E402
-from kernel_node import Host, Kernel  # noqa: E402
-from resp import Client, Closed, Error, encode  # noqa: E402
-from seed import default_seed  # noqa: E402
-from stock import wait_for  # noqa: E402
+from tests.lib.cluster import expect
+from tests.lib.kernel_node import Host, Kernel
+from tests.lib.resp import Client, Closed, Error, encode
+from tests.lib.seed import default_seed
+from tests.lib.stock import wait_for
 
 KB, MB = 1 << 10, 1 << 20
 DATA_LIMIT, CLIENTS_LIMIT = 12 * MB, 12 * MB

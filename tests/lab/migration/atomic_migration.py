@@ -2,17 +2,15 @@
 """atomic_migration.py PROGRAM [SEED]: two Redis 8 or Valkey 9 primaries migrate slots atomically. Node 1 is a replica of
 the source, and nodes 2 and 3 are replicas of the target. Each primary also has a twin: a replica that runs PROGRAM."""
 import contextlib
-import os
 import random
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import STOCK_IP, Ours, await_link, end_with, expect, key_slot, within
-from contents import caught_up, contents, expect_equal, pairs
-from documented_writes import DocumentedWrites
-from resp import Client
-from seed import default_seed
-from stock import Stock, info
+from tests.lib.cluster import STOCK_IP, Ours, await_link, end_with, expect, key_slot, within
+from tests.lib.contents import caught_up, contents, expect_equal, pairs
+from tests.lib.documented_writes import DocumentedWrites
+from tests.lib.resp import Client
+from tests.lib.seed import default_seed
+from tests.lib.stock import Stock, info
 
 # Hash tags. The source starts with all slots except that of OWN.
 MOVED, CANCELLED, ABORTED, KEPT, OWN = ("{m1}", "{m2}"), ("{c}",), ("{a}",), "{k}", "{o}"

@@ -2,7 +2,6 @@
 """MIGRATE: node to node, to redis-server 7.0 and back, under writes, and to a peer that is stopped.
 
 Runs inside a laboratory with two nodes; starts a redis-server of its own on the lab's address."""
-import os
 import random
 import signal
 import subprocess
@@ -11,8 +10,7 @@ import tempfile
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from resp import Client, Error  # noqa: E402
+from tests.lib.resp import Client, Error
 
 REDIS = ("10.77.0.254", 7401)
 NODES = [("10.77.0.1", 6379), ("10.77.0.2", 6379)]

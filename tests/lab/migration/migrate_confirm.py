@@ -1,11 +1,7 @@
 #!/usr/bin/env python3
 """Node 1 moves keys to node 2, whose replica is node 3. It may delete them only when node 3 has them.
 Finally, node 3 is promoted while a slot moves back."""
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import SLOTS, Ours, all_ok, await_link, end_with, expect, key_slot, slot_owners, within
+from tests.lib.cluster import SLOTS, Ours, all_ok, await_link, end_with, expect, key_slot, slot_owners, within
 
 KEY_COUNT = 100
 LOGIN = ("AUTH2", "mover", "secret")

@@ -12,16 +12,15 @@ import sys
 import tempfile
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import tls
-from cluster import (Failed, Ours, Stock, all_ok, await_link, check_clean, end_stock, end_with, expect, key_slot, slot_owners,
-                     slot_tags, within)
-from contents import contents, pairs
-from documented_writes import FAR_S, DocumentedWrites
-from resp import Client, Error, Push
-from seed import default_seed
-from slot_jobs import Attempts
-from stock import info
+from tests.lib import tls
+from tests.lib.cluster import (Failed, Ours, Stock, all_ok, await_link, check_clean, end_stock, end_with, expect, key_slot,
+                               slot_owners, slot_tags, within)
+from tests.lib.contents import contents, pairs
+from tests.lib.documented_writes import FAR_S, DocumentedWrites
+from tests.lib.resp import Client, Error, Push
+from tests.lib.seed import default_seed
+from tests.lib.slot_jobs import Attempts
+from tests.lib.stock import info
 
 TAGS = {slot: "{%s}" % tag.decode() for slot, tag in slot_tags().items()}
 DATABASES = (0, 1, 5)

@@ -4,20 +4,18 @@
 The nodes have two lcores, an AOF and several databases, and connect as a restricted user. A client writes
 meanwhile. It sends the same commands to a slot that never moves, and so every reply and every key can be verified.
 Then migrations fail in mid-run, and must leave nothing behind."""
-import os
 import random
 import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from atomic_migration import follow, node_id, slot_of, stored_keys
-from cluster import Failed, Ours, all_ok, await_link, end_with, expect, promote, within
-from contents import caught_up, contents
-from resp import Client, Error
-from seed import default_seed
-from slot_import_valkey import await_end, newest_job
-from slot_jobs import Attempts
-from stock import info
+from tests.lab.migration.atomic_migration import follow, node_id, slot_of, stored_keys
+from tests.lab.migration.slot_import_valkey import await_end, newest_job
+from tests.lib.cluster import Failed, Ours, all_ok, await_link, end_with, expect, promote, within
+from tests.lib.contents import caught_up, contents
+from tests.lib.resp import Client, Error
+from tests.lib.seed import default_seed
+from tests.lib.slot_jobs import Attempts
+from tests.lib.stock import info
 
 DATABASES = (0, 1, 5)
 # Each moving tag, and the tag that gets the same commands. Node 1 starts with all these slots.

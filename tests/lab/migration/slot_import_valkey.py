@@ -4,19 +4,18 @@
 valkey: the target's replicas are nodes 2 and 3, and two Valkey servers.
 redis: they are Redis 7.4 and 8.8, which do not know the protocol."""
 import contextlib
-import os
 import random
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from atomic_migration import (ABORTED, CANCELLED, KEPT, MOVED, OPTIONS, OWN, Valkey, expect_hidden, expect_settled, fill,
-                              follow, form, keys_of, node_id, ranges_of, serves, slot_of, stored_keys)
-from cluster import STOCK_IP, Ours, check_clean, end_with, expect, promote, within
-from contents import caught_up, contents, expect_equal, pairs
-from seed import default_seed
-from slot_jobs import ATTEMPTS, Attempts, timed_out
-from stock import Stock, info
+from tests.lab.migration.atomic_migration import (ABORTED, CANCELLED, KEPT, MOVED, OPTIONS, OWN, Valkey, expect_hidden,
+                                                  expect_settled, fill, follow, form, keys_of, node_id, ranges_of, serves,
+                                                  slot_of, stored_keys)
+from tests.lib.cluster import STOCK_IP, Ours, check_clean, end_with, expect, promote, within
+from tests.lib.contents import caught_up, contents, expect_equal, pairs
+from tests.lib.seed import default_seed
+from tests.lib.slot_jobs import ATTEMPTS, Attempts, timed_out
+from tests.lib.stock import Stock, info
 
 
 def newest_job(node):

@@ -11,13 +11,13 @@ import subprocess
 import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Failed, Ours, all_agree, all_ok, await_link, check_clean, end_with, expect, key_slot, promote, within  # noqa: E402
-from contents import pairs  # noqa: E402
-from partition import BUS, dropping  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from slot_jobs import ATTEMPTS, Attempts, timed_out  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import (Failed, Ours, all_agree, all_ok, await_link, check_clean, end_with, expect, key_slot, promote,
+                               within)
+from tests.lib.contents import pairs
+from tests.lib.partition import BUS, dropping
+from tests.lib.resp import Client, Error
+from tests.lib.slot_jobs import ATTEMPTS, Attempts, timed_out
+from tests.lib.stock import info
 
 MOVING, STAYING = "{moving}", "{staying}"
 SLOT = key_slot(MOVING.encode())

@@ -1,14 +1,9 @@
 #!/usr/bin/env python3
 """A shard with synchronous replication gives all its slots to a new shard while a client writes. The new primary is then
 killed, and its replica must have every answered write. Moves that would end the promise are refused."""
-import os
-import sys
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
-from cluster import SLOTS, Failed, Ours, await_link, end_with, expect, promote, slot_owners, within
-from cluster_tool import TAGS, Writer, join, tool
-from contents import pairs
+from tests.lab.cluster.cluster_tool import TAGS, Writer, join, tool
+from tests.lib.cluster import SLOTS, Failed, Ours, await_link, end_with, expect, promote, slot_owners, within
+from tests.lib.contents import pairs
 
 FIRST = 2  # nodes 1 and 2 have one slot each, and only vote
 

@@ -1,7 +1,7 @@
 """Moves slots with CLUSTER MIGRATESLOTS. Unlike a key-by-key move, an interrupted job must need no repair."""
 import time
 
-from shards import call, fields, require, view
+from tests.lab.nemesis.shards import call, fields, require, view
 
 ENDED = (b"success", b"failed", b"cancelled")
 TIMEOUT_SECONDS = 0.5  # for a node that a fault may have paused

@@ -6,7 +6,7 @@ import math
 import sys
 from collections import Counter, defaultdict
 
-from history import APPEND, FAILED, OK, READ, History, Operation
+from tests.lab.nemesis.history import APPEND, FAILED, OK, READ, History, Operation
 
 ANOMALIES = {
     "lost": "acknowledged, but not in the final list",

@@ -6,8 +6,8 @@ import random
 import tempfile
 import unittest
 
-from checker import check
-from history import APPEND, FAILED, OK, READ, UNKNOWN, History, Operation
+from tests.lab.nemesis.checker import check
+from tests.lab.nemesis.history import APPEND, FAILED, OK, READ, UNKNOWN, History, Operation
 
 
 def append(value, start, end, outcome=OK, key="k", **flags):

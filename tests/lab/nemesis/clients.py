@@ -6,10 +6,10 @@ import time
 from dataclasses import dataclass
 from typing import Callable
 
-from cluster import Failed, key_slot
-from history import APPEND, FAILED, OK, READ, UNKNOWN, History, Operation
-from resp import Client, Closed, Error
-from shards import address, eventually, require
+from tests.lab.nemesis.history import APPEND, FAILED, OK, READ, UNKNOWN, History, Operation
+from tests.lab.nemesis.shards import address, eventually, require
+from tests.lib.cluster import Failed, key_slot
+from tests.lib.resp import Client, Closed, Error
 
 TAGS_PER_SHARD = 3
 APPENDS_PER_KEY = 20  # attempts; lists stay short, so a long run costs linear time and memory

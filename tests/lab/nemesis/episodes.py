@@ -2,12 +2,12 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from faults import FAULTS
-from machine_faults import MACHINE_FAULTS
-from members import Members
-from operators import OPERATOR_FAULTS
-from reshard import end_imports
-from shards import eventually
+from tests.lab.nemesis.faults import FAULTS
+from tests.lab.nemesis.machine_faults import MACHINE_FAULTS
+from tests.lab.nemesis.members import Members
+from tests.lab.nemesis.operators import OPERATOR_FAULTS
+from tests.lab.nemesis.reshard import end_imports
+from tests.lab.nemesis.shards import eventually
 
 ALL_FAULTS = {**FAULTS, **OPERATOR_FAULTS, **MACHINE_FAULTS}
 OVERLAP_MAX = 3  # with three shards, every fault then finds a target

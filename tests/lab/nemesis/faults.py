@@ -9,11 +9,11 @@ import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
 
-import atomic
-from cluster import Failed, Ours, within
-from partition import dropping
-from reshard import complete_move, move_slot
-from shards import UNAVAILABLE, Refused, call, directory, eventually, expect_no_crash, require, view
+from tests.lab.nemesis import atomic
+from tests.lab.nemesis.reshard import complete_move, move_slot
+from tests.lab.nemesis.shards import UNAVAILABLE, Refused, call, directory, eventually, expect_no_crash, require, view
+from tests.lib.cluster import Failed, Ours, within
+from tests.lib.partition import dropping
 
 # Both shorter and longer than the node timeout of one second.
 DURATIONS = (0.2, 0.8, 1.5, 2.0, 2.5)

@@ -9,13 +9,13 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext, suppress
 
-from cluster import Ours
-from faults import Fault, Wipe
-from members import stored_sets
-from operators import COMMANDS_SECONDS, Reset
-from partition import dropping
-from shards import UNAVAILABLE, call, directory, eventually, expect_no_crash, fields, require
-from two_servers import MACHINE_NAMES, voter_status
+from tests.lab.nemesis.faults import Fault, Wipe
+from tests.lab.nemesis.members import stored_sets
+from tests.lab.nemesis.operators import COMMANDS_SECONDS, Reset
+from tests.lab.nemesis.shards import UNAVAILABLE, call, directory, eventually, expect_no_crash, fields, require
+from tests.lab.nemesis.two_servers import MACHINE_NAMES, voter_status
+from tests.lib.cluster import Ours
+from tests.lib.partition import dropping
 
 DEGRADED_SECONDS = 10  # without service, before the test checks whether a replica was out of sync
 DEGRADED = "a replica had left the in-sync set before"

@@ -5,8 +5,8 @@ files can be read even while a node is paused or down."""
 import os
 import threading
 
-from cluster import Failed, Ours, within
-from shards import UNAVAILABLE, call, directory
+from tests.lab.nemesis.shards import UNAVAILABLE, call, directory
+from tests.lib.cluster import Failed, Ours, within
 
 MEMBERS_FIELD = 7  # of a register; see controlplane/cluster/nodes_conf/sync_record.h
 SAVE_SECONDS = 5  # longer than any pause

@@ -1,7 +1,7 @@
 """The named fault mixes, each with its directives and with what the documentation promises for it."""
 from dataclasses import dataclass
 
-from checker import ANOMALIES
+from tests.lab.nemesis.checker import ANOMALIES
 
 # Asynchronous replication may drop the end of a list, but it never corrupts one.
 INTEGRITY = ("duplicate", "invented", "reordered")

@@ -8,9 +8,9 @@ import tempfile
 import time
 from contextlib import suppress
 
-from atomic import TIMEOUT_SECONDS
-from faults import Fault, Kill, Wipe
-from shards import UNAVAILABLE, Refused, address, call, directory, eventually, require, view
+from tests.lab.nemesis.atomic import TIMEOUT_SECONDS
+from tests.lab.nemesis.faults import Fault, Kill, Wipe
+from tests.lab.nemesis.shards import UNAVAILABLE, Refused, address, call, directory, eventually, require, view
 
 COMMANDS_SECONDS = 4  # spans most concurrent faults
 FIX_SECONDS = 5

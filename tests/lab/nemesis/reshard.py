@@ -1,7 +1,7 @@
 """Moves slots key by key, with the commands that redis-cli --cluster uses, and completes moves that a fault interrupted."""
 import re
 
-from shards import address, call, eventually, require
+from tests.lab.nemesis.shards import address, call, eventually, require
 
 
 def move_slot(shards, slot, source, target, primaries):

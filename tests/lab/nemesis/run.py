@@ -13,18 +13,17 @@ import sys
 import time
 from collections import Counter
 
-LIB = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-sys.path.insert(0, LIB)
-from atomic import no_hidden_keys  # noqa: E402
-from checker import ANOMALIES, check, describe, summary  # noqa: E402
-from clients import UNIFORM, VARIED, Workload  # noqa: E402
-from cluster import Failed, end_with  # noqa: E402
-from episodes import ALL_FAULTS, OVERLAP_MAX, Episode, fault_names  # noqa: E402
-from mixes import DIRECTIVES, INTEGRITY, MIXES  # noqa: E402
-from seed import default_seed  # noqa: E402
-from shards import SHARDS, Shards, eventually, explain_failure  # noqa: E402
-from two_servers import Site, lab_settings  # noqa: E402
+from tests.lab.nemesis.atomic import no_hidden_keys
+from tests.lab.nemesis.checker import ANOMALIES, check, describe, summary
+from tests.lab.nemesis.clients import UNIFORM, VARIED, Workload
+from tests.lab.nemesis.episodes import ALL_FAULTS, OVERLAP_MAX, Episode, fault_names
+from tests.lab.nemesis.mixes import DIRECTIVES, INTEGRITY, MIXES
+from tests.lab.nemesis.shards import SHARDS, Shards, eventually, explain_failure
+from tests.lab.nemesis.two_servers import Site, lab_settings
+from tests.lib.cluster import Failed, end_with
+from tests.lib.seed import default_seed
 
+LIB = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 LONG_FACTOR = 20
 QUIET_SECONDS = 0.3  # of traffic before each episode
 
@@ -80,8 +79,9 @@ def start_lab(options):
     lab = [os.path.join(LIB, "with_lab"), str(nodes), "cluster"]
     code = subprocess.call([*lab, sys.executable, *command, "--in-lab"], env=environment)
     if code != 0 and not os.environ.get("SLOTWIRE_NODESIM"):
-        print("FAIL with seed %d. The seed fixes the faults, not their timing. Repeat as root (SLOTWIRE_KEEP=1 keeps the "
-              "nodes' files):\n  %s" % (options.seed, shlex.join(command)))
+        print("FAIL with seed %d. The seed fixes the faults, not their timing. Repeat as root, in the top directory "
+              "(SLOTWIRE_KEEP=1 keeps the nodes' files):\n  %s"
+              % (options.seed, shlex.join(["python3", "-m", "tests.lab.nemesis.run", *command[1:]])))
     return code
 
 

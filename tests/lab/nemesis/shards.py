@@ -3,8 +3,8 @@ import os
 from contextlib import closing
 from dataclasses import dataclass
 
-from cluster import SLOTS, Failed, Ours, within
-from resp import Client, Closed, Error
+from tests.lib.cluster import SLOTS, Failed, Ours, within
+from tests.lib.resp import Client, Closed, Error
 
 SHARDS = 3
 RECOVERY_SECONDS = 60

@@ -3,8 +3,8 @@ that sees only what the clients and the operator have recorded."""
 import math
 from dataclasses import dataclass, field
 
-import checker
-from history import APPEND, OK, READ, History
+from tests.lab.nemesis import checker
+from tests.lab.nemesis.history import APPEND, OK, READ, History
 
 ANOMALIES = {
     **{name: checker.ANOMALIES[name] for name in ("lost", "dirty", "duplicate", "invented", "reordered")},

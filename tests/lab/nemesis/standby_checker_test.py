@@ -2,9 +2,9 @@
 """The checker for two sites on made-up histories: it reports each violation, and accepts what a standby may do."""
 import unittest
 
-from checker_test import append, read
-from history import UNKNOWN
-from standby_checker import SiteHistory, Snapshot, check
+from tests.lab.nemesis.checker_test import append, read
+from tests.lab.nemesis.history import UNKNOWN
+from tests.lab.nemesis.standby_checker import SiteHistory, Snapshot, check
 
 PLAIN, WHOLE = "{t}plain", "{t}whole"
 OLD, NEW = 1, 2

@@ -6,13 +6,13 @@ import threading
 import time
 from contextlib import closing, contextmanager
 
-from clients import ClusterClient, Habit, numbers, tags_in
-from cluster import SLOTS, key_slot
-from documented_writes import DocumentedWrites
-from history import APPEND, OK, READ, Operation
-from resp import Client, Error
-from shards import address, eventually, require
-from standby_checker import SiteHistory, Snapshot
+from tests.lab.nemesis.clients import ClusterClient, Habit, numbers, tags_in
+from tests.lab.nemesis.history import APPEND, OK, READ, Operation
+from tests.lab.nemesis.shards import address, eventually, require
+from tests.lab.nemesis.standby_checker import SiteHistory, Snapshot
+from tests.lib.cluster import SLOTS, key_slot
+from tests.lib.documented_writes import DocumentedWrites
+from tests.lib.resp import Client, Error
 
 # Each pair of shards that shares slots has some of these.
 TAGS = [tag for sixth in range(6) for tag in tags_in(range(sixth * SLOTS // 6 + 1, (sixth + 1) * SLOTS // 6), 2)]

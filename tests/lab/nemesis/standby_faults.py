@@ -7,14 +7,14 @@ import re
 import time
 from contextlib import suppress
 
-import failing_allocator
-from cluster import Failed, Ours, within
-from episodes import ALL_FAULTS, Episode, NoTarget
-from faults import Atomic, Fault, Kill, ProcessFault
-from partition import dropping
-from shards import UNAVAILABLE, address, call, directory, eventually, fields, require
-from standby import Cluster, link_delay, link_down
-from standby_tool import Tool, servers
+from tests.lab.nemesis.episodes import ALL_FAULTS, Episode, NoTarget
+from tests.lab.nemesis.faults import Atomic, Fault, Kill, ProcessFault
+from tests.lab.nemesis.shards import UNAVAILABLE, address, call, directory, eventually, fields, require
+from tests.lab.nemesis.standby_tool import Tool, servers
+from tests.lib import failing_allocator
+from tests.lib.cluster import Failed, Ours, within
+from tests.lib.partition import dropping
+from tests.lib.standby import Cluster, link_delay, link_down
 
 ATTEMPT_SECONDS = 5  # for which the operator repeats a refused command
 

@@ -4,12 +4,12 @@ import os
 import time
 from contextlib import nullcontext
 
-from cluster import Failed, Ours, promote
-from faults import Wipe
-from shards import RECOVERY_SECONDS, Shards, address, call, directory, eventually, fields, require
-from standby import await_equal, link_down
-from standby_faults import cluster_of, has_role
-from standby_tool import servers
+from tests.lab.nemesis.faults import Wipe
+from tests.lab.nemesis.shards import RECOVERY_SECONDS, Shards, address, call, directory, eventually, fields, require
+from tests.lab.nemesis.standby_faults import cluster_of, has_role
+from tests.lab.nemesis.standby_tool import servers
+from tests.lib.cluster import Failed, Ours, promote
+from tests.lib.standby import await_equal, link_down
 
 
 class ThirdSite(Shards):

@@ -5,11 +5,11 @@ import threading
 import time
 from contextlib import closing, contextmanager, suppress
 
-from cluster import Failed
-from resp import Client, Error
-from shards import UNAVAILABLE, address
-from standby_clients import TAGS
-from standby_tool import servers
+from tests.lab.nemesis.shards import UNAVAILABLE, address
+from tests.lab.nemesis.standby_clients import TAGS
+from tests.lab.nemesis.standby_tool import servers
+from tests.lib.cluster import Failed
+from tests.lib.resp import Client, Error
 
 
 class Monitor:

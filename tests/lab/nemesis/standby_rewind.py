@@ -11,16 +11,16 @@ import time
 from collections import Counter
 from contextlib import ExitStack, suppress
 
-import files
-from cluster import Failed, Ours, end_with
-from partition import dropping
-from seed import default_seed
-from shards import RECOVERY_SECONDS, UNAVAILABLE, address, call, eventually, fields, require
-from sites import DURABLE, NODES
-from standby_rewind_advice import AT_RISK, AWAIT_HALT, Advice, must, slots_in, tool
-from standby_rewind_checker import ANOMALIES, EMPTY, Crash, Halt, Ledger, Recovery, Rewind, Sighting, check
-from standby_rewind_data import Data, readable_states, states_in_file
-from standby_rewind_site import DATA, RANGE_OF, STATE, TAGS, RewindSite, put_files
+from tests.lab.nemesis.shards import RECOVERY_SECONDS, UNAVAILABLE, address, call, eventually, fields, require
+from tests.lab.nemesis.standby_rewind_advice import AT_RISK, AWAIT_HALT, Advice, must, slots_in, tool
+from tests.lab.nemesis.standby_rewind_checker import ANOMALIES, EMPTY, Crash, Halt, Ledger, Recovery, Rewind, Sighting, check
+from tests.lab.nemesis.standby_rewind_data import Data, readable_states, states_in_file
+from tests.lab.nemesis.standby_rewind_site import DATA, RANGE_OF, STATE, TAGS, RewindSite, put_files
+from tests.lib.cluster import Failed, Ours, end_with
+from tests.lib.partition import dropping
+from tests.lib.seed import default_seed
+from tests.lib.sites import DURABLE, NODES
+from tests.nodesim.lab import files
 
 FAILOVER_TAIL_SECONDS, AOF_TAIL_SECONDS = 6, 2  # the bounds in docs/operations/standby.md
 PATIENCE_SECONDS = 3  # for which the operator waits for a failover

@@ -4,8 +4,8 @@ import subprocess
 import time
 from contextlib import suppress
 
-from cluster import BINARY, Failed
-from shards import UNAVAILABLE, call, eventually
+from tests.lab.nemesis.shards import UNAVAILABLE, call, eventually
+from tests.lib.cluster import BINARY, Failed
 
 AT_RISK = 4
 AWAIT_HALT = ("Wait until the site-status of the standby shows the role halted. If it names further slots, or the backup "

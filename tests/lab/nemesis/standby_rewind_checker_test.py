@@ -1,13 +1,10 @@
 #!/usr/bin/env python3
 """The checker for lost data on made-up ledgers: it reports each planted defect, and accepts what a standby may do."""
-import os
-import sys
 import unittest
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Failed  # noqa: E402
-from rdb_strings import rdb_strings  # noqa: E402
-from standby_rewind_checker import EMPTY, Crash, Halt, Ledger, Recovery, Rewind, Sighting, Write, check  # noqa: E402
+from tests.lab.nemesis.standby_rewind_checker import EMPTY, Crash, Halt, Ledger, Recovery, Rewind, Sighting, Write, check
+from tests.lib.cluster import Failed
+from tests.lib.rdb_strings import rdb_strings
 
 LOST, HEALTHY = 0, 10  # probes in two shards
 RANGES = {LOST: range(10), HEALTHY: range(10, 20)}

@@ -3,11 +3,11 @@ import itertools
 import time
 from contextlib import suppress
 
-from cluster import Failed
-from rdb_strings import rdb_strings
-from shards import UNAVAILABLE, call, eventually
-from standby_rewind_checker import EMPTY, Sighting, Write
-from standby_rewind_site import RANGE_OF, TAGS, paths_of, read_files
+from tests.lab.nemesis.shards import UNAVAILABLE, call, eventually
+from tests.lab.nemesis.standby_rewind_checker import EMPTY, Sighting, Write
+from tests.lab.nemesis.standby_rewind_site import RANGE_OF, TAGS, paths_of, read_files
+from tests.lib.cluster import Failed
+from tests.lib.rdb_strings import rdb_strings
 
 KEYS = {probe: [b"%s%d" % (tag.encode(), n) for n in range(5)] for probe, tag in TAGS.items()}
 # One probe of each range gets a new value with every write, so its state shows how far a copy has come. The other one also

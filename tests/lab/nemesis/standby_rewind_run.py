@@ -7,13 +7,13 @@ import random
 import subprocess
 import sys
 
+from tests.lab.nemesis.mixes import DIRECTIVES
+from tests.lab.nemesis.seed_search import run_seeds
+from tests.lib.cluster import end_with
+from tests.lib.seed import default_seed
+
 HERE = os.path.dirname(os.path.abspath(__file__))
 LIB = os.path.normpath(os.path.join(HERE, "..", "..", "lib"))
-sys.path.insert(0, LIB)
-from cluster import end_with  # noqa: E402
-from mixes import DIRECTIVES  # noqa: E402
-from seed import default_seed  # noqa: E402
-from seed_search import run_seeds  # noqa: E402
 
 # Shards, and replicas for each. Small sites are more frequent, because the CPU time grows with the number of nodes.
 ACTIVE_SHAPES = (1, 0), (1, 1), (1, 1), (1, 2), (3, 0), (3, 0), (3, 1), (3, 1)

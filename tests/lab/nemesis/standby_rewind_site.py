@@ -5,12 +5,12 @@ import shutil
 import time
 from dataclasses import dataclass
 
-from clients import tags_in
-from cluster import SLOTS, Ours, key_slot, promote
-from shards import address, call, eventually, fields, require
-from sites import NODES, boot
-from slot_jobs import jobs
-from standby import Cluster
+from tests.lab.nemesis.clients import tags_in
+from tests.lab.nemesis.shards import address, call, eventually, fields, require
+from tests.lib.cluster import SLOTS, Ours, key_slot, promote
+from tests.lib.sites import NODES, boot
+from tests.lib.slot_jobs import jobs
+from tests.lib.standby import Cluster
 
 # The ranges move between shards only as a whole. Each has two probes.
 RANGES = [range(sixth * SLOTS // 6, (sixth + 1) * SLOTS // 6) for sixth in range(6)]

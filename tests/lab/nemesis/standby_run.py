@@ -16,23 +16,22 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 
-LIB = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-sys.path.insert(0, LIB)
-from cluster import Failed, end_with  # noqa: E402
-from faults import Reshard  # noqa: E402
-from history import APPEND, OK  # noqa: E402
-from mixes import DIRECTIVES, INTEGRITY, MIXES, Mix  # noqa: E402
-from seed import default_seed  # noqa: E402
-from seed_search import run_seeds  # noqa: E402
-from shards import RECOVERY_SECONDS, UNAVAILABLE, Shards, address, call, eventually, explain_failure, require  # noqa: E402
-from standby import await_equal, link_down  # noqa: E402
-from standby_checker import ANOMALIES, check  # noqa: E402
-from standby_clients import BALLAST_KEYS, TAGS, Traffic  # noqa: E402
-from standby_faults import Pair, SiteEpisode, cluster_of  # noqa: E402
-from standby_interludes import Interludes, ThirdSite  # noqa: E402
-from standby_monitor import Monitor  # noqa: E402
-from two_servers import Site, lab_settings  # noqa: E402
+from tests.lab.nemesis.faults import Reshard
+from tests.lab.nemesis.history import APPEND, OK
+from tests.lab.nemesis.mixes import DIRECTIVES, INTEGRITY, MIXES, Mix
+from tests.lab.nemesis.seed_search import run_seeds
+from tests.lab.nemesis.shards import RECOVERY_SECONDS, UNAVAILABLE, Shards, address, call, eventually, explain_failure, require
+from tests.lab.nemesis.standby_checker import ANOMALIES, check
+from tests.lab.nemesis.standby_clients import BALLAST_KEYS, TAGS, Traffic
+from tests.lab.nemesis.standby_faults import Pair, SiteEpisode, cluster_of
+from tests.lab.nemesis.standby_interludes import Interludes, ThirdSite
+from tests.lab.nemesis.standby_monitor import Monitor
+from tests.lab.nemesis.two_servers import Site, lab_settings
+from tests.lib.cluster import Failed, end_with
+from tests.lib.seed import default_seed
+from tests.lib.standby import await_equal, link_down
 
+LIB = os.path.normpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
 NODES_MAX = 11
 DISK_FAULTS = "restart", "power_cut", "hang_syncs", "hang_disk", "full_disk", "snapshots"
 SITE_MIXES = {

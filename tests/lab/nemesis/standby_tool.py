@@ -3,8 +3,8 @@ import subprocess
 import time
 from contextlib import suppress
 
-from cluster import BINARY, Failed
-from shards import UNAVAILABLE, address, fields
+from tests.lab.nemesis.shards import UNAVAILABLE, address, fields
+from tests.lib.cluster import BINARY, Failed
 
 # A failure without one of these claims that the sites keep their roles.
 CONTINUES = "may still", "is complete", "This site is active", "is in progress", "is already active"

@@ -2,8 +2,8 @@
 from collections import Counter
 from dataclasses import replace
 
-from operators import reintroduce
-from shards import Shards, address, call, eventually, require, view
+from tests.lab.nemesis.operators import reintroduce
+from tests.lab.nemesis.shards import Shards, address, call, eventually, require, view
 
 MACHINE_NAMES = ("server-a", "server-b", "arbiter")
 

@@ -9,14 +9,12 @@ import re
 import socket
 import struct
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import ROOT, Failed, Node, Ours, end_with, expect, within  # noqa: E402
-from dnsmasq import Dnsmasq  # noqa: E402
-from resp import Client  # noqa: E402
-from scrape import Metrics, get  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import ROOT, Failed, Node, Ours, end_with, expect, within
+from tests.lib.dnsmasq import Dnsmasq
+from tests.lib.resp import Client
+from tests.lib.scrape import Metrics, get
+from tests.lib.stock import info
 
 LAB = pathlib.Path(os.environ["LAB_DIR"])
 PATIENCE_S = 90

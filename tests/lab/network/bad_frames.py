@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Malformed frames to a running node, over whatever port it has: each kind is dropped and counted, or skipped, while a
 neighbour's connection goes on. usage: bad_frames.py HOST"""
-import os
 import random
 import socket
 import sys
@@ -9,8 +8,7 @@ import time
 
 from scapy.all import ARP, ICMP, IP, TCP, UDP, Dot1AD, Dot1Q, Ether, IPv6, Raw, conf, get_if_hwaddr
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from resp import Client  # noqa: E402
+from tests.lib.resp import Client
 
 TIMES = 20  # each frame
 NOISE = 5000

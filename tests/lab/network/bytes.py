@@ -3,15 +3,13 @@
 duplicates and damages frames (nic-fault of the node). usage: bytes.py HOST MEGABYTES [damaged]
 damaged: fails unless both ends have met damaged segments, too"""
 import hashlib
-import os
 import random
 import re
 import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from resp import Client  # noqa: E402
+from tests.lib.resp import Client
 
 CHUNK = 1 << 20
 STREAMS = 4

@@ -13,18 +13,16 @@ import select
 import signal
 import socket
 import subprocess
-import sys
 import threading
 import time
 
 import redis
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path[:0] = [os.path.join(ROOT, "lib")]
-from cluster import Failed, end_with, expect, within  # noqa: E402
-from resp import Client, Closed  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import Failed, end_with, expect, within
+from tests.lib.resp import Client, Closed
+from tests.lib.stock import info
 
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 FLOATING = ["10.77.0.100", "fd77::100"]
 NODES = ["1", "2"]
 BOUND_S = 20  # allows for a busy machine

@@ -1,14 +1,12 @@
 #!/usr/bin/env python3
 """Checks the host requirements of a node with the kernel's sockets. usage: host.py IPV4 IPV6 INTERFACE"""
 import errno
-import os
 import socket
 import struct
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Failed, end_with, expect, within  # noqa: E402
+from tests.lib.cluster import Failed, end_with, expect, within
 
 IP4, IP6, INTERFACE = sys.argv[1:]
 INDEX = socket.if_nametoindex(INTERFACE)

@@ -7,15 +7,13 @@ import contextlib
 import os
 import socket
 import subprocess
-import sys
 import tempfile
 import threading
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path[:0] = [os.path.join(ROOT, "lib")]
-from resp import Client  # noqa: E402
-from stock import Stock, ask, info, prevent_tilt, standing, wait_for  # noqa: E402
+from tests.lib.resp import Client
+from tests.lib.stock import Stock, ask, info, prevent_tilt, standing, wait_for
 
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 HERE, SENTINEL = "10.77.0.254", 26401
 NAMES = {"10.77.0.1": "one.lab", "10.77.0.2": "two.lab", HERE: "redis.lab"}
 

@@ -11,13 +11,12 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster  # noqa: E402
-from blocked import leave_behind_input  # noqa: E402
-from cluster import BINARY, Ours, all_ok, await_link, end_with, expect, on_owners, promote, tool_ok, within  # noqa: E402
-from kernel_node import Host, Kernel, run  # noqa: E402
-from resp import Client, Closed  # noqa: E402
-from stock import Stock, info  # noqa: E402
+from tests.lib import cluster
+from tests.lib.blocked import leave_behind_input
+from tests.lib.cluster import BINARY, Ours, all_ok, await_link, end_with, expect, on_owners, promote, tool_ok, within
+from tests.lib.kernel_node import Host, Kernel, run
+from tests.lib.resp import Client, Closed
+from tests.lib.stock import Stock, info
 
 OPEN = "protected-mode no", "enable-debug-command yes"
 # No node times out during a test, however slow the machine is.

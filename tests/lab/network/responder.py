@@ -12,15 +12,13 @@ import select
 import signal
 import socket
 import subprocess
-import sys
 import time
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path[:0] = [os.path.join(ROOT, "lib")]
-from cluster import Failed, end_with, expect, within  # noqa: E402
-from resp import Client  # noqa: E402
-from stock import Stock, info  # noqa: E402
+from tests.lib.cluster import Failed, end_with, expect, within
+from tests.lib.resp import Client
+from tests.lib.stock import Stock, info
 
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 DYING, STAYS, HERE, STOCK_PORT = "10.77.0.1", "10.77.0.2", "10.77.0.254", 7500
 BUS = 10000  # offset from the client port
 BOUND_S = 20  # allows for a busy machine; without a reset the clients would wait forever

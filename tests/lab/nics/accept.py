@@ -15,11 +15,10 @@ import threading
 import time
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[3]
-sys.path.insert(0, str(ROOT / "tests/lib"))
-from mock_nic import configure  # noqa: E402
-import resp  # noqa: E402
+from tests.lib import resp
+from tests.lib.mock_nic import configure
 
+ROOT = Path(__file__).resolve().parents[3]
 NODE = "10.77.0.1"
 INTEGRITY = [f"IPv{family} {check}" for family in "46" for check in ("sizes", "pipeline", "slow reader", "lcores")]
 COUNTERS = ["driver fallbacks", "errors", "drops"]

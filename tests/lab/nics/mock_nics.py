@@ -19,11 +19,10 @@ import subprocess
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import mock_nic  # noqa: E402
-from cluster import ROOT, Failed, end_with, expect, within  # noqa: E402
-from resp import Client  # noqa: E402
-from scrape import PORT, Metrics  # noqa: E402
+from tests.lib import mock_nic
+from tests.lib.cluster import ROOT, Failed, end_with, expect, within
+from tests.lib.resp import Client
+from tests.lib.scrape import PORT, Metrics
 
 BINARY = os.environ.get("SLOTWIRE_BINARY", os.path.join(ROOT, "build/main/slotwire")) + "-mock"
 PATIENCE_S = int(os.environ.get("SLOTWIRE_WAIT_SECONDS", 120))

@@ -1,13 +1,11 @@
 """Checks that every lcore serves connections and that a 1 MB value is returned intact.
 
 usage: nics.py HOST LCORES [lro]. With lro, the value must arrive in segments that exceed the MTU."""
-import os
 import random
 import re
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from resp import Client  # noqa: E402
+from tests.lib.resp import Client
 
 CONNECTIONS = 64  # on 4 lcores, one of them is left out once in 10 million times
 

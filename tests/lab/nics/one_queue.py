@@ -2,16 +2,12 @@
 """Paused writers on all lcores leave their requests unread, in the mbufs of the only lcore that receives packets."""
 import ctypes
 import fcntl
-import os
 import platform
 import struct
-import sys
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "..", "lib"))
-from cluster import expect  # noqa: E402
-from resp import Client, encode  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import expect
+from tests.lib.resp import Client, encode
+from tests.lib.stock import info
 
 NODE = "10.77.0.1"
 WRITERS, WRITES, VALUE = 48, 120, b"v" * 1400  # 5,760 segments for a pool of 2,048 mbufs

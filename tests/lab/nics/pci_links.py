@@ -3,9 +3,8 @@ import os
 import pathlib
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from bond import Traffic, await_link, check_lcores, info, lose_each_link  # noqa: E402
-from cluster import end_with  # noqa: E402
+from tests.lib.bond import Traffic, await_link, check_lcores, info, lose_each_link
+from tests.lib.cluster import end_with
 
 LCORES, NAMES = int(sys.argv[1]), sys.argv[2:]
 

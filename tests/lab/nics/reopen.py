@@ -9,13 +9,10 @@ import shlex
 import signal
 import socket
 import subprocess
-import sys
 import time
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..")
-sys.path.insert(0, os.path.join(ROOT, "tests", "lib"))
-from cluster import Ours, all_ok, await_link, end_with, expect, form, tool_ok, within  # noqa: E402
-from resp import Client, Error  # noqa: E402
+from tests.lib.cluster import Ours, all_ok, await_link, end_with, expect, form, tool_ok, within
+from tests.lib.resp import Client, Error
 
 PATIENCE_S = 60
 KEY = "a"  # in a slot of the third primary

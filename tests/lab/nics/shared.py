@@ -11,12 +11,11 @@ import sys
 import tempfile
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import cluster  # noqa: E402
-from cluster import BINARY, Ours, all_ok, await_link, end_with, expect, ok, on_owners, tool_ok, within  # noqa: E402
-from kernel_node import Host, Kernel, run  # noqa: E402
-from resp import Client, Closed  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib import cluster
+from tests.lib.cluster import BINARY, Ours, all_ok, await_link, end_with, expect, ok, on_owners, tool_ok, within
+from tests.lib.kernel_node import Host, Kernel, run
+from tests.lib.resp import Client, Closed
+from tests.lib.stock import info
 
 NIC = "af_xdp:eth0,shared"
 OPEN = "protected-mode no", "hugepages no", "packet-buffers 4096"

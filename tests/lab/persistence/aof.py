@@ -12,14 +12,12 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import failing_allocator  # noqa: E402
-import held  # noqa: E402
-from aof_node import (FOLDER, HOST, LAB, NODE, check_folder, connect, lab, last_file, persistence, restart,  # noqa: E402
-                      rewrite, rewritten)
-from cluster import BINARY, Failed, Ours, await_link, expect, within  # noqa: E402
-from resp import Client, Closed  # noqa: E402
-from stock import Stock, info  # noqa: E402
+from tests.lib import failing_allocator, held
+from tests.lib.aof_node import (FOLDER, HOST, LAB, NODE, check_folder, connect, lab, last_file, persistence, restart, rewrite,
+                                rewritten)
+from tests.lib.cluster import BINARY, Failed, Ours, await_link, expect, within
+from tests.lib.resp import Client, Closed
+from tests.lib.stock import Stock, info
 
 HERE = "10.77.0.254"
 KEYS = 1000

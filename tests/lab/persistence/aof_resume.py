@@ -5,11 +5,10 @@ import shutil
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import end_with, expect, within  # noqa: E402
-from cluster_cli import await_run  # noqa: E402
-from shard_writer import ShardWriter  # noqa: E402
-from server_pair import SERVERS, SYNCHRONOUS, await_roles, create, data_dir, field, restart_with, stop  # noqa: E402
+from tests.lib.cluster import end_with, expect, within
+from tests.lib.cluster_cli import await_run
+from tests.lib.server_pair import SERVERS, SYNCHRONOUS, await_roles, create, data_dir, field, restart_with, stop
+from tests.lib.shard_writer import ShardWriter
 
 
 def aof_dir(node):

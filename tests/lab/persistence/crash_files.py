@@ -5,10 +5,9 @@ import pathlib
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from aof_node import LAB, NODE, last_file  # noqa: E402
-from cluster import Ours, all_ok, end_with, expect, within  # noqa: E402
-from cluster_cli import run  # noqa: E402
+from tests.lib.aof_node import LAB, NODE, last_file
+from tests.lib.cluster import Ours, all_ok, end_with, expect, within
+from tests.lib.cluster_cli import run
 
 NODES = [Ours(number) for number in (1, 2, 3)]
 FIRST, DIRECTORY = NODES[0], pathlib.Path(NODE)

@@ -9,12 +9,11 @@ import shutil
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from aof_node import FOLDER, LAB, NODE, connect, lab, rewrite, rewritten  # noqa: E402
-from cluster import end_with, expect  # noqa: E402
-from resp import encode  # noqa: E402
-from seed import default_seed  # noqa: E402
-from size import test_size  # noqa: E402
+from tests.lib.aof_node import FOLDER, LAB, NODE, connect, lab, rewrite, rewritten
+from tests.lib.cluster import end_with, expect
+from tests.lib.resp import encode
+from tests.lib.seed import default_seed
+from tests.lib.size import test_size
 
 DIRECTORY = pathlib.Path(NODE)
 MANIFEST, SINGLE = "appendonlydir/appendonly.aof.manifest", "appendonly.aof"

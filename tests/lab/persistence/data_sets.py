@@ -9,10 +9,9 @@ import shutil
 import subprocess
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from aof_node import FOLDER, NODE, connect, lab, restart, rewrite, rewritten  # noqa: E402
-from cluster import Failed, expect  # noqa: E402
-from resp import encode  # noqa: E402
+from tests.lib.aof_node import FOLDER, NODE, connect, lab, restart, rewrite, rewritten
+from tests.lib.cluster import Failed, expect
+from tests.lib.resp import encode
 
 RELEASED = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "released")
 CONFIG = os.path.join(NODE, "slotwire.conf")

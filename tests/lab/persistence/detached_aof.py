@@ -4,9 +4,9 @@ import glob
 import os
 import shutil
 
-from aof_node import FOLDER, NODE, check_folder, connect, lab, persistence, rewritten
-from cluster import Ours, expect, within
-from stock import info
+from tests.lib.aof_node import FOLDER, NODE, check_folder, connect, lab, persistence, rewritten
+from tests.lib.cluster import Ours, expect, within
+from tests.lib.stock import info
 
 RDB = os.path.join(NODE, "dump.rdb")
 

@@ -3,9 +3,9 @@
 and everything else continues."""
 import time
 
-from cluster import Failed, expect, ok, within
-from held import CLOSED, HELD, all_answered, all_held, disk, field, prepared, reply, send
-from sites import NODES, boot, run_cases
+from tests.lib.cluster import Failed, expect, ok, within
+from tests.lib.held import CLOSED, HELD, all_answered, all_held, disk, field, prepared, reply, send
+from tests.lib.sites import NODES, boot, run_cases
 
 NODE, OTHER = NODES[:2]
 PLAIN = "cluster-enabled no", "lcores 4", "repl-diskless-sync-delay 0", "notify-keyspace-events EA"

@@ -3,10 +3,10 @@
 import shutil
 import time
 
-from cluster import expect, key_slot, ok, within
-from cluster_cli import AT_RISK, run
-from held import CLOSED, HELD, all_answered, all_held, disk, field, prepared, reply, send
-from sites import DURABLE, await_reply, is_primary, run_cases, site
+from tests.lib.cluster import expect, key_slot, ok, within
+from tests.lib.cluster_cli import AT_RISK, run
+from tests.lib.held import CLOSED, HELD, all_answered, all_held, disk, field, prepared, reply, send
+from tests.lib.sites import DURABLE, await_reply, is_primary, run_cases, site
 
 ALWAYS = "appendonly yes", "appendfsync always"
 NODE_TIMEOUT = 2

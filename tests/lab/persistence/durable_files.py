@@ -4,9 +4,9 @@ import re
 import shutil
 import time
 
-from cluster import expect, ok, within
-from held import CLOSED, all_held, disk, field, reply, send
-from sites import NODES, boot, run_cases
+from tests.lib.cluster import expect, ok, within
+from tests.lib.held import CLOSED, all_held, disk, field, reply, send
+from tests.lib.sites import NODES, boot, run_cases
 
 NODE, OTHER = NODES[:2]
 PLAIN = "cluster-enabled no", "lcores 2", "repl-diskless-sync-delay 0", "enable-protected-configs yes"

@@ -6,8 +6,8 @@ import resource
 import signal
 import tempfile
 
-from cluster import Ours, all_ok, await_link, end_stock, end_with, expect, form, ok, stock_nodes, within
-from held import CLOSED, reply, send
+from tests.lib.cluster import Ours, all_ok, await_link, end_stock, end_with, expect, form, ok, stock_nodes, within
+from tests.lib.held import CLOSED, reply, send
 
 NODE = Ours(1)
 KEY = "b"  # in the first third of the slots

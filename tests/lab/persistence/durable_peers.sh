@@ -3,5 +3,4 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 export SLOTWIRE_EXTRA="lcores 2;appendonly yes;aof-write-before-reply yes;repl-diskless-sync-delay 0;cluster-node-timeout 60000"
-export PYTHONPATH=$here/../../lib
 exec "$here/../../lib/with_lab" 1 cluster python3 "$here/durable_peers.py"

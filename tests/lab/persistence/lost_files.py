@@ -3,9 +3,9 @@
 import shutil
 import time
 
-from cluster import expect, ok, within
-from held import CLOSED, HELD, disk, field, reply, send
-from sites import DURABLE, NODES, await_reply, boot, run_cases, site
+from tests.lib.cluster import expect, ok, within
+from tests.lib.held import CLOSED, HELD, disk, field, reply, send
+from tests.lib.sites import DURABLE, NODES, await_reply, boot, run_cases, site
 
 NODE, OTHER = NODES[:2]
 PLAIN = "cluster-enabled no", "lcores 2", "repl-diskless-sync-delay 0", "enable-protected-configs yes"

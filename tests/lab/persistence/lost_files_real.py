@@ -6,8 +6,8 @@ import shutil
 import socket
 import tempfile
 
-from cluster import Ours, end_with, expect, ok, within
-from held import field, reply, send
+from tests.lib.cluster import Ours, end_with, expect, ok, within
+from tests.lib.held import field, reply, send
 
 NODE = Ours(1)
 DIR = NODE.file("data")

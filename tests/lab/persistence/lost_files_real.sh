@@ -3,5 +3,4 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 export SLOTWIRE_EXTRA="appendonly yes;appendfsync always;save 3600 1;enable-protected-configs yes"
-export PYTHONPATH=$here/../../lib
 exec "$here/../../lib/with_lab" 1 cluster python3 "$here/lost_files_real.py"

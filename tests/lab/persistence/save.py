@@ -5,9 +5,9 @@ import re
 import subprocess
 import time
 
-from cluster import Ours, end_with, expect, ok
-from size import test_size
-from stock import ask
+from tests.lib.cluster import Ours, end_with, expect, ok
+from tests.lib.size import test_size
+from tests.lib.stock import ask
 
 NODE = Ours(1)
 FILE = NODE.file("dump.rdb")

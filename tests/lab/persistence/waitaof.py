@@ -5,15 +5,13 @@ usage: waitaof.py [REDIS_SERVER]
 REDIS_SERVER is a Redis 7.2 or later binary, which is also tested as replica and as primary.
 
 Runs in a lab with two nodes."""
-import os
 import socket
 import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from resp import Client, Closed  # noqa: E402
-from stock import info, wait_for  # noqa: E402
+from tests.lib.resp import Client, Closed
+from tests.lib.stock import info, wait_for
 
 PRIMARY, REPLICA, HERE = ("10.77.0.1", 6379), ("10.77.0.2", 6379), ("10.77.0.254", 7530)
 PATIENCE_S = 90  # the first WAITAOF waits for a rewrite, with several fsyncs

@@ -4,10 +4,10 @@ All nodes must end with the same digest, offset and replication ID. relay() in f
 RDB checksums are off because the test edits a file."""
 import argparse
 
-from cluster import Ours, end_with, expect, ok
-from follower import NODE, Everywhere, counters, disconnect_replicas, follow, same, up, wait_until_synced
-from seed import default_seed
-from size import test_size
+from tests.lab.replication.follower import NODE, Everywhere, counters, disconnect_replicas, follow, same, up, wait_until_synced
+from tests.lib.cluster import Ours, end_with, expect, ok
+from tests.lib.seed import default_seed
+from tests.lib.size import test_size
 
 PRIMARY, DIRECT, MIDDLE, LAST = map(Ours, range(1, 5))
 

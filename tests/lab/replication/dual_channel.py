@@ -1,16 +1,13 @@
 #!/usr/bin/env python3
 """Dual-channel sync under writes, with an ACL user for replication. Each resync ends with equal digests."""
 import contextlib
-import os
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import STOCK_IP, end_with, expect, within
-from contents import caught_up
-from resp import Client
-from stock import Stock, info
+from tests.lib.cluster import STOCK_IP, end_with, expect, within
+from tests.lib.contents import caught_up
+from tests.lib.resp import Client
+from tests.lib.stock import Stock, info
 
 FIRST, SECOND, VALKEY = ("10.77.0.1", 6379), ("10.77.0.2", 6379), (STOCK_IP, 7500)
 OPTIONS = ("--dual-channel-replication-enabled", "yes", "--repl-diskless-sync-delay", "0", "--hz", "100")

@@ -10,17 +10,15 @@ import os
 import random
 import socket
 import subprocess
-import sys
 import threading
 import time
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path[:0] = [os.path.join(ROOT, "lib"), os.path.join(ROOT, "conformance")]
-import random_load  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from size import test_size  # noqa: E402
-from stock import Stock, info, wait_for  # noqa: E402
+from tests.lib import random_load
+from tests.lib.resp import Client, Error
+from tests.lib.size import test_size
+from tests.lib.stock import Stock, info, wait_for
 
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 NODE, SECOND = ("10.77.0.1", 6379), ("10.77.0.2", 6379)
 HERE = "10.77.0.254"
 

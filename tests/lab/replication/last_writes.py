@@ -5,16 +5,14 @@ Runs inside a laboratory with two nodes."""
 import os
 import signal
 import subprocess
-import sys
 import threading
 import time
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path[:0] = [os.path.join(ROOT, "lib")]
-from cluster import Ours, expect  # noqa: E402
-from resp import Client, Closed  # noqa: E402
-from stock import info, wait_for  # noqa: E402
+from tests.lib.cluster import Ours, expect
+from tests.lib.resp import Client, Closed
+from tests.lib.stock import info, wait_for
 
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 NODE = "10.77.0.1"
 KEYS = 400
 STANDS_S = 1.0

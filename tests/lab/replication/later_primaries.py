@@ -6,15 +6,14 @@ import os
 import random
 import sys
 
-sys.path[:0] = [os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", name) for name in ("lib", "conformance")]
-from cluster import STOCK_IP, Failed, end_with, expect, within
-from contents import caught_up, contents, expect_equal
-from documented_writes import DocumentedWrites
-from generate import Generator
-from random_load import NOT_LOAD
-from resp import Client
-from seed import default_seed
-from stock import Stock, info
+from tests.conformance.generate import Generator
+from tests.lib.cluster import STOCK_IP, Failed, end_with, expect, within
+from tests.lib.contents import caught_up, contents, expect_equal
+from tests.lib.documented_writes import DocumentedWrites
+from tests.lib.random_load import NOT_LOAD
+from tests.lib.resp import Client
+from tests.lib.seed import default_seed
+from tests.lib.stock import Stock, info
 
 PORT = 7500
 ROUNDS, ROUNDS_MAX, WRITES = int(os.environ.get("ROUNDS", 60)), 2000, 60

@@ -10,14 +10,13 @@ import shutil
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import aof_node
-from cluster import STOCK_IP, Failed, end_with, expect, within
-from contents import contents, expect_equal
-from documented_writes import DocumentedWrites
-from resp import Client, Error
-from seed import default_seed
-from stock import Stock, info
+from tests.lib import aof_node
+from tests.lib.cluster import STOCK_IP, Failed, end_with, expect, within
+from tests.lib.contents import contents, expect_equal
+from tests.lib.documented_writes import DocumentedWrites
+from tests.lib.resp import Client, Error
+from tests.lib.seed import default_seed
+from tests.lib.stock import Stock, info
 
 NODES = ["10.77.0.%d" % number for number in (1, 2, 3)]
 PROGRAMS = ("valkey-9.1-server", "redis-8.8-server", "redis-7.4-server")

@@ -3,14 +3,11 @@
 
 Runs in a lab of two nodes. Each is the primary in turn, under random writes."""
 import os
-import sys
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", "..", "lib"), os.path.join(HERE, "..", "..", "conformance")]
-from random_load import Load  # noqa: E402
-from resp import Client  # noqa: E402
-from seed import default_seed  # noqa: E402
+from tests.lib.random_load import Load
+from tests.lib.resp import Client
+from tests.lib.seed import default_seed
 
 HOSTS = "10.77.0.1", "10.77.0.2"
 OTHER = {"7.0": "7.4", "7.4": "7.0"}

@@ -1,13 +1,10 @@
 """A Redis without modules, as a replica and as a reader of the files of a node with JSON documents and Bloom filters."""
-import os
 import subprocess
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Ours, Stock, await_link, end_stock, end_with, expect, ok, within  # noqa: E402
-from scrubbing import run_all  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import Ours, Stock, await_link, end_stock, end_with, expect, ok, within
+from tests.lib.scrubbing import run_all
+from tests.lib.stock import info
 
 NODE = Ours(1)
 

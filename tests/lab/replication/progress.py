@@ -9,13 +9,11 @@ import random
 import re
 import socket
 import subprocess
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from aof_node import LAB, rewritten  # noqa: E402
-from resp import Client  # noqa: E402
-from stock import info, wait_for  # noqa: E402
+from tests.lib.aof_node import LAB, rewritten
+from tests.lib.resp import Client
+from tests.lib.stock import info, wait_for
 
 RELAY = "10.77.0.254", 7410
 MB = 1 << 20

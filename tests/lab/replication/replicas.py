@@ -15,14 +15,13 @@ import sys
 import tempfile
 import time
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path[:0] = [os.path.join(ROOT, "lib"), os.path.join(ROOT, "conformance")]
-import random_load  # noqa: E402
-from resp import Client, Closed, Error, encode  # noqa: E402
-from seed import default_seed  # noqa: E402
-from size import test_size  # noqa: E402
-from stock import Stock, info, prevent_tilt, wait_for  # noqa: E402
+from tests.lib import random_load
+from tests.lib.resp import Client, Closed, Error, encode
+from tests.lib.seed import default_seed
+from tests.lib.size import test_size
+from tests.lib.stock import Stock, info, prevent_tilt, wait_for
 
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 NODE = ("10.77.0.1", 6379)
 HERE = "10.77.0.254"
 

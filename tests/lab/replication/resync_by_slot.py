@@ -2,18 +2,15 @@
 """Node 2 resynchronises with node 1 through a relay, which stops at a chosen byte so that a fault can follow."""
 import contextlib
 import itertools
-import os
 import socket
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import STOCK_IP, Ours, await_link, end_with, expect, within  # noqa: E402
-from contents import caught_up  # noqa: E402
-from resp import Client, Closed  # noqa: E402
-from size import test_size  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import STOCK_IP, Ours, await_link, end_with, expect, within
+from tests.lib.contents import caught_up
+from tests.lib.resp import Client, Closed
+from tests.lib.size import test_size
+from tests.lib.stock import info
 
 PRIMARY, REPLICA, THIRD = Ours(1), Ours(2), Ours(3)
 RELAY = (STOCK_IP, 7600)

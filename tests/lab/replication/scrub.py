@@ -11,19 +11,17 @@ import sys
 import threading
 import time
 
-TESTS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path[1:1] = [os.path.join(TESTS, "lib"), os.path.join(TESTS, "conformance")]
-import generate  # noqa: E402
-import sync  # noqa: E402
-from cluster import STOCK_IP, Failed, Ours, all_ok, await_link, end_with, expect, key_slot, promote, within  # noqa: E402
-from contents import expect_equal  # noqa: E402
-from documented_writes import DocumentedWrites  # noqa: E402
-from random_load import NOT_LOAD, Load  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from scrubbing import PATIENCE_S, await_replicas, damage, finish, run_all, scrub, start, status  # noqa: E402
-from seed import default_seed  # noqa: E402
-from slot_jobs import Attempts  # noqa: E402
-from stock import Stock, info  # noqa: E402
+from tests.conformance import generate
+from tests.lib import sync
+from tests.lib.cluster import STOCK_IP, Failed, Ours, all_ok, await_link, end_with, expect, key_slot, promote, within
+from tests.lib.contents import expect_equal
+from tests.lib.documented_writes import DocumentedWrites
+from tests.lib.random_load import NOT_LOAD, Load
+from tests.lib.resp import Client, Error
+from tests.lib.scrubbing import PATIENCE_S, await_replicas, damage, finish, run_all, scrub, start, status
+from tests.lib.seed import default_seed
+from tests.lib.slot_jobs import Attempts
+from tests.lib.stock import Stock, info
 
 SEED = int(sys.argv[2]) if len(sys.argv) > 2 else default_seed()
 RANDOM_ROUNDS = int(os.environ.get("RANDOM_ROUNDS", 300 if os.environ.get("SLOTWIRE_LONG") else 5))

@@ -3,15 +3,13 @@
 to give the role back. Clients find the primary by Sentinel, and no write that a replica had is lost."""
 import os
 import subprocess
-import sys
 import tempfile
 import time
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path[:0] = [os.path.join(ROOT, "lib")]
-from resp import Client  # noqa: E402
-from stock import ask, prevent_tilt, standing, wait_for  # noqa: E402
+from tests.lib.resp import Client
+from tests.lib.stock import ask, prevent_tilt, standing, wait_for
 
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 NODES = ["10.77.0.%d" % i for i in (1, 2, 3)]
 HERE, PORT = "10.77.0.254", 26401
 

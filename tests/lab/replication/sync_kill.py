@@ -10,17 +10,15 @@ import argparse
 import os
 import random
 import subprocess
-import sys
 import threading
 import time
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path[:0] = [os.path.join(ROOT, "lib")]
-from resp import Client, Closed, Error  # noqa: E402
-from seed import default_seed  # noqa: E402
-from size import test_size  # noqa: E402
-from stock import info, standing, wait_for  # noqa: E402
+from tests.lib.resp import Client, Closed, Error
+from tests.lib.seed import default_seed
+from tests.lib.size import test_size
+from tests.lib.stock import info, standing, wait_for
 
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 PRIMARY, REPLICAS = "10.77.0.1", ("10.77.0.2", "10.77.0.3")
 
 

@@ -5,14 +5,11 @@ Nodes 1 to 3 and one other server are primaries. Node 1 has node 4 and a second 
 replicates from the first. The other servers must never become members, and never receive what they do not know."""
 import os
 import re
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import sync  # noqa: E402
-from cluster import (Ours, all_ok, await_link, end_stock, end_with, expect, promote, slot_owners,  # noqa: E402
-                     stock_nodes, within)
-from shard_writer import ShardWriter, tag_in  # noqa: E402
+from tests.lib import sync
+from tests.lib.cluster import Ours, all_ok, await_link, end_stock, end_with, expect, promote, slot_owners, stock_nodes, within
+from tests.lib.shard_writer import ShardWriter, tag_in
 
 OURS = [Ours(number) for number in range(1, 6)]
 

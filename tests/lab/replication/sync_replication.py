@@ -9,20 +9,16 @@ import select
 import socket
 import struct
 import subprocess
-import sys
 import time
 from contextlib import contextmanager
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import sync  # noqa: E402
-import tls  # noqa: E402
-from cluster import (Failed, Ours, all_ok, await_link, end_with, expect, key_slot, promote, slot_owners,  # noqa: E402
-                     within)
-from partition import dropping  # noqa: E402
-from resp import Client, Closed, Error, encode  # noqa: E402
-from shard_writer import ShardWriter, tag_in  # noqa: E402
-from slot_jobs import SYNC_START_LIMITS, TIME_LIMITS, Attempts  # noqa: E402
-from stock import info_fields  # noqa: E402
+from tests.lib import sync, tls
+from tests.lib.cluster import Failed, Ours, all_ok, await_link, end_with, expect, key_slot, promote, slot_owners, within
+from tests.lib.partition import dropping
+from tests.lib.resp import Client, Closed, Error, encode
+from tests.lib.shard_writer import ShardWriter, tag_in
+from tests.lib.slot_jobs import SYNC_START_LIMITS, TIME_LIMITS, Attempts
+from tests.lib.stock import info_fields
 
 TLS_PORT = 7000
 RANGES = ((0, 5460), (5461, 10922), (10923, 16383))

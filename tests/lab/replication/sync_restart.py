@@ -6,15 +6,13 @@ import pathlib
 import shutil
 import signal
 import subprocess
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Failed, Ours, all_ok, end_with, expect, within  # noqa: E402
-from cluster_cli import run  # noqa: E402
-from resp import Closed, Error  # noqa: E402
-from scrape import get  # noqa: E402
-from stock import info_fields  # noqa: E402
+from tests.lib.cluster import Failed, Ours, all_ok, end_with, expect, within
+from tests.lib.cluster_cli import run
+from tests.lib.resp import Closed, Error
+from tests.lib.scrape import get
+from tests.lib.stock import info_fields
 
 LAB = pathlib.Path(os.environ["LAB_DIR"])
 NODES = [Ours(number) for number in range(1, 5)]

@@ -5,10 +5,9 @@ import os
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import end_with, expect, promote, within  # noqa: E402
-from cluster_cli import AT_RISK, run  # noqa: E402
-from server_pair import ARBITER, SERVERS, SYNCHRONOUS, await_roles, create, data_dir, field  # noqa: E402
+from tests.lib.cluster import end_with, expect, promote, within
+from tests.lib.cluster_cli import AT_RISK, run
+from tests.lib.server_pair import ARBITER, SERVERS, SYNCHRONOUS, await_roles, create, data_dir, field
 
 
 def roll_back(primary, victim, crashing):

@@ -5,15 +5,13 @@ Runs in a lab with two nodes."""
 import os
 import signal
 import subprocess
-import sys
 import threading
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
-sys.path[:0] = [os.path.join(ROOT, "lib")]
-from cluster import Ours, expect  # noqa: E402
-from resp import Client, Closed, Error  # noqa: E402
-from stock import info, wait_for  # noqa: E402
+from tests.lib.cluster import Ours, expect
+from tests.lib.resp import Client, Closed, Error
+from tests.lib.stock import info, wait_for
 
+ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 NODE = "10.77.0.1"
 LOG = os.path.join(os.environ["LAB_DIR"], "node-1", "slotwire.log")
 READS = ("EVAL", "redis.call('get', KEYS[1]) while true do end", "1", "k")

@@ -3,10 +3,9 @@
 import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from aof_node import HOST, NODE, connect  # noqa: E402
-from resp import Client, Closed  # noqa: E402
-from stock import wait_for  # noqa: E402
+from tests.lib.aof_node import HOST, NODE, connect
+from tests.lib.resp import Client, Closed
+from tests.lib.stock import wait_for
 
 USER_DATA = ["name=private-name", "user=private-user", "private-value", "got '~'"]
 

@@ -10,12 +10,10 @@ import re
 import socket
 import ssl
 import subprocess
-import sys
 import threading
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Failed, Ours, end_with, expect, within  # noqa: E402
-from scrape import PORT, Metrics, get  # noqa: E402
+from tests.lib.cluster import Failed, Ours, end_with, expect, within
+from tests.lib.scrape import PORT, Metrics, get
 
 ONE, TWO = Ours(1), Ours(2)
 LOOPBACK = "127.0.0.1"

@@ -8,9 +8,8 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Failed, expect, within  # noqa: E402
-from resp import Client, Closed, Error  # noqa: E402
+from tests.lib.cluster import Failed, expect, within
+from tests.lib.resp import Client, Closed, Error
 
 BINARY, SHIM = sys.argv[1:]
 HOUR = 3600

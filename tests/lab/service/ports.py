@@ -3,14 +3,11 @@
 replied, the new ports accept connections and the old ones do not.
 
 Runs in a lab with one node of two lcores, with certificates and a loopback listener."""
-import os
 import socket
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import tls  # noqa: E402
-from resp import Client, Error  # noqa: E402
+from tests.lib import tls
+from tests.lib.resp import Client, Error
 
 HOSTS = ["10.77.0.1", "127.0.0.1"]
 

@@ -6,13 +6,11 @@ TLS_FOLDER names the certificates. Prints "ready" when the clients are connected
 
 shutdown.py HOST --during COMMAND shuts the node down during the snapshot that the command starts."""
 import glob
-import os
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-import tls  # noqa: E402
-from resp import Client, Closed, encode  # noqa: E402
-from stock import wait_for  # noqa: E402
+from tests.lib import tls
+from tests.lib.resp import Client, Closed, encode
+from tests.lib.stock import wait_for
 
 LARGE = 3000000
 

@@ -2,22 +2,19 @@
 import contextlib
 import itertools
 import json
-import os
 import random
-import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Ours, all_ok, await_link, expect, key_slot, ok, within  # noqa: E402
-from cluster_cli import run  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from scrubbing import await_replicas, run_all, scrub  # noqa: E402
-from sites import SYNC, is_primary, run_cases, site  # noqa: E402
-from size import test_size  # noqa: E402
-from slot_jobs import Attempts  # noqa: E402
-from standby import await_equal, clusters, data_of, link_down  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import Ours, all_ok, await_link, expect, key_slot, ok, within
+from tests.lib.cluster_cli import run
+from tests.lib.resp import Client, Error
+from tests.lib.scrubbing import await_replicas, run_all, scrub
+from tests.lib.sites import SYNC, is_primary, run_cases, site
+from tests.lib.size import test_size
+from tests.lib.slot_jobs import Attempts
+from tests.lib.standby import await_equal, clusters, data_of, link_down
+from tests.lib.stock import info
 
 SIZES = 100, 3000, 20000, 200000  # in bytes; each is stored or sent in another way
 SLOT = key_slot(b"t")

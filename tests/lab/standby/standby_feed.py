@@ -3,13 +3,13 @@ import contextlib
 import random
 import time
 
-from cluster import Failed, Node, all_agree, await_link, expect, key_slot, ok, promote, within
-from cluster_cli import run
-from resp import Closed, Error
-from sites import is_primary, run_cases
-from standby import Cluster, await_equal, await_site, clusters, link_delay, link_down
-from standby_traffic import TAGS, traffic
-from stock import info
+from tests.lib.cluster import Failed, Node, all_agree, await_link, expect, key_slot, ok, promote, within
+from tests.lib.cluster_cli import run
+from tests.lib.resp import Closed, Error
+from tests.lib.sites import is_primary, run_cases
+from tests.lib.standby import Cluster, await_equal, await_site, clusters, link_delay, link_down
+from tests.lib.standby_traffic import TAGS, traffic
+from tests.lib.stock import info
 
 AOF = "appendonly yes", "appendfsync always"
 LIBRARY = "#!lua name=%s\nredis.register_function{function_name='%s', callback=function() return 7 end, flags={'no-writes'}}"

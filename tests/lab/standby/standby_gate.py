@@ -1,9 +1,9 @@
 """A standby with synchronous replication answers reads of expired keys, although it cannot delete them."""
 import time
 
-from cluster import expect
-from sites import SYNC, run_cases, site
-from standby import Cluster, await_equal, clusters, link_down
+from tests.lib.cluster import expect
+from tests.lib.sites import SYNC, run_cases, site
+from tests.lib.standby import Cluster, await_equal, clusters, link_down
 
 
 def expired_key():

@@ -3,10 +3,10 @@ import re
 import shutil
 import time
 
-from cluster import all_ok, await_link, expect, ok, promote, within
-from cluster_cli import AT_RISK, run
-from sites import NODES, await_reply, boot, run_cases
-from standby import Cluster, await_equal, await_site, clusters, link_down, site_field
+from tests.lib.cluster import all_ok, await_link, expect, ok, promote, within
+from tests.lib.cluster_cli import AT_RISK, run
+from tests.lib.sites import NODES, await_reply, boot, run_cases
+from tests.lib.standby import Cluster, await_equal, await_site, clusters, link_down, site_field
 
 AOF = "appendonly yes"
 

@@ -1,12 +1,9 @@
 """A cluster with a Redis member can neither be nor have a standby, and the attempt changes nothing."""
-import os
-import sys
 import tempfile
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import Ours, end_stock, end_with, expect, form, ok, stock_nodes  # noqa: E402
-from sites import await_reply  # noqa: E402
-from standby import Cluster  # noqa: E402
+from tests.lib.cluster import Ours, end_stock, end_with, expect, form, ok, stock_nodes
+from tests.lib.sites import await_reply
+from tests.lib.standby import Cluster
 
 
 def main():

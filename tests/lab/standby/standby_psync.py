@@ -1,17 +1,15 @@
 """The PSYNC adapter and the cut-over under faults. A standalone slotwire node takes the place of Redis."""
-import os
 import random
-import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import await_link, expect, ok, promote, within  # noqa: E402
-from cluster_cli import run, running  # noqa: E402
-from redis_source import RedisCluster, Writer, await_current, await_values, fill_modules, fill_varied, full_resyncs, values  # noqa: E402
-from seed import default_seed  # noqa: E402
-from sites import NODES, boot, run_cases  # noqa: E402
-from standby import await_equal, await_site, clusters, link_delay, link_down  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import await_link, expect, ok, promote, within
+from tests.lib.cluster_cli import run, running
+from tests.lib.redis_source import (RedisCluster, Writer, await_current, await_values, fill_modules, fill_varied, full_resyncs,
+                                    values)
+from tests.lib.seed import default_seed
+from tests.lib.sites import NODES, boot, run_cases
+from tests.lib.standby import await_equal, await_site, clusters, link_delay, link_down
+from tests.lib.stock import info
 
 
 def start(*shape):

@@ -2,10 +2,10 @@
 of the tool covers every slot."""
 import time
 
-from cluster import Node, all_ok, expect, key_slot, ok
-from cluster_cli import AT_RISK, await_run, run
-from sites import NODES, SYNC, await_reply, boot, run_cases
-from standby import await_equal, await_site, clusters, link_down
+from tests.lib.cluster import Node, all_ok, expect, key_slot, ok
+from tests.lib.cluster_cli import AT_RISK, await_run, run
+from tests.lib.sites import NODES, SYNC, await_reply, boot, run_cases
+from tests.lib.standby import await_equal, await_site, clusters, link_down
 
 
 def pair(*shapes):

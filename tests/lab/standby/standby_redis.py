@@ -2,20 +2,19 @@
 import os
 import pathlib
 import random
-import sys
 import tempfile
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import all_agree, await_link, expect, key_slot, ok, within  # noqa: E402
-from cluster_cli import ENVIRONMENT, run  # noqa: E402
-from contents import caught_up  # noqa: E402
-from documented_writes import DocumentedWrites  # noqa: E402
-from redis_source import LIBRARY, RedisCluster, Writer, await_current, await_values, fill_varied, full_resyncs, servers, values  # noqa: E402
-from seed import default_seed  # noqa: E402
-from sites import run_cases  # noqa: E402
-from standby import clusters  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.cluster import all_agree, await_link, expect, key_slot, ok, within
+from tests.lib.cluster_cli import ENVIRONMENT, run
+from tests.lib.contents import caught_up
+from tests.lib.documented_writes import DocumentedWrites
+from tests.lib.redis_source import (LIBRARY, RedisCluster, Writer, await_current, await_values, fill_varied, full_resyncs,
+                                    servers, values)
+from tests.lib.seed import default_seed
+from tests.lib.sites import run_cases
+from tests.lib.standby import clusters
+from tests.lib.stock import info
 
 SERVER = os.environ["SOURCE_SERVER"]
 FIELD_TTLS = SERVER != "redis-7.0"

@@ -1,15 +1,12 @@
 """Starts sites from the files that 9390eec6 has written (tests/released). Node 1 was the source, with 100 keys. Node 2 was its
 standby, and halted after node 1 had lost 50 later keys."""
-import os
 import pathlib
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from cluster import ROOT, all_ok, expect  # noqa: E402
-from cluster_cli import AT_RISK, run  # noqa: E402
-from rdb_strings import rdb_strings  # noqa: E402
-from sites import NODES, boot, run_cases  # noqa: E402
-from standby import Cluster, await_equal, await_site  # noqa: E402
+from tests.lib.cluster import ROOT, all_ok, expect
+from tests.lib.cluster_cli import AT_RISK, run
+from tests.lib.rdb_strings import rdb_strings
+from tests.lib.sites import NODES, boot, run_cases
+from tests.lib.standby import Cluster, await_equal, await_site
 
 SAMPLES = pathlib.Path(ROOT, "tests", "released", "9390eec")
 

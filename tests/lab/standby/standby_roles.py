@@ -1,11 +1,11 @@
 """The roles of a site: what clients see, forced promotion and failback, and the operator's mistakes."""
 import time
 
-from cluster import all_ok, await_link, expect, ok, promote, within
-from cluster_cli import AT_RISK, run
-from resp import Client
-from sites import NODES, await_reply, boot, run_cases, site
-from standby import Cluster, await_equal, await_site, clusters, link_delay, link_down, site_field
+from tests.lib.cluster import all_ok, await_link, expect, ok, promote, within
+from tests.lib.cluster_cli import AT_RISK, run
+from tests.lib.resp import Client
+from tests.lib.sites import NODES, await_reply, boot, run_cases, site
+from tests.lib.standby import Cluster, await_equal, await_site, clusters, link_delay, link_down, site_field
 
 LINK_USER = "user link on >secret %R~* +info +cluster|nodes +cluster|siteinfo +cluster|sitefeed", "site-user link"
 

@@ -7,13 +7,13 @@ import subprocess
 import threading
 import time
 
-from cluster import BINARY, Failed, all_ok, await_link, expect, ok, within
-from cluster_cli import AT_RISK, run
-from resp import Client, Closed, Error
-from seed import default_seed
-from sites import DURABLE, SYNC, await_reply, run_cases
-from size import test_size
-from standby import Cluster, await_equal, await_site, clusters, link_delay, link_down, site_field
+from tests.lib.cluster import BINARY, Failed, all_ok, await_link, expect, ok, within
+from tests.lib.cluster_cli import AT_RISK, run
+from tests.lib.resp import Client, Closed, Error
+from tests.lib.seed import default_seed
+from tests.lib.sites import DURABLE, SYNC, await_reply, run_cases
+from tests.lib.size import test_size
+from tests.lib.standby import Cluster, await_equal, await_site, clusters, link_delay, link_down, site_field
 
 KEYS = "b", "c", "a"  # in each third of the slots
 
@@ -92,7 +92,7 @@ def without_faults():
 
 def strike(fault, victim, active, standby):
     if fault == "tool":
-        from nodes import processes
+        from tests.nodesim.lab.nodes import processes
         os.kill(max(processes), signal.SIGKILL)
     elif fault == "link":
         with link_down(active, standby):

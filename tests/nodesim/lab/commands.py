@@ -7,13 +7,12 @@ import subprocess
 import sys
 import time
 
-import failing_allocator
-import files
-import partition
-from cluster import Ours
-from library import c, packets_dropped
-from nodes import Process, nodes, processes
-from threads import Task, wait
+from tests.lib import failing_allocator, partition
+from tests.lib.cluster import Ours
+from tests.nodesim.lab import files
+from tests.nodesim.lab.library import c, packets_dropped
+from tests.nodesim.lab.nodes import Process, nodes, processes
+from tests.nodesim.lab.threads import Task, wait
 
 FILE_TOOLS = {"chown", "cp", "find", "redis-check-aof", "redis-check-rdb"}  # they run on the real machine
 RealPopen, real_sleep = subprocess.Popen, time.sleep

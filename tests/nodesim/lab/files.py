@@ -8,7 +8,7 @@ import re
 import sys
 from dataclasses import dataclass
 
-from library import Entry, c
+from tests.nodesim.lab.library import Entry, c
 
 LAB = os.environ["LAB_DIR"]
 LOG = "/slotwire.log"  # the node's standard output, which is not on its disk

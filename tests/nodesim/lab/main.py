@@ -14,13 +14,11 @@ import tempfile
 import time
 import traceback
 
-sys.path.insert(1, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "lib"))
-from seed import default_seed  # noqa: E402
+from tests.lib.seed import default_seed
 
 
 def run_script(arguments):
     sys.argv = arguments
-    sys.path[0] = os.path.dirname(arguments[0])
     try:
         runpy.run_path(arguments[0], run_name="__main__")
     except SystemExit as end:
@@ -29,12 +27,9 @@ def run_script(arguments):
 
 
 def simulate(count, config, arguments, seed):
-    import commands  # these modules need LAB_DIR
-    import files
-    import sockets
-    import threads
-    from library import DIRECTORY, c, trace_hash
-    from nodes import Node, nodes
+    from tests.nodesim.lab import commands, files, sockets, threads  # these modules need LAB_DIR
+    from tests.nodesim.lab.library import DIRECTORY, c, trace_hash
+    from tests.nodesim.lab.nodes import Node, nodes
 
     image = os.fsencode(os.path.join(DIRECTORY, "node.so"))  # the library keeps the pointer
     c.os_load(image)

@@ -6,10 +6,10 @@ import re
 import signal
 import time
 
-import files
-from cluster import ROOT
-from library import STATUS_RUNNING, c, strings
-from stock import ask
+from tests.lib.cluster import ROOT
+from tests.lib.stock import ask
+from tests.nodesim.lab import files
+from tests.nodesim.lab.library import STATUS_RUNNING, c, strings
 
 START_SECONDS, STOP_SECONDS, PAUSE_NS = 60, 15, 10**17
 processes = {}  # by their ID

@@ -7,8 +7,8 @@ import select
 import socket
 import struct
 
-from library import c
-from threads import wait
+from tests.nodesim.lab.library import c
+from tests.nodesim.lab.threads import wait
 
 buffer = ctypes.create_string_buffer(1 << 20)
 

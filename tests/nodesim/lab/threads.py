@@ -7,8 +7,8 @@ import threading
 import time
 import traceback
 
-import files
-from library import c, now_ns
+from tests.nodesim.lab import files
+from tests.nodesim.lab.library import c, now_ns
 
 NEVER_NS = 1 << 62
 MAIN = _thread.get_ident()

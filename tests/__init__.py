@@ -1,0 +1,1 @@
+"""The tests that span modules. docs/internals/testing.md describes them."""

@@ -1,0 +1,1 @@
+"""Random commands under seeded combinations of features."""

@@ -1,0 +1,1 @@
+"""Tests of how a command's work grows with its input."""

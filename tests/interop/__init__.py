@@ -1,0 +1,1 @@
+"""Tests with client libraries, tools and other servers."""

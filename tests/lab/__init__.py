@@ -1,0 +1,1 @@
+"""Tests of whole nodes in a lab, by subject."""

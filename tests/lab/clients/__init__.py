@@ -1,0 +1,1 @@
+"""Lab tests of client connections: requests, Pub/Sub, TLS, users and limits."""

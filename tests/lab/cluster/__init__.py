@@ -1,0 +1,1 @@
+"""Lab tests of the cluster: the bus, failovers, sites and the cluster tool."""

@@ -1,0 +1,1 @@
+"""Lab tests of memory limits, failed allocations and defragmentation."""

@@ -1,0 +1,1 @@
+"""Lab tests that move keys and slots between nodes."""

@@ -1,0 +1,1 @@
+"""The fault tests, and the checkers of their histories."""

@@ -1,0 +1,1 @@
+"""Lab tests of the network stack: addresses, routes, TCP and kernel sockets."""

@@ -1,0 +1,1 @@
+"""Lab tests of RDB files, the AOF and durability."""

@@ -1,0 +1,1 @@
+"""Lab tests of asynchronous and synchronous replication."""

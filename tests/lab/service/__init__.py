@@ -1,0 +1,1 @@
+"""Lab tests of the node as a service: installation, administration, metrics and shutdown."""

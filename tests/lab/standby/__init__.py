@@ -1,0 +1,1 @@
+"""Lab tests of standby clusters."""

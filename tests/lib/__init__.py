@@ -1,0 +1,1 @@
+"""The library that the tests and the benchmarks share."""

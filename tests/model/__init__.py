@@ -1,0 +1,1 @@
+"""The Promela models and their search."""

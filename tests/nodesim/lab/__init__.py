@@ -1,0 +1,1 @@
+"""Runs lab tests on simulated nodes."""

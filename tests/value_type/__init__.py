@@ -1,0 +1,1 @@
+"""Tests that add a value type to the node."""
