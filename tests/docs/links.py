@@ -5,7 +5,7 @@
 - Every page of the manual that a source file, script or configuration names exists.
 - Every repository path in backticks in a Markdown file exists.
 - Every page under docs/ is reachable from README.md.
-- SECURITY.md names every fuzz target.
+- The page on fuzzing names every fuzz target.
 """
 import fnmatch
 import os
@@ -17,6 +17,7 @@ from urllib.parse import unquote
 
 from tests.docs.markdown import ROOT, blocks, prose
 
+FUZZ_PAGE = "docs/internals/fuzzing.md"
 CODE_SPAN = re.compile(r"(?<!`)(`+)(?!`)((?:[^\n]|\n(?!\n))+?)(?<!`)\1(?!`)")
 LINK = re.compile(r"""\]\(\s*<?([^)\s>]*)|^ {0,3}\[[^\]^]+\]:\s+(\S+)|<(?:img|a)\s[^>]*?(?:src|href)="([^"]*)""", re.M)
 SOURCE_SUFFIXES = (".c", ".h", ".def", ".py", ".sh", ".md", ".mjs")
@@ -136,10 +137,10 @@ def unreachable_pages(tree):
 
 
 def unlisted_fuzz_targets(tree):
-    listed = tuple("/" + path for span in CODE_SPAN.finditer(tree["SECURITY.md"]) for path in expand_braces(span[2]))
+    listed = tuple("/" + path for span in CODE_SPAN.finditer(tree[FUZZ_PAGE]) for path in expand_braces(span[2]))
     for path in sorted(tree):
         if path.endswith("_fuzz.c") and not f"/{path}".endswith(listed):
-            yield f"{path}:1: the fuzz target is not listed in SECURITY.md"
+            yield f"{path}:1: the fuzz target is not listed in {FUZZ_PAGE}"
 
 
 def findings(tree):
@@ -161,8 +162,8 @@ def self_test():
                      "[e](https://example.org/no.md) `[f](no.md)` `src/{a,b}.c` `src/NAME.c` `src/tool -v` `and/or`\n"
                      "```\n[g](no.md) `src/no.c`\n```\n",
         "docs/a.md": "# The `x_y` flag & more\n## Twice\n## Twice\n[up](#twice)\n```\n# In code\n```\n",
-        "docs/sub/README.md": "[top](../../README.md) `sub/README.md`\n",
-        "SECURITY.md": "`{a,b}_fuzz.c`", "src/a_fuzz.c": "", "src/b_fuzz.c": "",
+        "docs/sub/README.md": "[top](../../README.md) `sub/README.md` [fuzzing](../internals/fuzzing.md)\n",
+        FUZZ_PAGE: "`{a,b}_fuzz.c`", "src/a_fuzz.c": "", "src/b_fuzz.c": "",
         "docs/d.svg": "", "src/a.c": "// docs/a.md#twice\n", "src/b.c": "", "src/meson.build": "executable('tool')",
     }
     assert not list(findings(valid)), list(findings(valid))
@@ -180,7 +181,7 @@ def self_test():
         ("src/b.c", "// see $root/docs/no.md.", "src/b.c:1: missing page"),
         ("src/b.c", "// docs/a.md#no", "missing page or heading"),
         ("docs/orphan.md", "[a](a.md)", "not reachable"),
-        ("src/data_fuzz.c", "", "not listed in SECURITY.md"),
+        ("src/data_fuzz.c", "", "fuzz target is not listed"),
     ]:
         found = list(findings({**valid, path: valid.get(path, "") + added}))
         assert len(found) == 1 and expected in found[0], (added, found)
