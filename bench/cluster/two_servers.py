@@ -19,10 +19,10 @@ import time
 from typing import NamedTuple
 
 from bench.lib.lab_site import KEY, Cluster
-from cluster import Node, end_with, within
-from kernel_node import Host
-from partition import dropping
-from resp import Client, Closed
+from tests.lib.cluster import Node, end_with, within
+from tests.lib.kernel_node import Host
+from tests.lib.partition import dropping
+from tests.lib.resp import Client, Closed
 
 PRIMARY, REPLICA, THIRD = range(3)
 REDIS_HOSTS = (11, 12, 13)

@@ -7,7 +7,7 @@ import json
 import sys
 from pathlib import Path
 
-import model
+from bench.contention import model
 
 LIMITS = Path(__file__).with_name("limits.json")
 LCORES = 4

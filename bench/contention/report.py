@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-import model
+from bench.contention import model
 
 
 def main() -> None:

@@ -45,7 +45,6 @@ build_bench
 model=$build_dir/bench/contention/contention-model
 if [ $how = plot ]; then
   warn_if_busy
-  export PYTHONPATH=$root:$root/bench:$root/bench/engine
   python3 -B "$root/bench/contention/sweep.py" "$model" "$build_dir/bench/engine/engine-bench" > "$build_dir/contention.json"
   python3 -B "$root/bench/contention/curves.py" "$build_dir/contention.json" "$build_dir/contention.svg"
 else

@@ -6,8 +6,8 @@ from __future__ import annotations
 import json
 import sys
 
-import goals
-import model
+from bench.contention import model
+from bench.engine import goals
 
 WORKLOADS = ("set", "inserts-s3fifo", "script")
 LCORES = (1, 2, 4, 8, 16, 32, 62)

@@ -1,15 +1,12 @@
 """bloom.py HOST: prints "NAME VALUE UNIT" for each figure of bloom.sh."""
 import multiprocessing
-import os
 import random
 import sys
 import time
 from typing import Callable
 
 from bench.latency.longwork.measure import pinger
-
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "tests", "lib"))
-from resp import Client, Error, encode  # noqa: E402
+from tests.lib.resp import Client, Error, encode
 
 PROBES = 2_000_000
 LARGE_CAPACITY = 76_000_000  # 100 MB at a rate of 0.01

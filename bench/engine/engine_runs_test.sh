@@ -35,8 +35,8 @@ grep -qrw SET "$dir" || { echo "FAIL: --aof has written no SET"; failed=1; }
 out=$(cat "$dir"/*/*.incr.aof | timeout 60 "$engine" --lcores 2 --primary) || out="status $?"
 [[ $out =~ log_receiver=[0.]*[1-9] ]] || { echo "FAIL: --primary reports no log_receiver: $out"; failed=1; }
 # --apart starts one node per lcore, even if the nodes have to share a CPU.
-apart=$(cd "$root/bench/engine" &&
+apart=$(cd "$root" &&
   taskset --cpu-list "$(taskset -cp $$ | sed 's/.*: \([0-9]*\).*/\1/')" \
-    python3 -B -c 'import engine; print(len(engine.Size(3, 10, 1, apart=True).commands(["x"])))')
+    python3 -B -c 'from bench.engine import engine; print(len(engine.Size(3, 10, 1, apart=True).commands(["x"])))')
 [ "$apart" = 3 ] || { echo "FAIL: --apart started $apart nodes for 3 lcores"; failed=1; }
 exit $failed

@@ -10,7 +10,7 @@ from __future__ import annotations
 import statistics
 import sys
 
-import engine
+from bench.engine import engine
 
 COMMON = ["--cluster", "--log"]
 UNREACHED = ["--maxmemory", "4gb"]

@@ -15,8 +15,7 @@ import tempfile
 import time
 from pathlib import Path
 
-import engine
-import goals
+from bench.engine import engine, goals
 
 GOAL_NS = 28  # 35 million SETs per second fill a 25G port that also feeds a replica
 REQUESTS = 50000  # per lcore and sample

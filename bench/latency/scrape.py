@@ -1,14 +1,12 @@
 #!/usr/bin/env python3
 """scrape.py COUNT: the lcore's work per scrape of /metrics. Runs in a lab of one node; see scrape.sh."""
-import os
 import statistics
 import sys
 import time
 from typing import Callable
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "tests", "lib"))
-import scrape  # noqa: E402
-from resp import Client  # noqa: E402
+from tests.lib import scrape
+from tests.lib.resp import Client
 
 NODE = "10.77.0.1"
 PAUSE_S = 0.021  # longer than the server's interval between scrapes

@@ -54,7 +54,7 @@ with_servers() {
   ip netns add "$ns"
   namespaces+=("$ns")
   ip -n "$ns" link set lo up
-  TMPDIR=$work PYTHONPATH=$root:$root/bench:$root/tests/lib ip netns exec "$ns" "${@:2}" "${named_programs[@]}"
+  TMPDIR=$work ip netns exec "$ns" "${@:2}" "${named_programs[@]}"
 }
 
 # ratio A B: A/B with two digits.

@@ -1,11 +1,8 @@
-"""Synchronous clusters in a lab, for the benchmarks of a site with two servers. Import this before tests/lib's modules."""
-import os
-import sys
+"""Synchronous clusters in a lab, for the benchmarks of a site with two servers."""
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "tests", "lib"))
-from cluster import SLOTS, Failed, Ours, all_ok, within  # noqa: E402
-from sync import status  # noqa: E402
+from tests.lib.cluster import SLOTS, Failed, Ours, all_ok, within
+from tests.lib.sync import status
 
 KEY = "{b}"  # a hash tag of a slot in the first third
 

@@ -11,9 +11,9 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 
-from resp import Client, encode
-from stock import ask, info
-from suite.measure import FIRST_PORT, HOST, NODE_ARGUMENTS, START_SECONDS, STEP_SECONDS, running, user_ns
+from bench.suite.measure import FIRST_PORT, HOST, NODE_ARGUMENTS, START_SECONDS, STEP_SECONDS, running, user_ns
+from tests.lib.resp import Client, encode
+from tests.lib.stock import ask, info
 
 Command = Sequence[object]
 END = b"the end of the batch"

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from resp import Client, Error, encode
-from stock import info
+from tests.lib.resp import Client, Error, encode
+from tests.lib.stock import info
 
 HOST, PORT, UNUSED_PORT = "127.0.0.1", 7000, 7001
 PATIENCE_S, IDLE_S, BATCH = 5, 2, 1000

@@ -11,7 +11,7 @@ suite_run() {
   ip netns add "$ns"
   namespaces+=("$ns")
   ip -n "$ns" link set lo up
-  TMPDIR=$work PYTHONPATH=$root:$root/tests/lib:$root/bench ip netns exec "$ns" /usr/bin/python3 -B -u -m suite.main \
+  TMPDIR=$work ip netns exec "$ns" /usr/bin/python3 -B -u "$root/bench/suite/main.py" \
     --benchmark "$name" --slotwire "$node_binary" --valkey "$valkey" --redis "$redis" --plot "$build_dir/$name.svg" "${@:3}"
 }
 

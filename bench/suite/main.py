@@ -14,8 +14,8 @@ from typing import Any
 
 import yaml  # type: ignore
 
-from suite import cases as memtier_cases, measure, report, throughput, translate
-from suite.cases import TOOL, Unsupported
+from bench.suite import cases as memtier_cases, measure, report, throughput, translate
+from bench.suite.cases import TOOL, Unsupported
 
 Cases = dict[str, Any]  # by name; the Case of cases.py, or that of translate.py
 YAML_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)

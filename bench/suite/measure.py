@@ -11,10 +11,10 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from resp import Client, Closed, Error
-from stock import ask, info
-from suite import report
-from suite.cases import Case, Unsupported
+from bench.suite import report
+from bench.suite.cases import Case, Unsupported
+from tests.lib.resp import Client, Closed, Error
+from tests.lib.stock import ask, info
 
 HOST, FIRST_PORT = "127.0.0.1", 7000
 START_SECONDS, STEP_SECONDS = 30, 600

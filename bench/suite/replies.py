@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from resp import Error, Status
+from tests.lib.resp import Error, Status
 
 Request = list[bytes]
 GENERATED_ID = re.compile(rb"\d{13}-\d+")  # a stream ID that holds the time in milliseconds

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from suite import plot
-from suite.plot import Spread
+from bench.suite import plot
+from bench.suite.plot import Spread
 
 KERNEL, DPDK = "suite", "suite-dpdk"  # the benchmarks
 PEERS = "valkey", "redis"

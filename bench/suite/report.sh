@@ -5,4 +5,4 @@
 # shellcheck disable=SC2154  # scripts/bench sets root
 
 [ $# = 2 ] || die "usage: scripts/bench suite-report RESULTS PLOT"
-PYTHONPATH=$root:$root/bench python3 -B -m suite.report "$@"
+python3 -B "$root/bench/suite/report.py" "$@"

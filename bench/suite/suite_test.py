@@ -4,17 +4,14 @@ import contextlib
 import io
 import json
 import shlex
-import sys
 import tempfile
 import unittest
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
-sys.path[:0] = [str(parent) for parent in Path(__file__).resolve().parents[1:3]]
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/lib"))
-from resp import Error, Status  # noqa: E402
-from suite import cases, plot, replies, report, translate  # noqa: E402
+from bench.suite import cases, plot, replies, report, translate
+from tests.lib.resp import Error, Status
 
 
 def case(arguments: str, **database: str) -> cases.Case:

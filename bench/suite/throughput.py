@@ -14,13 +14,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Any
 
-from resp import Client, Parsed
-from stock import info
-from suite import replies, report
-from suite.cases import Unsupported
-from suite.measure import (FIRST_PORT, HOST, PROBLEMS, STEP_SECONDS, Failure, await_start, finish_loading, problem_result,
-                           require_commands, running, stopping, turns)
-from suite.translate import Case, Load
+from bench.suite import replies, report
+from bench.suite.cases import Unsupported
+from bench.suite.measure import (FIRST_PORT, HOST, PROBLEMS, STEP_SECONDS, Failure, await_start, finish_loading, problem_result,
+                                 require_commands, running, stopping, turns)
+from bench.suite.translate import Case, Load
+from tests.lib.resp import Client, Parsed
+from tests.lib.stock import info
 
 SERVER_CPU, GENERATOR_CPU = 0, 1
 NODE_IP, GENERATOR_IP = "10.99.0.1", "10.99.0.2"

@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 from typing import Any
 
-from suite.cases import Unsupported, arguments, command_name, environment
+from bench.suite.cases import Unsupported, arguments, command_name, environment
 
 DEFAULTS = {"--clients": "50", "--threads": "4", "--pipeline": "1", "--requests": "", "--test-time": "", "--ratio": "1:10",
             "--key-pattern": "R:R", "--key-prefix": "memtier-", "--key-minimum": "0", "--key-maximum": "10000000",

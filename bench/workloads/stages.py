@@ -12,7 +12,7 @@ import subprocess
 import sys
 from typing import NamedTuple
 
-import report
+from bench.workloads import report
 
 GOAL = 4  # times Valkey's rate
 FUNCTIONS_SHOWN = 45

@@ -17,8 +17,8 @@ from collections import defaultdict
 from pathlib import Path
 
 from bench.lib.lab_site import KEY, Cluster
-from cluster import Ours, end_with, expect, within
-from partition import dropping
+from tests.lib.cluster import Ours, end_with, expect, within
+from tests.lib.partition import dropping
 
 ARBITER = 3
 BRIDGES = {"local": "br0", "rtt_50": "rtt-50", "rtt_100": "rtt-100"}

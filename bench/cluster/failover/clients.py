@@ -12,16 +12,13 @@ timeouts  like gone, with the client timeouts of tests/interop/failover_client.*
 
 Prints one line per library and run: CASE LIBRARY, then the milliseconds from the kill until a write, BLPOP, SUBSCRIBE
 and SSUBSCRIBE work again. "-" means not within 30 s of the promotion; "." means unsupported in this library version."""
-import os
 import subprocess
 import sys
 import tempfile
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path[:0] = [os.path.join(HERE, "..", "..", "..", "tests", part) for part in ("lib", "interop")]
-from cluster import Failed, Node, Ours, all_ok, stock_nodes, within  # noqa: E402
-from failover_apps import LIBRARIES, Applications, form  # noqa: E402
+from tests.interop.failover_apps import LIBRARIES, Applications, form
+from tests.lib.cluster import Failed, Node, Ours, all_ok, stock_nodes, within
 
 RECOVERY_TIMEOUT_S = 30
 WHATS = ["write", "pop", "message", "smessage"]

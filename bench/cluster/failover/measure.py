@@ -15,11 +15,9 @@ import sys
 import tempfile
 import time
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-sys.path.insert(0, os.path.join(HERE, "..", "..", "..", "tests", "lib"))
-from cluster import Failed, Ours, all_ok, stock_nodes, tool_ok, within  # noqa: E402
-from resp import Client, Error  # noqa: E402
-from shard_writer import tag_in  # noqa: E402
+from tests.lib.cluster import Failed, Ours, all_ok, stock_nodes, tool_ok, within
+from tests.lib.resp import Client, Error
+from tests.lib.shard_writer import tag_in
 
 TAGS = [tag_in(0, 5000), tag_in(5600, 10800), tag_in(11000, 16383)]
 PHASES = (r"FAIL message received|Marking node .* as failing", r"Starting a failover election", r"election won")

@@ -11,8 +11,7 @@ import threading
 import time
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "tests", "lib"))
-from cluster import SLOTS, Failed, Ours, all_ok, end_stock, end_with, stock_nodes, within  # noqa: E402
+from tests.lib.cluster import SLOTS, Failed, Ours, all_ok, end_stock, end_with, stock_nodes, within
 
 LATE_SECONDS = 0.3
 SETTLE_SECONDS = 6  # more than the node timeout

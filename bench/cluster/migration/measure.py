@@ -15,9 +15,8 @@ import sys
 import time
 from typing import Any, Callable
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "tests", "lib"))
-from cluster import SLOTS, Failed, Node, all_ok, end_with, expect, key_slot
-from resp import Client, Error, encode
+from tests.lib.cluster import SLOTS, Failed, Node, all_ok, end_with, expect, key_slot
+from tests.lib.resp import Client, Error, encode
 
 GAP_S = 0.0003  # between the requests of a client that measures latency
 USUAL_S = 3  # GET latency is measured for this long before the migration

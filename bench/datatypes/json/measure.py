@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterable, Iterator
 from multiprocessing.connection import Connection
 from typing import Any
 
-from resp import Client, encode
-from stock import ask, info, wait_for
+from tests.lib.resp import Client, encode
+from tests.lib.stock import ask, info, wait_for
 
 HOST = "127.0.0.1"
 DEPTH = 50  # of the pipeline

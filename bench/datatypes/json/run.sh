@@ -25,7 +25,7 @@ vhost_cost() {
 # Without the kernel's share in each request, the commands themselves weigh more.
 vhost() {
   local text get whole dollar
-  text=$(PYTHONPATH=$root:$root/tests/lib:$root/bench python3 -c 'from bench.datatypes.json import measure; print(measure.document(1024))')
+  text=$(python3 -c 'from bench.datatypes.json import measure; print(measure.document(1024))')
   need_hugepages 336
   start "$work/node.log" "$node_binary" "$root/configs/bench-virtio.conf" --nic "vhost:$work/vhost.sock" --idle adaptive \
     --dir "$work" --unixsocket "$work/node.sock"
@@ -47,7 +47,7 @@ vhost() {
 
 for part in ${PARTS:-memory speed vhost large}; do
   [ "$part" != vhost ] || { vhost; continue; }
-  PYTHONPATH=$root:$root/tests/lib ip netns exec "$ns" taskset -c 1 python3 "$root/bench/datatypes/json/measure.py" "$part" \
+  ip netns exec "$ns" taskset -c 1 python3 "$root/bench/datatypes/json/measure.py" "$part" \
     --node "$node_binary" --valkey "$valkey" --module "$module" --documents "${DOCUMENTS:-1000000}" \
     --megabytes "${MEGABYTES:-100}" --rounds "${ROUNDS:-5}"
 done

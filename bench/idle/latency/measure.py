@@ -7,7 +7,7 @@ import statistics
 import sys
 import time
 
-from resp import Client
+from tests.lib.resp import Client
 
 NODE = "10.77.0.1"
 WARM_UP_REQUESTS = 70

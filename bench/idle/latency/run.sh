@@ -10,7 +10,7 @@ lab() { "$root/scripts/lab" "$@"; }
 trap 'lab down; bench_end' EXIT
 for profile in $profiles; do
   SLOTWIRE_MOCK=$profile lab up 1 standalone > /dev/null
-  PYTHONPATH=$root:$root/tests/lib lab exec taskset -c 1 python3 "$root/bench/idle/latency/measure.py" "$(lab node 1 pid)" "$turns" |
+  lab exec taskset -c 1 python3 "$root/bench/idle/latency/measure.py" "$(lab node 1 pid)" "$turns" |
     while read -r metric value unit; do figure "${profile}_$metric" "$value" "$unit"; done
   lab down
 done

@@ -1,16 +1,14 @@
 #!/usr/bin/env python3
 """user_limits.py RATE (rates SECONDS | latency ROUNDS PROBE): runs in a lab of one node; see user-limits.sh."""
 import contextlib
-import os
 import statistics
 import subprocess
 import sys
 import time
 from typing import Iterator
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "tests", "lib"))
-from resp import Client  # noqa: E402
-from stock import info  # noqa: E402
+from tests.lib.resp import Client
+from tests.lib.stock import info
 
 NODE = "10.77.0.1"
 CONNECTIONS = 50

@@ -4,8 +4,7 @@ import random
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "tests", "lib"))
-from resp import Client, Error  # noqa: E402
+from tests.lib.resp import Client, Error
 
 MB = 1 << 20
 SIZES = (500, 1200, 3000, 7000)

@@ -6,8 +6,7 @@ import struct
 import tempfile
 import unittest
 
-import models
-import traces
+from bench.memory.hit_ratio import models, traces
 
 KEYS = [1, 0xffffffff, 7] * 500
 PLAIN = struct.pack(f">{len(KEYS)}I", *KEYS)

@@ -8,9 +8,7 @@ import socket
 import sys
 import time
 
-import models
-import plot
-import traces
+from bench.memory.hit_ratio import models, plot, traces
 
 PIPELINE = 32  # fits in Valkey's shared query buffer, which would otherwise grow at the expense of keys
 HIT, MISS = b"$-1\r\n", b"+OK\r\n"

@@ -17,11 +17,10 @@ from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "tests", "lib"))
-import sync  # noqa: E402
-from cluster import Failed, Node, Ours, end_with, expect, key_slot, within  # noqa: E402
-from stock import info_fields  # noqa: E402
-from bench.replication.sync.measure import KEYS, SET, VALUE, Load, Meter, fill, form, key  # noqa: E402
+from bench.replication.sync.measure import KEYS, SET, VALUE, Load, Meter, fill, form, key
+from tests.lib import sync
+from tests.lib.cluster import Failed, Node, Ours, end_with, expect, key_slot, within
+from tests.lib.stock import info_fields
 
 WRITE_FIRST = "aof-write-before-reply"
 WRITTEN_SLOTS = {key_slot(key(b"w", number)) for number in range(KEYS)}

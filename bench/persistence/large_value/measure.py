@@ -11,10 +11,9 @@ import sys
 import time
 from typing import Callable
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "tests", "lib"))
-from cluster import SLOTS, Failed, Node, all_ok, end_with, expect, key_slot
 from bench.cluster.migration.measure import TIMEOUT_S, Background, between, migration_start, percentile, poll, probe, succeeded
-from resp import Client
+from tests.lib.cluster import SLOTS, Failed, Node, all_ok, end_with, expect, key_slot
+from tests.lib.resp import Client
 
 KEY = "large"
 FILL_STEP = 10000

@@ -5,15 +5,13 @@ apply_primary.py FILE [read]
 
 Prints the seconds until the replica has acknowledged the stream. With "read", a client sends GETs to the replica
 meanwhile, one a millisecond, and their median and 99th percentile latency in microseconds follow."""
-import os
 import socket
 import sys
 import threading
 import time
 from typing import BinaryIO
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "tests", "lib"))
-from resp import Client, encode
+from tests.lib.resp import Client, encode
 
 NODE, PRIMARY = "10.77.0.1", ("10.77.0.254", 7001)
 EMPTY_RDB = b"REDIS0009\xff" + bytes(8)

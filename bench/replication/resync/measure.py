@@ -15,8 +15,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "tests", "lib"))
-from cluster import Node, end_with, expect, within  # noqa: E402
+from tests.lib.cluster import Node, end_with, expect, within
 
 PRIMARY, REPLICA = Node(sys.argv[1]), Node(sys.argv[2])
 PID, KEYS, SIZE = map(int, sys.argv[3:6])

@@ -4,17 +4,15 @@
 scrub.py PREFIX KEYS PAIRS
 
 docs/performance/method.md defines the quantities."""
-import os
 import statistics
 import subprocess
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "tests", "lib"))
-from cluster import Ours, end_with, expect, within
-from resp import Client
-from scrubbing import await_replicas, damage, run_all, start, status
-from stock import info
+from tests.lib.cluster import Ours, end_with, expect, within
+from tests.lib.resp import Client
+from tests.lib.scrubbing import await_replicas, damage, run_all, start, status
+from tests.lib.stock import info
 
 TIMEOUT_S = 900
 WINDOW_S = 0.25

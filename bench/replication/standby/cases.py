@@ -14,11 +14,10 @@ import time
 from typing import Callable, Iterable, Optional
 
 from bench.replication.standby.lab import PROBES, VALUE_BYTES, cpu_seconds, load, relay_bytes, relay_start, restart
-
-from cluster import Ours, all_ok, end_with, expect, ok, within
-from resp import Client, Closed, Error
-from standby import Cluster, await_equal, link_delay, link_down
-from stock import info
+from tests.lib.cluster import Ours, all_ok, end_with, expect, ok, within
+from tests.lib.resp import Client, Closed, Error
+from tests.lib.standby import Cluster, await_equal, link_delay, link_down
+from tests.lib.stock import info
 
 CASE, RELAY, KEYS, SIMULATED = sys.argv[1], sys.argv[2], int(sys.argv[3]), "--simulated" in sys.argv
 RATE, LINK_BITS, PATIENCE_S = 20000, 200e6, 100

@@ -2,18 +2,15 @@
 import contextlib
 import itertools
 import multiprocessing
-import os
 import pathlib
 import random
 import subprocess
-import sys
 import time
 from typing import Iterator
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "tests", "lib"))
-from cluster import SLOTS, Ours, key_slot, slot_tags  # noqa: E402
-from resp import Client, encode  # noqa: E402
-from standby import Cluster  # noqa: E402
+from tests.lib.cluster import SLOTS, Ours, key_slot, slot_tags
+from tests.lib.resp import Client, encode
+from tests.lib.standby import Cluster
 
 VALUE_BYTES = 200
 TICK_S = 0.002

@@ -13,11 +13,10 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "..", "tests", "lib"))
-import sync  # noqa: E402
-from cluster import SLOTS, Failed, Node, Ours, all_ok, await_link, end_with, expect, key_slot, within  # noqa: E402
-from resp import Error  # noqa: E402
-from stock import info_fields  # noqa: E402
+from tests.lib import sync
+from tests.lib.cluster import SLOTS, Failed, Node, Ours, all_ok, await_link, end_with, expect, key_slot, within
+from tests.lib.resp import Error
+from tests.lib.stock import info_fields
 
 KEYS = 50000  # that are read, and as many others that are written
 VALUE = "x" * 32

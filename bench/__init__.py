@@ -1,0 +1,1 @@
+"""The benchmarks, by subject. benchmarks.txt declares them, and scripts/bench runs them."""

@@ -1,0 +1,1 @@
+"""Benchmarks of failover, slot migration and the cluster bus."""

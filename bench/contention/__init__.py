@@ -1,0 +1,1 @@
+"""The model of cache line transfers between lcores."""

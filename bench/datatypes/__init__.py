@@ -1,0 +1,1 @@
+"""Benchmarks of collections, JSON documents and Bloom filters."""

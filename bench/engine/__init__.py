@@ -1,0 +1,1 @@
+"""The lcore loop with in-process clients."""

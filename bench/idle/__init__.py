@@ -1,0 +1,1 @@
+"""Benchmarks of what an idle node costs."""

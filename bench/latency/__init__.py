@@ -1,0 +1,1 @@
+"""Benchmarks of latency under load and during long commands."""

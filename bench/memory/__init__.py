@@ -1,0 +1,1 @@
+"""Benchmarks of memory use, eviction, expiry and defragmentation."""

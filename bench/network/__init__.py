@@ -1,0 +1,1 @@
+"""Benchmarks of TCP on bad links, and of TLS."""

@@ -1,0 +1,1 @@
+"""Benchmarks of resyncs, synchronous replication, scrubs and standbys."""

@@ -1,0 +1,1 @@
+"""Redis's benchmark suite, on kernel sockets and on a DPDK port."""

@@ -1,0 +1,1 @@
+"""Benchmarks of requests per second and bandwidth."""

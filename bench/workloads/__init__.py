@@ -1,0 +1,1 @@
+"""The cache workloads and their client."""
