@@ -401,6 +401,5 @@ test('layers', find_program('layers.py'), suite: 'unit')
 test('release_version', find_program('release_version.py'), suite: 'unit')
 test('missing_packages', find_program('missing_packages.sh'), suite: 'unit')
 test('package_documents', find_program('package/documents.py'), suite: 'unit')
-test('bench_help', find_program('bench_help.sh'), suite: 'unit')
 
 test('symbols', files('symbols.py'), args: meson.project_build_root(), suite: 'unit', depends: slotwire, timeout: 120)

@@ -1,12 +1,10 @@
-#!/usr/bin/env bash
 # Time from kill -9 of a primary on an emulated PCI NIC until its clients are reset and its replica accepts a write
-# Builds its own programs and needs no root.
 #
 # It runs scripts/vm, which asks for root. The node timeout is 15 s. PORTS selects from: 0, one virtio-net device; 1, a
 # bond of two; 2, a bond of e1000e and e1000. BINARIES are nodes for -march=corei7, by their paths in the source tree.
-. "$root/bench/lib/common.sh"
 
-count=${COUNT:-3} ports=${PORTS:-0 1} binaries=${BINARIES:-build-vm/main/slotwire}
+count=$COUNT ports=$PORTS binaries=$BINARIES
+warn_if_busy
 # shellcheck disable=SC2016  # expanded in the guest
 "$root/scripts/vm" exec bash -euc '
   for binary in $3; do for port in $2; do for _ in $(seq "$1"); do

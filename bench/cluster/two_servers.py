@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Strikes a slotwire site and Redis with Sentinel with the same faults, while a client of each adds numbers to a set.
 
-usage: two_servers.py ROUNDS TIMEOUT_MS, in the lab of bench/cluster/two_servers.sh
+A run takes about a minute for each of COUNT rounds. TIMEOUT_MS is the node timeout, and that of the Sentinels.
 
 The outage is the longest time without a write that was acknowledged and kept. A write is lost if it was acknowledged and
 the final primary lacks it. The clients reach every machine that runs. The Redis client follows +switch-master

@@ -1,42 +1,35 @@
-#!/usr/bin/env bash
 # Modelled cache line transfers per request with up to 62 lcores, and the hottest lines
-# Builds its own programs and needs no root.
+#
+# usage: scripts/bench contention [OPTION...]
+# Runs the lcore loop on simulated cores, in cluster mode with the replication log and maxmemory, and counts the transfers
+# of cache lines between the cores. The results are modelled, not measured; see docs/performance/contention.md.
+#
+#   --workload LIST   get, set, incr, sessions, cache-aside, inserts-lru, inserts-s3fifo, script, hot-get, hot-hget,
+#                     hot-zscore, hot-zrange, hot-incr, big-hash, big-hash-mixed, big-zset, big-zset-mixed, publish or
+#                     spublish; all by default
+#   --lcores 32       a list of numbers from 1 to 62
+#   --lines 0         also print this many of the hottest lines, with the code that accesses them
+#   --requests N      requests to count on each lcore
+#   --pipeline, --connections, --keys, --maxmemory, --policy, --sync   as in scripts/bench engine
+#
+#   --plot            model 1 to 62 lcores, measure one and two, and write contention.json and contention.svg to the build
+#                     directory; takes about five minutes
+#   --check           compare a short run with bench/contention/limits.json, as the test bench/contention does
+#   --check --update  rewrite that file from the run
+#
+# The columns are per request:
+#   transfers        transfers of all lines
+#   contended        the part of them that exceeds 0.01 on each line
+#   hottest line     transfers of the line that has the most
+#   ns on an lcore   virtual time, including stalls and waits for other lcores
 how=report options=()
 for word in "$@"; do
   case $word in
     --plot) how=plot ;;
     --check) how=check ;;
-    -h | --help) how=help ;;
     *) options+=("$word") ;;
   esac
 done
-[ $how != help ] || {
-  cat <<'HELP'
-usage: scripts/bench contention [OPTION...]
-Runs the lcore loop on simulated cores, in cluster mode with the replication log and maxmemory, and counts the transfers
-of cache lines between the cores. The results are modelled, not measured; see docs/performance/contention.md.
-
-  --workload LIST   get, set, incr, sessions, cache-aside, inserts-lru, inserts-s3fifo, script, hot-get, hot-hget,
-                    hot-zscore, hot-zrange, hot-incr, big-hash, big-hash-mixed, big-zset, big-zset-mixed, publish or
-                    spublish; all by default
-  --lcores 32       a list of numbers from 1 to 62
-  --lines 0         also print this many of the hottest lines, with the code that accesses them
-  --requests N      requests to count on each lcore
-  --pipeline, --connections, --keys, --maxmemory, --policy, --sync   as in scripts/bench engine
-
-  --plot            model 1 to 62 lcores, measure one and two, and write contention.json and contention.svg to the build
-                    directory; takes about five minutes
-  --check           compare a short run with bench/contention/limits.json, as the test bench/contention does
-  --check --update  rewrite that file from the run
-
-The columns are per request:
-  transfers        transfers of all lines
-  contended        the part of them that exceeds 0.01 on each line
-  hottest line     transfers of the line that has the most
-  ns on an lcore   virtual time, including stalls and waits for other lcores
-HELP
-  exit 0
-}
 
 need_packages "${build_packages[@]}"
 build_targets=(bench/contention/contention-model)

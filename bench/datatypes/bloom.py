@@ -1,4 +1,4 @@
-"""bloom.py HOST: prints "NAME VALUE UNIT" for each figure of bloom.sh."""
+"""False-positive rates of Bloom filters, and PING latency during commands on a filter of 100 MB"""
 import multiprocessing
 import random
 import sys
@@ -29,7 +29,7 @@ def false_positives(client: Client) -> None:
             client.pipeline([("DEL", "f"), ("BF.RESERVE", "f", rate, capacity, "EXPANSION", expansion),
                              ("EVAL", EACH, 1, "f", "BF.MADD", 0, items)])
             found = client.call("EVAL", EACH, 1, "f", "BF.MEXISTS", items, items + PROBES)
-            print(f"false_positives_{name}_{rate} {100 * found / PROBES:.4f} percent")
+            print(f"bloom false_positives_{name}_{rate} {100 * found / PROBES:.4f} percent")
 
 
 def latencies(host: str, client: Client) -> None:
@@ -66,12 +66,13 @@ def latencies(host: str, client: Client) -> None:
         time.sleep(0.02)
         start = time.perf_counter()
         work()
-        print(f"{name}_took {(time.perf_counter() - start) * 1e3:.1f} ms")
+        print(f"bloom {name}_took {(time.perf_counter() - start) * 1e3:.1f} ms")
         time.sleep(0.05)  # memory is freed after the reply
         begin.clear()
         times = results.get()
         end.set()
-        print(f"{name}_ping_p99 {times[int((len(times) - 1) * 0.99)]:.0f} us\n{name}_ping_max {times[-1]:.0f} us")
+        print(f"bloom {name}_ping_p99 {times[int((len(times) - 1) * 0.99)]:.0f} us")
+        print(f"bloom {name}_ping_max {times[-1]:.0f} us")
 
 
 if __name__ == "__main__":

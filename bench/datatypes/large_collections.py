@@ -1,4 +1,7 @@
-"""The program of collections.sh. Names and values have 10 to 30 random bytes, and scores are fractional."""
+"""Memory per element and user CPU time per request of large collections: slotwire, Valkey and Redis
+
+ONLY, a regular expression, selects among memory_{zset,hash,hash_ttl,set}_{1000,600000}, memory_list and speed_{zset,hash,set}.
+Names and values have 10 to 30 random bytes, and scores are fractional."""
 import argparse
 import collections
 import json

@@ -1,4 +1,6 @@
-"""The program of small-changes.sh. A case is a function that prepares a server, and returns the commands of one round."""
+"""User CPU time of commands that touch little of a large value, keyspace or set of clients: slotwire, Valkey and Redis
+
+ONLY, a regular expression, selects cases. A case is a function that prepares a server, and returns the commands of one round."""
 import argparse
 import random
 import resource

@@ -1,12 +1,7 @@
-#!/usr/bin/env bash
 # CPU use and wake-ups of the nodes of an idle cluster of six, next to Redis
-. "$root/bench/lib/common.sh"
 
-seconds=${SECONDS_PER_RUN:-20}
+seconds=$SECONDS_PER_RUN
 settle_seconds=12
-export SLOTWIRE_LAB=bench-idle-cluster
-lab() { "$root/scripts/lab" "$@"; }
-trap 'bench_end; lab down' EXIT
 
 # usage PID: nanoseconds on a CPU and voluntary context switches, over all threads.
 usage() {

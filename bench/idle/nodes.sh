@@ -1,11 +1,6 @@
-#!/usr/bin/env bash
 # Idle nodes: CPU use and latency of the first PING on TAP; CPU use and resident memory on kernel sockets
-. "$root/bench/lib/common.sh"
 
-nodes=${NODES:-10} seconds=${SECONDS_PER_RUN:-10}
-export SLOTWIRE_LAB=bench-idle
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
+nodes=$NODES seconds=$SECONDS_PER_RUN
 lab up "$nodes" standalone
 ticks() { awk '{print $14 + $15}' "/proc/$1/stat"; }
 declare -A before

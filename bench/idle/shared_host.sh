@@ -1,13 +1,9 @@
-#!/usr/bin/env bash
 # What a node on a shared interface costs its host: CPU use while idle, and the speed of the host's own TCP transfers
 #
 # Each host is a network namespace behind a veth pair. For native and for generic XDP, there is one host with an idle node
 # and one without. iperf3 runs on CPU 0 in the host, and on CPU 1 in its peer.
-# shellcheck source=bench/lib/common.sh
-. "$root/bench/lib/common.sh"
 
-rounds=${ROUNDS:-7} transfer_bytes=${TRANSFER_BYTES:-500M} idle_seconds=${IDLE_SECONDS:-10}
-need_packages iperf3
+rounds=$ROUNDS transfer_bytes=$TRANSFER_BYTES idle_seconds=$IDLE_SECONDS
 peer=swbench-$$
 declare -A mtu=([native]=1500 [generic]=9001) # veth refuses native XDP at the larger MTU
 declare -A address node_pid

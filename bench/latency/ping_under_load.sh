@@ -1,11 +1,7 @@
-#!/usr/bin/env bash
 # Latency of cluster bus and client PINGs while other clients saturate the server, for slotwire and Redis
-. "$root/bench/lib/common.sh"
 
-count=${COUNT:-10000}
-export SLOTWIRE_LAB=bench-ping SLOTWIRE_EXTRA="cluster-enabled yes"
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
+count=$COUNT
+export SLOTWIRE_EXTRA="cluster-enabled yes"
 
 # measure OF ADDRESS THREAD PREFIX...: the load on core 1, and the probe there, too, ahead of it.
 # The pipeline is deep enough that the node always has something to do.

@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
-"""scrape.py COUNT: the lcore's work per scrape of /metrics. Runs in a lab of one node; see scrape.sh."""
+"""What a scrape of /metrics costs the lcore, compared with INFO and PING"""
+import os
 import statistics
 import sys
 import time
+from pathlib import Path
 from typing import Callable
 
 from tests.lib import scrape
+from tests.lib.cluster import Ours
 from tests.lib.resp import Client
 
 NODE = "10.77.0.1"
@@ -39,7 +42,15 @@ def once(*command: str) -> None:
     client.close()
 
 
+def prioritise_lcore() -> None:
+    """An iteration's duration includes preemption, so keep other programs from preempting the lcore."""
+    for task in Path(f"/proc/{Ours(1).pid()}/task").iterdir():
+        if "worker" in (task / "comm").read_text():
+            os.sched_setscheduler(int(task.name), os.SCHED_FIFO, os.sched_param(1))
+
+
 def main() -> None:
+    prioritise_lcore()
     count = int(sys.argv[1])
     print(f"scrape size {len(scrape.Metrics(NODE).text)} bytes")
     measure("loopback", count, lambda: scrape.get("127.0.0.1", "/metrics"))

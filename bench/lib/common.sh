@@ -1,9 +1,12 @@
-# Shared by the comparisons; sourced after scripts/lib.sh. Everything started here is ended here.
+# Shared by the benchmarks; scripts/bench sources it before each. Everything started here is ended here.
 started=()
 work=$(mktemp -d /tmp/slotwire-bench.XXXXXX)
 hugepages_before=''
 
+lab() { "$root/scripts/lab" "$@"; }
+
 bench_end() {
+  ! needs lab || lab down || true
   for pid in "${started[@]:-}"; do [ -z "$pid" ] || { kill "$pid" && kill -CONT "$pid"; } 2> /dev/null || true; done
   wait 2> /dev/null || true
   [ -z "$hugepages_before" ] || echo "$hugepages_before" > /proc/sys/vm/nr_hugepages
@@ -13,7 +16,6 @@ bench_end() {
 namespaces=()
 trap bench_end EXIT
 trap 'exit 130' INT TERM
-warn_if_busy
 
 # start LOG CMD...: in the background; the process id is in $!.
 start() { local log=$1; shift; "$@" > "$log" 2>&1 < /dev/null & started+=($!); }
@@ -54,7 +56,7 @@ with_servers() {
   ip netns add "$ns"
   namespaces+=("$ns")
   ip -n "$ns" link set lo up
-  TMPDIR=$work ip netns exec "$ns" "${@:2}" "${named_programs[@]}"
+  ip netns exec "$ns" "${@:2}" "${named_programs[@]}"
 }
 
 # ratio A B: A/B with two digits.
@@ -63,6 +65,8 @@ figure() { printf '%s %s %s %s\n' "$name" "$1" "$2" "$3"; }
 median() { sort -n | awk '{v[NR] = $1} END {print NR % 2 ? v[(NR + 1) / 2] : (v[NR / 2] + v[NR / 2 + 1]) / 2}'; }
 range() { sort -n | awk 'NR == 1 {low = $1} {high = $1} END {print low "-" high}'; }
 
+# rss PID: its resident memory in bytes.
+rss() { awk '/^VmRSS/ {print $2 * 1024}' "/proc/$1/status"; }
 # ran_ns PID: the CPU time of all its threads.
 ran_ns() { cat /proc/"$1"/task/*/schedstat | awk '{ns += $1} END {printf "%.0f", ns}'; }
 

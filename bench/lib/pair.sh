@@ -1,12 +1,9 @@
-# shellcheck shell=bash
-# Two slotwire nodes and two Valkey nodes on one bridge, for the comparisons that need a pair. Sourced after lib.sh.
-lab() { "$root/scripts/lab" "$@"; }
+# Two slotwire nodes and two Valkey nodes on one bridge, for the comparisons that need a pair.
 
 # Creates the lab, with no node running. Valkey's nodes are each behind a veth pair.
 pair_lab_up() {
   local i
   lab up 2 bench
-  trap 'lab down; bench_end' EXIT
   for i in 1 2; do
     lab node $i kill
     ip netns add "sw$SLOTWIRE_LAB$i"; namespaces+=("sw$SLOTWIRE_LAB$i")

@@ -1,11 +1,8 @@
-#!/usr/bin/env bash
 # Resident memory per idle connection: 100,000 connections from four source addresses, over virtio-user and vhost
-. "$root/bench/lib/common.sh"
 
-connections=${CONNECTIONS:-100000}
+connections=$CONNECTIONS
 need_hugepages 1024
 socket=$work/vhost.sock
-rss() { awk '/^VmRSS/ {print $2 * 1024}' "/proc/$1/status"; }
 
 start "$work/node.log" "$node_binary" "$root/configs/bench-virtio.conf" --nic "vhost:$socket" --dir "$work" \
   --maxclients $((connections + 100)) --idle adaptive

@@ -1,4 +1,6 @@
-"""expiry.py KEYS ONLY NAME=PROGRAM...: prints the figures of expiry.sh. Each case gets a new server on loopback."""
+"""Delay of expiry events among many other keys, and eviction among few volatile keys: slotwire, Valkey and Redis
+
+KEYS is the number of other keys. ONLY, a regular expression, selects cases. Each case gets a new server on loopback."""
 import contextlib
 import os
 import re

@@ -1,11 +1,7 @@
-#!/usr/bin/env bash
 # Cost of a full resync and of writes with a replica attached, compared with Redis; the replica discards its data
-. "$root/bench/lib/common.sh"
 
-keys=${KEYS:-10000000} size=${SIZE:-150} requests=${REQUESTS:-3000000}
-export SLOTWIRE_LAB=bench-replication SLOTWIRE_EXTRA="repl-diskless-sync-delay 0;client-output-buffer-limit replica 0 0 0"
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
+keys=$KEYS size=$SIZE requests=$REQUESTS
+export SLOTWIRE_EXTRA="repl-diskless-sync-delay 0;client-output-buffer-limit replica 0 0 0"
 
 declare -A got
 rss() { awk '/^VmRSS/ {print $2}' "/proc/$1/status"; }

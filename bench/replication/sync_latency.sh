@@ -1,11 +1,7 @@
-#!/usr/bin/env bash
 # GET latency under load during a full resync and during BGSAVE, for slotwire and Redis
-. "$root/bench/lib/common.sh"
 
-keys=${KEYS:-5000000} size=${SIZE:-150} count=${COUNT:-10000} clients=${CLIENTS:-20}
-export SLOTWIRE_LAB=bench-latency SLOTWIRE_EXTRA="repl-diskless-sync-delay 0;client-output-buffer-limit replica 0 0 0"
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
+keys=$KEYS size=$SIZE count=$COUNT clients=$CLIENTS
+export SLOTWIRE_EXTRA="repl-diskless-sync-delay 0;client-output-buffer-limit replica 0 0 0"
 
 # One after the other until the probe has done.
 syncs() { until [ -e "$work/probed" ]; do "$@" taskset -c 1 python3 "$root/bench/lib/replica_sink.py" "$host" 6379; done; }

@@ -1,11 +1,8 @@
-# shellcheck shell=bash
-# Shared by suite.sh and suite-dpdk.sh. Sourced after lib.sh.
+# Shared by kernel.sh and dpdk.sh.
 
 # suite_run VALKEY REDIS OPTION...: runs suite/main.py in a new network namespace. An empty path selects the pinned release.
-# shellcheck disable=SC2154  # scripts/bench sets name, root, build_dir and node_binary, and lib.sh sets work
 suite_run() {
   local valkey=$1 redis=$2 ns=swbench-$$
-  need_packages python3-yaml
   [ -n "$valkey" ] || valkey=$(pinned_peer valkey-9.1) || die "set VALKEY to the path of valkey-server: $valkey"
   [ -n "$redis" ] || redis=$(pinned_peer redis-8.8) || die "set REDIS to the path of redis-server: $redis"
   ip netns add "$ns"

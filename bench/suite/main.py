@@ -1,4 +1,4 @@
-"""The program of suite.sh and suite-dpdk.sh: selects the cases, runs the rounds that the results file lacks, and reports."""
+"""The program of kernel.sh and dpdk.sh: selects the cases, runs the rounds that the results file lacks, and reports."""
 import argparse
 import dataclasses
 import hashlib

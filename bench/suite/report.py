@@ -1,5 +1,7 @@
 """Judges the rounds of each case, and publishes the medians with their ranges as a table and a plot. As a program, it does
-so for a results file."""
+so for a results file of suite or suite-dpdk, without measuring.
+
+usage: scripts/bench suite-report RESULTS PLOT"""
 import collections
 import json
 import math
@@ -202,6 +204,8 @@ def main(results_path: str, plot_path: str) -> int:
 
 
 if __name__ == "__main__":
+    if len(sys.argv) != 3:
+        sys.exit("usage: scripts/bench suite-report RESULTS PLOT")
     try:
         sys.exit(main(*sys.argv[1:]))
     except OSError as error:

@@ -1,11 +1,9 @@
-#!/usr/bin/env bash
 # GET throughput (32-byte values) over virtio-user and vhost, compared with testpmd and with Redis on loopback
-. "$root/bench/lib/common.sh"
 
 # A virtual machine's cores change places on the host within seconds and everything here changes with them by half,
 # so each round measures all five rates one after the other; the ratios are made within a round.
-rounds=${ROUNDS:-5}
-seconds=${SECONDS_PER_RUN:-2}
+rounds=$ROUNDS
+seconds=$SECONDS_PER_RUN
 need_hugepages 1024
 connections=128
 socket=$work/vhost.sock pmd_socket=$work/pmd.sock

@@ -1,15 +1,12 @@
-#!/usr/bin/env bash
 # GET and SET throughput of redis-benchmark on 127.0.0.1 and on the Unix socket: slotwire and Valkey
 #
 # ONLY is a regular expression that selects rows. A row is named SOCKET-COMMAND-BYTES-PIPELINE, as in tcp-get-32-16 or
 # unix-set-16384-1. SCALE is the number of requests per round, in percent of the default.
 # AGAINST is a second slotwire binary to measure. VALKEY is the path of valkey-server; by default it is taken from PATH
 # or installed from conda-forge with micromamba. EXTRA holds further directives for slotwire, separated by ';'.
-# shellcheck source=bench/lib/common.sh
-. "$root/bench/lib/common.sh"
 
-only=${ONLY:-.} rounds=${ROUNDS:-9} scale=${SCALE:-100} connections=${CONNECTIONS:-50}
-against=${AGAINST:-} valkey=${VALKEY:-} extra=${EXTRA:-}
+only=$ONLY rounds=$ROUNDS scale=$SCALE connections=$CONNECTIONS
+against=$AGAINST valkey=$VALKEY extra=$EXTRA
 # Value size, pipeline depth, keys, requests per round.
 loads=('32 1 10000 25000' '32 16 10000 240000' '16384 1 500 12000' '262144 1 50 1500')
 declare -A port=([slotwire]=6379 [valkey]=6380 [against]=6381)

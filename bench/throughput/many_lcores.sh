@@ -1,12 +1,9 @@
-#!/usr/bin/env bash
 # Scripts and PUBLISH against plain INCR, on a node with more lcores than CPUs
 #
 # Most lcores are descheduled at any moment, so a command that waits for other lcores becomes much slower than INCR.
 # The node has an af_packet port, because a TAP port has at most four queues.
-# shellcheck source=bench/lib/common.sh
-. "$root/bench/lib/common.sh"
 
-lcores=${LCORES:-32} rounds=${ROUNDS:-3} requests=${REQUESTS:-100000} connections=${CONNECTIONS:-64} pipeline=${PIPELINE:-16}
+lcores=$LCORES rounds=$ROUNDS requests=$REQUESTS connections=$CONNECTIONS pipeline=$PIPELINE
 near=swbench-near-$$ far=swbench-far-$$
 rows=(incr script tagged-script publish)
 

@@ -1,12 +1,10 @@
-#!/usr/bin/env bash
 # Whether slotwire-benchmark names a deliberately slow generator, link and node.
-# It runs "$build_dir/bench/slotwire-loadgen" on CPU 0 and the node on CPU 1, over SSH between two namespaces.
+# It runs slotwire-loadgen on CPU 0 and the node on CPU 1, over SSH between two namespaces.
 # Valgrind slows a program, and tbf the link. The reports are kept if REPORTS names a directory.
-# shellcheck disable=SC2154  # scripts/bench sets root
 set -euo pipefail
 if [ "${1:-}" != --inside ]; then
-  need_packages openssh-client valgrind
-  exec "$root/tests/lib/with_sshd" bash "$root/bench/throughput/named_limits.sh" --inside
+  "$root/tests/lib/with_sshd" bash "$root/bench/throughput/named_limits.sh" --inside
+  exit
 fi
 status=0
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env bash
 # GET and SET on kernel sockets, TAP and vhost with one binary, next to Valkey: throughput and CPU time per request
 #
 # TRANSPORTS selects the rows: kernel, tap, vhost, af_xdp, shared (the host's interface), and redis-8.8 as a second peer.
@@ -11,12 +10,10 @@
 # Columns: requests per second; the median and range of each round's ratio to the comparison server; the server's user
 # and kernel time per request, including slotwire's polling; how busy the server's and the client's CPU were.
 # A row whose client is near 100% shows the client's limit, and not the server's.
-# shellcheck source=bench/lib/common.sh
-. "$root/bench/lib/common.sh"
 
-transports=${TRANSPORTS:-kernel tap vhost} valkey=${VALKEY:-} against=${AGAINST:-} only=${ONLY:-.}
-rounds=${ROUNDS:-7} seconds=${SECONDS_PER_RUN:-0.5} connections=${CONNECTIONS:-50}
-client=${CLIENT:-kernel} rps=${RPS:-no} value_bytes=${VALUE_BYTES:-}
+transports=$TRANSPORTS valkey=$VALKEY against=$AGAINST only=$ONLY
+rounds=$ROUNDS seconds=$SECONDS_PER_RUN connections=$CONNECTIONS
+client=$CLIENT rps=$RPS value_bytes=$VALUE_BYTES
 ns=swbench-$$
 declare -A pid net
 

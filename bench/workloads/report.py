@@ -1,4 +1,4 @@
-"""Summarises and plots the results of bench/workloads/run.sh.
+"""Summarises and plots the results of run.sh.
 
 usage: report.py PLOT < results
 

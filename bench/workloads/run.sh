@@ -1,4 +1,3 @@
-#!/usr/bin/env bash
 # User-space CPU time per request of cache workloads, plain and in a production configuration: slotwire and Valkey
 #
 # ONLY is a regular expression that selects rows: get, set, incr, sessions, mget, cache-aside, cache-aside-s3fifo, inserts,
@@ -15,11 +14,10 @@
 # PROFILE is a directory for slotwire's samples. With it, the run also prints cycles per request by stage. That needs a
 # binary with line tables (meson configure -Dc_args=-g1), and bench/workloads/stages.py can then list single functions.
 # All servers of a row run at the same time, so the memtier rows need about 12 GB of memory.
-. "$root/bench/lib/common.sh"
 
-only=${ONLY:-.} configs=${CONFIGS:-plain production} seconds=${SECONDS_PER_RUN:-1.5} rounds=${ROUNDS:-1} keys=${KEYS:-0}
-against=${AGAINST:-} valkey=${VALKEY:-} policy=${POLICY:-allkeys-lru} extra=${EXTRA:-}
-profile=${PROFILE:-} other=${OTHER:-} other_args=${OTHER_ARGS:-}
+only=$ONLY configs=$CONFIGS seconds=$SECONDS_PER_RUN rounds=$ROUNDS keys=$KEYS
+against=$AGAINST valkey=$VALKEY policy=$POLICY extra=$EXTRA
+profile=$PROFILE other=$OTHER other_args=$OTHER_ARGS
 client=$build_dir/bench/workloads/slotwire-workload
 rows=(get replica-get set incr sessions mget cache-aside cache-aside-s3fifo inserts inserts-s3fifo memtier-1 memtier-10
   ycsb-a ycsb-b)

@@ -1,7 +1,7 @@
-"""Attributes the samples of bench/workloads/run.sh to the stages of a request.
+"""Attributes the samples of run.sh to the stages of a request.
 
-usage: stages.py DIRECTORY                     prints cycles per request by stage, for each row and configuration
-       stages.py DIRECTORY ROW CONFIGURATION   prints the most expensive functions of one row
+usage, in the repository's root: python3 -m bench.workloads.stages DIRECTORY [ROW CONFIGURATION]
+Prints cycles per request by stage for each row and configuration, or the most expensive functions of one row.
 
 DIRECTORY is the PROFILE of that run, and the binary must not have changed since. A cycle is a tick at the frequency in
 /proc/cpuinfo, because virtual machines often have no cycle counter."""

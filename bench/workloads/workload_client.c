@@ -1,6 +1,6 @@
 /* Runs a workload against several servers over kernel sockets, and measures each server's
  * user-space CPU time per request. The servers take short turns, so that a change in the machine's
- * speed affects all of them. bench/workloads/run.sh starts the servers. */
+ * speed affects all of them. run.sh starts the servers. */
 #include <arpa/inet.h>
 #include <err.h>
 #include <errno.h>

@@ -40,7 +40,6 @@ if cmocka.found()
       'testing/net_fuzz_seeds/fragments6', 'testing/net_fuzz_seeds/icmp4', 'testing/net_fuzz_seeds/icmp6',
       'testing/net_fuzz_seeds/link', 'testing/net_fuzz_seeds/ndp', 'testing/net_fuzz_seeds/tcp4', 'testing/net_fuzz_seeds/tcp6'),
     suite: 'unit')
-  executable('net-bench', files('../../bench/network/net_bench.c'), dependencies: net_test_dep)
 endif
 
 if get_option('fuzz')

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures a site whose arbiter is at several distances, alternating with a cluster of three local primaries.
 
-usage: arbiter.py ROUNDS TIMEOUT_MS IDLE_SECONDS, in the lab of bench/cluster/arbiter/run.sh
+usage: measure.py ROUNDS TIMEOUT_MS IDLE_SECONDS, in the lab of run.sh
 
 A primary is "killed" if its peers receive the resets of its guard process, and "lost" if they receive nothing."""
 import contextlib

@@ -1,14 +1,9 @@
-#!/usr/bin/env bash
 # The cost of an arbiter: failover time and write latency against its distance, and its CPU time and memory when idle
 # A run takes about four minutes. bench/lib/link_relay.c delays the arbiter's packets.
-. "$root/bench/lib/common.sh"
 
-count=${COUNT:-5} timeout_ms=${TIMEOUT_MS:-1000} seconds=${SECONDS_PER_RUN:-15}
-need_packages nftables
-export SLOTWIRE_LAB=bench-arbiter SLOTWIRE_LAB_KERNEL=3 SLOTWIRE_EXTRA_3="cluster-arbiter yes"
+count=$COUNT timeout_ms=$TIMEOUT_MS seconds=$SECONDS_PER_RUN
+export SLOTWIRE_LAB_KERNEL=3 SLOTWIRE_EXTRA_3="cluster-arbiter yes"
 export SLOTWIRE_EXTRA="cluster-node-timeout $timeout_ms;sync-replication yes;min-sync-replicas 0"
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
 
 lab up 7 cluster
 # The arbiter moves between br0 and these bridges, each of which is behind a relay.

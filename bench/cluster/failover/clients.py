@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Kills a primary while applications of several client libraries use it, and measures how long each takes to recover.
-bench/cluster/failover/run.sh runs it in a lab of four nodes.
+run.sh runs it in a lab of four nodes.
 
-usage: failover_clients.py COUNT TIMEOUT_MS
+usage: clients.py COUNT TIMEOUT_MS
 
 Cases:
 killed    kill -9 of a slotwire node

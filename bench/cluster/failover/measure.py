@@ -3,7 +3,7 @@
 
 It alternates between three clusters: six slotwire nodes, six Redis nodes, and a mixed one. In the mixed cluster the
 killed primary and its replica are slotwire nodes, and the two Redis primaries must detect the failure and vote.
-bench/cluster/failover/run.sh runs it in a lab.
+run.sh runs it in a lab.
 
 Prints one line per kill: KIND TIMEOUT_MS TOTAL_MS. For slotwire nodes it adds, from their logs, the milliseconds until
 FAIL, until the vote request and until the election is won."""

@@ -1,16 +1,12 @@
-#!/usr/bin/env bash
 # Failover time from kill -9 of a primary to the first accepted write, and until client libraries recover
 # LIBRARY_COUNT replaces COUNT for the libraries, and 0 skips them.
-. "$root/bench/lib/common.sh"
 
 # Some 15 minutes; COUNT=1 TIMEOUTS=500 scripts/bench failover takes four. Libraries are measured at the last of the timeouts.
-count=${COUNT:-3}
+count=$COUNT
 library_count=${LIBRARY_COUNT:-$count}
-timeouts=${TIMEOUTS:-500 1000 5000}
-export SLOTWIRE_LAB=bench-failover SLOTWIRE_EXTRA="cluster-node-timeout ${timeouts%% *};repl-diskless-sync-delay 0"
+timeouts=$TIMEOUTS
+export SLOTWIRE_EXTRA="cluster-node-timeout ${timeouts%% *};repl-diskless-sync-delay 0"
 export LAB_DIR=/tmp/slotwire-$SLOTWIRE_LAB
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
 
 lab up 8 cluster
 # shellcheck disable=SC2086  # several words

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""lost_rack.py PRIMARIES KILLED VALKEY SEED: kills one primary, and then KILLED others at the same time. Prints the
+"""measure.py PRIMARIES KILLED VALKEY SEED: kills one primary, and then KILLED others at the same time. Prints the
 milliseconds until the first one's replica is promoted, and until the last of the others' replicas is.
 
-The surviving primaries are paused at random, so that they answer late. bench/cluster/lost_rack/run.sh runs this in a lab."""
+The surviving primaries are paused at random, so that they answer late. run.sh runs this in a lab."""
 import os
 import random
 import signal

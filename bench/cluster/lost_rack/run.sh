@@ -1,14 +1,10 @@
-#!/usr/bin/env bash
 # Failover of several primaries that die at the same time, against the failover of one
 #
 # Each case is PRIMARIES:KILLED:VALKEY, where VALKEY of the surviving primaries are Valkey 9.1 nodes.
-. "$root/bench/lib/common.sh"
 
-cases=${CASES:-9:4:0 25:8:0 25:8:16} count=${COUNT:-3}
-export SLOTWIRE_LAB=bench-lost-rack SLOTWIRE_EXTRA="cluster-node-timeout 5000;repl-diskless-sync-delay 0"
+cases=$CASES count=$COUNT
+export SLOTWIRE_EXTRA="cluster-node-timeout 5000;repl-diskless-sync-delay 0"
 export LAB_DIR=/tmp/slotwire-$SLOTWIRE_LAB
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
 
 for case in $cases; do
   IFS=: read -r primaries killed valkey <<< "$case"

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""One measurement of migration.sh on two empty cluster nodes. Prints lines "quantity value unit".
+"""One measurement of run.sh on two empty cluster nodes. Prints lines "quantity value unit".
 
-migration.py ADDRESS PID ADDRESS PID bulk KEYS VALUE_BYTES WRITES_PER_SECOND
-migration.py ADDRESS PID ADDRESS PID handovers COUNT
+measure.py ADDRESS PID ADDRESS PID bulk KEYS VALUE_BYTES WRITES_PER_SECOND
+measure.py ADDRESS PID ADDRESS PID handovers COUNT
 
 The first node runs on CPU 0 and the second on CPU 1. docs/performance/method.md defines the quantities."""
 import bisect

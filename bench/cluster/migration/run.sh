@@ -1,14 +1,11 @@
-#!/usr/bin/env bash
 # Atomic slot migration under writes, next to Valkey: duration, write pause, redirects, GET latency and extra memory
 #
 # CASES: "small" and "large" move MB megabytes of values, ROUNDS times. "handovers" moves one slot HANDOVERS times.
 # Every measurement gets a new pair of servers, each with one CPU for all its threads and child processes.
-. "$root/bench/lib/common.sh"
 . "$root/bench/lib/pair.sh"
 
-cases=${CASES:-small large handovers} megabytes=${MB:-1000} rounds=${ROUNDS:-3} handovers=${HANDOVERS:-200}
-valkey=${VALKEY:-}
-export SLOTWIRE_LAB=bench-move
+cases=$CASES megabytes=$MB rounds=$ROUNDS handovers=$HANDOVERS
+valkey=$VALKEY
 export SLOTWIRE_EXTRA="cluster-enabled yes;cluster-node-timeout 60000;cluster-allow-replica-migration no"
 
 find_valkey

@@ -1,4 +1,4 @@
-"""The measurements of cluster-secret.sh. Arguments: the number of failovers of each kind, and the idle seconds."""
+"""The measurements of run.sh. Arguments: the number of failovers of each kind, and the idle seconds."""
 import os
 import signal
 import statistics

@@ -1,6 +1,6 @@
 """Plots convergence time, bus traffic and CPU use per node against cluster size.
 
-usage: cluster-sim-plot.py PLOT.svg < output of cluster-sim-bench"""
+usage: plot.py PLOT.svg < output of cluster-sim-bench"""
 import math
 import sys
 

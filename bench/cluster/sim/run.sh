@@ -1,17 +1,14 @@
-#!/usr/bin/env bash
 # Simulated cluster bus with 10 to 2,000 nodes: convergence time, traffic and CPU use for each gossip mode
 # CLUSTER_SIM_NODES="10 100" selects smaller clusters. 1,000 nodes need 1.4 GB of memory and about 5 minutes per mode;
 # 2,000 nodes need 5 GB and about 15 minutes per mode, or an hour in ring mode.
-# shellcheck disable=SC2154  # sourced by scripts/bench
 
 bench=$build_dir/tests/sim/cluster-sim-bench
-[ -x "$bench" ] || die "$bench is not built"
-rows=$(mktemp)
-plot=${CLUSTER_SIM_PLOT:-$build_dir/cluster-sim.svg}
+rows=$work/rows
+plot=$CLUSTER_SIM_PLOT
 say "Node timeout 15 s; half of the nodes are replicas. Traffic and CPU use (of the cluster state machine) are per node."
 printf '%6s %-7s %12s %12s %12s %10s %10s %9s %8s\n' nodes mode '50% reached' 'all reached' 'bytes/s' \
   'msgs/s' 'us/msg' 'entries' 'core %'
-for nodes in ${CLUSTER_SIM_NODES:-10 100 1000 2000}; do
+for nodes in $CLUSTER_SIM_NODES; do
   seconds=8 # a whole round of probes
   [ "$nodes" -ge 1000 ] || seconds=60
   for mode in rumour ring both; do
@@ -28,4 +25,3 @@ while read -r nodes mode _ all bytes _ cpu _ core; do
 done < "$rows"
 python3 "$root/bench/cluster/sim/plot.py" "$plot" < "$rows"
 say "plot: $plot"
-rm -f "$rows"

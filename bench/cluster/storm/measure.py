@@ -1,7 +1,7 @@
-"""The cluster and the clients of bench/cluster/storm/run.sh.
+"""The cluster and the clients of run.sh.
 
-usage: cluster_storm.py nodes COUNT
-       cluster_storm.py storm SOCKET PID CLIENTS SECONDS"""
+usage: measure.py nodes COUNT
+       measure.py storm SOCKET PID CLIENTS SECONDS"""
 import hashlib
 import re
 import socket

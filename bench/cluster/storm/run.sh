@@ -1,16 +1,11 @@
-#!/usr/bin/env bash
 # A storm of CLUSTER SLOTS, SHARDS and NODES in a large cluster: the control thread's CPU time and queueing delay
 #
 # One node starts from a nodes.conf with NODES members, half of them replicas. The others do not exist. CLIENTS clients
 # repeat each command. Another client sends CLUSTER MYID, which waits in the control thread's mailbox as a vote would.
 # AGAINST is a second slotwire binary to measure; its replies must be the same. The clients, which parse the
 # replies, usually limit the rate. The time per request includes the control thread's other work.
-. "$root/bench/lib/common.sh"
 
-nodes=${NODES:-1000} clients=${CLIENTS:-100} seconds=${SECONDS_PER_RUN:-2} against=${AGAINST:-}
-export SLOTWIRE_LAB=${SLOTWIRE_LAB:-bench-storm}
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
+nodes=$NODES clients=$CLIENTS seconds=$SECONDS_PER_RUN against=$AGAINST
 
 printf '%s\n' 'cluster-enabled yes' 'cluster-node-timeout 600000' 'save ""' 'protected-mode no' 'idle adaptive' \
   'empty-primary-restart serve' "unixsocket $work/socket" > "$work/conf"

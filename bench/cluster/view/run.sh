@@ -1,6 +1,4 @@
-#!/usr/bin/env bash
 # Cost of the slot ownership lookup that an lcore does for each command: nanoseconds and atomic instructions
-. "$root/bench/lib/common.sh"
 
 "$build_dir/bench/view-bench" > "$work/view"
 atomics=$(objdump -d --no-show-raw-insn "$build_dir/bench/view-bench" | awk '/<slot_is_ours[^>]*>:/ {on = 1} on && /ret/ {exit} on' | grep -cE 'lock |xchg|mfence' || true)

@@ -1,4 +1,4 @@
-"""The measurements of json.sh. Each server runs on CPU 0 with kernel sockets, so that only the engines differ."""
+"""The measurements of run.sh. Each server runs on CPU 0 with kernel sockets, so that only the engines differ."""
 import argparse
 import contextlib
 import glob

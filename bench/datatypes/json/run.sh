@@ -1,15 +1,11 @@
-#!/usr/bin/env bash
 # JSON documents: memory, CPU time per command and PING latency, next to strings and valkey-json
 # VALKEY_JSON is the path of valkey-json's libjson.so. Without it, only slotwire is measured.
-# shellcheck disable=SC2154  # scripts/bench sets root and node_binary
-# shellcheck source=bench/lib/common.sh
-. "$root/bench/lib/common.sh"
 
-valkey=${VALKEY:-} module=${VALKEY_JSON:-}
+valkey=$VALKEY module=$VALKEY_JSON
 [ -z "$module" ] || find_valkey
 ns=swbench-$$
 ip netns add "$ns"
-namespaces=("$ns")
+namespaces+=("$ns")
 ip -n "$ns" link set lo up
 
 # vhost_cost COMMAND: the node's CPU time for one request, in ns.
@@ -32,7 +28,7 @@ vhost() {
   for ((i = 0; i < 200; i++)); do [ -S "$work/node.sock" ] && break; sleep 0.05; done
   redis-cli -e -s "$work/node.sock" EVAL "for i = 1000000, 1019999 do redis.call('SET', 'str:' .. i, ARGV[1])
     redis.call('JSON.SET', 'doc:' .. i, '.', ARGV[1]) end" 0 "$text" > /dev/null
-  for ((r = 0; r < ${ROUNDS:-5}; r++)); do
+  for ((r = 0; r < ROUNDS; r++)); do
     get=$(vhost_cost 'GET str:#')
     whole=$(vhost_cost 'JSON.GET doc:#')
     dollar=$(vhost_cost 'JSON.GET doc:# $')
@@ -45,9 +41,9 @@ vhost() {
   stop_last
 }
 
-for part in ${PARTS:-memory speed vhost large}; do
+for part in $PARTS; do
   [ "$part" != vhost ] || { vhost; continue; }
   ip netns exec "$ns" taskset -c 1 python3 "$root/bench/datatypes/json/measure.py" "$part" \
-    --node "$node_binary" --valkey "$valkey" --module "$module" --documents "${DOCUMENTS:-1000000}" \
-    --megabytes "${MEGABYTES:-100}" --rounds "${ROUNDS:-5}"
+    --node "$node_binary" --valkey "$valkey" --module "$module" --documents "$DOCUMENTS" \
+    --megabytes "$MEGABYTES" --rounds "$ROUNDS"
 done

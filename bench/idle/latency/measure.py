@@ -1,4 +1,4 @@
-"""The client of idle-latency.sh. Arguments: the process ID of the lab's node, and the turns for each mode."""
+"""The client of run.sh. Arguments: the process ID of the lab's node, and the turns for each mode."""
 import contextlib
 import pathlib
 import random

@@ -1,4 +1,4 @@
-"""longwork.py HOST PORT ELEMENTS: runs commands on large values and measures another client's PING latency meanwhile.
+"""measure.py HOST PORT ELEMENTS: runs commands on large values and measures another client's PING latency meanwhile.
 
 Prints "NAME took_ms pings p50_us p99_us max_us long_per_thousand" per command. The last field counts the lcore's loop
 iterations that took over 100 us, per thousand busy ones (0 for Redis). The PING client is a separate process.

@@ -1,11 +1,6 @@
-#!/usr/bin/env bash
 # PING latency while another client runs commands on values of a million elements, for slotwire and Redis
-. "$root/bench/lib/common.sh"
 
-elements=${ELEMENTS:-1000000}
-export SLOTWIRE_LAB=bench-longwork
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
+elements=$ELEMENTS
 
 say "Measuring slotwire on TAP, $elements elements ..."
 lab up 1 standalone

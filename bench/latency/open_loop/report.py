@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Summarises and plots latency against offered load.
 
-usage: latency.py MAX_RATE PLOT < lines that each have a command's name and slotwire-loadgen's JSON
+usage: report.py MAX_RATE PLOT < lines that each have a command's name and slotwire-loadgen's JSON
 
 MAX_RATE is the node's maximum GET throughput in requests per second. Prints the median of each percentile over the
 rounds, as a table and as one line per figure, and writes an SVG plot to the file PLOT."""

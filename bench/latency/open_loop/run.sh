@@ -1,16 +1,13 @@
-#!/usr/bin/env bash
 # Open-loop latency of GET, SET and PING at fixed request rates, over virtio-user and vhost; writes a plot
 # Latency counts from each request's scheduled send time, which avoids coordinated omission. LOADS are fractions of
 # the maximum GET throughput, which is measured first.
-# shellcheck disable=SC2154  # sourced by scripts/bench
-. "$root/bench/lib/common.sh"
 
 # The result is the median of many short rounds, because a hypervisor's pauses would dominate a long one.
-rounds=${ROUNDS:-41}
-seconds=${SECONDS_PER_RUN:-0.1}
-parts=${LOADS:-0.1 0.3 0.5 0.7 0.9}
-connections=${CONNECTIONS:-1000}
-plot=${LATENCY_PLOT:-$build_dir/latency.svg}
+rounds=$ROUNDS
+seconds=$SECONDS_PER_RUN
+parts=$LOADS
+connections=$CONNECTIONS
+plot=$LATENCY_PLOT
 need_hugepages 1024
 socket=$work/vhost.sock
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""user_limits.py RATE (rates SECONDS | latency ROUNDS PROBE): runs in a lab of one node; see user-limits.sh."""
+"""measure.py RATE (rates SECONDS | latency ROUNDS PROBE): runs in a lab of one node; see run.sh."""
 import contextlib
 import statistics
 import subprocess

@@ -1,4 +1,4 @@
-"""The client of defrag.sh. Usage: defrag.py MAXMEMORY_MB WAIT_S LARGEST_KB NAME,idle|busy|large,HOST,PORT..."""
+"""The client of run.sh. Usage: measure.py MAXMEMORY_MB WAIT_S LARGEST_KB NAME,idle|busy|large,HOST,PORT..."""
 import os
 import random
 import sys

@@ -1,4 +1,3 @@
-#!/usr/bin/env bash
 # Resident memory of a full cache whose value sizes shift, with activedefrag: slotwire and Valkey
 #
 # Each server runs three times. After the shift, one instance is idle and one keeps receiving writes. The third
@@ -9,13 +8,9 @@
 # WAIT is the number of seconds from the end of the shift to the last measurement.
 # VALKEY is the path of valkey-server, or "no" to skip it; by default it is taken from PATH or installed from
 # conda-forge with micromamba. EXTRA holds further directives for slotwire, separated by ';'.
-. "$root/bench/lib/common.sh"
 
-wait_s=${WAIT:-60} maxmemory_mb=${MAXMEMORY_MB:-100} activedefrag=${ACTIVEDEFRAG:-yes}
-valkey=${VALKEY:-} extra=${EXTRA:-} largest_kb=${LARGEST_KB:-1024}
-export SLOTWIRE_LAB=bench-defrag
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
+wait_s=$WAIT maxmemory_mb=$MAXMEMORY_MB activedefrag=$ACTIVEDEFRAG
+valkey=$VALKEY extra=$EXTRA largest_kb=$LARGEST_KB
 
 settings=("maxmemory ${maxmemory_mb}mb" 'maxmemory-policy allkeys-lru' "activedefrag $activedefrag")
 SLOTWIRE_EXTRA=$(printf '%s\n' "${settings[@]}" "${extra//;/$'\n'}") lab up 3 bench > /dev/null

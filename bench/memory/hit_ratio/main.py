@@ -1,4 +1,4 @@
-"""Replays access traces on a node and on Valkey; see bench/memory/hit_ratio/run.sh.
+"""Replays access traces on a node and on Valkey; see run.sh.
 
 Each access is "SET key value NX". Like a GET followed by a SET on a miss, it counts as a use of a key that exists and
 stores one that does not. Unlike that pair, it can be pipelined without changing the order of accesses."""

@@ -1,4 +1,3 @@
-#!/usr/bin/env bash
 # Hit ratio of the eviction policies on access traces, compared with Valkey, exact LRU and S3-FIFO as published
 #
 # usage: scripts/bench hit-ratio TRACE...
@@ -6,18 +5,14 @@
 # SIZES lists values of maxmemory in KiB. Every value has VALUE_BYTES bytes. RATE limits the accesses per second; 0 is no
 # limit. VALKEY is the path of valkey-server; by default it is taken from PATH or installed from conda-forge.
 # CREDIT is printed below the plot, which is written to hit-ratio.svg in the build directory.
-. "$root/bench/lib/common.sh"
 
 [ $# != 0 ] || die "usage: scripts/bench hit-ratio TRACE..."
-valkey=${VALKEY:-}
-replay=(python3 "$root/bench/memory/hit_ratio/main.py" --accesses "${ACCESSES:-400000}" --sizes "${SIZES:-150 300 600 1200 2400}"
-  --value-bytes "${VALUE_BYTES:-200}" --rate "${RATE:-0}" --credit "${CREDIT:-}")
+valkey=$VALKEY
+replay=(python3 "$root/bench/memory/hit_ratio/main.py" --accesses "$ACCESSES" --sizes "$SIZES"
+  --value-bytes "$VALUE_BYTES" --rate "$RATE" --credit "$CREDIT")
 "${replay[@]}" --check -- "$@" || exit
 find_valkey
 
-export SLOTWIRE_LAB=${SLOTWIRE_LAB:-bench-hit-ratio}
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
 lab up 1 > /dev/null
 start "$work/valkey.log" lab exec "$valkey" --bind 127.0.0.1 --port 7399 --save "" --dir "$work" --pidfile "$work/valkey.pid"
 wait_ping 127.0.0.1 7399 lab exec

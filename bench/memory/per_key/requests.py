@@ -1,4 +1,4 @@
-"""Writes the requests of one kind of bench/memory/per_key/run.sh to standard output: memory_requests.py KIND COUNT."""
+"""Writes the requests of one kind of run.sh to standard output: requests.py KIND COUNT."""
 import sys
 
 KEY = b"#" * 10  # stands for the key in a template

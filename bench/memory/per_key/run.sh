@@ -1,4 +1,3 @@
-#!/usr/bin/env bash
 # Resident memory per key, compared with Redis and Valkey: overhead of strings; small hashes, lists, sets and sorted sets
 #
 # KINDS lists the rows. A kind is "sessions", or a type (string, hash, list, set, zset) with options: TYPE-8-int-ttl.
@@ -12,16 +11,11 @@
 # KEYS is the number of string keys, which have 32-byte values. The other rows have a fraction of it. Keys have 10 bytes.
 # VALKEY is the path of valkey-server, or "no" to skip it; by default it is taken from PATH or installed with micromamba.
 # REDIS=no skips Redis.
-. "$root/bench/lib/common.sh"
 
-keys=${KEYS:-5000000} valkey=${VALKEY:-} redis=${REDIS:-redis-server}
-kinds=${KINDS:-string hash list set zset sessions hash-10-long set-2-int-ttl zset-50-int}
+keys=$KEYS valkey=$VALKEY redis=$REDIS
+kinds=$KINDS
 [ "$kinds" != all ] || kinds=$(echo {hash,set,zset}-{2,8,50}{,-int}{,-ttl})
-export SLOTWIRE_LAB=${SLOTWIRE_LAB:-bench-memory}
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
 
-rss() { awk '/^VmRSS/ {print $2 * 1024}' "/proc/$1/status"; }
 count_of() {
   case $1 in
     string*) echo "$keys" ;;

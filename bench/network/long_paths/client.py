@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Transfers large values: long_paths.py HOST:PORT|SOCKET fill MEGABYTES | set MEGABYTES | get
+"""Transfers large values: client.py HOST:PORT|SOCKET fill MEGABYTES | set MEGABYTES | get
 
 set and get print the milliseconds that the SET or GET of one value took. fill stores MEGABYTES values of 1 MB each."""
 from __future__ import annotations
@@ -24,7 +24,7 @@ def connect(server: str) -> socket.socket:
 def set_value(link: socket.socket, key: bytes, size: int) -> None:
     link.sendall(b"*3\r\n$3\r\nSET\r\n$%d\r\n%s\r\n$%d\r\n" % (len(key), key, size) + os.urandom(size) + b"\r\n")
     if link.recv(64) != b"+OK\r\n":
-        raise SystemExit("long_paths.py: SET did not return OK")
+        raise SystemExit("client.py: SET did not return OK")
 
 
 def get_value(link: socket.socket, key: bytes) -> None:
@@ -34,7 +34,7 @@ def get_value(link: socket.socket, key: bytes) -> None:
     while size > 0:
         chunk = reply.read(min(size, MEGABYTE))
         if not chunk:
-            raise SystemExit("long_paths.py: the server has closed the connection")
+            raise SystemExit("client.py: the server has closed the connection")
         size -= len(chunk)
 
 

@@ -1,13 +1,10 @@
-#!/usr/bin/env bash
 # Transfer time of large values and full resyncs over high-latency links, for slotwire and Redis
 # The measured server is at one end of bench/lib/link_relay.c; a client and another redis-server are at the other end.
 # Times are in milliseconds. NODE selects another slotwire binary.
-links=${LINKS:-far sea}
-megabytes=${MEGABYTES:-64}
-servers=${SERVERS:-node linux}
-node=${NODE:-$node_binary}
-# shellcheck source=bench/lib/common.sh
-. "$root/bench/lib/common.sh"
+links=$LINKS
+megabytes=$MEGABYTES
+servers=$SERVERS
+node=$NODE
 relay=$build_dir/bench/link-relay
 
 near=swlong-near-$$ far=swlong-far-$$ between=swlong-line-$$

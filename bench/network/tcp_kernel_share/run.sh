@@ -1,16 +1,13 @@
-#!/usr/bin/env bash
 # slotwire's share of a bottleneck link against a Linux TCP flow, with Linux against Linux as the control
 # Both senders use the same congestion control and send through bench/lib/link_relay.c. The result depends on the kernel
 # version and on timing. Use an even number of rounds, because the flow that starts first has an advantage.
 # NODE selects another slotwire binary.
-link=${LINK:-queue-jitter}
-controls=${CONTROLS:-cubic bbr}
-servers=${SERVERS:-node linux}
-rounds=${ROUNDS:-12}
-seconds=${ROUND_SECONDS:-12}
-node=${NODE:-$node_binary}
-# shellcheck source=bench/lib/common.sh
-. "$root/bench/lib/common.sh"
+link=$LINK
+controls=$CONTROLS
+servers=$SERVERS
+rounds=$ROUNDS
+seconds=$ROUND_SECONDS
+node=$NODE
 relay=$build_dir/bench/link-relay
 
 near=swshare-near-$$ far=swshare-far-$$ between=swshare-link-$$

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Times GETs of one value: tcp_links.py HOST PORT BYTES CONNECTIONS SECONDS
+"""Times GETs of one value: client.py HOST PORT BYTES CONNECTIONS SECONDS
 
 Prints, in milliseconds, the three values of tcp-links-bench: the median of each connection's first reply (including the
 handshake), and the median and 95th percentile of the later replies. Then, for the later replies: the error of the
@@ -24,7 +24,7 @@ def answer_ms(link: socket.socket, request: bytes, expected: int, began: float) 
     while got < expected:
         chunk = link.recv(1 << 20)
         if not chunk:
-            raise SystemExit("tcp_links.py: the server has closed the connection")
+            raise SystemExit("client.py: the server has closed the connection")
         got += len(chunk)
     return (time.monotonic() - began) * 1000
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env bash
 # GET response time over bad links with a 40 ms RTT, with CUBIC and BBR: slotwire, its TCP simulator, and Redis on Linux
 # All servers use the same link model (dataplane/tcp/testing/link_model.h). The simulator (rows this_*) runs in virtual
 # time. slotwire on an AF_PACKET port (node_*) and Redis (linux_*) run in real time, through bench/lib/link_relay.c.
@@ -15,18 +14,15 @@
 # so 10 connections need SECONDS_EACH=250. CONTROLS selects the congestion controls, SERVERS the servers, and SEED the
 # packets that the relay drops. LINKS also accepts "long" (300 ms RTT, 1% loss in each direction), for values of up to
 # 100 KB with SECONDS_EACH=100.
-links=${LINKS:-clean reordering loss loss-in-runs tail-loss queue policer few-acks}
-sizes=${SIZES:-14000 100000 1000000}
-connections=${CONNECTIONS:-12}
-seconds=${SECONDS_EACH:-20}
-servers=${SERVERS:-this node linux}
-controls=${CONTROLS:-cubic bbr}
-seed=${SEED:-1}
+links=$LINKS
+sizes=$SIZES
+connections=$CONNECTIONS
+seconds=$SECONDS_EACH
+servers=$SERVERS
+controls=$CONTROLS
+seed=$SEED
 connections_min=10
 [ "$connections" -ge $connections_min ] || die "CONNECTIONS=$connections is too low for a reliable median; use at least $connections_min"
-# shellcheck source=bench/lib/common.sh
-. "$root/bench/lib/common.sh"
-ninja -C "$build_dir" bench/tcp-links-bench bench/link-relay > "$work/build.log" || { cat "$work/build.log"; exit 1; }
 # The relay, servers and clients mostly sleep. Real-time priority keeps other load from delaying their wake-ups.
 chrt -r -p 5 $$ || say "without real-time priority other load on this machine inflates the times"
 

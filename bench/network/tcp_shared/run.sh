@@ -1,18 +1,6 @@
-#!/usr/bin/env bash
 # Response times of several clients that share one simulated link, with CUBIC and BBR, in virtual time
-# Builds its own programs and needs no root.
 # LINES_OF_CLIENTS has one scenario per line: clients, reply bytes, RTT in ms, Mbit/s, queue KB, loss in percent, and
 # the number of competing CUBIC downloads.
-lines=${LINES_OF_CLIENTS:-1 1000000 40 20 600 0 0
-4 1000000 40 20 100 0 0
-4 100000 40 20 100 0 0
-4 1000000 40 20 600 0 0
-2 1000000 40 20 100 0 1
-2 1000000 40 20 600 0 1
-1 1000000 0.2 1000 100 0 0}
-# shellcheck disable=SC2034  # build_node reads them
-build_targets=(bench/tcp-shared-bench)
-build_bench
 
 printf '%7s%9s%5s%8s%9s%7s%8s %-6s%8s%8s%7s%7s%8s%9s\n' clients bytes ms Mbit/s 'queue KB' 'loss %' others TCP reply p95 PING p95 'retx %' 'others %'
 while read -r clients bytes rtt mbit queue loss others; do
@@ -22,4 +10,4 @@ while read -r clients bytes rtt mbit queue loss others; do
     printf '%7s%9s%5s%8s%9s%7s%8s %-6s%8s%8s%7s%7s%8s%9s\n' "$clients" "$bytes" "$rtt" "$mbit" "$queue" "$loss" "$others" "$control" \
       "$answer" "$answer95" "$ping" "$ping95" "$twice" "$theirs"
   done
-done <<< "$lines"
+done <<< "$LINES_OF_CLIENTS"

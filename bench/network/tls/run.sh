@@ -1,19 +1,14 @@
-#!/usr/bin/env bash
 # TLS 1.3 compared with Redis: GET cost, handshake rate and its effect on other clients, memory per idle connection
 # ROUNDS=0 skips the in-process rows.
-. "$root/bench/lib/common.sh"
 
-requests=${REQUESTS:-2000000} new=${NEW:-3000} idle=${IDLE:-10000} rounds=${ROUNDS:-5}
+requests=$REQUESTS new=$NEW idle=$IDLE rounds=$ROUNDS
 "$root/tests/lib/certificates" "$work/tls"
 files=(tls-cert-file "$work/tls/node.crt" tls-key-file "$work/tls/node.key" tls-ca-cert-file "$work/tls/ca.crt")
 client=(--tls --cacert "$work/tls/ca.crt" --cert "$work/tls/client.crt" --key "$work/tls/client.key" -p 7000)
-export SLOTWIRE_LAB=bench-tls SLOTWIRE_EXTRA="tls-port 7000;idle adaptive;maxclients 20000"
+export SLOTWIRE_EXTRA="tls-port 7000;idle adaptive;maxclients 20000"
 for ((i = 0; i < ${#files[@]}; i += 2)); do SLOTWIRE_EXTRA+=";${files[i]} ${files[i + 1]}"; done
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
 declare -A result
 
-rss() { awk '/^VmRSS/ {print $2 * 1024}' "/proc/$1/status"; }
 benchmark=(timeout 600 taskset -c 1 redis-benchmark "${client[@]}" -d 32 -r 100000)
 
 # lcore_of PID: prints the thread ID of a node's first lcore, or nothing for Redis.

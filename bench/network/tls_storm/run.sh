@@ -1,20 +1,15 @@
-#!/usr/bin/env bash
 # Thousands of TLS clients reconnect at once after a failover, with and without tickets: slotwire and Valkey
 #
 # Each server is a cluster of a primary and a replica. All of its threads run on CPU 0, and the clients on CPU 1.
 # SERVERS can also have "kernel", for nic kernel. VALKEY is the path of valkey-server.
-# shellcheck disable=SC2154,SC1091  # scripts/bench sources this file
-. "$root/bench/lib/common.sh"
 
-clients=${CLIENTS:-5000} servers=${SERVERS:-tap valkey} valkey=${VALKEY:-}
+clients=$CLIENTS servers=$SERVERS valkey=$VALKEY
 ulimit -n $((clients + 12000))
 "$root/tests/lib/certificates" "$work/tls"
 settings="tls-replication yes;tls-cert-file $work/tls/node.crt;tls-key-file $work/tls/node.key"
 settings+=";tls-ca-cert-file $work/tls/ca.crt;maxclients $((clients + 100));tcp-backlog 8192;repl-diskless-sync-delay 0"
 settings+=";tls-port 7000;cluster-enabled yes;cluster-node-timeout 15000"
-export SLOTWIRE_LAB=bench-storm SLOTWIRE_EXTRA="$settings;tls-ticket-peers node"
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
+export SLOTWIRE_EXTRA="$settings;tls-ticket-peers node"
 declare -A seconds
 
 cli() { "${inside[@]}" redis-cli -h "$@"; }

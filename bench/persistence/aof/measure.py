@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""The measurements of bench/persistence/aof/run.sh, which runs this in a lab: aof.py CLIENT DISK ROUNDS DURATION DEEP ADDED_MS...
+"""The measurements of run.sh, which runs this in a lab: measure.py CLIENT DISK ROUNDS DURATION DEEP ADDED_MS...
 
-Node 5 is standalone, like Valkey. Nodes 1 to 4 are the cluster of sync_replication.py. DISK is the file of slow_sync.c.
-Prints JSON for aof_report.py: the values of each quantity, by the added time."""
+Node 5 is standalone, like Valkey. Nodes 1 to 4 are the cluster of bench/replication/sync/measure.py. DISK is the file of slow_sync.c.
+Prints JSON for report.py: the values of each quantity, by the added time."""
 import itertools
 import json
 import mmap

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""aof_report.py PLOT: reads the output of aof.py, prints a table and one line per figure, and draws the SVG file PLOT."""
+"""report.py PLOT: reads the output of measure.py, prints a table and one line per figure, and draws the SVG file PLOT."""
 import itertools
 import json
 import math

@@ -1,16 +1,13 @@
-#!/usr/bin/env bash
 # Cost of durable writes: throughput and latency by appendfsync and by the duration of a sync, for slotwire and Valkey
 #
 # ADDED_MS lists the times that are added to every sync; 0 is the real disk. Each of ROUNDS rounds measures every load for
 # DURATION seconds. DEEP is the pipeline depth that keeps enough requests in flight to cover a sync. The files are in /tmp.
 # The plot is written to aof.svg in the build directory. SLOTWIRE_BUILD selects an existing build directory.
-. "$root/bench/lib/common.sh"
 
-rounds=${ROUNDS:-3} duration=${DURATION:-1} added_ms=${ADDED_MS:-0 1 2 5} deep=${DEEP:-256} valkey=${VALKEY:-}
-export SLOTWIRE_LAB=bench-aof SLOTWIRE_LAB_DIR=$work/lab SLOTWIRE_LAB_TMPFS=''
+rounds=$ROUNDS duration=$DURATION added_ms=$ADDED_MS deep=$DEEP valkey=$VALKEY
+export SLOTWIRE_LAB_DIR=$work/lab SLOTWIRE_LAB_TMPFS=''
 export SLOTWIRE_EXTRA="cluster-enabled yes;cluster-allow-replica-migration no;repl-diskless-sync-delay 0;\
 auto-aof-rewrite-percentage 0" SLOTWIRE_EXTRA_5="cluster-enabled no"
-lab() { "$root/scripts/lab" "$@"; }
 
 [ "$(stat -f -c %T "$work")" != tmpfs ] || die "/tmp is a tmpfs, but this benchmark needs a disk there"
 find_valkey
@@ -20,7 +17,6 @@ module=$(realpath -e "$build_dir/bench/slow_sync.so")
 truncate -s 4096 "$work/disk"
 slowed=(env "LD_PRELOAD=$module" "SLOW_SYNC=$work/disk")
 "${slowed[@]}" "$root/scripts/lab" up 5 bench
-trap 'lab down; bench_end' EXIT
 
 # Valkey is on the same bridge. Like slotwire, it serves on CPU 0 and has its background threads on CPU 1.
 ip netns add swbench-aof; namespaces+=(swbench-aof)

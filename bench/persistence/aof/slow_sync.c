@@ -1,5 +1,5 @@
 /* An LD_PRELOAD module that adds time to every fsync() and fdatasync(), and measures them.
- * SLOW_SYNC names a file that holds a struct slow_sync, which the servers share with bench/persistence/aof/measure.py.
+ * SLOW_SYNC names a file that holds a struct slow_sync, which the servers share with measure.py.
  */
 #include <errno.h>
 #include <fcntl.h>

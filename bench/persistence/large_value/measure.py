@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""One measurement of large-value.sh on two empty cluster nodes.
+"""One measurement of run.sh on two empty cluster nodes.
 
-large_value.py ADDRESS ADDRESS TYPE ELEMENTS
+measure.py ADDRESS ADDRESS TYPE ELEMENTS
 
 Prints one line for each phase: its name, the longest write and the p99 in ms, its seconds, and the number of writes."""
 import itertools

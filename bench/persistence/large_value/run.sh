@@ -1,13 +1,10 @@
-#!/usr/bin/env bash
 # The longest write to one value of ELEMENTS elements while BGSAVE or a migration sends it, next to Valkey
 #
 # Every measurement gets a new pair of servers, each with one CPU for all its threads and child processes.
 # VALKEY is the path of valkey-server, or "no".
-. "$root/bench/lib/common.sh"
 . "$root/bench/lib/pair.sh"
 
-types=${TYPES:-hash hash_ttl set zset list stream} elements=${ELEMENTS:-3000000} valkey=${VALKEY:-}
-export SLOTWIRE_LAB=bench-value
+types=$TYPES elements=$ELEMENTS valkey=$VALKEY
 export SLOTWIRE_EXTRA="cluster-enabled yes;cluster-node-timeout 60000;cluster-allow-replica-migration no"
 
 find_valkey

@@ -1,9 +1,7 @@
-#!/usr/bin/env bash
 # RDB loading speed in keys per second of CPU time, compared with Redis, on files that Redis saved
 # KINDS="zsets lists" selects some of the data types.
-. "$root/bench/lib/common.sh"
 
-keys=${KEYS:-2000000}
+keys=$KEYS
 port=7399
 cli() { timeout 300 redis-cli -p $port "$@"; }
 serve() {
@@ -23,7 +21,7 @@ fill_lists() { lua "for m = 1, 20 do redis.call('RPUSH', 'list:' .. i, 'element:
 fill_streams() { lua "for m = 1, 5 do redis.call('XADD', 'stream:' .. i, i .. '-' .. m, 'field', i * m) end" $((keys / 20)); }
 
 printf '\n%-10s %10s %14s %14s %8s %12s %8s\n' "" keys "slotwire /s" "Redis /s" ratio "two threads" "serial"
-for kind in ${KINDS:-strings expiring hashes sets zsets lists streams}; do
+for kind in $KINDS; do
   rm -f "$work/dump.rdb"
   serve
   "fill_$kind"

@@ -1,8 +1,6 @@
-#!/usr/bin/env bash
 # Snapshot speed in keys per second of CPU time, compared with SAVE in Redis, and the length of its time slices
-. "$root/bench/lib/common.sh"
 
-keys=${KEYS:-2000000}
+keys=$KEYS
 port=7399
 cli() { timeout 300 redis-cli -p $port "$@"; }
 cpu() { cli info cpu | tr -d '\r' | awk -F: '/^used_cpu_(sys|user):/ {s += $2} END {print s}'; }

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Plays the primary of the lab's node 1, and sends it a recorded stream as fast as it reads. For apply.sh.
+"""Plays the primary of the lab's node 1, and sends it a recorded stream as fast as it reads. For run.sh.
 
-apply_primary.py FILE [read]
+primary.py FILE [read]
 
 Prints the seconds until the replica has acknowledged the stream. With "read", a client sends GETs to the replica
 meanwhile, one a millisecond, and their median and 99th percentile latency in microseconds follow."""

@@ -1,4 +1,3 @@
-#!/usr/bin/env bash
 # Applying a recorded stream with one lcore and with two, its serial CPU time, and Valkey's AOF replay
 #
 # The stream is replayed as an AOF, through the code that applies a primary's stream, so that no sender takes a CPU.
@@ -6,13 +5,9 @@
 # For set, a second table has a replica that receives it over TAP, from a sender that shares the two CPUs.
 # KINDS: set (1 million keys, mostly overwritten), insert (new keys), hset, multi (transactions of two SETs in different
 # slots), setbit (1,000 bitmaps of 125 KB), flushdb (after every nine SETs). VALKEY is the path of valkey-server, or "no".
-. "$root/bench/lib/common.sh"
 
-commands=${COMMANDS:-5000000} runs=${RUNS:-3} valkey=${VALKEY:-}
-export SLOTWIRE_LAB=bench-apply
-lab() { "$root/scripts/lab" "$@"; }
+commands=$COMMANDS runs=$RUNS valkey=$VALKEY
 cli() { lab exec redis-cli -h 10.77.0.1 "$@" | tr -d '\r'; }
-trap 'lab down; bench_end' EXIT
 [ "$valkey" = no ] || find_valkey
 loaded_s() { sed -nE 's/.*DB loaded from append only file: ([0-9.]+) seconds.*/\1/p' | tail -n 1; }
 
@@ -77,7 +72,7 @@ theirs() {
 
 printf '\n%-8s %9s %9s %9s %8s %8s %10s %8s %9s %14s\n' "" commands "1 lcore" "2 lcores" speedup "2 nodes" "serial ns" \
   "read ns" Valkey "Valkey/1 lcore"
-for kind in ${KINDS:-set insert hset multi setbit flushdb}; do
+for kind in $KINDS; do
   wanted=$commands
   [ "$kind" != setbit ] || wanted=$((commands / 5))
   [ "$kind" != flushdb ] || wanted=$((commands / 25))

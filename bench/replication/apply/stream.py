@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Writes a command stream for apply.sh to standard output, and its number of commands to standard error.
+"""Writes a command stream for run.sh to standard output, and its number of commands to standard error.
 
-apply_stream.py KIND COMMANDS
+stream.py KIND COMMANDS
 
 Keys have 16 bytes and values 32. The keys are random, but the same in every run."""
 import random

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""resync_plot.py SERIES...: draws the write rate around a full resync as SVG, with one panel for each data size.
-The files come from resync_load.py and are named MEGABYTES-SERVER.json."""
+"""plot.py SERIES...: draws the write rate around a full resync as SVG, with one panel for each data size.
+The files come from measure.py and are named MEGABYTES-SERVER.json."""
 import json
 import sys
 from pathlib import Path

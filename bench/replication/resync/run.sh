@@ -1,13 +1,11 @@
-#!/usr/bin/env bash
 # Write rate during a full resync and a slow backup, and the duration and memory of a resync, next to Valkey
 #
 # MB lists the sizes of the data set, in random values of SIZE bytes. The primary, the replica and the clients share
 # this machine's CPUs. Limits and compression have their defaults. DIRECTIVES adds to slotwire's. The plot goes to PLOT.
-. "$root/bench/lib/common.sh"
 . "$root/bench/lib/pair.sh"
 
-sizes=${MB:-500 5000} size=${SIZE:-200} plot=${PLOT:-$build_dir/resync.svg} valkey=${VALKEY:-}
-export SLOTWIRE_LAB=bench-resync SLOTWIRE_EXTRA="repl-diskless-sync-delay 0;empty-primary-restart serve${DIRECTIVES:+;$DIRECTIVES}"
+sizes=$MB size=$SIZE plot=$PLOT valkey=$VALKEY
+export SLOTWIRE_EXTRA="repl-diskless-sync-delay 0;empty-primary-restart serve${DIRECTIVES:+;$DIRECTIVES}"
 
 find_valkey
 servers=(slotwire)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""One case of scrub.sh, on two empty nodes. Prints lines "quantity value unit".
+"""One case of run.sh, on two empty nodes. Prints lines "quantity value unit".
 
-scrub.py PREFIX KEYS PAIRS
+measure.py PREFIX KEYS PAIRS
 
 docs/performance/method.md defines the quantities."""
 import statistics

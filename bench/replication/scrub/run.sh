@@ -1,15 +1,10 @@
-#!/usr/bin/env bash
 # Replica scrub: finding four damaged keys among ten million, and the throughput that clients lose during a scrub
 #
 # CASES: "spread" has keys in all slots, and "tagged" has them all in one. The primary runs on CPU 0. The replica and
 # the clients share CPU 1.
-. "$root/bench/lib/common.sh"
 
-cases=${CASES:-spread tagged} keys=${KEYS:-10000000} pairs=${PAIRS:-40}
-export SLOTWIRE_LAB=bench-scrub
+cases=$CASES keys=$KEYS pairs=$PAIRS
 export SLOTWIRE_EXTRA="repl-diskless-sync-delay 0;client-output-buffer-limit replica 0 0 0;save \"\""
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
 
 for case in $cases; do
   case $case in

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""One case of standby.sh, on empty nodes. docs/performance/standby.md defines the quantities.
+"""One case of run.sh, on empty nodes. docs/performance/standby.md defines the quantities.
 
-standby_cases.py CASE RELAY KEYS [--simulated]"""
+cases.py CASE RELAY KEYS [--simulated]"""
 import contextlib
 import itertools
 import os

@@ -1,16 +1,11 @@
-#!/usr/bin/env bash
 # A standby at another site: lag, first copy, failovers, switchovers, failback, and the cost for the active site
 #
 # docs/performance/standby.md describes the CASES. With SLOTWIRE_NODESIM, the case "kills" runs in the simulator.
-. "$root/bench/lib/common.sh"
 
-cases=${CASES:-lag failover switchover kills copy lossy_copy cost shard_cost one_feed} keys=${KEYS:-1000000}
-need_packages nftables
+cases=$CASES keys=$KEYS
 export SLOTWIRE_LAB=bench-standby-$$
-export SLOTWIRE_EXTRA="cluster-node-timeout 2000;repl-backlog-size ${BACKLOG:-64mb};packet-buffers 32768"
+export SLOTWIRE_EXTRA="cluster-node-timeout 2000;repl-backlog-size $BACKLOG;packet-buffers 32768"
 SLOTWIRE_EXTRA+=";user link on >secret %R~* +info +cluster;site-user link;site-password secret"
-lab() { "$root/scripts/lab" "$@"; }
-trap 'lab down; bench_end' EXIT
 
 for case in $cases; do
   measure=(python3 "$root/bench/replication/standby/cases.py" "$case" "$build_dir/bench/link-relay" "$keys")

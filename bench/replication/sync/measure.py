@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The measurements of bench/replication/sync/run.sh, which runs this in a lab: sync_replication.py CLIENT ROUNDS DURATION FAILOVERS.
+"""The measurements of run.sh, which runs this in a lab: measure.py CLIENT ROUNDS DURATION FAILOVERS.
 
 Node 1 is the primary under test and node 4 its replica. Node 5 becomes a second replica for the failovers. Nodes 2 and 3
 are the other voters, and each has one slot that no key uses. Prints one line "QUANTITY VALUE UNIT" per measurement."""

@@ -1,20 +1,15 @@
-#!/usr/bin/env bash
 # Cost of synchronous replication: throughput, latency and failover time, against asynchronous replication and Valkey's WAIT
 #
 # Each of ROUNDS rounds measures every load for DURATION seconds. FAILOVERS primaries are killed in each mode.
-. "$root/bench/lib/common.sh"
 
-rounds=${ROUNDS:-5} duration=${DURATION:-1} failovers=${FAILOVERS:-5} valkey=${VALKEY:-}
-export SLOTWIRE_LAB=bench-sync
+rounds=$ROUNDS duration=$DURATION failovers=$FAILOVERS valkey=$VALKEY
 export SLOTWIRE_EXTRA="cluster-enabled yes;cluster-node-timeout 5000;cluster-allow-replica-migration no;\
 repl-diskless-sync-delay 0"
-lab() { "$root/scripts/lab" "$@"; }
 
 find_valkey
 client=$(dirname "$valkey")/valkey-benchmark
 [[ $("$client" --help 2>&1) == *"command sequence"* ]] || die "needs valkey-benchmark 9 or later next to valkey-server"
 lab up 5 bench
-trap 'lab down; bench_end' EXIT
 
 # Valkey's primary and replica are on the same bridge as slotwire's, each behind a veth pair.
 for i in 1 2; do

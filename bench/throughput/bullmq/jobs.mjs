@@ -1,4 +1,4 @@
-// bullmq.mjs PORT JOBS: adds and completes that many jobs, 500 at a time. See bullmq.sh.
+// jobs.mjs PORT JOBS: adds and completes that many jobs, 500 at a time. See run.sh.
 import { Queue, Worker } from "bullmq";
 import Redis from "ioredis";
 

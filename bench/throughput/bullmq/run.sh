@@ -1,16 +1,12 @@
-#!/usr/bin/env bash
 # BullMQ's jobs per second of the server's user time, next to Valkey 9.1 and Redis 8.8
 #
 # One Node.js process adds and completes JOBS jobs in each round. All servers use kernel sockets, and share one CPU with
 # the client under SCHED_BATCH, so that they get full batches and slotwire rarely polls. Needs npm and micromamba.
 # PREFIX is the prefix of the queue's keys. AGAINST is a second slotwire binary.
-# shellcheck source=bench/lib/common.sh
-. "$root/bench/lib/common.sh"
 # shellcheck source=tests/interop/packages.sh
 . "$root/tests/interop/packages.sh"
 
-jobs=${JOBS:-20000} rounds=${ROUNDS:-5} against=${AGAINST:-} prefix=${PREFIX:-}
-[ -n "$prefix" ] || prefix='{bull}'
+jobs=$JOBS rounds=$ROUNDS against=$AGAINST
 read -r -a servers <<< "valkey-9.1 redis-8.8 slotwire${against:+ against}"
 ns=swbench-$$
 inside=(ip netns exec "$ns" taskset -c 0 chrt -b 0)
@@ -41,7 +37,7 @@ for i in "${!servers[@]}"; do server_start "${servers[i]}" $((7000 + i)); done
 for ((round = 0; round < rounds; round++)); do
   for i in "${!servers[@]}"; do
     before=$(user_ticks "${servers[i]}")
-    PREFIX=$prefix "${inside[@]}" node "$work/jobs.mjs" $((7000 + i)) "$jobs"
+    "${inside[@]}" node "$work/jobs.mjs" $((7000 + i)) "$jobs"
     ticks=$(($(user_ticks "${servers[i]}") - before))
     [ "$ticks" -gt 0 ] || die "JOBS=$jobs is too few to measure"
     echo $((jobs * $(getconf CLK_TCK) / ticks)) >> "$work/${servers[i]}/rates"

@@ -1,16 +1,14 @@
-#!/usr/bin/env bash
 # Throughput per core of commands that the suite lacks, at pipeline depth 16: slotwire and Redis with the same client
-. "$root/bench/lib/common.sh"
 
 # The client is slotwire-loadgen on core 1, the server has core 0. To the node it speaks by virtio-user and vhost, to Redis
 # by a TAP device: the kernel's half of a packet's way in is then done on the client's core, which is to Redis's advantage.
 # What counts is the time for which the server ran, all its threads together: neither a slow client nor a machine with other
 # work changes it much. Each command is measured at both, one after the other, in each round.
-keys=${KEYS:-20000} seconds=${SECONDS_PER_RUN:-1} rounds=${ROUNDS:-1} only=${ONLY:-.}
+keys=$KEYS seconds=$SECONDS_PER_RUN rounds=$ROUNDS only=$ONLY
 need_hugepages 256
 socket=$work/vhost.sock
 ns=swbench-$$
-namespaces=("$ns")
+namespaces+=("$ns")
 in_ns() { ip netns exec "$ns" "$@"; }
 
 generate() { # NIC NETWORK COMMAND PREFIX...

@@ -1,8 +1,8 @@
-"""Workload and report of bench/throughput/commands/run.sh.
+"""Workload and report of run.sh.
 
-commands.py data N     print the data set as RESP: N small values of each type, and one large value of some types
-commands.py list       print FAMILY and a command per line, for slotwire-loadgen; each '#' is a number from 1000000 up
-commands.py table      print the report from tab-separated lines: family, command, slotwire's rate, Redis's rate"""
+workload.py data N     print the data set as RESP: N small values of each type, and one large value of some types
+workload.py list       print FAMILY and a command per line, for slotwire-loadgen; each '#' is a number from 1000000 up
+workload.py table      print the report from tab-separated lines: family, command, slotwire's rate, Redis's rate"""
 import hashlib
 import math
 import statistics

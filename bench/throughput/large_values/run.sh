@@ -1,4 +1,3 @@
-#!/usr/bin/env bash
 # GET and SET of 512 B to 1 MB values in Gbit/s, with and without TLS: next to testpmd on vhost, and to Valkey on TAP
 #
 # The server has core 0 and the client core 1. Rates count the bytes of the values, and all bytes of testpmd's frames.
@@ -10,15 +9,12 @@
 #   take turns, and a ratio compares two consecutive runs.
 # Figures are medians of ROUNDS runs, by default 3 on vhost and 7 on TAP. "range" is the lowest and highest ratio.
 # VALKEY is the path of valkey-server; by default it is taken from PATH or installed from conda-forge.
-# shellcheck disable=SC2154  # scripts/bench defines root, build_dir and node_binary
-# shellcheck source=bench/lib/common.sh
-. "$root/bench/lib/common.sh"
 
-read -ra ports <<< "${PORTS:-vhost tap}"
-read -ra sizes <<< "${SIZES:-512 4096 16384 65536 262144 1048576}"
-read -ra modes <<< "${MODES:-plain tls}"
-read -ra commands <<< "${COMMANDS:-get set}"
-rounds=${ROUNDS:-} seconds=${SECONDS_PER_RUN:-0.25} data_mb=${DATA_MB:-64} valkey=${VALKEY:-}
+read -ra ports <<< "$PORTS"
+read -ra sizes <<< "$SIZES"
+read -ra modes <<< "$MODES"
+read -ra commands <<< "$COMMANDS"
+rounds=$ROUNDS seconds=$SECONDS_PER_RUN data_mb=$DATA_MB valkey=$VALKEY
 socket=$work/vhost.sock
 client_ns=swlarge-$$ server_ns=swlarge-$$-valkey
 

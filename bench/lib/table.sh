@@ -1,0 +1,56 @@
+# Reads bench/benchmarks.txt for scripts/bench. A field's value is a list of shell words, which may use variables.
+# The benchmarks run in the same shell, so all global names here start with "table_".
+table_file=$root/bench/benchmarks.txt
+table_fields='run|needs|builds|packages|settings|nodes|servers|exports|launcher|alias|label'
+table_names=()
+declare -A table_text # by "NAME FIELD"; the summary counts as a field
+
+table_load() {
+  local line number=0 name='' field=''
+  while IFS= read -r line; do
+    number=$((number + 1))
+    if [[ -z $line || $line == '#'* ]]; then
+      continue
+    elif [[ $line =~ ^([a-z0-9-]+):\ (.+) ]]; then
+      name=${BASH_REMATCH[1]} field=''
+      [ -z "${table_text[$name summary]:-}" ] || die "$table_file:$number: '$name' has a row already"
+      table_names+=("$name")
+      table_text[$name summary]=${BASH_REMATCH[2]}
+    elif [[ -n $name && $line =~ ^\ \ ($table_fields)\ +(.+) ]]; then
+      field=${BASH_REMATCH[1]}
+      table_text[$name $field]+=${BASH_REMATCH[2]}$'\n'
+    elif [[ -n $field && $line =~ ^\ \ \ +(.+) ]]; then
+      table_text[$name $field]+=${BASH_REMATCH[1]}$'\n'
+    else
+      die "$table_file:$number: expected 'NAME: SUMMARY', or two spaces and a field (${table_fields//|/, }) with its value"
+    fi
+  done < "$table_file"
+}
+
+# table_get NAME FIELD: sets table_value to the field's text. An alias inherits the fields that it lacks, and its
+# settings follow those of its target.
+table_get() {
+  local target=${table_text[$1 alias]:-} own=${table_text[$1 $2]:-} inherited
+  inherited=${table_text[${target%$'\n'} $2]:-}
+  table_value=${own:-$inherited}
+  [ "$2" != settings ] || table_value=$inherited$own
+}
+
+# table_expand NAME FIELD [ARGUMENT...]: sets table_words to the field's words, in which "$@" stands for the arguments.
+table_expand() {
+  table_get "$1" "$2"
+  shift 2
+  eval "table_words=($table_value)"
+}
+
+# table_defaults_load NAME: sets table_defaults to the default of each setting.
+table_defaults_load() {
+  local word
+  declare -gA table_defaults=()
+  table_expand "$1" settings
+  for word in "${table_words[@]}"; do
+    [[ $word =~ ^[A-Z][A-Z0-9_]*= ]] || die "$table_file: the setting '$word' of '$1' is not NAME=DEFAULT"
+    # shellcheck disable=SC2034  # scripts/bench reads it
+    table_defaults[${word%%=*}]=${word#*=}
+  done
+}
