@@ -1,17 +1,14 @@
 #!/usr/bin/env python3
 """Checks the constants and INFO field names that a tool copies from the node because it cannot include them."""
 import re
-import sys
 import unittest
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
-sys.dont_write_bytecode = True
-sys.path += [str(ROOT / "tools/accept")]
-import accept_checks  # noqa: E402
-import accept_problems  # noqa: E402
+from tools.accept import checks, problems
 
-BENCHMARK, ACCEPT, TOOL = "tools/benchmark/benchmark_", "tools/accept/accept_", "main/cluster_tool/"
+ROOT = Path(__file__).resolve().parent.parent
+
+BENCHMARK, ACCEPT, TOOL = "tools/benchmark/", "tools/accept/", "main/cluster_tool/"
 GENERATOR = "tools/loadgen/options.c"
 
 
@@ -51,7 +48,7 @@ class Constants(unittest.TestCase):
     def test_slots(self) -> None:
         slots = constant("common/keyhash.h", "SLOTS")
         self.assertEqual(constant(BENCHMARK + "servers.py", "SLOTS"), slots)
-        self.assertEqual(accept_checks.SLOTS, slots)
+        self.assertEqual(checks.SLOTS, slots)
         self.assertEqual(values(TOOL + "tool_survey.c", r"SLOTSRANGE 0 (\d+)"), [slots - 1])
 
     def test_directives(self) -> None:
@@ -99,7 +96,7 @@ class Constants(unittest.TestCase):
     def test_offload_bits(self) -> None:
         names = {"checksums": "TX_CHECKSUM", "TSO": "TX_TSO", "multi-segment TX": "TX_MULTI_SEG", "RSS hash": "RX_HASH",
                  "RSS": "RX_STEERED", "scattered RX": "RX_SCATTER"}
-        for bit, name in accept_checks.OFFLOADS.items():
+        for bit, name in checks.OFFLOADS.items():
             self.assertEqual([bit], values("common/net/port.h", rf"PORT_{names[name]} = (1 << \d+)"), name)
 
     def test_info_fields(self) -> None:
@@ -109,7 +106,7 @@ class Constants(unittest.TestCase):
         for path in *ROOT.glob("dataplane/**/*.c"), *ROOT.glob("controlplane/**/*.c"), *ROOT.glob("main/*.c"):
             if not path.name.endswith("_test.c"):
                 known.update(re.findall(r'(?:"|\\n)(\w+)[:"]', path.read_text()))
-        used = {*accept_problems.ERROR_COUNTERS, *accept_problems.FALLBACK_FIELDS, *accept_problems.DROP_COUNTERS}
+        used = {*problems.ERROR_COUNTERS, *problems.FALLBACK_FIELDS, *problems.DROP_COUNTERS}
         for name in ACCEPT + "checks.py", BENCHMARK + "evidence.py", BENCHMARK + "servers.py":
             calls = r'\b(?:increase\(|busy\(|number\([\w.]+, |(?:info"\]|info|before|after)\.get\()"(\w+)"'
             found = re.findall(calls, (ROOT / name).read_text())

@@ -9,13 +9,13 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
 
-from benchmark_evidence import Interval, Link, make_trial, small_page_roles
-from benchmark_options import WORKLOADS, Failure, parse_options
-from benchmark_page import render_page
-from benchmark_plan import Setup, estimate_seconds, fit_time_limit, lcore_counts, plan_setups, share_cores
-from benchmark_search import Outcome, Trial, explain, meets, name_limit, search, wire_limit
-from benchmark_servers import Servers
-from benchmark_text import comparison_scope, results_text
+from tools.benchmark.evidence import Interval, Link, make_trial, small_page_roles
+from tools.benchmark.options import WORKLOADS, Failure, parse_options
+from tools.benchmark.page import render_page
+from tools.benchmark.plan import Setup, estimate_seconds, fit_time_limit, lcore_counts, plan_setups, share_cores
+from tools.benchmark.search import Outcome, Trial, explain, meets, name_limit, search, wire_limit
+from tools.benchmark.servers import Servers
+from tools.benchmark.text import comparison_scope, results_text
 
 OVERLOADED = Trial(1200, 1000, 50000, generator_busy=0.3, busy=[0.4, 0.4], commands=[500, 500], rss=True)
 VHOST_POINT = dict(series="slotwire over vhost", peer=False, path="DPDK, vhost", client="DPDK, virtio-user, 1 CPU", lcores=1,

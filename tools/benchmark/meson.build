@@ -1,10 +1,10 @@
 # slotwire-benchmark is installed as one file, like slotwire-accept, so its modules share one namespace. They may use only
 # the standard library of Python 3.9.
 configure_file(output: 'slotwire-benchmark', capture: true,
-  input: ['benchmark_options.py', 'benchmark_search.py', 'benchmark_text.py', 'benchmark_plan.py', 'benchmark_evidence.py',
-          'benchmark_hardware.py', 'benchmark_agent.py', 'benchmark_machine.py', 'benchmark_servers.py',
-          'benchmark_page.py', 'slotwire_benchmark.py'],
-  command: ['sed', '-e', '1i #!/usr/bin/env python3', '-e', '/^#!/d', '-e', '/^from benchmark_/d',
+  input: ['options.py', 'search.py', 'text.py', 'plan.py', 'evidence.py',
+          'hardware.py', 'agent.py', 'machine.py', 'servers.py',
+          'page.py', '__main__.py'],
+  command: ['sed', '-e', '1i #!/usr/bin/env python3', '-e', '/^#!/d', '-e', '/^from tools[.]/d',
             '-e', 's/^VERSION = .*/VERSION = "' + meson.project_version() + '"/', '@INPUT@'],
   install_dir: get_option('bindir'), install_mode: 'rwxr-xr-x', install_tag: 'config')
 if cmocka.found()

@@ -112,9 +112,9 @@ def test_access():
         leave_behind_input(node, lambda: Client(host.ip))
         leave_behind_input(node, lambda: tls_client(host.ip))
 
-        report = subprocess.run([sys.executable, "-B", os.path.join(cluster.ROOT, "tools/accept/slotwire_accept.py"),
+        report = subprocess.run([sys.executable, "-B", "-m", "tools.accept",
                                  host.ip, "--max-size", "2000", "--timeout", "120", "--report", os.devnull],
-                                stdout=subprocess.PIPE, text=True).stdout
+                                cwd=cluster.ROOT, stdout=subprocess.PIPE, text=True).stdout
         expect(report, re.findall(r"^SKIP  (.*?) +the node uses the host's network", report, re.M),
                ["link", "IPv6", "driver fallbacks", "errors", "drops"])
 

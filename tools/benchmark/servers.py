@@ -6,12 +6,12 @@ import secrets
 import time
 from typing import Any, Callable, NamedTuple
 
-from benchmark_evidence import LOG_IN_FLIGHT, Interval, Link, info_number, make_trial, small_page_roles
-from benchmark_machine import Machine
-from benchmark_options import Failure, Workload
-from benchmark_plan import Setup
-from benchmark_search import Trial
-from benchmark_text import counted
+from tools.benchmark.evidence import LOG_IN_FLIGHT, Interval, Link, info_number, make_trial, small_page_roles
+from tools.benchmark.machine import Machine
+from tools.benchmark.options import Failure, Workload
+from tools.benchmark.plan import Setup
+from tools.benchmark.search import Trial
+from tools.benchmark.text import counted
 
 SLOTS = 16384
 WAIT_SECONDS = 120

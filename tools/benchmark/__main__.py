@@ -11,14 +11,14 @@ import time
 from pathlib import Path
 from typing import Any
 
-from benchmark_agent import STOP_SIGNALS, ignore_signals, interrupt_once, serve_agent
-from benchmark_machine import Lost, Machine
-from benchmark_options import VERSION, WORKLOADS, Failure, parse_options
-from benchmark_page import render_page
-from benchmark_plan import Setup, estimate_seconds, fit_time_limit, lcore_counts, plan_setups, share_cores, trials_per_point
-from benchmark_search import Trial, explain, name_limit, search
-from benchmark_servers import Servers, machine_port, port_directives
-from benchmark_text import median_and_spread, results_text, short_rate
+from tools.benchmark.agent import STOP_SIGNALS, ignore_signals, interrupt_once, serve_agent
+from tools.benchmark.machine import Lost, Machine
+from tools.benchmark.options import VERSION, WORKLOADS, Failure, parse_options
+from tools.benchmark.page import render_page
+from tools.benchmark.plan import Setup, estimate_seconds, fit_time_limit, lcore_counts, plan_setups, share_cores, trials_per_point
+from tools.benchmark.search import Trial, explain, name_limit, search
+from tools.benchmark.servers import Servers, machine_port, port_directives
+from tools.benchmark.text import median_and_spread, results_text, short_rate
 
 GENERATOR_LCORES = 16  # by default; some NICs have no more queues
 

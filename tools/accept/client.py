@@ -10,8 +10,8 @@ import struct
 import time
 from typing import List, NamedTuple, Optional, Sequence, Set, Union
 
-from accept_problems import REMEDY_CLOSED, REMEDY_CORRUPT, REMEDY_PATH, REMEDY_STALL
-from accept_problems import NoRoute, OutOfTime, Problem, Refusal, Stall
+from tools.accept.problems import REMEDY_CLOSED, REMEDY_CORRUPT, REMEDY_PATH, REMEDY_STALL
+from tools.accept.problems import NoRoute, OutOfTime, Problem, Refusal, Stall
 
 KB, MB = 1 << 10, 1 << 20
 CHECKS_TIMEOUTS = 17  # the time for the checks, in units of --timeout; the counters and the cleanup get ATTEMPTS each

@@ -2,8 +2,8 @@
 import textwrap
 from typing import Any
 
-from benchmark_options import WORKLOADS
-from benchmark_search import GENERATOR, IMBALANCE, LCORES, RSS, SERIAL, UNDETERMINED, WIRE
+from tools.benchmark.options import WORKLOADS
+from tools.benchmark.search import GENERATOR, IMBALANCE, LCORES, RSS, SERIAL, UNDETERMINED, WIRE
 
 Point = dict[str, Any]
 TERMINAL_COLUMNS = 100

@@ -2,8 +2,8 @@
 import re
 from typing import Any, NamedTuple, Optional
 
-from benchmark_plan import Setup
-from benchmark_search import UNEVEN, Trial, packet_count, wire_limit
+from tools.benchmark.plan import Setup
+from tools.benchmark.search import UNEVEN, Trial, packet_count, wire_limit
 
 LOG_IN_FLIGHT = 1 << 20  # bytes of the log by which a reader that keeps up may still lag
 

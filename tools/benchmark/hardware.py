@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from benchmark_options import number_list
+from tools.benchmark.options import number_list
 
 
 def read_text(path: str) -> str:

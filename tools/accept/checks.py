@@ -11,9 +11,9 @@ import statistics
 import time
 from typing import Dict, Iterable, List, Optional, Set, Tuple
 
-from accept_client import ATTEMPTS, KB, MB, Address, Connection, Network, Word, encode, printable
-from accept_problems import ERROR_COUNTERS, FALLBACK_FIELDS, REMEDY_MTU, REMEDY_PATH, REPORT_IT
-from accept_problems import NoRoute, OutOfTime, Problem, Refusal, Skip, Stall
+from tools.accept.client import ATTEMPTS, KB, MB, Address, Connection, Network, Word, encode, printable
+from tools.accept.problems import ERROR_COUNTERS, FALLBACK_FIELDS, REMEDY_MTU, REMEDY_PATH, REPORT_IT
+from tools.accept.problems import NoRoute, OutOfTime, Problem, Refusal, Skip, Stall
 
 SLOTS = 16384
 BURST_CONNECTIONS = 500

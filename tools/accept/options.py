@@ -10,7 +10,7 @@ import sys
 import threading
 from typing import List, NoReturn, Optional
 
-from accept_client import KB, MB, Address
+from tools.accept.client import KB, MB, Address
 
 VERSION = "unknown"  # meson.build replaces this line
 USAGE = """Usage: slotwire-accept HOST[:PORT] [option ...]

@@ -7,10 +7,10 @@ import sys
 import time
 from typing import Callable, List, Optional
 
-from accept_checks import Acceptance
-from accept_client import Address
-from accept_options import VERSION, parse_options, resolve
-from accept_problems import DROP_COUNTERS, LOSS_TOLERATED, REMEDY_CORRUPT, Problem
+from tools.accept.checks import Acceptance
+from tools.accept.client import Address
+from tools.accept.options import VERSION, parse_options, resolve
+from tools.accept.problems import DROP_COUNTERS, LOSS_TOLERATED, REMEDY_CORRUPT, Problem
 
 # The report has the numbers of INFO slotwire and these fields. Others may contain paths, names or addresses.
 REPORTED = re.compile(r"slotwire_version|redis_(git_sha1|git_dirty|mode)|os|uptime_in_seconds|role|maxmemory|"

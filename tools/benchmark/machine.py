@@ -13,8 +13,8 @@ import threading
 import time
 from typing import Any
 
-from benchmark_agent import PROGRAM, REPLY_MARK, REQUEST_SECONDS
-from benchmark_options import VERSION, Failure
+from tools.benchmark.agent import PROGRAM, REPLY_MARK, REQUEST_SECONDS
+from tools.benchmark.options import VERSION, Failure
 
 
 class Lost(Exception):

@@ -2,7 +2,7 @@
 import argparse
 from typing import NamedTuple
 
-from benchmark_options import LCORES_MAX, WORKLOADS, Failure
+from tools.benchmark.options import LCORES_MAX, WORKLOADS, Failure
 
 CONNECTIONS_MAX = 28000  # the ephemeral ports of the generator's one address
 VHOST_LCORES_MAX = 8  # the queues of DPDK's virtio-user driver
