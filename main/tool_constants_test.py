@@ -7,7 +7,6 @@ from pathlib import Path
 from tools.accept import checks, problems
 
 ROOT = Path(__file__).resolve().parent.parent
-
 BENCHMARK, ACCEPT, TOOL = "tools/benchmark/", "tools/accept/", "main/cluster_tool/"
 GENERATOR = "tools/loadgen/options.c"
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """slotwire-accept: runs the checks, and prints their results and the report."""
 import platform
 import re
@@ -7,9 +6,10 @@ import sys
 import time
 from typing import Callable, List, Optional
 
+from tools import VERSION
 from tools.accept.checks import Acceptance
 from tools.accept.client import Address
-from tools.accept.options import VERSION, parse_options, resolve
+from tools.accept.options import parse_options, resolve
 from tools.accept.problems import DROP_COUNTERS, LOSS_TOLERATED, REMEDY_CORRUPT, Problem
 
 # The report has the numbers of INFO slotwire and these fields. Others may contain paths, names or addresses.

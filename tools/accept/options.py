@@ -10,9 +10,9 @@ import sys
 import threading
 from typing import List, NoReturn, Optional
 
+from tools import VERSION
 from tools.accept.client import KB, MB, Address
 
-VERSION = "unknown"  # meson.build replaces this line
 USAGE = """Usage: slotwire-accept HOST[:PORT] [option ...]
 
 Tests a running slotwire node and its NIC from another machine: data integrity

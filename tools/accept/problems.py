@@ -1,4 +1,4 @@
-"""slotwire-accept, the acceptance test of a slotwire node: what can go wrong, and the remedy for each case."""
+"""What can go wrong in the acceptance test, and the remedy for each case."""
 import re
 
 REPORT_IT = "Attach the report and the node's log to an issue."

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """slotwire-benchmark: checks the machines, carries out the plan, and writes the report."""
 import argparse
 import contextlib
@@ -11,11 +10,13 @@ import time
 from pathlib import Path
 from typing import Any
 
+from tools import VERSION
 from tools.benchmark.agent import STOP_SIGNALS, ignore_signals, interrupt_once, serve_agent
 from tools.benchmark.machine import Lost, Machine
-from tools.benchmark.options import VERSION, WORKLOADS, Failure, parse_options
+from tools.benchmark.options import WORKLOADS, Failure, parse_options
 from tools.benchmark.page import render_page
-from tools.benchmark.plan import Setup, estimate_seconds, fit_time_limit, lcore_counts, plan_setups, share_cores, trials_per_point
+from tools.benchmark.plan import (Setup, estimate_seconds, fit_time_limit, lcore_counts, plan_setups, share_cores,
+                                  trials_per_point)
 from tools.benchmark.search import Trial, explain, name_limit, search
 from tools.benchmark.servers import Servers, machine_port, port_directives
 from tools.benchmark.text import median_and_spread, results_text, short_rate

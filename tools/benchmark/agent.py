@@ -19,8 +19,9 @@ import time
 from pathlib import Path
 from typing import Any
 
+from tools import VERSION
 from tools.benchmark.hardware import hardware, kernel_link, physical_cores, read_text, thread_counters
-from tools.benchmark.options import VERSION, Failure
+from tools.benchmark.options import Failure
 
 PROGRAM = os.path.abspath(sys.argv[0])
 REPLY_MARK = b"slotwire-benchmark-reply "  # login scripts may write to standard output too

@@ -1,10 +1,16 @@
 #!/usr/bin/env python3
-"""Tests the parts of slotwire-benchmark that do no I/O."""
+"""Tests the parts of slotwire-benchmark that do no I/O, and the making of its archive."""
 import contextlib
 import io
 import json
 import re
+import shutil
+import subprocess
+import sys
+import tempfile
 import unittest
+import zipfile
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
@@ -17,6 +23,7 @@ from tools.benchmark.search import Outcome, Trial, explain, meets, name_limit, s
 from tools.benchmark.servers import Servers
 from tools.benchmark.text import comparison_scope, results_text
 
+PACKAGE = Path(__file__).resolve().parent
 OVERLOADED = Trial(1200, 1000, 50000, generator_busy=0.3, busy=[0.4, 0.4], commands=[500, 500], rss=True)
 VHOST_POINT = dict(series="slotwire over vhost", peer=False, path="DPDK, vhost", client="DPDK, virtio-user, 1 CPU", lcores=1,
                    workload="get", rate=2000, rates=[1000, 2000, 4000], limit="lcores", evidence="", wire_rate=0,
@@ -181,10 +188,36 @@ class Program(unittest.TestCase):
             text = " ".join(comparison_scope(points))
             self.assertEqual([index for index, topic in enumerate(topics) if topic in text], expected)
 
-    def test_modules_can_share_a_namespace(self) -> None:
-        source = "".join(path.read_text("utf-8") for path in Path(__file__).parent.glob("*.py"))
-        names = re.findall(r"^(?:def |class |(?=\w+ = ))(\w+)", source, re.M)
-        self.assertEqual(sorted(names), sorted(set(names)))
+
+class Archive(unittest.TestCase):
+    def setUp(self) -> None:
+        work = tempfile.TemporaryDirectory()
+        self.addCleanup(work.cleanup)
+        self.work = Path(work.name)
+        self.program = self.work / "slotwire-benchmark"
+
+    def pack(self, modules: Iterable[Path], **environment: str) -> bytes:
+        subprocess.run([sys.executable, PACKAGE.parent / "make_zipapp.py", self.program, "1.2.3", *modules],
+                       env=environment, check=True)
+        return self.program.read_bytes()
+
+    def test_is_reproducible(self) -> None:
+        modules = sorted(PACKAGE.glob("*.py"))
+        (self.work / PACKAGE.name).mkdir()
+        copies = [Path(shutil.copy(module, self.work / PACKAGE.name)) for module in reversed(modules)]
+        copies[0].chmod(0o600)
+        for epoch, year in ("", 1980), ("0", 1980), ("1800000000", 2027):
+            self.assertEqual(self.pack(modules, SOURCE_DATE_EPOCH=epoch),
+                             self.pack(copies, SOURCE_DATE_EPOCH=epoch, TZ="EAST-9"))
+            with zipfile.ZipFile(self.program) as archive:
+                self.assertEqual({member.date_time[0] for member in archive.infolist()}, {year})
+
+    def test_ignores_another_package_named_tools(self) -> None:
+        self.pack(PACKAGE.glob("*.py"))
+        (self.work / "tools").mkdir()
+        (self.work / "tools/__init__.py").write_text("raise SystemExit(1)")
+        output = subprocess.check_output([sys.executable, self.program, "--version"], env={"PYTHONPATH": str(self.work)})
+        self.assertEqual(output, b"slotwire-benchmark 1.2.3\n")
 
 
 if __name__ == "__main__":

@@ -13,8 +13,9 @@ import threading
 import time
 from typing import Any
 
+from tools import VERSION
 from tools.benchmark.agent import PROGRAM, REPLY_MARK, REQUEST_SECONDS
-from tools.benchmark.options import VERSION, Failure
+from tools.benchmark.options import Failure
 
 
 class Lost(Exception):

@@ -7,7 +7,8 @@ import sys
 import time
 from typing import NamedTuple
 
-VERSION = "unknown"  # meson.build replaces this line
+from tools import VERSION
+
 LCORES_MAX = 62  # of the node and of the generator
 USAGE = """Usage: slotwire-benchmark [[USER@]SERVER] [option ...]
 

@@ -6,7 +6,8 @@ from typing import Any, Iterable, Sequence
 
 from tools.benchmark.options import WORKLOADS
 from tools.benchmark.search import GENERATOR, IMBALANCE, LCORES, RSS, SERIAL, UNDETERMINED, WIRE
-from tools.benchmark.text import LIMIT_PHRASES, Point, by_workload, comparison_scope, cores_and_limit, counted, short_rate, spread
+from tools.benchmark.text import (LIMIT_PHRASES, Point, by_workload, comparison_scope, cores_and_limit, counted,
+                                  short_rate, spread)
 
 COLOURS = "#0b62c4", "#c8500a", "#12805c", "#9446b0", "#8a6d00", "#c2255c", "#495867"
 LIMITS = {  # the letter in a plot, and the advice

@@ -13,6 +13,7 @@ import sys
 import tempfile
 import threading
 import time
+import zipfile
 from pathlib import Path
 
 from tests.lib import resp
@@ -130,7 +131,10 @@ def count(client, field):
 
 
 def test_port():
-    ast.parse(Path(program).read_text(), feature_version=(3, 6))
+    with zipfile.ZipFile(program) as archive:
+        assert "tools/accept/checks.py" in archive.namelist()
+        for name in archive.namelist():
+            ast.parse(archive.read(name), name, feature_version=(3, 6))
     node = Client(NODE)
     ok(node, "SET", "slotwire-accept:mine", "kept")
     keys = sorted(node.call("KEYS", "*"))
