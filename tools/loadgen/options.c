@@ -14,6 +14,7 @@
 #include "template.h"
 #include "version.h"
 
+#define OPTIONS_MAX 64
 #define TIMEOUT_DEFAULT_S 60
 #define DRAIN_TIMEOUT_DEFAULT_S 10
 
@@ -114,7 +115,7 @@ static const char usage[] =
 struct texts {
     const char *server, *gateway, *pass_file;
     const char *template_option; /* the name of an option that requires --template */
-    bool askpass, each, help, version;
+    bool askpass, each, help, version, weighted;
 };
 
 /* One of the pointers after the name is set. The limits apply to numbers, reals and ranges. */
@@ -230,6 +231,27 @@ static void option_store(const struct option_row *row, const char *value)
     }
 }
 
+/* Stores each argument through its row. The first row is also that of -h. */
+static void rows_apply(int argc, char **argv, const struct option_row *rows, unsigned count,
+                       struct texts *t)
+{
+    enum { FIRST = 256 }; /* above the short options */
+    struct option longs[OPTIONS_MAX + 1] = {0};
+    for (unsigned i = 0; i < count; i++)
+        longs[i] = (struct option){rows[i].name, rows[i].flag == NULL, NULL, FIRST + (int)i};
+    for (int c; (c = getopt_long(argc, argv, "h", longs, NULL)) != -1;) {
+        if (c == '?')
+            usage_fail("invalid arguments");
+        const struct option_row *row = &rows[c == 'h' ? 0 : c - FIRST];
+        option_store(row, optarg);
+        t->weighted |= row->weight != NULL;
+        if (row->needs_template)
+            t->template_option = row->name;
+    }
+    if (optind < argc)
+        usage_fail("unexpected argument '%s'", argv[optind]);
+}
+
 static void arguments_read(int argc, char **argv, struct loadgen_options *o, struct texts *t)
 {
     struct cycle_plan *cycle = &o->plan.cycle;
@@ -284,25 +306,14 @@ static void arguments_read(int argc, char **argv, struct loadgen_options *o, str
         {"cert", .text = &o->plan.cert_file},
         {"key", .text = &o->plan.key_file},
     };
-    enum { FIRST = 256 }; /* above the short options */
-    struct option longs[count_of(rows) + 1] = {0};
-    for (unsigned i = 0; i < count_of(rows); i++)
-        longs[i] = (struct option){rows[i].name, rows[i].flag == NULL, NULL, FIRST + (int)i};
-    bool weighted = false;
-    for (int c; (c = getopt_long(argc, argv, "h", longs, NULL)) != -1;) {
-        if (c == '?')
-            usage_fail("invalid arguments");
-        const struct option_row *row = &rows[c == 'h' ? 0 : c - FIRST];
-        option_store(row, optarg);
-        weighted |= row->weight != NULL;
-        if (row->needs_template)
-            t->template_option = row->name;
-    }
-    if (optind < argc)
-        usage_fail("unexpected argument '%s'", argv[optind]);
-    /* Scripts for 0.3 may override a --command by repeating it. */
-    struct mix_plan *mix = &o->plan.mix;
-    if (mix->command_count > 1 && !weighted && !t->each) {
+    _Static_assert(count_of(rows) <= OPTIONS_MAX, "increase OPTIONS_MAX");
+    rows_apply(argc, argv, rows, count_of(rows), t);
+}
+
+/* Scripts for 0.3 may override a --command by repeating it. */
+static void commands_override(struct mix_plan *mix, const struct texts *t)
+{
+    if (mix->command_count > 1 && !t->weighted && !t->each) {
         fputs("slotwire-loadgen: using only the last --command; a mix needs a --weight\n", stderr);
         mix->commands[0] = mix->commands[mix->command_count - 1];
         mix->command_count = 1;
@@ -436,6 +447,7 @@ void loadgen_options_parse(int argc, char **argv, struct loadgen_options *o)
                                            .seed = 42}};
     config_free(node_defaults);
     arguments_read(argc, argv, o, &t);
+    commands_override(&o->plan.mix, &t);
     o->plan.drain_timeout_s = o->plan.timeout_s;
     if (o->plan.timeout_s == 0) {
         o->plan.timeout_s = TIMEOUT_DEFAULT_S;
