@@ -1,6 +1,6 @@
 #include "site_addresses.h"
 
-#define WORKING_LEAST 3
+#define WORKING_LEAST 3 /* addresses of working nodes to keep for each site */
 
 static bool same(const struct site_address *a, struct site_address b)
 {
@@ -13,6 +13,12 @@ static bool is_listed(const struct site_remote *remote, const struct site_addres
         if (same(address, site_remote_address(remote, i)))
             return true;
     return false;
+}
+
+/* Returns true for an address of one of the site's nodes, or the one at which it has answered. */
+static bool is_of_site(const struct site_remote *remote, const struct site_address *address)
+{
+    return is_listed(remote, address) || same(address, remote->address);
 }
 
 static char *confirmed_by(struct site_addresses *known, const char id[NODE_ID_SIZE])
@@ -28,7 +34,8 @@ static char *confirmed_by(struct site_addresses *known, const char id[NODE_ID_SI
 
 static bool is_working(const struct listed_node *n)
 {
-    return !n->failing && !n->handshake && !n->arbiter && n->ip[0] && n->port != 0;
+    bool has_address = n->ip[0] != '\0' && n->port != 0;
+    return has_address && !n->failing && !n->handshake && !n->arbiter;
 }
 
 static bool working_add(char peers[SITE_PEERS_SIZE], const struct site_remote *remote)
@@ -36,7 +43,8 @@ static bool working_add(char peers[SITE_PEERS_SIZE], const struct site_remote *r
     unsigned count = 0;
     for (unsigned i = 0; i < remote->list.count; i++) {
         struct site_address address = site_remote_address(remote, i);
-        count += is_working(&remote->list.nodes[i]) && site_peers_has(peers, &address);
+        if (is_working(&remote->list.nodes[i]) && site_peers_has(peers, &address))
+            count++;
     }
     for (unsigned i = 0; i < remote->list.count && count < WORKING_LEAST; i++) {
         struct site_address address = site_remote_address(remote, i);
@@ -61,10 +69,12 @@ bool site_addresses_renew(struct site_addresses *known, const struct site_remote
 {
     char *confirmed = confirmed_by(known, remote->record.id), next[SITE_PEERS_SIZE] = "";
     struct site_address at;
-    for (unsigned i = 0; site_peers_get(peers, i, &at); i++)
-        if (!site_peers_has(confirmed, &at) || is_listed(remote, &at) ||
-            site_peers_has(others, &at) || same(&at, remote->address))
+    for (unsigned i = 0; site_peers_get(peers, i, &at); i++) {
+        bool is_current = is_of_site(remote, &at) || site_peers_has(others, &at);
+        bool is_withdrawn = !is_current && site_peers_has(confirmed, &at);
+        if (!is_withdrawn)
             (void)site_peers_add(next, &at);
+    }
     bool fits = working_add(next, remote);
     site_addresses_append(next, others);
     confirmed[0] = '\0';
@@ -80,7 +90,7 @@ void site_addresses_remove(char peers[SITE_PEERS_SIZE], const struct site_remote
     char next[SITE_PEERS_SIZE] = "";
     struct site_address at;
     for (unsigned i = 0; site_peers_get(peers, i, &at); i++)
-        if (!is_listed(remote, &at) && !same(&at, remote->address))
+        if (!is_of_site(remote, &at))
             (void)site_peers_add(next, &at);
     memcpy(peers, next, sizeof(next));
 }

@@ -9,8 +9,9 @@
 #include "ks_memory.h"
 #include "restore_layout.h"
 
-#define NODE_BYTES ((uint64_t)1 << 20)
+#define EMPTY_NODE_BYTES ((uint64_t)1 << 20)
 #define BULK_LIMIT_LEAST ((uint64_t)1 << 20) /* of proto-max-bulk-len */
+#define ONE_BYTE_LENGTH_MAX 127              /* in an entry (entry_layout.h) */
 
 struct bounds {
     uint64_t least, most;
@@ -29,9 +30,10 @@ bool restore_encodings_read(struct tool_client *c, struct restore_encodings *enc
         const redisReply *name = pairs->element[i], *value = pairs->element[i + 1];
         struct slice word = slice_from(value->str, value->len);
         char error[CONFIG_ERROR_SIZE];
-        encodings->known &=
-            name->type == REDIS_REPLY_STRING && value->type == REDIS_REPLY_STRING &&
-            config_set(config, slice_from(name->str, name->len), &word, 1, false, error);
+        bool are_strings = name->type == REDIS_REPLY_STRING && value->type == REDIS_REPLY_STRING;
+        if (!are_strings ||
+            !config_set(config, slice_from(name->str, name->len), &word, 1, false, error))
+            encodings->known = false;
     }
     encodings->limits = type_limits_of(config);
     /* type_limits_of() applies the compatibility level of this process, not that of the node. */
@@ -50,18 +52,23 @@ static size_t key_bytes_least(void)
 
 static size_t with_length(size_t len)
 {
-    return len + (len > INT8_MAX ? 2 : 1);
+    size_t length_bytes = len > ONE_BYTE_LENGTH_MAX ? 2 : 1;
+    return length_bytes + len;
 }
 
 static size_t key_bytes(struct slice key, const struct rdb_value *v, bool has_ttl,
                         const struct type_limits *limits)
 {
     struct embedding embedding;
-    size_t head = sizeof(struct entry) + with_length(key.len) + (has_ttl ? sizeof(int64_t) : 0);
+    size_t head = sizeof(struct entry) + with_length(key.len);
+    if (has_ttl)
+        head += sizeof(int64_t);
+    bool is_string = !v->object;
+    if (is_string && v->big)
+        return ks_mem_usable(head + sizeof(void *)) + bigstr_mem_bytes(v->big);
+    if (is_string)
+        return ks_mem_usable(head + with_length(v->text.len));
     size_t block = EMBEDDED_POINTER_BYTES, outside = 0;
-    if (!v->object)
-        return v->big ? ks_mem_usable(head + sizeof(void *)) + bigstr_mem_bytes(v->big)
-                      : ks_mem_usable(head + with_length(v->text.len));
     if (!object_embedding(v->type, v->object, &embedding))
         outside = restore_layout_bytes(v, limits);
     else if (embedding.block.len > block)
@@ -69,12 +76,21 @@ static size_t key_bytes(struct slice key, const struct rdb_value *v, bool has_tt
     return ks_mem_usable(embedded_offset(head) + block) + outside;
 }
 
+/* Returns how much the index grows by the key that follows this many, if its buckets are full. */
+static size_t index_growth_bytes(uint64_t keys)
+{
+    bool needs_bucket = keys % BUCKET_WORDS == 0;
+    if (needs_bucket)
+        return sizeof(struct bucket);
+    return 0;
+}
+
 void restore_need_add(struct restore_need *need, struct slice key, const struct rdb_value *v,
                       bool has_ttl, const struct type_limits *limits)
 {
     size_t bytes = key_bytes(key, v, has_ttl, limits);
-    need->bytes += bytes + (need->keys++ % BUCKET_WORDS ? 0 : sizeof(struct bucket));
-    need->last_bytes += bytes + (need->last_keys++ % BUCKET_WORDS ? 0 : sizeof(struct bucket));
+    need->bytes += bytes + index_growth_bytes(need->keys++);
+    need->last_bytes += bytes + index_growth_bytes(need->last_keys++);
     if (v->object)
         need->last_object_bytes += bytes - key_bytes_least();
     if (v->big && bigstr_len(v->big) > need->longest_string)
@@ -94,10 +110,12 @@ static bool strings_fit(struct tool_client *c, uint64_t longest)
             c->error, longest);
         return true;
     }
-    return strtoull(reply_text(values, "proto-max-bulk-len"), NULL, 10) >= longest ||
-           TOOL_FAIL("%s would receive a string of %" PRIu64
-                     " bytes: increase its proto-max-bulk-len",
-                     c->name, longest);
+    uint64_t limit = strtoull(reply_text(values, "proto-max-bulk-len"), NULL, 10);
+    if (longest > limit)
+        return TOOL_FAIL("%s would receive a string of %" PRIu64
+                         " bytes: increase its proto-max-bulk-len",
+                         c->name, longest);
+    return true;
 }
 
 /* Returns how much of a primary's memory stays in use. Nodes do not report the size of a slot, and
@@ -105,30 +123,54 @@ static bool strings_fit(struct tool_client *c, uint64_t longest)
 static struct bounds kept_bytes(const struct survey *s, unsigned index, uint64_t used)
 {
     uint64_t all = 0, untouched = 0;
+    bool flushes_all = !s->options->has_slots && s->options->flush;
+    if (flushes_all)
+        return (struct bounds){0, EMPTY_NODE_BYTES};
     if (!s->options->has_slots)
-        return (struct bounds){0, s->options->flush ? NODE_BYTES : used};
+        return (struct bounds){0, used};
     for (unsigned slot = 0; slot < SLOTS; slot++) {
-        uint64_t keys = s->list.owners[slot] == index ? s->keys[slot] : 0;
-        all += keys;
-        untouched += s->options->slots[slot] ? 0 : keys;
+        if (s->list.owners[slot] != index)
+            continue;
+        all += s->keys[slot];
+        if (!s->options->slots[slot])
+            untouched += s->keys[slot];
     }
-    return (struct bounds){s->has_keys && untouched == all ? used : untouched * key_bytes_least(),
-                           used};
+    bool keeps_all = s->has_keys && untouched == all;
+    if (keeps_all)
+        return (struct bounds){used, used};
+    return (struct bounds){untouched * key_bytes_least(), used};
+}
+
+/* Returns the name of the INFO field that limits the member's memory. */
+static const char *limit_name(const struct member *m)
+{
+    if (member_number(m, "maxmemory") > 0)
+        return "maxmemory";
+    return "total_system_memory";
+}
+
+/* Returns the memory that counts towards that limit. */
+static uint64_t counted_bytes(const struct member *m)
+{
+    uint64_t used = member_number(m, "used_memory");
+    uint64_t buffers = member_number(m, "mem_not_counted_for_evict");
+    if (buffers > used)
+        return 0;
+    return used - buffers;
 }
 
 static bool memory_fits(const struct survey *s, unsigned index, struct restore_need need)
 {
     const struct member *m = &s->members[index];
-    const char *name = member_number(m, "maxmemory") ? "maxmemory" : "total_system_memory";
-    uint64_t limit = member_number(m, name), used = member_number(m, "used_memory");
-    uint64_t buffers = member_number(m, "mem_not_counted_for_evict");
+    const char *name = limit_name(m);
+    uint64_t limit = member_number(m, name);
     char needed[TEXT_SIZE_ROOM], available[TEXT_SIZE_ROOM];
     if (need.keys == 0 || limit == 0)
         return true;
-    used -= buffers < used ? buffers : used;
-    if (strstr(member_field(m, "maxmemory_policy"), "s3"))
+    bool uses_s3fifo = strstr(member_field(m, "maxmemory_policy"), "s3") != NULL;
+    if (uses_s3fifo)
         need.bytes += need.keys * RESTORE_S3FIFO_KEY_BYTES;
-    struct bounds kept = kept_bytes(s, index, used);
+    struct bounds kept = kept_bytes(s, index, counted_bytes(m));
     uint64_t least = kept.least + need.last_bytes;
     uint64_t most = kept.most + need.bytes + need.keys * RESTORE_INDEX_SPARE_KEY_BYTES;
     if (least > limit && !s->options->force)

@@ -9,6 +9,8 @@
 #include "slot_due.h"
 #include "turn.h"
 
+#define SLOTS_PER_GROUP 64 /* the bits of expiry_pass.slots */
+#define LCORE_STRIDE 97    /* groups between the starting points of two lcores */
 #define COST_OF_GROUP 2
 #define COST_OF_CHAIN 2
 #define COST_OF_DELETION 2
@@ -30,6 +32,11 @@ struct expiry_slice {
     unsigned turn_left; /* ks_turn_left() */
 };
 
+static uint32_t group_count(const struct keyspace *k)
+{
+    return k->slots / SLOTS_PER_GROUP;
+}
+
 static bool is_shielded(const struct ks *ks, const struct key *key)
 {
     return atomic_load_explicit(&ks->shared->shields, memory_order_relaxed) > 0 &&
@@ -49,17 +56,21 @@ static uint32_t entry_visit(struct ks *ks, struct expiry_slice *x, const struct 
                             uint16_t slot)
 {
     bool expired = entry_expired(e, ks_now(ks));
-    if (!expired && !(x->expire_parts && head_has_parts(entry_head(e))))
+    bool visits_parts = !expired && x->expire_parts && head_has_parts(entry_head(e));
+    if (!expired && !visits_parts)
         return 0;
     /* Under the lock, the write barrier of a role change has either ended or not begun. */
-    bool is_local = !expired && parts_kind(e) == DEADLINE_STREAM;
+    bool is_local = visits_parts && parts_kind(e) == DEADLINE_STREAM;
     if (!is_local && !ks_deletes_expired(ks))
         return 0;
     struct key key = key_of_entry(e, slot);
     /* The parts of a value that a long write is changing cannot be read, so they may be due. */
     bool may_be_due =
         expired || !ks_claim_allows(ks, &key, false) || parts_deadline_ms(ks, e) < ks_now(ks);
-    if (!may_be_due || (!is_local && is_shielded(ks, &key)) || !claims_allow(ks, x, &key))
+    if (!may_be_due)
+        return 0;
+    bool is_protected = !is_local && is_shielded(ks, &key);
+    if (is_protected || !claims_allow(ks, x, &key))
         return 0;
     if (expired)
         return key_expire(ks, &key);
@@ -82,7 +93,8 @@ static bool chain_visit(struct ks *ks, struct expiry_slice *x, const struct buck
     for (; b; b = bucket_next(b)) {
         for (unsigned i = 0; i < BUCKET_WORDS; i++) {
             uint64_t word = bucket_word(b, i);
-            if (!(word & WORD_VOLATILE) && !(has_parts && word_is_entry(word)))
+            bool may_have_deadline = (word & WORD_VOLATILE) || (has_parts && word_is_entry(word));
+            if (!may_have_deadline)
                 continue;
             uint32_t deleted = entry_visit(ks, x, word_entry(word), slot);
             x->deleted += deleted;
@@ -101,9 +113,10 @@ static bool chain_is_readable(struct ks *ks, uint16_t slot, uint64_t hash)
     if (likely_true(!section_claimed(ks->shared, slot)))
         return true;
     uint64_t root = slot_root(ks->shared, slot);
+    if (!root)
+        return true;
     unsigned depth;
-    const struct bucket *b = root ? index_locate(root, hash, &depth) : NULL;
-    for (; b; b = bucket_next(b)) {
+    for (const struct bucket *b = index_locate(root, hash, &depth); b; b = bucket_next(b)) {
         for (unsigned i = 0; i < BUCKET_WORDS; i++) {
             uint64_t word = bucket_word(b, i);
             if (!word_is_entry(word) || !head_has_parts(entry_head(word_entry(word))))
@@ -131,13 +144,14 @@ static bool slot_step(struct ks *ks, struct expiry_slice *x, uint16_t slot)
          * pass returns to it after a full circle. In a turn, it gets all slices of the turn. */
         bool postpones = x->parts_deleted && x->budget <= 0 && x->turn_left <= 1;
         int64_t first_ms = deadlines_renew(ks, slot, s.from, chain_is_readable(ks, slot, s.from));
-        if (first_ms < s.before_ms && (!deleted || postpones)) {
+        bool is_still_due = first_ms < s.before_ms;
+        if (is_still_due && (!deleted || postpones)) {
             unsigned depth;
             (void)index_locate(slot_root(ks->shared, slot), s.from, &depth);
             s.from = prefix_after(s.from, depth);
             s.ended = s.from == 0;
             if (postpones)
-                x->pass->groups_left = ks->shared->slots / 64;
+                x->pass->groups_left = group_count(ks->shared);
             else
                 x->blocked_chains++;
         }
@@ -150,8 +164,8 @@ static bool slot_step(struct ks *ks, struct expiry_slice *x, uint16_t slot)
 static uint64_t group_due(struct keyspace *k, uint32_t group, int64_t before_ms)
 {
     uint64_t due = 0;
-    for (unsigned i = 0; i < 64; i++)
-        due |= (uint64_t)due_has_passed(&k->due_slots[group * 64 + i], before_ms) << i;
+    for (unsigned i = 0; i < SLOTS_PER_GROUP; i++)
+        due |= (uint64_t)due_has_passed(&k->due_slots[group * SLOTS_PER_GROUP + i], before_ms) << i;
     return due;
 }
 
@@ -163,11 +177,14 @@ static void group_seek(struct ks *ks, struct expiry_slice *x)
     int64_t before_ms = ks_now(ks) - x->delay_ms;
     while (pass->slots == 0 && pass->groups_left > 0 && x->budget > 0) {
         pass->groups_left--;
-        uint32_t group = pass->group = pass->group + 1 < k->slots / 64 ? pass->group + 1 : 0;
+        uint32_t group = pass->group + 1;
+        if (group >= group_count(k))
+            group = 0;
+        pass->group = group;
         if (likely_true(!due_has_passed(&k->due_groups[group], before_ms)))
             continue;
-        uint64_t wanted =
-            x->kinds == 1u << DEADLINE_STREAM ? map_word(k->due_streams, group) : UINT64_MAX;
+        bool streams_only = x->kinds == 1u << DEADLINE_STREAM;
+        uint64_t wanted = streams_only ? map_word(k->due_streams, group) : UINT64_MAX;
         if (wanted == 0)
             continue;
         x->budget -= COST_OF_GROUP;
@@ -193,10 +210,11 @@ static void slice_run(struct ks *ks, struct expiry_slice *x)
     struct expiry_pass *pass = x->pass;
     if (!expiry_pass_is_open(pass))
         *pass = (struct expiry_pass){.begun_ms = ks_now(ks),
-                                     .group = ks->p->index * 97 % (k->slots / 64),
-                                     .groups_left = k->slots / 64};
+                                     .group = ks->p->index * LCORE_STRIDE % group_count(k),
+                                     .groups_left = group_count(k)};
     for (group_seek(ks, x); pass->slots && x->budget > 0; group_seek(ks, x)) {
-        uint16_t slot = (uint16_t)(pass->group * 64 + (unsigned)__builtin_ctzll(pass->slots));
+        unsigned first = (unsigned)__builtin_ctzll(pass->slots);
+        uint16_t slot = (uint16_t)(pass->group * SLOTS_PER_GROUP + first);
         if (!section_try(ks, slot)) {
             if (++pass->lock_failures == LOCK_TRIES)
                 slot_leave(k, pass);
@@ -215,12 +233,12 @@ static void slice_run(struct ks *ks, struct expiry_slice *x)
  * goes to the next claimed key, and no key can take all turns. */
 static void pass_restart_at(struct ks *ks, struct expiry_pass *pass, struct key key)
 {
-    uint32_t group = key.slot / 64u;
-    uint64_t first = UINT64_C(1) << key.slot % 64;
+    uint32_t group = key.slot / SLOTS_PER_GROUP;
+    uint64_t first = UINT64_C(1) << key.slot % SLOTS_PER_GROUP;
     uint64_t later = group_due(ks->shared, group, ks_now(ks)) & ~(first - 1);
     *pass = (struct expiry_pass){.begun_ms = ks_now(ks),
                                  .group = group,
-                                 .groups_left = ks->shared->slots / 64,
+                                 .groups_left = group_count(ks->shared),
                                  .slots = first | later,
                                  .from = key.hash};
 }
@@ -244,7 +262,8 @@ static bool renewal_run(struct ks *ks, int64_t budget)
                              .delay_ms = PRIMARY_DELAY_MS,
                              .budget = budget};
     slice_run(ks, &x);
-    return expiry_pass_is_open(x.pass) && x.blocked_chains <= x.chains / 2;
+    bool is_mostly_blocked = x.blocked_chains > x.chains / 2;
+    return expiry_pass_is_open(x.pass) && !is_mostly_blocked;
 }
 
 static void tick_run(struct ks *ks, bool deletes)
@@ -276,9 +295,11 @@ uint32_t ks_due_cycle(struct ks *ks, uint32_t budget, ks_parts_expire *expire, v
                              .budget = budget,
                              .takes_turns = true,
                              .turn_left = ks_turn_left(ks, TURN_EXPIRY)};
-    if (x.turn_left == TURN_ITERATIONS)
+    bool turn_has_opened = x.turn_left == TURN_ITERATIONS;
+    if (turn_has_opened)
         pass_restart_at(ks, x.pass, ks_turn_key(ks, TURN_EXPIRY));
-    if (deletes || !p->renewing || x.turn_left > 0)
+    bool renews_only = !deletes && p->renewing && x.turn_left == 0;
+    if (!renews_only)
         slice_run(ks, &x);
     p->renewing = !deletes && !expiry_pass_is_open(x.pass) && renewal_run(ks, x.budget);
     due_times_settle(ks);

@@ -2,7 +2,17 @@
 #include <stdlib.h>
 #include "dict_private.h"
 
+#define SLOTS_MAX INT32_MAX /* a fork has FORK_CHILD_BITS for each child */
+#define HASH_BITS 64
+/* A joined bucket must have space left, or one element could fork and join it again and again. */
+#define JOINED_ELEMENTS_MAX (BUCKET_ELEMENTS_MAX * 3 / 4)
+
 /* ---- slots ---- */
+
+static bool begins_segment(uint32_t slot)
+{
+    return slot % segment_slots(slot) == 0;
+}
 
 size_t dict_segment_bytes(const struct dict *d, uint32_t slot)
 {
@@ -32,7 +42,9 @@ static bool segment_add(struct dict *d)
 bool dict_slot_add(struct dict *d)
 {
     uint32_t slot = d->slots;
-    if (slot == INT32_MAX || (slot % segment_slots(slot) == 0 && !segment_add(d)))
+    if (slot == SLOTS_MAX)
+        return false;
+    if (begins_segment(slot) && !segment_add(d))
         return false;
     if (slot % GROUP_SLOTS == 0) {
         memset(slot_at(d, slot), 0, GROUP_SLOTS * sizeof(uint64_t));
@@ -49,7 +61,7 @@ bool dict_slot_add(struct dict *d)
 void dict_slot_drop_last(struct dict *d)
 {
     uint32_t slot = --d->slots;
-    if (slot % segment_slots(slot) != 0)
+    if (!begins_segment(slot))
         return;
     free(d->segments[segment_of(slot)]);
     d->mem_bytes -= dict_segment_bytes(d, slot);
@@ -81,7 +93,8 @@ static uint64_t fork_with(uint64_t fork, unsigned side, uint32_t child)
 void dict_fork_link(struct dict *d, const struct dict_place *p, uint64_t hash, uint32_t child)
 {
     uint64_t *fork = slot_at(d, p->parent);
-    *fork = fork_with(*fork, hash >> (p->bits - 1) & 1, child);
+    unsigned side = hash >> (p->bits - 1) & 1;
+    *fork = fork_with(*fork, side, child);
 }
 
 /* Moves a fork's child to an unused slot. The hash of any element below it leads to its parent. */
@@ -90,8 +103,10 @@ static void child_move(struct dict *d, uint32_t from, uint32_t to)
     if (from == to)
         return;
     uint64_t word = *slot_at(d, from), below = word;
-    while (below & SLOT_FORK)
-        below = *slot_at(d, fork_child(below, fork_child(below, 0) == 0));
+    while (below & SLOT_FORK) {
+        unsigned occupied_side = fork_child(below, 0) == 0;
+        below = *slot_at(d, fork_child(below, occupied_side));
+    }
     uint64_t hash = bucket_hash(below, 0);
     struct dict_place p = place_until(d, hash, from);
     dict_fork_link(d, &p, hash, to);
@@ -109,8 +124,10 @@ static void slot_release(struct dict *d, uint32_t slot)
 
 static void fork_read(const struct dict *d, uint64_t fork, uint64_t halves[2])
 {
-    for (unsigned side = 0; side < 2; side++)
-        halves[side] = fork_child(fork, side) ? *slot_at(d, fork_child(fork, side)) : 0;
+    for (unsigned side = 0; side < 2; side++) {
+        uint32_t child = fork_child(fork, side);
+        halves[side] = child ? *slot_at(d, child) : 0;
+    }
 }
 
 /* Applies the writes, which take over the elements of the fork's children, and releases the
@@ -130,11 +147,16 @@ static void fork_dissolve(struct dict *d, uint64_t fork, struct slot_write *writ
 static void fork_create(struct dict *d, uint32_t slot, const uint64_t halves[2], uint32_t first,
                         uint32_t second)
 {
-    uint64_t fork = fork_with(SLOT_FORK, 0, halves[0] ? first : 0);
-    fork = fork_with(fork, 1, halves[1] ? second : 0);
+    uint64_t fork = SLOT_FORK;
+    if (halves[0])
+        fork = fork_with(fork, 0, first);
+    if (halves[1])
+        fork = fork_with(fork, 1, second);
     slots_write(d, (struct slot_write[]){{slot, fork}, {first, halves[0]}, {second, halves[1]}}, 3);
-    if (!halves[0] || !halves[1])
-        slot_release(d, halves[0] ? second : first);
+    if (!halves[0])
+        slot_release(d, first);
+    else if (!halves[1])
+        slot_release(d, second);
 }
 
 bool dict_fork(struct dict *d, uint64_t hash)
@@ -142,10 +164,12 @@ bool dict_fork(struct dict *d, uint64_t hash)
     struct dict_place p = place_of(d, hash);
     uint32_t first = d->slots;
     dict_bucket halves[2];
-    bool done = p.bits < 64;
-    while (done && d->slots < first + 2)
-        done = dict_slot_add(d);
-    if (done && bucket_split(p.word, p.bits, halves)) {
+    if (p.bits >= HASH_BITS)
+        return false;
+    bool has_slots = true;
+    while (has_slots && d->slots < first + 2)
+        has_slots = dict_slot_add(d);
+    if (has_slots && bucket_split(p.word, p.bits, halves)) {
         fork_create(d, p.slot, halves, first, first + 1);
         return true;
     }
@@ -154,12 +178,13 @@ bool dict_fork(struct dict *d, uint64_t hash)
     return false;
 }
 
-/* The result must have space left, or one element could fork and join it again and again. */
 static bool should_join(const uint64_t halves[2])
 {
-    return !((halves[0] | halves[1]) & SLOT_FORK) &&
-           (!halves[0] || !halves[1] ||
-            bucket_count(halves[0]) + bucket_count(halves[1]) <= BUCKET_ELEMENTS_MAX * 3 / 4);
+    bool has_fork = (halves[0] | halves[1]) & SLOT_FORK;
+    if (has_fork)
+        return false;
+    bool one_is_empty = !halves[0] || !halves[1];
+    return one_is_empty || bucket_count(halves[0]) + bucket_count(halves[1]) <= JOINED_ELEMENTS_MAX;
 }
 
 void dict_unfork(struct dict *d, uint64_t hash)

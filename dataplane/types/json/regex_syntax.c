@@ -6,6 +6,16 @@
 #define HEIGHT_MAX (2 * DEPTH_MAX + 2)
 #define EXPANDED_MAX 2000000
 
+#define NODE_NEW_TICKS 32
+#define NODE_FREE_COST 30
+#define ASCII_END 0x80u
+#define SURROGATE_FIRST 0xd800u
+#define SURROGATE_LAST 0xdfffu
+#define ANY_DIGITS UINT32_MAX
+#define BYTE_DIGITS 2 /* of \x */
+
+enum base { DECIMAL = 10, HEXADECIMAL = 16 };
+
 static const char flag_letters[] = "imsRuxU";
 enum { CASELESS = 1, MULTILINE = 2, DOT_ALL = 4, CRLF = 8, UNICODE = 16, VERBOSE = 32 };
 
@@ -29,18 +39,31 @@ static bool take(struct parser *p, const char *token)
 /* Consumes one of the letters and returns its index, or returns -1. */
 static int take_one_of(struct parser *p, const char *letters)
 {
-    const char *found = *p->at ? strchr(letters, *p->at) : NULL;
-    p->at += found != NULL;
-    return found ? (int)(found - letters) : -1;
+    const char *found = strchr(letters, *p->at);
+    if (!found || *found == '\0')
+        return -1;
+    p->at++;
+    return (int)(found - letters);
+}
+
+/* Unicode's property White_Space. */
+static bool is_white_space(uint32_t c)
+{
+    static const struct {
+        uint32_t first, last;
+    } ranges[] = {{'\t', '\r'},     {' ', ' '},       {0x85, 0x85},     {0xa0, 0xa0},
+                  {0x1680, 0x1680}, {0x2000, 0x200a}, {0x2028, 0x2029}, {0x202f, 0x202f},
+                  {0x205f, 0x205f}, {0x3000, 0x3000}};
+    for (size_t i = 0; i < count_of(ranges) && c >= ranges[i].first; i++)
+        if (c <= ranges[i].last)
+            return true;
+    return false;
 }
 
 static bool take_space(struct parser *p)
 {
     const char *next = p->at;
-    uint32_t c = regex_char_next(&next);
-    bool is_space = c == ' ' || (c >= '\t' && c <= '\r') || c == 0x85 || c == 0xa0 || c == 0x1680 ||
-                    (c >= 0x2000 && c <= 0x200a) || c == 0x2028 || c == 0x2029 || c == 0x202f ||
-                    c == 0x205f || c == 0x3000;
+    bool is_space = is_white_space(regex_char_next(&next));
     if (is_space)
         p->at = next;
     return is_space;
@@ -59,15 +82,27 @@ static bool skip(struct parser *p)
     return p->at < p->end;
 }
 
+/* Consumes a digit and returns its value, or returns -1. */
+static int take_digit(struct parser *p, enum base base)
+{
+    int digit = take_one_of(p, "0123456789");
+    if (digit >= 0 || base == DECIMAL)
+        return digit;
+    int letter = take_one_of(p, "aAbBcCdDeEfF");
+    if (letter < 0)
+        return -1;
+    return DECIMAL + letter / 2;
+}
+
 /* Returns the number of digits. A value beyond 32 bits has none. */
-static unsigned number_parse(struct parser *p, unsigned base, unsigned digits_max, uint32_t *value)
+static unsigned number_parse(struct parser *p, enum base base, unsigned digits_max, uint32_t *value)
 {
     unsigned count = 0;
     for (*value = 0; count < digits_max && skip(p); count++) {
-        int digit = take_one_of(p, base == 10 ? "0123456789" : "0123456789abcdefABCDEF");
+        int digit = take_digit(p, base);
         if (digit < 0)
             break;
-        uint64_t next = (uint64_t)*value * base + (unsigned)(digit < 16 ? digit : digit - 6);
+        uint64_t next = (uint64_t)*value * base + (unsigned)digit;
         if (next >= UINT32_MAX)
             return 0;
         *value = (uint32_t)next;
@@ -75,16 +110,28 @@ static unsigned number_parse(struct parser *p, unsigned base, unsigned digits_ma
     return count;
 }
 
+static bool is_digit(char c)
+{
+    return c >= '0' && c <= '9';
+}
+
 static bool is_alnum(char c)
 {
-    return (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z');
+    return is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+}
+
+static bool is_ascii(char c)
+{
+    return (uint8_t)c < ASCII_END;
 }
 
 /* ---- nodes ---- */
 
 static struct regex_node *node_new(struct parser *p, enum regex_kind kind)
 {
-    struct regex_node *n = regex_tick(p->work, 32) ? json_alloc(p->work->work, sizeof(*n)) : NULL;
+    if (!regex_tick(p->work, NODE_NEW_TICKS))
+        return NULL;
+    struct regex_node *n = json_alloc(p->work->work, sizeof(*n));
     if (!n)
         return NULL;
     *n =
@@ -148,13 +195,23 @@ static bool member_add(struct regex_node *list, struct regex_node *member)
     return true;
 }
 
+/* Returns the characters that a dot does not match. */
+static const char *dot_exclusions(unsigned flags)
+{
+    if (flags & DOT_ALL)
+        return "";
+    if (flags & CRLF)
+        return "\r\n";
+    return "\n";
+}
+
 static struct regex_node *dot_new(struct parser *p)
 {
     struct regex_node *n = node_new(p, REGEX_CHAR);
     if (!n)
         return NULL;
     n->set.negated = true;
-    for (const char *c = p->flags & DOT_ALL ? "" : p->flags & CRLF ? "\r\n" : "\n"; *c; c++)
+    for (const char *c = dot_exclusions(p->flags); *c; c++)
         if (!member_add(n, literal_new(p, (uint8_t)*c)))
             return NULL;
     return n;
@@ -166,13 +223,19 @@ static struct regex_node *hex_parse(struct parser *p, unsigned digits)
 {
     uint32_t c;
     if (skip(p) && take(p, "{")) {
-        if (number_parse(p, 16, UINT32_MAX, &c) == 0 || !take(p, "}"))
+        if (number_parse(p, HEXADECIMAL, ANY_DIGITS, &c) == 0 || !take(p, "}"))
             return NULL;
-    } else if (number_parse(p, 16, digits, &c) < digits ||
-               (digits == 2 && c >= 0x80 && !(p->flags & UNICODE))) {
-        return NULL;
+    } else {
+        if (number_parse(p, HEXADECIMAL, digits, &c) < digits)
+            return NULL;
+        bool is_byte = digits == BYTE_DIGITS && !(p->flags & UNICODE);
+        if (is_byte && c >= ASCII_END)
+            return NULL;
     }
-    return c > REGEX_CHAR_MAX || (c >= 0xd800 && c <= 0xdfff) ? NULL : literal_new(p, c);
+    bool is_surrogate = c >= SURROGATE_FIRST && c <= SURROGATE_LAST;
+    if (is_surrogate || c > REGEX_CHAR_MAX)
+        return NULL;
+    return literal_new(p, c);
 }
 
 static struct regex_node *property_parse(struct parser *p, bool negated)
@@ -184,13 +247,18 @@ static struct regex_node *property_parse(struct parser *p, bool negated)
     struct slice name = slice_from(p->at, braces ? strcspn(p->at, "}") : 1);
     p->at += name.len;
     n->set.negated = negated;
-    return (!braces || take(p, "}")) && regex_class_property(p->work, &n->set, name) ? n : NULL;
+    if (braces && !take(p, "}"))
+        return NULL;
+    if (!regex_class_property(p->work, &n->set, name))
+        return NULL;
+    return n;
 }
 
 /* Parses a character or an escape sequence. */
 static struct regex_node *primitive_parse(struct parser *p)
 {
     static const char *const perl_classes[] = {"digit", "space", "word"};
+    static const unsigned hex_digits[] = {BYTE_DIGITS, 4, 8};
     static const struct {
         const char *token;
         int look;
@@ -210,15 +278,18 @@ static struct regex_node *primitive_parse(struct parser *p)
         if (take(p, looks[k].token))
             return look_new(p, looks[k].look);
     int i;
-    if ((i = take_one_of(p, "dswDSW")) >= 0)
-        return perl_class_new(p, perl_classes[i % 3], i >= 3);
+    if ((i = take_one_of(p, "dsw")) >= 0)
+        return perl_class_new(p, perl_classes[i], false);
+    if ((i = take_one_of(p, "DSW")) >= 0)
+        return perl_class_new(p, perl_classes[i], true);
     if ((i = take_one_of(p, "aftnrv")) >= 0)
         return literal_new(p, (uint8_t) "\a\f\t\n\r\v"[i]);
     if ((i = take_one_of(p, "xuU")) >= 0)
-        return hex_parse(p, 2u << i);
+        return hex_parse(p, hex_digits[i]);
     if ((i = take_one_of(p, "pP")) >= 0)
         return property_parse(p, i == 1);
-    if (p->at == p->end || is_alnum(*p->at) || (uint8_t)*p->at >= 0x80)
+    bool is_escapable = p->at != p->end && is_ascii(*p->at) && !is_alnum(*p->at);
+    if (!is_escapable)
         return NULL;
     return literal_new(p, (uint8_t)*p->at++);
 }
@@ -231,7 +302,9 @@ static struct regex_node *class_parse(struct parser *p);
 static struct regex_node *nested_parse(struct parser *p)
 {
     struct parser ahead = *p;
-    struct regex_node *n = take(&ahead, ":") ? node_new(p, REGEX_CHAR) : NULL;
+    if (!take(&ahead, ":"))
+        return class_parse(p);
+    struct regex_node *n = node_new(p, REGEX_CHAR);
     if (!n)
         return class_parse(p);
     n->set.negated = take(&ahead, "^");
@@ -254,12 +327,34 @@ static struct regex_node *range_parse(struct parser *p)
     if (take(&ahead, "-") && skip(&ahead) && *ahead.at != ']' && *ahead.at != '-') {
         p->at = ahead.at;
         const struct regex_node *end = primitive_parse(p);
-        if (!end || n->set.kind != CLASS_RANGE || end->set.kind != CLASS_RANGE ||
-            end->set.low < n->set.low)
+        bool are_literals = end && n->set.kind == CLASS_RANGE && end->set.kind == CLASS_RANGE;
+        if (!are_literals || end->set.low < n->set.low)
             return NULL;
         n->set.high = end->set.low;
     }
-    return n->set.unicode || n->set.kind != CLASS_RANGE || n->set.high < 0x80 ? n : NULL;
+    bool exceeds_ascii = n->set.kind == CLASS_RANGE && n->set.high >= ASCII_END;
+    if (exceeds_ascii && !n->set.unicode)
+        return NULL;
+    return n;
+}
+
+static struct regex_node *member_parse(struct parser *p)
+{
+    if (take(p, "["))
+        return nested_parse(p);
+    return range_parse(p);
+}
+
+/* A union has no token. */
+static enum regex_set_operator take_operator(struct parser *p)
+{
+    if (take(p, "&&"))
+        return SET_INTERSECTION;
+    if (take(p, "--"))
+        return SET_DIFFERENCE;
+    if (take(p, "~~"))
+        return SET_SYMMETRIC;
+    return SET_UNION;
 }
 
 /* After the opening bracket. The class is a list of operands, each of which is a union. */
@@ -274,10 +369,7 @@ static struct regex_node *class_parse(struct parser *p)
     if (!operand->set.members && take(p, "]"))
         member_add(operand, literal_new(p, ']'));
     while (skip(p) && *p->at != ']') {
-        enum regex_set_operator joins = take(p, "&&")   ? SET_INTERSECTION
-                                        : take(p, "--") ? SET_DIFFERENCE
-                                        : take(p, "~~") ? SET_SYMMETRIC
-                                                        : SET_UNION;
+        enum regex_set_operator joins = take_operator(p);
         if (joins != SET_UNION) {
             struct regex_node *next = node_new(p, REGEX_CHAR);
             if (!next)
@@ -285,12 +377,14 @@ static struct regex_node *class_parse(struct parser *p)
             next->set.joins = joins;
             operand->set.next = &next->set;
             operand = next;
-        } else if (!member_add(operand, take(p, "[") ? nested_parse(p) : range_parse(p))) {
+        } else if (!member_add(operand, member_parse(p))) {
             return NULL;
         }
     }
     p->depth--;
-    return take(p, "]") ? n : NULL;
+    if (!take(p, "]"))
+        return NULL;
+    return n;
 }
 
 /* ---- groups and repeats ---- */
@@ -315,11 +409,16 @@ static bool take_flags(struct parser *p, const char *terminator)
     return true;
 }
 
+static bool is_name_byte(char c)
+{
+    return is_alnum(c) || !is_ascii(c) || (c != '\0' && strchr("_.[]", c));
+}
+
 static bool group_name_parse(struct parser *p)
 {
-    if (*p->at == '>' || (*p->at >= '0' && *p->at <= '9'))
+    if (*p->at == '>' || is_digit(*p->at))
         return false;
-    while (is_alnum(*p->at) || (uint8_t)*p->at >= 0x80 || (*p->at && strchr("_.[]", *p->at)))
+    while (is_name_byte(*p->at))
         p->at++;
     return take(p, ">");
 }
@@ -329,13 +428,28 @@ static struct regex_node *group_parse(struct parser *p)
     unsigned outer_flags = p->flags;
     if (!take_flags(p, ":")) {
         p->at++;
-        if (skip(p) && (take(p, "?P<") || take(p, "?<")) && !group_name_parse(p))
+        bool is_named = skip(p) && (take(p, "?P<") || take(p, "?<"));
+        if (is_named && !group_name_parse(p))
             return NULL;
     }
-    struct regex_node *n = ++p->depth <= DEPTH_MAX ? choice_parse(p) : NULL;
+    struct regex_node *n = NULL;
+    if (++p->depth <= DEPTH_MAX)
+        n = choice_parse(p);
     p->depth--;
     p->flags = outer_flags;
-    return take(p, ")") ? n : NULL;
+    if (!take(p, ")"))
+        return NULL;
+    return n;
+}
+
+/* Returns the meaning of "^". That of "$" is the next value of the enum. */
+static enum regex_look start_look(unsigned flags)
+{
+    if (!(flags & MULTILINE))
+        return LOOK_TEXT_START;
+    if (flags & CRLF)
+        return LOOK_CRLF_START;
+    return LOOK_LINE_START;
 }
 
 static struct regex_node *atom_parse(struct parser *p)
@@ -346,15 +460,17 @@ static struct regex_node *atom_parse(struct parser *p)
         return NULL;
     int end = take_one_of(p, "^$");
     if (end >= 0)
-        return look_new(p, end + (!(p->flags & MULTILINE) ? LOOK_TEXT_START
-                                  : p->flags & CRLF       ? LOOK_CRLF_START
-                                                          : LOOK_LINE_START));
-    struct regex_node *n = take(p, "[")   ? class_parse(p)
-                           : take(p, ".") ? dot_new(p)
-                                          : primitive_parse(p);
+        return look_new(p, (int)start_look(p->flags) + end);
+    struct regex_node *n;
+    if (take(p, "["))
+        n = class_parse(p);
+    else if (take(p, "."))
+        n = dot_new(p);
+    else
+        n = primitive_parse(p);
     /* Without Unicode a class matches bytes, and it must not match a part of a character. */
-    if (n && !n->set.unicode && n->set.kind != CLASS_RANGE &&
-        regex_class_has(p->work, &n->set, 0x80))
+    bool matches_bytes = n && !n->set.unicode && n->set.kind != CLASS_RANGE;
+    if (matches_bytes && regex_class_has(p->work, &n->set, ASCII_END))
         return NULL;
     return n;
 }
@@ -363,7 +479,7 @@ static bool count_parse(struct parser *p, uint32_t *count)
 {
     while (take_space(p))
         continue;
-    bool valid = number_parse(p, 10, UINT32_MAX, count) > 0;
+    bool valid = number_parse(p, DECIMAL, ANY_DIGITS, count) > 0;
     while (take_space(p))
         continue;
     return valid;
@@ -382,6 +498,15 @@ static bool bounds_parse(struct parser *p, struct regex_node *n)
     return valid;
 }
 
+/* Returns how many copies of its operand a repeat expands to. */
+static uint32_t repeat_copies(const struct regex_node *repeat)
+{
+    uint32_t copies = repeat->max;
+    if (copies == REGEX_UNBOUNDED)
+        copies = repeat->min;
+    return copies > 0 ? copies : 1;
+}
+
 static struct regex_node *repeat_parse(struct parser *p)
 {
     struct regex_node *n = atom_parse(p);
@@ -395,15 +520,17 @@ static struct regex_node *repeat_parse(struct parser *p)
         if (sign == '{' && !bounds_parse(p, repeat))
             return NULL;
         take(p, "?");
-        uint32_t copies = repeat->max == REGEX_UNBOUNDED ? repeat->min : repeat->max;
-        n = child_add(repeat, n, copies > 0 ? copies : 1) ? repeat : NULL;
+        if (!child_add(repeat, n, repeat_copies(repeat)))
+            return NULL;
+        n = repeat;
     }
     return n;
 }
 
 static struct regex_node *simplified(struct regex_node *n)
 {
-    return n && n->last_child && !n->last_child->previous ? n->last_child : n;
+    bool has_one_child = n && n->last_child && !n->last_child->previous;
+    return has_one_child ? n->last_child : n;
 }
 
 static struct regex_node *choice_parse(struct parser *p)
@@ -439,6 +566,6 @@ void regex_tree_free(struct regex_work *r, struct regex_tree *tree)
         tree->allocated = n->next_allocated;
         pcre2_code_free(n->set.code);
         json_free(r->work, n);
-        json_spend(r->work, 30);
+        json_spend(r->work, NODE_FREE_COST);
     }
 }
