@@ -268,17 +268,17 @@ class Run:
     def is_halted(self):
         return all(state.get("site_role") == "halted" and state.get("site_lost_slots_complete") != "0" for state in self.site_fields())
 
+    def recorded_slots(self):
+        return slots_in(",".join(fields(shard.nodes[0], "INFO", "site").get("site_lost_slots", "") for shard in self.standby.shards))
+
     def await_halt(self, source):
         """Returns the recorded slots. The standby may notice the losses of several shards one after the other."""
         eventually("the standby halts", lambda: require(self.is_halted(), "it does not"))
         self.data.read_saved_files(self.standby)
-        self.tally["halts"] += 1
         end = time.monotonic() + 2 * FAILOVER_TAIL_SECONDS
         self.ledger.halts.append(None)
         while True:
-            held = self.observe()
-            recorded = slots_in(",".join(fields(shard.nodes[0], "INFO", "site").get("site_lost_slots", "")
-                                         for shard in self.standby.shards))
+            held, recorded = self.observe(), self.recorded_slots()
             self.ledger.halts[-1] = Halt(time.monotonic(), self.equal_at, recorded, held, source)
             if "missing_slots" not in check(self.ledger) or time.monotonic() > end:
                 self.judge()
@@ -295,6 +295,11 @@ class Run:
         lost = slots_in(named[1])
         before = {probe: EMPTY if probe in lost else state for probe, state in self.data.written.items()}
         before.update(readable_states(self.active))
+        if recorded and lost > recorded:  # a halted standby goes on checking its source
+            recorded = self.await_halt(before)
+            if recorded > lost:
+                self.recover(Advice(self.active), recorded)
+                return
         for line in advice.procedure:
             if line == AWAIT_HALT:
                 recorded = self.await_halt(before)
@@ -306,26 +311,28 @@ class Run:
                 self.run_advice(self.active, line)
         if lost != recorded:
             raise Failed("diagnose names other slots than the recorded ones: " + named[1])
-        self.active.shards = eventually("the active site serves", self.active.serving_shards)
         backups = [states_in_file(content) for path, content in files.tool_files().items()
                    if path.endswith(".rdb") and path not in old_files]
         self.ledger.recoveries.append(Recovery(recorded, held, before, self.data.read_source(self.active), backups))
         self.tally["recoveries"] += 1
         self.settle()
 
-    def resolve_unsaved(self):
+    def resolve_unsaved(self, advice):
         """The standby could not prove anything, so the active site must stay as it is."""
         if self.may_save or not any(event.time >= self.round_at for event in self.ledger.crashes + self.ledger.rewinds):
             raise Failed("the standby has halted for a copy that it could save, or did not need")
-        if any(line.startswith("slotwire cluster restore") for line in Advice(self.active).procedure):
-            raise Failed("diagnose advises a restore without a proven loss")
+        if [line.split()[:3] for line in advice.procedure] != [["slotwire", "cluster", "follow"]]:
+            raise Failed("without a proven loss, diagnose advises %s" % advice.procedure)
         self.tally["halts without a copy"] += 1
-        self.follow()
+        self.run_advice(self.active, advice.procedure[0])
 
     def resolve_halt(self):
-        if self.site_fields()[0].get("site_halt_reason") == "unsaved-copy":
-            self.resolve_unsaved()
-            return
+        if not self.recorded_slots():
+            advice = Advice(self.active)
+            if not self.recorded_slots():  # the standby may have proved a loss meanwhile
+                self.resolve_unsaved(advice)
+                return
+        self.tally["halts"] += 1
         recorded = self.await_halt(dict(self.data.written))
         if tool("site-status", *self.standby.addresses())[0] == 0:
             raise Failed("site-status passes at a halted site")
@@ -343,18 +350,18 @@ class Run:
                    and state["site_link_up"] == "1" for state in self.site_fields())
 
     def await_answer(self):
-        """Waits until the standby is current or has halted."""
+        """Waits until the standby is current or has halted. Returns whether it has halted."""
         since_ms, end = time.time() * 1000, time.monotonic() + RECOVERY_SECONDS
-        while not self.follows(since_ms) and not self.is_halted():
+        while not (halted := self.is_halted()) and not self.follows(since_ms):
             if time.monotonic() > end:
                 raise Failed("the standby neither follows nor halts: %s" % [s.get("site_error") for s in self.site_fields()])
             time.sleep(0.3)
         self.observe()
+        return halted
 
     def settle(self):
         """Judges everything so far. The standby must follow now."""
-        self.await_answer()
-        if self.is_halted():
+        if self.await_answer():
             raise Failed("the standby has halted again")
         eventually("the sites are equal", lambda: require(self.observe() == self.data.written, "they differ"))
         self.data.read_saved_files(self.standby)
@@ -395,8 +402,7 @@ class Run:
         for step in steps:
             step()
         self.restore_link()
-        self.await_answer()
-        if self.is_halted():
+        if self.await_answer():
             self.resolve_halt()
         self.settle()
         eventually("site-status passes", lambda: require(tool("site-status", *self.standby.addresses())[0] == 0, "it does not"))

@@ -49,8 +49,11 @@ class Data:
         self.files = {}  # the content of its saved files, by node and name
 
     def read_source(self, site):
-        self.written = {probe: eventually("slot %d is readable" % probe,
-                                          lambda p=probe: read_probe(site.shard_of(p).nodes[0], p)) for probe in TAGS}
+        def read():
+            site.shards = site.serving_shards()  # an election may have been under way
+            return {probe: read_probe(site.shard_of(probe).nodes[0], probe) for probe in TAGS}
+
+        self.written = eventually("the active site serves", read)
         return dict(self.written)
 
     def write(self, site):

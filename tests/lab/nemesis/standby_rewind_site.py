@@ -96,7 +96,7 @@ class RewindSite:
     def copy_files(self, rng, since):
         for node in self.nodes:
             if rng.random() < (0.3 if self.has_aof else 0.7):
-                call(node, "SAVE")
+                eventually("a snapshot is saved", lambda n=node: call(n, "SAVE"))  # the node may be saving one by itself
             self.copies[node].append(Copy(time.monotonic(), since, read_files(node, DATA + STATE)))
             if self.has_aof and rng.random() < 0.2:
                 eventually("a rewrite starts", lambda n=node: call(n, "BGREWRITEAOF"))
@@ -122,6 +122,7 @@ class RewindSite:
         views = [listing(node) for node in nodes.values()]
         owners = [{name: probes for name, (_, _, probes) in view.items() if probes} for view in views]
         require(all(other == owners[0] for other in owners), "the nodes disagree: %s" % owners)
+        require(owners[0], "no node has slots")
         require(owners[0].keys() <= nodes.keys(), "a lost node has slots")
         for name in owners[0]:
             state = fields(nodes[name], "CLUSTER", "INFO")
@@ -166,7 +167,9 @@ class RewindSite:
         """Makes a node without a shard the primary of a lost one, or a replica."""
         is_primary = call(node, "ROLE")[0] == b"master"
         if is_primary and call(node, "DBSIZE") > 0 and not jobs(Ours(node)):
-            call(node, "FLUSHALL")  # its old nodes.conf has made it take over a shard that it did not know
+            Ours(node).kill()  # only an empty primary becomes a replica, and a standby refuses FLUSHALL
+            put_files(node, DATA, {})
+            Ours(node).start()
         elif is_primary and len(shards) < self.shard_count:
             donor = max(shards, key=lambda shard: len(shard.probes))
             self.start_move(donor.nodes[0], donor.probes[-1], node)
