@@ -1,26 +1,62 @@
 """Writes and reads the probes of both sites, reads the standby's saved files, and enters all that in the checker's ledger."""
 import itertools
 import time
-from contextlib import suppress
+from collections import namedtuple
+from contextlib import closing, suppress
 
-from tests.lab.nemesis.shards import UNAVAILABLE, call, eventually
+from tests.lab.nemesis.shards import UNAVAILABLE, address, eventually, require
 from tests.lab.nemesis.standby_rewind_checker import EMPTY, Sighting, Write
 from tests.lab.nemesis.standby_rewind_site import RANGE_OF, TAGS, paths_of, read_files
 from tests.lib.cluster import Failed
 from tests.lib.rdb_strings import rdb_strings
+from tests.lib.resp import Client, Error
 
-KEYS = {probe: [b"%s%d" % (tag.encode(), n) for n in range(5)] for probe, tag in TAGS.items()}
+# A write adds one element to a collection, so a write that is lost, repeated or applied to an outdated value leaves a trace.
+# In `add`, None stands for the new element.
+Kind = namedtuple("Kind", "name write add read")
+STRING, LIST = Kind(b"string", "SET", (None,), ("GET",)), Kind(b"list", "RPUSH", (None,), ("LRANGE", 0, -1))
+KINDS = (STRING, LIST, Kind(b"hash", "HSET", (None, b"x"), ("HGETALL",)), Kind(b"set", "SADD", (None,), ("SMEMBERS",)),
+         Kind(b"zset", "ZADD", (b"1", None), ("ZRANGE", 0, -1, "WITHSCORES")))
+KEYS = {probe: [tag.encode() + kind.name for kind in KINDS] for probe, tag in TAGS.items()}
+KIND_OF = {key: kind for keys in KEYS.values() for key, kind in zip(keys, KINDS)}
 # One probe of each range gets a new value with every write, so its state shows how far a copy has come. The other one also
 # has deletions, and is often empty.
 CLOCK_OF = {probe: min(other for other in TAGS if other in RANGE_OF[probe]) for probe in TAGS}
 
 
 def state_of(probe, values):
-    return frozenset((key, values[key]) for key in KEYS[probe] if values.get(key) is not None)
+    """A value is a string, or the flat sequence of a collection's elements."""
+    def comparable(key):
+        if KIND_OF[key] is STRING:
+            return values[key]
+        return tuple(values[key] if KIND_OF[key] is LIST else sorted(values[key]))
+
+    return frozenset((key, comparable(key)) for key in KEYS[probe] if values.get(key))
+
+
+def transact(node, commands, timeout):
+    """Returns the replies. Raises one of UNAVAILABLE."""
+    with closing(Client(address(node), timeout=timeout)) as client:
+        replies = client.pipeline([("MULTI",), *commands, ("EXEC",)])
+    errors = [reply for reply in replies if isinstance(reply, Error)]
+    require(not errors, "node %d: %s: %s" % (node, commands[0], errors[:1]))
+    return replies[-1]
 
 
 def read_probe(node, probe):
-    return state_of(probe, dict(zip(KEYS[probe], call(node, "MGET", *KEYS[probe], timeout=2))))
+    commands = [(kind.read[0], key, *kind.read[1:]) for key, kind in zip(KEYS[probe], KINDS)]
+    return state_of(probe, dict(zip(KEYS[probe], transact(node, commands, 2))))
+
+
+def write_probe(node, probe, commands, result):
+    """A failed attempt may have been executed, and must not be repeated then."""
+    attempts = itertools.count()
+
+    def attempt():
+        if next(attempts) == 0 or read_probe(node, probe) != result:
+            transact(node, commands, 20)
+
+    eventually("the active site accepts a write", attempt)
 
 
 def states_in_file(content):
@@ -61,13 +97,18 @@ class Data:
         for probe, keys in KEYS.items():
             before, node = self.written[probe], site.shard_of(probe).nodes[0]
             chosen = keys if before == EMPTY else self.rng.sample(keys, self.rng.choice([1, 2, len(keys)]))
-            if self.deletes and probe != CLOCK_OF[probe] and self.rng.random() < 0.5:
-                changes, command = dict.fromkeys(chosen), ("DEL", *chosen)
-            else:
-                changes = {key: b"v%d" % next(self.values) for key in chosen}
-                command = "MSET", *itertools.chain(*changes.items())
-            eventually("the active site accepts a write", lambda n=node, words=command: call(n, *words))
-            self.written[probe] = state_of(probe, {**dict(before), **changes})
+            values, commands = dict(before), []
+            deletes = self.deletes and probe != CLOCK_OF[probe] and self.rng.random() < 0.5
+            for key in chosen:
+                kind, new = KIND_OF[key], b"v%d" % next(self.values)
+                words = tuple(word or new for word in kind.add)
+                commands.append(("DEL", key) if deletes else (kind.write, key, *words))
+                if deletes:
+                    values.pop(key, None)
+                else:
+                    values[key] = new if kind is STRING else values.get(key, ()) + words
+            self.written[probe] = state_of(probe, values)
+            write_probe(node, probe, commands, self.written[probe])
             self.ledger.writes.append(Write(time.monotonic(), probe, before, self.written[probe]))
 
     def observe(self, standby):
