@@ -5,7 +5,7 @@ cluster_tool_lib = static_library('cluster_tool',
   'tool_survey.c', 'tool_terminal.c', 'create_plan.c', 'tool_check.c', 'tool_create.c', 'tool_join.c',
   'tool_diagnose.c', 'tool_drain.c', 'tool_inspect.c', 'tool_site.c', 'site_client.c', 'site_verify.c', 'tool_switchover.c',
   'backup_files.c', 'tool_backup.c', 'tool_restore.c', 'tool_cutover.c', 'standby_search.c', 'recovery_advice.c',
-  'restore_layout.c',
+  'restore_layout.c', 'slot_advice.c',
   dependencies: [common_dep, repl_primary_dep, ssl, crypto, dependency('hiredis', include_type: 'system')])
 
 cluster_tool_dep = declare_dependency(include_directories: inc_cluster_tool, link_with: cluster_tool_lib,

@@ -1,8 +1,7 @@
 #include "recovery_advice.h"
 #include <stdlib.h>
 #include <time.h>
-
-#define REDIS_CLI "    redis-cli -h %s -p %u "
+#include "slot_advice.h"
 
 /* Returns the reachable primary with the fewest keys, or NULL. */
 static const struct member *heir_choose(const struct survey *s)
@@ -21,15 +20,6 @@ static void slots_add(struct hash_slot_set *to, const struct survey *s, unsigned
     for (unsigned slot = 0; slot < SLOTS; slot++)
         if (s->list.owners[slot] == owner)
             hash_slot_set_add(to, slot, slot);
-}
-
-/* Each number follows its separator. The text of an empty set is NULL. The caller frees it. */
-static char *ranges_text(const struct hash_slot_set *slots, const char separators[2])
-{
-    struct text text = {0};
-    for (unsigned first = 0, last; hash_slot_set_next_range(slots, &first, &last); first = last + 1)
-        text_printf(&text, "%c%u%c%u", separators[0], first, separators[1], last);
-    return text.data;
 }
 
 static bool has_copy(const struct standbys *found)
@@ -74,7 +64,7 @@ static bool adoption_print(const struct survey *s, const struct domain_map *map,
         }
         slots_add(&slots, s, head);
     }
-    char *ranges = ranges_text(&slots, "  ");
+    char *ranges = slot_ranges_text(&slots, "  ");
     if (ranges)
         tool_print(REDIS_CLI "CLUSTER ADDSLOTSRANGE%s", heir->host, heir->port, ranges);
     free(ranges);
@@ -91,6 +81,16 @@ static void backup_recovery_print(const struct survey *s, const struct domain_ma
     adoption_print(s, map, heir);
     tool_print("    slotwire cluster restore %s BACKUP --slots %s --replace", heir->name, ranges);
     tool_print("  Loses: all writes since the backup.");
+}
+
+/* The surveyed site is itself a standby, which refuses a restore. */
+static void standby_adoption_print(const struct survey *s, const struct domain_map *map,
+                                   const char *ranges)
+{
+    tool_print("To copy the slots %s from this site's source again, run these commands in order, "
+               "and STOP if one fails. " SPLIT_WARNING,
+               ranges);
+    adoption_print(s, map, &heir_choose(s)->client);
 }
 
 /* Prints the commands that resume the halted standbys, from that index on. */
@@ -139,7 +139,7 @@ static void unrecorded_print(const struct survey *s)
     for (unsigned i = 0; i < s->list.count; i++) {
         struct hash_slot_set slots = {0};
         slots_add(&slots, s, i);
-        char *ranges = ranges_text(&slots, ",-");
+        char *ranges = slot_ranges_text(&slots, ",-");
         if (ranges && s->members[i].report.len > 0)
             tool_print("  %s has run for %s s, and has the slots %s.", s->members[i].client.name,
                        member_field(&s->members[i], "uptime_in_seconds"), ranges + 1);
@@ -152,7 +152,9 @@ void recovery_advise(const struct survey *s, const struct domain_map *map,
 {
     struct hash_slot_set slots = {0};
     bool has_lost_data = found->count > 0 && found->list[0].has_lost_data;
-    bool all_checked = !has_lost_data || standby_losses_read(s, &found->list[0], &slots);
+    /* A standby that has halted for an unsaved copy may still find a loss in other slots. */
+    const struct found_standby *halted = standbys_first_halted(found);
+    bool all_checked = !halted || standby_losses_read(s, halted, &slots);
     bool unrecorded = has_lost_data && all_checked && hash_slot_set_ranges(&slots) == 0;
     if (found->expected && !has_copy(found))
         tool_print("No standby of this site has answered; with site-tls, that needs --tls. STANDBY "
@@ -168,7 +170,7 @@ void recovery_advise(const struct survey *s, const struct domain_map *map,
         has_lost_shard = true;
         slots_add(&slots, s, i);
     }
-    char *ranges = ranges_text(&slots, ",-");
+    char *ranges = slot_ranges_text(&slots, ",-");
     if (!heir_choose(s)) {
         if (has_lost_shard)
             tool_print("No primary answers. Recover the other shards first. If there are none, "
@@ -182,9 +184,11 @@ void recovery_advise(const struct survey *s, const struct domain_map *map,
         standby_recovery_print(s, map, found, "RANGES");
     } else if (ranges && found->expected) {
         standby_recovery_print(s, map, found, ranges + 1);
+    } else if (ranges && member_has(heir_choose(s), "site_source_kind")) {
+        standby_adoption_print(s, map, ranges + 1);
     } else if (ranges) {
         backup_recovery_print(s, map, ranges + 1);
-    } else if (standbys_have_halted(found)) {
+    } else if (halted) {
         tool_print(
             "A standby has halted, because it cannot save its copy before it resynchronises. "
             "Free disk space there, or move its diverged-*.rdb files away, and then run:");
@@ -197,52 +201,4 @@ void recovery_advise(const struct survey *s, const struct domain_map *map,
                    has_copy(found) ? found->list[0].name : "STANDBY");
     }
     free(ranges);
-}
-
-/* Marks the slots that a member is migrating. If its view is unknown, that may be any of its own.
- */
-static void migrating_add(struct hash_slot_set *to, struct survey *s, unsigned index)
-{
-    struct member *m = &s->members[index];
-    struct node_list view;
-    if (m->report.len > 0 && !m->has_open_slot)
-        return;
-    if (m->report.len == 0 || !survey_view(&m->client, &view)) {
-        slots_add(to, s, index);
-        return;
-    }
-    for (unsigned slot = 0; slot < SLOTS; slot++)
-        if (node_list_has(view.migrating, slot))
-            hash_slot_set_add(to, slot, slot);
-    node_list_free(&view);
-}
-
-void stray_keys_advise(struct survey *s)
-{
-    struct hash_slot_set migrating = {0};
-    slots_add(&migrating, s, NODE_NONE);
-    for (unsigned i = 0; i < s->list.count; i++)
-        migrating_add(&migrating, s, i);
-    for (struct member *m = s->members; m < s->members + s->list.count; m++) {
-        struct hash_slot_set strays = {0};
-        struct node_list view;
-        if (!m->has_open_slot || !survey_view(&m->client, &view))
-            continue;
-        for (unsigned slot = 0; slot < SLOTS; slot++)
-            if (node_list_has(view.importing, slot) && !hash_slot_set_has(&migrating, slot))
-                hash_slot_set_add(&strays, slot, slot);
-        node_list_free(&view);
-        char *ranges = ranges_text(&strays, ",-");
-        if (ranges)
-            tool_print(
-                "Warning: %s is importing the slots %s, but their owners are not migrating them. "
-                "That prevents slot moves, and a backup or restore without --slots. If the node "
-                "has "
-                "restarted from files that predate the slots' move, its keys in them are outdated, "
-                "and '--cluster fix' would bring deleted keys back: run CLUSTER FLUSHSLOT SLOT and "
-                "CLUSTER SETSLOT SLOT STABLE on it for each slot. If a key-by-key move was "
-                "interrupted instead, run 'redis-cli --cluster fix'.",
-                m->client.name, ranges + 1);
-        free(ranges);
-    }
 }

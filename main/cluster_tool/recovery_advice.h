@@ -10,5 +10,3 @@
  * Each command is a line that starts with four spaces. */
 void recovery_advise(const struct survey *s, const struct domain_map *map,
                      const struct standbys *found);
-/* Warns of each node that imports slots which their owner, although reachable, is not migrating. */
-void stray_keys_advise(struct survey *s);

@@ -42,6 +42,15 @@ static void peer_add(struct standbys *found, const struct member *peer)
     memcpy(standby->name, peer->client.name, sizeof(standby->name));
 }
 
+static bool is_former_active(const struct member *peer, const struct member *own)
+{
+    return member_shows(peer, "site_role", "active") &&
+           member_shows(peer, "site_group", member_field(own, "site_group")) &&
+           !member_shows(peer, "site_id", member_field(own, "site_id")) &&
+           !member_number(peer, "site_detached") && !member_number(own, "site_detached") &&
+           member_number(peer, "site_generation") < member_number(own, "site_generation");
+}
+
 /* Starts all connections together, so that unreachable peers share one timeout. */
 static unsigned peers_connect(const struct tool_client *settings, const char *addresses,
                               struct member *peers)
@@ -80,6 +89,8 @@ void standby_search(const struct survey *active, struct standbys *found)
                        peer->client.error);
         else if (member_shows(peer, "site_source_id", member_field(own, "site_id")))
             peer_add(found, peer);
+        else if (is_former_active(peer, own))
+            memcpy(found->rival, peer->client.name, sizeof(found->rival));
         client_close(&peer->client);
         free(peer->report.data);
     }
@@ -87,12 +98,12 @@ void standby_search(const struct survey *active, struct standbys *found)
     qsort(found->list, found->count, sizeof(*found->list), rank_compare);
 }
 
-bool standbys_have_halted(const struct standbys *found)
+const struct found_standby *standbys_first_halted(const struct standbys *found)
 {
-    bool halted = false;
     for (unsigned i = 0; i < found->count; i++)
-        halted |= found->list[i].halted;
-    return halted;
+        if (found->list[i].halted)
+            return &found->list[i];
+    return NULL;
 }
 
 static void other_close(struct source *other)

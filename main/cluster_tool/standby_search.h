@@ -14,6 +14,9 @@ struct found_standby {
 
 struct standbys {
     bool expected; /* the surveyed cluster is an active site */
+    /* A node of a site that is active too, but has an earlier generation. Empty if there is none.
+     */
+    char rival[CLIENT_NAME_SIZE];
     unsigned count;
     /* The sites that name it as their source: those with lost data first, then complete ones,
      * each by the time of their data. */
@@ -22,7 +25,8 @@ struct standbys {
 
 /* Needs the reports of the members. Prints a warning for each address that does not answer. */
 void standby_search(const struct survey *active, struct standbys *found);
-bool standbys_have_halted(const struct standbys *found);
+/* Returns NULL if none has halted. */
+const struct found_standby *standbys_first_halted(const struct standbys *found);
 
 /* Returns true if check() passes for all standbys that answer. If none does, the active site must
  * confirm that they are current. Needs recent reports of its primaries. */

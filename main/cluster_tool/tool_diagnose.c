@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include "recovery_advice.h"
+#include "slot_advice.h"
 
 #define LOSES_NEWER "the writes that this copy lacks; the other copies are overwritten"
 
@@ -338,6 +339,20 @@ static bool site_report(const struct survey *s)
     return !member_shows(m, "site_role", "standby") || !member_shows(m, "site_promotable", "1");
 }
 
+/* Returns true if the formerly active site accepts writes too. */
+static bool rival_site_report(const struct survey *s, const struct standbys *standbys)
+{
+    if (!standbys->rival[0])
+        return false;
+    tool_print(
+        "SPLIT BRAIN: the site of %s is active too, as after a restart with an outdated "
+        "cluster-config-file. To make it a standby of this site, stop its clients, and run:\n"
+        "    slotwire cluster follow %s --source %s\n"
+        "  Loses: the writes that only that site has. It saves them as diverged-*.rdb.",
+        standbys->rival, standbys->rival, name_of(s, s->list.myself));
+    return true;
+}
+
 /* Returns true if a standby is about to halt. */
 static bool halt_report(const struct survey *s, const struct standbys *standbys)
 {
@@ -375,11 +390,13 @@ static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map
                    "cluster-config-file, ask another. Otherwise run create, or CLUSTER "
                    "ADDSLOTSRANGE.",
                    unowned, name_of(s, s->list.myself));
+    bool has_forgotten = forgotten_slots_advise(s);
     stray_keys_advise(s);
     stopped += site_report(s);
     struct standbys standbys;
     standby_search(s, &standbys);
-    if (stopped + unowned == 0 && !standbys_have_halted(&standbys)) {
+    stopped += rival_site_report(s, &standbys);
+    if (stopped + unowned == 0 && !has_forgotten && !standbys_first_halted(&standbys)) {
         if (halt_report(s, &standbys))
             return TOOL_AT_RISK;
         tool_print(
@@ -390,7 +407,8 @@ static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map
         if (member_has(m, "cluster_vote_obstacle"))
             tool_print("%s cannot vote: %s.", m->client.name,
                        member_field(m, "cluster_vote_obstacle"));
-    recovery_advise(s, map, &standbys);
+    if (!has_forgotten && !standbys.rival[0])
+        recovery_advise(s, map, &standbys);
     if (s->tls || s->options->password)
         tool_print("Add your options for TLS and authentication to each command.");
     tool_print("Take one step, or run a list of commands to its end. Then run diagnose again.");

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Three ways to lose data in a cluster: a Redis replica of a primary that has several databases, resharding with
-redis-cli, which moves only database 0, and an AOF that contains Valkey's order to fail over.
+"""Four ways to lose data in a cluster: a Redis replica of a primary that has several databases, resharding with
+redis-cli, which moves only database 0, closing a slot that has stray keys, and an AOF that contains Valkey's order to fail over.
 
 The node timeout is longer than the test, so only a requested failover can promote a replica."""
 import glob
@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 
 from tests.lib.cluster import SLOTS, Ours, Stock, all_ok, check_clean, end_stock, end_with, expect, slot_tags, tool, within
+from tests.lib.cluster_cli import run
 from tests.lib.stock import info
 
 TAGS = slot_tags()
@@ -54,6 +55,26 @@ def reshard(source, target):
     expect("a warning about slot 0", b"slot 0," in source.lab("log"), False)
 
 
+def stray_keys(owner, importer, directory):
+    """Runs the commands that diagnose prints for them in a real shell."""
+    slots = 300, 301, 302, 400
+    for slot in slots:
+        set_in(owner, 0, slot, "current")
+        expect("IMPORTING", importer.call("CLUSTER", "SETSLOT", slot, "IMPORTING", owner.id()), b"OK")
+        expect("SET", importer.pipeline([("ASKING",), ("SET", TAGS[slot], "stray-%d" % slot)]), [b"OK"] * 2)
+    output = run("diagnose", owner, shows=["%r is importing the slots 300-302,400-400" % importer])
+    script = "\n".join(line for line in output.splitlines() if line.startswith("    "))
+    subprocess.run(["sh", "-ec", script], cwd=directory, timeout=60, check=True)
+    check_clean(owner)
+    path, = glob.glob(os.path.join(directory, "BACKUP-*.rdb"))
+    with open(path, "rb") as file:
+        saved = file.read()
+    for slot in slots:
+        expect("stray keys in slot %d" % slot, importer.call("CLUSTER", "COUNTKEYSINSLOT", slot), 0)
+        expect("the file has its key", b"stray-%d" % slot in saved, True)
+        expect("the owner's key", owner.call("GET", TAGS[slot]), b"current")
+
+
 def replayed_order(primary, replica):
     expect("REPLICATE", replica.call("CLUSTER", "REPLICATE", primary.id()), b"OK")
     within(30, "the replica is in sync", lambda: is_synced(replica))
@@ -93,6 +114,7 @@ def main():
                     node.call("CLUSTER", "MEET", peer.host, peer.port)
             all_ok(nodes, 30)
             reshard(primary, other)
+            stray_keys(primary, other, directory)
             redis_replica(primary, redis)
             replayed_order(primary, replica)
         finally:

@@ -202,7 +202,8 @@ class Run:
         else:
             crashes = [Crash(ended_at, {probe: written[probe] for probe in shard.probes},
                              {probe: held[probe] for probe in shard.probes if probe in held},
-                             dict.fromkeys(shard.probes, EMPTY), imported=frozenset(site.moved & set(shard.probes)))
+                             dict.fromkeys(shard.probes, EMPTY),
+                             imported={probe: at for probe, at in site.moved.items() if probe in shard.probes})
                        for shard in struck]
             self.ledger.crashes += crashes
             self.complete(self.restore_service(site, crashes), victims)
@@ -243,7 +244,7 @@ class Run:
             advice = Advice(site, next(attempts))
             if not advice.adoption:
                 advice.take_step()
-            elif site is self.active and not self.outage and self.is_complete() and self.rng.random() < 0.7:
+            elif "from the standby" in advice.output and not self.outage and self.is_complete() and self.rng.random() < 0.7:
                 self.recover(advice)
                 crashes = []
             else:

@@ -2,15 +2,18 @@
 import re
 import subprocess
 import time
-from contextlib import suppress
+from contextlib import closing, suppress
 
-from tests.lab.nemesis.shards import UNAVAILABLE, call, eventually
+from tests.lab.nemesis.shards import UNAVAILABLE, address, call, eventually
 from tests.lib.cluster import BINARY, Failed
+from tests.lib.rdb_strings import rdb_strings
+from tests.lib.resp import Client
 
 AT_RISK = 4
 AWAIT_HALT = ("Wait until the site-status of the standby shows the role halted. If it names further slots, or the backup "
               "has no keys, stop here and run diagnose again.")
 START_NODE = "Start an empty node NEW, and repeat the second command until it succeeds:"
+LIST = r"^(.*)\n((?:    \S.*\n)+)"  # a heading and its commands
 
 
 def tool(*words):
@@ -34,10 +37,40 @@ def slots_in(text):
     return {slot for ends in bounds for slot in range(int(ends[0]), int(ends[-1]) + 1)}
 
 
+def open_slots(node):
+    return re.findall(rb"\[(\d+)-<-", call(node, "CLUSTER", "NODES"))
+
+
+def node_of(line):
+    return int(re.search(r"redis-cli -h [\d.]+\.(\d+)", line)[1])
+
+
+def snapshot(node):
+    """Returns the file that redis-cli --rdb would write."""
+    with closing(Client(address(node))) as client, client.sock.makefile("rb") as stream:
+        client.call("REPLCONF", "capa", "eof", "rdb-only", 1)
+        client.send("SYNC")
+        head = next(line for line in stream if line != b"\n").strip()
+        if not head.startswith(b"$EOF:"):
+            raise Failed("node %d answers SYNC with %r" % (node, head))
+        content, mark = b"", head.removeprefix(b"$EOF:")
+        while not content.endswith(mark) and (chunk := stream.read1()):
+            content += chunk
+        return content.removesuffix(mark)
+
+
 def redis_cli(line):
-    host, words = re.fullmatch(r"redis-cli -h (\S+)(?: -p 6379)? (.*)", line).groups()
+    """Does what a shell would, which the simulator lacks. Returns the content of the file that the line writes, if any."""
     print("  %.3f %s" % (time.monotonic(), line), flush=True)
-    call(int(host.split(".")[-1]), *words.split())
+    if loop := re.fullmatch(r"printf '(.*)\\n' (.*) \| redis-cli -h \S+ -p 6379", line):
+        for slot in sorted(slots_in(re.sub(r"\$\(seq (\d+) (\d+)\)", r"\1-\2", loop[2]))):
+            call(node_of(line), *(loop[1] % slot).split())
+        return None
+    words = re.fullmatch(r"redis-cli -h \S+(?: -p 6379)? (.*)", line)[1].split()
+    if words[0] == "--rdb":
+        return snapshot(node_of(line))
+    call(node_of(line), *words)
+    return None
 
 
 class Advice:
@@ -46,7 +79,9 @@ class Advice:
         addresses = site.addresses()
         first = attempt % len(addresses)
         self.status, self.output = tool("diagnose", *addresses[first:], *addresses[:first])
-        self.procedure = re.findall(r"^    (\S.*)$", self.output, re.M)
+        lists = [(heading, re.findall(r"\S.*", text)) for heading, text in re.findall(LIST, self.output, re.M)]
+        self.cleanups = [lines for heading, lines in lists if "is importing the slots" in heading]
+        self.procedure = [line for _, lines in lists if lines not in self.cleanups for line in lines]
         self.adoption = [line for line in self.procedure if line.startswith("redis-cli")]
 
     def take_step(self):
@@ -56,6 +91,16 @@ class Advice:
         with suppress(*UNAVAILABLE):
             for line in commands[:1]:
                 redis_cli(line)
+
+    def remove_strays(self):
+        """Runs the lists that close open slots, and checks that a file has each key that they delete."""
+        for lines in self.cleanups:
+            node = node_of(lines[0])
+            before = {key for slot in open_slots(node) for key in call(node, "CLUSTER", "GETKEYSINSLOT", slot, 100)}
+            files = filter(None, [redis_cli(line) for line in lines])
+            unsaved = before.difference(call(node, "KEYS", "*"), *map(rdb_strings, files))
+            if unsaved:
+                raise Failed("the advice has deleted keys without a file: %s" % sorted(unsaved))
 
     @staticmethod
     def run(line, new_address):

@@ -1,12 +1,12 @@
 """A site whose nodes restart from earlier states of their files, and the operator's work that makes it whole again. The
 shards have no fixed members, because a lost one is rebuilt from whichever nodes are free."""
-import re
 import shutil
 import time
 from dataclasses import dataclass
 
 from tests.lab.nemesis.clients import tags_in
 from tests.lab.nemesis.shards import address, call, eventually, fields, require
+from tests.lab.nemesis.standby_rewind_advice import Advice, open_slots
 from tests.lib.cluster import SLOTS, Ours, key_slot, promote
 from tests.lib.sites import NODES, boot
 from tests.lib.slot_jobs import jobs
@@ -72,7 +72,7 @@ class RewindSite:
         self.nodes, self.shard_count, self.directives = list(nodes), shard_count, directives
         self.has_aof, self.synchronous = "appendonly yes" in directives, "sync-replication yes" in directives
         self.copies = {node: [] for node in nodes}
-        self.moved = set()  # probes, since the sites were last equal
+        self.moved = {}  # the time for each probe that has moved since the sites were last equal
         self.strangers = set()  # nodes that have started without any files, and have not been introduced yet
         for node in nodes:
             boot(NODES[node - 1], *directives)
@@ -155,14 +155,6 @@ class RewindSite:
         require(not self.meet(self.nodes), "some nodes have not met")
         self.strangers.clear()
 
-    def close_slots(self):
-        """As in Redis, a primary that loads keys of another shard's slot marks that slot as importing. They are outdated."""
-        for node in self.nodes:
-            for slot in map(int, re.findall(rb"\[(\d+)-<-", call(node, "CLUSTER", "NODES"))):
-                for key in call(node, "CLUSTER", "GETKEYSINSLOT", slot, 100):
-                    Ours(node).pipeline([("ASKING",), ("DEL", key)])
-                call(node, "CLUSTER", "SETSLOT", slot, "STABLE")
-
     def employ(self, node, shards):
         """Makes a node without a shard the primary of a lost one, or a replica."""
         is_primary = call(node, "ROLE")[0] == b"master"
@@ -182,7 +174,9 @@ class RewindSite:
         """Returns the shards if every node is a working member of one."""
         self.introduce()
         shards = self.serving_shards()
-        self.close_slots()
+        if any(open_slots(node) for node in self.nodes):
+            Advice(self).remove_strays()
+            require(False, "a slot is open")
         for node in self.nodes:
             if not any(node in shard.nodes for shard in shards):
                 self.employ(node, shards)
@@ -204,7 +198,7 @@ class RewindSite:
 
     def start_move(self, source, probe, target):
         self.drop_states()
-        self.moved.update(other for other in TAGS if other in RANGE_OF[probe])
+        self.moved.update({other: time.monotonic() for other in TAGS if other in RANGE_OF[probe]})
         call(source, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", RANGE_OF[probe][0], RANGE_OF[probe][-1], "NODE",
              call(target, "CLUSTER", "MYID"))
 

@@ -2,7 +2,8 @@
 of the tool covers every slot."""
 import time
 
-from tests.lib.cluster import Node, all_ok, expect, key_slot, ok
+from tests.lab.nemesis.standby_rewind_advice import redis_cli
+from tests.lib.cluster import Node, all_ok, expect, key_slot, ok, promote
 from tests.lib.cluster_cli import AT_RISK, await_run, run
 from tests.lib.sites import NODES, SYNC, await_reply, boot, run_cases
 from tests.lib.standby import await_equal, await_site, clusters, link_down
@@ -23,6 +24,9 @@ def advice(active, *texts):
 
 
 def perform(step):
+    if "redis-cli" in step:
+        redis_cli(" ".join(step))
+        return
     expect("the program", step[:2], ["slotwire", "cluster"])
     run(*step[2:], "--yes")
 
@@ -125,12 +129,15 @@ def given_away():
     run("diagnose", a, code=AT_RISK, timeout=())
     await_site(standby, "role", "halted")
     time.sleep(3)
-    for step in advice(active, "%r is importing the slots %d-%d" % (a, slot, slot), "from the standby"):
+    steps = advice(active, "%r is importing the slots %d-%d" % (a, slot, slot), "from the standby")
+    cleanup, recovery = steps[:3], steps[3:]
+    for step in recovery:
         perform(step)
     run("backup", a, "/unrelated", "--slots", "0-99")
     run("backup", a, "/all", code=1, shows=["may be outdated"])
-    ok(a, "CLUSTER", "FLUSHSLOT", slot)
-    ok(a, "CLUSTER", "SETSLOT", slot, "STABLE")
+    for step in cleanup:
+        perform(step)
+    run("backup", a, "/all")
     expect("the data", active.data(), data)
     await_equal(active, standby)
 
@@ -140,6 +147,58 @@ def given_away():
     run("backup", a, "/moving", "--slots", "0-99", code=1, shows=["Slot 7 is open"])
     run("restore", a, "/unrelated", "--slots", "0-99", "--flush", "--yes", code=1, shows=["Slot 7 is open"])
     run("restore", a, "/unrelated", "--slots", "8-99", "--flush", "--yes")
+
+
+def roll_back(node, state):
+    """Restarts the node with its current keys, and an earlier nodes.conf."""
+    ok(node, "SAVE")
+    node.kill()
+    node.file("nodes.conf").write_bytes(state)
+    node.start()
+    time.sleep(6)
+
+
+def forgotten_slots():
+    """The target of a migration restarts with a nodes.conf from before it. Its keys look outdated, but are the only ones."""
+    cluster, = clusters((2, 0))
+    a, b = cluster.nodes
+    slot, state = key_slot(b"b"), b.file("nodes.conf").read_bytes()
+    cluster.load(("SET", "{b}%d" % n, n) for n in range(5))
+    data = cluster.data()
+    run("reshard", a, "--to", b.host, "--slots", slot, "--yes")
+    roll_back(b, state)
+    for step in advice(cluster, "No node claims the slots %d-%d" % (slot, slot), "serve them from %r" % b):
+        perform(step)
+    await_run("diagnose", a)
+    expect("the data", cluster.data(), data)
+
+
+def forgotten_failover():
+    """The new primary restarts as a replica of the old one. One of them is then promoted, but without any slots."""
+    cluster, = clusters((1, 1))
+    replica = cluster.nodes[1]
+    cluster.fill(20)
+    data, state = cluster.data(), replica.file("nodes.conf").read_bytes()
+    promote(replica)
+    time.sleep(2)
+    roll_back(replica, state)
+    for step in advice(cluster, "No node claims the slots 0-16383"):
+        perform(step)
+    await_run("diagnose", replica)
+    expect("the data", cluster.data(), data)
+
+
+def forgotten_switchover():
+    """The old site restarts as an active one."""
+    old, new = pair((1, 0), (1, 0))
+    state = old.nodes[0].file("nodes.conf").read_bytes()
+    run("switchover", new.nodes[0], "--yes")
+    new.load([("SET", "later", 1)])
+    roll_back(old.nodes[0], state)
+    for step in advice(new, "the site of %r is active too" % old.nodes[0]):
+        perform(step)
+    await_equal(new, old)
+    run("diagnose", new.nodes[0], timeout=())
 
 
 def some_slots():
@@ -204,4 +263,5 @@ def deleted_slot():
         run(command, a, code=AT_RISK, shows=["1 slots have no owner"])
 
 
-run_cases(older_snapshot, lost_shard, given_away, some_slots, dead_reverse_link, every_slot, own_site_only, deleted_slot)
+run_cases(older_snapshot, lost_shard, given_away, forgotten_slots, forgotten_failover, forgotten_switchover, some_slots,
+          dead_reverse_link, every_slot, own_site_only, deleted_slot)

@@ -1,0 +1,19 @@
+/* The part of "slotwire cluster diagnose" that compares the members' views of each slot. They
+ * differ after a node has restarted from files that predate a migration or a failover. Each printed
+ * command is a line that starts with four spaces. */
+#pragma once
+#include "slot_moves.h"
+#include "tool_inspect.h"
+
+#define REDIS_CLI "    redis-cli -h %s -p %u "
+
+/* Returns the ranges as text, in which each number follows its separator, or NULL for an empty set.
+ * The caller frees it. */
+char *slot_ranges_text(const struct hash_slot_set *slots, const char separators[2]);
+
+/* Prints the commands that give a primary the slots that it has forgotten, if there is one. Returns
+ * true in that case: the slots need no recovery from another copy. */
+bool forgotten_slots_advise(struct survey *s);
+/* Prints the commands that close the slots which a node imports, although their owner serves them
+ * and is not migrating them. */
+void stray_keys_advise(struct survey *s);
