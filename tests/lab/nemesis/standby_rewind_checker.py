@@ -44,7 +44,7 @@ class Crash:
     held: dict  # at the standby, which may lack some probes
     survived: dict  # at the source afterwards
     tail_seconds: float = NO_TAIL  # the manual's bound on the writes that the standby then drops too
-    imported: frozenset = EMPTY  # probes that had migrated here since the sites were last equal
+    imported: dict = field(default_factory=dict)  # when each probe had last migrated, if it had
 
 
 @dataclass
@@ -174,12 +174,18 @@ def _describe(slots):
     return "%d slots from %d to %d" % (len(slots), min(slots), max(slots))
 
 
+def _precedes_import(ledger, halt, probe):
+    """Returns whether the standby's state is from a former owner's history, and the new owner has restarted since. Its files
+    may be older or newer than the migration, which proves nothing. The standby must then save the slot."""
+    origin = _origin(ledger, _first_sighting(ledger, Sighting(halt.time, probe, halt.held[probe])))
+    return any(crash.time >= halt.since and probe in crash.imported and (not origin or origin.time <= crash.imported[probe])
+               for crash in ledger.crashes)
+
+
 def _check_halt(ledger, halt):
     allowed = {slot for crash in ledger.crashes if _justifies_halt(ledger, crash, halt)
                for probe in crash.survived for slot in ledger.ranges[probe]}
-    # The standby may have no position in the new owner's history, and then no proof. It must still save those slots.
-    unproved = {probe for crash in ledger.crashes if crash.time >= halt.since for probe in crash.imported}
-    required = {slot for probe, state in halt.held.items() if probe not in unproved
+    required = {slot for probe, state in halt.held.items() if not _precedes_import(ledger, halt, probe)
                 if not _may_replace(ledger, Sighting(halt.time, probe, state), halt.source[probe], halt.time)
                 for slot in ledger.ranges[probe]}
     if not allowed:

@@ -89,8 +89,11 @@ class Halts(unittest.TestCase):
         self.assertEqual(halt((), crash(OLD), saved=[Sighting(HALTED, LOST, NEW)]), set())
 
     def test_a_migrated_slot_need_not_be_recorded_but_must_not_vanish(self):
-        self.assertEqual(halt((), crash(OLD, imported={LOST})), set())
-        self.assertEqual(change(NEW, OLD, crashes=[crash(OLD, imported={LOST})]), {"vanished"})
+        self.assertEqual(halt((), crash(OLD, imported={LOST: 18.5})), set())
+        self.assertEqual(change(NEW, OLD, crashes=[crash(OLD, imported={LOST: 18.5})]), {"vanished"})
+
+    def test_it_must_be_recorded_once_the_standby_has_followed_its_new_owner(self):
+        self.assertEqual(halt((), crash(OLD, imported={LOST: 17})), {"missing_slots"})
 
     def test_a_halt_needs_a_loss(self):
         self.assertEqual(halt(range(10), source=NEW), {"false_halt"})
