@@ -10,6 +10,8 @@ Calls follow the same order, whichever header declares the function. The excepti
 In dataplane/exec, modules (NAME.c with NAME.h) may not include each other in a cycle, even within one directory.
 
 A command handler must not inspect how it is run: dataplane/exec has functions for that.
+
+Python imports start at the repository's root (pyproject.toml), and no file changes the import path.
 """
 import graphlib
 import re
@@ -25,6 +27,8 @@ ACYCLIC = "dataplane/exec/"
 HANDLERS = "dataplane/commands/"
 HOW_IT_RUNS = re.compile(r"\b(?:c|call)->(?:(?:held|nested|paced|found|work|verdict)|ks->applying)\b")
 INCLUDE = re.compile(r'^\s*#\s*include\s+"([^"]+)"')
+IMPORT_PATH = re.compile(r"\s*(sys\.path\b|site\.addsitedir\b|from sys import .*\bpath\b)")
+BARE_IMPORT = re.compile(r"\s*(?:import|from(?= \w+ import )) (\w+)(?![\w.])")
 DEFINITION = re.compile(r"^(\w[\w *\n]*?)\b(\w+)\([^;{}]*\)\n\{", re.MULTILINE)
 # Comments, strings, and the keywords that look like calls.
 NOT_CODE = re.compile(r'/\*.*?\*/|//[^\n]*|"(?:[^"\\\n]|\\.)*"|_Atomic\([^()]*\)|__attribute__\(\(.*?\)\)+', re.DOTALL)
@@ -150,6 +154,19 @@ def check_names(title: str, page: str, paths: set[str]) -> Iterator[str]:
                 yield f"{title}:{number}: no such source file: {name}"
 
 
+def check_imports(modules: Mapping[str, str]) -> Iterator[str]:
+    """A script's directory is on its import path too. A neighbour that is imported from there would be loaded twice, and
+    one with the name of a standard module would replace it."""
+    for path, text in modules.items():
+        if PurePath(path).stem in sys.stdlib_module_names:
+            yield f"{path}: its name hides a module of the standard library"
+        for number, line in enumerate(text.splitlines(), 1):
+            if IMPORT_PATH.match(line):
+                yield f"{path}:{number}: changes the import path; import from the repository's root instead"
+            elif (found := BARE_IMPORT.match(line)) and str(PurePath(path).with_name(f"{found[1]}.py")) in modules:
+                yield f"{path}:{number}: import {found[1]} by its full name, from the repository's root"
+
+
 def self_test() -> None:
     drawn = read_drawing("""
         ┌───────────────┐
@@ -203,6 +220,11 @@ def self_test() -> None:
     assert len(list(check_handlers({"dataplane/commands/keys/x.c": "if (c->held)\nif (w->call->work)\nc->workers"}))) == 2
     assert len(list(check_names(PAGE, "`a/a.h` `a.h`\n`b/a.h`", set(good)))) == 1
     assert len(list(check_table("| `a` | x |\n`a/b`", {"a/a.c", "a/b/b.c", "a/testing/t.c"}))) == 1
+    absolute = {"p/a.py": "import os.path\nfrom p import b\nfrom p.b import c", "p/b.py": ""}
+    assert list(check_imports(absolute)) == []
+    for text in "sys.path.insert(0, 'p')", "sys.path[:0] = ['p']", "import b as c", "def f():\n    from b import c":
+        assert len(list(check_imports(absolute | {"p/bad.py": text}))) == 1, text
+    assert len(list(check_imports({"p/types.py": ""}))) == 1
 
 
 def main() -> int:
@@ -218,11 +240,14 @@ def main() -> int:
     sources = {str(path.relative_to(root)): path.read_text(encoding="utf-8")
                for directory in built
                for path in (root / directory).rglob("*.*") if path.suffix in (".c", ".h", ".def")}
+    modules = {str(path.relative_to(root)): path.read_text(encoding="utf-8")
+               for directory in {*built, "scripts", "tests"}
+               for path in (root / directory).rglob("*.py") if "node_modules" not in path.parts}
     drawn = read_drawing(drawing[1])
     findings = [*check_layers(drawn, sources), *check_calls(drawn, sources), *check_table(page, set(sources)),
                 *check_names(PAGE, page, set(sources)),
                 *check_names(GLOSSARY, (root / GLOSSARY).read_text(encoding="utf-8"), set(sources)),
-                *check_cycles(sources), *check_handlers(sources)]
+                *check_cycles(sources), *check_handlers(sources), *check_imports(modules)]
     print("\n".join(findings) or f"{len(sources)} files conform to the layer drawing")
     return 1 if findings else 0
 
