@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, Iterable, Sequence
 
 from scripts.test_plan import Graph, Job, PlanError, needed_files, parse_graph
+from tests.table import rows as table
 
 ROOT = Path(__file__).resolve().parent.parent
 LONG = bool(os.environ.get("SLOTWIRE_LONG"))
@@ -89,6 +90,7 @@ def tests(build: str) -> list[Job]:
     place, env = directory(build), environment(build)
     entries = json.loads((place / "meson-info/intro-tests.json").read_text())
     targets = {t["id"]: t for t in json.loads((place / "meson-info/intro-targets.json").read_text())}
+    rows = table.load()
 
     def outputs(ids: Iterable[str]) -> tuple[str, ...]:
         return tuple(os.path.relpath(targets[i]["filename"][0], place) for i in sorted(ids))
@@ -97,7 +99,10 @@ def tests(build: str) -> list[Job]:
         suites = tuple(suite.split(":")[-1] for suite in test["suite"])
         programs = [targets[i] for i in test["depends"] if not targets[i]["name"].startswith("slotwire")]
         files = [name for p in programs for part in p["target_sources"] for name in part.get("sources", [])]
-        files += [path for word in test["cmd"] for base in (place, ROOT) if os.path.isfile(path := base / word)]
+        if test["name"] in rows:  # its command is tests/run, which all rows share
+            files += rows[test["name"]].files.values()
+        else:
+            files += [path for word in test["cmd"] for base in (place, ROOT) if os.path.isfile(path := base / word)]
         # A NIC has room for one node, and the package's tests compile.
         alone = not test["is_parallel"] or "package" in suites or bool(os.environ.get("SLOTWIRE_NIC"))
         return Job(build, test["name"], suites, tuple(test["cmd"]), {**env, **test["env"]},

@@ -309,7 +309,8 @@ def ci_plan(full: Sequence[Job], fixed: list[Job], costs: Costs, changes: Change
     fixed_s = CONFIGURE_S + fixed_build_s + fixed_test_s
     required = [job.key for job in full] + [f"{kind}:{build}" for build in costs.graphs for kind in ("compile", "link")]
     problems = [f"{key} has no recorded duration; run scripts/test --record" for key in required if key not in costs.durations]
-    problems += [f"no change to the code selects {job.key}; list it in tests/covers.txt" for job in without(optional, listed)
+    problems += [f"no change to the code selects {job.key}; add 'covers DIRECTORY' to its row, or list it in tests/covers.txt"
+                 for job in without(optional, listed)
                  if job.real_processes and any(path.startswith("tests/") for path in job.sources)]
     if fixed_s > FIXED_BUDGET_S:
         longest = ", ".join(job.key for job in sorted(fixed, key=costs.run_s, reverse=True)[:3])

@@ -18,6 +18,7 @@ from scripts.test_builds import ROOT
 from scripts.test_plan import Duration, Job, PlanError
 from scripts.test_pool import Pool, Result
 from scripts.test_results import report
+from tests.table import rows as table
 
 DURATIONS = ROOT / "tests/durations.txt"
 DURATIONS_HEADER = """\
@@ -169,7 +170,8 @@ class Run:
               f"in the last {COMMITS_WITHOUT_BASE} commits; the history has no recorded full pass")
         full = plan.full_tier(self.catalog, self.lists)
         costs = plan.Costs(self.durations, {build: builds.graph(build) for build in ("plain", "asan", "tsan", "nodesim")})
-        result = plan.ci_plan(full, plan.fixed_part(full, self.lists), costs, changes, rows("covers"))
+        covers = rows("covers") + table.covers(table.load().values())
+        result = plan.ci_plan(full, plan.fixed_part(full, self.lists), costs, changes, covers)
         show("selected for these changes", result.covering)
         show("selected by rotation", result.rotating)
         show("left out, although they cover the submitted change", result.crowded_out)

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Tests the planner of scripts/test."""
+"""Tests the planner of scripts/test, and the reader of the tables of tests."""
 import unittest
 
 from scripts import test_plan as plan
 from scripts.test_plan import Duration, Job
+from tests.table import rows as table
 
 MANIFEST = """\
 rule c_COMPILER
@@ -147,6 +148,27 @@ class Selection(unittest.TestCase):
     def test_rotation_depends_only_on_the_commit(self):
         self.assertEqual(ci(commit="a"), ci(commit="a"))
         self.assertCountEqual({job for commit in range(40) for job in ci(commit=str(commit)).rotating}, FULL[1:])
+
+
+class Tables(unittest.TestCase):
+    ROW = "lab/a 2 cluster tap rows.py 'two words'\n"
+
+    def parse(self, text):
+        return table.parse(table.ROOT / "tests/table/tests.txt", text)
+
+    def test_settings_apply_to_the_rows_of_their_paragraph(self):
+        rows = self.parse(self.ROW + "lab/b - - - run.py\n  # why\n  covers main\n  covers common\n\nlab/c - - - run.py\n")
+        self.assertEqual((rows[0].needs, rows[0].command), (["tap"], ["rows.py", "two words"]))
+        self.assertEqual(table.covers(rows), [["main", "lab/a"], ["common", "lab/a"], ["main", "lab/b"], ["common", "lab/b"]])
+
+    def test_a_mistake_is_reported_with_its_line(self):
+        wrong_words = {"lab/a": "labs/a", "2 ": "two ", "cluster": "clutser", "tap": "tpa", "rows.py": "missing.py", "words'": ""}
+        for right, wrong in wrong_words.items():
+            self.assertRaisesRegex(table.TableError, "tests.txt:1: ", self.parse, self.ROW.replace(right, wrong))
+        for line in "lab/b run.py", "  timeuot 5", "  timeout soon", "  env A", "  covers missing", "  covers main/":
+            self.assertRaisesRegex(table.TableError, "tests.txt:2: ", self.parse, self.ROW + line)
+        for lines in "\n  timeout 5", "  timeout 5\n" + self.ROW:
+            self.assertRaisesRegex(table.TableError, "tests.txt:3: ", self.parse, self.ROW + lines)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the differential and script tests under seeded mixes of features, in a lab of two nodes (run.sh starts it).
+"""Runs the differential and script tests under seeded mixes of features, in a lab of two nodes.
 
 A round has one seed, which chooses its features (mix.py) and its requests. After each phase the primary and its replica must
 have equal digests, and at the end so must each node after a restart from its AOF."""
@@ -33,7 +33,7 @@ def run_round(shard, mix):
 
 
 def main():
-    p = argparse.ArgumentParser(prog="tests/combination/run.sh", description=__doc__)
+    p = argparse.ArgumentParser(prog="tests/run conformance/combination", description=__doc__)
     p.add_argument("--allocator", required=True, help=argparse.SUPPRESS)
     p.add_argument("--seed", type=int, default=2 * default_seed(), help="of the first round; the following rounds count up")
     p.add_argument("--rounds", type=int, default=80 if os.environ.get("SLOTWIRE_LONG") else 8)

@@ -1,4 +1,4 @@
-"""COMMANDLOG against Valkey 9.1, and the redaction of user names against Redis 7.4. Run it with admin.sh."""
+"""COMMANDLOG against Valkey 9.1, and the redaction of user names against Redis 7.4."""
 import os
 
 from tests.lib.aof_node import HOST, NODE, restart

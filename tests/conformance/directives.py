@@ -1,4 +1,4 @@
-"""The configuration of Redis 7.4, Redis 8.8 and Valkey 9.1. Run it with admin.sh.
+"""The configuration of Redis 7.4, Redis 8.8 and Valkey 9.1.
 
 Every directive in a server's CONFIG GET * is known to the node. The node starts with the server's default values,
 followed by a file that the server's CONFIG REWRITE wrote. Valkey's aliases share their values and their secrecy.

@@ -2,7 +2,7 @@
 
 By default slotwire replies as Redis 7.0 does. Against that version on x86-64 no row of DIFFERENCES applies, and every
 function here returns its input unchanged. Against a later version, the rows up to that version apply, and nothing else is
-exempt. Under tests/conformance/at_7.4 the node has redis-compatibility 7.4, and a row up to 7.4 applies only if it says
+exempt. If the test gives the node redis-compatibility 7.4, a row up to 7.4 applies only if it says
 why it stays. SLOTWIRE_EXEMPT is a pattern of further rows to apply, for debugging one difference at a time.
 The rows were checked against Redis 7.4 and 8.0, so a row may name an earlier release than the one that changed."""
 import functools

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Compares what Redis 7.2 and 7.4 changed for connections: ACL LOG and LIST, HELLO, and the fields of INFO, CLIENT INFO and
-MEMORY STATS. Run it with at_7.4. users.py compares the permissions and their errors.
+MEMORY STATS. The oracle is Redis 7.4. users.py compares the permissions and their errors.
 
 usage: sessions.py OURS_HOST THEIRS_PORT"""
 import sys

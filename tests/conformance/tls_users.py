@@ -1,4 +1,4 @@
-"""tls-auth-clients-user against Valkey 9.1 and Redis 8.8, and tls-auto-reload-interval. Run it with admin.sh."""
+"""tls-auth-clients-user against Valkey 9.1 and Redis 8.8, and tls-auto-reload-interval."""
 import os
 import shutil
 import socket

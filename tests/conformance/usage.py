@@ -1,4 +1,4 @@
-"""HOTKEYS and the totals of CLIENT LIST, against Redis 8.8. Run it with admin.sh."""
+"""HOTKEYS and the totals of CLIENT LIST, against Redis 8.8."""
 import os
 import subprocess
 

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Runs client_cache.mjs against a node with two lcores, then against a cluster.
 set -euo pipefail
-[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 hosts=(10.77.0.1 10.77.0.2 10.77.0.3)
 
 case ${1:-} in

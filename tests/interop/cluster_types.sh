@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Every type through stock cluster clients, RESP2 and RESP3, which follow slots that move.
 set -euo pipefail
-[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 hosts=(10.77.0.1 10.77.0.2 10.77.0.3)
 
 if [ "${1:-}" = inside ]; then

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # failover_clients.sh HIREDIS_FAILOVER: runs failover_clients.py in a lab of four nodes.
 set -euo pipefail
-[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 . "$(dirname "$0")/packages.sh"
 export HIREDIS_FAILOVER=$1
 export TEST_LAB=${TEST_LAB:-test-failing-$$}

@@ -38,7 +38,6 @@ if [ "${1:-}" = inside ]; then
   exit
 fi
 nodes=$1
-[ "$nodes" = 1 ] || [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 . "$(dirname "$0")/packages.sh"
 export TEST_LAB=${TEST_LAB:-test-apps-$$}
 hosts=()

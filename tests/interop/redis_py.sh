@@ -2,7 +2,6 @@
 # Tests a current redis-py, with and without TLS, on one node with two lcores and then in a cluster. Also tests the TLS
 # of hiredis, through redis-benchmark and redis-cli, with pipelines of large replies.
 set -euo pipefail
-[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 . "$(dirname "$0")/conda.sh"
 . "$here/tls_options.sh"
 export PYTHONWARNINGS=ignore::UserWarning # warnings about new methods

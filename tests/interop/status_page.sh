@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Tests the status page in headless Chromium; see status_page.py.
 set -euo pipefail
-[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 command -v chromium > /dev/null || { echo "needs chromium"; exit 77; }
 [[ $(command -v chromium) != /snap/* ]] || { echo "needs a chromium that is not confined as a snap"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)

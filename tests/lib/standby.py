@@ -6,7 +6,7 @@
         standby.follow(active)
         await_equal(active, standby)
 
-    run_cases(first_copy)                             # from sites.py; started by tests/lab/standby/standby.sh
+    run_cases(first_copy)                             # from sites.py
 """
 import itertools
 import time

@@ -11,7 +11,7 @@ import sys
 import tempfile
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
-SITES = pathlib.Path(__file__).resolve().parents[1] / "lab" / "cluster" / "sites.sh"
+RUN = pathlib.Path(__file__).resolve().parents[1] / "run"
 IMAGE = "tests/nodesim/node.so"
 
 # The test, the source file, a text in it, and its replacement.
@@ -70,7 +70,7 @@ def main():
             build(pathlib.Path(directory), *mutant)
             os.symlink(BUILD / "tests/nodesim/lab.so", directory + "/lab.so")
             program = shutil.copy(BUILD / "tests/nodesim/nodesim", directory)
-            command = [program, "--minutes", "4"] if test == "seeds" else [SITES, *test.split()]
+            command = [program, "--minutes", "4"] if test == "seeds" else [RUN, *f"nodesim/{test}".split()]
             done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                                   env={"SLOTWIRE_SEED": "1", **os.environ, "SLOTWIRE_NODESIM": directory})
         failures = [line for line in done.stdout.splitlines() if line.startswith(("tests.lib.cluster.Failed: ", "FAILED ("))]

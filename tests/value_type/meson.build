@@ -2,6 +2,5 @@
 toy_node = executable('slotwire', 'toy_type.c', objects: slotwire.extract_all_objects(recursive: false),
   dependencies: [slotwire_deps, test_program], build_by_default: false)
 
-test('lab/toy_type', files('toy_type.sh'), args: [toy_node, slotwire], suite: 'lab', env: tests_env, timeout: 600)
 test('types/missing_operation', files('missing_operation.py'), args: meson.project_build_root(), suite: 'unit',
   timeout: 120)

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # toy_type.sh TOY_NODE NODE: runs toy_type.py on nodes that have the toy type, which the real node must not contain.
 set -euo pipefail
-[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
 grep -qa 'a toy' "$1"
 if grep -qa 'a toy' "$2"; then echo "$2 contains the toy type"; exit 1; fi

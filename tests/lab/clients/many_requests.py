@@ -1,5 +1,7 @@
 #!/usr/bin/python3
-"""Thousands of clients each send a write while CLIENT PAUSE blocks them all."""
+"""Thousands of clients each send a write while CLIENT PAUSE blocks them all.
+
+They outnumber the node's packet buffers. No request may be lost, and new clients are served."""
 import resource
 
 from tests.lib.cluster import expect

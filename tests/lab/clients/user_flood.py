@@ -1,4 +1,6 @@
-"""Backpressure on a rate-limited user, through the node's own TCP. See user_flood.sh."""
+"""Backpressure on a rate-limited user, through the node's own TCP.
+
+The user's clients send more than tcp-memory holds. Other clients must still be served."""
 import socket
 
 from tests.lib.cluster import Ours, end_with, expect, ok, within

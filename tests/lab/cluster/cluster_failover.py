@@ -14,7 +14,7 @@ from tests.lib.shard_writer import ShardWriter, tag_in
 from tests.lib.stock import info, wait_for
 
 # The node timeout of the Redis nodes. It outlasts a stall. A Redis replica holds one election in four timeouts, which
-# must not be less than the two timeouts (see cluster_failover.sh) that a slotwire node waits between votes.
+# must not be less than the two timeouts (see tests.txt) that a slotwire node waits between votes.
 TIMEOUT_MS = 4000
 
 

@@ -2,7 +2,6 @@
 # A replica that loads its first full resync rejects clients but answers CLUSTER commands, so that redis-cli --cluster
 # check finds no error.
 set -euo pipefail
-[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs two nodes, and so TAP ports"; exit 77; }
 root=$(cd "$(dirname "$0")/../../.." && pwd)
 export SLOTWIRE_LAB=test-loading-$$ SLOTWIRE_EXTRA="key-load-delay 500000"
 lab() { "$root/scripts/lab" "$@"; }

@@ -2,7 +2,8 @@
 """Every n-th allocation fails in a primary and in its replica while they serve the commands of the control thread.
 
 A command may return an error or lose its connection, but it never hangs; both nodes survive, and recover afterwards.
-Runs inside a lab with three nodes in cluster mode."""
+Runs inside a lab with three nodes in cluster mode. The argument is the module built from failing_allocator.c, or
+"none" in a simulated lab."""
 import sys
 
 from tests.lib.cluster import Failed, Ours, all_ok, end_with, expect, key_slot, within

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""The cases of cluster_secret.sh. The last node of the lab is an outsider."""
+"""cluster_secret.py certificates|rotation: names in certificates and the cluster secret on real processes, or changes
+of the secret. The last node of the lab is an outsider."""
 import contextlib
 import socket
 import ssl

@@ -4,6 +4,7 @@ permissions, and "check" with addresses that do not answer."""
 import pathlib
 import re
 import signal
+import subprocess
 
 from tests.lib import tls
 from tests.lib.cluster import ROOT, end_with, expect
@@ -54,6 +55,7 @@ def check_without_the_first_node():
 
 
 def main():
+    subprocess.run(["chmod", "-R", "a+rX", tls.DIRECTORY], check=True)  # the nodes do not run as root
     with FIRST, SECOND, ARBITER:
         refusals()
         run("create", *ADDRESSES, "--yes", *access("create"), shows=["The cluster is ready."])

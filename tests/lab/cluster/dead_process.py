@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Stops and kills a primary in a cluster of three primaries and one replica. The test never waits for a full node
-timeout.
+timeout. The primary is replaced before that timeout only if it was killed and does not restart.
 
 Runs in a lab with four nodes in cluster mode."""
 import os

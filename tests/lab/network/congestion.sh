@@ -2,7 +2,6 @@
 # ECN (RFC 3168) with kernel clients over a link whose queue marks packets: the node must count the marks that it
 # receives, and reduce its congestion window when the kernel echoes marks.
 set -euo pipefail
-[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs an AF_PACKET port behind a relay"; exit 77; }
 . "$(dirname "$0")/../../lib/lone_node.sh"
 relay_binary=$1
 . "$(dirname "$0")/../../lib/bad_link.sh"

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Duplicate addresses, against the kernel and a second node, and the host requirements of host.py.
 set -euo pipefail
-[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs its own ports"; exit 77; }
 # shellcheck source=tests/lib/lone_node.sh
 . "$(dirname "$0")/../../lib/lone_node.sh"
 ours=test-host-$$ theirs=test-other-$$

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Runs host_names.py with a private /etc/hosts and /etc/resolv.conf, in a mount namespace.
 set -euo pipefail
-[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
 files=$(mktemp -d)
 trap 'rm -rf "$files"' EXIT

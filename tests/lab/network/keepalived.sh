@@ -6,7 +6,6 @@
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 if [ $# = 0 ] || [ "$1" = replica ]; then
-  [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs several nodes, and so TAP ports"; exit 77; }
   command -v keepalived > /dev/null || { echo "needs Debian's keepalived"; exit 77; }
   export SLOTWIRE_EXTRA="unixsocket slotwire.sock;requirepass secret;masterauth secret" REDISCLI_AUTH=secret
   export REPLICA=${1:-}

@@ -2,7 +2,6 @@
 # A narrow link between two routers, and clients who know nothing of it: the node learns of it from the routers, and its
 # large replies arrive, with real routers and both families.
 set -euo pipefail
-[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs a TAP port behind a router"; exit 77; }
 . "$(dirname "$0")/../../lib/lone_node.sh"
 near=test-near-$$ far=test-far-$$ client=test-client-$$
 namespaces=("$near" "$far" "$client")

@@ -2,7 +2,6 @@
 # worst_link.sh RELAY: data must arrive intact over the "worst" link of bench/lib/bad_links.h combined with every nic-fault
 # impairment, with each congestion control.
 set -euo pipefail
-[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs an AF_PACKET port behind a relay"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../../lib/lone_node.sh"
 relay_binary=$1

@@ -4,7 +4,6 @@ set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 with_lab=$here/../../lib/with_lab
 run=(python3 "$here/accept.py" "$1")
-[ "$1" = port ] || [ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs TAP ports"; exit 77; }
 
 case $1 in
   port)

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Paused writers on all lcores leave their requests unread, in the mbufs of the only lcore that receives packets."""
+"""Paused writers on all lcores leave their requests unread, in the mbufs of the only lcore that receives packets.
+The node must keep answering."""
 import ctypes
 import fcntl
 import platform

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Dual-channel sync under writes, with an ACL user for replication. Each resync ends with equal digests."""
+"""Dual-channel sync with Valkey 9.1 in both directions, and between two nodes, under writes and with an ACL user for
+replication. Each resync ends with equal digests."""
 import contextlib
 import threading
 from concurrent.futures import ThreadPoolExecutor

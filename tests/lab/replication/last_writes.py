@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """A primary that is told to end, while its replica lacks some of what was acknowledged.
+It waits until the replica has everything (shutdown-timeout).
 
 Runs inside a laboratory with two nodes."""
 import os

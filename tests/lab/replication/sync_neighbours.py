@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Synchronous replication in a cluster with Redis or Valkey members. sync_replication.sh runs it in a lab.
+"""Synchronous replication in a cluster with Redis or Valkey members.
 
 Nodes 1 to 3 and one other server are primaries. Node 1 has node 4 and a second other server as replicas, and node 5
 replicates from the first. The other servers must never become members, and never receive what they do not know."""

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The promise of synchronous replication, as clients and operators see it. sync_replication.sh runs it in a lab.
+"""The promise of synchronous replication, as clients and operators see it.
 
 Nodes 1 to 3 are primaries. Node 4 is the replica of node 1; the other two shards have none. Nodes 5 and 6 become a
 fourth shard. The test withholds the replica's acknowledgements with a packet filter, which leaves the bus and thus the

@@ -2,7 +2,6 @@
 # What scripts/lab promises: two nodes on one bridge, start, stop, kill, pause, resume; a flood while paused; node to
 # node traffic; a configuration of one's own; what it says of a lab that is down.
 set -euo pipefail
-[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs two nodes, and so TAP ports"; exit 77; }
 root=$(cd "$(dirname "$0")/../../.." && pwd)
 export SLOTWIRE_LAB=test-nodes-$$
 lab() { "$root/scripts/lab" "$@"; }

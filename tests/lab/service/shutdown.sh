@@ -2,7 +2,6 @@
 # A node shuts down cleanly by each method, with and without clients: on one and two lcores, with port faults, with
 # an AOF or during a snapshot. Under a sanitizer it must also leak nothing.
 set -euo pipefail
-[ -z "${SLOTWIRE_NIC:-}" ] || { echo "needs a TAP port"; exit 77; }
 here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../../lib/lone_node.sh"
 netns=test-ends-$$

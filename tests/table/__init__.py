@@ -1,0 +1,1 @@
+"""The reader and the runner of the tables of tests."""
