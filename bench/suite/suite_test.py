@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
+from bench.lib import chart
 from bench.suite import cases, plot, replies, report, translate
 from tests.lib.resp import Error, Status
 
@@ -50,9 +51,15 @@ class Suite(unittest.TestCase):
         ratios = {"a<b": plot.Spread(3, 2, 16), "c": plot.Spread(0.1, 0.1, 0.2)}
         drawing = ElementTree.fromstring(plot.svg("", ratios, plot.Spread(1, 0.5, 2)))
         self.assertEqual([title.text for title in drawing.findall(".//{*}title")], ["c 0.10 (0.10-0.20)", "a<b 3.00 (2.00-16.00)"])
-        whisker = drawing.findall("{*}polyline[@stroke='#333']")[1]
+        whisker = drawing.findall(".//{*}polyline[@stroke='#333']")[1]
         heights = [float(point.split(",")[1]) for point in whisker.attrib["points"].split()]
-        self.assertEqual(heights, [plot.TOP + plot.HEIGHT * 3 / 8, plot.TOP])  # the axis spans eight doublings
+        self.assertEqual(heights, [plot.HEIGHT * 3 / 8, 0])  # the axis spans eight doublings
+
+    def test_axes_cover_their_values(self) -> None:
+        self.assertEqual(list(chart.linear([-5, 47]).ticks.values()), "-10 0 10 20 30 40 50".split())
+        self.assertEqual(list(chart.logarithmic([0.3, 2000]).ticks.values()), "0.1 1 10 100 1,000 10,000".split())
+        for axis_of_one_value in chart.linear([10]), chart.logarithmic([10]), chart.logarithmic_at([10]):
+            self.assertEqual(axis_of_one_value.share(10), 0)
 
     def test_different_miss_shares_give_no_ratio(self) -> None:
         shares = {"slotwire": {"misses": 0.5}, "valkey": {"misses": 0.5}}

@@ -3,12 +3,13 @@
 usage: report.py PLOT < results
 
 Prints a table and one line per figure. If Valkey was measured, writes an SVG plot of the ratios to the file PLOT."""
-import math
 import sys
 from typing import Iterable, NamedTuple
 
-COLOURS = {"plain": "#2471a3", "production": "#c0392b"}
-WIDTH, LEFT, RIGHT, TOP, BOTTOM, ROW, BAR = 640, 130, 40, 30, 46, 28, 10
+from bench.lib import chart
+
+COLOURS = {"plain": chart.BLUE, "production": chart.RED}
+ROW_PIXELS, BAR = 32, 0.4  # a bar's share of its row
 
 
 class Result(NamedTuple):
@@ -64,28 +65,15 @@ def draw(path: str, results: Results) -> None:
     if not ratios:
         return
     rows = list(dict.fromkeys(row for _, row in ratios))
-    most, end = math.ceil(max(ratios.values())), TOP + ROW * len(rows)
-    unit = (WIDTH - LEFT - RIGHT) / most
-    out = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{end + BOTTOM}" font-family="sans-serif" '
-           f'font-size="11"><rect width="{WIDTH}" height="{end + BOTTOM}" fill="white"/>']
-    for tick in range(most + 1):
-        x = LEFT + tick * unit
-        out.append(f'<path d="M{x:.1f} {TOP}V{end}" stroke="{"#888" if tick == 1 else "#ddd"}"/>'
-                   f'<text x="{x:.1f}" y="{end + 16}" text-anchor="middle">{tick}</text>')
-    out.append(f'<text x="{(LEFT + WIDTH - RIGHT) / 2}" y="{end + BOTTOM - 8}" text-anchor="middle">'
-               'Requests per second of user-space CPU time (Valkey = 1)</text>')
-    for i, row in enumerate(rows):
-        out.append(f'<text x="{LEFT - 6}" y="{TOP + ROW * i + ROW // 2 + 4}" text-anchor="end">{row}</text>')
-    for k, (config, colour) in enumerate(COLOURS.items()):
-        out.append(f'<rect x="{LEFT + 90 * k}" y="10" width="{BAR}" height="{BAR}" fill="{colour}"/>'
-                   f'<text x="{LEFT + 90 * k + BAR + 5}" y="19">{config}</text>')
-        for i, row in enumerate(rows):
-            if (config, row) in ratios:
-                y, ratio = TOP + ROW * i + 3 + (BAR + 1) * k, ratios[config, row]
-                out.append(f'<rect x="{LEFT}" y="{y}" width="{ratio * unit:.1f}" height="{BAR}" fill="{colour}"/>'
-                           f'<text x="{LEFT + ratio * unit + 4:.1f}" y="{y + BAR - 1}">{ratio:.1f}</text>')
+    panel = chart.Panel("Requests per second of user-space CPU time", chart.linear([0, 1, *ratios.values()], "Valkey = 1"),
+                        chart.Axis(len(rows) - 0.5, -0.5, dict(enumerate(rows))), 470, ROW_PIXELS * len(rows))
+    for (config, row), ratio in ratios.items():
+        top = rows.index(row) + BAR * (list(COLOURS).index(config) - 1)
+        panel.bar(((0, top), (ratio, top + BAR)), COLOURS[config], config)
+        panel.note((ratio, top + BAR / 2), f"{ratio:.1f}")
+    panel.upright(1, chart.Style(chart.BLACK, width=1))
     with open(path, "w", encoding="utf-8") as file:
-        file.write("\n".join([*out, "</svg>"]) + "\n")
+        file.write(chart.svg([panel]))
 
 
 def main() -> None:

@@ -8,13 +8,17 @@ import socket
 import sys
 import time
 
-from bench.memory.hit_ratio import models, plot, traces
+from bench.lib import chart
+from bench.memory.hit_ratio import models, traces
 
 PIPELINE = 32  # fits in Valkey's shared query buffer, which would otherwise grow at the expense of keys
 HIT, MISS = b"$-1\r\n", b"+OK\r\n"
 RUNS = (("slotwire", "allkeys-s3fifo"), ("slotwire", "allkeys-lru"), ("slotwire", "allkeys-lfu"),
         ("valkey", "allkeys-lru"), ("valkey", "allkeys-lfu"))
 MODELS = (("S3-FIFO model", models.s3fifo), ("exact LRU", models.lru))
+# In the order of RUNS and MODELS.
+STYLES = (*map(chart.Style, (chart.BLUE, chart.GREEN, chart.SKY, chart.RED, chart.ORANGE)),
+          chart.Style(chart.BLACK, chart.DASHED), chart.Style(chart.GREY, chart.DOTTED))
 
 
 class Server:
@@ -60,11 +64,11 @@ def batches_of(trace: list[int], value_bytes: int) -> list[tuple[int, bytes]]:
     return [(len(keys), b"".join(request % key for key in keys)) for keys in parts]
 
 
-def measure(name: str, trace: list[int], servers: dict[str, Server], args: argparse.Namespace) -> plot.Curves:
+def measure(name: str, trace: list[int], servers: dict[str, Server], args: argparse.Namespace) -> dict[str, list[float]]:
     """Prints one table. The models get as many objects as the node holds with allkeys-s3fifo."""
     batches = batches_of(trace, args.value_bytes)
     titles = [f"{server} {policy.removeprefix('allkeys-')}" for server, policy in RUNS] + [title for title, _ in MODELS]
-    curves: plot.Curves = {title: [] for title in titles}
+    curves: dict[str, list[float]] = {title: [] for title in titles}
     print(f"\n{name}: {len(trace)} accesses to {len(set(trace))} keys; hit ratio (objects held)")
     print(f"{'KiB':>6}" + "".join(f"{title:>17}" for title in titles))
     for size_kib in args.sizes:
@@ -88,6 +92,14 @@ def positive(word: str) -> int:
 
 def sizes(words: str) -> list[int]:
     return sorted(map(positive, words.split() or [""]))
+
+
+def panel(trace: str, sizes_kib: list[int], curves: dict[str, list[float]]) -> chart.Panel:
+    result = chart.Panel(f"Hit ratio: {trace}", chart.logarithmic_at(sizes_kib, "maxmemory (KiB)"),
+                         chart.linear([ratio for curve in curves.values() for ratio in curve]))
+    for (label, curve), style in zip(curves.items(), STYLES):
+        result.line(zip(sizes_kib, curve), style, label)
+    return result
 
 
 def main() -> None:
@@ -115,7 +127,7 @@ def main() -> None:
             for size_kib, ratio in zip(args.sizes, curve):
                 print(f"hit-ratio {name}_{title.replace(' ', '_')}_{size_kib}k {ratio:.3f} ratio")
     with open(args.plot, "w") as f:
-        f.write(plot.svg(results, args.sizes, args.credit))
+        f.write(chart.svg([panel(name, args.sizes, curves) for name, curves in results], args.credit))
 
 
 main()

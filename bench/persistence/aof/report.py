@@ -1,19 +1,15 @@
 #!/usr/bin/env python3
 """report.py PLOT: reads the output of measure.py, prints a table and one line per figure, and draws the SVG file PLOT."""
-import itertools
 import json
-import math
 import sys
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from bench.memory.hit_ratio.plot import GAP, HEIGHT, LEFT, STYLES, TOP, WIDTH, line, text
+from bench.lib import chart
 
-COLOURS = {"slotwire": STYLES[0][0], "valkey": STYLES[3][0]}
-DASHES = {"always": "", "everysec": "6 4"}
+DASHES = {"always": chart.SOLID, "everysec": chart.DASHED}
 LOADS = {"p16": "depth 16", "deep": "deep pipelines"}
-ROW_HEIGHT = TOP + HEIGHT + 50
 
 
 class Figure(NamedTuple):
@@ -53,42 +49,23 @@ def figures_of(values: dict[str, list[float]]) -> Figures:
     return f
 
 
-def ticks(most: float) -> list[float]:
-    """Returns up to seven round values from 0 to at least `most`."""
-    power = 10.0 ** math.floor(math.log10(most / 6))
-    step = next(factor * power for factor in (1, 2, 5, 10) if 6 * factor * power >= most)
-    return [i * step for i in range(math.ceil(most / step) + 1)]
-
-
-def panel(left: int, top: int, title: str, quantity: str, disks: list[Figures]) -> list[str]:
+def panel(title: str, quantity: str, disks: list[Figures]) -> chart.Panel:
     """Draws a thousandth of the quantity, for each server and policy."""
     curves = {(server, policy): sorted((f["sync"].value / 1000, f[f"{server}_{policy}_{quantity}"].value / 1000)
-                                       for f in disks) for server in COLOURS for policy in DASHES}
-    xs, ys = (ticks(max(point[axis] for curve in curves.values() for point in curve)) for axis in (0, 1))
-
-    def place(x: float, y: float) -> tuple[float, float]:
-        return left + WIDTH * x / xs[-1], top + HEIGHT * (1 - y / ys[-1])
-
-    parts = [text(left + WIDTH / 2, top - 14, title), text(left + WIDTH / 2, top + HEIGHT + 36, "duration of a small sync (ms)")]
-    for y in ys:
-        parts += [line([place(0, y), place(xs[-1], y)], "#ddd", width=1), text(left - 8, place(0, y)[1] + 4, f"{y:g}", "end")]
-    parts += [text(place(x, 0)[0], top + HEIGHT + 18, f"{x:g}") for x in xs]
-    return parts + [line([place(*point) for point in curve], COLOURS[server], DASHES[policy])
-                    for (server, policy), curve in curves.items()]
+                                       for f in disks) for server in chart.SERVER_COLOURS for policy in DASHES}
+    syncs, values = zip(*(point for curve in curves.values() for point in curve))
+    result = chart.Panel(title, chart.linear([0, *syncs], "duration of a small sync (ms)"), chart.linear([0, *values]))
+    for (server, policy), curve in curves.items():
+        result.line(curve, chart.Style(chart.SERVER_COLOURS[server], DASHES[policy]), f"{server}, {policy}")
+    return result
 
 
 def plot(disks: list[Figures]) -> str:
-    parts = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{LEFT + 2 * (WIDTH + GAP)}" height="{2 * ROW_HEIGHT + 30}" '
-             'font-family="sans-serif" font-size="12">', '<rect width="100%" height="100%" fill="#fff"/>']
-    for row, (load, label) in enumerate(LOADS.items()):
-        top = TOP + row * ROW_HEIGHT
-        parts += panel(LEFT, top, f"Thousand SET/s, {label}", f"{load}_set", disks)
-        parts += panel(LEFT + WIDTH + GAP, top, "p99 of GET during those writes (ms)", f"{load}_get_p99", disks)
-    for i, (server, policy) in enumerate(itertools.product(COLOURS, DASHES)):
-        x, y = LEFT + 190 * i, 2 * ROW_HEIGHT + 10
-        parts += [line([(x, y), (x + 24, y)], COLOURS[server], DASHES[policy]),
-                  text(x + 30, y + 4, f"{server}, {policy}", "start")]
-    return "\n".join([*parts, "</svg>\n"])
+    panels = []
+    for load, label in LOADS.items():
+        panels += [panel(f"Thousand SET/s, {label}", f"{load}_set", disks),
+                   panel("p99 of GET during those writes (ms)", f"{load}_get_p99", disks)]
+    return chart.svg(panels, columns=2)
 
 
 def main() -> None:
