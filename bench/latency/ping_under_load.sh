@@ -22,7 +22,7 @@ declare -A result
 
 say "Measuring slotwire on TAP ..."
 lab up 1 bench
-lcore=$(grep -l rte-worker "/proc/$(lab node 1 pid)/task/"*/comm | head -1 | cut -d/ -f5)
+lcore=$(lcore_thread "$(lab node 1 pid)")
 measure node 10.77.0.1 "$lcore" lab exec
 lab down
 
@@ -30,16 +30,7 @@ say "Measuring Redis on a veth pair ..."
 redis_behind_veth --cluster-enabled yes
 measure redis 10.78.0.1 "$(pgrep -f "^redis-server 10.78.0.1:6379")" ip netns exec swbench-b
 
-say
-say "Latency in us. Left: all requests. Right: requests during which the server thread was not preempted, and their share."
-row='%-14s %8s %8s %8s %8s   %8s %8s %8s %8s %4s%%\n'
-# shellcheck disable=SC2059  # one format for all rows
-printf "$row" "" p50 p99 p99.9 max p50 p99 p99.9 max ""
-for k in node-bus node-client redis-bus redis-client; do
-  # shellcheck disable=SC2086,SC2059  # nine words
-  printf "$row" "$k" ${result[$k]}
-done
-say
+probe_table {node,redis}-{bus,client}
 for k in node-bus node-client redis-bus redis-client; do
   read -r p50 p99 p999 _ _ own99 own999 _ <<< "${result[$k]}"
   figure "${k/-/_}_p50" "$p50" us

@@ -66,7 +66,7 @@ median() { sort -n | awk '{v[NR] = $1} END {print NR % 2 ? v[(NR + 1) / 2] : (v[
 range() { sort -n | awk 'NR == 1 {low = $1} {high = $1} END {print low "-" high}'; }
 
 # rss PID: its resident memory in bytes.
-rss() { awk '/^VmRSS/ {print $2 * 1024}' "/proc/$1/status"; }
+rss() { awk '/^VmRSS/ {printf "%.0f\n", $2 * 1024}' "/proc/$1/status"; }
 # ran_ns PID: the CPU time of all its threads.
 ran_ns() { cat /proc/"$1"/task/*/schedstat | awk '{ns += $1} END {printf "%.0f", ns}'; }
 
@@ -93,4 +93,19 @@ redis_behind_veth() {
   start "$work/redis.log" ip netns exec swbench-a taskset -c 0 redis-server --port 6379 --bind 10.78.0.1 \
     --protected-mode no --save "" --appendonly no --dir "$work" "$@"
   wait_ping 10.78.0.1 6379 ip netns exec swbench-b
+}
+
+# lcore_thread PID: prints the thread ID of a node's first lcore.
+lcore_thread() { grep -l rte-worker "/proc/$1/task/"*/comm | head -1 | cut -d/ -f5; }
+
+# probe_table KEY...: prints these elements of the array "result", each of which is the output of slotwire-ping-probe.
+probe_table() {
+  local key row='%-14s %8s %8s %8s %8s   %8s %8s %8s %8s %4s%%\n'
+  say
+  say "Latency in us. Left: all requests. Right: requests during which the server thread was not preempted, and their share."
+  # shellcheck disable=SC2059  # one format for all rows
+  printf "$row" "" p50 p99 p99.9 max p50 p99 p99.9 max ""
+  # shellcheck disable=SC2086,SC2059,SC2154  # nine words, from the caller's array
+  for key; do printf "$row" "$key" ${result[$key]}; done
+  say
 }
