@@ -64,7 +64,7 @@ server_start() {
   printf '%s\n' "dir $dir" 'save ""' 'protected-mode no' "${directives[@]}" > "$dir/conf"
   start "$dir/log" ip netns exec "$home" "${pin[@]}" "$binary" "$dir/conf"
   pid[$server]=$!
-  until grep -q 'Ready to accept' "$dir/log"; do
+  until grep -qs 'Ready to accept' "$dir/log"; do
     kill -0 "${pid[$server]}" 2> /dev/null || die "$server has exited: $(tail -n 3 "$dir/log")"
     sleep 0.05
   done
