@@ -61,7 +61,7 @@ synchronise() {
   start "$work/sync" "${at[@]}" "${sink[@]}" "$host" 6379 --stay
   until [ -s "$work/sync" ]; do
     now=$(($(rss "$pid") - before))
-    [ "$now" -le $extra_bytes ] || extra_bytes=$now
+    [ "$now" -le "$extra_bytes" ] || extra_bytes=$now
     sleep 0.05
   done
   read -r bytes seconds < "$work/sync"
