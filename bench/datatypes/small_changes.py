@@ -77,7 +77,8 @@ def shared_list(server: Server) -> list[Command]:
 
 
 def unblock(server: Server) -> list[Command]:
-    return [("CLIENT", "UNBLOCK", server.connect().call("CLIENT", "ID")) for _ in range(CLIENTS)] * 15
+    commands: list[Command] = [("CLIENT", "UNBLOCK", server.connect().call("CLIENT", "ID")) for _ in range(CLIENTS)]
+    return commands * 15
 
 
 CASES: dict[str, Case] = {
@@ -85,7 +86,7 @@ CASES: dict[str, Case] = {
     "cluster_scan_tag": clustered(("SCAN", 0, "MATCH", "{a}*", "COUNT", 100), 200_000),
     "cluster_slots": clustered(("CLUSTER", "SLOTS"), 0),
     "bitmap": bitmap,
-    "set_100kb": simple([], [("SET", f"key{i}", LARGE_VALUE) for i in range(500)] * 4),
+    "set_100kb": simple([], [("SET", f"key{i % 500}", LARGE_VALUE) for i in range(4 * 500)]),
     "script_expireat": scripted(zadd("k", 250), "return redis.call('EXPIREAT', KEYS[1], 9000000000)"),
     "script_spop": scripted(sadd("k", 700), "return redis.call('SADD', KEYS[1], unpack(redis.call('SPOP', KEYS[1], 2)))"),
     "script_hincrby": scripted(hsetex(150), "return redis.call('HINCRBY', KEYS[1], 'field75', 1)"),

@@ -8,6 +8,7 @@ import re
 import shutil
 import signal
 import sys
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 from typing import Any
@@ -75,7 +76,9 @@ def run_missing(options: argparse.Namespace, cases: Cases) -> dict[str, list[rep
     identity = identities(options, cases)
     rounds = earlier_rounds(Path(options.results), identity)
     missing = missing_jobs(options, rounds)
-    measure_rounds = measure.measure_rounds if options.benchmark == report.KERNEL else throughput.measure_rounds
+    measure_rounds: Callable[..., list[report.Round]] = throughput.measure_rounds
+    if options.benchmark == report.KERNEL:
+        measure_rounds = measure.measure_rounds
     cpus: queue.SimpleQueue[int] = queue.SimpleQueue()
     for word in set(options.cpus.replace(",", " ").split()):
         cpus.put(int(word))

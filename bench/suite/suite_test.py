@@ -22,7 +22,7 @@ def case(arguments: str, **database: str) -> cases.Case:
 
 def results(**changes: dict[str, float]) -> report.Round:
     times = {"slotwire": 100, "valkey": 300, "redis": 200}
-    return {name: {"ns": ns, "errors": 0, "bytes": 10, "keys": 5, **changes.get(name, {})} for name, ns in times.items()}
+    return {name: {"ns": ns, "errors": 0, "bytes": 10, "keys": 5, **(changes.get(name) or {})} for name, ns in times.items()}
 
 
 class Suite(unittest.TestCase):

@@ -211,7 +211,7 @@ class Contest:
         for name in turns(number + 1):  # slotwire is last at first, because DPDK accepts no vhost peer in its first second
             if self.servers[name] in self.healthy():
                 results[name] = self.attempt(self.servers[name], lambda server: self.run(server, number))
-        return {name: server.problem or results.get(name, {}) for name, server in self.servers.items()}
+        return {name: server.problem or results.get(name) or {} for name, server in self.servers.items()}
 
     def round(self, number: int) -> report.Round:
         """Starts the case again with the same number of requests for all servers, if equal times are not comparable."""

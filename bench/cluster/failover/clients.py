@@ -16,6 +16,8 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Sequence
+from typing import Any
 
 from tests.interop.failover_apps import LIBRARIES, Applications, form
 from tests.lib.cluster import Failed, Node, Ours, all_ok, stock_nodes, within
@@ -34,7 +36,7 @@ def fail_machine(node: Ours) -> None:
     neighbour(node, "replace", "lladdr", "02:00:00:00:99:99", "nud", "permanent")
 
 
-def run(case: str, nodes: list[Node], kill: dict, settings: str) -> None:
+def run(case: str, nodes: Sequence[Node], kill: dict, settings: str) -> None:
     with Applications(LIBRARIES, nodes, settings) as apps:
         apps.kill_primary(**kill)
         end = apps.leads / 1000 + RECOVERY_TIMEOUT_S
@@ -46,7 +48,7 @@ def run(case: str, nodes: list[Node], kill: dict, settings: str) -> None:
             print(case, app.library, *took, flush=True)
 
 
-def rejoin(nodes: list[Node]) -> None:
+def rejoin(nodes: list[Any]) -> None:
     """Restarts the killed node as a replica of its successor, and swaps the two in the list."""
     nodes[2].kill()
     nodes[2].start()

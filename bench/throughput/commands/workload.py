@@ -7,6 +7,7 @@ import hashlib
 import math
 import statistics
 import sys
+from collections.abc import Iterable, Iterator, Sequence
 
 FIRST = 1000000
 VALUE = "v" * 32
@@ -33,11 +34,11 @@ COMMANDS = (
 )
 
 
-def encode(words):
+def encode(words: Sequence[object]) -> bytes:
     return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(w), w) for w in (str(w).encode() for w in words))
 
 
-def data(keys):
+def data(keys: int) -> Iterator[Sequence[object]]:
     for text in SCRIPTS.values():
         yield "SCRIPT", "LOAD", text
     for i in range(FIRST, FIRST + keys):
@@ -52,26 +53,26 @@ def data(keys):
             yield "XADD", f"stream:{i}", f"{e}-1", "field", VALUE
 
 
-def table(lines):
-    rates = {}
+def table(lines: Iterable[str]) -> None:
+    rates: dict[str, dict[str, list[tuple[float, float]]]] = {}
     for line in lines:
         family, command, node, redis = line.rstrip("\n").split("\t")
         rates.setdefault(family, {}).setdefault(command, []).append((float(node), float(redis)))
     print(f"\n{'operations per second, one core':<72} {'slotwire':>10} {'Redis':>10} {'ratio':>6}")
-    families = {}
+    families: dict[str, list[float]] = {}
     for family, commands in rates.items():
         for command, runs in commands.items():
-            node, redis = (statistics.median(r[i] for r in runs) for i in (0, 1))
+            ours, theirs = (statistics.median(r[i] for r in runs) for i in (0, 1))
             ratio = statistics.median(n / r for n, r in runs)
             families.setdefault(family, []).append(ratio)
-            print(f"{command if len(command) < 72 else command[:69] + '...':<72} {node:>10.0f} {redis:>10.0f} {ratio:>6.2f}")
+            print(f"{command if len(command) < 72 else command[:69] + '...':<72} {ours:>10.0f} {theirs:>10.0f} {ratio:>6.2f}")
     print()
     for family, ratios in families.items():
         print(f"commands ratio_{family} {math.exp(statistics.fmean(map(math.log, ratios))):.2f} x")
         print(f"commands least_{family} {min(ratios):.2f} x")
 
 
-def main():
+def main() -> None:
     if sys.argv[1] == "list":
         for family, *commands in COMMANDS:
             for command in commands:
