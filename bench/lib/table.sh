@@ -1,29 +1,31 @@
 # Reads bench/benchmarks.txt for scripts/bench. A field's value is a list of shell words, which may use variables.
 # The benchmarks run in the same shell, so all global names here start with "table_".
 table_file=$root/bench/benchmarks.txt
-table_fields='run|needs|builds|packages|settings|nodes|servers|exports|launcher|alias|label'
+table_fields='run needs builds packages settings nodes servers exports launcher alias label'
 table_names=()
 declare -A table_text # by "NAME FIELD"; the summary counts as a field
 
+# Uses no regular expressions, because Bash would compile them again for each line.
 table_load() {
   local line number=0 name='' field=''
   while IFS= read -r line; do
     number=$((number + 1))
-    if [[ -z $line || $line == '#'* ]]; then
-      continue
-    elif [[ $line =~ ^([a-z0-9-]+):\ (.+) ]]; then
-      name=${BASH_REMATCH[1]} field=''
-      [ -z "${table_text[$name summary]:-}" ] || die "$table_file:$number: '$name' has a row already"
-      table_names+=("$name")
-      table_text[$name summary]=${BASH_REMATCH[2]}
-    elif [[ -n $name && $line =~ ^\ \ ($table_fields)\ +(.+) ]]; then
-      field=${BASH_REMATCH[1]}
-      table_text[$name $field]+=${BASH_REMATCH[2]}$'\n'
-    elif [[ -n $field && $line =~ ^\ \ \ +(.+) ]]; then
-      table_text[$name $field]+=${BASH_REMATCH[1]}$'\n'
-    else
-      die "$table_file:$number: expected 'NAME: SUMMARY', or two spaces and a field (${table_fields//|/, }) with its value"
-    fi
+    case $line in
+      '' | '#'*) continue ;;
+      [a-z]*': '?*)
+        name=${line%%:*} field=summary
+        [ -z "${table_text[$name summary]:-}" ] || die "$table_file:$number: '$name' has a row already"
+        table_names+=("$name")
+        table_text[$name summary]=${line#*: }
+        continue
+        ;;
+      '   '*) ;; # the field continues
+      '  '*) line=${line:2} field=${line%% *} line=${line#"$field"} ;;
+      *) field='' ;;
+    esac
+    [[ " $table_fields " == *" $field "* ]] ||
+      die "$table_file:$number: expected 'NAME: SUMMARY', or two spaces and one of these fields: $table_fields"
+    table_text[$name $field]+=${line#"${line%%[! ]*}"}$'\n'
   done < "$table_file"
 }
 
