@@ -10,6 +10,7 @@
 #include "aof_kept.h"
 #include "aof_leftovers.h"
 #include "aof_resume.h"
+#include "aof_stamps.h"
 #include "aof_tail.h"
 #include "barrier.h"
 #include "check.h"
@@ -157,8 +158,16 @@ static bool go_on(struct boot_aof *b)
         atomic_store_explicit(&node->follows, false, memory_order_relaxed);
     bool follows = atomic_load_explicit(&node->follows, memory_order_relaxed);
     ks_follow(b->node->workers[0]->ks->shared, follows);
-    repl_log_restart(node->repl_log, b->resume.offset, b->resume.database);
+    struct text stamps = {0};
+    if (!follows && b->resume.replid[0] != '\0')
+        stamps = aof_stamps_read(aof_of(b), &b->resume);
+    repl_log_restart(node->repl_log, b->resume.offset - stamps.len, b->resume.database);
     repl_log_switch(node->repl_log, !follows);
+    if (stamps.len > 0) {
+        repl_log_append(node->repl_log, slice_from(stamps.data, stamps.len), REPL_SAME_DATABASE);
+        repl_log_settle(node->repl_log);
+    }
+    free(stamps.data);
     return aof_start(node->persistence->aof, node);
 }
 

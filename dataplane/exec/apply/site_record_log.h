@@ -6,6 +6,9 @@
 #include "persistence_worker.h"
 #include "session.h"
 
+/* A standby's position trails the log by at most so many bytes of heartbeats, and one more. */
+#define SITE_HEARTBEATS_MAX_BYTES ((size_t)2 << 20)
+
 /* Makes the record the next command of the session's transaction, so that it takes effect and is
  * logged together with the data. If an earlier write of the transaction fails, its slots get
  * SITE_SLOT_NONE instead. Returns false, with the session closed, when out of memory. */
@@ -17,5 +20,6 @@ void site_record_log(struct worker *w, const struct site_position *position,
  * or a pause is in the way. */
 bool site_record_try(struct worker *w, const struct site_position *position,
                      const struct hash_slot_set *slots);
-/* Logs a stamp for the log's present end, under the same conditions. */
+/* Logs a stamp for the log's present end, under the same conditions. Like the PING to replicas, it
+ * continues during CLIENT PAUSE. */
 bool site_stamp_try(struct worker *w);

@@ -1,0 +1,56 @@
+#include "aof_stamps.h"
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include "site_record_log.h"
+
+#define TAIL_MAX_BYTES (2 * SITE_HEARTBEATS_MAX_BYTES)
+#define PING_HEAD "*2\r\n$4\r\nPING\r\n$"
+#define LINE_END_BYTES 2
+
+/* Returns the length of the stamp with which the bytes end, or 0. A stamp has only one asterisk. */
+static size_t last_stamp_len(struct slice bytes, const char *replid)
+{
+    const uint8_t *start = memrchr(bytes.data, '*', bytes.len), *end = bytes.data + bytes.len;
+    size_t len = start ? (size_t)(end - start) : 0, head_len = strlen(PING_HEAD);
+    if (len <= head_len + LINE_END_BYTES || memcmp(start, PING_HEAD, head_len) != 0)
+        return 0;
+    const uint8_t *newline = memchr(start + head_len, '\n', len - head_len - LINE_END_BYTES);
+    struct site_stamp stamp;
+    if (!newline)
+        return 0;
+    struct slice argument = slice_from(newline + 1, (size_t)(end - newline) - 1 - LINE_END_BYTES);
+    return site_stamp_parse(argument, &stamp) && strcmp(stamp.at.id, replid) == 0 ? len : 0;
+}
+
+static struct text tail_read(int fd, uint64_t max_bytes)
+{
+    struct text tail = {0};
+    struct stat file;
+    if (fstat(fd, &file) != 0)
+        return tail;
+    size_t len = (uint64_t)file.st_size < max_bytes ? (size_t)file.st_size : max_bytes;
+    if (len > 0 && text_grow(&tail, len, true) &&
+        pread(fd, tail.data, len, file.st_size - (off_t)len) == (ssize_t)len)
+        tail.len = len;
+    return tail;
+}
+
+struct text aof_stamps_read(const struct aof *a, const struct aof_resume *point)
+{
+    const char *name = a->manifest.files[a->manifest.count - 1].name;
+    int fd = openat(a->folder_fd, name, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return (struct text){0};
+    struct text tail =
+        tail_read(fd, point->offset < TAIL_MAX_BYTES ? point->offset : TAIL_MAX_BYTES);
+    close(fd);
+    size_t first = tail.len;
+    for (size_t len;
+         first > 0 && (len = last_stamp_len(slice_from(tail.data, first), point->replid));)
+        first -= len;
+    tail.len -= first;
+    if (tail.len > 0)
+        memmove(tail.data, tail.data + first, tail.len);
+    return tail;
+}

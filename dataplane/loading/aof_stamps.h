@@ -1,0 +1,11 @@
+/* The stamps (site_slots.h) at the end of an AOF. A standby's position does not advance over them,
+ * so it can resume after a graceful restart only if the backlog has them again.
+ *
+ * Owner: the calling thread, which blocks on the read. Bound: twice SITE_HEARTBEATS_MAX_BYTES. */
+#pragma once
+#include "aof.h"
+#include "text.h"
+
+/* Returns the stamps of the resume point's history with which the last file ends. They are missing
+ * after an error. The caller frees the text's data. */
+struct text aof_stamps_read(const struct aof *a, const struct aof_resume *point);
