@@ -51,14 +51,14 @@ static bool may_log(struct worker *w, const struct key *key)
 {
     return (!ks_lock(w->ks, key->slot) || ks_turn_allows(w->ks, TURN_OTHER, key)) &&
            !atomic_load_explicit(&w->node->follows, memory_order_relaxed) &&
-           pause_now(w) == PAUSE_NONE;
+           atomic_load_explicit(&w->node->holds, memory_order_acquire) == 0;
 }
 
 bool site_record_try(struct worker *w, const struct site_position *position,
                      const struct hash_slot_set *slots)
 {
     const struct key key = key_of(SAY(SITE_SLOTS_AUX));
-    bool allowed = may_log(w, &key);
+    bool allowed = may_log(w, &key) && pause_now(w) == PAUSE_NONE;
     if (allowed)
         site_record_log(w, position, slots);
     ks_unlock(w->ks, key.slot);

@@ -119,6 +119,11 @@ void digest_set_free(struct digest_set *set);
 bool feed_slot_stayed(const struct node *node, unsigned slot, uint64_t offset);
 /* Logs a stamp (site_slots.h) if an AOF or a replica would get it. Returns whether it has. */
 bool feed_log_stamp(struct worker *w);
+/* A standby takes a position long after the last stamp of an AOF or a replica for a loss. So the
+ * marks' time stops while a stamp is overdue, and output waits until the first stamp after such a
+ * gap would survive a power cut. */
+bool feed_stamp_is_overdue(const struct worker *w);
+bool feed_stamp_awaits_disk(const struct worker *w);
 /* Returns the seal that all of these slots have for the generation, or 0. */
 uint64_t feed_seal_of(struct site_slots *table, const struct hash_slot_set *slots,
                       uint64_t generation);

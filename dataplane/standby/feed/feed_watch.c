@@ -1,6 +1,6 @@
 /* What a node does for feeds even while it has none: it follows the slots that leave its shard, and
  * seals its slots for a switchover. While it has outgoing feeds, it also stamps its log. */
-#include "aof.h"
+#include "aof_commit.h"
 #include "barrier.h"
 #include "cluster_view.h"
 #include "feed_link.h"
@@ -11,6 +11,8 @@
 #include "site_record_log.h"
 
 #define STAMP_PERIOD_US 500000
+#define STAMP_GAP_US 1100000       /* above the period even with hz 1 */
+#define STAMP_DISK_WAIT_US 2000000 /* a disk that is slower exceeds the bound of an AOF anyway */
 
 struct feed_watch {
     uint64_t view_version, log_restarts, stamp_due_us;
@@ -19,6 +21,10 @@ struct feed_watch {
     /* Other lcores read these, under the mutex of the slot table, which also covers `here`. */
     struct hash_slot_set left; /* slots that have left since the log began */
     uint64_t returned_offset;  /* of the log, when the last of them returned */
+    /* The last stamp, and the first one after a gap. Any lcore stores stamped_us last, with
+     * release, so a sender that sees the gap closed also sees the stamp that its output must wait
+     * for. */
+    _Atomic(uint64_t) stamped_us, first_us, first_offset;
 };
 
 static struct feed_watch *watch_of(const struct node *node)
@@ -59,18 +65,22 @@ static void view_follow(struct worker *w, struct feed_watch *watch, const struct
     watch->log_restarts = restarts;
 }
 
-/* A slot that returns has other data than its position describes. */
-static void foreign_forget(struct worker *w, const struct feed_watch *watch)
+/* A slot that returns has other data than its position describes. An import brings its own. */
+static void foreign_forget(struct worker *w, const struct feed_watch *watch,
+                           const struct cluster_view *view)
 {
-    struct hash_slot_set foreign = {0};
+    uint64_t epoch = atomic_load_explicit(&feed_table(w)->epoch, memory_order_relaxed);
+    struct hash_slot_set foreign = {0}, incoming;
     struct site_position position;
     for (unsigned first = 0, last; first < SLOTS; first = last + 1) {
         last = site_slots_get(feed_table(w), first, &position);
-        if (position.state != SITE_SLOT_NONE)
+        if (position.epoch == epoch)
             hash_slot_set_add(&foreign, first, last);
     }
     slots_remove(&foreign, &watch->here);
-    if (slots_any(&foreign))
+    memcpy(incoming.words, view->incoming, sizeof(incoming.words));
+    slots_remove(&foreign, &incoming);
+    if (epoch != 0 && slots_any(&foreign))
         (void)site_record_try(w, &(struct site_position){.state = SITE_SLOT_NONE}, &foreign);
 }
 
@@ -129,10 +139,43 @@ static void seal_in_barrier(void *worker, uint64_t log_end)
 
 /* ---- stamps ---- */
 
+static bool stamps_are_read(const struct worker *w)
+{
+    return aof_is_on(w->node->persistence->aof) || repl_replicas_count(&w->node->repl) > 0;
+}
+
+bool feed_stamp_is_overdue(const struct worker *w)
+{
+    const struct feed_watch *watch = watch_of(w->node);
+    return watch && stamps_are_read(w) &&
+           w->now_us >
+               atomic_load_explicit(&watch->stamped_us, memory_order_acquire) + STAMP_GAP_US;
+}
+
+bool feed_stamp_awaits_disk(const struct worker *w)
+{
+    const struct feed_watch *watch = watch_of(w->node);
+    if (!watch || w->now_us > atomic_load_explicit(&watch->first_us, memory_order_relaxed) +
+                                  STAMP_DISK_WAIT_US)
+        return false;
+    enum aof_hold level = config_appendfsync() == AOF_SYNC_NO ? AOF_HOLD_WRITTEN : AOF_HOLD_SYNCED;
+    return aof_committed(w->node, level) <=
+           atomic_load_explicit(&watch->first_offset, memory_order_relaxed);
+}
+
 bool feed_log_stamp(struct worker *w)
 {
-    bool is_read = aof_is_on(w->node->persistence->aof) || repl_replicas_count(&w->node->repl) > 0;
-    return is_read && feed_node_leads(w) && !rdb_last_save_runs(w->node) && site_stamp_try(w);
+    struct feed_watch *watch = watch_of(w->node);
+    uint64_t offset = repl_log_end(w->node->repl_log);
+    if (!watch || !stamps_are_read(w) || !feed_node_leads(w) || rdb_last_save_runs(w->node) ||
+        !site_stamp_try(w))
+        return false;
+    if (feed_stamp_is_overdue(w)) {
+        atomic_store_explicit(&watch->first_offset, offset, memory_order_relaxed);
+        atomic_store_explicit(&watch->first_us, w->now_us, memory_order_relaxed);
+    }
+    atomic_store_explicit(&watch->stamped_us, w->now_us, memory_order_release);
+    return true;
 }
 
 /* An idle log needs stamps too: a crash may lose the first write after a pause, and its stamp. */
@@ -159,7 +202,7 @@ void feeds_watch(struct worker *w)
     if (atomic_load_explicit(&feed_table(w)->epoch, memory_order_relaxed) == 0 || !view->primary ||
         !feed_node_leads(w))
         return;
-    foreign_forget(w, watch);
+    foreign_forget(w, watch, view);
     if (!watch->seals && seal_due(w, &watch->here) != 0) {
         watch->seals = true;
         write_barrier(w, seal_in_barrier, w);

@@ -45,7 +45,7 @@ static bool held_is_committed(struct sender *s)
     const struct cluster_view *view = cluster_view_get(w->node->cluster);
     uint64_t offset;
     if (!view->primary || sync_refuses_reads(view->sync.refusal) ||
-        aof_durable_await(w, s->held_offset) < s->held_offset)
+        aof_durable_await(w, s->held_offset) < s->held_offset || feed_stamp_awaits_disk(w))
         return false;
     if (!view->sync.holds)
         return replica_has_held(s);

@@ -8,6 +8,7 @@
 #include "repl_log.h"
 #include "sender.h"
 #include "short_command.h"
+#include "site_record_log.h"
 
 #define FAST_BYTES 16384 /* of the log, between two checks of the time */
 #define IDLE_MARK_US 100000
@@ -30,7 +31,7 @@ void sender_mark(struct sender *s)
     sender_view_follow(s); /* the mark's time does not hold for a slot that has left */
     /* With a time after the final snapshot, the standby could take the restart for a loss. */
     if (x->changes.reader.offset >= s->probe_offset && sender_has_majority(s) &&
-        !rdb_last_save_runs(w->node)) {
+        !rdb_last_save_runs(w->node) && !feed_stamp_is_overdue(w)) {
         s->time_ms = x->changes.reader.offset == end ? w->now_ms : s->probe_ms;
         s->probe_offset = end;
         s->probe_ms = w->now_ms;
@@ -42,9 +43,12 @@ void sender_mark(struct sender *s)
     }
     if (sealing != s->final_generation)
         s->seal = 0;
+    uint64_t seal = s->seal;
+    if (seal == 0 && rdb_changes_unsaved(w->node) > 0)
+        seal = FEED_UNSAVED;
     feed_message_put(&s->staged, NULL, 0, "MARK %s %" PRIu64 " %u %" PRId64 " %" PRIu64 " %" PRIu64,
                      view->replid, s->offset, x->changes.database, s->time_ms,
-                     s->seal != 0 ? s->final_generation : 0, s->seal);
+                     s->seal != 0 ? s->final_generation : 0, seal);
     s->marked_offset = s->offset;
     s->marked_bytes = sender_bytes(s);
     s->marked_us = w->now_us;
@@ -202,8 +206,10 @@ static bool is_skipped_heartbeat(const struct sender *s, const struct resp_comma
 {
     const struct export *x = &s->link.export;
     struct site_stamp stamp;
+    uint64_t skipped_bytes = x->changes.reader.offset - s->offset;
     return (r->argc == 1 || site_stamp_parse(r->argv[1], &stamp)) &&
-           x->changes.reader.offset - s->offset < x->worker->config->repl_backlog_bytes / 4;
+           skipped_bytes < x->worker->config->repl_backlog_bytes / 4 &&
+           skipped_bytes < SITE_HEARTBEATS_MAX_BYTES;
 }
 
 static void other_take(struct sender *s, const struct command *command,
