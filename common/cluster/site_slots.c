@@ -11,7 +11,7 @@ struct shared_position {
 };
 
 struct site_slot {
-    struct shared_position *shared; /* NULL: SITE_SLOT_NONE */
+    struct shared_position *shared; /* NULL: SITE_SLOT_NONE, with nothing known about its keys */
     _Atomic(int64_t) time_ms;
 };
 
@@ -153,7 +153,8 @@ static struct site_slot *slots_of(const struct site_slots *t)
 
 static int64_t readable_time_ms(const struct site_slots *t, const struct shared_position *s)
 {
-    if (!s || s->position.epoch != atomic_load_explicit(&t->epoch, memory_order_relaxed))
+    if (!s || s->position.state == SITE_SLOT_NONE ||
+        s->position.epoch != atomic_load_explicit(&t->epoch, memory_order_relaxed))
         return 0;
     return s->position.time_ms > 0 ? s->position.time_ms : 1;
 }
@@ -161,9 +162,14 @@ static int64_t readable_time_ms(const struct site_slots *t, const struct shared_
 void site_slots_put(struct site_slots *t, const struct site_position *position,
                     const uint64_t slots[SLOTS / 64])
 {
-    struct shared_position *s = position->state == SITE_SLOT_NONE ? NULL : malloc(sizeof(*s));
+    bool is_incomplete = position->state == SITE_SLOT_NONE;
+    struct shared_position *s = is_incomplete && position->epoch == 0 ? NULL : malloc(sizeof(*s));
     if (s)
         *s = (struct shared_position){.position = *position};
+    if (s && is_incomplete) { /* it only says which history the slots' keys are from */
+        s->position.final_generation = 0;
+        s->position.local = (struct site_offset){0};
+    }
     pthread_mutex_lock(&t->lock);
     if (s && !slots_of(t))
         atomic_store_explicit(&t->slots, calloc(SLOTS, sizeof(struct site_slot)),

@@ -15,6 +15,9 @@
 #include "stream.h"
 
 #define FEED_TEXT_SIZE 256
+/* As the seal of a position: a diverged-*.rdb file has this state of the slot. Real seals are odd.
+ */
+#define FEED_SEAL_SAVED UINT64_C(2)
 
 struct worker;
 
@@ -23,6 +26,7 @@ struct feed_job {
     uint8_t address[16]; /* IPv4 as ::ffff:a.b.c.d */
     uint16_t port;
     uint64_t slots[SLOTS / 64]; /* those that are moving at either site are left out meanwhile */
+    uint64_t saved[SLOTS / 64]; /* those of them whose positions get FEED_SEAL_SAVED */
     bool version_1;             /* the source lacks version 2 of feed_wire.h */
     /* The history that has been checked. The feed ends if the source has another one by now. */
     char replid[REPL_ID_SIZE + 1];

@@ -6,6 +6,9 @@
 
 /* The last mark of a slot's old owner and its arrival at the new one are dated by two clocks. */
 #define CLOCK_SKEW_MS 5000
+/* No shard can get a slot, lose its data, and pass it on faster: a restarted primary waits as long
+ * before it serves. */
+#define RELAY_MIN_MS 2000
 
 /* ---- text ---- */
 
@@ -139,6 +142,14 @@ static bool position_lift(const struct site_evidence *e, struct site_position *a
 
 /* ---- proofs by time ---- */
 
+/* Returns true if a node that is removed or silent may have had the slot before this migration. */
+static bool may_hide_relay(const struct site_evidence *e, const struct site_break *migration,
+                           const struct site_position *at)
+{
+    return (migration->kind == BREAK_RELAYED || e->lacks_node) &&
+           migration->time_ms - RELAY_MIN_MS > at->time_ms;
+}
+
 /* Judges a break that follows the position. If the slot has moved, a shard's files may be newer
  * than the position and still be older than the slot's arrival. */
 static enum site_verdict break_judge(const struct site_evidence *e, const struct site_break *b,
@@ -152,9 +163,8 @@ static enum site_verdict break_judge(const struct site_evidence *e, const struct
     bool is_linked = fork_find(e, b->parent) != NULL; /* no fork before it is missing */
     switch (b->kind) {
     case BREAK_IMPORT:
-        return SITE_CONTAINED;
-    case BREAK_RELAYED: /* the removed node may have had the slot in between */
-        return b->time_ms - CLOCK_SKEW_MS > at->time_ms ? SITE_UNPROVED : SITE_CONTAINED;
+    case BREAK_RELAYED:
+        return may_hide_relay(e, b, at) ? SITE_UNPROVED : SITE_CONTAINED;
     case BREAK_EMPTY:
     case BREAK_ADOPTION:
         return SITE_EMPTIED;
@@ -172,16 +182,15 @@ static enum site_verdict break_judge(const struct site_evidence *e, const struct
     }
 }
 
-enum site_verdict site_proof_judge(const struct site_evidence *e, const struct site_position *at,
-                                   unsigned slot)
+static enum site_verdict position_judge(const struct site_evidence *e,
+                                        const struct site_position *at, unsigned slot)
 {
     struct site_position lifted = *at;
     enum site_verdict verdict;
     bool related = ancestry_judge(e, at, &verdict);
     for (unsigned steps = 0; !related && steps < e->count && position_lift(e, &lifted); steps++)
         related = ancestry_judge(e, &lifted, &verdict);
-    bool moved = at->state == SITE_SLOT_NONE ||
-                 has_arrived(e, slot, at->time_ms - (related ? 0 : CLOCK_SKEW_MS));
+    bool moved = has_arrived(e, slot, at->time_ms - (related ? 0 : CLOCK_SKEW_MS));
     if (related && !moved)
         return verdict;
 
@@ -196,5 +205,40 @@ enum site_verdict site_proof_judge(const struct site_evidence *e, const struct s
         if (its > verdict)
             verdict = its;
     }
+    return verdict;
+}
+
+/* ---- the verdict ---- */
+
+/* Returns true if a shard has continued the slot from files that are older than its arrival. */
+static bool lacks_arrival(const struct site_evidence *e, unsigned slot, int64_t since_ms)
+{
+    for (const struct site_break *b = e->breaks; b < e->breaks + e->count; b++)
+        if (!site_break_is_arrival(b) && b->limit_ms != 0 && concerns(b, slot, since_ms) &&
+            has_arrived(e, slot, b->limit_ms))
+            return true;
+    return false;
+}
+
+/* A history that ends before a position may lack only heartbeats. Unless the position is final,
+ * its `local` is the last mark that is known to have followed a write. */
+static bool lacks_write(const struct site_evidence *e, const struct site_position *at,
+                        unsigned slot)
+{
+    struct site_position written = *at;
+    if (!at->source.id[0] || at->final_generation != 0 || lacks_arrival(e, slot, at->time_ms))
+        return true;
+    written.source = at->local;
+    return written.source.id[0] && position_judge(e, &written, slot) >= SITE_EMPTIED;
+}
+
+enum site_verdict site_proof_judge(const struct site_evidence *e, const struct site_position *at,
+                                   unsigned slot)
+{
+    enum site_verdict verdict = position_judge(e, at, slot);
+    if (verdict != SITE_CONTAINED && at->state == SITE_SLOT_NONE)
+        return SITE_UNPROVED;
+    if (verdict == SITE_LOST && !lacks_write(e, at, slot))
+        return SITE_UNPROVED;
     return verdict;
 }

@@ -52,6 +52,7 @@ struct site_evidence {
     char replid[REPL_ID_SIZE + 1]; /* of the slots' present owner */
     uint64_t inherited;            /* as in struct site_remote */
     bool complete;                 /* every shard of the source has reported its breaks */
+    bool lacks_node;               /* some node has not, and it may have had slots earlier */
 };
 
 /* Adds a break, or improves the fork with its ID. The caller frees e->breaks. Returns false when
@@ -67,8 +68,8 @@ enum site_verdict {
     SITE_LOST,    /* it has continued from an earlier state */
 };
 
-/* Judges a slot's position. Without a replication ID, only its time counts. For SITE_SLOT_NONE,
- * that time is a lower bound. */
+/* Judges a slot's position. Without a replication ID, only its time counts. A slot without a
+ * complete copy cannot be recovered, so it is at worst unproved. */
 enum site_verdict site_proof_judge(const struct site_evidence *e, const struct site_position *at,
                                    unsigned slot);
 

@@ -20,8 +20,10 @@
 #define OTHER_SHARD "empty/1000/0/0/0/100-199/" C "/;"
 #define MIGRATED START_OF_A OTHER_SHARD ARRIVAL("import", 60000)
 
-static const struct site_position position = {
-    .state = SITE_SLOT_FOLLOWS, .time_ms = 50000, .source = {.id = A, .offset = 500}};
+static const struct site_position position = {.state = SITE_SLOT_FOLLOWS,
+                                              .time_ms = 50000,
+                                              .source = {.id = A, .offset = 500},
+                                              .local = {.id = A, .offset = 500}};
 
 static enum site_verdict judge_in(struct site_evidence e, const char *breaks,
                                   const struct site_position *at, unsigned slot)
@@ -107,8 +109,10 @@ static void a_migrated_slot_needs_every_witness(void **state)
     EXPECT(SITE_LOST, C, MIGRATED FORK("snapshot", 55000, 0, 499, B, A));
     EXPECT(SITE_CONTAINED, C, MIGRATED FORK("snapshot", 55000, 0, 500, B, A));
     EXPECT(SITE_CONTAINED, D, MIGRATED FORK("failover", 70000, 0, 9, D, C));
-    EXPECT(SITE_CONTAINED, C, START_OF_A OTHER_SHARD ARRIVAL("relayed", 55000));
-    EXPECT(SITE_UNPROVED, C, START_OF_A OTHER_SHARD ARRIVAL("relayed", 55001));
+    EXPECT(SITE_CONTAINED, C, START_OF_A OTHER_SHARD ARRIVAL("relayed", 52000));
+    EXPECT(SITE_UNPROVED, C, START_OF_A OTHER_SHARD ARRIVAL("relayed", 52001));
+    const struct site_evidence silent = {.replid = C, .complete = true, .lacks_node = true};
+    assert_int_equal(judge_in(silent, MIGRATED, &position, 7), SITE_UNPROVED);
     /* These files may be from before the slot's arrival. */
     EXPECT(SITE_UNPROVED, D, MIGRATED FORK("snapshot", 70000, 55000, 9, D, C));
     EXPECT(SITE_UNPROVED, D, MIGRATED FORK("aof", 70000, 40000, 9, D, C));
@@ -123,6 +127,29 @@ static void positions_without_an_id_are_judged_by_time(void **state)
     assert_int_equal(judge_in((struct site_evidence){.replid = A}, "", &stale, 7), SITE_UNPROVED);
     assert_int_equal(judge_in((struct site_evidence){.inherited = 3}, "", &sealed, 7),
                      SITE_CONTAINED);
+}
+
+static void a_loss_needs_a_missing_write(void **state)
+{
+#define SNAPSHOT START_OF_A FORK("snapshot", 60000, 30000, 400, B, A)
+    struct site_position at = position;
+    at.local.offset = 401;
+    EXPECT_AT(SITE_LOST, B, SNAPSHOT, &at, 7);
+    at.local.offset = 400;
+    EXPECT_AT(SITE_UNPROVED, B, SNAPSHOT, &at, 7);
+    at.local = (struct site_offset){0};
+    EXPECT_AT(SITE_UNPROVED, B, SNAPSHOT, &at, 7);
+    EXPECT_AT(SITE_LOST, B, SNAPSHOT ARRIVAL("import", 40000), &at, 7);
+    EXPECT_AT(SITE_EMPTIED, B, FORK("empty", 60000, 0, 0, B, ""), &at, 7);
+}
+
+static void an_incomplete_copy_is_at_worst_unproved(void **state)
+{
+    struct site_position at = position;
+    at.state = SITE_SLOT_NONE;
+    EXPECT_AT(SITE_CONTAINED, B, FORK("snapshot", 60000, 0, 500, B, A), &at, 7);
+    EXPECT_AT(SITE_UNPROVED, B, FORK("snapshot", 60000, 0, 499, B, A), &at, 7);
+    EXPECT_AT(SITE_UNPROVED, B, FORK("empty", 60000, 0, 0, B, ""), &at, 7);
 }
 
 static void breaks_survive_their_text(void **state)
@@ -152,6 +179,8 @@ int main(void)
         cmocka_unit_test(an_arrival_concerns_only_its_slots_and_earlier_positions),
         cmocka_unit_test(a_migrated_slot_needs_every_witness),
         cmocka_unit_test(positions_without_an_id_are_judged_by_time),
+        cmocka_unit_test(a_loss_needs_a_missing_write),
+        cmocka_unit_test(an_incomplete_copy_is_at_worst_unproved),
         cmocka_unit_test(breaks_survive_their_text),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -32,29 +32,10 @@ int64_t standby_lag_ms(const struct standby *s)
 
 /* ---- this shard's slots ---- */
 
-static void migrations_follow(struct standby *s, const struct cluster_view *view,
-                              const uint64_t before[SLOTS / 64])
-{
-    static const uint8_t none[sizeof(view->incoming)];
-    /* The other primaries report the age of their copies only when they are asked. */
-    if (memcmp(view->incoming, none, sizeof(none)) != 0)
-        s->cluster.step(s->cluster.arg, &(struct site_event){.refresh = true});
-    if (standby_slots_first(s->migrated) == SLOTS && s->site->data_ms != 0)
-        s->complete_ms = s->site->data_ms;
-    for (unsigned i = 0; i < SLOTS / 64; i++) {
-        s->migrated[i] |= s->slots[i] & ~before[i];
-        if (s->slots[i] & ~before[i])
-            s->copies.epoch = 0; /* the last file lacks these slots */
-    }
-}
-
 static void view_follow(struct standby *s, const struct cluster_view *view)
 {
     if (view->version == s->view_version)
         return;
-    uint64_t before[SLOTS / 64];
-    bool first = s->view_version == 0;
-    memcpy(before, s->slots, sizeof(before));
     s->view_version = view->version;
     s->primary = view->primary;
     s->replan = true;
@@ -63,12 +44,6 @@ static void view_follow(struct standby *s, const struct cluster_view *view)
     for (unsigned slot = 0; slot < SLOTS && view->self_primary != CLUSTER_VIEW_NONE; slot++)
         if ((view->slots[slot] & CLUSTER_VIEW_OWNER) == view->self_primary)
             s->slots[slot / 64] |= UINT64_C(1) << (slot % 64);
-    if (site_role_writes(s->record.role))
-        return;
-    if (first) /* an epoch is the time at which it has started */
-        standby_history_arrivals(&s->history, (int64_t)s->record.epoch, s->migrated);
-    else
-        migrations_follow(s, view, before);
 }
 
 unsigned standby_slots_within(const uint64_t *slots, unsigned first, unsigned last)
@@ -241,10 +216,8 @@ static bool record_follow(struct standby *s)
         s->addresses.added = 0;
     if (saved->role != SITE_SAVING || saved->epoch != s->record.epoch)
         s->saving = SAVING_WAITS;
-    if (saved->epoch != s->record.epoch) {
-        memset(s->migrated, 0, sizeof(s->migrated));
-        s->complete_ms = s->copies.failures = 0;
-    }
+    if (saved->epoch != s->record.epoch)
+        s->copies.failures = 0;
     s->record = *saved;
     s->error[0] = '\0';
     s->due_us = s->polled_us = 0;
@@ -290,8 +263,6 @@ void standby_round(struct standby *s, uint64_t now_us)
     bool applied = role_apply(s), due = now_us >= s->due_us;
     if (due)
         s->progress = progress_measure(s);
-    if (due && s->progress.missing == 0)
-        memset(s->migrated, 0, sizeof(s->migrated));
     standby_poll_round(s);
     standby_feeds_round(s, applied && wants_feeds(s));
     if (due) {

@@ -15,6 +15,7 @@
 #define SAVE_RETRY_US 2000000
 #define SAVE_ATTEMPTS 3
 #define SCAN_PERIOD_US 2000000
+#define NOT_IN_FILE UINT64_MAX /* as a mark */
 
 static bool is_copy(const char *name)
 {
@@ -62,20 +63,22 @@ bool standby_copies_are_refused(struct standby *s)
 /* Returns a number that changes whenever a feed advances the slot. */
 static uint64_t mark_of(const struct site_position *at)
 {
-    return at->state == SITE_SLOT_NONE ? 0 : (uint64_t)at->time_ms + at->source.offset;
+    return (uint64_t)at->time_ms + at->source.offset;
 }
 
 bool standby_copies_cover(const struct standby *s, const uint64_t slots[SLOTS / 64])
 {
     const struct standby_copies *c = &s->copies;
-    if (!c->saved || c->epoch != s->record.epoch)
-        return false;
+    bool has_marks = c->saved && c->epoch == s->record.epoch;
     for (unsigned slot = 0; slot < SLOTS;) {
         struct site_position at;
         unsigned last = site_slots_get(s->host.positions(s->host.arg), slot, &at);
-        for (; slot <= last; slot++)
-            if (slots_have(slots, slot) && c->marks[slot] != mark_of(&at))
+        bool was_saved = at.epoch == s->record.epoch && at.seal == FEED_SEAL_SAVED;
+        for (; slot <= last; slot++) {
+            bool is_in_last_file = has_marks && c->marks[slot] == mark_of(&at);
+            if (slots_have(slots, slot) && !was_saved && !is_in_last_file)
                 return false;
+        }
     }
     return true;
 }
@@ -109,8 +112,8 @@ void standby_copies_save(struct standby *s)
     for (unsigned slot = 0; slot < SLOTS;) {
         struct site_position at;
         unsigned last = site_slots_get(s->host.positions(s->host.arg), slot, &at);
-        while (slot <= last)
-            c->marks[slot++] = mark_of(&at);
+        for (; slot <= last; slot++)
+            c->marks[slot] = slots_have(s->slots, slot) ? mark_of(&at) : NOT_IN_FILE;
     }
     c->epoch = s->record.epoch;
     c->saves = true;

@@ -24,7 +24,7 @@ struct standby_copies {
 
 /* Starts a save, unless one is running or has just failed. */
 void standby_copies_save(struct standby *s);
-/* Returns true if the last file has these slots at their present positions. */
+/* Returns true if a file has these slots at their present positions. */
 bool standby_copies_cover(const struct standby *s, const uint64_t slots[SLOTS / 64]);
 /* Returns true if the files have reached their limit, or saving has failed repeatedly. */
 bool standby_copies_are_refused(struct standby *s);

@@ -145,6 +145,7 @@ static void job_start(struct standby_feed *f)
                                .ended.run = on_ended};
     memcpy(f->job.address, f->probe.address, sizeof(f->job.address));
     memcpy(f->job.slots, f->slots, sizeof(f->slots));
+    memcpy(f->job.saved, f->guard.saved, sizeof(f->job.saved));
     memcpy(f->job.replid, f->guard.evidence.replid, sizeof(f->job.replid));
     standby_guard_forget(&f->guard);
     f->runs = true;
@@ -186,10 +187,11 @@ static void survey_continue(struct standby_feed *f)
     const struct site_remote *source = &f->owner->source;
     const struct listed_node *nodes = source->list.nodes, *next = NULL;
     for (const struct listed_node *n = nodes; n < nodes + source->list.count; n++) {
-        if (n->failing && n->slots > 0)
-            standby_guard_collect(&f->guard, NULL, true);
-        if (!n->failing && !n->arbiter && !n->handshake && strcmp(n->id, f->surveyed) > 0 &&
-            (!next || strcmp(n->id, next->id) < 0))
+        if (n->arbiter || n->handshake)
+            continue;
+        if (n->failing)
+            standby_guard_collect(&f->guard, NULL, n->slots > 0);
+        else if (strcmp(n->id, f->surveyed) > 0 && (!next || strcmp(n->id, next->id) < 0))
             next = n;
     }
     f->survey = next ? SURVEY_RUNS : SURVEY_DONE;

@@ -29,6 +29,7 @@ void standby_guard_collect(struct standby_guard *g, const struct site_remote *an
     struct site_break b;
     g->has_gaps |= has_slots && !(answer && answer->breaks_replid[0]);
     g->has_silent_node |= !answer || (answer->breaks.data && !answer->breaks_replid[0]);
+    g->evidence.lacks_node |= !answer;
     if (answer && !answer->breaks.data)
         info_collect(g, answer);
     for (struct slice rest = answer ? answer->breaks : slice_str(""); rest.len > 0;)
@@ -47,6 +48,7 @@ void standby_guard_forget(struct standby_guard *g)
 struct findings {
     uint64_t slots[SITE_LOST + 1][SLOTS / 64], keys[SITE_LOST + 1]; /* by verdict */
     bool any[SITE_LOST + 1];
+    uint64_t incomplete[SLOTS / 64], incomplete_keys; /* of the unproved slots */
 };
 
 /* Stores the slots at which the set of some break begins or ends. */
@@ -61,24 +63,34 @@ static void borders_find(const struct site_evidence *e, uint64_t borders[SLOTS /
     }
 }
 
-/* A slot without a position has no complete copy, unless it has migrated within this site. */
+/* A slot without a record has only keys that FOLLOW has given up, unless it has migrated within
+ * this site from a node that does not pass its records on. */
 static enum site_verdict slot_judge(const struct standby *s, const struct site_evidence *e,
-                                    const struct site_position *at, unsigned slot)
+                                    const struct site_position *at, unsigned slot, bool migrated)
 {
-    if (at->state != SITE_SLOT_NONE)
+    if (at->epoch == s->record.epoch)
         return site_proof_judge(e, at, slot);
-    if (!slots_have(s->migrated, slot))
-        return SITE_CONTAINED;
-    if (s->complete_ms == 0)
-        return SITE_UNPROVED;
-    return site_proof_judge(e, &(struct site_position){.time_ms = (int64_t)s->complete_ms}, slot);
+    return migrated ? SITE_UNPROVED : SITE_CONTAINED;
+}
+
+static void finding_add(struct findings *found, enum site_verdict verdict, unsigned slot,
+                        uint64_t keys, bool is_complete)
+{
+    found->any[verdict] = true;
+    found->slots[verdict][slot / 64] |= UINT64_C(1) << slot % 64;
+    found->keys[verdict] += keys;
+    if (!is_complete) {
+        found->incomplete[slot / 64] |= UINT64_C(1) << slot % 64;
+        found->incomplete_keys += keys;
+    }
 }
 
 static void slots_judge(const struct standby *s, const struct site_evidence *e,
                         const uint64_t *slots, struct findings *found)
 {
-    uint64_t borders[SLOTS / 64] = {0};
+    uint64_t borders[SLOTS / 64] = {0}, migrated[SLOTS / 64] = {0};
     borders_find(e, borders);
+    standby_history_arrivals(&s->history, (int64_t)s->record.epoch, migrated); /* it is a time */
     for (unsigned first = 0, last; first < SLOTS; first = last + 1) {
         struct site_position at;
         enum site_verdict verdict = SITE_CONTAINED;
@@ -88,14 +100,12 @@ static void slots_judge(const struct standby *s, const struct site_evidence *e,
                 continue;
             bool repeats = slot > first && slots_have(slots, slot - 1) &&
                            !slots_have(borders, slot) &&
-                           slots_have(s->migrated, slot) == slots_have(s->migrated, slot - 1);
+                           slots_have(migrated, slot) == slots_have(migrated, slot - 1);
             if (!repeats)
-                verdict = slot_judge(s, e, &at, slot);
-            if (verdict == SITE_CONTAINED)
-                continue;
-            found->any[verdict] = true;
-            found->slots[verdict][slot / 64] |= UINT64_C(1) << slot % 64;
-            found->keys[verdict] += s->host.slot_key_count(s->host.arg, slot);
+                verdict = slot_judge(s, e, &at, slot, slots_have(migrated, slot));
+            if (verdict != SITE_CONTAINED)
+                finding_add(found, verdict, slot, s->host.slot_key_count(s->host.arg, slot),
+                            at.state != SITE_SLOT_NONE);
         }
     }
 }
@@ -112,11 +122,12 @@ static bool is_at_stake(const struct standby *s, const struct site_remote *owner
 static bool loss_find(const struct standby *s, const struct site_remote *owner,
                       const struct findings *found, struct site_loss *loss)
 {
-    bool wiped = site_proof_is_wipe(owner->keys, found->keys[SITE_UNPROVED]);
+    bool wiped =
+        site_proof_is_wipe(owner->keys, found->keys[SITE_UNPROVED] - found->incomplete_keys);
     *loss = (struct site_loss){.epoch = s->record.epoch};
     for (unsigned i = 0; i < SLOTS / 64; i++)
         loss->slots[i] = found->slots[SITE_LOST][i] | found->slots[SITE_EMPTIED][i] |
-                         (wiped ? found->slots[SITE_UNPROVED][i] : 0);
+                         (wiped ? found->slots[SITE_UNPROVED][i] & ~found->incomplete[i] : 0);
     return wiped || found->any[SITE_LOST] || is_at_stake(s, owner, found, SITE_EMPTIED);
 }
 
@@ -141,18 +152,26 @@ static const char *loss_obstacle(struct standby *s, struct standby_guard *g,
     return "it has lost its data, so this site keeps its copy";
 }
 
+/* Returns true while a silent node may still return, and supply the missing proof. */
+static bool witness_is_awaited(const struct standby *s, struct standby_guard *g)
+{
+    if (g->silent_since_us == 0)
+        g->silent_since_us = s->now_us;
+    return g->has_silent_node && s->now_us < g->silent_since_us + standby_guard_grace_us();
+}
+
 /* Returns NULL once a file has the present state of the slots. */
 static const char *unproved_obstacle(struct standby *s, struct standby_guard *g,
                                      const uint64_t *slots)
 {
-    if (standby_copies_cover(s, slots))
+    if (standby_copies_cover(s, slots)) {
+        memcpy(g->saved, slots, sizeof(g->saved));
         return NULL;
-    if (g->silent_since_us == 0)
-        g->silent_since_us = s->now_us;
-    if (g->has_silent_node && s->now_us < g->silent_since_us + standby_guard_grace_us())
+    }
+    if (witness_is_awaited(s, g))
         return "the check for lost data waits for another node of the source";
     if (standby_copies_are_refused(s))
-        halt(s, NULL);
+        halt(s, &(struct site_loss){.epoch = s->record.epoch});
     else
         standby_copies_save(s);
     return "it cannot prove that its history contains this site's data, which is saved first";
@@ -174,12 +193,14 @@ enum guard_result standby_guard_check(struct standby *s, struct standby_guard *g
     if (found.any[SITE_UNPROVED] && owner->breaks.data && !surveyed)
         return GUARD_SURVEYS;
 
-    g->checked = s->record.role == SITE_HALTED;
+    bool halted = s->record.role == SITE_HALTED;
+    g->checked = halted && !(found.any[SITE_UNPROVED] && witness_is_awaited(s, g));
+    memset(g->saved, 0, sizeof(g->saved));
     if (loss_find(s, owner, &found, &loss)) {
         obstacle = loss_obstacle(s, g, &loss);
     } else {
         g->lost_since_us = 0;
-        if (!g->checked && is_at_stake(s, owner, &found, SITE_UNPROVED))
+        if (!halted && is_at_stake(s, owner, &found, SITE_UNPROVED))
             obstacle = unproved_obstacle(s, g, found.slots[SITE_UNPROVED]);
     }
     if (s->record.role == SITE_HALTED)

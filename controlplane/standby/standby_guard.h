@@ -16,6 +16,7 @@ struct standby_guard {
     uint64_t lost_since_us; /* 0: the last check has found no loss */
     uint64_t silent_since_us;
     bool checked; /* while the site is halted: the lost slots have been recorded */
+    uint64_t saved[SLOTS / 64]; /* after GUARD_PASSES: the unproved slots that a file has */
 };
 
 enum guard_result {

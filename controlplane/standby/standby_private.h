@@ -35,10 +35,6 @@ struct standby {
     bool primary, loading;
     uint64_t slots[SLOTS / 64]; /* of this node's shard */
     struct standby_progress progress;
-    /* Slots lose their positions when they migrate within this site. Until all have one again,
-     * their copies are at least as new as the site's oldest one before that. A restart
-     * forgets that time, which is then 0. */
-    uint64_t migrated[SLOTS / 64], complete_ms;
     uint64_t final_offset; /* the log's end when all final marks were seen; 0: they are not there */
     struct site_task task;
     bool task_runs, fenced;

@@ -61,7 +61,9 @@ static void halt_print(const struct standby *s, struct text *out)
     struct text ranges = {0};
     unsigned lost = lost_slots_get(s, &ranges);
     bool halted = s->record.role == SITE_HALTED;
-    const char *reason = lost > 0 ? "lost-data" : "unsaved-copy";
+    /* Version 0.4 halts only for lost data, and records no set of slots, not even an empty one. */
+    bool unsaved = lost == 0 && s->site->loss.epoch == s->record.epoch;
+    const char *reason = unsaved ? "unsaved-copy" : "lost-data";
     if (s->record.role != SITE_ACTIVE) {
         text_printf(out, "site_halt_reason:%s\r\nsite_lost_slots:%s\r\n", halted ? reason : "",
                     lost > 0 ? ranges.data : "");
@@ -74,6 +76,9 @@ static void halt_print(const struct standby *s, struct text *out)
                     "the source has lost its data in the slots %.*s%s. Promote this site, or run "
                     "'slotwire cluster diagnose' at the source",
                     ERROR_RANGES_MAX, ranges.data, ranges.len > ERROR_RANGES_MAX ? "..." : "");
+    else if (halted && !unsaved)
+        text_printf(out, "the source has lost its data. Promote this site, or run 'slotwire "
+                         "cluster diagnose' at the source");
     else if (halted)
         text_printf(out, "the source cannot prove its history, and this site cannot save its copy. "
                          "Check the free disk space and site-saved-copies-limit, and then run "

@@ -1,8 +1,10 @@
 /* The write pause of the moving slots: every lcore stops admitting their writes, and a write
  * barrier waits for those that were admitted and for the blocked clients that they serve. The slots
  * are sealed inside that barrier (slot_pause.h). */
+#include <stdlib.h>
 #include "barrier.h"
 #include "export_private.h"
+#include "persistence_worker.h"
 #include "upcalls.h"
 #include "visit.h"
 
@@ -26,6 +28,44 @@ static void in_barrier(void *arg, uint64_t log_end)
     export_gate_update(x);
 }
 
+/* Returns a position as it holds at the target, which reconciles the slots before it follows. */
+static struct site_position position_for_target(struct site_position at)
+{
+    if (at.state == SITE_SLOT_SEALED) /* the target seals its slots by itself */
+        return (struct site_position){.state = SITE_SLOT_NONE};
+    if (at.state == SITE_SLOT_FOLLOWS)
+        at.state = SITE_SLOT_STALE;
+    if (at.final_generation != 0)
+        at.local = at.source;
+    at.final_generation = 0;
+    return at;
+}
+
+/* A standby passes the slots' positions on (site_slots.h). The target keeps those of the job's
+ * slots, and earlier versions ignore them. */
+static void positions_send(struct export *x)
+{
+    struct site_slots *table = &x->worker->node->persistence->site;
+    if (atomic_load_explicit(&table->epoch, memory_order_relaxed) == 0)
+        return;
+    for (unsigned first = 0, last; first < SLOTS && !x->failed; first = last + 1) {
+        struct site_position at;
+        struct hash_slot_set range = {0};
+        struct text record = {0};
+        uint64_t any = 0;
+        last = site_slots_get(table, first, &at);
+        hash_slot_set_add(&range, first, last);
+        for (unsigned i = first / 64; i <= last / 64; i++)
+            any |= range.words[i] & x->job->slots[i];
+        if (any == 0)
+            continue;
+        at = position_for_target(at);
+        site_record_print(&record, &at, range.words);
+        EXPORT_COMMAND(x, slice_str("PING"), slice_from(record.data, record.len));
+        free(record.data);
+    }
+}
+
 void export_pause(struct export *x)
 {
     x->pausing = true;
@@ -36,6 +76,7 @@ void export_pause(struct export *x)
         export_await(x);
     }
     export_changes_sync(x);
+    positions_send(x);
     x->paused = true;
     if (export_out_check(x))
         export_report(x, EXPORT_PAUSED);

@@ -10,6 +10,7 @@
 #include "park.h"
 #include "repl_feed.h"
 #include "shield.h"
+#include "site_record_log.h"
 
 #define ACK_US 1000000
 #define MESSAGES_MAX 64
@@ -172,6 +173,20 @@ static void database_select(struct import *job, const struct call *c)
         c->session->database = (uint16_t)database;
 }
 
+/* Within a standby site, a PING after the data may have the position of some slots. */
+static void position_take(struct import *job, const struct call *c)
+{
+    struct site_position position;
+    struct hash_slot_set slots;
+    if (!site_record_parse(c->argv[1], &position, slots.words) ||
+        import_batches_await(job, c->session))
+        return;
+    for (unsigned i = 0; i < SLOTS / 64; i++)
+        slots.words[i] &= job->slots.words[i];
+    if (!site_record_try(job->worker, &position, &slots))
+        session_hold(c->session);
+}
+
 /* Clients do not see the keys yet, so transactions need no isolation, and no client subscribes to
  * the slots' channels here. */
 static bool is_ignored(const struct command *command)
@@ -186,6 +201,8 @@ static void other_take(struct import *job, const struct call *c)
         database_select(job, c);
     else if (strcmp(c->command->full_name, "cluster|syncslots") == 0)
         message_take(job, c);
+    else if (c->command->role == ROLE_PING && c->argc == 2)
+        position_take(job, c);
     else if (!is_ignored(c->command))
         import_break(job, "The source sent '%s', which is not allowed in a slot migration",
                      c->command->full_name);

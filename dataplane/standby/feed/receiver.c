@@ -150,6 +150,9 @@ static bool mark_take(struct receiver *r, const struct slice *words)
     }
     if (p.time_ms == 0)
         p.time_ms = receiver_oldest_ms(r, &r->live);
+    if (r->changed || (!r->written.id[0] && generation == 0 && seal == FEED_UNSAVED))
+        r->written = p.source;
+    p.local = r->written;
     receiver_functions_merge(r);
     bool becomes_final =
         generation != 0 &&
@@ -177,7 +180,7 @@ static bool mark_take(struct receiver *r, const struct slice *words)
     if (becomes_final && !x->failed && pause_now(x->worker) == PAUSE_NONE)
         shard_ack_request(x->worker->node);
     r->position = p;
-    r->wrote = r->copied = false;
+    r->wrote = r->copied = r->changed = false;
     slots_add(&r->needed, &r->requested);
     r->requested = r->stale = (struct hash_slot_set){0};
     atomic_store_explicit(&r->job->up, !x->failed, memory_order_relaxed);
@@ -189,6 +192,12 @@ static bool mark_take(struct receiver *r, const struct slice *words)
 static void live_take(struct receiver *r, const struct hash_slot_set *slots)
 {
     uint64_t count = 0;
+    struct site_position resumed;
+    if (!r->written.id[0] && slots_any(slots)) {
+        (void)site_slots_get(feed_table(r->link.export.worker), slots_next(slots, 0), &resumed);
+        if (resumed.state == SITE_SLOT_FOLLOWS && resumed.final_generation == 0)
+            r->written = resumed.local;
+    }
     SLOTS_EACH (slot, slots) {
         if (hash_slot_set_has(&r->hidden, slot))
             count++;
@@ -286,6 +295,7 @@ static void receiver_main(void *export)
     struct export *x = export;
     struct receiver *r = receiver_of(x);
     struct resp_command m;
+    receiver_saved_record(r);
     while (!r->link.connected && !x->failed)
         input_await(r);
     if (!x->failed && !r->job->open)

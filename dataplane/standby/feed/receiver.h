@@ -38,8 +38,12 @@ struct receiver {
     uint64_t database;
     bool wrote;                    /* the unit has a command of the source */
     bool copied;                   /* for a hidden slot */
+    bool changed;                  /* for a live slot */
     bool executes;                 /* the fiber waits for receiver_execute() */
     struct site_position position; /* of the last mark */
+    /* The last mark that is known to have followed a write. Positions that are not final have it as
+     * `local`, because a history that lacks only heartbeats has lost nothing. */
+    struct site_offset written;
 };
 
 static inline struct receiver *receiver_of(const struct export *x)
@@ -57,11 +61,14 @@ void receiver_command(struct receiver *r, const struct resp_command *m);
 /* Adds a command to the unit. */
 void receiver_queue(struct receiver *r, const struct command *command, const struct slice *argv,
                     uint32_t argc, uint64_t database);
-/* [fiber] Applies the unit, and gives the live slots the position unless that is NULL. */
+/* [fiber] Applies the unit, and gives the live slots the position unless that is NULL. Hidden slots
+ * get it with SITE_SLOT_NONE, which shows the history that their keys are from. */
 void receiver_commit(struct receiver *r, const struct site_position *position);
 /* [fiber] Records that those of the slots that are readable are stale or unreadable. */
 void receiver_invalidate(struct receiver *r, const struct hash_slot_set *slots,
                          enum site_slot_state state);
+/* [fiber] Gives the job's saved slots FEED_SEAL_SAVED, so that a restart causes no further copy. */
+void receiver_saved_record(struct receiver *r);
 /* Returns the time of the oldest readable one of the slots, or 0 if there is none. */
 int64_t receiver_oldest_ms(const struct receiver *r, const struct hash_slot_set *slots);
 /* Ends the feed if the keyspace exceeds maxmemory by more than so many percent. A standby must not

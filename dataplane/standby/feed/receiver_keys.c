@@ -118,7 +118,7 @@ void receiver_clear(struct receiver *r, const struct hash_slot_set *slots, int64
     }
     struct visit v = {.receiver = r, .each = key_delete, .commits = total > ATOMIC_FLUSH_KEYS};
     slots_keep(&live, &filled);
-    r->wrote = slots_any(&live);
+    r->wrote = r->changed = slots_any(&live);
     if (v.commits)
         receiver_invalidate(r, &live, SITE_SLOT_NONE);
     SLOTS_EACH (slot, &filled) {

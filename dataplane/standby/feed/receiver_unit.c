@@ -40,6 +40,7 @@ static void write_take(struct receiver *r, const struct command *command, const 
                        uint32_t argc, unsigned slot)
 {
     r->copied |= hash_slot_set_has(&r->hidden, slot);
+    r->changed |= hash_slot_set_has(&r->live, slot);
     if (hash_slot_set_has(&r->hidden, slot))
         atomic_fetch_add_explicit(&r->job->copied_commands, 1, memory_order_relaxed);
     else if (!hash_slot_set_has(&r->live, slot))
@@ -129,11 +130,15 @@ static void record_log(struct receiver *r, const struct site_position *position,
 void receiver_invalidate(struct receiver *r, const struct hash_slot_set *slots,
                          enum site_slot_state state)
 {
-    const struct site_position position = {
+    struct site_position position = {
         .state = state, .epoch = r->epoch, .time_ms = receiver_oldest_ms(r, slots)};
     struct hash_slot_set readable = {0};
     if (position.time_ms == 0)
         return;
+    if (state == SITE_SLOT_NONE) { /* the guard has accepted this history for their keys */
+        position.source = r->position.source;
+        position.time_ms = r->position.time_ms;
+    }
     SLOTS_EACH (slot, slots)
         if (site_slot_time_ms(feed_table(r->link.export.worker), slot) != 0)
             hash_slot_set_add(&readable, slot, slot);
@@ -141,9 +146,28 @@ void receiver_invalidate(struct receiver *r, const struct hash_slot_set *slots,
     export_visit(&r->link.export); /* reads that were admitted before have ended then */
 }
 
+void receiver_saved_record(struct receiver *r)
+{
+    struct hash_slot_set saved;
+    struct site_position position;
+    memcpy(saved.words, r->job->saved, sizeof(saved.words));
+    slots_keep(&saved, &r->owned);
+    SLOTS_EACH (slot, &saved) {
+        struct hash_slot_set range = {0};
+        unsigned first = slot;
+        slot = site_slots_get(feed_table(r->link.export.worker), first, &position);
+        hash_slot_set_add(&range, first, slot);
+        slots_keep(&range, &saved);
+        if (position.epoch != r->epoch)
+            position = (struct site_position){.state = SITE_SLOT_NONE, .epoch = r->epoch};
+        position.seal = FEED_SEAL_SAVED;
+        record_log(r, &position, &range);
+    }
+}
+
 /* ---- slot migrations at the standby ---- */
 
-/* Removes the unit's record, and its commands for slots that have left. */
+/* Removes the unit's records, and its commands for slots that have left. */
 static void unit_filter(struct receiver *r)
 {
     struct transaction *t = r->link.export.failed ? NULL : r->link.session->transaction;
@@ -240,17 +264,29 @@ void receiver_execute(struct receiver *r)
     command_burst_end(w);
 }
 
+static void record_queue(struct receiver *r, const struct site_position *position,
+                         const struct hash_slot_set *slots)
+{
+    struct text record = {0};
+    if (r->link.export.failed || !slots_any(slots))
+        return;
+    site_record_print(&record, position, slots->words);
+    if (!site_record_queue(r->link.session, slice_from(record.data, record.len)))
+        feed_out_of_memory(&r->link);
+    free(record.data);
+}
+
 /* [fiber] Returns false if the transaction was postponed. */
 static bool transaction_apply(struct receiver *r, const struct site_position *position)
 {
     struct feed_link *l = &r->link;
     struct export *x = &l->export;
-    struct text record = {0};
-    if (position) {
-        site_record_print(&record, position, r->live.words);
-        if (!site_record_queue(l->session, slice_from(record.data, record.len)))
-            feed_out_of_memory(l);
-        free(record.data);
+    if (position)
+        record_queue(r, position, &r->live);
+    if (position && r->copied) {
+        struct site_position incomplete = *position;
+        incomplete.state = SITE_SLOT_NONE;
+        record_queue(r, &incomplete, &r->hidden);
     }
     /* A full cache exceeds its limit with each write, and evicts before the next one. */
     bool cache = x->worker->config->maxmemory_policy != POLICY_NOEVICTION;
@@ -285,10 +321,8 @@ void receiver_commit(struct receiver *r, const struct site_position *position)
     while (!x->failed) {
         if (!view_follow(r))
             continue;
-        if (!slots_any(&r->live))
-            position = NULL;
         if (!(r->link.session->flags & SESSION_MULTI)) {
-            if (!position || site_record_try(x->worker, position, &r->live))
+            if (!position || !slots_any(&r->live) || site_record_try(x->worker, position, &r->live))
                 break;
         } else if (!writes_wait(r) && transaction_apply(r, position)) {
             break;

@@ -80,6 +80,7 @@ static bool payload_read(struct psync *p)
         /* The old keys stay readable while the source prepares its snapshot. */
         if (payload.begun && !p->hidden) {
             p->hidden = true;
+            psync_mark(p, false); /* hidden slots keep the last mark as their history */
             psync_order(p, "HIDE", &p->live, NULL);
             psync_order(p, "CLEAR", &p->live, (struct slice[]){WORD("-1")});
             request_put_select(&p->ready, p->position.database = 0);

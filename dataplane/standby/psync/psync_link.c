@@ -142,7 +142,7 @@ void psync_mark(struct psync *p, bool positioned)
     if (positioned && p->hidden)
         psync_order(p, "LIVE", &p->live, NULL);
     p->hidden &= !positioned;
-    PUT(&p->ready, WORD("SITE"), WORD("MARK"), WORD(positioned ? p->position.id : "-"),
+    PUT(&p->ready, WORD("SITE"), WORD("MARK"), WORD(p->position.id),
         SINK_NUMBER((int64_t)p->position.offset), SINK_NUMBER(p->position.database),
         SINK_NUMBER(p->time_ms), WORD("0"), WORD("0"));
     p->unit_bytes = 0;

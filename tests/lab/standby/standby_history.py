@@ -257,7 +257,7 @@ def migrations():
 
 
 def restart_after_migration():
-    """The standby's slots have no position after their migration, and their new owner forgets their age."""
+    """The standby's slots keep their positions when they migrate, also while it is halted."""
     active, standby = pair((2, 0, 'save ""'), (2, 0, AOF, "cluster-allow-replica-migration no"))
     keys = len(standby.data())
     with link_down(active, standby):
@@ -266,29 +266,155 @@ def restart_after_migration():
         restart(standby.nodes[0], active.nodes[1])
     await_site(standby, "lost_slots", "8192-16383")
     expect("the keys", sum(standby.each("DBSIZE").values()), keys)
+    move(standby, 12000, 16383, 0, 1)
+    time.sleep(1)
+    expect("slots without a complete copy", standby.total("site_slots_missing"), 0)
+    expect("the readable keys", len(standby.data()), keys)
 
 
-def removed_relay():
-    """During an outage, a shard gets slots, loses their keys, passes the slots on and is removed."""
-    active, standby = pair((2, 0), (1, 0, "rdbcompression no"))
-    relay = NODES[3]
-    ok(active, "SET", "{b}precious", "only in the copy")  # in slot 3300
-    await_equal(active, standby)
-    with link_down(active, standby):
-        add_node(relay, active, 'save ""')
-        active.nodes.append(relay)
-        name = relay.id()
-        move(active, 3000, 3999, 0, 2)
-        time.sleep(6)
-        restart(relay)
-        all_ok(active.nodes)
-        move(active, 3000, 3999, 2, 1)
-        time.sleep(1)
-        active.nodes.pop().kill()
-        active.each("CLUSTER", "FORGET", name)
+def expect_saved(active, standby):
     expect_follows(active, standby, 1)
     expect("the key is in the file", b"only in the copy" in copies(standby)[0].read_bytes(), True)
 
 
+def silent_relay():
+    """During an outage, a shard gets slots, loses their keys and passes the slots on. It is removed, or stays down."""
+    for removes in True, False:
+        active, standby = pair((2, 0), (1, 0, "rdbcompression no"))
+        relay = NODES[3]
+        ok(active, "SET", "{b}precious", "only in the copy")  # in slot 3300
+        await_equal(active, standby)
+        add_node(relay, active, 'save ""')
+        active.nodes.append(relay)
+        name = relay.id()
+        with link_down(active, standby):
+            move(active, 3000, 3999, 0, 2)
+            restart(relay)
+            all_ok(active.nodes)
+            move(active, 3000, 3999, 2, 1)
+            time.sleep(1)
+            active.nodes.pop().kill()
+            if removes:
+                active.each("CLUSTER", "FORGET", name)
+        expect_saved(active, standby)
+        relay.start()
+
+
+def change_slowly_copied(active, tag, value):
+    active.load(("SET", "{%s}%d" % (tag, n), value * 1000) for n in range(300))
+
+
+def interrupted_reconciliation():
+    """The only slot with keys is hidden when the link fails. A harmless restart needs no copy, but an empty one does."""
+    for save, loses in ("3600 1", False), ('""', True):
+        active, standby = clusters((1, 0, "save " + save, "repl-backlog-size 16kb"),
+                                   (1, 0, AOF, "rdbcompression no", "site-copy-rate 100kb"))
+        (source,), (node,) = active.nodes, standby.nodes
+        ok(active, "SET", "{b}precious", "only in the copy")
+        standby.follow(active)
+        await_site(standby, "current", 1)
+        node.stop()
+        change_slowly_copied(active, "b", "x")
+        node.start()
+        await_reply(node, b"TRYAGAIN", "GET", "{b}precious")
+        time.sleep(1)
+        node.stop()
+        source.stop()
+        source.start()
+        node.start()
+        all_ok(active.nodes)
+        if loses:
+            expect_saved(active, standby)
+        else:
+            expect_follows(active, standby)
+
+
+def restart_during_resynchronisation():
+    """The slots that still await their reconciliation are in the first copy."""
+    active, standby = pair((1, 0, AOF), (1, 0, AOF, "site-copy-rate 100kb"))
+    node, = standby.nodes
+    node.stop()
+    change_slowly_copied(active, "b", "x")
+    lose_witness(active, standby)
+    node.start()
+    await_reply(node, b"TRYAGAIN", "GET", "{b}0")
+    node.stop()
+    node.start()
+    expect_follows(active, standby, 1)
+
+
+def idle_restarts():
+    """Only stamps follow the standby's position, so it resumes after a shutdown of its source."""
+    active, standby = pair((1, 0, AOF), (1, 0))
+    source, = active.nodes
+    for _ in range(2):
+        time.sleep(3)
+        with link_down(active, standby):
+            time.sleep(2)
+            source.stop()
+            source.start()
+        all_ok(active.nodes)
+        expect_follows(active, standby)
+        expect("reconciled slots", standby.total("site_reconciled_slots"), 16384)
+
+
+def gaps_between_stamps():
+    """A crash just after a feed has started, or during a long pause, loses no write beyond the bound."""
+    active, standby = pair((1, 0, AOF), (1, 0, AOF))
+    (source,), (node,) = active.nodes, standby.nodes
+    for attempt in range(3):  # a power cut keeps a random part of the unsynced data
+        node.stop()
+        time.sleep(4)
+        source.lab("hang_syncs")
+        node.start()
+        within(30, "the feed", lambda: site_field(source, "outgoing_feeds") == "1")
+        ok(source, "SET", "unsynced", attempt)
+        time.sleep(0.8)
+        source.lab("power_cut")
+        source.forget()
+        source.lab("free_disk")
+        source.start()
+        all_ok(active.nodes)
+        expect_follows(active, standby)
+    source.pipeline([("SET", "paused", 1), ("CLIENT", "PAUSE", 60000, "WRITE")])
+    time.sleep(6)
+    expect("the standby is current during the pause", site_field(node, "current"), "1")
+    restart(source)
+    all_ok(active.nodes)
+    expect_follows(active, standby)
+
+
+def snapshot_before_heartbeats():
+    """The position is after the snapshot, but no write is. A write that only the first copy has brought counts too."""
+    for writes in False, True:
+        active, standby = clusters((1, 0, 'save ""'), (1, 0))
+        active.fill(100)
+        ok(active.nodes[0], "SAVE")
+        if writes:
+            ok(active, "SET", "unsaved", 1)
+        time.sleep(3)
+        standby.follow(active)
+        await_site(standby, "current", 1)
+        data = standby.data()
+        restart(*active.nodes)
+        all_ok(active.nodes)
+        if writes:
+            expect_halt(standby, data, "0-16383")
+        else:
+            expect_follows(active, standby, 1)
+
+    active, standby = pair((1, 1, 'save ""', "repl-backlog-size 16kb"), (1, 0))
+    primary, replica = active.nodes
+    write(active, standby, "saved")
+    ok(primary, "SAVE")
+    time.sleep(30)  # the stamps fill a quarter of the backlog, and the position passes them
+    replica.kill()
+    restart(primary)
+    replica.start()
+    all_ok(active.nodes)
+    expect_follows(active, standby, 1)
+
+
 run_cases(replica_with_old_snapshot, aof_tails, failover_tails, replica_without_data, replaced_machines, saved_copies,
-          unproved_wipe, migrations, restart_after_migration, removed_relay)
+          unproved_wipe, migrations, restart_after_migration, silent_relay, interrupted_reconciliation,
+          restart_during_resynchronisation, idle_restarts, gaps_between_stamps, snapshot_before_heartbeats)

@@ -129,6 +129,26 @@ def older_snapshot():
     expect("the copy", standby.data(), data)
 
 
+def interruptions_without_copies():
+    """Neither a restart during a full resync nor a migration within the standby forgets the source's history."""
+    server, source, standby = start(2, 0, "appendonly yes", "site-copy-rate 100000")
+    first, second = standby.nodes
+    ok(server, "CONFIG", "SET", "rdbcompression", "no")
+    source.load(("SET", "key:%d" % n, "x" * 1000) for n in range(1000))
+    standby.follow(source)
+    within(30, "a part is copied", lambda: first.call("DBSIZE") > 0)
+    expect("a read during the copy", first.call("GET", "b")[:8], b"TRYAGAIN")
+    first.stop()
+    first.start()
+    standby.configure("site-copy-rate", 0)
+    await_current(source, standby)
+    ok(first, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, 7999, "NODE", second.id())
+    within(30, "the slots have moved", lambda: standby.owner(0) is second)
+    source.load(("SET", "later:%d" % n, n) for n in range(20))
+    await_equal(source, standby)
+    expect("saved copies", standby.total("site_saved_copies"), 0)
+
+
 def cutover():
     server, source, standby = start(2, 1)
     node, short = standby.nodes[0], ("--wait", "3")
@@ -160,4 +180,4 @@ def cutover():
     expect("a write to the source", server.call("SET", "a", 1)[:10], b"NOREPLICAS")
 
 
-run_cases(faults, expiry_during_copy, whole_databases, older_snapshot, cutover)
+run_cases(faults, expiry_during_copy, whole_databases, older_snapshot, interruptions_without_copies, cutover)

@@ -30,8 +30,10 @@ def following():
 
 
 def halted():
-    active, standby = start_from(NODES[0], "source"), start_from(NODES[1], "halted")
+    standby = start_from(NODES[1], "halted")
     await_site(standby, "role", "halted")
+    await_site(standby, "halt_reason", "lost-data")
+    active = start_from(NODES[0], "source")
     run("site-status", NODES[1], code=AT_RISK)
     run("diagnose", NODES[0], code=AT_RISK, shows=["has halted"])
     expect("keys", len(standby.data()), 150)
