@@ -308,7 +308,7 @@ def interrupted_reconciliation():
     """The only slot with keys is hidden when the link fails. A harmless restart needs no copy, but an empty one does."""
     for save, loses in ("3600 1", False), ('""', True):
         active, standby = clusters((1, 0, "save " + save, "repl-backlog-size 16kb"),
-                                   (1, 0, AOF, "rdbcompression no", "site-copy-rate 100kb"))
+                                   (1, 0, AOF, "rdbcompression no", "site-copy-rate 30kb"))
         (source,), (node,) = active.nodes, standby.nodes
         ok(active, "SET", "{b}precious", "only in the copy")
         standby.follow(active)
@@ -331,7 +331,7 @@ def interrupted_reconciliation():
 
 def restart_during_resynchronisation():
     """The slots that still await their reconciliation are in the first copy."""
-    active, standby = pair((1, 0, AOF), (1, 0, AOF, "site-copy-rate 100kb"))
+    active, standby = pair((1, 0, AOF), (1, 0, AOF, "site-copy-rate 30kb"))
     node, = standby.nodes
     node.stop()
     change_slowly_copied(active, "b", "x")
