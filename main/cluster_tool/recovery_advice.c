@@ -3,12 +3,14 @@
 #include <time.h>
 #include "slot_advice.h"
 
-/* Returns the reachable primary with the fewest keys, or NULL. */
+/* Returns the reachable primary with the fewest keys, or NULL. One that is loading, or waits for a
+ * replica to replace it, refuses commands. */
 static const struct member *heir_choose(const struct survey *s)
 {
     const struct member *heir = NULL;
     for (unsigned i = 0; i < s->list.count; i++)
         if (s->list.nodes[i].slots > 0 && member_shows(&s->members[i], "role", "master") &&
+            !member_number(&s->members[i], "loading") &&
             (!heir || member_key_count(&s->members[i]) < member_key_count(heir)))
             heir = &s->members[i];
     return heir;
