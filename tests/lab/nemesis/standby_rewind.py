@@ -121,8 +121,6 @@ class Run:
     def switch_over(self):
         must("switchover", *self.standby.addresses(), "--yes")
         self.active, self.standby = self.standby, self.active
-        for site in self.active, self.standby:
-            site.drop_states()
         self.settle()
 
     # ---- restarts ----
@@ -160,7 +158,7 @@ class Run:
             self.crash(self.active, {shard.nodes[0]: self.rng.choice(["current", "no data"])}, "kill", lag.close)
 
     def change_files(self, site, node, kind):
-        """Returns the time since which the files know of no loss."""
+        """Returns the time since which the files know of no loss, and whether nodes.conf has lost a part of the history."""
         copies = [copy for copy in site.copies[node] if copy.has_valid_state or "state" not in kind]
         if kind == "nothing":
             self.data.remove_saved_files([node])
@@ -171,8 +169,9 @@ class Run:
             copy = self.rng.choice(copies[-3:] + copies)
             put_files(node, DATA * ("data" in kind) + STATE * ("state" in kind), copy.files)
             report("  node %d has its files of %.3f" % (node, copy.time))
-            return copy.since
-        return 0 if kind == "current" and not site.has_aof else self.equal_at
+            return copy.since, "state" in kind and copy.time < site.repaired_at
+        since = 0 if kind == "current" and not site.has_aof else self.equal_at
+        return since, kind == "nothing" and self.equal_at < site.repaired_at
 
     def crash(self, site, victims, action, while_down=lambda: None):
         """Ends the nodes with that action of the lab, gives each its kind of files, and restores the service."""
@@ -188,7 +187,9 @@ class Run:
         if site is self.active:
             self.observe()
         held, written = dict(self.data.held), dict(self.data.written)
-        since = min([self.change_files(site, node, kind) for node, kind in victims.items()])
+        changes = {node: self.change_files(site, node, kind) for node, kind in victims.items()}
+        since = min(since for since, _ in changes.values())
+        amnesiacs = {node for node, (_, has_forgotten) in changes.items() if has_forgotten}
         for node in self.rng.sample(list(victims), len(victims)):
             time.sleep(self.rng.choice([0, 0, 0.3, 2.5]))
             Ours(node).launch()
@@ -203,7 +204,8 @@ class Run:
             crashes = [Crash(ended_at, {probe: written[probe] for probe in shard.probes},
                              {probe: held[probe] for probe in shard.probes if probe in held},
                              dict.fromkeys(shard.probes, EMPTY),
-                             imported={probe: at for probe, at in site.moved.items() if probe in shard.probes})
+                             imported={probe: at for probe, at in site.moved.items() if probe in shard.probes},
+                             loses_witness=not amnesiacs.isdisjoint(shard.nodes))
                        for shard in struck]
             self.ledger.crashes += crashes
             self.complete(self.restore_service(site, crashes), victims)
@@ -231,6 +233,7 @@ class Run:
         while True:
             try:
                 site.shards = site.serving_shards()
+                self.restore_role(site)
                 return crashes
             except UNAVAILABLE as obstacle:
                 if time.monotonic() > end:
@@ -251,6 +254,17 @@ class Run:
                 for line in advice.adoption:
                     self.run_advice(site, line)
             advice_at = time.monotonic() + PATIENCE_SECONDS
+
+    def restore_role(self, site):
+        """A site whose nodes all have a nodes.conf from before a switchover has its former role."""
+        roles = site.roles()
+        require(len(roles) == 1, "the nodes have the roles %s" % roles)
+        if site is self.active and roles != {"active"}:
+            self.tally["forced promotions"] += 1
+            must("promote", *site.addresses(), "--force", "--accept-loss", "--yes")
+        elif site is self.standby and roles <= {"active", "fenced"} and not self.outage:
+            self.tally["failbacks"] += 1
+            self.follow()
 
     # ---- the standby's answer ----
 
@@ -357,6 +371,8 @@ class Run:
             if time.monotonic() > end:
                 raise Failed("the standby neither follows nor halts: %s" % [s.get("site_error") for s in self.site_fields()])
             time.sleep(0.3)
+            with suppress(*UNAVAILABLE):
+                self.restore_role(self.standby)
         self.observe()
         return halted
 
@@ -412,7 +428,8 @@ class Run:
         for node in self.active.nodes + self.standby.nodes:
             with suppress(*UNAVAILABLE):
                 print("--- node %d:" % node, *call(node, "CLUSTER", "SITE", "STATUS", timeout=1).decode().split())
-                print(call(node, "CLUSTER", "NODES", timeout=1).decode(), flush=True)
+                print(call(node, "CLUSTER", "NODES", timeout=1).decode(), end="")
+                print("breaks:", fields(node, "CLUSTER", "SITEINFO", "HISTORY").get("breaks"), flush=True)
 
 
 def main():

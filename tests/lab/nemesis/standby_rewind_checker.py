@@ -45,6 +45,7 @@ class Crash:
     survived: dict  # at the source afterwards
     tail_seconds: float = NO_TAIL  # the manual's bound on the writes that the standby then drops too
     imported: dict = field(default_factory=dict)  # when each probe had last migrated, if it had
+    loses_witness: bool = False  # a nodes.conf has lost the record of an earlier restart, failover or migration
 
 
 @dataclass
@@ -176,16 +177,22 @@ def _describe(slots):
 
 def _precedes_import(ledger, halt, probe):
     """Returns whether the standby's state is from a former owner's history, and the new owner has restarted since. Its files
-    may be older or newer than the migration, which proves nothing. The standby must then save the slot."""
+    may be older or newer than the migration, which proves nothing."""
     origin = _origin(ledger, _first_sighting(ledger, Sighting(halt.time, probe, halt.held[probe])))
     return any(crash.time >= halt.since and probe in crash.imported and (not origin or origin.time <= crash.imported[probe])
                for crash in ledger.crashes)
 
 
+def _is_unproved(ledger, halt, probe):
+    """The standby saves such a slot instead of recording it, but a halted one does so only when it follows again."""
+    return _precedes_import(ledger, halt, probe) or any(
+        crash.time >= halt.since and crash.loses_witness and probe in crash.written for crash in ledger.crashes)
+
+
 def _check_halt(ledger, halt):
     allowed = {slot for crash in ledger.crashes if _justifies_halt(ledger, crash, halt)
                for probe in crash.survived for slot in ledger.ranges[probe]}
-    required = {slot for probe, state in halt.held.items() if not _precedes_import(ledger, halt, probe)
+    required = {slot for probe, state in halt.held.items() if not _is_unproved(ledger, halt, probe)
                 if not _may_replace(ledger, Sighting(halt.time, probe, state), halt.source[probe], halt.time)
                 for slot in ledger.ranges[probe]}
     if not allowed:

@@ -95,6 +95,10 @@ class Halts(unittest.TestCase):
     def test_it_must_be_recorded_once_the_standby_has_followed_its_new_owner(self):
         self.assertEqual(halt((), crash(OLD, imported={LOST: 17})), {"missing_slots"})
 
+    def test_a_slot_without_a_witness_need_not_be_recorded_but_must_not_vanish(self):
+        self.assertEqual(halt((), crash(OLD, loses_witness=True)), set())
+        self.assertEqual(change(NEW, OLD, crashes=[crash(OLD, loses_witness=True)]), {"vanished"})
+
     def test_a_halt_needs_a_loss(self):
         self.assertEqual(halt(range(10), source=NEW), {"false_halt"})
         self.assertEqual(halt(range(10), crash(NEW), source=NEW), {"false_halt"})

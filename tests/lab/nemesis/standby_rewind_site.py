@@ -25,7 +25,7 @@ class Copy:
     time: float
     since: float  # when the sites had last been equal
     files: dict
-    has_valid_state: bool = True  # see RewindSite.drop_states()
+    has_valid_state: bool = True  # see RewindSite.erase() and drop_states()
 
 
 def paths_of(node, prefixes):
@@ -73,6 +73,7 @@ class RewindSite:
         self.has_aof, self.synchronous = "appendonly yes" in directives, "sync-replication yes" in directives
         self.copies = {node: [] for node in nodes}
         self.moved = {}  # the time for each probe that has moved since the sites were last equal
+        self.repaired_at = 0  # the end of the last restart, failover or migration
         self.strangers = set()  # nodes that have started without any files, and have not been introduced yet
         for node in nodes:
             boot(NODES[node - 1], *directives)
@@ -91,6 +92,9 @@ class RewindSite:
     def shard_of(self, probe):
         return next(shard for shard in self.shards if probe in shard.probes)
 
+    def roles(self):
+        return {fields(node, "INFO", "site").get("site_role") for node in self.members()}
+
     # ---- files ----
 
     def copy_files(self, rng, since):
@@ -102,8 +106,8 @@ class RewindSite:
                 eventually("a rewrite starts", lambda n=node: call(n, "BGREWRITEAOF"))
 
     def drop_states(self):
-        """Withdraws the copies of nodes.conf after slots or the sites' roles have moved. The manual forbids restoring that
-        file, and no advice covers a cluster whose members then disagree about either."""
+        """Withdraws the copies of nodes.conf. With one from before a migration, a failover can divide a range between a primary
+        and its former replica, which the checker cannot describe. The manual forbids restoring that file."""
         for copies in self.copies.values():
             for copy in copies:
                 copy.has_valid_state = False
@@ -193,11 +197,13 @@ class RewindSite:
 
     def make_whole(self):
         self.shards = eventually("the site of node %d is whole" % self.nodes[0], self.whole_shards)
+        self.repaired_at = time.monotonic()
 
     # ---- planned changes, which lose nothing ----
 
     def start_move(self, source, probe, target):
-        self.drop_states()
+        if len(self.nodes) > self.shard_count:
+            self.drop_states()
         self.moved.update({other: time.monotonic() for other in TAGS if other in RANGE_OF[probe]})
         call(source, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", RANGE_OF[probe][0], RANGE_OF[probe][-1], "NODE",
              call(target, "CLUSTER", "MYID"))
