@@ -61,6 +61,12 @@ def listing(node):
     return members
 
 
+def has_stopped_replicating(node):
+    """A replica keeps its data if its primary returns with hardly any."""
+    log = Ours(node).lab("log")
+    return log.rfind(b"Replication has stopped: the primary may have lost its data") > log.rfind(b"Connecting to the primary")
+
+
 @dataclass
 class Shard:
     nodes: list  # the primary first
@@ -191,6 +197,8 @@ class RewindSite:
         for shard in shards:
             for replica in shard.nodes[1:]:
                 state = fields(replica, "INFO", "replication")
+                if state["master_link_status"] != "up" and has_stopped_replicating(replica):
+                    call(replica, "CLUSTER", "REPLICATE", call(shard.nodes[0], "CLUSTER", "MYID"))  # as its log advises
                 require(state["master_link_status"] == "up", "node %d has no link" % replica)
                 require(not self.synchronous or state["sync_replication_state"] == "in-sync", "node %d is not in sync" % replica)
         return shards
