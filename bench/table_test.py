@@ -101,7 +101,7 @@ class Table(unittest.TestCase):
     def test_rows_declare_the_programs_and_the_lab_that_are_used(self) -> None:
         for name in HELP:
             with self.subTest(name):
-                text = row(name) + code(source(name))
+                text = row(name) + code(source(name)).replace("relay_between", "$build_dir/bench/link-relay")
                 if "build_targets" not in text:  # otherwise its options select them
                     for program in re.findall(r"\$build_dir/((?:bench|tests)/[\w/.-]+)", text):
                         self.assertIn(program, row(name).split(), "missing from the row's builds")

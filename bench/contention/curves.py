@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """curves.py JSON SVG: draws modelled throughput over the number of lcores from the output of sweep.py, and
 prints the figures. docs/performance/contention.md explains the formula."""
 from __future__ import annotations

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """report.py BINARY [OPTION...]: prints the modelled cache line transfers of workloads. See scripts/bench contention."""
 from __future__ import annotations
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """sweep.py MODEL ENGINE_BENCH: prints the data for curves.py as JSON: the model from 1 to 62 lcores, and the measured
 rates of one and two."""
 from __future__ import annotations

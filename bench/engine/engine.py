@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Runs engine-bench and reports the cost per request.
 
 engine.py time ROUNDS BINARY [OTHER] [-- OPTION...]

@@ -34,9 +34,7 @@ lab down
 
 # On kernel sockets: one standalone node, and a cluster of three. A new cluster needs some seconds to become quiet.
 ns=swbench-$$
-ip netns add "$ns"
-namespaces+=("$ns")
-ip -n "$ns" link set lo up
+loopback_namespace_add "$ns"
 for port in {7000..7003}; do
   mkdir "$work/$port"
   start "$work/$port/log" ip netns exec "$ns" "$node_binary" --nic kernel --bind 127.0.0.1 --port "$port" --save '' \

@@ -12,8 +12,7 @@ declare -A address node_pid
 host_start() {
   local number=${#namespaces[@]} home=$peer-$1
   address[$1]=10.79.$number.1
-  ip netns add "$home"
-  namespaces+=("$home")
+  namespace_add "$home"
   ip -n "$peer" link add "sw$number" mtu "${mtu[$2]}" type veth peer name eth0 mtu "${mtu[$2]}" netns "$home"
   ip -n "$peer" addr add "10.79.$number.2/24" dev "sw$number"
   ip -n "$peer" link set "sw$number" up
@@ -40,8 +39,7 @@ transfer() {
     awk '/receiver$/ {print $(NF - 2); found = 1} END {exit !found}' || die "iperf3 has failed on the host '$1'"
 }
 
-ip netns add "$peer"
-namespaces+=("$peer")
+namespace_add "$peer"
 for mode in native generic; do
   host_start "$mode" "$mode"
   host_start "$mode-alone" "$mode"

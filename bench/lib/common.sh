@@ -10,7 +10,7 @@ bench_end() {
   for pid in "${started[@]:-}"; do [ -z "$pid" ] || { kill "$pid" && kill -CONT "$pid"; } 2> /dev/null || true; done
   wait 2> /dev/null || true
   [ -z "$hugepages_before" ] || echo "$hugepages_before" > /proc/sys/vm/nr_hugepages
-  for ns in "${namespaces[@]:-}"; do [ -z "$ns" ] || ip netns del "$ns" 2> /dev/null || true; done
+  namespaces_delete
   rm -rf "$work"
 }
 namespaces=()
@@ -20,6 +20,41 @@ trap 'exit 130' INT TERM
 # start LOG CMD...: in the background; the process id is in $!.
 start() { local log=$1; shift; "$@" > "$log" 2>&1 < /dev/null & started+=($!); }
 stop_last() { local pid=${started[-1]}; kill "$pid" 2> /dev/null || true; wait "$pid" 2> /dev/null || true; unset 'started[-1]'; }
+
+# namespace_add NAME...: creates network namespaces, which namespaces_delete or the benchmark's end removes.
+namespace_add() {
+  local ns
+  for ns; do ip netns add "$ns"; namespaces+=("$ns"); done
+}
+namespaces_delete() {
+  local ns
+  for ns in "${namespaces[@]}"; do ip netns del "$ns" 2> /dev/null || true; done
+  namespaces=()
+}
+loopback_namespace_add() { namespace_add "$1"; ip -n "$1" link set lo up; }
+
+# lab_host_add NAME I: creates a namespace at 10.77.0.1I, behind a veth pair on the lab's bridge.
+lab_host_add() {
+  namespace_add "$1"
+  ip link add eth0 netns "$1" type veth peer name "valkey$2" netns "slotwire-$SLOTWIRE_LAB"
+  ip -n "$1" addr add "10.77.0.1$2/24" dev eth0
+  ip -n "$1" link set eth0 up
+  lab exec ip link set "valkey$2" master br0 up
+}
+
+# relay_between NEAR FAR LINK DEVICE SEED: creates two namespaces, whose devices DEVICE0 and DEVICE1 link-relay connects.
+relay_between() {
+  local between=$1-relay ends=("$1" "$2") i
+  namespace_add "$between"
+  start "$work/relay.log" ip netns exec "$between" "$build_dir/bench/link-relay" "$3" "${4}0" "${4}1" "$5"
+  for ((i = 0; i < 100; i++)); do grep -q ready "$work/relay.log" && break; sleep 0.05; done
+  grep -q ready "$work/relay.log" || die "the relay did not start: $(cat "$work/relay.log")"
+  for i in 0 1; do
+    loopback_namespace_add "${ends[i]}"
+    ip -n "$between" link set "$4$i" netns "${ends[i]}"
+    ip -n "${ends[i]}" link set "$4$i" up
+  done
+}
 
 # need_hugepages N: of 2 MiB each, beside those that others use.
 need_hugepages() {
@@ -53,9 +88,7 @@ with_servers() {
     fi
     named_programs+=("$server=$program")
   done
-  ip netns add "$ns"
-  namespaces+=("$ns")
-  ip -n "$ns" link set lo up
+  loopback_namespace_add "$ns"
   ip netns exec "$ns" "${@:2}" "${named_programs[@]}"
 }
 
@@ -85,8 +118,7 @@ redis_bench() { "$@" --csv 2> /dev/null | tail -1 | cut -d, -f2 | tr -d '"'; }
 # redis_behind_veth OPTION...: a stock server on core 0 at 10.78.0.1, port 6379, in the namespace swbench-a; clients are in
 # swbench-b, at the other end of a veth pair. Its process is the last of started.
 redis_behind_veth() {
-  # Those that another run has made are not ours to remove.
-  for ns in swbench-a swbench-b; do ip netns add "$ns"; namespaces+=("$ns"); done
+  namespace_add swbench-a swbench-b
   ip link add swb0 netns swbench-a type veth peer name swb1 netns swbench-b
   ip -n swbench-a addr add 10.78.0.1/24 dev swb0; ip -n swbench-a link set swb0 up
   ip -n swbench-b addr add 10.78.0.2/24 dev swb1; ip -n swbench-b link set swb1 up

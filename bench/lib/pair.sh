@@ -6,11 +6,7 @@ pair_lab_up() {
   lab up 2 bench
   for i in 1 2; do
     lab node $i kill
-    ip netns add "sw$SLOTWIRE_LAB$i"; namespaces+=("sw$SLOTWIRE_LAB$i")
-    ip link add eth0 netns "sw$SLOTWIRE_LAB$i" type veth peer name "valkey$i" netns "slotwire-$SLOTWIRE_LAB"
-    ip -n "sw$SLOTWIRE_LAB$i" addr add "10.77.0.1$i/24" dev eth0
-    ip -n "sw$SLOTWIRE_LAB$i" link set eth0 up
-    lab exec ip link set "valkey$i" master br0 up
+    lab_host_add "sw$SLOTWIRE_LAB$i" "$i"
   done
 }
 

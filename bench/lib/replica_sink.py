@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A replica that discards its data: replica_sink.py HOST PORT [--stay]
 
 Receives a diskless full resync and prints its size in bytes and the seconds from its first byte to its last.

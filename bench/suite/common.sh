@@ -5,9 +5,7 @@ suite_run() {
   local valkey=$1 redis=$2 ns=swbench-$$
   [ -n "$valkey" ] || valkey=$(pinned_peer valkey-9.1) || die "set VALKEY to the path of valkey-server: $valkey"
   [ -n "$redis" ] || redis=$(pinned_peer redis-8.8) || die "set REDIS to the path of redis-server: $redis"
-  ip netns add "$ns"
-  namespaces+=("$ns")
-  ip -n "$ns" link set lo up
+  loopback_namespace_add "$ns"
   TMPDIR=$work ip netns exec "$ns" /usr/bin/python3 -B -u "$root/bench/suite/main.py" \
     --benchmark "$name" --slotwire "$node_binary" --valkey "$valkey" --redis "$redis" --plot "$build_dir/$name.svg" "${@:3}"
 }

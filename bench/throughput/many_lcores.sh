@@ -22,7 +22,7 @@ rate() {
   echo "$result"
 }
 
-for ns in "$near" "$far"; do ip netns add "$ns"; namespaces+=("$ns"); done
+namespace_add "$near" "$far"
 ip link add sw0 netns "$near" type veth peer name sw1 netns "$far"
 ip -n "$far" link set sw1 gso_max_segs 1 up
 ip -n "$far" addr add 10.79.0.254/24 dev sw1

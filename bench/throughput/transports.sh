@@ -46,8 +46,7 @@ server_start() {
   esac
   if [[ $server != @(tap|vhost|polling) ]]; then
     home=$ns-$server
-    ip netns add "$home"
-    namespaces+=("$home")
+    namespace_add "$home"
   fi
   if [ -n "${on_loopback[$server]:-}" ]; then
     ip -n "$home" link set lo up
@@ -236,8 +235,7 @@ done
 [ ${#rows[@]} != 0 ] || die "no row matches ONLY='$only'"
 
 read -r -a servers <<< "$peer $transports${against:+ against}"
-ip netns add "$ns"
-namespaces+=("$ns")
+namespace_add "$ns"
 for i in "${!servers[@]}"; do server_start "${servers[i]}" "$i"; done
 say "Comparison server: $("$valkey" --version | cut -d' ' -f1-3)"
 table_row load server requests/s ratio range 'user ns' 'kernel ns' server client

@@ -28,14 +28,12 @@ is_slotwire() { [[ ${nodes[$1]% *} =~ ^(slotwire|against)$ ]]; }
 
 # The client's namespace has a bridge. slotwire joins it with a TAP device, each other server with a veth pair.
 network_up() {
-  ip netns add "$ns"
-  namespaces+=("$ns")
+  namespace_add "$ns"
   ip -n "$ns" link add br0 address 02:00:00:00:79:fe up type bridge forward_delay 0
   ip -n "$ns" addr add 10.79.0.254/24 dev br0
   for i in "${!nodes[@]}"; do
     ! is_slotwire "$i" || continue
-    ip netns add "$ns-$i"
-    namespaces+=("$ns-$i")
+    namespace_add "$ns-$i"
     ip -n "$ns" link add "veth$i" up master br0 type veth peer name eth0 netns "$ns-$i"
     ip -n "$ns-$i" link set eth0 up
     ip -n "$ns-$i" addr add "10.79.0.$i/24" dev eth0

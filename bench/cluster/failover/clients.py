@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Kills a primary while applications of several client libraries use it, and measures how long each takes to recover.
 run.sh runs it in a lab of four nodes.
 

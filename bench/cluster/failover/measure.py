@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Repeatedly kills one of three primaries and measures the time until its replica accepts a write.
 
 It alternates between three clusters: six slotwire nodes, six Redis nodes, and a mixed one. In the mixed cluster the

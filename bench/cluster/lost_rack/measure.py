@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """measure.py PRIMARIES KILLED VALKEY SEED: kills one primary, and then KILLED others at the same time. Prints the
 milliseconds until the first one's replica is promoted, and until the last of the others' replicas is.
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """One measurement of run.sh on two empty cluster nodes. Prints lines "quantity value unit".
 
 measure.py ADDRESS PID ADDRESS PID bulk KEYS VALUE_BYTES WRITES_PER_SECOND

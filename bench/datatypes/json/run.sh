@@ -4,9 +4,7 @@
 valkey=$VALKEY module=$VALKEY_JSON
 [ -z "$module" ] || find_valkey
 ns=swbench-$$
-ip netns add "$ns"
-namespaces+=("$ns")
-ip -n "$ns" link set lo up
+loopback_namespace_add "$ns"
 
 # vhost_cost COMMAND: the node's CPU time for one request, in ns.
 vhost_cost() {

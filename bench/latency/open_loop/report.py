@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Summarises and plots latency against offered load.
 
 usage: report.py MAX_RATE PLOT < lines that each have a command's name and slotwire-loadgen's JSON

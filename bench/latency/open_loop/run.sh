@@ -3,11 +3,7 @@
 # the maximum GET throughput, which is measured first.
 
 # The result is the median of many short rounds, because a hypervisor's pauses would dominate a long one.
-rounds=$ROUNDS
-seconds=$SECONDS_PER_RUN
-parts=$LOADS
-connections=$CONNECTIONS
-plot=$LATENCY_PLOT
+rounds=$ROUNDS seconds=$SECONDS_PER_RUN parts=$LOADS connections=$CONNECTIONS plot=$LATENCY_PLOT
 need_hugepages 1024
 socket=$work/vhost.sock
 

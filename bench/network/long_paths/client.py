@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Transfers large values: client.py HOST:PORT|SOCKET fill MEGABYTES | set MEGABYTES | get
 
 set and get print the milliseconds that the SET or GET of one value took. fill stores MEGABYTES values of 1 MB each."""

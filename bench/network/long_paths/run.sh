@@ -1,27 +1,15 @@
 # Transfer time of large values and full resyncs over high-latency links, for slotwire and Redis
 # The measured server is at one end of bench/lib/link_relay.c; a client and another redis-server are at the other end.
 # Times are in milliseconds. NODE selects another slotwire binary.
-links=$LINKS
-megabytes=$MEGABYTES
-servers=$SERVERS
-node=$NODE
-relay=$build_dir/bench/link-relay
+links=$LINKS megabytes=$MEGABYTES servers=$SERVERS node=$NODE
 
-near=swlong-near-$$ far=swlong-far-$$ between=swlong-line-$$
+near=swlong-near-$$ far=swlong-far-$$
 at_far=(ip netns exec "$far")
 
 path_up() {
-  for ns in "$near" "$far" "$between"; do ip netns add "$ns"; namespaces+=("$ns"); done
-  start "$work/relay.log" ip netns exec "$between" "$relay" "$1" swlong0 swlong1 1
-  for ((i = 0; i < 100; i++)); do ! grep -q ready "$work/relay.log" || break; sleep 0.05; done
-  ip -n "$between" link set swlong0 netns "$near"
-  ip -n "$between" link set swlong1 netns "$far"
+  relay_between "$near" "$far" "$1" swlong 1
   ip -n "$near" addr add 10.79.0.1/24 dev swlong0
   ip -n "$far" addr add 10.79.0.2/24 dev swlong1
-  for ns in "$near swlong0" "$far swlong1"; do
-    ip -n "${ns% *}" link set "${ns#* }" up
-    ip -n "${ns% *}" link set lo up
-  done
 }
 
 # redis NAME NAMESPACE ADDRESS: starts a redis-server, which also listens on the unix socket NAME.sock.
@@ -71,8 +59,7 @@ measure() {
   printf '%-6s%-8s%9s%9s%12s%12s\n' "$1" "$2" "$set" "$get" "$in" "$out"
   for what in set get in out; do figure "$1_$2_$what" "${!what}" ms >> "$work/figures"; done
   for i in 1 2 3; do stop_last; done
-  for ns in "${namespaces[@]}"; do ip netns del "$ns"; done
-  namespaces=()
+  namespaces_delete
 }
 
 printf '%-6s%-8s%9s%9s%12s%12s\n' path server SET GET 'as replica' 'as primary'

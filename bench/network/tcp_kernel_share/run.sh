@@ -2,27 +2,15 @@
 # Both senders use the same congestion control and send through bench/lib/link_relay.c. The result depends on the kernel
 # version and on timing. Use an even number of rounds, because the flow that starts first has an advantage.
 # NODE selects another slotwire binary.
-link=$LINK
-controls=$CONTROLS
-servers=$SERVERS
-rounds=$ROUNDS
-seconds=$ROUND_SECONDS
-node=$NODE
-relay=$build_dir/bench/link-relay
+link=$LINK controls=$CONTROLS servers=$SERVERS rounds=$ROUNDS seconds=$ROUND_SECONDS node=$NODE
 
-near=swshare-near-$$ far=swshare-far-$$ between=swshare-link-$$
+near=swshare-near-$$ far=swshare-far-$$
 
 # link_up CONTROL: the servers are in the namespace $near, the client is in $far.
 link_up() {
-  for ns in "$near" "$far" "$between"; do ip netns add "$ns"; namespaces+=("$ns"); done
-  start "$work/relay.log" ip netns exec "$between" "$relay" "$link" sw0 sw1 1
-  for ((i = 0; i < 100; i++)); do ! grep -q ready "$work/relay.log" || break; sleep 0.05; done
-  ip -n "$between" link set sw0 netns "$near"
-  ip -n "$between" link set sw1 netns "$far"
+  relay_between "$near" "$far" "$link" sw 1
   ip -n "$near" addr add 10.88.0.2/24 dev sw0
   ip -n "$far" addr add 10.88.0.254/24 dev sw1
-  ip -n "$near" link set sw0 up
-  ip -n "$far" link set sw1 up
   ip -n "$near" route replace 10.88.0.0/24 dev sw0 src 10.88.0.2 congctl "$1"
   # Otherwise the kernel starts each connection with the threshold that the previous one ended with.
   ip netns exec "$near" sysctl -qw net.ipv4.tcp_no_metrics_save=1
@@ -50,8 +38,7 @@ measure() {
   printf '%-7s%-7s%7s  %s\n' "$1" "$2" "$mean" "$(paste -sd ' ' "$work/shares")"
   figure "$1_$2_share" "$mean" % >> "$work/figures"
   for _ in 1 2 3; do stop_last; done
-  for ns in "${namespaces[@]}"; do ip netns del "$ns"; done
-  namespaces=()
+  namespaces_delete
 }
 
 # A late wake-up of the relay costs one flow or the other a burst of packets.

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Times GETs of one value: client.py HOST PORT BYTES CONNECTIONS SECONDS
 
 Prints, in milliseconds, the three values of tcp-links-bench: the median of each connection's first reply (including the

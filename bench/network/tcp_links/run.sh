@@ -14,13 +14,7 @@
 # so 10 connections need SECONDS_EACH=250. CONTROLS selects the congestion controls, SERVERS the servers, and SEED the
 # packets that the relay drops. LINKS also accepts "long" (300 ms RTT, 1% loss in each direction), for values of up to
 # 100 KB with SECONDS_EACH=100.
-links=$LINKS
-sizes=$SIZES
-connections=$CONNECTIONS
-seconds=$SECONDS_EACH
-servers=$SERVERS
-controls=$CONTROLS
-seed=$SEED
+links=$LINKS sizes=$SIZES connections=$CONNECTIONS seconds=$SECONDS_EACH servers=$SERVERS controls=$CONTROLS seed=$SEED
 connections_min=10
 [ "$connections" -ge $connections_min ] || die "CONNECTIONS=$connections is too low for a reliable median; use at least $connections_min"
 # The relay, servers and clients mostly sleep. Real-time priority keeps other load from delaying their wake-ups.
@@ -33,21 +27,12 @@ for cc in $controls; do
   fi
 done
 
-near=swbench-near-$$ far=swbench-far-$$ between=swbench-line-$$
+near=swbench-near-$$ far=swbench-far-$$
 # link_up LINK: the servers are at its near end, the client at the far one.
 link_up() {
-  namespaces=("$near" "$far" "$between")
-  for ns in "${namespaces[@]}"; do ip netns add "$ns"; done
-  start "$work/relay.log" ip netns exec "$between" "$build_dir/bench/link-relay" "$1" swlink0 swlink1 "$seed"
-  for ((i = 0; i < 100; i++)); do grep -q ready "$work/relay.log" && break; sleep 0.05; done
-  grep -q ready "$work/relay.log" || { cat "$work/relay.log"; die "the relay did not start"; }
-  for i in 0 1; do
-    local ns=${namespaces[$i]}
-    ip -n "$between" link set "swlink$i" netns "$ns"
-    ip -n "$ns" addr add "10.78.0.$((i + 1))/24" dev "swlink$i"
-    ip -n "$ns" link set "swlink$i" up
-    ip -n "$ns" link set lo up
-  done
+  relay_between "$near" "$far" "$1" swlink "$seed"
+  ip -n "$near" addr add 10.78.0.1/24 dev swlink0
+  ip -n "$far" addr add 10.78.0.2/24 dev swlink1
 }
 
 # linux_start CC, node_start CC: start a server with that congestion control at the near end; set address and local.
@@ -85,8 +70,7 @@ measure() {
 link_down() {
   stop_last
   stop_last
-  for ns in "${namespaces[@]}"; do ip netns del "$ns"; done
-  namespaces=()
+  namespaces_delete
 }
 
 # doubtful MEDIAN ERROR: succeeds if the error is at least 10% of the median.

@@ -65,7 +65,7 @@ slotwire_start() {
 
 valkey_start() {
   find_valkey
-  for ns in swstorm-a swstorm-b; do ip netns add "$ns"; namespaces+=("$ns"); done
+  namespace_add swstorm-a swstorm-b
   ip link add sws0 netns swstorm-a type veth peer name sws1 netns swstorm-b
   inside=(ip netns exec swstorm-b) first=10.78.0.1 second=10.78.0.2
   ip -n swstorm-b addr add 10.78.0.254/24 dev sws1; ip -n swstorm-b link set sws1 up

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The measurements of run.sh, which runs this in a lab: measure.py CLIENT DISK ROUNDS DURATION DEEP ADDED_MS...
 
 Node 5 is standalone, like Valkey. Nodes 1 to 4 are the cluster of bench/replication/sync/measure.py. DISK is the file of slow_sync.c.

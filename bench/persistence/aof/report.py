@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """report.py PLOT: reads the output of measure.py, prints a table and one line per figure, and draws the SVG file PLOT."""
 import json
 import sys

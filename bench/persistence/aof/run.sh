@@ -19,11 +19,7 @@ slowed=(env "LD_PRELOAD=$module" "SLOW_SYNC=$work/disk")
 "${slowed[@]}" "$root/scripts/lab" up 5 bench
 
 # Valkey is on the same bridge. Like slotwire, it serves on CPU 0 and has its background threads on CPU 1.
-ip netns add swbench-aof; namespaces+=(swbench-aof)
-ip link add eth0 netns swbench-aof type veth peer name valkey netns "slotwire-$SLOTWIRE_LAB"
-ip -n swbench-aof addr add 10.77.0.11/24 dev eth0
-ip -n swbench-aof link set eth0 up
-lab exec ip link set valkey master br0 up
+lab_host_add swbench-aof 1
 start "$work/valkey.log" ip netns exec swbench-aof "${slowed[@]}" "$valkey" --bind 10.77.0.11 --protected-mode no \
   --save "" --auto-aof-rewrite-percentage 0 --server-cpulist 0 --bio-cpulist 1 --dir "$work"
 wait_ping 10.77.0.11 6379 lab exec

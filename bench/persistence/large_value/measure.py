@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """One measurement of run.sh on two empty cluster nodes.
 
 measure.py ADDRESS ADDRESS TYPE ELEMENTS

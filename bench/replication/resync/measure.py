@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """measure.py PRIMARY REPLICA PID KEYS SIZE SERIES: overwrites random keys on the primary, whose process is PID,
 while a backup reads 2 MB/s and while the replica resynchronises. Prints one line for each figure. Writes the write
 rates around the resync to the file SERIES. run.sh runs it in a lab."""

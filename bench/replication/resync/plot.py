@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """plot.py SERIES...: draws the write rate around a full resync as SVG, with one panel for each data size.
 The files come from measure.py and are named MEGABYTES-SERVER.json."""
 import json

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """One case of run.sh, on two empty nodes. Prints lines "quantity value unit".
 
 measure.py PREFIX KEYS PAIRS

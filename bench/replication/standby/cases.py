@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """One case of run.sh, on empty nodes. docs/performance/standby.md defines the quantities.
 
 cases.py CASE RELAY KEYS [--simulated]"""

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The measurements of run.sh, which runs this in a lab: measure.py CLIENT ROUNDS DURATION FAILOVERS.
 
 Node 1 is the primary under test and node 4 its replica. Node 5 becomes a second replica for the failovers. Nodes 2 and 3

@@ -13,11 +13,7 @@ lab up 5 bench
 
 # Valkey's primary and replica are on the same bridge as slotwire's, each behind a veth pair.
 for i in 1 2; do
-  ip netns add "swbench-sync$i"; namespaces+=("swbench-sync$i")
-  ip link add eth0 netns "swbench-sync$i" type veth peer name "valkey$i" netns "slotwire-$SLOTWIRE_LAB"
-  ip -n "swbench-sync$i" addr add "10.77.0.1$i/24" dev eth0
-  ip -n "swbench-sync$i" link set eth0 up
-  lab exec ip link set "valkey$i" master br0 up
+  lab_host_add "swbench-sync$i" "$i"
   start "$work/valkey$i.log" ip netns exec "swbench-sync$i" taskset -c $((i - 1)) "$valkey" --bind "10.77.0.1$i" \
     --protected-mode no --save "" --repl-diskless-sync-delay 0 --dir "$(mktemp -d -p "$work")"
   wait_ping "10.77.0.1$i" 6379 lab exec

@@ -27,9 +27,7 @@ server_start() { # SERVER PORT
 
 user_ticks() { cut -d' ' -f14 "/proc/${pid[$1]}/stat"; }
 
-ip netns add "$ns"
-namespaces+=("$ns")
-ip -n "$ns" link set lo up
+loopback_namespace_add "$ns"
 cp "$root/bench/throughput/bullmq/jobs.mjs" "$work"
 ln -s "$(realpath "$NODE_MODULES/node_modules")" "$work"
 for i in "${!servers[@]}"; do server_start "${servers[i]}" $((7000 + i)); done

@@ -8,7 +8,6 @@ keys=$KEYS seconds=$SECONDS_PER_RUN rounds=$ROUNDS only=$ONLY
 need_hugepages 256
 socket=$work/vhost.sock
 ns=swbench-$$
-namespaces+=("$ns")
 in_ns() { ip netns exec "$ns" "$@"; }
 
 generate() { # NIC NETWORK COMMAND PREFIX...
@@ -41,8 +40,7 @@ declare -A pids
 start "$work/node.log" "$node_binary" "$root/configs/bench-virtio.conf" --nic "vhost:$socket" --idle adaptive --dir "$work" \
   --unixsocket "$work/node.sock"
 pids[node]=$!
-ip netns add "$ns"
-in_ns ip link set lo up
+loopback_namespace_add "$ns"
 start "$work/redis.log" ip netns exec "$ns" taskset -c 0 redis-server --port 6379 --protected-mode no --save "" \
   --appendonly no --dir "$work" --unixsocket "$work/redis.sock"
 pids[redis]=$!

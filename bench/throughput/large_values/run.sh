@@ -116,7 +116,7 @@ vhost_row() {
 
 tap_start() {
   find_valkey
-  for ns in "$client_ns" "$server_ns"; do ip netns add "$ns"; namespaces+=("$ns"); done
+  namespace_add "$client_ns" "$server_ns"
   ip link add swl0 netns "$server_ns" type veth peer name swl1 netns "$client_ns"
   ip -n "$server_ns" addr add 10.78.0.1/24 dev swl0; ip -n "$server_ns" link set swl0 up
   ip -n "$client_ns" addr add 10.78.0.2/24 dev swl1; ip -n "$client_ns" link set swl1 up
