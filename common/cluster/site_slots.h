@@ -30,7 +30,7 @@ struct site_offset {
 };
 
 enum site_slot_state {
-    SITE_SLOT_NONE,    /* no complete copy, or it is being reconciled: unreadable */
+    SITE_SLOT_NONE,    /* incomplete and unreadable; `source` is where any old keys are from */
     SITE_SLOT_STALE,   /* a complete copy without a position: readable, and must be reconciled */
     SITE_SLOT_FOLLOWS, /* a complete copy as of `source` */
     SITE_SLOT_SEALED,  /* this site's own data, unchanged since its demotion */
@@ -41,10 +41,12 @@ struct site_position {
     uint64_t epoch;
     int64_t time_ms; /* the copy has all writes before this time on the source's clock */
     struct site_offset source;
-    /* After a final mark, and otherwise 0: */
+    /* After a final mark, `seal` identifies the data at the demotion, at every site, and this
+     * shard's own log has all of that data before `local`. Otherwise `final_generation` is 0,
+     * `seal` is 0 or FEED_SEAL_SAVED, and `local` is the source's last mark after a write. */
     uint64_t final_generation;
-    uint64_t seal;            /* identifies the data at the demotion, at every site */
-    struct site_offset local; /* this shard's own log has all of that data before here */
+    uint64_t seal;
+    struct site_offset local;
 };
 
 /* How far a dataset reaches in the history of its own shard. A primary with outgoing feeds logs a
