@@ -170,6 +170,11 @@ class Tables(unittest.TestCase):
         for lines in "\n  timeout 5", "  timeout 5\n" + self.ROW:
             self.assertRaisesRegex(table.TableError, "tests.txt:3: ", self.parse, self.ROW + lines)
 
+    def test_only_real_nodes_need_their_own_ports(self):
+        without_tap = self.ROW.replace("tap", "-")
+        self.assertRaisesRegex(table.TableError, "needs 'tap'", self.parse, without_tap)
+        self.assertEqual(len(self.parse(without_tap.replace("lab/", "nodesim/") + without_tap.replace("2", "1"))), 2)
+
 
 if __name__ == "__main__":
     unittest.main()

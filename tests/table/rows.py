@@ -56,6 +56,9 @@ def parse_row(table, line, settings):
         raise TableError(f"'{nodes} {config}' is neither '- -' nor a number of nodes and a configuration in configs/lab")
     if not set(row.needs) <= set(NEEDS):
         raise TableError(f"unknown need in '{needs}'; the needs are {', '.join(NEEDS)}")
+    has_several_real_nodes = has_lab and int(nodes) > 1 and row.suite != "nodesim"
+    if has_several_real_nodes and "tap" not in row.needs:
+        raise TableError("a test with several real nodes needs 'tap', because SLOTWIRE_NIC has room for only one")
     if not row.files:
         raise TableError(f"the command names no file in {table.parent}")
     return row
