@@ -19,7 +19,9 @@ executable('snapshot-bench', 'persistence/snapshot/snapshot_bench.c', dependenci
 executable('log-bench', 'replication/log_bench.c', dependencies: test_node_dep)
 executable('slice-bench', 'memory/slice_bench.c', '../dataplane/lcore/defrag_cycle.c', include_directories: inc_lcore,
   dependencies: [test_node_dep, histogram_dep])
-test('bench_help', find_program('table_test.py'), suite: 'unit')
+if not nodesim
+  test('bench_help', find_program('table_test.py'), suite: 'unit')
+endif
 test('bench/suite', find_program('suite/suite_test.py'), suite: 'unit')
 test('bench/hit_ratio', find_program('memory/hit_ratio/hit_ratio_test.py'), suite: 'unit')
 subdir('workloads')
