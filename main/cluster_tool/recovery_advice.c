@@ -44,6 +44,7 @@ static bool adoption_print(const struct survey *s, const struct domain_map *map,
 {
     /* A lost shard cannot report its mode. If that differs, CLUSTER FORGET names the remedy. */
     bool synchronous = member_number(heir_choose(s), "sync_replication_enabled");
+    const struct tool_client announced = member_announced(s, heir_choose(s));
     struct hash_slot_set slots = {0};
     slots_add(&slots, s, NODE_NONE);
     bool adopts = hash_slot_set_ranges(&slots) > 0;
@@ -56,7 +57,7 @@ static bool adoption_print(const struct survey *s, const struct domain_map *map,
                 "    Start an empty node NEW, and repeat the second command until it succeeds:\n"
                 "    redis-cli -h NEW CLUSTER MEET %s %u\n"
                 "    redis-cli -h NEW CLUSTER SYNC ACCEPT-LOSS %s",
-                heir->host, heir->port, s->list.nodes[head].id);
+                announced.host, announced.port, s->list.nodes[head].id);
             continue;
         }
         for (uint32_t i = head; i != DOMAIN_NONE; i = map->nodes[i].next_member) {
@@ -109,6 +110,7 @@ static void standby_recovery_print(const struct survey *s, const struct domain_m
                                    const struct standbys *found, const char *ranges)
 {
     const struct tool_client *heir = &heir_choose(s)->client;
+    const struct tool_client source = member_announced(s, heir_choose(s));
     const char *standby = has_copy(found) ? found->list[0].name : "STANDBY";
     long long now_s = (long long)time(NULL);
     tool_print("To recover the slots %s from the standby, stop their clients, run these commands "
@@ -126,8 +128,8 @@ static void standby_recovery_print(const struct survey *s, const struct domain_m
     tool_print("    slotwire cluster restore %s BACKUP-%lld-standby --slots %s --flush", heir->name,
                now_s, ranges);
     /* The best standby is last, or a repetition would restore the copy of a worse one. */
-    follows_print(found, 1, heir->name);
-    tool_print("    slotwire cluster follow %s --source %s", standby, heir->name);
+    follows_print(found, 1, source.name);
+    tool_print("    slotwire cluster follow %s --source %s", standby, source.name);
     tool_print("  Loses: the writes to those slots that the standby lacks, and function libraries "
                "that only the standby has. BACKUP-%lld-active keeps this site's keys.",
                now_s);
@@ -194,7 +196,8 @@ void recovery_advise(const struct survey *s, const struct domain_map *map,
         tool_print(
             "A standby has halted, because it cannot save its copy before it resynchronises. "
             "Free disk space there, or move its diverged-*.rdb files away, and then run:");
-        follows_print(found, 0, heir_choose(s)->client.name);
+        const struct tool_client source = member_announced(s, heir_choose(s));
+        follows_print(found, 0, source.name);
         tool_print("  Note:  if it had already halted under version 0.4, this site has lost data "
                    "instead. Back up the standby first, and restore the slots that its log names.");
     } else if (found->expected) {

@@ -13,6 +13,17 @@ char *slot_ranges_text(const struct hash_slot_set *slots, const char separators[
     return text.data;
 }
 
+struct tool_client member_announced(const struct survey *s, const struct member *m)
+{
+    const struct listed_node *node = &s->list.nodes[m - s->members];
+    struct tool_client address = {0};
+    if (node->ip[0])
+        client_address_set(&address, node->ip, node->port);
+    else
+        client_address_set(&address, m->client.host, m->client.port);
+    return address;
+}
+
 /* Returns false if the member does not answer. It keeps no connection, because clusters are large.
  */
 static bool member_view(struct member *m, struct node_list *view)

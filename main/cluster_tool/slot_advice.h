@@ -11,6 +11,10 @@
  * The caller frees it. */
 char *slot_ranges_text(const struct hash_slot_set *slots, const char separators[2]);
 
+/* Returns a client that has only the address at which other nodes reach the member. The one on the
+ * command line may be a host name, or a loopback address. */
+struct tool_client member_announced(const struct survey *s, const struct member *m);
+
 /* Prints the commands that give a primary the slots that it has forgotten, if there is one. Returns
  * true in that case: the slots need no recovery from another copy. */
 bool forgotten_slots_advise(struct survey *s);

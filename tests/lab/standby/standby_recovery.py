@@ -3,7 +3,7 @@ of the tool covers every slot."""
 import time
 
 from tests.lab.nemesis.standby_rewind_advice import redis_cli
-from tests.lib.cluster import Node, all_ok, expect, key_slot, ok, promote
+from tests.lib.cluster import all_ok, expect, key_slot, ok, promote
 from tests.lib.cluster_cli import AT_RISK, await_run, run
 from tests.lib.sites import NODES, SYNC, await_reply, boot, run_cases
 from tests.lib.standby import await_equal, await_site, clusters, link_down
@@ -17,10 +17,15 @@ def pair(*shapes):
     return active, *standbys
 
 
-def advice(active, *texts):
+def advice(active, *texts, host=None):
     """Returns the words of each indented line. The simulated host needs absolute paths."""
-    output = run("diagnose", active.nodes[0], code=AT_RISK, shows=texts, timeout=())
+    output = run("diagnose", host or active.nodes[0], code=AT_RISK, shows=texts, timeout=())
     return [line.replace("BACKUP", "/backup").split() for line in output.splitlines() if line.startswith("    ")]
+
+
+def alias(node):
+    """Stands for localhost, which only the tool can use. The simulator has no host names, so this is a short IPv4 form."""
+    return node.host.replace(".0.", ".")
 
 
 def perform(step):
@@ -92,7 +97,8 @@ def lost_shard():
         data, new = active.data(), NODES[-1]
         active.nodes.pop().kill()
         time.sleep(5)
-        steps = advice(active, "To recover the slots 10922-16383 from the standby")
+        heir = min(active.nodes, key=lambda node: node.call("DBSIZE"))
+        steps = advice(active, "To recover the slots 10922-16383 from the standby", "--source %r" % heir, host=alias(heir))
         if directives:
             boot(new, *directives)
             active.nodes.append(new)
@@ -100,7 +106,7 @@ def lost_shard():
             if step[:3] == ["redis-cli", "-h", "NEW"]:
                 await_reply(new, b"OK", *step[3:])
             elif step[0] == "redis-cli":
-                await_reply(Node(step[2]), b"OK", *step[5:])
+                await_reply(heir, b"OK", *step[5:])
             elif step[0] == "Wait":
                 await_site(standby, "role", "halted")
                 expect("the copy", standby.data(), data)
