@@ -128,14 +128,14 @@ bool site_verify_takeover(struct site *s)
 
 /* ---- other sites ---- */
 
-static bool polls(const struct member *m, const struct site *s)
+bool member_polls(const struct member *m, const struct survey *s)
 {
     char peers[PEERS_SIZE + 2], entry[CLIENT_NAME_SIZE];
     snprintf(peers, sizeof(peers), ",%s,", member_field(m, "site_peers"));
-    for (unsigned i = 0; i < s->survey->list.count; i++) {
-        const struct listed_node *n = &s->survey->list.nodes[i];
-        snprintf(entry, sizeof(entry), ",%s:%u,",
-                 n->ip[0] ? n->ip : s->survey->members[i].client.host, n->port);
+    for (unsigned i = 0; i < s->list.count; i++) {
+        const struct listed_node *n = &s->list.nodes[i];
+        snprintf(entry, sizeof(entry), ",%s:%u,", n->ip[0] ? n->ip : s->members[i].client.host,
+                 n->port);
         if (!n->failing && strstr(peers, entry))
             return true;
     }
@@ -170,7 +170,7 @@ static bool rival_fence(struct rival *rival, struct member *m, const struct site
     for (; refresh_briefly(m) && member_shows(m, "site_role", "active"); tool_sleep_ms(POLL_MS)) {
         if (!cut_off && tool_now_ms() < rival->until_ms)
             continue;
-        bool later = cut_off && polls(m, active);
+        bool later = cut_off && member_polls(m, active->survey);
         tool_print(
             "Warning: %s at another site still accepts writes%s. Keep clients away from it. %s",
             m->client.name, later ? " until it reaches this site" : ", and is not being fenced",

@@ -11,3 +11,5 @@ bool site_verify_takeover(struct site *s);
 /* Makes each other active site of the group poll this one, and waits until it is fenced. Returns
  * false if one stays writable although the sites can talk, or would stay so once they can. */
 bool site_verify_sole_writer(struct site *active);
+/* Returns true if a node of another site polls a working member of the surveyed one. */
+bool member_polls(const struct member *m, const struct survey *s);

@@ -38,8 +38,11 @@ static bool member_view(struct member *m, struct node_list *view)
 /* Why a primary should get a slot that no member claims. A later reason is a better one. */
 enum title {
     TITLE_NONE,
-    TITLE_LISTED,      /* another member lists it as the owner, or no primary has any slots */
-    TITLE_KEYS,        /* it has keys in the slot's range */
+    TITLE_DOUBTED, /* it is listed by a member that has the slot open, and so may have its keys */
+    TITLE_LISTED,  /* another member lists it as the owner, or no primary has any slots */
+    TITLE_RANGE,   /* it has keys in the slot's range */
+    TITLE_SPAN,    /* it has keys on both sides of the slot in that range */
+    TITLE_KEYS,    /* it has keys in the slot */
     TITLE_ROLLED_BACK, /* it is listed, with a greater config epoch than it has itself */
 };
 
@@ -74,8 +77,16 @@ static void listing_add(struct claims *claims, const struct survey *s, const str
             continue;
         if (taken)
             hash_slot_set_add(&claims->taken, slot, slot);
-        title_offer(claims, slot, index, title);
+        bool doubted = title == TITLE_LISTED && node_list_has(view->importing, slot);
+        title_offer(claims, slot, index, doubted ? TITLE_DOUBTED : title);
     }
+}
+
+static void titles_offer(struct claims *claims, unsigned first, unsigned last, unsigned index,
+                         enum title title)
+{
+    for (unsigned slot = first; slot <= last; slot++)
+        title_offer(claims, slot, index, title);
 }
 
 /* Adds the views of all members. Returns the slots that none of them has taken. */
@@ -101,20 +112,28 @@ static struct hash_slot_set claims_read(struct claims *claims, struct survey *s)
     return unclaimed;
 }
 
-/* The keys of an open slot do not count, because they may be outdated. */
-static bool has_keys(struct member *m, const struct node_list *view, unsigned first, unsigned last)
+/* Several primaries may have keys in one range. The keys of an open slot do not count, because they
+ * may be outdated. */
+static void range_offer(struct claims *claims, struct member *m, unsigned index,
+                        const struct node_list *view, unsigned first, unsigned last)
 {
-    const redisReply *count = NULL;
+    unsigned previous = SLOTS; /* the last slot with keys */
     for (unsigned slot = first; slot <= last; slot++) {
         char command[64];
         if (node_list_has(view->importing, slot))
             continue;
         snprintf(command, sizeof(command), "CLUSTER COUNTKEYSINSLOT %u", slot);
-        count = client_call(&m->client, REDIS_REPLY_INTEGER, command);
-        if (!count || count->integer > 0)
+        const redisReply *count = client_call(&m->client, REDIS_REPLY_INTEGER, command);
+        if (!count)
             break;
+        if (count->integer == 0)
+            continue;
+        titles_offer(claims, previous, slot, index, TITLE_SPAN);
+        title_offer(claims, slot, index, TITLE_KEYS);
+        previous = slot;
     }
-    return count && count->integer > 0;
+    if (previous < SLOTS)
+        titles_offer(claims, first, last, index, TITLE_RANGE);
 }
 
 static void keys_offer(struct claims *claims, struct survey *s, unsigned index,
@@ -126,14 +145,11 @@ static void keys_offer(struct claims *claims, struct survey *s, unsigned index,
         return;
     for (unsigned first = 0, last; hash_slot_set_next_range(unclaimed, &first, &last);
          first = last + 1) {
-        enum title title = TITLE_NONE;
+        if (member_key_count(m) > 0)
+            range_offer(claims, m, index, &view, first, last);
         /* A new cluster has no slots either, but it has no site role. Nor has an arbiter. */
-        if (member_key_count(m) > 0 && has_keys(m, &view, first, last))
-            title = TITLE_KEYS;
-        else if (last - first + 1 == SLOTS && member_has(m, "site_role"))
-            title = TITLE_LISTED;
-        for (unsigned slot = first; slot <= last; slot++)
-            title_offer(claims, slot, index, title);
+        if (last - first + 1 == SLOTS && member_has(m, "site_role"))
+            titles_offer(claims, first, last, index, TITLE_LISTED);
     }
     client_close(&m->client);
     node_list_free(&view);

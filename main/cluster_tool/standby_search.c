@@ -1,6 +1,7 @@
 #include "standby_search.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include "site_verify.h"
 
 #define PEER_TIMEOUT_S 4 /* an address may belong to a node that is long gone */
 #define VERDICT_MS 5000  /* for a standby to reconnect to its source, and to check it */
@@ -42,13 +43,14 @@ static void peer_add(struct standbys *found, const struct member *peer)
     memcpy(standby->name, peer->client.name, sizeof(standby->name));
 }
 
-static bool is_former_active(const struct member *peer, const struct member *own)
+/* Returns true if both sites are active, and the first has been replaced by the second. */
+static bool is_former_active(const struct member *old, const struct member *new)
 {
-    return member_shows(peer, "site_role", "active") &&
-           member_shows(peer, "site_group", member_field(own, "site_group")) &&
-           !member_shows(peer, "site_id", member_field(own, "site_id")) &&
-           !member_number(peer, "site_detached") && !member_number(own, "site_detached") &&
-           member_number(peer, "site_generation") < member_number(own, "site_generation");
+    return member_shows(old, "site_role", "active") && member_shows(new, "site_role", "active") &&
+           member_shows(old, "site_group", member_field(new, "site_group")) &&
+           !member_shows(old, "site_id", member_field(new, "site_id")) &&
+           !member_number(old, "site_detached") && !member_number(new, "site_detached") &&
+           member_number(old, "site_generation") < member_number(new, "site_generation");
 }
 
 /* Starts all connections together, so that unreachable peers share one timeout. */
@@ -91,6 +93,8 @@ void standby_search(const struct survey *active, struct standbys *found)
             peer_add(found, peer);
         else if (is_former_active(peer, own))
             memcpy(found->rival, peer->client.name, sizeof(found->rival));
+        else if (is_former_active(own, peer) && member_polls(peer, active))
+            memcpy(found->successor, peer->client.name, sizeof(found->successor));
         client_close(&peer->client);
         free(peer->report.data);
     }

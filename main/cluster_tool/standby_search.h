@@ -17,6 +17,8 @@ struct standbys {
     /* A node of a site that is active too, but has an earlier generation. Empty if there is none.
      */
     char rival[CLIENT_NAME_SIZE];
+    /* The same with a later generation. It must poll this site, which no detached copy does. */
+    char successor[CLIENT_NAME_SIZE];
     unsigned count;
     /* The sites that name it as their source: those with lost data first, then complete ones,
      * each by the time of their data. */

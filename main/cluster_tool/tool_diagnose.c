@@ -344,12 +344,24 @@ static bool rival_site_report(const struct survey *s, const struct standbys *sta
 {
     if (!standbys->rival[0])
         return false;
+    const struct tool_client source = member_announced(s, &s->members[s->list.myself]);
     tool_print(
         "SPLIT BRAIN: the site of %s is active too, as after a restart with an outdated "
         "cluster-config-file. To make it a standby of this site, stop its clients, and run:\n"
         "    slotwire cluster follow %s --source %s\n"
         "  Loses: the writes that only that site has. It saves them as diverged-*.rdb.",
-        standbys->rival, standbys->rival, name_of(s, s->list.myself));
+        standbys->rival, standbys->rival, source.name);
+    return true;
+}
+
+/* The same at the formerly active site. */
+static bool successor_report(const struct survey *s, const struct standbys *standbys)
+{
+    if (!standbys->successor[0])
+        return false;
+    tool_print("SPLIT BRAIN: this site is active, but the site of %s has replaced it.\n"
+               "  Next:  stop the clients of %s, and run diagnose at the other site.",
+               standbys->successor, name_of(s, s->list.myself));
     return true;
 }
 
@@ -397,7 +409,7 @@ static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map
     standby_search(s, &standbys);
     stopped += rival_site_report(s, &standbys);
     if (stopped + unowned == 0 && !has_forgotten && !standbys_first_halted(&standbys)) {
-        if (halt_report(s, &standbys))
+        if (successor_report(s, &standbys) || halt_report(s, &standbys))
             return TOOL_AT_RISK;
         tool_print(
             "Every shard serves. To see whether the cluster survives a further loss, run check.");

@@ -179,6 +179,45 @@ def forgotten_slots():
     expect("the data", cluster.data(), data)
 
 
+def forgotten_key_moves():
+    """The second of two key-by-key moves does not change the target's epoch, so no epoch shows who has forgotten it."""
+    cluster, = clusters((2, 0))
+    a, b = cluster.nodes
+    cluster.load(("SET", key, 1) for key in ("{b}moved", "{a}moved"))
+    data = cluster.data()
+    for source, target, key, first_slot in (a, b, b"{b}moved", 0), (b, a, b"{a}moved", 16383):
+        for slot, keys in (first_slot, []), (key_slot(key), [key]):
+            state = target.file("nodes.conf").read_bytes()
+            ok(target, "CLUSTER", "SETSLOT", slot, "IMPORTING", source.id())
+            ok(source, "CLUSTER", "SETSLOT", slot, "MIGRATING", target.id())
+            for moved in keys:
+                ok(source, "MIGRATE", target.host, target.port, moved, 0, 5000)
+            for node in target, source:
+                ok(node, "CLUSTER", "SETSLOT", slot, "NODE", target.id())
+            time.sleep(2)
+        roll_back(target, state)
+        for node in source, target:
+            steps = advice(cluster, "serve them from %r" % target, host=node)
+        for step in steps:
+            perform(step)
+        await_run("diagnose", a)
+        expect("the data", cluster.data(), data)
+
+
+def forgotten_neighbours():
+    """Two primaries have keys in one range of unclaimed slots."""
+    cluster, = clusters((2, 0))
+    keys = [key for key in (b"key%d" % n for n in range(2000)) if 8000 <= key_slot(key) <= 8400]
+    cluster.load(("SET", key, 1) for key in keys)
+    for node, ends in zip(cluster.nodes, [(8000, 8191), (8192, 8400)]):
+        ok(node, "CLUSTER", "DELSLOTSRANGE", *ends)
+    for step in advice(cluster, *("serve them from %r" % node for node in cluster.nodes)):
+        perform(step)
+    await_run("diagnose", cluster.nodes[0])
+    for key in keys:
+        expect("the key %r" % key, cluster.nodes[key_slot(key) >= 8192].call("GET", key), b"1")
+
+
 def forgotten_failover():
     """The new primary restarts as a replica of the old one. One of them is then promoted, but without any slots."""
     cluster, = clusters((1, 1))
@@ -201,10 +240,21 @@ def forgotten_switchover():
     run("switchover", new.nodes[0], "--yes")
     new.load([("SET", "later", 1)])
     roll_back(old.nodes[0], state)
+    advice(old, "the site of %r has replaced it" % new.nodes[0])
     for step in advice(new, "the site of %r is active too" % old.nodes[0]):
         perform(step)
     await_equal(new, old)
     run("diagnose", new.nodes[0], timeout=())
+
+
+def independent_copy():
+    """A detached copy with a standby of its own has not replaced its former source."""
+    active, copy, spare = clusters((1, 0), (1, 0), (1, 0))
+    run("follow", copy.nodes[0], "--source", active.nodes[0])
+    run("promote", copy.nodes[0], "--detach", "--yes")
+    run("follow", spare.nodes[0], "--source", copy.nodes[0])
+    for site in active, copy:
+        run("diagnose", site.nodes[0], timeout=())
 
 
 def some_slots():
@@ -269,5 +319,6 @@ def deleted_slot():
         run(command, a, code=AT_RISK, shows=["1 slots have no owner"])
 
 
-run_cases(older_snapshot, lost_shard, given_away, forgotten_slots, forgotten_failover, forgotten_switchover, some_slots,
-          dead_reverse_link, every_slot, own_site_only, deleted_slot)
+run_cases(older_snapshot, lost_shard, given_away, forgotten_slots, forgotten_key_moves, forgotten_neighbours,
+          forgotten_failover, forgotten_switchover, independent_copy, some_slots, dead_reverse_link, every_slot,
+          own_site_only, deleted_slot)
