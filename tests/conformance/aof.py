@@ -10,13 +10,12 @@ import random
 import shutil
 import socket
 import subprocess
-import sys
 import threading
 import time
 
 from tests.lib.aof_node import (FOLDER, HOST, NODE, check_folder, connect, lab, last_file, restart, rewrite, rewritten,
                                 stock_node)
-from tests.lib.cluster import STOCK_IP, Failed, expect, within
+from tests.lib.cluster import STOCK_IP, Failed, end_with, expect, within
 from tests.lib.resp import Client, Error, encode
 from tests.lib.writes import some_command
 
@@ -289,18 +288,15 @@ def main():
     parser.add_argument("--rounds", type=int, default=2)
     parser.add_argument("--kills", type=int, default=10)
     args = parser.parse_args()
-    try:
-        compare_ours(args.rounds)
-        read_theirs()
-        kill_at_any_moment(args.kills)
-        cut_off()
-        unknown_subcommand()
-        scripts()
-        json_rules()
-        continued_by_earlier_version()
-        replica_of_redis_stack()
-    except Failed as failure:
-        sys.exit("aof: %s" % failure)
+    compare_ours(args.rounds)
+    read_theirs()
+    kill_at_any_moment(args.kills)
+    cut_off()
+    unknown_subcommand()
+    scripts()
+    json_rules()
+    continued_by_earlier_version()
+    replica_of_redis_stack()
 
 
-main()
+end_with(main)

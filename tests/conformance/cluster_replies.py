@@ -9,6 +9,7 @@ import tempfile
 
 from tests.conformance import oracle
 from tests.lib.cluster import Failed, Ours, end_stock, end_with, expect, form, slot_owners, slot_tags, stock_nodes, within
+from tests.lib.contents import pairs
 from tests.lib.resp import Client
 
 TAGS = slot_tags()
@@ -356,10 +357,6 @@ def run(title, lines, sides):
 def opened(sides, third, slot, state):
     for side in sides:
         expect("SETSLOT", side.node.call("CLUSTER", "SETSLOT", side.slots[slot], state, third.id()), b"OK")
-
-
-def pairs(flat):
-    return dict(zip(flat[::2], flat[1::2]))
 
 
 def node_lines(node):

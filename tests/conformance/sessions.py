@@ -6,6 +6,7 @@ usage: sessions.py OURS_HOST THEIRS_PORT"""
 import sys
 import time
 
+from tests.lib.contents import pairs
 from tests.lib.resp import Client, Closed
 from tests.lib.stock import info, wait_for
 
@@ -41,17 +42,13 @@ class Server:
         wait_for("the clients are gone", lambda: self.numbers(["connected_clients"]) == {"connected_clients": 1})
 
 
-def as_dict(reply):
-    return dict(zip(reply[::2], reply[1::2]))
-
-
 def client_fields(client):
     return dict(field.split(b"=", 1) for field in client.call("CLIENT", "INFO").split())
 
 
 def acl_log(server):
     def entries():
-        return [as_dict(entry) for entry in server.do("ACL LOG")]
+        return [pairs(entry) for entry in server.do("ACL LOG")]
 
     server.do("ACL SETUSER ann on >p ~a &a +get +publish +eval")
     ann = server.client("AUTH ann p", "GET b")
@@ -150,7 +147,7 @@ def statistics(server):
     server.do("HPEXPIRE h 1 FIELDS 2 a b")
     wait_for("the fields expire", lambda: server.numbers(["expired_subkeys"])["expired_subkeys"] >= 2)
     yield server.numbers(["expired_subkeys"])
-    yield list(client_fields(server.admin)), [name for name in as_dict(server.do("MEMORY STATS"))]
+    yield list(client_fields(server.admin)), [name for name in pairs(server.do("MEMORY STATS"))]
     listener = info(server.admin, "server")["listener0"].split(",")
     yield listener[0], listener[1].startswith("bind="), listener[-1] == f"port={server.address[1]}"
     names = ["eventloop_cycles", "eventloop_duration_sum", "eventloop_duration_cmd_sum"]

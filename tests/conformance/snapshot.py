@@ -7,12 +7,12 @@ import os
 import random
 import shutil
 import subprocess
-import sys
 import threading
 import time
 
-from tests.lib.cluster import Failed, expect, within
+from tests.lib.cluster import Failed, end_with, expect, within
 from tests.lib.resp import Client, Error
+from tests.lib.stock import info_fields
 from tests.lib.writes import some_command
 
 BATCH = 10  # commands on their way at once
@@ -73,8 +73,7 @@ class Stock:
 
 
 def info(client, field):
-    text = client.call("INFO", "persistence").decode()
-    return dict(line.split(":", 1) for line in text.split("\r\n") if ":" in line)[field]
+    return info_fields(client.call("INFO", "persistence"))[field]
 
 
 def save(client):
@@ -139,11 +138,8 @@ def main():
     client = Client(args.host, timeout=60)
     path = os.path.join(os.environ["LAB_DIR"], "node-1", "dump.rdb")
     scratch = os.path.join(os.environ["LAB_DIR"], "stock")
-    try:
-        for seed in range(args.seed, args.seed + args.rounds):
-            round_under_load(args, client, path, scratch, seed)
-    except Failed as failure:
-        sys.exit("snapshot: %s" % failure)
+    for seed in range(args.seed, args.seed + args.rounds):
+        round_under_load(args, client, path, scratch, seed)
 
 
-main()
+end_with(main)

@@ -25,6 +25,7 @@ from tests.lib.dnsmasq import Dnsmasq
 from tests.lib.resp import Client, Closed
 from tests.lib.scrape import PORT, Prometheus
 from tests.lib.scrubbing import await_replicas, damage, scrub
+from tests.lib.stock import field
 
 LAB = pathlib.Path(os.environ["LAB_DIR"])
 RULES = pathlib.Path(ROOT, "configs/monitoring/alerts.yml")
@@ -54,11 +55,6 @@ def run(*command):
 
 def ok(node, *command):
     expect("%r: %r" % (node, command[:4]), node.call(*command), b"OK")
-
-
-def field(node, name):
-    match = re.search(r"^%s:(.*)\r" % name, node.call("INFO", "everything").decode(), re.M)
-    return match and match[1]
 
 
 def await_field(node, name, value):
@@ -232,8 +228,7 @@ def claim_address(node):
 def no_lease(alerts, node):
     """The node restarts with DHCP, and gets its usual address once a server runs."""
     node.kill()
-    with open(LAB / ("node-%d/slotwire.conf" % node.number), "a") as file:
-        file.write("ip dhcp\n")
+    node.append("slotwire.conf", "ip dhcp")
     starts = []
     with concurrent.futures.ThreadPoolExecutor() as pool:
         alerts.cause(node, "DhcpLeaseAtRisk", lambda: starts.append(pool.submit(node.start)))
@@ -244,8 +239,7 @@ def no_lease(alerts, node):
 def bad_driver(alerts, node):
     """The node runs on a mock NIC for a while."""
     def restart(text):
-        node.forget()
-        node.lab("stop")  # the guard of a killed node would keep the interface
+        node.stop()  # the guard of a killed node would keep the interface
         config.write_text(text)
         run("ip", "neigh", "flush", "to", node.host)
         node.start()

@@ -7,7 +7,7 @@ import re
 import time
 
 from tests.lib.browser import Browser
-from tests.lib.cluster import Failed, Ours, all_ok, end_with, expect, within
+from tests.lib.cluster import Failed, Ours, all_ok, end_with, expect, ok, within
 from tests.lib.resp import Client
 from tests.lib.scrape import PORT
 from tests.lib.standby import Cluster
@@ -17,10 +17,6 @@ NODES = [Ours(number) for number in range(1, 7)]
 PRIMARIES, REPLICAS = NODES[:3], NODES[3:]
 RANGES = [(0, 5460), (5461, 10922), (10923, 16383)]
 STANDALONE = Ours(7)
-
-
-def ok(node, *command):
-    expect("%r: %r" % (node, command), node.call(*command), b"OK")
 
 
 def url(node):
@@ -122,8 +118,7 @@ def failover(browser):
 def standalone(browser):
     zone, code, peer = '<img/src="x"/onerror="marked=1">é\\', "<b>code</b>", "<b>peer</b>&amp;"
     STANDALONE.kill()
-    with open(os.path.join(os.environ["LAB_DIR"], "node-7", "slotwire.conf"), "a") as file:
-        file.write("cluster-enabled no\n")
+    STANDALONE.append("slotwire.conf", "cluster-enabled no")
     STANDALONE.start()
     browser.open(url(STANDALONE))
     shows(browser, "#state, h2", "healthy", "Replication")

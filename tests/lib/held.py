@@ -4,6 +4,7 @@ import time
 
 from tests.lib.cluster import Failed, expect
 from tests.lib.resp import Client, Closed, encode
+from tests.lib.stock import info
 
 HELD, CLOSED = "held", "closed"
 
@@ -48,8 +49,7 @@ def all_answered(clients):
 
 
 def field(node, section, name):
-    lines = node.call("INFO", section).decode().split("\r\n")
-    return dict(line.split(":", 1) for line in lines if ":" in line).get(name)
+    return info(node, section).get(name)
 
 
 @contextlib.contextmanager

@@ -1,33 +1,16 @@
 """A lab of two servers and an arbiter, as in docs/guide/two-servers.md."""
-import os
-import pathlib
-
 from tests.lib.cluster import Ours, within
 from tests.lib.cluster_cli import run
-from tests.lib.stock import info_fields
+from tests.lib.stock import field
 
 SERVERS = [Ours(1), Ours(2)]
 ARBITER = Ours(3)
 SYNCHRONOUS = ["sync-replication yes", "min-sync-replicas 0", "appendfsync always"]
 
 
-def data_dir(node):
-    return pathlib.Path(os.environ["LAB_DIR"], "node-%d" % node.number)
-
-
-def field(node, name):
-    return info_fields(node.call("INFO", "everything")).get(name)
-
-
-def stop(node):
-    node.forget()
-    node.lab("stop")
-
-
 def restart_with(node, *directives):
-    stop(node)
-    with open(data_dir(node) / "slotwire.conf", "a", encoding="ascii") as file:
-        file.writelines(line + "\n" for line in directives)
+    node.stop()
+    node.append("slotwire.conf", *directives)
     node.start()
 
 

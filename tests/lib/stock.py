@@ -61,6 +61,16 @@ def info_fields(text):
     return dict(line.split(":", 1) for line in text.decode("latin1").split("\r\n") if ":" in line)
 
 
+def field(client, name):
+    """A field of any section of INFO, or None."""
+    return info(client, "everything").get(name)
+
+
+def stored_keys(client):
+    """Returns the number of keys in all databases, including hidden ones."""
+    return sum(int(line.split(",")[0][len("keys="):]) for line in info(client, "keyspace").values())
+
+
 def ask(address, *words):
     """By a connection of its own, since Sentinel ends those of a node that gets a new role. None: nobody is there.
     address: a host, or a host and its port."""

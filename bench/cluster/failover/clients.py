@@ -19,7 +19,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from tests.interop.failover_apps import LIBRARIES, Applications, form
-from tests.lib.cluster import Failed, Node, Ours, all_ok, stock_nodes, within
+from tests.lib.cluster import Node, Ours, all_ok, end_with, stock_nodes, within
 
 RECOVERY_TIMEOUT_S = 30
 WHATS = ["write", "pop", "message", "smessage"]
@@ -81,7 +81,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except Failed as e:
-        sys.exit("failed: %s" % e)
+    end_with(main)

@@ -14,7 +14,7 @@ import sys
 import tempfile
 import time
 
-from tests.lib.cluster import Failed, Ours, all_ok, stock_nodes, tool_ok, within
+from tests.lib.cluster import Failed, Ours, all_ok, end_with, stock_nodes, tool_ok, within
 from tests.lib.resp import Client, Error
 from tests.lib.shard_writer import tag_in
 
@@ -125,7 +125,4 @@ def main():
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except Failed as e:
-        sys.exit("failed: %s" % e)
+    end_with(main)

@@ -6,14 +6,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.lib.resp import Client
+from tests.lib.stock import info
 
 PRIMARY, PRIMARY6, REPLICA = "10.77.0.1", "fd77::1", "10.77.0.2"
 EDGES = [2048, 4096, 8192, 14320, 32768, 65160, 65536, 131072, 1 << 20, 2 << 20]
-
-
-def info(client: Client, section: str) -> dict[str, str]:
-    lines = client.call("INFO", section).decode().split("\r\n")
-    return {name: value for name, _, value in (line.partition(":") for line in lines)}
 
 
 def exercise(host: str, seed: int) -> dict[str, bytes]:

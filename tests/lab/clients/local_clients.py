@@ -6,7 +6,8 @@ import os
 import resource
 import socket
 import sys
-import time
+
+from tests.lib.stock import wait_for
 
 DIRECTORY, PID = sys.argv[1], int(sys.argv[2])
 REFUSAL = b"-ERR max number of clients reached\r\n"
@@ -22,13 +23,6 @@ def connect(unix):
 def ask(client, command):
     client.sendall(command.encode() + b"\r\n")
     return client.recv(65536)
-
-
-def wait_for(what, condition):
-    deadline = time.monotonic() + 30
-    while not condition():
-        assert time.monotonic() < deadline, f"timeout: {what}"
-        time.sleep(0.02)
 
 
 def wait_for_log(text):

@@ -9,6 +9,7 @@ import tempfile
 import time
 
 from tests.lib import tls
+from tests.lib.cluster import expect
 from tests.lib.resp import Client, Error
 from tests.lib.stock import Stock, info, prevent_tilt, standing, wait_for
 
@@ -21,11 +22,6 @@ started = time.monotonic()
 
 def report(what):
     print("%6.1f s  ok   %s" % (time.monotonic() - started, what), flush=True)
-
-
-def expect(what, got, want):
-    if got != want:
-        raise SystemExit("FAIL: %s: %r, not %r" % (what, got, want))
 
 
 def follows(client, seconds=30):

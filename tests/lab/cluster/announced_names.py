@@ -2,17 +2,13 @@
 """A cluster whose nodes have host names in cluster-announce-ip. The simulator resolves node_I.test to 10.77.0.I."""
 import contextlib
 
-from tests.lib.cluster import Ours, all_ok, await_link, end_with, expect, key_slot, within
+from tests.lib.cluster import Ours, all_ok, await_link, end_with, expect, key_slot, ok, within
 from tests.lib.cluster_cli import run
 from tests.lib.resp import Closed
 
 NODES = [Ours(number) for number in range(1, 5)]
 NAMES = [b"node_%d.test" % node.number for node in NODES]
 SLOT = key_slot(b"b")  # of the first node
-
-
-def ok(node, *command):
-    expect("%r: %r" % (node, command), node.call(*command), b"OK")
 
 
 def await_names():

@@ -81,8 +81,7 @@ def replayed_order(primary, replica):
     set_in(primary, 0, 200, "old")
     expect("WAITAOF", primary.call("WAITAOF", 0, 1, 30000)[1], 1)
     words = [b"CLUSTER", b"FAILOVER", b"FORCE", b"REPLICAID", replica.id().encode()]
-    replica.forget()
-    replica.lab("stop")
+    replica.stop()
     files = glob.glob(os.path.join(replica.lab("dir").decode().strip(), "appendonlydir", "*.incr.aof"))
     with open(max(files, key=os.path.getmtime), "ab") as file:
         file.write(b"*5\r\n" + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words))

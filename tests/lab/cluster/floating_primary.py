@@ -10,15 +10,11 @@ from tests.lib.cluster_cli import AT_RISK, await_risks, run
 from tests.lib.partition import dropping
 from tests.lib.resp import Client, Closed, Error
 from tests.lib.scrape import get
+from tests.lib.stock import field
 
 PATIENCE_S = 120
 A, B, THIRD = SITE = [Ours(number) for number in (1, 2, 3)]
 ADDRESSES = "10.77.0.100", "fd77::100"
-
-
-def field(node, name):
-    match = re.search(r"^%s:(.*)\r" % name, node.call("INFO", "everything").decode(), re.M)
-    return match and match[1]
 
 
 def await_holder(holder, *others):
@@ -86,10 +82,8 @@ def redis_is_rejected(redis):
 
 def site_create(redis):
     """The third node becomes the arbiter, and the shard keeps its data."""
-    THIRD.forget()
-    THIRD.lab("stop")
-    with open(os.path.join(os.environ["LAB_DIR"], "node-3", "slotwire.conf"), "a") as file:
-        file.write("cluster-arbiter yes\navailability-zone a\n")
+    THIRD.stop()
+    THIRD.append("slotwire.conf", "cluster-arbiter yes", "availability-zone a")
     THIRD.start()
     redis_prevents_voters(redis)
     configure([A], "availability-zone", "a")
@@ -181,12 +175,10 @@ def paused_primary():
 
 def lost_nodes_conf():
     """The node then claims the slots of its keys, but must leave the addresses alone."""
-    directory = os.path.join(os.environ["LAB_DIR"], "node-1")
     within(PATIENCE_S, "SAVE", lambda: A.call("DEBUG", "DIGEST") == B.call("DEBUG", "DIGEST") and A.call("SAVE") == b"OK")
     A.kill()
-    os.remove(os.path.join(directory, "nodes.conf"))
-    with open(os.path.join(directory, "slotwire.conf"), "a") as file:
-        file.write("cluster-require-full-coverage no\n")
+    A.file("nodes.conf").unlink()
+    A.append("slotwire.conf", "cluster-require-full-coverage no")
     A.start()
     within(PATIENCE_S, "it serves its old data", lambda: A.call("GET", "a") == b"4")
     configure([A], "floating-ip-follows-primary", "yes")  # updates the addresses immediately

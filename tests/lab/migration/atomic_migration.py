@@ -10,7 +10,7 @@ from tests.lib.contents import caught_up, contents, expect_equal, pairs
 from tests.lib.documented_writes import DocumentedWrites
 from tests.lib.resp import Client
 from tests.lib.seed import default_seed
-from tests.lib.stock import Stock, info
+from tests.lib.stock import Stock, info, stored_keys
 
 # Hash tags. The source starts with all slots except that of OWN.
 MOVED, CANCELLED, ABORTED, KEPT, OWN = ("{m1}", "{m2}"), ("{c}",), ("{a}",), "{k}", "{o}"
@@ -63,11 +63,6 @@ class Valkey(Redis):
 
 def node_id(client):
     return client.call("CLUSTER", "MYID")
-
-
-def stored_keys(node):
-    """Returns the number of keys in all databases, including hidden ones."""
-    return sum(int(line.split(",")[0][len("keys="):]) for line in info(node, "keyspace").values())
 
 
 def visible_keys(client):
@@ -183,8 +178,7 @@ def restarted(node):
     """No primary answers, so the node keeps what it loads from its AOF, which has the commands of the migrations."""
     within(30, "the AOF is complete", lambda: info(node, "persistence")["aof_has_dataset"] == "1")
     before = digests(node)
-    node.forget()
-    node.lab("stop")
+    node.stop()
     node.start()
     within(30, "the AOF is loaded", lambda: info(node, "persistence")["loading"] == "0")
     expect("keys that differ after the restart", digests(node) ^ before, set())

@@ -4,28 +4,16 @@
 Runs inside a laboratory with two nodes; starts a redis-server of its own on the lab's address."""
 import random
 import signal
-import subprocess
 import sys
-import tempfile
 import threading
 import time
 
+from tests.lib.cluster import expect
 from tests.lib.resp import Client, Error
+from tests.lib.stock import Stock
 
 REDIS = ("10.77.0.254", 7401)
 NODES = [("10.77.0.1", 6379), ("10.77.0.2", 6379)]
-
-
-def start_redis(directory):
-    server = subprocess.Popen(
-        ["redis-server", "--bind", REDIS[0], "--port", str(REDIS[1]), "--protected-mode", "no", "--save", "",
-         "--appendonly", "no", "--enable-debug-command", "yes", "--dir", directory, "--logfile", "redis.log"])
-    for _ in range(200):
-        try:
-            return server, Client(*REDIS)
-        except OSError:
-            time.sleep(0.05)
-    raise SystemExit("redis-server does not start")
 
 
 def fill(c, rng):
@@ -47,11 +35,6 @@ def fill(c, rng):
 
 def digests(c, keys):
     return c.call("DEBUG", "DIGEST-VALUE", *keys)
-
-
-def expect(what, got, want):
-    if got != want:
-        raise SystemExit("%s: %r, not %r" % (what, got, want))
 
 
 def move(source, target, address, keys, *options):
@@ -140,17 +123,12 @@ def stopped_peer(node, redis, redis_process):
 
 
 def main():
-    with tempfile.TemporaryDirectory() as directory:
-        process, redis = start_redis(directory)
-        try:
-            clients = [Client(*a) for a in NODES] + [redis]
-            addresses = NODES + [REDIS]
-            around(clients, addresses)
-            under_writes(clients, addresses)
-            stopped_peer(clients[0], redis, process)
-        finally:
-            process.kill()
-            process.wait()
+    with Stock(*REDIS) as redis:
+        clients = [Client(*a) for a in NODES] + [redis.client]
+        addresses = NODES + [REDIS]
+        around(clients, addresses)
+        under_writes(clients, addresses)
+        stopped_peer(clients[0], redis.client, redis.process)
     return 0
 
 

@@ -20,7 +20,7 @@ from tests.lib.documented_writes import FAR_S, DocumentedWrites
 from tests.lib.resp import Client, Error, Push
 from tests.lib.seed import default_seed
 from tests.lib.slot_jobs import Attempts
-from tests.lib.stock import info
+from tests.lib.stock import info, stored_keys
 
 TAGS = {slot: "{%s}" % tag.decode() for slot, tag in slot_tags().items()}
 DATABASES = (0, 1, 5)
@@ -130,10 +130,6 @@ def expect_copied(model, target, slots):
     for key in want.keys() | got.keys():
         expect("%r on the target" % (key,), got.get(key), want.get(key))
     return len(want)
-
-
-def stored_keys(node):
-    return sum(int(line.split(",")[0][len("keys="):]) for line in info(node, "keyspace").values())
 
 
 def waiting_clients(source, tag):

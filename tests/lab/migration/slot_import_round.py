@@ -8,14 +8,14 @@ import random
 import sys
 import threading
 
-from tests.lab.migration.atomic_migration import follow, node_id, slot_of, stored_keys
+from tests.lab.migration.atomic_migration import follow, node_id, slot_of
 from tests.lab.migration.slot_import_valkey import await_end, newest_job
 from tests.lib.cluster import Failed, Ours, all_ok, await_link, end_with, expect, promote, within
 from tests.lib.contents import caught_up, contents
 from tests.lib.resp import Client, Error
 from tests.lib.seed import default_seed
 from tests.lib.slot_jobs import Attempts
-from tests.lib.stock import info
+from tests.lib.stock import info, stored_keys
 
 DATABASES = (0, 1, 5)
 # Each moving tag, and the tag that gets the same commands. Node 1 starts with all these slots.

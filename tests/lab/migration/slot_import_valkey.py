@@ -10,12 +10,12 @@ import sys
 
 from tests.lab.migration.atomic_migration import (ABORTED, CANCELLED, KEPT, MOVED, OPTIONS, OWN, Valkey, expect_hidden,
                                                   expect_settled, fill, follow, form, keys_of, node_id, ranges_of, serves,
-                                                  slot_of, stored_keys)
+                                                  slot_of)
 from tests.lib.cluster import STOCK_IP, Ours, check_clean, end_with, expect, promote, within
 from tests.lib.contents import caught_up, contents, expect_equal, pairs
 from tests.lib.seed import default_seed
 from tests.lib.slot_jobs import ATTEMPTS, Attempts, timed_out
-from tests.lib.stock import Stock, info
+from tests.lib.stock import Stock, info, stored_keys
 
 
 def newest_job(node):

@@ -17,7 +17,7 @@ from tests.lib.contents import pairs
 from tests.lib.partition import BUS, dropping
 from tests.lib.resp import Client, Error
 from tests.lib.slot_jobs import ATTEMPTS, Attempts, timed_out
-from tests.lib.stock import info
+from tests.lib.stock import info, stored_keys
 
 MOVING, STAYING = "{moving}", "{staying}"
 SLOT = key_slot(MOVING.encode())
@@ -66,11 +66,6 @@ def migrate(source, target, state):
     await_state(target.primary, "success")
 
 
-def stored(node):
-    """Returns the number of keys, including hidden ones."""
-    return sum(int(line.split(",")[0][len("keys="):]) for line in info(node, "keyspace").values())
-
-
 def fill(shard):
     expect("SET", set(shard.primary.pipeline([("SET", MOVING + str(i), i) for i in range(KEYS)])), {b"OK"})
 
@@ -87,7 +82,7 @@ def expect_settled(owner, other, keys=KEYS):
     expect("the values", owner.primary.call("MGET", *(MOVING + str(i) for i in range(KEYS))),
            [b"%d" % i if keys else None for i in range(KEYS)])
     for node in owner.nodes + other.nodes:
-        within(60, "%r has the right keys" % node, lambda n=node: stored(n) == (keys if n in owner.nodes else 0))
+        within(60, "%r has the right keys" % node, lambda n=node: stored_keys(n) == (keys if n in owner.nodes else 0))
         within(60, "%r has no handover record" % node, lambda n=node: not has_record(n))
     all_agree(owner.nodes + other.nodes, 60)
 
@@ -267,7 +262,7 @@ def with_valkey_cli(a, b):
     valkey_cli("reshard", a.primary, b.primary, "--cluster-from", a.primary.id(), "--cluster-to", b.primary.id(),
                "--cluster-slots", 8192)
     for node in a.nodes + b.nodes:
-        within(60, "%r has the keys" % node, lambda n=node: stored(n) == KEYS and not has_record(n))
+        within(60, "%r has the keys" % node, lambda n=node: stored_keys(n) == KEYS and not has_record(n))
     within(60, "the source's shard has joined the target's", lambda: info(b.primary)["connected_slaves"] == "3")
     expect("a value", b.primary.call("GET", MOVING + "7"), b"7")
     check_clean(b.primary, 60)

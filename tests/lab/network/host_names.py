@@ -10,10 +10,10 @@ import subprocess
 import tempfile
 import threading
 
+from tests.lib.cluster import Ours, expect
 from tests.lib.resp import Client
 from tests.lib.stock import Stock, ask, info, prevent_tilt, standing, wait_for
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 HERE, SENTINEL = "10.77.0.254", 26401
 NAMES = {"10.77.0.1": "one.lab", "10.77.0.2": "two.lab", HERE: "redis.lab"}
 
@@ -36,11 +36,6 @@ class NameServer:
                 self.socket.sendto(question[:2] + b"\x81\x83" + question[4:6] + bytes(6) + question[12:], client)
 
 
-def expect(what, got, want):
-    if got != want:
-        raise SystemExit("%s: %r, not %r" % (what, got, want))
-
-
 def point(name, address):
     """Maps name to address in /etc/hosts. The file is a bind mount, so it is changed in place."""
     with open("/etc/hosts", "r+", encoding="ascii") as f:
@@ -58,11 +53,6 @@ def follows(client, name, port):
     wait_for("a replica of %s:%d" % (name, port), good, 60)
 
 
-def lab(node, action):
-    subprocess.run([os.path.join(ROOT, "..", "scripts", "lab"), "node", str(node), action], check=True, timeout=60,
-                   stdout=subprocess.DEVNULL)
-
-
 def primary_that_moves(one, two):
     with Stock(HERE, 6379, "--repl-diskless-sync-delay", "0") as redis:
         redis.client.call("SET", "from", "redis")
@@ -78,8 +68,8 @@ def primary_that_moves(one, two):
         wait_for("data of the new address", lambda: two.call("GET", "from") == b"one")
         follows(two, "moves.lab", 6379)
         expect("CONFIG REWRITE", two.call("CONFIG", "REWRITE"), b"OK")
-    lab(2, "stop")
-    lab(2, "start")
+    Ours(2).stop()
+    Ours(2).start()
     two = Client("10.77.0.2")
     follows(two, "moves.lab", 6379)
     expect("CONFIG GET", two.call("CONFIG", "GET", "replicaof")[1], b"moves.lab 6379")

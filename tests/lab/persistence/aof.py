@@ -15,7 +15,7 @@ import time
 from tests.lib import failing_allocator, held
 from tests.lib.aof_node import (FOLDER, HOST, LAB, NODE, check_folder, connect, lab, last_file, persistence, restart, rewrite,
                                 rewritten)
-from tests.lib.cluster import BINARY, Failed, Ours, await_link, expect, within
+from tests.lib.cluster import BINARY, Failed, Ours, await_link, end_with, expect, within
 from tests.lib.resp import Client, Closed
 from tests.lib.stock import Stock, info
 
@@ -539,7 +539,4 @@ def main():
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except Failed as failure:
-        sys.exit("aof: %s" % failure)
+    end_with(main)

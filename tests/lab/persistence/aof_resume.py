@@ -7,12 +7,13 @@ import time
 
 from tests.lib.cluster import end_with, expect, within
 from tests.lib.cluster_cli import await_run
-from tests.lib.server_pair import SERVERS, SYNCHRONOUS, await_roles, create, data_dir, field, restart_with, stop
+from tests.lib.server_pair import SERVERS, SYNCHRONOUS, await_roles, create, restart_with
 from tests.lib.shard_writer import ShardWriter
+from tests.lib.stock import field
 
 
 def aof_dir(node):
-    return data_dir(node) / "appendonlydir"
+    return node.file("appendonlydir")
 
 
 def resume_file(node):
@@ -36,7 +37,7 @@ def write(primary):
 
 def replica_restarts(primary, replica):
     for _ in range(2):
-        stop(replica)
+        replica.stop()
         write(primary)
         replica.start()
         await_equal()
@@ -49,7 +50,7 @@ def replica_restarts_after_rewrite(primary, replica):
 
 
 def primary_restarts_twice(primary, replica):
-    stop(replica)
+    replica.stop()
     for _ in range(2):
         restart_with(primary)
     replica.start()
@@ -63,7 +64,7 @@ def ttls_pass_on_replica(primary, replica):
         if name == "base":
             replica.call("BGREWRITEAOF")
             time.sleep(1)
-    stop(replica)
+    replica.stop()
     for name in "base", "incremental":
         expect("PERSIST", primary.pipeline([("PERSIST", name), ("HPERSIST", "hash", "FIELDS", 1, name)]), [1, [1]])
     time.sleep(6)
@@ -72,14 +73,14 @@ def ttls_pass_on_replica(primary, replica):
 
 def ttl_passes_on_primary(primary, replica):
     primary.call("SET", "brief", 1, "EX", 2)
-    stop(primary)
+    primary.stop()
     time.sleep(3)
     primary.start()
     within(30, "the replica has deleted the key", lambda: ",expires=0," in field(replica, "db5"))
 
 
 def former_primary(primary, replica):
-    stop(primary)
+    primary.stop()
     restart_with(replica, "replicaof no one")
     write(replica)
     restart_with(primary, "replicaof %s 6379" % replica.host)
@@ -88,7 +89,7 @@ def former_primary(primary, replica):
 # ---- full resyncs ----
 
 def edit(node, path_of, change):
-    stop(node)
+    node.stop()
     path = path_of(node)
     status = path.stat()
     path.write_bytes(change(path.read_bytes()))
@@ -124,14 +125,14 @@ def restored_backup(primary, replica):
     replica.call("SAVE")
     write(primary)
     await_equal()
-    stop(replica)
-    shutil.move(data_dir(replica) / "dump.rdb", data_dir(replica) / "dump.rdb.restore")
+    replica.stop()
+    shutil.move(replica.file("dump.rdb"), replica.file("dump.rdb.restore"))
     replica.start()
 
 
 def crash_after_restart(primary, replica):
     """The resume point is still there, as after a run of a version that does not know it."""
-    stop(replica)
+    replica.stop()
     point = resume_file(replica).read_bytes()
     replica.start()
     write(primary)
@@ -199,7 +200,7 @@ def rolling_restart(*directives):
     writer.start()
     for node in replica, primary, replica:
         await_run("check", *SERVERS)
-        stop(node)
+        node.stop()
         before = len(writer.acked)
         within(4, "writes continue", lambda: len(writer.acked) > before + 20)
         node.start()

@@ -53,8 +53,7 @@ def move_to_subdirectory(*directives):
     NODE.file("data").mkdir()
     NODE.file("data/node").mkdir()
     NODE.stop()
-    with NODE.file("slotwire.conf").open("a") as file:
-        file.write("dir /data/node\n")
+    NODE.append("slotwire.conf", "dir /data/node")
     NODE.start()
 
 

@@ -10,16 +10,12 @@ import subprocess
 import sys
 import tempfile
 
+from tests.lib.cluster import expect
 from tests.lib.resp import Client, Closed
 from tests.lib.stock import info, wait_for
 
 PRIMARY, REPLICA, HERE = ("10.77.0.1", 6379), ("10.77.0.2", 6379), ("10.77.0.254", 7530)
 PATIENCE_S = 90  # the first WAITAOF waits for a rewrite, with several fsyncs
-
-
-def expect(what, got, wanted):
-    if got != wanted:
-        sys.exit("%s: %r, not %r" % (what, got, wanted))
 
 
 def follow(node, primary):

@@ -14,6 +14,7 @@ import threading
 import time
 
 from tests.lib import random_load
+from tests.lib.cluster import expect
 from tests.lib.resp import Client, Error
 from tests.lib.size import test_size
 from tests.lib.stock import Stock, info, wait_for
@@ -28,11 +29,6 @@ class Load(random_load.Load):
 
     def __init__(self, address, seed, clients=2):
         super().__init__(address, seed, clients, but=(b"SELECT", b"SWAPDB", b"MOVE", b"REPLICAOF", b"SLAVEOF"))
-
-
-def expect(what, got, want):
-    if got != want:
-        raise SystemExit("%s: %r, not %r" % (what, got, want))
 
 
 def follow(node, primary):

@@ -8,6 +8,7 @@ import time
 from tests.lib.random_load import Load
 from tests.lib.resp import Client
 from tests.lib.seed import default_seed
+from tests.lib.stock import field
 
 HOSTS = "10.77.0.1", "10.77.0.2"
 OTHER = {"7.0": "7.4", "7.4": "7.0"}
@@ -25,11 +26,6 @@ def until(what, condition):
     while not condition():
         assert time.monotonic() < deadline, "timed out waiting for " + what
         time.sleep(0.01)
-
-
-def info(client, field):
-    lines = client.call("INFO", "everything").decode().split("\r\n")
-    return dict(line.split(":", 1) for line in lines if ":" in line).get(field)
 
 
 def set_levels(primary, replica, level):
@@ -57,7 +53,7 @@ def check_aof(primary, replica, level):
     set_levels(primary, replica, OTHER[level])
     assert replica.call("REPLICAOF", "NO", "ONE") == b"OK"
     for reloaded, witness in (primary, replica), (replica, primary):
-        until("the AOF", lambda: info(reloaded, "aof_has_dataset") == "1" and info(reloaded, "aof_rewrite_in_progress") == "0")
+        until("the AOF", lambda: field(reloaded, "aof_has_dataset") == "1" and field(reloaded, "aof_rewrite_in_progress") == "0")
         assert reloaded.call("DEBUG", "LOADAOF") == b"OK"
         until("equal data after loading the AOF", lambda: digests_agree(reloaded, witness))
 
@@ -67,14 +63,14 @@ def turn(primary_host, replica_host, level, seed):
     set_levels(primary, replica, level)
     write(primary_host, primary, seed, lambda part: None)  # for the snapshot
     assert replica.call("REPLICAOF", primary_host, 6379) == b"OK"
-    until("the link", lambda: info(replica, "master_link_status") == "up")
-    full_syncs = info(primary, "sync_full")
+    until("the link", lambda: field(replica, "master_link_status") == "up")
+    full_syncs = field(primary, "sync_full")
     write(primary_host, primary, seed + 1, lambda part: None)
     until("equal data at fixed levels", lambda: digests_agree(primary, replica))
     write(primary_host, primary, seed + 2, lambda part: set_levels(primary, replica, level if part % 2 else OTHER[level]))
     until("equal data after switching levels", lambda: digests_agree(primary, replica))
     assert primary.call("DEBUG", "DIGEST") != b"0" * 40, "the primary is empty"
-    assert info(primary, "sync_full") == full_syncs, "a resync would hide a difference"
+    assert field(primary, "sync_full") == full_syncs, "a resync would hide a difference"
     check_aof(primary, replica, level)
 
 

@@ -16,6 +16,7 @@ import tempfile
 import time
 
 from tests.lib import random_load
+from tests.lib.cluster import expect
 from tests.lib.resp import Client, Closed, Error, encode
 from tests.lib.seed import default_seed
 from tests.lib.size import test_size
@@ -53,11 +54,6 @@ class Local:
 
     def __init__(self, client):
         self.client = client
-
-
-def expect(what, got, want):
-    if got != want:
-        raise SystemExit("%s: %r, not %r" % (what, got, want))
 
 
 def replica(port, *options):

@@ -38,8 +38,7 @@ OTHER_ENCODINGS = ["hash-max-listpack-entries 0", "zset-max-listpack-entries 0",
 
 def restart_with(node, directives):
     node.kill()
-    with open(os.path.join(os.environ["LAB_DIR"], "node-%d" % node.number, "slotwire.conf"), "a") as file:
-        file.write("".join(line + "\n" for line in directives))
+    node.append("slotwire.conf", *directives)
     node.start()
 
 
@@ -259,8 +258,7 @@ def restart_from_aof(primary, replica):
     """The replica's AOF has all marks and repairs so far."""
     digest = primary.call("DEBUG", "DIGEST")
     await_replicas(primary, 2)
-    replica.forget()
-    replica.lab("stop")
+    replica.stop()
     replica.start()
     within(PATIENCE_S, "the data from the AOF", lambda: replica.call("DEBUG", "DIGEST") == digest)
     run_all(primary, [["SWAPDB", 0, 3]])  # the full resync lays the databases out differently
@@ -297,8 +295,7 @@ def role_change(primary, first, second):
     expect_clean("a chain", scrub(first), [primary])
     run_all(first, [["CONFIG", "SET", "shutdown-timeout", 0]])
     with stalled_round(first, primary):
-        first.forget()
-        first.lab("stop")  # during a round
+        first.stop()  # during a round
     first.start()
 
 

@@ -6,10 +6,10 @@ import subprocess
 import tempfile
 import time
 
+from tests.lib.cluster import Ours
 from tests.lib.resp import Client
 from tests.lib.stock import ask, prevent_tilt, standing, wait_for
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 NODES = ["10.77.0.%d" % i for i in (1, 2, 3)]
 HERE, PORT = "10.77.0.254", 26401
 
@@ -62,11 +62,11 @@ def main():
             wait_for("Sentinel to know two replicas", lambda: len(watcher.call("SENTINEL", "REPLICAS", "lab")) == 2)
             write(first, b"before")
             at = time.monotonic()
-            node = str(NODES.index(first) + 1)
-            lab(node, "kill")
+            node = Ours(NODES.index(first) + 1)
+            node.kill()
             wait_for("another primary", lambda: leader(watcher) != first)
             took = time.monotonic() - at
-            lab(node, "start")
+            node.start()
             second = settled(watcher, first)
             write(second, b"between")
             wait_for("Sentinel to fail over again",
@@ -89,11 +89,6 @@ def connected():
         return Client(HERE, PORT)
     except OSError:
         return None
-
-
-def lab(node, action):
-    subprocess.run([os.path.join(ROOT, "..", "scripts", "lab"), "node", node, action], check=True, timeout=60,
-                   stdout=subprocess.DEVNULL)
 
 
 if __name__ == "__main__":

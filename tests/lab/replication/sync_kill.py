@@ -13,18 +13,13 @@ import subprocess
 import threading
 import time
 
+from tests.lib.cluster import Ours
 from tests.lib.resp import Client, Closed, Error
 from tests.lib.seed import default_seed
 from tests.lib.size import test_size
 from tests.lib.stock import info, standing, wait_for
 
-ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 PRIMARY, REPLICAS = "10.77.0.1", ("10.77.0.2", "10.77.0.3")
-
-
-def node(i, action):
-    subprocess.run([os.path.join(ROOT, "..", "scripts", "lab"), "node", str(i), action], check=True, timeout=60,
-                   stdout=subprocess.DEVNULL)
 
 
 def value(key, version):
@@ -79,11 +74,11 @@ def kill_one(rng, saved):
         if rng.random() < 0.5:
             saved.call("BGSAVE")
             time.sleep(rng.random() * 0.2)
-        node(1, "kill")
-        node(1, "start")
+        Ours(1).kill()
+        Ours(1).start()
     else:
-        node(who + 1, "kill")
-        node(who + 1, "start")
+        Ours(who + 1).kill()
+        Ours(who + 1).start()
         follow(REPLICAS[who - 1])
     return who == 0
 

@@ -8,7 +8,7 @@ import signal
 import subprocess
 import time
 
-from tests.lib.cluster import Failed, Ours, all_ok, end_with, expect, within
+from tests.lib.cluster import Failed, Ours, all_ok, end_with, expect, ok, within
 from tests.lib.cluster_cli import run
 from tests.lib.resp import Closed, Error
 from tests.lib.scrape import get
@@ -20,10 +20,6 @@ SHARD = [NODES[0], NODES[3]]
 WITNESS = NODES[1]
 KEY = "{b}counter"  # in a slot of the first node
 PATIENCE_S = 90
-
-
-def ok(node, *command):
-    expect("%r: %r" % (node, command), node.call(*command), b"OK")
 
 
 def refused(node, word, *command):
@@ -103,8 +99,7 @@ def crash_both():
 
 
 def configure_file(node, directive, value):
-    with open(LAB / ("node-%d/slotwire.conf" % node.number), "a", encoding="ascii") as file:
-        file.write("%s %s\n" % (directive, value))
+    node.append("slotwire.conf", "%s %s" % (directive, value))
 
 
 def configure(node, directive, value):

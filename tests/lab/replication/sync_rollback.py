@@ -7,17 +7,18 @@ import time
 
 from tests.lib.cluster import end_with, expect, promote, within
 from tests.lib.cluster_cli import AT_RISK, run
-from tests.lib.server_pair import ARBITER, SERVERS, SYNCHRONOUS, await_roles, create, data_dir, field
+from tests.lib.server_pair import ARBITER, SERVERS, SYNCHRONOUS, await_roles, create
+from tests.lib.stock import field
 
 
 def roll_back(primary, victim, crashing):
     """Kills the nodes, and removes the last writes from the victim's disk. Returns the last acknowledged value.
 
     The arbiter's record is updated about once per second, and the snapshot follows such an update."""
-    record = (data_dir(ARBITER) / "nodes.conf").read_bytes()
+    record = ARBITER.file("nodes.conf").read_bytes()
     within(10, "the record is updated",
-           lambda: primary.call("INCR", "counter") and (data_dir(ARBITER) / "nodes.conf").read_bytes() != record)
-    paths = [data_dir(victim) / "nodes.conf.aof-position", *data_dir(victim).glob("appendonlydir/*.incr.aof")]
+           lambda: primary.call("INCR", "counter") and ARBITER.file("nodes.conf").read_bytes() != record)
+    paths = [victim.file("nodes.conf.aof-position"), *victim.file("appendonlydir").glob("*.incr.aof")]
     snapshot = {path: path.read_bytes() for path in paths}
     value = primary.call("INCR", "counter")
     for node in crashing:
@@ -58,8 +59,8 @@ def both_restart_after_rewrite(primary, replica):
 def rolled_back_replica(primary, replica):
     """The primary's files look like copies, so it offers the lead to the replica."""
     value = roll_back(primary, replica, SERVERS)
-    path = data_dir(primary) / "nodes.conf.aof-position"
-    os.utime(path, ns=((data_dir(primary) / "appendonlydir/appendonly.aof.manifest").stat().st_mtime_ns,) * 2)
+    path = primary.file("nodes.conf.aof-position")
+    os.utime(path, ns=(primary.file("appendonlydir/appendonly.aof.manifest").stat().st_mtime_ns,) * 2)
     for node in replica, primary:
         node.start()
     expect_leader(primary, value)

@@ -14,6 +14,7 @@ import threading
 
 from tests.lib.cluster import Failed, Ours, end_with, expect, within
 from tests.lib.scrape import PORT, Metrics, get
+from tests.lib.stock import info_fields
 
 ONE, TWO = Ours(1), Ours(2)
 LOOPBACK = "127.0.0.1"
@@ -30,8 +31,7 @@ def configure(node, *words):
 
 
 def info(node):
-    lines = node.call("INFO", "everything").decode("latin-1").split("\r\n")
-    return dict(line.split(":", 1) for line in lines if ":" in line)
+    return info_fields(node.call("INFO", "everything"))
 
 
 def connect(host):
@@ -309,8 +309,7 @@ def loading():
         await_checks(LOOPBACK, "ok", "loading: the node is loading")
         expect("loading", Metrics(LOOPBACK).value("loading"), 1)
         ONE.kill()
-    with open(os.path.join(os.environ["LAB_DIR"], "node-1", "slotwire.conf"), "a") as file:
-        file.write("key-load-delay 0\n")
+    ONE.append("slotwire.conf", "key-load-delay 0")
     ONE.start()
     await_checks(ONE.host, "ok", "ok")
 

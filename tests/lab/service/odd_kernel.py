@@ -8,7 +8,7 @@ import sys
 import tempfile
 import time
 
-from tests.lib.cluster import Failed, expect, within
+from tests.lib.cluster import Failed, end_with, expect, within
 from tests.lib.resp import Client, Closed, Error
 
 BINARY, SHIM = sys.argv[1:]
@@ -273,7 +273,4 @@ def main():
 
 
 if __name__ == "__main__":
-    try:
-        main()
-    except Failed as failure:
-        sys.exit("odd_kernel: %s" % failure)
+    end_with(main)

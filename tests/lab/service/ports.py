@@ -7,14 +7,10 @@ import socket
 import time
 
 from tests.lib import tls
+from tests.lib.cluster import expect
 from tests.lib.resp import Client, Error
 
 HOSTS = ["10.77.0.1", "127.0.0.1"]
-
-
-def expect(what, got, want):
-    if got != want:
-        raise SystemExit("FAIL: %s: %r, not %r" % (what, got, want))
 
 
 def ping(host, port, by_tls):
