@@ -18,6 +18,8 @@
 /* As the seal of a position: a diverged-*.rdb file has this state of the slot. Real seals are odd.
  */
 #define FEED_SEAL_SAVED UINT64_C(2)
+/* The same: the feed was catching up, so the slot may have writes from long after its time. */
+#define FEED_SEAL_UNDATED UINT64_C(4)
 
 struct worker;
 

@@ -1,6 +1,7 @@
 #include "site_proof.h"
 #include <inttypes.h>
 #include <stdlib.h>
+#include "feed_mail.h"
 #include "handover_record.h"
 #include "numbers.h"
 
@@ -106,7 +107,9 @@ static enum site_verdict fork_judge(const struct site_break *fork, const struct 
         return SITE_LOST;
     if (fork->limit_ms == 0)
         return SITE_UNPROVED;
-    return at->time_ms <= fork->limit_ms ? SITE_CONTAINED : SITE_LOST;
+    if (at->time_ms > fork->limit_ms)
+        return SITE_LOST;
+    return at->seal == FEED_SEAL_UNDATED ? SITE_UNPROVED : SITE_CONTAINED;
 }
 
 /* Returns true, and a verdict, if the owner's history descends from that of the position. */

@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 #include <stdlib.h>
+#include "feed_mail.h"
 #include "site_proof.h"
 
 #define A "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
@@ -61,6 +62,12 @@ static void a_tail_is_excused_up_to_its_limit(void **state)
     EXPECT(SITE_CONTAINED, B, FORK("aof", 60000, 50000, 499, B, A));
     EXPECT(SITE_LOST, B, FORK("aof", 60000, 49999, 499, B, A));
     EXPECT(SITE_UNPROVED, B, FORK("aof", 60000, 0, 499, B, A));
+
+    struct site_position undated = position;
+    undated.seal = FEED_SEAL_UNDATED;
+    EXPECT_AT(SITE_CONTAINED, B, FORK("aof", 60000, 50000, 500, B, A), &undated, 7);
+    EXPECT_AT(SITE_UNPROVED, B, FORK("aof", 60000, 50000, 499, B, A), &undated, 7);
+    EXPECT_AT(SITE_LOST, B, FORK("aof", 60000, 49999, 499, B, A), &undated, 7);
 }
 
 static void the_witness_of_a_fork_outranks_its_followers(void **state)

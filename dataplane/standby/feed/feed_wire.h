@@ -12,8 +12,8 @@
  * The sender sends SELECT, FUNCTION, writes with keys, and:
  *   SITE MARK OFFSET TIME GEN SEAL     Ends a *unit*, which is applied as one transaction. The live
  *                                      slots then have that position. TIME is in ms, or 0 if it is
- *                                      unknown. GEN is 0 unless the mark is final. SEAL is then 0,
- *                                      or FEED_UNSAVED.
+ *                                      unknown. GEN is 0 unless the mark is final. SEAL then has
+ *                                      the flags FEED_UNSAVED and FEED_UNDATED.
  *   SITE LIVE RANGES                   These slots are complete, and their writes follow.
  *   SITE HIDE RANGES                   They are unreadable and not live, and their keys follow.
  *   SITE STALE RANGES                  They are readable if they were, but are not live.
@@ -35,8 +35,9 @@
 
 /* As FUNCS, it makes the sender list its libraries, because their digest is odd. */
 #define FEED_FUNCTIONS_ALL UINT64_C(2)
-/* As the SEAL of a mark that is not final: the source has writes that its RDB file lacks. */
-#define FEED_UNSAVED UINT64_C(1)
+/* In the SEAL of a mark that is not final. */
+#define FEED_UNSAVED UINT64_C(1) /* the source has writes that its RDB file lacks */
+#define FEED_UNDATED UINT64_C(2) /* the position may have writes from long after TIME */
 /* The sender ends a unit at the first opportunity after so many bytes. */
 #define FEED_UNIT_BYTES ((size_t)64 << 10)
 

@@ -105,7 +105,7 @@ static void request_send(struct receiver *r)
         if ((p.state == SITE_SLOT_FOLLOWS && !r->skips_backlog) || p.state == SITE_SLOT_SEALED)
             feed_message_put(out, &range, 0, "FROM %s %" PRIu64 " %u %" PRIu64,
                              p.source.id[0] ? p.source.id : "-", p.source.offset, p.source.database,
-                             p.seal);
+                             p.final_generation != 0 ? p.seal : 0);
     }
     feed_message_put(out, &r->owned, 0, "START %" PRIu64 " %" PRIu64 " %" PRIu64, r->link.seed,
                      r->copy_rate, FEED_FUNCTIONS_ALL);
@@ -150,7 +150,10 @@ static bool mark_take(struct receiver *r, const struct slice *words)
     }
     if (p.time_ms == 0)
         p.time_ms = receiver_oldest_ms(r, &r->live);
-    if (r->changed || (!r->written.id[0] && generation == 0 && seal == FEED_UNSAVED))
+    uint64_t flags = generation == 0 ? seal : 0;
+    if (flags & FEED_UNDATED)
+        p.seal = FEED_SEAL_UNDATED;
+    if (r->changed || (!r->written.id[0] && flags & FEED_UNSAVED))
         r->written = p.source;
     p.local = r->written;
     receiver_functions_merge(r);

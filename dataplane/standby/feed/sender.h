@@ -31,6 +31,7 @@ struct sender {
     uint64_t marked_offset, marked_bytes, marked_us;
     int64_t time_ms, probe_ms; /* the log ended at probe_offset at probe_ms */
     uint64_t probe_offset;
+    bool is_dated; /* the marks have no writes from long after time_ms */
     uint64_t final_generation, seal;
 
     /* ---- sender.c ---- */

@@ -12,6 +12,7 @@
 
 #define FAST_BYTES 16384 /* of the log, between two checks of the time */
 #define IDLE_MARK_US 100000
+#define DATED_LAG_MAX_MS 500
 
 /* ---- marks ---- */
 
@@ -36,6 +37,8 @@ void sender_mark(struct sender *s)
         s->probe_offset = end;
         s->probe_ms = w->now_ms;
     }
+    if (sender_has_majority(s)) /* without it, the time stops together with the writes */
+        s->is_dated = w->now_ms - s->time_ms <= DATED_LAG_MAX_MS;
     uint64_t sealing = atomic_load_explicit(&feed_table(w)->sealing, memory_order_acquire);
     if (sealing == SITE_SUPERSEDED) {
         export_fail(x, "The source is no longer the active site");
@@ -44,8 +47,10 @@ void sender_mark(struct sender *s)
     if (sealing != s->final_generation)
         s->seal = 0;
     uint64_t seal = s->seal;
-    if (seal == 0 && rdb_changes_unsaved(w->node) > 0)
-        seal = FEED_UNSAVED;
+    if (s->seal == 0 && rdb_changes_unsaved(w->node) > 0)
+        seal |= FEED_UNSAVED;
+    if (s->seal == 0 && !s->is_dated)
+        seal |= FEED_UNDATED;
     feed_message_put(&s->staged, NULL, 0, "MARK %s %" PRIu64 " %u %" PRId64 " %" PRIu64 " %" PRIu64,
                      view->replid, s->offset, x->changes.database, s->time_ms,
                      s->seal != 0 ? s->final_generation : 0, seal);

@@ -6,7 +6,7 @@ import time
 from tests.lib.cluster import all_ok, await_link, expect, ok, promote, within
 from tests.lib.cluster_cli import AT_RISK, run
 from tests.lib.sites import NODES, await_reply, boot, run_cases
-from tests.lib.standby import Cluster, await_equal, await_site, clusters, link_down, site_field
+from tests.lib.standby import Cluster, await_equal, await_site, clusters, link_delay, link_down, site_field
 
 AOF = "appendonly yes"
 
@@ -384,6 +384,31 @@ def gaps_between_stamps():
     expect_follows(active, standby)
 
 
+def loss_while_catching_up():
+    """The position still has the time from before an outage, but its writes are much later than the source's old AOF."""
+    active, standby = pair((1, 0, AOF), (1, 0, AOF, "rdbcompression no", "site-compression no"))
+    (source,), (node,) = active.nodes, standby.nodes
+    node.stop()
+    time.sleep(2)
+    shutil.copytree(source.file("appendonlydir"), source.file("old"))
+    time.sleep(10)
+    ok(source, "SET", "precious", "only in the copy")
+    active.load(("SET", "filler", "x" * 10000) for _ in range(1000))
+    ok(source, "SET", "last", 1)
+    link_delay(active, standby, 200)
+    node.start()
+    await_reply(node, b"only in the copy", "GET", "precious")
+    source.kill()
+    link_delay(active, standby, 0)
+    shutil.rmtree(source.file("appendonlydir"))
+    shutil.copytree(source.file("old"), source.file("appendonlydir"), copy_function=shutil.copyfile)
+    time.sleep(2)
+    expect("the end of the backlog has arrived", node.call("EXISTS", "last"), 0)
+    source.start()
+    all_ok(active.nodes)
+    expect_saved(active, standby)
+
+
 def snapshot_before_heartbeats():
     """The position is after the snapshot, but no write is. A write that only the first copy has brought counts too."""
     for writes in False, True:
@@ -417,4 +442,5 @@ def snapshot_before_heartbeats():
 
 run_cases(replica_with_old_snapshot, aof_tails, failover_tails, replica_without_data, replaced_machines, saved_copies,
           unproved_wipe, migrations, restart_after_migration, silent_relay, interrupted_reconciliation,
-          restart_during_resynchronisation, idle_restarts, gaps_between_stamps, snapshot_before_heartbeats)
+          restart_during_resynchronisation, idle_restarts, gaps_between_stamps, loss_while_catching_up,
+          snapshot_before_heartbeats)
