@@ -43,7 +43,7 @@ struct site_position {
     struct site_offset source;
     /* After a final mark, `seal` identifies the data at the demotion, at every site, and this
      * shard's own log has all of that data before `local`. Otherwise `final_generation` is 0,
-     * `seal` is 0 or FEED_SEAL_SAVED, and `local` is the source's last mark after a write. */
+     * `seal` is 0 or a FEED_SEAL_*, and `local` is the source's last mark after a write. */
     uint64_t final_generation;
     uint64_t seal;
     struct site_offset local;
