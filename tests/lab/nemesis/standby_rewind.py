@@ -12,8 +12,8 @@ from collections import Counter
 from contextlib import ExitStack, suppress
 
 from tests.lab.nemesis.shards import RECOVERY_SECONDS, UNAVAILABLE, address, call, eventually, fields, require
-from tests.lab.nemesis.standby_rewind_advice import AT_RISK, AWAIT_HALT, Advice, must, slots_in, tool
-from tests.lab.nemesis.standby_rewind_checker import ANOMALIES, EMPTY, Crash, Halt, Ledger, Recovery, Rewind, Sighting, check
+from tests.lab.nemesis.standby_rewind_advice import AT_RISK, AWAIT_HALT, Advice, must, open_slots, slots_in, snapshot, tool
+from tests.lab.nemesis.standby_rewind_checker import ANOMALIES, EMPTY, Claim, Crash, Halt, Ledger, Recovery, Rewind, Sighting, check
 from tests.lab.nemesis.standby_rewind_data import Data, readable_states, states_in_file
 from tests.lab.nemesis.standby_rewind_site import DATA, RANGE_OF, STATE, TAGS, RewindSite, put_files
 from tests.lib.cluster import Failed, Ours, end_with
@@ -49,6 +49,7 @@ class Run:
         self.ledger = Ledger(RANGE_OF)
         self.data = Data(self.rng, self.ledger)
         self.outage, self.round_at, self.equal_at, self.has_replaced = None, 0, 0, False
+        self.unclaimed_copies = []  # what has survived the current crash in slots that no node claimed
 
     def observe(self):
         return self.data.observe(self.standby)
@@ -215,6 +216,8 @@ class Run:
     def complete(self, crashes, victims):
         """Enters what has survived the crashes."""
         states = self.data.read_source(self.active)
+        self.ledger.claims.append(Claim(self.unclaimed_copies, states))
+        self.unclaimed_copies = []
         for crash in crashes:
             crash.survived = {probe: states[probe] for probe in crash.survived}
             self.tally["losses"] += crash.survived != crash.written
@@ -225,6 +228,19 @@ class Run:
                 crash.tail_seconds = FAILOVER_TAIL_SECONDS
             elif self.active.has_aof and victims[heir] != "no data":
                 crash.tail_seconds = AOF_TAIL_SECONDS  # a copy that recent equals an AOF without its end
+
+    def read_unclaimed(self, slots):
+        """Notes the primaries' states before the advice can lose them. One in an open slot may predate the slot's migration, so
+        it counts only if it is the latest."""
+        for node in self.active.members():
+            with suppress(*UNAVAILABLE):
+                if call(node, "ROLE")[0] != b"master" or call(node, "DBSIZE") == 0:
+                    continue
+                opened = set(map(int, open_slots(node)))
+                for probe, state in states_in_file(snapshot(node)).items():
+                    is_doubted = not opened.isdisjoint(RANGE_OF[probe]) and (state == EMPTY or state != self.data.written[probe])
+                    if probe in slots and not is_doubted:
+                        self.unclaimed_copies.append(Sighting(time.monotonic(), probe, state))
 
     def restore_service(self, site, crashes):
         """Follows diagnose until every slot is served. Returns the crashes whose slots it has not restored from the standby."""
@@ -249,8 +265,11 @@ class Run:
                 advice.take_step()
             elif "from the standby" in advice.output and not self.outage and self.is_complete() and self.rng.random() < 0.7:
                 self.recover(advice)
-                crashes = []
+                crashes, self.unclaimed_copies = [], []
             else:
+                if site is self.active and advice.unclaimed:
+                    self.tally["claims"] += 1
+                    self.read_unclaimed(advice.unclaimed)
                 for line in advice.adoption:
                     self.run_advice(site, line)
             advice_at = time.monotonic() + PATIENCE_SECONDS
@@ -389,6 +408,7 @@ class Run:
         for site in self.active, self.standby:
             site.moved.clear()
         self.equal_at, self.has_replaced = time.monotonic(), False
+        self.ledger.settled.append(self.equal_at)
 
     def reports_saved_files(self):
         for node, count in Counter(node for node, _ in self.data.files).items():

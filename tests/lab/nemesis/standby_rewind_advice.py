@@ -83,6 +83,7 @@ class Advice:
         self.cleanups = [lines for heading, lines in lists if "is importing the slots" in heading]
         self.procedure = [line for _, lines in lists if lines not in self.cleanups for line in lines]
         self.adoption = [line for line in self.procedure if line.startswith("redis-cli")]
+        self.unclaimed = slots_in(",".join(re.findall(r"No node claims the slots (\S+)", self.output)))
 
     def take_step(self):
         """Runs the first command for a stopped shard, preferably a Next step. All nodes are running, so no other step is

@@ -14,6 +14,7 @@ ANOMALIES = {
     "not_restored": "differs from the halted standby after the advised recovery",
     "touched": "changed by the advised recovery, although it was not recorded",
     "no_backup": "overwritten by the advised recovery without a backup",
+    "not_claimed": "a primary still had the state after the crash, but the advice for unclaimed slots has lost it",
 }
 EMPTY = frozenset()
 NO_TAIL = -1
@@ -76,6 +77,13 @@ class Recovery:
 
 
 @dataclass
+class Claim:
+    """The operator has followed the advice for slots that no node claimed."""
+    copies: list  # a Sighting for each state that a primary had in them before
+    after: dict  # at the active site
+
+
+@dataclass
 class Ledger:
     """The lists are in the order of time."""
     ranges: dict  # the slots that each probe stands for
@@ -87,6 +95,8 @@ class Ledger:
     rewinds: list = field(default_factory=list)
     halts: list = field(default_factory=list)
     recoveries: list = field(default_factory=list)
+    claims: list = field(default_factory=list)
+    settled: list = field(default_factory=list)  # the times at which the sites were equal
 
 
 def _origin(ledger, held):
@@ -132,8 +142,14 @@ def _may_be_tail(ledger, state, held):
                for crash in ledger.crashes)
 
 
+def _applies(ledger, excuse, probe, time):
+    """Returns whether a saved or accepted state counts at that time. EMPTY recurs, so it expires when the sites are equal."""
+    has_expired = excuse.state == EMPTY and any(excuse.time < equal_at < time for equal_at in ledger.settled)
+    return excuse.probe == probe and excuse.time <= time and not has_expired
+
+
 def _is_saved(ledger, held, until):
-    return any(copy.probe == held.probe and copy.time <= until and _contains(ledger, copy.state, held) for copy in ledger.saved)
+    return any(_applies(ledger, copy, held.probe, until) and _contains(ledger, copy.state, held) for copy in ledger.saved)
 
 
 def _may_replace(ledger, held, state, time):
@@ -148,8 +164,7 @@ def _check_changes(ledger):
         if held.state == seen.state or _may_replace(ledger, held, seen.state, seen.time):
             continue
         rewound = any(seen.probe in rewind.probes and held.time <= rewind.time <= seen.time for rewind in ledger.rewinds)
-        accepted = any((given.probe, given.state) == (held.probe, held.state) and given.time <= seen.time
-                       for given in ledger.accepted)
+        accepted = any(given.state == held.state and _applies(ledger, given, seen.probe, seen.time) for given in ledger.accepted)
         if not rewound and not accepted:
             yield "vanished", "slot %d at %.3f" % (seen.probe, seen.time)
 
@@ -222,4 +237,6 @@ def check(ledger):
         findings += _check_halt(ledger, halt)
     for recovery in ledger.recoveries:
         findings += _check_recovery(recovery)
+    findings += [("not_claimed", "slot %d" % copy.probe) for claim in ledger.claims for copy in claim.copies
+                 if not _contains(ledger, claim.after[copy.probe], copy)]
     return {name: [place for found, place in findings if found == name] for name, _ in findings}

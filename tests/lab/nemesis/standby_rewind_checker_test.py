@@ -2,7 +2,7 @@
 """The checker for lost data on made-up ledgers: it reports each planted defect, and accepts what a standby may do."""
 import unittest
 
-from tests.lab.nemesis.standby_rewind_checker import EMPTY, Crash, Halt, Ledger, Recovery, Rewind, Sighting, Write, check
+from tests.lab.nemesis.standby_rewind_checker import EMPTY, Claim, Crash, Halt, Ledger, Recovery, Rewind, Sighting, Write, check
 from tests.lib.cluster import Failed
 from tests.lib.rdb_strings import rdb_strings
 
@@ -45,6 +45,17 @@ class Changes(unittest.TestCase):
 
     def test_deleted_keys_must_not_return(self):
         self.assertEqual(change(EMPTY, NEW, [Write(18.5, LOST, NEW, EMPTY)]), {"vanished"})
+
+    def test_an_empty_state_of_an_earlier_round_is_no_excuse(self):
+        deletion, old = [Write(18.5, LOST, NEW, EMPTY)], [Sighting(0.5, LOST, EMPTY)]
+        for excuse in {"saved": old}, {"accepted": old}:
+            self.assertEqual(change(EMPTY, NEW, deletion, settled=[5], **excuse), {"vanished"})
+        self.assertEqual(change(NEW, OLD, [Write(20, LOST, NEW, EMPTY)], settled=[5], saved=old), {"vanished"})
+
+    def test_one_of_this_round_is(self):
+        deletion, new = [Write(18.5, LOST, NEW, EMPTY)], [Sighting(HALTED, LOST, EMPTY)]
+        for excuse in {"saved": new}, {"accepted": new}:
+            self.assertEqual(change(EMPTY, NEW, deletion, settled=[5, LATER + 1], **excuse), set())
 
     def test_a_file_must_have_the_state_in_time(self):
         self.assertEqual(change(NEW, OLD, saved=[Sighting(LATER, LOST, NEW)]), set())
@@ -129,6 +140,11 @@ class Recoveries(unittest.TestCase):
 
     def test_a_backup_has_the_overwritten_state(self):
         self.assertEqual(recovery(backups=[{LOST: NEW}]), {"no_backup"})
+
+    def test_unclaimed_slots_keep_the_newest_copy(self):
+        copies = [Sighting(HALTED, LOST, OLD), Sighting(HALTED, LOST, MIDDLE)]
+        for after, expected in (MIDDLE, set()), (OLD, {"not_claimed"}), (EMPTY, {"not_claimed"}):
+            self.assertEqual(set(check(Ledger(RANGES, WRITES, claims=[Claim(copies, {LOST: after})]))), expected)
 
 
 class SavedFiles(unittest.TestCase):
