@@ -23,6 +23,19 @@ static size_t last_stamp_len(struct slice bytes, const char *replid)
     return site_stamp_parse(argument, &stamp) && strcmp(stamp.at.id, replid) == 0 ? len : 0;
 }
 
+/* The same for any heartbeat. A primary with replicas logs the plain ones between its stamps. */
+static size_t last_heartbeat_len(struct slice bytes, const char *replid)
+{
+    static const char *const plain[] = {"*1\r\n$4\r\nPING\r\n",
+                                        "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n"};
+    for (size_t i = 0; i < count_of(plain); i++) {
+        size_t len = strlen(plain[i]);
+        if (len <= bytes.len && memcmp(bytes.data + bytes.len - len, plain[i], len) == 0)
+            return len;
+    }
+    return last_stamp_len(bytes, replid);
+}
+
 static struct text tail_read(int fd, uint64_t max_bytes)
 {
     struct text tail = {0};
@@ -47,7 +60,7 @@ struct text aof_stamps_read(const struct aof *a, const struct aof_resume *point)
     close(fd);
     size_t first = tail.len;
     for (size_t len;
-         first > 0 && (len = last_stamp_len(slice_from(tail.data, first), point->replid));)
+         first > 0 && (len = last_heartbeat_len(slice_from(tail.data, first), point->replid));)
         first -= len;
     tail.len -= first;
     if (tail.len > 0)

@@ -6,6 +6,6 @@
 #include "aof.h"
 #include "text.h"
 
-/* Returns the stamps of the resume point's history with which the last file ends. They are missing
- * after an error. The caller frees the text's data. */
+/* Returns the stamps of the resume point's history with which the last file ends, and the PINGs and
+ * GETACKs among them. They are missing after an error. The caller frees the text's data. */
 struct text aof_stamps_read(const struct aof *a, const struct aof_resume *point);
