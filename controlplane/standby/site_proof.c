@@ -179,6 +179,8 @@ static enum site_verdict break_judge(const struct site_evidence *e, const struct
     case BREAK_FAILOVER:
         if (exceeds && !moved)
             return SITE_LOST;
+        if (b->kind == BREAK_FAILOVER && at->seal == FEED_SEAL_UNDATED)
+            return SITE_UNPROVED;
         return is_linked && !exceeds ? SITE_CONTAINED : SITE_UNPROVED;
     default:
         return SITE_UNPROVED;
@@ -229,7 +231,8 @@ static bool lacks_write(const struct site_evidence *e, const struct site_positio
                         unsigned slot)
 {
     struct site_position written = *at;
-    if (!at->source.id[0] || at->final_generation != 0 || lacks_arrival(e, slot, at->time_ms))
+    bool has_only_time = !at->source.id[0] && !at->local.id[0];
+    if (has_only_time || at->final_generation != 0 || lacks_arrival(e, slot, at->time_ms))
         return true;
     written.source = at->local;
     return written.source.id[0] && position_judge(e, &written, slot) >= SITE_EMPTIED;

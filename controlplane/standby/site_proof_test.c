@@ -134,6 +134,15 @@ static void positions_without_an_id_are_judged_by_time(void **state)
     assert_int_equal(judge_in((struct site_evidence){.replid = A}, "", &stale, 7), SITE_UNPROVED);
     assert_int_equal(judge_in((struct site_evidence){.inherited = 3}, "", &sealed, 7),
                      SITE_CONTAINED);
+
+    struct site_position at = stale;
+    EXPECT_AT(SITE_CONTAINED, B, START_OF_A FORK("failover", 60000, 55000, 9, B, A), &at, 7);
+    at.seal = FEED_SEAL_UNDATED;
+    EXPECT_AT(SITE_UNPROVED, B, START_OF_A FORK("failover", 60000, 55000, 9, B, A), &at, 7);
+    EXPECT_AT(SITE_CONTAINED, C, MIGRATED, &at, 7);
+    at.local = position.local;
+    EXPECT_AT(SITE_LOST, B, START_OF_A FORK("snapshot", 60000, 49999, 499, B, A), &at, 7);
+    EXPECT_AT(SITE_UNPROVED, B, START_OF_A FORK("snapshot", 60000, 49999, 500, B, A), &at, 7);
 }
 
 static void a_loss_needs_a_missing_write(void **state)

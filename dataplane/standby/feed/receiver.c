@@ -151,8 +151,12 @@ static bool mark_take(struct receiver *r, const struct slice *words)
     if (p.time_ms == 0)
         p.time_ms = receiver_oldest_ms(r, &r->live);
     uint64_t flags = generation == 0 ? seal : 0;
-    if (flags & FEED_UNDATED)
+    r->undated = flags & FEED_UNDATED;
+    if (r->undated)
         p.seal = FEED_SEAL_UNDATED;
+    /* Slots that have turned stale during the unit get its writes too. */
+    if (r->undated && r->changed && slots_any(&r->stale))
+        receiver_invalidate(r, &r->stale, SITE_SLOT_STALE);
     if (r->changed || (!r->written.id[0] && flags & FEED_UNSAVED))
         r->written = p.source;
     p.local = r->written;

@@ -39,6 +39,7 @@ struct receiver {
     bool wrote;                    /* the unit has a command of the source */
     bool copied;                   /* for a hidden slot */
     bool changed;                  /* for a live slot */
+    bool undated;                  /* the last mark has FEED_UNDATED */
     bool executes;                 /* the fiber waits for receiver_execute() */
     struct site_position position; /* of the last mark */
     /* The last mark that is known to have followed a write. Positions that are not final have it as

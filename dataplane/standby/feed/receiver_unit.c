@@ -127,6 +127,28 @@ static void record_log(struct receiver *r, const struct site_position *position,
         export_yield(x, false);
 }
 
+static bool any_is_undated(const struct receiver *r, const struct hash_slot_set *slots)
+{
+    struct site_position at;
+    SLOTS_EACH (slot, slots) {
+        slot = site_slots_get(feed_table(r->link.export.worker), slot, &at);
+        if (at.seal == FEED_SEAL_UNDATED)
+            return true;
+    }
+    return false;
+}
+
+/* Returns the last mark that followed a write, or the start of the history if none is known to
+ * have. The result has no ID if the current unit has a write, whose mark is still to come. */
+static struct site_offset last_write(const struct receiver *r)
+{
+    struct site_offset start = r->position.source;
+    start.offset = 0;
+    if (r->changed)
+        return (struct site_offset){0};
+    return r->written.id[0] ? r->written : start;
+}
+
 void receiver_invalidate(struct receiver *r, const struct hash_slot_set *slots,
                          enum site_slot_state state)
 {
@@ -138,7 +160,11 @@ void receiver_invalidate(struct receiver *r, const struct hash_slot_set *slots,
     if (state == SITE_SLOT_NONE) { /* the guard has accepted this history for their keys */
         position.source = r->position.source;
         position.time_ms = r->position.time_ms;
+    } else {
+        position.local = last_write(r);
     }
+    if (r->undated || (state == SITE_SLOT_STALE && any_is_undated(r, slots)))
+        position.seal = FEED_SEAL_UNDATED;
     SLOTS_EACH (slot, slots)
         if (site_slot_time_ms(feed_table(r->link.export.worker), slot) != 0)
             hash_slot_set_add(&readable, slot, slot);

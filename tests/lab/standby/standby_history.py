@@ -358,6 +358,19 @@ def idle_restarts():
         expect("reconciled slots", standby.total("site_reconciled_slots"), 16384)
 
 
+def idle_restart_with_replica():
+    """The replica's heartbeats are among the stamps."""
+    active, standby = pair((1, 1, AOF, "repl-ping-replica-period 1", "cluster-replica-no-failover yes"), (1, 0))
+    source = active.nodes[0]
+    write(active, standby, "last")
+    time.sleep(3)
+    source.stop()
+    source.start()
+    all_ok(active.nodes)
+    expect_follows(active, standby)
+    expect("reconciled slots", standby.total("site_reconciled_slots"), 16384)
+
+
 def gaps_between_stamps():
     """A crash just after a feed has started, or during a long pause, loses no write beyond the bound."""
     active, standby = pair((1, 0, AOF), (1, 0, AOF))
@@ -409,6 +422,55 @@ def loss_while_catching_up():
     expect_saved(active, standby)
 
 
+def stale_while_catching_up():
+    """The only slot with keys starts to migrate during a catch-up. Its early time does not excuse an outdated replica."""
+    active, standby = clusters((2, 1, "repl-backlog-size 64mb"), (1, 0, AOF, "rdbcompression no", "site-compression no"))
+    (source, target, replica, _), (node,) = active.nodes, standby.nodes
+    ok(source, "SET", "{b}old", 1)  # in slot 3300
+    standby.follow(active)
+    await_site(standby, "current", 1)
+    time.sleep(1)
+    node.stop()
+    with link_down(Cluster([source]), Cluster([replica])):
+        time.sleep(12)
+        ok(source, "SET", "{b}precious", "only in the copy")
+        for _ in range(300):
+            source.pipeline([("MULTI",), ("SET", "{f}", "x" * 100000), ("DEL", "{f}"), ("EXEC",)])
+        link_delay(active, standby, 200)
+        node.start()
+        await_reply(node, b"only in the copy", "GET", "{b}precious")
+        ok(source, "CLUSTER", "SETSLOT", 3300, "MIGRATING", target.id())
+        within(60, "a half of the backlog", lambda: re.search(rb"cmdstat_del:calls=1[5-9]\d", node.call("INFO", "commandstats")))
+        source.kill()
+        link_delay(active, standby, 0)
+    promote(replica, "TAKEOVER")
+    source.start()
+    all_ok(active.nodes)
+    expect_saved(active, standby)
+
+
+def snapshot_before_migration():
+    """The snapshot is older than the time of a stale slot, but has all its writes."""
+    for writes in False, True:
+        active, standby = pair((2, 0, 'save ""'), (1, 0))
+        source, target = active.nodes
+        ok(source, "SET", "{b}saved", 1)  # in slot 3300
+        ok(source, "SAVE")
+        if writes:
+            ok(source, "SET", "{b}unsaved", 1)
+        time.sleep(4)
+        data = standby.data()
+        ok(source, "CLUSTER", "SETSLOT", 3300, "MIGRATING", target.id())
+        time.sleep(1)
+        restart(source)
+        all_ok(active.nodes)
+        ok(source, "CLUSTER", "SETSLOT", 3300, "STABLE")
+        if writes:
+            expect_halt(standby, data, "0-8191")
+        else:
+            expect_follows(active, standby, 1)
+
+
 def snapshot_before_heartbeats():
     """The position is after the snapshot, but no write is. A write that only the first copy has brought counts too."""
     for writes in False, True:
@@ -442,5 +504,5 @@ def snapshot_before_heartbeats():
 
 run_cases(replica_with_old_snapshot, aof_tails, failover_tails, replica_without_data, replaced_machines, saved_copies,
           unproved_wipe, migrations, restart_after_migration, silent_relay, interrupted_reconciliation,
-          restart_during_resynchronisation, idle_restarts, gaps_between_stamps, loss_while_catching_up,
-          snapshot_before_heartbeats)
+          restart_during_resynchronisation, idle_restarts, idle_restart_with_replica, gaps_between_stamps,
+          loss_while_catching_up, stale_while_catching_up, snapshot_before_migration, snapshot_before_heartbeats)
