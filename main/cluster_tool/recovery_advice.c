@@ -29,6 +29,11 @@ static bool has_copy(const struct standbys *found)
     return found->count > 0 && found->list[0].rank > 0;
 }
 
+static struct shell_word best_address(const struct standbys *found)
+{
+    return shell_address(has_copy(found) ? found->list[0].name : "STANDBY");
+}
+
 static bool is_lost(const struct survey *s, const struct domain_map *map, uint32_t head)
 {
     for (uint32_t i = head; i != DOMAIN_NONE; i = map->nodes[i].next_member)
@@ -55,8 +60,8 @@ static bool adoption_print(const struct survey *s, const struct domain_map *map,
         if (synchronous) {
             tool_print(
                 "    Start an empty node NEW, and repeat the second command until it succeeds:\n"
-                "    redis-cli -h NEW CLUSTER MEET %s %u\n"
-                "    redis-cli -h NEW CLUSTER SYNC ACCEPT-LOSS %s",
+                "    redis-cli -h NEW -e CLUSTER MEET %s %u\n"
+                "    redis-cli -h NEW -e CLUSTER SYNC ACCEPT-LOSS %s",
                 announced.host, announced.port, s->list.nodes[head].id);
             continue;
         }
@@ -82,7 +87,8 @@ static void backup_recovery_print(const struct survey *s, const struct domain_ma
                "in order, and STOP if one fails. " SPLIT_WARNING,
                ranges);
     adoption_print(s, map, heir);
-    tool_print("    slotwire cluster restore %s BACKUP --slots %s --replace", heir->name, ranges);
+    tool_print("    slotwire cluster restore %s BACKUP --slots %s --replace",
+               shell_address(heir->name).text, ranges);
     tool_print("  Loses: all writes since the backup.");
 }
 
@@ -101,7 +107,38 @@ static void follows_print(const struct standbys *found, unsigned first, const ch
 {
     for (unsigned i = first; i < found->count; i++)
         if (found->list[i].halted)
-            tool_print("    slotwire cluster follow %s --source %s", found->list[i].name, source);
+            tool_print("    slotwire cluster follow %s --source %s",
+                       shell_address(found->list[i].name).text, shell_address(source).text);
+}
+
+/* Returns true if another standby has halted with a copy that the first one may have given up. The
+ * first then has the later time, but not the better data. */
+static bool has_rival_copy(const struct survey *s, const struct standbys *found,
+                           const struct hash_slot_set *restored)
+{
+    for (unsigned i = 1; i < found->count; i++) {
+        struct hash_slot_set lost = {0};
+        if (!found->list[i].halted)
+            continue;
+        if (!found->list[0].has_lost_data || found->list[0].has_saved)
+            return true;
+        (void)standby_losses_read(s, &found->list[i], &lost);
+        for (unsigned slot = 0; slot < SLOTS; slot++)
+            if (hash_slot_set_has(&lost, slot) && !hash_slot_set_has(restored, slot))
+                return true;
+    }
+    return false;
+}
+
+static void rival_copies_print(const struct standbys *found)
+{
+    tool_print("The standbys may have different copies, and diagnose cannot tell which is better: "
+               "the one with the latest data may already have followed a loss.");
+    for (unsigned i = 0; i < found->count; i++)
+        tool_print("  Copy:  %s, %s", found->list[i].name,
+                   found->list[i].halted ? "halted" : "not halted");
+    tool_print("  Next:  back up each standby, and compare them. Run 'promote --detach' at all but "
+               "the one to recover from, which keeps their data.");
 }
 
 /* The standby keeps its copy and its record until the last command, so an interrupted recovery can
@@ -111,25 +148,26 @@ static void standby_recovery_print(const struct survey *s, const struct domain_m
 {
     const struct tool_client *heir = &heir_choose(s)->client;
     const struct tool_client source = member_announced(s, heir_choose(s));
-    const char *standby = has_copy(found) ? found->list[0].name : "STANDBY";
+    const struct shell_word active = shell_address(heir->name), standby = best_address(found);
     long long now_s = (long long)time(NULL);
     tool_print("To recover the slots %s from the standby, stop their clients, run these commands "
                "in order, and STOP if one fails. " SPLIT_WARNING,
                ranges);
-    tool_print("    slotwire cluster backup %s BACKUP-%lld-standby --slots %s", standby, now_s,
+    tool_print("    slotwire cluster backup %s BACKUP-%lld-standby --slots %s", standby.text, now_s,
                ranges);
     /* The standby may still be waiting for a failover in another shard that has lost data. */
     if (adoption_print(s, map, heir))
         tool_print(
             "    Wait until the site-status of the standby shows the role halted. If it "
             "names further slots, or the backup has no keys, stop here and run diagnose again.");
-    tool_print("    slotwire cluster backup %s BACKUP-%lld-active --slots %s", heir->name, now_s,
+    tool_print("    slotwire cluster backup %s BACKUP-%lld-active --slots %s", active.text, now_s,
                ranges);
-    tool_print("    slotwire cluster restore %s BACKUP-%lld-standby --slots %s --flush", heir->name,
-               now_s, ranges);
+    tool_print("    slotwire cluster restore %s BACKUP-%lld-standby --slots %s --flush",
+               active.text, now_s, ranges);
     /* The best standby is last, or a repetition would restore the copy of a worse one. */
     follows_print(found, 1, source.name);
-    tool_print("    slotwire cluster follow %s --source %s", standby, source.name);
+    tool_print("    slotwire cluster follow %s --source %s", standby.text,
+               shell_address(source.name).text);
     tool_print("  Loses: the writes to those slots that the standby lacks, and function libraries "
                "that only the standby has. BACKUP-%lld-active keeps this site's keys.",
                now_s);
@@ -183,6 +221,8 @@ void recovery_advise(const struct survey *s, const struct domain_map *map,
     } else if (!all_checked && !has_lost_shard && !has_unowned) {
         tool_print("It has not checked all slots yet. For that, it needs the link and all shards "
                    "of both sites.");
+    } else if ((unrecorded || ranges) && has_rival_copy(s, found, &slots)) {
+        rival_copies_print(found);
     } else if (unrecorded && !ranges) {
         unrecorded_print(s);
         standby_recovery_print(s, map, found, "RANGES");
@@ -203,7 +243,7 @@ void recovery_advise(const struct survey *s, const struct domain_map *map,
     } else if (found->expected) {
         tool_print("The standby may have a better copy. Before a step that loses data, run "
                    "'slotwire cluster backup %s BACKUP'.",
-                   has_copy(found) ? found->list[0].name : "STANDBY");
+                   best_address(found).text);
     }
     free(ranges);
 }

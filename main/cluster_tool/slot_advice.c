@@ -13,6 +13,13 @@ char *slot_ranges_text(const struct hash_slot_set *slots, const char separators[
     return text.data;
 }
 
+struct shell_word shell_address(const char *name)
+{
+    struct shell_word word;
+    snprintf(word.text, sizeof(word.text), name[0] == '[' ? "\"%s\"" : "%s", name);
+    return word;
+}
+
 struct tool_client member_announced(const struct survey *s, const struct member *m)
 {
     const struct listed_node *node = &s->list.nodes[m - s->members];
@@ -41,8 +48,7 @@ enum title {
     TITLE_DOUBTED, /* it is listed by a member that has the slot open, and so may have its keys */
     TITLE_LISTED,  /* another member lists it as the owner, or no primary has any slots */
     TITLE_RANGE,   /* it has keys in the slot's range */
-    TITLE_SPAN,    /* it has keys on both sides of the slot in that range */
-    TITLE_KEYS,    /* it has keys in the slot */
+    TITLE_KEYS,    /* it has keys in the slot, or on both sides of it in that range */
     TITLE_ROLLED_BACK, /* it is listed, with a greater config epoch than it has itself */
 };
 
@@ -50,6 +56,7 @@ struct claims {
     struct hash_slot_set taken; /* a member claims the slot, or its owner may be unreachable */
     uint16_t heirs[SLOTS];      /* indexes of members */
     uint8_t titles[SLOTS];
+    bool uncertain; /* a primary may have a copy of slots that another one would get */
 };
 
 static void title_offer(struct claims *claims, unsigned slot, unsigned index, enum title title)
@@ -112,47 +119,122 @@ static struct hash_slot_set claims_read(struct claims *claims, struct survey *s)
     return unclaimed;
 }
 
-/* Several primaries may have keys in one range. The keys of an open slot do not count, because they
- * may be outdated. */
-static void range_offer(struct claims *claims, struct member *m, unsigned index,
-                        const struct node_list *view, unsigned first, unsigned last)
+/* The views are from different moments, between which a slot may have moved. */
+static struct hash_slot_set unclaimed_confirm(struct claims *claims, struct survey *s)
 {
-    unsigned previous = SLOTS; /* the last slot with keys */
-    for (unsigned slot = first; slot <= last; slot++) {
+    struct hash_slot_set unclaimed = claims_read(claims, s);
+    if (hash_slot_set_ranges(&unclaimed) == 0)
+        return unclaimed;
+    tool_sleep_ms(HANDOVER_MS);
+    return claims_read(claims, s);
+}
+
+bool disowned_slots_report(struct survey *s)
+{
+    bool any_disowned = false;
+    for (unsigned i = 0; i < s->list.count; i++)
+        any_disowned |= s->members[i].disowns_slot;
+    if (!any_disowned)
+        return false;
+    struct claims claims = {0};
+    const struct hash_slot_set unclaimed = unclaimed_confirm(&claims, s);
+    char *ranges = slot_ranges_text(&unclaimed, ",-");
+    if (!ranges)
+        return false;
+    tool_print("No node claims the slots %s, so none serves them. Run diagnose.", ranges + 1);
+    free(ranges);
+    return true;
+}
+
+/* Adds the wanted slots that have keys in the selected database. */
+static bool database_search(struct tool_client *c, const struct hash_slot_set *wanted,
+                            struct hash_slot_set *filled)
+{
+    for (unsigned slot = 0; slot < SLOTS; slot++) {
         char command[64];
-        if (node_list_has(view->importing, slot))
+        if (!hash_slot_set_has(wanted, slot) || hash_slot_set_has(filled, slot))
             continue;
         snprintf(command, sizeof(command), "CLUSTER COUNTKEYSINSLOT %u", slot);
-        const redisReply *count = client_call(&m->client, REDIS_REPLY_INTEGER, command);
+        const redisReply *count = client_call(c, REDIS_REPLY_INTEGER, command);
         if (!count)
-            break;
-        if (count->integer == 0)
-            continue;
-        titles_offer(claims, previous, slot, index, TITLE_SPAN);
-        title_offer(claims, slot, index, TITLE_KEYS);
-        previous = slot;
+            return false;
+        if (count->integer > 0)
+            hash_slot_set_add(filled, slot, slot);
     }
-    if (previous < SLOTS)
-        titles_offer(claims, first, last, index, TITLE_RANGE);
+    return true;
+}
+
+/* The same for all databases in the member's INFO, which lists only those with keys, in ascending
+ * order. Needs a new connection. Returns false with the client's error set. */
+static bool keys_search(struct member *m, const struct hash_slot_set *wanted,
+                        struct hash_slot_set *filled)
+{
+    for (size_t at = 0; at < m->report.len; at += strlen(m->report.data + at) + 1) {
+        char command[64];
+        unsigned database;
+        if (sscanf(m->report.data + at, " db%u:", &database) != 1)
+            continue;
+        snprintf(command, sizeof(command), "SELECT %u", database);
+        if (database > 0 && !client_call(&m->client, REDIS_REPLY_STATUS, command))
+            return false;
+        if (!database_search(&m->client, wanted, filled))
+            return false;
+    }
+    return true;
+}
+
+/* Several primaries may have keys in one range. If their parts of it overlap, they have different
+ * copies. Returns the member whose part overlaps with this one's, or NODE_NONE. */
+static unsigned range_offer(struct claims *claims, unsigned index,
+                            const struct hash_slot_set *filled, unsigned first, unsigned last)
+{
+    unsigned low = first, high = last, rival = NODE_NONE;
+    while (low <= last && !hash_slot_set_has(filled, low))
+        low++;
+    if (low > last)
+        return NODE_NONE;
+    while (!hash_slot_set_has(filled, high))
+        high--;
+    for (unsigned slot = low; slot <= high; slot++) {
+        if (claims->titles[slot] == TITLE_KEYS)
+            rival = claims->heirs[slot];
+        title_offer(claims, slot, index, TITLE_KEYS);
+    }
+    titles_offer(claims, first, last, index, TITLE_RANGE);
+    return rival;
 }
 
 static void keys_offer(struct claims *claims, struct survey *s, unsigned index,
                        const struct hash_slot_set *unclaimed)
 {
     struct member *m = &s->members[index];
+    struct hash_slot_set wanted = {0}, filled = {0};
     struct node_list view;
     if (!member_shows(m, "role", "master") || !member_view(m, &view))
         return;
+    /* The keys of an open slot may be outdated, and no keys outweigh the config epochs. */
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        if (hash_slot_set_has(unclaimed, slot) && !node_list_has(view.importing, slot) &&
+            claims->titles[slot] != TITLE_ROLLED_BACK)
+            hash_slot_set_add(&wanted, slot, slot);
+    node_list_free(&view);
+    if (!keys_search(m, &wanted, &filled)) {
+        tool_print("The search for keys in unclaimed slots has failed: %s", m->client.error);
+        claims->uncertain = true;
+    }
+    client_close(&m->client);
     for (unsigned first = 0, last; hash_slot_set_next_range(unclaimed, &first, &last);
          first = last + 1) {
-        if (member_key_count(m) > 0)
-            range_offer(claims, m, index, &view, first, last);
+        unsigned rival = range_offer(claims, index, &filled, first, last);
+        if (rival != NODE_NONE) {
+            tool_print("%s and %s both have keys in the same part of the slots %u-%u.",
+                       s->members[rival].client.name, m->client.name, first, last);
+            claims->uncertain = true;
+        }
         /* A new cluster has no slots either, but it has no site role. Nor has an arbiter. */
         if (last - first + 1 == SLOTS && member_has(m, "site_role"))
             titles_offer(claims, first, last, index, TITLE_LISTED);
     }
-    client_close(&m->client);
-    node_list_free(&view);
 }
 
 static void ranges_command_print(const struct tool_client *c, const char *command,
@@ -194,17 +276,31 @@ static bool claim_print(const struct claims *claims, struct survey *s, unsigned 
     return true;
 }
 
+static void uncertainty_print(const struct hash_slot_set *unclaimed)
+{
+    char *ranges = slot_ranges_text(unclaimed, ",-");
+    tool_print("No node claims the slots %s, and diagnose cannot tell which primary has their "
+               "latest data.\n"
+               "  Next:  save each primary's keys with 'redis-cli --rdb', and compare them. On the "
+               "primary that shall serve a range, run CLUSTER DELSLOTSRANGE if it lists an owner, "
+               "CLUSTER ADDSLOTSRANGE, and without sync-replication, CLUSTER BUMPEPOCH.\n"
+               "  Loses: the other primaries' keys in that range.",
+               ranges + 1);
+    free(ranges);
+}
+
 bool forgotten_slots_advise(struct survey *s)
 {
     struct claims claims = {0};
-    struct hash_slot_set unclaimed = claims_read(&claims, s);
+    const struct hash_slot_set unclaimed = unclaimed_confirm(&claims, s);
     if (hash_slot_set_ranges(&unclaimed) == 0)
         return false;
-    /* The views are from different moments, between which a slot may have moved. */
-    tool_sleep_ms(HANDOVER_MS);
-    unclaimed = claims_read(&claims, s);
     for (unsigned i = 0; i < s->list.count; i++)
         keys_offer(&claims, s, i, &unclaimed);
+    if (claims.uncertain) {
+        uncertainty_print(&unclaimed);
+        return true;
+    }
     bool advised = false;
     for (unsigned i = 0; i < s->list.count; i++)
         advised |= claim_print(&claims, s, i);
@@ -229,7 +325,8 @@ static struct hash_slot_set settled_slots_read(struct survey *s)
     return settled;
 }
 
-/* Prints a shell command that sends a command, with %s for the slot, once for each slot. */
+/* Prints a shell command that sends a command, with {} for the slot, once for each slot. redis-cli
+ * ignores -e for commands on its standard input. */
 static void each_slot_print(const struct tool_client *c, const char *command,
                             const struct hash_slot_set *slots)
 {
@@ -241,8 +338,8 @@ static void each_slot_print(const struct tool_client *c, const char *command,
         else
             text_printf(&words, " $(seq %u %u)", first, last);
     }
-    tool_print("    printf '%s\\n'%s | redis-cli -h %s -p %u", command, words.data, c->host,
-               c->port);
+    tool_print("    printf '%%s\\n'%s | xargs -I{} redis-cli -h %s -p %u -e %s", words.data,
+               c->host, c->port, command);
     free(words.data);
 }
 
@@ -264,21 +361,21 @@ static void closing_print(const struct survey *s, unsigned index, const struct h
     if (writes) {
         tool_print(REDIS_CLI "--rdb BACKUP-%lld-%.8s.rdb", c->host, c->port, (long long)time(NULL),
                    s->list.nodes[index].id);
-        each_slot_print(c, "CLUSTER FLUSHSLOT %s", slots);
+        each_slot_print(c, "CLUSTER FLUSHSLOT {}", slots);
     }
-    each_slot_print(c, "CLUSTER SETSLOT %s STABLE", slots);
+    each_slot_print(c, "CLUSTER SETSLOT {} STABLE", slots);
     if (writes)
         tool_print(
             "  Loses: nothing that the slots' owners have. The file keeps the deleted keys.");
 }
 
-void stray_keys_advise(struct survey *s)
+bool stray_keys_advise(struct survey *s)
 {
-    bool any_open = false;
+    bool any_open = false, advised = false;
     for (unsigned i = 0; i < s->list.count; i++)
         any_open |= s->members[i].has_open_slot;
     if (!any_open)
-        return;
+        return false;
     const struct hash_slot_set settled = settled_slots_read(s);
     for (unsigned i = 0; i < s->list.count; i++) {
         struct hash_slot_set strays = {0};
@@ -289,7 +386,10 @@ void stray_keys_advise(struct survey *s)
             if (node_list_has(view.importing, slot) && hash_slot_set_has(&settled, slot))
                 hash_slot_set_add(&strays, slot, slot);
         node_list_free(&view);
-        if (hash_slot_set_ranges(&strays) > 0)
-            closing_print(s, i, &strays);
+        if (hash_slot_set_ranges(&strays) == 0)
+            continue;
+        closing_print(s, i, &strays);
+        advised = true;
     }
+    return advised;
 }

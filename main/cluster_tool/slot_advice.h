@@ -5,7 +5,15 @@
 #include "slot_moves.h"
 #include "tool_inspect.h"
 
-#define REDIS_CLI "    redis-cli -h %s -p %u "
+/* Without -e, redis-cli exits 0 after an error reply. */
+#define REDIS_CLI "    redis-cli -h %s -p %u -e "
+
+struct shell_word {
+    char text[CLIENT_NAME_SIZE + 2];
+};
+
+/* Returns HOST:PORT for a printed command. A shell would take [IPv6]:PORT for a pattern. */
+struct shell_word shell_address(const char *name);
 
 /* Returns the ranges as text, in which each number follows its separator, or NULL for an empty set.
  * The caller frees it. */
@@ -15,9 +23,11 @@ char *slot_ranges_text(const struct hash_slot_set *slots, const char separators[
  * command line may be a host name, or a loopback address. */
 struct tool_client member_announced(const struct survey *s, const struct member *m);
 
-/* Prints the commands that give a primary the slots that it has forgotten, if there is one. Returns
- * true in that case: the slots need no recovery from another copy. */
+/* Returns true after printing the slots that no member claims, if the list has an owner for any. */
+bool disowned_slots_report(struct survey *s);
+/* Prints the commands that give a primary the slots that it has forgotten, or why that primary is
+ * uncertain. Returns true in both cases: the slots need no recovery from another copy. */
 bool forgotten_slots_advise(struct survey *s);
 /* Prints the commands that close the slots which a node imports, although their owner serves them
- * and is not migrating them. */
-void stray_keys_advise(struct survey *s);
+ * and is not migrating them. Returns false if there are none. */
+bool stray_keys_advise(struct survey *s);

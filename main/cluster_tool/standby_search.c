@@ -32,6 +32,7 @@ static void peer_add(struct standbys *found, const struct member *peer)
     struct found_standby *standby = found->list, *end = found->list + found->count;
     while (standby < end && !member_shows(peer, "site_id", standby->id))
         standby++;
+    standby->has_saved |= member_number(peer, "site_saved_copies") > 0;
     if (standby < end && standby->rank >= peer_rank(peer))
         return;
     found->count += standby == end;

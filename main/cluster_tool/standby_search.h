@@ -9,6 +9,7 @@ struct found_standby {
     char id[NODE_ID_SIZE];
     bool halted, current;
     bool has_lost_data; /* it has halted because the active site has lost data */
+    bool has_saved;     /* it has saved a copy, and so may have followed a loss */
     uint64_t rank;      /* as a copy to recover from; 0 unless its role is standby or halted */
 };
 

@@ -1,5 +1,6 @@
 #include "tool_check.h"
 #include <string.h>
+#include "slot_advice.h"
 
 static const char *risk_summary(struct domain_risk risk)
 {
@@ -109,7 +110,7 @@ static void exposure_print(const struct survey *s)
                        m->client.name);
 }
 
-static enum tool_outcome map_report(const struct survey *s, const struct domain_map *map)
+static enum tool_outcome map_report(struct survey *s, const struct domain_map *map)
 {
     unsigned unowned = 0;
     for (unsigned slot = 0; slot < SLOTS; slot++)
@@ -132,7 +133,8 @@ static enum tool_outcome map_report(const struct survey *s, const struct domain_
     }
     if (unowned > 0)
         tool_print("%u slots have no owner.", unowned);
-    if (!survives || unowned > 0)
+    bool has_disowned = disowned_slots_report(s);
+    if (!survives || unowned > 0 || has_disowned)
         return TOOL_AT_RISK;
     tool_print("The cluster survives the loss of any one failure domain.");
     return TOOL_DONE;

@@ -339,6 +339,25 @@ static bool site_report(const struct survey *s)
     return !member_shows(m, "site_role", "standby") || !member_shows(m, "site_promotable", "1");
 }
 
+/* Returns true if this site is a standby of one that is not active. The nodes report that, so the
+ * tool need not reach the other site. */
+static bool inactive_source_report(const struct survey *s)
+{
+    for (const struct member *m = s->members; m < s->members + s->list.count; m++) {
+        if (!strstr(member_field(m, "site_error"), "its site is not active"))
+            continue;
+        tool_print("The source of this standby is not active either: %s.\n"
+                   "  Next:  run site-status there. If another site is active, follow that one. "
+                   "After a restart with an outdated cluster-config-file, two sites can be "
+                   "standbys of each other, and diagnose cannot tell which has the latest data. "
+                   "Then back up both, compare them, run 'promote --force' at the better one, and "
+                   "'follow' at the other.",
+                   member_field(m, "site_error"));
+        return true;
+    }
+    return false;
+}
+
 /* Returns true if the formerly active site accepts writes too. */
 static bool rival_site_report(const struct survey *s, const struct standbys *standbys)
 {
@@ -350,7 +369,7 @@ static bool rival_site_report(const struct survey *s, const struct standbys *sta
         "cluster-config-file. To make it a standby of this site, stop its clients, and run:\n"
         "    slotwire cluster follow %s --source %s\n"
         "  Loses: the writes that only that site has. It saves them as diverged-*.rdb.",
-        standbys->rival, standbys->rival, source.name);
+        standbys->rival, shell_address(standbys->rival).text, shell_address(source.name).text);
     return true;
 }
 
@@ -385,6 +404,12 @@ static bool halt_report(const struct survey *s, const struct standbys *standbys)
     return false;
 }
 
+static void options_remind(const struct survey *s)
+{
+    if (s->tls || s->options->password)
+        tool_print("Add your options for TLS and authentication to each command.");
+}
+
 static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map)
 {
     unsigned stopped = rivals_report(s), unowned = SLOTS;
@@ -403,26 +428,29 @@ static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map
                    "ADDSLOTSRANGE.",
                    unowned, name_of(s, s->list.myself));
     bool has_forgotten = forgotten_slots_advise(s);
-    stray_keys_advise(s);
+    bool has_strays = stray_keys_advise(s);
     stopped += site_report(s);
     struct standbys standbys;
     standby_search(s, &standbys);
     stopped += rival_site_report(s, &standbys);
     if (stopped + unowned == 0 && !has_forgotten && !standbys_first_halted(&standbys)) {
-        if (successor_report(s, &standbys) || halt_report(s, &standbys))
+        if (has_strays)
+            options_remind(s);
+        if (inactive_source_report(s) || successor_report(s, &standbys) ||
+            halt_report(s, &standbys))
             return TOOL_AT_RISK;
         tool_print(
             "Every shard serves. To see whether the cluster survives a further loss, run check.");
         return TOOL_DONE;
     }
+    (void)inactive_source_report(s);
     for (const struct member *m = s->members; m < s->members + s->list.count; m++)
         if (member_has(m, "cluster_vote_obstacle"))
             tool_print("%s cannot vote: %s.", m->client.name,
                        member_field(m, "cluster_vote_obstacle"));
     if (!has_forgotten && !standbys.rival[0])
         recovery_advise(s, map, &standbys);
-    if (s->tls || s->options->password)
-        tool_print("Add your options for TLS and authentication to each command.");
+    options_remind(s);
     tool_print("Take one step, or run a list of commands to its end. Then run diagnose again.");
     return TOOL_AT_RISK;
 }

@@ -218,6 +218,8 @@ static bool view_read(struct survey *s, uint32_t index)
             s->list.owners[slot] = NODE_NONE;
             s->list.nodes[index].slots--;
         }
+        if (s->list.owners[slot] == index && view.owners[slot] != view.myself)
+            s->members[index].disowns_slot = true;
         /* The list may be from a node that has missed the claim. */
         if (is_member && s->list.owners[slot] == NODE_NONE && view.owners[slot] == view.myself) {
             s->list.owners[slot] = (uint16_t)index;

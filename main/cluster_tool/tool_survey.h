@@ -18,6 +18,7 @@ struct member {
     bool linked;           /* for check: some member has a link to it, and does not suspect it */
     bool warned;           /* the user has been told that it does not answer */
     bool has_open_slot;    /* for diagnose */
+    bool disowns_slot;     /* the list gives it a slot that its own view gives to another node */
     unsigned claim_end;    /* 1 + the last slot that it owns in its own view; 0: none */
     struct text report;    /* for member_field(); empty if it has not answered */
     uint64_t used_memory, maxmemory; /* the use that counts against the limit; 0 if unknown */

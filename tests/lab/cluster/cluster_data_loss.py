@@ -63,7 +63,15 @@ def stray_keys(owner, importer, directory):
         expect("IMPORTING", importer.call("CLUSTER", "SETSLOT", slot, "IMPORTING", owner.id()), b"OK")
         expect("SET", importer.pipeline([("ASKING",), ("SET", TAGS[slot], "stray-%d" % slot)]), [b"OK"] * 2)
     output = run("diagnose", owner, shows=["%r is importing the slots 300-302,400-400" % importer])
+    with open(os.path.join(directory, "password"), "w") as file:
+        file.write("any\n")
+    run("diagnose", owner, "--user", "default", "--pass-file", file.name, shows=["Add your options for TLS and authentication"])
     script = "\n".join(line for line in output.splitlines() if line.startswith("    "))
+    set_user = "ACL", "SETUSER", "default"
+    expect("ACL SETUSER", importer.call(*set_user, "-cluster|flushslot"), b"OK")
+    expect("the script fails", subprocess.run(["sh", "-ec", script], cwd=directory, timeout=60, check=False).returncode > 0, True)
+    expect("ACL SETUSER", importer.call(*set_user, "+@all"), b"OK")
+    expect("the slots stay open", importer.call("CLUSTER", "NODES").count(b"-<-"), len(slots))
     subprocess.run(["sh", "-ec", script], cwd=directory, timeout=60, check=True)
     check_clean(owner)
     path, = glob.glob(os.path.join(directory, "BACKUP-*.rdb"))

@@ -21,7 +21,7 @@ def filled(*directives):
 def recover(survivor, *texts):
     time.sleep(8)  # no automatic failover ends these outages
     output = run("diagnose", survivor, code=AT_RISK, shows=texts, timeout=())
-    for host, port, command in re.findall(r"redis-cli -h (\S+) -p (\d+) (.*)", output):
+    for host, port, command in re.findall(r"redis-cli -h (\S+) -p (\d+)(?: -e)? (.*)", output):
         expect(command, Node(host, int(port)).call(*command.split())[:2], b"OK")
     await_run("diagnose", survivor, shows=["Every shard serves"])
     expect("the data", survivor.call("GETSET", "key", "new"), b"kept")

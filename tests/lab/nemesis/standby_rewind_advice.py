@@ -62,11 +62,11 @@ def snapshot(node):
 def redis_cli(line):
     """Does what a shell would, which the simulator lacks. Returns the content of the file that the line writes, if any."""
     print("  %.3f %s" % (time.monotonic(), line), flush=True)
-    if loop := re.fullmatch(r"printf '(.*)\\n' (.*) \| redis-cli -h \S+ -p 6379", line):
-        for slot in sorted(slots_in(re.sub(r"\$\(seq (\d+) (\d+)\)", r"\1-\2", loop[2]))):
-            call(node_of(line), *(loop[1] % slot).split())
+    if loop := re.fullmatch(r"printf '%s\\n' (.*) \| xargs -I\{\} redis-cli -h \S+ -p 6379 -e (.*)", line):
+        for slot in sorted(slots_in(re.sub(r"\$\(seq (\d+) (\d+)\)", r"\1-\2", loop[1]))):
+            call(node_of(line), *loop[2].format(slot).split())
         return None
-    words = re.fullmatch(r"redis-cli -h \S+(?: -p 6379)? (.*)", line)[1].split()
+    words = re.fullmatch(r"redis-cli -h \S+(?: -p 6379)?(?: -e)? (.*)", line)[1].split()
     if words[0] == "--rdb":
         return snapshot(node_of(line))
     call(node_of(line), *words)

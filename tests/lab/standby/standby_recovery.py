@@ -104,9 +104,9 @@ def lost_shard():
             active.nodes.append(new)
         for step in steps:
             if step[:3] == ["redis-cli", "-h", "NEW"]:
-                await_reply(new, b"OK", *step[3:])
+                await_reply(new, b"OK", *step[4:])
             elif step[0] == "redis-cli":
-                await_reply(heir, b"OK", *step[5:])
+                await_reply(heir, b"OK", *step[6:])
             elif step[0] == "Wait":
                 await_site(standby, "role", "halted")
                 expect("the copy", standby.data(), data)
@@ -173,6 +173,8 @@ def forgotten_slots():
     data = cluster.data()
     run("reshard", a, "--to", b.host, "--slots", slot, "--yes")
     roll_back(b, state)
+    for node in a, b:
+        run("check", node, code=AT_RISK, shows=["No node claims the slots %d-%d" % (slot, slot)])
     for step in advice(cluster, "No node claims the slots %d-%d" % (slot, slot), "serve them from %r" % b):
         perform(step)
     await_run("diagnose", a)
@@ -218,6 +220,60 @@ def forgotten_neighbours():
         expect("the key %r" % key, cluster.nodes[key_slot(key) >= 8192].call("GET", key), b"1")
 
 
+def forgotten_database():
+    """The only keys of the unclaimed slots are not in database 0."""
+    cluster, = clusters((2, 0, "cluster-databases 4"))
+    a, b = cluster.nodes
+    slot = key_slot(b"a")
+    b.pipeline([("SELECT", 3), ("SET", "a", 1), ("SELECT", 0)])
+    for node in b, a:
+        ok(node, "CLUSTER", "DELSLOTS", slot)
+    ok(b, "ACL", "SETUSER", "default", "-select")
+    expect("the commands", advice(cluster, "cannot tell which primary", "NOPERM"), [])
+    ok(b, "ACL", "SETUSER", "default", "+@all")
+    for step in advice(cluster, "serve them from %r" % b):
+        perform(step)
+    await_run("diagnose", a)
+    expect("the key", b.pipeline([("SELECT", 3), ("GET", "a"), ("SELECT", 0)])[1], b"1")
+
+
+def rival_copies():
+    """Two primaries without slots have different keys in the same range."""
+    (a,), (b,) = (cluster.nodes for cluster in clusters((1, 0), (1, 0)))
+    for node, keys in (a, ("b", "a")), (b, ("c", "d")):
+        for key in keys:
+            ok(node, "SET", key, 1)
+        ok(node, "CLUSTER", "DELSLOTSRANGE", 0, 16383)
+    ok(a, "CLUSTER", "MEET", b.host, b.port)
+    time.sleep(3)
+    output = run("diagnose", a, code=AT_RISK, shows=["both have keys", "cannot tell which primary"])
+    expect("a list of commands", "\n    " in output, False)
+
+
+def rival_standbys():
+    """One standby has followed the loss for which the other has halted. Then the active site loses further slots."""
+    active, first, second = pair((2, 0), (1, 0), (1, 0))
+
+    def lose_write(node, key, *standbys):
+        ok(node, "SAVE")
+        time.sleep(2)
+        ok(node, "SET", key, "lost")
+        for site in standbys:
+            await_equal(active, site)
+        restart(active, node)
+        for site in standbys:
+            await_site(site, "role", "halted")
+
+    lose_write(active.nodes[1], "a", first, second)
+    run("follow", second.nodes[0], "--source", active.nodes[0])
+    lose_write(active.nodes[1], "{a}later", second)
+    expect("the commands", advice(active, "cannot tell which is better"), [])
+    run("promote", second.nodes[0], "--detach", "--yes")
+    for step in advice(active, "slotwire cluster backup %r" % first.nodes[0]):
+        perform(step)
+    expect("the lost write", active.nodes[1].call("GET", "a"), b"lost")
+
+
 def forgotten_failover():
     """The new primary restarts as a replica of the old one. One of them is then promoted, but without any slots."""
     cluster, = clusters((1, 1))
@@ -245,6 +301,23 @@ def forgotten_switchover():
         perform(step)
     await_equal(new, old)
     run("diagnose", new.nodes[0], timeout=())
+
+
+def mutual_standbys():
+    """The new site restarts as a standby of the old one."""
+    old, new = pair((1, 0), (1, 0))
+    state = new.nodes[0].file("nodes.conf").read_bytes()
+    run("switchover", new.nodes[0], "--yes")
+    new.load([("SET", "later", 1)])
+    data = new.data()
+    roll_back(new.nodes[0], state)
+    for site in old, new:
+        expect("the commands", advice(site, "standbys of each other"), [])
+    run("promote", new.nodes[0], "--force", "--accept-loss", "--yes")
+    run("follow", old.nodes[0], "--source", new.nodes[0])
+    for site in old, new:
+        expect("the data", site.data(), data)
+        run("diagnose", site.nodes[0], timeout=())
 
 
 def independent_copy():
@@ -320,5 +393,5 @@ def deleted_slot():
 
 
 run_cases(older_snapshot, lost_shard, given_away, forgotten_slots, forgotten_key_moves, forgotten_neighbours,
-          forgotten_failover, forgotten_switchover, independent_copy, some_slots, dead_reverse_link, every_slot,
-          own_site_only, deleted_slot)
+          forgotten_database, rival_copies, rival_standbys, forgotten_failover, forgotten_switchover, mutual_standbys,
+          independent_copy, some_slots, dead_reverse_link, every_slot, own_site_only, deleted_slot)
