@@ -153,8 +153,8 @@ static bool may_hide_relay(const struct site_evidence *e, const struct site_brea
            migration->time_ms - RELAY_MIN_MS > at->time_ms;
 }
 
-/* Judges a break that follows the position. If the slot has moved, a shard's files may be newer
- * than the position and still be older than the slot's arrival. */
+/* Judges a break that follows the position. If the slot has moved, a shard's files or its replica
+ * may be newer than the position and still be older than the slot's arrival. */
 static enum site_verdict break_judge(const struct site_evidence *e, const struct site_break *b,
                                      const struct site_position *at, bool moved)
 {
@@ -179,7 +179,7 @@ static enum site_verdict break_judge(const struct site_evidence *e, const struct
     case BREAK_FAILOVER:
         if (exceeds && !moved)
             return SITE_LOST;
-        if (b->kind == BREAK_FAILOVER && at->seal == FEED_SEAL_UNDATED)
+        if (b->kind == BREAK_FAILOVER && (moved || at->seal == FEED_SEAL_UNDATED))
             return SITE_UNPROVED;
         return is_linked && !exceeds ? SITE_CONTAINED : SITE_UNPROVED;
     default:

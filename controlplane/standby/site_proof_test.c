@@ -115,12 +115,13 @@ static void a_migrated_slot_needs_every_witness(void **state)
                      SITE_UNPROVED);
     EXPECT(SITE_LOST, C, MIGRATED FORK("snapshot", 55000, 0, 499, B, A));
     EXPECT(SITE_CONTAINED, C, MIGRATED FORK("snapshot", 55000, 0, 500, B, A));
-    EXPECT(SITE_CONTAINED, D, MIGRATED FORK("failover", 70000, 0, 9, D, C));
+    EXPECT(SITE_CONTAINED, C, MIGRATED FORK("failover", 55000, 0, 500, B, A));
     EXPECT(SITE_CONTAINED, C, START_OF_A OTHER_SHARD ARRIVAL("relayed", 52000));
     EXPECT(SITE_UNPROVED, C, START_OF_A OTHER_SHARD ARRIVAL("relayed", 52001));
     const struct site_evidence silent = {.replid = C, .complete = true, .lacks_node = true};
     assert_int_equal(judge_in(silent, MIGRATED, &position, 7), SITE_UNPROVED);
-    /* These files may be from before the slot's arrival. */
+    /* This replica and these files may be from before the slot's arrival. */
+    EXPECT(SITE_UNPROVED, D, MIGRATED FORK("failover", 70000, 0, 9, D, C));
     EXPECT(SITE_UNPROVED, D, MIGRATED FORK("snapshot", 70000, 55000, 9, D, C));
     EXPECT(SITE_UNPROVED, D, MIGRATED FORK("aof", 70000, 40000, 9, D, C));
 }

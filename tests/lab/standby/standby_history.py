@@ -300,6 +300,29 @@ def silent_relay():
         relay.start()
 
 
+def failover_after_migration():
+    """During an outage, a slot moves to a shard whose replica never receives its keys, and that replica is promoted."""
+    active, standby = pair((2, 1, "migrate-replica-timeout 0"), (1, 0, "rdbcompression no"))
+    source, target, _, replica = active.nodes
+    ok(active, "SET", "{b}precious", "only in the copy")  # in slot 3300
+    await_equal(active, standby)
+    time.sleep(1)
+    with link_down(active, standby):
+        ok(replica, "CONFIG", "SET", "masteruser", "unknown", "masterauth", "wrong")
+        target.call("CLIENT", "KILL", "TYPE", "replica")
+        ok(target, "CLUSTER", "SETSLOT", 3300, "IMPORTING", source.id())  # an atomic migration would wait for the replica
+        ok(source, "CLUSTER", "SETSLOT", 3300, "MIGRATING", target.id())
+        ok(source, "MIGRATE", target.host, target.port, "", 0, 5000, "KEYS", *source.call("CLUSTER", "GETKEYSINSLOT", 3300, 99))
+        for node in target, source:
+            ok(node, "CLUSTER", "SETSLOT", 3300, "NODE", target.id())
+        time.sleep(2)
+        target.kill()
+        promote(replica, "TAKEOVER")
+        target.start()
+        all_ok(active.nodes)
+    expect_saved(active, standby)
+
+
 def change_slowly_copied(active, tag, value):
     active.load(("SET", "{%s}%d" % (tag, n), value * 1000) for n in range(300))
 
@@ -503,6 +526,6 @@ def snapshot_before_heartbeats():
 
 
 run_cases(replica_with_old_snapshot, aof_tails, failover_tails, replica_without_data, replaced_machines, saved_copies,
-          unproved_wipe, migrations, restart_after_migration, silent_relay, interrupted_reconciliation,
+          unproved_wipe, migrations, restart_after_migration, silent_relay, failover_after_migration, interrupted_reconciliation,
           restart_during_resynchronisation, idle_restarts, idle_restart_with_replica, gaps_between_stamps,
           loss_while_catching_up, stale_while_catching_up, snapshot_before_migration, snapshot_before_heartbeats)
