@@ -3,7 +3,15 @@
 #include <time.h>
 #include "slot_advice.h"
 
-/* Returns the reachable primary with the fewest keys, or NULL. One that is loading, or waits for a
+/* A node refuses to adopt slots that it believes to have another owner than the lost one. */
+static bool is_better_heir(const struct member *m, const struct member *than)
+{
+    if (m->disagrees != than->disagrees)
+        return than->disagrees;
+    return member_key_count(m) < member_key_count(than);
+}
+
+/* Returns the best reachable primary to adopt slots, or NULL. One that is loading, or waits for a
  * replica to replace it, refuses commands. */
 static const struct member *heir_choose(const struct survey *s)
 {
@@ -11,7 +19,7 @@ static const struct member *heir_choose(const struct survey *s)
     for (unsigned i = 0; i < s->list.count; i++)
         if (s->list.nodes[i].slots > 0 && member_shows(&s->members[i], "role", "master") &&
             !member_number(&s->members[i], "loading") &&
-            (!heir || member_key_count(&s->members[i]) < member_key_count(heir)))
+            (!heir || is_better_heir(&s->members[i], heir)))
             heir = &s->members[i];
     return heir;
 }

@@ -220,6 +220,10 @@ static bool view_read(struct survey *s, uint32_t index)
         }
         if (s->list.owners[slot] == index && view.owners[slot] != view.myself)
             s->members[index].disowns_slot = true;
+        unsigned listed = s->list.owners[slot], seen = view.owners[slot];
+        if (listed != NODE_NONE && seen != NODE_NONE &&
+            strcmp(s->list.nodes[listed].id, view.nodes[seen].id) != 0)
+            s->members[index].disagrees = true;
         /* The list may be from a node that has missed the claim. */
         if (is_member && s->list.owners[slot] == NODE_NONE && view.owners[slot] == view.myself) {
             s->list.owners[slot] = (uint16_t)index;

@@ -181,6 +181,25 @@ def forgotten_slots():
     expect("the data", cluster.data(), data)
 
 
+def forgotten_removal():
+    """An old nodes.conf gives slots to a node that has been removed. The primary with the fewest keys has another owner for them."""
+    cluster, = clusters((3, 0, "cluster-allow-replica-migration no"))
+    a, b, removed = cluster.nodes
+    name, state = removed.id(), a.file("nodes.conf").read_bytes()
+    ok(a, "SET", "{b}", 1)  # in slot 3300
+    run("reshard", a, "--to", a.host, "--slots", "10922-16383", "--yes")
+    cluster.nodes.pop().kill()
+    cluster.each("CLUSTER", "FORGET", name)
+    time.sleep(65)  # the nodes stop spreading the removal
+    roll_back(a, state)
+    await_run("diagnose", a, code=AT_RISK, shows=["CLUSTER FORGET"])
+    for step in advice(cluster, "To recover the slots 10922-16383 from a backup"):
+        if "redis-cli" in step:
+            perform(step)
+    all_ok(cluster.nodes)
+    removed.start()
+
+
 def forgotten_key_moves():
     """The second of two key-by-key moves does not change the target's epoch, so no epoch shows who has forgotten it."""
     cluster, = clusters((2, 0))
@@ -392,6 +411,7 @@ def deleted_slot():
         run(command, a, code=AT_RISK, shows=["1 slots have no owner"])
 
 
-run_cases(older_snapshot, lost_shard, given_away, forgotten_slots, forgotten_key_moves, forgotten_neighbours,
-          forgotten_database, rival_copies, rival_standbys, forgotten_failover, forgotten_switchover, mutual_standbys,
-          independent_copy, some_slots, dead_reverse_link, every_slot, own_site_only, deleted_slot)
+run_cases(older_snapshot, lost_shard, given_away, forgotten_slots, forgotten_removal, forgotten_key_moves,
+          forgotten_neighbours, forgotten_database, rival_copies, rival_standbys, forgotten_failover,
+          forgotten_switchover, mutual_standbys, independent_copy, some_slots, dead_reverse_link, every_slot, own_site_only,
+          deleted_slot)
