@@ -1,6 +1,7 @@
-/* Deterministic replacements for common/os/clock.c and common/memory/qsbr.c, for instruction counts. Time and
- * grace periods advance with the loop iterations of the single lcore. Timers and memory reclamation
- * therefore behave the same in every run, although callgrind is about 50 times slower. */
+/* Deterministic replacements for common/os/clock.c and common/memory/qsbr.c, for instruction
+ * counts. Time and grace periods advance with the loop iterations of the single lcore. Timers and
+ * memory reclamation therefore behave the same in every run, although callgrind is about 50 times
+ * slower. */
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>

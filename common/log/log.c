@@ -98,7 +98,8 @@ void log_follow(void)
         return;
     int fd = file_open(log_state.path);
     if (fd < 0 && !log_state.follow_failed)
-        log_warning("Cannot reopen the log file after it was moved or deleted: %s", strerror(errno));
+        log_warning("Cannot reopen the log file after it was moved or deleted: %s",
+                    strerror(errno));
     log_state.follow_failed = fd < 0;
     if (fd < 0)
         return;
@@ -221,7 +222,8 @@ entry_format(struct log_entry *entry, enum log_level level, const char *format, 
     va_end(args);
 }
 
-/* A line that the system logger does not accept is not retried, so that it cannot delay the file. */
+/* A line that the system logger does not accept is not retried, so that it cannot delay the file.
+ */
 static void syslog_write(const struct log_record *record)
 {
     if (!system_log_is_open() || system_log_send(record))

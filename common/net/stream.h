@@ -100,10 +100,10 @@ struct stream {
     const struct stream_user_ops *user_ops; /* set by the user on accept or connect */
     void *user;
     struct outbuf out;
-    uint8_t kind; /* enum stream_kind */
-    bool tls;     /* over that */
+    uint8_t kind;   /* enum stream_kind */
+    bool tls;       /* over that */
     bool throttled; /* for the transport's throttle() */
-    uint32_t own; /* the transport's, where padding would be */
+    uint32_t own;   /* the transport's, where padding would be */
 };
 
 static inline bool stream_classify(struct stream *s, enum traffic_class traffic)

@@ -1,5 +1,5 @@
-/* Time. State machines and data structures get it as an argument; the code that drives them reads it
- * here.
+/* Time. State machines and data structures get it as an argument; the code that drives them reads
+ * it here.
  *
  * now_us: monotonic microseconds since boot (timers, latencies, every interval). now_ms: the
  * node-wide wall clock in milliseconds since 1970 that decides expiry; the same for all lcores. It

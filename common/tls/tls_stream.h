@@ -1,6 +1,6 @@
-/* TLS as a stream (common/net/stream.h) layered on another stream, called below: TCP, a kernel socket
- * or memory. The user sees plaintext. OpenSSL performs the handshake and the cryptography; the
- * caller supplies the contexts (certificates, versions, ciphers).
+/* TLS as a stream (common/net/stream.h) layered on another stream, called below: TCP, a kernel
+ * socket or memory. The user sees plaintext. OpenSSL performs the handshake and the cryptography;
+ * the caller supplies the contexts (certificates, versions, ciphers).
  *
  * Owner: each lcore has one struct tls, and makes all calls. A handshake step takes up to a
  * millisecond, so it runs on a helper thread (tls_helpers.h), which owns the stream until it

@@ -15,7 +15,7 @@ struct standby_guard {
     bool has_silent_node;   /* any node has not answered during this attempt */
     uint64_t lost_since_us; /* 0: the last check has found no loss */
     uint64_t silent_since_us;
-    bool checked; /* while the site is halted: the lost slots have been recorded */
+    bool checked;               /* while the site is halted: the lost slots have been recorded */
     uint64_t saved[SLOTS / 64]; /* after GUARD_PASSES: the unproved slots that a file has */
 };
 

@@ -1,7 +1,7 @@
-/* Handles an lcore whose arena cannot grow (common/memory/reserve.h). The lcore sets WRITES_NO_MEMORY, so
- * that commands that add data get -OOM as they do at maxmemory, and serves all other commands from
- * the reserve arena. It returns to its own arena once that has free memory again or keys were
- * deleted. Both transitions are logged.
+/* Handles an lcore whose arena cannot grow (common/memory/reserve.h). The lcore sets
+ * WRITES_NO_MEMORY, so that commands that add data get -OOM as they do at maxmemory, and serves all
+ * other commands from the reserve arena. It returns to its own arena once that has free memory
+ * again or keys were deleted. Both transitions are logged.
  *
  * Owner: the lcore. A zeroed struct means that memory is not low. */
 #pragma once

@@ -1,6 +1,6 @@
 /* CUBIC shares a bottleneck with a model of Linux's CUBIC, and neither gets more than 60% of it.
- * This compares only window growth, in virtual time; bench/network/tcp_kernel_share/run.sh compares with a real
- * kernel.
+ * This compares only window growth, in virtual time; bench/network/tcp_kernel_share/run.sh compares
+ * with a real kernel.
  *
  * The model is defined as tcp_cc_newreno, so the linker omits the library's NewReno. */
 #include "test_cmocka.h"

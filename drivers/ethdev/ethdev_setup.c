@@ -30,7 +30,8 @@ static bool mac_choose(struct ethdev_port *port, const struct port_options *opti
     char text[160], host[HOST_NAME_MAX + 1];
     if (options->mac[0] != '\0' && !port_mac_parse(options->mac, port->info.mac)) {
         snprintf(err, PORT_ERROR_SIZE,
-                 "mac \"%.40s\": must be a unicast address such as 02:00:00:00:00:01", options->mac);
+                 "mac \"%.40s\": must be a unicast address such as 02:00:00:00:00:01",
+                 options->mac);
         return false;
     }
     if (options->mac[0] == '\0' && port->kind->own_mac) {

@@ -75,14 +75,14 @@ struct ethdev_port {
     const struct port_kind_info *kind;
     struct port_vlan vlan; /* id 0: none */
     uint16_t port_id;
-    bool plugged;     /* the device exists */
-    bool callbacks;   /* its events are registered */
-    bool mac_known;   /* info.mac is the node's: configured, derived, or the device's */
-    bool wakes;       /* the driver accepted receive interrupts */
-    bool promiscuous; /* frames for another MAC than the device's must arrive */
-    bool rss;         /* the device was asked for RSS under our key */
+    bool plugged;        /* the device exists */
+    bool callbacks;      /* its events are registered */
+    bool mac_known;      /* info.mac is the node's: configured, derived, or the device's */
+    bool wakes;          /* the driver accepted receive interrupts */
+    bool promiscuous;    /* frames for another MAC than the device's must arrive */
+    bool rss;            /* the device was asked for RSS under our key */
     bool large_segments; /* as in struct port_options */
-    bool rss_refused; /* and did not come up with it, or is not to be asked */
+    bool rss_refused;    /* and did not come up with it, or is not to be asked */
     bool interrupts_refused, offloads_refused; /* it started only without them */
     bool has_started;                          /* at least once, so others may read `info` */
     unsigned failed_restarts;                  /* consecutive ones */
@@ -110,7 +110,7 @@ struct ethdev_port {
     int control_fd; /* kernel interfaces: socket for flags and memberships, -1 */
     int link;       /* -1 unknown, else up or not; monitor thread and driver's thread, atomic */
     uint32_t link_speed_mbps, link_changes; /* as in struct port_link; atomic, like link */
-    bool cut;       /* af_packet cut a frame; w: lcores, r: monitor thread, atomic */
+    bool cut; /* af_packet cut a frame; w: lcores, r: monitor thread, atomic */
     bool cut_told;
     bool removed; /* the kernel interface or the device is gone; atomic */
     int queue_count;

@@ -149,10 +149,10 @@ struct port_link port_link_get(const struct port *port)
         return shared_port_link(port->shared);
     const struct ethdev_port *e = port->ethdev;
     bool up = __atomic_load_n(&e->link, __ATOMIC_RELAXED) > 0;
-    return (struct port_link){
-        .up = up,
-        .speed_mbps = up ? __atomic_load_n(&e->link_speed_mbps, __ATOMIC_RELAXED) : 0,
-        .changes = __atomic_load_n(&e->link_changes, __ATOMIC_RELAXED)};
+    return (struct port_link){.up = up,
+                              .speed_mbps =
+                                  up ? __atomic_load_n(&e->link_speed_mbps, __ATOMIC_RELAXED) : 0,
+                              .changes = __atomic_load_n(&e->link_changes, __ATOMIC_RELAXED)};
 }
 
 bool port_bond_get(const struct port *port, struct port_bond *bond)
@@ -200,11 +200,11 @@ struct port_health port_health_get(const struct port *port)
         return (struct port_health){0};
     const struct ethdev_port *e = port->ethdev;
     uint32_t refused = __atomic_load_n(&e->refused, __ATOMIC_RELAXED);
-    struct port_health health = {
-        .tx_stalls = __atomic_load_n(&e->tx_stalls, __ATOMIC_RELAXED),
-        .resets = __atomic_load_n(&e->resets, __ATOMIC_RELAXED),
-        .offload_fallbacks = (uint32_t)__builtin_popcount(refused),
-        .interrupt_fallbacks = __atomic_load_n(&e->interrupt_fallbacks, __ATOMIC_RELAXED)};
+    struct port_health health = {.tx_stalls = __atomic_load_n(&e->tx_stalls, __ATOMIC_RELAXED),
+                                 .resets = __atomic_load_n(&e->resets, __ATOMIC_RELAXED),
+                                 .offload_fallbacks = (uint32_t)__builtin_popcount(refused),
+                                 .interrupt_fallbacks =
+                                     __atomic_load_n(&e->interrupt_fallbacks, __ATOMIC_RELAXED)};
     offload_kinds_format(refused, health.offloads_refused);
     return health;
 }

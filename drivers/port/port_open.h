@@ -28,10 +28,10 @@ struct port_options {
     const char *mac;   /* "": the port's own; on TAP one derived from the name */
     const char *ip;    /* the node's: tells derived MACs apart; may be NULL */
     const char *ip6;   /* the node's: so that neighbours find it; may be NULL */
-    const char *floating_ip; /* others that it begins with, for the same; may be NULL */
-    uint16_t mtu;           /* at most: port_info.mtu is less where the device has less */
-    uint16_t vlan;          /* 0: none */
-    const uint8_t *rss_key; /* RSS_KEY_SIZE bytes */
+    const char *floating_ip;  /* others that it begins with, for the same; may be NULL */
+    uint16_t mtu;             /* at most: port_info.mtu is less where the device has less */
+    uint16_t vlan;            /* 0: none */
+    const uint8_t *rss_key;   /* RSS_KEY_SIZE bytes */
     struct networks networks; /* for their VLANs and multicast groups */
     /* Exchange TCP segments of up to 64 KB with a peer on the same machine (TAP, vhost,
      * virtio-user); they arrive as chains. Ignored with a fault, which applies to wire frames. */
@@ -81,7 +81,7 @@ enum port_member_state {
 struct port_member {
     const char *name;
     enum port_member_state state;
-    uint32_t speed_mbps; /* as in struct port_link */
+    uint32_t speed_mbps;             /* as in struct port_link */
     uint64_t rx_packets, tx_packets; /* sampled once a second */
 };
 

@@ -14,8 +14,8 @@ bool port_await(const struct port_spec *spec);
 bool port_is_in_use(const struct port_spec *spec);
 /* mtu: the one wanted. A socket path that a dead process left is removed. False: err. */
 bool port_probe(const struct port_spec *spec, uint16_t mtu, char err[PROBE_ERROR_SIZE]);
-/* Why DPDK cannot open a device that the node is to have for itself, with the commands that help; ""
- * when the machine shows no cause, and for other kinds of ports. memory_bytes and hugepages
+/* Why DPDK cannot open a device that the node is to have for itself, with the commands that help;
+ * "" when the machine shows no cause, and for other kinds of ports. memory_bytes and hugepages
  * describe EAL's memory. */
 void port_explain(const struct port_spec *spec, size_t memory_bytes, bool hugepages, char *text,
                   size_t size);

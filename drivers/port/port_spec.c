@@ -242,9 +242,8 @@ static bool single_parse(const char *text, struct port_spec *spec, char err[PORT
         size_t word = doctor_argument_len(p + 1);
         if (!option_parse(spec, slice_from(p + 1, word)))
             return spec_fail(err, text,
-                             kinds[spec->kind].vdev == NULL
-                                 ? "driver arguments must be key=value"
-                                 : "invalid option for this port type");
+                             kinds[spec->kind].vdev == NULL ? "driver arguments must be key=value"
+                                                            : "invalid option for this port type");
         p += 1 + word;
     }
     return true;

@@ -212,12 +212,8 @@ static void test_bad_bond(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_good),
-        cmocka_unit_test(test_bad),
-        cmocka_unit_test(test_bond),
-        cmocka_unit_test(test_bad_bond),
-        cmocka_unit_test(test_mac),
-        cmocka_unit_test(test_devargs),
+        cmocka_unit_test(test_good),     cmocka_unit_test(test_bad), cmocka_unit_test(test_bond),
+        cmocka_unit_test(test_bad_bond), cmocka_unit_test(test_mac), cmocka_unit_test(test_devargs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

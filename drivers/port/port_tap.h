@@ -13,9 +13,9 @@ struct rte_mbuf;
 struct rte_mempool;
 struct tap_buffer;
 
-/* A large TCP segment is received into one of these buffers of 64 KB, and passed on as a single mbuf
- * with an external buffer, which any lcore may free. The last buffer is never passed on: while all
- * others are in use, segments are copied from it into chains of ordinary mbufs. */
+/* A large TCP segment is received into one of these buffers of 64 KB, and passed on as a single
+ * mbuf with an external buffer, which any lcore may free. The last buffer is never passed on: while
+ * all others are in use, segments are copied from it into chains of ordinary mbufs. */
 #define TAP_RX_BUFFERS 17
 /* A receive burst ends at this size, which takes some 30 us to read. */
 #define TAP_RX_BURST_BYTES (128u << 10)

@@ -8,8 +8,7 @@ static void report_port(const struct port_info *info, const struct port_queue *q
     fprintf(out, "port %s: driver %s, MAC %02x:%02x:%02x:%02x:%02x:%02x, MTU %u, link %s\n",
             info->name, info->driver, m[0], m[1], m[2], m[3], m[4], m[5], info->mtu,
             queue->link_up ? "up" : "down");
-    fprintf(out, "queues: %u RX, %u TX; flow steering: %s\n", info->queue_count,
-            info->queue_count,
+    fprintf(out, "queues: %u RX, %u TX; flow steering: %s\n", info->queue_count, info->queue_count,
             info->queue_count == 1         ? "none (single queue)"
             : info->caps & PORT_RX_STEERED ? "RSS"
                                            : "software");
@@ -22,16 +21,15 @@ static void report_port(const struct port_info *info, const struct port_queue *q
 
 static void report_offloads(uint32_t caps, FILE *out)
 {
-    fprintf(
-        out,
-        "offloads: checksums in %s, segmentation %s, multi-segment TX %s, scattered RX %s, RSS "
-        "hash in %s\n",
-        caps & PORT_TX_CHECKSUM ? "the port" : "software",
-        caps & PORT_TX_TSO   ? "by TSO"
-        : caps & PORT_TX_GSO ? "by GSO"
-                             : "by TCP",
-        caps & PORT_TX_MULTI_SEG ? "on" : "off",
-        caps & PORT_RX_SCATTER ? "on" : "off", caps & PORT_RX_HASH ? "the port" : "software");
+    fprintf(out,
+            "offloads: checksums in %s, segmentation %s, multi-segment TX %s, scattered RX %s, RSS "
+            "hash in %s\n",
+            caps & PORT_TX_CHECKSUM ? "the port" : "software",
+            caps & PORT_TX_TSO   ? "by TSO"
+            : caps & PORT_TX_GSO ? "by GSO"
+                                 : "by TCP",
+            caps & PORT_TX_MULTI_SEG ? "on" : "off", caps & PORT_RX_SCATTER ? "on" : "off",
+            caps & PORT_RX_HASH ? "the port" : "software");
 }
 
 static void report_memory(const struct eal *eal, FILE *out)

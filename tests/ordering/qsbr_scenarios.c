@@ -1,5 +1,5 @@
-/* Polled grace periods (common/memory/qsbr.c), and the holds on pub/sub channels that extend them. The
- * model's threads share their thread-local variables, so each scenario has one reader. */
+/* Polled grace periods (common/memory/qsbr.c), and the holds on pub/sub channels that extend them.
+ * The model's threads share their thread-local variables, so each scenario has one reader. */
 #include "qsbr.h"
 #include <stdlib.h>
 #include <urcu/urcu-qsbr.h>

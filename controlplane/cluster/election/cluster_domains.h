@@ -1,5 +1,5 @@
-/* The failure domains (common/cluster/failure_domains.h) as this node sees them. A cluster in which no node
- * has an availability-zone has none. Thread: that of cluster_step(). */
+/* The failure domains (common/cluster/failure_domains.h) as this node sees them. A cluster in which
+ * no node has an availability-zone has none. Thread: that of cluster_step(). */
 #pragma once
 #include "cluster_core.h"
 #include "failure_domains.h"

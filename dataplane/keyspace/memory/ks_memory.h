@@ -22,7 +22,7 @@ void ks_mem_attach(unsigned index);
  * of its time otherwise. */
 void ks_mem_attach_bulk(unsigned turn);
 
-/* An lcore's arena leaves RESERVE_DATA_HEADROOM to the rest of the process (common/memory/reserve.h).
+/* An lcore's arena leaves RESERVE_DATA_HEADROOM to the rest of the process (reserve.h).
  * Returns how often an arena was not allowed to grow. Relaxed: it only prompts a probe. */
 extern _Atomic(uint32_t) ks_mem_refused;
 static inline uint32_t ks_mem_refusals(void)

@@ -2,8 +2,8 @@
  * can look at it, then freed in pieces by the lcore that unlinked it. Inside keyspace/ only.
  *
  * Items collect in a batch. A full batch, or on idle a partial one, gets a grace period of its own
- * (common/memory/qsbr.h) and joins a FIFO; batches whose period has passed are freed item by item. Nothing
- * here is shared between lcores but the sum of bytes. */
+ * (common/memory/qsbr.h) and joins a FIFO; batches whose period has passed are freed item by item.
+ * Nothing here is shared between lcores but the sum of bytes. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
