@@ -22,7 +22,11 @@ printf '%s\n' \
   dataplane/exec/statistics/stats.c dataplane/exec/statistics/slot_stats.c dataplane/exec/gate/gate_policy.c \
   dataplane/scripts/script_*.c dataplane/commands/scripts/eval.c dataplane/commands/scripts/script_*.c \
   dataplane/types/hash/hash.c dataplane/types/encodings/listpack*.c dataplane/types/object.c dataplane/types/zset/zset*.c \
-  dataplane/types/encodings/dict*.c \
+  dataplane/types/encodings/dict*.c dataplane/types/list/list.c dataplane/types/list/quicklist.c \
+  dataplane/types/list/quicklist_nodes.c dataplane/types/stream/xstream.c dataplane/types/stream/xstream_node.c \
+  dataplane/commands/strings/string_edit.c dataplane/commands/lists/list.c \
+  dataplane/commands/streams/stream.c dataplane/commands/streams/stream_args.c \
+  dataplane/commands/streams/stream_says.c dataplane/commands/streams/stream_trim.c \
   dataplane/commands/strings/string.c dataplane/commands/strings/string_value.c dataplane/commands/hashes/hash.c \
   dataplane/commands/keys/expire.c dataplane/commands/keys/generic.c dataplane/commands/zsets/zset.c \
   dataplane/commands/zsets/zset_range_cmd.c dataplane/commands/sessions/pubsub.c \

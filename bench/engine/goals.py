@@ -27,7 +27,7 @@ GOAL_ROWS = {
 }
 ROWS = GOAL_ROWS | {name: ["--workload", name, *UNREACHED] for name in (
     "get", "hot-get", "hot-hget", "hot-zscore", "hot-zrange", "hot-incr", "publish", "spublish",
-    "big-hash", "big-hash-mixed", "big-zset", "big-zset-mixed")}
+    "hot-set", "hot-lpush", "hot-zadd", "hot-xadd", "big-hash", "big-hash-mixed", "big-zset", "big-zset-mixed")}
 ONE, TWO, APART = SIZES = [engine.Size(1, 0, 16), engine.Size(2, 0, 16), engine.Size(2, 0, 16, apart=True)]
 
 

@@ -21,9 +21,10 @@
 #
 # Workloads whose replies are verified (16 connections per lcore, pipeline depth 32):
 #   --workload NAME        replace --mix with get, set, incr, sessions, mget, cache-aside, inserts, memtier, ycsb-a or ycsb-b,
-#                          as in scripts/bench workloads; script (INCR of its key); hot-get, hot-hget, hot-zscore, hot-zrange
-#                          or hot-incr (one key); big-hash or big-zset (reads of one key with 5,000 elements; with the suffix
-#                          -mixed, 1% are writes); publish or spublish (one subscriber per lcore)
+#                          as in scripts/bench workloads; script (INCR of its key); hot-get, hot-hget, hot-zscore, hot-zrange,
+#                          hot-incr, hot-set, hot-lpush, hot-zadd or hot-xadd (one key; 1% of hot-lpush is LTRIM); big-hash or
+#                          big-zset (reads of one key with 5,000 elements; with the suffix -mixed, 1% are writes); publish or
+#                          spublish (one subscriber per lcore)
 #   --maxmemory SIZE       memory limit, also for --mix; the default is 128mb for cache-aside and inserts, otherwise none
 #   --policy allkeys-lru   eviction policy, if there is a limit
 #

@@ -8,6 +8,7 @@
 #define RECORD_FIELDS 10
 #define HOT_FIELDS 8
 #define LARGE_ELEMENTS 5000
+#define PUSHES_PER_TRIM 100
 #define SCRIPT "return redis.call('INCR',KEYS[1])"
 #define MGET_KEYS 10
 #define MGET_GROUP 100 /* keys per hash tag */
@@ -503,6 +504,47 @@ static void run_hot_incr(struct workload *w, struct connection *c)
     send_incr(w, c, 0);
 }
 
+static void run_hot_set(struct workload *w, struct connection *c)
+{
+    send_set(w, c, 0);
+}
+
+static void run_hot_lpush(struct workload *w, struct connection *c)
+{
+    if (random_below(w, PUSHES_PER_TRIM) == 0) {
+        PUT(w, "*4\r\n$5\r\nLTRIM\r\n");
+        put_key(w, 0);
+        PUT(w, "$1\r\n0\r\n$3\r\n999\r\n");
+        expect(c, REPLY_OK, 0, 0);
+        return;
+    }
+    PUT(w, "*3\r\n$5\r\nLPUSH\r\n");
+    put_key(w, 0);
+    put_value(w, c->step);
+    expect(c, REPLY_COUNTER, 0, 0);
+}
+
+static void run_hot_zadd(struct workload *w, struct connection *c)
+{
+    PUT(w, "*4\r\n$4\r\nZADD\r\n");
+    put_key(w, 0);
+    PUT(w, "$3\r\n");
+    put_digits(w, 100 + random_below(w, 900), 3);
+    PUT(w, "\r\n");
+    put_field(w, random_below(w, HOT_FIELDS));
+    expect(c, REPLY_INTEGER, 0, 0);
+}
+
+static void run_hot_xadd(struct workload *w, struct connection *c)
+{
+    PUT(w, "*8\r\n$4\r\nXADD\r\n");
+    put_key(w, 0);
+    PUT(w, "$6\r\nMAXLEN\r\n$1\r\n~\r\n$4\r\n1000\r\n$1\r\n*\r\n");
+    put_field(w, 0);
+    put_value(w, c->step);
+    expect(c, REPLY_STREAM_ID, 0, 0);
+}
+
 /* Each part has one channel, to which its first connection subscribes. */
 static bool fill_subscriber(struct workload *w, struct connection *c)
 {
@@ -536,6 +578,10 @@ static const struct definition sharing_definitions[] = {
     {"hot-zscore", fill_hot_zset, run_hot_zscore, .keys = 100000},
     {"hot-zrange", fill_hot_zset, run_hot_zrange, .keys = 100000},
     {"hot-incr", fill_nothing, run_hot_incr, .keys = 100000},
+    {"hot-set", fill_hot_string, run_hot_set, .keys = 100000, .value_bytes = 32},
+    {"hot-lpush", fill_nothing, run_hot_lpush, .keys = 100000, .value_bytes = 24},
+    {"hot-zadd", fill_hot_zset, run_hot_zadd, .keys = 100000},
+    {"hot-xadd", fill_nothing, run_hot_xadd, .keys = 100000, .value_bytes = 24},
     {"big-hash", fill_large_hash, run_large_hash, .keys = LARGE_ELEMENTS, .value_bytes = 24},
     {"big-hash-mixed", fill_large_hash, run_large_hash, .keys = LARGE_ELEMENTS, .value_bytes = 24,
      .write_one_in = 100},

@@ -37,8 +37,8 @@ struct workload_counts {
 
 /* Returns the name of a cache workload, or NULL if index is past the last one. workload_new() also
  * accepts the workloads that load what lcores share: script, hot-get, hot-hget, hot-zscore,
- * hot-zrange, hot-incr, big-hash, big-hash-mixed, big-zset, big-zset-mixed, publish and spublish.
- * The last two require `parts`. */
+ * hot-zrange, hot-incr, hot-set, hot-lpush, hot-zadd, hot-xadd, big-hash, big-hash-mixed, big-zset,
+ * big-zset-mixed, publish and spublish. The last two require `parts`. */
 const char *workload_name(unsigned index);
 
 /* Starts in WORKLOAD_FILL. Returns NULL if the name is unknown, an option is out of range or memory

@@ -19,6 +19,7 @@ enum reply_kind {
     REPLY_SHA,     /* the SHA-1 of the script */
     REPLY_SCORE,   /* equal to count, which is one digit */
     REPLY_MEMBERS, /* an array of count members */
+    REPLY_STREAM_ID,
     REPLY_SUBSCRIBED,
     REPLY_MESSAGE, /* the value of key, on the channel that is named like the key */
 };

@@ -38,13 +38,29 @@ static void match_bulk(struct matcher *m, const uint8_t *bytes, uint32_t len)
     match(m, "\r\n", 2);
 }
 
+static void match_digits(struct matcher *m)
+{
+    while (m->status == MATCHED && m->at < m->end && *m->at >= '0' && *m->at <= '9')
+        m->at++;
+}
+
+static void match_stream_id(struct matcher *m)
+{
+    match(m, "$", 1);
+    match_digits(m);
+    match(m, "\r\n", 2);
+    match_digits(m);
+    match(m, "-", 1);
+    match_digits(m);
+    match(m, "\r\n", 2);
+}
+
 static void match_counter(struct matcher *m)
 {
     match(m, ":", 1);
     if (m->status == MATCHED && m->at < m->end && (*m->at < '1' || *m->at > '9'))
         m->status = WRONG;
-    while (m->at < m->end && *m->at >= '0' && *m->at <= '9')
-        m->at++;
+    match_digits(m);
     match(m, "\r\n", 2);
 }
 
@@ -94,6 +110,9 @@ static uint32_t match_reply(struct matcher *m, const struct workload *w, const s
         for (uint32_t i = 0; i < e->count; i++)
             match_bulk(m, NULL, FIELD_NAME_BYTES);
         return 1;
+    case REPLY_STREAM_ID:
+        match_stream_id(m);
+        return 0;
     case REPLY_SUBSCRIBED:
         match_push(m, w, "ssubscribe");
         match_line(m, ':', 1);
