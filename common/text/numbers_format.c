@@ -1,35 +1,60 @@
 #include "numbers.h"
+#include <endian.h>
 #include <math.h>
 #include <stdio.h>
 #include "charconv.h"
 #include "check.h"
 
-static size_t digit_count(uint64_t value)
+#define EIGHT_DIGITS 100000000u
+#define ZERO_CHARACTERS UINT64_C(0x3030303030303030)
+
+/* Returns the 8 digits of a value below EIGHT_DIGITS, one in each byte, with the first in the
+ * lowest. Each step halves all groups of digits; it divides by multiplying. */
+static inline uint64_t digits_spread(uint32_t value)
 {
-    /* A double holds each of these powers exactly. */
-    static const uint64_t least[] = {0,    1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,  1e8,  1e9,
-                                     1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18, 1e19};
-    unsigned bits = 64 - (unsigned)__builtin_clzll(value | 1);
-    size_t estimate = bits * 1233 / 4096; /* bits * log10(2) */
-    return estimate + (value >= least[estimate]);
+    uint64_t fours = value / 10000 | (uint64_t)(value % 10000) << 32;
+    uint64_t hundreds = fours * 10486 >> 20 & UINT64_C(0x0000007F0000007F);
+    uint64_t twos = hundreds | (fours - 100 * hundreds) << 16;
+    uint64_t tens = twos * 103 >> 10 & UINT64_C(0x000F000F000F000F);
+    return tens | (twos - 10 * tens) << 8;
+}
+
+/* Formats a value below EIGHT_DIGITS. The stores overlap, because branches on the exact length
+ * would often be mispredicted. */
+static inline size_t format_leading_digits(char *buf, uint32_t value)
+{
+    if (value < 1000) {
+        size_t tens_at = value >= 100, units_at = tens_at + (value >= 10);
+        buf[0] = (char)('0' + value / 100);
+        buf[tens_at] = (char)('0' + value / 10 % 10);
+        buf[units_at] = (char)('0' + value % 10);
+        return units_at + 1;
+    }
+    uint64_t digits = digits_spread(value), text = digits | ZERO_CHARACTERS;
+    size_t zeros = (size_t)__builtin_ctzll(digits) / 8, len = 8 - zeros;
+    uint32_t front = htole32((uint32_t)(text >> 8 * zeros)), back = htole32((uint32_t)(text >> 32));
+    memcpy(buf, &front, sizeof(front));
+    memcpy(buf + len - sizeof(back), &back, sizeof(back));
+    return len;
 }
 
 size_t format_u64(char *buf, uint64_t value)
 {
-    static const char pairs[] = "00010203040506070809101112131415161718192021222324"
-                                "25262728293031323334353637383940414243444546474849"
-                                "50515253545556575859606162636465666768697071727374"
-                                "75767778798081828384858687888990919293949596979899";
-    size_t len = digit_count(value);
-    for (char *at = buf + len; value >= 100; value /= 100) {
-        at -= 2;
-        memcpy(at, pairs + value % 100 * 2, 2);
+    if (value < EIGHT_DIGITS)
+        return format_leading_digits(buf, (uint32_t)value);
+    uint64_t high = value / EIGHT_DIGITS;
+    uint64_t low = htole64(digits_spread((uint32_t)(value % EIGHT_DIGITS)) | ZERO_CHARACTERS);
+    size_t len;
+    if (high < EIGHT_DIGITS) {
+        len = format_leading_digits(buf, (uint32_t)high);
+    } else {
+        uint64_t middle = htole64(digits_spread((uint32_t)(high % EIGHT_DIGITS)) | ZERO_CHARACTERS);
+        len = format_leading_digits(buf, (uint32_t)(high / EIGHT_DIGITS));
+        memcpy(buf + len, &middle, sizeof(middle));
+        len += sizeof(middle);
     }
-    /* One or two digits are left; a branch on that would often be mispredicted. */
-    bool two = value >= 10;
-    buf[0] = pairs[value * 2];
-    buf[two] = pairs[value * 2 + 1];
-    return len;
+    memcpy(buf + len, &low, sizeof(low));
+    return len + sizeof(low);
 }
 
 size_t format_i64(char *buf, int64_t value)
@@ -48,15 +73,43 @@ static size_t format_infinity(char *buf, bool negative)
     return len;
 }
 
+/* "%.17g" for a value from 0.001 to 10^15 that is no integer. Its fraction is a multiple of 2^-63,
+ * so one multiplication gives the exact decimals. Rounding never carries into another digit
+ * position, because 17 digits tell the value from each integer and power of ten. */
+static size_t format_17_digits(char *buf, double value)
+{
+    /* A double holds each of these powers exactly. */
+    static const uint64_t powers[] = {1,    1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,  1e8,  1e9,
+                                      1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18, 1e19};
+    const uint64_t half = UINT64_C(1) << 63;
+    int64_t integer = (int64_t)value;
+    uint64_t fraction = 2 * (uint64_t)(int64_t)((value - (double)integer) * 0x1p63);
+    size_t point = format_u64(buf, (uint64_t)integer);
+    uint64_t scale = powers[17 - point + (value < 1) + (value < 0.1) + (value < 0.01)];
+    unsigned __int128 product = (unsigned __int128)fraction * scale;
+    bool tie_goes_up = product >> 64 & 1;
+    uint64_t decimals = (uint64_t)((product + half - 1 + tie_goes_up) >> 64);
+    size_t len = point + format_u64(buf + point, scale + decimals);
+    buf[point] = '.'; /* replaces the 1 that has kept the leading zeros */
+    while (buf[len - 1] == '0')
+        len--;
+    return len;
+}
+
 size_t format_double(char *buf, double value)
 {
     if (isinf(value))
         return format_infinity(buf, value < 0);
-    /* Seventeen digits print every integer below 10^17 in full: the usual scores take the short
-     * way. Only the long way keeps the sign of -0. */
-    if (value > -1e15 && value < 1e15 && value == (double)(int64_t)value &&
-        (value != 0 || !signbit(value)))
+    /* Seventeen digits print every integer below 10^17 in full. Only the library keeps the sign of
+     * -0. */
+    bool is_moderate = fabs(value) < 1e15;
+    if (is_moderate && value == (double)(int64_t)value && (value != 0 || !signbit(value)))
         return format_i64(buf, (int64_t)value);
+    if (is_moderate && fabs(value) >= 1e-3) {
+        size_t sign_len = value < 0;
+        buf[0] = '-';
+        return sign_len + format_17_digits(buf + sign_len, fabs(value));
+    }
     return charconv_print(buf, DOUBLE_TEXT_SIZE, value, CHARCONV_GENERAL, 17);
 }
 

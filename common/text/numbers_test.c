@@ -89,6 +89,20 @@ static void test_digit_counts(void **state)
     }
 }
 
+/* Also checks that nothing is written after the digits. */
+static void test_integers_against_libc(void **state)
+{
+    struct rng rng;
+    rng_seed(&rng, 96);
+    for (uint64_t i = 0; i < 200000; i++) {
+        char got[NUMBER_TEXT_SIZE] = {0}, want[NUMBER_TEXT_SIZE] = {0};
+        uint64_t value = i < 20000 ? i * 10001 : rng_next(&rng) >> i % 64;
+        int len = snprintf(want, sizeof(want), "%llu", (unsigned long long)value);
+        assert_int_equal(format_u64(got, value), len);
+        assert_memory_equal(got, want, sizeof(got));
+    }
+}
+
 static void test_doubles_in(void **state)
 {
     double d;
@@ -456,6 +470,7 @@ int main(void)
         cmocka_unit_test(test_integers),
         cmocka_unit_test(test_unsigned),
         cmocka_unit_test(test_digit_counts),
+        cmocka_unit_test(test_integers_against_libc),
         cmocka_unit_test(test_doubles_in),
         cmocka_unit_test(test_doubles_out),
         cmocka_unit_test(test_long_doubles_out),
