@@ -1,9 +1,15 @@
 /* Runs a workload of the engine benchmark on simulated cores, and counts cache line transfers. It
  * takes the options of engine-bench, of which --workload is required; --requests is the number to
- * count on each lcore. Prints "requests COUNT NANOSECONDS", then the counts of lines.h. */
+ * count on each lcore. "--rate MILLIONS" may come first, and offers that many requests per second
+ * to the node (offered.h). Prints these lines, then the counts of lines.h:
+ *
+ *   requests COUNT NANOSECONDS
+ *   load BATCHES GRACE_PERIODS WAITED_NANOSECONDS
+ *   log BUNDLES UNMERGED_NANOSECONDS      (the second is summed over the bundles) */
 #include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/personality.h>
 #include <unistd.h>
 #include <jemalloc/jemalloc.h>
@@ -11,10 +17,15 @@
 #include "engine_node.h"
 #include "lines.h"
 #include "metrics.h"
+#include "offered.h"
+#include "qsbr.h"
+#include "repl_log.h"
 #include "rng.h"
 #include "thread_pointer.h"
 
 #define PACKET_BUFFERS 2048
+#define RATE_MIN 1e5 /* idle iterations take as long to simulate as busy ones */
+#define RATE_MAX 1e9
 #define START_TICKS (UINT64_C(100000000000) * TICKS_PER_NS)
 #define POLL_NS 10000      /* of the control thread */
 #define STAGGER_NS 100000  /* the lcores' clients start within this time, not in lockstep */
@@ -40,6 +51,17 @@ static struct engine_node node;
 static struct lcore_clients lcores[EAL_LCORES_MAX];
 static unsigned filled;
 static sem_t lent;
+static double rate; /* requests per second for the node; 0: as many as it takes */
+static uint64_t grace_periods, unmerged_ns;
+
+struct qsbr_grace *__real_qsbr_grace_begin(void);
+struct qsbr_grace *__wrap_qsbr_grace_begin(void);
+
+struct qsbr_grace *__wrap_qsbr_grace_begin(void)
+{
+    grace_periods++;
+    return __real_qsbr_grace_begin();
+}
 
 static void clients_idle(void *arg)
 {
@@ -52,7 +74,7 @@ static void clients_idle(void *arg)
         filled++;
     } else if (l->stage == CLIENTS_FILLED && core_self->now >= l->start) {
         l->stage = CLIENTS_RUNNING;
-        clients_workload_run(l->clients, UINT32_MAX);
+        offered_start(node.ports[l - lcores], rate / options.lcores);
     }
 }
 
@@ -74,6 +96,7 @@ static void lcores_start(void)
     for (unsigned i = 0; i < options.lcores; i++) {
         lcores[i].clients = engine_port_clients(node.ports[i]);
         lcores[i].start = UINT64_MAX;
+        offered_attach(node.ports[i]);
         eal_lcore_launch(&node.eal, (int)i, thread_lend, &lcores[i]);
         while (sem_wait(&lent) != 0)
             continue;
@@ -99,12 +122,22 @@ static uint64_t requests_executed(void)
     return sum;
 }
 
+/* Reads the log's fields directly, because instrumented functions would count as transfers. */
+static void unmerged_book(void)
+{
+    static uint64_t booked_ns;
+    const struct repl_log *log = node.node.repl_log;
+    unmerged_ns += (repl_log_taken(log) - atomic_load(&log->merged)) * (now_ns() - booked_ns);
+    booked_ns = now_ns();
+}
+
 /* One iteration of the control thread. */
 static void control_step(void)
 {
     static uint64_t requests, progress_ns;
     if (!engine_node_read_mail(&node))
         core_wait_ns(core_self, POLL_NS);
+    unmerged_book();
     if (progress_ns == 0 || requests != requests_executed())
         progress_ns = now_ns();
     requests = requests_executed();
@@ -138,11 +171,46 @@ static void addresses_fix(char **argv)
         execv(argv[0], argv);
 }
 
+static void counted_phase_run(void)
+{
+    uint64_t first = requests_executed(), start_ns = now_ns();
+    struct offered_counts before = offered_counts();
+    uint64_t bundles = repl_log_taken(node.node.repl_log);
+    grace_periods = unmerged_ns = 0;
+    lines_count();
+    phase_run(options.requests, 0);
+    uint64_t requests = requests_executed() - first;
+    struct offered_counts after = offered_counts();
+    printf("requests %lu %lu\n", requests, now_ns() - start_ns);
+    printf("load %lu %lu %lu\n", after.batches - before.batches, grace_periods,
+           after.waited_ns - before.waited_ns);
+    printf("log %lu %lu\n", repl_log_taken(node.node.repl_log) - bundles, unmerged_ns);
+    lines_print((uint32_t)(requests / REPORTED_ONE_IN));
+}
+
+/* Takes "--rate MILLIONS" from the front of the arguments. Returns false, with a message, if an
+ * option is invalid. */
+static bool options_parse(int argc, char **argv)
+{
+    if (argc > 2 && strcmp(argv[1], "--rate") == 0) {
+        char *end;
+        rate = strtod(argv[2], &end) * 1e6;
+        if (*end != '\0' || !(rate >= RATE_MIN && rate <= RATE_MAX)) {
+            fputs("contention-model: --rate must be between 0.1 and 1000\n", stderr);
+            return false;
+        }
+        argv[2] = argv[0];
+        argc -= 2;
+        argv += 2;
+    }
+    return engine_options_parse(argc, argv, &options);
+}
+
 int main(int argc, char **argv)
 {
     struct rng rng;
     addresses_fix(argv);
-    if (!engine_options_parse(argc, argv, &options))
+    if (!options_parse(argc, argv))
         return EXIT_FAILURE;
     if (options.workload.name == NULL) {
         fputs("contention-model: --workload is required\n", stderr);
@@ -166,12 +234,7 @@ int main(int argc, char **argv)
         lcores[i].start = core_self->now + rng_next(&rng) % (STAGGER_NS * TICKS_PER_NS);
     lines_track();
     phase_run(options.lcores > 32 ? WARM_REQUESTS_ABOVE_32_LCORES : WARM_REQUESTS, WARM_NS);
-    lines_count();
-    uint64_t first = requests_executed(), start_ns = now_ns();
-    phase_run(options.requests, 0);
-    uint64_t requests = requests_executed() - first;
-    printf("requests %lu %lu\n", requests, now_ns() - start_ns);
-    lines_print((uint32_t)(requests / REPORTED_ONE_IN));
+    counted_phase_run();
     /* The lcores' threads never return, so the node cannot be stopped. */
     eal_abandon();
     _exit(fflush(stdout) == 0 ? EXIT_SUCCESS : EXIT_FAILURE);

@@ -23,6 +23,7 @@ WORKLOADS = {
         "script", "hot-get", "hot-hget", "hot-zscore", "hot-zrange", "hot-incr", "publish", "spublish",
         "big-hash", "big-hash-mixed", "big-zset", "big-zset-mixed")},
 }
+OPEN_LOOP = ["--pipeline", "1", "--connections", "64"]  # the defaults with an offered rate
 CONTENDED = 0.01  # transfers per request above which a line counts as contended
 
 Access = tuple[int, str]  # the address of the code, and "read" or "write"
@@ -42,6 +43,11 @@ class Run:
     requests: int = 0
     nanoseconds: int = 0
     transfers: int = 0
+    batches: int = 0
+    grace_periods: int = 0
+    waited_ns: int = 0  # from arrival to reply, summed over the requests; only with an offered rate
+    bundles: int = 0
+    unmerged_ns: int = 0  # from opening to merging, summed over the bundles
     lines: list[Line] = field(default_factory=list)  # hottest first
     sites: Counter[Access] = field(default_factory=Counter)
 
@@ -49,6 +55,9 @@ class Run:
     def hottest(self) -> float:
         """Transfers of the hottest line per request."""
         return self.lines[0].transfers / self.requests if self.lines else 0
+
+    def per_second(self, count: float) -> float:
+        return count * 1e9 / self.nanoseconds
 
     @property
     def contended(self) -> float:
@@ -62,6 +71,10 @@ def parse(output: str) -> Run:
     for kind, *words in map(str.split, output.splitlines()):
         if kind == "requests":
             result.requests, result.nanoseconds = map(int, words)
+        elif kind == "load":
+            result.batches, result.grace_periods, result.waited_ns = map(int, words)
+        elif kind == "log":
+            result.bundles, result.unmerged_ns = map(int, words)
         elif kind == "transfers":
             result.transfers = int(words[0])
         elif kind == "site":
@@ -76,9 +89,11 @@ def parse(output: str) -> Run:
     return result
 
 
-def run(binary: str, workload: str, lcores: int, options: list[str]) -> Run:
-    """Later options override earlier ones. Few lcores get more requests each, so that the counts are as exact."""
-    command = [binary, *COMMON, *WORKLOADS[workload], "--lcores", str(lcores),
+def run(binary: str, workload: str, lcores: int, options: list[str], rate: float = 0) -> Run:
+    """Later options override earlier ones. Few lcores get more requests each, so that the counts are as exact.
+    A rate offers that many million requests per second to the node, instead of saturating it."""
+    offered = ["--rate", str(rate), *OPEN_LOOP] if rate else []
+    command = [binary, *offered, *COMMON, *WORKLOADS[workload], "--lcores", str(lcores),
                "--requests", str(max(2500, 40000 // lcores)), *options]
     done = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
     if done.returncode != 0:

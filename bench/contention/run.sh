@@ -9,6 +9,8 @@
 #                     spublish; all by default
 #   --lcores 32       a list of numbers from 1 to 62
 #   --lines 0         also print this many of the hottest lines, with the code that accesses them
+#   --rate MILLIONS   offer this many requests per second to the node, at random times, instead of saturating it; the
+#                     defaults become --pipeline 1 --connections 64
 #   --requests N      requests to count on each lcore
 #   --pipeline, --connections, --keys, --maxmemory, --policy, --sync   as in scripts/bench engine
 #
@@ -22,6 +24,12 @@
 #   contended        the part of them that exceeds 0.01 on each line
 #   hottest line     transfers of the line that has the most
 #   ns on an lcore   virtual time, including stalls and waits for other lcores
+# With --rate, these replace the last:
+#   million/s        requests that the node has served
+#   per batch        requests for each poll of the port that returned packets
+#   grace periods/s  RCU grace periods that the lcores have started
+#   latency us       mean time from a request's arrival to its reply
+#   log lag us       mean time from opening a bundle of the replication log until it is merged
 how=report options=()
 for word in "$@"; do
   case $word in
