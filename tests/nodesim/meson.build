@@ -19,7 +19,7 @@ simulated_os = static_library('simulated_os',
 
 nodesim_program = executable('nodesim',
   'churn.c', 'client.c', 'copies.c', 'faults.c', 'history.c', 'lists.c', 'main.c', 'operator.c', 'plan.c', 'scenario.c', 'traffic.c',
-  'durable.c', 'list_history.c', 'overdue.c', 'reconfigure.c', 'stored.c', 'votes.c',
+  'durable.c', 'hot_clients.c', 'hot_commands.c', 'hot_history.c', 'list_history.c', 'overdue.c', 'reconfigure.c', 'stored.c', 'votes.c',
   'audit.c', 'audit_traffic.c', 'invariants.c', 'secrets.c', 'world.c', '../../dataplane/testing/random_command.c',
   c_args: nodesim_args, export_dynamic: true, link_whole: simulated_os, include_directories: ['os', '../../dataplane/testing'],
   dependencies: [commands_dep, dependency('hiredis', include_type: 'system')])
@@ -31,6 +31,8 @@ nodesim_tests = {
   'seeds': ['--seeds', '10', '--episodes', '2'],
   'standalone': ['--seeds', '6', '--episodes', '2', '--with', 'replicated,commands,lcores,stalls,ttls,scripts,aof'],
   'power': ['--seeds', '30', '--episodes', '2', '--with', 'single,aof,always,power', '--without', 'all'],
+  'hot_keys': ['--seeds', '3', '--episodes', '1', '--with', 'hot,replicated,aof,always,power,stalls', '--without', 'all'],
+  'hot_keys_failover': ['--seeds', '2', '--episodes', '1', '--with', 'hot,site,sync,kill,stalls,tiny_slices', '--without', 'all'],
   'expiry': ['--seeds', '2', '--episodes', '0', '--with', 'single,ttls,slow_cpus', '--without', 'all'],
   'deletion': ['--seeds', '10', '--episodes', '2', '--with', 'single,aof,always,deletion,power', '--without', 'all'],
   'secret': ['--seeds', '4', '--episodes', '2', '--with', 'site,secret,kill,partition', '--without', 'audit,churn,commands,wild'],

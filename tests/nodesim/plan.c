@@ -44,6 +44,7 @@ static uint64_t features_draw(struct rng *rng, const struct plan_request *reques
     *(features & (BIT(F_cluster) | BIT(F_site)) ? &rare : &common) |= costly;
     features |= common & rng_next(rng);
     features &= ~(rare & rng_next(rng) & ~request->with);
+    features &= ~BIT(F_hot) | request->with;
     return features & ~(request->without & ~TOPOLOGIES);
 }
 
@@ -55,6 +56,8 @@ void plan_draw(const struct plan_request *request)
     plan.features = features_draw(&rng, request);
     if (!is_clustered())
         plan.features &= ~(BIT(F_sync) | BIT(F_readdress) | BIT(F_migration) | BIT(F_lose_domain));
+    if (has(hot)) /* its checks do not allow for evictions or half-failed transactions */
+        plan.features = (plan.features | BIT(F_lcores)) & ~(BIT(F_maxmemory) | BIT(F_allocations));
     if (!has(aof))
         plan.features &= ~BIT(F_always);
     uint64_t replicas = PICK(&rng, 0, 1, 1, 1, 2), site_shards = PICK(&rng, 1, 2, 2);

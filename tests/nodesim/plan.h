@@ -57,7 +57,9 @@
     X(written, "aof-write-before-reply yes, so that a kill excuses no loss") \
     X(secret, "the cluster secret is switched on, rotated and switched off") \
     X(churn, "collections grow and shrink, and frozen views are read slowly") \
-    X(deletion, "files are deleted or replaced under a running node")
+    X(deletion, "files are deleted or replaced under a running node") \
+    /* Only on request. */ \
+    X(hot, "many clients on several lcores use a few keys, with exact checks")
 // clang-format on
 
 #define FEATURE_ENUM(name, meaning) F_##name,
@@ -97,7 +99,8 @@ enum {
     RNG_LISTS,
     RNG_SECRETS,
     RNG_AUDIT,
-    RNG_CHURN
+    RNG_CHURN,
+    RNG_HOT
 };
 /* Appends the names of the features, separated by commas. */
 void features_print(struct text *to, uint64_t features);

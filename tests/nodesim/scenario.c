@@ -7,6 +7,7 @@
 #include "copies.h"
 #include "durable.h"
 #include "faults.h"
+#include "hot_clients.h"
 #include "lists.h"
 #include "overdue.h"
 #include "secrets.h"
@@ -18,6 +19,7 @@ void clients_rush(const struct server *n)
     lists_rush(n);
     traffic_rush();
     churn_rush();
+    hot_rush();
 }
 
 /* A later resync would hide that a replica has served another shard's data. */
@@ -171,10 +173,16 @@ static void episode_run(unsigned number)
         n->files_replaced = n->resynced = false;
         n->may_exit &= !node_is_running(n);
     }
+    if (has(hot)) {
+        hot_calm_run();
+        hot_start(&active, &clients);
+    }
     lists_start(&active, &clients);
     traffic_start(&active, &clients);
     churn_start(&active, &clients);
     sleep_ns(rng_below(&fault_rng, 300 * MS));
+    if (has(hot))
+        hot_rush_await();
     if (has(lose_domain) && rng_below(&fault_rng, 4) == 0)
         operator_lose_domain();
     else
@@ -185,6 +193,8 @@ static void episode_run(unsigned number)
         sleep_ns(10 * MS);
     service_await();
     lists_check();
+    if (has(hot))
+        hot_check();
     copies_check();
     copies_trim();
 }
