@@ -421,6 +421,16 @@ static void entries_added_set(struct call *c, struct xstream *s, int64_t count)
     }
 }
 
+/* XADD may reuse the IDs of deleted entries that are still pending, which CLAIM has written off. */
+static void deleted_ids_release(struct call *c, struct xstream *s)
+{
+    for (struct ordered_pos at = ordered_map_first(&s->groups); at.leaf; at = ordered_next(at)) {
+        struct xstream_group *g = ordered_row(at)->value;
+        ordered_map_ranks_forget(&g->pending);
+        call_pace(c, 1);
+    }
+}
+
 void cmd_xsetid(struct call *c)
 {
     struct aggregate a;
@@ -444,6 +454,8 @@ void cmd_xsetid(struct call *c)
                                               xstream_id_compare(args.id, args.max_deleted_id) < 0);
     if (restores && call_is_long(c, work_cost(object_mem_bytes(OBJ_STREAM, s))))
         return;
+    if (xstream_id_compare(args.id, s->last_id) < 0)
+        deleted_ids_release(c, s);
     s->last_id = args.id;
     if (args.entries_added != -1)
         entries_added_set(c, s, args.entries_added);

@@ -223,6 +223,8 @@ void reply_stream_id(struct reply *r, struct xstream_id id)
     reply_bulk(r, xstream_id_text(text, id));
 }
 
+#define REPLY_RUN_COST WORK_LIMIT(16, 1) /* between two yield points */
+
 static void reply_id_and_fields(struct call *c, const struct xstream_entry *e)
 {
     struct xstream_fields it;
@@ -230,10 +232,17 @@ static void reply_id_and_fields(struct call *c, const struct xstream_entry *e)
     reply_stream_id(c->reply, e->id);
     reply_array(c->reply, 2 * e->field_count);
     xstream_fields_init(&it, e);
-    while (xstream_fields_next(&it, &f)) {
-        reply_bulk(c->reply, f.name);
-        reply_bulk(c->reply, f.value);
-        call_pace(c, work_cost(f.name.len + f.value.len));
+    while (it.left > 0) {
+        struct reply_bulks bulks;
+        uint32_t cost = 0;
+        reply_bulks_begin(&bulks, c->reply);
+        while (cost < REPLY_RUN_COST && xstream_fields_next(&it, &f)) {
+            reply_bulks_add(&bulks, f.name);
+            reply_bulks_add(&bulks, f.value);
+            cost += work_cost(f.name.len + f.value.len);
+        }
+        reply_bulks_end(&bulks);
+        call_pace(c, cost);
     }
 }
 
@@ -271,19 +280,6 @@ uint64_t reply_stream_range(struct call *c, const struct xstream *s,
     }
     reply_defer_end(c->reply, &entries, '*', count);
     return count;
-}
-
-bool reply_stream_one(struct call *c, const struct xstream *s, struct xstream_id id)
-{
-    struct xstream_iter it;
-    struct xstream_entry e;
-    struct pace pace = call_pacer(c);
-    xstream_iter_init(&it, s, id, id, false);
-    it.pace = &pace;
-    if (!xstream_iter_next(&it, &e))
-        return false;
-    reply_stream_entry(c, &e);
-    return true;
 }
 
 void stream_change_failed(struct call *c, struct aggregate *a, const char *error)

@@ -64,8 +64,6 @@ struct stream_range {
 };
 uint64_t reply_stream_range(struct call *c, const struct xstream *s,
                             const struct stream_range *range);
-/* The entry id; false: there is none, and nothing was replied. */
-bool reply_stream_one(struct call *c, const struct xstream *s, struct xstream_id id);
 
 /* Replies with error instead of aggregate_close(). Frees a fresh stream, and accounts the memory of
  * an existing one, which a failed change may have altered. */

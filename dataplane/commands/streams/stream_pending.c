@@ -229,6 +229,7 @@ struct claimer {
     struct xstream_consumer *consumer;
     const struct claim_args *args;
     bool changed; /* the group */
+    struct xstream_finder finder;
 };
 
 /* The pending entry to be handed over; NULL: there is none, or *result says that memory is short.
@@ -250,12 +251,12 @@ static struct xstream_nack *claim_nack(struct call *c, struct claimer *by, struc
     return xstream_nack_assign(by->a->object, by->g, nack, id, by->consumer) ? nack : NULL;
 }
 
-/* An entry that is gone is pending no more. */
+/* Replies with the entry if it is claimed. An entry that is gone is pending no more. */
 static enum claimed claim_one(struct call *c, struct claimer *by, struct xstream_id id)
 {
-    struct pace pace = call_pacer(c);
+    struct xstream_entry e;
     enum claimed result;
-    if (!xstream_contains(by->a->object, id, &pace)) {
+    if (!xstream_find(&by->finder, id, &e)) {
         const struct xstream_nack *gone =
             repl_is_on(c->worker) ? xstream_nack_find(by->g, id) : NULL;
         if (gone && !gone->consumer) /* XCLAIM would need a consumer's name */
@@ -270,14 +271,16 @@ static enum claimed claim_one(struct call *c, struct claimer *by, struct xstream
     if (!nack)
         return result;
     by->consumer->active_ms = c->ks->now_ms;
-    nack->delivered_ms = by->args->delivered_ms;
-    if (nack->delivered_ms < by->g->oldest_ms)
-        by->g->oldest_ms = nack->delivered_ms;
+    xstream_nack_time_set(by->g, nack, id, by->args->delivered_ms);
     if (by->args->deliveries >= 0)
         nack->deliveries = (uint64_t)by->args->deliveries;
     else if (!by->args->just_id)
         xstream_nack_count(nack);
     stream_says_pending(c, by->a->key, by->g, id, nack);
+    if (by->args->just_id)
+        reply_stream_id(c->reply, id);
+    else
+        reply_stream_entry(c, &e);
     return CLAIMED;
 }
 
@@ -298,15 +301,6 @@ static void claimer_close(struct call *c, struct claimer *by)
     aggregate_close(c, by->a, by->changed);
 }
 
-static void reply_claimed(struct call *c, const struct xstream *s, struct xstream_id id,
-                          bool just_id)
-{
-    if (just_id)
-        reply_stream_id(c->reply, id);
-    else
-        reply_stream_one(c, s, id);
-}
-
 /* How many. */
 static uint64_t claim_all(struct call *c, struct claimer *by)
 {
@@ -318,10 +312,7 @@ static uint64_t claim_all(struct call *c, struct claimer *by)
         struct xstream_id id = XSTREAM_ID_ZERO;
         stream_id_parse(c->argv[i], 0, &id);
         result = claim_one(c, by, id);
-        if (result == CLAIMED) {
-            reply_claimed(c, by->a->object, id, by->args->just_id);
-            count++;
-        }
+        count += result == CLAIMED;
         call_pace(c, 4);
     }
     reply_defer_end(c->reply, &entries, '*', count);
@@ -340,7 +331,8 @@ void cmd_xclaim(struct call *c)
     bool advanced = xstream_id_compare(args.last_id, g->last_id) > 0;
     if (advanced)
         g->last_id = args.last_id;
-    struct claimer by = {&a, g, NULL, &args, advanced};
+    struct pace pace = call_pacer(c);
+    struct claimer by = {&a, g, NULL, &args, advanced, {.stream = a.object, .pace = &pace}};
     bool claimed = claim_all(c, &by) > 0;
     claimer_close(c, &by);
     if (advanced && !claimed)
@@ -406,7 +398,7 @@ static bool gone_reserve(struct autoclaim *w)
     return true;
 }
 
-/* Claims what may be claimed, into the reply. Positions do not survive a change, ids do. */
+/* Claims what may be claimed, into the reply. Positions do not survive a removal, ids do. */
 static void autoclaim_walk(struct call *c, struct autoclaim *w, struct claimer *by,
                            const struct autoclaim_args *args)
 {
@@ -420,12 +412,9 @@ static void autoclaim_walk(struct call *c, struct autoclaim *w, struct claimer *
             break;
         if (result == CLAIM_GONE)
             w->gone[w->gone_count++] = id;
-        if (result == CLAIMED)
-            reply_claimed(c, by->a->object, id, args->claim.just_id);
         w->claimed += result == CLAIMED;
         call_pace(c, 4);
-        at = xstream_id_increment(&id) ? ordered_map_seek(pending, xstream_key(id))
-                                       : (struct ordered_pos){NULL, 0};
+        at = result == CLAIM_GONE ? ordered_map_seek(pending, xstream_key(id)) : ordered_next(at);
     }
     w->next = at.leaf ? xstream_key_id(ordered_row(at)->key) : XSTREAM_ID_ZERO;
 }
@@ -478,7 +467,8 @@ void cmd_xautoclaim(struct call *c)
         return;
     if (call_is_long(c, stream_lookups_cost(a.object, autoclaim_visits(c, g, &args))))
         return;
-    struct claimer by = {&a, g, NULL, &args.claim, false};
+    struct pace pace = call_pacer(c);
+    struct claimer by = {&a, g, NULL, &args.claim, false, {.stream = a.object, .pace = &pace}};
     autoclaim(c, &by, &args);
     claimer_close(c, &by);
     call_says_nothing(c);

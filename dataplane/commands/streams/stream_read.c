@@ -27,9 +27,7 @@ struct read_from {
     struct xstream_id after;
     bool is_new; /* ">": what no consumer of the group has got yet */
     bool is_last; /* "+": the last entry */
-    /* With CLAIM: there is something to claim, from this one on. */
-    bool may_claim;
-    struct xstream_id claim_first;
+    bool may_claim; /* with CLAIM: there is something to claim */
 };
 
 static bool fail(struct call *c, const char *error)
@@ -185,8 +183,8 @@ static bool has_something(struct call *c, const struct read_args *r, const struc
         from->after = xstream_last_live(s, &pace);
         return xstream_id_decrement(&from->after);
     }
-    from->may_claim = r->claims && stream_reclaim_find(c, s, xstream_group_find(s, r->group),
-                                                       r->idle_ms, &from->claim_first);
+    from->may_claim =
+        r->claims && stream_reclaim_any(c, s, xstream_group_find(s, r->group), r->idle_ms);
     if (from->may_claim)
         return true;
     if (from->is_new)
@@ -201,20 +199,21 @@ static struct stream_range range_after(const struct read_args *r, struct xstream
     return range;
 }
 
-/* For consumer, in place of whom it was for. False: no memory. */
-static bool pend(struct call *c, struct xstream *s, struct xstream_group *g, struct xstream_id id,
-                 struct xstream_consumer *consumer)
+/* For consumer, in place of whom it was for. NULL: no memory. */
+static struct xstream_nack *pend(struct call *c, struct xstream *s, struct xstream_group *g,
+                                 struct xstream_id id, struct xstream_consumer *consumer)
 {
     struct xstream_nack *nack = xstream_nack_find(g, id);
     if (!nack)
         nack = xstream_nack_new(s, g, id, consumer);
     else if (!xstream_nack_assign(s, g, nack, id, consumer))
-        return false;
+        return NULL;
     if (!nack)
-        return false;
-    nack->delivered_ms = consumer->active_ms = c->ks->now_ms;
+        return NULL;
+    consumer->active_ms = c->ks->now_ms;
+    xstream_nack_time_set(g, nack, id, c->ks->now_ms);
     nack->deliveries = 1;
-    return true;
+    return nack;
 }
 
 /* What others have left, then what is new to the group: it becomes pending for the consumer. Without
@@ -234,20 +233,20 @@ static uint64_t reply_new(struct call *c, const struct read_args *r, const struc
     uint64_t claimed = 0, count;
     reply_defer_begin(c->reply, &entries);
     if (from->may_claim)
-        claimed = stream_reclaim(
-            c, a, g, consumer,
-            &(struct stream_reclaim){from->claim_first, r->idle_ms, range.count});
+        claimed =
+            stream_reclaim(c, a, g, consumer, &(struct stream_reclaim){r->idle_ms, range.count});
     count = claimed;
     xstream_iter_init(&it, s, range.start, range.end, false);
     it.pace = &pace;
     while ((range.count == 0 || count < range.count) && xstream_iter_next(&it, &e)) {
+        const struct xstream_nack *nack = NULL;
         if (!r->no_ack && count == 0) /* a reply without entries would say that there are none */
-            MUST(pend(c, s, g, e.id, consumer));
-        else if (!r->no_ack && !pend(c, s, g, e.id, consumer))
+            MUST(nack = pend(c, s, g, e.id, consumer));
+        else if (!r->no_ack && !(nack = pend(c, s, g, e.id, consumer)))
             break;
         xstream_group_advance(s, g, e.id);
-        if (!r->no_ack && repl_is_on(c->worker))
-            stream_says_pending(c, key, g, e.id, xstream_nack_find(g, e.id));
+        if (nack)
+            stream_says_pending(c, key, g, e.id, nack);
         if (r->claims)
             reply_stream_delivered(c, &e, &never);
         else
@@ -266,8 +265,11 @@ static void reply_history(struct call *c, const struct read_args *r, const struc
                           struct xstream_consumer *consumer, struct xstream_id after)
 {
     const struct xstream *s = a->object;
-    const struct xstream_group *g = xstream_group_find(s, r->group);
+    struct xstream_group *g = xstream_group_find(s, r->group);
     struct stream_range range = range_after(r, after);
+    struct pace pace = call_pacer(c);
+    struct xstream_finder finder = {.stream = s, .pace = &pace};
+    struct xstream_entry e;
     struct reply_deferred entries;
     uint64_t count = 0;
     reply_defer_begin(c->reply, &entries);
@@ -275,9 +277,10 @@ static void reply_history(struct call *c, const struct read_args *r, const struc
     for (; at.leaf && (range.count == 0 || count < range.count); at = ordered_next(at), count++) {
         struct xstream_nack *nack = ordered_row(at)->value;
         struct xstream_id id = xstream_key_id(ordered_row(at)->key);
-        if (reply_stream_one(c, s, id)) {
+        if (xstream_find(&finder, id, &e)) {
+            reply_stream_entry(c, &e);
             xstream_nack_touch(s, g, id, nack);
-            nack->delivered_ms = c->ks->now_ms;
+            xstream_nack_time_set(g, nack, id, c->ks->now_ms);
             xstream_nack_count(nack);
             stream_says_pending(c, a->key, g, id, nack);
         } else {
@@ -299,8 +302,9 @@ static bool reply_part(struct call *c, struct read_args *r, uint32_t i,
     bool known = true;
     if (r->of_group) {
         struct xstream_group *g = xstream_group_find(s, r->group);
-        known = xstream_consumer_find(g, r->consumer) != NULL;
+        size_t consumers_before = g->consumers.count;
         consumer = stream_consumer_get(c, a, g, r->consumer);
+        known = g->consumers.count == consumers_before;
         /* Others come with what is pending for them. */
         if (consumer && !known && (r->no_ack || !from->is_new))
             stream_says_consumer(c, a->key, g, consumer);
@@ -339,7 +343,7 @@ static bool look_at_all(struct call *c, const struct read_args *r, uint64_t *cos
         if (!s)
             continue;
         struct stream_range range = range_after(r, from.after);
-        const struct xstream_group *g = r->of_group ? xstream_group_find(s, r->group) : NULL;
+        struct xstream_group *g = r->of_group ? xstream_group_find(s, r->group) : NULL;
         uint64_t more;
         if (g && !from.is_new) {
             const struct xstream_consumer *consumer = xstream_consumer_find(g, r->consumer);
@@ -450,8 +454,7 @@ static void read_ready(struct call *c, struct read_args *r)
     if (g && r->claims) {
         if (call_is_long(c, stream_reclaim_cost(c, a.object, g, r->idle_ms, (uint64_t)r->count)))
             return;
-        from.may_claim =
-            stream_reclaim_find(c, a.object, g, r->idle_ms, &from.claim_first);
+        from.may_claim = stream_reclaim_any(c, a.object, g, r->idle_ms);
     }
     if (!from.may_claim && xstream_id_compare(stream_of(&a)->last_id, from.after) <= 0) {
         wait_on(c, r);

@@ -7,98 +7,110 @@ static int64_t idle_of(const struct call *c, const struct xstream_nack *nack)
     return idle < 0 ? 0 : idle;
 }
 
-/* Returns false if no entry can be idle enough: none was delivered before g->oldest_ms. */
-static bool may_have_idle(const struct call *c, const struct xstream_group *g, int64_t idle_ms)
+/* The rank of a pending entry that can never be claimed. */
+#define RANK_DELETED ORDERED_RANK_MAX
+
+static uint64_t rank_of(int64_t ms)
 {
-    return g->pending.count > 0 && c->ks->now_ms - g->oldest_ms >= idle_ms;
+    if (ms < ORDERED_RANK_MIN)
+        return ORDERED_RANK_MIN;
+    return (uint64_t)ms < RANK_DELETED ? (uint64_t)ms : RANK_DELETED - 1;
 }
 
-uint64_t stream_reclaim_cost(struct call *c, const struct xstream *s, const struct xstream_group *g,
+/* One pass over the entries that can be claimed. */
+struct idle_sweep {
+    struct call *c;
+    struct xstream_group *g;
+    int64_t idle_ms;
+    uint64_t max, count;               /* entries; a max of 0 is no limit */
+    uint64_t cost, cost_max;           /* in elements (work.h) */
+    const struct aggregate *a;         /* only to claim */
+    struct xstream_consumer *consumer; /* NULL: only count the entries */
+    struct xstream_finder finder;
+};
+
+/* Returns false when out of memory. */
+static bool reclaim_one(struct idle_sweep *w, struct xstream_nack *nack,
+                        const struct xstream_entry *e)
+{
+    struct call *c = w->c;
+    struct stream_delivery before = {idle_of(c, nack), nack->deliveries};
+    if (!xstream_nack_assign(w->a->object, w->g, nack, e->id, w->consumer))
+        return false;
+    w->consumer->active_ms = c->ks->now_ms;
+    xstream_nack_time_set(w->g, nack, e->id, c->ks->now_ms);
+    xstream_nack_count(nack);
+    reply_stream_delivered(c, e, &before);
+    stream_says_pending(c, w->a->key, w->g, e->id, nack);
+    call_pace(c, 4);
+    return true;
+}
+
+static uint64_t idle_visit(void *arg, const struct ordered_row *row)
+{
+    struct idle_sweep *w = arg;
+    struct xstream_nack *nack = row->value;
+    if (++w->cost > w->cost_max)
+        return ORDERED_SWEEP_STOP;
+    call_pace(w->c, 1);
+    if (idle_of(w->c, nack) < w->idle_ms)
+        return rank_of(nack->delivered_ms);
+    struct xstream_id id = xstream_key_id(row->key);
+    struct xstream_entry e;
+    const uint8_t *previous_node = w->finder.node.lp;
+    bool exists = xstream_find(&w->finder, id, &e);
+    w->cost += w->finder.node.lp == previous_node ? STREAM_LOOKUP_COST / 4 : STREAM_LOOKUP_COST;
+    bool can_be_added = xstream_id_compare(id, w->finder.stream->last_id) > 0;
+    if (!exists && !can_be_added)
+        return RANK_DELETED;
+    bool counts = exists && (!w->consumer || reclaim_one(w, nack, &e));
+    if (counts && ++w->count == w->max)
+        return ORDERED_SWEEP_STOP;
+    return rank_of(nack->delivered_ms);
+}
+
+static void idle_sweep_run(struct idle_sweep *w, const struct xstream *s)
+{
+    struct pace pace = call_pacer(w->c);
+    /* An idle time is never negative, so 0 also selects deliveries in the future. */
+    int64_t latest_ms = w->idle_ms == 0 ? INT64_MAX : w->c->ks->now_ms - w->idle_ms;
+    w->finder = (struct xstream_finder){.stream = s, .pace = &pace};
+    ordered_map_sweep(&w->g->pending, rank_of(latest_ms), idle_visit, w);
+    w->finder.pace = NULL;
+}
+
+uint64_t stream_reclaim_cost(struct call *c, const struct xstream *s, struct xstream_group *g,
                              int64_t idle_ms, uint64_t max)
 {
-    if (!may_have_idle(c, g, idle_ms))
+    if (g->pending.count == 0)
         return 0;
-    uint64_t all = stream_lookups_cost(s, g->pending.count), cost = 0;
-    if (all <= WORK_ELEMENTS_MAX || max == 0 || call_is_held_to_end(c) ||
-        stream_lookups_cost(s, max) > WORK_ELEMENTS_MAX)
+    uint64_t all = stream_lookups_cost(s, g->pending.count);
+    if (all <= WORK_ELEMENTS_MAX || s->coarse || call_is_held_to_end(c))
         return all;
-    /* The scan ends after max entries, so a bounded dry run shows whether it is short. */
-    int64_t oldest_ms = c->ks->now_ms;
-    struct ordered_pos at = ordered_map_first(&g->pending);
-    for (; at.leaf && max > 0 && cost <= WORK_ELEMENTS_MAX; at = ordered_next(at), cost++) {
-        const struct xstream_nack *nack = ordered_row(at)->value;
-        bool idle = idle_of(c, nack) >= idle_ms;
-        if (!idle && nack->delivered_ms >= oldest_ms)
-            continue;
-        cost += stream_lookups_cost(s, 1);
-        if (xstream_contains(s, xstream_key_id(ordered_row(at)->key), NULL)) {
-            max -= idle;
-            oldest_ms = nack->delivered_ms;
-        }
-    }
-    return cost;
+    struct idle_sweep dry_run = {
+        .c = c, .g = g, .idle_ms = idle_ms, .max = max, .cost_max = WORK_ELEMENTS_MAX};
+    idle_sweep_run(&dry_run, s);
+    return dry_run.cost;
 }
 
-bool stream_reclaim_find(struct call *c, const struct xstream *s, struct xstream_group *g,
-                         int64_t idle_ms, struct xstream_id *first)
+bool stream_reclaim_any(struct call *c, const struct xstream *s, struct xstream_group *g,
+                        int64_t idle_ms)
 {
-    struct pace pace = call_pacer(c);
-    int64_t oldest_ms = c->ks->now_ms;
-    if (!may_have_idle(c, g, idle_ms))
-        return false;
-    for (struct ordered_pos at = ordered_map_first(&g->pending); at.leaf; at = ordered_next(at)) {
-        const struct xstream_nack *nack = ordered_row(at)->value;
-        struct xstream_id id = xstream_key_id(ordered_row(at)->key);
-        call_pace(c, 1);
-        if (nack->delivered_ms >= oldest_ms && idle_ms > 0)
-            continue;
-        if (!xstream_contains(s, id, &pace))
-            continue; /* deleted entries are never claimed */
-        if (idle_of(c, nack) >= idle_ms) {
-            *first = id;
-            return true;
-        }
-        oldest_ms = nack->delivered_ms;
-    }
-    if (!call_is_of_script(c)) /* a script may be rolled back */
-        g->oldest_ms = oldest_ms;
-    return false;
-}
-
-/* Returns false if the entry has been deleted, or when out of memory. */
-static bool reclaim_one(struct call *c, struct xstream *s, struct xstream_group *g,
-                        const struct ordered_row *row, struct xstream_consumer *consumer)
-{
-    struct xstream_nack *nack = row->value;
-    struct xstream_id id = xstream_key_id(row->key);
-    struct stream_delivery before = {idle_of(c, nack), nack->deliveries};
-    struct xstream_iter it;
-    struct xstream_entry e;
-    struct pace pace = call_pacer(c);
-    xstream_iter_init(&it, s, id, id, false);
-    it.pace = &pace;
-    if (!xstream_iter_next(&it, &e) || !xstream_nack_assign(s, g, nack, id, consumer))
-        return false;
-    nack->delivered_ms = consumer->active_ms = c->ks->now_ms;
-    xstream_nack_count(nack);
-    reply_stream_delivered(c, &e, &before);
-    return true;
+    struct idle_sweep w = {.c = c, .g = g, .idle_ms = idle_ms, .max = 1, .cost_max = UINT64_MAX};
+    idle_sweep_run(&w, s);
+    return w.count > 0;
 }
 
 uint64_t stream_reclaim(struct call *c, const struct aggregate *a, struct xstream_group *g,
                         struct xstream_consumer *consumer, const struct stream_reclaim *what)
 {
-    uint64_t count = 0;
-    struct ordered_pos at = ordered_map_seek(&g->pending, xstream_key(what->first));
-    for (; at.leaf && (what->max == 0 || count < what->max); at = ordered_next(at)) {
-        struct xstream_nack *nack = ordered_row(at)->value;
-        struct xstream_id id = xstream_key_id(ordered_row(at)->key);
-        call_pace(c, 4);
-        if (idle_of(c, nack) < what->idle_ms ||
-            !reclaim_one(c, a->object, g, ordered_row(at), consumer))
-            continue;
-        stream_says_pending(c, a->key, g, id, nack);
-        count++;
-    }
-    return count;
+    struct idle_sweep w = {.c = c,
+                           .g = g,
+                           .idle_ms = what->idle_ms,
+                           .max = what->max,
+                           .cost_max = UINT64_MAX,
+                           .a = a,
+                           .consumer = consumer};
+    idle_sweep_run(&w, a->object);
+    return w.count;
 }

@@ -65,6 +65,63 @@ static void test_after_xclaim(void **state)
     SAYS("XREADGROUP GROUP g c CLAIM 1000 STREAMS s >", STREAM("s", "1") CLAIMED("2", "5000", "1"));
 }
 
+#define NOTHING "*-1\r\n"
+
+/* Pending entries fill several leaves of their map, and a first CLAIM has found them all young. */
+static void pend_many(void)
+{
+    SAYS("EVAL \"for i=4,2000 do redis.call('XADD','s',i,'a',i) end "
+         "redis.call('XREADGROUP','GROUP','g','b','STREAMS','s','>')\" 1 s",
+         NIL);
+    SAYS("XREADGROUP GROUP g c CLAIM 1000 STREAMS s >", NOTHING);
+}
+
+static void test_few_old_among_many(void **state)
+{
+    pend_many();
+    SAYS("XCLAIM s g b 0 9-0 IDLE 1000 JUSTID", "*1\r\n$3\r\n9-0\r\n");
+    SAYS("XCLAIM s g b 0 2-0 IDLE 999 JUSTID", "*1\r\n$3\r\n2-0\r\n");
+    SAYS("XREADGROUP GROUP g c CLAIM 1000 STREAMS s >", STREAM("s", "1") CLAIMED("9", "1000", "1"));
+    SAYS("XREADGROUP GROUP g c CLAIM 1000 STREAMS s >", NOTHING);
+    test_node_advance(node, 1);
+    SAYS("XREADGROUP GROUP g c CLAIM 1000 STREAMS s >", STREAM("s", "1") CLAIMED("2", "1000", "1"));
+    SAYS("XNACK s g FAIL IDS 1 1500-0", ":1\r\n");
+    SAYS("EVAL \"return redis.call('XREADGROUP','GROUP','g','c','CLAIM',1000,'STREAMS','s','>')"
+         "[1][2][1][1]\" 1 s",
+         "$6\r\n1500-0\r\n");
+}
+
+/* CLAIM stops examining deleted entries, but XSETID lets their IDs return. */
+static void test_deleted_id_returns(void **state)
+{
+    pend_many();
+    SAYS("XTRIM s MAXLEN 0", ":2000\r\n");
+    SAYS("XADD s 3000-0 a 1", "$6\r\n3000-0\r\n");
+    SAYS("XGROUP SETID s g $", OK);
+    SAYS("XREADGROUP GROUP g c CLAIM 0 STREAMS s >", NOTHING);
+    SAYS("XTRIM s MAXLEN 0", ":1\r\n");
+    SAYS("XSETID s 1-0", OK);
+    SAYS("XADD s 2-0 a 2", "$3\r\n2-0\r\n");
+    SAYS("XREADGROUP GROUP g c CLAIM 0 STREAMS s >", STREAM("s", "1") CLAIMED("2", "0", "1"));
+    SAYS("XADD s 7-0 a 7", "$3\r\n7-0\r\n");
+    SAYS("XADD s 2000-0 a 1", "$6\r\n2000-0\r\n");
+    SAYS("XACK s g 2-0 7-0", ":2\r\n");
+    SAYS("EVAL \"return redis.call('XREADGROUP','GROUP','g','c','CLAIM',0,'STREAMS','s','>')"
+         "[1][2][1][1]\" 1 s",
+         "$6\r\n2000-0\r\n");
+}
+
+/* The undeclared key restarts the script, whose first run has deleted an entry and skipped it. */
+static void test_rolled_back_deletion(void **state)
+{
+    SAYS("XREADGROUP GROUP g b STREAMS s >", STREAM("s", "1") ENTRY("3", "3"));
+    SAYS("XACK s g 2-0 3-0", ":2\r\n");
+    SAYS("EVAL \"local function claim() return redis.call('XREADGROUP','GROUP','g','c','CLAIM',0,"
+         "'STREAMS','s','>') end local first = claim() redis.call('XDEL','s',1) claim() "
+         "redis.call('GET','other') return first[1][2][1][1]\" 1 s",
+         "$3\r\n1-0\r\n");
+}
+
 static void some_time(int64_t ms)
 {
     test_node_advance(node, ms);
@@ -113,6 +170,8 @@ int main(void)
         TEST(test_claims_then_reads),        TEST(test_noack),
         TEST(test_deleted_ones_stay),        TEST(test_after_xclaim),
         TEST(test_waits_until_they_are_old), TEST(test_bad_arguments),
+        TEST(test_few_old_among_many),       TEST(test_deleted_id_returns),
+        TEST(test_rolled_back_deletion),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

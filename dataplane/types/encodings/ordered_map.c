@@ -1,6 +1,7 @@
 #include "ordered_map.h"
 #include <stdlib.h>
 #include "check.h"
+#include "hot.h"
 #include "mem.h"
 #include "object_defrag.h"
 #include "threshold.h"
@@ -13,9 +14,31 @@
 /* Leaves are linked. In inner nodes a row's value is a child, its key that child's first. */
 struct ordered_node {
     struct ordered_node *prev, *next;
-    uint16_t count, capacity;
+    uint8_t count, capacity;
+    uint16_t floor_high; /* not a bit field: frozen views read count during a sweep */
+    uint32_t floor_low;
     struct ordered_row rows[];
 };
+
+/* A floor that also invalidates all floors below the node. */
+#define FLOOR_STALE 0
+
+static uint64_t floor_get(const struct ordered_node *n)
+{
+    return (uint64_t)n->floor_high << 32 | n->floor_low;
+}
+
+static void floor_set(struct ordered_node *n, uint64_t floor)
+{
+    n->floor_high = (uint16_t)(floor >> 32);
+    n->floor_low = (uint32_t)floor;
+}
+
+static void floor_lower(struct ordered_node *n, uint64_t floor)
+{
+    if (floor < floor_get(n))
+        floor_set(n, floor);
+}
 
 static size_t node_bytes(unsigned capacity)
 {
@@ -29,7 +52,8 @@ static struct ordered_node *node_new(struct ordered_map *m, unsigned capacity)
         return NULL;
     n->prev = n->next = NULL;
     n->count = 0;
-    n->capacity = (uint16_t)capacity;
+    n->capacity = (uint8_t)capacity;
+    floor_set(n, FLOOR_STALE);
     *m->mem_bytes += mem_class_bytes(node_bytes(capacity));
     return n;
 }
@@ -64,21 +88,42 @@ static inline int key_compare(const struct ordered_map *m, struct ordered_key a,
     return a.low < b.low ? -1 : a.low > b.low; /* see xstream_id_compare() */
 }
 
-/* How many rows of n have a key of at most key. */
-static unsigned rows_up_to(const struct ordered_map *m, const struct ordered_node *n,
-                           struct ordered_key key)
+static hot_noinline unsigned names_up_to(const struct ordered_node *n, struct slice name)
 {
     unsigned low = 0, high = n->count;
-    /* Streams grow at one end and are acknowledged and trimmed at the other. */
-    if (!m->by_name && high > 2) {
-        if (key_compare(m, n->rows[high - 1].key, key) <= 0)
-            return high;
-        if (key_compare(m, n->rows[1].key, key) > 0)
-            high = 1;
-    }
     while (low < high) {
         unsigned middle = (low + high) / 2;
-        if (key_compare(m, n->rows[middle].key, key) <= 0)
+        int order = name_compare(ordered_name(n->rows[middle].key), name);
+        if (order == 0)
+            return middle + 1;
+        if (order < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static inline bool number_is_at_most(struct ordered_key a, struct ordered_key b)
+{
+    return a.high < b.high || (a.high == b.high && a.low <= b.low);
+}
+
+/* How many rows of n have a key of at most key. */
+static inline unsigned rows_up_to(const struct ordered_map *m, const struct ordered_node *n,
+                                  struct ordered_key key)
+{
+    unsigned low = 0, high = n->count;
+    if (m->by_name)
+        return names_up_to(n, ordered_name(key));
+    /* Streams grow at one end and are acknowledged and trimmed at the other. */
+    if (high == 0 || number_is_at_most(n->rows[high - 1].key, key))
+        return high;
+    if (high > 2 && !number_is_at_most(n->rows[1].key, key))
+        high = 1;
+    while (low < high) {
+        unsigned middle = (low + high) / 2;
+        if (number_is_at_most(n->rows[middle].key, key))
             low = middle + 1;
         else
             high = middle;
@@ -198,9 +243,10 @@ static bool child_split(struct ordered_map *m, struct ordered_node *parent, unsi
     struct ordered_node *right = node_new(m, ROWS_MAX);
     if (!right)
         return false;
-    right->count = (uint16_t)(left->count - from);
+    floor_set(right, floor_get(left));
+    right->count = (uint8_t)(left->count - from);
     memcpy(right->rows, left->rows + from, right->count * sizeof(right->rows[0]));
-    left->count = (uint16_t)from;
+    left->count = (uint8_t)from;
     right->prev = left;
     right->next = left->next;
     if (right->next)
@@ -229,6 +275,7 @@ static bool root_reserve(struct ordered_map *m)
         if (!above)
             return false;
         CHECK(m->height + 1 < HEIGHT_MAX);
+        floor_set(above, floor_get(root));
         row_insert(above, 0, root->rows[0].key, root);
         m->root = above;
         m->height++;
@@ -265,15 +312,36 @@ static struct ordered_node *leaf_reserve(struct ordered_map *m, struct ordered_k
         }
         path->node[level] = n;
         path->index[level] = index;
+        floor_lower(n, ORDERED_RANK_MIN);
         n = n->rows[index].value;
     }
+    floor_lower(n, ORDERED_RANK_MIN);
     return n;
+}
+
+/* The fast path for ascending keys. Returns false if the key is not the highest, or if the last
+ * leaf is full. */
+static bool last_leaf_append(struct ordered_map *m, struct ordered_key key, void *value)
+{
+    struct ordered_node *n = m->root;
+    for (unsigned level = m->height; level > 0; level--) {
+        floor_lower(n, ORDERED_RANK_MIN);
+        n = n->rows[n->count - 1].value;
+    }
+    if (!n || n->count == n->capacity || key_compare(m, key, n->rows[n->count - 1].key) <= 0)
+        return false;
+    floor_lower(n, ORDERED_RANK_MIN);
+    n->rows[n->count++] = (struct ordered_row){key, value};
+    m->count++;
+    return true;
 }
 
 enum ordered_result ordered_map_insert(struct ordered_map *m, struct ordered_key key, void *value)
 {
     struct path path;
     CHECK(value);
+    if (last_leaf_append(m, key, value))
+        return ORDERED_INSERTED;
     if (ordered_map_find(m, key))
         return ORDERED_PRESENT;
     struct ordered_node *leaf = leaf_reserve(m, key, &path);
@@ -301,7 +369,8 @@ static void children_merge(struct ordered_map *m, struct ordered_node *parent, u
     if (left->count + right->count > ROWS_MAX)
         return;
     memcpy(left->rows + left->count, right->rows, right->count * sizeof(right->rows[0]));
-    left->count = (uint16_t)(left->count + right->count);
+    left->count = (uint8_t)(left->count + right->count);
+    floor_lower(left, floor_get(right));
     leaf_unlink(right);
     node_free(m, right);
     row_remove(parent, index + 1);
@@ -330,6 +399,7 @@ static void root_shrink(struct ordered_map *m)
     while (m->height > 0 && m->root->count == 1) {
         struct ordered_node *root = m->root;
         m->root = root->rows[0].value;
+        floor_lower(m->root, floor_get(root));
         m->height--;
         node_free(m, root);
     }
@@ -371,6 +441,73 @@ bool ordered_map_pop(struct ordered_map *m, struct ordered_row *row)
     *row = *ordered_row(at);
     CHECK(ordered_map_remove(m, row->key) == row->value);
     return true;
+}
+
+/* ---- ranks ---- */
+
+struct sweep {
+    uint64_t limit;
+    ordered_visit_fn *visit;
+    void *arg;
+};
+
+static bool leaf_sweep(struct ordered_node *leaf, const struct sweep *sweep)
+{
+    uint64_t floor = ORDERED_RANK_MAX;
+    for (unsigned i = 0; i < leaf->count; i++) {
+        uint64_t rank = sweep->visit(sweep->arg, &leaf->rows[i]);
+        if (rank == ORDERED_SWEEP_STOP)
+            return false;
+        if (rank < floor)
+            floor = rank;
+    }
+    floor_set(leaf, floor);
+    return true;
+}
+
+static bool node_sweep(struct ordered_node *n, unsigned level, const struct sweep *sweep)
+{
+    if (level == 0)
+        return leaf_sweep(n, sweep);
+    if (floor_get(n) == FLOOR_STALE) {
+        for (unsigned i = 0; i < n->count; i++)
+            floor_set(n->rows[i].value, FLOOR_STALE);
+        floor_set(n, ORDERED_RANK_MIN);
+    }
+    uint64_t floor = ORDERED_RANK_MAX;
+    for (unsigned i = 0; i < n->count; i++) {
+        struct ordered_node *child = n->rows[i].value;
+        if (floor_get(child) <= sweep->limit && !node_sweep(child, level - 1, sweep))
+            return false;
+        if (floor_get(child) < floor)
+            floor = floor_get(child);
+    }
+    floor_set(n, floor);
+    return true;
+}
+
+bool ordered_map_sweep(struct ordered_map *m, uint64_t limit, ordered_visit_fn *visit, void *arg)
+{
+    if (!m->root || floor_get(m->root) > limit)
+        return true;
+    return node_sweep(m->root, m->height, &(struct sweep){limit, visit, arg});
+}
+
+void ordered_map_rank_lowered(struct ordered_map *m, struct ordered_key key)
+{
+    struct ordered_node *n = m->root;
+    for (unsigned level = m->height; floor_get(n) != FLOOR_STALE; level--) {
+        floor_set(n, ORDERED_RANK_MIN);
+        if (level == 0)
+            return;
+        n = n->rows[child_index(m, n, key)].value;
+    }
+}
+
+void ordered_map_ranks_forget(struct ordered_map *m)
+{
+    if (m->root)
+        floor_set(m->root, FLOOR_STALE);
 }
 
 /* ---- tests ---- */

@@ -70,5 +70,23 @@ struct ordered_pos ordered_prev(struct ordered_pos at);
 /* The row at a position that is one; its value may be replaced. */
 struct ordered_row *ordered_row(struct ordered_pos at);
 
+/* ---- finding rows by rank ----
+ *
+ * The owner may give each row a rank, such as a time. Every node stores a lower bound of the ranks
+ * below it, its floor, so a sweep skips the subtrees without a low rank. Only sweeps raise floors:
+ * inserting or removing a row and raising its rank need no call. Readers never access floors. */
+#define ORDERED_RANK_MIN 1
+#define ORDERED_RANK_MAX ((UINT64_C(1) << 48) - 1)
+#define ORDERED_SWEEP_STOP 0
+/* Returns the row's rank after the visit, or ORDERED_SWEEP_STOP. It must not insert or remove. */
+typedef uint64_t ordered_visit_fn(void *arg, const struct ordered_row *row);
+/* Visits all rows with a rank of at most limit (>= ORDERED_RANK_MIN), and some others, in key
+ * order. Returns false if a visit has stopped the sweep. */
+bool ordered_map_sweep(struct ordered_map *m, uint64_t limit, ordered_visit_fn *visit, void *arg);
+/* Reports that the rank of this row has decreased. */
+void ordered_map_rank_lowered(struct ordered_map *m, struct ordered_key key);
+/* Reports that any rank may have decreased. Takes constant time. */
+void ordered_map_ranks_forget(struct ordered_map *m);
+
 /* Invariants, for tests and fuzzers. */
 void ordered_map_validate(const struct ordered_map *m);

@@ -180,12 +180,97 @@ static void small_maps_are_small(void **state)
     assert_null(ordered_map_remove(&m, key_n(&m, 9)));
 }
 
+static uint64_t ranks[KEYS];
+
+struct ranked_walk {
+    struct rng *rng;
+    uint64_t limit;
+    unsigned next, visits, stop_after;
+};
+
+/* Asserts the order, and that no row with a low rank was skipped. */
+static void assert_none_skipped(struct ranked_walk *w, unsigned up_to)
+{
+    assert_true(w->next <= up_to);
+    for (; w->next < up_to; w->next++)
+        CHECK(!present[w->next] || ranks[w->next] > w->limit);
+}
+
+static uint64_t ranked_visit(void *arg, const struct ordered_row *row)
+{
+    struct ranked_walk *w = arg;
+    unsigned n = (unsigned)((bool *)row->value - present);
+    assert_none_skipped(w, n);
+    w->next++;
+    if (w->rng && ranks[n] <= w->limit)
+        ranks[n] += rng_below(w->rng, 2000);
+    return ++w->visits == w->stop_after ? ORDERED_SWEEP_STOP : ranks[n];
+}
+
+static unsigned sweep_checked(struct ordered_map *m, struct ranked_walk w)
+{
+    if (ordered_map_sweep(m, w.limit, ranked_visit, &w))
+        assert_none_skipped(&w, KEYS);
+    else
+        assert_int_equal(w.visits, w.stop_after);
+    return w.visits;
+}
+
+static void sweeps_find_all_low_ranks(void **state)
+{
+    const uint64_t base = (UINT64_C(1) << 40) - 500; /* ranks cross a multiple of 2^32 */
+    struct ordered_map m;
+    struct rng rng;
+    rng_seed(&rng, 72);
+    start(&m, false);
+    for (unsigned i = 0; i < 200000; i++) {
+        unsigned n = (unsigned)rng_below(&rng, i / 20000 % 4 < 2 ? KEYS : 70);
+        uint64_t choice = rng_below(&rng, 100), rank = base + rng_below(&rng, 1000);
+        bool grows = i / 20000 % 2 == 0;
+        if (choice < 5) {
+            unsigned stop_after = choice < 2 ? (unsigned)rng_below(&rng, 100) : 0;
+            sweep_checked(&m, (struct ranked_walk){&rng, rank, .stop_after = stop_after});
+        } else if (choice < 8 && present[n]) {
+            ranks[n] = base;
+            if (choice == 5)
+                ordered_map_ranks_forget(&m);
+            else
+                ordered_map_rank_lowered(&m, key_n(&m, n));
+        } else if (grows && !present[n]) {
+            ranks[n] = rank;
+            add(&m, n);
+        } else if (!grows) {
+            drop(&m, (i * 7 + n) % KEYS);
+            drop(&m, i % KEYS);
+        }
+    }
+    assert_model(&m);
+    clear(&m);
+}
+
+static void sweeps_skip_high_ranks(void **state)
+{
+    struct ordered_map m;
+    start(&m, false);
+    for (unsigned n = 0; n < KEYS; n++) {
+        ranks[n] = 1000;
+        add(&m, n);
+    }
+    assert_int_equal(sweep_checked(&m, (struct ranked_walk){.limit = 999}), KEYS);
+    assert_int_equal(sweep_checked(&m, (struct ranked_walk){.limit = 999}), 0);
+    ranks[KEYS / 2] = 5;
+    ordered_map_rank_lowered(&m, key_n(&m, KEYS / 2));
+    assert_in_range(sweep_checked(&m, (struct ranked_walk){.limit = 999}), 1, 31);
+    clear(&m);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(numbers_against_a_model),   cmocka_unit_test(names_against_a_model),
         cmocka_unit_test(ascending_keys_fill_nodes), cmocka_unit_test(what_gets_sparse_is_merged),
-        cmocka_unit_test(small_maps_are_small),
+        cmocka_unit_test(small_maps_are_small),      cmocka_unit_test(sweeps_find_all_low_ranks),
+        cmocka_unit_test(sweeps_skip_high_ranks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -246,11 +246,25 @@ static bool entry_find(const struct xstream *s, struct xstream_id id, const stru
     return xstream_iter_next(it, e);
 }
 
+bool xstream_find(struct xstream_finder *f, struct xstream_id id, struct xstream_entry *e)
+{
+    struct ordered_pos at = ordered_map_seek_back(&f->stream->nodes, xstream_key(id));
+    if (!at.leaf)
+        return false;
+    const struct ordered_row *row = ordered_row(at);
+    if (row->value != f->node.lp || xstream_id_compare(id, f->passed) <= 0) {
+        xstream_node_open(&f->node, row->value, xstream_key_id(row->key), f->pace);
+        f->edge = f->node.end;
+    }
+    f->passed = id;
+    return xstream_node_find(&f->node, &f->edge, id, e, f->pace);
+}
+
 bool xstream_contains(const struct xstream *s, struct xstream_id id, const struct pace *pace)
 {
-    struct xstream_iter it;
+    struct xstream_finder finder = {.stream = s, .pace = pace};
     struct xstream_entry e;
-    return entry_find(s, id, pace, &it, &e);
+    return xstream_find(&finder, id, &e);
 }
 
 static struct xstream_id edge_id(const struct xstream *s, bool reverse, const struct pace *pace)

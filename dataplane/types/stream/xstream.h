@@ -41,8 +41,9 @@ struct xstream {
 struct xstream_group {
     struct xstream_id last_id;
     int64_t entries_read;
-    int64_t oldest_ms; /* no entry that is still there is pending since before; 0: not known */
-    struct ordered_map pending;   /* struct xstream_nack by id */
+    /* struct xstream_nack by id. A row's rank is its delivery time, or the maximum once its entry
+     * is deleted for good: call ordered_map_ranks_forget() if deleted IDs can return. */
+    struct ordered_map pending;
     struct ordered_map consumers; /* struct xstream_consumer by name */
     size_t released;              /* pending entries without a consumer */
     size_t name_len;
@@ -133,6 +134,18 @@ void xstream_iter_init(struct xstream_iter *it, const struct xstream *s, struct 
                        struct xstream_id end, bool reverse);
 bool xstream_iter_next(struct xstream_iter *it, struct xstream_entry *e);
 
+/* Looks up single entries. A lookup resumes after the previous one if its ID is higher and in the
+ * same node. Initialise stream and pace, and zero the rest. */
+struct xstream_finder {
+    const struct xstream *stream;
+    const struct pace *pace;
+    struct xstream_id passed; /* no live entry up to edge has a higher ID */
+    struct xstream_node node;
+    const uint8_t *edge;
+};
+/* Returns false if the stream has no such entry. */
+bool xstream_find(struct xstream_finder *f, struct xstream_id id, struct xstream_entry *e);
+
 /* ---- groups ---- */
 /* Frozen views (frozen.h) must save a group, consumer or pending entry before a caller writes to
  * its fields. xstream_group_find(), xstream_nack_assign() and xstream_nack_release() do that, and a
@@ -165,6 +178,14 @@ bool xstream_nack_assign(struct xstream *s, struct xstream_group *g, struct xstr
 /* Takes the entry from its consumer, if it has one, and sets its delivery time to 0. */
 void xstream_nack_release(struct xstream *s, struct xstream_group *g, struct xstream_nack *nack,
                           struct xstream_id id);
+/* Sets the delivery time. Only a new pending entry's time may be written directly. */
+static inline void xstream_nack_time_set(struct xstream_group *g, struct xstream_nack *nack,
+                                         struct xstream_id id, int64_t ms)
+{
+    if (ms < nack->delivered_ms)
+        ordered_map_rank_lowered(&g->pending, xstream_key(id));
+    nack->delivered_ms = ms;
+}
 /* Counts a delivery. The count stops at INT64_MAX, which is the mark of XNACK FATAL. */
 static inline void xstream_nack_count(struct xstream_nack *nack)
 {

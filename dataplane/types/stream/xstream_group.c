@@ -48,7 +48,6 @@ struct xstream_group *xstream_group_new(struct xstream *s, struct slice name,
         return NULL;
     g->last_id = last_id;
     g->entries_read = entries_read;
-    g->oldest_ms = 0;
     g->released = 0;
     g->name_len = name.len;
     if (name.len > 0)
@@ -159,7 +158,7 @@ void xstream_nack_release(struct xstream *s, struct xstream_group *g, struct xst
     xstream_nack_touch(s, g, id, nack);
     nack_detach(s, g, nack, id);
     nack->consumer = NULL;
-    nack->delivered_ms = g->oldest_ms = 0;
+    xstream_nack_time_set(g, nack, id, 0);
     g->released++;
     s->released++;
 }

@@ -32,10 +32,22 @@ static int64_t number_at(const uint8_t *p)
     return number;
 }
 
-static const uint8_t *skip(const uint8_t *p, uint64_t count, const struct pace *pace)
+/* Returns the integer at *p, and moves *p to the next element or the end marker. */
+static inline int64_t number_take(const uint8_t **p)
+{
+    const uint8_t *at = *p;
+    if (likely_true(at[0] <= INT8_MAX)) { /* the value itself, and its back-length */
+        *p = at + 2;
+        return at[0];
+    }
+    *p = listpack_skip(at);
+    return number_at(at);
+}
+
+static inline const uint8_t *skip(const uint8_t *p, uint64_t count, const struct pace *pace)
 {
     for (uint64_t i = 1; i <= count; i++) {
-        p = listpack_next(p);
+        p = listpack_skip(p);
         if (i % PACE_ELEMENTS == 0)
             pace_step(pace, PACE_ELEMENTS);
     }
@@ -45,55 +57,72 @@ static const uint8_t *skip(const uint8_t *p, uint64_t count, const struct pace *
 void xstream_node_open(struct xstream_node *n, const uint8_t *lp, struct xstream_id id,
                        const struct pace *pace)
 {
-    const uint8_t *p = listpack_first(lp);
-    *n = (struct xstream_node){.lp = lp, .id = id};
-    n->live = (uint64_t)number_at(p);
-    p = listpack_next(p);
-    n->deleted = (uint64_t)number_at(p);
-    p = listpack_next(p);
-    n->field_count = (uint64_t)number_at(p);
-    p = listpack_next(p);
+    const uint8_t *p = lp + LISTPACK_HEADER_BYTES;
+    n->lp = lp;
+    n->id = id;
+    n->live = (uint64_t)number_take(&p);
+    n->deleted = (uint64_t)number_take(&p);
+    n->field_count = (uint64_t)number_take(&p);
     n->fields = n->field_count > 0 ? p : NULL;
     n->end = skip(p, n->field_count, pace);
 }
 
 struct xstream_counts xstream_node_counts(const uint8_t *lp)
 {
-    const uint8_t *live = listpack_first(lp), *deleted = listpack_next(live);
-    return (struct xstream_counts){(uint64_t)number_at(live), (uint64_t)number_at(deleted),
-                                   (uint64_t)number_at(listpack_next(deleted))};
+    const uint8_t *p = lp + LISTPACK_HEADER_BYTES;
+    struct xstream_counts counts;
+    counts.live = (uint64_t)number_take(&p);
+    counts.deleted = (uint64_t)number_take(&p);
+    counts.fields = (uint64_t)number_take(&p);
+    return counts;
 }
 
 bool xstream_node_is_empty(const uint8_t *lp)
 {
-    return number_at(listpack_first(lp)) == 0;
+    const uint8_t *p = lp + LISTPACK_HEADER_BYTES;
+    return number_take(&p) == 0;
 }
 
 /* The entry that begins at flags; the element that ends it stays to be found. */
-static void entry_read(const struct xstream_node *n, const uint8_t *flags, struct xstream_entry *e)
+static inline void entry_read(const struct xstream_node *n, const uint8_t *flags,
+                              struct xstream_entry *e)
 {
-    int64_t bits = number_at(flags);
-    const uint8_t *p = listpack_next(flags);
+    const uint8_t *p = flags;
+    int64_t bits = number_take(&p);
     e->flags = flags;
     e->deleted = bits & FLAG_DELETED;
-    e->id.ms = n->id.ms + (uint64_t)number_at(p);
-    p = listpack_next(p);
-    e->id.seq = n->id.seq + (uint64_t)number_at(p);
-    p = listpack_next(p);
+    e->id.ms = n->id.ms + (uint64_t)number_take(&p);
+    e->id.seq = n->id.seq + (uint64_t)number_take(&p);
     bool same = bits & FLAG_SAME_FIELDS;
     e->shared_names = same ? n->fields : NULL;
-    e->field_count = same ? n->field_count : (uint64_t)number_at(p);
-    e->items = same ? p : listpack_next(p);
+    e->field_count = same ? n->field_count : (uint64_t)number_take(&p);
+    e->items = p;
 }
 
 const uint8_t *xstream_node_next(const struct xstream_node *n, const uint8_t *end,
                                  struct xstream_entry *e, const struct pace *pace)
 {
-    const uint8_t *flags = listpack_next(end);
-    if (!flags)
+    (void)number_take(&end);
+    if (listpack_is_end(end))
         return NULL;
-    entry_read(n, flags, e);
+    entry_read(n, end, e);
     return skip(e->items, e->shared_names ? e->field_count : 2 * e->field_count, pace);
+}
+
+bool xstream_node_find(const struct xstream_node *n, const uint8_t **end, struct xstream_id id,
+                       struct xstream_entry *e, const struct pace *pace)
+{
+    const uint8_t *next;
+    while ((next = xstream_node_next(n, *end, e, pace))) {
+        int order = e->deleted ? -1 : xstream_id_compare(e->id, id);
+        if (order > 0)
+            return false;
+        *end = next;
+        if (order == 0)
+            return true;
+        pace_step(pace, 1);
+    }
+    return false;
 }
 
 const uint8_t *xstream_node_prev(const struct xstream_node *n, const uint8_t *end,
@@ -122,30 +151,6 @@ bool xstream_node_last_id(const struct xstream_node *n, struct xstream_id *id,
     return true;
 }
 
-/* ---- fields ---- */
-
-void xstream_fields_init(struct xstream_fields *it, const struct xstream_entry *e)
-{
-    *it = (struct xstream_fields){e->shared_names, e->items, e->field_count};
-}
-
-bool xstream_fields_next(struct xstream_fields *it, struct xstream_field *f)
-{
-    if (it->left == 0)
-        return false;
-    it->left--;
-    if (it->name) {
-        f->name = listpack_get(it->name, f->name_text);
-        it->name = listpack_next(it->name);
-    } else {
-        f->name = listpack_get(it->item, f->name_text);
-        it->item = listpack_next(it->item);
-    }
-    f->value = listpack_get(it->item, f->value_text);
-    it->item = listpack_next(it->item);
-    return true;
-}
-
 /* ---- changing ---- */
 
 struct number_text {
@@ -157,27 +162,55 @@ static struct slice number_slice(struct number_text *room, int64_t number)
     return slice_from(room->text, format_i64(room->text, number));
 }
 
-/* words[0], words[stride] …, so many at a time. */
-static bool words_append(uint8_t **lp, const struct slice *words, size_t count, unsigned stride,
-                         const struct pace *pace)
+/* Collects elements, so that the listpack grows once for a small entry. */
+struct appender {
+    uint8_t **lp;
+    const struct pace *pace;
+    bool failed; /* out of memory: later elements are dropped */
+    size_t count;
+    struct slice words[PACE_ELEMENTS];
+};
+
+static void appender_init(struct appender *a, uint8_t **lp, const struct pace *pace)
 {
-    for (size_t at = 0; at < count; at += PACE_ELEMENTS) {
-        size_t more = count - at < PACE_ELEMENTS ? count - at : PACE_ELEMENTS;
-        if (!listpack_append_many(lp, words + at * stride, more, stride))
-            return false;
-        pace_step(pace, (uint32_t)more);
-    }
-    return true;
+    a->lp = lp;
+    a->pace = pace;
+    a->failed = false;
+    a->count = 0;
+}
+
+/* Returns false if any element has been dropped. */
+static bool appender_flush(struct appender *a)
+{
+    a->failed = a->failed || !listpack_append_many(a->lp, a->words, a->count, 1);
+    pace_step(a->pace, (uint32_t)a->count);
+    a->count = 0;
+    return !a->failed;
+}
+
+static inline void appender_add(struct appender *a, struct slice word)
+{
+    if (a->count == PACE_ELEMENTS)
+        (void)appender_flush(a);
+    a->words[a->count++] = word;
 }
 
 uint8_t *xstream_node_new(struct xstream_pairs pairs, const struct pace *pace)
 {
     struct number_text room;
+    struct appender a;
     struct slice zero = slice_str("0");
-    struct slice head[] = {zero, zero, number_slice(&room, (int64_t)pairs.count)};
     uint8_t *lp = listpack_new();
-    if (lp && listpack_append_many(&lp, head, count_of(head), 1) &&
-        words_append(&lp, pairs.words, pairs.count, 2, pace) && listpack_append(&lp, zero))
+    if (!lp)
+        return NULL;
+    appender_init(&a, &lp, pace);
+    appender_add(&a, zero);
+    appender_add(&a, zero);
+    appender_add(&a, number_slice(&room, (int64_t)pairs.count));
+    for (size_t i = 0; i < pairs.count; i++)
+        appender_add(&a, pairs.words[2 * i]);
+    appender_add(&a, zero);
+    if (appender_flush(&a))
         return lp;
     free(lp);
     return NULL;
@@ -189,9 +222,9 @@ static bool fields_equal(const struct xstream_node *n, struct xstream_pairs pair
     if (n->field_count != pairs.count)
         return false;
     const uint8_t *p = n->fields;
-    for (size_t i = 0; i < pairs.count; i++, p = listpack_next(p)) {
+    for (size_t i = 0; i < pairs.count; i++) {
         char text[NUMBER_TEXT_SIZE];
-        if (!slice_equal(listpack_get(p, text), pairs.words[2 * i]))
+        if (!slice_equal(listpack_take(&p, text), pairs.words[2 * i]))
             return false;
         pace_step(pace, 1);
     }
@@ -206,17 +239,20 @@ static bool entry_append(uint8_t **lp, const struct xstream_node *n, struct xstr
     int64_t count = (int64_t)pairs.count;
     int64_t elements = same ? ELEMENTS_SAME + count : ELEMENTS_OWN + 2 * count;
     struct number_text rooms[5];
-    struct slice head[] = {
-        number_slice(&rooms[0], same ? FLAG_SAME_FIELDS : 0),
-        number_slice(&rooms[1], (int64_t)(id.ms - n->id.ms)),
-        number_slice(&rooms[2], (int64_t)(id.seq - n->id.seq)),
-        number_slice(&rooms[3], count),
-    };
-    const struct slice *words = same ? pairs.words + 1 : pairs.words;
-    size_t word_count = same ? pairs.count : 2 * pairs.count;
-    return listpack_append_many(lp, head, same ? 3 : 4, 1) &&
-           words_append(lp, words, word_count, same ? 2 : 1, pace) &&
-           listpack_append(lp, number_slice(&rooms[4], elements));
+    struct appender a;
+    appender_init(&a, lp, pace);
+    appender_add(&a, number_slice(&rooms[0], same ? FLAG_SAME_FIELDS : 0));
+    appender_add(&a, number_slice(&rooms[1], (int64_t)(id.ms - n->id.ms)));
+    appender_add(&a, number_slice(&rooms[2], (int64_t)(id.seq - n->id.seq)));
+    if (!same)
+        appender_add(&a, number_slice(&rooms[3], count));
+    for (size_t i = 0; i < pairs.count; i++) {
+        if (!same)
+            appender_add(&a, pairs.words[2 * i]);
+        appender_add(&a, pairs.words[2 * i + 1]);
+    }
+    appender_add(&a, number_slice(&rooms[4], elements));
+    return appender_flush(&a);
 }
 
 /* Gives the first element of the listpack (0) or the second (1) another value. */
@@ -224,6 +260,10 @@ static bool counter_set(uint8_t **lp, unsigned which, uint64_t value)
 {
     struct number_text room;
     const uint8_t *p = listpack_first(*lp);
+    if (which == 0 && p[0] <= INT8_MAX && value <= INT8_MAX) { /* as in number_take() */
+        (*lp)[LISTPACK_HEADER_BYTES] = (uint8_t)value;
+        return true;
+    }
     if (which == 1)
         p = listpack_next(p);
     return listpack_replace(lp, p, number_slice(&room, (int64_t)value));

@@ -87,6 +87,10 @@ const uint8_t *xstream_node_next(const struct xstream_node *n, const uint8_t *en
  * entry ends with. */
 const uint8_t *xstream_node_prev(const struct xstream_node *n, const uint8_t *end,
                                  struct xstream_entry *e, const struct pace *pace);
+/* Searches the entries after the element *end for the live one with this ID. Moves *end past it,
+ * or, if there is none, to just before the first live entry with a higher ID. */
+bool xstream_node_find(const struct xstream_node *n, const uint8_t **end, struct xstream_id id,
+                       struct xstream_entry *e, const struct pace *pace);
 /* The id of the last entry, deleted or not. False: there is no entry. */
 bool xstream_node_last_id(const struct xstream_node *n, struct xstream_id *id,
                           const struct pace *pace);
@@ -100,8 +104,24 @@ struct xstream_fields {
     const uint8_t *name, *item;
     uint64_t left;
 };
-void xstream_fields_init(struct xstream_fields *it, const struct xstream_entry *e);
-bool xstream_fields_next(struct xstream_fields *it, struct xstream_field *f);
+
+static inline void xstream_fields_init(struct xstream_fields *it, const struct xstream_entry *e)
+{
+    *it = (struct xstream_fields){e->shared_names, e->items, e->field_count};
+}
+
+static inline bool xstream_fields_next(struct xstream_fields *it, struct xstream_field *f)
+{
+    if (it->left == 0)
+        return false;
+    it->left--;
+    if (it->name)
+        f->name = listpack_take(&it->name, f->name_text);
+    else
+        f->name = listpack_take(&it->item, f->name_text);
+    f->value = listpack_take(&it->item, f->value_text);
+    return true;
+}
 
 /* ---- changing; false: no memory, nothing was changed ---- */
 

@@ -55,7 +55,7 @@ static void group_undo(void *object, const struct undo_step *step, const struct 
     memcpy(&old, step->value.data, sizeof(old));
     old.group->last_id = old.last_id;
     old.group->entries_read = old.entries_read;
-    old.group->oldest_ms = 0;
+    ordered_map_ranks_forget(&old.group->pending); /* deleted entries return */
     if (old.is_new)
         xstream_group_delete(object, old.group, NULL);
 }
@@ -109,7 +109,6 @@ static void nack_undo(void *object, const struct undo_step *step, const struct t
         return;
     MUST(nack = xstream_nack_new(object, old.group, old.id, old.nack.consumer));
     *nack = old.nack;
-    old.group->oldest_ms = 0;
 }
 
 void xstream_undo_nack(const struct xstream *s, const struct xstream_group *g, struct xstream_id id,
