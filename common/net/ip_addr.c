@@ -12,10 +12,17 @@ bool ip_addr_prefix_equal(const struct ip_addr *a, const struct ip_addr *b, unsi
 
 void ip_addr_format(const struct ip_addr *a, char *buf)
 {
-    if (ip_addr_is4(a))
-        inet_ntop(AF_INET, &a->w[3], buf, IP_ADDR_TEXT_SIZE);
-    else
+    if (!ip_addr_is4(a)) {
         inet_ntop(AF_INET6, a->b, buf, IP_ADDR_TEXT_SIZE);
+        return;
+    }
+    /* Several times faster than inet_ntop(), which calls sprintf(). */
+    const uint8_t *octets = (const uint8_t *)&a->w[3];
+    for (unsigned i = 0; i < sizeof(a->w[3]); i++) {
+        buf += format_u64(buf, octets[i]);
+        *buf++ = '.';
+    }
+    buf[-1] = '\0';
 }
 
 /* Decimal digits only, at most three, no sign, no leading zero. */

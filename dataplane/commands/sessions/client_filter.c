@@ -16,9 +16,18 @@ static const char *const filter_words[FILTERS] = {
     [FILTER_MAXAGE] = "maxage",     [FILTER_CAPA] = "capa",
 };
 
+_Static_assert(2 * FILTERS <= 32, "a bit for each term");
+
+static struct client_term *term_use(struct client_filter *f, int by, bool negated)
+{
+    f->given |= UINT32_C(1) << (2 * by + negated);
+    return &f->terms[by][negated];
+}
+
 void client_filter_free(struct client_filter *f)
 {
-    for (int i = 0; i < 2 * FILTERS; i++) {
+    for (uint32_t left = f->given; left != 0; left &= left - 1) {
+        int i = __builtin_ctz(left);
         free(f->terms[i / 2][i % 2].text);
         free(f->terms[i / 2][i % 2].ids);
     }
@@ -66,8 +75,7 @@ static bool text_set(struct call *c, struct client_term *t, struct slice from)
 
 bool client_filter_address(struct call *c, struct client_filter *f, struct slice address)
 {
-    f->terms[FILTER_ADDR][0].given = true;
-    return text_set(c, &f->terms[FILTER_ADDR][0], address);
+    return text_set(c, term_use(f, FILTER_ADDR, false), address);
 }
 
 static bool user_parse(struct call *c, struct slice name, struct client_term *t)
@@ -165,7 +173,6 @@ static bool term_parse(struct call *c, enum client_filter_by by, uint32_t *at,
                        struct client_term *t, bool negated)
 {
     struct slice value = c->argv[*at];
-    t->given = true;
     switch (by) {
     case FILTER_TYPE:
         return type_parse(c, value, &t->number);
@@ -204,7 +211,7 @@ static bool word_parse(struct call *c, uint32_t *at, struct client_filter *f)
         if (!slice_equal_word(word, filter_words[by]))
             continue;
         ++*at;
-        return term_parse(c, (enum client_filter_by)by, at, &f->terms[by][negated], negated);
+        return term_parse(c, (enum client_filter_by)by, at, term_use(f, by, negated), negated);
     }
     if (!negated && slice_equal_word(word, "skipme") && skip_parse(c, c->argv[++*at], f))
         return true;
@@ -325,9 +332,10 @@ bool client_filter_matches(const struct client_filter *f, const struct session *
 {
     if (!s->stream || s->id == f->skip)
         return false;
-    for (int i = 0; i < 2 * FILTERS; i++) {
+    for (uint32_t left = f->given; left != 0; left &= left - 1) {
+        int i = __builtin_ctz(left);
         const struct client_term *t = &f->terms[i / 2][i % 2];
-        if (t->given && term_matches((enum client_filter_by)(i / 2), t, s) == (i % 2 == 1))
+        if (term_matches((enum client_filter_by)(i / 2), t, s) == (i % 2 == 1))
             return false;
     }
     return true;

@@ -24,7 +24,6 @@ enum client_filter_by {
 };
 
 struct client_term {
-    bool given;
     int64_t number;
     char *text; /* owned by the term */
     size_t text_len;
@@ -34,6 +33,7 @@ struct client_term {
 
 struct client_filter {
     struct client_term terms[FILTERS][2]; /* [1] is the NOT- form, which must not match */
+    uint32_t given;                       /* bit 2 * filter + form for each term in use */
     uint64_t skip;                        /* ID of a client to exclude, or 0 */
 };
 

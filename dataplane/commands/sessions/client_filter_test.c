@@ -93,6 +93,41 @@ static void test_repeated_ids(void **state)
     assert_true(test_is_closed(other) && test_is_closed(third) && test_is_closed(fourth));
 }
 
+/* The index of addresses follows clients that come and go between lookups, in several pieces. */
+static void test_by_address(void **state)
+{
+    enum { CROWD = 200 };
+    struct test_client *crowd[CROWD];
+    lists("ADDR 10.0.0.1:1002", "two ");
+    lists("ADDR 10.0.0.1:1002 NAME one", "");
+    lists("ADDR 10.0.0.1:1002 ID 1 2", "two ");
+    lists("NOT-ADDR 10.0.0.1:1002", "one ");
+    lists("ADDR 10.0.0.1:1003", "");
+    for (unsigned i = 0; i < CROWD; i++)
+        crowd[i] = test_connect(node, 0);
+    TEST_SAYS(crowd[0], "QUIT\r\n", OK);
+    SAYS("CLIENT KILL ADDR 10.0.0.1:1003", ":0\r\n");
+    SAYS("CLIENT KILL 10.0.0.1:1202", OK);
+    assert_true(test_is_closed(crowd[CROWD - 1]) && !test_is_closed(crowd[CROWD - 2]));
+    SAYS("CLIENT KILL ADDR 10.0.0.1:1202", ":0\r\n");
+}
+
+/* One peer can use the same port for two addresses of the node, and Unix sockets have one name. */
+static void test_shared_address(void **state)
+{
+    static const char *const peers[] = {"10.0.0.9:7", "/run/node:0", "10.0.0.9:7", "/run/node:0"};
+    for (unsigned i = 0; i < count_of(peers); i++) {
+        char command[32];
+        struct test_client *c = test_connect(node, 0);
+        strcpy(c->stream->peer, peers[i]);
+        test_send(c, command, (size_t)sprintf(command, "CLIENT SETNAME c%u\r\n", i));
+        assert_string_equal(test_replies(c, NULL), OK);
+    }
+    lists("ADDR 10.0.0.9:7", "c0 c2 ");
+    lists("ADDR /run/node:0", "c1 c3 ");
+    SAYS("CLIENT KILL ADDR 10.0.0.9:7", ":2\r\n");
+}
+
 #define TEN "0123456789"
 #define LONG TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN
 
@@ -131,8 +166,9 @@ static void test_bad_arguments(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_filters),     TEST(test_times),         TEST(test_kill),
-        TEST(test_whole_names), TEST(test_bad_arguments), TEST(test_repeated_ids),
+        TEST(test_filters),     TEST(test_times),          TEST(test_kill),
+        TEST(test_whole_names), TEST(test_bad_arguments),  TEST(test_repeated_ids),
+        TEST(test_by_address),  TEST(test_shared_address),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -23,6 +23,7 @@ static void filtered_gather(struct call *c, struct gather *g, const struct clien
 {
     g->ids = f->terms[FILTER_ID][0].ids;
     g->id_count = f->terms[FILTER_ID][0].id_count;
+    g->peer = slice_from(f->terms[FILTER_ADDR][0].text, f->terms[FILTER_ADDR][0].text_len);
     call_gather(c, g);
 }
 

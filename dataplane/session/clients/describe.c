@@ -6,13 +6,14 @@
 #include "compat.h"
 #include "fanout.h"
 #include "held_replies.h"
+#include "hot.h"
 #include "log.h"
+#include "numbers.h"
 #include "park.h"
 #include "reserve.h"
 #include "session_private.h"
 #include "rules.h"
 #include "subscribe.h"
-#include "text_format.h"
 #include "tracking.h"
 #include "transaction.h"
 
@@ -103,68 +104,114 @@ static struct describe_sizes describe_sizes_of(const struct session *s)
     };
 }
 
-#define DESCRIBE_BYTES 1024
-#define TOTALS_SIZE 104
+#define DESCRIBE_BYTES 1536 /* a line without the names that clients choose */
 
-static void totals_text(const struct session *s, char text[TOTALS_SIZE])
+/* These append to a line that has room, and return its new end. Inlined, they copy a constant label
+ * without a call, which makes CLIENT LIST several times faster than a format string does. */
+static hot_inline char *put_text(char *at, const char *label, struct slice text)
 {
-    struct client_totals totals = client_stats_get(s);
-    text[0] = '\0';
-    if (s->worker->config->client_stats_enabled)
-        text_format(text, TOTALS_SIZE, " tot-net-in=%llu tot-net-out=%llu tot-cmds=%llu",
-                    (unsigned long long)totals.bytes_in, (unsigned long long)totals.bytes_out,
-                    (unsigned long long)totals.commands);
+    at = mempcpy(at, label, strlen(label));
+    bytes_copy((uint8_t *)at, text.data, text.len);
+    return at + text.len;
 }
 
-/* Some client libraries reject a line with a field that they do not know. So capa is shown only for
- * a client that has a capability, and at level 7.0 watch is shown only if it is not 0. */
-static char *describe(const struct session *s, bool redacted)
+static hot_inline char *put_number(char *at, const char *label, uint64_t value)
 {
-    char watch[32] = "";
+    at = mempcpy(at, label, strlen(label));
+    if (value >= 10)
+        return at + format_u64(at, value);
+    *at = (char)('0' + value);
+    return at + 1;
+}
+
+static char *put_addresses(char *at, const struct stream *stream)
+{
+    if (!stream)
+        return stpcpy(at, " addr=?:0 laddr=?:0");
+    at = stpcpy(at, " addr=");
+    stream->ops->name_peer(stream, at);
+    at = stpcpy(at + strlen(at), " laddr=");
+    stream->ops->name_local(stream, at);
+    return at + strlen(at);
+}
+
+/* Some client libraries reject a line with a field that they do not know. So at level 7.0 watch is
+ * shown only if it is not 0. */
+static char *put_state(char *at, const struct session *s)
+{
+    uint64_t now_us = s->worker->now_us;
+    at = put_number(at, " age=", (uint32_t)(now_us / 1000000) - s->created_s);
+    at = put_number(at, " idle=", (now_us - session_active_us(s)) / 1000000);
+    at = stpcpy(at, " flags=");
+    session_flags_text(s, at);
+    at = put_number(at + strlen(at), " db=", s->database);
+    at = put_number(at, " sub=", subscriptions_count(s, CHANNEL_NAME));
+    at = put_number(at, " psub=", subscriptions_count(s, CHANNEL_PATTERN));
+    at = put_number(at, " ssub=", subscriptions_count(s, CHANNEL_SHARD));
+    if (s->flags & SESSION_MULTI)
+        at = put_number(at, " multi=", s->transaction->count);
+    else
+        at = stpcpy(at, " multi=-1");
     uint32_t watched = s->transaction ? s->transaction->watched_table.count : 0;
     if (watched > 0 || compat(COMPAT_ZERO_FIELDS))
-        text_format(watch, sizeof(watch), " watch=%u", watched);
-    char peer[STREAM_NAME_SIZE] = "?:0", local[STREAM_NAME_SIZE] = "?:0";
-    char flags[SESSION_FLAGS_TEXT_SIZE], totals[TOTALS_SIZE];
-    totals_text(s, totals);
-    if (s->stream) {
-        s->stream->ops->name_peer(s->stream, peer);
-        s->stream->ops->name_local(s->stream, local);
-    }
-    session_flags_text(s, flags);
+        at = put_number(at, " watch=", watched);
+    return at;
+}
+
+static char *put_buffers(char *at, const struct session *s)
+{
     struct describe_sizes n = describe_sizes_of(s);
-    const char *name = client_attr(s, CLIENT_NAME), *lib = client_attr(s, CLIENT_LIB_NAME);
-    const char *lib_version = client_attr(s, CLIENT_LIB_VERSION);
-    const struct tracking_state *tracking = tracking_of(s);
+    at = put_number(at, " qbuf=", n.query);
+    at = put_number(at, " qbuf-free=", n.query_free);
+    at = put_number(at, " argv-mem=", n.arguments);
+    at = put_number(at, " multi-mem=", n.transaction);
+    at = put_number(at, " rbs=0 rbp=0 obl=", n.out);
+    at = put_number(at, " oll=", n.blocks);
+    at = put_number(at, " omem=", n.out_mem);
+    at = put_number(at, " tot-mem=", n.total);
+    return n.out > 0 ? stpcpy(at, " events=rw") : stpcpy(at, " events=r");
+}
+
+/* capa is shown only for a client that has a capability, for the same reason as watch. */
+static char *put_extras(char *at, const struct session *s)
+{
+    if (s->worker->config->client_stats_enabled) {
+        struct client_totals totals = client_stats_get(s);
+        at = put_number(at, " tot-net-in=", totals.bytes_in);
+        at = put_number(at, " tot-net-out=", totals.bytes_out);
+        at = put_number(at, " tot-cmds=", totals.commands);
+    }
+    return s->flags & SESSION_REDIRECTS ? stpcpy(at, " capa=r") : at;
+}
+
+static char *describe(const struct session *s, bool redacted)
+{
+    struct slice name = slice_str(client_attr(s, CLIENT_NAME));
+    struct slice lib = slice_str(client_attr(s, CLIENT_LIB_NAME));
+    struct slice lib_version = slice_str(client_attr(s, CLIENT_LIB_VERSION));
     struct slice user = session_user_name(s);
-    if (redacted) {
-        name = "(redacted)";
-        user = slice_str(name);
-    }
-    size_t size = DESCRIBE_BYTES + strlen(name) + strlen(lib) + strlen(lib_version) + user.len;
-    char *text = malloc(size);
+    if (redacted)
+        name = user = slice_str("(redacted)");
+    char *text = malloc(DESCRIBE_BYTES + name.len + lib.len + lib_version.len + user.len);
     if (!text) { /* the client controls the length of the names */
-        name = lib = lib_version = "?";
+        name = lib = lib_version = slice_str("?");
         user.len = user.len < DESCRIBE_BYTES ? user.len : DESCRIBE_BYTES;
-        size = DESCRIBE_BYTES + user.len;
-        text = must_malloc(size);
+        text = must_malloc(DESCRIBE_BYTES + user.len);
     }
-    uint32_t age_s = (uint32_t)(s->worker->now_us / 1000000) - s->created_s;
-    text_format(
-        text, size,
-        "id=%llu addr=%s laddr=%s fd=-1 name=%s age=%u idle=%llu flags=%s db=%u sub=%u psub=%u "
-        "ssub=%u multi=%d%s qbuf=%zu qbuf-free=%zu argv-mem=%zu multi-mem=%zu rbs=0 rbp=0 obl=%zu "
-        "oll=%zu omem=%zu tot-mem=%zu events=%s cmd=%s user=%.*s redir=%lld resp=%u "
-        "lib-name=%s lib-ver=%s%s%s",
-        (unsigned long long)s->id, peer, local, name, age_s,
-        (unsigned long long)((s->worker->now_us - session_active_us(s)) / 1000000), flags,
-        (unsigned)s->database, subscriptions_count(s, CHANNEL_NAME),
-        subscriptions_count(s, CHANNEL_PATTERN), subscriptions_count(s, CHANNEL_SHARD),
-        s->flags & SESSION_MULTI ? (int)s->transaction->count : -1, watch, n.query, n.query_free,
-        n.arguments, n.transaction, n.out, n.blocks, n.out_mem, n.total, n.out > 0 ? "rw" : "r",
-        s->last_command == SESSION_NO_COMMAND ? "NULL" : rules_command_name(s->last_command),
-        (int)user.len, (const char *)user.data, tracking ? (long long)tracking->redirect : -1LL,
-        s->reply.protocol, lib, lib_version, totals, s->flags & SESSION_REDIRECTS ? " capa=r" : "");
+    char *at = put_addresses(put_number(text, "id=", s->id), s->stream);
+    at = put_text(at, " fd=-1 name=", name);
+    at = put_buffers(put_state(at, s), s);
+    bool has_command = s->last_command != SESSION_NO_COMMAND;
+    at = put_text(at,
+                  " cmd=", slice_str(has_command ? rules_command_name(s->last_command) : "NULL"));
+    at = put_text(at, " user=", user);
+    const struct tracking_state *tracking = tracking_of(s);
+    at = stpcpy(at, " redir=");
+    at += format_i64(at, tracking ? (int64_t)tracking->redirect : -1);
+    at = put_number(at, " resp=", s->reply.protocol);
+    at = put_text(at, " lib-name=", lib);
+    at = put_text(at, " lib-ver=", lib_version);
+    *put_extras(at, s) = '\0';
     return text;
 }
 

@@ -6,6 +6,7 @@ static void walk_begin(struct gather *g, struct session_list *l)
 {
     g->walking = true;
     g->ids_done = 0;
+    g->peer_indexed = false;
     g->walk.next = l->first;
     g->walk.link = l->walks;
     l->walks = &g->walk;
@@ -22,6 +23,8 @@ static void walk_end(struct gather *g, struct session_list *l)
 
 static bool walk_has_more(const struct gather *g)
 {
+    if (g->peer_indexed)
+        return g->peer_id != 0;
     return g->ids ? g->ids_done < g->id_count : g->walk.next && g->walk.next->id < g->id_end;
 }
 
@@ -30,9 +33,27 @@ static struct session *walk_next(struct gather *g)
 {
     if (g->ids)
         return session_by_id(g->at, g->ids[g->ids_done++]);
+    if (g->peer_indexed) {
+        uint64_t id = g->peer_id;
+        g->peer_id = peer_index_next(&g->at->sessions->peers, g->peer, id);
+        return session_by_id(g->at, id);
+    }
     struct session *s = g->walk.next;
     g->walk.next = s->next;
     return s;
+}
+
+/* Returns false if the index needs another round. Without memory for it, g visits all sessions. */
+static bool peer_lookup_prepare(struct gather *g, struct peer_index *index, uint32_t budget)
+{
+    enum peer_index_result result = peer_index_extend(index, g->id_end, budget);
+    if (result == PEER_INDEX_NO_MEMORY)
+        g->peer.data = NULL;
+    if (result == PEER_INDEX_COMPLETE) {
+        g->peer_indexed = true;
+        g->peer_id = peer_index_next(index, g->peer, 0);
+    }
+    return result != PEER_INDEX_MORE;
 }
 
 /* At most budget sessions of the lcore that g is on; true: that was the last. */
@@ -42,6 +63,9 @@ static bool gather_walk(struct gather *g, uint32_t budget)
     if (!g->walking)
         walk_begin(g, l);
     g->round = l->rounds;
+    bool needs_index = g->peer.data && !g->ids && !g->peer_indexed && peer_index_covers(g->peer);
+    if (needs_index && !peer_lookup_prepare(g, &l->peers, budget))
+        return false;
     while (budget-- > 0 && walk_has_more(g)) {
         struct session *s = walk_next(g);
         if (s && s->id < g->id_end && !(s->flags & SESSION_CLOSING))

@@ -35,7 +35,12 @@ struct gather {
      * distinct, and valid as long as g. Every lcore is visited even if id_count is 0. */
     const uint64_t *ids;
     uint32_t id_count;
+    /* Otherwise, if peer.data is not NULL, each() may miss the sessions whose peer has another
+     * address. The text is valid as long as g. */
+    struct slice peer;
     /* Set by gather_start(). */
+    uint64_t peer_id;  /* of the next session with that address on the current lcore; 0: none */
+    bool peer_indexed; /* the lcore's index has all sessions below id_end */
     uint32_t ids_done; /* on the current lcore */
     struct worker *home, *at;
     struct reply *to; /* when reply() is called */

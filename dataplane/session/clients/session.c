@@ -42,6 +42,8 @@ static void list_add(struct session_list *l, struct session *s)
     else
         l->first = s;
     l->last = s;
+    if (!l->peers.unindexed)
+        l->peers.unindexed = s;
     MUST(chain_table_add(&l->by_id, &s->by_id));
 }
 
@@ -49,6 +51,7 @@ static void list_remove(struct session_list *l, struct session *s)
 {
     if (l->cron_next == s)
         l->cron_next = s->next;
+    peer_index_remove(&l->peers, s);
     for (struct session_walk *walk = l->walks; walk; walk = walk->link) {
         if (walk->next == s)
             walk->next = s->next;

@@ -4,6 +4,7 @@
 #include "held_replies.h"
 #include "meter.h"
 #include "park.h"
+#include "peer_index.h"
 
 struct session_list {
     struct session *first, *last; /* by age */
@@ -30,6 +31,7 @@ struct session_list {
     /* Clients with subscriptions, and with watched keys; w: this lcore, r: INFO on any, relaxed. */
     _Atomic(uint32_t) subscribers, watchers;
     struct chain_table stats; /* client_stats.h */
+    struct peer_index peers;
     struct held_table held_replies;
     struct meter_table meters;
     struct database_index watched_keys;
