@@ -131,11 +131,11 @@ static void histogram_add(struct prometheus_page *page, const struct node *node,
                             "Execution time of commands.");
     size_t mark = prometheus_label(page, "command", slice_str(cmd->full_name));
     uint64_t count = 0;
-    uint32_t at = s.first;
+    uint32_t at = 0;
     for (size_t i = 0; i < count_of(bounds); i++) {
         uint32_t last = latency_bucket_of_us(bounds[i].us);
-        for (; at <= last && at < s.size; at++)
-            count += s.bucket[at - s.first];
+        for (; at < s.row_count && s.rows[at].bucket <= last; at++)
+            count += s.rows[at].count;
         bucket_add(page, bounds[i].text, count);
     }
     bucket_add(page, "+Inf", s.count);

@@ -4,6 +4,7 @@
 #include "exec_worker.h"
 #include "info.h"
 #include "latency.h"
+#include "numbers.h"
 #include "replicas_worker.h"
 #include "reserve.h"
 #include "stats.h"
@@ -78,8 +79,11 @@ static bool latency_line(const struct worker *w, struct text *t, const struct co
         return false;
     text_printf(t, "latency_percentiles_usec_%s:", cmd->full_name);
     for (const char *at = w->config->latency_percentiles; *at != '\0';) {
-        char *end;
-        uint64_t ns = latency_percentile_ns(&s, strtod(at, &end));
+        const char *end = strchrnul(at, ' ');
+        double percent = 0;
+        (void)parse_double(slice_from(at, (size_t)(end - at)),
+                           &percent); /* CONFIG has checked it */
+        uint64_t ns = latency_percentile_ns(&s, percent);
         bool more = *end != '\0';
         text_printf(t, "p%.*s=%.3f%s", (int)(end - at), at, (double)ns / 1000, more ? "," : "");
         at = end + more;

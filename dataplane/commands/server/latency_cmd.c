@@ -148,7 +148,7 @@ static void histogram_reply(struct reply *r, const struct latency_summary *s)
 {
     struct reply_deferred map;
     uint64_t count = 0, seen = 0, shown = 0;
-    uint32_t at = s->first;
+    uint32_t at = 0;
     reply_map(r, 2);
     reply_bulk_str(r, "calls");
     reply_i64(r, (int64_t)s->count);
@@ -156,8 +156,8 @@ static void histogram_reply(struct reply *r, const struct latency_summary *s)
     reply_defer_begin(r, &map);
     for (uint64_t edge_ns = 1024; seen < s->count; edge_ns *= 2) {
         uint64_t top_ns = latency_round_ns(edge_ns);
-        for (; at < s->size && latency_bucket_top_ns(at) <= top_ns; at++)
-            seen += s->bucket[at - s->first];
+        for (; at < s->row_count && latency_bucket_top_ns(s->rows[at].bucket) <= top_ns; at++)
+            seen += s->rows[at].count;
         if (seen == shown)
             continue;
         reply_i64(r, (int64_t)(top_ns / 1000));

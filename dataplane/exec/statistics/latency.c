@@ -21,8 +21,10 @@
 #define EXACT_BUCKETS (EXACT_US + 1)
 #define BUCKETS (EXACT_BUCKETS + (EXPONENT_MAX - EXPONENT_MIN + 1) * STEPS)
 
+#define USED_WORDS ((BUCKETS + 63) / 64)
+
 struct histogram {
-    _Atomic(uint32_t) first, last;     /* buckets that may be used, last exclusive; w: its lcore */
+    _Atomic(uint64_t) used[USED_WORDS]; /* a bit for each bucket with samples; w: its lcore */
     _Atomic(uint64_t) bucket[BUCKETS]; /* w: its lcore */
 };
 
@@ -93,11 +95,14 @@ void latency_free(struct latency *l)
 /* Owner only. */
 static void histogram_clear(struct histogram *g)
 {
-    uint32_t last = atomic_load_explicit(&g->last, memory_order_relaxed);
-    for (uint32_t i = atomic_load_explicit(&g->first, memory_order_relaxed); i < last; i++)
-        atomic_store_explicit(&g->bucket[i], 0, memory_order_relaxed);
-    atomic_store_explicit(&g->first, BUCKETS, memory_order_relaxed);
-    atomic_store_explicit(&g->last, 0, memory_order_relaxed);
+    for (unsigned word = 0; word < USED_WORDS; word++) {
+        uint64_t used = atomic_load_explicit(&g->used[word], memory_order_relaxed);
+        for (; used != 0; used &= used - 1) {
+            unsigned at = 64 * word + (unsigned)__builtin_ctzll(used);
+            atomic_store_explicit(&g->bucket[at], 0, memory_order_relaxed);
+        }
+        atomic_store_explicit(&g->used[word], 0, memory_order_relaxed);
+    }
 }
 
 static void histograms_clear(struct histograms *h)
@@ -115,20 +120,16 @@ static struct histogram *histogram_of(struct histograms *h, unsigned id)
     if (likely_true(g != NULL))
         return g;
     g = calloc(1, sizeof(*g));
-    if (g) {
-        atomic_init(&g->first, BUCKETS);
+    if (g)
         atomic_store_explicit(&h->by_command[id], g, memory_order_release);
-    }
     return g;
 }
 
-/* A reader that sees the old range misses the newest sample, no more. */
-static void histogram_widen(struct histogram *g, uint32_t at)
+/* A reader that sees the old bits misses the newest sample, no more. */
+static void histogram_mark(struct histogram *g, uint32_t at)
 {
-    if (likely_false(at < atomic_load_explicit(&g->first, memory_order_relaxed)))
-        atomic_store_explicit(&g->first, at, memory_order_relaxed);
-    if (likely_false(at >= atomic_load_explicit(&g->last, memory_order_relaxed)))
-        atomic_store_explicit(&g->last, at + 1, memory_order_relaxed);
+    uint64_t used = atomic_load_explicit(&g->used[at / 64], memory_order_relaxed);
+    atomic_store_explicit(&g->used[at / 64], used | UINT64_C(1) << at % 64, memory_order_relaxed);
 }
 
 void latency_sample(struct worker *w, const struct command *cmd, uint64_t duration_us,
@@ -148,7 +149,7 @@ void latency_sample(struct worker *w, const struct command *cmd, uint64_t durati
     uint32_t at = latency_bucket_of_us(duration_us);
     uint64_t before = atomic_load_explicit(&g->bucket[at], memory_order_relaxed);
     if (likely_false(before == 0))
-        histogram_widen(g, at);
+        histogram_mark(g, at);
     atomic_store_explicit(&g->bucket[at], before + count, memory_order_relaxed);
 }
 
@@ -167,44 +168,46 @@ static const struct histogram *histogram_seen(const struct histograms *h, unsign
     return atomic_load_explicit(&h->by_command[id], memory_order_acquire);
 }
 
-/* Only the range that is used: most commands take about as long every time. */
-static void summary_widen(struct latency_summary *s, const struct histogram *g)
-{
-    uint32_t first = atomic_load_explicit(&g->first, memory_order_relaxed);
-    uint32_t last = atomic_load_explicit(&g->last, memory_order_relaxed);
-    if (first >= last)
-        return;
-    if (s->size == 0 || first < s->first)
-        s->first = first;
-    if (last > s->size)
-        s->size = last;
-}
-
-/* Samples that widened the range meanwhile are left to the next time. */
+/* Samples in buckets that get their first one meanwhile are left to the next time. */
 static void summary_add(struct latency_summary *s, const struct histogram *g)
 {
-    const _Atomic(uint64_t) *from = &g->bucket[s->first];
-    uint64_t *to = s->bucket, count = 0;
-    for (size_t b = 0, size = s->size - s->first; b < size; b++) {
-        uint64_t n = atomic_load_explicit(&from[b], memory_order_relaxed);
-        to[b] += n;
-        count += n;
+    for (uint32_t i = 0; i < s->row_count; i++) {
+        uint64_t n = atomic_load_explicit(&g->bucket[s->rows[i].bucket], memory_order_relaxed);
+        s->rows[i].count += n;
+        s->count += n;
     }
-    s->count += count;
+}
+
+/* Gives the summary an empty row for each bit. Returns false if there is none. */
+static bool summary_rows_make(struct latency_summary *s, const uint64_t used[USED_WORDS])
+{
+    size_t count = 0;
+    for (unsigned word = 0; word < USED_WORDS; word++)
+        count += (size_t)__builtin_popcountll(used[word]);
+    if (count == 0)
+        return false;
+    s->rows = must_malloc(count * sizeof(*s->rows));
+    for (unsigned word = 0; s->row_count < count; word++) {
+        for (uint64_t left = used[word]; left != 0; left &= left - 1) {
+            uint32_t bucket = 64 * word + (unsigned)__builtin_ctzll(left);
+            s->rows[s->row_count++] = (struct latency_row){.bucket = bucket};
+        }
+    }
+    return true;
 }
 
 bool latency_summarise(struct latency *l, const struct command *cmd, struct latency_summary *out)
 {
     const struct histogram *seen[LCORES_MAX];
+    uint64_t used[USED_WORDS] = {0};
     *out = (struct latency_summary){0};
     for (unsigned i = 0; i < l->lcore_count; i++) {
         seen[i] = histogram_seen(&l->lcores[i], cmd->id);
-        if (seen[i])
-            summary_widen(out, seen[i]);
+        for (unsigned word = 0; seen[i] && word < USED_WORDS; word++)
+            used[word] |= atomic_load_explicit(&seen[i]->used[word], memory_order_relaxed);
     }
-    if (out->size == 0)
+    if (!summary_rows_make(out, used))
         return false;
-    out->bucket = must_calloc(out->size - out->first, sizeof(uint64_t));
     for (unsigned i = 0; i < l->lcore_count; i++) {
         if (seen[i])
             summary_add(out, seen[i]);
@@ -216,8 +219,8 @@ bool latency_summarise(struct latency *l, const struct command *cmd, struct late
 
 void latency_summary_free(struct latency_summary *s)
 {
-    free(s->bucket);
-    s->bucket = NULL;
+    free(s->rows);
+    s->rows = NULL;
 }
 
 uint64_t latency_percentile_ns(const struct latency_summary *s, double percent)
@@ -226,10 +229,10 @@ uint64_t latency_percentile_ns(const struct latency_summary *s, double percent)
     uint64_t seen = 0;
     if (wanted == 0)
         wanted = 1;
-    for (uint32_t i = s->first; i < s->size; i++) {
-        seen += s->bucket[i - s->first];
+    for (uint32_t i = 0; i < s->row_count; i++) {
+        seen += s->rows[i].count;
         if (seen >= wanted)
-            return latency_bucket_top_ns(i);
+            return latency_bucket_top_ns(s->rows[i].bucket);
     }
     return 0;
 }

@@ -29,12 +29,16 @@ void latency_note(struct worker *w, const char *event, uint64_t duration_ms);
 void latency_sample(struct worker *w, const struct command *cmd, uint64_t duration_us,
                     uint32_t count);
 
+struct latency_row {
+    uint32_t bucket;
+    uint64_t count;
+};
+
 /* A command's histogram over all lcores. */
 struct latency_summary {
     uint64_t count;
-    uint32_t first;   /* buckets below, and … */
-    uint32_t size;    /* … from this one on are empty */
-    uint64_t *bucket; /* from first on; allocated: latency_summary_free() */
+    uint32_t row_count;
+    struct latency_row *rows; /* the buckets in use, ascending; allocated: latency_summary_free() */
 };
 /* False: no sample. */
 bool latency_summarise(struct latency *l, const struct command *cmd, struct latency_summary *out);
