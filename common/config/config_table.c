@@ -49,12 +49,29 @@ const struct option *option_resolve(int index)
     return option_row(target);
 }
 
+/* The length of each row's name, so that memchr() finds the few candidates for a lookup. */
+static const uint8_t name_lens[] = {
+#define NAME_LEN(name, ...) sizeof(name) - 1,
+#define OPT_INT NAME_LEN
+#define OPT_MEM NAME_LEN
+#define OPT_BOOL NAME_LEN
+#define OPT_ENUM NAME_LEN
+#define OPT_STR NAME_LEN
+#define OPT_BYTES NAME_LEN
+#define OPT_SPECIAL NAME_LEN
+#include "options.def"
+};
+
 int config_option_find(struct slice name)
 {
-    int initial = name.len > 0 ? name.data[0] | 0x20 : 0; /* in lower case, if it is a letter */
-    for (int i = 0; i < config_option_count(); i++) {
-        if ((options[i].name[0] | 0x20) == initial && slice_equal_word(name, options[i].name))
-            return i;
+    const uint8_t *at = name_lens, *end = name_lens + count_of(name_lens);
+    if (name.len == 0 || name.len > UINT8_MAX)
+        return -1;
+    int initial = name.data[0] | 0x20; /* in lower case, if it is a letter */
+    for (; (at = memchr(at, (int)name.len, (size_t)(end - at))) != NULL; at++) {
+        const char *candidate = options[at - name_lens].name;
+        if ((candidate[0] | 0x20) == initial && slice_equal_word(name, candidate))
+            return (int)(at - name_lens);
     }
     return -1;
 }
