@@ -59,7 +59,7 @@ static const uint8_t *parts_block(const struct entry *e, const struct entry_part
 }
 
 /* Returns the address of an aggregate's block, which may be forwarded. */
-static uint8_t *entry_block(const struct entry *e)
+static hot_inline uint8_t *entry_block(const struct entry *e)
 {
     struct entry_parts parts = entry_split(e);
     CHECK(head_type(parts.head) != OBJ_STRING);
@@ -167,15 +167,6 @@ size_t entry_mem_bytes(const struct entry *e)
     return ks_mem_usable(entry_alloc_bytes(e));
 }
 
-hot_noinline struct entry_parts entry_split_any(const struct entry *e)
-{
-    struct entry_parts parts = {.head = entry_head(e)};
-    const uint8_t *at = entry_varint(e->rest, &parts.key_len);
-    if (head_is_inline(parts.head))
-        at = entry_varint(at, &parts.value_len);
-    return entry_split_behind(parts, at);
-}
-
 enum obj_type entry_type(const struct entry *e)
 {
     return (enum obj_type)head_type(entry_head(e));
@@ -235,8 +226,11 @@ struct bigstr *entry_big(const struct entry *e)
 
 size_t entry_string_len(const struct entry *e)
 {
-    struct bigstr *big = entry_big(e);
-    return big ? bigstr_len(big) : entry_string(e).len;
+    struct entry_parts parts = entry_split(e);
+    if (head_is_inline(parts.head))
+        return parts.value_len;
+    CHECK(head_is_big(parts.head));
+    return bigstr_len(entry_pointer(&parts));
 }
 
 void *entry_object(const struct entry *e)

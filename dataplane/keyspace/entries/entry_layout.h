@@ -17,6 +17,7 @@
 #include "bytes_copy.h"
 #include "check.h"
 #include "entry.h"
+#include "hot.h"
 
 struct entry {
     _Atomic(uint32_t) head;
@@ -76,7 +77,7 @@ struct entry_parts {
     const uint8_t *value; /* the bytes, or the pointer */
 };
 
-static inline const uint8_t *entry_varint(const uint8_t *at, uint32_t *value)
+static hot_inline const uint8_t *entry_varint(const uint8_t *at, uint32_t *value)
 {
     uint32_t v = *at++;
     if (__builtin_expect(v >= 128, 0)) {
@@ -92,10 +93,17 @@ static inline const uint8_t *entry_varint(const uint8_t *at, uint32_t *value)
     return at;
 }
 
-/* What lies behind the lengths. */
-static inline __attribute__((always_inline)) struct entry_parts
-entry_split_behind(struct entry_parts parts, const uint8_t *at)
+/* Makes no call, even for a long key. One would give each of the many small accessors a stack
+ * frame and, in a hardened build, a canary. */
+static inline __attribute__((always_inline)) struct entry_parts entry_split(const struct entry *e)
 {
+    struct entry_parts parts = {.head = entry_head(e)};
+    const uint8_t *at = entry_varint(e->rest, &parts.key_len);
+    if (head_is_inline(parts.head)) {
+        parts.value_len = *at++;
+        if (parts.value_len >= 128) /* at most ENTRY_EMBED_MAX: two bytes */
+            parts.value_len = (parts.value_len & 127) | (uint32_t)*at++ << 7;
+    }
     if (parts.head & HEAD_EXPIRY) {
         parts.expiry = at;
         at += 8;
@@ -103,23 +111,6 @@ entry_split_behind(struct entry_parts parts, const uint8_t *at)
     parts.key = at;
     parts.value = at + parts.key_len;
     return parts;
-}
-
-/* Any entry. */
-struct entry_parts entry_split_any(const struct entry *e);
-
-static inline __attribute__((always_inline)) struct entry_parts entry_split(const struct entry *e)
-{
-    struct entry_parts parts = {.head = entry_head(e), .key_len = e->rest[0]};
-    if (likely_false(parts.key_len >= 128))
-        return entry_split_any(e);
-    const uint8_t *at = e->rest + 1;
-    if (head_is_inline(parts.head)) {
-        parts.value_len = *at++;
-        if (parts.value_len >= 128) /* at most ENTRY_EMBED_MAX: two bytes */
-            parts.value_len = (parts.value_len & 127) | (uint32_t)*at++ << 7;
-    }
-    return entry_split_behind(parts, at);
 }
 
 /* Most entries are plain: a string inside, without expiry, behind a short key. Encodings of strings
