@@ -55,6 +55,10 @@ static inline size_t header_format(uint8_t *to, char kind, uint64_t value)
         at = 3;
     } else if (value < 10) {
         to[at++] = (uint8_t)('0' + value);
+    } else if (value < 1000) {
+        to[1] = (uint8_t)('0' + (uint32_t)value / 100);
+        memcpy(to + 2, reply_two_digits + 2 * ((uint32_t)value % 100), 2);
+        at = 4;
     } else {
         at += format_u64((char *)to + 1, value);
     }
@@ -62,13 +66,23 @@ static inline size_t header_format(uint8_t *to, char kind, uint64_t value)
     return at + 2;
 }
 
-static void append_header(struct reply *r, char kind, uint64_t value)
+static hot_noinline void append_header_any(struct reply *r, char kind, uint64_t value)
 {
     if (r->muted)
         return;
     uint8_t *to = outbuf_reserve_exact(r->out, HEADER_MAX);
     if (to)
         outbuf_commit(r->out, header_format(to, kind, value));
+}
+
+/* The common case makes no call, so it saves no registers. */
+static hot_flatten void append_header(struct reply *r, char kind, uint64_t value)
+{
+    struct outbuf *out = r->out;
+    if (likely_false(r->muted || value >= 1000 || outbuf_tail_room(out) < HEADER_MAX))
+        append_header_any(r, kind, value);
+    else
+        outbuf_commit(out, header_format(out->tail->data + out->tail->len, kind, value));
 }
 
 void reply_status(struct reply *r, const char *text)
@@ -81,7 +95,7 @@ void reply_status(struct reply *r, const char *text)
     if (!to)
         return;
     to[0] = '+';
-    memcpy(to + 1, text, len);
+    bytes_copy(to + 1, (const uint8_t *)text, len);
     memcpy(to + 1 + len, "\r\n", 2);
     outbuf_commit(r->out, len + 3);
 }
@@ -242,8 +256,8 @@ void reply_bulk(struct reply *r, struct slice value)
 {
     struct outbuf *out = r->out;
     /* A muted reply's buffer may have been freed with its stream. */
-    if (likely_false(r->muted || value.len >= REPLY_BULK_SHORT ||
-                     outbuf_tail_room(out) < HEADER_MAX + REPLY_BULK_SHORT)) {
+    if (likely_false(r->muted || value.len >= REPLY_BULK_INLINE ||
+                     outbuf_tail_room(out) < value.len + REPLY_BULK_FRAME_BYTES)) {
         bulk_any(r, value);
         return;
     }

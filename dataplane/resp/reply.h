@@ -79,11 +79,42 @@ static inline void reply_bulks_end(const struct reply_bulks *b)
 #define REPLY_BULK_SHORT 100 /* its length has two digits at most */
 extern const char reply_two_digits[2 * REPLY_BULK_SHORT + 1];
 
-static inline void reply_bulks_add(struct reply_bulks *b, struct slice value)
+#define REPLY_BULK_INLINE 1000
+#define REPLY_BULK_FRAME_BYTES (sizeof("$999\r\n\r\n") - 1)
+
+/* Writes a bulk string of less than REPLY_BULK_INLINE bytes. Returns its end. */
+static hot_inline uint8_t *reply_bulk_write(uint8_t *to, struct slice value)
+{
+    size_t low = value.len;
+    *to++ = '$';
+    if (likely_false(low >= 100)) {
+        *to++ = (uint8_t)('0' + low / 100);
+        low %= 100;
+    }
+    size_t one_digit = value.len < 10;
+    memcpy(to, reply_two_digits + 2 * low + one_digit, 2);
+    to += 2 - one_digit;
+    memcpy(to, "\r\n", 2);
+    bytes_copy(to + 2, value.data, value.len);
+    memcpy(to + 2 + value.len, "\r\n", 2);
+    return to + value.len + 4;
+}
+
+/* Returns true if reply_bulk_write() may write a value of len bytes at b->at. */
+static inline bool reply_bulks_fit(const struct reply_bulks *b, size_t len)
+{
+    return len < REPLY_BULK_INLINE && len + REPLY_BULK_FRAME_BYTES <= (size_t)(b->room_end - b->at);
+}
+
+static hot_inline void reply_bulks_add(struct reply_bulks *b, struct slice value)
 {
     uint16_t digits;
     if (likely_false(value.len - 10 >= REPLY_BULK_SHORT - 10 ||
                      b->room_end - b->at < REPLY_BULK_SHORT + 8)) {
+        if (reply_bulks_fit(b, value.len)) {
+            b->at = reply_bulk_write(b->at, value);
+            return;
+        }
         reply_bulks_end(b);
         reply_bulk(b->reply, value);
         reply_bulks_begin(b, b->reply);

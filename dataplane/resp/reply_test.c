@@ -2,6 +2,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <math.h>
@@ -167,6 +168,30 @@ static void bulks_together_are_as_one_by_one(void **state)
     }
 }
 
+/* Every length and value across the limits of the inline formats, and across the ends of blocks. */
+static void short_headers_are_as_printed(void **state)
+{
+    static char text[1100], expected[2400], actual[2400];
+    struct reply r = reply_start(2);
+    memset(text, 'v', sizeof(text));
+    for (int n = 0; n < (int)sizeof(text); n++) {
+        struct reply_bulks bulks;
+        reply_i64(&r, n);
+        reply_bulk(&r, slice_from(text, n));
+        reply_bulks_begin(&bulks, &r);
+        reply_bulks_add(&bulks, slice_from(text, n));
+        reply_bulks_end(&bulks);
+    }
+    for (int n = 0; n < (int)sizeof(text); n++) {
+        int len = snprintf(expected, sizeof(expected), ":%d\r\n$%d\r\n%.*s\r\n$%d\r\n%.*s\r\n", n,
+                           n, n, text, n, n, text);
+        assert_int_equal(outbuf_take(&out, (uint8_t *)actual, len), len);
+        assert_memory_equal(actual, expected, len);
+    }
+    assert_int_equal(out.len, 0);
+    outbuf_clear(&out);
+}
+
 static void several_are_ok(void **state)
 {
     for (uint32_t count = 1; count <= 64; count++) {
@@ -227,6 +252,7 @@ int main(void)
         cmocka_unit_test(errors_are_counted_by_code),
         cmocka_unit_test(deferred_counts_nest),
         cmocka_unit_test(bulks_together_are_as_one_by_one),
+        cmocka_unit_test(short_headers_are_as_printed),
         cmocka_unit_test(several_are_ok),
         cmocka_unit_test(large_values_go_by_reference),
     };
