@@ -234,11 +234,22 @@ static __attribute__((noinline)) uint16_t slot_of_tag(struct slice key)
     return crc16(key.data, key.len) % SLOTS;
 }
 
+/* As has_open_brace(), for 4 to 7 bytes. */
+static inline bool short_has_open_brace(const uint8_t *data, size_t len)
+{
+    uint32_t front, back;
+    memcpy(&front, data, sizeof(front));
+    memcpy(&back, data + len - sizeof(back), sizeof(back));
+    return vec_has_byte(vec_make((uint64_t)front << 32 | back, 0), '{');
+}
+
 static inline uint16_t slot_of(struct slice key)
 {
     if (likely_true(key.len > 8 && key.len <= 16) && !has_open_brace(key.data, key.len))
         return crc16_short(key.data, key.len) % SLOTS;
     if (key.len >= 8 && key.len <= 32 && !has_open_brace(key.data, key.len))
+        return crc16_of(key.data, key.len) % SLOTS;
+    if (key.len >= 4 && key.len < 8 && !short_has_open_brace(key.data, key.len))
         return crc16_of(key.data, key.len) % SLOTS;
     return slot_of_tag(key);
 }
