@@ -424,6 +424,44 @@ static void an_edit_in_place_shows_the_writes_before_it(void **state)
     }
 }
 
+/* A command that repeats the previous key gets the same lookup as it would get alone. */
+static void repeated_keys_get_their_own_lookups(void **state)
+{
+    enum { COUNT = 80 };
+    static const char *const commands[][2] = {
+        {"LLEN", "l"}, {"LLEN", "l"}, {"LLEN", "l"},    {"LLEN", "m"},   {"LLEN", "m"},
+        {"LPOP", "m"}, {"GET", "k"},  {"GET", "k"},     {"STRLEN", "k"}, {"EXISTS", "k"},
+        {"DEL", "k"},  {"DEL", "k"},  {"NOTHING", "k"}, {"ECHO", "k"},   {"EXISTS", "l"},
+    };
+    struct test_client *other = test_connect(node, 0);
+    struct command_hint hints[COUNT];
+    struct slice argv[COUNT][2];
+    TEST_SAYS(other, "SELECT 1\r\nLPUSH l y\r\n", "+OK\r\n:1\r\n");
+    for (size_t first = 0; first < count_of(commands); first++) {
+        for (size_t i = 0; i < COUNT; i++) {
+            const char *const *command = commands[(first + i / 2) % count_of(commands)];
+            struct test_client *sender = i % 7 == 3 ? other : client;
+            argv[i][0] = slice_str(command[0]);
+            argv[i][1] = slice_str(command[1]);
+            hints[i] = (struct command_hint){.session = sender->stream->stream.user,
+                                             .argv = argv[i],
+                                             .argc = 2,
+                                             .again = i % 2 == 1};
+        }
+        command_prefetch(hints, COUNT, sizeof(hints[0]));
+        for (size_t i = 0; i < COUNT; i++) {
+            struct command_hint alone = {.session = hints[i].session, .argv = argv[i], .argc = 2};
+            command_prefetch(&alone, 1, sizeof(alone));
+            assert_int_equal(hints[i].first.use, alone.first.use);
+            assert_ptr_equal(hints[i].first.seen, alone.first.seen);
+            if (!command_hint_has_key(&alone))
+                continue;
+            assert_int_equal(hints[i].first.key.slot, alone.first.key.slot);
+            assert_int_equal(hints[i].first.key.hash, alone.first.key.hash);
+        }
+    }
+}
+
 int main(void)
 {
 #define WITH_NODE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -443,6 +481,7 @@ int main(void)
         WITH_NODE(fast_paths_can_be_turned_off),
         WITH_NODE(a_new_session_flag_turns_fast_paths_off),
         WITH_NODE(subscribers_differ_by_their_protocol),
+        WITH_NODE(repeated_keys_get_their_own_lookups),
         cmocka_unit_test(later_reads_see_nothing_older),
         WITH_NODE(an_edit_in_place_shows_the_writes_before_it),
     };

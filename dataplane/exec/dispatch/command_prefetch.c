@@ -129,11 +129,21 @@ static inline void hint_repeat(struct command_hint *hint, const struct command_h
     hint->several_count = 0;
 }
 
+/* Returns true if the command, with this many arguments, always has argv[1] as its only key. */
+static inline bool has_first_key_only(const struct command *cmd, uint32_t argc)
+{
+    const struct key_spec *spec = &cmd->keys[0];
+    if (likely_true(cmd->flags & CMD_ONE_KEY))
+        return spec->begin == 1;
+    bool is_range = !cmd->find_keys && !spec->keyword && spec->keynum_step == 0;
+    return argc == 2 && is_range && spec->begin == 1; /* such as EXISTS and DEL */
+}
+
 /* Returns true if hint_repeat() can follow this command. A renamed one is never in the cache. */
 static inline bool is_repeatable(const struct command_hint *hint, const struct name_cache *before)
 {
     const struct command *cmd = hint->command;
-    return command_hint_has_key(hint) && cmd->flags & CMD_ONE_KEY && cmd->keys[0].begin == 1 &&
+    return command_hint_has_key(hint) && has_first_key_only(cmd, hint->argc) &&
            cmd == before[hint->argc == 2].command;
 }
 
@@ -177,6 +187,50 @@ static hot_noinline void owners_prefetch(struct cluster_shared *cluster, struct 
     }
 }
 
+/* Consecutive commands often have the same key, which is then looked up only once. A set of repeats
+ * has bit i if command i has the key of command i - 1. */
+#define REPEATS_MAX 64u
+#define REPEAT_MISSES_MAX 3 /* different keys in a row, after which the search ends */
+
+static inline bool lookup_is_same(const struct command_hint *a, const struct command_hint *b)
+{
+    struct slice name = a->first.key.name, other = b->first.key.name;
+    return command_hint_has_key(b) && !b->is_get && a->first.use == b->first.use &&
+           a->database == b->database && name.len == other.len &&
+           bytes_equal(name.data, other.data, name.len);
+}
+
+/* Returns the set of repeats, and hides their keys from the prefetch until repeats_restore(). */
+static hot_noinline uint64_t repeats_hide(struct command_hint *first, uint32_t count, size_t stride)
+{
+    const struct command_hint *original = first;
+    uint64_t repeats = 0;
+    unsigned misses = 0;
+    for (uint32_t i = 1; i < count && i < REPEATS_MAX && misses < REPEAT_MISSES_MAX; i++) {
+        struct command_hint *hint = hint_at(first, i, stride);
+        if (lookup_is_same(original, hint)) {
+            hint->first.use = LOOKUP_NONE;
+            repeats |= UINT64_C(1) << i;
+            misses = 0;
+        } else {
+            original = hint;
+            misses++;
+        }
+    }
+    return repeats;
+}
+
+static void repeats_restore(struct command_hint *first, uint64_t repeats, size_t stride)
+{
+    for (; repeats != 0; repeats &= repeats - 1) {
+        uint32_t i = (uint32_t)__builtin_ctzll(repeats);
+        struct ks_lookup *lookup = &hint_at(first, i, stride)->first;
+        struct slice name = lookup->key.name; /* stays in its own command's input */
+        *lookup = hint_at(first, i - 1, stride)->first;
+        lookup->key.name = name;
+    }
+}
+
 void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
 {
     struct worker *w = first->session->worker;
@@ -184,7 +238,7 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
     /* The previous command, if it is repeatable. GET has its own branch, with constants. */
     const struct command_hint *get = NULL, *other = NULL;
     struct key_pool pool = {.lookups = w->exec->lookups};
-    bool objects = false, only_gets = true;
+    bool objects = false, only_gets = true, only_fast_paths = true;
     w->tsc = 0; /* a new burst: the first command starts its own clock */
     w->exec->burst.amid_batch = apply_pending(w) != 0;
     for (uint32_t i = 0; i < count; i++) {
@@ -203,8 +257,10 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
         if (likely_true(hint->is_get))
             continue;
         only_gets = false;
+        only_fast_paths &= hint->command && hint->command->role == ROLE_SET;
         objects |= may_have_objects(hint);
     }
+    uint64_t repeats = only_fast_paths ? 0 : repeats_hide(first, count, stride);
     ks_prefetch(w->ks, &first->first, count, stride);
     if (only_gets)
         return;
@@ -219,6 +275,8 @@ void command_prefetch(struct command_hint *first, uint32_t count, size_t stride)
     if (objects) {
         objects_prefetch(first, count, stride, ks_prefetch_object);
         objects_prefetch(first, count, stride, ks_prefetch_elements);
-        member_prefetch(first, count, stride);
     }
+    repeats_restore(first, repeats, stride);
+    if (objects)
+        member_prefetch(first, count, stride);
 }
