@@ -34,6 +34,14 @@ static inline uint32_t net_word4(const void *p)
     return v;
 }
 
+/* Returns true if the checksum of an IPv4 header without options is correct. */
+static inline bool net_fast_header_is_intact(const uint8_t *ip)
+{
+    uint64_t sum = (uint64_t)net_word4(ip) + net_word4(ip + 4) + net_word4(ip + 8) +
+                   net_word4(ip + 12) + net_word4(ip + 16);
+    return net_sum_fold(sum) == 0xffff;
+}
+
 /* Checks the RX offload flags. CKSUM_NONE (data verified, checksum field invalid) includes the GOOD
  * bit, so it passes too. If the port reports nothing about the IP checksum, as with virtio, verify
  * it in software. */
@@ -44,7 +52,7 @@ static inline bool net_fast_flags(const struct rte_mbuf *m, const uint8_t *frame
     if (likely((m->ol_flags & checked) == good))
         return true;
     return (m->ol_flags & (checked | RTE_MBUF_F_RX_IP_CKSUM_BAD)) == RTE_MBUF_F_RX_L4_CKSUM_GOOD &&
-           net_sum_fold(net_sum(frame + WIRE_ETH_LEN, 20)) == 0xffff;
+           net_fast_header_is_intact(frame + WIRE_ETH_LEN);
 }
 
 /* Returns true if the frame qualifies for the fast path, and sets *l4_len to the length of the TCP

@@ -40,11 +40,49 @@ static bool header_whole(const struct rte_mbuf *frame)
     return need <= rte_pktmbuf_data_len(frame);
 }
 
+static uint16_t sum_fold(uint32_t sum)
+{
+    sum = (sum & 0xffff) + (sum >> 16);
+    return (uint16_t)((sum & 0xffff) + (sum >> 16));
+}
+
+/* Adds up count 32-bit words, as input for sum_fold(). DPDK's sums take 16 bits at a time. */
+static inline uint32_t words_sum(const void *bytes, size_t count)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < count; i++) {
+        uint32_t word;
+        memcpy(&word, (const char *)bytes + i * sizeof(word), sizeof(word));
+        sum += word;
+    }
+    return (uint32_t)(sum & 0xffff) + (uint32_t)(sum >> 16);
+}
+
 static void checksum_ip4(struct rte_mbuf *frame)
 {
     struct rte_ipv4_hdr *ip = rte_pktmbuf_mtod_offset(frame, struct rte_ipv4_hdr *, frame->l2_len);
-    ip->hdr_checksum = 0;
-    ip->hdr_checksum = (uint16_t)~rte_raw_cksum(ip, frame->l3_len);
+    const size_t usual_words = sizeof(*ip) / 4;
+    /* Adding the complement subtracts the old checksum. Clearing it would stall the next load. */
+    uint32_t sum = (uint16_t)~ip->hdr_checksum + words_sum(ip, usual_words);
+    if (unlikely(frame->l3_len > sizeof(*ip)))
+        sum += words_sum(ip + 1, frame->l3_len / 4u - usual_words);
+    ip->hdr_checksum = (uint16_t)~sum_fold(sum);
+}
+
+/* As rte_net_intel_cksum_prepare(), which takes several times as long for TCP over IPv4. */
+static void pseudo_header_fill(struct rte_mbuf *frame)
+{
+    const uint64_t tcp4 = RTE_MBUF_F_TX_IPV4 | RTE_MBUF_F_TX_TCP_CKSUM;
+    const uint64_t tested = RTE_MBUF_F_TX_IPV4 | L4_MASK | RTE_MBUF_F_TX_TCP_SEG;
+    if ((frame->ol_flags & tested) != tcp4) {
+        rte_net_intel_cksum_prepare(frame);
+        return;
+    }
+    struct rte_ipv4_hdr *ip = rte_pktmbuf_mtod_offset(frame, struct rte_ipv4_hdr *, frame->l2_len);
+    struct rte_tcp_hdr *tcp = RTE_PTR_ADD(ip, frame->l3_len);
+    uint16_t l4_len = (uint16_t)(rte_be_to_cpu_16(ip->total_length) - frame->l3_len);
+    uint32_t addresses = words_sum(RTE_PTR_ADD(ip, offsetof(struct rte_ipv4_hdr, src_addr)), 2);
+    tcp->cksum = sum_fold(addresses + RTE_BE16(IPPROTO_TCP) + rte_cpu_to_be_16(l4_len));
 }
 
 static uint16_t pseudo_header_sum(const struct rte_mbuf *frame, const void *ip)
@@ -52,12 +90,6 @@ static uint16_t pseudo_header_sum(const struct rte_mbuf *frame, const void *ip)
     if (frame->ol_flags & RTE_MBUF_F_TX_IPV4)
         return rte_ipv4_phdr_cksum(ip, 0);
     return rte_ipv6_phdr_cksum(ip, 0);
-}
-
-static uint16_t sum_fold(uint32_t sum)
-{
-    sum = (sum & 0xffff) + (sum >> 16);
-    return (uint16_t)((sum & 0xffff) + (sum >> 16));
 }
 
 /* One's complement sum from offset to the end, over segments of any length: what starts at an odd
@@ -110,7 +142,7 @@ static void checksums_fill(const struct offload *offload, struct rte_mbuf *frame
     /* hardware may have changed since the frame was left to the port for segmentation. */
     if ((hardware & RTE_MBUF_F_TX_TCP_CKSUM) || is_tso(frame)) {
         if (offload->prepare)
-            rte_net_intel_cksum_prepare(frame);
+            pseudo_header_fill(frame);
         return;
     }
     checksum_l4(frame);
