@@ -96,9 +96,7 @@ void cmd_setbit(struct call *c)
         return;
     }
     set.on = on;
-    enum edit_result edited = string_edit(c, "setbit", setbit_edit, &set);
-    if (edited == EDIT_DECLINED ? string_update(c, &c->keys[0], "setbit", setbit_build, &set)
-                                : edited != EDIT_DEFERRED)
+    if (string_change(c, "setbit", setbit_edit, setbit_build, &set))
         reply_i64(c->reply, set.was_on);
 }
 

@@ -282,10 +282,10 @@ static void test_inside_the_entry_with_one_lcore(void **state)
     run("SET k x\r\nDEL k");
     uint64_t used = ks_used_bytes(ks->shared);
     memset(model, 0, sizeof(model));
-    model_len = 300;
-    run("SETRANGE k 299 x\r\nEXPIRE k 100");
+    model_len = 3;
+    run("SETRANGE k 2 x\r\nEXPIRE k 100");
     const struct entry *e = entry();
-    run("SETBIT k 0 1\r\nSETBIT k 0 0\r\nBITFIELD k SET u8 2392 0");
+    run("SETBIT k 0 1\r\nSETBIT k 0 0\r\nBITFIELD k SET u8 16 0");
     assert_ptr_equal(entry(), e);
     while (model_len <= ENTRY_EMBED_MAX) {
         struct slice value = entry_string(entry());
@@ -295,6 +295,29 @@ static void test_inside_the_entry_with_one_lcore(void **state)
     expect_bytes(version(), model, model_len);
     run("DEL k");
     assert_int_equal(ks_used_bytes(ks->shared), used);
+    test_node_free(node);
+}
+
+/* The entry's size class may have room where the length needs a second byte. */
+static void test_short_strings_grow_with_one_lcore(void **state)
+{
+    node = test_node_new(1);
+    client = test_connect(node, 0);
+    ks = test_worker(node, 0)->ks;
+    test_node_config(node, "maxmemory-policy", "allkeys-lfu");
+    test_node_config(node, "lfu-log-factor", "0");
+    test_node_config(node, "lfu-decay-time", "0");
+    run("SET k x");
+    model[0] = 'x';
+    for (model_len = 2; model_len < 200; model_len++) {
+        model[model_len - 1] = (uint8_t)('a' + model_len % 26);
+        long before = atol(run("OBJECT FREQ k") + 1);
+        assert_int_equal(atol(run("APPEND k %c", model[model_len - 1]) + 1), model_len);
+        assert_int_equal(atol(run("OBJECT FREQ k") + 1), before + 1); /* in place or not */
+        struct key key = key_of(slice_str("k"));
+        struct slice value = entry_string(ks_get(ks, &key, KS_READ_NO_TOUCH));
+        assert_true(slice_equal(value, slice_from(model, model_len)));
+    }
     test_node_free(node);
 }
 
@@ -327,6 +350,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_an_edit_is_a_change, setup, teardown),
         cmocka_unit_test_setup_teardown(test_random_edits, setup, teardown),
         cmocka_unit_test(test_inside_the_entry_with_one_lcore),
+        cmocka_unit_test(test_short_strings_grow_with_one_lcore),
         cmocka_unit_test(test_a_counter_with_one_lcore),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

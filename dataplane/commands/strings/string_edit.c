@@ -86,9 +86,7 @@ static enum edit_result edit_in_place(struct call *c, struct ks_edit *string, vo
 
 static void edit_run(struct call *c, const char *event, string_build build, struct edit *edit)
 {
-    enum edit_result edited = string_edit(c, event, edit_in_place, edit);
-    if (edited == EDIT_DECLINED ? string_update(c, &c->keys[0], event, build, edit)
-                                : edited != EDIT_DEFERRED)
+    if (string_change(c, event, edit_in_place, build, edit))
         reply_i64(c->reply, (int64_t)edit->len);
 }
 

@@ -302,16 +302,23 @@ static void update_put(struct call *c, const struct key *key, struct entry *e, c
         call_notify(c, NOTIFY_STRING, event, key);
 }
 
+static bool update_held(struct call *c, const struct key *key, const char *event,
+                        string_build build, void *arg)
+{
+    struct entry *e = build(c, ks_find(c->ks, key, KS_READ_NO_STATS), arg);
+    if (e)
+        update_put(c, key, e, event);
+    return e != NULL;
+}
+
 static bool string_update_locked(struct call *c, const struct key *key, const char *event,
                                  string_build build, void *arg)
 {
     if (!call_enter(c))
         return false;
-    struct entry *e = build(c, ks_find(c->ks, key, KS_READ_NO_STATS), arg);
-    if (e)
-        update_put(c, key, e, event);
+    bool stored = update_held(c, key, event, build, arg);
     call_leave(c);
-    return e != NULL;
+    return stored;
 }
 
 bool string_update(struct call *c, const struct key *key, const char *event, string_build build,
@@ -354,6 +361,8 @@ enum edit_result string_edit_held(struct call *c, const char *event, string_edit
     if (begun && string.big && undo_logs_any())
         string.save = string_undo_save;
     enum edit_result result = begun ? editor(c, &string, arg) : EDIT_DECLINED;
+    if (result != EDIT_DECLINED)
+        ks_edit_touch(&string);
     if (result == EDIT_CHANGED) {
         ks_edit_end(&string, key);
         c->worker->exec->burst.unedited &= string.big != NULL;
@@ -377,4 +386,18 @@ enum edit_result string_edit(struct call *c, const char *event, string_editor ed
     enum edit_result result = string_edit_held(c, event, editor, arg);
     call_leave(c);
     return result;
+}
+
+bool string_change(struct call *c, const char *event, string_editor editor, string_build build,
+                   void *arg)
+{
+    const struct key *key = &c->keys[0];
+    if (!ks_is_editable(c->ks, key))
+        return string_update(c, key, event, build, arg);
+    if (!call_enter(c))
+        return false;
+    bool done = string_edit_held(c, event, editor, arg) != EDIT_DECLINED ||
+                update_held(c, key, event, build, arg);
+    call_leave(c);
+    return done;
 }

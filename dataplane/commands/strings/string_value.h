@@ -94,6 +94,10 @@ enum edit_result string_edit(struct call *c, const char *event, string_editor ed
 /* The same for a call that already holds its keys. It never defers. */
 enum edit_result string_edit_held(struct call *c, const char *event, string_editor editor,
                                   void *arg);
+/* Like string_edit(), and like string_update() if that is declined, with a single lookup under the
+ * lock. Returns false if build() has replied or the call is deferred. */
+bool string_change(struct call *c, const char *event, string_editor editor, string_build build,
+                   void *arg);
 
 /* Storing over a key uses it, which only LFU remembers. */
 static inline void string_note_use(struct call *c, const struct key *key)

@@ -6,8 +6,8 @@
 #include "mover.h"
 #include "threshold.h"
 
-/* A shorter string is quick to copy. From 128 bytes on, its length always takes two bytes. */
-#define INLINE_BYTES_MIN 256
+/* From here on, the length of a string takes two bytes of its entry. */
+#define TWO_BYTE_LEN_MIN 128
 /* Bounds the time for which an edit holds the slot lock. */
 #define ACQUIRED_CHUNKS_MAX THRESHOLD(STEPS, 32, 2)
 
@@ -16,13 +16,14 @@ static bool is_editable(const struct ks *ks, const struct entry *e)
     uint32_t head = entry_head(e);
     if (!head_is_inline(head))
         return entry_is_open(e);
-    return ks->p->alone && head_enc(head) == ENC_RAW &&
-           entry_split(e).value_len >= INLINE_BYTES_MIN;
+    return ks->p->alone && head_enc(head) == ENC_RAW;
 }
 
 bool ks_is_editable(struct ks *ks, const struct key *key)
 {
     struct place place;
+    if (ks->p->alone)
+        return true;
     uint64_t root = slot_root_at(ks->shared, key->slot, ks_epoch(ks->shared));
     if (root == 0)
         return false;
@@ -38,12 +39,16 @@ bool ks_edit_begin(struct ks *ks, const struct key *key, struct ks_edit *edit)
     struct entry *e = ks_find_open(ks, key, KS_READ_NO_STATS | KS_READ_NO_TOUCH);
     if (!e || !is_editable(ks, e))
         return false;
-    entry_touch(ks, e);
     size_t len = entry_string_len(e);
     *edit = (struct ks_edit){.ks = ks, .len = len, .big = entry_big(e), .entry = e, .zeroed = len};
     if (!edit->big)
         edit->bytes = e->rest + (entry_split(e).value - e->rest);
     return true;
+}
+
+void ks_edit_touch(struct ks_edit *edit)
+{
+    entry_touch(edit->ks, edit->entry);
 }
 
 bool ks_edit_integer(struct ks *ks, const struct key *key, struct entry *e, struct slice digits)
@@ -101,7 +106,8 @@ static uint8_t *entry_span(struct ks_edit *edit, size_t offset, size_t len)
 {
     size_t end = offset + len, head = (size_t)(edit->bytes - (uint8_t *)edit->entry);
     if (end > edit->zeroed) {
-        if (end > ENTRY_EMBED_MAX || head + end > ks_mem_usable(head + edit->len) ||
+        bool widens_len = edit->len < TWO_BYTE_LEN_MIN && end >= TWO_BYTE_LEN_MIN;
+        if (end > ENTRY_EMBED_MAX || widens_len || head + end > ks_mem_usable(head + edit->len) ||
             head + end > mover_block_bytes(edit->entry))
             return NULL;
         memset(edit->bytes + edit->zeroed, 0, end - edit->zeroed);
@@ -163,6 +169,10 @@ void ks_edit_extend(struct ks_edit *edit, size_t len)
     }
     uint32_t key_len;
     uint8_t *rest = edit->entry->rest, *at = rest + (entry_varint(rest, &key_len) - rest);
+    if (len < TWO_BYTE_LEN_MIN) {
+        at[0] = (uint8_t)len;
+        return;
+    }
     at[0] = (uint8_t)(len | 128);
     at[1] = (uint8_t)(len >> 7);
 }

@@ -48,11 +48,14 @@ struct ks_edit {
     bool (*save)(const struct bigstr *b, size_t offset, struct slice old);
 };
 
-/* [read] A hint: returns true if ks_edit_begin() would probably succeed. */
+/* [read] A hint: returns true if ks_edit_begin() would probably succeed, or if the node has one
+ * lcore, where the attempt costs no more than this lookup. */
 bool ks_is_editable(struct ks *ks, const struct key *key);
 /* Returns false if the key holds no string that can be changed in place. The caller holds the slot
  * lock until the edit is complete, even under a claim. */
 bool ks_edit_begin(struct ks *ks, const struct key *key, struct ks_edit *edit);
+/* Records the access for eviction. An edit that is abandoned leaves that to the command. */
+void ks_edit_touch(struct ks_edit *edit);
 /* Returns len bytes at offset for writing, which are zeros beyond the string's end. It does not
  * change the value, but may move earlier spans. Returns NULL if the bytes are in two chunks, do not
  * fit the entry, or need memory that is unavailable or too much for one edit. len is not 0. */
