@@ -32,7 +32,8 @@ static void discard_all(struct call *c, struct entry **e, uint32_t count)
 static bool mset_prepare(struct call *c, struct mset_request *q)
 {
     for (uint32_t i = 0; i < c->key_count; i++) {
-        ks_prefetch_bucket(c->ks, &c->keys[i]); /* a time-sliced call has no burst prefetch */
+        if (c->held) /* in time slices, EXEC or a script, it may have had no burst prefetch */
+            ks_prefetch_bucket(c->ks, &c->keys[i]);
         q->e[i] = string_entry(c, &c->keys[i], mset_value(q, i), q->expiry_ms);
         if (!q->e[i]) {
             discard_all(c, q->e, i);
