@@ -478,16 +478,32 @@ static void count_four_values(const uint8_t *registers, uint8_t first, uint32_t 
     }
 }
 
+/* With no more registers left, finding each of them costs less than further passes. */
+#define RARE_REGISTERS_MAX 128
+
+/* Counts the registers whose value is at least `first`, one by one. */
+static void count_rare_values(const uint8_t *registers, uint8_t first, struct histogram *h)
+{
+    for (size_t i = 0; i < HLL_REGISTERS; i += BYTE_BLOCK) {
+        byte_block some = (byte_block)byte_vector_load(registers + i);
+        for (uint32_t found = byte_mask(some >= (int8_t)first); found != 0; found &= found - 1)
+            h->of[registers[i + (size_t)__builtin_ctz(found)]]++;
+    }
+}
+
 /* Only about 20 small values occur, so a few vector passes cost less than one scalar pass. */
 static struct histogram histogram_make(const uint8_t registers[HLL_REGISTERS])
 {
     struct histogram h = {{0}};
     uint32_t left = HLL_REGISTERS;
-    for (unsigned first = 0; first < 64 && left > 0; first += 4) {
+    unsigned first = 0;
+    for (; first < 64 && left > RARE_REGISTERS_MAX; first += 4) {
         uint32_t *counts = h.of + first;
         count_four_values(registers, (uint8_t)first, counts);
         left -= counts[0] + counts[1] + counts[2] + counts[3];
     }
+    if (left > 0)
+        count_rare_values(registers, (uint8_t)first, &h);
     return h;
 }
 
