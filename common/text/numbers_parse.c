@@ -1,4 +1,5 @@
 #include "numbers.h"
+#include <endian.h>
 #include <errno.h>
 #include <math.h>
 #include <stdlib.h>
@@ -8,12 +9,31 @@
 
 #define DIGITS_MAX 20 /* of 2^64 - 1; fewer always fit */
 
+#define EACH_BYTE UINT64_C(0x0101010101010101)
+
+/* Converts 8 digits at once, by joining neighbours three times. Returns false for other bytes. */
+static inline bool eight_digits_parse(const uint8_t *at, uint64_t *value)
+{
+    uint64_t digits = le64toh(bytes_load64(at)) ^ '0' * EACH_BYTE;
+    if ((digits | (digits + (0x80 - 10) * EACH_BYTE)) & 0x80 * EACH_BYTE)
+        return false;
+    uint64_t twos = (digits * 10 + (digits >> 8)) & UINT64_C(0x00FF00FF00FF00FF);
+    uint64_t fours = (twos * 100 + (twos >> 16)) & UINT64_C(0x0000FFFF0000FFFF);
+    *value = (uint32_t)(fours * 10000 + (fours >> 32));
+    return true;
+}
+
 bool parse_u64(struct slice s, uint64_t *out)
 {
     if (s.len == 0 || s.len > DIGITS_MAX || (s.data[0] == '0' && s.len > 1))
         return false;
     const uint8_t *at = s.data, *end = at + s.len, *safe = s.len == DIGITS_MAX ? end - 1 : end;
     uint64_t value = 0, digit;
+    for (uint64_t eight; safe - at > 8; at += 8) {
+        if (!eight_digits_parse(at, &eight))
+            return false;
+        value = value * 100000000 + eight;
+    }
     do {
         digit = (uint64_t)*at - '0';
         if (digit > 9)

@@ -73,6 +73,24 @@ static void test_unsigned(void **state)
     assert_false(parse_u64(slice_str("00"), &out));
 }
 
+/* Long numbers are read in words, so each byte value is tried at each position. */
+static void test_any_byte_among_digits(void **state)
+{
+    for (size_t len = 2; len < 20; len++) {
+        for (size_t at = 0; at < len; at++) {
+            for (unsigned byte = 0; byte <= UINT8_MAX; byte++) {
+                char text[] = "9182736450918273645";
+                uint64_t out = 0;
+                text[len] = '\0';
+                text[at] = (char)byte;
+                bool valid = byte <= '9' && byte >= (at == 0 ? '1' : '0');
+                assert_int_equal(parse_u64(slice_from(text, len), &out), valid);
+                assert_true(!valid || out == strtoull(text, NULL, 10));
+            }
+        }
+    }
+}
+
 /* Around each power of two and of ten, where the number of digits is estimated or changes. */
 static void test_digit_counts(void **state)
 {
@@ -469,6 +487,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_integers),
         cmocka_unit_test(test_unsigned),
+        cmocka_unit_test(test_any_byte_among_digits),
         cmocka_unit_test(test_digit_counts),
         cmocka_unit_test(test_integers_against_libc),
         cmocka_unit_test(test_doubles_in),
