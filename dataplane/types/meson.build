@@ -13,7 +13,8 @@ pcre2 = dependency('libpcre2-8', version: '>=10.40')
 types_needs = [common_dep, keyspace_dep, crypto, pcre2, cc.find_library('m')]
 types_lib = static_library('types',
   'command_sink.c', 'digest.c', 'frozen.c', 'frozen_table.c', 'object.c', 'object_types.c', 'undo_log.c',
-  dict_sources, 'encodings/listpack.c', 'encodings/listpack_pairs.c', 'encodings/ordered_map.c',
+  dict_sources, 'encodings/listpack.c', 'encodings/listpack_finder.c', 'encodings/listpack_pairs.c',
+  'encodings/ordered_map.c',
   'rdb/dump_payload.c', 'rdb/rdb_decode.c', 'rdb/rdb_encode.c', 'rdb/rdb_module.c', 'rdb/rdb_walk.c',
   'bloom/bloom.c', 'bloom/bloom_chunks.c', 'bloom/bloom_type.c', 'bloom/page_tree.c', 'bloom/rdb_bloom.c',
   json_sources, 'json/json_type.c', 'json/rdb_json.c',

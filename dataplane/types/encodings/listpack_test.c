@@ -4,6 +4,7 @@
 #include <cmocka.h>
 #include "keyhash.h"
 #include "listpack.h"
+#include "listpack_finder.h"
 #include "check.h"
 #include "test_values.h"
 
@@ -247,12 +248,80 @@ static void test_damaged_blocks_are_refused(void **state)
     free(lp);
 }
 
+/* One finder serves a run of searches, with the changes that it allows in between. */
+static void finder_round(struct rng *rng, const struct test_value *names, size_t count,
+                         struct listpack_finder *f)
+{
+    unsigned skip = (unsigned)rng_below(rng, 2);
+    uint64_t hits_per_change = 1 + rng_below(rng, 30);
+    uint8_t *lp = listpack_new();
+    for (unsigned step = 0; step < 300; step++) {
+        if (step % 60 == 0)
+            listpack_finder_init(f, 60);
+        struct slice name = test_slice(&names[rng_below(rng, count)]);
+        struct slice value = test_slice(&names[rng_below(rng, count)]);
+        struct listpack_needle needle = listpack_needle(name);
+        const uint8_t *p = listpack_finder_find(f, lp, name, skip);
+        assert_ptr_equal(p, listpack_find(listpack_first(lp), &needle, skip));
+        if (rng_below(rng, p ? hits_per_change : 2) != 0)
+            continue;
+        if (!p) {
+            bool at_head = rng_below(rng, 30) == 0;
+            const uint8_t *at = at_head ? listpack_first(lp) : NULL;
+            assert_true(skip ? listpack_insert_pair(&lp, at, name, value)
+                             : listpack_insert(&lp, at, name));
+            if (at_head)
+                listpack_finder_rewind(f);
+        } else if (skip && rng_below(rng, 2)) {
+            assert_true(listpack_replace(&lp, listpack_next(p), value));
+        } else {
+            listpack_delete(&lp, p, 1 + skip);
+        }
+    }
+    free(lp);
+}
+
+static void test_a_finder_equals_single_searches(void **state)
+{
+    static struct test_value names[50];
+    struct listpack_finder f;
+    struct rng rng;
+    unsigned filtered = 0;
+    rng_seed(&rng, 96);
+    for (unsigned round = 0; round < 200; round++) {
+        for (size_t i = 0; i < count_of(names); i++)
+            test_value_random(&names[i], &rng, round % 2 ? 9 : 140);
+        finder_round(&rng, names, count_of(names), &f);
+        filtered += f.has_filter;
+    }
+    assert_true(filtered > 100);
+}
+
+/* Another writer may store an integer as a string, or with a wider encoding. */
+static void test_a_finder_finds_foreign_encodings(void **state)
+{
+    static const uint8_t lp[] = {29,   0,   0, 0,    6,    0,   0x82, '4', '2',  3,
+                                 0xf1, 7,   0, 3,    0xe0, 1,   'a',  3,   0x80, 1,
+                                 0x81, 'b', 2, 0x83, 'c',  'd', 'e',  4,   0xff};
+    static const char *const present[] = {"cde", "b", "", "a", "7", "42"};
+    struct listpack_finder f;
+    assert_true(listpack_validate(slice_from(lp, sizeof(lp)), NULL));
+    listpack_finder_init(&f, 20);
+    assert_null(listpack_finder_find(&f, lp, slice_str("x"), 0));
+    assert_null(listpack_finder_find(&f, lp, slice_str("8"), 0));
+    assert_true(f.has_filter);
+    for (size_t i = 0; i < count_of(present); i++)
+        assert_element(listpack_finder_find(&f, lp, slice_str(present[i]), 0), present[i]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_entries_have_the_bytes_of_the_format),
         cmocka_unit_test(test_string_lengths_around_each_limit),
         cmocka_unit_test(test_find_tells_numbers_from_text),
+        cmocka_unit_test(test_a_finder_equals_single_searches),
+        cmocka_unit_test(test_a_finder_finds_foreign_encodings),
         cmocka_unit_test(test_count_beyond_the_header),
         cmocka_unit_test(test_random_changes_against_a_model),
         cmocka_unit_test(test_damaged_blocks_are_refused),
