@@ -22,9 +22,11 @@ void cmd_sadd(struct call *c)
     bool expects = c->argc > 3 && compat(COMPAT_ENCODING_BY_ARGUMENTS);
     if (expects)
         set_expect(a.object, c->argv[2], c->argc - 2, &limits);
+    struct listpack_finder at;
+    listpack_finder_init(&at, c->argc - 2);
     for (uint32_t i = 2; i < c->argc && result != SET_NO_MEMORY; i++) {
         table_prefetch(a.object, c->argv + 2, i - 2, c->argc - 2, 1);
-        result = set_add(a.object, c->argv[i], &limits);
+        result = set_add_at(a.object, &at, c->argv[i], &limits);
         added += result == SET_ADDED;
         call_pace(c, work_cost(c->argv[i].len));
     }
@@ -45,9 +47,11 @@ void cmd_srem(struct call *c)
     if (!set_find(c, &a))
         return;
     if (a.object) {
+        struct listpack_finder at;
+        listpack_finder_init(&at, c->argc - 2);
         for (uint32_t i = 2; i < c->argc; i++) {
             table_prefetch(a.object, c->argv + 2, i - 2, c->argc - 2, 1);
-            removed += set_remove(a.object, c->argv[i]);
+            removed += set_remove_at(a.object, &at, c->argv[i]);
             call_pace(c, 1);
         }
         aggregate_close_event(c, &a, removed > 0, NOTIFY_SET, "srem");
@@ -67,10 +71,12 @@ void cmd_smismember(struct call *c)
     struct aggregate a;
     if (!set_find(c, &a))
         return;
+    struct listpack_finder at;
+    listpack_finder_init(&at, c->argc - 2);
     reply_array(c->reply, c->argc - 2);
     for (uint32_t i = 2; i < c->argc && call_pace(c, 1); i++) {
         table_prefetch(a.object, c->argv + 2, i - 2, c->argc - 2, 1);
-        reply_i64(c->reply, a.object && set_contains(a.object, c->argv[i]));
+        reply_i64(c->reply, a.object && set_contains_at(a.object, &at, c->argv[i]));
     }
 }
 

@@ -76,21 +76,33 @@ static void others_sort(struct call *c, struct sources *s, const struct call_ord
         (void)call_sort(c, (const void **)s->set + 1, s->count - 1, order);
 }
 
-/* Walks a set whose members are accessed in other sets, and overlaps those cache misses. */
+/* Walks a set whose members are accessed in other sets. It overlaps the cache misses in tables, and
+ * shortens the searches in listpacks. */
+#define PROBE_OTHERS_MAX 2 /* most members never reach the later ones */
 struct probe {
     struct set_iter it;
     const struct set *const *others; /* each may be NULL */
     uint32_t other_count, taken;
+    struct listpack_finder finders[PROBE_OTHERS_MAX];
 };
 
 static void probe_init(struct probe *p, const struct set *s, const struct set *const *others,
                        uint32_t count)
 {
-    enum { OTHERS_MAX = 2 }; /* most members never reach the later ones */
     set_iter_init(&p->it, s);
     p->others = others;
-    p->other_count = count < OTHERS_MAX ? count : OTHERS_MAX;
+    p->other_count = count < PROBE_OTHERS_MAX ? count : PROBE_OTHERS_MAX;
     p->taken = 0;
+    for (uint32_t i = 0; i < p->other_count; i++)
+        listpack_finder_init(&p->finders[i], set_count(s));
+}
+
+/* Returns true if others[i] has the member. */
+static inline bool probe_finds(struct probe *p, uint32_t i, struct slice member)
+{
+    if (i < PROBE_OTHERS_MAX)
+        return set_contains_at(p->others[i], &p->finders[i], member);
+    return set_contains(p->others[i], member);
 }
 
 static inline bool probe_next(struct probe *p, struct slice *member)
@@ -176,10 +188,10 @@ static void sources_order_smallest(struct sources *s)
     s->set[smallest] = first;
 }
 
-static bool in_all_others(const struct sources *s, struct slice member)
+static bool in_all_others(const struct sources *s, struct probe *p, struct slice member)
 {
     for (uint32_t i = 1; i < s->count; i++) {
-        if (s->set[i] != s->set[0] && !set_contains(s->set[i], member))
+        if (s->set[i] != s->set[0] && !probe_finds(p, i - 1, member))
             return false;
     }
     return true;
@@ -214,7 +226,7 @@ static bool intersection_next(struct intersection *x, struct slice *member)
         if (call_is_long(x->call, x->steps))
             return false;
         call_pace(x->call, x->sources->count);
-        if (in_all_others(x->sources, *member))
+        if (in_all_others(x->sources, &x->probe, *member))
             return true;
     }
     return false;
@@ -393,10 +405,10 @@ void cmd_sunionstore(struct call *c)
 
 /* ---- difference ---- */
 
-static bool in_any_other(const struct sources *s, struct slice member)
+static bool in_any_other(const struct sources *s, struct probe *p, struct slice member)
 {
     for (uint32_t i = 1; i < s->count; i++) {
-        if (set_contains(s->set[i], member))
+        if (probe_finds(p, i - 1, member))
             return true;
     }
     return false;
@@ -413,7 +425,7 @@ static bool add_unmatched(struct call *c, struct set *result, struct sources *s)
     set_builder_init(&b, result, call_type_limits(c));
     probe_init(&p, s->set[0], s->set + 1, s->count - 1);
     while (probe_next(&p, &member)) {
-        if (!in_any_other(s, member) && !set_builder_add(&b, member))
+        if (!in_any_other(s, &p, member) && !set_builder_add(&b, member))
             return false;
         call_pace(c, s->count);
     }
@@ -430,7 +442,7 @@ static bool add_then_remove(struct call *c, struct set *result, const struct sou
         struct slice member;
         probe_init(&p, s->set[i], &(const struct set *){result}, 1);
         while (probe_next(&p, &member)) {
-            set_remove(result, member);
+            set_remove_at(result, &p.finders[0], member);
             call_pace(c, 1);
         }
     }

@@ -1,19 +1,23 @@
 #include "intset.h"
+#include <endian.h>
 #include <stdlib.h>
 #include "check.h"
 #include "container.h"
+#include "hot.h"
 
 #define COUNT_MAX ((uint32_t)1 << 30)
 
 static uint32_t load32(const uint8_t *p)
 {
-    return (uint32_t)p[0] | (uint32_t)p[1] << 8 | (uint32_t)p[2] << 16 | (uint32_t)p[3] << 24;
+    uint32_t value;
+    memcpy(&value, p, sizeof(value));
+    return le32toh(value);
 }
 
 static void store32(uint8_t *p, uint32_t value)
 {
-    for (unsigned i = 0; i < 4; i++)
-        p[i] = (uint8_t)(value >> (8 * i));
+    value = htole32(value);
+    memcpy(p, &value, sizeof(value));
 }
 
 static uint32_t width_of(int64_t value)
@@ -23,21 +27,26 @@ static uint32_t width_of(int64_t value)
     return value >= INT32_MIN && value <= INT32_MAX ? 4 : 8;
 }
 
-static int64_t member_read(const uint8_t *members, uint32_t width, uint32_t index)
+static inline int64_t member_read(const uint8_t *members, uint32_t width, uint32_t index)
 {
     const uint8_t *p = members + (size_t)index * width;
     if (width == 2)
         return (int16_t)(p[0] | p[1] << 8);
     if (width == 4)
         return (int32_t)load32(p);
-    return (int64_t)(load32(p) | (uint64_t)load32(p + 4) << 32);
+    return (int64_t)le64toh(bytes_load64(p));
 }
 
 static void member_write(uint8_t *members, uint32_t width, uint32_t index, int64_t value)
 {
     uint8_t *p = members + (size_t)index * width;
-    for (uint32_t i = 0; i < width; i++)
-        p[i] = (uint8_t)((uint64_t)value >> (8 * i));
+    const uint64_t bytes = htole64((uint64_t)value);
+    if (width == 2)
+        memcpy(p, &bytes, 2);
+    else if (width == 4)
+        memcpy(p, &bytes, 4);
+    else
+        memcpy(p, &bytes, 8);
 }
 
 void intset_init(uint8_t *is)
@@ -79,24 +88,32 @@ int64_t intset_at(const uint8_t *is, uint32_t index)
     return member_read(is + INTSET_HEADER_BYTES, load32(is), index);
 }
 
+/* The search has no branch that depends on a member, because the CPU could not predict it. */
+static hot_inline uint32_t search(const uint8_t *is, uint32_t width, int64_t value, bool *found)
+{
+    uint32_t count = intset_count(is), low = 0;
+    const uint8_t *members = is + INTSET_HEADER_BYTES;
+    *found = false;
+    /* Members often come in ascending order. */
+    if (count == 0 || member_read(members, width, count - 1) < value)
+        return count;
+    for (uint32_t left = count; left > 1; left -= left / 2)
+        low += left / 2 * (member_read(members, width, low + left / 2 - 1) < value);
+    *found = member_read(members, width, low) == value;
+    return low;
+}
+
 /* Index of the first member that is not below value; *found: it is value. */
 static uint32_t lower_bound(const uint8_t *is, int64_t value, bool *found)
 {
-    uint32_t width = load32(is), count = intset_count(is);
-    const uint8_t *members = is + INTSET_HEADER_BYTES;
-    uint32_t low = 0, high = count;
-    /* Members often come in ascending order. */
-    if (count > 0 && member_read(members, width, count - 1) < value)
-        low = count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (member_read(members, width, middle) < value)
-            low = middle + 1;
-        else
-            high = middle;
+    switch (load32(is)) {
+    case 2:
+        return search(is, 2, value, found);
+    case 4:
+        return search(is, 4, value, found);
+    default:
+        return search(is, 8, value, found);
     }
-    *found = low < count && member_read(members, width, low) == value;
-    return low;
 }
 
 bool intset_contains(const uint8_t *is, int64_t value)

@@ -5,7 +5,6 @@
 #include "frozen_hooks.h"
 #include "intset.h"
 #include "listpack.h"
-#include "murmur.h"
 #include "reserve.h"
 #include "undo_log.h"
 
@@ -179,13 +178,6 @@ static bool intset_leave(struct set *s, size_t len, const struct type_limits *li
     return fits ? intset_to_listpack(s, FORM_LISTPACK) : set_convert(s);
 }
 
-/* Returns the member's element, or NULL. */
-static const uint8_t *member_find(const uint8_t *lp, struct slice member)
-{
-    struct listpack_needle needle = listpack_needle(member);
-    return listpack_find(listpack_first(lp), &needle, 0);
-}
-
 static enum set_result dict_member_add(struct set *s, struct slice member)
 {
     struct dict *d = container_get(s).body;
@@ -200,12 +192,12 @@ static enum set_result dict_member_add(struct set *s, struct slice member)
     }
 }
 
-static enum set_result listpack_member_add(struct set *s, struct slice member,
-                                           const struct type_limits *limits)
+static enum set_result listpack_member_add(struct set *s, struct listpack_finder *at,
+                                           struct slice member, const struct type_limits *limits)
 {
     struct container c = container_get(s);
     uint8_t *lp = c.body;
-    if (member_find(lp, member))
+    if (listpack_finder_find(at, lp, member, 0))
         return SET_PRESENT;
     unsigned count = listpack_count_up_to(lp);
     size_t added_bytes = listpack_entry_bytes(member);
@@ -256,7 +248,8 @@ static void member_note(const struct set *s, struct slice member)
                                             .number = set_contains(s, member)});
 }
 
-enum set_result set_add(struct set *s, struct slice member, const struct type_limits *limits)
+enum set_result set_add_at(struct set *s, struct listpack_finder *at, struct slice member,
+                           const struct type_limits *limits)
 {
     int64_t value;
     if (undo_logs_any())
@@ -268,10 +261,17 @@ enum set_result set_add(struct set *s, struct slice member, const struct type_li
             return SET_NO_MEMORY;
     }
     return container_get(s).form == FORM_TABLE ? dict_member_add(s, member)
-                                               : listpack_member_add(s, member, limits);
+                                               : listpack_member_add(s, at, member, limits);
 }
 
-bool set_remove(struct set *s, struct slice member)
+enum set_result set_add(struct set *s, struct slice member, const struct type_limits *limits)
+{
+    struct listpack_finder at;
+    listpack_finder_init(&at, 1);
+    return set_add_at(s, &at, member, limits);
+}
+
+bool set_remove_at(struct set *s, struct listpack_finder *at, struct slice member)
 {
     if (undo_logs_any())
         member_note(s, member);
@@ -285,7 +285,7 @@ bool set_remove(struct set *s, struct slice member)
         int64_t value;
         removed = parse_i64(member, &value) && intset_remove(&block, value);
     } else {
-        const uint8_t *p = member_find(block, member);
+        const uint8_t *p = listpack_finder_find(at, block, member, 0);
         removed = p != NULL;
         if (removed)
             listpack_delete(&block, p, 1);
@@ -294,7 +294,14 @@ bool set_remove(struct set *s, struct slice member)
     return removed;
 }
 
-bool set_contains(const struct set *s, struct slice member)
+bool set_remove(struct set *s, struct slice member)
+{
+    struct listpack_finder at;
+    listpack_finder_init(&at, 1);
+    return set_remove_at(s, &at, member);
+}
+
+bool set_contains_at(const struct set *s, struct listpack_finder *at, struct slice member)
 {
     struct container c = container_get(s);
     int64_t value;
@@ -302,7 +309,14 @@ bool set_contains(const struct set *s, struct slice member)
         return dict_find(c.body, member, NULL);
     if (c.form == FORM_INTSET)
         return parse_i64(member, &value) && intset_contains(c.body, value);
-    return member_find(c.body, member) != NULL;
+    return listpack_finder_find(at, c.body, member, 0) != NULL;
+}
+
+bool set_contains(const struct set *s, struct slice member)
+{
+    struct listpack_finder at;
+    listpack_finder_init(&at, 1);
+    return set_contains_at(s, &at, member);
 }
 
 struct set *set_copy(const struct set *s, const struct pace *pace)
@@ -329,7 +343,7 @@ void set_builder_init(struct set_builder *b, struct set *s, struct type_limits l
     b->limits = limits;
     b->count = 0;
     b->bytes = 0;
-    memset(b->filter, 0, sizeof(b->filter));
+    name_filter_clear(&b->filter);
 }
 
 bool set_builder_flush(struct set_builder *b)
@@ -343,15 +357,6 @@ bool set_builder_flush(struct set_builder *b)
     b->count = 0;
     b->bytes = 0;
     return true;
-}
-
-/* Returns true if the member is certainly new. A collision only costs a search. */
-static bool builder_filter_add(struct set_builder *b, struct slice member)
-{
-    uint64_t bit = murmur64(member, 0, NULL) % SET_FILTER_BITS;
-    uint8_t mask = (uint8_t)(1u << bit % 8), old = b->filter[bit / 8];
-    b->filter[bit / 8] |= mask;
-    return !(old & mask);
 }
 
 /* Returns true if the set is a listpack that keeps its form with the batch and one more member. */
@@ -372,7 +377,7 @@ bool set_builder_add(struct set_builder *b, struct slice member)
     struct container c = container_get(b->set);
     size_t bytes = b->bytes + listpack_entry_bytes(member);
     if (c.form == FORM_TABLE || member.len > SET_BATCH_MEMBER_BYTES ||
-        !builder_filter_add(b, member) || !builder_keeps_form(b, c, member.len, bytes))
+        !name_filter_add(&b->filter, member) || !builder_keeps_form(b, c, member.len, bytes))
         return set_builder_flush(b) && set_add(b->set, member, &b->limits) != SET_NO_MEMORY;
     bytes_copy(b->copies[b->count], member.data, member.len);
     b->batch[b->count] = slice_from(b->copies[b->count], member.len);
@@ -465,6 +470,8 @@ void set_validate(const struct set *s)
         return;
     }
     CHECK(is_listpack(c) && listpack_validate(slice_from(c.body, bytes), NULL));
-    for (const uint8_t *p = listpack_first(c.body); p; p = listpack_next(p))
-        CHECK(member_find(c.body, listpack_get(p, text)) == p);
+    for (const uint8_t *p = listpack_first(c.body); p; p = listpack_next(p)) {
+        struct listpack_needle needle = listpack_needle(listpack_get(p, text));
+        CHECK(listpack_find(listpack_first(c.body), &needle, 0) == p);
+    }
 }

@@ -7,6 +7,7 @@
 #pragma once
 #include "container.h"
 #include "dict.h"
+#include "listpack_finder.h"
 #include "numbers.h"
 #include "object.h"
 
@@ -29,6 +30,12 @@ enum set_result set_add(struct set *s, struct slice member, const struct type_li
 /* Returns false if it is not a member. member may lie in the set. */
 bool set_remove(struct set *s, struct slice member);
 bool set_contains(const struct set *s, struct slice member);
+/* The same for a command that names several members. While the finder is in use, the set may change
+ * only through it. */
+enum set_result set_add_at(struct set *s, struct listpack_finder *at, struct slice member,
+                           const struct type_limits *limits);
+bool set_remove_at(struct set *s, struct listpack_finder *at, struct slice member);
+bool set_contains_at(const struct set *s, struct listpack_finder *at, struct slice member);
 /* Gives it the encoding of a dict, if it does not have it. False: no memory. */
 bool set_convert(struct set *s);
 /* Makes an empty intset a listpack. Without memory it stays an intset, which is harmless. */
@@ -42,13 +49,13 @@ struct set *set_copy(const struct set *s, const struct pace *pace);
 
 /* Fills a new set, with the same result as set_add() for each member. While the set is a listpack,
  * a Bloom filter saves most searches, and members are appended in batches. */
-enum { SET_BATCH_MEMBERS = 32, SET_BATCH_MEMBER_BYTES = 64, SET_FILTER_BITS = 4096 };
+enum { SET_BATCH_MEMBERS = 32, SET_BATCH_MEMBER_BYTES = 64 };
 struct set_builder {
     struct set *set;
     struct type_limits limits;
     unsigned count; /* of the batch */
     size_t bytes;   /* that the batch adds to the listpack, at most */
-    uint8_t filter[SET_FILTER_BITS / 8];
+    struct name_filter filter;
     struct slice batch[SET_BATCH_MEMBERS];
     uint8_t copies[SET_BATCH_MEMBERS][SET_BATCH_MEMBER_BYTES];
 };
