@@ -4,7 +4,6 @@
 #include "check.h"
 #include "cut.h"
 #include "entry.h"
-#include "hash_undo.h"
 #include "in_place.h"
 #include "object_type.h"
 #include "object.h"
@@ -324,9 +323,7 @@ static void keep_log(struct script_run *run, const struct key *key, struct entry
         .log.scratch = &run->undo_scratch, .type = entry_type(e), .object = entry_object(e)};
     run->undo->logged = run->undo->current = v;
     watch(v);
-    if (v->type == OBJ_HASH)
-        hash_undo_begin(v->object);
-    else if (v->type == OBJ_STREAM)
+    if (v->type == OBJ_STREAM)
         xstream_undo_begin(v->object);
 }
 

@@ -1,12 +1,13 @@
 /* The representation that hashes, sets and sorted sets share (ADR 20).
  *
  * A pointer to one of them is either an allocated struct container, or a block that is embedded in
- * the key's entry (embedded.h). An embedded block that outgrows its room, becomes a table
- * or gets field TTLs moves out to a container and leaves a forwarding pointer. The object pointer
- * therefore stays valid across all changes.
+ * the key's entry (embedded.h). An embedded block that outgrows its room or becomes a table moves
+ * out to a container and leaves a forwarding pointer. The object pointer therefore stays valid
+ * across all changes.
  *
  * Owner: the lcore that holds the key's slot lock or claim. */
 #pragma once
+#include <malloc.h>
 #include <stdlib.h>
 #include "embedded.h"
 #include "mem.h"
@@ -25,8 +26,8 @@ enum container_form {
 
 struct container {
     void *body;
-    uint64_t form : 8;
-    uint64_t times_at : 56; /* hashes: the address of the field TTLs, or 0 */
+    uint32_t form;
+    uint32_t times_bytes; /* hashes: of the field TTLs after an allocated listpack (pair_times.h) */
 };
 
 /* Returns the allocated container of an object, or NULL if the object is embedded. */
@@ -50,7 +51,7 @@ static inline struct container container_get(const void *object)
     struct container state;
     state.body = embedded ? (void *)(uintptr_t)object : c->body;
     state.form = (embedded ? form : c->form) & 7u;
-    state.times_at = embedded ? 0 : c->times_at;
+    state.times_bytes = embedded ? 0 : c->times_bytes;
     return state;
 }
 
@@ -87,8 +88,7 @@ static inline bool container_replace(void *object, void *body, enum container_fo
     struct container *c = container_allocated(object);
     if (c) {
         free(c->body);
-        c->body = body;
-        c->form = form & 7u;
+        *c = (struct container){.body = body, .form = form & 7u};
     } else if ((c = container_new(body, form))) {
         embedded_forward(object, c);
     }
@@ -112,8 +112,11 @@ static inline void *block_move_out(uint8_t *block, size_t bytes)
 /* Like realloc(), for a block that may be embedded. */
 static inline void *block_resize(uint8_t *block, size_t bytes)
 {
-    if (!is_embedded(block))
-        return realloc(block, bytes);
+    if (!is_embedded(block)) {
+        /* realloc() takes several times as long to find that out. */
+        bool keeps_class = malloc_usable_size(block) == mem_class_bytes(bytes);
+        return keeps_class ? block : realloc(block, bytes);
+    }
     if (likely_false(bytes > embedded_room(block) || bytes > EMBEDDED_BYTES_MAX))
         return block_move_out(block, bytes);
     embedded_set(block, embedded_form(block), bytes);

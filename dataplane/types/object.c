@@ -58,7 +58,7 @@ void object_free(enum obj_type type, void *object)
 bool container_block(const void *object, struct embedding *value)
 {
     struct container c = container_get(object);
-    if (c.form == FORM_TABLE || c.times_at != 0)
+    if (c.form == FORM_TABLE)
         return false;
     value->form = c.form;
     value->block =
@@ -88,6 +88,20 @@ struct entry *object_entry_new(struct ks *ks, const struct key *key, enum obj_ty
         *object = NULL;
     }
     return e;
+}
+
+void *object_refit(struct ks *ks, const struct key *key, const struct entry *e, void *object)
+{
+    struct embedding value;
+    enum obj_type type = entry_type(e);
+    const struct object_type *t = object_type(type);
+    object = embedded_resolve(object);
+    if (t->should_refit && !t->should_refit(object))
+        return object;
+    if (is_embedded(object) && !entry_is_oversized(e))
+        return object;
+    void *moved = object_embedding(type, object, &value) ? ks_embed(ks, key, &value) : NULL;
+    return moved ? moved : object;
 }
 
 void *object_relocate_plain(void *object, struct mover *m)

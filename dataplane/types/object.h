@@ -49,3 +49,6 @@ bool object_embedding(enum obj_type type, const void *object, struct embedding *
  * *object to NULL. */
 struct entry *object_entry_new(struct ks *ks, const struct key *key, enum obj_type type,
                                void **object, int64_t expiry_ms);
+/* [locked] After ks_changed(): replaces e, the key's entry, by one of the right size if its object
+ * has outgrown it or shrunk. Returns the object's address. A lack of memory is harmless. */
+void *object_refit(struct ks *ks, const struct key *key, const struct entry *e, void *object);

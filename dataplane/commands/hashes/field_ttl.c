@@ -36,8 +36,10 @@ void fields_propagate(struct call *c, const struct field_args *f, const struct f
                       const struct field_propagation *propagation)
 {
     char time[NUMBER_TEXT_SIZE], number[NUMBER_TEXT_SIZE];
+    if (!repl_is_on(c->worker))
+        return;
     uint32_t named = results_count(r, f->count, (int8_t)propagation->result), argc = 0;
-    if (!repl_is_on(c->worker) || named == 0)
+    if (named == 0)
         return;
     struct slice *argv = must_malloc((named + 5) * sizeof(*argv));
     argv[argc++] = slice_str(propagation->command);
@@ -62,21 +64,27 @@ bool field_is_expired(const struct call *c, int64_t when_ms)
     return when_ms <= c->ks->now_ms && ks_is_own(c->ks);
 }
 
+struct expiry_change {
+    int64_t when_ms;
+    unsigned conditions;
+    bool deletes; /* the time has passed */
+};
+
 /* Returns false when out of memory. */
-static bool expire_field(struct call *c, struct hash *h, struct slice field,
-                         const struct field_options *o, int8_t *result)
+static bool expire_field(struct hash *h, struct hash_cursor *at, struct slice field,
+                         const struct expiry_change *change, int8_t *result)
 {
     struct hash_item old;
-    if (o->conditions && hash_lookup(h, field, &old) &&
-        !expire_allowed(o->conditions, old.expiry_ms, o->when_ms)) {
+    if (change->conditions && hash_lookup_at(h, at, field, &old) &&
+        !expire_allowed(change->conditions, old.expiry_ms, change->when_ms)) {
         *result = FIELD_REFUSED;
         return true;
     }
-    if (field_is_expired(c, o->when_ms)) {
-        *result = hash_delete(h, field) ? FIELD_DELETED : FIELD_ABSENT;
+    if (change->deletes) {
+        *result = hash_delete_at(h, at, field) ? FIELD_DELETED : FIELD_ABSENT;
         return true;
     }
-    enum hash_result outcome = hash_expire(h, field, o->when_ms);
+    enum hash_result outcome = hash_expire_at(h, at, field, change->when_ms);
     *result = outcome == HASH_ABSENT ? FIELD_ABSENT : FIELD_SET;
     return outcome != HASH_NO_MEMORY;
 }
@@ -84,16 +92,21 @@ static bool expire_field(struct call *c, struct hash *h, struct slice field,
 bool fields_expire_at(struct call *c, struct aggregate *a, const struct field_options *o,
                       struct field_results *r)
 {
+    const struct expiry_change change = {o->when_ms, o->conditions,
+                                         field_is_expired(c, o->when_ms)};
+    struct hash_cursor at;
     bool done = true;
-    uint32_t deleted, set;
+    uint32_t deleted = 0, set = 0;
+    hash_cursor_init(&at, o->fields.count);
     for (uint32_t i = 0; i < o->fields.count && done; i++) {
-        done = expire_field(c, a->object, field_next(c, a->object, &o->fields, i), o, &r->at[i]);
+        struct slice field = field_next(c, a->object, &o->fields, i);
+        done = expire_field(a->object, &at, field, &change, &r->at[i]);
         if (!done)
             memset(r->at + i, FIELD_REFUSED, o->fields.count - i);
+        set += r->at[i] == FIELD_SET;
+        deleted += r->at[i] == FIELD_DELETED;
         call_pace(c, 1);
     }
-    set = results_count(r, o->fields.count, FIELD_SET);
-    deleted = results_count(r, o->fields.count, FIELD_DELETED);
     if (!done && set == 0)
         aggregate_converted(c, a);
     if (set > 0)
@@ -161,13 +174,15 @@ void cmd_hpexpireat(struct call *c)
 bool fields_persist(struct call *c, struct aggregate *a, const struct field_args *f,
                     struct field_results *r)
 {
+    struct hash_cursor at;
+    hash_cursor_init(&at, f->count);
     for (uint32_t i = 0; i < f->count; i++) {
         struct slice field = field_next(c, a->object, f, i);
         struct hash_item old;
-        bool found = hash_lookup(a->object, field, &old);
+        bool found = hash_lookup_at(a->object, &at, field, &old);
         r->at[i] = !found ? FIELD_ABSENT : old.expiry_ms != EXPIRY_NONE ? FIELD_SET : FIELD_NO_TTL;
         if (r->at[i] == FIELD_SET)
-            (void)hash_expire(a->object, field, EXPIRY_NONE);
+            (void)hash_expire_at(a->object, &at, field, EXPIRY_NONE);
         call_pace(c, 1);
     }
     bool changed = results_count(r, f->count, FIELD_SET) > 0;
@@ -201,13 +216,15 @@ static void reply_ttls(struct call *c, bool seconds, int64_t from_ms)
     struct aggregate a;
     struct field_args f;
     struct hash_item item;
+    struct hash_cursor at;
     if (!hash_find(c, &a) || !field_args_only(c, &f))
         return;
+    hash_cursor_init(&at, f.count);
     reply_array(c->reply, f.count);
     for (uint32_t i = 0; i < f.count && call_pace(c, 1); i++) {
         struct slice field = field_next(c, a.object, &f, i);
         int64_t left = FIELD_ABSENT;
-        if (a.object && hash_lookup(a.object, field, &item) &&
+        if (a.object && hash_lookup_at(a.object, &at, field, &item) &&
             !dict_is_due(item.expiry_ms, hash_now(c)))
             left = item.expiry_ms;
         if (left >= 0)

@@ -7,21 +7,13 @@
 #include "propagate.h"
 #include "reserve.h"
 
-static void reply_value(struct call *c, const struct hash *h, struct slice field)
-{
-    struct slice value;
-    char text[NUMBER_TEXT_SIZE];
-    if (h && hash_get(h, field, &value, text))
-        reply_bulk(c->reply, value);
-    else
-        reply_null(c->reply);
-}
-
 static void reply_values(struct call *c, const struct hash *h, const struct field_args *f)
 {
+    struct hash_cursor at;
+    hash_cursor_init(&at, f->count);
     reply_array(c->reply, f->count);
     for (uint32_t i = 0; i < f->count; i++) {
-        reply_value(c, h, field_next(c, h, f, i));
+        hash_reply_value(c, h, &at, HASH_SEE_ALL, field_next(c, h, f, i));
         call_pace(c, 1);
     }
 }
@@ -30,12 +22,14 @@ static void reply_values(struct call *c, const struct hash *h, const struct fiel
 static bool fields_delete(struct call *c, struct aggregate *a, const struct field_args *f,
                           struct field_results *r, bool with_reply)
 {
+    struct hash_cursor at;
     bool any = false;
+    hash_cursor_init(&at, f->count);
     for (uint32_t i = 0; i < f->count; i++) {
         struct slice field = field_next(c, a->object, f, i);
         if (with_reply)
-            reply_value(c, a->object, field);
-        bool deleted = a->object && hash_delete(a->object, field);
+            hash_reply_value(c, a->object, &at, HASH_SEE_ALL, field);
+        bool deleted = a->object && hash_delete_at(a->object, &at, field);
         r->at[i] = deleted ? FIELD_DELETED : FIELD_ABSENT;
         any |= deleted;
         call_pace(c, 1);
@@ -105,11 +99,12 @@ void cmd_hgetex(struct call *c)
 /* FNX requires that none of the fields exists, FXX that all of them exist. */
 static bool conditions_hold(struct call *c, const struct hash *h, const struct field_options *o)
 {
-    struct slice value;
-    char text[NUMBER_TEXT_SIZE];
+    struct hash_item item;
+    struct hash_cursor at;
     bool wanted = o->conditions == EXPIRE_XX;
+    hash_cursor_init(&at, o->fields.count);
     for (uint32_t i = 0; o->conditions && i < o->fields.count; i++)
-        if (hash_get(h, field_at(c, &o->fields, i), &value, text) != wanted)
+        if (hash_lookup_at(h, &at, field_at(c, &o->fields, i), &item) != wanted)
             return false;
     return true;
 }
@@ -119,12 +114,17 @@ static bool fields_set(struct call *c, struct hash *h, const struct field_option
 {
     struct type_limits limits = call_type_limits(c);
     struct dict_item pair = {.expiry_ms = o->expire == FIELD_EXPIRE_AT ? o->when_ms : EXPIRY_NONE};
+    struct hash_cursor at;
+    if (hash_count(h) == 0 &&
+        hash_fill(h, c->argv + o->fields.first, o->fields.count, pair.expiry_ms, &limits))
+        return true;
     if (o->expire == FIELD_EXPIRE_KEEP)
         pair.expiry_ms = HASH_TIME_KEEP;
+    hash_cursor_init(&at, o->fields.count);
     for (uint32_t i = 0; i < o->fields.count; i++) {
         pair.key = field_next(c, h, &o->fields, i);
         pair.value = c->argv[o->fields.first + 2 * i + 1];
-        if (hash_store(h, &pair, &limits) == HASH_NO_MEMORY)
+        if (hash_store_at(h, &at, &pair, &limits) == HASH_NO_MEMORY)
             return false;
         call_pace(c, work_cost(pair.value.len));
     }

@@ -19,7 +19,7 @@ bool hash_delete_expired(struct call *c, struct aggregate *a)
     if (call_is_long(c, passed))
         return false;
     uint32_t deleted;
-    while (a->object && (deleted = fields_expire(c->worker, a->key, a->object)) > 0) {
+    while (a->object && (deleted = fields_expire(c->worker, a->key, a->entry)) > 0) {
         if (!hash_find(c, a))
             return false;
         call_pace(c, deleted);
@@ -51,7 +51,7 @@ static bool set_fields(struct call *c, int64_t *added)
     }
     if (!hash_open(c, &a))
         return false;
-    if (a.fresh && hash_fill(a.object, c->argv + 2, c->argc / 2 - 1, &limits))
+    if (a.fresh && hash_fill(a.object, c->argv + 2, c->argc / 2 - 1, EXPIRY_NONE, &limits))
         *added = c->argc / 2 - 1;
     uint32_t i = 2 + 2 * (uint32_t)*added, updated;
     while (c->argc - i >= 2 * UPDATE_FIELDS_MIN &&
@@ -59,9 +59,12 @@ static bool set_fields(struct call *c, int64_t *added)
         i += 2 * updated;
         call_pace(c, updated);
     }
+    struct hash_cursor at;
+    hash_cursor_init(&at, (c->argc - i) / 2);
     for (; i < c->argc && result != HASH_NO_MEMORY; i += 2) {
+        const struct dict_item pair = {c->argv[i], c->argv[i + 1], EXPIRY_NONE};
         table_prefetch(a.object, c->argv + 2, i / 2 - 1, c->argc / 2 - 1, 2);
-        result = hash_set(a.object, c->argv[i], c->argv[i + 1], &limits);
+        result = hash_store_at(a.object, &at, &pair, &limits);
         *added += result == HASH_ADDED;
         call_pace(c, work_cost(c->argv[i + 1].len));
     }
@@ -117,12 +120,12 @@ void cmd_hsetnx(struct call *c)
     }
 }
 
-static void reply_field(struct call *c, const struct hash *h, struct slice field)
+void hash_reply_value(struct call *c, const struct hash *h, struct hash_cursor *at, int64_t now_ms,
+                      struct slice field)
 {
-    struct slice value;
-    char text[NUMBER_TEXT_SIZE];
-    if (h && hash_get_seen(h, hash_now(c), field, &value, text))
-        reply_bulk(c->reply, value);
+    struct hash_item item;
+    if (h && hash_get_seen_at(h, at, now_ms, field, &item))
+        reply_bulk(c->reply, item.value);
     else
         reply_null(c->reply);
 }
@@ -130,19 +133,23 @@ static void reply_field(struct call *c, const struct hash *h, struct slice field
 void cmd_hget(struct call *c)
 {
     struct aggregate a;
+    struct hash_cursor at;
+    hash_cursor_init(&at, 1);
     if (hash_find(c, &a))
-        reply_field(c, a.object, c->argv[2]);
+        hash_reply_value(c, a.object, &at, hash_now(c), c->argv[2]);
 }
 
 void cmd_hmget(struct call *c)
 {
     struct aggregate a;
+    struct hash_cursor at;
     if (!hash_find(c, &a))
         return;
+    hash_cursor_init(&at, c->argc - 2);
     reply_array(c->reply, c->argc - 2);
     for (uint32_t i = 2; i < c->argc && call_pace(c, 1); i++) {
         table_prefetch(a.object, c->argv + 2, i - 2, c->argc - 2, 1);
-        reply_field(c, a.object, c->argv[i]);
+        hash_reply_value(c, a.object, &at, hash_now(c), c->argv[i]);
     }
 }
 
@@ -153,9 +160,11 @@ void cmd_hdel(struct call *c)
     if (!hash_find(c, &a) || !hash_enter(c, &a))
         return;
     if (a.object) {
+        struct hash_cursor at;
+        hash_cursor_init(&at, c->argc - 2);
         for (uint32_t i = 2; i < c->argc; i++) {
             table_prefetch(a.object, c->argv + 2, i - 2, c->argc - 2, 1);
-            deleted += hash_delete(a.object, c->argv[i]);
+            deleted += hash_delete_at(a.object, &at, c->argv[i]);
             call_pace(c, 1);
         }
         aggregate_close_event(c, &a, deleted > 0, NOTIFY_HASH, "hdel");

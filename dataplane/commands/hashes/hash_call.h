@@ -37,5 +37,9 @@ static inline bool hash_open(struct call *c, struct aggregate *a)
     return hash_delete_expired(c, a) && (a->object || aggregate_open(c, &c->keys[0], OBJ_HASH, a));
 }
 
+/* Replies with the value that a field has at now_ms, or with null. h may be NULL. */
+void hash_reply_value(struct call *c, const struct hash *h, struct hash_cursor *at, int64_t now_ms,
+                      struct slice field);
+
 /* Propagates a field's TTL after a propagated HSET, which clears it on replicas. */
 void hash_propagate_ttl(struct call *c, const struct hash *h, struct slice field);

@@ -193,7 +193,7 @@ static void test_all_buckets_of_a_table_move(void **state)
         for (unsigned i = 1; i <= 1000; i++) {
             run(formats[kind], i);
             if (i == 3)
-                pass_run(kind == 0 ? KEY + 2 : 2);
+                pass_run(2);
         }
         assert_in_range(pass_run(KEY + DICT + SEGMENTS + BUCKETS - EMPTY_MAX), 10, 10000);
     }

@@ -135,22 +135,6 @@ void aggregate_converted(struct call *c, struct aggregate *a)
     a->mem_bytes_before = bytes;
 }
 
-/* Gives a changed object an entry of the right size, if it has outgrown its entry or shrunk. */
-static void refit(struct call *c, struct aggregate *a)
-{
-    struct embedding value;
-    const struct object_type *t = object_type(a->type);
-    a->object = embedded_resolve(a->object);
-    if (t->should_refit && !t->should_refit(a->object))
-        return;
-    if (is_embedded(a->object) && !entry_is_oversized(a->entry))
-        return;
-    void *moved =
-        object_embedding(a->type, a->object, &value) ? ks_embed(c->ks, a->key, &value) : NULL;
-    if (moved)
-        a->object = moved;
-}
-
 bool aggregate_close(struct call *c, struct aggregate *a, bool changed)
 {
     CHECK(a->object);
@@ -173,7 +157,7 @@ bool aggregate_close(struct call *c, struct aggregate *a, bool changed)
     }
     int64_t delta = (int64_t)object_mem_bytes(a->type, a->object) - (int64_t)a->mem_bytes_before;
     ks_changed(c->ks, a->key, object_encoding(a->type, a->object), delta);
-    refit(c, a);
+    a->object = object_refit(c->ks, a->key, a->entry, a->object);
     return true;
 }
 

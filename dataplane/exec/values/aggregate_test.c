@@ -1,6 +1,7 @@
 /* What aggregates cost is accounted as they change: after any commands the keyspace's count of a
  * key is what the object says, and nothing is left once the keys are gone. */
 #include "check.h"
+#include "field_expiry.h"
 #include "hash.h"
 #include "list.h"
 #include "object.h"
@@ -261,17 +262,42 @@ static void copies_of_a_small_list_are_embedded(void **state)
     TEST_SAYS(client, "lrange k 0 -1\r\n", "*3\r\n$1\r\n2\r\n$1\r\n3\r\n$1\r\n1\r\n");
 }
 
-static void field_ttls_move_a_hash_out_and_back(void **state)
+static void field_ttls_stay_in_the_entry(void **state)
 {
     run("set {k}neighbour x");
     uint64_t empty = used_bytes();
     run("hset k a 1 b 2");
     run("hexpire k 1000 fields 1 a");
-    assert_false(check_stored("k", 2, false, empty));
+    assert_true(check_stored("k", 2, false, empty));
     run("hpersist k fields 1 a");
     assert_true(check_stored("k", 2, false, empty));
     run("hsetex k ex 1000 fields 1 c 3");
-    assert_false(check_stored("k", 3, false, empty));
+    assert_true(check_stored("k", 3, false, empty));
+    run("expire k 1000");
+    assert_true(check_stored("k", 3, true, empty));
+    TEST_SAYS(client, "httl k fields 2 a c\r\n", "*2\r\n:-1\r\n:1000\r\n");
+}
+
+/* Active expiry, and the write that finds expired fields, give the entry's room back. */
+static void expired_fields_shrink_the_entry(void **state)
+{
+    struct worker *w = test_worker(node, 0);
+    run("set {k}neighbour x");
+    uint64_t empty = used_bytes();
+    run("hsetex k ex 1000 fields 1 kept 1");
+    uint64_t alone = used_bytes();
+    for (unsigned by_write = 0; by_write < 2; by_write++) {
+        run("hsetex k px 10 fields 2 a " TEN TEN TEN TEN "a b " TEN TEN TEN TEN "b");
+        assert_true(check_stored("k", 3, false, empty));
+        assert_true(used_bytes() > alone);
+        test_node_advance(node, 20);
+        if (by_write)
+            run("hdel k absent");
+        for (unsigned i = 0; !by_write && i < 100; i++)
+            field_expiry_cycle(w, 1000);
+        assert_true(check_stored("k", 1, false, empty));
+        assert_int_equal(used_bytes(), alone);
+    }
 }
 
 /* The same contents cost the same, however they came to be. */
@@ -340,7 +366,8 @@ int main(void)
         TEST(a_queue_keeps_its_entry),
         TEST(room_for_a_list_is_accounted_without_a_change),
         TEST(copies_of_a_small_list_are_embedded),
-        TEST(field_ttls_move_a_hash_out_and_back),
+        TEST(field_ttls_stay_in_the_entry),
+        TEST(expired_fields_shrink_the_entry),
         TEST(results_cost_what_they_hold),
         TEST(only_reads_count_as_hits_and_misses),
     };

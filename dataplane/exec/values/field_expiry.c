@@ -36,8 +36,9 @@ static void propagate_hdel(struct worker *w, const struct key *key, const struct
     repl_beside(w, key, words, 2 + count);
 }
 
-uint32_t fields_expire(struct worker *w, const struct key *key, struct hash *h)
+uint32_t fields_expire(struct worker *w, const struct key *key, const struct entry *e)
 {
+    struct hash *h = entry_object(e);
     int64_t now_ms = w->ks->now_ms;
     if (hash_time_first(h) >= now_ms)
         return 0;
@@ -47,10 +48,12 @@ uint32_t fields_expire(struct worker *w, const struct key *key, struct hash *h)
     uint32_t count = hash_delete_passed(h, now_ms);
     metric_add(expired_fields, count);
     bool empty = hash_count(h) == 0;
-    if (empty)
+    if (empty) {
         ks_delete(w->ks, key);
-    else
+    } else {
         ks_changed(w->ks, key, hash_encoding(h), (int64_t)hash_mem_bytes(h) - before);
+        object_refit(w->ks, key, e, h);
+    }
     repl_changed_beside(w, changed);
     notify_event(w, "hexpired", NOTIFY_HASH, key);
     if (empty)
@@ -84,7 +87,7 @@ static uint32_t value_expire(void *worker, const struct key *key)
         return 0;
     if (entry_type(e) != OBJ_HASH)
         return local_expire(ks, key, e);
-    return fields_expire(w, key, entry_object(e));
+    return fields_expire(w, key, e);
 }
 
 static enum expired_step expired_delete_locked(struct worker *w, const struct key *key,

@@ -21,8 +21,8 @@ static inline int64_t hash_now(const struct call *c)
 }
 
 /* [locked] Deletes up to 32 expired fields, and the key if the hash becomes empty. Returns the
- * number of fields deleted. */
-uint32_t fields_expire(struct worker *w, const struct key *key, struct hash *h);
+ * number of fields deleted. Unless that is 0, the key's entry e may have been replaced. */
+uint32_t fields_expire(struct worker *w, const struct key *key, const struct entry *e);
 
 enum expired_step {
     EXPIRED_GONE,  /* neither the key nor any of its fields is left to delete */

@@ -34,8 +34,6 @@ bool hash_free_some(struct hash *h, uint32_t budget)
     struct container *c = container_allocated(h);
     if (!c)
         return true;
-    if (c->times_at)
-        pair_times_free(c);
     if (c->form != FORM_TABLE)
         free(c->body);
     else if (!dict_free_some(c->body, budget))
@@ -67,9 +65,9 @@ size_t hash_mem_bytes(const struct hash *h)
     const struct container *c = container_allocated(h);
     if (!c)
         return 0;
-    size_t body = c->form == FORM_TABLE ? dict_mem_bytes(c->body) : listpack_mem_bytes(c->body);
-    return mem_class_bytes(sizeof(*c)) + body +
-           (c->times_at ? mem_class_bytes(pair_times_block(*c).len) : 0);
+    size_t body = c->form == FORM_TABLE ? dict_mem_bytes(c->body)
+                                        : mem_class_bytes(listpack_bytes(c->body) + c->times_bytes);
+    return mem_class_bytes(sizeof(*c)) + body;
 }
 
 static bool listpack_to_dict(struct hash *h)
@@ -82,10 +80,8 @@ static bool listpack_to_dict(struct hash *h)
     while (done && hash_iter_next(&it, &item))
         done = dict_store(d, &(struct dict_item){item.field, item.value, item.expiry_ms}) !=
                DICT_NO_MEMORY;
-    if (done && container_replace(h, d, FORM_TABLE)) {
-        pair_times_free(container_allocated(h));
+    if (done && container_replace(h, d, FORM_TABLE))
         return true;
-    }
     if (d)
         dict_free(d);
     return false;
@@ -115,23 +111,25 @@ struct hash *hash_copy(const struct hash *h, const struct pace *pace)
     struct container *copy = container_new(NULL, c.form);
     if (!copy)
         return NULL;
-    copy->body = c.form == FORM_TABLE ? (void *)dict_copy(c.body, pace) : listpack_copy(c.body);
-    if (!copy->body) {
-        free(copy);
-        return NULL;
+    if (c.form == FORM_TABLE) {
+        copy->body = dict_copy(c.body, pace);
+    } else {
+        copy->times_bytes = (uint32_t)pair_times_bytes(c);
+        size_t bytes = listpack_bytes(c.body) + copy->times_bytes;
+        copy->body = malloc(bytes);
+        if (copy->body)
+            memcpy(copy->body, c.body, bytes);
     }
-    if (pair_times_copy(copy, pair_times_block(c)))
+    if (copy->body)
         return (struct hash *)copy;
-    hash_free((struct hash *)copy);
+    free(copy);
     return NULL;
 }
 
 /* The field's element, or NULL. */
-static const uint8_t *pair_find(const uint8_t *lp, struct slice field)
+static const uint8_t *pair_find(const uint8_t *lp, struct hash_cursor *at, struct slice field)
 {
-    struct listpack_needle needle = listpack_needle(field);
-    listpack_prefetch(lp);
-    return listpack_find(listpack_first(lp), &needle, 1);
+    return listpack_finder_find(&at->finder, lp, field, 1);
 }
 
 static size_t pair_offset(const void *lp, const uint8_t *p)
@@ -139,33 +137,45 @@ static size_t pair_offset(const void *lp, const uint8_t *p)
     return (size_t)(p - (const uint8_t *)lp);
 }
 
-/* p is the field's element, or NULL. */
-static inline enum hash_result pair_set(struct hash *h, uint8_t *lp, const uint8_t *p,
-                                        const struct dict_item *pair)
+/* p is the field's element, or the end marker for a new field. */
+static inline enum hash_result pair_write(uint8_t **lp, const uint8_t *p,
+                                          const struct dict_item *pair)
 {
-    if (p ? !listpack_replace(&lp, listpack_next(p), pair->value)
-          : !listpack_insert_pair(&lp, NULL, pair->key, pair->value))
-        return HASH_NO_MEMORY;
-    container_body_set(h, lp);
-    return p ? HASH_UPDATED : HASH_ADDED;
+    if (listpack_is_end(p))
+        return listpack_insert_pair(lp, p, pair->key, pair->value) ? HASH_ADDED : HASH_NO_MEMORY;
+    return listpack_replace(lp, listpack_skip(p), pair->value) ? HASH_UPDATED : HASH_NO_MEMORY;
 }
 
 /* A new TTL is set before the value and an old one is removed after it, so that a failure can be
  * undone without memory. */
-static enum hash_result pair_set_timed(struct hash *h, const struct dict_item *pair)
+static enum hash_result pair_set_timed(struct hash *h, struct hash_cursor *at, size_t offset,
+                                       const struct dict_item *pair)
 {
-    struct container *c = container_detach(h);
-    if (!c)
+    uint32_t row = at->time_row;
+    int64_t old_ms = pair_times_get(pair_times_of(container_get(h)), offset, &row);
+    if (pair->expiry_ms >= 0 && !pair_times_set(h, offset, pair->expiry_ms, &at->time_row))
         return HASH_NO_MEMORY;
-    const uint8_t *p = pair_find(c->body, pair->key);
-    size_t bytes = listpack_bytes(c->body), offset = p ? pair_offset(c->body, p) : bytes - 1;
-    int64_t old_ms = p ? pair_times_get(pair_times_of(*c), offset) : EXPIRY_NONE;
-    if (pair->expiry_ms >= 0 && !pair_times_set(c, offset, pair->expiry_ms))
-        return HASH_NO_MEMORY;
-    enum hash_result result = pair_set(h, c->body, p, pair);
-    pair_times_shift(pair_times_of(*c), offset, (ptrdiff_t)(listpack_bytes(c->body) - bytes));
-    if (result == HASH_NO_MEMORY || (pair->expiry_ms == EXPIRY_NONE && old_ms != EXPIRY_NONE))
-        CHECK(pair_times_set(c, offset, result == HASH_NO_MEMORY ? old_ms : EXPIRY_NONE));
+    struct pair_edit edit = pair_edit_begin(container_get(h));
+    enum hash_result result = pair_write(&edit.lp, edit.lp + offset, pair);
+    pair_edit_end(h, &edit, offset);
+    if (result == HASH_NO_MEMORY)
+        CHECK(pair_times_set(h, offset, old_ms, &at->time_row));
+    else if (pair->expiry_ms == EXPIRY_NONE && old_ms != EXPIRY_NONE)
+        CHECK(pair_times_set(h, offset, EXPIRY_NONE, &at->time_row));
+    return result;
+}
+
+static inline enum hash_result pair_set(struct hash *h, struct container c, struct hash_cursor *at,
+                                        const struct dict_item *pair)
+{
+    uint8_t *lp = c.body;
+    const uint8_t *p = pair_find(lp, at, pair->key);
+    if (!p)
+        p = lp + listpack_bytes(lp) - 1;
+    if (pair->expiry_ms >= 0 || pair_times_bytes(c) > 0)
+        return pair_set_timed(h, at, pair_offset(lp, p), pair);
+    enum hash_result result = pair_write(&lp, p, pair);
+    container_body_set(h, lp);
     return result;
 }
 
@@ -182,20 +192,19 @@ static bool pair_make_room(struct hash *h, struct slice field, struct slice valu
     return serves_as_table(c.body, bytes) ? hash_convert(h) : listpack_to_dict(h);
 }
 
-enum hash_result hash_store(struct hash *h, const struct dict_item *pair,
-                            const struct type_limits *limits)
+enum hash_result hash_store_at(struct hash *h, struct hash_cursor *at, const struct dict_item *pair,
+                               const struct type_limits *limits)
 {
-    if (undo_logs_any())
-        hash_undo_field(h, pair->key);
     if (!pair_make_room(h, pair->key, pair->value, limits))
         return HASH_NO_MEMORY;
     struct container c = container_get(h);
-    if (c.form == FORM_TABLE)
+    if (c.form == FORM_TABLE) {
+        if (undo_logs_any())
+            hash_undo_field(h, pair->key);
         return (enum hash_result)(frozen_any(dict_mark(c.body)) ? frozen_dict_store(c.body, pair)
                                                                 : dict_store(c.body, pair));
-    enum hash_result result = c.times_at || pair->expiry_ms >= 0
-                                  ? pair_set_timed(h, pair)
-                                  : pair_set(h, c.body, pair_find(c.body, pair->key), pair);
+    }
+    enum hash_result result = pair_set(h, c, at, pair);
     /* Also for a field that was there: the limit may be a lower one by now. Without memory for a
      * table it stays compact until the next change. */
     if (result != HASH_NO_MEMORY &&
@@ -204,16 +213,24 @@ enum hash_result hash_store(struct hash *h, const struct dict_item *pair,
     return result;
 }
 
-enum hash_result hash_expire(struct hash *h, struct slice field, int64_t expiry_ms)
+enum hash_result hash_store(struct hash *h, const struct dict_item *pair,
+                            const struct type_limits *limits)
+{
+    struct hash_cursor at;
+    hash_cursor_init(&at, 1);
+    return hash_store_at(h, &at, pair, limits);
+}
+
+enum hash_result hash_expire_at(struct hash *h, struct hash_cursor *at, struct slice field,
+                                int64_t expiry_ms)
 {
     struct container c = container_get(h);
     if (c.form != FORM_TABLE) {
-        const uint8_t *p = pair_find(c.body, field);
-        if (!p || (expiry_ms == EXPIRY_NONE && !c.times_at))
-            return p ? HASH_UPDATED : HASH_ABSENT;
-        struct container *own = container_detach(h);
-        return own && pair_times_set(own, pair_offset(c.body, p), expiry_ms) ? HASH_UPDATED
-                                                                             : HASH_NO_MEMORY;
+        const uint8_t *p = pair_find(c.body, at, field);
+        if (!p)
+            return HASH_ABSENT;
+        bool done = pair_times_set(h, pair_offset(c.body, p), expiry_ms, &at->time_row);
+        return done ? HASH_UPDATED : HASH_NO_MEMORY;
     }
     if (undo_logs_any())
         hash_undo_time(h, field);
@@ -226,30 +243,35 @@ enum hash_result hash_expire(struct hash *h, struct slice field, int64_t expiry_
     return (enum hash_result)result;
 }
 
-/* Compares a field with the earlier ones only if one of them has the same bit in a small filter. */
+enum hash_result hash_expire(struct hash *h, struct slice field, int64_t expiry_ms)
+{
+    struct hash_cursor at;
+    hash_cursor_init(&at, 1);
+    return hash_expire_at(h, &at, field, expiry_ms);
+}
+
 static bool fields_are_distinct(const struct slice *pairs, size_t count)
 {
-    uint64_t filter = 0;
+    struct name_filter filter;
+    if (count == 1)
+        return true;
+    name_filter_clear(&filter);
     for (size_t i = 0; i < count; i++) {
-        struct slice field = pairs[2 * i];
-        size_t mix =
-            field.len ? field.len * 11 + field.data[0] * 5u + field.data[field.len - 1] : 0;
-        uint64_t bit = UINT64_C(1) << mix % 64;
-        for (size_t j = 0; (filter & bit) && j < i; j++)
-            if (slice_equal(field, pairs[2 * j]))
+        if (name_filter_add(&filter, pairs[2 * i]))
+            continue;
+        for (size_t j = 0; j < i; j++)
+            if (slice_equal(pairs[2 * i], pairs[2 * j]))
                 return false;
-        filter |= bit;
     }
     return true;
 }
 
-bool hash_fill(struct hash *h, const struct slice *pairs, size_t count,
+bool hash_fill(struct hash *h, const struct slice *pairs, size_t count, int64_t expiry_ms,
                const struct type_limits *limits)
 {
     struct container c = container_get(h);
     CHECK_DEBUG(hash_count(h) == 0);
-    if (c.form != FORM_LISTPACK || count > LISTPACK_TABLE_ITEMS_MAX ||
-        (undo_logs_any() && undo_log_of(h)))
+    if (c.form != FORM_LISTPACK || count > LISTPACK_TABLE_ITEMS_MAX)
         return false;
     size_t bytes = count * PAIR_OVERHEAD_MAX, longest = 0;
     for (size_t i = 0; i < 2 * count; i++) {
@@ -261,6 +283,11 @@ bool hash_fill(struct hash *h, const struct slice *pairs, size_t count,
         !listpack_append_many(&lp, pairs, 2 * count, 1))
         return false;
     container_body_set(h, lp);
+    if (expiry_ms != EXPIRY_NONE && !pair_times_fill(h, expiry_ms)) {
+        listpack_delete(&lp, lp + LISTPACK_HEADER_BYTES, 2 * count);
+        container_body_set(h, lp);
+        return false;
+    }
     if (longest > (uint64_t)limits->hash_listpack_value_bytes ||
         count > (uint64_t)limits->hash_listpack_entries)
         container_form_set(h, FORM_LISTPACK_TABLE);
@@ -274,11 +301,13 @@ size_t hash_update(struct hash *h, const struct slice *pairs, size_t count,
     struct listpack_edit edits[LISTPACK_EDITS_MAX];
     uint8_t *lp = c.body;
     size_t taken = 0, added_bytes = 0, max = (size_t)limits->hash_listpack_value_bytes;
-    if (c.form != FORM_LISTPACK || c.times_at || listpack_bytes(lp) < UPDATE_BYTES_MIN ||
+    if (c.form != FORM_LISTPACK || listpack_bytes(lp) < UPDATE_BYTES_MIN || hash_has_times(h) ||
         hash_count(h) > (uint64_t)limits->hash_listpack_entries)
         return 0;
+    struct hash_cursor cursor;
+    hash_cursor_init(&cursor, 1); /* the first failed search is the last */
     for (; taken < count && taken < LISTPACK_EDITS_MAX; taken++, pairs += 2) {
-        const uint8_t *p = pair_find(lp, pairs[0]);
+        const uint8_t *p = pair_find(lp, &cursor, pairs[0]);
         added_bytes += pairs[1].len + PAIR_OVERHEAD_MAX;
         if (!p || pairs[0].len > max || pairs[1].len > max || !listpack_fits(lp, added_bytes))
             break;
@@ -303,38 +332,60 @@ static inline void item_of(const struct dict_item *element, struct hash_item *it
     item->expiry_ms = element->expiry_ms;
 }
 
-/* Does not set found->key, and may omit an expiry time that is not before until_ms. */
-static hot_inline bool field_find(const struct hash *h, struct slice field, int64_t until_ms,
-                                  struct dict_item *found, char text[NUMBER_TEXT_SIZE])
+/* Looks up item->key and completes the item. May omit an expiry time that is not before until_ms.
+ */
+static hot_inline bool field_find(const struct hash *h, struct hash_cursor *at, int64_t until_ms,
+                                  struct dict_item *item, char text[NUMBER_TEXT_SIZE])
 {
     struct container c = container_get(h);
     if (c.form == FORM_TABLE)
-        return dict_find(c.body, field, found);
-    const uint8_t *p = pair_find(c.body, field);
+        return dict_find(c.body, item->key, item);
+    const uint8_t *p = pair_find(c.body, at, item->key);
     if (!p)
         return false;
-    found->value = listpack_get(listpack_next(p), text);
-    bool timed = c.times_at && pair_times_of(c)->first_ms < until_ms;
-    found->expiry_ms =
-        timed ? pair_times_get(pair_times_of(c), pair_offset(c.body, p)) : EXPIRY_NONE;
+    const uint8_t *value = listpack_skip(p);
+    item->value = listpack_take(&value, text);
+    item->expiry_ms = EXPIRY_NONE;
+    if (pair_times_first(c) < until_ms)
+        item->expiry_ms = pair_times_get(pair_times_of(c), pair_offset(c.body, p), &at->time_row);
+    return true;
+}
+
+bool hash_lookup_at(const struct hash *h, struct hash_cursor *at, struct slice field,
+                    struct hash_item *item)
+{
+    struct dict_item found = {.key = field};
+    if (!field_find(h, at, INT64_MAX, &found, item->value_text))
+        return false;
+    item->value = slice_from(found.value.data, found.value.len);
+    item->expiry_ms = found.expiry_ms;
     return true;
 }
 
 bool hash_lookup(const struct hash *h, struct slice field, struct hash_item *item)
 {
-    struct dict_item found;
-    if (!field_find(h, field, INT64_MAX, &found, item->value_text))
+    struct hash_cursor at;
+    hash_cursor_init(&at, 1);
+    return hash_lookup_at(h, &at, field, item);
+}
+
+bool hash_get_seen_at(const struct hash *h, struct hash_cursor *at, int64_t now_ms,
+                      struct slice field, struct hash_item *item)
+{
+    struct dict_item found = {.key = field};
+    if (!field_find(h, at, now_ms, &found, item->value_text))
         return false;
-    item->value = found.value;
-    item->expiry_ms = found.expiry_ms;
-    return true;
+    item->value = slice_from(found.value.data, found.value.len);
+    return !dict_is_due(found.expiry_ms, now_ms);
 }
 
 bool hash_get_seen(const struct hash *h, int64_t now_ms, struct slice field, struct slice *value,
                    char text[NUMBER_TEXT_SIZE])
 {
-    struct dict_item found;
-    if (!field_find(h, field, now_ms, &found, text) || dict_is_due(found.expiry_ms, now_ms))
+    struct dict_item found = {.key = field};
+    struct hash_cursor at;
+    hash_cursor_init(&at, 1);
+    if (!field_find(h, &at, now_ms, &found, text) || dict_is_due(found.expiry_ms, now_ms))
         return false;
     *value = slice_from(found.value.data, found.value.len);
     return true;
@@ -346,28 +397,37 @@ int64_t hash_time(const struct hash *h, struct slice field)
     return hash_has_times(h) && hash_lookup(h, field, &item) ? item.expiry_ms : EXPIRY_NONE;
 }
 
-bool hash_delete(struct hash *h, struct slice field)
+bool hash_delete_at(struct hash *h, struct hash_cursor *at, struct slice field)
 {
-    if (undo_logs_any())
-        hash_undo_field(h, field);
     struct container c = container_get(h);
-    if (c.form == FORM_TABLE)
+    if (c.form == FORM_TABLE) {
+        if (undo_logs_any())
+            hash_undo_field(h, field);
         return frozen_any(dict_mark(c.body)) ? frozen_dict_delete(c.body, field)
                                              : dict_delete(c.body, field);
-    uint8_t *lp = c.body;
-    const uint8_t *p = pair_find(lp, field);
+    }
+    const uint8_t *p = pair_find(c.body, at, field);
     if (!p)
         return false;
-    if (c.times_at) {
-        struct container *own = container_allocated(h);
-        CHECK(pair_times_set(own, pair_offset(lp, p), EXPIRY_NONE));
-        if (own->times_at)
-            pair_times_shift(pair_times_of(*own), pair_offset(lp, p),
-                             p - listpack_skip(listpack_skip(p)));
+    if (pair_times_bytes(c) == 0) {
+        uint8_t *lp = c.body;
+        listpack_delete(&lp, p, 2);
+        container_body_set(h, lp);
+        return true;
     }
-    listpack_delete(&lp, p, 2);
-    container_body_set(h, lp);
+    size_t offset = pair_offset(c.body, p);
+    CHECK(pair_times_set(h, offset, EXPIRY_NONE, &at->time_row));
+    struct pair_edit edit = pair_edit_begin(container_get(h));
+    listpack_delete(&edit.lp, edit.lp + offset, 2);
+    pair_edit_end(h, &edit, offset);
     return true;
+}
+
+bool hash_delete(struct hash *h, struct slice field)
+{
+    struct hash_cursor at;
+    hash_cursor_init(&at, 1);
+    return hash_delete_at(h, &at, field);
 }
 
 void hash_iter_init(struct hash_iter *it, const struct hash *h)
@@ -407,10 +467,10 @@ static inline bool pair_next(struct hash_iter *it, struct hash_item *item)
     }
     if (listpack_is_end(it->p))
         return false;
-    const struct pair_times *t = it->times;
-    bool timed = t && it->time_index < t->count &&
-                 t->rows[it->time_index].offset == pair_offset(it->lp, it->p);
-    item->expiry_ms = timed ? t->rows[it->time_index++].expiry_ms : EXPIRY_NONE;
+    const struct pair_times *t = &it->times;
+    bool timed =
+        it->time_index < t->count && t->rows[it->time_index].offset == pair_offset(it->lp, it->p);
+    item->expiry_ms = timed ? pair_time_ms(&t->rows[it->time_index++]) : EXPIRY_NONE;
     it->p = pair_read(it->p, item);
     return true;
 }
@@ -435,7 +495,8 @@ void hash_random_seen(const struct hash *h, int64_t now_ms, struct rng *rng, str
         } else {
             const uint8_t *p = listpack_seek(c.body, (int64_t)rng_below(rng, hash_count(h)) * 2);
             pair_read(p, item);
-            item->expiry_ms = pair_times_get(pair_times_of(c), pair_offset(c.body, p));
+            item->expiry_ms =
+                pair_times_get(pair_times_of(c), pair_offset(c.body, p), &(uint32_t){0});
         }
     } while (dict_is_due(item->expiry_ms, now_ms));
 }
@@ -464,7 +525,7 @@ static void times_validate(const struct hash *h)
         first_ms = dict_is_due(item.expiry_ms, first_ms) ? item.expiry_ms : first_ms;
     }
     CHECK(first_ms != INT64_MAX && first_ms == hash_time_first(h));
-    CHECK(!it.times || it.time_index == it.times->count);
+    CHECK(it.time_index == it.times.count);
 }
 
 void hash_validate(const struct hash *h)
@@ -478,6 +539,7 @@ void hash_validate(const struct hash *h)
     }
     struct slice blob = slice_from(c.body, listpack_bytes(c.body));
     CHECK(c.form == FORM_LISTPACK || c.form == FORM_LISTPACK_TABLE);
-    CHECK(!is_embedded(c.body) || embedded_bytes(c.body) == blob.len);
+    CHECK(!is_embedded(c.body) || embedded_bytes(c.body) >= blob.len);
+    CHECK(pair_times_bytes(c) == 0 || pair_times_of(c).count > 0);
     CHECK(hash_count(h) == 0 || listpack_pairs_validate(blob));
 }

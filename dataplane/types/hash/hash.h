@@ -12,10 +12,10 @@
 #include "check.h"
 #include "container.h"
 #include "dict.h"
+#include "listpack_finder.h"
 #include "numbers.h"
 #include "object.h"
-
-struct pair_times;
+#include "pair_times.h"
 
 struct hash; /* see container.h */
 
@@ -73,11 +73,11 @@ static inline enum hash_result hash_set_value(struct hash *h, struct slice field
 }
 /* Sets the expiry time of an existing field. It cannot fail for EXPIRY_NONE. */
 enum hash_result hash_expire(struct hash *h, struct slice field, int64_t expiry_ms);
-/* Gives an empty hash count fields in one step: pairs holds each field followed by its value. The
- * result is that of as many hash_set() calls. Returns false, with no change, if a field is
- * repeated, the pairs do not make a short listpack, or memory is short; the caller then uses
- * hash_set(). */
-bool hash_fill(struct hash *h, const struct slice *pairs, size_t count,
+/* Gives an empty hash count fields in one step: pairs holds each field followed by its value, and
+ * expiry_ms may be EXPIRY_NONE. The result is that of as many hash_store() calls. Returns false,
+ * with the hash still empty, if a field is repeated, the pairs do not make a short listpack, or
+ * memory is short; the caller then uses hash_store(). */
+bool hash_fill(struct hash *h, const struct slice *pairs, size_t count, int64_t expiry_ms,
                const struct type_limits *limits);
 /* Like hash_set() for some leading pairs whose fields exist in a long listpack, which then moves
  * its bytes only once. Returns their number, which may be 0. */
@@ -102,10 +102,33 @@ bool hash_convert(struct hash *h);
 /* A copy; NULL: no memory. */
 struct hash *hash_copy(const struct hash *h, const struct pace *pace);
 
+/* Speeds up a command that names several fields of one hash. While a cursor is in use, the hash may
+ * change only through it. The functions behave like those without the suffix. */
+struct hash_cursor {
+    uint32_t time_row;
+    struct listpack_finder finder;
+};
+/* fields is about the number that the command names. */
+static inline void hash_cursor_init(struct hash_cursor *at, size_t fields)
+{
+    at->time_row = 0;
+    listpack_finder_init(&at->finder, fields);
+}
+enum hash_result hash_store_at(struct hash *h, struct hash_cursor *at, const struct dict_item *pair,
+                               const struct type_limits *limits);
+enum hash_result hash_expire_at(struct hash *h, struct hash_cursor *at, struct slice field,
+                                int64_t expiry_ms);
+bool hash_lookup_at(const struct hash *h, struct hash_cursor *at, struct slice field,
+                    struct hash_item *item);
+/* Sets only item->value. */
+bool hash_get_seen_at(const struct hash *h, struct hash_cursor *at, int64_t now_ms,
+                      struct slice field, struct hash_item *item);
+bool hash_delete_at(struct hash *h, struct hash_cursor *at, struct slice field);
+
 /* All pairs; item lives until the next call or change. */
 struct hash_iter {
     const uint8_t *lp, *p;
-    const struct pair_times *times;
+    struct pair_times times;
     uint32_t time_index;
     struct dict_iter dict;   /* dict.dict is NULL for a listpack */
     int64_t now_ms;          /* fields whose time has passed then are left out … */
@@ -129,7 +152,9 @@ uint64_t hash_scan(const struct hash *h, uint64_t cursor,
 static inline bool hash_has_times(const struct hash *h)
 {
     struct container c = container_get(h);
-    return likely_false(c.times_at != 0 || (c.form == FORM_TABLE && dict_times(c.body)->count > 0));
+    if (c.form == FORM_TABLE)
+        return likely_false(dict_times(c.body)->count > 0);
+    return likely_false(pair_times_bytes(c) > 0);
 }
 /* Returns the earliest expiry time, or INT64_MAX. */
 int64_t hash_time_first(const struct hash *h);

@@ -137,23 +137,36 @@ static void assert_model(const struct model *m, const struct hash *h)
     }
 }
 
+/* Returns an empty hash in a static entry of that size. */
+static struct hash *hash_embedded(size_t bytes)
+{
+    static _Alignas(8) uint8_t entry[EMBEDDED_ROOM_MAX];
+    uint8_t *block = embedded_init(entry, 0, bytes);
+    embedded_set(block, FORM_LISTPACK, LISTPACK_EMPTY_BYTES);
+    listpack_init(block);
+    return (struct hash *)block;
+}
+
 static void test_random_changes_against_a_model(void **state)
 {
     static struct model m;
     struct rng rng;
     rng_seed(&rng, 50);
-    for (unsigned round = 0; round < 30; round++) {
-        struct hash *h = hash_new();
+    for (unsigned round = 0; round < 60; round++) {
+        struct hash *h = round % 3 ? hash_embedded(16 + 8 * round) : hash_new();
+        struct hash_cursor at;
         memset(&m, 0, sizeof(m));
         for (unsigned i = 0; i < 150; i++) {
             char text[16];
+            if (i % (1 + round) == 0)
+                hash_cursor_init(&at, 1 + round);
             unsigned n = (unsigned)rng_below(&rng, round % 2 ? 8 : FIELDS);
             if (rng_below(&rng, 3)) {
                 test_value_random(&m.values[n], &rng, round % 4 == 1 ? 16 : 40);
                 const int64_t times[] = {EXPIRY_NONE, HASH_TIME_KEEP, 1 + 20 * i};
                 const struct dict_item pair = {field_n(text, n), test_slice(&m.values[n]),
                                                times[rng_below(&rng, 3)]};
-                assert_int_equal(hash_store(h, &pair, &limits),
+                assert_int_equal(hash_store_at(h, &at, &pair, &limits),
                                  m.present[n] ? HASH_UPDATED : HASH_ADDED);
                 m.count += !m.present[n];
                 m.present[n] = true;
@@ -161,10 +174,10 @@ static void test_random_changes_against_a_model(void **state)
                     m.times[n] = pair.expiry_ms == EXPIRY_NONE ? 0 : pair.expiry_ms;
             } else if (m.present[n] && rng_below(&rng, 2)) {
                 m.times[n] = (int64_t)rng_below(&rng, 3) * 1000 + (int64_t)rng_below(&rng, 4);
-                assert_true(hash_expire(h, field_n(text, n),
-                                        m.times[n] ? m.times[n] : EXPIRY_NONE) == HASH_UPDATED);
+                assert_true(hash_expire_at(h, &at, field_n(text, n),
+                                           m.times[n] ? m.times[n] : EXPIRY_NONE) == HASH_UPDATED);
             } else {
-                assert_int_equal(hash_delete(h, field_n(text, n)), m.present[n]);
+                assert_int_equal(hash_delete_at(h, &at, field_n(text, n)), m.present[n]);
                 m.count -= m.present[n];
                 m.present[n] = false;
                 m.times[n] = 0;
@@ -218,7 +231,9 @@ static void test_times_cost_nothing_without_any(void **state)
     assert_true(hash_expire(h, slice_str("a"), HASH_TIME_MAX) == HASH_UPDATED);
     assert_int_equal(hash_time(h, slice_str("a")), HASH_TIME_MAX);
     assert_int_equal(hash_encoding(h), ENC_LISTPACK_TIMES);
+    assert_true(hash_expire(h, slice_str("b"), 1) == HASH_UPDATED);
     assert_true(hash_mem_bytes(h) > bytes);
+    assert_true(hash_expire(h, slice_str("b"), EXPIRY_NONE) == HASH_UPDATED);
     assert_int_equal(hash_set_value(h, slice_str("a"), slice_str("2"), &limits), HASH_UPDATED);
     assert_int_equal(hash_time(h, slice_str("a")), HASH_TIME_MAX);
     assert_true(hash_convert(h));
@@ -293,16 +308,20 @@ static void test_fill_equals_single_sets(void **state)
         struct hash *one = hash_new(), *each = hash_new();
         for (size_t i = 0; i < 2 * count; i++)
             pairs[i] = slice_str(texts[rng_below(&rng, count_of(texts))]);
-        for (size_t i = 0; i < count; i++)
-            assert_int_not_equal(hash_set(each, pairs[2 * i], pairs[2 * i + 1], &small),
-                                 HASH_NO_MEMORY);
-        bool done = hash_fill(one, pairs, count, &small);
+        int64_t expiry_ms = round % 2 ? EXPIRY_NONE : (int64_t)round;
+        for (size_t i = 0; i < count; i++) {
+            const struct dict_item pair = {pairs[2 * i], pairs[2 * i + 1], expiry_ms};
+            assert_int_not_equal(hash_store(each, &pair, &small), HASH_NO_MEMORY);
+        }
+        bool done = hash_fill(one, pairs, count, expiry_ms, &small);
         assert_int_equal(done, hash_count(each) == count);
         assert_int_equal(hash_count(one), done ? count : 0);
         if (done) {
             const uint8_t *lp = container_get(each).body;
             assert_int_equal(hash_encoding(one), hash_encoding(each));
-            assert_memory_equal(container_get(one).body, lp, listpack_bytes(lp));
+            assert_int_equal(hash_mem_bytes(one), hash_mem_bytes(each));
+            assert_memory_equal(container_get(one).body, lp,
+                                listpack_bytes(lp) + pair_times_bytes(container_get(each)));
         }
         filled += done;
         refused += !done;

@@ -11,7 +11,7 @@ int64_t hash_time_first(const struct hash *h)
     struct container c = container_get(h);
     if (c.form == FORM_TABLE)
         return dict_times(c.body)->first_ms;
-    return c.times_at ? pair_times_of(c)->first_ms : INT64_MAX;
+    return pair_times_first(c);
 }
 
 static uint64_t passed_count(const struct hash *h, int64_t now_ms, uint64_t steps_max,
@@ -22,10 +22,10 @@ static uint64_t passed_count(const struct hash *h, int64_t now_ms, uint64_t step
         return 0;
     if (c.form == FORM_TABLE)
         return dict_count_due(c.body, now_ms, steps_max, pace);
-    const struct pair_times *t = pair_times_of(c);
+    const struct pair_times t = pair_times_of(c);
     uint64_t count = 0;
-    for (uint32_t i = 0; i < t->count; i++)
-        count += t->rows[i].expiry_ms < now_ms;
+    for (uint32_t i = 0; i < t.count; i++)
+        count += pair_time_ms(&t.rows[i]) < now_ms;
     return count;
 }
 
@@ -50,11 +50,11 @@ bool hash_iter_next_passed(struct hash_iter *it, int64_t now_ms, struct hash_ite
         item->expiry_ms = element.expiry_ms;
         return true;
     }
-    while (it->times && it->time_index < it->times->count) {
-        const struct pair_time *row = &it->times->rows[it->time_index++];
-        if (row->expiry_ms < now_ms) {
+    while (it->time_index < it->times.count) {
+        const struct pair_time *row = &it->times.rows[it->time_index++];
+        if (pair_time_ms(row) < now_ms) {
             item->field = listpack_get(it->lp + row->offset, item->field_text);
-            item->expiry_ms = row->expiry_ms;
+            item->expiry_ms = pair_time_ms(row);
             return true;
         }
     }

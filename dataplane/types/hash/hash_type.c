@@ -32,12 +32,12 @@ static bool next(struct object_iter *it, struct frozen_item *item)
     return true;
 }
 
-static bool move_parts(void *object, struct mover_cursor *c, struct mover *m)
+static bool block(const void *object, struct embedding *value)
 {
-    struct container *o = container_allocated(object);
-    if (o->times_at)
-        pair_times_attach(o, mover_move(m, pair_times_of(*o)));
-    return container_move_parts(o, c, m);
+    if (!container_block(object, value))
+        return false;
+    value->block.len += pair_times_bytes(container_get(object));
+    return true;
 }
 
 static void digest(const void *object, struct digest_sink *sink)
@@ -123,7 +123,7 @@ OBJECT_TYPE(hash_type,
     .encoding = op_encoding,
     .count = op_count,
     .expire = NULL,
-    .block = container_block,
+    .block = block,
     .empty_form = FORM_LISTPACK,
     .should_refit = NULL,
     .item_count = op_count,
@@ -131,7 +131,7 @@ OBJECT_TYPE(hash_type,
     .view = &frozen_table_ops,
     .private_bytes = NULL,
     .relocate = object_relocate_plain,
-    .move_parts = move_parts,
+    .move_parts = container_move_parts,
     .rdb_kind = rdb_hash_kind,
     .rdb_write = rdb_hash_write,
     .rdb_loader = &rdb_hash_loader,

@@ -1,34 +1,7 @@
 #include "hash_undo.h"
-#include "listpack.h"
-#include "pair_times.h"
 #include "reserve.h"
 
 #define FIELD_WAS_ABSENT INT64_MIN /* instead of an expiry time */
-
-static void listpack_undo(void *object, const struct undo_step *step,
-                          const struct type_limits *limits)
-{
-    struct container *c = container_allocated(object);
-    if (c->form == FORM_TABLE)
-        dict_free(c->body);
-    else
-        free(c->body);
-    MUST(c->body = listpack_copy(step->value.data));
-    pair_times_free(c);
-    MUST(pair_times_copy(c, step->name));
-    container_form_set(c, (enum container_form)step->number);
-}
-
-void hash_undo_begin(const struct hash *h)
-{
-    struct container c = container_get(h);
-    if (c.form != FORM_TABLE)
-        undo_log_add(undo_log_of(h),
-                     &(struct undo_step){.undo = listpack_undo,
-                                         .number = c.form,
-                                         .name = pair_times_block(c),
-                                         .value = slice_from(c.body, listpack_bytes(c.body))});
-}
 
 static void field_undo(void *object, const struct undo_step *step, const struct type_limits *limits)
 {
@@ -42,7 +15,7 @@ static void field_undo(void *object, const struct undo_step *step, const struct 
 void hash_undo_field(const struct hash *h, struct slice field)
 {
     struct undo_log *l = undo_log_of(h);
-    if (!l || container_get(h).form != FORM_TABLE)
+    if (!l)
         return;
     struct dict_item old = {.expiry_ms = FIELD_WAS_ABSENT};
     (void)dict_find(container_get(h).body, field, &old);

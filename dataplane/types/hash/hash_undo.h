@@ -3,9 +3,7 @@
 #include "hash.h"
 #include "undo_log.h"
 
-/* Call it when a log first watches h, which is not embedded. A listpack is saved as a whole,
- * because steps for its fields would restore neither their order nor the encoding. */
-void hash_undo_begin(const struct hash *h);
-/* Call these before a field, or only the TTL of a dict's field, changes, if undo_logs_any(). */
+/* Call these before a field of a dict, or only its TTL, changes, if undo_logs_any(). A listpack
+ * is never watched, because steps would restore neither its order nor its encoding. */
 void hash_undo_field(const struct hash *h, struct slice field);
 void hash_undo_time(const struct hash *h, struct slice field);

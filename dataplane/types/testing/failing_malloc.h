@@ -1,6 +1,7 @@
 /* An allocator of a test's own, before the real one: the n-th allocation from now on fails, and what
  * is outstanding is counted. For one file of a program, without sanitizers and threads. */
 #pragma once
+#include <malloc.h>
 #include <stdbool.h>
 #include <stddef.h>
 
@@ -43,6 +44,12 @@ void *realloc(void *p, size_t size)
         return NULL;
     outstanding += p == NULL;
     return __libc_realloc(p, size);
+}
+
+/* No block has spare bytes, so every resize is an allocation that can fail. */
+size_t malloc_usable_size(void *p)
+{
+    return 0;
 }
 
 void free(void *p)
