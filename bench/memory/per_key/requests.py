@@ -28,6 +28,9 @@ def creation(kind: str) -> bytes:
         requests = b"".join(request(command, KEY, *element) for element in elements)
     else:
         requests = request(command, KEY, *(word for element in elements for word in element))
+    if "fieldttl" in options:
+        fields = [element[0] for element in elements]
+        requests += request(b"HEXPIRE", KEY, b"3600", b"FIELDS", b"%d" % count, *fields)
     return requests + (request(b"EXPIRE", KEY, b"3600") if "ttl" in options else b"")
 
 

@@ -5,6 +5,7 @@
 #   int       the elements are 6-digit integers (default: strings of 16 bytes)
 #   long      the elements have 100 bytes
 #   ttl       each key gets a TTL
+#   fieldttl  each field of a hash gets a TTL; a peer without HEXPIRE, such as Redis 7.0, is skipped
 #   grown     each element is added by a command of its own
 # "sessions" are hashes of 8 fields of 24 bytes with a TTL, written in two steps and replaced three times by new keys.
 # KINDS=all selects hashes, sets and sorted sets of 2, 8 and 50 strings or integers, with and without a TTL.
@@ -46,7 +47,9 @@ measure_peer() {
   [ "$2" != no ] || return 0
   start "$work/peer.log" "$2" --bind 127.0.0.1 --port 7399 --save "" --appendonly no --dir "$work"
   wait_ping 127.0.0.1 7399
-  measure "$1" "${started[-1]}" redis-cli -p 7399
+  if [[ $1 != *-fieldttl* ]] || redis-cli -p 7399 command info hexpire | grep hexpire > /dev/null; then
+    measure "$1" "${started[-1]}" redis-cli -p 7399
+  fi
   kill -KILL "${started[-1]}"
   stop_last
 }
