@@ -38,7 +38,7 @@ struct sorting {
     const void *source; /* NULL: the key is absent */
     size_t source_count;
     struct sort_item *items;
-    struct sort_item **order;
+    struct sort_row *order;
     size_t count;       /* of items */
     size_t first, last; /* of them that are asked for, last excluded */
     bool not_a_number;
@@ -49,25 +49,42 @@ struct sorting {
     uint8_t *name; /* of the key that a pattern gives */
     size_t name_size;
     uint64_t compression_cost; /* of the stored result so far */
+    uint32_t cost;             /* since the last yield point */
 };
+
+static inline void sorting_pace(struct sorting *w, uint32_t cost)
+{
+    w->cost += cost;
+    if (w->cost >= SORT_PACE_COST) {
+        call_pace(w->call, w->cost);
+        w->cost = 0;
+    }
+}
+
+/* Returns room for len bytes after the used part of w->texts, or NULL when out of memory. */
+static inline uint8_t *text_room(struct sorting *w, size_t len)
+{
+    struct text_block *block = w->texts;
+    if (likely_true(block && block->size - block->used >= len))
+        return block->bytes + block->used;
+    size_t size = len > TEXT_BLOCK_BYTES ? len : TEXT_BLOCK_BYTES;
+    block = malloc(sizeof(*block) + size);
+    if (!block) {
+        w->no_memory = true;
+        return NULL;
+    }
+    *block = (struct text_block){.next = w->texts, .size = size};
+    w->texts = block;
+    return block->bytes;
+}
 
 static struct slice text_keep(struct sorting *w, struct slice text)
 {
-    struct text_block *block = w->texts;
-    if (!block || block->size - block->used < text.len) {
-        size_t size = text.len > TEXT_BLOCK_BYTES ? text.len : TEXT_BLOCK_BYTES;
-        block = malloc(sizeof(*block) + size);
-        if (!block) {
-            w->no_memory = true;
-            return slice_from("", 0);
-        }
-        *block = (struct text_block){.next = w->texts, .size = size};
-        w->texts = block;
-    }
-    uint8_t *at = block->bytes + block->used;
-    memcpy(at, text.data, text.len);
-    block->used += text.len;
-    return slice_from(at, text.len);
+    uint8_t *at = text_room(w, text.len);
+    if (!at)
+        return slice_from("", 0);
+    w->texts->used += text.len;
+    return slice_from(memcpy(at, text.data, text.len), text.len);
 }
 
 static bool lies_in(struct slice value, const char *text)
@@ -147,12 +164,26 @@ static struct slice found_bytes(struct sorting *w, const struct found *f)
 
 /* ---- loading ---- */
 
-static void item_add(struct sorting *w, struct slice value, const char *text)
+static inline void item_add(struct sorting *w, struct slice value, const char *text)
 {
     if (text && lies_in(value, text))
         value = text_keep(w, value);
-    w->items[w->count++] = (struct sort_item){.value = value};
-    call_pace(w->call, 1);
+    w->items[w->count] = (struct sort_item){.value = value};
+    w->order[w->count] = (struct sort_row){SORT_KEY_UNKNOWN, &w->items[w->count]};
+    w->count++;
+    sorting_pace(w, 1);
+}
+
+/* Adds an element that is stored as an integer, so that its text need not be parsed. */
+static inline void integer_add(struct sorting *w, int64_t integer)
+{
+    char *text = (char *)text_room(w, NUMBER_TEXT_SIZE);
+    if (!text)
+        return;
+    size_t len = format_i64(text, integer);
+    w->texts->used += len;
+    item_add(w, slice_from(text, len), NULL);
+    w->order[w->count - 1].key = sort_number_key((double)integer);
 }
 
 /* Without an order of its own DESC is the way back. */
@@ -170,7 +201,13 @@ static void load_list(struct sorting *w, size_t first, size_t end)
     uint8_t *buffer = QUICKLIST_BUFFER(q);
     struct quicklist_pos at =
         quicklist_read(q, back ? -(int64_t)first - 1 : (int64_t)first, buffer);
-    for (size_t i = first; i < end; i++, at = back ? quicklist_prev(at) : quicklist_next(at)) {
+    for (size_t left = end - first; left > 0 && !w->no_memory;
+         left--, at = back ? quicklist_prev(at) : quicklist_next(at)) {
+        int64_t integer;
+        if (at.p && listpack_get_i64(at.p, &integer)) {
+            integer_add(w, integer);
+            continue;
+        }
         struct slice value = quicklist_get(at, text);
         if (at.node->compressed_bytes) {
             value = text_keep(w, value);
@@ -236,7 +273,7 @@ static bool items_load(struct sorting *w)
     bool part = loads_part(w);
     size_t first = part ? w->first : 0, end = part ? w->last : w->source_count;
     w->items = malloc((end - first + 1) * sizeof(*w->items));
-    w->order = malloc((end - first + 1) * sizeof(struct sort_item *));
+    w->order = malloc((end - first + 1) * sizeof(*w->order));
     if (!w->items || !w->order)
         return false;
     if (first == end)
@@ -247,8 +284,6 @@ static bool items_load(struct sorting *w)
         load_set(w);
     else
         load_zset(w, first, end);
-    for (size_t i = 0; i < w->count; i++)
-        w->order[i] = &w->items[i];
     if (part) {
         w->last -= w->first;
         w->first = 0;
@@ -256,24 +291,30 @@ static bool items_load(struct sorting *w)
     return !w->no_memory;
 }
 
+/* by.data is NULL for a missing weight, which counts as 0. */
+static uint64_t weight_key(struct sorting *w, struct slice by)
+{
+    double score = 0;
+    if (by.data && !sort_score(by, &score))
+        w->not_a_number = true;
+    else if (by.data && w->sort.store)
+        w->unportable |= !number_is_portable(by);
+    return sort_number_key(score);
+}
+
 /* What each item is compared by. */
 static void items_weigh(struct sorting *w)
 {
     const struct sort *s = &w->sort;
     for (size_t i = 0; i < w->count; i++) {
-        struct sort_item *item = &w->items[i];
-        struct slice by = item->value;
+        struct slice by = w->items[i].value;
         if (s->by_pattern) {
-            struct found f = look_up(w, &s->by, item->value);
-            by = found_bytes(w, &f);
+            struct found f = look_up(w, &s->by, by);
+            by = w->items[i].by = found_bytes(w, &f);
         }
-        if (s->alpha)
-            item->by = by;
-        else if (by.data && !sort_score(by, &item->score))
-            w->not_a_number = true;
-        else if (by.data && s->store)
-            w->unportable |= !number_is_portable(by);
-        call_pace(w->call, s->by_pattern ? LOOK_COST : 1);
+        if (!s->alpha && (s->by_pattern || w->order[i].key == SORT_KEY_UNKNOWN))
+            w->order[i].key = weight_key(w, by);
+        sorting_pace(w, s->by_pattern ? LOOK_COST : 1);
     }
 }
 
@@ -291,15 +332,33 @@ static void reply_found(struct sorting *w, const struct sort_pattern *p, struct 
         reply_null(r);
 }
 
+static void reply_values(struct sorting *w)
+{
+    for (size_t i = w->first; i < w->last;) {
+        struct reply_bulks bulks;
+        uint32_t cost = 0;
+        reply_bulks_begin(&bulks, w->call->reply);
+        for (; i < w->last && cost < SORT_PACE_COST; i++) {
+            reply_bulks_add(&bulks, w->order[i].item->value);
+            cost += work_cost(w->order[i].item->value.len);
+        }
+        reply_bulks_end(&bulks);
+        if (!call_pace(w->call, cost))
+            return;
+    }
+}
+
 static void reply_items(struct sorting *w)
 {
     const struct sort *s = &w->sort;
     uint64_t each = s->get_count > 0 ? s->get_count : 1;
     reply_array(w->call->reply, (w->last - w->first) * each);
+    if (s->get_count == 0) {
+        reply_values(w);
+        return;
+    }
     for (size_t i = w->first; i < w->last; i++) {
-        struct slice value = w->order[i]->value;
-        if (s->get_count == 0)
-            reply_bulk(w->call->reply, value);
+        struct slice value = w->order[i].item->value;
         for (uint32_t g = 0; g < s->get_count; g++)
             reply_found(w, &s->get[g], value);
         if (!call_pace(w->call, work_cost(value.len) + s->get_count * LOOK_COST))
@@ -346,7 +405,7 @@ static void store_items(struct sorting *w)
     const struct sort *s = &w->sort;
     struct list *result = list_new();
     for (size_t i = w->first; result && i < w->last && !w->no_memory; i++) {
-        struct slice value = w->order[i]->value;
+        struct slice value = w->order[i].item->value;
         if (s->get_count == 0)
             result_push(w, result, value);
         for (uint32_t g = 0; g < s->get_count && !w->no_memory; g++) {

@@ -7,7 +7,7 @@
  * keyspace. Values are looked at where they are, which is safe as long as the locks or the claim
  * are held. */
 #pragma once
-#include "command.h"
+#include "handler.h"
 
 /* "prefix*suffix->field": the key prefix, element, suffix; its field where there is one. */
 struct sort_pattern {
@@ -33,8 +33,26 @@ struct sort {
 struct sort_item {
     struct slice value;
     struct slice by; /* what a BY pattern with ALPHA found; data NULL: nothing */
-    double score;
 };
+
+/* What is sorted. Rows with different keys are ordered without reading their items. */
+struct sort_row {
+    uint64_t key; /* from sort_number_key(), or SORT_KEY_UNKNOWN */
+    const struct sort_item *item;
+};
+#define SORT_KEY_UNKNOWN 0
+
+/* Returns a key that is ordered as the number, which must not be NaN. */
+static inline uint64_t sort_number_key(double number)
+{
+    const uint64_t sign = UINT64_C(1) << 63;
+    uint64_t bits;
+    memcpy(&bits, &number, sizeof(bits));
+    return bits & sign ? -bits : bits | sign; /* the same for -0 and 0 */
+}
+
+/* A yield point costs more than a short element, so costs add up to this before one. */
+#define SORT_PACE_COST WORK_LIMIT(16, 1)
 
 /* ---- sort_args.c ---- */
 /* False: an error was replied. Else, or not, free(s->get). */
@@ -46,6 +64,6 @@ size_t sort_pattern_name(const struct sort_pattern *p, struct slice element, uin
 bool sort_score(struct slice text, double *score);
 
 /* ---- sort_order.c ---- */
-/* Orders pointers to items as s says, in pieces; equal ones stay in their order. False: out of
- * memory. */
-bool sort_order(struct call *c, const struct sort *s, struct sort_item **item, size_t count);
+/* Orders the rows as s says, with yield points; equal ones stay in their order. Only a numeric sort
+ * needs keys. Returns false when out of memory. */
+bool sort_order(struct call *c, const struct sort *s, struct sort_row *rows, size_t count);

@@ -1,7 +1,6 @@
 /* Merging runs of doubled length: stable, and can stop anywhere. */
 #include <stdlib.h>
 #include "sort.h"
-#include "handler.h"
 
 static int compare_bytes(struct slice a, struct slice b)
 {
@@ -34,101 +33,117 @@ static int compare(const struct sort *s, const struct sort_item *a, const struct
     return s->descending ? -order : order;
 }
 
-/* Returns the start of a text as an exact number. Different numbers are ordered as their texts. */
-static double text_score(struct slice text)
+/* Returns the start of a text, up to a zero byte. Different keys are ordered as their texts. */
+static uint64_t text_key(struct slice text)
 {
-    enum { BYTES = 6 };
-    int64_t score = 0;
-    for (size_t i = 0; i < BYTES && i < text.len && text.data[i] != 0; i++)
-        score |= (int64_t)text.data[i] << 8 * (BYTES - 1 - i);
-    return (double)score;
+    uint64_t key = 0;
+    for (size_t i = 0; i < sizeof(key) && i < text.len && text.data[i] != 0; i++)
+        key |= (uint64_t)text.data[i] << 8 * (sizeof(key) - 1 - i);
+    return key;
 }
 
-static inline bool in_order(const struct sort *s, const struct sort_item *a,
-                            const struct sort_item *b)
-{
-    if (a->score != b->score)
-        return (a->score < b->score) != s->descending;
-    return compare(s, a, b) <= 0;
-}
-
-/* A yield point costs more than a comparison of numbers, so costs add up to this before one. */
-#define PACE_COST WORK_LIMIT(32, 1)
-#define MOVES_PER_COST 8 /* of pointers, without a comparison */
+#define ROWS_PER_COST WORK_LIMIT(8, 1) /* that are moved, or compared by their keys */
+#define PACE_ROWS ((size_t)SORT_PACE_COST * ROWS_PER_COST)
 
 struct merging {
     struct call *call;
     const struct sort *sort;
-    uint32_t cost; /* since the last yield point */
+    size_t rows; /* the work since the last yield point */
 };
 
-static inline void merging_pace(struct merging *m, uint32_t cost)
+static inline void merging_pace(struct merging *m, size_t rows)
 {
-    m->cost += cost;
-    if (m->cost >= PACE_COST) {
-        call_pace(m->call, m->cost);
-        m->cost = 0;
+    m->rows += rows;
+    if (m->rows >= PACE_ROWS) {
+        call_pace(m->call, (uint32_t)(m->rows / ROWS_PER_COST));
+        m->rows = 0;
     }
 }
 
-static inline bool merging_compare(struct merging *m, const struct sort_item *a,
-                                   const struct sort_item *b)
+static bool tie_is_ordered(struct merging *m, const struct sort_item *a, const struct sort_item *b)
 {
-    bool ordered = in_order(m->sort, a, b);
+    bool ordered = compare(m->sort, a, b) <= 0;
     const struct sort_item *first = ordered ? a : b;
-    merging_pace(m, m->sort->alpha ? work_cost(first->value.len + first->by.len) : 1);
+    merging_pace(m, (size_t)work_cost(first->value.len + first->by.len) * ROWS_PER_COST);
     return ordered;
 }
 
-static inline void merging_move(struct merging *m, struct sort_item **to,
-                                struct sort_item *const *from, size_t count)
+static inline bool is_ordered(struct merging *m, const struct sort_row *a, const struct sort_row *b)
 {
-    for (size_t i = 0; i < count; i++) {
-        to[i] = from[i];
-        if (i % MOVES_PER_COST == MOVES_PER_COST - 1)
-            merging_pace(m, 1);
+    if (likely_false(a->key == b->key))
+        return tie_is_ordered(m, a->item, b->item);
+    return a->key < b->key;
+}
+
+static inline void rows_move(struct merging *m, struct sort_row *to, const struct sort_row *from,
+                             const struct sort_row *end)
+{
+    while (from < end) {
+        size_t count = 0;
+        do
+            *to++ = *from++;
+        while (++count < PACE_ROWS && from < end);
+        merging_pace(m, count);
     }
 }
 
-/* One pair of runs: from[0 … middle) and from[middle … end). Lists of IDs or times are often sorted
- * already, which one comparison detects. */
-static void merge(struct merging *m, struct sort_item **from, struct sort_item **to, size_t middle,
-                  size_t end)
+/* Merges the run from a to b with the run from b to end. The choice of a row needs no branch. */
+static inline void merge(struct merging *m, struct sort_row *to, const struct sort_row *a,
+                         const struct sort_row *b, const struct sort_row *end)
 {
-    size_t a = 0, b = middle;
-    if (middle == 1 || middle == end || !merging_compare(m, from[middle - 1], from[middle]))
-        while (a < middle && b < end) {
-            bool ordered = merging_compare(m, from[a], from[b]);
-            *to++ = from[ordered ? a : b];
-            a += ordered;
-            b += !ordered;
-        }
-    merging_move(m, to, from + a, middle - a);
-    merging_move(m, to + (middle - a), from + b, end - b);
+    const struct sort_row *middle = b;
+    bool overlaps = middle < end && (a + 1 == middle || !is_ordered(m, middle - 1, middle));
+    while (overlaps && a < middle && b < end) {
+        size_t steps = 0;
+        do {
+            size_t takes_a = is_ordered(m, a, b);
+            *to++ = b[(a - b) & -(ptrdiff_t)takes_a];
+            a += takes_a;
+            b += 1 - takes_a;
+        } while (++steps < PACE_ROWS && a < middle && b < end);
+        merging_pace(m, steps);
+    }
+    rows_move(m, to, a, middle);
+    rows_move(m, to + (middle - a), b, end);
 }
 
-bool sort_order(struct call *c, const struct sort *s, struct sort_item **item, size_t count)
+/* Sets the keys so that they must ascend. Returns true if the rows are in order already, as lists
+ * of IDs or times often are. */
+static bool keys_prepare(struct merging *m, struct sort_row *rows, size_t count)
 {
-    struct sort_item **other = malloc((count + 1) * sizeof(*other));
-    struct sort_item **from = item, **to = other;
+    const struct sort *s = m->sort;
+    bool ordered = true;
+    for (size_t i = 0; i < count; i++) {
+        if (s->alpha)
+            rows[i].key = text_key(s->by_pattern ? rows[i].item->by : rows[i].item->value);
+        if (s->descending)
+            rows[i].key = ~rows[i].key;
+        ordered = ordered && (i == 0 || is_ordered(m, &rows[i - 1], &rows[i]));
+        merging_pace(m, s->alpha ? ROWS_PER_COST : 1);
+    }
+    return ordered;
+}
+
+bool sort_order(struct call *c, const struct sort *s, struct sort_row *rows, size_t count)
+{
     struct merging m = {.call = c, .sort = s};
+    if (keys_prepare(&m, rows, count))
+        return true;
+    struct sort_row *other = malloc(count * sizeof(*other)), *from = rows, *to = other;
     if (!other)
         return false;
-    for (size_t i = 0; s->alpha && i < count; i++) {
-        item[i]->score = text_score(s->by_pattern ? item[i]->by : item[i]->value);
-        merging_pace(&m, 1);
-    }
     for (size_t run = 1; run < count; run *= 2) {
         for (size_t at = 0; at < count; at += 2 * run) {
-            size_t end = count - at < 2 * run ? count - at : 2 * run;
-            merge(&m, from + at, to + at, run < end ? run : end, end);
+            size_t end = count - at < 2 * run ? count : at + 2 * run;
+            size_t middle = end - at < run ? end : at + run;
+            merge(&m, to + at, from + at, from + middle, from + end);
         }
-        struct sort_item **swap = from;
+        struct sort_row *swap = from;
         from = to;
         to = swap;
     }
-    if (from != item)
-        memcpy(item, from, count * sizeof(*item));
+    if (from != rows)
+        rows_move(&m, rows, from, from + count);
     free(other);
     return true;
 }

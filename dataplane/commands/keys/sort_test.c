@@ -3,6 +3,7 @@
 
 #define TWO(a, b) "*2\r\n$1\r\n" a "\r\n$1\r\n" b "\r\n"
 #define THREE(a, b, c) "*3\r\n$1\r\n" a "\r\n$1\r\n" b "\r\n$1\r\n" c "\r\n"
+#define BULK2(a) "$2\r\n" a "\r\n"
 #define SYNTAX "-ERR syntax error\r\n"
 
 static void test_numbers(void **state)
@@ -35,6 +36,19 @@ static void test_numbers(void **state)
     SAYS("SORT bad", "-ERR One or more scores can't be converted into double\r\n");
     SAYS("SORT bad STORE d", "-ERR One or more scores can't be converted into double\r\n");
     SAYS("SORT bad ALPHA", THREE("1", "2", "x"));
+}
+
+/* Integers, whose weights come from the listpack, are mixed with texts of the same weights. */
+static void test_equal_weights_compare_texts(void **state)
+{
+    SAYS("RPUSH l 0 -0 1.0 1 -1 -1.0", ":6\r\n");
+    SAYS("SORT l",
+         "*6\r\n" BULK2("-1") "$4\r\n-1.0\r\n" BULK2("-0") ONE("0") ONE("1") "$3\r\n1.0\r\n");
+    SAYS("SORT l DESC LIMIT 1 3", "*3\r\n" ONE("1") ONE("0") BULK2("-0"));
+    SAYS("RPUSH far 9007199254740993 9007199254740992", ":2\r\n");
+    SAYS("SORT far LIMIT 0 1", "*1\r\n$16\r\n9007199254740992\r\n");
+    SAYS("RPUSH t abcdefghz abcdefgha abcdefgh", ":3\r\n");
+    SAYS("SORT t ALPHA", "*3\r\n$8\r\nabcdefgh\r\n$9\r\nabcdefgha\r\n$9\r\nabcdefghz\r\n");
 }
 
 /* The weights differ after a NUL byte, after the sixth byte, and in their high bits. */
@@ -173,6 +187,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_numbers, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_equal_weights_compare_texts, setup, teardown),
         cmocka_unit_test_setup_teardown(test_alpha_compares_bytes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_sorted_sets, setup, teardown),
         cmocka_unit_test_setup_teardown(test_patterns, setup, teardown),
