@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include "charconv.h"
 #include "check.h"
+#include "hot.h"
 #include "reserve.h"
 
 #define DIGITS_MAX 20 /* of 2^64 - 1; fewer always fit */
@@ -127,18 +128,117 @@ bool parse_long_double(struct slice s, long double *out)
 #define DOUBLE_STACK_SIZE 256
 
 /* Integers up to here are doubles as they are. */
-#define DOUBLE_INTEGER_MAX ((int64_t)1 << 53)
+#define DOUBLE_INTEGER_MAX (UINT64_C(1) << 53)
 
-bool parse_double(struct slice s, double *out)
+/* Appends the digits from at on to *value, modulo 2^64. Returns their end. */
+static inline const uint8_t *digits_append(const uint8_t *at, const uint8_t *end, uint64_t *value)
 {
-    int64_t integer;
-    if (parse_i64(s, &integer) && integer < DOUBLE_INTEGER_MAX && integer > -DOUBLE_INTEGER_MAX) {
-        *out = (double)integer;
+    for (uint64_t eight; end - at >= 8 && eight_digits_parse(at, &eight); at += 8)
+        *value = *value * 100000000 + eight;
+    for (; at < end && *at >= '0' && *at <= '9'; at++)
+        *value = *value * 10 + (uint64_t)(*at - '0');
+    return at;
+}
+
+struct power_of_ten {
+    double value;
+    uint64_t inverse; /* 62 bits, rounded down */
+    double unit;      /* 1 / value is about inverse * unit / 2^64 */
+};
+#define LEADING_ZEROS(p) __builtin_clzll((uint64_t)(p))
+#define POWER(p)                                                                             \
+    {                                                                                        \
+        (p), (uint64_t)(((unsigned __int128)1 << (125 - LEADING_ZEROS(p))) / (uint64_t)(p)), \
+            0x1p-61 * (double)(UINT64_C(1) << LEADING_ZEROS(p))                              \
+    }
+static const struct power_of_ten powers_of_ten[DIGITS_MAX] = {
+    POWER(1e0),  POWER(1e1),  POWER(1e2),  POWER(1e3),  POWER(1e4),  POWER(1e5),  POWER(1e6),
+    POWER(1e7),  POWER(1e8),  POWER(1e9),  POWER(1e10), POWER(1e11), POWER(1e12), POWER(1e13),
+    POWER(1e14), POWER(1e15), POWER(1e16), POWER(1e17), POWER(1e18), POWER(1e19)};
+
+/* Parses up to 19 digits with an optional point, as most scores are written. Returns false for
+ * other texts, and for the few that are too close to the midpoint of two doubles. */
+static inline bool parse_plain_decimal(const uint8_t *at, const uint8_t *end, double *out)
+{
+    if (at == end || end - at > DIGITS_MAX + 1)
+        return false;
+    uint64_t digits = 0;
+    const uint8_t *first = at + (*at == '0'), *point = digits_append(first, end, &digits);
+    size_t decimals = 0;
+    if (point < end) {
+        if (*point != '.' || point == at || digits_append(point + 1, end, &digits) != end)
+            return false;
+        decimals = (size_t)(end - point - 1);
+    }
+    if ((size_t)(point - first) + decimals >= DIGITS_MAX)
+        return false;
+    const struct power_of_ten *power = &powers_of_ten[decimals];
+    if (digits <= DOUBLE_INTEGER_MAX) { /* both operands are exact */
+        *out = (double)(int64_t)digits / power->value;
         return true;
     }
+    /* The exact product lies between low and low + 2. It must round as both do (Lemire, 2021). */
+    int zeros = __builtin_clzll(digits);
+    int64_t low = (int64_t)((unsigned __int128)(digits << zeros) * power->inverse >> 64);
+    if ((double)low != (double)(low + 2))
+        return false;
+    *out = (double)low * power->unit / (1 << zeros);
+    return true;
+}
+
+static inline bool is_hex_digit(uint8_t c)
+{
+    return ((uint8_t)(c - '0') <= 9) | ((uint8_t)((c | 0x20) - 'a') <= 'f' - 'a');
+}
+
+/* Appends hexadecimal digits to *bits, and adds the number of bits that do not fit to *dropped. The
+ * lowest bit records whether one of those was set, which decides a tie. Returns the digits' end. */
+static const uint8_t *hex_digits_append(const uint8_t *at, const uint8_t *end, int64_t *bits,
+                                        int64_t *dropped)
+{
+    int64_t value = *bits;
+    for (; at < end && value < INT64_C(1) << 58 && is_hex_digit(*at); at++)
+        value = value * 16 + (*at & 0xF) + (*at > '9' ? 9 : 0);
+    const uint8_t *rest = at;
+    unsigned differences = 0;
+    for (; at < end && is_hex_digit(*at); at++)
+        differences |= *at ^ '0';
+    *bits = value | (differences != 0);
+    *dropped += 4 * (at - rest);
+    return at;
+}
+
+/* Parses the output of "%a" without its sign. Returns false for other texts, and unless the value
+ * is a normal double. */
+static bool parse_hexadecimal(const uint8_t *at, const uint8_t *end, double *out)
+{
+    if (end - at < 3 || memcmp(at, "0x", 2) != 0 || !is_hex_digit(at[2]))
+        return false;
+    int64_t bits = 0, shift = 0, exponent;
+    at = hex_digits_append(at + 2, end, &bits, &shift);
+    if (at < end && *at == '.') {
+        const uint8_t *fraction = at + 1;
+        at = hex_digits_append(fraction, end, &bits, &shift);
+        shift -= 4 * (at - fraction);
+    }
+    if (end - at < 2 || *at++ != 'p')
+        return false;
+    at += end - at > 1 && at[0] == '+' && at[1] != '-';
+    if (!parse_i64(slice_from(at, (size_t)(end - at)), &exponent) ||
+        __builtin_add_overflow(exponent, shift, &exponent) || exponent != (int)exponent)
+        return false;
+    double value = ldexp((double)bits, (int)exponent);
+    if (value <= DBL_MIN || isinf(value))
+        return false;
+    *out = value;
+    return true;
+}
+
+static hot_noinline bool parse_any_double(struct slice s, double *out)
+{
     if (charconv_parse(s, out))
         return true;
-    if (s.len == 0 || is_blank(s.data[0]))
+    if (is_blank(s.data[0]))
         return false;
     char stack[DOUBLE_STACK_SIZE];
     char *text = stack;
@@ -159,6 +259,19 @@ bool parse_double(struct slice s, double *out)
     if (!whole || lost || isnan(value))
         return false;
     *out = value;
+    return true;
+}
+
+bool parse_double(struct slice s, double *out)
+{
+    if (s.len == 0)
+        return false;
+    bool negative = s.data[0] == '-';
+    const uint8_t *at = s.data + negative, *end = s.data + s.len;
+    if (!parse_plain_decimal(at, end, out) && !parse_hexadecimal(at, end, out))
+        return parse_any_double(s, out);
+    if (negative)
+        *out = -*out;
     return true;
 }
 

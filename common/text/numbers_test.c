@@ -439,6 +439,35 @@ static void test_values_against_libc(void **state)
     }
 }
 
+/* Random digits, with runs that make ties likely, around each limit of the direct conversions. */
+static void test_digits_against_libc(void **state)
+{
+    struct rng rng;
+    rng_seed(&rng, 96);
+    for (unsigned i = test_size(200000, 20000000); i > 0; i--) {
+        bool is_hex = i % 2;
+        const char *digits = is_hex ? "0123456789abcdefABCDEF" : "0123456789";
+        char text[64] = "", *end = stpcpy(stpcpy(text, i % 3 ? "" : "-"), is_hex ? "0x" : "");
+        uint64_t count = 1 + rng_below(&rng, 23), point = rng_below(&rng, count + 1);
+        uint64_t zeros_from = rng_below(&rng, 30), zeros_to = rng_below(&rng, 30);
+        for (uint64_t at = 0; at < count; at++) {
+            if (at == point)
+                *end++ = '.';
+            *end++ =
+                digits[at >= zeros_from && at < zeros_to ? 0 : rng_below(&rng, strlen(digits))];
+        }
+        if (is_hex)
+            sprintf(end, "p%+d", (int)rng_below(&rng, 2400) - 1200);
+        expect_parsed_as_libc(text);
+    }
+    expect_parsed_as_libc("0x1p+-1");
+    expect_parsed_as_libc("0x1p4294967297");
+    expect_parsed_as_libc("0x10.1p-9223372036854775808");
+    expect_parsed_as_libc("18446744073709551616");
+    expect_parsed_as_libc("4503599627370496.5");
+    expect_parsed_as_libc("4503599627370497.5");
+}
+
 static void test_spellings_against_libc(void **state)
 {
     static const char *const parts[] = {"0",
@@ -495,6 +524,7 @@ int main(void)
         cmocka_unit_test(test_long_doubles_out),
         cmocka_unit_test(test_long_doubles_against_libc),
         cmocka_unit_test(test_values_against_libc),
+        cmocka_unit_test(test_digits_against_libc),
         cmocka_unit_test(test_spellings_against_libc),
         cmocka_unit_test(test_memory),
         cmocka_unit_test(test_glob),
