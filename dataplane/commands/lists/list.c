@@ -37,15 +37,22 @@ static inline bool push_is_long(struct call *c)
     return call_is_long(c, cost);
 }
 
+#define PUSH_VALUES_MAX WORK_LIMIT(128, 2) /* between two yield points */
+
 /* Pushes argv[2 …] to a's list and replies with its length. */
 static void push_all(struct call *c, struct aggregate *a, bool at_head)
 {
     int fill = list_fill(c);
     bool pushed = list_grow(c, a, c->argv + 2, c->argc - 2, 0);
     struct quicklist *q = elements_of(a);
-    for (uint32_t i = 2; i < c->argc && pushed; i++) {
-        pushed = quicklist_push(q, c->argv[i], at_head, fill);
-        call_pace(c, push_cost(c, c->argv[i]));
+    for (size_t i = 2; i < c->argc && pushed;) {
+        size_t count = c->argc - i < PUSH_VALUES_MAX ? c->argc - i : PUSH_VALUES_MAX;
+        count = quicklist_push_some(q, c->argv + i, count, at_head, fill);
+        pushed = count > 0;
+        uint32_t cost = 0;
+        for (; count > 0; count--)
+            cost += push_cost(c, c->argv[i++]);
+        call_pace(c, cost);
     }
     int64_t length = (int64_t)q->count;
     if (!aggregate_close_event(c, a, true, NOTIFY_LIST, push_event(at_head)))

@@ -121,25 +121,57 @@ static bool node_insert(struct quicklist *q, struct quicklist_node *n, const uin
     return true;
 }
 
-static bool push(struct quicklist *q, struct slice value, bool at_head, int fill)
+/* Returns how many of the values certainly fit into n, which may be NULL. */
+static size_t node_room_for(const struct quicklist_node *n, const struct slice *values,
+                            size_t count, int fill)
 {
-    struct quicklist_node *end = at_head ? q->head : q->tail;
-    if (node_has_room(end, value, fill) && !end->compressed_bytes)
-        return node_insert(q, end, at_head ? listpack_first(end->data) : NULL, value);
-    struct quicklist_node *n = quicklist_node_new(value, fill);
-    if (!n)
-        return false;
-    quicklist_node_link(q, n, at_head ? NULL : q->tail);
-    ends_update(q);
-    return true;
+    if (!n || n->plain || n->compressed_bytes)
+        return 0;
+    size_t bytes = n->bytes, bytes_max = quicklist_node_bytes_max(fill);
+    size_t count_max = quicklist_node_count_max(fill), fitting = 0;
+    for (; fitting < count && n->count + fitting < count_max; fitting++) {
+        bytes += values[fitting].len + ELEMENT_OVERHEAD;
+        if (bytes > bytes_max)
+            break;
+    }
+    return fitting;
+}
+
+static size_t push(struct quicklist *q, const struct slice *values, size_t count, bool at_head,
+                   int fill)
+{
+    struct quicklist_node *n = at_head ? q->head : q->tail;
+    count = node_room_for(n, values, count, fill);
+    if (count == 0) {
+        n = quicklist_node_new(values[0], fill);
+        if (!n)
+            return 0;
+        quicklist_node_link(q, n, at_head ? NULL : q->tail);
+        ends_update(q);
+        return 1;
+    }
+    node_save(q, n, FROZEN_NODE_DATA);
+    bool done = at_head ? listpack_insert_many(&n->data, listpack_first(n->data),
+                                               values + count - 1, count, -1)
+                        : listpack_insert_many(&n->data, NULL, values, count, 1);
+    if (!done)
+        return 0;
+    node_changed(q, n, (int64_t)count);
+    return count;
+}
+
+size_t quicklist_push_some(struct quicklist *q, const struct slice *values, size_t count,
+                           bool at_head, int fill)
+{
+    size_t pushed = push(q, values, count, at_head, fill);
+    for (size_t i = 0; undo_logs_any() && i < pushed; i++)
+        quicklist_note(q, quicklist_undo_add, at_head ? 0 : -1, (struct quicklist_pos){0});
+    return pushed;
 }
 
 bool quicklist_push(struct quicklist *q, struct slice value, bool at_head, int fill)
 {
-    bool done = push(q, value, at_head, fill);
-    if (undo_logs_any() && done)
-        quicklist_note(q, quicklist_undo_add, at_head ? 0 : -1, (struct quicklist_pos){0});
-    return done;
+    return quicklist_push_some(q, &value, 1, at_head, fill) > 0;
 }
 
 bool quicklist_append_listpack(struct quicklist *q, uint8_t *lp)

@@ -161,6 +161,10 @@ uint32_t quicklist_node_count_max(int fill);
 
 /* fill: list-max-listpack-size. */
 bool quicklist_push(struct quicklist *q, struct slice value, bool at_head, int fill);
+/* Pushes the first of count > 0 values, and with the same allocation those that also fit into its
+ * node. Returns their number, or 0 when out of memory. */
+size_t quicklist_push_some(struct quicklist *q, const struct slice *values, size_t count,
+                           bool at_head, int fill);
 /* A node at the tail of its own, whatever its size: lp is valid, not empty, and taken over. */
 bool quicklist_append_listpack(struct quicklist *q, uint8_t *lp);
 bool quicklist_insert(struct quicklist *q, struct quicklist_pos at, struct slice value, bool after,

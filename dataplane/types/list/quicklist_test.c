@@ -228,10 +228,43 @@ static void test_only_inner_nodes_are_compressed(void **state)
     quicklist_clear(&q);
 }
 
+/* The nodes, and so DUMP, must not depend on how many values one command has. */
+static void test_several_values_fill_nodes_as_single_ones(void **state)
+{
+    static const int fills[] = {-1, -2, 1, 7, 128};
+    static struct test_value texts[500];
+    struct slice values[count_of(texts)];
+    struct rng rng;
+    rng_seed(&rng, 96);
+    for (unsigned round = 0; round < 4 * count_of(fills); round++) {
+        struct quicklist several, single;
+        int fill = fills[round % count_of(fills)];
+        bool at_head = round % 2;
+        quicklist_init(&several);
+        quicklist_init(&single);
+        for (size_t i = 0; i < count_of(values); i++) {
+            test_value_random(&texts[i], &rng, round < 10 ? 70 : 5000);
+            values[i] = test_slice(&texts[i]);
+            assert_true(quicklist_push(&single, values[i], at_head, fill));
+        }
+        for (size_t i = 0, pushed; i < count_of(values); i += pushed) {
+            pushed = quicklist_push_some(&several, values + i, count_of(values) - i, at_head, fill);
+            assert_in_range(pushed, 1, count_of(values) - i);
+        }
+        quicklist_validate(&several);
+        assert_int_equal(several.node_count, single.node_count);
+        for (struct quicklist_node *a = several.head, *b = single.head; a; a = a->next, b = b->next)
+            assert_true(slice_equal(quicklist_node_stored(a), quicklist_node_stored(b)));
+        quicklist_clear(&several);
+        quicklist_clear(&single);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random_changes_against_a_model),
+        cmocka_unit_test(test_several_values_fill_nodes_as_single_ones),
         cmocka_unit_test(test_nodes_keep_to_their_limits),
         cmocka_unit_test(test_clearing_goes_in_bounded_pieces),
         cmocka_unit_test(test_copy_is_equal_and_apart),
