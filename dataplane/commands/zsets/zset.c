@@ -9,6 +9,7 @@
 #include "propagate.h"
 #include "propagate_stored.h"
 #include "scan_elements.h"
+#include "zset_adder.h"
 #include "zset_args.h"
 
 /* ---- ZADD, ZINCRBY ---- */
@@ -112,17 +113,20 @@ static void members_add(struct call *c, struct zset *z, const struct zset_pairs 
                         struct add_outcome *out)
 {
     struct type_limits limits = call_type_limits(c);
-    for (uint32_t i = 0; i < pairs->count; i++) {
+    size_t count_before = zset_count(z);
+    struct zset_adder adder;
+    zset_adder_init(&adder, z, &limits, pairs->count);
+    for (uint32_t i = 0; i < pairs->count && out->last != ZSET_NO_MEMORY; i++) {
         struct slice member = c->argv[pairs->member_first + i * pairs->member_step];
         struct zset_change change = {pairs->flags, pairs->scores[i]};
-        out->last = zset_add(z, member, &change, &limits);
+        out->last = zset_adder_add(&adder, member, &change);
         out->score = change.score;
-        out->added += out->last == ZSET_ADDED;
         out->updated += out->last == ZSET_UPDATED;
-        if (out->last == ZSET_NO_MEMORY)
-            return;
         call_pace(c, 1 + work_cost(member.len));
     }
+    if (!zset_adder_flush(&adder))
+        out->last = ZSET_NO_MEMORY;
+    out->added = (int64_t)(zset_count(z) - count_before);
 }
 
 static void add_reply(struct call *c, const struct zset_pairs *pairs, const struct add_outcome *out)

@@ -1,6 +1,7 @@
 #include "zset_args.h"
 #include <math.h>
 #include <stdlib.h>
+#include "member_writer.h"
 
 /* A bound is a short number; a longer text is none. */
 #define BOUND_TEXT_MAX 4096
@@ -97,11 +98,12 @@ void reply_span(struct call *c, const struct zset *z, struct zset_span span, boo
     reply_members_header(c, span.count, with_scores);
     zset_iter_init(&it, z, reverse ? span.first + span.count - 1 : span.first, reverse);
     it.skips_scores = !with_scores;
-    for (; span.count > 0 && zset_iter_next(&it, &item); span.count--) {
-        reply_member(c, &item, with_scores);
-        if (!call_pace(c, work_cost(item.member.len)))
+    struct member_writer writer;
+    member_writer_begin(&writer, c, with_scores);
+    for (; span.count > 0 && zset_iter_next(&it, &item); span.count--)
+        if (!member_writer_add(&writer, item.member, item.score))
             break;
-    }
+    member_writer_end(&writer);
 }
 
 void span_remove(struct call *c, struct aggregate *a, struct zset_span span, const char *event)

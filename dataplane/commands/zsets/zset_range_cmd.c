@@ -199,10 +199,7 @@ static struct zset *span_copy(struct call *c, const struct zset *z, struct zset_
     }
     zset_iter_init(&it, z, span.first, false);
     for (; span.count > 0 && zset_iter_next(&it, &item); span.count--) {
-        struct zset_change change = {0, item.score};
-        large = large || zset_encoding(copy) != ENC_LISTPACK;
-        if (large ? !zset_build(copy, item.member, item.score)
-                  : zset_add(copy, item.member, &change, &limits) == ZSET_NO_MEMORY) {
+        if (!zset_append(copy, item.member, item.score, &limits)) {
             call_object_free(c, OBJ_ZSET, copy);
             return NULL;
         }

@@ -2,6 +2,7 @@
 #include <math.h>
 #include <stdlib.h>
 #include "keyhash.h"
+#include "member_writer.h"
 #include "threshold.h"
 
 #define ROWS_MIN THRESHOLD(NODES, 64u, 2u)
@@ -81,6 +82,8 @@ static bool row_append(struct zset_rows *r, const struct zset_item *item, double
         if (!member)
             return false;
     }
+    if (item->member.len > r->longest)
+        r->longest = item->member.len;
     r->rows[r->count++] = (struct zset_result_row){score, member, (uint32_t)item->member.len, hash};
     return true;
 }
@@ -162,12 +165,12 @@ bool zset_rows_reply(struct zset_rows *r, bool with_scores)
     if (!rows_sort(r))
         return false;
     reply_members_header(r->call, r->count, with_scores);
-    for (size_t i = 0; i < r->count; i++) {
-        struct zset_item item = {.member = row_member(&r->rows[i]), .score = r->rows[i].score};
-        reply_member(r->call, &item, with_scores);
-        if (!call_pace(r->call, work_cost(item.member.len)))
+    struct member_writer writer;
+    member_writer_begin(&writer, r->call, with_scores);
+    for (size_t i = 0; i < r->count; i++)
+        if (!member_writer_add(&writer, row_member(&r->rows[i]), r->rows[i].score))
             break;
-    }
+    member_writer_end(&writer);
     return true;
 }
 
@@ -176,19 +179,19 @@ struct zset *zset_rows_build(struct zset_rows *r)
     struct zset *z = rows_sort(r) ? zset_new() : NULL;
     if (!z)
         return NULL;
-    bool done = zset_expect(z, r->count);
+    struct type_limits limits = call_type_limits(r->call);
+    /* Only a table keeps -0, so the encoding is chosen before the first member. */
+    bool is_small = r->count <= (uint64_t)limits.zset_listpack_entries &&
+                    r->longest <= (uint64_t)limits.zset_listpack_value_bytes;
+    bool done = is_small || zset_expect(z, r->count);
     for (size_t i = 0; done && i < r->count; i++) {
-        done = zset_build(z, row_member(&r->rows[i]), r->rows[i].score);
+        done = zset_append(z, row_member(&r->rows[i]), r->rows[i].score, &limits);
         call_pace(r->call, 2 * work_cost(r->rows[i].len));
     }
-    if (!done) {
-        call_object_free(r->call, OBJ_ZSET, z);
-        return NULL;
-    }
-    struct type_limits limits = call_type_limits(r->call);
-    struct pace pace = call_pacer(r->call);
-    zset_pack(z, &limits, &pace);
-    return z;
+    if (done)
+        return z;
+    call_object_free(r->call, OBJ_ZSET, z);
+    return NULL;
 }
 
 void zset_rows_free(struct zset_rows *r)

@@ -18,6 +18,7 @@ struct zset_rows {
     size_t expected;
     struct zset_result_row *rows;
     size_t count, capacity;  /* the capacity is a power of two */
+    size_t longest;          /* the length of the longest member */
     uint32_t *slots;         /* for merging: 2 * capacity row numbers from 1, by linear probing */
     struct row_texts *texts; /* members that their sets store as integers */
 };

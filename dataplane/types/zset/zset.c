@@ -5,6 +5,7 @@
 #include "frozen_hooks.h"
 #include "reserve.h"
 #include "undo_log.h"
+#include "zset_adder.h"
 #include "zset_compact.h"
 #include "zset_tree.h"
 
@@ -85,7 +86,7 @@ static struct zset_tree *members_to_table(const struct zset *z, const struct pac
     zset_index_expect(&t->index, zset_count(z));
     zset_iter_init(&it, z, 0, false);
     while (zset_iter_next(&it, &item)) {
-        if (!table_insert(t, item.member, item.score)) {
+        if (!zset_tree_append(t, item.member, item.score)) {
             CHECK(zset_tree_free_some(t, UINT32_MAX));
             return NULL;
         }
@@ -112,12 +113,6 @@ bool zset_expect(struct zset *z, uint64_t count)
         return false;
     zset_index_expect(&((struct zset_tree *)zset_body(z))->index, count);
     return true;
-}
-
-bool zset_build(struct zset *z, struct slice member, double score)
-{
-    CHECK_DEBUG(!is_compact(z));
-    return table_insert(zset_body(z), member, score);
 }
 
 /* Elements freed between two steps. */
@@ -228,11 +223,22 @@ static bool pair_fits(const struct zset *z, struct slice member, const struct ty
            listpack_fits(zset_body(z), compact_pair_bytes(member));
 }
 
-static enum zset_result compact_add(struct zset *z, struct slice member, struct zset_change *change,
-                                    const struct type_limits *limits)
+bool zset_append(struct zset *z, struct slice member, double score,
+                 const struct type_limits *limits)
+{
+    if (!is_compact(z) || !pair_fits(z, member, limits))
+        return zset_convert(z) && zset_tree_append(zset_body(z), member, score);
+    uint8_t *lp = zset_body(z);
+    bool done = compact_append(&lp, member, score);
+    container_body_set(z, lp);
+    return done;
+}
+
+/* pair is the member's, or NULL. */
+static enum zset_result compact_add(struct zset *z, const uint8_t *pair, struct slice member,
+                                    struct zset_change *change, const struct type_limits *limits)
 {
     uint8_t *lp = zset_body(z);
-    const uint8_t *pair = compact_find(lp, member, NULL);
     enum zset_result result = change_decide(change, pair, pair ? compact_score(pair) : 0);
     bool done = true;
     if (result == ZSET_ADDED && !pair_fits(z, member, limits))
@@ -286,10 +292,102 @@ enum zset_result zset_add(struct zset *z, struct slice member, struct zset_chang
     if (undo_logs_any())
         member_note(z, member);
     if (is_compact(z))
-        return compact_add(z, member, change, limits);
+        return compact_add(z, compact_find(zset_body(z), member, NULL), member, change, limits);
     struct zset_tree *t = zset_body(z);
     return frozen_any(&t->mark) ? frozen_table_add(t, member, change)
                                 : table_add(t, member, change);
+}
+
+/* ---- adding several members ---- */
+
+/* Bounds the listpack, and with it the time of a merge, which has no yield point. */
+#define MERGED_BYTES_MAX 16384
+
+void zset_adder_init(struct zset_adder *a, struct zset *z, const struct type_limits *limits,
+                     size_t expected)
+{
+    a->zset = z;
+    a->limits = limits;
+    a->expected = expected;
+    a->count = a->bytes = 0;
+    listpack_finder_init(&a->finder, expected);
+}
+
+static bool adder_has_room(const struct zset_adder *a, struct slice member)
+{
+    const uint8_t *lp = zset_body(a->zset);
+    return a->count < COMPACT_MERGE_MAX &&
+           listpack_count_up_to(lp) / 2 + a->count < (uint64_t)a->limits->zset_listpack_entries &&
+           member.len <= (uint64_t)a->limits->zset_listpack_value_bytes &&
+           listpack_bytes(lp) + a->bytes + member.len <= MERGED_BYTES_MAX;
+}
+
+/* Also adds the member to the filter. */
+static bool adder_has(struct zset_adder *a, struct slice member)
+{
+    if (name_filter_add(&a->names, member))
+        return false;
+    for (size_t i = 0; i < a->count; i++)
+        if (slice_equal(a->waiting[i].member, member))
+            return true;
+    return false;
+}
+
+static void adder_keep(struct zset_adder *a, struct slice member, double score)
+{
+    if (a->count == 0) {
+        name_filter_clear(&a->names);
+        name_filter_add(&a->names, member);
+    }
+    struct compact_pair *at = a->waiting, *end = at + a->count;
+    for (size_t left = a->count + 1; left > 1; left -= left / 2) {
+        const struct compact_pair *p = &at[left / 2 - 1];
+        bool precedes = p->score < score;
+        if (likely_false(p->score == score))
+            precedes = slice_compare(p->member, member) < 0;
+        at += left / 2 * precedes;
+    }
+    memmove(at + 1, at, (size_t)(end - at) * sizeof(*at));
+    *at = (struct compact_pair){score, member};
+    a->count++;
+    a->bytes += compact_pair_bytes(member);
+}
+
+bool zset_adder_flush(struct zset_adder *a)
+{
+    if (a->count == 0)
+        return true;
+    uint8_t *lp = zset_body(a->zset);
+    bool done = compact_merge(&lp, a->waiting, a->count);
+    container_body_set(a->zset, lp);
+    /* The finder may have built its filter while some of these members were waiting. */
+    listpack_finder_init(&a->finder, a->expected);
+    a->count = a->bytes = 0;
+    return done;
+}
+
+enum zset_result zset_adder_add(struct zset_adder *a, struct slice member,
+                                struct zset_change *change)
+{
+    struct zset *z = a->zset;
+    if (!is_compact(z))
+        return zset_add(z, member, change, a->limits);
+    /* A conversion, or a change of a waiting member, needs all earlier members in the set. */
+    bool joins_others = a->count > 0 && adder_has_room(a, member) && !adder_has(a, member);
+    if (!joins_others && !zset_adder_flush(a))
+        return ZSET_NO_MEMORY;
+    if (undo_logs_any())
+        member_note(z, member);
+    const uint8_t *pair = listpack_finder_find(&a->finder, zset_body(z), member, 1);
+    bool is_last = --a->expected == 0, is_added = !pair && !(change->flags & ZSET_XX);
+    if (is_added && (joins_others || (!is_last && adder_has_room(a, member)))) {
+        adder_keep(a, member, change->score);
+        return ZSET_ADDED;
+    }
+    enum zset_result result = compact_add(z, pair, member, change, a->limits);
+    if (result == ZSET_ADDED || result == ZSET_UPDATED)
+        listpack_finder_rewind(&a->finder);
+    return result;
 }
 
 /* ---- single members ---- */
@@ -347,9 +445,12 @@ void zset_scores(const struct zset *z, const struct slice *members, unsigned cou
         zset_tree_scores(zset_body(z), members, count, scores);
         return;
     }
-    for (unsigned i = 0; i < count; i++)
-        if (!zset_score(z, members[i], &scores[i]))
-            scores[i] = NAN;
+    struct listpack_finder finder;
+    listpack_finder_init(&finder, count);
+    for (unsigned i = 0; i < count; i++) {
+        const uint8_t *pair = listpack_finder_find(&finder, zset_body(z), members[i], 1);
+        scores[i] = pair ? compact_score(pair) : NAN;
+    }
 }
 
 bool zset_rank(const struct zset *z, struct slice member, uint64_t *rank)
@@ -427,16 +528,20 @@ static void pair_read(const uint8_t *pair, struct zset_item *item)
 
 static bool pair_next(struct zset_iter *it, struct zset_item *item)
 {
-    const uint8_t *pair = it->at;
+    const uint8_t *pair = it->at, *p = pair;
     if (!pair)
         return false;
-    item->member = compact_member(pair, item->text);
-    item->score = it->skips_scores ? 0 : compact_score(pair);
+    item->member = listpack_take(&p, item->text);
+    item->score = 0;
+    if (it->skips_scores)
+        p = listpack_skip(p);
+    else
+        item->score = compact_score_take(&p);
     if (it->reverse) {
         const uint8_t *lp = zset_body(it->zset), *score = listpack_prev(lp, pair);
         it->at = score ? listpack_prev(lp, score) : NULL;
     } else {
-        it->at = compact_next(pair);
+        it->at = listpack_is_end(p) ? NULL : p;
     }
     return true;
 }
@@ -498,9 +603,12 @@ uint64_t zset_scan(const struct zset *z, uint64_t cursor,
         return zset_tree_scan(zset_body(z), (uint32_t)cursor, scan_element,
                               &(struct scan_text){each, arg});
     char member[NUMBER_TEXT_SIZE], score[NUMBER_TEXT_SIZE];
-    for (const uint8_t *p = listpack_first(zset_body(z)); p; p = compact_next(p))
-        each(arg, &(struct dict_item){.key = compact_member(p, member),
-                                      .value = listpack_get(listpack_next(p), score)});
+    const uint8_t *p = (const uint8_t *)zset_body(z) + LISTPACK_HEADER_BYTES;
+    while (!listpack_is_end(p)) {
+        struct dict_item item = {.key = listpack_take(&p, member)};
+        item.value = listpack_take(&p, score);
+        each(arg, &item);
+    }
     return 0;
 }
 

@@ -78,11 +78,11 @@ bool zset_rank(const struct zset *z, struct slice member, uint64_t *rank);
 bool zset_convert(struct zset *z);
 /* The same for an empty set that is about to get count members. */
 bool zset_expect(struct zset *z, uint64_t count);
-/* Adds an absent member to a table that no key holds yet. Ascending or descending input needs no
- * search. Returns false when out of memory. */
-bool zset_build(struct zset *z, struct slice member, double score);
-/* Becomes a listpack if the limits allow it: for results, which are built as tables. Without memory
- * it stays as it is. */
+/* Adds a member that follows all others to a set that no key holds yet, without a search. A
+ * listpack becomes a table as in zset_add(). Returns false when out of memory. */
+bool zset_append(struct zset *z, struct slice member, double score,
+                 const struct type_limits *limits);
+/* Becomes a listpack if the limits allow it. Without memory it stays as it is. */
 void zset_pack(struct zset *z, const struct type_limits *limits, const struct pace *pace);
 /* A copy; NULL: no memory. */
 struct zset *zset_copy(const struct zset *z, const struct pace *pace);

@@ -18,16 +18,23 @@ bool compact_score_parse(struct slice text, double *score)
     return text.len < DOUBLE_TEXT_SIZE && parse_double(text, score);
 }
 
-double compact_score(const uint8_t *pair)
+double compact_score_take(const uint8_t **p)
 {
     char text[NUMBER_TEXT_SIZE];
-    const uint8_t *p = listpack_next(pair);
     int64_t integer;
     double score = 0;
-    if (listpack_get_i64(p, &integer))
+    if (listpack_get_i64(*p, &integer)) {
+        *p = listpack_skip(*p);
         return (double)integer;
-    CHECK(compact_score_parse(listpack_get(p, text), &score));
+    }
+    CHECK(compact_score_parse(listpack_take(p, text), &score));
     return score;
+}
+
+double compact_score(const uint8_t *pair)
+{
+    const uint8_t *p = listpack_skip(pair);
+    return compact_score_take(&p);
 }
 
 struct slice compact_member(const uint8_t *pair, char text[NUMBER_TEXT_SIZE])
@@ -87,26 +94,21 @@ uint64_t compact_skip_while(const uint8_t **pair, compact_test test, const void 
     return skipped;
 }
 
-struct seek_target {
-    double score;
-    struct slice member;
-};
-
 static bool before_target(const void *arg, const uint8_t *pair)
 {
-    const struct seek_target *target = arg;
+    const struct compact_pair *target = arg;
     return pair_before(pair, target->score, target->member);
 }
 
-/* The first pair that is not before (score, member). The end is tried first, since scores often
- * ascend. */
-static const uint8_t *pair_seek(const uint8_t *lp, double score, struct slice member)
+/* Returns the first pair from an offset on that is not before (score, member). The end is tried
+ * first, since scores often ascend. */
+static const uint8_t *pair_seek(const uint8_t *lp, size_t offset, double score, struct slice member)
 {
     const uint8_t *last = listpack_last(lp);
     if (!last || pair_before(listpack_prev(lp, last), score, member))
         return NULL;
-    const uint8_t *p = listpack_first(lp);
-    compact_skip_while(&p, before_target, &(struct seek_target){score, member});
+    const uint8_t *p = lp + offset;
+    compact_skip_while(&p, before_target, &(struct compact_pair){score, member});
     return p;
 }
 
@@ -124,12 +126,40 @@ static bool pair_insert(uint8_t **lp, const uint8_t *at, struct slice member, do
 
 bool compact_insert(uint8_t **lp, struct slice member, double score)
 {
-    return pair_insert(lp, pair_seek(*lp, score, member), member, score);
+    return pair_insert(lp, pair_seek(*lp, LISTPACK_HEADER_BYTES, score, member), member, score);
 }
 
 bool compact_append(uint8_t **lp, struct slice member, double score)
 {
     return pair_insert(lp, NULL, member, score);
+}
+
+static bool pairs_append(uint8_t **lp, const struct compact_pair *pairs, size_t count)
+{
+    /* A score is shorter than NUMBER_TEXT_SIZE, although its formatting asks for more room. */
+    char texts[COMPACT_MERGE_MAX * NUMBER_TEXT_SIZE + DOUBLE_TEXT_SIZE];
+    struct slice values[2 * COMPACT_MERGE_MAX];
+    for (size_t i = 0; i < count; i++) {
+        char *text = texts + i * NUMBER_TEXT_SIZE;
+        values[2 * i] = pairs[i].member;
+        values[2 * i + 1] = slice_from(text, compact_score_format(text, pairs[i].score));
+    }
+    return listpack_append_many(lp, values, 2 * count, 1);
+}
+
+bool compact_merge(uint8_t **lp, const struct compact_pair *pairs, size_t count)
+{
+    CHECK(count <= COMPACT_MERGE_MAX);
+    size_t offset = LISTPACK_HEADER_BYTES;
+    for (size_t i = 0; i < count; i++) {
+        const uint8_t *at = pair_seek(*lp, offset, pairs[i].score, pairs[i].member);
+        if (!at)
+            return pairs_append(lp, pairs + i, count - i);
+        offset = (size_t)(at - *lp);
+        if (!pair_insert(lp, at, pairs[i].member, pairs[i].score))
+            return false;
+    }
+    return true;
 }
 
 /* Moves a pair in front of another pair or of the end marker. spare has room for the pair. */
@@ -150,7 +180,7 @@ bool compact_move(uint8_t **lp, const uint8_t *pair, struct slice member, double
 {
     char text[DOUBLE_TEXT_SIZE];
     struct slice score_text = slice_from(text, compact_score_format(text, score));
-    const uint8_t *at = pair_seek(*lp, score, member);
+    const uint8_t *at = pair_seek(*lp, LISTPACK_HEADER_BYTES, score, member);
     if (at == pair || at == compact_next(pair))
         return listpack_replace(lp, listpack_next(pair), score_text);
     /* The block is not resized unless the score's length changes. */

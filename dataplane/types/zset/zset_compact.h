@@ -10,6 +10,8 @@
 size_t compact_score_format(char *text, double score);
 
 double compact_score(const uint8_t *pair);
+/* Returns the score of a score element, and advances *p to the next element or the end marker. */
+double compact_score_take(const uint8_t **p);
 struct slice compact_member(const uint8_t *pair, char text[NUMBER_TEXT_SIZE]);
 static inline const uint8_t *compact_next(const uint8_t *pair)
 {
@@ -29,6 +31,14 @@ size_t compact_pair_bytes(struct slice member);
 bool compact_insert(uint8_t **lp, struct slice member, double score);
 /* Like compact_insert(), for a pair that belongs at the end. */
 bool compact_append(uint8_t **lp, struct slice member, double score);
+
+#define COMPACT_MERGE_MAX 128
+struct compact_pair {
+    double score;
+    struct slice member;
+};
+/* Inserts up to COMPACT_MERGE_MAX pairs, which are sorted. A failure may have inserted some. */
+bool compact_merge(uint8_t **lp, const struct compact_pair *pairs, size_t count);
 /* The pair, which is member's, gets another score. */
 bool compact_move(uint8_t **lp, const uint8_t *pair, struct slice member, double score);
 /* Does not fail. */

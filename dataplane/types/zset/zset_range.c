@@ -39,6 +39,8 @@ static struct zset_span compact_score_span(const uint8_t *lp, const struct zset_
 {
     const uint8_t *p = listpack_first(lp);
     uint64_t first = compact_skip_while(&p, pair_before, range);
+    if (p && pair_not_behind(range, listpack_prev(lp, listpack_last(lp))))
+        return span_between(first, listpack_count(lp) / 2);
     return (struct zset_span){first, compact_skip_while(&p, pair_not_behind, range)};
 }
 

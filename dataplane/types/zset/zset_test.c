@@ -9,6 +9,7 @@
 #include "keyhash.h"
 #include "listpack.h"
 #include "zset.h"
+#include "zset_adder.h"
 #include "zset_compact.h"
 
 static const struct type_limits limits = {.zset_listpack_entries = 8,
@@ -504,7 +505,9 @@ static void a_scan_can_fill_another_set(void **state)
     char text[32];
     assert_true(zset_expect(from, 30000));
     for (unsigned i = 0; i < 30000; i++)
-        assert_true(zset_build(from, typical_member(text, i), -(double)i));
+        assert_int_equal(
+            zset_add(from, typical_member(text, i), &(struct zset_change){0, -(double)i}, &limits),
+            ZSET_ADDED);
     assert_in_range(zset_mem_bytes(from), 0, 48 * 30000);
     for (uint64_t cursor = 0, steps = 0; (cursor = zset_scan(from, cursor, add_scanned, to));)
         if (++steps == 1000)
@@ -631,6 +634,63 @@ static void moved_pairs_equal_a_packed_table(void **state)
     zset_free(table);
 }
 
+static void expect_same_sets(const struct zset *a, const struct zset *b)
+{
+    struct zset_iter iters[2];
+    struct zset_item items[2];
+    zset_validate(a);
+    assert_int_equal(zset_encoding(a), zset_encoding(b));
+    assert_int_equal(zset_count(a), zset_count(b));
+    zset_iter_init(&iters[0], a, 0, false);
+    zset_iter_init(&iters[1], b, 0, false);
+    while (zset_iter_next(&iters[0], &items[0]) && zset_iter_next(&iters[1], &items[1])) {
+        assert_true(slice_equal(items[0].member, items[1].member));
+        assert_memory_equal(&items[0].score, &items[1].score, sizeof(double));
+    }
+}
+
+/* Three commands for each set, with duplicates, ties, -0, all flags, and conversions midway. */
+static void an_adder_equals_single_additions(void **state)
+{
+    static const unsigned flags[] = {0, 0, ZSET_NX, ZSET_XX, ZSET_GT, ZSET_LT | ZSET_XX, ZSET_INCR};
+    static char names[300][200];
+    struct rng rng;
+    rng_seed(&rng, 96);
+    for (unsigned round = 0; round < 300; round++) {
+        const struct type_limits some = {.zset_listpack_entries = (int64_t)rng_below(&rng, 500),
+                                         .zset_listpack_value_bytes = 148 + round % 4};
+        struct zset *together = zset_new(), *singly = zset_new();
+        uint64_t distinct = 1 + rng_below(&rng, round % 2 ? 100 : 100000);
+        for (unsigned command = 0; command < 3; command++) {
+            struct zset_adder adder;
+            size_t count = 1 + rng_below(&rng, 1 + rng_below(&rng, count_of(names)));
+            unsigned flag = flags[rng_below(&rng, count_of(flags))];
+            zset_adder_init(&adder, together, &some, count);
+            for (size_t i = 0; i < count; i++) {
+                int id = (int)rng_below(&rng, distinct), width = round % 3 ? 1 : id % 151;
+                snprintf(names[i], sizeof(names[i]), "%*d", width, id);
+                struct zset_change change = {flag, ((double)rng_below(&rng, 60) - 30) / -6};
+                struct zset_change same = change;
+                assert_int_equal(zset_adder_add(&adder, slice_str(names[i]), &change),
+                                 zset_add(singly, slice_str(names[i]), &same, &some));
+                assert_true(change.score == same.score);
+            }
+            assert_true(zset_adder_flush(&adder));
+            expect_same_sets(together, singly);
+        }
+        struct zset *appended = zset_new();
+        struct zset_iter it;
+        struct zset_item item;
+        assert_true(zset_encoding(singly) == ENC_LISTPACK || zset_convert(appended));
+        for (zset_iter_init(&it, singly, 0, false); zset_iter_next(&it, &item);)
+            assert_true(zset_append(appended, item.member, item.score, &some));
+        expect_same_sets(appended, singly);
+        zset_free(appended);
+        zset_free(together);
+        zset_free(singly);
+    }
+}
+
 int main(void)
 {
     key_hash_seed_set(43);
@@ -641,6 +701,7 @@ int main(void)
         cmocka_unit_test(scores_keep_their_value),
         cmocka_unit_test(a_search_parses_few_scores),
         cmocka_unit_test(moved_pairs_equal_a_packed_table),
+        cmocka_unit_test(an_adder_equals_single_additions),
         cmocka_unit_test(random_changes_against_a_model),
         cmocka_unit_test(members_are_found_by_range),
         cmocka_unit_test(unequal_scores_in_a_listpack_are_walked),

@@ -1,6 +1,7 @@
 #include "zset_tree.h"
 #include <stdlib.h>
 #include "bytes_copy.h"
+#include "hot.h"
 #include "ks_memory.h"
 #include "mem.h"
 
@@ -342,7 +343,7 @@ static inline void record_init(struct record *r, double score, struct slice rest
 }
 
 /* The leaf has room. The counts above it do not change. */
-static inline void record_write(struct zset_place p, const struct record *r)
+static hot_inline void record_write(struct zset_place p, const struct record *r)
 {
     uint32_t bytes = r->size & RECORD_BYTES_MAX, head = score_bytes(r->score);
     uint8_t *to = place_record(p);
@@ -355,7 +356,8 @@ static inline void record_write(struct zset_place p, const struct record *r)
 
 /* Returns the number of the record's leaf, or 0 when out of memory. No other leaf than p's moves.
  */
-static uint32_t record_insert(struct zset_tree *t, struct zset_place p, const struct record *r)
+static hot_inline uint32_t record_insert(struct zset_tree *t, struct zset_place p,
+                                         const struct record *r)
 {
     uint32_t bytes = r->size & RECORD_BYTES_MAX, room = leaf_used(p.leaf) + bytes;
     if (p.leaf->node.count == LEAF_MAX) {
@@ -426,7 +428,8 @@ static struct zset_place insertion_place(const struct zset_tree *t, double score
     return zset_tree_seek(t, &(struct zset_key){.score = score, .member = member});
 }
 
-bool zset_tree_insert(struct zset_tree *t, struct slice member, uint32_t hash, double score)
+static hot_inline bool member_insert(struct zset_tree *t, struct zset_place p, struct slice member,
+                                     uint32_t hash, double score)
 {
     if (member.len > UINT32_MAX || zset_tree_count(t) == UINT32_MAX ||
         !zset_index_reserve(&t->index, hash))
@@ -442,7 +445,7 @@ bool zset_tree_insert(struct zset_tree *t, struct slice member, uint32_t hash, d
     }
     struct record r;
     record_init(&r, score, rest, hash, outside.data);
-    uint32_t number = record_insert(t, insertion_place(t, score, member), &r);
+    uint32_t number = record_insert(t, p, &r);
     if (!number) {
         free(outside.data);
         return false;
@@ -452,6 +455,19 @@ bool zset_tree_insert(struct zset_tree *t, struct slice member, uint32_t hash, d
     zset_index_add(&t->index, (struct zset_slot){hash, number});
     // cppcheck-suppress memleak ; the leaf has a copy of the pointer
     return true;
+}
+
+bool zset_tree_insert(struct zset_tree *t, struct slice member, uint32_t hash, double score)
+{
+    return member_insert(t, insertion_place(t, score, member), member, hash, score);
+}
+
+bool zset_tree_append(struct zset_tree *t, struct slice member, double score)
+{
+    struct zset_leaf *leaf = node_edge(t->root, true);
+    CHECK_DEBUG(leaf->node.count == 0 ||
+                place_precedes(leaf_place(leaf, leaf->node.count - 1u), score, member));
+    return member_insert(t, leaf_place(leaf, leaf->node.count), member, member_hash(member), score);
 }
 
 bool zset_tree_update(struct zset_tree *t, struct zset_place p, uint32_t hash, double score)

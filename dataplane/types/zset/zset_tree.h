@@ -39,6 +39,8 @@ size_t zset_tree_mem_bytes(const struct zset_tree *t);
 /* Adds a member that is absent. At either end this needs no search, and fills each leaf.
  * Returns false when out of memory. */
 bool zset_tree_insert(struct zset_tree *t, struct slice member, uint32_t hash, double score);
+/* The same for a member that follows all others. */
+bool zset_tree_append(struct zset_tree *t, struct slice member, double score);
 /* Gives a member a different score. Returns false when out of memory. */
 bool zset_tree_update(struct zset_tree *t, struct zset_place p, uint32_t hash, double score);
 void zset_tree_remove(struct zset_tree *t, struct zset_place p, uint32_t hash);
