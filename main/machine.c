@@ -33,6 +33,7 @@
 #include "machine_shared.h"
 #include "numa_policy.h"
 #include "object.h"
+#include "prefault.h"
 #include "port_privileges.h"
 #include "port_probe.h"
 #include "port_spec.h"
@@ -524,15 +525,40 @@ void machine_destroy(struct machine *m)
     eal_stop(&m->eal);
 }
 
+static bool helpers_have_own_cpu(const struct eal *eal)
+{
+    bool lcores_are_pinned = eal->lcore[0].cpu >= 0;
+    if (lcores_are_pinned) /* without a spare CPU, the helpers use those of all lcores */
+        return !CPU_ISSET(eal->lcore[0].cpu, &eal->spare_cpus);
+    return CPU_COUNT(&eal->spare_cpus) > eal->lcore_count;
+}
+
+/* On an lcore's CPU, the helper would only add context switches. */
+static bool may_prefault(const struct machine *m)
+{
+    struct allocator_stats heap;
+    allocator_stats_read(&heap, 0);
+    struct prefault_node node = {
+        .lcores = m->lcore_count,
+        .used = ks_used_bytes(m->keyspace),
+        .maxmemory = config_get()->maxmemory_bytes,
+        .resident = heap.process_resident,
+        .resident_max = resources_memory_bytes(),
+    };
+    return helpers_have_own_cpu(&m->eal) && prefault_suits(&node);
+}
+
 static void memory_watch(struct machine *m, uint64_t now_us)
 {
     bool purge = free_pages_watch(ks_used_bytes(m->keyspace));
+    bool prefault = may_prefault(m);
     /* These calls can take milliseconds and read nothing that is protected by QSBR. If the thread
      * stayed online, the lcores could not reuse the entries that they replace meanwhile. */
     qsbr_offline();
     allocator_stats_sample(now_us, ks_used_bytes(m->keyspace) + ks_retired_bytes(m->keyspace));
     defrag_status_watch(now_us, purge);
     huge_pages_watch(ks_used_bytes(m->keyspace));
+    prefault_allow(prefault);
     qsbr_online();
 }
 

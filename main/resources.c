@@ -9,6 +9,8 @@
 #include "log.h"
 #include "port_privileges.h"
 
+static uint64_t memory_limit_bytes = UINT64_MAX;
+
 void resources_check_quota(int lcores)
 {
     uint64_t milli_cpus = cgroup_limits_read("").milli_cpus;
@@ -80,6 +82,7 @@ void resources_check_maxmemory(uint64_t maxmemory_bytes)
     bool limited = cgroup.memory_bytes < machine_bytes;
     bool throttles = limited && cgroup.memory_throttles;
     uint64_t bytes = limited ? cgroup.memory_bytes : machine_bytes;
+    memory_limit_bytes = bytes;
     const char *limit = throttles ? "the cgroup's memory.high" : "the cgroup's memory.max";
     /* Client, replication and packet buffers are not counted in maxmemory. */
     bool fits = maxmemory_bytes == 0 ? !limited : maxmemory_bytes <= bytes / 10 * 9;
@@ -89,6 +92,11 @@ void resources_check_maxmemory(uint64_t maxmemory_bytes)
                     maxmemory_bytes >> 20, maxmemory_bytes == 0 ? ", no limit" : "",
                     limited ? limit : "the machine's memory", bytes >> 20,
                     throttles ? "throttle" : "kill", (bytes >> 20) * 2 / 3);
+}
+
+uint64_t resources_memory_bytes(void)
+{
+    return memory_limit_bytes;
 }
 
 void resources_print_capabilities(const char *nic, uint16_t mtu)

@@ -17,6 +17,8 @@ bool resources_drop_claimed_cpus(cpu_set_t *cpus);
 /* Warns if maxmemory does not fit the cgroup or the machine. Does nothing if the value is the same
  * as in the previous call. */
 void resources_check_maxmemory(uint64_t maxmemory_bytes);
+/* Returns the memory of the cgroup or the machine, as that function has last read it. */
+uint64_t resources_memory_bytes(void);
 /* For slotwire doctor: prints a line if this process lacks capabilities that the port needs. It is
  * not a finding, because the service or another user may start the node. */
 void resources_print_capabilities(const char *nic, uint16_t mtu);

@@ -65,6 +65,7 @@ def growth(program: str, name: str) -> None:
 
 def first_hgetall(program: str) -> None:
     with serving(program) as (client, pid):
+        Loader(client, CASES["strings"]).grow(int(os.environ["FIRST_MB"]) * MB, int(os.environ["RATE_MB"]) * MB)
         loader = Loader(client, ("HSET", "hash", NUMBER, "v" * 12))
         for _ in range(HGETALL_FIELDS // loader.count):
             loader.send_batch()

@@ -15,7 +15,7 @@ keyspace_sources = files('key.c',
   'lifecycle/fill.c', 'lifecycle/keyspace.c', 'lifecycle/validate.c',
   'locks/claim.c', 'locks/slot.c', 'locks/stamp.c', 'locks/turn.c',
   'memory/free_pages.c', 'memory/huge_pages.c', 'memory/ks_memory.c', 'memory/lent.c', 'memory/mover.c',
-  'memory/numa_policy.c',
+  'memory/numa_policy.c', 'memory/prefault.c',
   'observers/cut.c', 'observers/cut_set.c', 'observers/track.c', 'observers/waiting.c', 'observers/watch.c',
   'reclaim/crowded.c', 'reclaim/reclaim.c',
   'scan/sample.c', 'scan/scan.c', 'scan/slot_walk.c',
@@ -40,7 +40,7 @@ if cmocka.found()
     'defrag/defrag', 'entries/bigstr', 'entries/entry', 'eviction/evict', 'eviction/s3fifo', 'eviction/s3fifo_race',
     'expiry/due', 'expiry/expired', 'index/directory', 'lifecycle/databases', 'lifecycle/fill',
     'lifecycle/keyspace_model', 'lifecycle/keyspace_race', 'locks/claim', 'locks/slot', 'memory/free_pages',
-    'memory/huge_pages', 'memory/ks_memory', 'observers/cut', 'observers/track', 'observers/track_race',
+    'memory/huge_pages', 'memory/ks_memory', 'memory/prefault', 'observers/cut', 'observers/track', 'observers/track_race',
     'observers/waiting', 'reclaim/retire', 'scan/scan', 'state/hash_slots', 'state/reservation']
     name = path.split('/')[1]
     test('keyspace/' + name,

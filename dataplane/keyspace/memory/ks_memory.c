@@ -6,6 +6,7 @@
 #include "huge_pages.h"
 #include "metrics.h"
 #include "numa_policy.h"
+#include "prefault.h"
 #include "reserve.h"
 
 #define STEPS (KS_MEM_SMALL_MAX / 8 + 1)
@@ -221,10 +222,13 @@ static void arena_pages_keep(unsigned arena)
 
 /* ---- arenas of lcores ---- */
 
+#define RESERVE_INDEX PREFAULT_NO_LCORE
+
 static struct {
     pthread_mutex_t lock;
     bool hooked;
-    extent_hooks_t *plain, hooks;
+    extent_hooks_t *plain;
+    extent_hooks_t hooks[RESERVE_INDEX + 1]; /* a copy for each arena, by which a hook knows it */
     /* 0 and NULL: none yet; they outlive their lcore, the next takes them up. */
     unsigned made[LCORES_MAX];
     bool keeps_none[LCORES_MAX]; /* arena_pages_keep_none() was called */
@@ -267,6 +271,12 @@ void *ks_mem_alloc_near(const void *block, size_t size)
     return mallocx(size, MALLOCX_TCACHE_NONE);
 }
 
+/* Returns the lcore's index, or RESERVE_INDEX. */
+static unsigned hooks_index(const extent_hooks_t *hooks)
+{
+    return (unsigned)(hooks - arenas.hooks);
+}
+
 /* Where data does not fit the TLB, a look at an entry or a bucket begins with a walk through page
  * tables that are not in the cache either, and a prefetch waits for that as well. In huge pages
  * there is as good as none. An arena asks for them once it has grown; a thread that fills a whole
@@ -279,6 +289,7 @@ static void *extent_alloc(extent_hooks_t *hooks, void *address, size_t size, siz
     if (grown && !address && alignment < HUGE_PAGE)
         alignment = HUGE_PAGE;
     bool reserve = arena == atomic_load_explicit(&arenas.reserve, memory_order_relaxed);
+    bool is_metadata = *zero && *commit && size % HUGE_PAGE == 0; /* as jemalloc requests it */
     if (!reserve_can_map(size + (reserve ? RESERVE_LAST_HEADROOM : RESERVE_DATA_HEADROOM))) {
         atomic_fetch_add_explicit(&ks_mem_refused, 1, memory_order_relaxed);
         return NULL;
@@ -292,7 +303,17 @@ static void *extent_alloc(extent_hooks_t *hooks, void *address, size_t size, siz
         huge_pages_request(extent, size);
     if (extent && !reserve)
         range_add(extent, size, arena);
+    if (extent && is_metadata)
+        prefault_note_metadata(hooks_index(hooks), extent, size);
     return extent;
+}
+
+/* jemalloc calls it for nearly every slab and large block, to take it from a run of free pages. */
+static bool extent_split(extent_hooks_t *hooks, void *extent, size_t size, size_t size_a,
+                         size_t size_b, bool committed, unsigned arena)
+{
+    prefault_note_allocation(hooks_index(hooks));
+    return arenas.plain->split(hooks, extent, size, size_a, size_b, committed, arena);
 }
 
 /* The kernel fills blocks up to whole huge pages in its own time. One of which a part was given
@@ -318,6 +339,7 @@ static bool extent_purge(extent_hooks_t *hooks, void *extent, size_t size, size_
     bool kept = arenas.plain->purge_forced(hooks, extent, size, offset, length, arena);
     if (!kept)
         blocks_given_back((char *)extent + offset, length);
+    prefault_note_purge(hooks_index(hooks));
     return kept;
 }
 
@@ -327,22 +349,27 @@ static void hooks_prepare(void)
     size_t size = sizeof(arenas.plain);
     if (arenas.hooked || mallctl("arena.0.extent_hooks", &arenas.plain, &size, NULL, 0) != 0)
         return;
-    arenas.hooks = *arenas.plain;
-    arenas.hooks.alloc = extent_alloc;
-    arenas.hooks.purge_forced = extent_purge;
+    for (unsigned i = 0; i <= RESERVE_INDEX; i++) {
+        arenas.hooks[i] = *arenas.plain;
+        arenas.hooks[i].alloc = extent_alloc;
+        arenas.hooks[i].split = extent_split;
+        arenas.hooks[i].purge_forced = extent_purge;
+    }
     arenas.hooked = true;
 }
 
-static unsigned arena_make(void)
+static unsigned arena_make(unsigned index)
 {
     unsigned arena;
     size_t size = sizeof(arena);
-    extent_hooks_t *hooks = &arenas.hooks;
+    extent_hooks_t *hooks = &arenas.hooks[index];
     hooks_prepare();
     if (mallctl("arenas.create", &arena, &size, arenas.hooked ? &hooks : NULL,
                 arenas.hooked ? sizeof(hooks) : 0) != 0)
         return 0; /* the arenas that jemalloc hands out itself do as well */
     arena_pages_keep(arena);
+    if (index != RESERVE_INDEX)
+        prefault_arena_add(index, arena);
     return arena;
 }
 
@@ -350,9 +377,9 @@ static void arena_take(unsigned index)
 {
     pthread_mutex_lock(&arenas.lock);
     if (arenas.made[index] == 0)
-        arenas.made[index] = arena_make();
+        arenas.made[index] = arena_make(index);
     if (arenas.reserve == 0) /* now, since an arena needs memory itself */
-        arenas.reserve = arena_make();
+        arenas.reserve = arena_make(RESERVE_INDEX);
     unsigned arena = arenas.made[index];
     pthread_mutex_unlock(&arenas.lock);
     if (arena != 0)
@@ -407,6 +434,7 @@ static void arena_pages_keep_none(unsigned index)
 {
     pthread_mutex_lock(&arenas.lock);
     arenas.keeps_none[index] = true;
+    prefault_arena_suspend(index, true);
     pthread_mutex_unlock(&arenas.lock);
     arena_decay_set(arenas.made[index], 0);
     arena_decay_set(arenas.reserve, 0);
@@ -422,8 +450,10 @@ void ks_mem_purge_soon(bool soon)
         char name[64];
         if (arenas.made[i] == 0 || arenas.keeps_none[i])
             continue;
-        if (soon != was_soon)
+        if (soon != was_soon) {
             arena_decay_set(arenas.made[i], soon ? DECAY_SOON_MS : DECAY_MS);
+            prefault_arena_suspend(i, soon);
+        }
         /* Wakes the background thread, which may have planned its sleep for the longer time. */
         snprintf(name, sizeof(name), "arena.%u.decay", arenas.made[i]);
         (void)mallctl(name, NULL, NULL, NULL, 0);

@@ -1,0 +1,68 @@
+"""A helper thread takes the page faults of a growing data set. Its stock is bounded, and a small node, an idle node and
+a full cache get none."""
+import os
+import sys
+from pathlib import Path
+
+from tests.lib.cluster import Ours, end_with, expect, ok, within
+from tests.lib.page_faults import MB, NUMBER, Loader, thread_faults, used_bytes
+from tests.lib.resp import Client
+from tests.lib.stock import info
+
+SKIPPED = 77
+HELPER, LCORE = "prefault", "lcore"
+RATE = 200 * MB
+STOCK_MAX = 16 * MB
+
+
+def helper_is_running(pid):
+    return any(f"({HELPER}) S" not in stat and f"({HELPER})" in stat
+               for stat in (file.read_text() for file in Path(f"/proc/{pid}/task").glob("*/stat")))
+
+
+def resident_bytes(pid):
+    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+
+
+def main():
+    node = Ours(1)
+    pid = int(info(node, "server")["process_id"])
+    if info(node, "memory")["mem_allocator"] == "libc" or len(os.sched_getaffinity(0)) < 2:
+        print("skipped: prefaulting needs jemalloc and a second CPU")
+        sys.exit(SKIPPED)
+    loader = Loader(Client(node.host), ("SET", NUMBER, "v" * 1000))
+
+    def await_helper():
+        within(30, "the helper sleeps", lambda: not helper_is_running(pid))
+
+    def faults_while_growing(size):
+        before = [thread_faults(pid, name) for name in (LCORE, HELPER)]
+        loader.grow(size, RATE, await_helper)
+        return thread_faults(pid, LCORE) - before[0], thread_faults(pid, HELPER) - before[1]
+
+    loader.grow(20 * MB, RATE)
+    expect("the helper of a small node", thread_faults(pid, HELPER), None)
+    loader.grow(70 * MB, RATE)
+    within(30, "the helper starts", lambda: thread_faults(pid, HELPER) is not None)
+
+    lcore, helper = faults_while_growing(100 * MB)
+    assert lcore < helper / 2, f"{lcore} faults on the lcore, and {helper} on the helper"
+
+    resident, helper = resident_bytes(pid), thread_faults(pid, HELPER)
+    ok(node, "MEMORY", "PURGE")
+    stock = resident - resident_bytes(pid)
+    assert 0 < stock <= STOCK_MAX + 4 * MB, f"MEMORY PURGE has returned {stock} bytes"
+    for _ in range(1000):
+        node.call("GET", "0" * len(NUMBER))
+    await_helper()
+    expect("the helper's faults without growth", thread_faults(pid, HELPER), helper)
+
+    ok(node, "CONFIG", "SET", "maxmemory-policy", "allkeys-random", "maxmemory", used_bytes(node) - 20 * MB)
+    within(30, "the node evicts", lambda: int(info(node, "stats")["evicted_keys"]) > 10_000)
+    helper = thread_faults(pid, HELPER)
+    for _ in range(500):
+        loader.send_batch()
+    expect("the helper's faults in a full cache", thread_faults(pid, HELPER), helper)
+
+
+end_with(main)
