@@ -2,6 +2,9 @@
 #include "grow_toward.h"
 
 #define SIZE_FIRST 512
+/* A buffer that must grow receives a long command or a pipeline. This holds one burst of either
+ * (session_input.c), so that the bytes do not move again for every few segments. */
+#define SIZE_SECOND (16 * 1024)
 /* For short arguments after a large one, as in SET ... EX, and for the start of the next command,
  * which is received with them. */
 #define TRAILER_BYTES (16 * 1024)
@@ -59,6 +62,8 @@ size_t query_size_next(const struct query_growth *g, unsigned factor)
         final_size = size_estimate(g);
     if (final_size > g->limit + QUERY_SMALL_MAX)
         final_size = g->limit + QUERY_SMALL_MAX;
+    if (g->size > 0 && final_size < SIZE_SECOND)
+        final_size = SIZE_SECOND;
     if (final_size < g->need)
         final_size = g->need;
     size_t size = grow_toward(g->need, final_size, factor);

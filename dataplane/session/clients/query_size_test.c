@@ -102,6 +102,20 @@ static void many_similar_arguments_hardly_move(void **state)
     }
 }
 
+static void a_command_of_a_few_segments_moves_once(void **state)
+{
+    for (size_t fields = 1; fields <= 15; fields++) {
+        command_begin(2 + 2 * fields);
+        command_add(4);
+        command_add(10);
+        for (size_t i = 0; i < fields; i++) {
+            command_add(6);
+            command_add(1000);
+        }
+        assert_in_range(receive(QUERY_AHEAD_FACTOR).moved, 0, SEGMENT_BYTES);
+    }
+}
+
 static void an_announced_count_alone_allocates_little(void **state)
 {
     command_begin(INT32_MAX);
@@ -131,6 +145,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(one_large_value_hardly_moves_and_fills_its_buffer),
         cmocka_unit_test(many_similar_arguments_hardly_move),
+        cmocka_unit_test(a_command_of_a_few_segments_moves_once),
         cmocka_unit_test(an_announced_count_alone_allocates_little),
         cmocka_unit_test(moves_are_linear_for_any_shape),
     };
