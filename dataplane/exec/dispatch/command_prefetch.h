@@ -18,10 +18,18 @@
  * The objects and first elements of aggregates are prefetched too. */
 void command_prefetch(struct command_hint *first, uint32_t count, size_t stride);
 
-/* As ks_prefetch_again(), and includes the object of an aggregate. */
+/* A string that replaces another one is mostly of a similar length. */
+#define COMMAND_PREFETCH_LONG_BYTES 256
+
+/* As ks_prefetch_again(), and includes the object of an aggregate, or a long string that is about
+ * to be replaced. The command may return that string, and later writes reuse its memory. */
 static inline void command_prefetch_again(const struct ks *ks, const struct command_hint *hint)
 {
     ks_prefetch_again(ks, &hint->first);
-    if (hint->first.seen && hint->command->acl & ACL_AGGREGATES)
+    if (!hint->first.seen)
+        return;
+    if (hint->command->acl & ACL_AGGREGATES)
         ks_prefetch_object(hint->first.seen);
+    else if (hint->argc > 2 && hint->argv[2].len >= COMMAND_PREFETCH_LONG_BYTES)
+        ks_prefetch_value(hint->first.seen);
 }
