@@ -12,6 +12,8 @@ static void burst_prefetch(struct ks *ks, struct ks_database in, struct key *key
         struct slice name = entry_key(entries[i]);
         keys[i] = key_in(in, name);
         ks_prefetch_slot(ks, &keys[i], true);
+        if (entry_has_expiry(entries[i]))
+            __builtin_prefetch(&ks->shared->cold[keys[i].slot].deadlines, 1);
     }
     for (unsigned i = 0; i < n; i++)
         ks_prefetch_bucket(ks, &keys[i]);
