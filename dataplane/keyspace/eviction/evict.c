@@ -36,9 +36,10 @@ bool entry_evict(struct ks *ks, const struct key *key, struct place *place)
 {
     /* The next writes reuse a small entry's memory. Fetching it now keeps their stores from missing
      * the cache, which would stall the atomic instruction of their slot lock. */
+    enum { PREFETCHED_BYTES_MAX = 512 };
     const struct entry *e = word_entry(bucket_word(place->at, place->index));
     size_t bytes = entry_alloc_bytes(e);
-    for (size_t at = CACHE_LINE; bytes <= KS_MEM_SMALL_MAX && at < bytes + CACHE_LINE;
+    for (size_t at = CACHE_LINE; bytes <= PREFETCHED_BYTES_MAX && at < bytes + CACHE_LINE;
          at += CACHE_LINE)
         __builtin_prefetch((const char *)e + (at < bytes ? at : bytes - 1), 1);
     if (likely_false(!head_is_inline(entry_head(e)) || ks_cut_lives(ks)))

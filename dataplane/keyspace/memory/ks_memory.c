@@ -37,9 +37,13 @@ size_t ks_mem_class_bytes(unsigned class)
 
 #ifdef SW_SANITIZE
 
+/* Like jemalloc, it has four small classes for each doubling. */
 static size_t usable(size_t size)
 {
-    return size <= 256 ? (size + 15) & ~(size_t)15 : (size + 63) & ~(size_t)63;
+    size_t step = size <= 128 ? 16 : CACHE_LINE;
+    if (size > 128 && size <= KS_MEM_SMALL_MAX)
+        step = ((size_t)1 << (63 - __builtin_clzll(size - 1))) / 4;
+    return (size + step - 1) & ~(step - 1);
 }
 
 void ks_mem_init(void)
@@ -151,10 +155,15 @@ size_t ks_mem_usable(size_t size)
  *
  * Objects that a round has replaced are freed together, and the next round wants as many. So a
  * thread keeps up to 1,024 free pieces of each small size at hand; by default 200, beyond which
- * they go back to the arena one by one. */
+ * they go back to the arena one by one. It also keeps a batch's worth of each large size, such as
+ * the blocks of long replies.
+ *
+ * By default, a slab of 1 to 8 KB blocks has only one to four of them if their size is a power of
+ * two, and the thread cache is small in proportion. These get slabs like the neighbouring sizes. */
 extern const char *malloc_conf;
 __attribute__((used, visibility("default"))) const char *malloc_conf =
-    "lg_extent_max_active_fit:30,tcache_nslots_small_max:1024,lg_tcache_nslots_mul:3";
+    "lg_extent_max_active_fit:30,tcache_nslots_small_max:1024,lg_tcache_nslots_mul:3,"
+    "tcache_nslots_large:64,slab_sizes:1024-1024:4|2048-2048:4|4096-4096:8|8192-8192:8";
 
 /* malloc() is jemalloc's, and much quicker than mallocx(); unless another one was preloaded, whose
  * memory ks_mem_free() could not free. */
@@ -162,6 +171,7 @@ static bool malloc_is_ours;
 static _Thread_local int free_flags; /* of sdallocx() in ks_mem_free() */
 
 #define SHELF_BYTES_MAX (256u << 10)
+#define PREFETCH_BYTES_MAX 1280 /* beyond this, the CPU's own prefetcher follows the copy */
 #define TIDY_STEPS 8 /* for each class, in a pass of ks_mem_tidy() */
 
 static bool malloc_counts(void)
@@ -289,7 +299,7 @@ static void *extent_alloc(extent_hooks_t *hooks, void *address, size_t size, siz
     if (grown && !address && alignment < HUGE_PAGE)
         alignment = HUGE_PAGE;
     bool reserve = arena == atomic_load_explicit(&arenas.reserve, memory_order_relaxed);
-    bool is_metadata = *zero && *commit && size % HUGE_PAGE == 0; /* as jemalloc requests it */
+    bool is_metadata = *zero && *commit; /* jemalloc requests data with neither */
     if (!reserve_can_map(size + (reserve ? RESERVE_LAST_HEADROOM : RESERVE_DATA_HEADROOM))) {
         atomic_fetch_add_explicit(&ks_mem_refused, 1, memory_order_relaxed);
         return NULL;
@@ -512,7 +522,7 @@ void *ks_mem_alloc(size_t size)
             return shelf_take_last(s, step.usable);
         /* ks_mem_alloc_small() prefetches only the two ends of this block. */
         const char *later = s->pieces[s->count - 1 - KS_MEM_SHELF_AHEAD];
-        for (size_t at = CACHE_LINE; at < size; at += CACHE_LINE)
+        for (size_t at = CACHE_LINE; at < size && at < PREFETCH_BYTES_MAX; at += CACHE_LINE)
             __builtin_prefetch(later + at, 1);
         return ks_mem_alloc_small(size, step.class);
     }

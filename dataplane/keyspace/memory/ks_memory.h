@@ -42,9 +42,10 @@ void *ks_mem_alloc_lines(size_t size);
 /* size as given to the allocation. NULL is ignored. */
 void ks_mem_free(void *memory, size_t size);
 
-/* Small sizes of one class take the same from the heap. */
-#define KS_MEM_SMALL_MAX 512
-#define KS_MEM_CLASSES 24
+/* Small sizes of one class take the same from the heap. The largest class holds an entry with a
+ * string of ENTRY_EMBED_MAX bytes. */
+#define KS_MEM_SMALL_MAX 5120
+#define KS_MEM_CLASSES 32
 struct ks_mem_step {
     uint16_t usable; /* what they take from the heap; 0: not known yet */
     uint8_t class;

@@ -97,7 +97,7 @@ static void test_free_lists_decay_in_short_steps(void **state)
     enum { EACH = 200 };
     void *blocks[EACH];
     tidy_passes_run();
-    for (size_t size = 16; size <= KS_MEM_SMALL_MAX; size *= 2) {
+    for (size_t size = KS_MEM_SMALL_MAX; size >= 16; size /= 2) {
         for (unsigned i = 0; i < EACH; i++)
             blocks[i] = ks_mem_alloc(size);
         for (unsigned i = 0; i < EACH; i++)
