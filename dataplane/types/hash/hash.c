@@ -279,8 +279,13 @@ bool hash_fill(struct hash *h, const struct slice *pairs, size_t count, int64_t 
         longest = pairs[i].len > longest ? pairs[i].len : longest;
     }
     uint8_t *lp = c.body;
-    if (!serves_as_table(lp, bytes) || !fields_are_distinct(pairs, count) ||
-        !listpack_append_many(&lp, pairs, 2 * count, 1))
+    bool has_long_element = longest > (uint64_t)limits->hash_listpack_value_bytes;
+    if (!serves_as_table(lp, bytes)) {
+        if (has_long_element) /* a later conversion would copy the first values again */
+            (void)listpack_to_dict(h);
+        return false;
+    }
+    if (!fields_are_distinct(pairs, count) || !listpack_append_many(&lp, pairs, 2 * count, 1))
         return false;
     container_body_set(h, lp);
     if (expiry_ms != EXPIRY_NONE && !pair_times_fill(h, expiry_ms)) {
@@ -288,8 +293,7 @@ bool hash_fill(struct hash *h, const struct slice *pairs, size_t count, int64_t 
         container_body_set(h, lp);
         return false;
     }
-    if (longest > (uint64_t)limits->hash_listpack_value_bytes ||
-        count > (uint64_t)limits->hash_listpack_entries)
+    if (has_long_element || count > (uint64_t)limits->hash_listpack_entries)
         container_form_set(h, FORM_LISTPACK_TABLE);
     return true;
 }

@@ -76,7 +76,8 @@ enum hash_result hash_expire(struct hash *h, struct slice field, int64_t expiry_
 /* Gives an empty hash count fields in one step: pairs holds each field followed by its value, and
  * expiry_ms may be EXPIRY_NONE. The result is that of as many hash_store() calls. Returns false,
  * with the hash still empty, if a field is repeated, the pairs do not make a short listpack, or
- * memory is short; the caller then uses hash_store(). */
+ * memory is short; the caller then uses hash_store(). The hash may then have become the table that
+ * those calls need. */
 bool hash_fill(struct hash *h, const struct slice *pairs, size_t count, int64_t expiry_ms,
                const struct type_limits *limits);
 /* Like hash_set() for some leading pairs whose fields exist in a long listpack, which then moves

@@ -331,6 +331,22 @@ static void test_fill_equals_single_sets(void **state)
     assert_true(filled > 500 && refused > 500);
 }
 
+static void test_fill_with_long_values_starts_a_table(void **state)
+{
+    static const uint8_t text[LISTPACK_TABLE_BYTES_MAX / 2];
+    const struct slice value = slice_from(text, sizeof(text));
+    const struct slice pairs[] = {slice_str("a"), value, slice_str("b"), value};
+    for (int fits = 0; fits < 2; fits++) {
+        const struct type_limits wide = {.hash_listpack_entries = 4,
+                                         .hash_listpack_value_bytes = (int)sizeof(text) - 1 + fits};
+        struct hash *h = hash_new();
+        assert_false(hash_fill(h, pairs, 2, EXPIRY_NONE, &wide));
+        assert_int_equal(hash_count(h), 0);
+        assert_int_equal(container_get(h).form, fits ? FORM_LISTPACK : FORM_TABLE);
+        hash_free(h);
+    }
+}
+
 static void test_update_equals_single_sets(void **state)
 {
     enum { STORED = 200, PAIRS = 12 };
@@ -367,6 +383,7 @@ int main(void)
 {
     key_hash_seed_set(43);
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_fill_with_long_values_starts_a_table),
         cmocka_unit_test(test_update_equals_single_sets),
         cmocka_unit_test(test_fill_equals_single_sets),
         cmocka_unit_test(test_encoding_changes_at_the_limits),
