@@ -21,7 +21,7 @@ static inline uint32_t short_load32(const uint8_t *at)
     return word;
 }
 
-/* Parses a complete header: sign, one to three digits, CRLF. Returns its length, or 0 if the
+/* Parses a complete header: sign, one to four digits, CRLF. Returns its length, or 0 if the
  * general parser is needed; *value is then undefined. */
 static inline size_t short_header(const uint8_t *at, size_t left, uint8_t sign, uint32_t *value)
 {
@@ -38,8 +38,13 @@ static inline size_t short_header(const uint8_t *at, size_t left, uint8_t sign, 
         return first <= 9 ? 4 : 0;
     uint32_t third = (word >> 16 & 0xff) - '0';
     *value = first * 100 + second * 10 + third;
-    return first - 1 <= 8 && second <= 9 && third <= 9 && short_load16(at + 4) == SHORT_CRLF ? 6
-                                                                                             : 0;
+    if (first - 1 > 8 || second > 9 || third > 9)
+        return 0;
+    if (short_load16(at + 4) == SHORT_CRLF)
+        return 6;
+    uint32_t fourth = (word >> 24) - '0';
+    *value = *value * 10 + fourth;
+    return left >= 7 && fourth <= 9 && short_load16(at + 5) == SHORT_CRLF ? 7 : 0;
 }
 
 /* The cached head of an earlier request: its bytes up to and including the length header of

@@ -86,8 +86,25 @@ static void the_cached_head_makes_no_difference(void **state)
     assert_in_range(count_triples, 1000, known);
 }
 
+static void a_header_has_up_to_four_digits(void **state)
+{
+    char text[16];
+    uint32_t value;
+    for (uint32_t n = 10; n < 11000; n++) {
+        size_t len = (size_t)sprintf(text, "$%u\r\nx", n) - 1;
+        size_t used = short_header((uint8_t *)text, len + 1, '$', &value);
+        assert_int_equal(used, n < 10000 ? len : 0);
+        assert_true(used == 0 || value == n);
+        assert_int_equal(short_header((uint8_t *)text, len - 1, '$', &value), 0);
+    }
+    static const char *const bad[] = {"$0123\r\n", "$123:\r\n", "$123/\r\n", "$1234\rx"};
+    for (size_t i = 0; i < count_of(bad); i++)
+        assert_int_equal(short_header((const uint8_t *)bad[i], 7, '$', &value), 0);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(the_cached_head_makes_no_difference)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(the_cached_head_makes_no_difference),
+                                       cmocka_unit_test(a_header_has_up_to_four_digits)};
     return cmocka_run_group_tests_name("short_command", tests, NULL, NULL);
 }

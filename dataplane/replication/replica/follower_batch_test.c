@@ -239,6 +239,21 @@ static void test_malformed_separator_in_a_run(void **state)
     assert_int_equal(primary_applied(p), 1000 * len);
 }
 
+/* This separator is longer than the word in which a run compares separators. */
+static void test_malformed_separator_before_a_long_value(void **state)
+{
+    struct apply_pipe pipe;
+    struct follower_batch b = {.pipe = &pipe};
+    assert_true(apply_pipe_init(&pipe, p->worker, true));
+    for (unsigned i = 0; i < 10; i++)
+        primary_say(p, "SET key:%u %01000u", i, i);
+    size_t len = p->len / 10;
+    p->bytes[8 * len - strlen("\n\r\n") - 1000] = 'x';
+    follower_frame(p->worker->follower, &b, slice_from(p->bytes, p->len));
+    assert_int_equal(apply_batch_count(pipe.next), 7);
+    apply_pipe_fini(&pipe);
+}
+
 static void test_relative_ttl_ends_a_run_with_the_aof(void **state)
 {
     struct apply_pipe pipe;
@@ -603,6 +618,7 @@ int main(void)
         TEST(test_malformed_command_in_a_run),
         TEST(test_runs_with_any_number_of_arguments),
         TEST(test_malformed_separator_in_a_run),
+        TEST(test_malformed_separator_before_a_long_value),
         TEST(test_relative_ttl_ends_a_run_with_the_aof),
         TEST(test_no_batch_where_it_gains_nothing),
         TEST(test_incomplete_transaction_is_left_out),

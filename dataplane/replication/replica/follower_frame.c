@@ -114,6 +114,7 @@ static inline uint64_t load64(const uint8_t *at)
 }
 
 /* The bytes between two arguments: CRLF and a length, six to eight bytes in all. */
+#define SEPARATOR_HEADER_MAX 6
 struct separator {
     size_t at;
     uint64_t bytes, mask;
@@ -132,10 +133,11 @@ static inline size_t layout_parse(const struct short_head *head, struct slice da
         uint32_t len = 0;
         size_t at = end - 2, header = short_header(data.data + end, data.len - end, '$', &len);
         end += header + len + 2;
-        if (header == 0 || end > data.len || short_load16(data.data + end - 2) != SHORT_CRLF)
+        if (header == 0 || header > SEPARATOR_HEADER_MAX || end > data.len ||
+            short_load16(data.data + end - 2) != SHORT_CRLF)
             return 0;
-        separators[i] =
-            (struct separator){at, load64(data.data + at), UINT64_MAX >> 8 * (6 - header)};
+        separators[i] = (struct separator){at, load64(data.data + at),
+                                           UINT64_MAX >> 8 * (SEPARATOR_HEADER_MAX - header)};
     }
     return end;
 }
