@@ -9,7 +9,6 @@
 #define END 0xFF
 #define COUNT_UNKNOWN 0xFFFF
 #define HEADER_MAX 5 /* encoding byte and length before a string */
-#define BACKLEN_MAX 5
 
 static inline void store_le(uint8_t *p, uint64_t value, unsigned bytes)
 {
@@ -23,22 +22,6 @@ static unsigned backlen_write(uint8_t *p, uint64_t len)
     for (unsigned i = size; i-- > 0; len >>= 7)
         p[i] = (uint8_t)((len & 127) | (i > 0 ? 128 : 0));
     return size;
-}
-
-/* Reads backwards from its last byte; bytes used in *size, 0: not a back-length. */
-static uint64_t backlen_read(const uint8_t *last, size_t room, unsigned *size)
-{
-    uint64_t value = 0;
-    for (unsigned i = 0; i < BACKLEN_MAX && i < room; i++) {
-        uint8_t byte = *(last - i);
-        value |= (uint64_t)(byte & 127) << (7 * i);
-        if (!(byte & 128)) {
-            *size = i + 1;
-            return value;
-        }
-    }
-    *size = 0;
-    return 0;
 }
 
 static unsigned integer_write(uint8_t *p, int64_t value)
@@ -217,12 +200,7 @@ static inline const uint8_t *before(const uint8_t *lp, const uint8_t *p)
 {
     if (p == lp + LISTPACK_HEADER_BYTES)
         return NULL;
-    if (likely_true(p[-1] <= 127))
-        return p - 1 - p[-1];
-    unsigned size;
-    uint64_t body = backlen_read(p - 1, (size_t)(p - lp), &size);
-    CHECK(size > 0);
-    return p - size - body;
+    return element_before(p);
 }
 
 const uint8_t *listpack_last(const uint8_t *lp)

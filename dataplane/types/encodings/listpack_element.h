@@ -4,6 +4,8 @@
 #include "check.h"
 #include "listpack.h"
 
+#define BACKLEN_MAX 5
+
 enum {
     INT7_MASK = 0x80,
     INT7 = 0x00, /* 0xxxxxxx */
@@ -38,6 +40,33 @@ static inline unsigned backlen_size(uint64_t len)
     if (len < 2097151)
         return 3;
     return len < 268435455 ? 4 : 5;
+}
+
+/* Reads backwards from its last byte; bytes used in *size, 0: not a back-length. */
+static inline uint64_t backlen_read(const uint8_t *last, size_t room, unsigned *size)
+{
+    uint64_t value = 0;
+    for (unsigned i = 0; i < BACKLEN_MAX && i < room; i++) {
+        uint8_t byte = *(last - i);
+        value |= (uint64_t)(byte & 127) << (7 * i);
+        if (!(byte & 128)) {
+            *size = i + 1;
+            return value;
+        }
+    }
+    *size = 0;
+    return 0;
+}
+
+/* Returns the element that ends at p. There must be one. */
+static inline const uint8_t *element_before(const uint8_t *p)
+{
+    if (likely_true(p[-1] <= 127))
+        return p - 1 - p[-1];
+    unsigned size;
+    uint64_t body = backlen_read(p - 1, BACKLEN_MAX, &size);
+    CHECK(size > 0);
+    return p - size - body;
 }
 
 /* Bytes of the encoding before a string's data, and whether p starts a string. */

@@ -25,57 +25,85 @@ static inline bool index_add(struct listpack_finder *f, unsigned index, size_t o
     return name_filter_mark(&f->filter, index);
 }
 
-static inline struct listpack_needle needle_of(struct slice name)
+/* Fills it in place: a copy of the struct would wait for the stores of its fields. */
+static inline void needle_set(struct listpack_needle *needle, struct slice name)
 {
-    struct listpack_needle needle = {.text = name};
-    needle.is_number = is_integer(name, &needle.number);
-    return needle;
+    needle->text.data = name.data;
+    needle->text.len = name.len;
+    needle->number = 0;
+    needle->is_number = is_integer(name, &needle->number);
+}
+
+static hot_inline const uint8_t *element_after(const uint8_t *p)
+{
+    size_t len = (size_t)p[0] - STR6;
+    if (likely_true(len <= SHORT_TEXT_MAX))
+        return p + len + 2;
+    return p + entry_size(p);
+}
+
+static hot_inline const uint8_t *item_after(const uint8_t *p, unsigned skip)
+{
+    p = element_after(p);
+    return skip ? element_after(p) : p;
 }
 
 static hot_noinline void index_build(struct listpack_finder *f, const uint8_t *lp, unsigned skip)
 {
     name_filter_clear(&f->filter);
     memset(f->offsets, 0, sizeof(f->offsets));
-    for (const uint8_t *p = lp + LISTPACK_HEADER_BYTES; !listpack_is_end(p);) {
+    for (const uint8_t *p = lp + LISTPACK_HEADER_BYTES; !listpack_is_end(p);
+         p = item_after(p, skip)) {
         struct listpack_needle needle = {.is_number = true};
         unsigned header;
         size_t len;
         if (string_header(p, &header, &len))
-            needle = needle_of(slice_from(p + header, len));
+            needle_set(&needle, slice_from(p + header, len));
         else
             needle.number = integer_read(p);
         index_add(f, index_of(&needle), (size_t)(p - lp));
-        p += entry_size(p);
-        if (skip)
-            p += entry_size(p);
     }
     f->has_filter = f->has_offsets = true;
 }
 
-/* Returns the first name from p on, and before end, that equals the needle, or NULL. */
-static hot_inline const uint8_t *range_find(const uint8_t *p, const uint8_t *end,
-                                            const struct listpack_needle *needle, unsigned skip)
+/* Names often differ only at their end, so the last byte rejects most short strings. */
+struct pattern {
+    const struct listpack_needle *needle;
+    uint8_t last; /* of the element without its back-length: the header, for an empty string */
+};
+
+static inline struct pattern pattern_of(const struct listpack_needle *needle)
 {
-    struct slice text = needle->text;
-    unsigned header = UINT8_MAX; /* that of no element */
-    uint8_t last = 0;
-    if (text.len <= SHORT_TEXT_MAX) {
-        header = STR6 | (unsigned)text.len;
-        last = text.len > 0 ? text.data[text.len - 1] : STR6;
-    }
-    while (p < end) {
-        if ((p[0] & STR6_MASK) == STR6) {
-            /* Names often differ only at their end. */
-            if (p[0] == header && p[text.len] == last && bytes_equal(p + 1, text.data, text.len))
-                return p;
-            p += p[0] - STR6 + 2;
-        } else {
-            if (may_equal(p, needle) && listpack_equal(p, needle))
-                return p;
-            p += entry_size(p);
-        }
-        if (skip)
-            p += entry_size(p);
+    if (needle->text.len == 0)
+        return (struct pattern){needle, STR6};
+    return (struct pattern){needle, needle->text.data[needle->text.len - 1]};
+}
+
+static hot_inline bool matches(const uint8_t *p, struct pattern pattern)
+{
+    size_t len = (size_t)p[0] - STR6;
+    if (likely_false(len > SHORT_TEXT_MAX))
+        return may_equal(p, pattern.needle) && listpack_equal(p, pattern.needle);
+    if (likely_true(p[len] != pattern.last))
+        return false;
+    return len == pattern.needle->text.len && bytes_equal(p + 1, pattern.needle->text.data, len);
+}
+
+/* Returns the name from p on, and before end, that matches, or NULL. Each step waits for the load
+ * of the previous one, so two walks from both ends take little longer than one. */
+static hot_inline const uint8_t *range_find(const uint8_t *p, const uint8_t *end,
+                                            struct pattern pattern, unsigned skip)
+{
+    if (p == end)
+        return NULL;
+    if (matches(p, pattern)) /* often the previous hit, and the next name is the one */
+        return p;
+    for (p = item_after(p, skip); p < end; p = item_after(p, skip)) {
+        if (matches(p, pattern))
+            return p;
+        end = element_before(skip ? element_before(end) : end);
+        if (matches(end, pattern))
+            return end;
     }
     return NULL;
 }
@@ -104,7 +132,8 @@ static hot_inline const uint8_t *walk(struct listpack_finder *f, const uint8_t *
     const uint8_t *first = lp + LISTPACK_HEADER_BYTES, *start = lp + f->start;
     if (start == first)
         listpack_prefetch(lp);
-    const uint8_t *p = range_find(start, lp + listpack_bytes(lp) - 1, needle, skip);
+    const struct pattern pattern = pattern_of(needle);
+    const uint8_t *p = range_find(start, lp + listpack_bytes(lp) - 1, pattern, skip);
     if (p)
         return p;
     bool index_pays = f->has_wrapped && f->searches >= INDEX_SEARCHES_MIN &&
@@ -114,14 +143,15 @@ static hot_inline const uint8_t *walk(struct listpack_finder *f, const uint8_t *
         index_add(f, index_of(needle), listpack_bytes(lp) - 1);
     }
     f->has_wrapped = true;
-    return range_find(first, start, needle, skip);
+    return range_find(first, start, pattern, skip);
 }
 
 static hot_inline const uint8_t *find(struct listpack_finder *f, const uint8_t *lp,
                                       struct slice name, unsigned skip)
 {
-    const struct listpack_needle needle = needle_of(name);
+    struct listpack_needle needle;
     const uint8_t *p;
+    needle_set(&needle, name);
     f->searches -= f->searches > 0;
     if (!f->has_filter || !index_find(f, lp, &needle, &p))
         p = walk(f, lp, &needle, skip);
