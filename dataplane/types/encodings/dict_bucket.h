@@ -150,7 +150,8 @@ static hot_inline unsigned bucket_find(dict_bucket b, struct slice key, uint64_t
             if (i >= count)
                 break;
             bucket_read(b, i, &item);
-            if (likely_true(slice_equal(item.key, key)))
+            if (likely_true(item.key.len == key.len &&
+                            bytes_equal(item.key.data, key.data, key.len)))
                 return i;
         }
     }

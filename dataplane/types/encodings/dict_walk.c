@@ -87,12 +87,23 @@ struct draw {
     dict_bucket bucket;
 };
 
+/* Returns a position below bound, with a bias of at most bound / 2^64. Most draws are repeated, so
+ * they come from a generator whose state is one register (wyrand, by Wang Yi). */
+static inline uint64_t position_draw(uint64_t *state, uint64_t bound)
+{
+    *state += UINT64_C(0xA0761D6478BD642F);
+    unsigned __int128 mix = (unsigned __int128)*state * (*state ^ UINT64_C(0xE7037ED1A0B428DB));
+    uint64_t random = (uint64_t)(mix >> 64) ^ (uint64_t)mix;
+    return (uint64_t)((unsigned __int128)random * bound >> 64);
+}
+
 static inline void draws_fill(const struct dict *d, struct rng *rng, struct draw *draws,
                               unsigned count)
 {
     CHECK(d->count > 0);
+    uint64_t state = rng_next(rng), bound = (uint64_t)d->slots * BUCKET_ELEMENTS_MAX;
     for (unsigned found = 0; found < count;) {
-        uint64_t position = rng_below(rng, (uint64_t)d->slots * BUCKET_ELEMENTS_MAX);
+        uint64_t position = position_draw(&state, bound);
         dict_bucket b = bucket_in(*slot_at(d, (uint32_t)(position / BUCKET_ELEMENTS_MAX)));
         draws[found] = (struct draw){position, b};
         found += position % BUCKET_ELEMENTS_MAX < bucket_count(b);
