@@ -278,6 +278,30 @@ static enum resp_result parse_bulk_header(struct sink *s, const struct resp_limi
     return RESP_COMMAND;
 }
 
+/* Adds complete arguments with short headers while the table has room. Its state stays in
+ * registers, which matters for commands with thousands of arguments. */
+static void table_fill(struct sink *s)
+{
+    struct resp_parser *p = s->p;
+    const uint8_t *at = s->data.data + p->scanned, *end = s->data.data + s->data.len;
+    struct slice *args = p->table + p->argc;
+    uint32_t room = p->table_size - p->argc, count = 0;
+    if (room > p->args_left)
+        room = p->args_left;
+    for (; count < room; count++) {
+        uint32_t len;
+        size_t used = short_header(at, (size_t)(end - at), '$', &len);
+        if (used == 0 || used + len + 2 > (size_t)(end - at) ||
+            short_load16(at + used + len) != SHORT_CRLF)
+            break;
+        args[count] = slice_from(at + used, len);
+        at += used + len + 2;
+    }
+    p->argc += count;
+    p->args_left -= count;
+    p->scanned = (size_t)(at - s->data.data);
+}
+
 static enum resp_result parse_bulks(struct sink *s, const struct resp_limits *limits)
 {
     struct resp_parser *p = s->p;
@@ -306,6 +330,8 @@ static enum resp_result parse_bulks(struct sink *s, const struct resp_limits *li
         p->scanned += len + 2;
         p->bulk_left = -1;
         p->args_left--;
+        if (p->table)
+            table_fill(s);
     }
     return sink_finish(s);
 }
