@@ -248,10 +248,13 @@ static void get_all(struct call *c, unsigned what)
     struct hash_item item;
     hash_iter_init_seen(&it, s.hash, s.now_ms, &pace);
     while (hash_iter_next(&it, &item)) {
+        struct reply_bulks bulks;
+        reply_bulks_begin(&bulks, c->reply);
         if (what & GET_FIELDS)
-            reply_bulk(c->reply, item.field);
+            reply_bulks_add(&bulks, item.field);
         if (what & GET_VALUES)
-            reply_bulk(c->reply, item.value);
+            reply_bulks_add(&bulks, item.value);
+        reply_bulks_end(&bulks);
         if (!call_pace(c, work_cost(item.field.len + item.value.len)))
             break;
     }

@@ -414,22 +414,60 @@ static bool in_any_other(const struct sources *s, struct probe *p, struct slice 
     return false;
 }
 
-/* Adds the members of the first set that no other has. False: no memory. */
+/* Starts a walk of the members of the first set that no other has. */
+static void unmatched_init(struct call *c, struct probe *p, struct sources *s)
+{
+    /* A large set is the most likely to have a member. */
+    others_sort(c, s, &(struct call_order){compare_descending, NULL});
+    probe_init(p, s->set[0], s->set + 1, s->count - 1);
+}
+
+static inline bool unmatched_next(struct call *c, struct probe *p, const struct sources *s,
+                                  struct slice *member)
+{
+    while (probe_next(p, member)) {
+        call_pace(c, s->count);
+        if (!in_any_other(s, p, *member))
+            return true;
+    }
+    return false;
+}
+
+/* False: no memory. */
 static bool add_unmatched(struct call *c, struct set *result, struct sources *s)
 {
     struct set_builder b;
     struct probe p;
     struct slice member;
-    /* A large set is the most likely to have a member. */
-    others_sort(c, s, &(struct call_order){compare_descending, NULL});
     set_builder_init(&b, result, call_type_limits(c));
-    probe_init(&p, s->set[0], s->set + 1, s->count - 1);
-    while (probe_next(&p, &member)) {
-        if (!in_any_other(s, &p, member) && !set_builder_add(&b, member))
+    unmatched_init(c, &p, s);
+    while (unmatched_next(c, &p, s, &member)) {
+        if (!set_builder_add(&b, member))
             return false;
-        call_pace(c, s->count);
     }
     return set_builder_flush(&b);
+}
+
+/* Replies without building a set. Returns false, with no reply, if that set would start as an
+ * intset and so give the members another order. */
+static bool reply_unmatched(struct call *c, struct sources *s)
+{
+    struct probe p;
+    struct slice member;
+    struct reply_deferred members;
+    uint64_t count = 0;
+    int64_t number;
+    unmatched_init(c, &p, s);
+    bool more = unmatched_next(c, &p, s, &member);
+    if (more && set_encoding(s->set[0]) != ENC_INTSET && parse_i64(member, &number))
+        return false;
+    reply_defer_begin(c->reply, &members);
+    for (; more; more = unmatched_next(c, &p, s, &member), count++) {
+        reply_bulk(c->reply, member);
+        call_pace(c, work_cost(member.len));
+    }
+    reply_defer_end(c->reply, &members, '~', count);
+    return true;
 }
 
 /* Adds the first set, then removes the members of the others. False: no memory. */
@@ -497,6 +535,13 @@ static uint64_t difference_steps(const struct sources *s)
     return lookups < members ? lookups : members;
 }
 
+static void reply_difference(struct call *c, struct sources *s)
+{
+    bool replied = s->set[0] && looking_up_is_cheaper(s) && reply_unmatched(c, s);
+    if (!replied)
+        reply_result(c, difference_of(c, s));
+}
+
 void cmd_sdiff(struct call *c)
 {
     struct sources s;
@@ -504,7 +549,7 @@ void cmd_sdiff(struct call *c)
         return;
     difference_prune(&s);
     if (!call_is_long(c, difference_steps(&s)))
-        reply_result(c, difference_of(c, &s));
+        reply_difference(c, &s);
     sources_free(&s);
 }
 

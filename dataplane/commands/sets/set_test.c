@@ -74,6 +74,10 @@ static void sets_are_combined(void **state)
     SAYS("sdiff a b a", "*0\r\n");
     SAYS("sadd c 0 2 4 6 8", ":5\r\n");
     SAYS("sdiff a b none c", "*1\r\n" ONE("1"));
+    SAYS("sadd mixed x 9 7 y", ":4\r\n");
+    SAYS("sadd texts x y", ":2\r\n");
+    SAYS("sdiff mixed a", "*4\r\n" ONE("x") ONE("9") ONE("7") ONE("y"));
+    SAYS("sdiff mixed texts", "*2\r\n" ONE("7") ONE("9")); /* as an intset */
     SAYS("sinter c a b", "*1\r\n" ONE("4"));
     SAYS("sintercard 2 a b", ":2\r\n");
     SAYS("sintercard 2 a b limit 1", ":1\r\n");
