@@ -31,7 +31,8 @@
 #define MAIL_BURST 256
 #define EVENT_BURST 64
 #define STOPPING_TICK_US 5000
-#define SETTLING_TICK_US 1000
+#define SETTLING_POLL_MIN_US 10
+#define SETTLING_POLL_MAX_US 1000
 
 struct control {
     struct control_server server; /* first: what mail to the control thread is run with */
@@ -395,11 +396,20 @@ static bool control_is_over(struct control *c, uint64_t now_us)
     return now_us >= c->stop_until_us || !c->options.stopped || c->options.stopped(c->options.arg);
 }
 
+/* Busy lcores end a grace period within microseconds, but a stalled one must not keep this thread
+ * spinning. So the interval grows with the time already spent. */
+static uint64_t settling_poll_us(uint64_t waited_us)
+{
+    if (waited_us < SETTLING_POLL_MIN_US)
+        return SETTLING_POLL_MIN_US;
+    return waited_us < SETTLING_POLL_MAX_US ? waited_us : SETTLING_POLL_MAX_US;
+}
+
 /* How long nothing has to be done but for mail. */
 static uint64_t control_rest_us(const struct control *c, uint64_t now_us)
 {
     if (c->settles)
-        return SETTLING_TICK_US;
+        return settling_poll_us(now_us - c->server.settling_since_us);
     if (c->stop_until_us > 0 || c->end_soon)
         return STOPPING_TICK_US;
     uint64_t due_us = c->tick_due_us;
@@ -454,7 +464,7 @@ void control_run(struct control *c)
             cluster_shell_round(c->server.cluster, now_us);
         if (c->server.replication != NULL && !c->server.ending)
             repl_shell_round(c->server.replication, now_us);
-        c->settles = !c->server.ending && control_server_round(&c->server);
+        c->settles = !c->server.ending && control_server_round(&c->server, now_us);
         c->end_soon = !c->server.ending && control_end_round(&c->server, now_us);
         if (c->http != NULL)
             c->http_due_us = http_server_round(c->http, now_us);

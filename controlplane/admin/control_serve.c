@@ -217,7 +217,7 @@ static void settling_begin(struct control_server *server)
     server->settles = server->settling ? qsbr_grace_begin() : NULL;
 }
 
-bool control_server_round(struct control_server *server)
+bool control_server_round(struct control_server *server, uint64_t now_us)
 {
     if (server->settles && !qsbr_grace_passed(server->settles))
         return true;
@@ -226,6 +226,7 @@ bool control_server_round(struct control_server *server)
     if (settled && server->settled != NULL)
         server->settled(server->end.arg);
     settling_begin(server);
+    server->settling_since_us = now_us;
     return server->settles != NULL;
 }
 

@@ -41,11 +41,12 @@ struct control_server {
      * that came during it, for the next one. */
     struct admin_request *settling, *to_settle, **to_settle_end;
     struct qsbr_grace *settles; /* NULL: none */
+    uint64_t settling_since_us;
 };
 
 void control_server_init(struct control_server *server, struct control *control,
                          const char *config_path);
 /* Each round of the control thread, after its mail; true: the next one is to come soon. */
-bool control_server_round(struct control_server *server);
+bool control_server_round(struct control_server *server, uint64_t now_us);
 /* Waits for the helper. */
 void control_server_fini(struct control_server *server);
