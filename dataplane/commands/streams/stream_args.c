@@ -11,44 +11,43 @@
 #define ID_TEXT_MAX 127
 
 /* As Redis: a strict integer that is not negative, else whatever strtoull() reads to the end. */
-static bool number_parse(const char *text, uint64_t *out)
+static bool number_parse(struct slice text, uint64_t *out)
 {
+    char room[ID_TEXT_MAX + 1], *end;
     int64_t number;
-    char *end;
-    if (parse_i64(slice_str(text), &number)) {
+    if (parse_i64(text, &number)) {
         *out = (uint64_t)number;
         return number >= 0;
     }
+    memcpy(room, text.data, text.len);
+    room[text.len] = '\0';
     errno = 0;
-    unsigned long long value = strtoull(text, &end, 10);
-    *out = value;
-    return errno != EINVAL && errno != ERANGE && *text != '\0' && *end == '\0';
+    *out = strtoull(room, &end, 10);
+    return errno != EINVAL && errno != ERANGE && text.len > 0 && *end == '\0';
 }
 
 /* whole NULL: "*" is no sequence number. A zero byte ends the text, as in Redis. */
 static bool id_parse(struct slice text, uint64_t missing_seq, struct xstream_id *id, bool *whole)
 {
-    char room[ID_TEXT_MAX + 1];
     if (text.len > ID_TEXT_MAX)
         return false;
-    memcpy(room, text.data, text.len);
-    room[text.len] = '\0';
-    char *dash = strchr(room, '-');
-    if (dash)
-        *dash = '\0';
+    size_t len = strnlen((const char *)text.data, text.len);
+    const uint8_t *dash = memchr(text.data, '-', len);
+    size_t ms_len = dash ? (size_t)(dash - text.data) : len;
     id->seq = missing_seq;
     if (whole)
         *whole = true;
-    if (!number_parse(room, &id->ms))
+    if (!number_parse(slice_from(text.data, ms_len), &id->ms))
         return false;
     if (!dash)
         return true;
-    if (whole && strcmp(dash + 1, "*") == 0) {
+    struct slice seq = slice_from(dash + 1, len - ms_len - 1);
+    if (whole && slice_equal(seq, slice_str("*"))) {
         *whole = false;
         id->seq = 0;
         return true;
     }
-    return number_parse(dash + 1, &id->seq);
+    return number_parse(seq, &id->seq);
 }
 
 bool stream_id_parse(struct slice text, uint64_t missing_seq, struct xstream_id *id)

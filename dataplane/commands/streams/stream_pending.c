@@ -235,9 +235,8 @@ struct claimer {
 /* The pending entry to be handed over; NULL: there is none, or *result says that memory is short.
  */
 static struct xstream_nack *claim_nack(struct call *c, struct claimer *by, struct xstream_id id,
-                                       enum claimed *result)
+                                       struct xstream_nack *nack, enum claimed *result)
 {
-    struct xstream_nack *nack = xstream_nack_find(by->g, id);
     *result = NOT_CLAIMED;
     if (nack ? !idle_enough(c, nack, by->args->idle_ms) : !by->args->force)
         return NULL;
@@ -251,14 +250,15 @@ static struct xstream_nack *claim_nack(struct call *c, struct claimer *by, struc
     return xstream_nack_assign(by->a->object, by->g, nack, id, by->consumer) ? nack : NULL;
 }
 
-/* Replies with the entry if it is claimed. An entry that is gone is pending no more. */
-static enum claimed claim_one(struct call *c, struct claimer *by, struct xstream_id id)
+/* Replies with the entry if it is claimed. An entry that is gone is pending no more. nack is NULL
+ * if the ID is not pending. */
+static enum claimed claim_one(struct call *c, struct claimer *by, struct xstream_id id,
+                              struct xstream_nack *nack)
 {
     struct xstream_entry e;
     enum claimed result;
     if (!xstream_find(&by->finder, id, &e)) {
-        const struct xstream_nack *gone =
-            repl_is_on(c->worker) ? xstream_nack_find(by->g, id) : NULL;
+        const struct xstream_nack *gone = repl_is_on(c->worker) ? nack : NULL;
         if (gone && !gone->consumer) /* XCLAIM would need a consumer's name */
             by->changed |= stream_acknowledge(c, by->a, by->g, id);
         else if (gone)
@@ -266,7 +266,7 @@ static enum claimed claim_one(struct call *c, struct claimer *by, struct xstream
         by->changed |= xstream_nack_delete(by->a->object, by->g, id);
         return CLAIM_GONE;
     }
-    struct xstream_nack *nack = claim_nack(c, by, id, &result);
+    nack = claim_nack(c, by, id, nack, &result);
     by->changed |= by->consumer != NULL;
     if (!nack)
         return result;
@@ -311,7 +311,7 @@ static uint64_t claim_all(struct call *c, struct claimer *by)
     for (uint32_t i = 5; i < by->args->ids_end && result != CLAIM_NO_MEMORY; i++) {
         struct xstream_id id = XSTREAM_ID_ZERO;
         stream_id_parse(c->argv[i], 0, &id);
-        result = claim_one(c, by, id);
+        result = claim_one(c, by, id, xstream_nack_find(by->g, id));
         count += result == CLAIMED;
         call_pace(c, 4);
     }
@@ -407,7 +407,8 @@ static void autoclaim_walk(struct call *c, struct autoclaim *w, struct claimer *
     struct ordered_pos at = ordered_map_seek(pending, xstream_key(args->start));
     while (at.leaf && attempts-- > 0 && w->claimed + w->gone_count < (uint64_t)args->count) {
         struct xstream_id id = xstream_key_id(ordered_row(at)->key);
-        enum claimed result = gone_reserve(w) ? claim_one(c, by, id) : CLAIM_NO_MEMORY;
+        struct xstream_nack *nack = ordered_row(at)->value;
+        enum claimed result = gone_reserve(w) ? claim_one(c, by, id, nack) : CLAIM_NO_MEMORY;
         if (result == CLAIM_NO_MEMORY)
             break;
         if (result == CLAIM_GONE)

@@ -189,7 +189,8 @@ static bool has_something(struct call *c, const struct read_args *r, const struc
         return true;
     if (from->is_new)
         from->after = xstream_group_find(s, r->group)->last_id;
-    return xstream_id_compare(xstream_last_live(s, &pace), from->after) > 0;
+    return xstream_id_compare(s->last_id, from->after) > 0 &&
+           xstream_id_compare(xstream_last_live(s, &pace), from->after) > 0;
 }
 
 static struct stream_range range_after(const struct read_args *r, struct xstream_id after)

@@ -1,5 +1,6 @@
 #include "stream_reclaim.h"
 #include "blocking.h"
+#include "xstream_undo.h"
 
 static int64_t idle_of(const struct call *c, const struct xstream_nack *nack)
 {
@@ -27,6 +28,7 @@ struct idle_sweep {
     const struct aggregate *a;         /* only to claim */
     struct xstream_consumer *consumer; /* NULL: only count the entries */
     struct xstream_finder finder;
+    bool found_deleted;
 };
 
 /* Returns false when out of memory. */
@@ -61,8 +63,10 @@ static uint64_t idle_visit(void *arg, const struct ordered_row *row)
     bool exists = xstream_find(&w->finder, id, &e);
     w->cost += w->finder.node.lp == previous_node ? STREAM_LOOKUP_COST / 4 : STREAM_LOOKUP_COST;
     bool can_be_added = xstream_id_compare(id, w->finder.stream->last_id) > 0;
-    if (!exists && !can_be_added)
+    if (!exists && !can_be_added) {
+        w->found_deleted = true;
         return RANK_DELETED;
+    }
     bool counts = exists && (!w->consumer || reclaim_one(w, nack, &e));
     if (counts && ++w->count == w->max)
         return ORDERED_SWEEP_STOP;
@@ -77,6 +81,8 @@ static void idle_sweep_run(struct idle_sweep *w, const struct xstream *s)
     w->finder = (struct xstream_finder){.stream = s, .pace = &pace};
     ordered_map_sweep(&w->g->pending, rank_of(latest_ms), idle_visit, w);
     w->finder.pace = NULL;
+    if (w->found_deleted && undo_logs_any())
+        xstream_undo_ranks(s, w->g);
 }
 
 uint64_t stream_reclaim_cost(struct call *c, const struct xstream *s, struct xstream_group *g,

@@ -246,16 +246,26 @@ static bool entry_find(const struct xstream *s, struct xstream_id id, const stru
     return xstream_iter_next(it, e);
 }
 
-bool xstream_find(struct xstream_finder *f, struct xstream_id id, struct xstream_entry *e)
+/* Moves to the start of the only node that can have the ID. Returns false if there is none. */
+static bool finder_seek(struct xstream_finder *f, struct xstream_id id)
 {
     struct ordered_pos at = ordered_map_seek_back(&f->stream->nodes, xstream_key(id));
     if (!at.leaf)
         return false;
+    struct ordered_pos next = ordered_next(at);
     const struct ordered_row *row = ordered_row(at);
-    if (row->value != f->node.lp || xstream_id_compare(id, f->passed) <= 0) {
-        xstream_node_open(&f->node, row->value, xstream_key_id(row->key), f->pace);
-        f->edge = f->node.end;
-    }
+    xstream_node_open(&f->node, row->value, xstream_key_id(row->key), f->pace);
+    f->edge = f->node.end;
+    f->next_node = next.leaf ? xstream_key_id(ordered_row(next)->key) : XSTREAM_ID_MAX;
+    return true;
+}
+
+bool xstream_find(struct xstream_finder *f, struct xstream_id id, struct xstream_entry *e)
+{
+    bool resumes =
+        xstream_id_compare(id, f->passed) > 0 && xstream_id_compare(id, f->next_node) < 0;
+    if (!resumes && !finder_seek(f, id))
+        return false;
     f->passed = id;
     return xstream_node_find(&f->node, &f->edge, id, e, f->pace);
 }

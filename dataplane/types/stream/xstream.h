@@ -140,6 +140,7 @@ struct xstream_finder {
     const struct xstream *stream;
     const struct pace *pace;
     struct xstream_id passed; /* no live entry up to edge has a higher ID */
+    struct xstream_id next_node;
     struct xstream_node node;
     const uint8_t *edge;
 };

@@ -55,7 +55,6 @@ static void group_undo(void *object, const struct undo_step *step, const struct 
     memcpy(&old, step->value.data, sizeof(old));
     old.group->last_id = old.last_id;
     old.group->entries_read = old.entries_read;
-    ordered_map_ranks_forget(&old.group->pending); /* deleted entries return */
     if (old.is_new)
         xstream_group_delete(object, old.group, NULL);
 }
@@ -64,6 +63,18 @@ void xstream_undo_group(const struct xstream *s, const struct xstream_group *g, 
 {
     const struct old_group old = {writable(g), g->last_id, g->entries_read, is_new};
     note(s, &(struct undo_step){.undo = group_undo, .value = slice_from(&old, sizeof(old))});
+}
+
+static void ranks_undo(void *object, const struct undo_step *step, const struct type_limits *limits)
+{
+    struct xstream_group *g;
+    memcpy(&g, step->value.data, sizeof(g));
+    ordered_map_ranks_forget(&g->pending);
+}
+
+void xstream_undo_ranks(const struct xstream *s, const struct xstream_group *g)
+{
+    note(s, &(struct undo_step){.undo = ranks_undo, .value = slice_from(&g, sizeof(g))});
 }
 
 struct old_consumer {

@@ -16,3 +16,5 @@ void xstream_undo_consumer(const struct xstream *s, const struct xstream_group *
 /* nack is the state to return to, or NULL if the entry was not pending. */
 void xstream_undo_nack(const struct xstream *s, const struct xstream_group *g, struct xstream_id id,
                        const struct xstream_nack *nack);
+/* After ranking pending entries of g as deleted, because the rollback may restore the entries. */
+void xstream_undo_ranks(const struct xstream *s, const struct xstream_group *g);
