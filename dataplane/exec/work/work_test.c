@@ -258,8 +258,17 @@ static void test_a_claim_costs_what_it_scans(void **state)
     assert_non_null(strstr(test_replies(a, NULL), "\n10-0"));
     assert_int_equal(pieces(), before);
     run_long(state, "XREADGROUP GROUP g d COUNT 900 CLAIM 10 STREAMS s >", 900);
-    const char *got = run_long(state, "XREADGROUP GROUP g d COUNT 1 CLAIM 10 STREAMS s >", 900);
-    assert_non_null(strstr(got, "\n911-0"));
+    /* The previous claim has found the first 910 entries young, so this one skips them. */
+    before = pieces();
+    TEST_SEND(a, "XREADGROUP GROUP g d COUNT 1 CLAIM 10 STREAMS s >\r\n");
+    assert_non_null(strstr(test_replies(a, NULL), "\n911-0"));
+    assert_int_equal(pieces(), before);
+    /* A group's first claim examines all entries, but for those that its estimate has covered. */
+    TEST_SEND(a, "XGROUP CREATE s h 0\r\nXREADGROUP GROUP h c STREAMS s >\r\n");
+    test_replies(a, NULL);
+    const char *got = run_long(state, "XREADGROUP GROUP h d COUNT 1 CLAIM 10 STREAMS s >",
+                               1000 - WORK_ELEMENTS_MAX);
+    assert_string_equal(got, "*-1\r\n");
 }
 
 /* ---- hashes ---- */
