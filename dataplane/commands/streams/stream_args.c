@@ -437,6 +437,8 @@ uint64_t stream_trim_cost(const struct xstream *s, const struct xstream_trim *tr
 
 uint64_t stream_add_cost(const struct xstream *s)
 {
+    if (!s->coarse)
+        return 0;
     struct ordered_pos at = ordered_map_last(&s->nodes);
-    return s->coarse && at.leaf ? xstream_node_counts(ordered_row(at)->value).fields : 0;
+    return at.leaf ? xstream_node_counts(ordered_row(at)->value).fields : 0;
 }

@@ -365,6 +365,12 @@ static inline bool is_short_text(struct slice value)
     return value.len - 1 < 63 && value.data[0] > '9';
 }
 
+/* Such a value is an integer of one byte. */
+static inline bool is_one_digit(struct slice value)
+{
+    return value.len == 1 && value.data[0] >= '0' && value.data[0] <= '9';
+}
+
 /* Writes an element and returns its end. */
 static inline uint8_t *element_write(uint8_t *p, struct slice value)
 {
@@ -373,6 +379,11 @@ static inline uint8_t *element_write(uint8_t *p, struct slice value)
         p[value.len + 1] = (uint8_t)(value.len + 1);
         bytes_copy(p + 1, value.data, value.len);
         return p + value.len + 2;
+    }
+    if (is_one_digit(value)) {
+        p[0] = (uint8_t)(value.data[0] - '0');
+        p[1] = 1;
+        return p + 2;
     }
     struct encoded e = encode(value);
     encoded_write(&e, p);
@@ -385,7 +396,10 @@ bool listpack_insert_many(uint8_t **lp, const uint8_t *at, const struct slice *v
     size_t bytes = 0;
     for (size_t i = 0; i < count; i++) {
         struct slice value = values[(ptrdiff_t)i * stride];
-        bytes += likely_true(is_short_text(value)) ? value.len + 2 : encode(value).size;
+        if (likely_true(is_short_text(value)))
+            bytes += value.len + 2;
+        else
+            bytes += is_one_digit(value) ? 2 : encode(value).size;
     }
     size_t offset = at ? (size_t)(at - *lp) : listpack_bytes(*lp) - 1;
     uint8_t *place = splice(lp, offset, 0, bytes);

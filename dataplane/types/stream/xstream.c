@@ -348,22 +348,22 @@ static bool node_is_stale(const struct xstream_node *n, struct xstream_id id,
            (xstream_node_last_id(n, &last, pace) && xstream_id_compare(id, last) <= 0);
 }
 
-/* The last node, if it takes the entry; NULL: none. */
-static uint8_t *tail_with_room(struct xstream *s, const struct addition *a, struct xstream_node *n)
+/* The row of the last node, if that takes the entry; otherwise none. */
+static struct ordered_pos tail_with_room(struct xstream *s, const struct addition *a,
+                                         struct xstream_node *n)
 {
-    for (;;) {
-        struct ordered_pos at = ordered_map_last(&s->nodes);
-        if (!at.leaf)
-            return NULL;
+    struct ordered_pos at;
+    while ((at = ordered_map_last(&s->nodes)).leaf) {
         const struct ordered_row *row = ordered_row(at);
         xstream_node_open(n, row->value, xstream_key_id(row->key), a->pace);
         if (!node_is_stale(n, a->id, a->pace))
             break;
         node_remove(s, at);
     }
-    if (!listpack_fits(n->lp, a->packed_bytes) || !node_has_room(n, a->plain_bytes, a->limits))
-        return NULL;
-    return ordered_row(ordered_map_last(&s->nodes))->value;
+    if (at.leaf && listpack_fits(n->lp, a->packed_bytes) &&
+        node_has_room(n, a->plain_bytes, a->limits))
+        return at;
+    return (struct ordered_pos){NULL, 0};
 }
 
 static bool append_new_node(struct xstream *s, const struct addition *a)
@@ -380,15 +380,16 @@ static bool append_new_node(struct xstream *s, const struct addition *a)
     return false;
 }
 
-static bool append_to_tail(struct xstream *s, uint8_t *lp, const struct xstream_node *n,
+static bool append_to_tail(struct xstream *s, struct ordered_pos at, const struct xstream_node *n,
                            const struct addition *a)
 {
+    uint8_t *lp = ordered_row(at)->value;
     size_t before = listpack_bytes(lp);
     if (undo_logs_any())
         append_note(s, lp);
     node_save(s, n->id, lp);
     bool appended = xstream_node_append(&lp, n, a->id, a->pairs, a->pace);
-    node_changed(s, ordered_map_last(&s->nodes), lp, before);
+    node_changed(s, at, lp, before);
     s->length += appended;
     return appended;
 }
@@ -404,8 +405,8 @@ enum xstream_result xstream_append(struct xstream *s, struct xstream_id id,
     addition_measure(&a);
     if (a.packed_bytes > LISTPACK_BYTES_MAX)
         return XSTREAM_TOO_LARGE;
-    uint8_t *lp = tail_with_room(s, &a, &n);
-    if (!(lp ? append_to_tail(s, lp, &n, &a) : append_new_node(s, &a)))
+    struct ordered_pos tail = tail_with_room(s, &a, &n);
+    if (!(tail.leaf ? append_to_tail(s, tail, &n, &a) : append_new_node(s, &a)))
         return XSTREAM_NO_MEMORY;
     s->entries_added += s->entries_added < INT64_MAX; /* no command could set a higher count */
     s->last_id = id;

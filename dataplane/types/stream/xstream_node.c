@@ -159,6 +159,8 @@ struct number_text {
 
 static struct slice number_slice(struct number_text *room, int64_t number)
 {
+    if (number >= 0 && number <= 9)
+        return slice_from(&"0123456789"[number], 1);
     return slice_from(room->text, format_i64(room->text, number));
 }
 
