@@ -191,6 +191,14 @@ static inline bool is_hex_digit(uint8_t c)
     return ((uint8_t)(c - '0') <= 9) | ((uint8_t)((c | 0x20) - 'a') <= 'f' - 'a');
 }
 
+static inline bool are_eight_hex_digits(uint64_t bytes)
+{
+    uint64_t lower = bytes | 0x20 * EACH_BYTE;
+    uint64_t digits = (bytes + (0x80 - '0') * EACH_BYTE) & ~(bytes + (0x7F - '9') * EACH_BYTE);
+    uint64_t letters = (lower + (0x80 - 'a') * EACH_BYTE) & ~(lower + (0x7F - 'f') * EACH_BYTE);
+    return ((digits | letters) & ~bytes & 0x80 * EACH_BYTE) == 0x80 * EACH_BYTE;
+}
+
 /* Appends hexadecimal digits to *bits, and adds the number of bits that do not fit to *dropped. The
  * lowest bit records whether one of those was set, which decides a tie. Returns the digits' end. */
 static const uint8_t *hex_digits_append(const uint8_t *at, const uint8_t *end, int64_t *bits,
@@ -200,7 +208,9 @@ static const uint8_t *hex_digits_append(const uint8_t *at, const uint8_t *end, i
     for (; at < end && value < INT64_C(1) << 58 && is_hex_digit(*at); at++)
         value = value * 16 + (*at & 0xF) + (*at > '9' ? 9 : 0);
     const uint8_t *rest = at;
-    unsigned differences = 0;
+    uint64_t differences = 0;
+    for (; end - at >= 8 && are_eight_hex_digits(bytes_load64(at)); at += 8)
+        differences |= bytes_load64(at) ^ '0' * EACH_BYTE;
     for (; at < end && is_hex_digit(*at); at++)
         differences |= *at ^ '0';
     *bits = value | (differences != 0);

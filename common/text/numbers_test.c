@@ -448,14 +448,16 @@ static void test_digits_against_libc(void **state)
         bool is_hex = i % 2;
         const char *digits = is_hex ? "0123456789abcdefABCDEF" : "0123456789";
         char text[64] = "", *end = stpcpy(stpcpy(text, i % 3 ? "" : "-"), is_hex ? "0x" : "");
-        uint64_t count = 1 + rng_below(&rng, 23), point = rng_below(&rng, count + 1);
-        uint64_t zeros_from = rng_below(&rng, 30), zeros_to = rng_below(&rng, 30);
+        uint64_t count = 1 + rng_below(&rng, is_hex ? 45 : 23), point = rng_below(&rng, count + 1);
+        uint64_t zeros_from = rng_below(&rng, 30), zeros_to = rng_below(&rng, 50);
         for (uint64_t at = 0; at < count; at++) {
             if (at == point)
                 *end++ = '.';
             *end++ =
                 digits[at >= zeros_from && at < zeros_to ? 0 : rng_below(&rng, strlen(digits))];
         }
+        if (i % 7 == 0)
+            text[rng_below(&rng, (uint64_t)(end - text))] = (char)(1 + rng_below(&rng, 255));
         if (is_hex)
             sprintf(end, "p%+d", (int)rng_below(&rng, 2400) - 1200);
         expect_parsed_as_libc(text);
