@@ -112,6 +112,23 @@ static bool hash_copies_times(void *object)
     return true;
 }
 
+/* The TTL and the field need one allocation each. */
+static bool hash_add_timed(void *object)
+{
+    const struct dict_item pair = {slice_str("f"), slice_str("v"), 1000};
+    bool done = hash_store(object, &pair, &limits) != HASH_NO_MEMORY;
+    assert_int_equal(hash_has_times(object), done);
+    return done;
+}
+
+static bool hash_fill_timed(void *object)
+{
+    const struct slice pairs[] = {slice_str("a"), slice_str("1"), slice_str("b"), slice_str("2")};
+    bool done = hash_fill(object, pairs, 2, 1000, &limits);
+    assert_int_equal(hash_time(object, slice_str("b")), done ? 1000 : EXPIRY_NONE);
+    return done;
+}
+
 static bool set_add_number(void *object)
 {
     return set_add(object, slice_str("70000"), &limits) != SET_NO_MEMORY;
@@ -242,6 +259,7 @@ static const struct change changes[] = {
     {OBJ_HASH, 130, hash_update_timed, 0}, {OBJ_HASH, 130, hash_copies_times, 0},
     {OBJ_SET, 128, set_add_text, 1},       {OBJ_SET, 256, set_add_text, 1},
     {OBJ_SET, 130, set_copies, 0},         {OBJ_HASH, 3, hash_update_timed, 0},
+    {OBJ_HASH, 3, hash_add_timed, 1},      {OBJ_HASH, 0, hash_fill_timed, 2},
 };
 
 /* Moves an object into a buffer with less than 8 spare bytes, if an entry could embed it. A list
