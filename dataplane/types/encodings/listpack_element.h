@@ -148,8 +148,8 @@ static inline int64_t integer_read(const uint8_t *p)
     switch (p[0]) {
     case INT16:
         return sign_extend(load_le(p + 1, 2), 16);
-    case INT24:
-        return sign_extend(load_le(p + 1, 3), 24);
+    case INT24: /* a load of three bytes would go through the stack, and stall */
+        return sign_extend(load_le(p + 1, 2) | (uint32_t)p[3] << 16, 24);
     case INT32:
         return sign_extend(load_le(p + 1, 4), 32);
     default:
