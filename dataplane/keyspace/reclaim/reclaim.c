@@ -9,7 +9,6 @@
 
 /* A batch goes at the end of a round: soon, so that what it frees is still in the cache when the
  * next round wants memory; but not for a few items, since all readers look at each grace period. */
-#define BATCH_READY_ITEMS 24
 #define BATCH_READY_BYTES (256u << 10)
 #define BATCH_AGE_MAX_MS 2
 #define TIDY_MS 100
@@ -237,8 +236,9 @@ static void batches_hand_over(struct ks *ks, bool idle)
 {
     struct retire *retire = &ks->p->retire;
     struct retire_batch *open = retire->open;
-    if (open && (idle || open->count >= BATCH_READY_ITEMS || open->bytes >= BATCH_READY_BYTES ||
-                 (uint64_t)(ks->now_ms - open->opened_ms) >= BATCH_AGE_MAX_MS)) /* or set back */
+    if (open &&
+        (idle || recycle_is_worth_grace(ks, open->count) || open->bytes >= BATCH_READY_BYTES ||
+         (uint64_t)(ks->now_ms - open->opened_ms) >= BATCH_AGE_MAX_MS)) /* or set back */
         retire_batch_close(retire);
     for (; retire->fresh; retire->fresh = retire->fresh->next)
         retire->fresh->grace = qsbr_grace_begin();

@@ -38,9 +38,20 @@ static struct recycle_lists *other(const struct recycle *r)
     return r->open == r->lists[0] ? r->lists[1] : r->lists[0];
 }
 
-/* Every grace period costs all readers a cache miss, so small batches wait for more blocks. */
-#define READY_BLOCKS 24
+/* Every grace period costs each lcore a cache miss, and every lcore starts its own. Batches that
+ * grow with the lcores keep that cost per item constant. */
+#define READY_ITEMS_MIN 24
+#define READY_ITEMS_PER_LCORE 12
+#define READY_ITEMS_MAX (RECYCLE_MAX / 2) /* the rest is for those that come while one waits */
 #define READY_MS 2
+
+bool recycle_is_worth_grace(const struct ks *ks, uint32_t items)
+{
+    if (items < READY_ITEMS_MIN)
+        return false;
+    uint32_t lcores = atomic_load_explicit(&ks->shared->lcores, memory_order_relaxed);
+    return items >= READY_ITEMS_PER_LCORE * lcores || items >= READY_ITEMS_MAX;
+}
 
 static bool is_ready(const struct ks *ks, const struct recycle *r)
 {
@@ -48,7 +59,7 @@ static bool is_ready(const struct ks *ks, const struct recycle *r)
     for (uint32_t left = r->used; left != 0; left &= left - 1)
         count += r->open->counts[__builtin_ctz(left)];
     /* The clock may have been set back. */
-    return count >= READY_BLOCKS || (uint64_t)(ks->now_ms - r->begun_ms) >= READY_MS;
+    return recycle_is_worth_grace(ks, count) || (uint64_t)(ks->now_ms - r->begun_ms) >= READY_MS;
 }
 
 static int64_t lists_bytes(const struct recycle_lists *lists, uint32_t used)

@@ -51,6 +51,8 @@ static inline bool recycle_put(struct recycle *r, void *block, unsigned class)
     return true;
 }
 
+/* Returns true if that many retired items justify a grace period of their own. */
+bool recycle_is_worth_grace(const struct ks *ks, uint32_t items);
 /* Frees the waiting blocks if their grace period has passed. */
 void recycle_end(struct ks *ks, struct recycle *r);
 /* Called once per loop iteration. With idle, even a small batch starts a grace period. Returns true
