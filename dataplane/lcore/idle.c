@@ -13,6 +13,7 @@
 #include "poll_policy.h"
 #include "port.h"
 #include "qsbr.h"
+#include "repl_feed.h"
 #include "sleep_policy.h"
 
 struct idle {
@@ -214,6 +215,7 @@ static uint64_t idle_traffic_limit_us(struct idle *i, uint64_t now_us)
 void idle_step(struct idle *i, bool had_work)
 {
     struct lcore *l = i->lcore;
+    repl_feed_space(&l->worker);
     sleep_policy_iterated(&i->sleep, l->worker.now_us);
     if (had_work || l->worker.config->idle == IDLE_BUSY) {
         poll_policy_worked(&i->policy);

@@ -1,6 +1,7 @@
 #include "repl_feed.h"
 #include <stdlib.h>
 #include "bytes_copy.h"
+#include "clock.h"
 #include "hot.h"
 #include "numbers.h"
 #include "repl_pending.h"
@@ -10,6 +11,8 @@
 /* An lcore merges within a loop iteration when it has submitted this much, which is then still in
  * the cache. */
 #define MERGE_BYTES THRESHOLD(BUFFERS, 16 * 1024, 256)
+/* While the log is crowded, only the lcores with every so many sequence numbers merge. */
+#define MERGE_BUNDLES 16
 /* Writers are held back when an lcore's unmerged blocks, or the large records of all lcores, exceed
  * the first limit, or when an lcore's blocks exceed its share of the second. */
 #define BEHIND_BYTES ((size_t)64 << 20)
@@ -60,6 +63,7 @@ hot_noinline static void open_renew(struct repl_feed *f, uint16_t database)
     if (f->open.seq)
         repl_open_submit(f);
     f->last_seq = repl_log_take(f->log);
+    f->merge_due |= f->last_seq % MERGE_BUNDLES == 0;
     repl_bundle_open(&f->blocks, &f->open, f->last_seq, database);
 }
 
@@ -600,15 +604,41 @@ static bool feed_merge(struct worker *w)
 {
     struct repl_feed *f = w->repl;
     struct repl_log *l = f->log;
-    bool more = (f->submitted_bytes > 0 || repl_log_is_unfinished(l)) && repl_log_merge(l);
+    bool has_submitted = f->submitted_bytes > 0;
+    bool more = (has_submitted || repl_log_is_unfinished(l)) && repl_log_merge(l);
     f->submitted_bytes = 0;
-    if (f->blocks.merged < f->last_seq)
+    f->merge_due = false;
+    /* Only full blocks are worth polling the sequencer's line for. */
+    if (f->blocks.merged < f->last_seq && (has_submitted || f->blocks.full))
         repl_blocks_release(&f->blocks, repl_log_merged(l));
     f->behind = f->blocks.full_bytes > BEHIND_BYTES ||
                 f->blocks.full_bytes * w->node->lcore_count > BEHIND_NODE_BYTES ||
                 atomic_load_explicit(&l->allocated_bytes, memory_order_relaxed) > BEHIND_BYTES ||
                 replicas_pace(w->node);
     return more;
+}
+
+static uint64_t now_ns(void)
+{
+    return (uint64_t)((double)clock_tsc() * 1e9 / (double)clock_tsc_hz());
+}
+
+/* Returns true if the lcore leaves the merge to others for now. Its bundles stay pending, so it
+ * merges at the latest after its first iteration that finds the log no longer crowded. */
+static bool merge_is_deferred(struct worker *w)
+{
+    struct repl_feed *f = w->repl;
+    uint64_t bundles = repl_spacing_bundles(&f->spacing, f->last_seq);
+    f->crowded =
+        bundles > 0 && repl_spacing_update(&f->spacing, bundles, w->node->lcore_count, now_ns());
+    return f->crowded && !f->merge_due;
+}
+
+void repl_feed_space_slow(struct repl_feed *f)
+{
+    f->crowded = false;
+    while (repl_spacing_delays(&f->spacing, now_ns()))
+        cpu_relax();
 }
 
 bool repl_feed_run(struct worker *w)
@@ -619,7 +649,7 @@ bool repl_feed_run(struct worker *w)
     repl_burst_end(w);
     if (likely_true(!repl_log_on(l) && !f->submitted_bytes && !repl_log_is_unfinished(l)))
         return false;
-    return feed_merge(w);
+    return !merge_is_deferred(w) && feed_merge(w);
 }
 
 bool repl_feed_holds(struct worker *w)

@@ -26,6 +26,7 @@
 #include "keyspace.h"
 #include "repl_bundle.h"
 #include "repl_log.h"
+#include "repl_spacing.h"
 #include "session.h"
 #include "worker.h"
 
@@ -59,11 +60,14 @@ struct repl_feed {
     bool shares; /* a bundle stays open after a unit */
     bool series; /* repl_series_begin() */
     bool behind;
+    bool merge_due; /* even if the log is crowded */
+    bool crowded;   /* repl_spacing.h, until repl_feed_space() */
     uint16_t series_database;
     uint16_t read_slot;           /* repl_read() has yet to check it … */
     const struct session *reader; /* … if this client continues; only compared */
     uint64_t placed_units;        /* counted by repl_end() */
     size_t submitted_bytes;       /* since the last merge */
+    struct repl_spacing spacing;
     struct repl_unit unit;
     struct repl_part *spare; /* the memory of an earlier unit's record, or NULL */
     size_t spare_size;
@@ -224,6 +228,13 @@ bool repl_feed_run(struct worker *w);
 static inline bool repl_feed_is_pending(const struct worker *w)
 {
     return w->repl->submitted_bytes > 0;
+}
+void repl_feed_space_slow(struct repl_feed *f);
+/* Between iterations: waits for a few microseconds if bundles must be spaced (repl_spacing.h). */
+static inline void repl_feed_space(const struct worker *w)
+{
+    if (likely_false(w->repl->crowded))
+        repl_feed_space_slow(w->repl);
 }
 /* Before a command, with no lock held: merges now and then. True: too much waits for others;
  * commands that add to the log come again in the next round. */

@@ -71,8 +71,10 @@ struct repl_log {
 
     /* Threads that have asked to be the sequencer since there was none. It owns the rest. */
     _Alignas(CACHE_LINE) _Atomic(uint64_t) requests;
-    uint64_t placed;        /* bundles up to this one have their offsets */
-    uint64_t placed_end;    /* of that bundle */
+
+    /* In another line, which a request does not take from the sequencer. */
+    _Alignas(CACHE_LINE) uint64_t placed; /* bundles up to this one have their offsets */
+    uint64_t placed_end;                  /* of that bundle */
     struct repl_part *part; /* the next part of the following bundle; NULL: still in its cell */
     size_t part_done;       /* its bytes that have been placed */
     uint32_t spans_placed, spans_published;

@@ -19,6 +19,8 @@
 #define MERGE_PARTS_MAX 256
 #define MERGE_BYTES_MAX (256 * 1024)
 #define MERGE_TURNS_MAX 4
+#define CELLS_AHEAD (CACHE_LINE / sizeof(struct repl_cell) + 1)
+#define COPY_PREFETCH_BYTES 512 /* the hardware prefetches the rest of a longer part */
 /* repl_log_append() copies up to this many bytes in one step. */
 #define DIRECT_BYTES_MAX (2u << 20)
 
@@ -99,6 +101,19 @@ static struct repl_part *bundle_remove(struct repl_log *l, uint64_t seq)
     return NULL;
 }
 
+/* Cells and parts are in the caches of the lcores that have submitted them. With a backlog, these
+ * prefetches let the sequencer's transfers overlap. The cell is only a hint here. */
+static void bundles_prefetch(const struct repl_log *l, uint64_t seq)
+{
+    const struct repl_part *next =
+        atomic_load_explicit(&repl_cell_of(l, seq + 1)->bundles, memory_order_relaxed);
+    if (!next)
+        return;
+    __builtin_prefetch(next);
+    __builtin_prefetch(next->bytes - 1);
+    cpu_prefetch_to_write(repl_cell_of(l, seq + CELLS_AHEAD));
+}
+
 /* ---- spans ---- */
 
 static bool span_is_available(const struct repl_log *l)
@@ -118,12 +133,23 @@ static struct repl_span *span_add(struct repl_log *l, struct repl_part *to_free)
     return span;
 }
 
+static void copy_prefetch(const struct copy *copy)
+{
+    size_t len = copy->len < COPY_PREFETCH_BYTES ? copy->len : COPY_PREFETCH_BYTES;
+    for (size_t at = 0; at < len; at += CACHE_LINE)
+        __builtin_prefetch(copy->from + at);
+    __builtin_prefetch(copy->from + len - 1);
+}
+
 static void span_copy(struct repl_span *span, struct copy *copies, unsigned count)
 {
     if (count > 0)
         cpu_prefetch_to_write(copies[0].to.block); /* publishing stores its length */
-    for (unsigned i = 0; i < count; i++)
+    for (unsigned i = 0; i < count; i++) {
+        if (i + 1 < count)
+            copy_prefetch(&copies[i + 1]);
         chain_space_fill(&copies[i].to, copies[i].from, copies[i].len);
+    }
     atomic_store_explicit(&span->copied, true, memory_order_release);
 }
 
@@ -276,6 +302,7 @@ static enum placed parts_place(struct repl_log *l, struct merge *m)
             return PLACED_ALL;
         if (m->parts_left == 0 || m->bytes_left == 0 || !span_is_available(l))
             return PLACED_TO_LIMIT;
+        bundles_prefetch(l, l->placed + 1);
         if (!part_place(l, m))
             return PLACED_NO_MEMORY;
     }
