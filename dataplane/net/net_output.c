@@ -34,8 +34,10 @@ static uint16_t burst(struct netif *n)
         uint16_t taken =
             n->queue->tx(n->queue, n->tx + sent, rest < NET_TX_BURST ? rest : NET_TX_BURST);
         sent = (uint16_t)(sent + taken);
-        if (taken > 0)
+        if (taken > 0) {
+            n->stats->tx_bursts++;
             tries = 0;
+        }
     }
     return sent;
 }

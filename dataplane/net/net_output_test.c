@@ -191,12 +191,14 @@ static void a_full_burst_is_sent_at_once(void **state)
     resolve("10.77.0.2", test_mac_peer);
     uint32_t calls = net.port.tx_calls;
     uint64_t frames = net.nif->stats->tx_frames, bytes = net.nif->stats->tx_bytes;
+    uint64_t bursts = net.nif->stats->tx_bursts;
     for (unsigned i = 0; i < NET_TX_BURST + 10; i++)
         netif_output_tcp(net.nif, &path, &src, &dst, segment(TEST_ACK, NULL, 0));
     assert_int_equal(net.port.tx_calls, calls + 1);
     netif_flush(net.nif);
     assert_int_equal(net.port.tx_calls, calls + 2);
     assert_int_equal(net.nif->stats->tx_frames, frames + NET_TX_BURST + 10);
+    assert_int_equal(net.nif->stats->tx_bursts, bursts + 2);
     assert_int_equal(net.nif->stats->tx_bytes, bytes + (NET_TX_BURST + 10) * 54);
 }
 

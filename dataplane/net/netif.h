@@ -105,11 +105,11 @@ struct netif {
     bool marked;             /* as in config.networks: frames leave through trunk_send() */
     struct net_stats *stats;
     struct rte_mbuf *tx[NET_TX_QUEUE_MAX];
-    struct floating floating; /* floating.h */
+    struct floating floating;    /* floating.h */
     struct conflicts *conflicts; /* conflict.h */
     uint64_t mld_v1_until_us;    /* an MLDv1 querier counts as present until then */
-    struct autoconf *autoconf; /* autoconf.h; NULL without DHCP and router advertisements */
-    struct host *host;         /* host.h; NULL unless the interface is shared with the kernel */
+    struct autoconf *autoconf;   /* autoconf.h; NULL without DHCP and router advertisements */
+    struct host *host;           /* host.h; NULL unless the interface is shared with the kernel */
 };
 
 /* Allocates what it needs; NULL with err when it cannot. */
@@ -118,8 +118,8 @@ struct netif *netif_new(struct port_queue *q, const struct netif_config *c, cons
 /* Returns every mbuf that it holds. */
 void netif_free(struct netif *n);
 
-/* Frames of one receive burst, as the port gave them (docs/internals/dataplane-rules.md, 1): those of other
- * lcores go to foreign(). Takes ownership. */
+/* Frames of one receive burst, as the port gave them (docs/internals/dataplane-rules.md, 1): those
+ * of other lcores go to foreign(). Takes ownership. */
 void netif_receive(struct netif *n, struct rte_mbuf **pkts, uint16_t count);
 /* The same for frames that this lcore owns: they have been through flow_owner_of_frame(), so that a
  * hash flagged in the mbuf is ours. */
@@ -195,6 +195,7 @@ uint16_t netif_l4_mtu(const struct netif *n, const struct ip_addr *dst);
     X(rx_bytes)             /* from the Ethernet header on */                                      \
     X(tx_frames)            /* taken by the port */                                                \
     X(tx_bytes)             /* from the Ethernet header on */                                      \
+    X(tx_bursts)            /* calls in which the port took frames */                              \
     X(rx_not_ours)          /* another MAC, group or address */                                    \
     X(rx_runt)              /* no whole Ethernet header */                                         \
     X(rx_vlan)              /* in the wrong VLAN */                                                \

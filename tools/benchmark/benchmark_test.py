@@ -72,6 +72,12 @@ class Limits(unittest.TestCase):
         self.expect("serial stage", stages=[("the AOF writer", 0.97)])
         self.expect("serial stage", backlogs=[("replication", 0.3)])
 
+    def test_small_bursts_do_not_blame_the_lcores(self) -> None:
+        self.expect("lcores", busy=[1, 1], burst_packets=2, burst_requests=32)
+        verdict = name_limit(OVERLOADED._replace(busy=[1, 1], burst_packets=1.5, burst_requests=1.5), 1000)
+        self.assertEqual(verdict.limit, "undetermined")
+        self.assertIn("1.5 packets per TX burst", verdict.evidence)
+
     def test_no_guesses(self) -> None:
         self.expect("undetermined")
         self.expect("undetermined", wire_rate=500)
@@ -91,6 +97,7 @@ class Limits(unittest.TestCase):
         def sample(n: int) -> dict[str, Any]:
             info = {"tsc_hz": 100, "master_repl_offset": n * 73 * 10**7, "net_input_bytes": n * 73 * 10**7,
                     "total_commands_processed": n * 10**7, "slave_repl_offset": n * 365 * 10**6, "master_link_status": "up",
+                    "net_tx_frames": n * 10**6, "net_tx_bursts": n * 250000,
                     "apply_serial_cycles": n * 25, "lcore0": f"commands={n * 9},busy_cycles={n * 50},tx_packets={n}",
                     "lcore1": f"commands={n * 9},busy_cycles={n * 100},tx_packets={n * 3}"}
             return {"time": n, "info": {name: str(value) for name, value in info.items()},
@@ -102,6 +109,7 @@ class Limits(unittest.TestCase):
             trial = make_trial(output, [Interval(sample(1), sample(3))] * 2, Setup("", 2, [], aof=True, replica=True),
                                Link(25000, 1500, on_wire), 16)
             self.assertAlmostEqual(trial.wire_rate / 1e6, millions, 1)
+        self.assertEqual((trial.burst_packets, trial.burst_requests), (4, 40))
         self.assertEqual((trial.busy, trial.sender, trial.preempted), ([0.5, 1], 1, 0.25))
         self.assertEqual([round(share, 2) for _, share in [*trial.stages, *trial.backlogs]], [0.75, 0.25, 0, 0.5])
 

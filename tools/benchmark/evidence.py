@@ -77,10 +77,14 @@ def node_evidence(trial: Trial, setup: Setup, node: Interval, replica: Optional[
         connected = replica.after["info"].get("master_link_status") == "up" and not node.increase("sync_full")
         backlogs.append(("replication", unconsumed(lag) if connected else 1))
     lcores = [f"lcore{index}" for index in range(setup.lcores)]
+    has_port = node.after["info"].get("port_driver") != "kernel"
+    if has_port and (bursts := node.increase("net_tx_bursts")):
+        trial = trial._replace(burst_packets=node.increase("net_tx_frames") / bursts,
+                               burst_requests=node.increase("total_commands_processed") / bursts)
     return trial._replace(busy=[node.busy(name, "busy_cycles") for name in lcores], stages=stages, backlogs=backlogs,
                           commands=[node.increase(name, "commands") for name in lcores],
                           sender=stream_sender(node, lcores) if replica else None,
-                          rss=node.after["info"].get("port_driver") != "kernel",
+                          rss=has_port,
                           server_drops=int(sum(map(node.increase, ("port_rx_missed", "port_rx_no_buffer",
                                                                    "rx_steer_drops", "net_tx_port_drops")))))
 

@@ -5,6 +5,7 @@ from typing import Callable, NamedTuple, Optional, Sequence
 
 SATURATED = 0.9  # the utilisation from which a resource counts as a limit
 UNEVEN = 1.15  # the busiest lcore's load, relative to the mean
+SMALL_BURST = 4  # requests; a saturated lcore has a queue, and so answers more in each TX burst
 BACKLOG_TOLERATED = 0.05  # a trial is too short for a growing backlog to delay the clients
 HEADER_BYTES = 52  # IPv4 and TCP with timestamps
 FRAMING_BYTES = 38  # Ethernet header, FCS, preamble and interframe gap
@@ -28,6 +29,8 @@ class Trial(NamedTuple):
     preempted: float = 0  # the largest share of the time for which a server thread waited for a CPU
     busy: Sequence[float] = ()  # for each lcore or shard
     commands: Sequence[float] = ()  # likewise
+    burst_packets: float = 0  # the mean of the server's TX bursts; 0 if it has no DPDK port
+    burst_requests: float = 0  # the requests that it answered in one
     rss: bool = False  # a flow hash assigns connections to lcores
     sender: Optional[int] = None  # the lcore of the replica's connection
     stages: Sequence[tuple[str, float]] = ()  # the utilisation of each serial stage
@@ -87,6 +90,17 @@ def search(run: Callable[[int], Trial], peak: float, p99_us: float, steps: int) 
     return Outcome(best, beyond)
 
 
+def lcores_limit(trial: Trial) -> Verdict:
+    """Judges a server whose cores were all busy. Each TX burst rings a doorbell, so small ones can exhaust PCIe first."""
+    text = f"the server's cores were {mean(trial.busy):.0%} busy"
+    if not trial.burst_packets:
+        return Verdict(LCORES, text)
+    text += f", with {trial.burst_packets:.1f} packets per TX burst"
+    if trial.burst_requests < SMALL_BURST:
+        return Verdict(UNDETERMINED, text + "; larger batches would have fitted, so the port or PCIe may be the limit")
+    return Verdict(LCORES, text)
+
+
 def server_limit(trial: Trial) -> Optional[Verdict]:
     """Returns the saturated part of the server, if there is one."""
     for stage, share in trial.stages:
@@ -96,7 +110,7 @@ def server_limit(trial: Trial) -> Optional[Verdict]:
         return None
     top, average = max(trial.busy), mean(trial.busy)
     if top < UNEVEN * average:
-        return Verdict(LCORES, f"the server's cores were {average:.0%} busy")
+        return lcores_limit(trial)
     index = trial.busy.index(top)
     load = trial.commands[index] / max(mean(trial.commands), 1)
     text = f"one core was {top:.0%} busy (mean {average:.0%}) with {load:.2f} times the mean number of commands"
@@ -134,6 +148,7 @@ def name_limit(trial: Trial, p99_us: float) -> Verdict:
     busiest = max([0.0, *trial.busy, *(share for _, share in trial.stages)])
     return Verdict(UNDETERMINED, f"nothing measured was saturated: server {busiest:.0%}, generator "
                    f"{trial.generator_busy:.0%}, " + (f"link {wire:.0%}" if wire else "link speed unknown") +
+                   (f"; {trial.burst_packets:.1f} packets per TX burst" if trial.burst_packets else "") +
                    (f"; a server thread waited {trial.preempted:.0%} of the time for a CPU" if trial.preempted > 0.1 else "") +
                    (f"; the server's port dropped {trial.server_drops} packets" if trial.server_drops else ""))
 
