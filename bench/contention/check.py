@@ -18,16 +18,23 @@ WORKLOADS: dict[str, list[str]] = {
     "sessions": ["--keys", "4000"], "inserts-lru": CACHE, "inserts-s3fifo": CACHE, "script": ["--keys", "8000"],
     "hot-hget": [], "big-zset": ["--keys", "1000"], "spublish": [],
     # Short iterations on more lcores, for the lines that each iteration accesses, such as those of RCU.
-    "set unpipelined": ["--keys", "8000", "--lcores", "12", "--pipeline", "1", "--requests", "1000"]}
+    "set unpipelined": ["--keys", "8000", "--lcores", "12", "--pipeline", "1", "--requests", "1000"],
+    # Batches of one or two requests, for the lines that each batch accesses, such as those of the log.
+    "set at a rate": ["--keys", "8000", "--lcores", "16", "--requests", "800"]}
+RATES = {"set at a rate": 14}  # million requests per second
 MARGIN, SLACK = 1.3, 0.1
 
 
 def figures(result: model.Run) -> dict[str, float]:
-    return {"hottest": result.hottest, "contended": result.contended}
+    found = {"hottest": result.hottest, "contended": result.contended}
+    if result.waited_ns:
+        found["grace periods per 100 requests"] = 100 * result.grace_periods / result.requests
+        found["log lag in 100 us"] = result.unmerged_ns / result.bundles / 100_000
+    return found
 
 
 def exceeded(result: model.Run, limits: dict[str, float]) -> list[str]:
-    return [f"{name} is {value:.3f} transfers per request, above the limit of {limits[name]}"
+    return [f"{name} is {value:.3f}, above the limit of {limits[name]}"
             for name, value in figures(result).items() if value > limits[name]]
 
 
@@ -35,7 +42,8 @@ def main() -> int:
     binary, *flags = sys.argv[1:]
     if flags not in ([], ["--update"]):
         raise SystemExit(__doc__)
-    results = {name: model.run(binary, name.split()[0], LCORES, SHORT + options) for name, options in WORKLOADS.items()}
+    results = {name: model.run(binary, name.split()[0], LCORES, SHORT + options, RATES.get(name, 0))
+               for name, options in WORKLOADS.items()}
     if flags:
         rows = [f' "{name}": ' + json.dumps({k: round(v * MARGIN + SLACK, 2) for k, v in figures(result).items()})
                 for name, result in results.items()]
