@@ -1,10 +1,11 @@
 #include "repl_spacing.h"
 #include "metrics.h"
+#include "threshold.h"
 
 /* Mean times between two bundles of the node. In the contention model, placing one takes about half
  * of the spacing, and a cache line changes cores at most every 100 ns. */
-#define SPACING_NS 200
-#define CROWDED_NS 1000
+#define SPACING_NS THRESHOLD(BUFFERS, 200, 5000)
+#define CROWDED_NS THRESHOLD(BUFFERS, 1000, 1000000)
 
 bool repl_spacing_update(struct repl_spacing *s, uint64_t bundles, unsigned lcores, uint64_t now_ns)
 {
