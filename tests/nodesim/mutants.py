@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""mutants.py BUILD_DIR: builds nodes that release something before the AOF has it. Each must fail a simulated lab test
-that the real node passes, or one of the default seeds."""
+"""mutants.py BUILD_DIR [TEST]: builds nodes with a defect, such as a reply before the AOF has the write. Each must fail
+a simulated lab test that the real node passes, or one of the seeds. TEST selects the rows of one test."""
 import json
 import os
 import pathlib
@@ -13,6 +13,8 @@ import tempfile
 BUILD = pathlib.Path(sys.argv[1]).resolve()
 RUN = pathlib.Path(__file__).resolve().parents[1] / "run"
 IMAGE = "tests/nodesim/node.so"
+SEEDS = {"seeds": ["--minutes", "4"],
+         "hot": "--seeds 20 --episodes 1 --with hot,replicated,aof,stalls --without all".split()}
 
 # The test, the source file, a text in it, and its replacement.
 MUTANTS = (
@@ -26,6 +28,10 @@ MUTANTS = (
     ("seeds", "repl_merge.c", "(l, part->last_database)", "(l, part->first_database)"),
     ("seeds", "list_block.c", "end_name(from_head), end_name(to_head));", "end_name(from_head), end_name(from_head));"),
     ("seeds", "turn.c", "t->wanted && !t->claim", "false"),
+    ("hot", "slot_lock.c", "        pause_before(i);\n        uint32_t state", "        return false;\n        uint32_t state"),
+    ("hot", "repl_feed.c", "f->open.seq < stamp || ", ""),
+    ("hot", "watch.c", "w->prev->rest_dirty = false;", "w->prev->rest_dirty = w->rest_dirty = true;"),
+    ("hot", "blocking_ready.c", "block_note(arg, key, type, 0);", "if (((struct worker *)arg)->now_us % 8) block_note(arg, key, type, 0);"),
     ("durable power_cuts", "aof_commit.c", "? &a->synced :", "? &a->written :"),
     ("durable power_cuts", "aof_sync.c", "sync_end(a, s->point,", "sync_end(a, (struct aof_point){a->fd_size, a->log.offset},"),
     ("durable overlapping_syncs", "aof_syncer.c", "s->point = point;", "s->point = all->ring[all->first].point = point;"),
@@ -66,11 +72,13 @@ def build(directory, name, text, replacement):
 def main():
     survivors = 0
     for test, *mutant in MUTANTS:
+        if sys.argv[2:] not in ([], [test]):
+            continue
         with tempfile.TemporaryDirectory() as directory:
             build(pathlib.Path(directory), *mutant)
             os.symlink(BUILD / "tests/nodesim/lab.so", directory + "/lab.so")
             program = shutil.copy(BUILD / "tests/nodesim/nodesim", directory)
-            command = [program, "--minutes", "4"] if test == "seeds" else [RUN, *f"nodesim/{test}".split()]
+            command = [program, *SEEDS[test]] if test in SEEDS else [RUN, *f"nodesim/{test}".split()]
             done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                                   env={"SLOTWIRE_SEED": "1", **os.environ, "SLOTWIRE_NODESIM": directory})
         failures = [line for line in done.stdout.splitlines() if line.startswith(("tests.lib.cluster.Failed: ", "FAILED ("))]
