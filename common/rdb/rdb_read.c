@@ -127,6 +127,8 @@ enum rdb_result rdb_read_double_text(struct rdb_reader *r, double *value)
 
 void rdb_string_fini(struct rdb_string *s)
 {
+    if (!s->bytes && s->kind == KIND_NONE)
+        return; /* as after most strings, which are read in the window */
     free(s->bytes);
     *s = (struct rdb_string){0};
 }
