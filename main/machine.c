@@ -385,6 +385,22 @@ static void helpers_confine(struct eal *eal)
     beside_confine(&eal->given_cpus, &eal->spare_cpus, &lcores);
 }
 
+/* On an lcore's CPU, the helper would only add context switches. On another NUMA node, it must not
+ * decide where the pages lie. */
+static bool helpers_can_prefault(const struct eal *eal, uint64_t nodes)
+{
+    bool lcores_are_pinned = eal->lcore[0].cpu >= 0;
+    if (!lcores_are_pinned)
+        return CPU_COUNT(&eal->spare_cpus) > eal->lcore_count;
+    for (int i = 0; i < eal->lcore_count; i++)
+        if (CPU_ISSET(eal->lcore[i].cpu, &eal->spare_cpus))
+            return false;
+    for (int cpu = 0; numa_policy_follows_first_touch() && cpu < CPU_SETSIZE; cpu++)
+        if (CPU_ISSET(cpu, &eal->spare_cpus) && !(nodes >> eal_node_of_cpu(cpu) & 1))
+            return false;
+    return true;
+}
+
 static bool monitor_begin(struct machine *m, char err[MACHINE_ERROR_SIZE])
 {
     m->monitor = port_monitor_new(&(struct port_monitor_options){
@@ -441,6 +457,7 @@ bool machine_build(struct machine *m, struct mailbox *control, char err[MACHINE_
         users_warn_open(c);
     numa.lcore_nodes = lcore_nodes(&m->eal);
     numa_policy_set(numa_policy_choose(&numa));
+    m->helpers_can_prefault = helpers_can_prefault(&m->eal, numa.lcore_nodes);
     m->keyspace = keyspace_new_configured(object_ops, c);
     if (m->keyspace == NULL) {
         snprintf(err, MACHINE_ERROR_SIZE, "cannot create the keyspace: out of memory");
@@ -525,15 +542,6 @@ void machine_destroy(struct machine *m)
     eal_stop(&m->eal);
 }
 
-static bool helpers_have_own_cpu(const struct eal *eal)
-{
-    bool lcores_are_pinned = eal->lcore[0].cpu >= 0;
-    if (lcores_are_pinned) /* without a spare CPU, the helpers use those of all lcores */
-        return !CPU_ISSET(eal->lcore[0].cpu, &eal->spare_cpus);
-    return CPU_COUNT(&eal->spare_cpus) > eal->lcore_count;
-}
-
-/* On an lcore's CPU, the helper would only add context switches. */
 static bool may_prefault(const struct machine *m)
 {
     struct allocator_stats heap;
@@ -545,7 +553,7 @@ static bool may_prefault(const struct machine *m)
         .resident = heap.process_resident,
         .resident_max = resources_memory_bytes(),
     };
-    return helpers_have_own_cpu(&m->eal) && prefault_suits(&node);
+    return m->helpers_can_prefault && prefault_suits(&node);
 }
 
 static void memory_watch(struct machine *m, uint64_t now_us)

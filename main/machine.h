@@ -34,6 +34,7 @@ struct machine {
     uint16_t bus_port;
     struct lcore *lcores[LCORES_MAX];
     unsigned lcore_count;
+    bool helpers_can_prefault;      /* their CPUs suit it (prefault.h) */
     bool heart_stopped[LCORES_MAX]; /* told already */
     struct machine_sample sample;
     struct machine_bond bond;

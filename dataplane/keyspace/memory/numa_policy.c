@@ -69,6 +69,11 @@ void numa_policy_apply(void *start, size_t bytes)
     (void)bind_range(start, bytes); /* the memory is usable anyway */
 }
 
+bool numa_policy_follows_first_touch(void)
+{
+    return current.mode == NUMA_INHERITED || current.mode == NUMA_REFUSED;
+}
+
 const char *numa_policy_describe(char text[NUMA_POLICY_TEXT_SIZE])
 {
     static const char *const modes[] = {

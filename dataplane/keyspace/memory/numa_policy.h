@@ -42,5 +42,7 @@ struct numa_facts numa_policy_probe(void);
 void numa_policy_set(struct numa_policy policy);
 /* Applies the policy to a page-aligned mapping that has not been touched. Any thread. */
 void numa_policy_apply(void *start, size_t bytes);
+/* Returns true if a page may lie on the NUMA node of the thread that first touches it. */
+bool numa_policy_follows_first_touch(void);
 /* Describes the policy in force, for the startup report. Returns text. */
 const char *numa_policy_describe(char text[NUMA_POLICY_TEXT_SIZE]);

@@ -55,6 +55,7 @@ static void test_the_keyspace_follows_the_policy(void **state)
     char text[NUMA_POLICY_TEXT_SIZE];
     numa_policy_set((struct numa_policy){.mode = NUMA_INTERLEAVED, .nodes = some_node()});
     assert_non_null(strstr(numa_policy_describe(text), "interleaved over NUMA nodes "));
+    assert_false(numa_policy_follows_first_touch());
     struct keyspace *k = keyspace_new(no_types, 1);
     assert_non_null(k);
     assert_int_equal(mode_at(k->reads), MPOL_INTERLEAVE);
@@ -123,6 +124,7 @@ static void test_a_refusal_is_reported(void **state)
         skip();
     assert_int_equal(probed.mode, NUMA_REFUSED);
     assert_non_null(strstr(numa_policy_describe(text), "can be set: Operation not permitted"));
+    assert_true(numa_policy_follows_first_touch());
 }
 
 int main(void)
