@@ -122,6 +122,19 @@ static inline bool entry_is_plain(const struct entry *e)
     return !(entry_head(e) & HEAD_NOT_PLAIN) && e->rest[0] < 128;
 }
 
+/* As bytes_equal(), and also without a call for 4 to 7 bytes. */
+static hot_inline bool entry_name_equal(const uint8_t *stored, struct slice name)
+{
+    uint32_t words[4];
+    if (likely_true(name.len >= 8 && name.len <= 16) || name.len < 4 || name.len > 16)
+        return bytes_equal(stored, name.data, name.len);
+    memcpy(&words[0], stored, 4);
+    memcpy(&words[1], name.data, 4);
+    memcpy(&words[2], stored + name.len - 4, 4);
+    memcpy(&words[3], name.data + name.len - 4, 4);
+    return words[0] == words[1] && words[2] == words[3];
+}
+
 /* It is the entry of that key; its value. */
 static inline bool entry_plain_has_key(const struct entry *e, struct slice name,
                                        struct slice *value)
@@ -131,7 +144,7 @@ static inline bool entry_plain_has_key(const struct entry *e, struct slice name,
     if (likely_false(value_len >= 128))
         value_len = (value_len & 127) | (uint32_t)*at++ << 7;
     *value = slice_from(at + key_len, value_len);
-    return key_len == name.len && bytes_equal(at, name.data, name.len);
+    return key_len == name.len && entry_name_equal(at, name);
 }
 
 static inline __attribute__((always_inline)) bool entry_has_key(const struct entry *e,
@@ -141,7 +154,7 @@ static inline __attribute__((always_inline)) bool entry_has_key(const struct ent
     if (likely_true(entry_is_plain(e)))
         return entry_plain_has_key(e, name, &value);
     struct entry_parts parts = entry_split(e);
-    return parts.key_len == name.len && bytes_equal(parts.key, name.data, name.len);
+    return parts.key_len == name.len && entry_name_equal(parts.key, name);
 }
 
 static inline bool entry_has_expiry(const struct entry *e)

@@ -35,6 +35,25 @@ static void test_layout_at_length_borders(void **state)
             }
 }
 
+static void test_every_byte_of_a_key_is_compared(void **state)
+{
+    uint8_t name[40];
+    for (size_t len = 0; len < sizeof(name); len++) {
+        for (int has_ttl = 0; has_ttl < 2; has_ttl++) {
+            struct entry *e = inline_entry(len, 8, has_ttl ? 5 : EXPIRY_NONE);
+            memcpy(name, entry_key(e).data, len + 1);
+            assert_true(entry_has_key(e, slice_from(name, len)));
+            assert_false(entry_has_key(e, slice_from(name, len + 1)));
+            for (size_t i = 0; i < len; i++) {
+                name[i] ^= 1;
+                assert_false(entry_has_key(e, slice_from(name, len)));
+                name[i] ^= 1;
+            }
+            entry_free(e);
+        }
+    }
+}
+
 static void test_small_entry_is_48_bytes(void **state)
 {
     struct entry *e = inline_entry(10, 32, EXPIRY_NONE);
@@ -145,6 +164,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_layout_at_length_borders),
+        cmocka_unit_test(test_every_byte_of_a_key_is_compared),
         cmocka_unit_test(test_small_entry_is_48_bytes),
         cmocka_unit_test(test_object_entry),
         cmocka_unit_test(test_big_entry),
