@@ -22,6 +22,7 @@ struct command_hint {
      * belongs to the lcore and is overwritten by its next command_prefetch(). */
     const struct ks_lookup *several;
     uint32_t several_count;
+    bool repeats_key; /* its one key is that of the previous command; not valid for a GET */
 };
 
 static inline bool command_hint_has_key(const struct command_hint *hint)

@@ -94,6 +94,7 @@ static inline void hint_fill(struct command_hint *hint, struct name_cache *befor
     hint->database = hint->session->database;
     hint->first.use = LOOKUP_NONE;
     hint->several_count = 0;
+    hint->repeats_key = false;
     hint->is_get = false;
     hint->command = cmd;
     if (likely_false(!cmd))
@@ -127,6 +128,7 @@ static inline void hint_repeat(struct command_hint *hint, const struct command_h
     hint->is_get = false;
     hint->first.use = before->first.use;
     hint->several_count = 0;
+    hint->repeats_key = false;
 }
 
 /* Returns true if the command, with this many arguments, always has argv[1] as its only key. */
@@ -162,7 +164,7 @@ static hot_noinline void objects_prefetch(struct command_hint *first, uint32_t c
 {
     for (uint32_t i = 0; i < count; i++) {
         const struct command_hint *hint = hint_at(first, i, stride);
-        if (!may_have_objects(hint))
+        if (!may_have_objects(hint) || hint->repeats_key)
             continue;
         if (hint->first.seen)
             prefetch(hint->first.seen);
@@ -210,6 +212,7 @@ static hot_noinline uint64_t repeats_hide(struct command_hint *first, uint32_t c
         struct command_hint *hint = hint_at(first, i, stride);
         if (lookup_is_same(original, hint)) {
             hint->first.use = LOOKUP_NONE;
+            hint->repeats_key = true;
             repeats |= UINT64_C(1) << i;
             misses = 0;
         } else {

@@ -28,8 +28,10 @@ static inline void command_prefetch_again(const struct ks *ks, const struct comm
     ks_prefetch_again(ks, &hint->first);
     if (!hint->first.seen)
         return;
-    if (hint->command->acl & ACL_AGGREGATES)
-        ks_prefetch_object(hint->first.seen);
-    else if (hint->argc > 2 && hint->argv[2].len >= COMMAND_PREFETCH_LONG_BYTES)
+    if (hint->command->acl & ACL_AGGREGATES) {
+        if (!hint->repeats_key)
+            ks_prefetch_object(hint->first.seen);
+    } else if (hint->argc > 2 && hint->argv[2].len >= COMMAND_PREFETCH_LONG_BYTES) {
         ks_prefetch_value(hint->first.seen);
+    }
 }
