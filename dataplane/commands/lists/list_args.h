@@ -64,6 +64,8 @@ static inline uint64_t list_distance(const struct quicklist *q, int64_t index)
     uint64_t from_head = index < 0 ? count - (uint64_t)-index : (uint64_t)index;
     if (from_head >= count)
         return 0; /* it is not there */
+    if (q->node_count == 1)
+        return 0; /* saves the division */
     uint64_t elements = from_head < count / 2 ? from_head : count - from_head;
     return (uint64_t)((unsigned __int128)elements * q->node_count / count) / 2;
 }

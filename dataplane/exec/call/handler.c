@@ -186,8 +186,10 @@ bool call_get_all(struct call *c, struct call_entries *found, unsigned flags)
     }
     if (likely_true(!c->held)) {
         const struct exec_worker *exec = c->worker->exec;
-        if (exec->prefetched_call != c || exec->lookups_changes != ks_own_changes(c->ks) ||
-            !ks_get_prefetched(c->ks, exec->prefetched, c->key_count, found->at, flags))
+        if (c->key_count == 1)
+            found->at[0] = ks_get(c->ks, &c->keys[0], flags);
+        else if (exec->prefetched_call != c || exec->lookups_changes != ks_own_changes(c->ks) ||
+                 !ks_get_prefetched(c->ks, exec->prefetched, c->key_count, found->at, flags))
             ks_get_many(c->ks, c->keys, c->key_count, found->at, flags);
         if (likely_true(!call_met_claim(c)))
             return true;

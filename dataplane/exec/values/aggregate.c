@@ -167,26 +167,6 @@ void call_object_free(struct call *c, enum obj_type type, void *object)
         call_pace(c, WORK_SLICE);
 }
 
-enum { BULK_SHORT_BYTES = 1000, BULK_FRAME_BYTES = sizeof("$999\r\n\r\n") - 1 };
-
-/* Writes a bulk string of less than BULK_SHORT_BYTES. Returns its end. */
-static inline uint8_t *bulk_write(uint8_t *to, struct slice text)
-{
-    size_t low = text.len;
-    *to++ = '$';
-    if (likely_false(low >= 100)) {
-        *to++ = (uint8_t)('0' + low / 100);
-        low %= 100;
-    }
-    size_t one_digit = text.len < 10;
-    memcpy(to, reply_two_digits + 2 * low + one_digit, 2);
-    to += 2 - one_digit;
-    memcpy(to, "\r\n", 2);
-    bytes_copy(to + 2, text.data, text.len);
-    memcpy(to + 2 + text.len, "\r\n", 2);
-    return to + text.len + 4;
-}
-
 #define REPLY_RUN_ELEMENTS WORK_LIMIT(16, 1) /* between two yield points */
 
 uint64_t reply_listpack(struct call *c, const uint8_t *p, uint64_t most)
@@ -202,9 +182,8 @@ uint64_t reply_listpack(struct call *c, const uint8_t *p, uint64_t most)
         reply_bulks_begin(&bulks, c->reply);
         for (; count < run && !listpack_is_end(p); count++) {
             struct slice text = listpack_take(&p, number);
-            if (likely_true(text.len < BULK_SHORT_BYTES &&
-                            text.len + BULK_FRAME_BYTES <= (size_t)(bulks.room_end - bulks.at))) {
-                bulks.at = bulk_write(bulks.at, text);
+            if (likely_true(reply_bulks_fit(&bulks, text.len))) {
+                bulks.at = reply_bulk_write(bulks.at, text);
                 continue;
             }
             reply_bulks_end(&bulks);
