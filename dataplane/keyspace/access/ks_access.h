@@ -11,10 +11,13 @@ static inline struct entry *section_lookup(struct ks *ks, const struct key *key,
                                            struct place *place)
 {
     struct ks_private *p = ks->p;
-    struct entry *e = index_find(section_root(ks, key->slot), key->hash, key->name, place);
+    /* Stays in registers. Copying *place just after its narrow stores would stall the load. */
+    struct place at = {0};
+    struct entry *e = index_find(section_root(ks, key->slot), key->hash, key->name, &at);
     int64_t changes = atomic_load_explicit(&p->share->changes, memory_order_relaxed);
+    *place = at;
     if (e)
-        p->found = (struct found){e, *place, changes, key->name.data, key->hash, key->slot};
+        p->found = (struct found){e, at, changes, key->name.data, key->hash, key->slot};
     return e;
 }
 
