@@ -32,7 +32,7 @@ static void discard_all(struct call *c, struct entry **e, uint32_t count)
 static bool mset_prepare(struct call *c, struct mset_request *q)
 {
     for (uint32_t i = 0; i < c->key_count; i++) {
-        if (c->held) /* in time slices, EXEC or a script, it may have had no burst prefetch */
+        if (call_is_time_sliced(c) || call_is_nested(c)) /* these have no burst prefetch */
             ks_prefetch_bucket(c->ks, &c->keys[i]);
         q->e[i] = string_entry(c, &c->keys[i], mset_value(q, i), q->expiry_ms);
         if (!q->e[i]) {
