@@ -628,8 +628,7 @@ static bool poll_is_due(const struct local_streams *set)
     uint64_t now_us = set->worker->now_us, since_us = now_us - set->polled_us;
     if (!list_is_empty(&set->read_next) || set->sweep_events > 0)
         return true;
-    uint64_t max_us = set->port_is_busy ? LOCAL_POLL_BUSY_US : LOCAL_POLL_MAX_US;
-    return since_us >= max_us ||
+    return since_us >= LOCAL_POLL_MAX_US ||
            (!set->sleep_follows && since_us >= (now_us - set->active_us) / POLL_BACKOFF);
 }
 

@@ -4,7 +4,7 @@
  * Owner: the lcore that received the socket (common/mail/local_mail.h) or opened it. The sockets
  * are in the epoll set on which the lcore sleeps, edge-triggered. An lcore without sockets makes no
  * system call here. With sockets, it polls the set less often the longer they have been silent, and
- * at least every LOCAL_POLL_MAX_US, or every LOCAL_POLL_BUSY_US while its port keeps it busy.
+ * at least every LOCAL_POLL_MAX_US.
  *
  * Bounds: a stream holds the result of one read, and is read again only when its user has consumed
  * that. Bytes that the kernel does not accept stay in stream->out, where the output limits count
@@ -28,7 +28,6 @@
 #define LOCAL_CALLS_MAX 16
 #define LOCAL_BYTES_MAX 262144
 #define LOCAL_POLL_MAX_US 64
-#define LOCAL_POLL_BUSY_US 256 /* a poll takes about 1 µs from the port's clients */
 #define LOCAL_LINGER_US 5000000
 
 /* The head of a circular list, or a stream's place in one. Points to itself if empty or unlinked.
@@ -55,7 +54,6 @@ struct local_streams {
     uint64_t sweep_us;     /* start of the current or last sweep */
     uint32_t sweep_events; /* reported by the current sweep; 0: it is complete */
     bool sleep_follows;    /* the lcore is about to wait on the epoll set, which replaces a poll */
-    bool port_is_busy;     /* the port has delivered packets in this loop iteration */
     uint64_t served_us;    /* start of the last sweep whose sockets have all been read */
     /* Consumed buffers, kept until the next tick. jemalloc's thread cache has none of this size. */
     uint8_t *spare[LOCAL_CALLS_MAX];

@@ -366,22 +366,6 @@ static void test_silent_clients_are_polled_rarely(void **state)
     assert_true(local_streams_receive(&f.set));
 }
 
-static void test_a_busy_port_makes_polls_rarer(void **state)
-{
-    struct client *c = client_new();
-    f.set.port_is_busy = true;
-    f.worker.now_us += 1000000;
-    assert_false(local_streams_receive(&f.set));
-    client_send(c, "a");
-    f.worker.now_us += LOCAL_POLL_BUSY_US - 1;
-    assert_false(local_streams_receive(&f.set));
-    f.worker.now_us++;
-    assert_true(local_streams_receive(&f.set));
-    consume(c, 1);
-    client_send(c, "b");
-    assert_true(local_streams_receive(&f.set)); /* an active client does not wait */
-}
-
 static void test_a_sleep_replaces_a_poll(void **state)
 {
     struct client *c = client_new();
@@ -664,7 +648,6 @@ int main(void)
         TEST(test_buffers_are_reused_until_the_next_tick),
         TEST(test_half_close),
         TEST(test_silent_clients_are_polled_rarely),
-        TEST(test_a_busy_port_makes_polls_rarer),
         TEST(test_a_sleep_replaces_a_poll),
         TEST(test_an_iteration_is_bounded_and_fair),
         TEST(test_replies_leave_only_in_the_send_stage),

@@ -416,7 +416,7 @@ bool lcore_round(struct lcore *l)
     uint64_t start = l->stage_tsc = clock_tsc();
     lcore_read_clock(l);
     low_memory_poll(&l->low_memory, &l->worker);
-    bool work = l->local.port_is_busy = lcore_receive(l);
+    bool work = lcore_receive(l);
     lcore_read_wall_clock(l);
     gate_follow(&l->worker);
     work |= mailbox_run(&l->worker.mailbox, &l->worker, MAIL_BURST) > 0;
