@@ -1,5 +1,5 @@
 /* The first fields of Lua 5.1.5's private structures, and inline forms of the API calls that every
- * script run makes many times. Lua still allocates, links and frees every object.
+ * script run makes many times.
  *
  * meson.build requires that version, the last of its series, and links it statically.
  * lua_layout_test.c and string_table_test.c fail if the structures do not match.
@@ -29,6 +29,8 @@ struct layout_table {
     struct layout_value *array;
     struct layout_value
         *first_node; /* of the 2^node_bits outside the array; starts with its value */
+    void *free_node, *next_gray;
+    int array_size;
 };
 
 struct layout_value {
@@ -42,6 +44,16 @@ struct layout_shared {
     lua_Alloc allocate;
     void *allocate_arg;
     uint8_t live_white;
+    void *collector_lists[6];
+    size_t concat_buffer[3];
+    size_t step_at_bytes, total_bytes; /* the collector takes a step when they meet */
+};
+
+/* An active function call. */
+struct layout_frame {
+    struct layout_value *base, *function, *top;
+    const uint32_t *instruction;
+    int results; /* the number that the caller takes, or LUA_MULTRET */
 };
 
 struct layout_thread {
@@ -49,8 +61,12 @@ struct layout_thread {
     uint8_t type, color, status;
     struct layout_value *top, *base;
     struct layout_shared *shared;
+    struct layout_frame *frame;
 };
 
+_Noreturn void luaD_throw(lua_State *L, int error);
+void *luaM_realloc_(lua_State *L, void *old, size_t old_bytes, size_t bytes);
+void luaS_resize(lua_State *L, int size);
 void luaC_barrierback(lua_State *L, struct layout_table *table);
 struct layout_value *luaH_setstr(lua_State *L, struct layout_table *table,
                                  struct layout_string *name);
@@ -71,6 +87,12 @@ static inline const struct layout_value *layout_at(lua_State *L, int index)
     return &layout_thread(L)->base[index - 1];
 }
 
+/* In a C function: returns false if it was called as a statement, which discards its results. */
+static inline bool layout_results_are_used(lua_State *L)
+{
+    return layout_thread(L)->frame->results != 0;
+}
+
 /* Returns NULL if the value is not a string. Does not convert a number. */
 static inline const struct layout_string *layout_string_at(lua_State *L, int index)
 {
@@ -83,6 +105,20 @@ static inline bool layout_may_have_fields(lua_State *L, int index)
 {
     const struct layout_table *table = layout_at(L, index)->object;
     return table->node_bits > 0 || table->first_node->type != LUA_TNIL;
+}
+
+/* As lua_rawgeti(L, -1, at + 1). */
+static inline void layout_element_push(lua_State *L, int at)
+{
+    struct layout_value *top = layout_thread(L)->top;
+    const struct layout_table *table = top[-1].object;
+    if (at >= table->array_size) {
+        lua_rawgeti(L, -1, at + 1);
+        return;
+    }
+    top->object = table->array[at].object;
+    top->type = table->array[at].type;
+    layout_thread(L)->top++;
 }
 
 /* Stores a value in a slot of the table. The collector must visit a black table again. */

@@ -30,6 +30,46 @@ static void fields_outside_the_array_are_detected(void **state)
     lua_close(L);
 }
 
+static void elements_are_read_as_by_the_api(void **state)
+{
+    lua_State *L = luaL_newstate();
+    assert_int_equal(luaL_dostring(L, "return {'a', 2.5, [3] = true, [4] = {}}"), 0);
+    for (int at = 0; at < 5; at++) {
+        layout_element_push(L, at);
+        lua_rawgeti(L, 1, at + 1);
+        assert_true(lua_rawequal(L, 2, 3));
+        lua_settop(L, 1);
+    }
+    lua_close(L);
+}
+
+static void memory_is_counted_as_by_the_api(void **state)
+{
+    lua_State *L = luaL_newstate();
+    assert_int_equal(layout_thread(L)->shared->total_bytes,
+                     lua_gc(L, LUA_GCCOUNT, 0) * 1024 + lua_gc(L, LUA_GCCOUNTB, 0));
+    lua_close(L);
+}
+
+static int used_calls;
+
+static int count_if_used(lua_State *L)
+{
+    used_calls += layout_results_are_used(L);
+    return 0;
+}
+
+static void only_a_statement_discards_results(void **state)
+{
+    lua_State *L = luaL_newstate();
+    lua_register(L, "f", count_if_used);
+    assert_int_equal(luaL_dostring(L, "f() f(1, 2)"), 0);
+    assert_int_equal(used_calls, 0);
+    assert_int_equal(luaL_dostring(L, "local a, t = f(), {f()} if f() then end return f()"), 0);
+    assert_int_equal(used_calls, 4);
+    lua_close(L);
+}
+
 /* The stack of the test below. */
 enum { WEAK = 1, HOLDER, NAME, LIST };
 enum { ELEMENTS = 200 };
@@ -87,6 +127,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(values_are_read_as_by_the_api),
         cmocka_unit_test(fields_outside_the_array_are_detected),
+        cmocka_unit_test(elements_are_read_as_by_the_api),
+        cmocka_unit_test(memory_is_counted_as_by_the_api),
+        cmocka_unit_test(only_a_statement_discards_results),
         cmocka_unit_test(stored_values_survive_collection),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

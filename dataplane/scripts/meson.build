@@ -1,5 +1,5 @@
 inc_scripts = include_directories('.', 'lib')
-# Linked statically, so that string_table.c can wrap one of its internal functions, and lua_layout.h can call two.
+# Linked statically, so that string_table.c and script_state.c can replace internal functions, and lua_layout.h can call others.
 lua_headers = dependency('lua5.1', version: '==5.1.5').partial_dependency(compile_args: true, includes: true)
 lua = declare_dependency(dependencies: [lua_headers, cc.find_library('lua5.1', static: true), cc.find_library('m')],
   link_args: ['-Wl,--wrap=luaS_newlstr', '-Wl,-u,__wrap_luaS_newlstr'])
@@ -19,6 +19,7 @@ scripts_lib = static_library('scripts', scripts_sources,
   include_directories: inc_scripts,
   dependencies: [exec_dep, lua])
 scripts_dep = declare_dependency(include_directories: inc_scripts, link_with: [scripts_lib, sandbox_lib],
+  link_args: ['-Wl,--wrap=luaM_realloc_', '-Wl,-u,__wrap_luaM_realloc_'],
   dependencies: [exec_dep, lua])
 
 if cmocka.found()

@@ -57,9 +57,10 @@ static void collector_tune(struct script_state *state)
         collector_retune(state);
 }
 
-static hot_noinline void *allocate_slow(struct script_state *state, void *old, size_t old_bytes,
-                                        size_t bytes)
+/* Lua's allocator. */
+static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
 {
+    struct script_state *state = arg;
     if (bytes == 0) {
         small_blocks_free(&state->small, old);
         state->used_bytes -= old_bytes;
@@ -87,21 +88,46 @@ static hot_noinline void *allocate_slow(struct script_state *state, void *old, s
     return memory;
 }
 
-/* Lua's allocator. The shortest script calls it ten times, so the common case, a small block within
- * the limit and the collector's current range, calls no other function. */
-static void *allocate(void *arg, void *old, size_t old_bytes, size_t bytes)
+static hot_noinline void *reallocate_slow(lua_State *L, void *old, size_t old_bytes, size_t bytes)
 {
-    struct script_state *state = arg;
-    size_t used = state->used_bytes - old_bytes + bytes;
-    if (likely_true(used >= state->level_from && used < state->level_until &&
-                    used <= state->limit_bytes)) {
-        void *memory = old ? NULL : small_blocks_take(&state->small, bytes);
-        if (memory || (bytes == 0 && (!old || small_blocks_keep(&state->small, old)))) {
-            state->used_bytes = used;
-            return memory;
-        }
+    struct layout_shared *shared = layout_thread(L)->shared;
+    void *memory = shared->allocate(shared->allocate_arg, old, old_bytes, bytes);
+    if (!memory && bytes > 0)
+        luaD_throw(L, LUA_ERRMEM);
+    shared->total_bytes += bytes - old_bytes;
+    return memory;
+}
+
+void *__wrap_luaM_realloc_(lua_State *L, void *old, size_t old_bytes, size_t bytes);
+
+/* The linker sends Lua's allocations here (meson.build). The shortest script makes ten, so the
+ * common case, a small block within the limit and the collector's current range, calls no other
+ * function. */
+__attribute__((used)) void *__wrap_luaM_realloc_(lua_State *L, void *old, size_t old_bytes,
+                                                 size_t bytes)
+{
+    struct layout_shared *shared = layout_thread(L)->shared;
+    if (likely_false(shared->allocate != allocate)) /* after lua_setallocf() */
+        return reallocate_slow(L, old, old_bytes, bytes);
+    struct script_state *state = shared->allocate_arg;
+    if (bytes == 0) {
+        if (!old) /* an empty array */
+            return NULL;
+        size_t used = state->used_bytes - old_bytes;
+        if (likely_false(used < state->level_from || !small_blocks_keep(&state->small, old)))
+            return reallocate_slow(L, old, old_bytes, 0);
+        state->used_bytes = used;
+        shared->total_bytes -= old_bytes;
+        return NULL;
     }
-    return allocate_slow(state, old, old_bytes, bytes);
+    size_t used = state->used_bytes + bytes;
+    bool fits = !old && used < state->level_until && used <= state->limit_bytes;
+    void *memory = likely_true(fits) ? small_blocks_take(&state->small, bytes) : NULL;
+    if (likely_false(!memory))
+        return reallocate_slow(L, old, old_bytes, bytes);
+    state->used_bytes = used;
+    shared->total_bytes += bytes;
+    return memory;
 }
 
 /* Handles an error outside any protected call. Lua raises one on a suspended coroutine if it cannot

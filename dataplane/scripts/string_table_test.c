@@ -1,5 +1,5 @@
-/* Long strings that differ in a few bytes: the cost of interning them, counted in comparisons, and
- * their lifetime under garbage collection. */
+/* Strings that differ in a few bytes: the cost of interning them, counted in comparisons, their
+ * hashes, and their lifetime under garbage collection. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include "lua_layout.h"
 
 enum { VALUES = 20000, VALUE_BYTES = 1024 };
 
@@ -89,10 +90,32 @@ static void test_garbage_is_revived(void **state)
     lua_close(L);
 }
 
+struct layout_string *__real_luaS_newlstr(lua_State *L, const char *bytes, size_t len);
+
+/* Lua's own function finds a string only if it has Lua's hash, which decides the order of pairs().
+ * Strings of over 16 bytes differ only in the middle, and so share a hint. */
+static void test_short_strings_match_those_of_lua(void **state)
+{
+    lua_State *L = lua_newstate(allocate, NULL);
+    unsigned seed = 1;
+    for (int round = 0; round < 50000; round++) {
+        char text[32];
+        size_t len = (size_t)rand_r(&seed) % sizeof(text);
+        memset(text, 0xe9, sizeof(text));
+        text[len / 2] = (char)(rand_r(&seed) % 8 * 36);
+        lua_pushlstring(L, text, len);
+        assert_ptr_equal(layout_string_at(L, 1), __real_luaS_newlstr(L, text, len));
+        assert_int_equal(lua_tostring(L, 1)[len], 0);
+        lua_pop(L, 1);
+    }
+    lua_close(L);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_similar_values_take_linear_work),
+        cmocka_unit_test(test_short_strings_match_those_of_lua),
         cmocka_unit_test(test_garbage_is_revived),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
