@@ -8,15 +8,14 @@
 
 static enum script_reach search(const struct call *c, const struct key *key)
 {
-    enum script_reach reach = REACH_ANY;
-    for (uint32_t i = 0; i < c->key_count; i++) {
-        if (c->keys[i].slot != key->slot)
-            continue;
-        if (c->keys[i].hash == key->hash)
+    const struct key *end = c->keys + c->key_count;
+    for (const struct key *other = c->keys; other < end; other++)
+        if (likely_false(other->hash == key->hash) && other->slot == key->slot)
             return REACH_KEYS;
-        reach = REACH_SLOTS;
-    }
-    return reach;
+    for (const struct key *other = c->keys; other < end; other++)
+        if (other->slot == key->slot)
+            return REACH_SLOTS;
+    return REACH_ANY;
 }
 
 /* Returns the cell of the key or of its slot, or the empty cell where it belongs. */
@@ -68,6 +67,8 @@ static bool is_next(struct declared_keys *d, const struct call *c, const struct 
 enum script_reach declared_keys_reach(struct declared_keys *d, struct call *c,
                                       const struct key *key)
 {
+    if (c->key_count == 0)
+        return REACH_ANY;
     if (c->key_count <= SEARCHED_KEYS_MAX)
         return search(c, key);
     if (is_next(d, c, key))

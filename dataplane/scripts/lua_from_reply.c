@@ -150,20 +150,26 @@ static hot_noinline struct slice push_keyed(lua_State *L, struct slice in, int64
     return in;
 }
 
-bool lua_push_reply(lua_State *L, struct outbuf *out)
+/* Pushes a userdata with a copy of a reply that is in several blocks. */
+static hot_noinline const uint8_t *push_joined(lua_State *L, const struct outbuf *out)
 {
     struct outbuf_cursor start;
+    uint8_t *copy = lua_newuserdata(L, out->len);
     outbuf_cursor_reset(out, &start);
-    struct slice in = outbuf_peek(out, &start);
-    bool fragmented = in.len < out->len;
-    if (fragmented) {
-        uint8_t *copy = lua_newuserdata(L, out->len);
-        outbuf_copy(out, &start, copy, out->len);
-        in = slice_from(copy, out->len);
-    }
-    (void)push_value(L, in);
-    bool failed = in.data[0] == '-';
-    if (fragmented)
+    outbuf_copy(out, &start, copy, out->len);
+    return copy;
+}
+
+bool lua_push_reply(lua_State *L, struct outbuf *out)
+{
+    const uint8_t *whole = outbuf_whole(out);
+    const uint8_t *bytes = likely_true(whole != NULL) ? whole : push_joined(L, out);
+    bool failed = out->len > 0 && bytes[0] == '-';
+    if (failed || layout_results_are_used(L))
+        (void)push_value(L, slice_from(bytes, out->len));
+    else
+        lua_pushnil(L);
+    if (!whole)
         lua_remove(L, -2);
     outbuf_reuse(out);
     return failed;

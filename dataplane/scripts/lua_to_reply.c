@@ -11,6 +11,8 @@
 enum { ELEMENT_BYTES = 24 };
 /* Bytes copied or discarded between yield points, and bytes per step of script_pace(). */
 enum { CHUNK_BYTES = 32768, STEP_BYTES = 64 };
+/* Lua stack slots for converting one table: its fields and elements, and raising an error. */
+enum { TABLE_STACK_SLOTS = 9 };
 
 static void reply_value(lua_State *L, struct lua_result *to);
 
@@ -35,8 +37,9 @@ static void count(lua_State *L, struct lua_result *to, size_t bytes)
 
 static void reply_string(lua_State *L, struct lua_result *to)
 {
-    size_t len;
-    const uint8_t *text = (const uint8_t *)lua_tolstring(L, -1, &len);
+    const struct layout_string *string = layout_string_at(L, layout_top(L));
+    const uint8_t *text = (const uint8_t *)string->bytes;
+    size_t len = string->len;
     count(L, to, len);
     if (len <= CHUNK_BYTES) {
         reply_bulk(to->reply, slice_from(text, len));
@@ -65,16 +68,14 @@ static void reply_array_of(lua_State *L, struct lua_result *to)
 {
     int elements = 0;
     for (;; elements++) {
-        lua_rawgeti(L, -1, elements + 1);
-        bool end = lua_isnil(L, -1);
-        lua_pop(L, 1);
-        if (end)
+        layout_element_push(L, elements);
+        if ((--layout_thread(L)->top)->type == LUA_TNIL)
             break;
         script_pace(L, 2);
     }
     reply_array(to->reply, (uint64_t)elements);
-    for (int i = 1; i <= elements; i++) {
-        lua_rawgeti(L, -1, i);
+    for (int i = 0; i < elements; i++) {
+        layout_element_push(L, i);
         reply_value(L, to);
         script_pace(L, 8);
     }
@@ -222,9 +223,7 @@ static void reply_table(lua_State *L, struct lua_result *to)
 
 static void reply_value(lua_State *L, struct lua_result *to)
 {
-    if (!lua_checkstack(L, 8)) /* includes space for raising an error */
-        refuse(L, to, "reached lua stack limit");
-    switch (lua_type(L, -1)) {
+    switch (layout_thread(L)->top[-1].type) {
     case LUA_TSTRING:
         reply_string(L, to);
         break;
@@ -242,6 +241,8 @@ static void reply_value(lua_State *L, struct lua_result *to)
             reply_null(to->reply);
         break;
     case LUA_TTABLE:
+        if (!lua_checkstack(L, TABLE_STACK_SLOTS))
+            refuse(L, to, "reached lua stack limit");
         count(L, to, 0);
         if (layout_may_have_fields(L, layout_top(L)))
             reply_table(L, to);
@@ -252,7 +253,7 @@ static void reply_value(lua_State *L, struct lua_result *to)
         count(L, to, 0);
         reply_null(to->reply);
     }
-    lua_pop(L, 1);
+    layout_thread(L)->top--;
 }
 
 void lua_reply_result(lua_State *L, struct lua_result *to)

@@ -8,7 +8,7 @@
 #include "reply.h"
 
 /* Pushes the single reply in out and empties out. Returns true if it is an error, a table {err =
- * …}. */
+ * …}. Any other reply is pushed as nil if the script discards the result of the current call. */
 bool lua_push_reply(lua_State *L, struct outbuf *out);
 
 #define LUA_RESULT_BYTES_MAX ((size_t)512 << 20)

@@ -426,9 +426,16 @@ static void keys_find(struct script_run *run, lua_State *L, struct call *call,
     }
     if (call->command->keys[0].begin == 0)
         return;
+    uint32_t at[COMMAND_KEYS_INLINE];
+    int count = command_keys(call->command, call->argv, call->argc, at, COMMAND_KEYS_INLINE);
+    if (count <= COMMAND_KEYS_INLINE && !call->command->other_database) {
+        call->keys = storage;
+        for (int i = 0; i < count; i++)
+            storage[call->key_count++] = key_named(run, call, call->argv[at[i]]);
+        return;
+    }
     /* Lua owns the block for many keys, so that an error cannot leak it. Allocating it may raise
      * one. */
-    int count = command_keys(call->command, call->argv, call->argc, NULL, 0);
     struct key *kept =
         count > COMMAND_KEYS_INLINE ? lua_newuserdata(L, (size_t)count * sizeof(*kept)) : NULL;
     command_keys_find(call, storage, &allocated);
@@ -524,7 +531,14 @@ static inline struct slice *arguments_read(lua_State *L, int count,
     }
     if (count > ARGS_INLINE) /* Lua guarantees a C function some free stack slots */
         argv = lua_newuserdata(L, (size_t)count * sizeof(*argv));
-    for (int i = 0; i < count; i++) {
+    /* Leading strings, usually all arguments, need neither conversion nor a yield point. */
+    int i = 0, inline_count = count < ARGS_INLINE ? count : ARGS_INLINE;
+    const struct layout_value *values = layout_at(L, 1);
+    for (; i < inline_count && values[i].type == LUA_TSTRING; i++) {
+        const struct layout_string *string = values[i].object;
+        argv[i] = slice_from(string->bytes, string->len);
+    }
+    for (; i < count; i++) {
         if (!argument(L, i + 1, storage, &argv[i])) {
             lua_push_error(L, "Lua redis lib command arguments must be strings or integers");
             return NULL;

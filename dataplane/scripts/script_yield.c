@@ -101,6 +101,17 @@ static void track_long_run(struct script_run *run)
         run->end = SCRIPT_NODE_ENDS;
 }
 
+static hot_noinline void pace_time_sliced(struct script_run *run, lua_State *L)
+{
+    uint32_t cost = run->steps / STEPS_PER_ELEMENT;
+    run->steps = 0;
+    if (run->may_move)
+        call_pace(run->call, cost);
+    script_run_resumed(run, L);
+    track_long_run(run);
+    script_run_check(run, L);
+}
+
 void script_pace(lua_State *L, uint32_t steps)
 {
     struct script_run *run = script_state_of(L)->running;
@@ -110,17 +121,9 @@ void script_pace(lua_State *L, uint32_t steps)
     if (likely_true(!run->call->paced)) {
         if (run->steps > STEPS_UNDER_LOCKS)
             script_run_long(run, L);
-        return;
+    } else if (run->steps >= STEPS_PER_ELEMENT) {
+        pace_time_sliced(run, L);
     }
-    if (run->steps < STEPS_PER_ELEMENT)
-        return;
-    uint32_t cost = run->steps / STEPS_PER_ELEMENT;
-    run->steps = 0;
-    if (run->may_move)
-        call_pace(run->call, cost);
-    script_run_resumed(run, L);
-    track_long_run(run);
-    script_run_check(run, L);
 }
 
 static void hook(lua_State *L, lua_Debug *at)

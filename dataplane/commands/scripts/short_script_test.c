@@ -171,6 +171,21 @@ static void test_numbers_are_passed_with_full_precision(void **state)
         ":209\r\n");
 }
 
+/* A statement's reply is not converted, but its error still ends the script. */
+static void test_discarded_replies_keep_their_errors(void **state)
+{
+    struct fixture *f = *state;
+    for (int run = 0; run < 2; run++) {
+        TEST_SAYS(f->c,
+                  "EVAL \"redis.call('SET', KEYS[1], string.rep('x', 50000)) "
+                  "redis.call('GET', KEYS[1]) redis.pcall('INCR', KEYS[1]) "
+                  "return {redis.call('STRLEN', KEYS[1]), redis.call('TYPE', KEYS[1])}\" 1 k\r\n",
+                  "*2\r\n:50000\r\n+string\r\n");
+        const char *reply = request(f, "EVAL \"redis.call('LLEN', KEYS[1]) return 1\" 1 k\r\n");
+        assert_ptr_equal(strstr(reply, "-WRONGTYPE "), reply);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -180,6 +195,7 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_numbers_are_passed_with_full_precision, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_discarded_replies_keep_their_errors, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
