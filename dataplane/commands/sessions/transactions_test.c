@@ -39,6 +39,31 @@ static void queued_commands_run_together(void **state)
               "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n:0\r\n$1\r\nx\r\n$1\r\nx\r\n");
 }
 
+/* Short commands, long ones and those with many arguments are stored differently. */
+static void queued_commands_keep_arguments_of_any_size(void **state)
+{
+    char text[8192], expected[128];
+    for (int members = 1; members < 1000; members += members < 40 ? 1 : 300) {
+        int len = sprintf(text, "MULTI\r\nSET v %0*d\r\nSTRLEN v\r\nDEL v s\r\nSADD s ''",
+                          members < 40 ? 4020 + members : 1, 0);
+        for (int i = 1; i < members; i++)
+            len += sprintf(text + len, " m%d", i);
+        len += sprintf(text + len, "\r\nEXEC\r\n");
+        sprintf(expected, "*4\r\n+OK\r\n:%d\r\n:%d\r\n:%d\r\n", members < 40 ? 4020 + members : 1,
+                members == 1 ? 1 : 2, members);
+        test_send(a, text, (size_t)len);
+        assert_string_equal(strchr(test_replies(a, NULL), '*'), expected);
+    }
+}
+
+static void the_same_name_in_another_database_is_another_key(void **state)
+{
+    TEST_SAYS(a, "MULTI\r\nSET k a\r\nSELECT 1\r\nSET k b\r\nGET k\r\nEXEC\r\n",
+              "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n"
+              "*4\r\n+OK\r\n+OK\r\n+OK\r\n$1\r\nb\r\n");
+    TEST_SAYS(b, "GET k\r\n", "$1\r\na\r\n");
+}
+
 static void errors_inside_do_not_stop_the_rest(void **state)
 {
     TEST_SAYS(a, "MULTI\r\nSET a x\r\nINCR a\r\nGET a\r\nEXEC\r\n",
@@ -373,6 +398,8 @@ int main(void)
 #define WITH_NODE(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
         WITH_NODE(queued_commands_run_together),
+        WITH_NODE(queued_commands_keep_arguments_of_any_size),
+        WITH_NODE(the_same_name_in_another_database_is_another_key),
         WITH_NODE(errors_inside_do_not_stop_the_rest),
         WITH_NODE(refused_commands_abort),
         WITH_NODE(misplaced_commands_are_refused),

@@ -564,7 +564,7 @@ static enum admit_result enqueue(struct call *c)
     if (c->command->flags & (CMD_EXEC | CMD_ENDS_MULTI | CMD_NOT_QUEUED))
         return ADMIT_RUN;
     if (transaction_queue(c->session, c->command, call_flags(c), c->argv, c->argc))
-        reply_status(c->reply, "QUEUED");
+        reply_raw(c->reply, slice_str("+QUEUED\r\n"));
     int64_t database;
     if (likely_false(c->command->role == ROLE_SELECT) && parse_i64(c->argv[1], &database) &&
         database >= 0 && database < ks_databases(c->ks->shared))

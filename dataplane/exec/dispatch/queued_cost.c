@@ -17,7 +17,7 @@ static bool changes_hash(const struct queued_command *q)
 /* HLEN counts the expired fields. The other commands that do are charged for the whole hash. */
 static bool is_hlen(const struct queued_command *q)
 {
-    return q->command->acl & ACL_HASH && strcmp(q->command->full_name, "hlen") == 0;
+    return q->argc == 2 && q->command->acl & ACL_HASH && strcmp(q->command->full_name, "hlen") == 0;
 }
 
 static uint64_t hlen_cost(struct call *exec, const struct key *key)

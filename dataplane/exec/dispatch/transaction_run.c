@@ -52,6 +52,7 @@ static bool may_change(const struct transaction *t)
 /* The keys of a transaction that runs without time slices, hashed once, and the slots to lock. */
 struct key_list {
     unsigned key_count, slot_count;
+    uint16_t last_database; /* of the last key */
     uint16_t slots[KS_LOCK_MANY_MAX];
     uint16_t key_counts[EXEC_COMMANDS_MAX]; /* by command */
     struct key keys[EXEC_KEYS_MAX];         /* of all commands, in order */
@@ -77,6 +78,20 @@ static bool may_take_long(const struct channels *channels, const struct queued_c
            (q->command->flags & CMD_ADMIN || !(q->command->acl & ACL_CONNECTION));
 }
 
+/* Consecutive commands often use the same key, which is then not hashed again. */
+static bool key_list_add_key(struct key_list *l, const struct call *c, uint16_t database,
+                             struct slice name)
+{
+    struct key *key = &l->keys[l->key_count++];
+    if (l->key_count > 1 && database == l->last_database && slice_equal(key[-1].name, name)) {
+        *key = (struct key){name, key[-1].hash, key[-1].slot};
+        return true;
+    }
+    *key = key_in(c->ks->databases[database], name);
+    l->last_database = database;
+    return key_list_add_slot(l, key->slot);
+}
+
 static bool key_list_add_command(struct key_list *l, const struct call *c,
                                  const struct queued_command *q)
 {
@@ -88,11 +103,8 @@ static bool key_list_add_command(struct key_list *l, const struct call *c,
         count = command_keys(q->command, q->argv, q->argc, at, KS_LOCK_MANY_MAX);
     bool fits = count <= KS_LOCK_MANY_MAX && count <= (int)(EXEC_KEYS_MAX - l->key_count) &&
                 !keys_unknown(c->ks, q) && !may_take_long(c->worker->node->channels, q);
-    for (int i = 0; i < count && fits; i++) {
-        struct key *key = &l->keys[l->key_count++];
-        *key = key_in(c->ks->databases[q->database], q->argv[at[i]]);
-        fits = key_list_add_slot(l, key->slot);
-    }
+    for (int i = 0; i < count && fits; i++)
+        fits = key_list_add_key(l, c, q->database, q->argv[at[i]]);
     return fits;
 }
 

@@ -9,13 +9,16 @@
 
 /* Queued commands and watched keys that a transaction's end frees itself. */
 #define FREE_AT_ONCE_MAX 256
+/* A command within these limits shares one allocation with its arguments. */
+#define SHORT_ARGS_MAX 32
+#define SHORT_BYTES_MAX 4096
 
 static struct transaction *transaction_of(struct session *s)
 {
     if (!s->transaction) {
-        s->transaction = must_calloc(1, sizeof(*s->transaction));
-        s->transaction->worker = s->worker;
-        s->transaction->end = &s->transaction->first;
+        struct transaction *t = must_malloc(sizeof(*t));
+        *t = (struct transaction){.worker = s->worker, .end = &t->first};
+        s->transaction = t;
     }
     return s->transaction;
 }
@@ -45,21 +48,47 @@ static bool queue_within_limit(struct session *s)
     return false;
 }
 
+/* Returns a queue entry that owns the arguments, or NULL if out of memory. */
+static struct queued_command *queued_new(struct session *s, const struct slice *argv, uint32_t argc)
+{
+    size_t size = argc * sizeof(*argv);
+    for (uint32_t i = 0; i < argc && argc <= SHORT_ARGS_MAX; i++)
+        size += argv[i].len;
+    bool is_short = argc <= SHORT_ARGS_MAX && size <= SHORT_BYTES_MAX;
+    struct queued_command *q = malloc(sizeof(*q) + (is_short ? size : 0));
+    if (!q)
+        return NULL;
+    *q = (struct queued_command){.args.size = size, .argv = q->copied, .argc = argc};
+    if (is_short) {
+        uint8_t *bytes = (uint8_t *)(q->copied + argc);
+        for (uint32_t i = 0; i < argc; bytes += argv[i++].len) {
+            if (argv[i].len > 0)
+                memcpy(bytes, argv[i].data, argv[i].len);
+            q->copied[i] = slice_from(bytes, argv[i].len);
+        }
+        return q;
+    }
+    if (!session_args_keep(s, argv, argc, &q->args)) {
+        free(q);
+        return NULL;
+    }
+    q->argv = q->args.argv;
+    return q;
+}
+
 bool transaction_queue(struct session *s, const struct command *cmd, uint32_t command_flags,
                        const struct slice *argv, uint32_t argc)
 {
     struct transaction *t = s->transaction;
     if (s->flags & SESSION_MULTI_FAILED || atomic_load_explicit(&t->dirty, memory_order_relaxed))
         return true;
-    struct queued_command *q = malloc(sizeof(*q));
-    if (q)
-        *q = (struct queued_command){.command = cmd, .argc = argc, .database = t->database};
-    if (!q || !session_args_keep(s, argv, argc, &q->args)) {
-        free(q);
+    struct queued_command *q = queued_new(s, argv, argc);
+    if (!q) {
         session_out_of_memory(s, "its transaction");
         return false;
     }
-    q->argv = q->args.argv;
+    q->command = cmd;
+    q->database = t->database;
     if (q->args.bytes)
         t->taken = q;
     *t->end = q;
@@ -80,18 +109,17 @@ void transaction_watch(struct session *s, const struct key *key)
         if (other->slot == key->slot && slice_equal(other->name, key->name))
             return;
     }
-    struct watched_key *k = calloc(1, sizeof(*k));
-    if (!k || !(k->watch.name = malloc(key->name.len + 1))) {
-        free(k);
+    struct watched_key *k = malloc(sizeof(*k) + key->name.len);
+    if (!k) {
         atomic_store_explicit(&t->dirty, true, memory_order_relaxed);
         session_out_of_memory(s, "a watched key");
         return;
     }
-    memcpy(k->watch.name, key->name.data, key->name.len);
-    k->watch.name_len = key->name.len;
-    k->database = s->database;
-    k->key = *key;
-    k->key.name = slice_from(k->watch.name, k->watch.name_len);
+    *k = (struct watched_key){.watch = {.name = k->name, .name_len = key->name.len},
+                              .key = *key,
+                              .database = s->database};
+    memcpy(k->name, key->name.data, key->name.len);
+    k->key.name.data = k->name;
     ks_watch(s->worker->ks, key, &k->watch, &t->dirty);
     k->node.hash = key->hash;
     MUST(chain_table_add(&t->watched_table, &k->node));
@@ -115,7 +143,6 @@ static bool unwatch_some(struct transaction *t, uint32_t *budget)
         chain_table_remove(&t->watched_table, &k->node);
         database_index_remove(&k->in_database);
         ks_unwatch(t->worker->ks, &k->watch);
-        free(k->watch.name);
         free(k);
     }
     return t->watched != NULL;
@@ -168,7 +195,8 @@ static bool transaction_free_some(struct transaction *t, uint32_t *budget)
         return false;
     for (; t->first && *budget > 0; --*budget) {
         struct queued_command *q = queue_shift(t);
-        kept_args_free(&q->args);
+        if (q->args.argv)
+            kept_args_free(&q->args);
         free(q);
     }
     if (t->first)

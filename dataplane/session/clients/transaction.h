@@ -21,19 +21,21 @@ struct command;
 struct queued_command {
     struct queued_command *next;
     const struct command *command;
-    struct kept_args args;
-    struct slice *argv; /* of args */
+    struct kept_args args; /* owns no memory if the arguments are in copied[] */
+    struct slice *argv;
     uint32_t argc;
-    uint16_t database; /* that it will run in */
+    uint16_t database;     /* that it will run in */
+    struct slice copied[]; /* a short command's arguments, followed by their bytes */
 };
 
 struct watched_key {
     struct chain_node node; /* in transaction->watched_table */
     struct ks_watch watch;
-    struct key key;           /* name points into watch */
+    struct key key;           /* its name, like that of watch, is name[] */
     struct watched_key *next; /* of the session */
     struct database_member in_database;
     uint16_t database;
+    uint8_t name[];
 };
 
 struct transaction {
