@@ -65,7 +65,7 @@ static void expire_key(struct call *c, bool seconds, bool absolute)
         reply_error(c->reply, REPLY_OOM);
         return;
     }
-    if (seconds || !absolute) {
+    if ((seconds || !absolute) && repl_is_on(c->worker)) {
         const struct say_word words[] = {{0, SAY("PEXPIREAT")}, {2, SAY_I64(when_ms)}};
         call_says_with(c, words, count_of(words));
     }

@@ -66,7 +66,8 @@ static struct claim *claim_make(struct call *c, bool *whole)
         claim_add_all(claim, true);
     if (claim)
         claim_show(claim);
-    free(allocated);
+    if (allocated)
+        free(allocated);
     c->keys = NULL;
     c->key_count = 0;
     return claim;

@@ -35,7 +35,8 @@ static void work_free(struct work *w)
     early_requests_drop(w->early_requests);
     claim_free(w->claim);
     outbuf_clear(&w->out);
-    free(w->keys);
+    if (w->keys) /* jemalloc takes its slow path for NULL */
+        free(w->keys);
     kept_args_free(&w->args);
     free(w);
 }

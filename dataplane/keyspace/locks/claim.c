@@ -19,7 +19,8 @@ void claim_free(struct claim *claim)
     if (!claim)
         return;
     CHECK(claim->state == CLAIM_IDLE);
-    free(claim->noted);
+    if (claim->noted)
+        free(claim->noted);
     free(claim);
 }
 
@@ -105,7 +106,9 @@ static void parts_merge(struct claim *claim)
     for (unsigned i = 0; i < claim->count; i++)
         changes |= mode_changes(claim->parts[i].mode);
     part_add(claim, CLAIM_ALL, 0, 0, changes ? CLAIM_CHANGE_PART : CLAIM_READ_PART);
-    qsort(claim->parts, claim->count, sizeof(claim->parts[0]), part_compare);
+    /* A claim of the whole keyspace, which a script may make for every run, is in order. */
+    if (claim->count > 2 || claim->parts[0].scope != CLAIM_ALL)
+        qsort(claim->parts, claim->count, sizeof(claim->parts[0]), part_compare);
     unsigned kept = 0;
     for (unsigned i = 1; i < claim->count; i++) {
         struct claim_part *last = &claim->parts[kept];
