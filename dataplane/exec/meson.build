@@ -17,8 +17,8 @@ exec_layers = {
   'work': files('work/work.c', 'work/work_claim.c', 'work/work_start.c'),
   'admin': files('admin/acl_recheck.c', 'admin/admin_ask.c', 'admin/kept_replies.c'),
   'dispatch': files('dispatch/burst.c', 'dispatch/command_prefetch.c', 'dispatch/dispatch.c', 'dispatch/gate_burst.c',
-    'dispatch/gate_loop.c', 'dispatch/hot_read.c', 'dispatch/member_prefetch.c', 'dispatch/queued_cost.c',
-    'dispatch/transaction_run.c'),
+    'dispatch/gate_loop.c', 'dispatch/hot_read.c', 'dispatch/hot_write.c', 'dispatch/member_prefetch.c',
+    'dispatch/queued_cost.c', 'dispatch/transaction_run.c'),
   'apply': files('apply/apply_batch.c', 'apply/apply_pipe.c', 'apply/apply_run.c', 'apply/site_record_log.c'),
 }
 inc_exec = []
@@ -45,7 +45,7 @@ foreach name : ['admit/maxmemory', 'admit/redirect', 'blocking/blocking', 'dispa
                 'work/starvation', 'work/work']
   node_tests += {name: files(name + '_test.c')}
 endforeach
-foreach name : ['blocking/blocking_race', 'dispatch/hot_read', 'gate/gate_race', 'statistics/hotkeys', 'statistics/latency',
-                'statistics/slowlog', 'work/work_race']
+foreach name : ['blocking/blocking_race', 'dispatch/hot_read', 'dispatch/hot_write', 'gate/gate_race',
+                'statistics/hotkeys', 'statistics/latency', 'statistics/slowlog', 'work/work_race']
   node_race_tests += {name: files(name + '_test.c')}
 endforeach

@@ -24,13 +24,17 @@
 struct batch *batch_new(void)
 {
     struct batch *b = calloc(1, sizeof(*b));
-    if (b != NULL)
-        b->ahead = b->ahead_max = BATCH_COMMANDS;
+    if (b == NULL)
+        return NULL;
+    b->ahead = b->ahead_max = BATCH_COMMANDS;
+    b->resumed = HOT_NO_PLACE;
     return b;
 }
 
 void batch_free(struct batch *b)
 {
+    for (unsigned place = 0; b != NULL && place < HOT_PLACES; place++)
+        session_queue_free(&b->waiting[place]);
     free(b);
 }
 
@@ -42,9 +46,7 @@ void batch_ready(struct lcore *l, struct session *s)
     session_queue_put(&l->ready, s);
 }
 
-/* Returns commands to the input, to be parsed again, because their client is parked or the burst is
- * late. */
-static void batch_hold(struct batch_input *in, size_t from)
+void batch_hold(struct batch_input *in, size_t from)
 {
     in->held = true;
     in->starved = false;
@@ -103,7 +105,7 @@ static void batch_ahead_set(struct batch *b, uint64_t commands)
  * grow again with each command that runs. */
 static hot_noinline void batch_ahead_limit(struct batch *b, uint32_t executed)
 {
-    uint32_t wasted = b->late ? 0 : b->item_count - executed;
+    uint32_t wasted = b->late ? 0 : b->item_count - b->put_off - executed;
     uint32_t most = wasted > 0 && wasted >= executed ? executed : b->ahead_max + executed;
     most = most < BATCH_AHEAD_MIN ? BATCH_AHEAD_MIN : most;
     b->ahead_max = most < BATCH_COMMANDS ? most : BATCH_COMMANDS;
@@ -135,15 +137,14 @@ static hot_noinline void batch_count_clients(const struct batch *b)
     }
 }
 
-/* gated is a constant in both callers, so that a node without synchronous replication does not test
- * it for each command. */
-static inline __attribute__((always_inline)) uint32_t batch_execute_items(struct lcore *l,
-                                                                          struct batch *b,
-                                                                          bool gated)
+/* gated is a constant in the usual caller, so that a node without synchronous replication does not
+ * test it for each command. */
+static inline __attribute__((always_inline)) uint32_t
+batch_execute_items(struct lcore *l, struct batch *b, uint32_t from, uint32_t to, bool gated)
 {
     uint32_t executed = 0;
     const struct session *plain = NULL; /* whose last command has changed nothing of all this */
-    for (uint32_t i = 0; i < b->item_count;) {
+    for (uint32_t i = from; i < to;) {
         struct batch_item *item = &b->items[i];
         struct session *s = item->hint.session;
         if (s != plain) {
@@ -154,13 +155,13 @@ static inline __attribute__((always_inline)) uint32_t batch_execute_items(struct
             if (likely_true(s != b->other))
                 burst_switch_client(&l->worker); /* all that a client has here stands in a row */
         }
-        uint32_t served = gated ? gate_serves(&item->hint, b->item_count - i, sizeof(*item))
-                                : burst_serves(&item->hint, b->item_count - i, sizeof(*item));
+        uint32_t served = gated ? gate_serves(&item->hint, to - i, sizeof(*item))
+                                : burst_serves(&item->hint, to - i, sizeof(*item));
         plain = served > 0 ? s : NULL;
         executed += served;
         i += served;
         if (likely_false(served == 0)) {
-            if (i + KS_VALUES_AHEAD < b->item_count)
+            if (i + KS_VALUES_AHEAD < to)
                 command_prefetch_again(l->worker.ks, &item[KS_VALUES_AHEAD].hint);
             executed += batch_execute_one(l, b, item, gated);
             b->other = s;
@@ -170,9 +171,9 @@ static inline __attribute__((always_inline)) uint32_t batch_execute_items(struct
     return executed;
 }
 
-static hot_noinline uint32_t batch_execute_gated(struct lcore *l, struct batch *b)
+hot_noinline uint32_t batch_execute_range(struct lcore *l, uint32_t from, uint32_t to)
 {
-    return batch_execute_items(l, b, true);
+    return batch_execute_items(l, l->batch, from, to, l->worker.exec->burst.gated);
 }
 
 static uint32_t batch_execute(struct lcore *l, struct batch *b)
@@ -182,9 +183,13 @@ static uint32_t batch_execute(struct lcore *l, struct batch *b)
         command_prefetch(&b->items[0].hint, b->item_count, sizeof(b->items[0]));
     BATCH_STAGE(BATCH_FOUND);
     command_burst_begin(&l->worker);
-    uint32_t executed = likely_false(l->worker.exec->burst.gated)
-                            ? batch_execute_gated(l, b)
-                            : batch_execute_items(l, b, false);
+    uint32_t executed;
+    if (likely_false(ks_hot_places(l->worker.ks)))
+        executed = batch_hot_execute(l);
+    else if (likely_false(l->worker.exec->burst.gated))
+        executed = batch_execute_range(l, 0, b->item_count);
+    else
+        executed = batch_execute_items(l, b, 0, b->item_count, false);
     command_burst_end(&l->worker);
     if (likely_false(l->worker.config->client_stats_enabled))
         batch_count_clients(b);
@@ -192,7 +197,7 @@ static uint32_t batch_execute(struct lcore *l, struct batch *b)
     if (likely_false(executed < b->item_count || b->ahead_max < BATCH_COMMANDS))
         batch_ahead_limit(b, executed);
     batch_ahead_follow(b, executed, l->worker.tsc);
-    b->item_count = 0;
+    b->item_count = b->put_off = 0;
     b->slice_count = 0;
     heads_forget_last(b); /* no item is left that another could be like */
     b->cut = ks_own_changes(l->worker.ks) >= b->until_changes;
@@ -287,7 +292,7 @@ static void batch_finish_input(struct lcore *l, struct batch_input *in)
         session_close(s, true);
 }
 
-static uint32_t batch_finish(struct lcore *l, struct batch *b)
+uint32_t batch_finish(struct lcore *l, struct batch *b)
 {
     uint32_t executed = batch_execute(l, b);
     /* Who had no turn before it was late is ahead of the others in the next round. */
@@ -301,6 +306,22 @@ static uint32_t batch_finish(struct lcore *l, struct batch *b)
     }
     b->input_count = 0;
     BATCH_STAGE(BATCH_QUEUED);
+    return executed;
+}
+
+hot_inline uint32_t batch_serve(struct lcore *l, struct session *s)
+{
+    struct batch *b = l->batch;
+    s->flags &= ~(uint32_t)SESSION_READABLE;
+    if (likely_false(s->flags & (SESSION_CLOSING | SESSION_PARKED))) {
+        session_read_ahead(s);
+        return 0;
+    }
+    struct batch_input *in = &b->inputs[b->input_count++];
+    batch_input_begin(in, s);
+    uint32_t executed = batch_parse_session(l, b, in);
+    if (b->input_count == BATCH_SESSIONS)
+        executed += batch_finish(l, b);
     return executed;
 }
 
@@ -332,21 +353,12 @@ uint32_t batch_run(struct lcore *l)
     b->cut = false;
     b->late = false;
     BATCH_STAGE(BATCH_BEGIN);
+    if (likely_false(ks_hot_places(l->worker.ks)))
+        executed = batch_hot_resume(l);
     do {
         waiting = session_queue_count(&l->ready); /* without those that become ready meanwhile */
-        for (; waiting > 0 && executed < b->commands_left && !b->late && !b->cut; waiting--) {
-            struct session *s = session_queue_take(&l->ready);
-            s->flags &= ~(uint32_t)SESSION_READABLE;
-            if (likely_false(s->flags & (SESSION_CLOSING | SESSION_PARKED))) {
-                session_read_ahead(s);
-                continue;
-            }
-            struct batch_input *in = &b->inputs[b->input_count++];
-            batch_input_begin(in, s);
-            executed += batch_parse_session(l, b, in);
-            if (b->input_count == BATCH_SESSIONS)
-                executed += batch_finish(l, b);
-        }
+        for (; waiting > 0 && executed < b->commands_left && !b->late && !b->cut; waiting--)
+            executed += batch_serve(l, session_queue_take(&l->ready));
         executed += batch_finish(l, b);
     } while (likely_false(b->bulk) && batch_repeats(l, executed, ++passes));
     b->cut = b->cut && waiting > 0 && executed < b->commands_left && !b->late;

@@ -1,11 +1,12 @@
-/* Shared by batch.c and batch_parse.c: the state of a batch between parsing and execution. Owner:
- * the lcore. */
+/* Shared by batch.c, batch_parse.c and batch_hot.c: the state of a batch between parsing and
+ * execution. Owner: the lcore. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include "command_prefetch.h"
 #include "batch.h"
+#include "hot_slot.h"
 #include "short_command.h"
 
 /* A session whose input is being parsed in this batch. */
@@ -44,6 +45,10 @@ struct batch {
     bool bulk;      /* this pass has parsed a large request, or a part of one */
     uint32_t ahead; /* commands parsed before they are executed; at most ahead_max */
     uint32_t ahead_max; /* BATCH_COMMANDS, or less after a client was parked amid its pipeline */
+    /* batch_hot.c. The lcore has a ticket, or is about to take one, for each queue with clients. */
+    struct session_queue waiting[HOT_PLACES]; /* for the shift at that place */
+    unsigned resumed; /* the place whose waiting clients fill the burst, or HOT_NO_PLACE */
+    uint32_t put_off; /* items of this burst that wait for a shift */
 };
 
 /* again: as in struct command_hint. */
@@ -62,6 +67,23 @@ static inline bool batch_is_full(const struct batch *b)
 {
     return b->item_count == b->ahead || b->slice_count > BATCH_SLICES_FULL;
 }
+
+/* ---- batch.c ---- */
+/* Returns an input's commands from that offset on, to be parsed again, because their client is
+ * parked or waits for a shift, or the burst is late. */
+void batch_hold(struct batch_input *in, size_t from);
+/* These return the number of commands that they have executed. The first executes the items from
+ * `from` to before `to`. The second parses the input of a session that has left its queue, and
+ * executes each burst that this fills. The third executes the rest, and ends all inputs. */
+uint32_t batch_execute_range(struct lcore *l, uint32_t from, uint32_t to);
+uint32_t batch_serve(struct lcore *l, struct session *s);
+uint32_t batch_finish(struct lcore *l, struct batch *b);
+
+/* ---- batch_hot.c ---- */
+/* For an lcore that has hot slots; both return the number of commands executed. The first executes
+ * the prefetched burst. The second serves the waiting clients whose shift is near. */
+uint32_t batch_hot_execute(struct lcore *l);
+uint32_t batch_hot_resume(struct lcore *l);
 
 /* ---- batch_parse.c ---- */
 /* Parses the complete, short requests at the start of the unparsed input, without resp_parse(). The

@@ -8,6 +8,11 @@ if cmocka.found()
     executable('mixed_test', 'mixed_test.c', 'node_fixture.c', link_with: drivers_test_lib,
       dependencies: [lcore_dep, drivers_dep, dpdk_headers, dpdk_link_dep, cmocka]),
     env: drivers_test_env, suite: 'unit', is_parallel: false, priority: -10, timeout: 120)
+  test('node/hot',
+    executable('hot_test', 'hot_test.c', 'node_fixture.c', link_with: drivers_test_lib,
+      link_args: ['-Wl,--wrap=ks_shift_try,--wrap=ks_hot_idle'],
+      dependencies: [lcore_dep, drivers_dep, dpdk_headers, dpdk_link_dep, cmocka]),
+    env: drivers_test_env, suite: 'unit', is_parallel: false, priority: -10, timeout: 120)
   test('node/lcores',
     executable('node_test', 'node_test.c', 'node_fixture.c', link_with: drivers_test_lib,
       dependencies: [lcore_dep, drivers_dep, dpdk_headers, dpdk_link_dep, cmocka]),

@@ -4,6 +4,7 @@
 #include "claim.h"
 #include "config.h"
 #include "embedded.h"
+#include "hot_slot.h"
 #include "ks_access.h"
 #include "model.h"
 #include "prefetch.h"
@@ -430,6 +431,108 @@ static void set_b_get_aggregate(void)
     results[1] = aggregate_get(second);
 }
 
+/* ---- shifts and runs on a hot slot ---- */
+
+#define NOW 1 /* time stands still, so no shift is overdue */
+
+static void setup_hot(void)
+{
+    setup();
+    for (unsigned collision = 0; collision < 2; collision++) {
+        ks_hot_note(first, a.slot, NOW);
+        ks_hot_note(second, a.slot, NOW);
+    }
+}
+
+/* Two commands, which lock for themselves as INCR does. */
+static void count_twice_in_run(struct ks *ks)
+{
+    model_assume(ks_lock_run(ks, a.slot));
+    set(ks, &a, (uint8_t)(value_of(ks_find(ks, &a, 0)) + 1));
+    model_assume(ks_run_continues(ks));
+    set(ks, &a, (uint8_t)(value_of(ks_find(ks, &a, 0)) + 1));
+    ks_unlock_run(ks);
+}
+
+static void count_twice_in_shift(struct ks *ks)
+{
+    model_assume(ks_shift_is_near(ks, 0, NOW) && ks_shift_try(ks, 0, NOW));
+    count_twice_in_run(ks);
+    ks_shift_end(ks, 0, NOW);
+}
+
+static void first_counts_in_shift(void)
+{
+    count_twice_in_shift(first);
+}
+
+static void second_counts_in_shift(void)
+{
+    count_twice_in_shift(second);
+}
+
+static void both_shifts_counted(void)
+{
+    const struct hot_queue *q = slot_hot_queue(first->shared, a.slot);
+    CHECK(get(first, &a) == OLD + 4);
+    CHECK(!atomic_load(&q->busy_until) && atomic_load(&q->returned) == atomic_load(&q->tickets));
+}
+
+static void first_tries_shift(void)
+{
+    results[0] = ks_shift_is_near(first, 0, NOW) && ks_shift_try(first, 0, NOW);
+}
+
+static void second_tries_shift(void)
+{
+    results[1] = ks_shift_is_near(second, 0, NOW) && ks_shift_try(second, 0, NOW);
+}
+
+static void one_shift_has_begun(void)
+{
+    CHECK(results[0] + results[1] == 1);
+}
+
+static void second_counts_in_run(void)
+{
+    model_assume(ks_lock_run(second, a.slot));
+    second_counts();
+    if (ks_run_continues(second))
+        second_counts();
+    ks_unlock_run(second);
+}
+
+static void set_a_then_beside_a_in_run(void)
+{
+    model_assume(ks_lock_run(first, a.slot));
+    set(first, &a, NEW);
+    set(first, &beside_a, NEW);
+    ks_unlock_run(first);
+}
+
+static void a_is_as_new_as_beside_a(void)
+{
+    int value = get(second, &beside_a);
+    CHECK(get(second, &a) == NEW || value == ABSENT);
+}
+
+static void mget_has_a_as_new_as_beside_a(void)
+{
+    const struct entry *entries[2];
+    ks_get_many(second, (struct key[]){a, beside_a}, 2, entries, 0);
+    CHECK(value_of(entries[0]) == NEW || value_of(entries[1]) == ABSENT);
+}
+
+static void change_aggregate_in_run(void)
+{
+    model_assume(ks_lock_run(first, a.slot));
+    *block_find(first) = ABSENT;
+    aggregate_change();
+    model_assume(ks_run_continues(first));
+    aggregate_change();
+    ks_unlock_run(first);
+}
+
 /* ---- a claim on the whole keyspace against a push to a key with a blocked client ---- */
 
 static bool push_met_claim, claim_awaits_push;
@@ -594,6 +697,21 @@ const struct model_scenario keyspace_scenarios[] = {
     {"change_then_shared_read", setup_shared,
      .threads = {change_aggregate_get_b, set_b_get_aggregate}, .finish = one_read_is_new,
      READER_SPINS, .mutants = {"reader_enter fence"}},
+    {"shift", setup_hot, .threads = {first_tries_shift, second_tries_shift},
+     .finish = one_shift_has_begun},
+    {"runs_in_shifts", setup_hot, .threads = {first_counts_in_shift, second_counts_in_shift},
+     .finish = both_shifts_counted, .mutants = {"slot_try_lock rmw", "slot_unlock store"}},
+    {"run_during_claim", setup_claim_of_a,
+     .threads = {first_counts_under_claim, second_counts_in_run},
+     .mutants = {"part_count store", "section_claimed load"}},
+    {"get_during_run", setup, .threads = {set_a_then_beside_a_in_run, a_is_as_new_as_beside_a},
+     .mutants = {"bucket_store store", "bucket_word load"}},
+    {"mget_during_run", setup,
+     .threads = {set_a_then_beside_a_in_run, mget_has_a_as_new_as_beside_a},
+     .mutants = {"bucket_store store", "slot_version load"}},
+    {"shared_read_during_run", setup_shared,
+     .threads = {change_aggregate_in_run, aggregate_is_complete}, READER_SPINS,
+     .mutants = {"readers_await fence", "reader_enter fence", "slot_unlock store"}},
     {"claim_during_push_to_shared", setup_blocked_client_shared,
      .threads = {push_begins, claim_everything}, .finish = push_or_claim_waits},
     {"claim_during_push", setup_blocked_client, .threads = {push_begins, claim_everything},

@@ -122,6 +122,16 @@ bool burst_begins_sets(const struct command_hint *hint)
     return b->set_fast_path_ok && fast_path_begins(hint) && b->owner == CLUSTER_VIEW_SELF;
 }
 
+bool burst_admits_writes(struct worker *w, uint16_t slot)
+{
+    if (!may_group_timing(w) || !admit_skippable(w, ADMIT_PATH_SET) || w->exec->burst.gated ||
+        gate_holds(w) || (repl_is_on(w) && repl_feed_holds(w)))
+        return false;
+    const struct cluster_view *view = serving_view(w);
+    return !w->node->cluster ||
+           (view && !gate_applies(w, view) && cluster_view_entry(view, slot) == CLUSTER_VIEW_SELF);
+}
+
 /* Parses the EX or PX option of a SET into an absolute expiry time. Returns false for any other
  * option and for an invalid TTL. */
 static bool parse_ttl(const struct command_hint *hint, int64_t *expiry_ms)

@@ -54,6 +54,10 @@ static inline void burst_reset_fast_path(struct worker *w)
 bool burst_begins_gets(const struct command_hint *hint);
 bool burst_begins_sets(const struct command_hint *hint);
 
+/* Returns true if the node's state lets short writes to the slot skip admit() and join a timing
+ * group. The caller checks the client and the memory. */
+bool burst_admits_writes(struct worker *w, uint16_t slot);
+
 /* Returns true if the client's restricted ACL user may run this command on its key. */
 bool burst_permits(const struct command_hint *hint);
 /* For a restricted user that may run the GET at hint: returns how many of the client's consecutive

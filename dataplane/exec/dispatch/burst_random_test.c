@@ -9,6 +9,7 @@
 #include "burst.h"
 #include "cluster_view.h"
 #include "dispatch.h"
+#include "hot_write.h"
 #include "metrics.h"
 #include "rng.h"
 #include "stats.h"
@@ -142,6 +143,9 @@ struct request {
     struct command_hint hint;
 };
 
+static const char *hot_key; /* writes to its slot form runs; NULL: none do */
+static unsigned hot_writes_joined;
+
 static void words_split(struct request *r, const char *line)
 {
     uint32_t argc = 0;
@@ -187,10 +191,19 @@ static void burst_run(struct worker *w, struct request *requests, bool together)
             requests[i].hint.argc == requests[i - 1].hint.argc &&
             slice_equal(requests[i].hint.argv[0], requests[i - 1].hint.argv[0]);
     command_prefetch(&requests[0].hint, TOGETHER, sizeof(requests[0]));
+    struct hot_writes hot;
+    bool is_hot = together && hot_key != NULL;
     if (together)
         command_burst_begin(w);
+    if (is_hot)
+        hot_writes_prepare(&hot, key_slot(slice_str(hot_key)), &requests[0].hint, TOGETHER,
+                           sizeof(requests[0]));
     for (uint32_t i = 0; i < TOGETHER;) {
-        if (requests[i].hint.session->flags & (over | waits))
+        uint32_t joined = is_hot ? hot_writes_run(&hot, i, UINT64_MAX) : 0;
+        hot_writes_joined += joined;
+        if (joined > 0)
+            i += joined;
+        else if (requests[i].hint.session->flags & (over | waits))
             i++;
         else
             i += requests_run(&requests[i], TOGETHER - i, together);
@@ -346,11 +359,23 @@ static void bursts_make_no_difference_to_the_replication_log(void **state)
     make_no_difference(LOGGED);
 }
 
+static void runs_on_a_hot_slot_make_no_difference(void **state)
+{
+    hot_key = "k";
+    for (enum node_kind kind = PLAIN; kind <= LOGGED; kind++) {
+        hot_writes_joined = 0;
+        make_no_difference(kind);
+        assert_true(hot_writes_joined > 0);
+    }
+    hot_key = NULL;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(bursts_make_no_difference),
         cmocka_unit_test(bursts_make_no_difference_in_a_cluster),
+        cmocka_unit_test(runs_on_a_hot_slot_make_no_difference),
         cmocka_unit_test(bursts_make_no_difference_to_the_replication_log)};
     return cmocka_run_group_tests_name("burst_random", tests, NULL, NULL);
 }

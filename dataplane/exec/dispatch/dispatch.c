@@ -167,15 +167,14 @@ static bool call_defer(struct call *c, size_t replied_before)
     return true;
 }
 
-/* Times this call now, and accounts for it together with the pending timing group. */
-static void call_account(struct call *c, size_t replied_before)
+void command_call_account(struct call *c, size_t replied)
 {
     uint64_t now = clock_tsc(), cycles = now - c->worker->tsc;
     c->worker->tsc = now;
     burst_account(c, cycles);
-    key_costs_note(c, cycles, c->reply->out->len - replied_before);
+    key_costs_note(c, cycles, replied);
     if (c->nested != NESTED_IN_SCRIPT) /* no client has sent it or receives its reply */
-        slowlog_note_call(c, c->reply->out->len - replied_before);
+        slowlog_note_call(c, replied);
 }
 
 static inline __attribute__((always_inline)) void command_call(struct call *c)
@@ -194,7 +193,7 @@ static inline __attribute__((always_inline)) void command_call(struct call *c)
     if (likely_false(c->verdict != CALL_DONE || c->ks->met_claim) && call_defer(c, replied_before))
         return;
     if (likely_false(!burst_counts(c, c->reply->out->len - replied_before)))
-        call_account(c, replied_before);
+        command_call_account(c, c->reply->out->len - replied_before);
 }
 
 void command_call_nested(struct call *c)

@@ -14,3 +14,6 @@ void command_run(struct call *c);
 void command_call_nested(struct call *c);
 /* The same for a call that has its keys. */
 void command_call_keyed(struct call *c);
+/* Times a call that has replied so many bytes, and accounts for it together with the pending timing
+ * group. */
+void command_call_account(struct call *c, size_t replied);

@@ -2,6 +2,7 @@
 #include "cpu.h"
 #include "embedded.h"
 #include "hot.h"
+#include "hot_slot.h"
 #include "ks_access.h"
 
 void ks_prefetch_bucket(const struct ks *ks, const struct key *key)
@@ -104,11 +105,16 @@ static inline struct ks_lookup *lookup_at(struct ks_lookup *first, uint32_t i, s
     return (struct ks_lookup *)(uintptr_t)((char *)first + i * stride);
 }
 
-static inline void slot_prefetch(const struct ks *ks, struct ks_lookup *lookup)
+static inline void key_locate(struct ks_lookup *lookup)
 {
     struct key_place place = key_place(lookup->key.name);
     lookup->key.hash = place.hash;
     lookup->key.slot = (uint16_t)(lookup->in.first + (place.slot & lookup->in.mask));
+}
+
+static inline void slot_prefetch(const struct ks *ks, struct ks_lookup *lookup)
+{
+    key_locate(lookup);
     __builtin_prefetch(&ks->shared->reads[lookup->key.slot]);
     if (likely_true(lookup->use == LOOKUP_READ))
         return;
@@ -172,8 +178,8 @@ static inline void entries_fetch(const struct keyspace *k, struct ks_lookup *fir
     }
 }
 
-hot_flatten void ks_prefetch(const struct ks *ks, struct ks_lookup *first, uint32_t count,
-                             size_t stride)
+static hot_noinline hot_flatten void prefetch_all(const struct ks *ks, struct ks_lookup *first,
+                                                  uint32_t count, size_t stride)
 {
     for (uint32_t i = 0; i < count; i++) {
         struct ks_lookup *lookup = lookup_at(first, i, stride);
@@ -188,6 +194,39 @@ hot_flatten void ks_prefetch(const struct ks *ks, struct ks_lookup *first, uint3
     for (uint32_t i = 0; i < count; i += GROUP)
         entries_fetch(ks->shared, lookup_at(first, i, stride),
                       count - i < GROUP ? count - i : GROUP, stride);
+}
+
+/* Only hashes the keys of writes to hot slots. Their lookups would take the slot's cache lines from
+ * the lcore whose shift it is. */
+static hot_noinline void prefetch_except_hot(const struct ks *ks, struct ks_lookup *first,
+                                             uint32_t count, size_t stride)
+{
+    enum { PART = 64 };
+    for (uint32_t from = 0; from < count; from += PART) {
+        struct ks_lookup *part = lookup_at(first, from, stride), *hidden[PART];
+        uint32_t part_count = count - from < PART ? count - from : PART, hidden_count = 0;
+        for (uint32_t i = 0; i < part_count; i++) {
+            struct ks_lookup *lookup = lookup_at(part, i, stride);
+            if (lookup->use != LOOKUP_WRITE)
+                continue;
+            key_locate(lookup);
+            if (ks_hot_place(ks, lookup->key.slot) != HOT_NO_PLACE) {
+                lookup->use = LOOKUP_NONE;
+                hidden[hidden_count++] = lookup;
+            }
+        }
+        prefetch_all(ks, part, part_count, stride);
+        for (uint32_t i = 0; i < hidden_count; i++)
+            hidden[i]->use = LOOKUP_WRITE;
+    }
+}
+
+void ks_prefetch(const struct ks *ks, struct ks_lookup *first, uint32_t count, size_t stride)
+{
+    if (likely_false(ks->p->hot_places))
+        prefetch_except_hot(ks, first, count, stride);
+    else
+        prefetch_all(ks, first, count, stride);
 }
 
 hot_flatten uint32_t ks_lookup_refresh(const struct ks *ks, struct ks_lookup *first, uint32_t count,
@@ -221,6 +260,8 @@ hot_noinline void ks_prefetch_value(const struct entry *e)
 hot_inline void ks_prefetch_again(const struct ks *ks, const struct ks_lookup *lookup)
 {
     if (lookup->use == LOOKUP_WRITE) {
+        if (likely_false(!lookup->seen) && ks->p->hot_places)
+            return; /* perhaps of a hot slot; see prefetch_except_hot() */
         cpu_prefetch_to_write(&ks->shared->writes[lookup->key.slot]);
         __builtin_prefetch(&ks->shared->reads[lookup->key.slot]);
         if (lookup->seen)

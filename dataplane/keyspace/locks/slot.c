@@ -1,16 +1,15 @@
 #include "slot.h"
 #include "cpu.h"
 #include "hot.h"
+#include "hot_slot.h"
 #include "module_keys.h"
 #include "one_lcore.h"
 #include "section.h"
 
-/* A slot is hot if an lcore finds its lock taken again within so many of its own changes. */
-#define HOT_CHANGES 128
-#define BACKOFF_NS_MIN 250
-#define BACKOFF_NS_PER_LCORE 4000
-#define BACKOFF_NS_MAX 128000
-#define BACKOFF_TRIES 3
+#define SPINS_PER_WAITER 12 /* about one write with its cache misses */
+/* See writers_gather(). */
+#define GATHER_READS 8
+#define GATHER_NS_PER_LCORE 300
 
 bool slot_set_has(const struct slot_set *set, uint16_t slot)
 {
@@ -95,6 +94,11 @@ bool ks_holds_many(const struct ks *ks)
     return ks->p->many;
 }
 
+static inline bool needs_refill(const struct ks_private *p)
+{
+    return p->stock.low || p->retire.spare_count < RETIRE_SPARE_KEPT;
+}
+
 /* Before any lock is taken. */
 static inline void section_refill(struct ks_private *p)
 {
@@ -130,46 +134,54 @@ static hot_noinline bool section_revoke(struct keyspace *k, uint16_t slot)
     return true;
 }
 
-hot_noinline void section_lock_wait(struct keyspace *k, uint16_t slot)
+/* Waits for an exclusive holder, whose run ends as soon as it sees a waiter. */
+static void holder_await(struct keyspace *k, uint16_t slot)
 {
-    if (!section_revoke(k, slot) && slot_lock_wait(&k->writes[slot].lock))
+    _Atomic(uint32_t) *waiters = &slot_hot_queue(k, slot)->lock_waiters;
+    uint32_t earlier = atomic_fetch_add_explicit(waiters, 1, memory_order_relaxed);
+    /* Each poll takes the lock's cache line from the holder, so the earlier waiters go first. */
+    for (uint32_t i = 0; i < earlier * SPINS_PER_WAITER; i++)
+        cpu_relax();
+    bool was_shared = slot_lock_wait(&k->writes[slot].lock);
+    atomic_fetch_sub_explicit(waiters, 1, memory_order_relaxed);
+    if (was_shared)
         readers_await(k, slot);
 }
 
-/* Returns how long to stay away from a lock that was found taken; 0 unless its slot is hot. */
-static uint32_t backoff_next(struct ks_private *p, uint16_t slot)
+hot_noinline void section_lock_wait(struct keyspace *k, uint16_t slot)
 {
-    int64_t changes = atomic_load_explicit(&p->share->changes, memory_order_relaxed);
-    bool hot = slot == p->contended_slot && changes > p->contended_changes &&
-               changes - p->contended_changes <= HOT_CHANGES;
-    uint32_t most =
-        BACKOFF_NS_PER_LCORE * atomic_load_explicit(&p->k->lcores, memory_order_relaxed);
-    most = most < BACKOFF_NS_MAX ? most : BACKOFF_NS_MAX;
-    uint32_t ns = hot ? 2 * p->backoff_ns + BACKOFF_NS_MIN : 0;
-    p->contended_slot = slot;
-    p->contended_changes = changes;
-    p->backoff_ns = ns < most ? ns : most;
-    return p->backoff_ns;
+    if (!section_revoke(k, slot))
+        holder_await(k, slot);
 }
 
-/* A waiter that polls the lock of a hot slot takes it between any two of the holder's commands.
- * The lock, the bucket and the entry then change cores for every write, which takes longer than the
- * write. With a back-off, the holder runs many commands while those lines stay in its cache. */
-static hot_noinline void section_lock_contended(struct ks_private *p, uint16_t slot)
+static inline bool is_mostly_read(const struct ks_private *p, uint16_t slot)
 {
-    _Atomic(uint32_t) *lock = &p->k->writes[slot].lock;
-    if (section_revoke(p->k, slot))
+    return likely_false(p->shared_reads.since_write >= GATHER_READS) &&
+           shared_read_is_likely(&p->shared_reads, slot);
+}
+
+/* Ending the shared mode stalls every reader. The writers of a slot that is mostly read therefore
+ * wait for the next multiple of a short period, so that several of them share one interruption. */
+static hot_noinline void writers_gather(struct ks_private *p, uint16_t slot)
+{
+    unsigned lcores = atomic_load_explicit(&p->k->lcores, memory_order_relaxed);
+    p->shared_reads.since_write = 0;
+    if (lcores <= 2 || p->in_shift ||
+        atomic_load_explicit(&p->k->writes[slot].lock, memory_order_relaxed) != LOCK_SHARED)
         return;
-    uint32_t ns = backoff_next(p, slot);
-    for (unsigned i = 0; ns > 0 && i < BACKOFF_TRIES; i++) {
-        uint64_t start = clock_tsc(), cycles = ns * clock_tsc_hz() / 1000000000;
-        while (clock_tsc() - start < cycles)
-            cpu_relax();
-        if (slot_try_lock(lock) || section_revoke(p->k, slot))
-            return;
-    }
-    if (slot_lock_wait(lock))
-        readers_await(p->k, slot);
+    uint64_t period = (lcores - 2) * GATHER_NS_PER_LCORE * clock_tsc_hz() / 1000000000 + 1;
+    uint64_t start = clock_tsc(), wait = period - start % period;
+    while (clock_tsc() - start < wait)
+        cpu_relax();
+}
+
+/* For a command that locks only this slot. */
+static hot_noinline void section_lock_contended(struct ks *ks, uint16_t slot)
+{
+    if (section_revoke(ks->shared, slot))
+        return;
+    ks_hot_note(ks, slot, clock_tsc());
+    holder_await(ks->shared, slot);
 }
 
 hot_inline bool ks_lock(struct ks *ks, uint16_t slot)
@@ -181,8 +193,10 @@ hot_inline bool ks_lock(struct ks *ks, uint16_t slot)
     }
     CHECK(p->held == NO_SLOT);
     section_refill(p);
+    if (is_mostly_read(p, slot))
+        writers_gather(p, slot); /* first, because even a failed attempt disturbs the readers */
     if (likely_false(!section_lock_try(p, &p->k->writes[slot].lock)))
-        section_lock_contended(p, slot);
+        section_lock_contended(ks, slot);
     p->held = slot;
     p->tried = false;
     p->found.entry = NULL;
@@ -233,13 +247,48 @@ hot_inline void ks_unlock(struct ks *ks, uint16_t slot)
     slot_unlock(&p->k->writes[slot].lock);
 }
 
+/* ---- runs (hot_slot.h) ---- */
+
+bool ks_lock_run(struct ks *ks, uint16_t slot)
+{
+    struct ks_private *p = ks->p;
+    if (lock_has_waiters(p->k, slot))
+        return false;
+    bool claimed = ks_lock(ks, slot);
+    if (claimed || atomic_load_explicit(&p->k->writes[slot].waits, memory_order_relaxed)) {
+        ks_unlock(ks, slot);
+        return false;
+    }
+    /* Locks nest as in ks_lock_many(). With many_changed set, no change makes tx_seq odd. */
+    p->many = p->many_changed = true;
+    p->many_one = slot;
+    return true;
+}
+
+bool ks_run_continues(const struct ks *ks)
+{
+    const struct ks_private *p = ks->p;
+    uint16_t slot = (uint16_t)p->held;
+    return !needs_refill(p) && !lock_has_waiters(p->k, slot) && !section_claimed(p->k, slot);
+}
+
+void ks_unlock_run(struct ks *ks)
+{
+    struct ks_private *p = ks->p;
+    p->many = p->many_changed = false;
+    p->many_one = NO_SLOT;
+    ks_unlock(ks, (uint16_t)p->held);
+}
+
+/* ---- several slots ---- */
+
 static void many_lock(struct ks *ks, uint16_t slot)
 {
     _Atomic(uint32_t) *lock = &ks->shared->writes[slot].lock;
     if (likely_false(!section_lock_try(ks->p, lock))) {
         if (slot == ks->p->many_one)
-            section_lock_contended(ks->p, slot);
-        else /* a back-off would prolong the hold of the other locks */
+            section_lock_contended(ks, slot);
+        else
             section_lock_wait(ks->shared, slot);
     }
     ks->p->many_claimed |= section_claimed(ks->shared, slot);

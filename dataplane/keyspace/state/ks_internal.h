@@ -5,6 +5,7 @@
 #include "clock.h"
 #include "entry_clock.h"
 #include "hot.h"
+#include "hot_queue.h"
 #include "keyspace.h"
 #include "ks_memory.h"
 #include "ks_upcalls.h"
@@ -99,6 +100,7 @@ struct keyspace {
     _Atomic(uint32_t) json_version;          /* the same */
     struct ks_share shares[LCORES_MAX];
     struct slot_reader readers[LCORES_MAX];
+    struct hot_queue hot_queues[HOT_QUEUES];
     struct claim_queues claims;
     _Alignas(CACHE_LINE) _Atomic(int32_t) shields; /* shield.h: the number of sets */
     _Atomic(uint64_t) shielded[SLOTS / 64];
@@ -142,6 +144,7 @@ static inline bool expiry_pass_is_open(const struct expiry_pass *pass)
 struct shared_reads {
     uint64_t credit;          /* shared reads that have not yet paid for a return to shared mode */
     uint64_t exclusive_reads; /* towards the next trial */
+    uint64_t since_write;     /* shared reads since this lcore last wrote to a slot that it reads */
     uint64_t slots[BITMAP_WORDS]; /* whose last read by this lcore was shared */
 };
 
@@ -209,10 +212,12 @@ struct ks_private {
                                not */
     uint64_t stall_bytes;
 
-    /* The last slot whose lock was found taken, share.changes then, and the back-off (slot.c). */
-    uint16_t contended_slot;
-    int64_t contended_changes;
-    uint32_t backoff_ns;
+    /* hot_slot.h */
+    uint16_t contended_slot; /* the last slot whose lock was found taken */
+    uint64_t contended_tsc;
+    bool in_shift;
+    unsigned hot_places; /* one bit for each entry of hot that is in use */
+    struct hot_slot hot[8];
 
     struct shared_reads shared_reads;
 
@@ -327,6 +332,17 @@ static inline bool section_claimed(const struct keyspace *k, uint16_t slot)
 {
     return atomic_load_explicit(&k->writes[slot].claims, memory_order_acquire) |
            atomic_load_explicit(&k->claims_all, memory_order_acquire);
+}
+
+static inline struct hot_queue *slot_hot_queue(struct keyspace *k, uint16_t slot)
+{
+    return &k->hot_queues[slot % HOT_QUEUES];
+}
+
+/* A hint, which may also stem from another slot of the same queue. */
+static inline bool lock_has_waiters(struct keyspace *k, uint16_t slot)
+{
+    return atomic_load_explicit(&slot_hot_queue(k, slot)->lock_waiters, memory_order_relaxed) > 0;
 }
 
 static inline uint32_t ks_epoch(const struct keyspace *k)

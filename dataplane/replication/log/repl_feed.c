@@ -5,6 +5,7 @@
 #include "hot.h"
 #include "numbers.h"
 #include "repl_pending.h"
+#include "repl_run.h"
 #include "stamp.h"
 #include "threshold.h"
 
@@ -429,6 +430,44 @@ hot_flatten void repl_series_add(struct worker *w, const struct slice *argv)
     to = write_line_end(to + 8 + NAME_LEN);
     to = write_short_argument(to, key);
     repl_bundle_extend(&f->blocks, write_short_argument(to, value), 1);
+}
+
+/* ---- runs (repl_run.h) ---- */
+
+hot_flatten size_t repl_run_encode(uint8_t *to, size_t capacity, const struct slice *argv,
+                                   uint32_t argc)
+{
+    if (command_most(argv, argc) > capacity)
+        return 0;
+    return (size_t)(command_write(&(struct repl_unit){0}, to, argv, argc) - to);
+}
+
+uint64_t repl_run_next(struct worker *w, const struct slice *argv, uint32_t argc,
+                       struct slice encoded)
+{
+    struct repl_feed *f = w->repl;
+    struct repl_unit *u = &f->unit;
+    bool is_verbatim = u->changed && !u->told && !u->in_bundle && !u->record && !u->lost;
+    uint8_t *to = NULL;
+    if (is_verbatim && encoded.len > 0)
+        to = repl_bundle_reserve(&f->blocks, &u->bundle, u->database, encoded.len);
+    if (likely_true(to != NULL)) {
+        memcpy(to, encoded.data, encoded.len);
+        repl_bundle_extend(&f->blocks, to + encoded.len, 1);
+        u->changed = false;
+        return u->bundle.seq;
+    }
+    repl_ran(w, argv, argc);
+    if (u->record || u->lost) {
+        uint16_t database = u->database;
+        uint64_t seq = repl_end(w);
+        repl_begin(w, false);
+        repl_runs(w, database);
+        return seq;
+    }
+    uint64_t seq = u->in_bundle ? u->bundle.seq : 0;
+    u->in_bundle = 0; /* the next command does not join this one in MULTI and EXEC */
+    return seq;
 }
 
 /* ---- what is propagated ---- */

@@ -1,0 +1,201 @@
+/* Schedules the clients that mostly write to a hot slot: they run in the lcore's shift on that slot
+ * (hot_slot.h), and wait for it in a queue of their own while the lcore serves other clients. */
+#include <string.h>
+#include "batch_private.h"
+#include "burst.h"
+#include "clock.h"
+#include "cpu.h"
+#include "hot_write.h"
+
+/* A client needs the shift if at least one in so many of its commands writes to the slot. With
+ * fewer, the shift would serialise more work than it saves. */
+#define HOT_ONE_IN 3
+/* How long an lcore spins for a shift that is near. It then parses the commands again later. */
+#define SHIFT_SPIN_US 16
+
+_Static_assert(BATCH_COMMANDS <= HOT_WRITES_MAX, "a shift can take a whole burst");
+
+/* ---- which clients need a shift ---- */
+
+static unsigned item_place(const struct ks *ks, const struct batch_item *item)
+{
+    const struct ks_lookup *lookup = &item->hint.first;
+    if (!command_hint_has_key(&item->hint) && item->hint.several_count > 0)
+        lookup = item->hint.several;
+    if (lookup->use != LOOKUP_WRITE)
+        return HOT_NO_PLACE;
+    return ks_hot_place(ks, lookup->key.slot);
+}
+
+/* Returns the place of the shift that a client's items need, or HOT_NO_PLACE. */
+static unsigned client_place(const struct ks *ks, const struct batch_item *items, uint32_t count)
+{
+    uint32_t writes[HOT_PLACES + 1] = {0};
+    for (uint32_t i = 0; i < count; i++) {
+        unsigned place = item_place(ks, &items[i]);
+        if (++writes[place] * HOT_ONE_IN >= count && place != HOT_NO_PLACE)
+            return place;
+    }
+    return HOT_NO_PLACE;
+}
+
+/* Sorts the items by place, and stores their number for each in counts. A client's items stay
+ * consecutive and in order. */
+static void items_sort(const struct ks *ks, struct batch *b, uint32_t counts[HOT_PLACES + 1])
+{
+    uint8_t places[BATCH_COMMANDS];
+    bool sorted = true;
+    for (uint32_t from = 0, to = 0; from < b->item_count; from = to) {
+        while (to < b->item_count && b->items[to].input == b->items[from].input)
+            to++;
+        unsigned place = client_place(ks, &b->items[from], to - from);
+        sorted &= from == 0 || places[from - 1] <= place;
+        memset(places + from, (int)place, to - from);
+        counts[place] += to - from;
+    }
+    if (sorted)
+        return;
+    struct batch_item items[BATCH_COMMANDS];
+    uint32_t next[HOT_PLACES + 1] = {0};
+    memcpy(items, b->items, b->item_count * sizeof(*items));
+    for (unsigned place = 0; place < HOT_PLACES; place++)
+        next[place + 1] = next[place] + counts[place];
+    for (uint32_t i = 0; i < b->item_count; i++)
+        b->items[next[places[i]]++] = items[i];
+}
+
+/* ---- shifts ---- */
+
+static bool shift_begins(struct ks *ks, unsigned place)
+{
+    uint64_t now = clock_tsc(), until = now + SHIFT_SPIN_US * clock_tsc_hz() / 1000000;
+    for (; !ks_shift_try(ks, place, now); now = clock_tsc()) {
+        if (now > until)
+            return false;
+        cpu_relax();
+    }
+    return true;
+}
+
+/* Executes the items that hot describes, which start at index `first`. */
+static uint32_t shift_execute(struct lcore *l, struct hot_writes *hot, uint32_t first)
+{
+    struct batch *b = l->batch;
+    struct batch_item *items = &b->items[first];
+    uint32_t executed = 0;
+    for (uint32_t from = 0, to; from < hot->count; from = to) {
+        bool may_run = !b->late && !items[from].input->held;
+        to = from + (may_run ? hot_writes_run(hot, from, b->until_tsc) : 0);
+        executed += to - from;
+        for (uint32_t i = from; i < to; i++)
+            items[i].input->served = true;
+        if (to == from) {
+            for (to++; to < hot->count && !hot->commands[to].is_short;)
+                to++;
+            executed += batch_execute_range(l, first + from, first + to);
+        }
+        b->other = items[to - 1].hint.session; /* it may have run a command in this burst */
+        b->late |= l->worker.tsc > b->until_tsc;
+    }
+    return executed;
+}
+
+/* SESSION_READABLE keeps a waiting client out of the ready queue, and from being freed. */
+static void clients_wait(struct batch *b, unsigned place, uint32_t from, uint32_t to)
+{
+    for (struct batch_item *item = &b->items[from]; item < &b->items[to]; item++) {
+        struct session *s = item->hint.session;
+        if (item->input->held || s->flags & (SESSION_CLOSING | SESSION_CLOSE_AFTER_REPLY))
+            continue;
+        batch_hold(item->input, item->start);
+        if (!(s->flags & SESSION_READABLE))
+            session_queue_put(&b->waiting[place], s);
+        s->flags |= SESSION_READABLE;
+    }
+    b->put_off += to - from;
+}
+
+/* Executes the items from `from` to before `to` in a shift, or lets their clients wait for one. */
+static uint32_t place_execute(struct lcore *l, unsigned place, uint32_t from, uint32_t to)
+{
+    struct batch *b = l->batch;
+    struct worker *w = &l->worker;
+    struct hot_writes hot;
+    bool is_next = b->resumed == place || session_queue_count(&b->waiting[place]) == 0;
+    burst_flush_stats(w);
+    w->tsc = 0; /* no command is charged for the wait */
+    bool is_near = is_next && ks_shift_is_near(w->ks, place, clock_tsc());
+    if (is_near)
+        hot_writes_prepare(&hot, ks_hot_slot(w->ks, place), &b->items[from].hint, to - from,
+                           sizeof(b->items[0]));
+    if (!is_near || !shift_begins(w->ks, place)) {
+        clients_wait(b, place, from, to);
+        return 0;
+    }
+    hot_writes_prefetch(&hot, sizeof(b->items[0]));
+    uint32_t executed = shift_execute(l, &hot, from);
+    ks_shift_end(w->ks, place, clock_tsc());
+    return executed;
+}
+
+uint32_t batch_hot_execute(struct lcore *l)
+{
+    struct batch *b = l->batch;
+    uint32_t counts[HOT_PLACES + 1] = {0};
+    items_sort(l->worker.ks, b, counts);
+    uint32_t executed = batch_execute_range(l, b->item_count - counts[HOT_NO_PLACE], b->item_count);
+    for (uint32_t place = 0, from = 0; place < HOT_PLACES; from += counts[place++]) {
+        if (counts[place] == 0)
+            continue;
+        if (b->late) /* returns them to the ready queue */
+            (void)batch_execute_range(l, from, from + counts[place]);
+        else
+            executed += place_execute(l, place, from, from + counts[place]);
+    }
+    if (b->item_count > 0)
+        b->resumed = HOT_NO_PLACE;
+    if (b->put_off > 0)
+        b->late |= clock_tsc() > b->until_tsc;
+    return executed;
+}
+
+/* ---- waiting clients ---- */
+
+/* Serves the clients at the head of the queue, as many as fill one burst. */
+static uint32_t place_resume(struct lcore *l, unsigned place)
+{
+    struct batch *b = l->batch;
+    struct session_queue *q = &b->waiting[place];
+    uint32_t executed = 0, left = session_queue_count(q);
+    for (b->resumed = place; left > 0 && b->resumed == place; left--)
+        executed += batch_serve(l, session_queue_take(q));
+    executed += batch_finish(l, b);
+    b->resumed = HOT_NO_PLACE;
+    /* If the shift has not begun, those clients are at the tail now, and must stay first. */
+    for (; executed == 0 && left > 0; left--)
+        session_queue_put(q, session_queue_take(q));
+    return executed;
+}
+
+uint32_t batch_hot_resume(struct lcore *l)
+{
+    struct batch *b = l->batch;
+    struct ks *ks = l->worker.ks;
+    uint32_t executed = 0;
+    for (unsigned places = ks_hot_places(ks); places; places &= places - 1) {
+        unsigned place = (unsigned)__builtin_ctz(places);
+        if (session_queue_count(&b->waiting[place]) == 0)
+            ks_hot_idle(ks, place, b->burst_tsc);
+        else if (!b->late && ks_shift_is_near(ks, place, clock_tsc()))
+            executed += place_resume(l, place);
+    }
+    return executed;
+}
+
+bool batch_hot_waits(const struct batch *b)
+{
+    for (unsigned place = 0; place < HOT_PLACES; place++)
+        if (session_queue_count(&b->waiting[place]) > 0)
+            return true;
+    return false;
+}
