@@ -5,7 +5,9 @@
 #include "ks_access.h"
 #include "threshold.h"
 
-#define WRITER_SPINS 400 /* after these, a reader queues for the exclusive lock */
+/* After these, a reader queues for the exclusive lock. More lcores gather more writers. */
+#define WRITER_SPINS 400
+#define WRITER_SPINS_PER_LCORE 32
 /* In multiples of revocation_cost(). */
 #define CREDIT_MAX 4
 #define TRIAL_READS THRESHOLD(STEPS, 12, 0)
@@ -54,20 +56,33 @@ static hot_noinline bool reader_enter(struct ks_private *p, uint16_t slot)
     return false;
 }
 
-/* Waits briefly for a writer, and makes the lock shared. Readers that queued for the exclusive lock
- * instead would end each other's shared mode for ever. */
-static hot_noinline bool lock_make_shared(struct ks_private *p, uint16_t slot)
+/* Each poll takes the lock's cache line from its holder, so more lcores poll less often. Returns
+ * the number of spins. */
+static unsigned poll_pause(unsigned lcores)
+{
+    for (unsigned i = 0; i < lcores; i++)
+        cpu_relax();
+    return lcores;
+}
+
+/* Waits briefly for the writers, and makes the lock shared. Readers that queued for the exclusive
+ * lock instead would end each other's shared mode for ever. state is that of the last poll. */
+static hot_noinline bool lock_make_shared(struct ks_private *p, uint16_t slot, uint32_t state)
 {
     _Atomic(uint32_t) *lock = &p->k->writes[slot].lock;
-    for (unsigned i = 0; i < WRITER_SPINS; i++) {
-        uint32_t state = atomic_load_explicit(lock, memory_order_relaxed);
+    unsigned lcores = atomic_load_explicit(&p->k->lcores, memory_order_relaxed);
+    unsigned spins = 0, spins_max = WRITER_SPINS + lcores * WRITER_SPINS_PER_LCORE;
+    while (spins < spins_max) {
         if (state == LOCK_FREE &&
             atomic_compare_exchange_strong_explicit(lock, &state, LOCK_SHARED, memory_order_relaxed,
                                                     memory_order_relaxed))
             state = LOCK_SHARED;
         if (state == LOCK_SHARED && reader_enter(p, slot))
             return true;
-        cpu_relax();
+        do /* waiting writers go first, so that they need not end the mode again */
+            spins += poll_pause(lcores);
+        while (spins < spins_max / 2 && lock_has_waiters(p->k, slot));
+        state = atomic_load_explicit(lock, memory_order_relaxed);
     }
     return false;
 }
@@ -77,9 +92,10 @@ static bool slot_share(struct ks_private *p, uint16_t slot)
     uint32_t state = atomic_load_explicit(&p->k->writes[slot].lock, memory_order_relaxed);
     if (state == LOCK_SHARED && reader_enter(p, slot)) {
         p->shared_reads.credit++;
+        p->shared_reads.since_write++;
         return true;
     }
-    return (state != LOCK_FREE || sharing_pays(p, slot)) && lock_make_shared(p, slot);
+    return (state != LOCK_FREE || sharing_pays(p, slot)) && lock_make_shared(p, slot, state);
 }
 
 /* ---- the section ---- */
@@ -154,6 +170,8 @@ void ks_peek(struct ks *ks, const struct key *key, void (*look)(const struct ent
     /* An exclusive lock would end the shared mode. */
     bool shared =
         atomic_load_explicit(&p->k->writes[key->slot].lock, memory_order_relaxed) == LOCK_SHARED;
+    if (!shared && shared_read_is_likely(&p->shared_reads, key->slot))
+        return; /* a writer has interrupted the mode */
     if (shared ? !ks_lock_shared(ks, key, 1) : !section_try(ks, key->slot))
         return;
     struct place place;
