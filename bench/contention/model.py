@@ -21,7 +21,7 @@ WORKLOADS = {
     "inserts-s3fifo": ["--workload", "inserts", "--policy", "allkeys-s3fifo"],
     **{name: ["--workload", name, *UNREACHED] for name in (
         "script", "hot-get", "hot-hget", "hot-zscore", "hot-zrange", "hot-incr", "publish", "spublish",
-        "big-hash", "big-hash-mixed", "big-zset", "big-zset-mixed")},
+        "hot-set", "hot-lpush", "hot-zadd", "hot-xadd", "big-hash", "big-hash-mixed", "big-zset", "big-zset-mixed")},
 }
 OPEN_LOOP = ["--pipeline", "1", "--connections", "64"]  # the defaults with an offered rate
 CONTENDED = 0.01  # transfers per request above which a line counts as contended

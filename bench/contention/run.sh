@@ -5,8 +5,8 @@
 # of cache lines between the cores. The results are modelled, not measured; see docs/performance/contention.md.
 #
 #   --workload LIST   get, set, incr, sessions, cache-aside, inserts-lru, inserts-s3fifo, script, hot-get, hot-hget,
-#                     hot-zscore, hot-zrange, hot-incr, big-hash, big-hash-mixed, big-zset, big-zset-mixed, publish or
-#                     spublish; all by default
+#                     hot-zscore, hot-zrange, hot-incr, hot-set, hot-lpush, hot-zadd, hot-xadd, big-hash, big-hash-mixed,
+#                     big-zset, big-zset-mixed, publish or spublish; all by default
 #   --lcores 32       a list of numbers from 1 to 62
 #   --lines 0         also print this many of the hottest lines, with the code that accesses them
 #   --rate MILLIONS   offer this many requests per second to the node, at random times, instead of saturating it; the
