@@ -35,6 +35,6 @@ uint32_t batch_run(struct lcore *l);
 /* Clients that were ready at its begin go on in the next round, as a part of this one. */
 bool batch_is_cut(const struct batch *b);
 /* Returns true if clients wait for a shift on a hot slot, so that the lcore must not sleep. */
-bool batch_hot_waits(const struct batch *b);
+bool batch_hot_waits(const struct lcore *l);
 /* Puts s at the end of the list, once. */
 void batch_ready(struct lcore *l, struct session *s);

@@ -192,10 +192,10 @@ uint32_t batch_hot_resume(struct lcore *l)
     return executed;
 }
 
-bool batch_hot_waits(const struct batch *b)
+bool batch_hot_waits(const struct lcore *l)
 {
-    for (unsigned place = 0; place < HOT_PLACES; place++)
-        if (session_queue_count(&b->waiting[place]) > 0)
+    for (unsigned places = ks_hot_places(l->worker.ks); places; places &= places - 1)
+        if (session_queue_count(&l->batch->waiting[__builtin_ctz(places)]) > 0)
             return true;
     return false;
 }

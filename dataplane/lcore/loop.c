@@ -465,7 +465,7 @@ bool lcore_round(struct lcore *l)
     if (likely_false(l->worker.now_us >= l->defrag.due_us))
         work |= lcore_defrag(l);
     work |= lcore_turns(l);
-    work |= session_queue_count(&l->ready) > 0 || batch_hot_waits(l->batch);
+    work |= session_queue_count(&l->ready) > 0 || batch_hot_waits(l);
     work |= lcore_transports_pending(l);
     work |= repl_feed_is_pending(&l->worker);
     work |= ks_reclaim(l->worker.ks, false, RECLAIM_BUDGET) == KS_RECLAIM_MORE;
