@@ -11,7 +11,7 @@
  * fewer, the shift would serialise more work than it saves. */
 #define HOT_ONE_IN 3
 /* How long an lcore spins for a shift that is near. It then parses the commands again later. */
-#define SHIFT_SPIN_US 16
+#define SHIFT_SPIN_US 20
 
 _Static_assert(BATCH_COMMANDS <= HOT_WRITES_MAX, "a shift can take a whole burst");
 

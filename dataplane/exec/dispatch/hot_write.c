@@ -25,9 +25,15 @@ static bool command_may_join(const struct command *cmd)
            !cmd->subcommands && !cmd->any_key && !cmd->keys_suffice;
 }
 
+/* The SET fast path is faster than a run. */
+static bool is_plain_set(const struct command_hint *hint)
+{
+    return hint->command->role == ROLE_SET && hint->argc == 3;
+}
+
 static bool is_short_write(const struct command_hint *hint, uint16_t slot)
 {
-    if (!command_hint_has_key(hint) || hint->first.key.slot != slot ||
+    if (!command_hint_has_key(hint) || hint->first.key.slot != slot || is_plain_set(hint) ||
         !command_may_join(hint->command) || !command_arity_fits(hint->command, hint->argc) ||
         hint->argc > RUN_ARGS_MAX || hint->argc > WORK_CHANGES_MAX)
         return false;
@@ -64,21 +70,32 @@ void hot_writes_prepare(struct hot_writes *h, uint16_t slot, struct command_hint
         (void)repl_feed_holds(h->worker); /* may merge, which would prolong the shift */
 }
 
-/* Only large collections gain from this. The handlers' own lookups fetch the rest. */
+static bool lookup_was_left_out(const struct command_hint *hint, uint16_t slot)
+{
+    return hint->first.use == LOOKUP_WRITE && hint->first.key.slot == slot && !hint->first.seen;
+}
+
+/* Only the SET fast path and member_prefetch() use these lookups. */
 void hot_writes_prefetch(struct hot_writes *h, size_t stride)
 {
-    struct command_hint *first = h->commands[0].hint;
-    if (!h->commands[0].is_short || !(first->command->acl & (ACL_HASH | ACL_SET | ACL_SORTEDSET)) ||
-        ks_lookup_refresh(h->worker->ks, &first->first, 1, 0) == 0)
-        return;
-    for (uint32_t i = 1; i < h->count; i++) {
-        struct ks_lookup *lookup = &h->commands[i].hint->first;
-        if (h->commands[i].is_short && lookup->key.hash == first->first.key.hash) {
-            lookup->seen = first->first.seen;
-            lookup->at = first->first.at;
+    const struct ks_lookup *last = NULL;
+    bool has_members = false;
+    for (uint32_t i = 0; i < h->count; i++) {
+        struct command_hint *hint = h->commands[i].hint;
+        struct ks_lookup *lookup = &hint->first;
+        if (!lookup_was_left_out(hint, h->slot))
+            continue;
+        if (last && last->key.hash == lookup->key.hash) {
+            lookup->seen = last->seen;
+            lookup->at = last->at;
+            continue;
         }
+        (void)ks_lookup_refresh(h->worker->ks, lookup, 1, 0);
+        has_members |= (hint->command->acl & (ACL_HASH | ACL_SET | ACL_SORTEDSET)) != 0;
+        last = lookup;
     }
-    member_prefetch(first, h->count, stride);
+    if (has_members)
+        member_prefetch(h->commands[0].hint, h->count, stride);
 }
 
 /* The part of admission that a write can change for the next one. */

@@ -12,7 +12,7 @@
 /* An lcore prepares its burst when at most so many tickets are ahead, and their shifts are expected
  * to end within this time. With more than one ticket, a late lcore causes no gap. */
 #define NEAR_TICKETS 2
-#define NEAR_US 12
+#define NEAR_US 20
 
 static uint64_t us_to_cycles(uint64_t us)
 {

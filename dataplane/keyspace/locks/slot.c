@@ -6,10 +6,10 @@
 #include "one_lcore.h"
 #include "section.h"
 
-#define SPINS_PER_WAITER 12 /* about one write with its cache misses */
+#define SPINS_PER_WAITER 16 /* about one write with its cache misses */
 /* See writers_gather(). */
 #define GATHER_READS 8
-#define GATHER_NS_PER_LCORE 300
+#define GATHER_NS_PER_LCORE 400
 
 bool slot_set_has(const struct slot_set *set, uint16_t slot)
 {
