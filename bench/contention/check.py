@@ -23,6 +23,7 @@ WORKLOADS: dict[str, list[str]] = {
     "set at a rate": ["--keys", "8000", "--lcores", "16", "--requests", "800"]}
 RATES = {"set at a rate": 14}  # million requests per second
 MARGIN, SLACK = 1.3, 0.1
+HOT_SPEEDUP = 1.4
 
 
 def figures(result: model.Run) -> dict[str, float]:
@@ -56,9 +57,15 @@ def main() -> int:
             failed = True
             print(*(f"FAIL: {name}: {fault}" for fault in faults), *model.describe(binary, result, 4), sep="\n")
     # A counter that all lcores increment must be found, or the instrumentation has stopped working.
-    shared = model.run(binary, "hot-incr", LCORES, SHORT)
+    shared = model.run(binary, "hot-incr", LCORES, ["--requests", "300", "--pipeline", "1", "--connections", "1"])
     if shared.hottest <= limits["incr"]["hottest"]:
         print(f"FAIL: the hottest line of INCR on one key has only {shared.hottest:.3f} transfers per request")
+        return 1
+    one, several = (model.run(binary, "hot-incr", lcores, SHORT) for lcores in (1, LCORES))
+    speedup = one.nanoseconds / one.requests * several.requests / several.nanoseconds
+    print(f"{'hot-incr':<16}  speedup {speedup:.2f} (at least {HOT_SPEEDUP})")
+    if speedup < HOT_SPEEDUP:
+        print(f"FAIL: INCR on one key does not scale to {LCORES} lcores")
         return 1
     if failed:
         print("If the new contention is intended, run scripts/bench contention --check --update")
