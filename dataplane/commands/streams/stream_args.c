@@ -224,25 +224,37 @@ void reply_stream_id(struct reply *r, struct xstream_id id)
 
 #define REPLY_RUN_COST WORK_LIMIT(16, 1) /* between two yield points */
 
-static void reply_id_and_fields(struct call *c, const struct xstream_entry *e)
+/* Alternates between the names of the node's master entry and the entry's own values. */
+static void reply_shared_fields(struct call *c, const struct xstream_entry *e)
 {
-    struct xstream_fields it;
-    struct xstream_field f;
-    reply_stream_id(c->reply, e->id);
-    reply_array(c->reply, 2 * e->field_count);
-    xstream_fields_init(&it, e);
-    while (it.left > 0) {
+    const uint8_t *names = e->shared_names, *values = e->items;
+    /* The buffer of a muted reply may have been freed with its stream. */
+    for (uint64_t left = e->field_count; left > 0 && !c->reply->muted;) {
+        char number[NUMBER_TEXT_SIZE];
         struct reply_bulks bulks;
+        const uint32_t cost_max = REPLY_RUN_COST;
         uint32_t cost = 0;
         reply_bulks_begin(&bulks, c->reply);
-        while (cost < REPLY_RUN_COST && xstream_fields_next(&it, &f)) {
-            reply_bulks_add(&bulks, f.name);
-            reply_bulks_add(&bulks, f.value);
-            cost += work_cost(f.name.len + f.value.len);
+        for (; left > 0 && cost < cost_max; left--) {
+            struct slice name = listpack_take(&names, number);
+            reply_bulks_add(&bulks, name);
+            struct slice value = listpack_take(&values, number);
+            reply_bulks_add(&bulks, value);
+            cost += work_cost(name.len + value.len);
         }
         reply_bulks_end(&bulks);
         call_pace(c, cost);
     }
+}
+
+static void reply_id_and_fields(struct call *c, const struct xstream_entry *e)
+{
+    reply_stream_id(c->reply, e->id);
+    reply_array(c->reply, 2 * e->field_count);
+    if (e->shared_names)
+        reply_shared_fields(c, e);
+    else
+        reply_listpack(c, e->items, 2 * e->field_count);
 }
 
 void reply_stream_entry(struct call *c, const struct xstream_entry *e)

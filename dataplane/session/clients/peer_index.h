@@ -16,7 +16,8 @@ struct peer_index {
     struct session *unindexed; /* the first such session of the lcore's list, or NULL */
 };
 
-/* Returns false for an address that the index does not cover: clients of a Unix socket share one. */
+/* Returns false for an address that the index does not cover: clients of a Unix socket share one.
+ */
 bool peer_index_covers(struct slice peer);
 
 enum peer_index_result { PEER_INDEX_COMPLETE, PEER_INDEX_MORE, PEER_INDEX_NO_MEMORY };
