@@ -12,7 +12,7 @@
 #define PATH_SIZE 160
 #define FILES_MAX 2048
 #define STACK_BYTES (1 << 20)
-#define THREAD_LOCALS_MAX 4096
+#define THREAD_LOCALS_MAX 8192
 #define PROCESSES_MAX 16 /* at one time */
 
 extern struct os_tuning tuning;
