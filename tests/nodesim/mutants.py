@@ -14,7 +14,7 @@ BUILD = pathlib.Path(sys.argv[1]).resolve()
 RUN = pathlib.Path(__file__).resolve().parents[1] / "run"
 IMAGE = "tests/nodesim/node.so"
 SEEDS = {"seeds": ["--minutes", "4"],
-         "hot": "--seeds 20 --episodes 1 --with hot,replicated,aof,stalls --without all".split()}
+         "hot": "--seeds 20 --episodes 1 --with hot,replicated,aof,stalls,tiny_sizes --without all".split()}
 
 # The test, the source file, a text in it, and its replacement.
 MUTANTS = (

@@ -7,6 +7,7 @@
 const char *const feature_names[FEATURE_COUNT] = {FEATURES(FEATURE_NAME)};
 
 #define TOPOLOGIES (BIT(F_single) | BIT(F_replicated) | BIT(F_cluster) | BIT(F_site))
+#define HOT_POINTS_PER_SWITCH 8 /* so that lcores often meet in a slot lock */
 #define PICK(rng, ...) \
     ((const uint64_t[]){__VA_ARGS__})[rng_below(rng, count_of(((const uint64_t[]){__VA_ARGS__})))]
 
@@ -71,6 +72,8 @@ void plan_draw(const struct plan_request *request)
     plan.node_timeout_ms = (unsigned)PICK(&rng, 1000, 1000, 2000);
     plan.group_pause_max_ns = PICK(&rng, 2 * MS, 10 * MS, 50 * MS) * (is_clustered() ? 10 : 1);
     plan.tuning.points_per_switch = (unsigned)PICK(&rng, 3, 20, 100);
+    if (has(hot) && plan.tuning.points_per_switch > HOT_POINTS_PER_SWITCH)
+        plan.tuning.points_per_switch = HOT_POINTS_PER_SWITCH;
     plan.tuning.stall_one_in = (unsigned)PICK(&rng, 30, 200, 2000) * has(stalls);
     plan.tuning.stall_max_ns = PICK(&rng, 100 * US, 2 * MS, 2 * MS, 10 * MS) * has(stalls);
     plan.tuning.latency_ns = PICK(&rng, 20 * US, 200 * US, 2 * MS);
