@@ -220,8 +220,10 @@ void cmd_zrem(struct call *c)
     if (!zset_find(c, &c->keys[0], &a))
         return;
     if (a.object) {
+        struct listpack_finder at;
+        listpack_finder_init(&at, c->argc - 2);
         for (uint32_t i = 2; i < c->argc && zset_count(a.object) > 0; i++) {
-            removed += zset_remove(a.object, c->argv[i]);
+            removed += zset_remove_at(a.object, &at, c->argv[i]);
             call_pace(c, 1);
         }
         aggregate_close_event(c, &a, removed > 0, NOTIFY_ZSET, "zrem");

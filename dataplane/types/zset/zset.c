@@ -400,13 +400,13 @@ static void frozen_table_remove(struct zset_tree *t, struct zset_place p)
     frozen_unlock(&t->mark);
 }
 
-bool zset_remove(struct zset *z, struct slice member)
+bool zset_remove_at(struct zset *z, struct listpack_finder *at, struct slice member)
 {
     if (undo_logs_any())
         member_note(z, member);
     if (is_compact(z)) {
         uint8_t *lp = zset_body(z);
-        const uint8_t *pair = compact_find(lp, member, NULL);
+        const uint8_t *pair = listpack_finder_find(at, lp, member, 1);
         if (pair)
             compact_delete(&lp, pair, 1);
         container_body_set(z, lp);
@@ -422,6 +422,13 @@ bool zset_remove(struct zset *z, struct slice member)
     else
         zset_tree_remove(t, p, hash);
     return true;
+}
+
+bool zset_remove(struct zset *z, struct slice member)
+{
+    struct listpack_finder at;
+    listpack_finder_init(&at, 1);
+    return zset_remove_at(z, &at, member);
 }
 
 bool zset_score(const struct zset *z, struct slice member, double *score)

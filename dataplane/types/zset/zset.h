@@ -13,6 +13,7 @@
 #include "object.h"
 
 struct zset; /* see container.h */
+struct listpack_finder;
 
 /* Returns a listpack or a struct zset_tree. */
 static inline void *zset_body(const struct zset *z)
@@ -64,6 +65,8 @@ enum zset_result zset_add(struct zset *z, struct slice member, struct zset_chang
 bool zset_negate_zero(struct zset *z, struct slice member);
 /* False: no member. */
 bool zset_remove(struct zset *z, struct slice member);
+/* The same for one of several members, which share a finder. Nothing else may change the set. */
+bool zset_remove_at(struct zset *z, struct listpack_finder *at, struct slice member);
 /* False: no member. */
 bool zset_score(const struct zset *z, struct slice member, double *score);
 #define ZSET_BATCH 16u

@@ -691,6 +691,36 @@ static void an_adder_equals_single_additions(void **state)
     }
 }
 
+/* With absent and repeated members, in any order, until the set is empty. */
+static void removals_share_a_finder(void **state)
+{
+    const struct type_limits some = {.zset_listpack_entries = 64, .zset_listpack_value_bytes = 64};
+    struct rng rng;
+    rng_seed(&rng, 96);
+    for (unsigned round = 0; round < 200; round++) {
+        bool is_member[100] = {0};
+        char name[NUMBER_TEXT_SIZE];
+        struct zset *z = zset_new();
+        for (unsigned i = 0; i < round % 80; i++) {
+            int id = (int)rng_below(&rng, count_of(is_member));
+            snprintf(name, sizeof(name), "%*d", id % 4, id);
+            struct zset_change change = {0, (double)rng_below(&rng, count_of(is_member))};
+            assert_int_not_equal(zset_add(z, slice_str(name), &change, &some), ZSET_NO_MEMORY);
+            is_member[id] = true;
+        }
+        struct listpack_finder at;
+        listpack_finder_init(&at, round);
+        while (zset_count(z) > 0) {
+            int id = (int)rng_below(&rng, count_of(is_member));
+            snprintf(name, sizeof(name), "%*d", id % 4, id);
+            assert_int_equal(zset_remove_at(z, &at, slice_str(name)), is_member[id]);
+            is_member[id] = false;
+        }
+        zset_validate(z);
+        zset_free(z);
+    }
+}
+
 int main(void)
 {
     key_hash_seed_set(43);
@@ -702,6 +732,7 @@ int main(void)
         cmocka_unit_test(a_search_parses_few_scores),
         cmocka_unit_test(moved_pairs_equal_a_packed_table),
         cmocka_unit_test(an_adder_equals_single_additions),
+        cmocka_unit_test(removals_share_a_finder),
         cmocka_unit_test(random_changes_against_a_model),
         cmocka_unit_test(members_are_found_by_range),
         cmocka_unit_test(unequal_scores_in_a_listpack_are_walked),
