@@ -40,6 +40,7 @@ struct sorting {
     struct sort_item *items;
     struct sort_row *order;
     size_t count;       /* of items */
+    size_t integers;    /* of them whose rows got their keys while loading */
     size_t first, last; /* of them that are asked for, last excluded */
     bool not_a_number;
     bool no_memory;
@@ -164,14 +165,19 @@ static struct slice found_bytes(struct sorting *w, const struct found *f)
 
 /* ---- loading ---- */
 
+static inline void row_add(struct sorting *w, struct slice value, uint64_t key)
+{
+    struct sort_item *item = &w->items[w->count];
+    w->order[w->count++] = (struct sort_row){key, item};
+    *item = (struct sort_item){.value = value};
+    sorting_pace(w, 1);
+}
+
 static inline void item_add(struct sorting *w, struct slice value, const char *text)
 {
     if (text && lies_in(value, text))
         value = text_keep(w, value);
-    w->items[w->count] = (struct sort_item){.value = value};
-    w->order[w->count] = (struct sort_row){SORT_KEY_UNKNOWN, &w->items[w->count]};
-    w->count++;
-    sorting_pace(w, 1);
+    row_add(w, value, SORT_KEY_UNKNOWN);
 }
 
 /* Adds an element that is stored as an integer, so that its text need not be parsed. */
@@ -182,8 +188,8 @@ static inline void integer_add(struct sorting *w, int64_t integer)
         return;
     size_t len = format_i64(text, integer);
     w->texts->used += len;
-    item_add(w, slice_from(text, len), NULL);
-    w->order[w->count - 1].key = sort_number_key((double)integer);
+    w->integers++;
+    row_add(w, slice_from(text, len), sort_number_key((double)integer));
 }
 
 /* Without an order of its own DESC is the way back. */
@@ -306,6 +312,8 @@ static uint64_t weight_key(struct sorting *w, struct slice by)
 static void items_weigh(struct sorting *w)
 {
     const struct sort *s = &w->sort;
+    if (!s->by_pattern && (s->alpha || w->integers == w->count))
+        return;
     for (size_t i = 0; i < w->count; i++) {
         struct slice by = w->items[i].value;
         if (s->by_pattern) {
