@@ -226,7 +226,9 @@ static bool pair_fits(const struct zset *z, struct slice member, const struct ty
 bool zset_append(struct zset *z, struct slice member, double score,
                  const struct type_limits *limits)
 {
-    if (!is_compact(z) || !pair_fits(z, member, limits))
+    if (!is_compact(z))
+        return zset_tree_append(zset_body(z), member, score);
+    if (!pair_fits(z, member, limits))
         return zset_convert(z) && zset_tree_append(zset_body(z), member, score);
     uint8_t *lp = zset_body(z);
     bool done = compact_append(&lp, member, score);

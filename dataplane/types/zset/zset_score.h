@@ -23,6 +23,7 @@ static inline uint32_t score_bytes(const uint8_t *code)
 /* May write all SCORE_BYTES_MAX bytes. Returns the size. */
 static inline uint32_t score_encode(uint8_t *code, double score)
 {
+#pragma GCC unroll 3 /* removes the division by 1 */
     for (unsigned i = 0; i < sizeof(score_scales) / sizeof(*score_scales); i++) {
         double scaled = score * score_scales[i];
         if (!(fabs(scaled) < 0x1p52))
