@@ -301,7 +301,8 @@ static inline bool plain_put(struct ks *ks, const struct key *key, struct entry 
     struct ks_private *p = ks->p;
     struct plain_place place;
     uint64_t root = slot_root(p->k, key->slot);
-    bool held = likely_true(p->held == key->slot) || ks_holds(ks, key->slot);
+    /* A section that holds all slots may have flushed them, which leaves root out of date. */
+    bool held = likely_true(p->held == key->slot) || (!p->many_all && ks_holds(ks, key->slot));
     if (likely_false(!held || root == 0 || cut_lives(p->k) || !entry_is_plain(e)))
         return false;
     struct entry *old = plain_find(p, root, key, &place);

@@ -89,6 +89,19 @@ static void test_whole_keyspace(void **state)
     ks_unlock_many(ks);
 }
 
+/* The flush leaves the slot's old index in place until the slot is next used. */
+static void test_put_after_a_flush_in_the_same_section(void **state)
+{
+    struct ks *ks = ks_of(state);
+    struct key key = test_key_in(5, "k");
+    test_set(ks, key, "old", EXPIRY_NONE);
+    ks_lock_many(ks, NULL, 0, true);
+    ks_flush_all(ks);
+    ks_put(ks, &key, ks_entry_string(ks, &key, slice_str("new"), EXPIRY_NONE));
+    ks_unlock_many(ks);
+    assert_true(test_is(ks, key, "new"));
+}
+
 static void test_reads_within_sections(void **state)
 {
     struct ks *ks = ks_of(state);
@@ -256,6 +269,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_single_section, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_many_section, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_whole_keyspace, ks_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(test_put_after_a_flush_in_the_same_section, ks_setup,
+                                        ks_teardown),
         cmocka_unit_test_setup_teardown(test_reads_within_sections, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_disturbed_reads, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(test_a_writer_waits_only_for_earlier_readers, ks_setup,
