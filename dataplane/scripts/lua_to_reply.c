@@ -12,7 +12,7 @@ enum { ELEMENT_BYTES = 24 };
 /* Bytes copied or discarded between yield points, and bytes per step of script_pace(). */
 enum { CHUNK_BYTES = 32768, STEP_BYTES = 64 };
 /* Lua stack slots for converting one table: its fields and elements, and raising an error. */
-enum { TABLE_STACK_SLOTS = 9 };
+enum { TABLE_STACK_SLOTS = 8 };
 
 static void reply_value(lua_State *L, struct lua_result *to);
 

@@ -234,6 +234,15 @@ static void results_are_bounded(void **state)
     free(reply);
 }
 
+/* The deepest nesting that 0.4.0 accepts. */
+static void a_result_may_be_nested_deeply(void **state)
+{
+    enum { ARRAYS = 7989 };
+    char text[80];
+    sprintf(text, "local t = {} for i = 2, %d do t = {t} end return t", ARRAYS);
+    assert_int_equal(strlen(eval(client, text)), ARRAYS * strlen("*1\r\n"));
+}
+
 /* A script runs to completion after its client disconnects, as in Redis. */
 static void a_script_outlives_its_client(void **state)
 {
@@ -252,9 +261,10 @@ static void a_script_outlives_its_client(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(errors_are_those_of_redis),    TEST(errors_may_be_anything),
-        TEST(every_script_can_be_killed),   TEST(long_work_yields),
-        TEST(a_script_outlives_its_client), TEST(results_are_bounded),
+        TEST(errors_are_those_of_redis),     TEST(errors_may_be_anything),
+        TEST(every_script_can_be_killed),    TEST(long_work_yields),
+        TEST(a_script_outlives_its_client),  TEST(results_are_bounded),
+        TEST(a_result_may_be_nested_deeply),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
