@@ -143,10 +143,13 @@ bool ks_shift_try(struct ks *ks, unsigned place, uint64_t now)
     struct hot_slot *h = &ks->p->hot[place];
     struct hot_queue *q = queue_of(ks, h);
     CHECK(h->has_ticket && !ks->p->in_shift);
-    uint64_t none = 0;
-    h->made_busy = busy_until(q) == 0 && atomic_compare_exchange_strong_explicit(
-                                             &q->busy_until, &none, now + h->shift_cycles,
-                                             memory_order_relaxed, memory_order_relaxed);
+    /* An overdue lcore takes the queue over. Otherwise every later shift would have to become
+     * overdue too, for as long as the holder is descheduled. */
+    uint64_t until = busy_until(q);
+    if (until != 0 && !is_overdue(h, now))
+        return false;
+    h->made_busy = atomic_compare_exchange_strong_explicit(
+        &q->busy_until, &until, now + h->shift_cycles, memory_order_relaxed, memory_order_relaxed);
     if (!h->made_busy && !is_overdue(h, now))
         return false;
     h->progress_tsc = now;
@@ -159,7 +162,8 @@ void ks_shift_end(struct ks *ks, unsigned place, uint64_t now)
     struct hot_slot *h = &ks->p->hot[place];
     struct hot_queue *q = queue_of(ks, h);
     ticket_return(q, h);
-    if (h->made_busy)
+    uint64_t own = h->progress_tsc + h->shift_cycles; /* unless the queue has been taken over */
+    if (h->made_busy && busy_until(q) == own)
         atomic_store_explicit(&q->busy_until, 0, memory_order_relaxed);
     /* A longer shift was probably descheduled. */
     uint64_t cycles = now - h->progress_tsc, cycles_max = us_to_cycles(POLL_US_MAX);

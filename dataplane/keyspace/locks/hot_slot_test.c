@@ -108,7 +108,12 @@ static void test_a_descheduled_holder_is_passed(void **state)
     struct ks *last = lcores[LCORES - 1];
     assert_true(shift_begins(last, 4 + SHIFT_PATIENCE_US));
     ks_shift_end(last, 0, at_us(5 + SHIFT_PATIENCE_US));
-    assert_true(slot_hot_queue(last->shared, SLOT)->busy_until); /* that shift has not ended */
+    /* Only the first shift waits for it, and its late end does not end another's. */
+    assert_true(shift_begins(last, 6 + SHIFT_PATIENCE_US));
+    ks_shift_end(lcores[0], 0, at_us(7 + SHIFT_PATIENCE_US));
+    assert_false(shift_begins(lcores[0], 8 + SHIFT_PATIENCE_US));
+    ks_shift_end(last, 0, at_us(9 + SHIFT_PATIENCE_US));
+    assert_false(slot_hot_queue(last->shared, SLOT)->busy_until);
 }
 
 static void test_the_first_ticket_is_not_passed_for_ever(void **state)
