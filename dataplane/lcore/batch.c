@@ -249,7 +249,8 @@ static void batch_input_begin(struct batch_input *in, struct session *s)
     in->held = in->starved = in->served = false;
 }
 
-static uint32_t batch_parse_session(struct lcore *l, struct batch *b, struct batch_input *in)
+static hot_inline uint32_t batch_parse_session(struct lcore *l, struct batch *b,
+                                               struct batch_input *in)
 {
     struct session *s = in->session;
     uint32_t executed = 0, parsed = 0;

@@ -18,6 +18,7 @@
 #include "command.h"
 #include "exec_worker.h"
 #include "gate.h"
+#include "hot.h"
 #include "metrics.h"
 #include "monitor_line.h"
 #include "permit.h"
@@ -175,7 +176,7 @@ static inline uint32_t burst_reply_gets(struct burst *b, const struct command_hi
  * The values come from the entries found by the burst's prefetch. As long as the client has run
  * only such GETs since then, they take effect in request order at the time of the prefetch, which
  * the client cannot distinguish from reading now. */
-static inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, size_t stride)
+static hot_inline uint32_t burst_gets(struct command_hint *hint, uint32_t count, size_t stride)
 {
     struct session *s = hint->session;
     struct burst *b = &s->worker->exec->burst;
