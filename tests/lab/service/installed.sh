@@ -74,6 +74,12 @@ done
 if [[ $(systemd-analyze --help 2> /dev/null) == *--offline* ]]; then
   systemd-analyze security --offline=true --threshold=25 "$work/tree/usr/local/lib/systemd/system/slotwire.service" |
     tail -n 1 || fail "the unit's exposure is above 2.5"
+  # If the filter refuses one of these calls, the node only gets slower, which no other test notices.
+  allowed=$(systemd-analyze syscall-filter @system-service 2> /dev/null
+    grep '^SystemCallFilter=[^~]' "$work/tree/usr/local/lib/systemd/system/slotwire.service")
+  for call in madvise mbind mincore; do
+    grep -qw $call <<< "$allowed" || fail "the unit's filter refuses $call()"
+  done
 fi
 
 rotation=$work/tree/usr/local/etc/logrotate.d/slotwire
