@@ -12,10 +12,12 @@ nodesim_args = ['-Wno-missing-prototypes', '-Wno-format-truncation', '-DXXH_INLI
 if cc.get_id() == 'gcc'
   nodesim_args += ['--param=asan-instrument-reads=0', '--param=asan-instrument-writes=0']
 endif
+# Only the commands' headers: linking them would pull Lua's static library, which is not position-independent, into lab.so.
+os_deps = [commands_dep.partial_dependency(compile_args: true, includes: true), common_dep]
 simulated_os = static_library('simulated_os',
   'os/disk.c', 'os/fd.c', 'os/files.c', 'os/heap.c', 'os/machine.c', 'os/net.c', 'os/process.c', 'os/program.c',
   'os/openssl.c', 'os/sched.c', 'os/shadow.c', 'os/stdio.c', 'os/threads.c',
-  c_args: nodesim_args, include_directories: '../../dataplane/testing', dependencies: commands_dep)
+  c_args: nodesim_args, include_directories: '../../dataplane/testing', dependencies: os_deps)
 
 nodesim_program = executable('nodesim',
   'churn.c', 'client.c', 'copies.c', 'faults.c', 'history.c', 'lists.c', 'main.c', 'operator.c', 'plan.c', 'scenario.c', 'traffic.c',
@@ -25,7 +27,7 @@ nodesim_program = executable('nodesim',
   dependencies: [commands_dep, dependency('hiredis', include_type: 'system')])
 
 lab_library = shared_module('lab', 'lab/library.c', name_prefix: '', c_args: nodesim_args, link_whole: simulated_os,
-  include_directories: ['os', '../../dataplane/testing'], dependencies: commands_dep)
+  include_directories: ['os', '../../dataplane/testing'], dependencies: os_deps)
 
 nodesim_tests = {
   'seeds': ['--seeds', '10', '--episodes', '2'],
