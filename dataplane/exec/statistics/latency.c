@@ -25,7 +25,7 @@
 
 struct histogram {
     _Atomic(uint64_t) used[USED_WORDS]; /* a bit for each bucket with samples; w: its lcore */
-    _Atomic(uint64_t) bucket[BUCKETS]; /* w: its lcore */
+    _Atomic(uint64_t) bucket[BUCKETS];  /* w: its lcore */
 };
 
 struct histograms {

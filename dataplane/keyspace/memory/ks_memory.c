@@ -172,7 +172,7 @@ static _Thread_local int free_flags; /* of sdallocx() in ks_mem_free() */
 
 #define SHELF_BYTES_MAX (256u << 10)
 #define PREFETCH_BYTES_MAX 1280 /* beyond this, the CPU's own prefetcher follows the copy */
-#define TIDY_STEPS 8 /* for each class, in a pass of ks_mem_tidy() */
+#define TIDY_STEPS 8            /* for each class, in a pass of ks_mem_tidy() */
 
 static bool malloc_counts(void)
 {
