@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "disk.h"
 #include "durable.h"
 
 #define OVERLAP_MAX 3
@@ -122,6 +123,15 @@ static void power_cut(struct server *n, uint64_t ns)
     }
 }
 
+/* A node keeps its AOF's directory open, and syncs it rarely. That descriptor can therefore report
+ * the failed sync of another one episodes later. */
+static bool has_disk_error(const struct server *n)
+{
+    const struct disk *disk = n->host->disk;
+    return n->may_exit || (disk->late_error.pid == n->process->pid &&
+                           disk->late_error.time_ns >= episode_start_ns);
+}
+
 static void stop(struct server *n)
 {
     failover_allow();
@@ -131,7 +141,7 @@ static void stop(struct server *n)
         fail("no shutdown", "%s is still running after SIGTERM", n->name);
     if (process_status(n->process) == EXIT_SUCCESS)
         durable_check_shutdown(n);
-    else if (n->may_exit)
+    else if (has_disk_error(n))
         crash_allow(n);
     else
         fail("unexpected exit", "%s, with status %d", n->name, process_status(n->process));
@@ -532,7 +542,7 @@ void faults_run(void)
 
 void node_revive(struct server *n)
 {
-    if (!n->may_exit)
+    if (!has_disk_error(n))
         fail("unexpected exit", "%s, with status %d", n->name, process_status(n->process));
     note("%s has exited after a disk error, and is started again", n->name);
     crash_allow(n);

@@ -37,6 +37,11 @@ struct names {
 struct disk {
     struct names current, durable;
     struct text journal; /* unsynced changes, each two struct name that take effect together */
+    /* The last sync of a directory that has reported a failure after the fault had ended. */
+    struct {
+        int pid;
+        uint64_t time_ns;
+    } late_error;
 };
 
 struct inode *inode_new(const struct host *host, bool is_directory);

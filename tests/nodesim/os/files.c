@@ -258,6 +258,10 @@ int os_fsync(int fd)
         inode_sync_fail(f->inode, host()->sync_error);
     if (f->sync_failures != f->inode->sync_failures) {
         f->sync_failures = f->inode->sync_failures;
+        if (f->inode->is_directory && host()->sync_error == 0) {
+            host()->disk->late_error.pid = current->process->pid;
+            host()->disk->late_error.time_ns = now_ns;
+        }
         return refuse(f->inode->sync_error);
     }
     if (!f->inode->is_directory)
