@@ -88,7 +88,9 @@ void kill_node(struct server *n, uint64_t ns)
 {
     crash_aim(n);
     note("%s is killed for %.3f s", n->name, seconds(ns));
-    if (has(aof) && has(written))
+    /* A promoted replica serves reads before its files have the data of its full resync. */
+    bool serves_without_base = n->resynced && n->primary_until_ns == NEVER;
+    if (has(aof) && has(written) && !serves_without_base)
         failover_allow();
     else
         crash_allow(n);
