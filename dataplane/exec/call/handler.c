@@ -1,5 +1,6 @@
 #include "handler.h"
 #include <stdlib.h>
+#include "call_stop.h"
 #include "claim.h"
 #include "exec_worker.h"
 #include "fiber.h"
@@ -22,6 +23,11 @@ static bool only_replies(const struct command *command)
            !(command->acl & ACL_SCRIPTING);
 }
 
+bool call_may_stop(const struct call *c)
+{
+    return c->session->flags & SESSION_CLOSING && only_replies(c->command);
+}
+
 bool call_pace_slow(struct worker *w, uint32_t cost)
 {
     struct time_slice *slice = &w->exec->slice;
@@ -34,7 +40,7 @@ bool call_pace_slow(struct worker *w, uint32_t cost)
     }
     if (ends)
         fiber_yield(slice->fiber);
-    return !(c->session->flags & SESSION_CLOSING) || !only_replies(c->command);
+    return !call_may_stop(c);
 }
 
 void command_keys_find(struct call *c, struct key inline_keys[COMMAND_KEYS_INLINE],

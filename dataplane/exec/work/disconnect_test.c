@@ -149,6 +149,24 @@ static void a_search_that_writes_runs_to_its_end(void **state)
     }
 }
 
+/* A shutdown closes its clients after their replies. Part of a range would look like all of it. */
+static void a_read_that_stops_early_sends_no_reply(void **state)
+{
+    static const char *const reads[] = {"XRANGE x - +\r\n", "LRANGE l 0 -1\r\n", "HKEYS h\r\n",
+                                        "ZRANGEBYSCORE z -inf +inf\r\n"};
+    for (size_t i = 0; i < sizeof(reads) / sizeof(*reads); i++) {
+        struct test_client *c = test_connect(node, 0);
+        struct session *s = c->stream->stream.user;
+        test_stream_push(c->stream, reads[i], strlen(reads[i]));
+        for (unsigned turn = 0; turn < 100 && !session_is_kept(s); turn++)
+            test_lcore_run(node, 0);
+        assert_true(session_is_kept(s));
+        session_close(s, true);
+        test_node_run(node);
+        assert_string_equal(test_replies(c, NULL), "");
+    }
+}
+
 static void reply_off_silences_a_long_command_that_has_waited(void **state)
 {
     struct test_client *c = test_connect(node, 0);
@@ -184,6 +202,7 @@ int main(void)
         WITH_NODE(a_read_only_script_gets_complete_replies),
         WITH_NODE(a_transaction_runs_to_its_end),
         WITH_NODE(a_search_that_writes_runs_to_its_end),
+        WITH_NODE(a_read_that_stops_early_sends_no_reply),
         WITH_NODE(reply_off_silences_a_long_command_that_has_waited),
         WITH_NODE(a_transaction_that_the_shutdown_aborts_stays_out_of_the_log),
     };

@@ -4,6 +4,7 @@
 #include "acl_log.h"
 #include "admit.h"
 #include "blocking.h"
+#include "call_stop.h"
 #include "call_tracking.h"
 #include "check.h"
 #include "claim.h"
@@ -213,7 +214,8 @@ static void work_end(struct work *w)
     s->reply.failed = w->reply.failed;
     s->reply.failed_within = w->reply.failed_within;
     /* a blocked command's own writer is never muted */
-    if (s->stream && !(w->handed && s->reply.muted))
+    bool is_muted = w->handed && s->reply.muted;
+    if (s->stream && !is_muted && !call_may_stop(c))
         outbuf_splice(s->reply.out, &w->out);
     if (w->handed)
         blocking_handed_free(c);
