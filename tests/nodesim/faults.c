@@ -5,6 +5,7 @@
 #include "check.h"
 #include "disk.h"
 #include "durable.h"
+#include "hot_history.h"
 
 #define OVERLAP_MAX 3
 #define WEIGHT_MAX 12
@@ -94,6 +95,8 @@ void kill_node(struct server *n, uint64_t ns)
         failover_allow();
     else
         crash_allow(n);
+    if (has(written) && !has(always) && !has(sync) && node_may_lead(n))
+        hot_history_note_kill();
     process_kill(n->process);
     sleep_ns(ns);
     node_start(n);

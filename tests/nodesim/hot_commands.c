@@ -169,7 +169,7 @@ static unsigned values_take(const struct hot_step *s, const redisReply *reply)
             item = item->element[1]->element[1]; /* a stream's entry */
         if (item == NULL)
             memcpy(digits, reply->str + i * DIGITS, DIGITS);
-        hot_history_observe(s->key, i + 1, item ? number_take(s, item) : (unsigned)atoi(digits));
+        hot_history_observe(s, i + 1, item ? number_take(s, item) : (unsigned)atoi(digits));
     }
     return count;
 }
@@ -180,7 +180,7 @@ static unsigned sequence_take(const struct hot_step *s, const redisReply *reply)
         return values_take(s, reply);
     unsigned length = number_take(s, reply) / (s->key->kind == HOT_TEXT ? DIGITS : 1);
     if (s->writes)
-        hot_history_observe(s->key, length, s->value);
+        hot_history_observe(s, length, s->value);
     return length;
 }
 
@@ -211,6 +211,7 @@ bool hot_request_take(struct hot_request *r, enum hot_form form, const redisRepl
         const redisReply *part = is_array ? reply->element[i] : reply;
         if (!reply_is_good(part))
             return false;
+        r->steps[i].start_ns = r->start_ns;
         r->steps[i].result = step_take(&r->steps[i], part);
     }
     return true;

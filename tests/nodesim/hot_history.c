@@ -8,10 +8,12 @@
 struct version {
     unsigned reads_left; /* that the replay has yet to reach */
     unsigned value;      /* the last of a text, list or stream; 0: not seen */
+    uint64_t since_ns;   /* when the request that has shown the value started */
     bool has_writer;
 };
 
 static struct text requests, prefixes; /* struct hot_request */
+static struct text kill_times;         /* uint64_t */
 
 #define each_request(r, all)                                       \
     for (struct hot_request *r = (struct hot_request *)(all).data; \
@@ -74,18 +76,60 @@ void hot_history_add_prefix(const struct hot_request *request)
     text_append(&prefixes, (const char *)request, sizeof(*request));
 }
 
-void hot_history_observe(struct hot_key *key, unsigned position, unsigned value)
+/* Returns true if a reply that waits for the AOF has shown that version or a later one. */
+static bool is_acknowledged(const struct hot_key *key, unsigned version, uint64_t kill_ns)
 {
+    each_request (r, requests) {
+        if (!r->done || r->is_plain_read || r->start_ns > kill_ns)
+            continue;
+        each_step (s, r) {
+            if (s->key == key && s->result >= version)
+                return true;
+        }
+    }
+    return version == 0;
+}
+
+/* Returns true if a kill after since_ns was allowed to lose that version. */
+static bool may_be_lost(const struct hot_key *key, unsigned version, uint64_t since_ns)
+{
+    const uint64_t *kills = (const uint64_t *)kill_times.data;
+    for (size_t i = 0; i < kill_times.len / sizeof(*kills); i++)
+        if (kills[i] >= since_ns && !is_acknowledged(key, version, kills[i]))
+            return true;
+    return false;
+}
+
+void hot_history_observe(const struct hot_step *s, unsigned position, unsigned value)
+{
+    struct hot_key *key = s->key;
     struct version *v = version_of(key, position);
-    if (v->value != 0 && v->value != value && allowed_loss == LOSES_NOTHING) {
+    bool differs = v->value != 0 && v->value != value;
+    if (differs && allowed_loss == LOSES_NOTHING && !may_be_lost(key, position, v->since_ns)) {
         failure_subject(key->name);
         fail("a wrong result for a hot key", "%s has had both %u and %u at position %u", key->name,
              v->value, value, position);
     }
     v->value = value;
+    v->since_ns = s->start_ns;
+}
+
+void hot_history_note_kill(void)
+{
+    text_append(&kill_times, (const char *)&now_ns, sizeof(now_ns));
 }
 
 /* ---- versioned keys ---- */
+
+/* Drops the result of a plain read that has shown a write which a kill was allowed to lose. */
+static void unacknowledged_read_drop(struct hot_request *r)
+{
+    each_step (s, r) {
+        if (r->done && r->is_plain_read && is_versioned(s) &&
+            may_be_lost(s->key, s->result, r->start_ns))
+            r->done = false;
+    }
+}
 
 static void versions_count(const struct hot_request *r)
 {
@@ -324,6 +368,7 @@ void hot_history_check(void)
 {
     if (allowed_loss == LOSES_NOTHING) {
         each_request (r, requests) {
+            unacknowledged_read_drop(r);
             versions_count(r);
         }
         serial_order_check();
@@ -334,5 +379,5 @@ void hot_history_check(void)
             unversioned_check(r);
         }
     }
-    requests.len = prefixes.len = 0;
+    requests.len = prefixes.len = kill_times.len = 0;
 }

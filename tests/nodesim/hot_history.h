@@ -42,13 +42,15 @@ struct hot_step {
     unsigned value; /* that a write stores; unique, except in HOT_OWN */
     /* The version afterwards. Without versions: the value read, or whether the write took place. */
     unsigned result;
+    uint64_t start_ns; /* of its request; set with the result */
 };
 
 /* A command, transaction or script, which must be atomic. Its keys differ. */
 struct hot_request {
     unsigned client;
     uint64_t start_ns, end_ns;
-    bool done; /* otherwise it may have had an effect, or not */
+    bool done;          /* otherwise it may have had an effect, or not */
+    bool is_plain_read; /* outside a script or transaction */
     unsigned count;
     struct hot_step steps[HOT_STEPS_MAX];
 };
@@ -59,7 +61,10 @@ void hot_history_add(const struct hot_request *request);
  */
 void hot_history_add_prefix(const struct hot_request *request);
 /* Fails if another reply has had a different value at that position, which counts from 1. */
-void hot_history_observe(struct hot_key *key, unsigned position, unsigned value);
+void hot_history_observe(const struct hot_step *s, unsigned position, unsigned value);
+/* Notes that a primary is killed now, whose AOF has only the writes that it has acknowledged. With
+ * aof-write-before-reply, a plain read does not wait for the AOF, and may have shown others. */
+void hot_history_note_kill(void);
 /* Checks the history, unless a fault was allowed to lose writes, and forgets it. Its last requests
  * must have read every key, and emptied the queues. */
 void hot_history_check(void);
