@@ -240,6 +240,22 @@ static void open_now(struct aof *a)
     aof_error_clear(a);
 }
 
+/* Syncs the writes that aof_lacks_unheld() waits for, once the log has them all. */
+static void unheld_sync(struct aof *a)
+{
+    const struct repl_log *log = a->stamp.log;
+    uint64_t below = atomic_load_explicit(&a->unheld.below, memory_order_acquire);
+    if (below == 0 || repl_log_merged(log) + 1 < below ||
+        atomic_load_explicit(&a->follows, memory_order_relaxed) != repl_log_restarts(log))
+        return;
+    uint64_t end = repl_log_end(log);
+    (void)aof_copy(a, AOF_BEHIND_BYTES);
+    aof_sync_now(a);
+    /* The exchange fails if an lcore has added later writes, which the next round syncs. */
+    if (atomic_load_explicit(&a->synced, memory_order_relaxed) >= end)
+        (void)atomic_compare_exchange_strong(&a->unheld.below, &below, 0);
+}
+
 static void thread_sleep(struct aof *a)
 {
     struct pollfd woken = {.fd = a->orders.event_fd, .events = POLLIN};
@@ -277,6 +293,7 @@ static void *thread_main(void *arg)
         aof_watch_run(a);
         uint64_t some = aof_copy(a, stop ? UINT64_MAX : ROUND_BYTES);
         aof_sync_run(a);
+        unheld_sync(a);
         aof_anchor_write(a);
         aof_dir_follow(a);
         if (!stop)

@@ -74,6 +74,12 @@ struct aof_listeners {
     pthread_mutex_t lock;                          /* keeps those workers from being freed */
 };
 
+/* Writes that were acknowledged while the hold was lifted; see aof_commit.h. */
+struct aof_unheld {
+    _Atomic(uint64_t) lcores; /* a bit for each that has lifted it; w: that lcore */
+    _Atomic(uint64_t) below;  /* their bundles precede it; 0: synced; w: any, then the thread */
+};
+
 struct aof_stall {
     uint64_t awaited; /* 1 + the offset at the last check; 0: the file had the whole log */
     uint64_t checked_us, waited_us;
@@ -161,6 +167,7 @@ struct aof {
     _Atomic(struct aof_payload *) payload; /* aof_payload.h; NULL: none is offered */
     /* 1 + repl_log_restarts() of that payload, until `rewriting` is set for it; 0: none */
     _Atomic(uint64_t) offered;
+    struct aof_unheld unheld;
     struct aof_stall stall;
     struct aof_listeners listeners;
 };

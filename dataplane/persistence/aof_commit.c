@@ -71,6 +71,35 @@ void aof_vouch(const struct node *node, bool vouched)
     atomic_store_explicit(&node->persistence->aof->vouched, vouched, memory_order_seq_cst);
 }
 
+/* ---- writes that did not wait ---- */
+
+void aof_hold_lift(const struct worker *w)
+{
+    struct aof_unheld *u = &w->node->persistence->aof->unheld;
+    atomic_fetch_or_explicit(&u->lcores, UINT64_C(1) << w->id, memory_order_release);
+}
+
+void aof_hold_restore(const struct worker *w)
+{
+    struct aof_unheld *u = &w->node->persistence->aof->unheld;
+    const uint64_t bit = UINT64_C(1) << w->id;
+    if (!(atomic_load_explicit(&u->lcores, memory_order_relaxed) & bit))
+        return;
+    uint64_t below = repl_log_taken(w->node->repl_log) + 1;
+    uint64_t seen = atomic_load_explicit(&u->below, memory_order_relaxed);
+    while (seen < below && !atomic_compare_exchange_weak(&u->below, &seen, below))
+        continue;
+    atomic_fetch_and_explicit(&u->lcores, ~bit, memory_order_release);
+}
+
+bool aof_lacks_unheld(const struct node *node)
+{
+    const struct aof_unheld *u = &node->persistence->aof->unheld;
+    return config_aof_hold() != AOF_HOLD_NONE &&
+           (atomic_load_explicit(&u->lcores, memory_order_acquire) != 0 ||
+            atomic_load_explicit(&u->below, memory_order_acquire) != 0);
+}
+
 /* ---- waking lcores ---- */
 
 void aof_listen(struct worker *w)

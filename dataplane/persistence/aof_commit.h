@@ -43,6 +43,10 @@ bool aof_has_gap(const struct node *node);
  * never is with AOF_HOLD_NONE. */
 uint64_t aof_stalled_us(const struct node *node);
 
+/* Returns true if replies wait for the AOF again, but it may still lack a write that was
+ * acknowledged while they did not. The files stay whole if appendonly is only briefly no. */
+bool aof_lacks_unheld(const struct node *node);
+
 /* Control thread. Set vouched while an incarnation file may state that the AOF has all answered
  * writes. If the AOF becomes incomplete, nothing is committed until the flag is cleared. Set it,
  * and check aof_is_whole() afterwards, before writing such a file. */
@@ -50,6 +54,10 @@ void aof_vouch(const struct node *node, bool vouched);
 
 /* ---- lcores ---- */
 
+/* Call the first before this lcore's replies stop waiting for the AOF, and the second when they
+ * wait again. That publishes the lcore's last bundle before it clears its bit, with release. */
+void aof_hold_lift(const struct worker *w);
+void aof_hold_restore(const struct worker *w);
 /* Wakes this lcore once, at the AOF's next progress. Read the offset after this call. */
 void aof_listen(struct worker *w);
 /* Returns the lesser of offset and aof_durable(). If that is less than offset, the lcore is woken

@@ -557,6 +557,29 @@ static struct aof *turn_on_paused(void)
     return a;
 }
 
+/* Between two ticks, the AOF itself stays on, but replies do not wait for it. */
+static void test_a_brief_switch_off_hides_the_dataset_until_a_sync(void **state)
+{
+    struct node *shared = test_node_shared(node);
+    test_node_config(node, "appendfsync", "always");
+    turn_on_paused();
+    test_node_config(node, "appendonly", "no");
+    test_stream_push(other->stream, SET_B, strlen(SET_B));
+    for (int i = 0; i < 4; i++)
+        (void)test_lcore_run(node, 1); /* the first lcore would turn the AOF off */
+    assert_string_equal(test_replies(other, NULL), OK);
+    test_node_config(node, "appendonly", "yes");
+    bool hidden_at_once = info_has("aof_has_dataset:0\r\n");
+    some_rounds(4);
+    bool hidden_later = info_has("aof_has_dataset:0\r\n");
+    paused = false;
+    assert_true(hidden_at_once && hidden_later);
+    wait_info("aof_has_dataset:1\r\n");
+    assert_int_equal(aof_stored(shared), repl_log_end(shared->repl_log));
+    assert_non_null(strstr(content(INCREMENT), SET_B));
+    assert_true(info_has("aof_rewrites:1\r\n"));
+}
+
 static uint8_t backlog[20 * BLOCK_BYTES];
 enum { NOTE_AT = 2 * BLOCK_BYTES + 7, NOTE_BYTES = 9 };
 
@@ -814,6 +837,7 @@ int main(void)
         TEST(test_an_incomplete_file_commits_nothing_while_it_is_vouched_for),
         TEST(test_turning_off_clears_a_failure),
         TEST(test_a_write_that_fails),
+        TEST(test_a_brief_switch_off_hides_the_dataset_until_a_sync),
         TEST(test_a_backlog_needs_few_writes),
         TEST(test_turning_off_keeps_the_notes_of_a_backlog),
         TEST(test_short_writes_continue_after_a_full_disk),

@@ -407,7 +407,8 @@ static void aof_lines(const struct worker *w, struct text *t)
                     "aof_stalled:%d\r\n",
                     (unsigned long long)atomic_load_explicit(&a->size, memory_order_relaxed),
                     (unsigned long long)atomic_load_explicit(&a->base_size, memory_order_relaxed),
-                    (unsigned long long)aof_behind(w->node), aof_is_whole(w->node),
+                    (unsigned long long)aof_behind(w->node),
+                    aof_is_whole(w->node) && !aof_lacks_unheld(w->node),
                     aof_stalled_us(w->node) != 0);
 }
 

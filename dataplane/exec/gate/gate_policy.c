@@ -1,6 +1,7 @@
 /* Follows the published policy, and decides what a change means for the replies that are held. */
 #include <stdlib.h>
 #include "aof.h"
+#include "aof_commit.h"
 #include "gate_private.h"
 #include "hot.h"
 #include "park.h"
@@ -114,8 +115,11 @@ static void holds_update(struct worker *w)
 static hot_noinline void aof_hold_change(struct worker *w, enum aof_hold hold)
 {
     struct gate *g = w->exec->gate;
+    if (hold == AOF_HOLD_NONE)
+        aof_hold_lift(w);
     if (hold > g->aof) {
         gate_commit_reset(w);
+        aof_hold_restore(w);
         mailbox_wake(&w->node->persistence->aof->orders); /* it may have unsynced bytes */
     }
     g->aof = hold;
