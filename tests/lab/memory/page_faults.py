@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 
 from tests.lib.cluster import Ours, end_with, expect, ok, within
-from tests.lib.page_faults import MB, NUMBER, Loader, thread_faults, used_bytes
+from tests.lib.page_faults import MB, NUMBER, Loader, thread_faults
 from tests.lib.resp import Client
 from tests.lib.stock import info
 
@@ -57,7 +57,9 @@ def main():
     await_helper()
     expect("the helper's faults without growth", thread_faults(pid, HELPER), helper)
 
-    ok(node, "CONFIG", "SET", "maxmemory-policy", "allkeys-random", "maxmemory", used_bytes(node) - 20 * MB)
+    # used_memory also has a varying overhead of several megabytes, which maxmemory does not count.
+    dataset = int(info(node, "memory")["used_memory_dataset"])
+    ok(node, "CONFIG", "SET", "maxmemory-policy", "allkeys-random", "maxmemory", dataset - 20 * MB)
     within(30, "the node evicts", lambda: int(info(node, "stats")["evicted_keys"]) > 10_000)
     helper = thread_faults(pid, HELPER)
     for _ in range(500):
