@@ -174,6 +174,7 @@ static void test_a_run_yields_to_waiters_and_claims(void **state)
     assert_false(ks_lock_run(ks, SLOT));
     assert_true(ks_holds_none(ks));
     ks_claim_release(lcores[1], claim);
+    claim_free(claim);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
