@@ -93,6 +93,13 @@ static void test_a_purged_stock_is_replaced_only_during_growth(void **state)
     assert_true(prefault_plan_due(&m.plan) < 51 * MB);
 }
 
+static void test_growth_before_a_purge_does_not_replace_the_stock(void **state)
+{
+    struct model m = {0};
+    grow(&m, 100 * MB, 10 * MS);
+    assert_int_equal(prefault_plan_step(&m.plan, m.plan.active + MB, true, m.now_us + MS), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -100,6 +107,7 @@ int main(void)
         cmocka_unit_test(test_the_stock_of_a_growing_arena_is_small_and_never_runs_out),
         cmocka_unit_test(test_a_slow_arena_gets_no_stock_until_a_burst),
         cmocka_unit_test(test_a_purged_stock_is_replaced_only_during_growth),
+        cmocka_unit_test(test_growth_before_a_purge_does_not_replace_the_stock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
