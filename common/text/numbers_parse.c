@@ -12,7 +12,7 @@
 
 #define EACH_BYTE UINT64_C(0x0101010101010101)
 
-/* Converts 8 digits at once, by joining neighbours three times. Returns false for other bytes. */
+/* Converts 8 digits together, by joining neighbours three times. Returns false for other bytes. */
 static inline bool eight_digits_parse(const uint8_t *at, uint64_t *value)
 {
     uint64_t digits = le64toh(bytes_load64(at)) ^ '0' * EACH_BYTE;

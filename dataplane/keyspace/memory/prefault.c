@@ -31,7 +31,7 @@ static size_t block_for(size_t active)
 size_t prefault_plan_step(struct prefault_plan *plan, size_t active, bool purged, uint64_t now_us)
 {
     size_t grown = active > plan->active ? active - plan->active : 0;
-    /* The growth may have ended before the purge, so only the next step can tell. */
+    /* The growth may have ended before the purge, so the next step decides. */
     bool grows_fast = !purged && grown > (now_us - plan->at_us) * GROWTH_MIN;
     bool stock_is_gone = purged || grown >= plan->stock;
     plan->stock = stock_is_gone ? 0 : plan->stock - grown;

@@ -33,7 +33,7 @@ struct prefault_plan {
 };
 
 /* Advances the plan to the arena's current size. Returns the size of the block to prefault now, or
- * 0. purged tells whether the arena has returned pages to the kernel since the last step. */
+ * 0. purged says whether the arena has returned pages to the kernel since the last step. */
 size_t prefault_plan_step(struct prefault_plan *plan, size_t active, bool purged, uint64_t now_us);
 /* Adds a prefaulted block to the stock. If it was resident, it was part of the stock already. */
 void prefault_plan_add(struct prefault_plan *plan, size_t block, bool was_resident);

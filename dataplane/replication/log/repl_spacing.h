@@ -14,7 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Fewer bundles between two of an lcore's own tell too little about the rate. */
+/* Fewer bundles between two of an lcore's own give no reliable estimate of the rate. */
 #define REPL_SPACING_BUNDLES_MIN 4
 
 struct repl_spacing {

@@ -110,7 +110,7 @@ bool listpack_insert(uint8_t **lp, const uint8_t *at, struct slice value);
 bool listpack_append(uint8_t **lp, struct slice value);
 /* Inserts both elements or neither. */
 bool listpack_insert_pair(uint8_t **lp, const uint8_t *at, struct slice first, struct slice second);
-/* Inserts count values at once: values[0], values[stride] … The stride may be negative. */
+/* Inserts count values together: values[0], values[stride] … The stride may be negative. */
 bool listpack_insert_many(uint8_t **lp, const uint8_t *at, const struct slice *values, size_t count,
                           ptrdiff_t stride);
 static inline bool listpack_append_many(uint8_t **lp, const struct slice *values, size_t count,

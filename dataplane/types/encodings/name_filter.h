@@ -1,5 +1,5 @@
 /* A Bloom filter with one hash function, for the names that one command looks up in a listpack. It
- * tells that a name is new. The hash function is not keyed: a collision only costs the search that
+ * shows that a name is new. The hash function is not keyed: a collision only costs the search that
  * the filter would have saved. Pure. */
 #pragma once
 #include "slice.h"
