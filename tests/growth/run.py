@@ -203,6 +203,18 @@ class Survey:
                 self.reset()
                 self.measure(case, dimension, size, values_for(size))
 
+    def measure_dimension(self, cases, dimension):
+        for size in SIZES[dimension]:
+            self.measure_size(cases, dimension, size)
+        if dimension != "positions":
+            return
+        # A position can turn out to be excessive only after a later one, and has then not had its repetitions.
+        for size in SIZES[dimension]:
+            excessive = {case for (case, varied, _), curve in self.curves.items()
+                         if varied == dimension and excess(case, dimension, curve, size) > TOLERANCE}
+            if excessive:
+                self.measure_size([case for case in cases if case in excessive], dimension, size)
+
 
 def excess(case, dimension, curve, size):
     """Returns the work at this size, divided by the least that the complexity predicts from a smaller size."""
@@ -284,8 +296,7 @@ def main():
     for dimension in dimensions:
         candidates = argument_cases if dimension == "arguments" else cases
         selected = [case for case in candidates if re.search(args.only or "", case.line)]
-        for size in SIZES[dimension]:
-            survey.measure_size(selected, dimension, size)
+        survey.measure_dimension(selected, dimension)
     node.close()
     problems += [f"{label}: {error}" for label, error in survey.errors.items()]
     problems += growth_problems(survey.curves, dimensions, bool(args.only))
