@@ -8,8 +8,10 @@
 #include "info.h"
 #include "machine.h"
 #include "machine_autoconf.h"
+#include "priority_subnets.h"
 #include "prometheus.h"
 #include "protected_mode.h"
+#include "sync_status.h"
 #include "http_status_page.h"
 
 #define PLAIN_TEXT "text/plain; charset=utf-8"
@@ -78,7 +80,39 @@ const char *health_check_failure(const struct http_routes *routes, enum health_c
     return NULL;
 }
 
-/* Runs the checks before `end`, and writes a line for each failure. */
+static bool shard_has_slots(const struct cluster_view *view)
+{
+    if (view == NULL || view->self_primary == CLUSTER_VIEW_NONE)
+        return false;
+    for (unsigned slot = 0; slot < SLOTS; slot++) {
+        if ((cluster_view_entry(view, slot) & CLUSTER_VIEW_OWNER) == view->self_primary)
+            return true;
+    }
+    return false;
+}
+
+/* Returns NULL if the node has a current copy of a shard or is an arbiter, and otherwise the
+ * reason. This is no health_check, because a spare primary or a resync is not a fault. */
+static const char *shard_copy_failure(const struct http_routes *routes)
+{
+    struct node *node = &routes->machine->node;
+    const struct repl_view *repl = repl_view_get(&node->repl);
+    if (repl != NULL && repl->role == REPL_ROLE_REPLICA && repl->link != REPL_LINK_CONNECTED)
+        return "the replica is not synchronised with its primary";
+    const struct cluster *cluster = control_cluster(routes->control);
+    if (cluster == NULL || config_get()->cluster_arbiter)
+        return NULL;
+    if (!shard_has_slots(cluster_view_get(node->cluster)))
+        return "the node's shard has no slots";
+    struct sync_status sync;
+    cluster_sync_status(cluster, &sync);
+    if (sync.state == SYNC_STATE_OUT_OF_SYNC)
+        return "the replica is not in the in-sync set";
+    return NULL;
+}
+
+/* Runs the checks before `end`, and appends a line for each failure. Any line in body fails the
+ * request. */
 static enum http_status checks_run(const struct http_routes *routes, enum health_check end,
                                    struct text *body)
 {
@@ -105,6 +139,21 @@ static enum http_status serve_readyz(void *routes, const struct http_request *re
     return checks_run(routes, HEALTH_CHECKS, body);
 }
 
+static enum http_status serve_readyz_local(void *routes, const struct http_request *request,
+                                           struct text *body)
+{
+    return checks_run(routes, HEALTH_CLUSTER, body);
+}
+
+static enum http_status serve_readyz_shard(void *routes, const struct http_request *request,
+                                           struct text *body)
+{
+    const char *failure = shard_copy_failure(routes);
+    if (failure != NULL)
+        text_printf(body, "shard: %s\n", failure);
+    return checks_run(routes, HEALTH_CHECKS, body);
+}
+
 /* ---- the routes ---- */
 
 static const struct http_route table[] = {
@@ -114,12 +163,17 @@ static const struct http_route table[] = {
     {"/metrics", PROMETHEUS_CONTENT_TYPE, .costly = true, .serve = http_serve_metrics},
     {"/healthz", PLAIN_TEXT, .serve = serve_healthz},
     {"/readyz", PLAIN_TEXT, .serve = serve_readyz},
+    {"/readyz/local", PLAIN_TEXT, .serve = serve_readyz_local},
+    {"/readyz/shard", PLAIN_TEXT, .serve = serve_readyz_shard},
 };
 
 /* A password does not protect this port, so it does not lift protected mode here. */
-static bool admits(void *arg, const struct stream *client)
+static bool admits(void *arg, const char *peer, const struct stream *client)
 {
     struct machine *m = ((struct http_routes *)arg)->machine;
+    const char *allowed = config_get()->metrics_allow;
+    if (allowed[0] != '\0')
+        return priority_subnets_include(allowed, peer);
     return !config_get()->protected_mode ||
            (client != NULL && protected_mode_trusts(&m->node, machine_autoconf_network(m), client));
 }

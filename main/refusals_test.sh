@@ -103,6 +103,8 @@ refused "No such file or directory" missing.conf
 refused "Is a directory" .
 whole=(--nic tap:sw0 --ip 10.77.0.1/24) # what a node needs at least
 refused "metrics-port must differ from port" "${whole[@]}" --metrics-port 6379
+refused "metrics-allow: 'unix' is not an address or a CIDR subnet" "${whole[@]}" --metrics-allow 10.0.0.0/8 unix
+refused "metrics-bind takes up to 16 IP addresses" --test-config "${whole[@]}" --metrics-bind '*' nowhere
 refused "metrics-port must differ from the port of the cluster bus" "${whole[@]}" --cluster-enabled yes --metrics-port 16379
 refused "can't change to dir '/no/such/folder'" "${whole[@]}" --dir /no/such/folder
 refused "can't open logfile" "${whole[@]}" --logfile /no/such/folder/log

@@ -179,6 +179,7 @@ bool config_validate(const struct config *config, char err[CONFIG_ERROR_SIZE])
         snprintf(err, CONFIG_ERROR_SIZE, "tcp-memory must be at least 1mb, or 0 for the default");
     return err[0] == '\0' && networks_parse(config, &networks, err) &&
            priority_subnets_validate(config->priority_subnets, err) &&
+           metrics_allow_validate(config->metrics_allow, err) &&
            floating_ip_fits(config, &networks, err);
 }
 

@@ -26,20 +26,33 @@ static bool subnet_parse(struct slice word, struct ip_prefix *subnet)
     return true;
 }
 
-bool priority_subnets_validate(const char *list, char err[CONFIG_ERROR_SIZE])
+static bool list_validate(const char *directive, const char *list, bool takes_unix,
+                          char err[CONFIG_ERROR_SIZE])
 {
     struct ip_prefix subnet;
     unsigned count = 0;
     bool empty = list[0] == '\0';
     for (struct slice word; (word = word_next(&list)).len > 0; count++) {
-        if (!slice_equal_word(word, "unix") && !subnet_parse(word, &subnet))
-            return refuse(err, "priority-subnets: '%.*s' is not an address, a CIDR subnet or unix",
-                          word.len < 64 ? (int)word.len : 64, (const char *)word.data);
+        bool is_unix = takes_unix && slice_equal_word(word, "unix");
+        if (!is_unix && !subnet_parse(word, &subnet))
+            return refuse(err, "%s: '%.*s' is not an address%s", directive,
+                          word.len < 64 ? (int)word.len : 64, (const char *)word.data,
+                          takes_unix ? ", a CIDR subnet or unix" : " or a CIDR subnet");
     }
     if (empty || (count > 0 && count <= PRIORITY_SUBNETS_MAX))
         return true;
-    return refuse(err, "priority-subnets takes 1 to %d subnets, or an empty string",
+    return refuse(err, "%s takes 1 to %d subnets, or an empty string", directive,
                   PRIORITY_SUBNETS_MAX);
+}
+
+bool priority_subnets_validate(const char *list, char err[CONFIG_ERROR_SIZE])
+{
+    return list_validate("priority-subnets", list, true, err);
+}
+
+bool metrics_allow_validate(const char *list, char err[CONFIG_ERROR_SIZE])
+{
+    return list_validate("metrics-allow", list, false, err);
 }
 
 bool priority_subnets_include(const char *list, const char *peer)

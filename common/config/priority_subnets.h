@@ -1,4 +1,5 @@
-/* The directives priority-subnets and maxclients-reserved. Pure; any thread. */
+/* The directives priority-subnets and maxclients-reserved, and metrics-allow, which is a list of
+ * the same kind. Pure; any thread. */
 #pragma once
 #include "config.h"
 
@@ -6,6 +7,8 @@
 
 /* Returns false, with the reason in err, unless list is a valid value of priority-subnets. */
 bool priority_subnets_validate(const char *list, char err[CONFIG_ERROR_SIZE]);
+/* The same for metrics-allow, which cannot name the Unix socket. */
+bool metrics_allow_validate(const char *list, char err[CONFIG_ERROR_SIZE]);
 /* Returns true if the list includes the peer: "10.0.0.1:4711", "[::1]:80", or NULL for a client on
  * the Unix socket. An IPv6 subnet includes no IPv4 address. */
 bool priority_subnets_include(const char *list, const char *peer);

@@ -110,6 +110,12 @@ static bool bind_fits(const struct config *config, char err[CONFIG_APPLY_ERROR_S
            bind_list_parse(config->bind, true, &list, err, CONFIG_APPLY_ERROR_SIZE);
 }
 
+static bool metrics_bind_fits(const struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
+{
+    struct bind_list list;
+    return bind_list_metrics(config->metrics_bind, &list, err, CONFIG_APPLY_ERROR_SIZE);
+}
+
 static bool tls_fits(const struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
 {
     char why[CONFIG_ERROR_SIZE];
@@ -127,7 +133,8 @@ bool config_apply_test(const struct config *config, char err[CONFIG_APPLY_ERROR_
     return dir_enter(config, err) && file_fits("can't open logfile", config->logfile, err) &&
            unix_listen_test(config->unixsocket, err, CONFIG_APPLY_ERROR_SIZE) &&
            file_fits("can't listen on unixsocket", config->unixsocket, err) &&
-           bind_fits(config, err) && aof_fits(config, err) && cluster_fits(config, err) && tls_fits(config, err);
+           bind_fits(config, err) && metrics_bind_fits(config, err) && aof_fits(config, err) &&
+           cluster_fits(config, err) && tls_fits(config, err);
 }
 
 bool config_apply_test_pidfile(const struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])

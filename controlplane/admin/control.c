@@ -42,6 +42,7 @@ struct control {
     int epoll_fd, signal_fd;
     struct local_listeners ways;
     struct http_server *http; /* NULL: metrics-port is off, or the node is stopping */
+    struct bind_list metrics_bind;
     uint64_t http_due_us;
     struct tls_reload tls_reload;
     struct mailbox *const *lcores;
@@ -114,6 +115,8 @@ static bool control_listen(struct control *c, char err[CONTROL_ERROR_SIZE])
     struct acceptor_options common = {.epoll_fd = c->epoll_fd,
                                       .control = &c->mailbox,
                                       .lcore_run = c->options.local_lcore_run};
+    if (!bind_list_metrics(config_get()->metrics_bind, &c->metrics_bind, err, CONTROL_ERROR_SIZE))
+        return false;
     return local_listeners_open(&c->ways, &common, control_bus_port(c), err, CONTROL_ERROR_SIZE);
 }
 
@@ -435,10 +438,13 @@ void control_read_mail(struct control *c)
 
 static void control_http_start(struct control *c)
 {
+    const struct bind_list *addresses = &c->metrics_bind;
+    if (addresses->count == 0)
+        addresses = &c->ways.addresses;
     const struct http_server_options options = {
         .router = c->options.http,
         .port = (uint16_t)config_get()->metrics_port,
-        .addresses = &c->ways.addresses,
+        .addresses = addresses,
         .epoll_fd = c->epoll_fd,
         .links = config_get()->kernel_sockets ? NULL : c->server.links};
     if (options.router != NULL && options.port != 0)

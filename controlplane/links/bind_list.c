@@ -64,6 +64,15 @@ bool bind_list_parse(const char *bind, bool resolve, struct bind_list *list, cha
     return true;
 }
 
+bool bind_list_metrics(const char *bind, struct bind_list *list, char *err, size_t err_size)
+{
+    if (bind_list_parse(bind, false, list, err, err_size))
+        return true;
+    snprintf(err, err_size, "metrics-bind takes up to %d IP addresses, '*' or '::*', not '%.100s'",
+             BIND_ADDRESSES_MAX, bind);
+    return false;
+}
+
 /* Returns the loopback address of this family that the word includes, or NULL. */
 static const char *loopback_of(const char *word, bool ip6)
 {

@@ -20,6 +20,8 @@ struct bind_list {
  * err, for too many words or one that is no address. */
 bool bind_list_parse(const char *bind, bool resolve, struct bind_list *list, char *err,
                      size_t err_size);
+/* The same for the value of metrics-bind, which takes no host names. */
+bool bind_list_metrics(const char *bind, struct bind_list *list, char *err, size_t err_size);
 /* For a DPDK port: takes the first loopback address of each family. A wildcard stands for the
  * loopback address, and other words are ignored. */
 void bind_list_loopbacks(const char *bind, struct bind_list *list);

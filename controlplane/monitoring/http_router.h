@@ -23,9 +23,9 @@ struct http_route {
 struct http_router {
     const struct http_route *routes;
     size_t route_count;
-    /* Returns false if protected mode rejects this client of the node's own address. client is
-     * NULL for a remote client on a kernel socket. */
-    bool (*admits)(void *arg, const struct stream *client);
+    /* Returns false to reject a remote client. peer is its address and port, as in "[fd00::1]:80".
+     * client is NULL on a kernel socket. */
+    bool (*admits)(void *arg, const char *peer, const struct stream *client);
     void *arg;
     /* Counted by the server. */
     uint64_t requests; /* passed to a handler */

@@ -221,7 +221,9 @@ static void socket_accepted(void *arg, int fd)
     bool local = kernel_socket_peer_is_loopback(fd);
     struct connection *c =
         connection_open(server, server->connections + (local ? 0 : HTTP_CONNECTIONS_MAX));
-    c->forbidden = !local && !server->router->admits(server->router->arg, NULL);
+    char peer[STREAM_NAME_SIZE];
+    (void)kernel_socket_name_peer(fd, peer, sizeof(peer));
+    c->forbidden = !local && !server->router->admits(server->router->arg, peer, NULL);
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = &c->source};
     c->fd = fd;
     if (epoll_ctl(server->epoll_fd, EPOLL_CTL_ADD, fd, &event) != 0)
@@ -281,7 +283,9 @@ static bool stream_accepted(void *arg, struct stream *s)
 {
     struct http_server *server = arg;
     link_pace(s);
-    if (!server->router->admits(server->router->arg, s)) {
+    char peer[STREAM_NAME_SIZE];
+    s->ops->name_peer(s, peer);
+    if (!server->router->admits(server->router->arg, peer, s)) {
         stream_forbid(server->router, s);
         return true;
     }

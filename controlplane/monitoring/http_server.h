@@ -1,6 +1,6 @@
 /* The HTTP server of metrics-port. It listens on the node's addresses, through the lcores
  * (links.h), and on the kernel's loopback, which needs neither the NIC nor an lcore. With
- * `nic kernel`, remote clients also come through the kernel.
+ * `nic kernel` or metrics-bind, remote clients also come through the kernel.
  *
  * Owner: the control thread. A connection carries one request. Bounds:
  *

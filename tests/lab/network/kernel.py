@@ -81,6 +81,10 @@ def test_access():
             fails(client.read(), "DENIED", "loopback interface")
         fails(host.client(source=(host.ip, 0)).read(), "DENIED")
         expect("remote metrics", [http_get(address, "/metrics")[0] for address in (host.ip, host.ip6)], [403, 403])
+        for allowed, statuses in (host.ip + "/24", [200, 403]), ("::/0", [403, 200]), ("", [403, 403]):
+            ok(local, "CONFIG", "SET", "metrics-allow", allowed)
+            expect("metrics-allow " + allowed, [http_get(at, "/metrics")[0] for at in (host.ip, host.ip6)], statuses)
+            fails(Client(host.ip).read(), "DENIED")
         with host.inside():  # the check fails while an lcore is stalled
             within(60, "the local health check passes", lambda: http_get("127.0.0.1", "/readyz") == (200, b"ok\n"))
         for client in local, host.client("::1"), host.client("127.0.0.2"):

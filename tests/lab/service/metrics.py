@@ -242,6 +242,12 @@ def protected_mode():
         expect("routed, on-link and local clients in protected mode",
                [get(ONE.host, "/metrics", source=routed)[0]] + [get(host, "/metrics")[0] for host in BOTH],
                [403, 200, 200])
+    for mode in ["no", "yes"]:
+        configure(ONE, "protected-mode", mode, "metrics-allow", "10.99.0.0/24")
+        expect("routed, on-link and local clients with metrics-allow",
+               [get(ONE.host, "/metrics", source=routed)[0]] + [get(host, "/metrics")[0] for host in BOTH],
+               [200, 403, 200])
+    configure(ONE, "metrics-allow", "")
     refusal = ONE.call("CONFIG", "SET", "port", PORT)
     expect("port cannot take metrics-port: %r" % refusal, b"metrics-port must differ" in refusal, True)
 
@@ -307,6 +313,8 @@ def loading():
     expect("CONFIG REWRITE", ONE.call("CONFIG", "REWRITE"), b"OK")
     with restarting(ONE):
         await_checks(LOOPBACK, "ok", "loading: the node is loading")
+        expect("the other readiness checks", [get(LOOPBACK, "/readyz/" + name)[0] for name in ("local", "shard")],
+               [503, 503])
         expect("loading", Metrics(LOOPBACK).value("loading"), 1)
         ONE.kill()
     ONE.append("slotwire.conf", "key-load-delay 0")
