@@ -463,6 +463,10 @@ uint64_t repl_run_next(struct worker *w, const struct slice *argv, uint32_t argc
         uint64_t seq = repl_end(w);
         repl_begin(w, false);
         repl_runs(w, database);
+        /* XADD propagates itself before it reports its change. In an unplaced unit, each XADD of
+         * the run would therefore need a record outside the bundle. */
+        if (seq)
+            unit_place(w, u);
         return seq;
     }
     uint64_t seq = u->in_bundle ? u->bundle.seq : 0;
