@@ -43,6 +43,17 @@ static bool is_short_write(const struct command_hint *hint, uint16_t slot)
     return bytes <= BURST_WRITE_MAX;
 }
 
+/* The keyspace recognises a repeated lookup by the address of the key's name, so consecutive short
+ * writes to one key share the first one's key. Its name may then lie outside the call's argv. */
+static struct key *shared_key(const struct hot_write *before, struct command_hint *hint)
+{
+    struct key *own = &hint->first.key;
+    if (before && before->is_short && before->hint->database == hint->database &&
+        slice_equal(before->key->name, own->name))
+        return before->key;
+    return own;
+}
+
 void hot_writes_prepare(struct hot_writes *h, uint16_t slot, struct command_hint *first,
                         uint32_t count, size_t stride)
 {
@@ -52,7 +63,7 @@ void hot_writes_prepare(struct hot_writes *h, uint16_t slot, struct command_hint
     h->count = count;
     bool logs = repl_is_on(h->worker) && !gate_holds(h->worker);
     size_t used = 0;
-    const struct command_hint *before = NULL;
+    const struct hot_write *before = NULL;
     for (uint32_t i = 0; i < count; i++) {
         struct command_hint *hint = (void *)((char *)first + i * stride);
         bool is_short = is_short_write(hint, slot);
@@ -60,10 +71,11 @@ void hot_writes_prepare(struct hot_writes *h, uint16_t slot, struct command_hint
         size_t len = 0;
         if (is_short && logs)
             len = repl_run_encode(record, sizeof(h->records) - used, hint->argv, hint->argc);
-        bool repeats = before && hint->session == before->session &&
-                       hint->command == before->command && hint->argc == before->argc;
-        h->commands[i] = (struct hot_write){hint, is_short, repeats, slice_from(record, len)};
-        before = hint;
+        bool repeats = before && hint->session == before->hint->session &&
+                       hint->command == before->hint->command && hint->argc == before->hint->argc;
+        struct key *key = is_short ? shared_key(before, hint) : NULL;
+        h->commands[i] = (struct hot_write){hint, key, is_short, repeats, slice_from(record, len)};
+        before = &h->commands[i];
         used += len;
     }
     if (logs)
@@ -169,7 +181,7 @@ static inline bool run_handles(struct run *r, const struct hot_write *write, boo
     size_t before = out->len;
     uint32_t oom_count = reply_oom_count;
     c->argv = hint->argv;
-    c->keys = &hint->first.key;
+    c->keys = write->key;
     call_keep(c);
     c->command->handler(c);
     size_t replied = out->len - before;

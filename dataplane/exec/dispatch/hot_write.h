@@ -16,8 +16,9 @@ struct hot_writes {
     uint32_t count;
     struct hot_write {
         struct command_hint *hint;
-        bool is_short; /* a short write to one key of the slot, so it may join a run */
-        bool repeats;  /* the previous command has the same client, name and number of arguments */
+        struct key *key; /* of a short write; may belong to an earlier hint with the same key */
+        bool is_short;   /* a short write to one key of the slot, so it may join a run */
+        bool repeats; /* the previous command has the same client, name and number of arguments */
         struct slice record;
     } commands[HOT_WRITES_MAX];
     uint8_t records[HOT_RECORDS_BYTES];

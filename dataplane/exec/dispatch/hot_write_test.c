@@ -17,6 +17,7 @@
 #include "park.h"
 #include "qsbr.h"
 #include "random_command.h"
+#include "repl_feed.h"
 #include "test_log.h"
 #include "test_size.h"
 
@@ -165,6 +166,48 @@ static void runs_make_no_difference(void **state)
     free(alone.data);
 }
 
+/* ---- what a run carries from one command to the next ---- */
+
+#define ON_KEY(name, key) "*2\r\n" name "\r\n$6\r\n" key "\r\n"
+#define INCR(key) ON_KEY("$4\r\nINCR", key)
+#define GETDEL(key) ON_KEY("$6\r\nGETDEL", key)
+#define XADD "*5\r\n$4\r\nXADD\r\n$6\r\n" KEY "\r\n$3\r\n1-*\r\n$1\r\nf\r\n$1\r\nv\r\n"
+
+static void a_lookup_is_reused_only_for_the_same_live_key(void **state)
+{
+    struct test_node *node = test_node_new(2);
+    struct test_client *client = test_connect(node, 0);
+    char requests[] =
+        INCR(KEY) INCR(KEY) INCR(KEY) GETDEL(KEY) INCR(KEY) INCR(KEY) INCR("{hot}b") INCR(KEY);
+    TEST_SAYS(client, "SET " KEY " 7\r\n", "+OK\r\n");
+    assert_int_equal(burst_run(client, requests, true), BURST);
+    assert_string_equal(test_replies(client, NULL),
+                        ":8\r\n:9\r\n:10\r\n$2\r\n10\r\n:1\r\n:2\r\n:1\r\n:3\r\n");
+    test_node_free(node);
+}
+
+static void a_run_of_xadds_stays_placed_in_the_log(void **state)
+{
+    struct test_node *node = test_node_new(2);
+    struct test_client *client = test_connect(node, 0);
+    struct test_log *log = test_log_new(node);
+    const struct repl_feed *feed = test_worker(node, 0)->repl;
+    char requests[] = XADD XADD XADD XADD XADD XADD XADD XADD;
+    TEST_SEND(client, "XADD " KEY " 1-0 f v\r\n");
+    (void)test_log_take(log);
+    uint64_t placed_before = feed->placed_units;
+    assert_int_equal(burst_run(client, requests, true), BURST);
+    assert_int_equal(feed->placed_units - placed_before, 2); /* the first command, and the rest */
+    test_node_run(node);
+    struct text expected = {0};
+    for (unsigned i = 1; i <= BURST; i++)
+        text_printf(&expected, "XADD " KEY " 1-%u f v\n", i);
+    assert_string_equal(test_log_take(log), expected.data);
+    free(expected.data);
+    test_log_free(log);
+    test_node_free(node);
+}
+
 /* ---- a race ---- */
 
 #define LCORES 4
@@ -246,6 +289,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(runs_make_no_difference),
+        cmocka_unit_test(a_lookup_is_reused_only_for_the_same_live_key),
+        cmocka_unit_test(a_run_of_xadds_stays_placed_in_the_log),
         cmocka_unit_test(the_log_has_the_order_of_racing_runs),
     };
     return cmocka_run_group_tests_name("hot_write", tests, NULL, NULL);

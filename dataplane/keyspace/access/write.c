@@ -21,6 +21,13 @@ static inline const struct found *found_again(const struct ks_private *p, const 
     return same ? f : NULL;
 }
 
+/* Keeps the last lookup valid across one section_change() that adds and removes no key, so that the
+ * next command of a run (hot_slot.h) need not repeat it. An outdated lookup stays outdated. */
+static inline void found_keep(struct ks_private *p)
+{
+    p->found.changes++;
+}
+
 static hot_flatten struct entry *section_find(struct ks *ks, const struct key *key,
                                               struct place *place)
 {
@@ -279,16 +286,22 @@ static hot_noinline hot_flatten void put(struct ks *ks, const struct key *key, s
     section_end(ks, key->slot, begun);
 }
 
-/* [locked] Returns the key's entry if it is a plain one, and otherwise NULL. */
-static inline struct entry *plain_find(const struct ks_private *p, uint64_t root,
-                                       const struct key *key, struct plain_place *place)
+/* [locked] Returns the key's entry if it is a plain one, and otherwise NULL. The caller must then
+ * replace that entry with its successor. */
+static inline struct entry *plain_find(struct ks_private *p, uint64_t root, const struct key *key,
+                                       struct entry *successor, struct plain_place *place)
 {
     const struct found *f = found_again(p, key);
     struct slice value;
     if (f) {
         *place = (struct plain_place){f->place.head, f->place.at, f->place.index,
                                       bucket_word(f->place.at, f->place.index)};
-        return entry_is_plain(f->entry) ? f->entry : NULL;
+        struct entry *old = f->entry;
+        if (!entry_is_plain(old))
+            return NULL;
+        p->found.entry = successor;
+        found_keep(p);
+        return old;
     }
     struct entry *e = plain_seek(root, key, place);
     return e && entry_is_plain(e) && entry_plain_has_key(e, key->name, &value) ? e : NULL;
@@ -305,7 +318,7 @@ static inline bool plain_put(struct ks *ks, const struct key *key, struct entry 
     bool held = likely_true(p->held == key->slot) || (!p->many_all && ks_holds(ks, key->slot));
     if (likely_false(!held || root == 0 || cut_lives(p->k) || !entry_is_plain(e)))
         return false;
-    struct entry *old = plain_find(p, root, key, &place);
+    struct entry *old = plain_find(p, root, key, e, &place);
     if (likely_false(!old))
         return false;
     size_t size = entry_string_bytes(e);
@@ -407,10 +420,12 @@ void ks_changed(struct ks *ks, const struct key *key, enum obj_encoding enc, int
 {
     bool begun = section_begin(ks, key->slot);
     struct place place;
-    struct entry *e = section_find(ks, key, &place);
+    const struct found *f = found_again(ks->p, key);
+    struct entry *e = f ? f->entry : section_find(ks, key, &place);
     CHECK(e);
     CHECK_DEBUG(!cut_lives(ks->shared) || cut_settled(ks, key));
     section_change(ks, key->slot);
+    found_keep(ks->p);
     encoding_change(ks, key->slot, e, enc);
     entry_modified(ks, e);
     if (likely_false(encoding_has_times(enc)))
