@@ -77,8 +77,9 @@ static void step_add(struct hot_client *c, struct hot_request *r, struct hot_key
             return;
     struct hot_step *s = &r->steps[r->count++];
     *s = (struct hot_step){.key = key, .writes = writes};
+    key->issued += writes;
     if (writes)
-        s->value = key->kind == HOT_OWN ? ++key->issued : ++last_value;
+        s->value = key->kind == HOT_OWN ? key->issued : ++last_value;
 }
 
 /* Adds a step for one of the first `kinds` kinds. */

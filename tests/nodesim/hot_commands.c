@@ -7,6 +7,9 @@
 
 #define WORDS_MAX 128
 #define COMMAND_SIZE 1024
+/* With tiny_slices and slow_cpus, SORT takes up to 2 ms for each element. Longer lists would make
+ * a queue of SORTs, or their replay from the AOF, outlast the checks' timeouts. */
+#define SLOW_SORT_ELEMENTS_MAX 32
 #define TEXT_OF(number) #number
 #define NUMBER_TEXT(number) TEXT_OF(number)
 
@@ -45,6 +48,7 @@ static const struct {
 /* The queue of the second slot runs in the other direction. */
 static const char *const mirrored_queue[2] = {"LPOP %1$s|LPOP %1$s|BLPOP %1$s 0.002",
                                               "RPUSH %1$s %2$06u"};
+static const char reads_without_sort[] = "LRANGE %1$s 0 -1|LLEN %1$s|LLEN %1$s|LLEN %1$s";
 
 /* ---- requests ---- */
 
@@ -66,6 +70,11 @@ void hot_command_append(struct text *to, const char *format, ...)
     free(bytes);
 }
 
+static bool may_sort(const struct hot_key *list)
+{
+    return !has(tiny_slices) || !has(slow_cpus) || list->issued <= SLOW_SORT_ELEMENTS_MAX;
+}
+
 /* Returns the step's command, until the next call. */
 static const char *step_print(const struct hot_step *s, struct rng *rng)
 {
@@ -74,6 +83,8 @@ static const char *step_print(const struct hot_step *s, struct rng *rng)
     const char *choices = s->writes ? commands[s->key->kind].writes : commands[s->key->kind].reads;
     if (s->key->kind == HOT_QUEUE && s->key->tag > 0)
         choices = mirrored_queue[s->writes];
+    if (s->key->kind == HOT_LIST && !s->writes && !may_sort(s->key))
+        choices = reads_without_sort;
     if (rng != NULL)
         choice_append(&format, rng, choices);
     else

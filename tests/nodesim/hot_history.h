@@ -29,7 +29,7 @@ struct hot_key {
     char name[32];
     enum hot_kind kind;
     unsigned tag;
-    unsigned issued; /* HOT_OWN: the last value that was sent */
+    unsigned issued; /* writes that were drawn; for HOT_OWN also the last value */
     /* Private to hot_history.c. */
     struct text versions; /* struct version */
     unsigned version, unanswered_writes;
