@@ -169,7 +169,6 @@ static void request_finish(struct hot_client *c, struct hot_request *r, enum hot
     if (!r->done && current.is_calm && c != checker)
         fail("a request for a hot key has failed", "client %u: %s", c->number,
              reply_summary(reply));
-    r->is_plain_read = (form == HOT_PLAIN || form == HOT_MGET) && !r->steps[0].writes;
     if (r->done && may_be_from_replica(r, n))
         r->done = false;
     outcome->requests++;

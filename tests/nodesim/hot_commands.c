@@ -115,13 +115,22 @@ static void script_append(struct text *to, const struct hot_request *r, struct r
     free(words.data);
 }
 
-unsigned hot_request_append(struct text *to, const struct hot_request *r, enum hot_form form,
+/* GETEX and SORT with STORE show a version too, but their replies wait like those of writes. */
+static void plain_append(struct text *to, struct hot_request *r, struct rng *rng)
+{
+    const char *command = step_print(r->steps, rng);
+    r->is_plain_read =
+        !r->steps[0].writes && strstr(command, "GETEX") == NULL && strstr(command, "STORE") == NULL;
+    hot_command_append(to, "%s", command);
+}
+
+unsigned hot_request_append(struct text *to, struct hot_request *r, enum hot_form form,
                             struct rng *rng)
 {
     const struct hot_step *s = r->steps;
     switch (form) {
     case HOT_PLAIN:
-        hot_command_append(to, "%s", step_print(s, rng));
+        plain_append(to, r, rng);
         break;
     case HOT_MULTI:
         hot_command_append(to, "MULTI");
@@ -133,6 +142,7 @@ unsigned hot_request_append(struct text *to, const struct hot_request *r, enum h
         script_append(to, r, rng);
         break;
     case HOT_MGET:
+        r->is_plain_read = true;
         hot_command_append(to, "MGET %s %s %s", s[0].key->name, s[1].key->name, s[2].key->name);
         break;
     case HOT_MSET:

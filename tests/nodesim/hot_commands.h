@@ -16,8 +16,8 @@ extern const char *const hot_kind_names[HOT_KINDS];
 void hot_command_append(struct text *to, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 /* Appends the request, and returns its number of replies. Without rng, each step uses the command
- * that shows the most. */
-unsigned hot_request_append(struct text *to, const struct hot_request *r, enum hot_form form,
+ * that shows the most. Sets is_plain_read. */
+unsigned hot_request_append(struct text *to, struct hot_request *r, enum hot_form form,
                             struct rng *rng);
 /* Stores the results of the steps, from the request's last reply. Returns false for an error. */
 bool hot_request_take(struct hot_request *r, enum hot_form form, const redisReply *reply);
