@@ -95,8 +95,10 @@ void kill_node(struct server *n, uint64_t ns)
         failover_allow();
     else
         crash_allow(n);
-    if (has(written) && !has(always) && !has(sync) && node_may_lead(n))
+    if (has(written) && !has(always) && !has(sync) && node_may_lead(n)) {
         hot_history_note_kill();
+        list_history_note_kill(n);
+    }
     process_kill(n->process);
     sleep_ns(ns);
     node_start(n);

@@ -9,8 +9,11 @@
 struct restart {
     const struct server *node;
     uint64_t time_ns;
-    struct text list; /* in its files */
+    uint64_t killed_ns; /* 0: list_history_note_kill() has not preceded it */
+    struct text list;   /* in its files */
 };
+
+static uint64_t killed_ns[NODES_MAX]; /* until the node's next start */
 
 static struct {
     struct text operations; /* struct operation */
@@ -84,11 +87,31 @@ void list_history_add(const struct operation *op)
 void list_history_restart(const struct server *n)
 {
     for (unsigned tag = 0; tag < TAGS && !n->is_arbiter; tag++) {
-        struct restart r = {n, now_ns, {0}};
+        struct restart r = {n, now_ns, killed_ns[n - nodes], {0}};
         (has(aof) ? stored_in_aof : stored_in_rdb)(n, AFTER_KILL, tag, &r.list);
         list_observe(n, "the files", tag, &r.list);
         text_append(&histories[tag].restarts, (char *)&r, sizeof(r));
     }
+    killed_ns[n - nodes] = 0;
+}
+
+void list_history_note_kill(const struct server *n)
+{
+    killed_ns[n - nodes] = now_ns;
+}
+
+/* Returns true for a plain read whose node was then killed, has started without the last value
+ * shown, and has led since. If the append of a lost value was acknowledged, that append fails. */
+static bool has_shown_unwritten(const struct operation *op)
+{
+    const struct text *all = &histories[op->tag].restarts;
+    for (size_t i = 0; op->is_plain_read && i < all->len / sizeof(struct restart); i++) {
+        const struct restart *r = (struct restart *)all->data + i;
+        if (r->node == op->node && r->killed_ns > op->start_ns &&
+            r->node->primary_until_ns > r->time_ns && !list_contains(&r->list, op))
+            return true;
+    }
+    return false;
 }
 
 /* Returns true if a node has started without the operation, and has led the list's shard since. */
@@ -135,7 +158,7 @@ void list_history_check(unsigned tag, const struct text *final)
     for (struct operation *op = ops; op < end; op++) {
         if (op->result == UNKNOWN)
             op->length = values[op->value].position;
-        op->forgiven |= is_excused(op, end[-1].node->shard);
+        op->forgiven |= is_excused(op, end[-1].node->shard) || has_shown_unwritten(op);
     }
     for (struct operation *op = ops; op < end; op++) {
         bool present = list_contains(final, op) && (op->length > 0 || !op->appends);

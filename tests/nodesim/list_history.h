@@ -12,6 +12,7 @@ struct operation {
     unsigned tag;
     uint64_t start_ns, end_ns;
     bool appends;
+    bool is_plain_read; /* outside a script or transaction */
     enum result result;
     size_t length;  /* of the list afterwards */
     unsigned value; /* the last of that list */
@@ -32,5 +33,8 @@ const char *list_subject(unsigned tag);
 void list_history_add(const struct operation *op);
 /* Notes what the files of a node lack that starts after a crash. */
 void list_history_restart(const struct server *n);
+/* Notes that the node is killed now. With aof-write-before-reply, its plain reads may have shown
+ * unacknowledged appends that its files lack. */
+void list_history_note_kill(const struct server *n);
 /* Checks the history against the list that its last operation has read. */
 void list_history_check(unsigned tag, const struct text *final);

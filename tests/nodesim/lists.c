@@ -187,12 +187,13 @@ static const redisReply *request_run(struct list_client *c, struct server *n, un
     uint64_t form = c == &prober ? 0 : rng_below(&rng, 6);
     *op =
         (struct operation){n, tag, now_ns, .appends = appends, .value = appends ? ++last_value : 0};
-    command_print(command, op, form == 1 && has(scripts));
+    bool in_script = form == 1 && has(scripts), in_transaction = form == 2 && has(transactions);
+    op->is_plain_read = !appends && !in_script && !in_transaction;
+    command_print(command, op, in_script);
     bool connected = client_connect(connection, n->host) && connection->to == n->host;
-    const redisReply *reply = !connected ? NULL
-                              : form == 2 && has(transactions)
-                                  ? transaction_call(c, connection, command)
-                                  : watched_call(c, connection, op, command);
+    const redisReply *reply = !connected       ? NULL
+                              : in_transaction ? transaction_call(c, connection, command)
+                                               : watched_call(c, connection, op, command);
     routes_learn(&c->routes, tag, reply);
     outcome->requests++;
     op->end_ns = now_ns;
