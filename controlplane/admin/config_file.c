@@ -369,6 +369,26 @@ static bool refuse_args(char err[CONFIG_FILE_ERROR_SIZE], const struct slice *wo
     return false;
 }
 
+/* Loads the file of --include, or if there is none, the files that match its wildcards. */
+static bool args_include(const struct loading *loading, const char *path)
+{
+    glob_t found;
+    if (strpbrk(path, "*?[") == NULL || access(path, F_OK) == 0)
+        return config_file_load(loading->config, path, loading->trace, loading->err);
+    int status = glob(path, 0, NULL, &found);
+    if (status == GLOB_NOMATCH)
+        return true;
+    if (status != 0) {
+        error_begin(loading->err, "Can't read the directory of the included files '%.300s'", path);
+        return false;
+    }
+    bool loaded = true;
+    for (size_t i = 0; loaded && i < found.gl_pathc; i++)
+        loaded = config_file_load(loading->config, found.gl_pathv[i], loading->trace, loading->err);
+    globfree(&found);
+    return loaded;
+}
+
 /* Applies one directive of the command line. words: its name, without --, first. */
 static bool args_set(const struct loading *loading, const struct slice *words, int count)
 {
@@ -384,7 +404,7 @@ static bool args_set(const struct loading *loading, const struct slice *words, i
     if (words[1].len >= PATH_MAX)
         return refuse_args(loading->err, words, count, "the path is too long");
     snprintf(path, sizeof(path), "%.*s", (int)words[1].len, (const char *)words[1].data);
-    return config_file_load(loading->config, path, loading->trace, loading->err);
+    return args_include(loading, path);
 }
 
 /* Applies the directive at argv[*at], and advances *at past its values. */

@@ -359,6 +359,10 @@ static void test_command_line(void **state)
     snprintf(line, sizeof(line), "--include %s/a.conf", folder.path);
     assert_true(load_args(config, line, err));
     assert_int_equal(config->timeout_s, 9);
+    snprintf(line, sizeof(line), "--timeout 1 --include %s/a.co* --include /no/such/*",
+             folder.path);
+    assert_true(load_args(config, line, err));
+    assert_int_equal(config->timeout_s, 9);
     assert_false(load_args(config, "--include", err));
     assert_false(load_args(config, "--include /no/such/file", err));
     config_free(config);
