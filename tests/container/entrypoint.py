@@ -92,22 +92,27 @@ def test_ports(image):
     expect_settings(image, ["--nic", "kernel"], *kernel)
 
 
-def test_shared_interface(image, bpf_capability):
+def test_shared_interface(image, bpf_capability, user=None):
     """The container starts as root, with a secret that only root can read."""
     image.write("/etc/passwd", "slotwire:x:54321:54321::/:/bin/false\n")
     image.write("/etc/group", "slotwire:x:54321:\n")
     image.write("/etc/root_secret", PASSWORD)
     (image.root / "etc/root_secret").chmod(0o600)
-    node = start(image, "--nic", "af_xdp:eth0,shared", "--hugepages", "no", name="xdp", user=0,
-                 environment={"SLOTWIRE_PASSWORD_FILE": "/etc/root_secret"},
+    node = start(image, "--nic", "af_xdp:eth0,shared", "--hugepages", "no", name=f"xdp{user}", user=0,
+                 environment={"SLOTWIRE_PASSWORD_FILE": "/etc/root_secret", "SLOTWIRE_USER": user or ""},
                  capabilities=f"-all,+setuid,+setgid,+{bpf_capability},+net_admin,+net_raw,+ipc_lock")
     client = Client(node.ip)
     expect("AUTH", client.call("AUTH", PASSWORD), b"OK")
     expect("the node's own stack has the client", b"tcp_conns_open:1\r" in client.call("INFO", "slotwire"), True)
     status = dict(line.split(":\t") for line in Path(f"/proc/{node.pid()}/status").read_text().splitlines())
-    expect("user and capabilities", (set(status["Uid"].split()), int(status["CapPrm"], 16)), ({"54321"}, 0))
+    expect("user and capabilities", (set(status["Uid"].split()), int(status["CapPrm"], 16)), ({user or "54321"}, 0))
     expect("a warning about a second nic", "overrides nic" in node.log(), False)
     stop(node)
+
+
+def test_shared_interface_as_root(image):
+    node = Container(image, "node", 1, ["--nic", "af_xdp:eth0,shared"], {"SLOTWIRE_USER": "0"}, user=0)
+    expect("SLOTWIRE_USER=0", (node.wait(), "other than root" in node.log()), (1, True))
 
 
 def main():
@@ -117,7 +122,8 @@ def main():
         test_password(image)
         test_cluster_secret(image)
         test_shared_interface(image, "bpf")
-        test_shared_interface(image, "sys_admin")
+        test_shared_interface(image, "sys_admin", user="10001")
+        test_shared_interface_as_root(image)
         test_ports(image)
 
 
