@@ -48,6 +48,9 @@ if cmocka.found()
       executable(name + '_test', path + '_test.c', link_with: ks_test_lib, dependencies: [keyspace_dep, cmocka]),
       suite: name in with_threads ? ['unit', 'race-tsan'] : 'unit', timeout: 120)
   endforeach
+  test('keyspace/size_classes',
+    executable('size_classes_test', 'memory/size_classes_test.c', link_args: '-Wl,--wrap=nallocx',
+      dependencies: [keyspace_dep, cmocka]), suite: 'unit')
   test('keyspace/numa_policy',
     executable('numa_policy_test', 'memory/numa_policy_test.c', dependencies: [keyspace_dep, cmocka]), suite: 'unit')
 endif

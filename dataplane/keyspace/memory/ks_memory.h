@@ -45,7 +45,7 @@ void ks_mem_free(void *memory, size_t size);
 /* Small sizes of one class take the same from the heap. The largest class holds an entry with a
  * string of ENTRY_EMBED_MAX bytes. */
 #define KS_MEM_SMALL_MAX 5120
-#define KS_MEM_CLASSES 32
+#define KS_MEM_CLASSES 34 /* 0 is unused; jemalloc has 30 such classes, or 33 with lg-quantum 3 */
 struct ks_mem_step {
     uint16_t usable; /* what they take from the heap; 0: not known yet */
     uint8_t class;

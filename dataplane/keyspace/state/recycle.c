@@ -3,7 +3,7 @@
 #include "ks_internal.h"
 #include "qsbr.h"
 
-_Static_assert(KS_MEM_CLASSES <= 32, "a bit for each class");
+_Static_assert(KS_MEM_CLASSES <= 64, "a bit for each class");
 
 void recycle_fini(struct recycle *r)
 {
@@ -29,7 +29,7 @@ bool recycle_put_slow(struct recycle *r, void *block, unsigned class)
     if (r->open->counts[class] == RECYCLE_MAX)
         return false;
     r->open->blocks[class][r->open->counts[class]++] = block;
-    r->used |= 1u << class;
+    r->used |= UINT64_C(1) << class;
     return true;
 }
 
@@ -56,17 +56,17 @@ bool recycle_is_worth_grace(const struct ks *ks, uint32_t items)
 static bool is_ready(const struct ks *ks, const struct recycle *r)
 {
     uint32_t count = 0;
-    for (uint32_t left = r->used; left != 0; left &= left - 1)
-        count += r->open->counts[__builtin_ctz(left)];
+    for (uint64_t left = r->used; left != 0; left &= left - 1)
+        count += r->open->counts[__builtin_ctzll(left)];
     /* The clock may have been set back. */
     return recycle_is_worth_grace(ks, count) || (uint64_t)(ks->now_ms - r->begun_ms) >= READY_MS;
 }
 
-static int64_t lists_bytes(const struct recycle_lists *lists, uint32_t used)
+static int64_t lists_bytes(const struct recycle_lists *lists, uint64_t used)
 {
     size_t bytes = 0;
     for (; used != 0; used &= used - 1) {
-        unsigned class = (unsigned)__builtin_ctz(used);
+        unsigned class = (unsigned)__builtin_ctzll(used);
         bytes += lists->counts[class] * ks_mem_class_bytes(class);
     }
     return (int64_t)bytes;
@@ -88,7 +88,7 @@ static void wait_end(struct ks *ks, struct recycle *r)
     struct recycle_lists *lists = other(r);
     share_add(&ks->p->share->retired_bytes, -lists_bytes(lists, r->waiting));
     for (; r->waiting != 0; r->waiting &= r->waiting - 1) {
-        unsigned class = (unsigned)__builtin_ctz(r->waiting);
+        unsigned class = (unsigned)__builtin_ctzll(r->waiting);
         ks_mem_free_many(lists->blocks[class], lists->counts[class], class);
         lists->counts[class] = 0;
     }

@@ -27,7 +27,7 @@ struct recycle_lists {
 struct recycle {
     struct recycle_lists *lists[2];
     struct recycle_lists *open; /* the one of lists that collects; the other waits */
-    uint32_t used, waiting;     /* bitmaps of the non-empty classes in the two lists */
+    uint64_t used, waiting;     /* bitmaps of the non-empty classes in the two lists */
     struct qsbr_grace *grace;   /* of the waiting lists; NULL: they are empty */
     int64_t begun_ms;           /* start of the last grace period */
 };
