@@ -66,6 +66,9 @@ struct replica_seat {
     uint64_t payload_end;
     struct chain_reader later_log; /* in a resync by slot, log is closed until then */
     bool was_cut; /* control's */
+    /* Its last acknowledgement had NOBASE. The lcore stores it before that ack_offset, and the
+     * control thread loads it afterwards; all seq_cst. */
+    _Atomic(bool) lacks_base;
 };
 
 /* All zero but for the mails' ways back. NULL: out of memory. */

@@ -262,10 +262,12 @@ static void hand_over(struct server *n)
     const struct server *upstream;
     while ((upstream = node_upstream(leader)) == NULL)
         sleep_ns(10 * MS);
-    if (upstream == n)
+    if (upstream == n) {
+        n->resynced = false; /* FAILOVER has waited for its base */
         leader_set(n);
-    else
+    } else {
         follow(n, leader);
+    }
     leader_changes = false;
 }
 

@@ -79,14 +79,20 @@ static bool has_address(const struct repl_replica_info *card)
     return card->port > 0 && host_name_valid(slice_str(card->host));
 }
 
+/* After a full resync, a crash would restore the replica's former data until its AOF has a base. */
+static bool has_base(const struct replica_seat *seat)
+{
+    return !atomic_load_explicit(&seat->lacks_base, memory_order_seq_cst);
+}
+
 /* One that has every byte, now that there are no more. */
 static const struct repl_replica_info *replica_complete(struct repl_shell *s)
 {
     uint64_t end = s->host.log(s->host.arg).end;
     for (unsigned i = 0; s->writes_stand && i < REPL_REPLICAS_MAX; i++) {
         struct repl_replica *r = &s->host.shared->replicas[i];
-        if (s->seats[i] != NULL && repl_replica_has(r, end) && has_address(&s->seats[i]->card) &&
-            failover_may_take(&s->failover, &s->seats[i]->card))
+        if (s->seats[i] != NULL && repl_replica_has(r, end) && has_base(s->seats[i]) &&
+            has_address(&s->seats[i]->card) && failover_may_take(&s->failover, &s->seats[i]->card))
             return &s->seats[i]->card;
     }
     return NULL;

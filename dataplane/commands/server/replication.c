@@ -112,21 +112,25 @@ static enum conf conf_number(struct call *c, struct replica_link *link, struct s
     return CONF_SET;
 }
 
-/* ACK offset [FACK offset] [SYNC incarnation]. Redis has FACK since 7.2, and ignores SYNC. An
- * acknowledgement has no reply. */
+/* ACK offset [FACK offset] [SYNC incarnation] [NOBASE 1]. Redis has FACK since 7.2, and ignores the
+ * others. An acknowledgement has no reply. */
 static enum conf conf_ack(const struct call *c, struct replica_link *link, struct slice value)
 {
     int64_t offset, stored = 0;
     uint64_t incarnation = 0;
+    bool lacks_base = false;
     for (uint32_t i = 3; i < c->argc; i += 2) {
         struct slice name = c->argv[i], number = c->argv[i + 1];
         if (slice_equal_word(name, "fack") && (!parse_i64(number, &stored) || stored < 0))
             stored = 0;
         if (slice_equal_word(name, "sync") && !parse_u64(number, &incarnation))
             incarnation = 0;
+        lacks_base |= slice_equal_word(name, "nobase");
     }
     if (!(c->session->flags & SESSION_REPLICA) || !parse_i64(value, &offset) || offset < 0)
         return CONF_SILENT;
+    if (link->seat)
+        atomic_store_explicit(&link->seat->lacks_base, lacks_base, memory_order_seq_cst);
     replica_link_ack(link, (uint64_t)offset, (uint64_t)stored);
     if (incarnation != 0)
         replica_link_ack_sync(link, (uint64_t)offset, incarnation);

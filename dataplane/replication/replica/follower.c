@@ -63,11 +63,13 @@ static void ack_send(struct follower *f)
     uint64_t applied = f->ack_sent = aof_durable_await(f->worker, f->offset + f->applied);
     uint64_t incarnation = vouches && may_vouch(f) ? sync_incarnation(f) : 0;
     uint64_t stored = aof_stored(f->worker->node);
+    bool lacks_base = aof_has_gap(f->worker->node);
     f->told_us = f->worker->now_us;
     if (!f->tcp)
         return;
     struct reply r = {.out = &f->tcp->out, .protocol = 2};
-    reply_array(&r, 3u + (stored > 0 ? 2u : 0u) + (incarnation != 0 ? 2u : 0u));
+    unsigned options = (unsigned)((stored > 0) + (incarnation != 0) + lacks_base);
+    reply_array(&r, 3 + 2 * options);
     reply_bulk_str(&r, "REPLCONF");
     reply_option(&r, "ACK", applied);
     if (stored > 0) /* primaries before Redis 7.2 read no further than ACK */
@@ -77,6 +79,8 @@ static void ack_send(struct follower *f)
         f->acked_as = incarnation;
         f->acked_offset = applied;
     }
+    if (lacks_base)
+        reply_option(&r, "NOBASE", 1);
     f->tcp->ops->kick(f->tcp);
 }
 

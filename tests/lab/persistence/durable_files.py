@@ -56,6 +56,25 @@ def promoted_without_base():
         expect("after the crash", NODE.call("MGET", "old", "a", "b"), [b"1"] * 3)
 
 
+def failover_without_base():
+    """FAILOVER waits for the replica's base, because a crash of the new primary would otherwise restore its former data."""
+    for mode in ALWAYS, WRITTEN:
+        boot(OTHER, *mode)
+        boot(NODE, *mode)
+        ok(NODE, "SET", "old", 0)
+        ok(OTHER, "SET", "old", 1)
+        with disk(NODE, "hang_syncs"):
+            ok(NODE, "REPLICAOF", OTHER.host, 6379)
+            within(5, "the resync ends", lambda: b"state=online" in OTHER.call("INFO", "replication"))
+            ok(OTHER, "FAILOVER", "TIMEOUT", 2500)
+            within(5, "FAILOVER ends", lambda: field(OTHER, "replication", "master_failover_state") == "no-failover")
+            expect("the role after the timeout", field(OTHER, "replication", "role"), "master")
+            ok(OTHER, "FAILOVER")
+        within(5, "the replica takes over", lambda: field(NODE, "replication", "role") == "master")
+        restart("kill")
+        expect("after the crash", NODE.call("GET", "old"), b"1")
+
+
 def reloaded():
     """A write that follows DEBUG RELOAD NOSAVE is not replayed on the replaced data."""
     boot(NODE, *ALWAYS)
@@ -216,5 +235,5 @@ def timestamps():
         expect("the transactions before %s" % stamp[1], ended <= int(NODE.call("GET", "n")) <= begun, True)
 
 
-run_cases(promoted_without_base, reloaded, reloaded_replica, payload_as_base, failed_sync, moved, brief_change, foreign_files,
-          interrupted_move, timestamps)
+run_cases(promoted_without_base, failover_without_base, reloaded, reloaded_replica, payload_as_base, failed_sync, moved,
+          brief_change, foreign_files, interrupted_move, timestamps)
