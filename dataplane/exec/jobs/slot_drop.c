@@ -1,5 +1,7 @@
 #include "slot_drop.h"
 #include <stdlib.h>
+#include "aof_commit.h"
+#include "aof_rewrite.h"
 #include "check.h"
 #include "claim.h"
 #include "cluster_view.h"
@@ -109,6 +111,18 @@ static void drop_granted(void *arg)
     mail_post(&d->worker->mailbox, &d->mail);
 }
 
+/* The log lacks the flush, so the old AOF would bring the keys back at the next start. The order
+ * comes from a replica that is becoming a primary, and may run before or after that change. */
+static void aof_replace(struct worker *w)
+{
+    if (atomic_load_explicit(&w->node->follows, memory_order_relaxed)) {
+        aof_spoil(w->node);
+        return;
+    }
+    aof_break(w->node);
+    aof_gap_announce(w);
+}
+
 /* Work in pieces ends first, and a write barrier (barrier.h). True: not yet. */
 static bool drop_all(struct slot_drop *d, struct ks *ks)
 {
@@ -120,6 +134,7 @@ static bool drop_all(struct slot_drop *d, struct ks *ks)
     }
     site_slots_load(&d->worker->node->persistence->site, slice_str(""));
     ks_flush_all(ks);
+    aof_replace(d->worker);
     tracking_flush(d->worker);
     ks_claim_release(ks, d->claim);
     claim_free(d->claim);
