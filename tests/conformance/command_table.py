@@ -60,6 +60,8 @@ def compare_info(name, ours, theirs):
     for i, field in enumerate(FIELDS):
         if field == "arity" and name in ("zrank", "zrevrank") and (ours[i], theirs[i]) == (-3, 3):
             continue  # WITHSCORE is available at both levels
+        if field == "arity" and name == "cluster|replicate" and (ours[i], theirs[i]) == (-3, 3):
+            continue  # Valkey's NO ONE
         if ours[i] != theirs[i] and not oracle.differs(f"{name}:{field}"):
             found.append(f"{name}: {field}: {ours[i]!r}, redis: {theirs[i]!r}")
     theirs_by_name = {sub[0]: sub for sub in theirs[9]}

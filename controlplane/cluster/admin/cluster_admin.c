@@ -139,7 +139,7 @@ static const struct admin_command {
     {"myshardid", 1, 1, admin_myshardid, false},
     {"nodes", 1, 1, admin_nodes, false},
     {"replicas", 2, 2, admin_replicas, false},
-    {"replicate", 2, 2, admin_replicate, false},
+    {"replicate", 2, 3, admin_replicate, false},
     {"reset", 1, 2, admin_reset, false},
     {"saveconfig", 1, 1, cluster_admin_ok_settled, false},
     {"set-config-epoch", 2, 2, admin_set_config_epoch, false},

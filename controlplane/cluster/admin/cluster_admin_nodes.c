@@ -88,8 +88,43 @@ void admin_forget(struct cluster *c, const struct cluster_admin *admin)
     cluster_admin_ok_settled(c, admin);
 }
 
+/* Makes a replica an empty primary. The caller gives it a shard of its own. */
+static void replication_abandon(struct cluster *c)
+{
+    cluster_node_set_primary(c, c->self);
+    cluster_emit(c, CLUSTER_ACTION_REPLICATE_STOP);
+    cluster_emit(c, CLUSTER_ACTION_FLUSH);
+    c->following_id[0] = 0;
+}
+
+/* CLUSTER REPLICATE NO ONE. Unlike after a reset, the node keeps redirecting clients and voting. */
+static void replicate_no_one(struct cluster *c, const struct cluster_admin *admin)
+{
+    char shard_id[BUS_NAME_SIZE + 1];
+    if (!slice_equal_word(admin->argv[1], "no") || !slice_equal_word(admin->argv[2], "one")) {
+        cluster_admin_error(c, admin, "wrong number of arguments for 'cluster|replicate' command");
+        return;
+    }
+    if (!node_is_primary(c->self)) {
+        if (admin_sync_refuses_drop(c, admin, NULL))
+            return;
+        replication_abandon(c);
+        cluster_id_random(c, shard_id);
+        cluster_node_set_shard_id(c, c->self, shard_id);
+        c->up->role_changed(c);
+        /* Peers ignore a primary's headers whose epoch is below the one it had as a replica. */
+        (void)cluster_epoch_bump(c);
+        cluster_self_changed(c);
+    }
+    cluster_admin_ok_settled(c, admin);
+}
+
 void admin_replicate(struct cluster *c, const struct cluster_admin *admin)
 {
+    if (admin->argc == 3) {
+        replicate_no_one(c, admin);
+        return;
+    }
     struct cluster_node *n = admin_node(c, admin, 1);
     if (!n)
         return;
@@ -126,12 +161,8 @@ static void reset(struct cluster *c, bool hard)
 {
     struct cluster_node *self = c->self;
     char id[BUS_NAME_SIZE + 1];
-    if (!node_is_primary(self)) {
-        cluster_node_set_primary(c, self);
-        cluster_emit(c, CLUSTER_ACTION_REPLICATE_STOP);
-        cluster_emit(c, CLUSTER_ACTION_FLUSH);
-        c->following_id[0] = 0;
-    }
+    if (!node_is_primary(self))
+        replication_abandon(c);
     election_reset(c);
     sync_reset(c, hard);
     voters_reset(c);
