@@ -10,6 +10,7 @@
 #include "tool_drain.h"
 #include "tool_migrate.h"
 #include "tool_plan.h"
+#include "tool_reconcile.h"
 #include "tool_site.h"
 #include "tool_terminal.h"
 
@@ -67,6 +68,8 @@ static enum tool_outcome tool_run(struct tool *t, int argc, char **argv)
         return tool_drain(&t->survey);
     if (t->options.command == COMMAND_CREATE)
         return tool_create(&t->survey);
+    if (t->options.command == COMMAND_RECONCILE)
+        return tool_reconcile(&t->survey);
     if (!survey_discover(&t->survey) || !survey_measure(&t->survey))
         return TOOL_FAILED;
     return tool_plan_make(&t->survey, &t->plan) ? plan_run(t) : TOOL_MISUSED;

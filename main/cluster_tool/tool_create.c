@@ -65,17 +65,13 @@ static bool node_read(struct creation *c, uint32_t index)
     struct tool_client *client = &s->members[index].client;
     struct listed_node *node = &s->list.nodes[index];
     struct node_list view;
-    char host[NODE_HOST_SIZE];
-    unsigned port;
-    *client = (struct tool_client){.options = s->options, .tls = s->tls};
-    if (!tool_address_parse(s->options->addresses[index], host, &port))
-        return false;
-    client_address_set(client, host, port);
+    survey_client_init(s, index, client);
     if (!survey_view(client, &view))
         return TOOL_FAIL("%s", client->error);
     *node = view.nodes[view.myself];
     node_list_free(&view);
-    if (!node->ip[0])
+    /* A container may report an address that is only for clients, or that it no longer has. */
+    if (!node->ip[0] || s->contacts)
         client_peer_ip(client, node->ip);
     unsigned first = node_list_find(&s->list, node->id);
     if (first != index)

@@ -22,11 +22,6 @@ struct shard {
 /* ---- the copies ---- */
 
 /* An empty primary reports that it is loading while it waits for a replica. */
-static bool is_empty_primary(const struct member *m)
-{
-    return strstr(member_field(m, "cluster_lead_override"), "empty-primary-restart") != NULL;
-}
-
 /* Offsets compare only within one replication history, which a restart may end. */
 static bool is_better(const struct shard *shard, const struct member *a, const struct member *b)
 {
@@ -256,7 +251,7 @@ static void shard_advise(const struct shard *shard)
 {
     each_copy (i, shard) {
         const struct member *m = &shard->survey->members[i];
-        if (member_number(m, "loading") && !is_empty_primary(m)) {
+        if (member_number(m, "loading") && !member_awaits_replicas(m)) {
             tool_print("  Cause: %s is loading its data.\n  Next:  wait.", m->client.name);
             return;
         }
@@ -264,7 +259,7 @@ static void shard_advise(const struct shard *shard)
     if (!shard->best)
         replacement_advise(shard);
     else if (!domain_quorum_survives(shard->map, DOMAIN_NONE) &&
-             (shard->survey->explicit_voters || !is_empty_primary(shard->best)))
+             (shard->survey->explicit_voters || !member_awaits_replicas(shard->best)))
         quorum_advise(shard);
     else if (!shard->primary || member_has(shard->primary, "cluster_lead_obstacle"))
         leader_advise(shard);
@@ -414,7 +409,7 @@ static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map
 {
     unsigned stopped = rivals_report(s), unowned = SLOTS;
     for (uint32_t i = 0; i < map->count; i++) /* such a node is silent on the bus */
-        map->nodes[i].works &= !is_empty_primary(&s->members[i]);
+        map->nodes[i].works &= !member_awaits_replicas(&s->members[i]);
     for (uint32_t i = 0; i < map->count; i++) {
         if (!map->nodes[i].has_slots)
             continue;

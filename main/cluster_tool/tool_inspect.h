@@ -27,6 +27,12 @@ static inline bool member_shows(const struct member *m, const char *name, const 
     return strcmp(member_field(m, name), value) == 0;
 }
 
+/* Returns true for a primary that has restarted without its data, and waits to be replaced. */
+static inline bool member_awaits_replicas(const struct member *m)
+{
+    return strstr(member_field(m, "cluster_lead_override"), "empty-primary-restart") != NULL;
+}
+
 /* Sets the members' zones that --zone names. Returns false after printing an error. */
 bool zones_from_options(struct survey *s);
 /* Sets a member's zone from the text of its INFO, unless it has one. */

@@ -385,7 +385,8 @@ bool tool_migrate(struct survey *s, const struct slot_plan *plan, unsigned total
     uint16_t sources[SLOTS];
     memcpy(sources, s->list.owners, sizeof(sources));
     while (ok && b.done < total && !tool_interrupted()) {
-        ok = batch_choose(&b, plan) && batch_move(&b);
+        ok = batch_choose(&b, plan) && (!s->target_check || s->target_check(client_of(&b, b.to))) &&
+             batch_move(&b);
         if (!ok)
             break;
         for (unsigned i = 0; i < b.count; i++)

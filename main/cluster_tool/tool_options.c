@@ -24,6 +24,8 @@ static const struct {
     const char *name, *arguments, *summary;
 } subcommands[] = {
     {COMMAND_CREATE, "create", "... [option ...]", "Join empty nodes into a cluster."},
+    {COMMAND_RECONCILE, "reconcile", "... --replicas COUNT [option ...]",
+     "Make the cluster match a list of members."},
     {COMMAND_CHECK, "check", "... [option ...]", "Find the failures that would stop a shard."},
     {COMMAND_DIAGNOSE, "diagnose", "... [option ...]",
      "Explain why a shard is down, and how to recover it."},
@@ -48,13 +50,24 @@ _Static_assert(SUBCOMMANDS == COMMAND_CREATE + 1, "each command needs a row");
 
 static const char options_help[] =
     "\n"
-    "create needs every node, arbiters included. Otherwise HOST is any member; of\n"
-    "several, the first that answers. NODE is a node's IP:PORT, its ID, or the\n"
-    "beginning of its ID. After an interruption, run the same command again.\n"
+    "create and reconcile need every node, arbiters included. Otherwise HOST is any\n"
+    "member; of several, the first that answers. NODE is a node's IP:PORT, its ID, or\n"
+    "the beginning of its ID. After an interruption, run the same command again.\n"
     "\n"
     "create joins empty nodes, spreading shards and voters over the failure domains:\n"
     "  --replicas COUNT      Replicas per shard (default 1).\n"
     "  --force               Accept a cluster that the loss of one domain would stop.\n"
+    "\n"
+    "reconcile creates, reconnects, repairs, resizes and spreads the cluster:\n"
+    "  --replicas COUNT      Replicas per shard. The number of shards follows.\n"
+    "  --prune               Drain and forget the nodes that are not listed.\n"
+    "  --prune-only          The same, but exit as soon as there are none.\n"
+    "  --readmit             Take back listed nodes that were pruned.\n"
+    "  --connect-only        Only create the cluster and reconnect its nodes.\n"
+    "  --watch               Repeat until SIGTERM. Needs --yes.\n"
+    "  --wait SECONDS        How long to wait without progress, or with --watch\n"
+    "                        before it improves the spread (default 60).\n"
+    "  --threshold PERCENT   As for rebalance, and so is --batch.\n"
     "\n"
     "check names each failure domain whose loss would stop a shard or the quorum,\n"
     "also in a Redis or Valkey cluster. For these and the next two:\n"
@@ -114,7 +127,8 @@ static const char options_help[] =
     "  --dry-run             Print the plan and exit.\n"
     "  -y, --yes             Do not ask for confirmation.\n"
     "  --timeout SECONDS     Limit for connecting, for a reply, and for the nodes\n"
-    "                        to agree (default 30; 4 for check, diagnose, drain).\n"
+    "                        to agree (default 30; 4 for check, diagnose, drain\n"
+    "                        and reconcile).\n"
     "  --user NAME           The ACL user.\n"
     "  --pass-file FILE      Read the password from the first line of FILE.\n"
     "  --askpass             Prompt for the password.\n"
@@ -156,7 +170,7 @@ enum option_id {
     OPT_REPLACE, /* restore */
     OPT_FLUSH,
     OPT_BATCH,    /* rebalance and reshard */
-    OPT_REPLICAS, /* create only */
+    OPT_REPLICAS, /* create and reconcile */
     OPT_FORCE,
     OPT_ZONE, /* those that know failure domains */
     OPT_NODE, /* drain only */
@@ -166,6 +180,11 @@ enum option_id {
     OPT_ABORT,
     OPT_ACCEPT_LOSS,
     OPT_DETACH,
+    OPT_PRUNE, /* reconcile only */
+    OPT_PRUNE_ONLY,
+    OPT_READMIT,
+    OPT_CONNECT_ONLY,
+    OPT_WATCH,
     OPT_DRY_RUN, /* all */
     OPT_TIMEOUT,
     OPT_USER,
@@ -202,6 +221,11 @@ static const struct option table[] = {
     {"abort", no_argument, NULL, OPT_ABORT},
     {"accept-loss", no_argument, NULL, OPT_ACCEPT_LOSS},
     {"detach", no_argument, NULL, OPT_DETACH},
+    {"prune", no_argument, NULL, OPT_PRUNE},
+    {"prune-only", no_argument, NULL, OPT_PRUNE_ONLY},
+    {"readmit", no_argument, NULL, OPT_READMIT},
+    {"connect-only", no_argument, NULL, OPT_CONNECT_ONLY},
+    {"watch", no_argument, NULL, OPT_WATCH},
     {"dry-run", no_argument, NULL, OPT_DRY_RUN},
     {"batch", required_argument, NULL, OPT_BATCH},
     {"timeout", required_argument, NULL, OPT_TIMEOUT},
@@ -295,6 +319,11 @@ static void plain_take(struct tool_options *o, int id)
     o->abort |= id == OPT_ABORT;
     o->accept_loss |= id == OPT_ACCEPT_LOSS;
     o->detach |= id == OPT_DETACH;
+    o->prune |= id == OPT_PRUNE || id == OPT_PRUNE_ONLY;
+    o->prune_only |= id == OPT_PRUNE_ONLY;
+    o->readmit |= id == OPT_READMIT;
+    o->connect_only |= id == OPT_CONNECT_ONLY;
+    o->watch |= id == OPT_WATCH;
     o->fill_empty |= id == OPT_FILL_EMPTY;
     o->ask_password |= id == OPT_ASKPASS;
     o->any_name |= id == OPT_ANY_NAME;
@@ -317,6 +346,10 @@ static const char *commands_of(int id)
 {
     if (id < OPT_BY || id >= OPT_DRY_RUN)
         return NULL;
+    if (id >= OPT_PRUNE)
+        return "reconcile";
+    if (id == OPT_THRESHOLD)
+        return "rebalance and reconcile";
     if (id == OPT_SLOTS)
         return "reshard, backup and restore";
     if (id == OPT_REPLACE || id == OPT_FLUSH)
@@ -324,13 +357,16 @@ static const char *commands_of(int id)
     if (id >= OPT_SOURCE)
         return id == OPT_SOURCE ? "follow" : id == OPT_ABORT ? "switchover" : "promote";
     if (id == OPT_WAIT || id == OPT_FORCE)
-        return id == OPT_WAIT ? "drain, follow, switchover and promote"
+        return id == OPT_WAIT ? "drain, follow, switchover and promote, and of reconcile"
                               : "create, restore and promote";
     if (id >= OPT_NODE)
         return "drain";
     if (id >= OPT_REPLICAS)
-        return id == OPT_ZONE ? "create and check, and of diagnose and drain" : "create";
-    return id == OPT_BATCH ? "rebalance and reshard" : id >= OPT_TO ? "reshard" : "rebalance";
+        return id == OPT_ZONE ? "create and check, and of diagnose and drain"
+                              : "create and reconcile";
+    if (id == OPT_BATCH)
+        return "rebalance and reshard, and of reconcile";
+    return id >= OPT_TO ? "reshard" : "rebalance";
 }
 
 static bool option_take(struct tool_options *o, int id, const char *name)
@@ -434,6 +470,14 @@ static bool combination_check(const struct tool_options *o)
     if (o->command == COMMAND_PROMOTE && !o->force && !o->detach)
         return TOOL_FAIL("promote loses the latest writes, and needs --force. While the source is "
                          "running, use switchover, or --detach for a drill");
+    if (o->command == COMMAND_RECONCILE && o->replicas == UNSET)
+        return TOOL_FAIL("reconcile needs --replicas COUNT");
+    if (o->watch && (!o->yes || o->dry_run || o->prune_only))
+        return TOOL_FAIL("--watch needs --yes, and excludes --dry-run and --prune-only");
+    if (o->watch && o->readmit)
+        return TOOL_FAIL("--watch excludes --readmit, because its list may become outdated");
+    if (o->connect_only && o->prune)
+        return TOOL_FAIL("--connect-only excludes --prune");
     if (o->key && !o->cert)
         return TOOL_FAIL("--key needs --cert");
     return true;
@@ -464,10 +508,10 @@ static bool addresses_take(struct tool_options *o, int count, char **words)
 {
     char host[NODE_HOST_SIZE];
     unsigned port;
-    if (o->command == COMMAND_CREATE && (count < 1 || count > CREATE_NODES_MAX))
-        return TOOL_FAIL(
-            "create needs the addresses of 1 to %d nodes; see 'slotwire cluster --help'",
-            CREATE_NODES_MAX);
+    bool lists_all = o->command == COMMAND_CREATE || o->command == COMMAND_RECONCILE;
+    if (lists_all && (count < 1 || count > CREATE_NODES_MAX))
+        return TOOL_FAIL("%s needs the addresses of 1 to %d nodes; see 'slotwire cluster --help'",
+                         o->command_name, CREATE_NODES_MAX);
     if (o->command == COMMAND_BACKUP || o->command == COMMAND_RESTORE) {
         if (count < 2)
             return TOOL_FAIL("%s needs an address and a path; see 'slotwire cluster --help'",
@@ -493,7 +537,6 @@ bool tool_options_parse(struct tool_options *o, int argc, char **argv)
     const char *command = argc > 1 ? argv[1] : "";
     int id, index = 0;
     o->batch_slots = 512;
-    o->replicas = 1;
     o->sample_s = 10;
     o->wait_s = 60;
     o->threshold_percent = UNSET;
@@ -501,7 +544,8 @@ bool tool_options_parse(struct tool_options *o, int argc, char **argv)
     if (!o->help && !command_take(o, command))
         return false;
     /* Some are run while machines are down. Their limit leaves time for three SYNs. */
-    o->timeout_s = o->command >= COMMAND_CHECK && o->command != COMMAND_CREATE ? 4 : 30;
+    o->timeout_s = o->command >= COMMAND_CHECK && o->command != COMMAND_CREATE ? 4 : TOOL_TIMEOUT_S;
+    o->replicas = o->command == COMMAND_RECONCILE ? UNSET : 1;
     /* getopt_long() starts its own error messages with the first word. */
     argc--;
     argv++;

@@ -4,6 +4,7 @@
 
 #define TOOL_NODE_OPTIONS_MAX 1000
 #define TOOL_PASSWORD_SIZE 4096
+#define TOOL_TIMEOUT_S 30
 
 enum tool_command {
     COMMAND_REBALANCE,
@@ -17,6 +18,7 @@ enum tool_command {
     COMMAND_CHECK,
     COMMAND_DIAGNOSE,
     COMMAND_DRAIN,
+    COMMAND_RECONCILE,
     COMMAND_CREATE
 };
 
@@ -63,6 +65,9 @@ struct tool_options {
     /* create */
     unsigned replicas;
     bool force;
+
+    /* reconcile */
+    bool prune, prune_only, readmit, connect_only, watch;
 
     /* drain */
     const char *domain;

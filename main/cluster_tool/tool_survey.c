@@ -55,6 +55,21 @@ void survey_free(struct survey *s)
 
 /* ---- discovery ---- */
 
+void survey_client_init(const struct survey *s, unsigned position, struct tool_client *c)
+{
+    char host[NODE_HOST_SIZE];
+    unsigned port;
+    *c = (struct tool_client){.options = s->options, .tls = s->tls};
+    if (s->contacts) {
+        const struct tool_client *contact = &s->contacts[position].client;
+        client_address_set(c, contact->host, contact->port);
+        memcpy(c->name, contact->name, sizeof(c->name));
+        memcpy(c->certificate_name, contact->certificate_name, NODE_HOST_SIZE);
+    } else if (tool_address_parse(s->options->addresses[position], host, &port)) {
+        client_address_set(c, host, port);
+    }
+}
+
 /* Returns false with the client's error set. */
 static bool seed_read(struct survey *s, struct tool_client *seed)
 {
@@ -73,12 +88,9 @@ static bool seed_read(struct survey *s, struct tool_client *seed)
 static bool seed_find(struct survey *s, struct tool_client *seed)
 {
     for (unsigned i = 0; i < s->options->address_count; i++) {
-        char host[NODE_HOST_SIZE];
-        unsigned port;
         if (i > 0)
             tool_print("Warning: %s. Trying the next address.", seed->error);
-        (void)tool_address_parse(s->options->addresses[i], host, &port);
-        client_address_set(seed, host, port);
+        survey_client_init(s, i, seed);
         bool listed = seed_read(s, seed);
         client_close(seed);
         if (listed)
@@ -274,7 +286,8 @@ bool survey_discover(struct survey *s)
     while ((health = cluster_check(s, reason)) != HEALTHY) {
         if (health == BUSY)
             since_ms = tool_now_ms();
-        if (health == BROKEN || tool_now_ms() - since_ms > s->options->timeout_s * UINT64_C(1000))
+        if (health == BROKEN || tool_interrupted() ||
+            tool_now_ms() - since_ms > s->options->timeout_s * UINT64_C(1000))
             return TOOL_FAIL("%s", reason);
         if (strcmp(reason, shown) != 0)
             tool_print("Waiting: %s.", reason);

@@ -33,6 +33,10 @@ struct survey {
     /* If set, discovery starts at any of these members, from seed_turn on. The caller owns it. */
     const struct node_list *seeds;
     unsigned seed_turn;
+    /* If set, the addresses of these members replace those of the command line. Borrowed. */
+    const struct member *contacts;
+    /* If set, it is asked before each migration. It returns false after printing an error. */
+    bool (*target_check)(struct tool_client *target);
     bool explicit_voters;
     bool has_keys; /* keys and bytes are known for all slots */
     uint64_t keys[SLOTS];
@@ -40,6 +44,8 @@ struct survey {
     uint64_t cpu_us[SLOTS]; /* during the sample, with --by load */
 };
 
+/* Sets up a client for the node at this position of the command line. */
+void survey_client_init(const struct survey *s, unsigned position, struct tool_client *c);
 /* Only lists the members, in whatever state they are. */
 bool survey_list(struct survey *s);
 /* Succeeds if every slot has a reachable owner, no open slot prevents the command, and the

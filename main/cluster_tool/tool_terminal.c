@@ -14,7 +14,7 @@
 #define ERASE_LINE "\r\033[K"
 
 static volatile sig_atomic_t interrupted;
-static bool bar_is_shown;
+static bool bar_is_shown, muted;
 static uint64_t last_line_ms;
 
 static void bar_erase(void)
@@ -25,9 +25,18 @@ static void bar_erase(void)
     fflush(stdout);
 }
 
+bool tool_mute(bool mutes)
+{
+    bool was_muted = muted;
+    muted = mutes;
+    return was_muted;
+}
+
 void tool_print(const char *format, ...)
 {
     va_list args;
+    if (muted)
+        return;
     bar_erase();
     va_start(args, format);
     vprintf(format, args);
@@ -40,6 +49,8 @@ void tool_print(const char *format, ...)
 void tool_error(const char *format, ...)
 {
     va_list args;
+    if (muted)
+        return;
     bar_erase();
     fputs("slotwire: ", stderr);
     va_start(args, format);
@@ -63,7 +74,7 @@ void tool_progress(unsigned done, unsigned total, const char *detail, bool miles
     char line[256], bar[BAR_WIDTH + 1] = "";
     unsigned percent = 100 * done / total;
     int columns = terminal_columns();
-    if (columns == 0) {
+    if (columns == 0 || muted) {
         if (milestone || tool_now_ms() - last_line_ms >= LINE_INTERVAL_MS)
             tool_print("%3u%% %u/%u slots  %s", percent, done, total, detail);
         return;

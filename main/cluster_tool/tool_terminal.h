@@ -1,5 +1,5 @@
 /* The tool's contact with the user and the process: messages, the progress bar, signals and time.
- * The tool has one thread. */
+ * Only the tool's main thread may print. */
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
@@ -13,6 +13,9 @@ void tool_print(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void tool_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Prints the error and evaluates to false. */
 #define TOOL_FAIL(...) (tool_error(__VA_ARGS__), false)
+
+/* Discards all output from now on, or stops doing so. Returns the previous setting. */
+bool tool_mute(bool mutes);
 
 /* Redraws the bar on a terminal. Otherwise it prints a line, if milestone is set or after ten
  * seconds without one. */

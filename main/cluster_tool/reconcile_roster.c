@@ -1,0 +1,351 @@
+#include "reconcile_roster.h"
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include "beside.h"
+#include "bus_host.h"
+
+/* Threads, and so connections, at a time. Only threads can wait concurrently for the resolver. */
+#define QUERIES_MAX 128
+#define COMMAND_SIZE ((DOMAIN_WITNESSES_MAX + 1) * NODE_ID_SIZE) /* for CLUSTER VOTERS SET */
+
+#define LISTED_EACH(r, e) \
+    for (struct roster_entry *e = (r)->entries; e < (r)->entries + (r)->count; e++)
+
+static int address_order(const void *a, const void *b)
+{
+    const struct roster_entry *first = a, *second = b;
+    return strverscmp(first->address, second->address);
+}
+
+bool roster_init(struct roster *r, const struct tool_options *options)
+{
+    *r = (struct roster){.options = options,
+                         .entries = calloc(options->address_count, sizeof(*r->entries)),
+                         .members = calloc(options->address_count, sizeof(*r->members))};
+    if (!r->entries || !r->members)
+        return false;
+    for (; r->count < options->address_count; r->count++)
+        r->entries[r->count].address = options->addresses[r->count];
+    qsort(r->entries, r->count, sizeof(*r->entries), address_order);
+    LISTED_EACH (r, e) {
+        e->member = &r->members[e - r->entries];
+        (void)tool_address_parse(e->address, e->host, &e->port);
+    }
+    return true;
+}
+
+void roster_free(struct roster *r)
+{
+    LISTED_EACH (r, e) {
+        node_list_free(&e->view);
+        free(e->member->report.data);
+    }
+    free(r->entries);
+    free(r->members);
+}
+
+/* ---- queries ---- */
+
+static bool answers(const struct roster_entry *e)
+{
+    return e->view.count > 0;
+}
+
+struct roster_entry *roster_find(const struct roster *r, const char *id)
+{
+    LISTED_EACH (r, e)
+        if (answers(e) && strcmp(entry_self(e)->id, id) == 0)
+            return e;
+    return NULL;
+}
+
+unsigned roster_count(const struct roster *r, enum presence presence)
+{
+    unsigned count = 0;
+    LISTED_EACH (r, e)
+        count += e->presence == presence;
+    return count;
+}
+
+bool entry_knows(const struct roster_entry *e, const char *id)
+{
+    return node_list_find(&e->view, id) != NODE_NONE;
+}
+
+/* A search domain may complete the host. */
+bool entry_names(const struct roster_entry *e, const struct listed_node *node)
+{
+    size_t len = strlen(e->host);
+    len -= e->host[len - 1] == '.';
+    bool starts_name = strncasecmp(node->hostname, e->host, len) == 0 &&
+                       (node->hostname[len] == '\0' || node->hostname[len] == '.');
+    return starts_name || strcmp(node->ip, e->host) == 0;
+}
+
+bool node_is_marked(struct tool_client *c)
+{
+    const redisReply *values = client_call(c, REDIS_REPLY_ARRAY, "CONFIG GET " MARK_DIRECTIVE);
+    return strcmp(reply_text(values, MARK_DIRECTIVE), PRUNE_MARK) == 0;
+}
+
+/* Runs on a thread of its own, and touches only its entry. */
+static void *entry_query(void *entry)
+{
+    struct roster_entry *e = entry;
+    struct tool_client *c = &e->member->client;
+    if (member_refresh(e->member) && survey_view(c, &e->view)) {
+        char ip[NODE_HOST_SIZE];
+        client_peer_ip(c, ip);
+        memcpy(c->host, ip, sizeof(ip));
+        memcpy(c->certificate_name, e->host, NODE_HOST_SIZE);
+        e->marked = node_is_marked(c);
+        if (!c->reader) /* the connection has failed */
+            node_list_free(&e->view);
+    }
+    client_close(c);
+    return NULL;
+}
+
+static void entries_query(struct roster *r)
+{
+    pthread_t threads[QUERIES_MAX];
+    for (unsigned next = 0; next < r->count;) {
+        unsigned started = 0;
+        for (; next < r->count && started < QUERIES_MAX; next++) {
+            if (beside_start(&threads[started], entry_query, &r->entries[next]))
+                started++;
+            else
+                (void)entry_query(&r->entries[next]);
+        }
+        while (started > 0)
+            pthread_join(threads[--started], NULL);
+    }
+}
+
+/* An outdated DNS record may lead to another node, even of another cluster. */
+static void identity_check(const struct roster *r, struct roster_entry *e)
+{
+    struct tool_client *c = &e->member->client;
+    const struct roster_entry *first = roster_find(r, entry_self(e)->id);
+    bool is_checked = entry_self(e)->hostname[0] || r->options->connect_only;
+    if (is_checked && bus_host_is_name(slice_str(e->host)) && !entry_names(e, entry_self(e)))
+        snprintf(c->error, sizeof(c->error), "%s: the node at %s announces another host name",
+                 c->name, c->host);
+    else if (first != e)
+        snprintf(c->error, sizeof(c->error), "%s is the same node as %s", c->name, first->address);
+    else
+        return;
+    node_list_free(&e->view);
+}
+
+/* ---- who belongs to the cluster ---- */
+
+static bool is_empty_primary(const struct roster_entry *e)
+{
+    return entry_self(e)->primary && entry_self(e)->slots == 0 &&
+           member_key_count(e->member) == 0 && !member_shows(e->member, "loading", "1");
+}
+
+static bool is_blank(const struct roster_entry *e)
+{
+    unsigned known = 0;
+    for (unsigned i = 0; i < e->view.count; i++)
+        known += !e->view.nodes[i].handshake;
+    return known == 1 && is_empty_primary(e);
+}
+
+static bool serves(const struct roster_entry *e)
+{
+    return entry_self(e)->slots > 0 && member_shows(e->member, "cluster_state", "ok");
+}
+
+/* A pruned node knows more members than the cluster does, but it serves no slots. */
+static unsigned authority_of(const struct roster *r, const struct roster_entry *e)
+{
+    unsigned rank = (unsigned)(serves(e) + (entry_self(e)->slots > 0)) * (r->count + 1);
+    LISTED_EACH (r, other)
+        rank += answers(other) && entry_knows(e, entry_self(other)->id);
+    return rank;
+}
+
+static void reference_choose(struct roster *r)
+{
+    unsigned best = 0;
+    r->reference = NULL;
+    LISTED_EACH (r, e) {
+        unsigned authority = answers(e) && !is_blank(e) ? authority_of(r, e) : 0;
+        if (authority > best) {
+            best = authority;
+            r->reference = e;
+        }
+    }
+}
+
+static enum presence presence_of(const struct roster *r, const struct roster_entry *e)
+{
+    if (!answers(e))
+        return PRESENCE_SILENT;
+    if (!r->reference)
+        return PRESENCE_NEW;
+    /* The reference may not have heard of a new member yet. */
+    LISTED_EACH (r, other)
+        if (answers(other) && entry_knows(r->reference, entry_self(other)->id) &&
+            entry_knows(other, entry_self(e)->id))
+            return PRESENCE_MEMBER;
+    bool knows_cluster = false;
+    for (unsigned i = 0; i < e->view.count; i++)
+        knows_cluster |= entry_knows(r->reference, e->view.nodes[i].id);
+    /* A crash may have undone the cluster's half of a handshake. */
+    bool is_joining = knows_cluster && is_empty_primary(e) && entry_self(e)->epoch == 0 &&
+                      !member_shows(e->member, "cluster_my_arbiter", "1");
+    if (is_blank(e) || is_joining)
+        return PRESENCE_NEW;
+    return knows_cluster ? PRESENCE_PRUNED : PRESENCE_FOREIGN;
+}
+
+static bool is_pruned(const struct roster_entry *e)
+{
+    return answers(e) && (e->marked || e->presence == PRESENCE_PRUNED);
+}
+
+/* A node that this run has seen as a member was pruned later, and so by a newer list. */
+bool entry_is_barred(const struct roster *r, const struct roster_entry *e)
+{
+    return is_pruned(e) && (!r->options->readmit || e->was_member);
+}
+
+void roster_read(struct roster *r, SSL_CTX *tls, struct text *problems)
+{
+    LISTED_EACH (r, e) {
+        node_list_free(&e->view);
+        e->member->client = (struct tool_client){.options = r->options, .tls = tls};
+        client_address_set(&e->member->client, e->host, e->port);
+    }
+    entries_query(r);
+    LISTED_EACH (r, e)
+        if (answers(e))
+            identity_check(r, e);
+    reference_choose(r);
+    LISTED_EACH (r, e) {
+        const struct tool_client *c = &e->member->client;
+        e->presence = presence_of(r, e);
+        if (e->presence == PRESENCE_SILENT)
+            text_printf(problems, "%s.\n", c->error);
+        else if (entry_is_barred(r, e))
+            text_printf(problems,
+                        "%s was pruned, or is being pruned. Omit it, or take it back with "
+                        "--readmit.\n",
+                        c->name);
+        else if (e->presence == PRESENCE_FOREIGN && !roster_needs_creation(r))
+            text_printf(problems, "%s is in another cluster than %s, or has data of its own.\n",
+                        c->name, r->reference->address);
+        bool is_member = e->presence == PRESENCE_MEMBER && serves(r->reference);
+        e->was_member |= (is_member || e->presence == PRESENCE_NEW) && !e->marked;
+    }
+}
+
+/* Keys, or the ID of a node that is gone, are the remains of a cluster. */
+bool roster_needs_creation(const struct roster *r)
+{
+    LISTED_EACH (r, e) {
+        if (!answers(e) || member_key_count(e->member) > 0 ||
+            member_number(e->member, "cluster_slots_assigned") == SLOTS ||
+            member_shows(e->member, "loading", "1"))
+            return false;
+        for (unsigned i = 0; i < e->view.count; i++)
+            if (!e->view.nodes[i].handshake && !roster_find(r, e->view.nodes[i].id))
+                return false;
+    }
+    return true;
+}
+
+/* ---- reconnecting ---- */
+
+bool member_order(struct member *m, const char *format, ...)
+{
+    char command[COMMAND_SIZE];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(command, sizeof(command), format, args);
+    va_end(args);
+    bool done = client_call(&m->client, REDIS_REPLY_STATUS, command) != NULL;
+    client_close(&m->client);
+    return done;
+}
+
+bool entry_meet(struct roster_entry *from, const struct roster_entry *to)
+{
+    return member_order(from->member, "CLUSTER MEET %s %u %u", to->member->client.host,
+                        entry_self(to)->port, entry_self(to)->bus_port) ||
+           TOOL_FAIL("%s", from->member->client.error);
+}
+
+/* The node's gossip would bring back the nodes that the cluster has forgotten since. */
+static void entry_readmit(const struct roster *r, struct roster_entry *e)
+{
+    /* The space at the end gives the directive an empty value. */
+    if (e->marked && !member_order(e->member, "CONFIG SET " MARK_DIRECTIVE " "))
+        tool_error("%s", e->member->client.error);
+    if (e->presence != PRESENCE_PRUNED)
+        return;
+    for (unsigned i = 0; i < e->view.count; i++) {
+        const struct listed_node *node = &e->view.nodes[i];
+        if (!node->handshake && !entry_knows(r->reference, node->id) && !roster_find(r, node->id))
+            (void)member_order(e->member, "CLUSTER FORGET %s", node->id);
+    }
+    (void)entry_meet(r->reference, e);
+}
+
+bool roster_readmit(struct roster *r, bool dry_run)
+{
+    bool any = false;
+    LISTED_EACH (r, e) {
+        if (!is_pruned(e) || entry_is_barred(r, e))
+            continue;
+        any = true;
+        if (!serves(r->reference))
+            continue;
+        tool_print("Readmit %s.", e->member->client.name);
+        if (!dry_run)
+            entry_readmit(r, e);
+    }
+    return any;
+}
+
+/* MEET also introduces strangers, so a node that the cluster has forgotten must not get or send
+ * one. Gossip introduces members to each other, but not for a minute after one was forgotten. */
+static bool needs_meeting(const struct roster *r, const struct roster_entry *from,
+                          const struct roster_entry *to)
+{
+    if (from == to || !answers(from) || !answers(to))
+        return false;
+    unsigned seen = node_list_find(&from->view, entry_self(to)->id);
+    if (seen != NODE_NONE) {
+        const struct listed_node *peer = &from->view.nodes[seen];
+        return (!peer->connected || peer->failing) && entry_knows(to, entry_self(from)->id);
+    }
+    return from->presence == PRESENCE_MEMBER && to->presence == PRESENCE_MEMBER && !from->marked &&
+           !to->marked && serves(r->reference) &&
+           (!r->options->connect_only || r->options->readmit);
+}
+
+bool roster_reconnect(struct roster *r, bool dry_run)
+{
+    bool any = false;
+    LISTED_EACH (r, from) {
+        unsigned peers = 0;
+        bool reachable = !dry_run;
+        LISTED_EACH (r, to) {
+            if (!needs_meeting(r, from, to))
+                continue;
+            peers++;
+            reachable = reachable && entry_meet(from, to);
+        }
+        if (peers > 0)
+            tool_print("Connect %s to %u node%s.", from->member->client.name, peers,
+                       peers == 1 ? "" : "s");
+        any |= peers > 0;
+    }
+    return any;
+}

@@ -1,0 +1,74 @@
+/* The members that "slotwire cluster reconcile" lists, as they describe themselves. Their names
+ * lead to them even when the cluster has lost their addresses.
+ *
+ * Two marks protect a pruned node from a run with an older list. While it is being drained, it has
+ * PRUNE_MARK as its MARK_DIRECTIVE. Afterwards it knows the cluster and has a config epoch, but the
+ * cluster has forgotten it. Its nodes.conf keeps that state across restarts. */
+#pragma once
+#include "tool_inspect.h"
+
+#define MARK_DIRECTIVE "cluster-announce-human-nodename"
+#define PRUNE_MARK "pruned"
+
+enum presence {
+    PRESENCE_SILENT, /* no answer, or one from another node */
+    PRESENCE_NEW,
+    PRESENCE_MEMBER,
+    PRESENCE_PRUNED,
+    PRESENCE_FOREIGN, /* in another cluster, or alone with slots or keys */
+};
+
+struct roster_entry {
+    const char *address; /* as on the command line */
+    char host[NODE_HOST_SIZE];
+    unsigned port;
+    struct member *member; /* its client has the numeric address that has answered */
+    struct node_list view; /* empty if it is silent */
+    enum presence presence;
+    bool marked;
+    bool was_member; /* or new, and without a mark, in any pass of this run */
+};
+
+struct roster {
+    const struct tool_options *options;
+    unsigned count;
+    struct roster_entry *entries;   /* sorted by address, so that all runs create one layout */
+    struct member *members;         /* same indexes */
+    struct roster_entry *reference; /* its view is the cluster's; NULL if all are new or silent */
+};
+
+static inline const struct listed_node *entry_self(const struct roster_entry *e)
+{
+    return &e->view.nodes[e->view.myself];
+}
+
+/* Returns false if memory is exhausted. Call roster_free() in any case. */
+bool roster_init(struct roster *r, const struct tool_options *options);
+void roster_free(struct roster *r);
+/* Queries all members concurrently. Appends a line to the problems for each one that is silent, in
+ * another cluster, or pruned. */
+void roster_read(struct roster *r, SSL_CTX *tls, struct text *problems);
+
+/* Returns the entry that has answered with this ID, or NULL. */
+struct roster_entry *roster_find(const struct roster *r, const char *id);
+unsigned roster_count(const struct roster *r, enum presence presence);
+bool entry_knows(const struct roster_entry *e, const char *id);
+/* Returns true if the entry's host is the node's IP address or its announced host name. */
+bool entry_names(const struct roster_entry *e, const struct listed_node *node);
+/* Returns true if the node has been pruned, or is being pruned, and this run may not undo that. */
+bool entry_is_barred(const struct roster *r, const struct roster_entry *e);
+/* Returns true if all members are new, or are as an interrupted creation has left them. */
+bool roster_needs_creation(const struct roster *r);
+
+/* Returns false if the node has no mark, or does not tell. */
+bool node_is_marked(struct tool_client *c);
+/* Sends a command that replies with a status. Returns false with the client's error set. */
+bool member_order(struct member *m, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Sends CLUSTER MEET. Returns false after printing an error. */
+bool entry_meet(struct roster_entry *from, const struct roster_entry *to);
+/* Takes back the pruned nodes that are not barred, or for a dry run only prints that. Returns true
+ * if there are any. */
+bool roster_readmit(struct roster *r, bool dry_run);
+/* Gives members the addresses of the peers that they have lost, or for a dry run only prints that.
+ * Returns true if there are any. */
+bool roster_reconnect(struct roster *r, bool dry_run);

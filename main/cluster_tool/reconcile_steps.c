@@ -1,0 +1,281 @@
+#include "reconcile_steps.h"
+#include <stdlib.h>
+#include "request.h"
+#include "tool_create.h"
+#include "tool_migrate.h"
+#include "tool_plan.h"
+
+#define POLL_MS 50
+#define FAILOVER_WAIT_MS 6000 /* a little more than the default cluster-manual-failover-timeout */
+
+static const char *name_of(struct observation *o, uint32_t index)
+{
+    return index == DOMAIN_NONE ? "A primary" : observed_member(o, index)->client.name;
+}
+
+static void chosen_describe(struct observation *o, const struct step *step, struct text *text)
+{
+    const char *separator = " ";
+    for (uint32_t i = 0; i < o->layout.count; i++) {
+        if (!step->chosen[i])
+            continue;
+        if (o->layout.nodes[i].standing == STANDING_REPLACED)
+            text_printf(text, "%sthe old identity %.8s", separator, observed_id(o, i));
+        else
+            text_printf(text, "%s%s", separator, name_of(o, i));
+        separator = ", ";
+    }
+}
+
+void step_describe(struct observation *o, const struct step *step, struct text *text)
+{
+    /* The words before and after the step's node, which its target or the chosen nodes follow. */
+    static const char *const words[][2] = {
+        [STEP_DOWN] = {"A shard or the majority is down, so nodes are only reconnected"},
+        [STEP_AWAIT_NODE] = {"Waiting for ", " to synchronize, to fail, or to cease as a witness"},
+        [STEP_UNLISTED] = {"No replicas or slots move while ",
+                           " is not listed. List it, or pass --prune"},
+        [STEP_NO_SUCCESSOR] = {"", " must leave its shard, but no listed replica can be elected"},
+        [STEP_NO_ROOM] = {"", " lacks the memory for its share of the slots. Raise its maxmemory"},
+        [STEP_TOO_FEW_NODES] = {"The list has too few data nodes for one shard"},
+        [STEP_JOIN] = {"Add"},
+        [STEP_REPLICATE] = {"Make ", " a replica of "},
+        [STEP_DETACH] = {"Make the spare replica ", " an empty primary"},
+        [STEP_FAILOVER] = {"Promote ", " in place of "},
+        [STEP_VOTERS] = {"Give the votes to"},
+        [STEP_BALANCE] = {"Share the slots among"},
+        [STEP_FORGET] = {"Forget"},
+    };
+    if (!words[step->kind][0])
+        return;
+    text_printf(text, "%s", words[step->kind][0]);
+    if (words[step->kind][1])
+        text_printf(text, "%s%s", name_of(o, step->node), words[step->kind][1]);
+    else if (step_is_action(step))
+        chosen_describe(o, step, text);
+    if (step->kind == STEP_REPLICATE || step->kind == STEP_FAILOVER)
+        text_printf(text, "%s", name_of(o, step->target));
+    text_printf(text, ".\n");
+}
+
+/* ---- commands ---- */
+
+static bool failure(const struct member *m)
+{
+    return TOOL_FAIL("%s", m->client.error);
+}
+
+/* Waits until the member lists the node with this ID as a primary, or with any_role at all. */
+static bool view_await(struct member *m, const char *id, bool any_role, uint64_t limit_ms)
+{
+    uint64_t until_ms = tool_now_ms() + limit_ms;
+    bool shows = false;
+    while (!shows && tool_now_ms() < until_ms && !tool_interrupted()) {
+        struct node_list view;
+        tool_sleep_ms(POLL_MS);
+        if (!survey_view(&m->client, &view))
+            break;
+        unsigned index = node_list_find(&view, id);
+        shows = index != NODE_NONE && (any_role || view.nodes[index].primary);
+        node_list_free(&view);
+    }
+    client_close(&m->client);
+    return shows;
+}
+
+/* Without CONFIG, or in a version without the directive, a node stays unmarked. */
+bool unlisted_mark(struct observation *o)
+{
+    for (uint32_t i = 0; i < o->survey.list.count; i++) {
+        struct member *m = observed_member(o, i);
+        if (!o->entries[i] && o->layout.nodes[i].works &&
+            !member_order(m, "CONFIG SET " MARK_DIRECTIVE " " PRUNE_MARK) && !m->client.refused)
+            return failure(m);
+    }
+    return true;
+}
+
+/* ---- steps ---- */
+
+static bool nodes_join(struct observation *o, struct roster *r, const struct step *step)
+{
+    bool joined = true;
+    for (uint32_t i = 0; i < o->layout.count; i++)
+        if (step->chosen[i])
+            joined &= entry_meet(r->reference, o->entries[i]);
+    for (uint32_t i = 0; joined && i < o->layout.count; i++)
+        if (step->chosen[i] && !view_await(r->reference->member, observed_id(o, i), true,
+                                           r->options->timeout_s * UINT64_C(1000)))
+            return TOOL_FAIL("%s has not heard from %s. Check that the nodes reach each other's "
+                             "bus ports, and have the same cluster secret and tls-cluster",
+                             r->reference->address, name_of(o, i));
+    return joined;
+}
+
+static bool voters_set(struct observation *o, struct member *contact, const struct step *step)
+{
+    struct text ids = {0};
+    for (uint32_t i = 0; i < o->layout.count; i++)
+        if (step->chosen[i])
+            text_printf(&ids, " %s", observed_id(o, i));
+    bool done = member_order(contact, "CLUSTER VOTERS SET%s", ids.data);
+    free(ids.data);
+    return done || failure(contact);
+}
+
+/* A forgotten replica would still count for WAIT, but could not be elected. Older versions cannot
+ * stop replicating. */
+static bool replication_stop(struct member *m)
+{
+    return member_order(m, "CLUSTER REPLICATE NO ONE") ||
+           strstr(m->client.error, "wrong number of arguments") || failure(m);
+}
+
+/* Redis 7.0 nodes do not pass FORGET on, so every remaining node gets it. */
+static bool nodes_forget(struct observation *o, const struct step *step)
+{
+    for (uint32_t gone = 0; gone < o->layout.count; gone++) {
+        if (step->chosen[gone] && o->layout.nodes[gone].works &&
+            !replication_stop(observed_member(o, gone)))
+            return false;
+        for (uint32_t i = 0; step->chosen[gone] && i < o->survey.list.count; i++) {
+            struct member *m = observed_member(o, i);
+            if (o->layout.nodes[i].works && !step->chosen[i] &&
+                !member_order(m, "CLUSTER FORGET %s", observed_id(o, gone)) &&
+                !strstr(m->client.error, "Unknown node"))
+                return failure(m);
+        }
+    }
+    return true;
+}
+
+/* A slot migration does not copy function libraries. The feeds of a standby bring their own. */
+static bool libraries_copy(struct member *from, struct member *to)
+{
+    if (member_number(from, "number_of_libraries") == 0 ||
+        member_shows(from, "site_role", "standby"))
+        return true;
+    const redisReply *dump = client_call(&from->client, REDIS_REPLY_STRING, "FUNCTION DUMP");
+    if (!dump)
+        return failure(from);
+    const struct slice argv[] = {slice_str("FUNCTION"), slice_str("RESTORE"),
+                                 slice_from(dump->str, dump->len), slice_str("REPLACE")};
+    char *request = malloc(request_size_max(argv, count_of(argv)));
+    if (!request)
+        return TOOL_FAIL("Out of memory");
+    size_t len = request_print(request, argv, count_of(argv));
+    bool copied = client_send(&to->client, slice_from(request, len)) && client_receive(&to->client);
+    free(request);
+    client_close(&to->client);
+    return copied || failure(to);
+}
+
+/* The state of another subcommand that runs as a step. */
+struct subcommand {
+    struct tool_options options;
+    struct survey survey;
+    struct slot_plan plan;
+};
+
+/* The discovery waits for the migrations of another run, which may have made the step obsolete. */
+static bool slots_are_as_observed(const struct observation *o, const struct node_list *list)
+{
+    for (uint32_t i = 0; i < o->layout.count; i++) {
+        unsigned index = node_list_find(list, observed_id(o, i));
+        if (index != NODE_NONE && list->nodes[index].slots != o->layout.nodes[i].slots)
+            return TOOL_FAIL("The slots of the cluster have changed since the plan was made");
+    }
+    return true;
+}
+
+static bool target_check(struct tool_client *target)
+{
+    return !node_is_marked(target) || TOOL_FAIL("%s is being pruned", target->name);
+}
+
+static bool rebalance_run(struct observation *o, const struct step *step, struct subcommand *b)
+{
+    struct survey *s = &b->survey;
+    b->options.command = COMMAND_REBALANCE;
+    b->options.threshold_percent = 0;
+    s->target_check = target_check;
+    for (uint32_t i = 0; i < o->layout.count; i++)
+        if (step->chosen[i] || o->layout.nodes[i].slots > 0)
+            b->options.nodes[b->options.node_count++] =
+                (struct node_option){.name = observed_id(o, i), .weight = step->chosen[i]};
+    if (!survey_discover(s) || !slots_are_as_observed(o, &s->list) || !survey_measure(s) ||
+        !tool_plan_make(s, &b->plan) || !tool_plan_is_supported(s, &b->plan))
+        return false;
+    struct member *owner = &o->survey.members[o->survey.list.owners[0]];
+    for (uint32_t i = 0; i < o->layout.count; i++)
+        if (step->chosen[i] && o->layout.nodes[i].slots == 0 &&
+            !libraries_copy(owner, &o->survey.members[i]))
+            return false;
+    return tool_migrate(s, &b->plan, tool_plan_print(s, &b->plan));
+}
+
+/* The steps of other subcommands get the timeout that those have. */
+static void timeout_extend(struct tool_options *options)
+{
+    if (options->timeout_s < TOOL_TIMEOUT_S)
+        options->timeout_s = TOOL_TIMEOUT_S;
+}
+
+static bool slots_balance(struct observation *o, const struct roster *r, const struct step *step)
+{
+    struct subcommand *b = calloc(1, sizeof(*b));
+    if (!b)
+        return TOOL_FAIL("Out of memory");
+    survey_at_reference(&b->survey, &b->options, r);
+    timeout_extend(&b->options);
+    bool done = rebalance_run(o, step, b);
+    survey_free(&b->survey);
+    free(b->plan.nodes);
+    free(b);
+    return done;
+}
+
+bool step_run(struct observation *o, struct roster *r, const struct step *step)
+{
+    switch (step->kind) {
+    case STEP_JOIN:
+        return nodes_join(o, r, step);
+    case STEP_VOTERS:
+        return voters_set(o, r->reference->member, step);
+    case STEP_BALANCE:
+        return slots_balance(o, r, step);
+    case STEP_FORGET:
+        return nodes_forget(o, step);
+    default:
+        break;
+    }
+    struct member *m = observed_member(o, step->node);
+    const char *id = observed_id(o, step->node);
+    if (step->kind == STEP_REPLICATE)
+        return member_order(m, "CLUSTER REPLICATE %s", observed_id(o, step->target)) || failure(m);
+    if (!member_order(m,
+                      step->kind == STEP_DETACH ? "CLUSTER REPLICATE NO ONE" : "CLUSTER FAILOVER"))
+        return failure(m);
+    return view_await(r->reference->member, id, false, FAILOVER_WAIT_MS) ||
+           TOOL_FAIL("%s has not become a primary; see its log", m->client.name);
+}
+
+enum tool_outcome roster_create(const struct roster *r, bool dry_run)
+{
+    struct subcommand *b = calloc(1, sizeof(*b));
+    if (!b) {
+        tool_error("Out of memory");
+        return TOOL_FAILED;
+    }
+    b->options = *r->options;
+    b->options.yes = b->options.force = true;
+    b->options.dry_run = dry_run;
+    timeout_extend(&b->options);
+    b->survey.options = &b->options;
+    b->survey.contacts = r->members;
+    b->survey.tls = r->members->client.tls;
+    enum tool_outcome outcome = tool_create(&b->survey);
+    survey_free(&b->survey);
+    free(b);
+    return outcome;
+}

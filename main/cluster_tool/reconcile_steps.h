@@ -1,0 +1,12 @@
+/* Describes and carries out the steps that the planner chooses. */
+#pragma once
+#include "reconcile_observe.h"
+
+/* Appends a line with the action, or with the obstacle unless the observer has reported that. */
+void step_describe(struct observation *o, const struct step *step, struct text *text);
+/* These return false after printing an error. */
+bool step_run(struct observation *o, struct roster *r, const struct step *step);
+/* Marks the running nodes that are to be pruned. */
+bool unlisted_mark(struct observation *o);
+/* Runs "slotwire cluster create" on the roster, also with too few failure domains. */
+enum tool_outcome roster_create(const struct roster *r, bool dry_run);

@@ -1,0 +1,351 @@
+#include "tool_reconcile.h"
+#include <openssl/ssl.h>
+#include <stdlib.h>
+#include "reconcile_steps.h"
+#include "tool_check.h"
+#include "tool_diagnose.h"
+
+#define PASS_PAUSE_MS 250
+#define WATCH_PAUSE_MS 2000
+/* Clients may have cached the old address of a restarted node, or that its name does not exist. */
+#define DNS_CACHE_S 35
+#define OBSERVATION_AGE_MS 1000
+#define FORECAST_STEPS_MAX (4 * LAYOUT_NODES_MAX)
+
+enum verdict {
+    VERDICT_MATCHES,
+    VERDICT_PROGRESSES, /* a step was taken, or the nodes are busy with one */
+    VERDICT_WAITS,
+    VERDICT_DOWN,    /* it waits, and diagnose can explain why */
+    VERDICT_FAILED,  /* a step */
+    VERDICT_REFUSED, /* waiting would not help */
+};
+
+struct reconciler {
+    struct survey *base;
+    const struct tool_options *options;
+    struct roster roster;
+    struct observation seen;
+    struct step step;
+    struct text problems, shown; /* of this pass, and those that were printed last */
+    struct text action, failed;  /* the description of this step, and of the last if it failed */
+    uint64_t spreading_due_ms;   /* for --watch; 0 unless such a step is pending */
+    uint64_t began_ms, discarded_ms; /* this pass; the age of the last plan, if it was too old */
+    bool previews;                   /* it prints the steps and changes nothing */
+};
+
+static void text_clear(struct text *text)
+{
+    text->len = 0;
+    text_printf(text, "%s", "");
+}
+
+static void lines_print(const struct text *text)
+{
+    if (text->len > 0)
+        tool_print("%.*s", (int)text->len - 1, text->data);
+}
+
+static void diagnosis_print(struct reconciler *r)
+{
+    observation_free(&r->seen);
+    survey_at_reference(&r->seen.survey, &r->seen.options, &r->roster);
+    r->seen.options.command = COMMAND_DIAGNOSE;
+    (void)tool_diagnose(&r->seen.survey);
+}
+
+/* ---- one pass ---- */
+
+/* Takes the step, or creates the cluster. The repetition of a failed attempt prints nothing unless
+ * it succeeds. */
+static enum verdict action_take(struct reconciler *r, bool creates)
+{
+    bool repeats = strcmp(r->action.data, r->failed.data) == 0;
+    enum tool_outcome outcome = TOOL_FAILED;
+    (void)tool_mute(repeats);
+    lines_print(&r->action);
+    if (creates)
+        outcome = roster_create(&r->roster, r->previews);
+    else if (step_run(&r->seen, &r->roster, &r->step))
+        outcome = TOOL_DONE;
+    (void)tool_mute(false);
+    text_clear(&r->failed);
+    if (outcome != TOOL_DONE) {
+        text_printf(&r->failed, "%s", r->action.data);
+        r->spreading_due_ms = 0;
+        return outcome == TOOL_MISUSED ? VERDICT_REFUSED : VERDICT_FAILED;
+    }
+    if (repeats)
+        lines_print(&r->action);
+    if (creates && !r->previews)
+        tool_print("Created the cluster.");
+    return VERDICT_PROGRESSES;
+}
+
+static enum verdict obstacle_report(struct reconciler *r)
+{
+    step_describe(&r->seen, &r->step, &r->problems);
+    switch (r->step.kind) {
+    case STEP_NONE:
+        return VERDICT_MATCHES;
+    case STEP_DOWN:
+        return VERDICT_DOWN;
+    case STEP_INCOMPLETE:
+    case STEP_AWAIT_NODE:
+        return r->seen.is_busy ? VERDICT_PROGRESSES : VERDICT_WAITS;
+    case STEP_NO_SUCCESSOR:
+        return VERDICT_WAITS;
+    default:
+        return VERDICT_REFUSED;
+    }
+}
+
+static enum verdict steps_preview(struct reconciler *r)
+{
+    enum verdict verdict = VERDICT_MATCHES;
+    for (unsigned i = 0; i < FORECAST_STEPS_MAX; i++) {
+        if (!step_is_action(&r->step) && r->step.kind != STEP_AWAIT_NODE)
+            break;
+        text_clear(&r->action);
+        step_describe(&r->seen, &r->step, &r->action);
+        lines_print(&r->action);
+        verdict = VERDICT_PROGRESSES;
+        if (r->step.kind == STEP_AWAIT_NODE && !r->seen.layout.nodes[r->step.node].works)
+            r->seen.layout.nodes[r->step.node].failed = true;
+        reconcile_forecast(&r->seen.layout, &r->step);
+        reconcile_plan(&r->seen.layout, &r->step);
+    }
+    return r->step.kind == STEP_NONE ? verdict : obstacle_report(r);
+}
+
+/* Returns true if the step would send clients to a node that they may not find yet. */
+static bool awaits_dns(struct reconciler *r)
+{
+    uint64_t least_s = r->options->wait_s < DNS_CACHE_S ? r->options->wait_s : DNS_CACHE_S;
+    for (uint32_t i = 0; i < r->seen.layout.count; i++) {
+        const struct roster_entry *e = r->seen.entries[i];
+        bool gains = (r->step.kind == STEP_FAILOVER && r->step.node == i) ||
+                     (r->step.kind == STEP_BALANCE && r->step.chosen[i]);
+        if (gains && e && entry_self(e)->hostname[0] &&
+            member_number(e->member, "uptime_in_seconds") < least_s) {
+            text_printf(&r->problems, "Waiting for cached DNS records of %s to expire.\n", e->host);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A rollout or a drained machine disturbs the spread only for a while. */
+static bool spreading_is_postponed(struct reconciler *r)
+{
+    if (!r->options->watch || !r->step.only_spreads)
+        return false;
+    if (r->spreading_due_ms == 0)
+        r->spreading_due_ms = tool_now_ms() + r->options->wait_s * UINT64_C(1000);
+    return tool_now_ms() < r->spreading_due_ms;
+}
+
+/* Another run may have taken steps while this one was stalled. Where every pass is slow, the second
+ * one counts. */
+static bool observation_discard(struct reconciler *r)
+{
+    uint64_t age_ms = tool_now_ms() - r->began_ms;
+    bool is_stale = age_ms > OBSERVATION_AGE_MS + 2 * r->discarded_ms;
+    r->discarded_ms = is_stale ? age_ms : 0;
+    return is_stale;
+}
+
+static bool has_unlisted(const struct layout *l)
+{
+    for (const struct layout_node *n = l->nodes; n < l->nodes + l->count; n++)
+        if (n->standing == STANDING_UNLISTED && !n->joins)
+            return true;
+    return false;
+}
+
+static enum verdict cluster_pass(struct reconciler *r)
+{
+    const struct layout *l = &r->seen.layout;
+    if (!observe(&r->seen, &r->roster, &r->problems))
+        return VERDICT_DOWN;
+    if (r->options->prune_only && !has_unlisted(l))
+        return VERDICT_MATCHES;
+    reconcile_plan(l, &r->step);
+    if (r->previews)
+        return steps_preview(r);
+    if (r->step.kind == STEP_NONE || roster_count(&r->roster, PRESENCE_SILENT) > 0)
+        r->spreading_due_ms = 0;
+    if (!step_is_action(&r->step))
+        return obstacle_report(r);
+    /* A prune that cannot begin leaves no marks, which would hold other runs back. */
+    if (l->prune && l->is_complete && !unlisted_mark(&r->seen))
+        return VERDICT_FAILED;
+    if (spreading_is_postponed(r))
+        return VERDICT_WAITS;
+    if (awaits_dns(r))
+        return VERDICT_PROGRESSES;
+    if (observation_discard(r))
+        return VERDICT_WAITS;
+    step_describe(&r->seen, &r->step, &r->action);
+    return action_take(r, false);
+}
+
+static enum verdict members_pass(struct reconciler *r)
+{
+    struct roster *roster = &r->roster;
+    bool is_outdated = false;
+    if (r->options->prune_only && roster_count(roster, PRESENCE_NEW) == roster->count)
+        return VERDICT_MATCHES;
+    if (roster_needs_creation(roster)) {
+        text_printf(&r->action, "Create the cluster.\n");
+        return action_take(r, true);
+    }
+    if (!roster->reference)
+        return VERDICT_WAITS;
+    if (roster_count(roster, PRESENCE_FOREIGN) > 0)
+        return VERDICT_DOWN;
+    for (const struct roster_entry *e = roster->entries; e < roster->entries + roster->count; e++) {
+        is_outdated |= entry_is_barred(roster, e);
+        if (r->options->connect_only && e->presence == PRESENCE_NEW)
+            text_printf(&r->problems, "%s is new. Add it with 'slotwire cluster reconcile'.\n",
+                        e->member->client.name);
+    }
+    if (is_outdated && !r->options->watch && !r->options->prune_only)
+        return VERDICT_REFUSED;
+    bool readmits = roster_readmit(roster, r->previews);
+    if (readmits && !r->previews)
+        return VERDICT_WAITS;
+    if (!r->options->connect_only)
+        return cluster_pass(r);
+    if (r->problems.len > 0)
+        return VERDICT_WAITS;
+    return readmits ? VERDICT_PROGRESSES : VERDICT_MATCHES;
+}
+
+static enum verdict pass(struct reconciler *r)
+{
+    text_clear(&r->problems);
+    text_clear(&r->action);
+    r->began_ms = tool_now_ms();
+    roster_read(&r->roster, r->base->tls, &r->problems);
+    bool reconnects = roster_reconnect(&r->roster, r->previews);
+    enum verdict verdict = members_pass(r);
+    if (strcmp(r->problems.data, r->shown.data) != 0) {
+        lines_print(&r->problems);
+        text_clear(&r->shown);
+        text_printf(&r->shown, "%s", r->problems.data);
+        if (verdict == VERDICT_DOWN && r->options->watch)
+            diagnosis_print(r);
+    }
+    if (verdict != VERDICT_MATCHES || !reconnects || r->options->prune_only)
+        return verdict;
+    return r->previews ? VERDICT_PROGRESSES : VERDICT_WAITS;
+}
+
+/* ---- runs ---- */
+
+static enum tool_outcome success_report(struct reconciler *r)
+{
+    const struct layout *l = &r->seen.layout;
+    if (r->options->prune_only || r->options->connect_only) {
+        tool_print(r->options->prune_only ? "The cluster has no unlisted node."
+                                          : "The members are connected.");
+        return TOOL_DONE;
+    }
+    for (uint32_t i = 0; i < l->count; i++)
+        if (l->nodes[i].standing == STANDING_UNLISTED && !l->nodes[i].joins)
+            tool_print("Warning: %s is not listed. --prune would remove it.",
+                       observed_member(&r->seen, i)->client.name);
+    if (!domains_print(&r->seen.survey, &r->seen.map))
+        tool_print("Warning: the cluster would not survive the loss of every failure domain.");
+    tool_print("The cluster matches the list.");
+    return TOOL_DONE;
+}
+
+static enum tool_outcome failure_report(struct reconciler *r, enum verdict verdict)
+{
+    if (verdict == VERDICT_DOWN)
+        diagnosis_print(r);
+    tool_error("The cluster does not match the list. Remove the cause, and run the command again");
+    return TOOL_FAILED;
+}
+
+static enum tool_outcome converge(struct reconciler *r)
+{
+    uint64_t progress_ms = tool_now_ms();
+    while (!tool_interrupted()) {
+        enum verdict verdict = pass(r);
+        if (verdict == VERDICT_MATCHES)
+            return success_report(r);
+        if (verdict == VERDICT_PROGRESSES)
+            progress_ms = tool_now_ms();
+        else if (verdict == VERDICT_REFUSED ||
+                 tool_now_ms() - progress_ms >= r->options->wait_s * UINT64_C(1000))
+            return failure_report(r, verdict);
+        tool_sleep_ms(verdict == VERDICT_FAILED ? WATCH_PAUSE_MS : PASS_PAUSE_MS);
+    }
+    tool_print("Interrupted. Run the same command again to continue.");
+    return TOOL_STOPPED;
+}
+
+static enum tool_outcome watch(struct reconciler *r)
+{
+    while (!tool_interrupted()) {
+        tool_sleep_ms(pass(r) == VERDICT_PROGRESSES ? PASS_PAUSE_MS : WATCH_PAUSE_MS);
+        /* The certificates may be renewed while it runs. */
+        SSL_CTX *tls = r->base->tls ? client_tls_new(r->options) : NULL;
+        if (tls) {
+            observation_free(&r->seen);
+            SSL_CTX_free(r->base->tls);
+            r->base->tls = tls;
+        }
+    }
+    return TOOL_DONE;
+}
+
+static enum tool_outcome reconciler_run(struct reconciler *r)
+{
+    const struct tool_options *o = r->options;
+    text_clear(&r->shown);
+    text_clear(&r->failed);
+    r->previews = o->dry_run || !o->yes;
+    if (r->previews) {
+        enum verdict verdict = pass(r);
+        if (verdict == VERDICT_MATCHES)
+            return success_report(r);
+        if (verdict == VERDICT_REFUSED || (o->dry_run && verdict != VERDICT_PROGRESSES))
+            return failure_report(r, verdict);
+        if (o->dry_run)
+            return TOOL_DONE;
+        enum tool_outcome consent =
+            tool_consent(false, "Make the cluster match the list?", "change the cluster");
+        if (consent != TOOL_DONE)
+            return consent;
+        r->previews = false;
+    }
+    tool_catch_signals();
+    return o->watch ? watch(r) : converge(r);
+}
+
+enum tool_outcome tool_reconcile(struct survey *s)
+{
+    enum tool_outcome outcome = TOOL_FAILED;
+    struct reconciler *r = calloc(1, sizeof(*r));
+    if (r && roster_init(&r->roster, s->options)) {
+        r->base = s;
+        r->options = s->options;
+        outcome = reconciler_run(r);
+    } else {
+        tool_error("Out of memory");
+    }
+    if (!r)
+        return outcome;
+    observation_free(&r->seen);
+    roster_free(&r->roster);
+    free(r->problems.data);
+    free(r->shown.data);
+    free(r->action.data);
+    free(r->failed.data);
+    free(r);
+    return outcome;
+}
