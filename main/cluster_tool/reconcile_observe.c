@@ -39,7 +39,9 @@ static enum standing standing_guess(const struct roster *r, const struct listed_
         lists_names |= bus_host_is_name(slice_str(e->host));
         if (!entry_names(e, node) || (node->ip[0] && node->port != e->port))
             continue;
-        bool is_succeeded = e->presence != PRESENCE_SILENT && (node->ip[0] || all_answer);
+        /* Members may exchange IP addresses, but not names. */
+        bool is_named = node->ip[0] && strcmp(node->ip, e->host) != 0;
+        bool is_succeeded = all_answer || (is_named && e->presence != PRESENCE_SILENT);
         return is_succeeded ? STANDING_REPLACED : STANDING_LISTED;
     }
     bool is_anonymous = !node->ip[0] && (!node->hostname[0] || !lists_names);
@@ -211,10 +213,12 @@ static bool layout_fill(struct observation *o, struct roster *r, struct text *pr
     for (uint32_t i = 0; i < l->count; i++)
         node_describe(o, r, i);
     for (struct roster_entry *e = r->entries; e < r->entries + r->count; e++) {
-        if (e->presence == PRESENCE_SILENT || entry_is_barred(r, e))
-            l->is_complete = false;
-        else if (node_list_find(&o->survey.list, entry_self(e)->id) != NODE_NONE)
+        bool is_usable = e->presence != PRESENCE_SILENT && !entry_is_barred(r, e);
+        if (is_usable && node_list_find(&o->survey.list, entry_self(e)->id) != NODE_NONE)
             continue;
+        /* A member that the survey lacks may have been pruned since it has answered. */
+        if (!is_usable || e->presence == PRESENCE_MEMBER)
+            l->is_complete = false;
         else if (l->count == LAYOUT_NODES_MAX)
             return false;
         else

@@ -179,34 +179,48 @@ static uint32_t spare_find(const struct planner *p, uint32_t taker, int *cost)
 
 /* ---- voters ---- */
 
-/* Chooses that many voters, starting with the present ones that do not leave if `keeps` is set.
- * Each comes from the domain with the fewest, preferably an arbiter. Returns true if no domain has
- * half of the votes. */
+/* Returns the best further voter, or NONE. With `keeps`, the present ones come first unless they
+ * leave. Then the domain with the fewest votes counts, and in it an arbiter, or else a primary. */
+static uint32_t voter_next(const struct planner *p, const unsigned *votes, bool keeps)
+{
+    uint32_t best = NONE;
+    unsigned best_rank = UINT32_MAX;
+    each_node (p, i) {
+        const struct layout_node *n = &p->nodes[i];
+        bool leaves = n->standing == STANDING_REPLACED ||
+                      (n->standing == STANDING_UNLISTED && p->layout->prune);
+        bool is_kept = keeps && n->voter && !leaves;
+        unsigned rank =
+            (unsigned)!is_kept << 16 | votes[n->domain] << 2 | (unsigned)!n->arbiter << 1;
+        rank |= !has_slots(p, i);
+        if (!p->step->chosen[i] && (is_kept || stays(p, i)) && rank < best_rank) {
+            best = i;
+            best_rank = rank;
+        }
+    }
+    return best;
+}
+
+/* Chooses that many voters, or else an odd number, because an even one tolerates no more failures.
+ * Returns true if no domain has half of the votes. */
 static bool voters_choose(struct planner *p, unsigned size, bool keeps)
 {
-    unsigned votes[LAYOUT_NODES_MAX] = {0}, count = 0, most = 0;
+    unsigned votes[LAYOUT_NODES_MAX] = {0}, count = 0;
+    uint32_t last = NONE;
+    bool is_safe = true;
     memset(p->step->chosen, 0, sizeof(p->step->chosen));
-    for (; count < size; count++) {
-        uint32_t best = NONE;
-        unsigned best_rank = UINT32_MAX;
-        each_node (p, i) {
-            const struct layout_node *n = &p->nodes[i];
-            bool leaves = n->standing == STANDING_REPLACED ||
-                          (n->standing == STANDING_UNLISTED && p->layout->prune);
-            bool is_kept = keeps && n->voter && !leaves;
-            unsigned rank = is_kept ? 0 : 1 + 2 * votes[n->domain] + !n->arbiter;
-            if (!p->step->chosen[i] && (is_kept || stays(p, i)) && rank < best_rank) {
-                best = i;
-                best_rank = rank;
-            }
-        }
-        if (best == NONE)
-            break;
-        p->step->chosen[best] = true;
-        if (++votes[p->nodes[best].domain] > most)
-            most = votes[p->nodes[best].domain];
+    for (uint32_t next; count < size && (next = voter_next(p, votes, keeps)) != NONE; count++) {
+        p->step->chosen[last = next] = true;
+        votes[p->nodes[last].domain]++;
     }
-    return 2 * most < count;
+    if (count < size && count % 2 == 0 && last != NONE) {
+        p->step->chosen[last] = false;
+        votes[p->nodes[last].domain]--;
+        count--;
+    }
+    each_node (p, i)
+        is_safe &= 2 * votes[p->nodes[i].domain] < count;
+    return is_safe;
 }
 
 static unsigned voter_count(const struct planner *p)
@@ -236,7 +250,8 @@ static bool voters_spread(struct planner *p)
 {
     unsigned count = voter_count(p);
     return count > 0 && p->dead == NONE && !voters_choose(p, count, true) &&
-           voters_choose(p, count, false) && decide(p, STEP_VOTERS, NONE, NONE);
+           voters_choose(p, count < VOTERS_LEAST ? VOTERS_LEAST : count, false) &&
+           decide(p, STEP_VOTERS, NONE, NONE);
 }
 
 /* ---- repairs, which only add copies and so need no complete view ---- */
@@ -588,6 +603,14 @@ static bool unlisted_forget(struct planner *p)
     return true;
 }
 
+static bool shortage_report(struct planner *p)
+{
+    each_node (p, i)
+        if (has_slots(p, i) && working_count(p, i) < p->size)
+            return decide(p, STEP_TOO_FEW_NODES, NONE, NONE);
+    return false;
+}
+
 static bool spreading(struct planner *p, bool decided)
 {
     bool prunes = p->layout->prune && p->unlisted != NONE;
@@ -604,7 +627,7 @@ static bool reshape(struct planner *p)
     if (p->layout->prune && (unlisted_replace(p) || unlisted_forget(p)))
         return true;
     return (p->shards == p->wanted_shards && spreading(p, shard_dissolve(p))) || slots_balance(p) ||
-           spreading(p, primaries_spread(p) || voters_spread(p));
+           spreading(p, primaries_spread(p) || voters_spread(p)) || shortage_report(p);
 }
 
 /* Returns false if the cluster is down. */

@@ -148,7 +148,7 @@ static const struct {
     {"a spare replica frees a better one", "aa bc cb a0", 1, 0,
      "replicate 6>2, replicate 3>0, done"},
     {"no spare replica", "aa bc cb", 1, 0,
-     "voters 0 2 3, balance 2 4, detach 0, replicate 5>0, balance 0 2 4, done"},
+     "voters 0 2 4, balance 2 4, detach 0, replicate 5>0, balance 0 2 4, done"},
     {"no spare replica, and no memory", "a$a b$c c$b", 1, 0, "done"},
     {"an unlisted shard without --prune", "ab bc ca a-b-", 1, 0, "done"},
     {"an older list moves nothing", "ab bc ca a0-b- c0 a0", 1, 0, "unlisted 6"},
@@ -164,8 +164,11 @@ static const struct {
     {"the rest lacks memory", "a$b b$c c$a a$-b-", 1, PRUNE, "no-room 0"},
     {"two synchronous shards need voters", "ab ba a-b-", 1, PRUNE | SYNCHRONOUS,
      "voters 0 1 2, balance 0 2, forget 4 5, done"},
+    {"a single voter gets company", "a*b bc ca", 1, 0, "voters 0 2 4, done"},
     {"too few nodes", "ab-", 1, PRUNE, "too-few"},
-    {"only --prune removes a shard", "a b c", 1, 0, "done"},
+    {"only --prune removes a shard", "a b c", 1, 0, "too-few"},
+    {"two remaining nodes have one vote", "a*b* c*-a-", 1, PRUNE,
+     "balance 0, voters 0, forget 2 3, done"},
 };
 
 static void each_case_has_its_steps(void **state)
@@ -345,11 +348,12 @@ static void random_layouts_converge_and_keep_their_copies(void **state)
             for (unsigned copies = 1; copies <= layout.replicas + 1; copies++)
                 REQUIRE(after[copies] + rounding >= before[copies]);
         }
-        bool is_too_few = layout.prune && listed <= layout.replicas;
+        bool is_too_few = listed / (layout.replicas + 1) < (layout.prune ? 1 : shards);
         REQUIRE(step.kind == (is_too_few ? STEP_TOO_FEW_NODES : STEP_NONE));
+        if (!is_too_few || !layout.prune)
+            result_check(listed, shards);
         if (is_too_few)
             continue;
-        result_check(listed, shards);
         /* A watcher, which does not prune, has nothing to add. */
         layout.prune = false;
         reconcile_plan(&layout, &step);

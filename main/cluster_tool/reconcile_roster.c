@@ -281,7 +281,24 @@ bool entry_meet(struct roster_entry *from, const struct roster_entry *to)
            TOOL_FAIL("%s", from->member->client.error);
 }
 
-/* The node's gossip would bring back the nodes that the cluster has forgotten since. */
+/* Makes the node forget those that the cluster has forgotten: all, or those without an address. */
+static void strangers_forget(const struct roster *r, struct roster_entry *e, bool all)
+{
+    for (unsigned i = 0; i < e->view.count; i++) {
+        const struct listed_node *node = &e->view.nodes[i];
+        if ((all || !node->ip[0]) && !node->handshake && !entry_knows(r->reference, node->id) &&
+            !roster_find(r, node->id))
+            (void)member_order(e->member, "CLUSTER FORGET %s", node->id);
+    }
+}
+
+void roster_tidy(struct roster *r)
+{
+    if (roster_count(r, PRESENCE_MEMBER) == r->count && serves(r->reference))
+        LISTED_EACH (r, e)
+            strangers_forget(r, e, false);
+}
+
 static void entry_readmit(const struct roster *r, struct roster_entry *e)
 {
     /* The space at the end gives the directive an empty value. */
@@ -289,11 +306,7 @@ static void entry_readmit(const struct roster *r, struct roster_entry *e)
         tool_error("%s", e->member->client.error);
     if (e->presence != PRESENCE_PRUNED)
         return;
-    for (unsigned i = 0; i < e->view.count; i++) {
-        const struct listed_node *node = &e->view.nodes[i];
-        if (!node->handshake && !entry_knows(r->reference, node->id) && !roster_find(r, node->id))
-            (void)member_order(e->member, "CLUSTER FORGET %s", node->id);
-    }
+    strangers_forget(r, e, true); /* its gossip would bring them back */
     (void)entry_meet(r->reference, e);
 }
 

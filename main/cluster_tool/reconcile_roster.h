@@ -66,6 +66,9 @@ bool node_is_marked(struct tool_client *c);
 bool member_order(struct member *m, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Sends CLUSTER MEET. Returns false after printing an error. */
 bool entry_meet(struct roster_entry *from, const struct roster_entry *to);
+/* Repeats CLUSTER FORGET for the members that have missed it. Gossip brings a node that has an
+ * address back into the reference's view instead, where the planner finds it. */
+void roster_tidy(struct roster *r);
 /* Takes back the pruned nodes that are not barred, or for a dry run only prints that. Returns true
  * if there are any. */
 bool roster_readmit(struct roster *r, bool dry_run);

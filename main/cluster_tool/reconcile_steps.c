@@ -37,7 +37,8 @@ void step_describe(struct observation *o, const struct step *step, struct text *
                            " is not listed. List it, or pass --prune"},
         [STEP_NO_SUCCESSOR] = {"", " must leave its shard, but no listed replica can be elected"},
         [STEP_NO_ROOM] = {"", " lacks the memory for its share of the slots. Raise its maxmemory"},
-        [STEP_TOO_FEW_NODES] = {"The list has too few data nodes for one shard"},
+        [STEP_TOO_FEW_NODES] = {"There are too few data nodes for the shards and their replicas. "
+                                "List more, lower --replicas, or remove shards with --prune"},
         [STEP_JOIN] = {"Add"},
         [STEP_REPLICATE] = {"Make ", " a replica of "},
         [STEP_DETACH] = {"Make the spare replica ", " an empty primary"},
@@ -97,12 +98,17 @@ bool unlisted_mark(struct observation *o)
 
 /* ---- steps ---- */
 
+/* If its only contact crashed during the handshake, the node could be taken for a pruned one. */
 static bool nodes_join(struct observation *o, struct roster *r, const struct step *step)
 {
+    struct roster_entry *second = r->reference;
     bool joined = true;
+    for (uint32_t i = 0; i < o->survey.list.count; i++)
+        if (o->entries[i] && o->entries[i] != r->reference && o->layout.nodes[i].synced)
+            second = o->entries[i];
     for (uint32_t i = 0; i < o->layout.count; i++)
         if (step->chosen[i])
-            joined &= entry_meet(r->reference, o->entries[i]);
+            joined &= entry_meet(r->reference, o->entries[i]) && entry_meet(second, o->entries[i]);
     for (uint32_t i = 0; joined && i < o->layout.count; i++)
         if (step->chosen[i] && !view_await(r->reference->member, observed_id(o, i), true,
                                            r->options->timeout_s * UINT64_C(1000)))

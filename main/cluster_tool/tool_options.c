@@ -24,13 +24,13 @@ static const struct {
     const char *name, *arguments, *summary;
 } subcommands[] = {
     {COMMAND_CREATE, "create", "... [option ...]", "Join empty nodes into a cluster."},
-    {COMMAND_RECONCILE, "reconcile", "... --replicas COUNT [option ...]",
-     "Make the cluster match a list of members."},
     {COMMAND_CHECK, "check", "... [option ...]", "Find the failures that would stop a shard."},
     {COMMAND_DIAGNOSE, "diagnose", "... [option ...]",
      "Explain why a shard is down, and how to recover it."},
     {COMMAND_DRAIN, "drain", "... --node NODE | --domain ZONE",
      "Prepare nodes for a planned stop."},
+    {COMMAND_RECONCILE, "reconcile", "... --replicas COUNT [option ...]",
+     "Make the cluster match a list of members."},
     {COMMAND_REBALANCE, "rebalance", "[option ...]", "Give each primary an equal share."},
     {COMMAND_RESHARD, "reshard", "--to NODE [option ...]", "Move slots to one primary."},
     {COMMAND_BACKUP, "backup", "... DIRECTORY [option ...]", "Save all shards in a directory."},
@@ -63,7 +63,7 @@ static const char options_help[] =
     "  --prune               Drain and forget the nodes that are not listed.\n"
     "  --prune-only          The same, but exit as soon as there are none.\n"
     "  --readmit             Take back listed nodes that were pruned.\n"
-    "  --connect-only        Only create the cluster and reconnect its nodes.\n"
+    "  --connect-only        Only reconnect nodes, and create the cluster or readmit.\n"
     "  --watch               Repeat until SIGTERM. Needs --yes.\n"
     "  --wait SECONDS        How long to wait without progress, or with --watch\n"
     "                        before it improves the spread (default 60).\n"

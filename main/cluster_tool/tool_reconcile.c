@@ -31,6 +31,7 @@ struct reconciler {
     struct text action, failed;  /* the description of this step, and of the last if it failed */
     uint64_t spreading_due_ms;   /* for --watch; 0 unless such a step is pending */
     uint64_t began_ms, discarded_ms; /* this pass; the age of the last plan, if it was too old */
+    bool has_barred;                 /* the last pass has found a pruned node in the list */
     bool previews;                   /* it prints the steps and changes nothing */
 };
 
@@ -190,13 +191,35 @@ static enum verdict cluster_pass(struct reconciler *r)
     return action_take(r, false);
 }
 
+/* The views are read at slightly different times, so a node that is joining may look pruned once.
+ */
+static bool list_is_outdated(struct reconciler *r)
+{
+    const struct roster *roster = &r->roster;
+    bool had_barred = r->has_barred || r->previews;
+    r->has_barred = false;
+    for (const struct roster_entry *e = roster->entries; e < roster->entries + roster->count; e++)
+        r->has_barred |= entry_is_barred(roster, e);
+    return had_barred && r->has_barred;
+}
+
+static enum verdict connections_judge(struct reconciler *r)
+{
+    const struct roster *roster = &r->roster;
+    for (const struct roster_entry *e = roster->entries; e < roster->entries + roster->count; e++)
+        if (e->presence == PRESENCE_NEW && !r->options->readmit)
+            text_printf(&r->problems, "%s is new. Add it with 'slotwire cluster reconcile'.\n",
+                        e->member->client.name);
+    return r->problems.len > 0 ? VERDICT_WAITS : VERDICT_MATCHES;
+}
+
 static enum verdict members_pass(struct reconciler *r)
 {
+    const struct tool_options *o = r->options;
     struct roster *roster = &r->roster;
-    bool is_outdated = false;
-    if (r->options->prune_only && roster_count(roster, PRESENCE_NEW) == roster->count)
-        return VERDICT_MATCHES;
     if (roster_needs_creation(roster)) {
+        if (o->prune_only || (o->connect_only && o->readmit))
+            return VERDICT_MATCHES;
         text_printf(&r->action, "Create the cluster.\n");
         return action_take(r, true);
     }
@@ -204,22 +227,28 @@ static enum verdict members_pass(struct reconciler *r)
         return VERDICT_WAITS;
     if (roster_count(roster, PRESENCE_FOREIGN) > 0)
         return VERDICT_DOWN;
-    for (const struct roster_entry *e = roster->entries; e < roster->entries + roster->count; e++) {
-        is_outdated |= entry_is_barred(roster, e);
-        if (r->options->connect_only && e->presence == PRESENCE_NEW)
-            text_printf(&r->problems, "%s is new. Add it with 'slotwire cluster reconcile'.\n",
-                        e->member->client.name);
-    }
-    if (is_outdated && !r->options->watch && !r->options->prune_only)
+    if (list_is_outdated(r) && !o->watch && !o->prune_only)
         return VERDICT_REFUSED;
-    bool readmits = roster_readmit(roster, r->previews);
-    if (readmits && !r->previews)
-        return VERDICT_WAITS;
-    if (!r->options->connect_only)
-        return cluster_pass(r);
-    if (r->problems.len > 0)
-        return VERDICT_WAITS;
-    return readmits ? VERDICT_PROGRESSES : VERDICT_MATCHES;
+    if (roster_readmit(roster, r->previews) && (!r->previews || o->connect_only))
+        return r->previews ? VERDICT_PROGRESSES : VERDICT_DOWN;
+    if (o->connect_only)
+        return connections_judge(r);
+    if (!r->previews)
+        roster_tidy(roster);
+    return cluster_pass(r);
+}
+
+/* Prints the problems that the previous pass did not have. */
+static void problems_print(struct reconciler *r)
+{
+    for (const char *line = r->problems.data; *line;) {
+        size_t len = strcspn(line, "\n") + 1;
+        if (!memmem(r->shown.data, r->shown.len, line, len))
+            tool_print("%.*s", (int)len - 1, line);
+        line += len;
+    }
+    text_clear(&r->shown);
+    text_printf(&r->shown, "%s", r->problems.data);
 }
 
 static enum verdict pass(struct reconciler *r)
@@ -230,13 +259,7 @@ static enum verdict pass(struct reconciler *r)
     roster_read(&r->roster, r->base->tls, &r->problems);
     bool reconnects = roster_reconnect(&r->roster, r->previews);
     enum verdict verdict = members_pass(r);
-    if (strcmp(r->problems.data, r->shown.data) != 0) {
-        lines_print(&r->problems);
-        text_clear(&r->shown);
-        text_printf(&r->shown, "%s", r->problems.data);
-        if (verdict == VERDICT_DOWN && r->options->watch)
-            diagnosis_print(r);
-    }
+    problems_print(r);
     if (verdict != VERDICT_MATCHES || !reconnects || r->options->prune_only)
         return verdict;
     return r->previews ? VERDICT_PROGRESSES : VERDICT_WAITS;
@@ -257,7 +280,7 @@ static enum tool_outcome success_report(struct reconciler *r)
             tool_print("Warning: %s is not listed. --prune would remove it.",
                        observed_member(&r->seen, i)->client.name);
     if (!domains_print(&r->seen.survey, &r->seen.map))
-        tool_print("Warning: the cluster would not survive the loss of every failure domain.");
+        tool_print("Warning: the loss of one failure domain can stop a shard or the cluster.");
     tool_print("The cluster matches the list.");
     return TOOL_DONE;
 }
@@ -290,8 +313,18 @@ static enum tool_outcome converge(struct reconciler *r)
 
 static enum tool_outcome watch(struct reconciler *r)
 {
+    uint64_t wait_ms = r->options->wait_s * UINT64_C(1000), diagnosis_ms = tool_now_ms() + wait_ms;
     while (!tool_interrupted()) {
-        tool_sleep_ms(pass(r) == VERDICT_PROGRESSES ? PASS_PAUSE_MS : WATCH_PAUSE_MS);
+        enum verdict verdict = pass(r);
+        /* Most outages end with a failover, and need no advice. */
+        if (verdict != VERDICT_DOWN) {
+            diagnosis_ms = tool_now_ms() + wait_ms;
+        } else if (tool_now_ms() >= diagnosis_ms) {
+            diagnosis_print(r);
+            diagnosis_ms = UINT64_MAX;
+        }
+        if (!tool_interrupted())
+            tool_sleep_ms(verdict == VERDICT_PROGRESSES ? PASS_PAUSE_MS : WATCH_PAUSE_MS);
         /* The certificates may be renewed while it runs. */
         SSL_CTX *tls = r->base->tls ? client_tls_new(r->options) : NULL;
         if (tls) {
