@@ -14,7 +14,7 @@ systemctl start slotwire
 # before: cluster check
 await_survival() { lab wait "The cluster survives" slotwire cluster check "10.77.0.$1"; }
 await_survival 1
-# before: old=
+# before: cluster reconcile
 await_agreement 1
 await 1 OK SET greeting hello
 lab node 2 kill
@@ -30,5 +30,6 @@ await 4 OK SET greeting bye
 lab node 1 start
 await_link 1
 lab node 3 start
+myid() { redis-cli -h "$1" CLUSTER MYID; }
 await 4 OK CLUSTER VOTERS SET "$(myid 10.77.0.1)" "$(myid 10.77.0.4)" "$(myid 10.77.0.3)"
 await_survival 4
