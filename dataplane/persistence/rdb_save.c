@@ -258,7 +258,7 @@ void rdb_save_cron(struct worker *w)
     cancellation_follow(w);
     /* Acquire: the save points must be checked against the results of the last save. */
     if (w->id != 0 || atomic_load_explicit(&s->running, memory_order_acquire) ||
-        snapshot_runs(w->node))
+        save_must_wait(w, false))
         return;
     if (atomic_load_explicit(&s->scheduled, memory_order_relaxed)) {
         if (rdb_save_start(w, NULL, NULL) != SAVE_LATER)

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include "last_save.h"
+#include "log.h"
 #include "persistence_worker.h"
 #include "rdb_file_writer.h"
 #include "rdb_save.h"
@@ -300,6 +301,25 @@ static void test_save_points(void **state)
     test_node_run(node);
     saved();
     assert_int_equal(atomic_load(&saves()->count), 2);
+}
+
+/* The commands that are replayed from the AOF count as changes until it is loaded. */
+static void test_a_save_point_logs_nothing_while_loading(void **state)
+{
+    test_node_config(node, "save", "60 1");
+    SAYS("SET a 1", OK);
+    load_state_set(&test_node_shared(node)->load, LOAD_ALL);
+    assert_true(log_open("log", LOG_LEVEL_NOTICE));
+    test_node_advance(node, 70000);
+    test_node_run(node);
+    size_t logged = file_size("log");
+    assert_true(log_open(NULL, LOG_LEVEL_NOTICE));
+    assert_int_equal(unlink("log"), 0);
+    assert_int_equal(logged, 0);
+    load_state_set(&test_node_shared(node)->load, LOAD_NONE);
+    test_node_run(node);
+    saved();
+    assert_int_equal(atomic_load(&saves()->count), 1);
 }
 
 static void test_long_saves_delay_the_next_save_point(void **state)
@@ -725,6 +745,7 @@ int main(void)
         TEST(test_functions_are_changes),
         TEST(test_save_answers_when_it_is_there),
         TEST(test_save_points),
+        TEST(test_a_save_point_logs_nothing_while_loading),
         TEST(test_long_saves_delay_the_next_save_point),
         TEST(test_debug_reload),
         TEST(test_writes_beside_a_reload),
