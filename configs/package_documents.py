@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""package_documents.py DIRECTORY: copies the manual and the container examples into the package's documentation.
+"""package_documents.py DIRECTORY: copies the manual, the container examples and the chart into the package's documentation.
 
 Links follow the files that Debian names differently. A link to a file that the package lacks becomes plain text.
 """
@@ -11,7 +11,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 SHIPPED = ("README.md", "SECURITY.md", "CONTRIBUTING.md", "docs/**/*", "configs/kubernetes.yaml",
-           "configs/container/*.yaml")
+           "configs/container/*.yaml", "configs/helm/slotwire/**/*")
 RENAMED = {"CHANGELOG.md": "changelog.gz", "LICENSE": "copyright"}  # scripts/package writes these
 LINK = re.compile(r"\[([^\[\]]*)\]\(([^)#\s]+)(#[^)\s]*)?\)")
 

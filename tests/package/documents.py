@@ -18,6 +18,8 @@ def check(directory):
             for path in directory.rglob("*") if path.is_file()}
     for target in ("changelog.gz", "CONTRIBUTING.md", "copyright"):
         assert f"]({target})" in tree["README.md"], f"README.md has no link to {target}"
+    alerts = directory / "configs/helm/slotwire/alerts.yml"
+    assert alerts.is_file() and not alerts.is_symlink(), "the chart lacks its own copy of the alerts"
     paths = with_directories(tree)
     sys.exit("\n".join(finding for page in tree for finding in broken_links(tree, paths, page)) or 0)
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 SUITES = ("lab", "conformance", "interop", "nic", "nodesim")
-PEERS = ("redis-7.2", "redis-7.4", "redis-8.8", "valkey-9.1")  # of tests/lib/with_peer
+PEERS = ("redis-7.2", "redis-7.4", "redis-8.8", "valkey-9.1", "helm-4.2")  # of tests/lib/with_peer
 NEEDS = ("tap", "redis", "certificates", "tls", "alone", *PEERS)
 SETTINGS = ("directives", "env", "covers", "builds", "installed", "suites", "timeout", "priority")
 NODE_SETTING = re.compile(r"node(\d+)")  # the directives of one node

@@ -1,0 +1,87 @@
+{{/* The name of the StatefulSet, and the prefix of all other names. Kubernetes appends 11 characters to it in a label. */}}
+{{- define "slotwire.name" -}}
+{{- $name := ternary .Release.Name (print .Release.Name "-slotwire") (contains "slotwire" .Release.Name) }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,51}$" $name) }}
+{{- fail (printf "The name %s must start with a letter, and have no dot and at most 52 characters" $name) }}
+{{- end }}
+{{- $name }}
+{{- end }}
+
+{{- define "slotwire.replicas" -}}
+{{ if kindIs "invalid" .Values.replicas }}{{ .Values.syncReplication | default false | ternary 2 1 }}{{ else }}{{ int .Values.replicas }}{{ end }}
+{{- end }}
+
+{{- define "slotwire.podCount" }}{{ mul .Values.shards (add1 (include "slotwire.replicas" .)) }}{{ end }}
+
+{{- define "slotwire.tlsSecret" }}{{ .Values.tls.existingSecret | default (print (include "slotwire.name" .) "-tls") | quote }}{{ end }}
+
+{{/* The fields that all pods share. */}}
+{{- define "slotwire.pod" -}}
+serviceAccountName: {{ include "slotwire.name" . }}
+automountServiceAccountToken: false
+enableServiceLinks: false
+{{- range $field, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" "runtimeClassName" }}
+{{- if $value }}
+{{ $field }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The fields that all containers share. They end in the list `env`, which the caller may continue. */}}
+{{- define "slotwire.container" -}}
+{{- $password := .Values.passwordSecret | default (include "slotwire.name" .) | quote -}}
+image: {{ print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) | toJson }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+env:
+  - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+  - {name: SLOTWIRE_PASSWORD, valueFrom: {secretKeyRef: {name: {{ $password }}, key: password}}}
+  # For kubectl exec.
+  - {name: REDISCLI_AUTH, valueFrom: {secretKeyRef: {name: {{ $password }}, key: password}}}
+{{- end }}
+
+{{/* The addresses of all nodes, as arguments. */}}
+{{- define "slotwire.members" -}}
+{{- $name := include "slotwire.name" . }}
+{{- range $i := until (include "slotwire.podCount" . | int) }}
+{{- if ne $.Values.network.type "sriov" }}
+- {{ $name }}-{{ $i }}.{{ $name }}.$(NAMESPACE).svc
+{{- else if lt $i (len $.Values.network.addresses) }}
+{{- $ip := index $.Values.network.addresses $i | splitList "/" | first }}
+- {{ ternary (printf "[%s]:6379" $ip) $ip (contains ":" $ip) | quote }}
+{{- else }}
+{{- fail (printf "network.addresses has no address for the pod %s-%d" $name $i) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* A pod that runs `slotwire cluster`. Takes the root context, the pod's role, the subcommand with its options, and
+     optionally a `host` instead of all members. */}}
+{{- define "slotwire.tool" -}}
+{{- $values := .root.Values -}}
+{{ include "slotwire.pod" .root }}
+securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, seccompProfile: {type: RuntimeDefault}}
+containers:
+  - name: {{ .role }}
+    {{- include "slotwire.container" .root | nindent 4 }}
+    args:
+      {{- concat (list "slotwire" "cluster") .command | toYaml | nindent 6 }}
+      {{- if .host }}
+      - {{ .host }}
+      {{- else }}
+      {{- include "slotwire.members" .root | trim | nindent 6 }}
+      {{- end }}
+      {{- if $values.tls.enabled }}
+      {{- list "--cacert" "/etc/slotwire-tls/ca.crt" "--cert" "/etc/slotwire-tls/tls.crt" "--key" "/etc/slotwire-tls/tls.key" | toYaml | nindent 6 }}
+      - --sni
+      - {{ include "slotwire.name" .root }}-ready.$(NAMESPACE).svc
+    volumeMounts: [{name: tls, mountPath: /etc/slotwire-tls, readOnly: true}]
+      {{- end }}
+    securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+    resources:
+      requests: {cpu: 50m, memory: 32Mi}
+      limits: {memory: 128Mi}
+{{- if $values.tls.enabled }}
+volumes: [{name: tls, secret: {secretName: {{ include "slotwire.tlsSecret" .root }}}}]
+{{- end }}
+{{- end }}

@@ -1,0 +1,149 @@
+{{- $name := include "slotwire.name" . }}
+{{- $network := .Values.network }}
+{{- $sriov := eq $network.type "sriov" }}
+{{- $hostname := "kubernetes.io/hostname" }}
+{{- $annotations := dict "checksum/directives" (include "slotwire.directives" . | sha256sum) }}
+{{- if not .Values.metrics.operator }}
+{{- $annotations = merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" "9121") }}
+{{- end -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  annotations: {slotwire/shards: "{{ int .Values.shards }}"}
+spec:
+  serviceName: {{ $name }}
+  replicas: {{ include "slotwire.podCount" . }}
+  podManagementPolicy: {{ .Values.podManagementPolicy }}
+  minReadySeconds: {{ int .Values.minReadySeconds }}
+  selector:
+    matchLabels: {app: {{ $name }}}
+  template:
+    metadata:
+      labels: {app: {{ $name }}}
+      annotations: {{- merge dict (.Values.podAnnotations | default dict) $annotations | toYaml | nindent 8 }}
+    spec:
+      {{- include "slotwire.pod" . | nindent 6 }}
+      terminationGracePeriodSeconds: 120
+      securityContext:
+        seccompProfile: {type: RuntimeDefault}
+        {{- if not $sriov }}
+        runAsNonRoot: {{ eq $network.type "kernel" }}
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        {{- end }}
+      # These are preferences, because a strict rule could keep a pod from the machine that has its volume.
+      topologySpreadConstraints:
+        {{- range ternary (list $hostname "topology.kubernetes.io/zone") (list $hostname) (eq .Values.failureDomain "zone") }}
+        - maxSkew: 1
+          topologyKey: {{ . }}
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {matchLabels: {app: {{ $name }}}}
+        {{- end }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm: {topologyKey: {{ $hostname }}, labelSelector: {matchLabels: {app: {{ $name }}}}}
+      containers:
+        - name: slotwire
+          {{- include "slotwire.container" . | nindent 10 }}
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: MACHINE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+            {{- if eq $network.type "shared" }}
+            - {name: SLOTWIRE_USER, value: "10001"}
+            {{- end }}
+          args: [
+            --include, /etc/slotwire-config/directives.conf,
+            {{- if $sriov }}
+            --nic, "pci:env:PCIDEVICE_{{ $network.resource | upper | replace "." "_" | replace "/" "_" }}",
+            --include, /etc/slotwire-config/$(POD_NAME)_address,
+            {{- else }}
+            --nic, {{ ternary "kernel" (printf "af_xdp:%s,shared" $network.interface) (eq $network.type "kernel") | quote }},
+            --cluster-announce-ip, $(POD_IP),
+            --cluster-announce-hostname, $(POD_NAME).{{ $name }}.$(NAMESPACE).svc,
+            {{- end }}
+            --availability-zone, $(MACHINE),
+            {{- if eq .Values.failureDomain "zone" }}
+            # A pattern may match nothing, so a machine without a known zone remains a domain of its own.
+            --include, "/etc/slotwire-config/$(MACHINE)_zone*",
+            {{- end }}
+            ]
+          ports:
+            - {name: redis, containerPort: 6379}
+            - {name: bus, containerPort: 16379}
+            - {name: metrics, containerPort: 9121}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: {{ not $sriov }}
+            {{- if eq $network.type "kernel" }}
+            capabilities: {drop: [ALL]}
+            {{- else }}
+            # Container runtimes give added capabilities and devices only to root.
+            runAsUser: 0
+            capabilities: {drop: [ALL], add: {{ ternary (list "IPC_LOCK") $network.capabilities $sriov | toJson }}}
+            {{- end }}
+          resources:
+            {{- if $sriov }}
+            # Whole CPUs and equal requests and limits get exclusive CPUs from the static CPU manager policy. The
+            # additional CPU is for the control thread and the AOF writer.
+            limits:
+              cpu: {{ .Values.cpu | default (add1 .Values.lcores) }}
+              memory: {{ .Values.memory }}
+              hugepages-2Mi: {{ $network.hugepages }}
+              {{ $network.resource }}: 1
+            {{- else }}
+            requests: {cpu: {{ .Values.cpu | default .Values.lcores }}, memory: {{ .Values.memory }}}
+            limits: {memory: {{ .Values.memory }}}
+            {{- end }}
+          # A node that is loading its data is alive. A script may stall an lcore for two minutes.
+          startupProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 150}
+          livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 12}
+          readinessProbe:
+            {{- if eq .Values.podManagementPolicy "Parallel" }}
+            # A replica is ready once it has synchronised, so a rollout does not stop its primary before that.
+            httpGet: {path: /readyz/shard, port: metrics}
+            {{- else }}
+            # The next pod starts only when this one is ready, so readiness cannot depend on the cluster.
+            httpGet: {path: /readyz/local, port: metrics}
+            {{- end }}
+            periodSeconds: 2
+            timeoutSeconds: 5
+          lifecycle:
+            # The node needs no such hook, but the certification of telecom workloads requires one.
+            postStart: {exec: {command: ["true"]}}
+            # The pod leaves the Service before SIGTERM makes a primary hand over its slots.
+            preStop: {exec: {command: [sleep, "2"]}}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/slotwire}
+            - {name: config, mountPath: /etc/slotwire-config, readOnly: true}
+            - {name: bus, mountPath: /etc/slotwire-bus, readOnly: true}
+            {{- if .Values.tls.enabled }}
+            - {name: tls, mountPath: /etc/slotwire-tls, readOnly: true}
+            {{- end }}
+            {{- if .Values.filesSecret }}
+            - {name: files, mountPath: /etc/slotwire-files, readOnly: true}
+            {{- end }}
+      volumes:
+        - {name: config, configMap: {name: {{ $name }}}}
+        - {name: bus, secret: {secretName: {{ .Values.clusterSecret | default (print $name "-bus") | quote }}}}
+        {{- if .Values.tls.enabled }}
+        - {name: tls, secret: {secretName: {{ include "slotwire.tlsSecret" . }}}}
+        {{- end }}
+        {{- with .Values.filesSecret }}
+        - {name: files, secret: {secretName: {{ quote . }}}}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.storage.size }}

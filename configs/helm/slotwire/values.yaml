@@ -1,0 +1,68 @@
+# See docs/guide/containers.md. Changing `storage` or `podManagementPolicy` needs a new StatefulSet.
+image:
+  repository: registry.example.org/slotwire
+  tag: "" # empty: the chart's version
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+shards: 3
+# Replicas per shard. The default is 1, or 2 with syncReplication.
+# replicas: 1
+syncReplication: false # also sets appendfsync always
+
+# For each node. maxmemory is two thirds of `memory`.
+memory: 1536Mi
+lcores: 1
+cpu: "" # empty: one for each lcore. On SR-IOV it is one more, and also the limit.
+storage:
+  size: 5Gi
+  className: "" # empty: the default class
+
+# Further directives, such as {maxmemory-policy: allkeys-lru, save: [900, 1]}. A list of lists repeats a directive.
+directives: {}
+filesSecret: "" # a Secret that is mounted at /etc/slotwire-files, for directives such as `include` and `aclfile`
+
+# Names of existing Secrets. For an empty name, the chart generates one, which survives upgrades and uninstalling.
+passwordSecret: "" # with the key "password"
+clusterSecret: "" # with the key "secret"
+tls:
+  enabled: false # replaces plaintext on port 6379, and between the nodes
+  existingSecret: "" # with tls.crt, tls.key and ca.crt; for *.NAME.NAMESPACE.svc and NAME-ready.NAMESPACE.svc
+
+# The copies of a shard are kept on different machines, or with `zone` in different zones.
+failureDomain: machine
+zones: {} # by machine. Empty: the Nodes' labels at the time of the installation or upgrade.
+
+network:
+  # kernel: needs no privileges.
+  # shared: AF_XDP on the pod's interface. Starts as root with `capabilities`, and then drops both.
+  # sriov: a virtual function on vfio-pci. Runs as root with IPC_LOCK.
+  type: kernel
+  interface: eth0
+  capabilities: [BPF, NET_ADMIN, NET_RAW, IPC_LOCK, SETUID, SETGID]
+  # For SR-IOV. The pod network needs a route to the addresses, unless keeperAnnotations attach another network.
+  resource: intel.com/sriov_vfio
+  hugepages: 256Mi
+  addresses: [] # one for each pod, with its prefix length. A pod reads its own only at startup.
+  gateway: ""
+
+metrics:
+  operator: false # a PodMonitor and a PrometheusRule, instead of annotations and a ConfigMap
+  alerts: true
+  labels: {} # for these objects
+networkPolicy:
+  enabled: true
+  clients: [] # the peers that may connect to port 6379. Empty: all.
+  scrapers: [] # the same for port 9121
+
+# A rollout must wait until the cached DNS record of a restarted pod has expired.
+minReadySeconds: 35
+# OrderedReady is for the SR-IOV example of 0.4.0. Its rollouts do not wait for replicas to synchronise.
+podManagementPolicy: Parallel
+podAnnotations: {} # for the nodes
+keeperAnnotations: {} # for the keeper, the Jobs and the test
+# For all pods.
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+runtimeClassName: ""
