@@ -1,95 +1,211 @@
 # Three Redis Cluster nodes, each on an SR-IOV virtual function that is bound to vfio-pci. See docs/guide/containers.md.
-# Replace the image, the resource name, the addresses and the Secret "slotwire", whose key "password" must exist.
-# The key "secret" of the Secret "slotwire-bus" is the cluster secret.
+# Replace the image, the resource name and the addresses, which the keeper needs a route to.
+# The key "password" of the Secret "slotwire" is the password, and the key "secret" of "slotwire-bus" the cluster secret.
+# scripts/kubernetes-examples has rendered this file from the chart, with configs/helm/examples/sriov.yaml.
+---
+# Only the nodes need to reach the cluster bus.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: slotwire
+spec:
+  podSelector:
+    matchLabels: {app: slotwire}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: 6379}]
+    - ports: [{port: 16379}]
+      from: [{podSelector: {matchLabels: {app: slotwire}}}]
+    - ports: [{port: 9121}]
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: slotwire
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app: slotwire}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: slotwire
+automountServiceAccountToken: false
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: slotwire
+data:
+  directives.conf: |
+    cluster-enabled yes
+    cluster-secret-file /etc/slotwire-bus/secret
+    gateway 192.0.2.1
+    hugepages yes
+    lcores 2
+    maxmemory 4096mb
+    metrics-allow 0.0.0.0/0 ::/0
+    metrics-bind "*" "-::*"
+    metrics-port 9121
+    shutdown-on-sigterm failover
+  slotwire-0_address: |
+    ip 192.0.2.10/24
+  slotwire-1_address: |
+    ip 192.0.2.11/24
+  slotwire-2_address: |
+    ip 192.0.2.12/24
+---
 apiVersion: v1
 kind: Service
 metadata:
   name: slotwire
 spec:
-  # Only for the StatefulSet. Clients connect to the nodes' own addresses, outside the pod network.
   clusterIP: None
+  # The keeper needs the names of the pods before they are ready.
+  publishNotReadyAddresses: true
+  selector: {app: slotwire}
+  ports: [{name: redis, port: 6379}]
+---
+# Creates, grows and repairs the cluster. It removes no running node, and the cluster serves and fails over without it.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: slotwire-keeper
+spec:
+  replicas: 1
+  strategy: {type: Recreate}
   selector:
-    app: slotwire
+    matchLabels: {app: slotwire-keeper}
+  template:
+    metadata:
+      labels: {app: slotwire-keeper}
+      annotations: {}
+    spec:
+      serviceAccountName: slotwire
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, seccompProfile: {type: RuntimeDefault}}
+      containers:
+        - name: keeper
+          image: "registry.example.org/slotwire:0.5.0-dev"
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
+          env:
+            - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: SLOTWIRE_PASSWORD, valueFrom: {secretKeyRef: {name: "slotwire", key: password}}}
+            # For kubectl exec.
+            - {name: REDISCLI_AUTH, valueFrom: {secretKeyRef: {name: "slotwire", key: password}}}
+          args:
+            - slotwire
+            - cluster
+            - reconcile
+            - --replicas
+            - "0"
+            - --yes
+            - --watch
+            - "192.0.2.10"
+            - "192.0.2.11"
+            - "192.0.2.12"
+          securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+          resources:
+            requests: {cpu: 50m, memory: 32Mi}
+            limits: {memory: 128Mi}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: slotwire
+  annotations: {slotwire/shards: "3"}
 spec:
   serviceName: slotwire
   replicas: 3
+  podManagementPolicy: OrderedReady
+  minReadySeconds: 35
   selector:
-    matchLabels:
-      app: slotwire
+    matchLabels: {app: slotwire}
   template:
     metadata:
-      labels:
-        app: slotwire
+      labels: {app: slotwire}
+      annotations:
+        checksum/directives: 872a0fb87f4cfae6563ed57e21dcd84983725dffdcf18083bdc61e641be62e2e
+        prometheus.io/port: "9121"
+        prometheus.io/scrape: "true"
     spec:
-      terminationGracePeriodSeconds: 120
+      serviceAccountName: slotwire
       automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 120
+      securityContext:
+        seccompProfile: {type: RuntimeDefault}
+      # These are preferences, because a strict rule could keep a pod from the machine that has its volume.
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {matchLabels: {app: slotwire}}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: slotwire}}}
       containers:
         - name: slotwire
-          image: registry.example.org/slotwire:0.5.0-dev
-          # Pod N has the address 192.0.2.(10 + N). The password is passed on standard input, not on the command line.
-          command:
-            - bash
-            - -c
-            - |
-              exec slotwire - << END
-              nic pci:env:PCIDEVICE_INTEL_COM_SRIOV_VFIO
-              ip 192.0.2.$((10 + ${HOSTNAME##*-}))/24
-              gateway 192.0.2.1
-              redis-compatibility 7.4
-              lcores 2
-              hugepages yes
-              maxmemory 4gb
-              dir /var/lib/slotwire
-              unixsocket /var/lib/slotwire/slotwire.sock
-              appendonly yes
-              cluster-enabled yes
-              cluster-secret-file /etc/slotwire-bus/secret
-              requirepass "$REDISCLI_AUTH"
-              masterauth "$REDISCLI_AUTH"
-              END
+          image: "registry.example.org/slotwire:0.5.0-dev"
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
           env:
-            - name: REDISCLI_AUTH
-              valueFrom:
-                secretKeyRef: {name: slotwire, key: password}
-          # Container runtimes give added capabilities and devices only to root.
+            - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: SLOTWIRE_PASSWORD, valueFrom: {secretKeyRef: {name: "slotwire", key: password}}}
+            # For kubectl exec.
+            - {name: REDISCLI_AUTH, valueFrom: {secretKeyRef: {name: "slotwire", key: password}}}
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: MACHINE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+          args: [
+            --include, /etc/slotwire-config/directives.conf,
+            --nic, "pci:env:PCIDEVICE_INTEL_COM_SRIOV_VFIO",
+            --include, /etc/slotwire-config/$(POD_NAME)_address,
+            --availability-zone, $(MACHINE),
+            ]
+          ports:
+            - {name: redis, containerPort: 6379}
+            - {name: bus, containerPort: 16379}
+            - {name: metrics, containerPort: 9121}
           securityContext:
-            runAsUser: 0
             allowPrivilegeEscalation: false
-            capabilities:
-              drop: [ALL]
-              add: [IPC_LOCK]
-          # Whole CPUs and equal requests and limits get exclusive CPUs from the static CPU manager policy. The third CPU
-          # is for the control thread and the AOF writer.
+            readOnlyRootFilesystem: false
+            # Container runtimes give added capabilities and devices only to root.
+            runAsUser: 0
+            capabilities: {drop: [ALL], add: ["IPC_LOCK"]}
           resources:
+            # Whole CPUs and equal requests and limits get exclusive CPUs from the static CPU manager policy. The
+            # additional CPU is for the control thread and the AOF writer.
             limits:
               cpu: 3
               memory: 6Gi
               hugepages-2Mi: 256Mi
               intel.com/sriov_vfio: 1
-          # A node that is loading its data replies with -LOADING: it is alive, but not ready.
-          startupProbe:
-            exec: &replies
-              command: [redis-cli, -s, /var/lib/slotwire/slotwire.sock, ping]
-            periodSeconds: 2
-            failureThreshold: 60
-          livenessProbe:
-            exec: *replies
-            timeoutSeconds: 10
-            failureThreshold: 6
+          # A node that is loading its data is alive. A script may stall an lcore for two minutes.
+          startupProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 150}
+          livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 12}
           readinessProbe:
-            exec:
-              command: [redis-cli, -e, -s, /var/lib/slotwire/slotwire.sock, ping]
+            # The next pod starts only when this one is ready, so readiness cannot depend on the cluster.
+            httpGet: {path: /readyz/local, port: metrics}
+            periodSeconds: 2
             timeoutSeconds: 5
+          lifecycle:
+            # The node needs no such hook, but the certification of telecom workloads requires one.
+            postStart: {exec: {command: ["true"]}}
+            # The pod leaves the Service before SIGTERM makes a primary hand over its slots.
+            preStop: {exec: {command: [sleep, "2"]}}
           volumeMounts:
             - {name: data, mountPath: /var/lib/slotwire}
+            - {name: config, mountPath: /etc/slotwire-config, readOnly: true}
             - {name: bus, mountPath: /etc/slotwire-bus, readOnly: true}
       volumes:
-        - {name: bus, secret: {secretName: slotwire-bus}}
+        - {name: config, configMap: {name: slotwire}}
+        - {name: bus, secret: {secretName: "slotwire-bus"}}
   volumeClaimTemplates:
     - metadata:
         name: data

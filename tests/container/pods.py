@@ -10,9 +10,10 @@ import yaml
 from tests.container.runtime import ROOT, Container, eventually, own_image, stop
 from tests.lib.cluster import end_with, expect, key_slot
 from tests.lib.resp import Client
+from tests.lib.scrape import get
 
 PASSWORD = "a-long-random-text"
-MANIFEST = {item["kind"]: item["spec"]
+MANIFEST = {item["kind"]: item.get("spec", item.get("data"))
             for item in yaml.safe_load_all((ROOT / "configs/container/kubernetes-cluster.yaml").read_text())}
 NODE, KEEPER = (MANIFEST[kind]["template"]["spec"] for kind in ("StatefulSet", "Deployment"))
 NAMES = [f"slotwire-{i}" for i in range(MANIFEST["StatefulSet"]["replicas"])]
@@ -24,18 +25,26 @@ def host_name(name):
     return f"{name}.{MANIFEST['StatefulSet']['serviceName']}.shop.svc"
 
 
-def pod_start(image, spec, name, number):
-    fields = {"status.podIP": f"10.77.0.{number}", "metadata.name": name, "metadata.namespace": "shop"}
+def machine(name):
+    """Taking the first three pods as primaries, and the others as their replicas, would give each shard one machine."""
+    return f"machine{NAMES.index(name) % 3}" if name in NAMES else "other"
+
+
+def pod_start(image, spec, name, number, arguments=None):
+    fields = {"status.podIP": f"10.77.0.{number}", "metadata.name": name, "metadata.namespace": "shop",
+              "spec.nodeName": machine(name)}
     container, environment = spec["containers"][0], {}
     for variable in container["env"]:
         source = variable["valueFrom"]
         environment[variable["name"]] = PASSWORD if "secretKeyRef" in source else fields[source["fieldRef"]["fieldPath"]]
-    secrets = {volume["name"] for volume in spec.get("volumes", []) if "secret" in volume}
-    for path in (mount["mountPath"] for mount in container.get("volumeMounts", []) if mount["name"] in secrets):
-        if not (image.root / path[1:]).exists():
-            (image.root / path[1:]).mkdir()
-            image.write(path + "/secret", "0123456789abcdef" * 4)
-    arguments = [re.sub(r"\$\((\w+)\)", lambda match: environment[match[1]], word) for word in container["args"]]
+    files = {"bus": {"secret": "0123456789abcdef" * 4}, "config": MANIFEST["ConfigMap"]}
+    for mount in container.get("volumeMounts", []):
+        directory = image.root / mount["mountPath"][1:]
+        if not directory.exists():
+            directory.mkdir()
+            for file, text in files[mount["name"]].items():
+                (directory / file).write_text(text)
+    arguments = arguments or [re.sub(r"\$\((\w+)\)", lambda match: environment[match[1]], word) for word in container["args"]]
     return Container(image, name, number, arguments, environment, spec["securityContext"]["runAsUser"])
 
 
@@ -49,7 +58,10 @@ def call(pod, *command):
 
 
 def probe(pod, kind):
-    return pod.exec(*NODE["containers"][0][kind + "Probe"]["exec"]["command"]).returncode == 0
+    container = NODE["containers"][0]
+    request = container[kind + "Probe"]["httpGet"]
+    ports = {port["name"]: port["containerPort"] for port in container["ports"]}
+    return get(pod.ip, request["path"], ports[request["port"]])[0] == 200
 
 
 class Pods(dict):
@@ -107,7 +119,9 @@ class Pods(dict):
 def test_creation(pods):
     pods.start({name: 1 + i for i, name in enumerate(NAMES)})
     first = pods[NAMES[0]]
-    expect("the probes of a new node", (probe(first, "liveness"), probe(first, "readiness")), (True, False))
+    for kind in "startup", "liveness":
+        eventually(f"the {kind} probe of a new node passes", lambda: probe(first, kind))
+    expect("the readiness of a new node", probe(first, "readiness"), False)
     # An outdated record leads to another pod.
     pods.image.write("/etc/hosts", "".join(f"{first.ip} {host_name(name)}\n" for name in NAMES))
     keeper = pod_start(pods.image, KEEPER, "keeper", 100)
@@ -115,6 +129,8 @@ def test_creation(pods):
     pods.publish()
     keeper.wait_for_log("Created the cluster")
     pods.wait_until_ready()
+    expect("shards on one machine", [machine(primary.name) == machine(replica.name) for primary, replica, _ in pods.shards()],
+           [False] * 3)
     # redis-cli follows the redirections to host names.
     script = "".join(f"set {key.decode()} value\n" for key in KEYS)
     replies = first.exec("sh", "-c", 'printf %s "$0" | redis-cli -c', script).stdout
@@ -151,7 +167,8 @@ def test_exchanged_addresses(pods):
     expect("the replica's keys", {*call(pods[replica.name], "KEYS", "*")}, keys)
     pods.start(numbers)
     pods.publish()
-    pod_start(pods.image, KEEPER, "keeper", 101)
+    # The keeper of Compose, and of the example of 0.4.0.
+    pod_start(pods.image, KEEPER, "keeper", 101, ["slotwire-cluster-keeper", "1", *map(host_name, NAMES)])
     pods.wait_until_ready()
     pods.expect_keys()
 

@@ -1,0 +1,10 @@
+# A cluster of three primaries and three replicas on the pod network. Clients connect to slotwire-ready:6379.
+# Replace the image in both places, and create the password and the cluster secret first. See docs/guide/containers.md.
+#
+#   kubectl create secret generic slotwire --from-file=password=FILE
+#   openssl rand -hex 32 | kubectl create secret generic slotwire-bus --from-file=secret=/dev/stdin
+#
+# FILE must not end with a newline, which would become part of the password.
+passwordSecret: slotwire
+clusterSecret: slotwire-bus
+metrics: {alerts: false}

@@ -1,0 +1,15 @@
+# Three Redis Cluster nodes, each on an SR-IOV virtual function that is bound to vfio-pci. See docs/guide/containers.md.
+# Replace the image, the resource name and the addresses, which the keeper needs a route to.
+# The key "password" of the Secret "slotwire" is the password, and the key "secret" of "slotwire-bus" the cluster secret.
+passwordSecret: slotwire
+clusterSecret: slotwire-bus
+metrics: {alerts: false}
+replicas: 0
+lcores: 2
+memory: 6Gi
+storage: {size: 20Gi}
+podManagementPolicy: OrderedReady
+network:
+  type: sriov
+  addresses: [192.0.2.10/24, 192.0.2.11/24, 192.0.2.12/24]
+  gateway: 192.0.2.1

@@ -1,0 +1,301 @@
+#!/usr/bin/env python3
+"""Renders the Helm chart with each of its options, and gives the directives to the node. It needs no Kubernetes."""
+import base64
+import json
+import os
+import re
+import shutil
+import socket
+import subprocess
+import tempfile
+from pathlib import Path
+
+import yaml
+
+from tests.lib.cluster import BINARY, end_with, expect, within
+
+ROOT = Path(__file__).resolve().parents[2]
+CHART = ROOT / "configs/helm/slotwire"
+WORK = Path(tempfile.mkdtemp(prefix="slotwire-chart."))
+NAME = "shop-slotwire"
+LOOKUP = re.compile(r'lookup "[^"]*" ("\w+") \S+ (\([^)]*\)|[^\s)]+)')
+TEXT = "a \"b\" 'c' \\n\n--port 1 $(POD_IP) $$ {{ x }} #é: \r"
+
+
+def helm(*arguments, values=None):
+    home = {f"HELM_{kind}_HOME": str(WORK) for kind in ("CACHE", "CONFIG", "DATA")}
+    return subprocess.run(["helm", *arguments, "--namespace", "sales", "--values", "-"], input=json.dumps(values or {}),
+                          env={**os.environ, **home}, capture_output=True, text=True)
+
+
+def template(values, live, release="shop"):
+    """`live` has the objects that exist, by kind and name. A copy of the chart looks them up there instead of in the API."""
+    if live is None:
+        return helm("template", release, CHART, values=values)
+    copy = WORK / "chart"
+    if not copy.exists():
+        shutil.copytree(CHART, copy)
+        for file in copy.glob("templates/*"):
+            file.write_text(LOOKUP.sub(r"dig \1 \2 dict $.Values.global", file.read_text()))
+    return helm("template", release, copy, values={**values, "global": live})
+
+
+class Release(dict):
+    """The objects, by kind and the suffix of their name."""
+
+    def __init__(self, live=None, **values):
+        done = template(values, live)
+        expect(f"helm template with {values}: {done.stderr}", done.returncode, 0)
+        for item in filter(None, yaml.load_all(done.stdout, getattr(yaml, "CSafeLoader", yaml.SafeLoader))):
+            suffix = re.sub(r"^-join-.{5}$", "-join", item["metadata"]["name"].removeprefix(NAME))
+            self[item["kind"] + suffix] = item
+        self.pods = {key: item["spec"].get("template", item)["spec"] for key, item in self.items()
+                     if item["kind"] in ("StatefulSet", "Deployment", "Job", "Pod")}
+        self.pod_count = self["StatefulSet"]["spec"]["replicas"]
+        self.node = self.pods["StatefulSet"]["containers"][0]
+        self.files = self["ConfigMap"]["data"]
+        self.directives = self.files["directives.conf"].splitlines()
+
+    def arguments(self, key):
+        return " ".join(self.pods[key]["containers"][0]["args"])
+
+    def as_live(self):
+        live = {}
+        for item in self.values():
+            live.setdefault(item["kind"], {})[item["metadata"]["name"]] = item
+        return live
+
+    def node_arguments(self):
+        """Writes the first pod's files below WORK, and returns its arguments."""
+        shutil.rmtree(WORK / "etc", ignore_errors=True)
+        for volume in self.pods["StatefulSet"]["volumes"]:
+            directory = WORK / f"etc/slotwire-{volume['name']}"
+            directory.mkdir(parents=True)
+            if "configMap" in volume:
+                files = {name: text.replace("/etc/", f"{WORK}/etc/") for name, text in self.files.items()}
+            else:
+                secret = self["Secret" + volume["secret"]["secretName"].removeprefix(NAME)]
+                files = {name: base64.b64decode(data).decode() for name, data in secret["data"].items()}
+            for name, text in files.items():
+                (directory / name).write_text(text)
+        variables = {"POD_IP": "192.0.2.7", "POD_NAME": NAME + "-0", "NAMESPACE": "sales", "MACHINE": "m1"}
+        return [re.sub(r"\$\((\w+)\)", lambda match: variables[match[1]], word).replace("/etc/", f"{WORK}/etc/")
+                for word in self.node["args"]] + ["--dir", str(WORK)]
+
+    def test_config(self):
+        done = subprocess.run([BINARY, "--test-config", *self.node_arguments()], capture_output=True, text=True,
+                              env={**os.environ, "PCIDEVICE_INTEL_COM_SRIOV_VFIO": "0000:3b:02.0"})
+        expect(f"--test-config: {done.stdout}{done.stderr}", done.returncode, 0)
+
+    def settings(self, *names):
+        """Starts the node on a Unix socket only, and returns the raw values of CONFIG GET."""
+        path = str(WORK / "socket")
+        alone = "--cluster-enabled no --port 0 --metrics-port 0 --logfile /dev/null --unixsocket".split()
+        node = subprocess.Popen([BINARY, *self.node_arguments(), *alone, path], stdout=subprocess.DEVNULL)
+        try:
+            with socket.socket(socket.AF_UNIX) as probe:
+                within(60, "the node listens", lambda: node.poll() is not None or probe.connect_ex(path) == 0)
+            return [subprocess.check_output(["redis-cli", "-s", path, "config", "get", name])[len(name) + 1:-1].decode()
+                    for name in names]
+        finally:
+            node.kill()
+            node.wait()
+
+
+def refused(reason, live=None, release="shop", **values):
+    done = template(values, live, release)
+    expect(f"{values} is refused for {reason!r}: {done.stderr}", (done.returncode, reason in done.stderr), (1, True))
+
+
+def is_restricted(pod):
+    """The fields that the Pod Security Standard "restricted" requires."""
+    (container,) = pod["containers"]
+    context = {**pod["securityContext"], **container["securityContext"]}
+    return (context.get("runAsNonRoot") is True and context["runAsUser"] != 0 and
+            context["seccompProfile"] == {"type": "RuntimeDefault"} and context["allowPrivilegeEscalation"] is False and
+            context["capabilities"] == {"drop": ["ALL"]} and not any(field.startswith("host") for field in pod) and
+            all(volume.keys() & {"secret", "configMap"} for volume in pod.get("volumes", [])))
+
+
+def members(count):
+    return " ".join(f"{NAME}-{i}.{NAME}.$(NAMESPACE).svc" for i in range(count))
+
+
+def test_defaults(release):
+    done = helm("lint", "--strict", CHART)
+    expect("helm lint: " + done.stdout, done.returncode, 0)
+    version = re.search(r'SLOTWIRE_VERSION "(.*?)"', (ROOT / "common/version.h").read_text())[1]
+    chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
+    expect("the chart's versions", (chart["version"], chart["appVersion"]), (version, version))
+    expect("the pods", sorted(release.pods), ["Deployment-keeper", "Job-drain", "Job-join", "Pod-test", "StatefulSet"])
+    for key, pod in release.pods.items():
+        expect(key, (is_restricted(pod), pod["serviceAccountName"], pod["containers"][0]["terminationMessagePolicy"]),
+               (True, release["ServiceAccount"]["metadata"]["name"], "FallbackToLogsOnError"))
+    expect("the probes", [release.node[kind + "Probe"]["httpGet"]["path"] for kind in ("startup", "liveness", "readiness")],
+           ["/healthz", "/healthz", "/readyz/shard"])
+    expect("the telecom fields", (sorted(release.node["lifecycle"]), list(release.pods["StatefulSet"]["affinity"])),
+           (["postStart", "preStop"], ["podAntiAffinity"]))
+    expect("which Service has unready pods",
+           [release[key]["spec"].get("publishNotReadyAddresses") for key in ("Service", "Service-ready")], [True, None])
+    expect("the rollout waits for a DNS cache of 30 s", release["StatefulSet"]["spec"]["minReadySeconds"] > 30, True)
+    expect("the keeper, whose list may be outdated, neither prunes nor readmits",
+           [sorted(key for key in release.pods if option in release.arguments(key)) for option in ("--prune", "--readmit")],
+           [["Job-drain"], ["Job-drain", "Job-join"]])
+    expect("the node's settings", release.settings("maxmemory", "availability-zone", "protected-mode"),
+           [str(2**30), "m1", "yes"])
+    release.test_config()
+
+
+def test_refusals():
+    invalid = {"shards": 0, "replicas": -1, "memory": "1gb", "failureDomain": "rack", "passwordSecret": "a: b",
+               "syncReplication": "yes", "cpu": "1, x: 2", "network": {"type": "host"}, "directives": {"a": {}},
+               "zones": {"m1": "a\nport 1"}, "storage": {"size": 5}, "shard": 4}
+    done = template(invalid, None)
+    unnoticed = [name for name in invalid if not re.search(rf"['/]{name}['/]", done.stderr)]
+    expect("the schema's refusals: " + done.stderr, (done.returncode, unnoticed), (1, []))
+    refused("invalid propertyName", directives={"a\nport": 1})
+    refused("directives.port cannot be set", directives={"port": 7000})
+    refused("would reject all writes", syncReplication=True, replicas=0)
+    refused(f"no address for the pod {NAME}-1", network={"type": "sriov", "addresses": ["192.0.2.1/24"]})
+    refused("needs `zones`", failureDomain="zone")
+    refused("at most 52 characters", release="a" * 44)
+
+
+def test_sizes():
+    for values, replicas, count in (({"shards": 4}, 1, 8), ({"replicas": 0}, 0, 3), ({"syncReplication": True}, 2, 9),
+                                    ({"syncReplication": True, "replicas": 3, "shards": 1}, 3, 4)):
+        release = Release(**values)
+        expect(f"the pods for {values}", release.pod_count, count)
+        for key in "Deployment-keeper", "Job-drain", "Job-join":
+            arguments = release.arguments(key)
+            expect(arguments, (f"--replicas {replicas} " in arguments, arguments.endswith(" " + members(count))), (True, True))
+    expect("synchronous replication", {"sync-replication yes", "appendfsync always"} <= {*release.directives}, True)
+    release.test_config()
+
+
+def test_text(default):
+    release = Release(memory="3Gi", cpu=0.5, storage={"size": "1Ti", "className": "123"}, podAnnotations={"note": TEXT},
+                      image={"tag": "1.10", "pullSecrets": ["no"]}, nodeSelector={"disk": "true"}, zones={"m1": "1"},
+                      failureDomain="zone",
+                      directives={"masteruser": TEXT, "save": [[900, 1], [60, 10000000]], "appendonly": False,
+                                  "repl-backlog-size": 10000000, "shutdown-on-sigterm": "nosave now", "pidfile": ""})
+    expect("the directives", release.settings("masteruser", "save", "repl-backlog-size", "shutdown-on-sigterm",
+                                              "maxmemory", "availability-zone"),
+           [TEXT, "900 1 60 10000000", "10000000", "nosave now", str(2**31), "1"])
+    pod = release["StatefulSet"]["spec"]["template"]
+    expect("the pod's fields",
+           (pod["metadata"]["annotations"]["note"], pod["spec"]["nodeSelector"], release.node["image"][-5:],
+            release.node["resources"]["requests"], release["ServiceAccount"]["imagePullSecrets"],
+            release["StatefulSet"]["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"]),
+           (TEXT, {"disk": "true"}, ":1.10", {"cpu": 0.5, "memory": "3Gi"}, [{"name": "no"}], "123"))
+    checksums = {item["StatefulSet"]["spec"]["template"]["metadata"]["annotations"]["checksum/directives"]
+                 for item in (default, release)}
+    expect("changed directives restart the pods", len(checksums), 2)
+
+
+def test_zones():
+    nodes = [{"metadata": {"name": "m10", "labels": {"topology.kubernetes.io/zone": "west"}}}, {"metadata": {"name": "m1"}}]
+    release = Release({"Node": {"": {"items": nodes}}}, failureDomain="zone")
+    expect("a Node's label", release.files["m10_zone"], "availability-zone west")
+    expect("a machine without a zone", release.settings("availability-zone"), ["m1"])
+
+
+def test_upgrades(default):
+    live = default.as_live()
+    for shards, events in (2, "pre-upgrade,pre-rollback"), (3, "pre-rollback"), (4, "pre-rollback"):
+        release = Release(live, shards=shards)
+        expect(f"the hook for {shards} shards", release["Job-drain"]["metadata"]["annotations"]["helm.sh/hook"], events)
+        for key in "Secret", "Secret-bus":
+            expect(key, release[key], default[key])
+        expect("resizing restarts no pod", *(item["StatefulSet"]["spec"]["template"] for item in (release, default)))
+    expect("each installation has its own password", Release()["Secret"] == default["Secret"], False)
+    refused("cannot change tls.enabled", live, tls={"enabled": True})
+    refused("Lower `shards` in one upgrade", live, shards=2, replicas=2)
+
+
+def test_tls():
+    release = Release(tls={"enabled": True})
+    release.test_config()
+    for host in f"{NAME}-11.{NAME}.sales.svc", f"{NAME}-ready.sales.svc":
+        subprocess.run(["openssl", "verify", "-x509_strict", "-CAfile", "ca.crt", "-verify_hostname", host, "tls.crt"],
+                       cwd=WORK / "etc/slotwire-tls", check=True, stdout=subprocess.DEVNULL)
+    expect("an upgrade keeps the certificate", Release(release.as_live(), tls={"enabled": True})["Secret-tls"],
+           release["Secret-tls"])
+    release = Release(tls={"enabled": True, "existingSecret": "1"}, passwordSecret="2", clusterSecret="3", filesSecret="4")
+    expect("generated Secrets", [key for key in release if key.startswith("Secret")], [])
+    for key, pod in release.pods.items():
+        secrets = {volume["secret"]["secretName"] for volume in pod["volumes"] if "secret" in volume}
+        is_node = key == "StatefulSet"
+        expect(key, (is_restricted(pod), secrets, "--cacert" in release.arguments(key)),
+               (True, {"1", "3", "4"} if is_node else {"1"}, not is_node))
+
+
+def test_networks():
+    shared = Release(network={"type": "shared"})
+    expect("a shared interface", ("--nic af_xdp:eth0,shared" in shared.arguments("StatefulSet"),
+                                  "BPF" in shared.node["securityContext"]["capabilities"]["add"]), (True, True))
+    sriov = Release(shards=1, lcores=2, network={"type": "sriov", "addresses": ["fd00::a/64", "fd00::b/64"], "gateway": "fd00::1"})
+    expect("SR-IOV", (sriov.node["securityContext"]["capabilities"]["add"], sriov.node["resources"]["limits"]["cpu"],
+                      "Service-ready" in sriov, sriov.arguments("Pod-test")),
+           (["IPC_LOCK"], 3, False, "slotwire cluster diagnose [fd00::a]:6379 [fd00::b]:6379"))
+    for release in shared, sriov:
+        expect("the privileged pods", [key for key, pod in release.pods.items() if not is_restricted(pod)], ["StatefulSet"])
+        release.test_config()
+
+
+def test_monitoring_and_policy(default):
+    rules = yaml.safe_load((ROOT / "configs/monitoring/alerts.yml").read_text())
+    expect("the alerts", yaml.safe_load(default["ConfigMap-alerts"]["data"]["slotwire-alerts.yml"]), rules)
+    peer = {"podSelector": {"matchLabels": {"role": "peer"}}}
+    release = Release(metrics={"operator": True}, networkPolicy={"clients": [peer], "scrapers": [peer]})
+    expect("the operator's objects", (release["PrometheusRule-alerts"]["spec"], "PodMonitor" in release), (rules, True))
+    clients, bus, scrapers = (rule["from"] for rule in release["NetworkPolicy"]["spec"]["ingress"])
+    expect("the peers", (clients[1:], bus, scrapers), ([peer], [{"podSelector": {"matchLabels": {"app": NAME}}}], [peer]))
+    apps = {release[key]["spec"].get("template", release[key])["metadata"]["labels"]["app"] for key in release.pods}
+    expect("the chart's own pods remain clients", {*clients[0]["podSelector"]["matchExpressions"][0]["values"]}, apps)
+    release = Release(metrics={"alerts": False}, networkPolicy={"enabled": False})
+    expect("the optional objects", default.keys() - release.keys(), {"ConfigMap-alerts", "NetworkPolicy"})
+
+
+def test_examples():
+    """They are current, and have the immutable fields, the Secrets and the data directory that they had in 0.4.0."""
+    subprocess.run([ROOT / "scripts/kubernetes-examples", "--check"], check=True, stderr=subprocess.STDOUT)
+    for path, policy, count, size in (("container/kubernetes-cluster.yaml", "Parallel", 6, "5Gi"),
+                                      ("kubernetes.yaml", "OrderedReady", 3, "20Gi")):
+        text = (ROOT / "configs" / path).read_text()
+        objects = {(item["kind"], item["metadata"]["name"]): item.get("spec") for item in yaml.safe_load_all(text)}
+        nodes = objects["StatefulSet", "slotwire"]
+        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
+        expect(path, [nodes[field] for field in ("serviceName", "selector", "podManagementPolicy", "replicas", "volumeClaimTemplates")],
+               ["slotwire", {"matchLabels": {"app": "slotwire"}}, policy, count, [{"metadata": {"name": "data"}, "spec": claim}]])
+        expect("the other objects", (objects["Service", "slotwire"]["clusterIP"], objects["Deployment", "slotwire-keeper"]["selector"],
+                                     {kind for kind, _ in objects} & {"Secret", "Job", "Pod"}),
+               ("None", {"matchLabels": {"app": "slotwire-keeper"}}, set()))
+        pod = nodes["template"]["spec"]
+        node = pod["containers"][0]
+        expect("the Secrets and the volume",
+               ({"name": "bus", "secret": {"secretName": "slotwire-bus"}} in pod["volumes"],
+                {"secretKeyRef": {"name": "slotwire", "key": "password"}} in [item["valueFrom"] for item in node["env"]],
+                {"name": "data", "mountPath": "/var/lib/slotwire"} in node["volumeMounts"]), (True, True, True))
+        expect("pods that start in order cannot wait for the cluster",
+               node["readinessProbe"]["httpGet"]["path"] == "/readyz/local", policy == "OrderedReady")
+
+
+def main():
+    default = Release()
+    test_defaults(default)
+    test_refusals()
+    test_sizes()
+    test_text(default)
+    test_zones()
+    test_upgrades(default)
+    test_tls()
+    test_networks()
+    test_monitoring_and_policy(default)
+    test_examples()
+
+
+try:
+    end_with(main)
+finally:
+    shutil.rmtree(WORK)
