@@ -141,6 +141,7 @@ def test_defaults(release):
     expect("the keeper, whose list may be outdated, neither prunes nor readmits",
            [sorted(key for key in release.pods if option in release.arguments(key)) for option in ("--prune", "--readmit")],
            [["Job-drain"], ["Job-drain", "Job-join"]])
+    expect("helm test names the nodes", release.arguments("Pod-test"), "slotwire cluster diagnose " + members(6))
     expect("the node's settings", release.settings("maxmemory", "availability-zone", "protected-mode"),
            [str(2**30), "m1", "yes"])
     release.test_config()

@@ -55,8 +55,8 @@ env:
 {{- end }}
 {{- end }}
 
-{{/* A pod that runs `slotwire cluster`. Takes the root context, the pod's role, the subcommand with its options, and
-     optionally a `host` instead of all members. */}}
+{{/* A pod that runs `slotwire cluster` for all members. Takes the root context, the pod's role, and the subcommand
+     with its options. The tool needs each address to lead to one node, so it cannot use a Service. */}}
 {{- define "slotwire.tool" -}}
 {{- $values := .root.Values -}}
 {{ include "slotwire.pod" .root }}
@@ -66,11 +66,7 @@ containers:
     {{- include "slotwire.container" .root | nindent 4 }}
     args:
       {{- concat (list "slotwire" "cluster") .command | toYaml | nindent 6 }}
-      {{- if .host }}
-      - {{ .host }}
-      {{- else }}
       {{- include "slotwire.members" .root | trim | nindent 6 }}
-      {{- end }}
       {{- if $values.tls.enabled }}
       {{- list "--cacert" "/etc/slotwire-tls/ca.crt" "--cert" "/etc/slotwire-tls/tls.crt" "--key" "/etc/slotwire-tls/tls.key" | toYaml | nindent 6 }}
       - --sni

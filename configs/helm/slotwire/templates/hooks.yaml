@@ -31,5 +31,4 @@ metadata:
   annotations: {{ merge (dict "helm.sh/hook" "test") (.Values.keeperAnnotations | default dict) | toJson }}
 spec:
   restartPolicy: Never
-  {{- $host := ternary "" (print $name "-ready.$(NAMESPACE).svc") (eq .Values.network.type "sriov") }}
-  {{- include "slotwire.tool" (dict "root" . "role" "test" "command" (list "diagnose") "host" $host) | nindent 2 }}
+  {{- include "slotwire.tool" (dict "root" . "role" "test" "command" (list "diagnose")) | nindent 2 }}
