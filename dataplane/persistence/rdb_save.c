@@ -240,13 +240,14 @@ bool rdb_save_stops_writes(const struct node *node, const struct config *config)
            config->stop_writes_on_bgsave_error && config->save[0];
 }
 
-static void limits_follow(struct worker *w)
+bool rdb_save_refusal_update(struct worker *w)
 {
     bool refused = rdb_save_stops_writes(w->node, w->config) && w->ks->master;
     if (w->write_limits & WRITES_NO_MEMORY)
         refused = false; /* only deletions pass anyway, and the next save may depend on them */
     w->write_limits =
         (uint8_t)((w->write_limits & ~WRITES_REFUSED) | (refused ? WRITES_REFUSED : 0));
+    return refused;
 }
 
 void rdb_save_cron(struct worker *w)
@@ -254,7 +255,7 @@ void rdb_save_cron(struct worker *w)
     struct rdb_saves *s = saves_of(w);
     const char *at = w->config->save;
     struct save_point point;
-    limits_follow(w);
+    (void)rdb_save_refusal_update(w);
     cancellation_follow(w);
     /* Acquire: the save points must be checked against the results of the last save. */
     if (w->id != 0 || atomic_load_explicit(&s->running, memory_order_acquire) ||

@@ -61,6 +61,8 @@ void rdb_saves_loaded(struct worker *w);
 uint64_t rdb_changes_unsaved(const struct node *node);
 /* Returns true if a primary refuses writes because the last save has failed. Any thread. */
 bool rdb_save_stops_writes(const struct node *node, const struct config *config);
+/* Sets or clears WRITES_REFUSED on this lcore, and returns true if it is set. */
+bool rdb_save_refusal_update(struct worker *w);
 /* Called several times per second on every lcore. Updates whether writes are refused
  * (stop-writes-on-bgsave-error); the first lcore also starts scheduled saves and those due by save
  * points. */

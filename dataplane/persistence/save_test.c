@@ -373,6 +373,24 @@ static void test_a_disk_that_fails(void **state)
     SAYS("SET a 3", OK);
 }
 
+/* The next tick of the client's lcore may be a second away. */
+static void test_writes_resume_before_the_next_tick(void **state)
+{
+    static const char *const writes[] = {"SET a 1\r\n",
+                                         "EVAL \"return redis.call('SET', 'a', 1)\" 0\r\n",
+                                         "EVAL \"#!lua\\nreturn redis.call('SET', 'a', 1)\" 0\r\n"};
+    test_node_config(node, "save", "3600 100");
+    for (size_t i = 0; i < count_of(writes); i++) {
+        atomic_store(&saves()->failed, true);
+        test_node_run(node);
+        assert_true(test_worker(node, 0)->write_limits & WRITES_REFUSED);
+        atomic_store(&saves()->failed, false);
+        test_stream_push(client->stream, writes[i], strlen(writes[i]));
+        test_lcore_run(node, 0);
+        assert_string_equal(test_replies(client, NULL), OK);
+    }
+}
+
 static void test_a_failure_that_stops_writes_is_retried(void **state)
 {
     assert_int_equal(mkdir("other.rdb", 0700), 0);
@@ -753,6 +771,7 @@ int main(void)
         TEST(test_promotion_during_a_reload),
         TEST(test_reload_behind_swapdb),
         TEST(test_a_disk_that_fails),
+        TEST(test_writes_resume_before_the_next_tick),
         TEST(test_a_failure_that_stops_writes_is_retried),
         TEST(test_a_failed_save_command_does_not_stop_writes),
         TEST(test_a_slow_reader_holds_it_back),

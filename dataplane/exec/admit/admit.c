@@ -24,6 +24,7 @@
 #include "permit.h"
 #include "primary_redirect.h"
 #include "propagate.h"
+#include "rdb_save.h"
 #include "redirect.h"
 #include "repl_feed.h"
 #include "reservation.h"
@@ -395,7 +396,8 @@ static enum admit_result check_memory(struct call *c)
     bool may_grow = c->command->acl & ACL_SCRIPTING ||
                     (flags & (CMD_EXEC | CMD_MAY_REPLICATE)) == (CMD_EXEC | CMD_MAY_REPLICATE);
     uint8_t limits = c->worker->write_limits;
-    if (likely_false(limits & WRITES_REFUSED) &&
+    /* A save may have succeeded since this lcore's last tick. */
+    if (likely_false(limits & WRITES_REFUSED) && rdb_save_refusal_update(c->worker) &&
         (flags & CMD_WRITE || c->command->role == ROLE_PING))
         return refuse_write(c, REPLY_MISCONF);
     if (likely_false(limits & WRITES_UNWRITTEN) &&

@@ -173,7 +173,7 @@ static void the_slow_log_shows_the_right_arguments(void **state)
     run_set("1");
     assert_int_equal(w->exec->burst.count, 1);
     w->tsc -= clock_tsc_hz();
-    w->write_limits = WRITES_REFUSED;
+    w->write_limits = WRITES_UNWRITTEN;
     run_set_with_ttl("2", "100");
     w->write_limits = 0;
     command_burst_end(w);
@@ -191,7 +191,7 @@ static void a_write_can_be_rejected_after_an_admitted_one(void **state)
     command_burst_begin(w);
     run_set("1");
     run_set("2");
-    w->write_limits = WRITES_REFUSED;
+    w->write_limits = WRITES_UNWRITTEN;
     run_set("3");
     w->write_limits = 0;
     command_burst_end(w);
