@@ -87,6 +87,8 @@ static const char *node_problem(struct client *c, struct server *n)
     if (!reply_contains(info, "\nloading:0"))
         return "it does not answer, or is loading";
     n->lost_log &= !reply_contains(info, "aof_has_dataset:1");
+    if (has(rdb) && !n->is_arbiter && reply_contains(info, "rdb_last_bgsave_status:err"))
+        return "its last background save has failed";
     if (reply_contains(info, "aof_has_dataset:0"))
         return "its AOF is incomplete";
     n->was_primary = reply_contains(info, "role:master") && !n->is_arbiter;
