@@ -5,6 +5,8 @@
 . "$(dirname "$0")/../../scripts/lib.sh"
 # shellcheck source=tests/package/packages.sh
 . "$root/tests/package/packages.sh"
+# shellcheck source=tests/package/podman.sh
+. "$root/tests/package/podman.sh"
 
 [ "${SLOTWIRE_OWN_MOUNTS:-}" = 1 ] || SLOTWIRE_OWN_MOUNTS=1 exec unshare --mount --propagation private "$0" "$@"
 trap 'exit 130' INT TERM
@@ -22,40 +24,6 @@ eventually() {
 # replies PATTERN ARGUMENT...: succeeds if the output of redis-cli matches.
 replies() { [[ $(timeout 10 redis-cli "${@:2}" 2>&1) =~ $1 ]]; }
 replies_inside() { [[ $(podman exec node redis-cli "${@:2}" 2>&1) =~ $1 ]]; }
-
-# The containers get no cgroups, and limits that any host allows.
-configure_podman() {
-  export CONTAINERS_STORAGE_CONF=$work/storage.conf CONTAINERS_CONF=$work/containers.conf
-  printf '[storage]\ndriver="overlay"\ngraphroot="%s"\nrunroot="%s"\n' "$work/storage" "$work/run" > "$work/storage.conf"
-  cat > "$work/containers.conf" << T
-[containers]
-cgroups="disabled"
-default_ulimits=["nofile=4096:4096", "nproc=4096:4096"]
-log_driver="k8s-file"
-[network]
-network_backend="netavark"
-network_config_dir="$work/networks"
-[engine]
-runtime="crun"
-cgroup_manager="cgroupfs"
-events_logger="file"
-lock_type="file"
-tmp_dir="$work/tmp"
-T
-}
-
-build_image() {
-  local base=${SLOTWIRE_BASE_TREE:-$work/base}
-  mkdir -p "$work/context/"{build-package,configs}
-  current_package "$work/context/build-package/slotwire_current.deb"
-  cp -r "$root/configs/container" "$work/context/configs"
-  cp "$root"/{Containerfile,.dockerignore} "$work/context"
-  [ -d "$base" ] || debootstrap --variant=minbase "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$base" \
-    "$(mirror)" > "$work/debootstrap.log" 2>&1 || fail "debootstrap"
-  tar -C "$base" --exclude='*.deb' -c . | podman import --quiet - localhost/base
-  podman build --pull=never --isolation chroot --network host --layers=false --build-arg BASE=localhost/base --tag $image \
-    "$work/context" > "$work/build.log" 2>&1 || fail "podman build: $(tail "$work/build.log")"
-}
 
 node_stop() {
   podman stop --time 60 node > /dev/null
@@ -160,8 +128,10 @@ if [ "${1:-}" = --run ]; then
   test_compose
 else
   work=$(mktemp -d /tmp/slotwire-image.XXXXXX)
-  trap 'umount -l "$work/storage/overlay" 2> /dev/null || true; rm -rf --one-file-system "$work"' EXIT
+  trap remove_work EXIT
   configure_podman
-  build_image
+  current_package "$work/slotwire.deb"
+  import_base "${SLOTWIRE_BASE_TREE:-$work/base}"
+  build_image "$root" "$work/slotwire.deb" $image
   unshare --net --mount "$0" --run "$work"
 fi
