@@ -25,7 +25,7 @@ DURATIONS_HEADER = """\
 # Written by scripts/test --full and --record; see docs/internals/testing.md.
 # Rows have wall time and CPU time in seconds. "compile" is for 1 MB of source, and "link" for 100 programs.
 """
-LONG_SUITES = "check unit sim nodesim port lab conformance interop race sanitize fuzz debian13 package vm".split()
+LONG_SUITES = "check unit sim nodesim port lab conformance interop race sanitize fuzz debian13 package kubernetes vm".split()
 SUBMISSION_S = 4 * 3600
 COMMITS_WITHOUT_BASE = 20
 

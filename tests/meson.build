@@ -16,6 +16,7 @@ failing_allocator = shared_module('failing_allocator', 'lib/failing_allocator.c'
 
 subdir('docs')
 subdir('growth')
+subdir('kubernetes')
 subdir('node')
 subdir('sim')
 subdir('value_type')
