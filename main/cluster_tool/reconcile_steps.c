@@ -205,10 +205,14 @@ static bool rebalance_run(struct observation *o, const struct step *step, struct
     b->options.command = COMMAND_REBALANCE;
     b->options.threshold_percent = 0;
     s->target_check = target_check;
-    for (uint32_t i = 0; i < o->layout.count; i++)
+    for (uint32_t i = 0; i < o->layout.count; i++) {
+        /* This run has itself marked the unlisted primary of a shard that stays. */
+        if (step->chosen[i] && !o->entries[i])
+            s->target_check = NULL;
         if (step->chosen[i] || o->layout.nodes[i].slots > 0)
             b->options.nodes[b->options.node_count++] =
                 (struct node_option){.name = observed_id(o, i), .weight = step->chosen[i]};
+    }
     if (!survey_discover(s) || !slots_are_as_observed(o, &s->list) || !survey_measure(s) ||
         !tool_plan_make(s, &b->plan) || !tool_plan_is_supported(s, &b->plan))
         return false;
