@@ -1,6 +1,8 @@
 /* Linked into the node's shared object, for program.c. */
+#include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 #include "check.h"
 #include "frozen.h"
@@ -24,29 +26,42 @@ enum frozen_step __wrap_frozen_next(struct frozen *f, struct frozen_item *item)
     return __real_frozen_next(f, item);
 }
 
-/* Thread-specific data, for OpenSSL. No destructors run, so the values stay in this table, where
- * the leak check finds them. Row 0 is for the threads that have set none. */
-static void *specific[256][32];
+/* Thread-specific data, for OpenSSL. No destructors run, so the values stay in this list of tables,
+ * where the leak check finds them. Only a process that keeps starting threads needs a second one.
+ */
+#define KEYS_MAX 32
+
+static struct table {
+    void *rows[256][KEYS_MAX];
+    struct table *older;
+} first_table, *table = &first_table;
 static unsigned key_count, row_count;
-static _Thread_local unsigned row;
+static _Thread_local void **row;
 
 int pthread_key_create(pthread_key_t *key, void (*destructor)(void *))
 {
-    CHECK(key_count < count_of(specific[0]));
+    CHECK(key_count < KEYS_MAX);
     *key = key_count++;
     return 0;
 }
 
 int pthread_setspecific(pthread_key_t key, const void *value)
 {
-    if (row == 0)
-        row = ++row_count;
-    CHECK(row < count_of(specific));
-    specific[row][key] = (void *)value;
+    if (row == NULL && row_count == count_of(table->rows)) {
+        struct table *next = calloc(1, sizeof(*next));
+        if (next == NULL)
+            return ENOMEM;
+        next->older = table;
+        table = next;
+        row_count = 0;
+    }
+    if (row == NULL)
+        row = table->rows[row_count++];
+    row[key] = (void *)value;
     return 0;
 }
 
 void *pthread_getspecific(pthread_key_t key)
 {
-    return specific[row][key];
+    return row != NULL ? row[key] : NULL;
 }
