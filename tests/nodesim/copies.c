@@ -203,6 +203,8 @@ void copies_check(void)
 {
     static unsigned turn;
     each_node (n) {
+        if (!n->is_listed)
+            continue;
         struct server *upstream = node_upstream(n);
         if (upstream == NULL)
             fail("no service", "%s does not answer INFO", n->name);

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "disk.h"
+#include "roles.h"
 #include "stored.h"
 #include "votes.h"
 
@@ -27,7 +28,7 @@ void evidence_take(void *evidence)
         e->promised_since_ns[n - nodes] = n->promised_since_ns;
         if (n->files_replaced)
             e->members &= ~(1u << (n - nodes));
-        if (n->shard != e->node->shard || (!e->of_rdb && !has(aof)))
+        if (!node_may_share_shard(n, e->node) || (!e->of_rdb && !has(aof)))
             continue;
         files_require(
             n, (e->of_rdb ? stored_in_rdb : stored_in_aof)(n, AFTER_POWER_CUT, e->tag, list));
@@ -111,7 +112,7 @@ void durable_check_claim(const struct evidence *e, const struct operation *op, b
 void durable_await(const struct operation *op)
 {
     each_node (n) {
-        for (; has(aof) && n->shard == op->node->shard; sleep_ns(50 * MS)) {
+        for (; has(aof) && n->is_listed && n->shard == op->node->shard; sleep_ns(50 * MS)) {
             stored_in_aof(n, AFTER_POWER_CUT, op->tag, &scratch);
             if (is_stored(&scratch, op))
                 break;
@@ -146,6 +147,8 @@ void durable_check_files(const struct host *host)
     if (conf != NULL && inode_durable_len(conf) < conf->data.len)
         files_require(n, "nodes.conf is incomplete");
     const char *text = stored_nodes_conf(n, AFTER_KILL);
-    if (text != NULL)
+    if (text != NULL && has(reconcile))
+        roles_note_conf(n, text);
+    else if (text != NULL)
         node_role_note(n, strstr(text, "myself,master") != NULL);
 }

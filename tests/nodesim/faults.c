@@ -6,6 +6,7 @@
 #include "disk.h"
 #include "durable.h"
 #include "hot_history.h"
+#include "reconcile.h"
 
 #define OVERLAP_MAX 3
 #define WEIGHT_MAX 12
@@ -13,7 +14,7 @@
 struct rng fault_rng;
 /* In this episode. */
 static unsigned faults_running, disturbances;
-static bool emptied, readdressed;
+static bool emptied, readdressed, identity_lost;
 
 static uint64_t below(uint64_t limit)
 {
@@ -162,26 +163,76 @@ static void restart(struct server *n, uint64_t ns)
     node_start(n);
 }
 
-/* As containers do. Each node keeps its disk. */
-static void readdress(struct server *n, uint64_t ns)
+/* As containers do. Each node keeps its disk. With reconcile it also enters the other's failure
+ * domain, except where no step could separate a shard's nodes again. */
+static void hosts_swap(struct server *n, struct server *other)
 {
-    struct server *other = victim_draw();
     struct host *host = n->host;
     struct disk *disk = host->disk;
-    if (other->busy || !node_is_running(other) || (has(sync) && !has(always)) || readdressed)
-        return;
-    readdressed = true; /* nodes lose contact if all addresses change together */
-    note("%s and %s are stopped, and swap their addresses", n->name, other->name);
-    other->busy = true;
-    stop(n);
-    stop(other);
+    unsigned domain = n->domain;
     host->disk = other->host->disk;
     other->host->disk = disk;
     n->host = other->host;
     other->host = host;
+    if (has(reconcile) && has(cluster) && !has(sync)) {
+        n->domain = other->domain;
+        other->domain = domain;
+    }
+    reconcile_name_update(n);
+    reconcile_name_update(other);
+}
+
+static void readdress(struct server *n, uint64_t ns)
+{
+    struct server *other = victim_draw();
+    if (other->busy || !node_is_running(other) || (has(sync) && !has(always)) || readdressed)
+        return;
+    readdressed = !has(reconcile); /* nodes lose contact if all addresses change together */
+    note("%s and %s are stopped, and swap their addresses", n->name, other->name);
+    other->busy = true;
+    stop(n);
+    stop(other);
+    hosts_swap(n, other);
     sleep_ns(rng_magnitude(&fault_rng, SECONDS));
     node_start(other);
     other->busy = false;
+    sleep_ns(ns);
+    node_start(n);
+}
+
+static void readdress_all(struct server *first, uint64_t ns)
+{
+    each_node (n) {
+        if ((n->busy && n != first) || !node_is_running(n) || !may_crash(n))
+            return;
+    }
+    note("all nodes get other addresses");
+    each_node (n) {
+        n->busy = true;
+    }
+    each_node (n) {
+        stop(n);
+    }
+    for (unsigned i = 1; i < node_count; i++)
+        hosts_swap(&nodes[i], &nodes[below(i)]);
+    sleep_ns(ns);
+    each_node (n) {
+        sleep_ns(rng_magnitude(&fault_rng, SECONDS));
+        node_start(n);
+        n->busy = n == first;
+    }
+}
+
+static void volume_lose(struct server *n, uint64_t ns)
+{
+    note("%s is killed for %.3f s, and loses all its files", n->name, seconds(ns));
+    failover_allow();
+    process_kill(n->process);
+    n->files_replaced = n->is_new = true;
+    node_role_note(n, false);
+    disk_remove(n->host->disk, "/appendonlydir");
+    disk_remove(n->host->disk, "/dump.rdb");
+    disk_remove(n->host->disk, "/nodes.conf");
     sleep_ns(ns);
     node_start(n);
 }
@@ -429,7 +480,7 @@ static bool is_standalone_replica(const struct server *n)
 
 static bool may_relax(const struct server *n)
 {
-    return has(aof) && !has(sync) && !n->is_arbiter;
+    return has(aof) && !has(sync) && !n->is_arbiter && !identity_lost;
 }
 
 static bool has_files(const struct server *n)
@@ -441,6 +492,16 @@ static bool has_files(const struct server *n)
 static bool may_move(const struct server *n)
 {
     return has(aof) && !is_clustered();
+}
+
+static bool is_replaceable(const struct server *n)
+{
+    return node_is_member(n) && plan.replicas > 0;
+}
+
+static bool may_stop_all(const struct server *n)
+{
+    return !has(sync) || has(always);
 }
 
 static const struct fault {
@@ -478,6 +539,19 @@ static const struct fault {
     {migration, F_migration, HARMLESS, 3, NULL},
 };
 
+/* Only reconcile repairs these. Each can only be the first fault of an episode. */
+static const struct fault reconcile_faults[] = {
+    {volume_lose, F_wipe, DESTROYS, WEIGHT_MAX, is_replaceable},
+    {readdress_all, F_readdress, CRASHES, WEIGHT_MAX / 2, may_stop_all},
+};
+
+static const struct fault *fault_draw(bool first)
+{
+    if (has(reconcile) && first && below(WEIGHT_MAX) == 0)
+        return &reconcile_faults[below(count_of(reconcile_faults))];
+    return &faults[below(count_of(faults))];
+}
+
 struct injection {
     const struct fault *fault;
     struct server *node;
@@ -497,17 +571,19 @@ static void injection_run(void *arg)
 }
 
 /* A shard with synchronous replication rightly stops if no member of its set has kept its data. So
- * only the first fault of an episode may take a copy, while all replicas are still members. */
+ * only the first fault of an episode may take a copy, while all replicas are still members. A
+ * shard whose primary has lost its identity also stops if its replica then loses its data. */
 static bool takes_copy(const struct fault *f)
 {
-    return has(sync) && (f->harm == DESTROYS || (f->harm == CRASHES && !has(always)));
+    return (has(sync) || identity_lost) &&
+           (f->harm == DESTROYS || (f->harm == CRASHES && !has(always)));
 }
 
 /* Returns false if no fault is possible. With `again`, it is a crash of that node. */
 static bool injection_start(struct injection *i, bool first, struct server *again)
 {
     for (unsigned tries = 0; tries < 1000; tries++) {
-        const struct fault *f = &faults[below(count_of(faults))];
+        const struct fault *f = fault_draw(first);
         struct server *n = again != NULL ? again : victim_draw();
         *i = (struct injection){f, n, duration_draw(), false};
         if (plan.features & BIT(f->feature) && below(WEIGHT_MAX) < f->weight &&
@@ -517,6 +593,7 @@ static bool injection_start(struct injection *i, bool first, struct server *agai
             (f->harm == HARMLESS || (!n->busy && node_is_running(n))) &&
             (!takes_copy(f) || (first && plan.replicas > 0))) {
             n->busy |= f->harm != HARMLESS;
+            identity_lost |= f->run == volume_lose;
             faults_running++;
             spawn(injection_run, i);
             return true;
@@ -529,7 +606,7 @@ static bool injection_start(struct injection *i, bool first, struct server *agai
 void faults_run(void)
 {
     struct injection injections[2 * OVERLAP_MAX], *i = injections;
-    disturbances = emptied = readdressed = 0;
+    disturbances = emptied = readdressed = identity_lost = 0;
     for (uint64_t left = 1 + below(OVERLAP_MAX); left > 0; left--, i++) {
         if (!injection_start(i, i == injections, NULL))
             break;

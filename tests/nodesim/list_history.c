@@ -114,6 +114,19 @@ static bool has_shown_unwritten(const struct operation *op)
     return false;
 }
 
+void list_history_handover(const struct server *n)
+{
+    for (unsigned tag = 0; tag < TAGS; tag++) {
+        struct text *all = &histories[tag].restarts;
+        struct restart *restarts = (struct restart *)all->data;
+        size_t kept = 0;
+        for (size_t i = 0; i < all->len / sizeof(*restarts); i++)
+            if (restarts[i].node != n || n->primary_until_ns > restarts[i].time_ns)
+                restarts[kept++] = restarts[i];
+        all->len = kept * sizeof(*restarts);
+    }
+}
+
 /* Returns true if a node has started without the operation, and has led the list's shard since. */
 static bool is_rolled_back(const struct operation *op, const struct server *shard)
 {
@@ -134,6 +147,8 @@ static bool is_excused(const struct operation *op, const struct server *shard)
     bool rolled_back = is_rolled_back(op, shard);
     if (allowed_loss == LOSES_ANYTHING && rolled_back)
         return true;
+    if (has(reconcile) && op->node->deposed_ns <= op->start_ns)
+        return false;
     return allowed_loss >= LOSES_RECENT && !op->settled && (!op->confirmed || rolled_back) &&
            op->node->replaced_ns > op->start_ns;
 }

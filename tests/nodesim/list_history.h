@@ -36,5 +36,8 @@ void list_history_restart(const struct server *n);
 /* Notes that the node is killed now. With aof-write-before-reply, its plain reads may have shown
  * unacknowledged appends that its files lack. */
 void list_history_note_kill(const struct server *n);
+/* Notes that a planned failover has given the node all writes of its shard. Its restarts then
+ * excuse nothing, unless it has led in between. */
+void list_history_handover(const struct server *n);
 /* Checks the history against the list that its last operation has read. */
 void list_history_check(unsigned tag, const struct text *final);

@@ -129,14 +129,16 @@ static bool replica_lacks(struct list_client *c, const struct server *n)
 
 static void wait_check(struct list_client *c, unsigned claimed)
 {
-    unsigned copies = 0;
+    unsigned copies = 0, replicas = 0;
     each_node (n) {
-        copies += n != c->op.node && n->shard == c->op.node->shard && !replica_lacks(c, n);
+        bool is_outside = n->is_new && !n->is_listed;
+        replicas += n != c->op.node && n->shard == c->op.node->shard && !is_outside;
+        copies += n != c->op.node && node_may_share_shard(n, c->op.node) && !replica_lacks(c, n);
     }
     if (copies < claimed)
         fail("false WAIT", "%s: %s reports %u on %u replicas, but only %u have it",
              list_subject(c->op.tag), c->op.node->name, c->op.value, claimed, copies);
-    c->op.confirmed = claimed == plan.replicas;
+    c->op.confirmed = claimed >= plan.replicas && claimed >= replicas;
 }
 
 static void members_check(struct list_client *c)

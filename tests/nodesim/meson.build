@@ -22,6 +22,7 @@ simulated_os = static_library('simulated_os',
 nodesim_program = executable('nodesim',
   'churn.c', 'client.c', 'copies.c', 'faults.c', 'history.c', 'lists.c', 'main.c', 'operator.c', 'plan.c', 'scenario.c', 'traffic.c',
   'durable.c', 'hot_clients.c', 'hot_commands.c', 'hot_history.c', 'list_history.c', 'overdue.c', 'reconfigure.c', 'stored.c', 'votes.c',
+  'described.c', 'reconcile.c', 'roles.c',
   'audit.c', 'audit_traffic.c', 'invariants.c', 'secrets.c', 'world.c', '../../dataplane/testing/random_command.c',
   c_args: nodesim_args, export_dynamic: true, link_whole: simulated_os, include_directories: ['os', '../../dataplane/testing'],
   dependencies: [commands_dep, dependency('hiredis', include_type: 'system')])
@@ -38,6 +39,7 @@ nodesim_tests = {
   'expiry': ['--seeds', '2', '--episodes', '0', '--with', 'single,ttls,slow_cpus', '--without', 'all'],
   'deletion': ['--seeds', '10', '--episodes', '2', '--with', 'single,aof,always,deletion,power', '--without', 'all'],
   'secret': ['--seeds', '4', '--episodes', '2', '--with', 'site,secret,kill,partition', '--without', 'audit,churn,commands,wild'],
+  'reconcile_seeds': ['--seeds', '2', '--episodes', '2', '--with', 'reconcile,site,aof,always,kill,wipe,readdress', '--without', 'all'],
   'site': ['--seeds', '6', '--episodes', '2', '--with', 'site,sync,aof,always', '--without', 'audit,churn,commands,wild,allocations'],
 }
 foreach name, args : nodesim_tests

@@ -53,6 +53,8 @@ static void command_draw(struct text *to, const struct server *n)
         choice_append(&form, &fault_rng, ANYWHERE);
     for (const char *at = form.data; *at != '\0'; at++) {
         const struct server *other = *at == '!' ? n : &nodes[below(node_count)];
+        if (!node_is_member(other))
+            other = n;
         if (*at == '#')
             text_printf(to, "%u", slot);
         else if (strchr("@!$", *at) != NULL)
@@ -70,6 +72,8 @@ void operator_commands(const struct server *usual)
         struct client c = {0};
         const struct server *n = below(2) ? usual : &nodes[below(node_count)];
         sleep_ns(rng_magnitude(&fault_rng, 500 * MS));
+        if (!node_is_member(n))
+            continue;
         command_draw(&commands, n);
         for (char *rest = commands.data, *command; (command = strsep(&rest, ";")) != NULL;) {
             const redisReply *reply = client_call(&c, n->host, "%s", command);
@@ -88,7 +92,7 @@ void operator_migration(void)
     unsigned slot = slot_draw(), around = (unsigned)below(100);
     churn_follow(slot);
     slots_migrate |= plan.shards > 1;
-    if (to != NULL && plan.shards > 1)
+    if (to != NULL && node_is_member(to) && plan.shards > 1)
         tool_run("reshard %s --to %s --slots %u-%u --yes --timeout 3", to->host->ip, to->id,
                  slot - around, slot + around);
 }
@@ -97,7 +101,8 @@ void operator_lose_domain(void)
 {
     unsigned domain = nodes[below(node_count)].domain;
     const char *refusal;
-    if (tool_run("check %s", nodes[below(node_count)].host->ip) != 0)
+    const struct server *asked = &nodes[below(node_count)];
+    if (!asked->is_listed || tool_run("check %s", asked->host->ip) != 0)
         return;
     loss_allow(has(always) ? LOSES_RECENT : LOSES_ANYTHING);
     each_node (n) {

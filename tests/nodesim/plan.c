@@ -32,6 +32,8 @@ static uint64_t features_draw(struct rng *rng, const struct plan_request *reques
     static const enum feature turns[] = {F_single,  F_replicated, F_site, F_replicated,
                                          F_cluster, F_replicated, F_site, F_replicated};
     uint64_t topology = turns[seed % count_of(turns)];
+    if (request->with & BIT(F_reconcile) && topology != F_site)
+        topology = seed % 4 == 3 ? F_site : F_cluster;
     uint64_t features = (rng_next(rng) & (BIT(FEATURE_COUNT) - 1) & ~TOPOLOGIES) | request->with;
     uint64_t common = BIT(F_stalls) | BIT(F_ttls) | BIT(F_scripts) | BIT(F_aof);
     common |= BIT(F_kill) | BIT(F_power) | BIT(F_restart) | BIT(F_promotion) | BIT(F_reconfigure);
@@ -45,7 +47,7 @@ static uint64_t features_draw(struct rng *rng, const struct plan_request *reques
     *(features & (BIT(F_cluster) | BIT(F_site)) ? &rare : &common) |= costly;
     features |= common & rng_next(rng);
     features &= ~(rare & rng_next(rng) & ~request->with);
-    features &= ~BIT(F_hot) | request->with;
+    features &= ~(BIT(F_hot) | BIT(F_reconcile)) | request->with;
     return features & ~(request->without & ~TOPOLOGIES);
 }
 
@@ -56,7 +58,8 @@ void plan_draw(const struct plan_request *request)
     plan_rng(&rng, RNG_PLAN);
     plan.features = features_draw(&rng, request);
     if (!is_clustered())
-        plan.features &= ~(BIT(F_sync) | BIT(F_readdress) | BIT(F_migration) | BIT(F_lose_domain));
+        plan.features &= ~(BIT(F_sync) | BIT(F_readdress) | BIT(F_migration) | BIT(F_lose_domain) |
+                           BIT(F_reconcile));
     if (has(hot)) /* its checks do not allow for evictions or half-failed transactions */
         plan.features = (plan.features | BIT(F_lcores)) & ~(BIT(F_maxmemory) | BIT(F_allocations));
     if (!has(aof))
@@ -68,6 +71,8 @@ void plan_draw(const struct plan_request *request)
         plan.replicas = 2;
     if (request->replicas_plus_one > 0)
         plan.replicas = request->replicas_plus_one - 1;
+    plan.spare_shards =
+        has(reconcile) && (plan.shards + 1) * (1 + plan.replicas) + has(site) <= NODES_MAX;
     plan.episodes = request->episodes;
     plan.node_timeout_ms = (unsigned)PICK(&rng, 1000, 1000, 2000);
     plan.group_pause_max_ns = PICK(&rng, 2 * MS, 10 * MS, 50 * MS) * (is_clustered() ? 10 : 1);

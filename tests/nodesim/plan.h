@@ -4,6 +4,8 @@
 #pragma once
 #include "os.h"
 
+#define NODES_MAX 9
+
 // clang-format off
 #define FEATURES(X) \
     /* Exactly one topology. */ \
@@ -59,7 +61,8 @@
     X(churn, "collections grow and shrink, and frozen views are read slowly") \
     X(deletion, "files are deleted or replaced under a running node") \
     /* Only on request. */ \
-    X(hot, "many clients on several lcores use a few keys, with exact checks")
+    X(hot, "many clients on several lcores use a few keys, with exact checks") \
+    X(reconcile, "slotwire cluster reconcile creates, repairs and resizes the cluster")
 // clang-format on
 
 #define FEATURE_ENUM(name, meaning) F_##name,
@@ -77,6 +80,7 @@ struct plan_request {
 struct plan {
     uint64_t features;
     unsigned shards, replicas, episodes;
+    unsigned spare_shards; /* 1: further nodes run, which reconcile adds and removes */
     unsigned node_timeout_ms;
     uint64_t group_pause_max_ns; /* of the general workload */
     struct os_tuning tuning;
@@ -100,7 +104,8 @@ enum {
     RNG_SECRETS,
     RNG_AUDIT,
     RNG_CHURN,
-    RNG_HOT
+    RNG_HOT,
+    RNG_RECONCILE
 };
 /* Appends the names of the features, separated by commas. */
 void features_print(struct text *to, uint64_t features);

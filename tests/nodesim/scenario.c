@@ -10,6 +10,8 @@
 #include "hot_clients.h"
 #include "lists.h"
 #include "overdue.h"
+#include "reconcile.h"
+#include "roles.h"
 #include "secrets.h"
 #include "traffic.h"
 #include "votes.h"
@@ -26,7 +28,9 @@ void clients_rush(const struct server *n)
 static void resync_check(const struct server *n, const char *line)
 {
     const char *start = strstr(line, "full resync of replica ");
-    const struct server *replica = start != NULL ? node_at(start + strcspn(start, "1")) : NULL;
+    struct server *replica = start != NULL ? node_at(start + strcspn(start, "1")) : NULL;
+    if (replica != NULL)
+        roles_note_primary(replica, n);
     if (replica != NULL && replica->shard != n->shard)
         fail("a copy of another shard", "%s sends its data to %s", n->name, replica->name);
 }
@@ -44,6 +48,7 @@ void on_output(const char *name, const char *line)
         return;
     clients_rush(n); /* a log line marks a change of state */
     resync_check(n, line);
+    roles_note_log(n, line);
     n->resynced |= strstr(line, "Full resync complete") != NULL;
     n->resynced &= strstr(line, "dataset is the new base") == NULL;
     n->logged_ns = now_ns;
@@ -92,6 +97,8 @@ static const char *node_problem(struct client *c, struct server *n)
     if (reply_contains(info, "aof_has_dataset:0"))
         return "its AOF is incomplete";
     n->was_primary = reply_contains(info, "role:master") && !n->is_arbiter;
+    if (!n->is_listed)
+        return NULL;
     if (reply_contains(info, "role:slave") && !reply_contains(info, "master_link_status:up"))
         return "the link to its primary is down";
     if (atoi(reply_field(info, "primary_commands_refused")) != 0)
@@ -136,17 +143,20 @@ static void state_note(void)
 static void service_await(void)
 {
     struct client c = {0};
-    uint64_t end_ns = now_ns + SERVICE_BOUND_NS;
+    uint64_t abandon_ns = now_ns + SERVICE_BOUND_NS / 2;
+    uint64_t end_ns = now_ns + SERVICE_BOUND_NS + has(reconcile) * RECONCILE_BOUND_NS;
     bool may_abandon = is_clustered() && allowed_loss == LOSES_ANYTHING, abandoned = false;
     for (unsigned good = 0; good < (is_clustered() ? 3 : 1); sleep_ns(200 * MS)) {
         const char *problem = NULL, *name = "a write";
         for (struct server *n = nodes; n < nodes + node_count && problem == NULL; n++)
             if ((problem = node_problem(&c, n)) != NULL)
                 name = n->name;
+        if (problem == NULL && (problem = reconcile_problem()) != NULL)
+            name = "reconcile";
         if (problem == NULL)
             problem = lists_probe();
         good = problem == NULL ? good + 1 : 0;
-        if (may_abandon && !abandoned && now_ns > end_ns - SERVICE_BOUND_NS / 2) {
+        if (may_abandon && !abandoned && now_ns > abandon_ns) {
             data_abandon("serve");
             abandoned = true;
         }
@@ -161,6 +171,16 @@ static void service_await(void)
         data_abandon("yield");
 }
 
+/* The cluster must be in its steady state. */
+static void shards_note(void)
+{
+    each_node (n) {
+        const struct server *upstream = node_upstream(n);
+        n->shard = upstream != NULL ? upstream : n;
+        n->is_new = !n->is_listed;
+    }
+}
+
 static void episode_run(unsigned number)
 {
     static bool active;
@@ -173,6 +193,7 @@ static void episode_run(unsigned number)
     slots_migrate = false;
     each_node (n) {
         n->files_replaced = n->resynced = false;
+        roles_episode_begin(n);
         n->may_exit &= !node_is_running(n);
     }
     if (has(hot)) {
@@ -185,15 +206,20 @@ static void episode_run(unsigned number)
     sleep_ns(rng_below(&fault_rng, 300 * MS));
     if (has(hot))
         hot_rush_await();
-    if (has(lose_domain) && rng_below(&fault_rng, 4) == 0)
+    if (has(lose_domain) && rng_below(&fault_rng, 4) == 0) {
         operator_lose_domain();
-    else
+    } else {
+        reconcile_disturb();
         faults_run();
+        reconcile_calm();
+    }
     note("the faults have ended");
     sleep_ns((has(commands) ? 500 : 50) * MS + rng_magnitude(&fault_rng, 2 * SECONDS));
     for (active = false; clients > 0;)
         sleep_ns(10 * MS);
     service_await();
+    if (has(reconcile))
+        shards_note();
     lists_check();
     if (has(hot))
         hot_check();
@@ -210,9 +236,10 @@ void scenario_run(void *arg)
         audit_run();
     world_create();
     spawn(nodes_supervise, NULL);
+    reconcile_start();
     service_await();
-    for (struct server *n = nodes; n < nodes + node_count && is_clustered(); n++)
-        n->shard = node_upstream(n);
+    if (is_clustered())
+        shards_note();
     if (has(ttls))
         overdue_check();
     if (has(secret))
@@ -220,6 +247,7 @@ void scenario_run(void *arg)
     for (unsigned i = 1; i <= plan.episodes; i++)
         episode_run(i);
     history_episode_begin();
+    reconcile_stop();
     each_node (n) {
         note("%s is stopped, which checks for leaks", n->name);
         n->busy = true;

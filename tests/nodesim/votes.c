@@ -16,6 +16,15 @@ struct shard_register {
     char primary[BUS_NAME_SIZE + 1], members[512];
 };
 
+static unsigned long last_stored_epochs[NODES_MAX];
+static const struct server *votes[NODES_MAX][EPOCHS_MAX];
+
+void votes_forget(const struct server *n)
+{
+    last_stored_epochs[n - nodes] = 0;
+    memset(votes[n - nodes], 0, sizeof(votes[0]));
+}
+
 /* Returns what follows the label, or "". */
 static const char *after(const char *text, const char *label)
 {
@@ -69,8 +78,7 @@ static void require(const struct server *n, const char *what, unsigned long sent
 /* A message can be older than the file, in which the node may already be a replica. */
 static void claim_check(const struct server *n, const char *conf, const uint8_t *message)
 {
-    static unsigned long last_stored[NODES_MAX];
-    unsigned long *stored = &last_stored[n - nodes];
+    unsigned long *stored = &last_stored_epochs[n - nodes];
     sscanf(after(conf, " myself,master"), "%*[^-]- %*u %*u %lu", stored);
     if (bus_slot_next(message + BUS_AT_SLOTS, 0, true) < BUS_SLOTS)
         require(n, "config epoch", bus_load64(message + BUS_AT_CONFIG_EPOCH), *stored);
@@ -79,7 +87,6 @@ static void claim_check(const struct server *n, const char *conf, const uint8_t 
 static void vote_check(const struct server *n, const struct server *candidate, const char *conf,
                        uint64_t epoch)
 {
-    static const struct server *votes[NODES_MAX][EPOCHS_MAX];
     situation_note("checked: a vote");
     require(n, "vote for epoch", epoch, strtoul(after(conf, " lastVoteEpoch "), NULL, 10));
     if (epoch >= EPOCHS_MAX)

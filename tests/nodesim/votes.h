@@ -9,3 +9,5 @@ void votes_check(const struct host *from, const struct host *to, const uint8_t *
 /* Returns a bit for each member of the in-sync set, by the newest record in any nodes.conf. Returns
  * 0 if that record is not from this primary. */
 unsigned votes_members(const struct server *primary);
+/* The node has a new identity, which its earlier votes do not bind. */
+void votes_forget(const struct server *n);

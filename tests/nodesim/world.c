@@ -7,6 +7,7 @@
 #include "list_history.h"
 #include "secrets.h"
 
+#define DOMAINS 3 /* of a cluster with reconcile */
 #define STOP_TIMEOUT_NS (30 * SECONDS)
 #define TOOL_TIMEOUT_NS (200 * SECONDS)
 
@@ -31,6 +32,8 @@ static void cluster_configure(struct text *t, const struct server *n, struct rng
                 plan.node_timeout_ms, DATABASES);
     if (has(site))
         text_printf(t, "availability-zone zone-%u\n", n->domain);
+    if (has(reconcile))
+        text_printf(t, "cluster-announce-hostname %s\n", n->hostname);
     if (n->is_arbiter)
         text_printf(t, "cluster-arbiter yes\n");
     else if (has(sync))
@@ -85,15 +88,20 @@ static void node_configure(struct server *n, struct rng *rng)
 /* The command line has what reconfigure.c changes, because CONFIG REWRITE can run at any time. */
 void node_start(struct server *n)
 {
+    char zone[16];
+    snprintf(zone, sizeof(zone), "zone-%u", n->domain);
+    const char *const in_cluster[] = {has(reconcile) ? "--availability-zone" : NULL, zone, NULL};
+    const char *const standalone[] = {"--replicaof",
+                                      n->upstream != NULL ? n->upstream->host->ip : "no",
+                                      n->upstream != NULL ? "6379" : "one"};
+    const char *const *last = is_clustered() ? in_cluster : standalone;
     // clang-format off
     const char *const argv[] = {
         "slotwire", "/slotwire.conf",
         "--dir", n->directory[0] != '\0' ? n->directory : "/",
         "--appendonly", has(aof) && !n->is_arbiter ? "yes" : "no",
         "--appendfsync", has(always) ? "always" : "everysec",
-        is_clustered() ? NULL : "--replicaof",
-        n->upstream != NULL ? n->upstream->host->ip : "no", n->upstream != NULL ? "6379" : "one",
-        NULL};
+        last[0], last[1], last[2], NULL};
     // clang-format on
     bool has_saved = n->process != NULL && process_status(n->process) == EXIT_SUCCESS &&
                      n->primary_until_ns == NEVER && (has(aof) || has(rdb));
@@ -102,8 +110,9 @@ void node_start(struct server *n)
     n->has_loaded = false;
     n->may_exit = n->host->disk_full || n->host->sync_error != 0;
     n->stopped_replicating = false;
-    n->process = process_start(&(struct process_options){
-        n->host, n->name, argv, n->env, n->tiny_slices, n->tiny_thresholds, has(churn) ? 20 : 0});
+    n->process =
+        process_start(&(struct process_options){n->host, n->name, argv, n->env, n->tiny_slices,
+                                                n->tiny_thresholds, has(churn) ? 20 : 0, NULL});
 }
 
 bool node_is_running(const struct server *n)
@@ -116,8 +125,20 @@ bool node_may_lead(const struct server *n)
     return is_clustered() || n == leader;
 }
 
+bool node_is_member(const struct server *n)
+{
+    return n->is_listed && !n->is_new;
+}
+
+bool node_may_share_shard(const struct server *n, const struct server *other)
+{
+    return n->shard == other->shard || n->has_moved || other->has_moved;
+}
+
 void node_role_note(struct server *n, bool is_primary)
 {
+    if (!is_primary && n->deposed_ns == NEVER)
+        n->deposed_ns = now_ns;
     if (is_primary)
         n->primary_until_ns = NEVER;
     else if (n->primary_until_ns == NEVER)
@@ -161,6 +182,15 @@ struct server *node_at(const char *address)
     sscanf(address, "10.77.0.%u", &number);
     each_node (n) {
         if (n->host->index + 1 == number)
+            return n;
+    }
+    return NULL;
+}
+
+struct server *node_with_id(const char *id)
+{
+    each_node (n) {
+        if (strcmp(n->id, id) == 0)
             return n;
     }
     return NULL;
@@ -214,7 +244,7 @@ void world_create(void)
 {
     struct rng rng;
     plan_rng(&rng, RNG_DIRECTIVES);
-    node_count = plan.shards * (1 + plan.replicas) + has(site);
+    node_count = (plan.shards + plan.spare_shards) * (1 + plan.replicas) + has(site);
     CHECK(node_count <= NODES_MAX);
     for (unsigned i = 0; i < node_count; i++) {
         struct server *n = &nodes[i];
@@ -222,10 +252,14 @@ void world_create(void)
         n->host = &hosts[i];
         n->is_arbiter = has(site) && i == node_count - 1;
         n->domain = !has(site) ? i : n->is_arbiter ? 2 : i % 2;
+        if (has(reconcile))
+            n->domain %= DOMAINS;
+        n->is_listed = n->is_arbiter || i < plan.shards * (1 + plan.replicas);
+        snprintf(n->hostname, sizeof(n->hostname), "node-%u.test", i + 1);
         node_configure(n, &rng);
         node_start(n);
     }
-    if (is_clustered())
+    if (is_clustered() && !has(reconcile))
         cluster_create();
 }
 

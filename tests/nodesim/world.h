@@ -4,13 +4,12 @@
 #include "history.h"
 #include "plan.h"
 
-#define NODES_MAX 9
 #define SPARE_HOST (&hosts[HOSTS_MAX - 2])
 #define TAGS 6   /* hash tags: "{a}" and so on */
 #define DIGITS 6 /* of a value in a list */
 
 struct server {
-    char name[8], id[48];
+    char name[8], hostname[16], id[48];
     struct host *host;
     struct process *process;
     unsigned domain;
@@ -19,6 +18,8 @@ struct server {
     const char *directory, *next_directory; /* "" is the root; the next is NULL except in a move */
     uint64_t primary_until_ns;              /* NEVER: it is a primary */
     uint64_t replaced_ns;                   /* when it last became a replica */
+    uint64_t
+        deposed_ns; /* with reconcile: the end of its last lead that an unplanned election ended */
     uint64_t promised_since_ns; /* the durability of the plan; NEVER: the operator has lowered it */
     uint64_t logged_ns;         /* its last log line */
     bool files_replaced;        /* by a fault of this episode */
@@ -27,6 +28,9 @@ struct server {
     bool resynced;                    /* in this episode, and its AOF may still lack the new base */
     bool has_loaded;                  /* its files, since it started */
     bool is_arbiter;
+    bool is_listed;           /* it is meant to be in the cluster; only reconcile omits nodes */
+    bool is_new;              /* it has been outside the cluster in this episode */
+    bool has_moved;           /* to another shard, in this episode */
     bool was_primary;         /* when the episode began */
     bool busy;                /* a fault owns it, and starts it again */
     bool may_exit;            /* its disk has failed since it started */
@@ -58,11 +62,16 @@ void node_start(struct server *n);
 bool node_stop(struct server *n);
 bool node_is_running(const struct server *n);
 bool node_may_lead(const struct server *n);
+bool node_is_member(const struct server *n);
+/* Returns false if the node cannot have been in the other one's shard during this episode. */
+bool node_may_share_shard(const struct server *n, const struct server *other);
 void node_role_note(struct server *n, bool is_primary);
 /* Returns NULL if the host has no node. */
 struct server *node_on(const struct host *host);
 /* Returns the node whose address the text starts with, or NULL. */
 struct server *node_at(const char *address);
+/* Returns NULL if no node has this ID now. */
+struct server *node_with_id(const char *id);
 /* Returns the node that this one replicates, the node itself, or NULL if it does not answer. */
 struct server *node_upstream(struct server *n);
 /* Runs "slotwire cluster" with these words, and returns its exit status. */

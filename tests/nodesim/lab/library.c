@@ -57,10 +57,27 @@ static struct host *host_at(int index)
     return &hosts[index < 0 ? HOSTS_MAX - 1 : index];
 }
 
+/* A line "PID ADDRESS COMMAND" for each command that a process on the clients' host has sent. */
+static struct text commands;
+
+static void command_record(const struct process *from, const struct host *to, const char *command)
+{
+    text_printf(&commands, "%d %s %.*s\n", from->pid, to->ip, (int)strcspn(command, "\n"), command);
+}
+
+/* Returns the lines from this offset on. */
+const char *lab_commands(size_t offset)
+{
+    return offset < commands.len ? commands.data + offset : "";
+}
+
 struct process *lab_start(int host, const char *name, const char *const *argv,
                           const char *const *env)
 {
-    return process_start(&(struct process_options){host_at(host), name, argv, .env = env});
+    struct process_options options = {host_at(host), name, argv, .env = env};
+    if (host < 0)
+        options.on_command = command_record;
+    return process_start(&options);
 }
 
 int lab_pid(const struct process *p)

@@ -23,7 +23,7 @@ for name, result, *arguments in (
         ("process_kill", None, c_void_p), ("process_terminate", None, c_void_p), ("process_resume", None, c_void_p),
         ("process_pause", None, c_void_p, c_uint64), ("lab_begin", None, c_uint64, c_int), ("lab_wall_ns", c_int64),
         ("lab_start", c_void_p, c_int, c_char_p, c_void_p, c_void_p), ("lab_pid", c_int, c_void_p),
-        ("lab_allocations", c_void_p, c_int), ("lab_file_get", c_bool, c_int, c_int, c_void_p)):
+        ("lab_commands", c_char_p, c_size_t), ("lab_allocations", c_void_p, c_int), ("lab_file_get", c_bool, c_int, c_int, c_void_p)):
     getattr(c, name).restype, getattr(c, name).argtypes = result, arguments
 
 

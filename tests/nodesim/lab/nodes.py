@@ -29,6 +29,17 @@ class Process:
         self.handle = c.lab_start(host, name.encode(), strings(["slotwire", *arguments]), strings(variables))
         self.pid = c.lab_pid(self.handle)
         processes[self.pid] = self
+        self.sent, self.commands_read = [], 0
+
+    def commands(self):
+        """Returns (address, command) for each command that the tool has sent so far. The list grows in later calls."""
+        lines = c.lab_commands(self.commands_read)
+        self.commands_read += len(lines)
+        for line in lines.split(b"\n")[:-1]:
+            pid, address, command = line.decode("latin1").split(" ", 2)
+            if int(pid) == self.pid:
+                self.sent.append((address, command))
+        return self.sent
 
     def status(self):
         return c.process_status(self.handle)
@@ -46,6 +57,9 @@ class Process:
             raise ProcessLookupError(self.pid)
         {signal.SIGKILL: c.process_kill, signal.SIGTERM: c.process_terminate, signal.SIGCONT: c.process_resume,
          signal.SIGSTOP: lambda handle: c.process_pause(handle, PAUSE_NS)}[number](self.handle)
+
+    def kill(self):
+        c.process_kill(self.handle)
 
     def await_exit(self, seconds):
         end = time.monotonic() + seconds

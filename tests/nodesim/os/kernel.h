@@ -79,6 +79,7 @@ struct process {
     struct thread *threads, *locals_owner;
     struct file *files[FILES_MAX];
     char **argv, **env;
+    command_observer *on_command;
     char directory[PATH_SIZE];     /* the working directory; "" is the root */
     struct inode *directory_inode; /* NULL: the root */
     uint64_t paused_until_ns, rcu_phase;

@@ -112,7 +112,9 @@ int os_kill(pid_t pid, int signal)
     return refuse(signal == 0 ? ESRCH : EPERM);
 }
 
-/* The only names are node_I.test, for the nodes of a simulated lab. */
+const struct host *named_hosts[HOSTS_MAX];
+
+/* The only names are node_I.test, for the nodes of a simulated lab, and those of named_hosts. */
 int os_getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
                    struct addrinfo **found)
 {
@@ -121,6 +123,12 @@ int os_getaddrinfo(const char *name, const char *service, const struct addrinfo 
     int end = 0;
     if (name && sscanf(name, "node_%1[1-9].test%n", &address[8], &end) == 1 && name[end] == '\0')
         name = address;
+    for (unsigned i = 0; name && i < HOSTS_MAX; i++) {
+        char known[16];
+        snprintf(known, sizeof(known), "node-%u.test", i + 1);
+        if (named_hosts[i] != NULL && strcmp(name, known) == 0)
+            name = named_hosts[i]->ip;
+    }
     numeric.ai_flags = (numeric.ai_flags | AI_NUMERICHOST | AI_NUMERICSERV) & ~AI_ADDRCONFIG;
     return getaddrinfo(name, service, &numeric, found);
 }

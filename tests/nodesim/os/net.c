@@ -8,7 +8,9 @@
 #include "bus_wire.h"
 #include "kernel.h"
 
+#define CLIENT_PORT 6379
 #define BUS_PORT 16379
+#define OBSERVED_COMMAND_SIZE 256
 #define RTO_MIN_NS (200 * MS)
 #define RTO_MAX_NS (1600 * MS)
 
@@ -23,8 +25,8 @@ struct socket {
     struct host *host, *peer_host;
     uint16_t port, peer_port;
     struct queue unsent, received;
-    struct queue unframed; /* sent on the bus, but not yet a whole message */
-    bool is_encrypted;
+    struct queue unframed; /* sent, but not yet a whole bus message or observed command */
+    bool is_encrypted, has_sent_multi;
     void (*on_peer_send)(void *arg), *watcher;
     uint64_t rto_ns;
     int error;
@@ -201,6 +203,42 @@ static void bus_tap(struct socket *s, const void *bytes, size_t len)
     }
 }
 
+/* Returns the length of the RESP array at the start of the bytes, or 0 if it is incomplete. */
+static size_t command_decode(const char *bytes, size_t len, char words[OBSERVED_COMMAND_SIZE])
+{
+    const char *end = bytes + len, *line_end = memchr(bytes, '\n', len);
+    if (line_end == NULL)
+        return 0;
+    words[0] = '\0';
+    for (long left = atol(bytes + 1); left > 0; left--) {
+        const char *header = line_end + 1;
+        const char *header_end = memchr(header, '\n', (size_t)(end - header));
+        if (header_end == NULL)
+            return 0;
+        int word_len = atoi(header + 1);
+        line_end = header_end + word_len + strlen("\r\n");
+        if (line_end >= end)
+            return 0;
+        size_t used = strlen(words);
+        snprintf(words + used, OBSERVED_COMMAND_SIZE - used, "%s%.*s", used > 0 ? " " : "",
+                 word_len, header_end + 1);
+    }
+    return (size_t)(line_end + 1 - bytes);
+}
+
+static void command_tap(struct socket *s, const void *bytes, size_t len)
+{
+    char words[OBSERVED_COMMAND_SIZE];
+    struct queue *sent = &s->unframed;
+    text_append(&sent->bytes, bytes, len);
+    while ((len = command_decode(sent->bytes.data + sent->taken, queue_len(sent), words)) > 0) {
+        queue_take(sent, NULL, len);
+        s->has_sent_multi |= strcmp(words, "MULTI") == 0;
+        if (!s->has_sent_multi)
+            current->process->on_command(current->process, s->peer_host, words);
+    }
+}
+
 static ssize_t socket_write(struct file *f, const void *from, size_t len)
 {
     struct socket *s = (struct socket *)f;
@@ -214,6 +252,8 @@ static ssize_t socket_write(struct file *f, const void *from, size_t len)
     if (on_bus_message != NULL && !s->is_encrypted &&
         (s->port == BUS_PORT || s->peer_port == BUS_PORT))
         bus_tap(s, from, len);
+    if (current->process->on_command != NULL && s->peer_port == CLIENT_PORT)
+        command_tap(s, from, len);
     text_append(&s->unsent.bytes, from, len);
     transmit(s);
     return (ssize_t)len;

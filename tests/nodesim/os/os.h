@@ -48,6 +48,9 @@ struct host {
 };
 extern struct host hosts[HOSTS_MAX];
 extern uint64_t packets_dropped; /* by cut links */
+/* The name node-I.test resolves to the address of entry I - 1, and does not resolve if that is
+ * NULL. */
+extern const struct host *named_hosts[HOSTS_MAX];
 
 /* How this run's machines behave without a fault. */
 struct os_tuning {
@@ -81,6 +84,12 @@ uint64_t rng_magnitude(struct rng *rng, uint64_t max);
 
 /* ---- processes ---- */
 
+/* Receives a command that a process sends to a client port, with spaces between its words, and cut
+ * after 255 bytes. It runs on the sender's thread, and must not wait. It does not receive what
+ * follows a MULTI on that connection, which is how the tool tries out its permissions. */
+typedef void command_observer(const struct process *from, const struct host *to,
+                              const char *command);
+
 struct process_options {
     struct host *host;
     const char *name;        /* in the history */
@@ -89,6 +98,7 @@ struct process_options {
     bool tiny_slices;
     unsigned tiny_thresholds; /* see threshold.h */
     unsigned view_item_us; /* to read an item of a frozen view, so that writes meet a small one */
+    command_observer *on_command; /* NULL: none */
 };
 #define STATUS_RUNNING (-1)
 #define STATUS_KILLED (-2)

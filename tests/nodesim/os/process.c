@@ -81,6 +81,7 @@ struct process *process_start(const struct process_options *options)
     p->image = image_reset(p->slot);
     p->argv = words_copy(options->argv);
     p->env = words_copy(options->env);
+    p->on_command = options->on_command;
     *(bool *)image_symbol(p->image, "work_tiny_slices") = options->tiny_slices;
     *(unsigned *)image_symbol(p->image, "tiny_thresholds") = options->tiny_thresholds;
     *(unsigned *)image_symbol(p->image, "view_item_us") = options->view_item_us;
