@@ -1,0 +1,64 @@
+"""slotwire cluster reconcile --prune removes members while a client writes, and no shard has fewer copies meanwhile."""
+import time
+
+from tests.lib.reconciling import (DONE, Copies, Run, Writer, created, expect_cluster, expect_outside, expect_spread, fresh,
+                                   reconcile, refusal, shards_of)
+from tests.lib.sites import DURABLE, NODES, run_cases
+
+
+def prunes_only_on_request():
+    members = created(8, "abcabcab")
+    with Writer(members):
+        Run(members[:6], "--yes").finish(DONE).expect_no_change()
+        Run(members[:6], "--prune", "--dry-run").finish(DONE, shows=[node.host for node in members[6:]]).expect_no_change()
+        expect_cluster(members, [2, 2, 2, 2])
+
+
+def replaces_a_machine():
+    """The old node is a running primary."""
+    members = created(6, "abcabc", Copies.SLOW_RESYNC)
+    old = shards_of(members[0])[0][0]
+    listed = [node for node in members if node is not old] + fresh(NODES[6:7], "d", Copies.SLOW_RESYNC)
+    with Writer(NODES[:7]), Copies(NODES[:7], 1):
+        reconcile(listed, "--prune")
+        expect_cluster(listed, [2, 2, 2])
+        expect_outside([old])
+
+
+def there_and_back(*directives):
+    """3, 4, 3 and 4 shards. The pruned nodes stop, and return with their files."""
+    directives += Copies.SLOW_RESYNC, "appendonly yes"
+    small, extra = created(6, "abcabc", *directives), fresh(NODES[6:8], "ab", *directives)
+    with Writer(small + extra), Copies(small + extra, 1):
+        reconcile(small + extra)
+        expect_spread(expect_cluster(small + extra, [2, 2, 2, 2]))
+        reconcile(small, "--prune")
+        expect_cluster(small, [2, 2, 2])
+        expect_outside(extra)
+        for node in extra:
+            node.stop()
+        time.sleep(2)
+        for node in extra:
+            node.start()
+        refusal(small + extra).expect_no_change()
+        reconcile(small + extra, "--readmit")
+        expect_cluster(small + extra, [2, 2, 2, 2])
+
+
+def there_and_back_synchronous():
+    there_and_back(*DURABLE)
+
+
+def prunes_across_shards():
+    """The unlisted nodes are the primary of one shard and the replica of another."""
+    members = created(8, "abcdabcd", Copies.SLOW_RESYNC)
+    shards = shards_of(members[0])
+    unlisted = shards[0][0], shards[1][1]
+    listed = [node for node in members if node not in unlisted]
+    with Writer(members), Copies(members, 1):
+        reconcile(listed, "--prune")
+        expect_cluster(listed, [2, 2, 2])
+        expect_outside(unlisted)
+
+
+run_cases(prunes_only_on_request, replaces_a_machine, there_and_back, there_and_back_synchronous, prunes_across_shards)

@@ -1,0 +1,82 @@
+"""slotwire cluster reconcile adds members while a client writes."""
+from tests.lib.cluster import expect, ok
+from tests.lib.cluster_cli import run
+from tests.lib.reconciling import (BRIEFLY, DONE, FAILED, Copies, Run, Writer, created, expect_cluster, fresh, reconcile,
+                                   shards_of, view, voters)
+from tests.lib.sites import DURABLE, NODES, run_cases, site
+from tests.lib.standby import await_equal, clusters
+
+LIBRARY = "#!lua name=greetings\nredis.register_function('hello', function() return 'hello' end)"
+
+
+def replicas_before_shards():
+    """Of three new members, one replaces a missing replica, and two become a shard, which gets the functions too."""
+    members = created(6, "abcabc", Copies.SLOW_RESYNC)
+    shards = shards_of(members[0])
+    for primary, _ in shards:
+        primary.call("FUNCTION", "LOAD", LIBRARY)
+    lost = shards[0][1]
+    members.remove(lost)
+    name = lost.id()
+    lost.kill()
+    for node in members:
+        ok(node, "CLUSTER", "FORGET", name)
+    members += fresh(NODES[6:9], "abc", Copies.SLOW_RESYNC)
+    with Writer(members):
+        Run(members, "--dry-run").finish(DONE).expect_no_change()
+        reconcile(members)
+        for primary, _ in expect_cluster(members, [2, 2, 2, 2]):
+            expect("the function on %r" % primary, primary.call("FCALL", "hello", 0), b"hello")
+
+
+def too_few_for_a_shard():
+    members = created(6, "abcabc") + fresh(NODES[6:7], "a")
+    with Writer(members):
+        reconcile(members)
+        expect_cluster(members, [2, 2, 3])
+
+
+def no_slots_for_a_single_copy():
+    """The smallest shard has lost its replica, and no node is spare."""
+    members = created(6, "abcabc")
+    (short, lost), (other, _), _ = shards_of(members[0])
+    run("reshard", short, "--from", short, "--to", other, "--total", 8000, "--yes")
+    members.remove(lost)
+    name, slots = lost.id(), view(short)[short.id()].slots
+    lost.kill()
+    for node in members:
+        ok(node, "CLUSTER", "FORGET", name)
+    Run(members, "--yes", *BRIEFLY).finish(DONE, FAILED)
+    expect("the slots with one copy", view(short)[short.id()].slots, slots)
+
+
+def site_resizes():
+    """A pruned voter must not leave the site unable to survive the loss of a server."""
+    small = site(*DURABLE)
+    large = small + fresh(NODES[3:5], "ab", *DURABLE)
+    with Writer(large):
+        for listed, sizes in (large, [2, 2]), (large[2:], [2]):
+            reconcile(listed, "--prune")
+            expect_cluster(listed, sizes)
+            expect("the voters that are not listed", voters(listed[0]) - {node.id() for node in listed}, set())
+            expect("the arbiter votes", small[-1].id() in voters(listed[0]), True)
+            run("check", listed[0])
+
+
+def standby_resizes():
+    """Both sites gain a shard, and the standby loses it again. It keeps following, and stays read-only."""
+    active, standby = clusters((3, 0), (3, 0), directives=["repl-backlog-size 16mb"])
+    standby.follow(active)
+    with Writer(active.nodes):
+        for cluster, node in (standby, NODES[6]), (active, NODES[7]):
+            cluster.nodes += fresh([node], "a", "repl-backlog-size 16mb")
+            reconcile(cluster.nodes, replicas=0)
+            expect_cluster(cluster.nodes, [1, 1, 1, 1])
+        standby.nodes.pop(0)
+        reconcile(standby.nodes, "--prune", replicas=0)
+        expect_cluster(standby.nodes, [1, 1, 1])
+    await_equal(active, standby)
+    expect("a write at the standby", standby.call("SET", "key", "value").split()[0], b"READONLY")
+
+
+run_cases(replicas_before_shards, too_few_for_a_shard, no_slots_for_a_single_copy, site_resizes, standby_resizes)
