@@ -166,7 +166,8 @@ static bool libraries_copy(struct member *from, struct member *to)
         return failure(from);
     const struct slice argv[] = {slice_str("FUNCTION"), slice_str("RESTORE"),
                                  slice_from(dump->str, dump->len), slice_str("REPLACE")};
-    char *request = malloc(request_size_max(argv, count_of(argv)));
+    size_t size = request_size_max(argv, count_of(argv));
+    char *request = malloc(size);
     if (!request)
         return TOOL_FAIL("Out of memory");
     size_t len = request_print(request, argv, count_of(argv));
