@@ -381,8 +381,10 @@ static void test_writes_resume_before_the_next_tick(void **state)
                                          "EVAL \"#!lua\\nreturn redis.call('SET', 'a', 1)\" 0\r\n"};
     test_node_config(node, "save", "3600 100");
     for (size_t i = 0; i < count_of(writes); i++) {
+        atomic_store(&saves()->began_us, test_worker(node, 0)->now_us); /* no retry is due */
         atomic_store(&saves()->failed, true);
         test_node_run(node);
+        assert_false(atomic_load(&saves()->running));
         assert_true(test_worker(node, 0)->write_limits & WRITES_REFUSED);
         atomic_store(&saves()->failed, false);
         test_stream_push(client->stream, writes[i], strlen(writes[i]));
