@@ -191,7 +191,7 @@ def syntax(node):
 def alone(nodes):
     ours, stock = nodes
     later = (b"FLUSHSLOT ", b"SLOT-STATS ", b"MIGRATESLOTS ", b"GETSLOTMIGRATIONS", b"CANCELSLOTMIGRATIONS",
-             b"SITE ", b"SITEFEED ", b"SITEINFO ", b"SYNCSLOTS ", b"SYNC ", b"VOTERS ")  # than Redis 7.4
+             b"SITE ", b"SITEFEED ", b"SITEINFO ", b"SYNCSLOTS ", b"SYNC ", b"VOTERS ", b"REPLICATE NO ONE")  # than Redis 7.4
     if oracle.level() < (7, 4):
         later += (b"MYSHARDID",)
     theirs = [line for line in syntax(stock) if not oracle.differs("cluster|%s:help" % line.decode().lower())]
