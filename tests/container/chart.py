@@ -214,6 +214,13 @@ def test_upgrades(default):
     refused("Lower `shards` in one upgrade", live, shards=2, replicas=2)
 
 
+def test_leaving_sync_replication():
+    live = Release(syncReplication=True).as_live()
+    refused("would also remove pods", live)
+    expect("the pods with the same replicas", Release(live, replicas=2).pod_count, 9)
+    expect("a synchronous cluster can shrink", Release(live, syncReplication=True, shards=2).pod_count, 6)
+
+
 def test_tls():
     release = Release(tls={"enabled": True})
     release.test_config()
@@ -290,6 +297,7 @@ def main():
     test_text(default)
     test_zones()
     test_upgrades(default)
+    test_leaving_sync_replication()
     test_tls()
     test_networks()
     test_monitoring_and_policy(default)
