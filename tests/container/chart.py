@@ -221,6 +221,19 @@ def test_leaving_sync_replication():
     expect("a synchronous cluster can shrink", Release(live, syncReplication=True, shards=2).pod_count, 6)
 
 
+def test_other_secrets(default):
+    live = default.as_live()
+    other = base64.b64encode(b"other").decode()
+    live["Secret"].update({"other": {"data": {"password": other, "secret": other}},
+                           "copy": {"data": {**default["Secret"]["data"], **default["Secret-bus"]["data"]}}})
+    refused("passwordSecret cannot change", live, passwordSecret="other")
+    refused("clusterSecret cannot change", live, clusterSecret="other")
+    moved = Release(live, passwordSecret="copy", clusterSecret="copy")
+    expect("a copy is accepted", {"name": "bus", "secret": {"secretName": "copy"}} in moved.pods["StatefulSet"]["volumes"], True)
+    # The chart would generate a new password.
+    refused("passwordSecret cannot change", {**moved.as_live(), "Secret": {"copy": live["Secret"]["copy"]}}, clusterSecret="copy")
+
+
 def test_tls():
     release = Release(tls={"enabled": True})
     release.test_config()
@@ -298,6 +311,7 @@ def main():
     test_zones()
     test_upgrades(default)
     test_leaving_sync_replication()
+    test_other_secrets(default)
     test_tls()
     test_networks()
     test_monitoring_and_policy(default)

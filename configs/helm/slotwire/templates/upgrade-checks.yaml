@@ -16,4 +16,21 @@
 {{- if and $wasSynchronous (not $.Values.syncReplication) $removesPods }}
 {{- fail "Switching syncReplication off would also remove pods, while the nodes may still be synchronous. Switch it off on the nodes, set `replicas` to its current number, and remove the pods in a later upgrade" }}
 {{- end }}
+{{- $password := dict "value" "passwordSecret" "key" "password" "new" ($.Values.passwordSecret | default $name) }}
+{{- range (first .spec.template.spec.containers).env }}
+{{- if eq .name "SLOTWIRE_PASSWORD" }}{{ $password = set $password "old" (dig "valueFrom" "secretKeyRef" "name" "" .) }}{{ end }}
+{{- end }}
+{{- $bus := dict "value" "clusterSecret" "key" "secret" "new" ($.Values.clusterSecret | default (print $name "-bus")) }}
+{{- range .spec.template.spec.volumes }}
+{{- if eq .name "bus" }}{{ $bus = set $bus "old" (dig "secret" "secretName" "" .) }}{{ end }}
+{{- end }}
+{{- range $secret := list $password $bus }}
+{{- if and $secret.old (ne $secret.old $secret.new) }}
+{{- $old := lookup "v1" "Secret" $.Release.Namespace $secret.old | dig "data" $secret.key "" }}
+{{- $new := lookup "v1" "Secret" $.Release.Namespace $secret.new | dig "data" $secret.key "" }}
+{{- if and $old (ne $old $new) }}
+{{- fail (printf "%s cannot change to a Secret with other contents, because old and new nodes could not connect. Give %s the contents of %s, and rotate them afterwards" $secret.value $secret.new $secret.old) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}
