@@ -141,6 +141,9 @@ def test_defaults(release):
     expect("the keeper, whose list may be outdated, neither prunes nor readmits",
            [sorted(key for key in release.pods if option in release.arguments(key)) for option in ("--prune", "--readmit")],
            [["Job-drain"], ["Job-drain", "Job-join"]])
+    helm_timeout_s, grace_period_s = 300, 30
+    expect("the hook ends before Helm gives up by default",
+           0 < release["Job-drain"]["spec"]["activeDeadlineSeconds"] <= helm_timeout_s - grace_period_s, True)
     expect("helm test names the nodes", release.arguments("Pod-test"), "slotwire cluster diagnose " + members(6))
     expect("the node's settings", release.settings("maxmemory", "availability-zone", "protected-mode"),
            [str(2**30), "m1", "yes"])
@@ -177,7 +180,7 @@ def test_sizes():
 def test_text(default):
     release = Release(memory="3Gi", cpu=0.5, storage={"size": "1Ti", "className": "123"}, podAnnotations={"note": TEXT},
                       image={"tag": "1.10", "pullSecrets": ["no"]}, nodeSelector={"disk": "true"}, zones={"m1": "1"},
-                      failureDomain="zone",
+                      failureDomain="zone", drainDeadlineSeconds=1770,
                       directives={"masteruser": TEXT, "save": [[900, 1], [60, 10000000]], "appendonly": False,
                                   "repl-backlog-size": 10000000, "shutdown-on-sigterm": "nosave now", "pidfile": ""})
     expect("the directives", release.settings("masteruser", "save", "repl-backlog-size", "shutdown-on-sigterm",
@@ -189,6 +192,7 @@ def test_text(default):
             release.node["resources"]["requests"], release["ServiceAccount"]["imagePullSecrets"],
             release["StatefulSet"]["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"]),
            (TEXT, {"disk": "true"}, ":1.10", {"cpu": 0.5, "memory": "3Gi"}, [{"name": "no"}], "123"))
+    expect("the hook's deadline", release["Job-drain"]["spec"]["activeDeadlineSeconds"], 1770)
     checksums = {item["StatefulSet"]["spec"]["template"]["metadata"]["annotations"]["checksum/directives"]
                  for item in (default, release)}
     expect("changed directives restart the pods", len(checksums), 2)

@@ -55,6 +55,8 @@ networkPolicy:
   clients: [] # the peers that may connect to port 6379. Empty: all.
   scrapers: [] # the same for port 9121
 
+# Ends the hook that drains pods. Keep it 30 s below Helm's --timeout, or the hook continues after Helm has failed.
+drainDeadlineSeconds: 270
 # A rollout must wait until the cached DNS record of a restarted pod has expired.
 minReadySeconds: 35
 # OrderedReady is for the SR-IOV example of 0.4.0. Its rollouts do not wait for replicas to synchronise.

@@ -13,6 +13,7 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 1
+  activeDeadlineSeconds: {{ int .Values.drainDeadlineSeconds }}
   template:
     metadata:
       labels: {app: {{ $name }}-drain}
