@@ -38,6 +38,16 @@
 {{- if has $name $reserved }}{{ fail (printf "directives.%s cannot be set, because the chart's objects depend on it" $name) }}{{ end }}
 {{- $all = set $all $name $value }}
 {{- end }}
+{{- if .Values.syncReplication }}
+{{- $policy := get $all "maxmemory-policy" | toString | lower }}
+{{- $isUnlimited := get $all "maxmemory" | toString | regexMatch "^0[A-Za-z]*$" }}
+{{- if and (regexMatch "allkeys|volatile" $policy) (not $isUnlimited) }}
+{{- fail "syncReplication needs maxmemory-policy noeviction, because eviction deletes acknowledged writes" }}
+{{- end }}
+{{- range $name := list "replica-read-only" "slave-read-only" }}
+{{- if has (get $all $name | toString | lower) (list "no" "false") }}{{ fail (printf "syncReplication needs %s yes" $name) }}{{ end }}
+{{- end }}
+{{- end }}
 {{- range $name, $value := $all }}
 {{- $words := ternary $value (list $value) (kindIs "slice" $value) }}
 {{- range $line := ternary $words (list $words) (kindIs "slice" (first $words)) }}
