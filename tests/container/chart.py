@@ -164,6 +164,7 @@ def test_refusals():
     refused("needs replica-read-only yes", syncReplication=True, directives={"replica-read-only": False})
     Release(syncReplication=True, directives={"maxmemory-policy": "allkeys-lru", "maxmemory": 0}).test_config()
     refused(f"no address for the pod {NAME}-1", network={"type": "sriov", "addresses": ["192.0.2.1/24"]})
+    refused("would have 1002 nodes", shards=501)
     refused("needs `zones`", failureDomain="zone")
     refused("at most 52 characters", release="a" * 44)
 

@@ -11,7 +11,11 @@
 {{ if kindIs "invalid" .Values.replicas }}{{ .Values.syncReplication | default false | ternary 2 1 }}{{ else }}{{ int .Values.replicas }}{{ end }}
 {{- end }}
 
-{{- define "slotwire.podCount" }}{{ mul .Values.shards (add1 (include "slotwire.replicas" .)) }}{{ end }}
+{{- define "slotwire.podCount" -}}
+{{- $count := mul .Values.shards (add1 (include "slotwire.replicas" .)) }}
+{{- if gt $count 1000 }}{{ fail (printf "The cluster would have %d nodes, but the keeper manages at most 1000" $count) }}{{ end }}
+{{- $count }}
+{{- end }}
 
 {{- define "slotwire.tlsSecret" }}{{ .Values.tls.existingSecret | default (print (include "slotwire.name" .) "-tls") | quote }}{{ end }}
 
