@@ -193,10 +193,12 @@ def test_text(default):
     pod = release["StatefulSet"]["spec"]["template"]
     expect("the pod's fields",
            (pod["metadata"]["annotations"]["note"], pod["spec"]["nodeSelector"], release.node["image"][-5:],
-            release.node["resources"]["requests"], release["ServiceAccount"]["imagePullSecrets"],
+            release.node["resources"]["requests"], pod["spec"]["imagePullSecrets"],
             release["StatefulSet"]["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"]),
            (TEXT, {"disk": "true"}, ":1.10", {"cpu": 0.5, "memory": "3Gi"}, [{"name": "no"}], "123"))
     expect("the hook's deadline", release["Job-drain"]["spec"]["activeDeadlineSeconds"], 1770)
+    expect("the pull secrets of all pods, because the hook runs before the service account is updated",
+           [spec["imagePullSecrets"] for spec in release.pods.values()], [[{"name": "no"}]] * len(release.pods))
     checksums = {item["StatefulSet"]["spec"]["template"]["metadata"]["annotations"]["checksum/directives"]
                  for item in (default, release)}
     expect("changed directives restart the pods", len(checksums), 2)

@@ -24,6 +24,9 @@
 serviceAccountName: {{ include "slotwire.name" . }}
 automountServiceAccountToken: false
 enableServiceLinks: false
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets: [{{ range . }}{name: {{ quote . }}}, {{ end }}]
+{{- end }}
 {{- range $field, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" "runtimeClassName" }}
 {{- if $value }}
 {{ $field }}: {{ toJson $value }}

@@ -4,9 +4,6 @@ kind: ServiceAccount
 metadata:
   name: {{ $name }}
 automountServiceAccountToken: false
-{{- with .Values.image.pullSecrets }}
-imagePullSecrets: [{{ range . }}{name: {{ quote . }}}, {{ end }}]
-{{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
