@@ -100,8 +100,13 @@ spec:
             limits: {memory: {{ .Values.memory }}}
             {{- end }}
           # A node that is loading its data is alive. A script may stall an lcore for two minutes.
-          startupProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 150}
-          livenessProbe: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 12}
+          {{- $isAlive := "httpGet: {path: /healthz, port: metrics}" }}
+          {{- if $sriov }}
+          # /healthz fails while the link is down, which a restart would not repair.
+          {{- $isAlive = "exec: {command: [redis-cli, -s, /var/lib/slotwire/slotwire.sock, ping]}" }}
+          {{- end }}
+          startupProbe: {{ "{" }}{{ $isAlive }}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 150}
+          livenessProbe: {{ "{" }}{{ $isAlive }}, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 12}
           readinessProbe:
             {{- if eq .Values.podManagementPolicy "Parallel" }}
             # A replica is ready once it has synchronised, so a rollout does not stop its primary before that.
