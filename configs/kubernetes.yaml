@@ -1,5 +1,6 @@
 # Three Redis Cluster nodes, each on an SR-IOV virtual function that is bound to vfio-pci. See docs/guide/containers.md.
 # Replace the image, the resource name and the addresses, which the keeper needs a route to.
+# In metrics-allow, list the subnets of the machines, the pods and the scrapers. The readiness probe fails otherwise.
 # The key "password" of the Secret "slotwire" is the password, and the key "secret" of "slotwire-bus" the cluster secret.
 # scripts/kubernetes-examples has rendered this file from the chart, with configs/helm/examples/sriov.yaml.
 ---
@@ -45,7 +46,7 @@ data:
     hugepages yes
     lcores 2
     maxmemory 4096mb
-    metrics-allow 0.0.0.0/0 ::/0
+    metrics-allow 198.51.100.0/24
     metrics-bind "*" "-::*"
     metrics-port 9121
     shutdown-on-sigterm failover
@@ -128,7 +129,7 @@ spec:
     metadata:
       labels: {app: slotwire}
       annotations:
-        checksum/directives: 872a0fb87f4cfae6563ed57e21dcd84983725dffdcf18083bdc61e641be62e2e
+        checksum/directives: 07faf05fb65499e5c1f3af7a7614e553b97e8cf4464a43376123a7e9552c3f5a
         prometheus.io/port: "9121"
         prometheus.io/scrape: "true"
     spec:

@@ -18,6 +18,7 @@ ROOT = Path(__file__).resolve().parents[2]
 CHART = ROOT / "configs/helm/slotwire"
 WORK = Path(tempfile.mkdtemp(prefix="slotwire-chart."))
 NAME = "shop-slotwire"
+SCRAPERS = {"metrics-allow": ["198.51.100.0/24", "fd01::/64"]}
 LOOKUP = re.compile(r'lookup "[^"]*" ("\w+") \S+ (\([^)]*\)|[^\s)]+)')
 TEXT = "a \"b\" 'c' \\n\n--port 1 $(POD_IP) $$ {{ x }} #é: \r"
 
@@ -163,7 +164,8 @@ def test_refusals():
     refused("needs maxmemory-policy noeviction", syncReplication=True, directives={"maxmemory-policy": "allkeys-lru"})
     refused("needs replica-read-only yes", syncReplication=True, directives={"replica-read-only": False})
     Release(syncReplication=True, directives={"maxmemory-policy": "allkeys-lru", "maxmemory": 0}).test_config()
-    refused(f"no address for the pod {NAME}-1", network={"type": "sriov", "addresses": ["192.0.2.1/24"]})
+    refused(f"no address for the pod {NAME}-1", network={"type": "sriov", "addresses": ["192.0.2.1/24"]},
+            directives=SCRAPERS)
     refused("would have 1002 nodes", shards=501)
     refused("needs `zones`", failureDomain="zone")
     refused("at most 52 characters", release="a" * 44)
@@ -266,7 +268,10 @@ def test_networks():
     expect("a shared interface", ("--nic af_xdp:eth0,shared" in shared.arguments("StatefulSet"),
                                   "BPF" in shared.node["securityContext"]["capabilities"]["add"]), (True, True))
     network = {"type": "sriov", "addresses": ["fd00::a/64", "fd00::b/64"], "gateway": "fd00::1"}
-    sriov = Release(shards=1, lcores=2, network=network)
+    sriov = Release(shards=1, lcores=2, network=network, directives=SCRAPERS)
+    refused("SR-IOV needs directives.metrics-allow", shards=1, network=network)
+    expect("the scrapers on SR-IOV", [line for line in sriov.directives if line.startswith("metrics-allow")],
+           ["metrics-allow 198.51.100.0/24 fd01::/64"])
     expect("SR-IOV", (sriov.node["securityContext"]["capabilities"]["add"], sriov.node["resources"]["limits"]["cpu"],
                       "Service-ready" in sriov, sriov.arguments("Pod-test")),
            (["IPC_LOCK"], 3, False, "slotwire cluster diagnose [fd00::a]:6379 [fd00::b]:6379"))
@@ -274,7 +279,7 @@ def test_networks():
     expect("a link outage restarts no node", [sriov.node[kind + "Probe"].get("exec") for kind in ("startup", "liveness")], [ping] * 2)
     expect("the image's configuration has that socket",
            "unixsocket @data@/slotwire.sock" in (ROOT / "configs/slotwire.conf.in").read_text().splitlines(), True)
-    refused("directives.unixsocket cannot be set", shards=1, network=network, directives={"unixsocket": "/tmp/socket"})
+    refused("directives.unixsocket cannot be set", shards=1, network=network, directives={**SCRAPERS, "unixsocket": "/tmp/socket"})
     for release in shared, sriov:
         expect("the privileged pods", [key for key, pod in release.pods.items() if not is_restricted(pod)], ["StatefulSet"])
         release.test_config()

@@ -1,9 +1,11 @@
 # Three Redis Cluster nodes, each on an SR-IOV virtual function that is bound to vfio-pci. See docs/guide/containers.md.
 # Replace the image, the resource name and the addresses, which the keeper needs a route to.
+# In metrics-allow, list the subnets of the machines, the pods and the scrapers. The readiness probe fails otherwise.
 # The key "password" of the Secret "slotwire" is the password, and the key "secret" of "slotwire-bus" the cluster secret.
 passwordSecret: slotwire
 clusterSecret: slotwire-bus
 metrics: {alerts: false}
+directives: {metrics-allow: [198.51.100.0/24]}
 replicas: 0
 lcores: 2
 memory: 6Gi

@@ -41,6 +41,7 @@ network:
   interface: eth0
   capabilities: [BPF, NET_ADMIN, NET_RAW, IPC_LOCK, SETUID, SETGID]
   # For SR-IOV. The pod network needs a route to the addresses, unless keeperAnnotations attach another network.
+  # directives.metrics-allow must list the subnets of the machines, the pods and the scrapers.
   resource: intel.com/sriov_vfio
   hugepages: 256Mi
   addresses: [] # one for each pod, with its prefix length. A pod reads its own only at startup.

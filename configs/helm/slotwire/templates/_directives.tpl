@@ -15,6 +15,9 @@
     "lcores" .Values.lcores "maxmemory" (printf "%dmb" (div (mul $mebibytes 2) 3))
     "metrics-port" 9121 "metrics-bind" (list "*" "-::*") "metrics-allow" (list "0.0.0.0/0" "::/0") }}
 {{- if eq .Values.network.type "sriov" }}
+{{- if not (get (.Values.directives | default dict) "metrics-allow") }}
+{{- fail "SR-IOV needs directives.metrics-allow, because no NetworkPolicy covers port 9121 of the virtual function. List the subnets of the machines, the pods and the scrapers" }}
+{{- end }}
 {{- $all = merge $all (dict "hugepages" true) }}
 {{- with .Values.network.gateway }}{{ $all = set $all (ternary "gateway6" "gateway" (contains ":" .)) . }}{{ end }}
 {{- else }}
