@@ -2,6 +2,7 @@
 # Replace the image, the resource name and the addresses, which the keeper needs a route to.
 # In metrics-allow, list the subnets of the machines, the pods and the scrapers. The readiness probe fails otherwise.
 # The key "password" of the Secret "slotwire" is the password, and the key "secret" of "slotwire-bus" the cluster secret.
+# The keeper adds no nodes. Before you remove its --connect-only, set --replicas to your replicas per shard.
 # scripts/kubernetes-examples has rendered this file from the chart, with configs/helm/examples/sriov.yaml.
 ---
 # Only the nodes need to reach the cluster bus.
@@ -105,6 +106,7 @@ spec:
             - "0"
             - --yes
             - --watch
+            - --connect-only
             - "192.0.2.10"
             - "192.0.2.11"
             - "192.0.2.12"

@@ -319,6 +319,9 @@ def test_examples():
                ({"name": "bus", "secret": {"secretName": "slotwire-bus"}} in pod["volumes"],
                 {"secretKeyRef": {"name": "slotwire", "key": "password"}} in [item["valueFrom"] for item in node["env"]],
                 {"name": "data", "mountPath": "/var/lib/slotwire"} in node["volumeMounts"]), (True, True, True))
+        keeper = objects["Deployment", "slotwire-keeper"]["template"]["spec"]["containers"][0]["args"]
+        expect("a keeper with --replicas 0 does not make shards of the nodes that a user has added as replicas",
+               "--connect-only" in keeper, keeper[keeper.index("--replicas") + 1] == "0")
         expect("pods that start in order cannot wait for the cluster",
                node["readinessProbe"]["httpGet"]["path"] == "/readyz/local", policy == "OrderedReady")
 

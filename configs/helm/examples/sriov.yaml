@@ -2,11 +2,13 @@
 # Replace the image, the resource name and the addresses, which the keeper needs a route to.
 # In metrics-allow, list the subnets of the machines, the pods and the scrapers. The readiness probe fails otherwise.
 # The key "password" of the Secret "slotwire" is the password, and the key "secret" of "slotwire-bus" the cluster secret.
+# The keeper adds no nodes. Before you remove its --connect-only, set --replicas to your replicas per shard.
 passwordSecret: slotwire
 clusterSecret: slotwire-bus
 metrics: {alerts: false}
 directives: {metrics-allow: [198.51.100.0/24]}
 replicas: 0
+keeperConnectsOnly: true
 lcores: 2
 memory: 6Gi
 storage: {size: 20Gi}

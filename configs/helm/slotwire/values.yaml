@@ -56,6 +56,8 @@ networkPolicy:
   clients: [] # the peers that may connect to port 6379. Empty: all.
   scrapers: [] # the same for port 9121
 
+# The keeper only creates the cluster and reconnects its nodes. You add new pods with `slotwire cluster reconcile`.
+keeperConnectsOnly: false
 # Ends the hook that drains pods. Keep it 30 s below Helm's --timeout, or the hook continues after Helm has failed.
 drainDeadlineSeconds: 270
 # A rollout must wait until the cached DNS record of a restarted pod has expired.

@@ -15,4 +15,5 @@ spec:
       annotations: {{ toJson .Values.keeperAnnotations }}
     spec:
       {{- $command := list "reconcile" "--replicas" (include "slotwire.replicas" .) "--yes" "--watch" }}
+      {{- if .Values.keeperConnectsOnly }}{{ $command = append $command "--connect-only" }}{{ end }}
       {{- include "slotwire.tool" (dict "root" . "role" "keeper" "command" $command) | nindent 6 }}
