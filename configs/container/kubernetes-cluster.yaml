@@ -5,6 +5,7 @@
 #   openssl rand -hex 32 | kubectl create secret generic slotwire-bus --from-file=secret=/dev/stdin
 #
 # FILE must not end with a newline, which would become part of the password.
+# Over 0.4.0, first follow docs/operations/upgrading.md: this file resets the number of pods, without draining any.
 # scripts/kubernetes-examples has rendered this file from the chart, with configs/helm/examples/pod-network.yaml.
 ---
 # Only the nodes need to reach the cluster bus.

@@ -19,6 +19,7 @@ storage:
   className: "" # empty: the default class
 
 # Further directives, such as {maxmemory-policy: allkeys-lru, save: [900, 1]}. A list of lists repeats a directive.
+# They are sorted by name, and stored in a ConfigMap, so put passwords into filesSecret.
 directives: {}
 filesSecret: "" # a Secret that is mounted at /etc/slotwire-files, for directives such as `include` and `aclfile`
 
@@ -35,7 +36,7 @@ zones: {} # by machine. Empty: the Nodes' labels at the time of the installation
 
 network:
   # kernel: needs no privileges.
-  # shared: AF_XDP on the pod's interface. Starts as root with `capabilities`, and then drops both.
+  # shared: AF_XDP on the pod's interface. The container has root and `capabilities`; the node drops both after startup.
   # sriov: a virtual function on vfio-pci. Runs as root with IPC_LOCK.
   type: kernel
   interface: eth0
