@@ -160,7 +160,7 @@ static void shard_describe(struct observation *o, uint32_t index, struct text *p
     for (uint32_t i = 0; i < n->witness_count; i++)
         if (n->witnesses[i] != DOMAIN_NONE)
             l->nodes[n->witnesses[i]].witness = true;
-    if (l->prune && n->min_replicas > l->replicas) {
+    if (n->min_replicas > l->replicas) {
         text_printf(problems, "%s needs %u replica(s) for writes. Raise --replicas.\n",
                     m->client.name, n->min_replicas);
         l->is_complete = false;

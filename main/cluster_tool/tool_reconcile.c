@@ -164,6 +164,14 @@ static bool has_unlisted(const struct layout *l)
     return false;
 }
 
+static bool has_stopped_shard(const struct domain_map *map)
+{
+    for (uint32_t i = 0; i < map->count; i++)
+        if (domain_shard_fate(map, i, DOMAIN_NONE) != SHARD_SERVES)
+            return true;
+    return false;
+}
+
 static enum verdict cluster_pass(struct reconciler *r)
 {
     const struct layout *l = &r->seen.layout;
@@ -172,6 +180,10 @@ static enum verdict cluster_pass(struct reconciler *r)
     if (r->options->prune_only && !has_unlisted(l))
         return VERDICT_MATCHES;
     reconcile_plan(l, &r->step);
+    if (r->step.kind == STEP_NONE && has_stopped_shard(&r->seen.map)) {
+        text_printf(&r->problems, "A shard rejects writes.\n");
+        return VERDICT_DOWN;
+    }
     if (r->previews)
         return steps_preview(r);
     if (r->step.kind == STEP_NONE || roster_count(&r->roster, PRESENCE_SILENT) > 0)

@@ -96,5 +96,12 @@ def its_standby():
     await_equal(active, standby)
 
 
+def writes_need_the_replicas():
+    """A lower --replicas would make a new shard of them."""
+    for directives in ["min-replicas-to-write 2"], [*DURABLE, "min-sync-replicas 2"]:
+        members = created(6, "abcabc", *directives, replicas=2)
+        refusal(members, shows=["Raise --replicas"]).expect_no_change()
+
+
 run_cases(shard_without_copy, last_copy_is_absent, unlisted_shard_is_down, without_majority, site_without_majority,
-          another_cluster, its_standby)
+          another_cluster, its_standby, writes_need_the_replicas)
