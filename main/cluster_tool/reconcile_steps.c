@@ -137,12 +137,27 @@ static bool replication_stop(struct member *m)
            strstr(m->client.error, "wrong number of arguments") || failure(m);
 }
 
+/* A replica may have been promoted since the observation. Once it has stopped replicating, it
+ * cannot be elected any more. */
+static bool owns_no_slots(struct member *m)
+{
+    struct node_list view;
+    bool answers = survey_view(&m->client, &view);
+    client_close(&m->client);
+    if (!answers)
+        return failure(m);
+    unsigned slots = view.nodes[view.myself].slots;
+    node_list_free(&view);
+    return slots == 0 || TOOL_FAIL("%s has received slots since the plan was made", m->client.name);
+}
+
 /* Redis 7.0 nodes do not pass FORGET on, so every remaining node gets it. */
 static bool nodes_forget(struct observation *o, const struct step *step)
 {
     for (uint32_t gone = 0; gone < o->layout.count; gone++) {
+        struct member *leaving = observed_member(o, gone);
         if (step->chosen[gone] && o->layout.nodes[gone].works &&
-            !replication_stop(observed_member(o, gone)))
+            !(replication_stop(leaving) && owns_no_slots(leaving)))
             return false;
         for (uint32_t i = 0; step->chosen[gone] && i < o->survey.list.count; i++) {
             struct member *m = observed_member(o, i);

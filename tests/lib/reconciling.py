@@ -65,6 +65,13 @@ class Run:
         if not condition:
             raise Failed("%s:\n%s" % (what, self.report()))
 
+    def await_change(self, words):
+        """Returns as soon as the tool has sent a command with these words."""
+        end = time.monotonic() + PATIENCE_S
+        while not any(words in command for _, command in self.process.commands()):
+            self.require(self.process.runs() and time.monotonic() < end, "the tool has not sent %s" % words)
+            time.sleep(0.001)
+
     @contextlib.contextmanager
     def paused(self):
         self.process.send(signal.SIGSTOP)

@@ -36,9 +36,7 @@ def older_run_is_overtaken():
     members = created(6, "abcabc") + fresh(NODES[6:8], "ab")
     with Writer(members):
         older = Run(members, "--yes")
-        while not any("MIGRATESLOTS" in command for _, command in older.changes()):
-            older.require(older.process.runs(), "the tool has moved no slots")
-            time.sleep(0.01)
+        older.await_change("MIGRATESLOTS")
         with older.paused():
             reconcile(members[:6], "--prune")
         older.finish(DONE, FAILED)

@@ -1,6 +1,7 @@
 """slotwire cluster reconcile --prune removes members while a client writes, and no shard has fewer copies meanwhile."""
 import time
 
+from tests.lib.cluster import promote
 from tests.lib.reconciling import (DONE, Copies, Run, Writer, created, expect_cluster, expect_outside, expect_spread, fresh,
                                    reconcile, refusal, shards_of)
 from tests.lib.sites import DURABLE, NODES, run_cases
@@ -61,4 +62,20 @@ def prunes_across_shards():
         expect_outside(unlisted)
 
 
-run_cases(prunes_only_on_request, replaces_a_machine, there_and_back, there_and_back_synchronous, prunes_across_shards)
+def promoted_before_it_is_forgotten():
+    """One step forgets three replicas. The last becomes a primary while the tool is busy with the first."""
+    members = created(9, "abcabcabc", replicas=2)
+    unlisted = [shard[2] for shard in shards_of(members[0])]
+    listed = [node for node in members if node not in unlisted]
+    with Writer(members):
+        pruner = Run(listed, "--yes", "--prune", "--timeout", "30")
+        pruner.await_change("REPLICATE NO ONE")
+        with pruner.paused():
+            promote(max(unlisted, key=lambda node: pruner.output().rindex("%s:" % node.host)))
+        pruner.finish(DONE, shows=["has received slots"])
+        expect_cluster(listed, [2, 2, 2])
+        expect_outside(unlisted)
+
+
+run_cases(prunes_only_on_request, replaces_a_machine, there_and_back, there_and_back_synchronous, prunes_across_shards,
+          promoted_before_it_is_forgotten)
