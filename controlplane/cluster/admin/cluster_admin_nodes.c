@@ -97,6 +97,17 @@ static void replication_abandon(struct cluster *c)
     c->following_id[0] = 0;
 }
 
+/* Returns true if this replica has keys of a shard whose primary may be gone. */
+static bool may_hold_last_copy(const struct cluster *c)
+{
+    const struct cluster_node *primary = c->self->primary;
+    if (!primary || !node_has_slots(primary) || c->env.key_count(c->env.ctx) == 0)
+        return false;
+    bool has_dataset = c->replication.synced || c->replication.restored;
+    return node_has(primary, BUS_NODE_PFAIL | BUS_NODE_FAIL) ||
+           (has_dataset && !c->replication.link_up);
+}
+
 /* CLUSTER REPLICATE NO ONE. Unlike after a reset, the node keeps redirecting clients and voting. */
 static void replicate_no_one(struct cluster *c, const struct cluster_admin *admin)
 {
@@ -108,6 +119,12 @@ static void replicate_no_one(struct cluster *c, const struct cluster_admin *admi
     if (!node_is_primary(c->self)) {
         if (admin_sync_refuses_drop(c, admin, NULL))
             return;
+        if (may_hold_last_copy(c)) {
+            cluster_admin_error(c, admin,
+                                "This replica has lost its primary, so it may hold the last copy "
+                                "of its keys. Fail over to it, or delete them with CLUSTER RESET");
+            return;
+        }
         replication_abandon(c);
         cluster_id_random(c, shard_id);
         cluster_node_set_shard_id(c, c->self, shard_id);

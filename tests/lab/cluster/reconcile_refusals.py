@@ -1,11 +1,12 @@
 """States in which slotwire cluster reconcile may only reconnect nodes and print a diagnosis."""
 import time
 
-from tests.lib.cluster import expect
+from tests.lib.cluster import expect, ok, within
 from tests.lib.reconciling import (Writer, await_failure, created, eventually, expect_cluster, expect_members, fresh,
                                    lose_volume, refusal, shards_of, view, watching)
 from tests.lib.sites import DURABLE, NODES, run_cases, site
 from tests.lib.standby import await_equal, clusters
+from tests.lib.stock import info
 
 
 def expect_refusals(listed, known, shows, replicas=1):
@@ -103,5 +104,26 @@ def writes_need_the_replicas():
         refusal(members, shows=["Raise --replicas"]).expect_no_change()
 
 
+def last_copy_is_not_detached():
+    """The primary dies after a run has planned to detach its replica, so the replica itself must refuse."""
+    members = created(6, "abcabc")
+    primary, replica = shards_of(members[0])[0]
+    ok(replica, "CONFIG", "SET", "cluster-replica-no-failover", "yes")
+    with Writer(members):
+        pass
+    name, keys = primary.id(), replica.call("DBSIZE")
+
+    def expect_refusal():
+        expect("the refusal", b"last copy" in replica.call("CLUSTER", "REPLICATE", "NO", "ONE"), True)
+        expect("the replica's role and keys", (replica.call("ROLE")[0], replica.call("DBSIZE")), (b"slave", keys))
+
+    primary.kill()
+    within(30, "the link is down", lambda: info(replica)["master_link_status"] == "down")
+    time.sleep(0.5)  # for the report to the control thread
+    expect_refusal()
+    await_failure(replica, name)
+    expect_refusal()
+
+
 run_cases(shard_without_copy, last_copy_is_absent, unlisted_shard_is_down, without_majority, site_without_majority,
-          another_cluster, its_standby, writes_need_the_replicas)
+          another_cluster, its_standby, writes_need_the_replicas, last_copy_is_not_detached)
