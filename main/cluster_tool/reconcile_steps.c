@@ -170,27 +170,60 @@ static bool nodes_forget(struct observation *o, const struct step *step)
     return true;
 }
 
-/* A slot migration does not copy function libraries. The feeds of a standby bring their own. */
-static bool libraries_copy(struct member *from, struct member *to)
+/* ---- function libraries, which a slot migration does not copy ---- */
+
+static bool library_load(struct member *to, const redisReply *code)
 {
-    if (member_number(from, "number_of_libraries") == 0 ||
-        member_shows(from, "site_role", "standby"))
-        return true;
-    const redisReply *dump = client_call(&from->client, REDIS_REPLY_STRING, "FUNCTION DUMP");
-    if (!dump)
-        return failure(from);
-    const struct slice argv[] = {slice_str("FUNCTION"), slice_str("RESTORE"),
-                                 slice_from(dump->str, dump->len), slice_str("REPLACE")};
+    const struct slice argv[] = {slice_str("FUNCTION"), slice_str("LOAD"), slice_str("REPLACE"),
+                                 slice_from(code->str, code->len)};
     size_t size = request_size_max(argv, count_of(argv));
     char *request = malloc(size);
     if (!request)
         return TOOL_FAIL("Out of memory");
     size_t len = request_print(request, argv, count_of(argv));
-    bool copied = client_send(&to->client, slice_from(request, len)) && client_receive(&to->client);
+    bool loaded = client_send(&to->client, slice_from(request, len)) && client_receive(&to->client);
     free(request);
-    client_close(&to->client);
-    return copied || failure(to);
+    return loaded || failure(to);
 }
+
+/* Only a primary without slots may lose its own version of the library. */
+static bool library_copy(const redisReply *library, const struct member *from, struct member *to,
+                         bool replaces)
+{
+    const char *name = reply_text(library, "library_name");
+    const redisReply *code = reply_field(library, "library_code", REDIS_REPLY_STRING);
+    if (!code)
+        return TOOL_FAIL("%s lists a function library without its code", from->client.name);
+    struct text command = {0};
+    text_printf(&command, "FUNCTION LIST WITHCODE LIBRARYNAME %s", name);
+    const redisReply *present = client_call(&to->client, REDIS_REPLY_ARRAY, command.data);
+    free(command.data);
+    if (!present)
+        return failure(to);
+    for (size_t i = 0; !replaces && i < present->elements; i++) {
+        const redisReply *own = present->element[i];
+        if (strcmp(reply_text(own, "library_name"), name) == 0)
+            return strcmp(reply_text(own, "library_code"), code->str) == 0 ||
+                   TOOL_FAIL("%s and %s have different function libraries named %s. Load the same "
+                             "version on both",
+                             from->client.name, to->client.name, name);
+    }
+    return library_load(to, code);
+}
+
+static bool libraries_copy(struct member *from, struct member *to, bool replaces)
+{
+    const redisReply *list =
+        client_call(&from->client, REDIS_REPLY_ARRAY, "FUNCTION LIST WITHCODE");
+    bool copied = list || failure(from);
+    for (size_t i = 0; list && copied && i < list->elements; i++)
+        copied = library_copy(list->element[i], from, to, replaces);
+    client_close(&from->client);
+    client_close(&to->client);
+    return copied;
+}
+
+/* ---- slots ---- */
 
 /* The state of another subcommand that runs as a step. */
 struct subcommand {
@@ -206,6 +239,33 @@ static bool slots_are_as_observed(const struct observation *o, const struct node
         unsigned index = node_list_find(list, observed_id(o, i));
         if (index != NODE_NONE && list->nodes[index].slots != o->layout.nodes[i].slots)
             return TOOL_FAIL("The slots of the cluster have changed since the plan was made");
+    }
+    return true;
+}
+
+static bool plan_moves_slots(const struct subcommand *b, const char *from_id, const char *to_id)
+{
+    const struct node_list *list = &b->survey.list;
+    unsigned from = node_list_find(list, from_id), to = node_list_find(list, to_id);
+    for (unsigned slot = 0; from != to && slot < SLOTS; slot++)
+        if (list->owners[slot] == from && b->plan.owners[slot] == to)
+            return true;
+    return false;
+}
+
+/* The libraries follow the slots. The feeds of a standby bring their own. */
+static bool libraries_spread(struct observation *o, const struct step *step,
+                             const struct subcommand *b)
+{
+    for (uint32_t from = 0; from < o->survey.list.count; from++) {
+        struct member *giver = &o->survey.members[from];
+        if (o->layout.nodes[from].slots == 0 || member_number(giver, "number_of_libraries") == 0 ||
+            member_shows(giver, "site_role", "standby"))
+            continue;
+        for (uint32_t to = 0; to < o->survey.list.count; to++)
+            if (step->chosen[to] && plan_moves_slots(b, observed_id(o, from), observed_id(o, to)) &&
+                !libraries_copy(giver, &o->survey.members[to], o->layout.nodes[to].slots == 0))
+                return false;
     }
     return true;
 }
@@ -232,12 +292,7 @@ static bool rebalance_run(struct observation *o, const struct step *step, struct
     if (!survey_discover(s) || !slots_are_as_observed(o, &s->list) || !survey_measure(s) ||
         !tool_plan_make(s, &b->plan) || !tool_plan_is_supported(s, &b->plan))
         return false;
-    struct member *owner = &o->survey.members[o->survey.list.owners[0]];
-    for (uint32_t i = 0; i < o->layout.count; i++)
-        if (step->chosen[i] && o->layout.nodes[i].slots == 0 &&
-            !libraries_copy(owner, &o->survey.members[i]))
-            return false;
-    return tool_migrate(s, &b->plan, tool_plan_print(s, &b->plan));
+    return libraries_spread(o, step, b) && tool_migrate(s, &b->plan, tool_plan_print(s, &b->plan));
 }
 
 /* The steps of other subcommands get the timeout that those have. */

@@ -1,7 +1,7 @@
 """slotwire cluster reconcile --prune removes members while a client writes, and no shard has fewer copies meanwhile."""
 import time
 
-from tests.lib.cluster import promote
+from tests.lib.cluster import expect, promote
 from tests.lib.reconciling import (DONE, Copies, Run, Writer, created, expect_cluster, expect_outside, expect_spread, fresh,
                                    reconcile, refusal, shards_of)
 from tests.lib.sites import DURABLE, NODES, run_cases
@@ -77,5 +77,21 @@ def promoted_before_it_is_forgotten():
         expect_outside(unlisted)
 
 
+def libraries_follow_the_slots():
+    """Only the shard that goes has the library, apart from another version that must first be deleted."""
+    library = "#!lua name=greetings\nredis.register_function('hello', function() return '%s' end)"
+    members = created(8, "abcabcab")
+    *staying, going = shards_of(members[0])
+    listed = [node for node in members if node not in going]
+    going[0].call("FUNCTION", "LOAD", library % "hello")
+    staying[0][0].call("FUNCTION", "LOAD", library % "hi")
+    refusal(listed, "--prune", shows=["different function libraries named greetings"])
+    expect_cluster(members, [2, 2, 2, 2])
+    staying[0][0].call("FUNCTION", "DELETE", "greetings")
+    reconcile(listed, "--prune")
+    for primary, _ in expect_cluster(listed, [2, 2, 2]):
+        expect("the function on %r" % primary, primary.call("FCALL", "hello", 0), b"hello")
+
+
 run_cases(prunes_only_on_request, replaces_a_machine, there_and_back, there_and_back_synchronous, prunes_across_shards,
-          promoted_before_it_is_forgotten)
+          promoted_before_it_is_forgotten, libraries_follow_the_slots)
