@@ -270,9 +270,35 @@ static bool libraries_spread(struct observation *o, const struct step *step,
     return true;
 }
 
-static bool target_check(struct tool_client *target)
+/* The replica is asked, because its primary also counts frozen replicas and a standby's feeds. */
+static bool replica_follows(struct member *m, const char *primary_id)
 {
-    return !node_is_marked(target) || TOOL_FAIL("%s is being pruned", target->name);
+    struct node_list view;
+    bool follows = member_refresh(m) && member_shows(m, "master_link_status", "up") &&
+                   survey_view(&m->client, &view);
+    client_close(&m->client);
+    if (!follows)
+        return false;
+    follows = strcmp(view.nodes[view.myself].primary_id, primary_id) == 0;
+    node_list_free(&view);
+    return follows;
+}
+
+static bool target_check(void *observation, struct tool_client *target, const char *id)
+{
+    struct observation *o = observation;
+    unsigned index = node_list_find(&o->survey.list, id), planned = 0, following = 0;
+    /* This run has itself marked the unlisted primary of a shard that stays. */
+    if (index != NODE_NONE && o->entries[index] && node_is_marked(target))
+        return TOOL_FAIL("%s is being pruned", target->name);
+    for (uint32_t i = 0; i < o->survey.list.count && following < o->layout.replicas; i++) {
+        if (o->layout.nodes[i].primary != index || !o->layout.nodes[i].works)
+            continue;
+        planned++;
+        following += replica_follows(&o->survey.members[i], id);
+    }
+    return following == planned || following == o->layout.replicas ||
+           TOOL_FAIL("%s has lost a replica, so it gets no further slots", target->name);
 }
 
 static bool rebalance_run(struct observation *o, const struct step *step, struct subcommand *b)
@@ -281,10 +307,8 @@ static bool rebalance_run(struct observation *o, const struct step *step, struct
     b->options.command = COMMAND_REBALANCE;
     b->options.threshold_percent = 0;
     s->target_check = target_check;
+    s->target_context = o;
     for (uint32_t i = 0; i < o->layout.count; i++) {
-        /* This run has itself marked the unlisted primary of a shard that stays. */
-        if (step->chosen[i] && !o->entries[i])
-            s->target_check = NULL;
         if (step->chosen[i] || o->layout.nodes[i].slots > 0)
             b->options.nodes[b->options.node_count++] =
                 (struct node_option){.name = observed_id(o, i), .weight = step->chosen[i]};

@@ -270,6 +270,13 @@ static void changes_report(const struct batch *b, bool started)
     node_list_free(&view);
 }
 
+static bool target_is_accepted(const struct batch *b)
+{
+    const struct survey *s = b->survey;
+    return !s->target_check ||
+           s->target_check(s->target_context, client_of(b, b->to), target_id(b));
+}
+
 static bool batch_move(struct batch *b)
 {
     if (!batch_start(b)) {
@@ -385,8 +392,7 @@ bool tool_migrate(struct survey *s, const struct slot_plan *plan, unsigned total
     uint16_t sources[SLOTS];
     memcpy(sources, s->list.owners, sizeof(sources));
     while (ok && b.done < total && !tool_interrupted()) {
-        ok = batch_choose(&b, plan) && (!s->target_check || s->target_check(client_of(&b, b.to))) &&
-             batch_move(&b);
+        ok = batch_choose(&b, plan) && target_is_accepted(&b) && batch_move(&b);
         if (!ok)
             break;
         for (unsigned i = 0; i < b.count; i++)

@@ -36,7 +36,8 @@ struct survey {
     /* If set, the addresses of these members replace those of the command line. Borrowed. */
     const struct member *contacts;
     /* If set, it is asked before each migration. It returns false after printing an error. */
-    bool (*target_check)(struct tool_client *target);
+    bool (*target_check)(void *context, struct tool_client *target, const char *target_id);
+    void *target_context;
     bool explicit_voters;
     bool has_keys; /* keys and bytes are known for all slots */
     uint64_t keys[SLOTS];

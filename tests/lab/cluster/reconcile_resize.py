@@ -1,5 +1,7 @@
 """slotwire cluster reconcile adds members while a client writes."""
-from tests.lib.cluster import expect, ok
+import time
+
+from tests.lib.cluster import expect, ok, within
 from tests.lib.cluster_cli import run
 from tests.lib.reconciling import (BRIEFLY, DONE, FAILED, Copies, Run, Writer, created, expect_cluster, fresh, reconcile,
                                    shards_of, view, voters)
@@ -50,6 +52,21 @@ def no_slots_for_a_single_copy():
     expect("the slots with one copy", view(short)[short.id()].slots, slots)
 
 
+def receiver_loses_its_replica():
+    """The remaining slots must keep their two copies."""
+    members = created(6, "abcabc") + fresh(NODES[6:8], "ab")
+    batch = 16
+    grower = Run(members, "--yes", "--batch", str(batch), *BRIEFLY)
+    within(60, "the new shard has slots", lambda: len(shards_of(members[0])) == 4)
+    with grower.paused():
+        time.sleep(1)
+        receiver, replica = shards_of(members[0])[-1]
+        replica.kill()
+        slots = view(receiver)[receiver.id()].slots
+    grower.finish(FAILED)
+    expect("at most one more batch has moved", view(receiver)[receiver.id()].slots <= slots + batch, True)
+
+
 def site_resizes():
     """A pruned voter must not leave the site unable to survive the loss of a server."""
     small = site(*DURABLE)
@@ -79,4 +96,5 @@ def standby_resizes():
     expect("a write at the standby", standby.call("SET", "key", "value").split()[0], b"READONLY")
 
 
-run_cases(replicas_before_shards, too_few_for_a_shard, no_slots_for_a_single_copy, site_resizes, standby_resizes)
+run_cases(replicas_before_shards, too_few_for_a_shard, no_slots_for_a_single_copy, receiver_loses_its_replica, site_resizes,
+          standby_resizes)
