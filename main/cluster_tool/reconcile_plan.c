@@ -360,6 +360,22 @@ static uint64_t keeping_rank(const struct planner *p, uint32_t shard)
            p->nodes[shard].slots;
 }
 
+/* Returns true if no receiver has fewer copies than a giver, when the chosen primaries get the
+ * wanted shares. */
+static bool sharing_keeps_copies(const struct planner *p)
+{
+    unsigned givers_copies = 0, receivers_copies = p->size;
+    each_node (p, i) {
+        double share = p->step->chosen[i] ? (double)SLOTS / p->wanted_shards : 0;
+        if (p->nodes[i].slots > share && needed_copies(p, i) > givers_copies)
+            givers_copies = needed_copies(p, i);
+        if (p->nodes[i].slots < share && needed_copies(p, i) < receivers_copies)
+            receivers_copies = needed_copies(p, i);
+    }
+    return receivers_copies >= givers_copies;
+}
+
+/* The shards that stay first get their missing copies, as far as there are spare nodes. */
 static bool shards_remove(struct planner *p)
 {
     if (p->shards <= p->wanted_shards)
@@ -371,6 +387,16 @@ static bool shards_remove(struct planner *p)
                       keeping_rank(p, other) + (other < shard) > keeping_rank(p, shard);
         p->step->chosen[shard] = has_slots(p, shard) && better < p->wanted_shards;
     }
+    each_node (p, shard) {
+        if (!p->step->chosen[shard] || working_count(p, shard) >= p->size)
+            continue;
+        int cost = 0;
+        uint32_t spare = spare_find(p, shard, &cost);
+        if (spare != NONE)
+            return move(p, spare, shard);
+    }
+    if (!sharing_keeps_copies(p))
+        return decide(p, STEP_TOO_FEW_NODES, NONE, NONE);
     return slots_share(p, p->wanted_shards);
 }
 
@@ -378,7 +404,6 @@ static bool slots_balance(struct planner *p)
 {
     double share = (double)SLOTS / p->wanted_shards;
     double tolerance = 1 + share * p->layout->threshold_percent / 100;
-    unsigned givers_copies = 0, receivers_copies = p->size;
     bool is_even = true;
     each_node (p, i) {
         unsigned slots = p->nodes[i].slots;
@@ -386,12 +411,8 @@ static bool slots_balance(struct planner *p)
         if (!p->step->chosen[i])
             continue;
         is_even &= slots > 0 && slots >= share - tolerance && slots <= share + tolerance;
-        if (slots > share && needed_copies(p, i) > givers_copies)
-            givers_copies = needed_copies(p, i);
-        if (slots < share && needed_copies(p, i) < receivers_copies)
-            receivers_copies = needed_copies(p, i);
     }
-    return !is_even && receivers_copies >= givers_copies && slots_share(p, p->wanted_shards);
+    return !is_even && sharing_keeps_copies(p) && slots_share(p, p->wanted_shards);
 }
 
 /* ---- the members of the shards ---- */

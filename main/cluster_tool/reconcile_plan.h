@@ -51,7 +51,7 @@ enum step_kind {
     STEP_UNLISTED,      /* the cluster needs changes, but the node is not listed */
     STEP_NO_SUCCESSOR,  /* the node must leave its shard, but no replica could be elected */
     STEP_NO_ROOM,       /* the node lacks the memory for its share of the slots */
-    STEP_TOO_FEW_NODES, /* for one shard, or without --prune for the present ones */
+    STEP_TOO_FEW_NODES, /* for one shard, or for the copies of the present ones */
 
     STEP_JOIN,      /* the chosen nodes */
     STEP_REPLICATE, /* the node becomes a replica of the target */

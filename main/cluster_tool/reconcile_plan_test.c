@@ -55,11 +55,12 @@ static void slots_deal(void)
 
 /* Each word is a shard: the domain of its primary, and those of its replicas. Signs follow a node:
  *   0 no slots   + joins     - unlisted   ! failed   ~ replaced    ? not synced   ^ arbiter
- *   * voter      # witness   / not electable         $ has data, but no room for more */
+ *   * voter      # witness   / not electable         $ has data, but no room for more
+ *   > has also half of the other shards' slots */
 static void layout_parse(const char *text)
 {
     uint32_t primary = NONE;
-    struct layout_node *n = NULL;
+    struct layout_node *n = NULL, *large = NULL;
     for (const char *at = text; *at; at++) {
         if (*at == ' ') {
             primary = NONE;
@@ -82,10 +83,16 @@ static void layout_parse(const char *text)
             n->electable &= *at != '/';
             n->bytes += *at == '$';
             n->room *= *at != '$';
+            large = *at == '>' ? n : large;
             layout.explicit_voters |= n->voter;
         }
     }
     slots_deal();
+    for (n = layout.nodes; large && n < layout.nodes + layout.count; n++) {
+        unsigned half = n->slots / 2;
+        n->slots -= half;
+        large->slots += half;
+    }
 }
 
 /* Returns all steps, up to the first that is no action, with the indexes of their nodes. */
@@ -157,6 +164,9 @@ static const struct {
     {"an unlisted shard", "ab bc ca a-b-", 1, PRUNE, "balance 0 2 4, forget 6 7, done"},
     {"unlisted nodes in two shards", "ab- bc ca a-b", 1, PRUNE,
      "balance 0 2 4, replicate 7>0, forget 1 6, done"},
+    {"a receiver is filled before a drain", "abc b c a", 1, PRUNE,
+     "replicate 2>3, balance 0 3 4, done"},
+    {"a drain takes no copy from a large shard", "a>b b c a b c", 1, PRUNE, "too-few"},
     {"a running machine is replaced", "a-b bc ca a+", 1, PRUNE,
      "join 6, replicate 6>0, failover 6, forget 0, done"},
     {"a witness is not forgotten", "abc-# bc ca", 1, PRUNE, "await 2"},
