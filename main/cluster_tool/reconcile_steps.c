@@ -85,13 +85,18 @@ static bool view_await(struct member *m, const char *id, bool any_role, uint64_t
 }
 
 /* Without CONFIG, or in a version without the directive, a node stays unmarked. */
-bool unlisted_mark(struct observation *o)
+bool unlisted_mark(struct observation *o, bool *is_news)
 {
     for (uint32_t i = 0; i < o->survey.list.count; i++) {
         struct member *m = observed_member(o, i);
-        if (!o->entries[i] && o->layout.nodes[i].works &&
-            !member_order(m, "CONFIG SET " MARK_DIRECTIVE " " PRUNE_MARK) && !m->client.refused)
-            return failure(m);
+        if (o->entries[i] || !o->layout.nodes[i].works)
+            continue;
+        if (!node_is_marked(&m->client)) {
+            if (!member_order(m, "CONFIG SET " MARK_DIRECTIVE " " PRUNE_MARK) && !m->client.refused)
+                return failure(m);
+            *is_news |= node_is_marked(&m->client);
+        }
+        client_close(&m->client);
     }
     return true;
 }
@@ -358,6 +363,10 @@ bool step_run(struct observation *o, struct roster *r, const struct step *step)
     const char *id = observed_id(o, step->node);
     if (step->kind == STEP_REPLICATE)
         return member_order(m, "CLUSTER REPLICATE %s", observed_id(o, step->target)) || failure(m);
+    if (step->kind == STEP_FAILOVER && node_is_marked(&m->client)) {
+        client_close(&m->client);
+        return TOOL_FAIL("%s is being pruned", m->client.name);
+    }
     if (!member_order(m,
                       step->kind == STEP_DETACH ? "CLUSTER REPLICATE NO ONE" : "CLUSTER FAILOVER"))
         return failure(m);

@@ -191,8 +191,14 @@ static enum verdict cluster_pass(struct reconciler *r)
     if (!step_is_action(&r->step))
         return obstacle_report(r);
     /* A prune that cannot begin leaves no marks, which would hold other runs back. */
-    if (l->prune && l->is_complete && !unlisted_mark(&r->seen))
+    bool has_marked = false;
+    if (l->prune && l->is_complete && !unlisted_mark(&r->seen, &has_marked))
         return VERDICT_FAILED;
+    /* Another run may have planned without these marks, or have set its own. Its plan expires. */
+    if (has_marked) {
+        tool_sleep_ms(OBSERVATION_AGE_MS);
+        return VERDICT_PROGRESSES;
+    }
     if (spreading_is_postponed(r))
         return VERDICT_WAITS;
     if (awaits_dns(r))

@@ -2,8 +2,8 @@
 import time
 
 from tests.lib.cluster import expect
-from tests.lib.reconciling import (DONE, FAILED, Copies, Run, Writer, created, expect_cluster, expect_outside, fresh,
-                                   interrupted, reconcile, refusal, watching)
+from tests.lib.reconciling import (BRIEFLY, DONE, FAILED, Copies, Run, Writer, created, expect_cluster, expect_outside,
+                                   fresh, interrupted, reconcile, refusal, shards_of, watching)
 from tests.lib.sites import NODES, run_cases
 
 
@@ -44,4 +44,16 @@ def older_run_is_overtaken():
         expect_outside(members[6:])
 
 
-run_cases(interruptions, older_list, older_run_is_overtaken)
+def two_prunes_disagree():
+    """Each run would keep the replica that the other removes. Both have planned before either sees the other's mark."""
+    members = created(9, "abcabcabc", replicas=2)
+    (_, *replicas), (_, _, spare), (_, _, other) = shards_of(members[0])
+    with Writer(members), Copies(members, 1):
+        runs = [Run([node for node in members if node not in (unlisted, spare, other)], "--yes", "--prune", *BRIEFLY)
+                for unlisted in replicas]
+        for pruner in runs:
+            pruner.finish(DONE, FAILED)
+        expect("a replica remains", b"slave" in [node.call("ROLE")[0] for node in replicas], True)
+
+
+run_cases(interruptions, older_list, older_run_is_overtaken, two_prunes_disagree)
