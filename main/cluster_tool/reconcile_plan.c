@@ -246,10 +246,22 @@ static bool voters_introduce(struct planner *p, unsigned shards)
     return needed && decide(p, STEP_VOTERS, NONE, NONE);
 }
 
+/* Returns true if one domain has half of the votes. */
+static bool votes_are_crowded(struct planner *p)
+{
+    if (p->layout->explicit_voters)
+        return voter_count(p) > 0 && !voters_choose(p, voter_count(p), true);
+    bool is_crowded = false;
+    each_node (p, i)
+        is_crowded |= 2 * p->primaries[p->nodes[i].domain] >= p->shards;
+    return is_crowded;
+}
+
 static bool voters_spread(struct planner *p)
 {
     unsigned count = voter_count(p);
-    return count > 0 && p->dead == NONE && !voters_choose(p, count, true) &&
+    bool may_set = p->layout->explicit_voters || p->layout->supports_voters;
+    return may_set && p->dead == NONE && votes_are_crowded(p) &&
            voters_choose(p, count < VOTERS_LEAST ? VOTERS_LEAST : count, false) &&
            decide(p, STEP_VOTERS, NONE, NONE);
 }

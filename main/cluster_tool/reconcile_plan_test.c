@@ -131,13 +131,14 @@ static const struct {
 } cases[] = {
     {"a matching cluster", "ab bc ca", 1, 0, "done"},
     {"one machine", "aa aa aa", 1, 0, "done"},
-    {"a new shard", "ab bc ca a+ b+", 1, 0, "join 6 7, replicate 7>6, balance 0 2 4 6, done"},
+    {"a new shard", "ab bc ca a+ b+", 1, 0,
+     "join 6 7, replicate 7>6, balance 0 2 4 6, voters 0 2 4, done"},
     {"a missing replica comes first", "ab bc c a+ b+", 1, 0,
      "join 5 6, replicate 5>4, replicate 6>0, done"},
     {"a new shard is spread before it has slots", "ab bc ca a0 a0", 1, 0,
-     "replicate 7>6, replicate 7>2, replicate 3>6, balance 0 2 4 6, done"},
+     "replicate 7>6, replicate 7>2, replicate 3>6, balance 0 2 4 6, voters 0 2 4, done"},
     {"a new shard of spare replicas", "abc bca ca", 1, 0,
-     "detach 1, replicate 4>1, balance 0 1 3 6, done"},
+     "detach 1, replicate 4>1, balance 0 1 3 6, voters 0 1 6, done"},
     {"a lost volume", "ab~ bc ca b+", 1, 0, "join 6, replicate 6>0, forget 1, done"},
     {"two lost volumes", "a c ba b0 c0", 1, 0, "replicate 5>0, replicate 4>1, done"},
     {"an old identity with slots", "a~b bc ca a+", 1, PRUNE, "down"},
@@ -150,7 +151,7 @@ static const struct {
     {"a resync is awaited", "aab? bc ca", 1, 0, "await 2"},
     {"uneven primaries", "ab bc ac", 1, 0, "failover 5, done"},
     {"primaries move in a chain", "ab ab bc", 1, 0, "failover 5, failover 1, done"},
-    {"a replica that may not lead", "ab/ bc/ ac/", 1, 0, "done"},
+    {"a replica that may not lead", "ab/ bc/ ac/", 1, 0, "voters 0 2 3, done"},
     {"a spare replica spreads a shard", "aa bcb cb", 1, 0, "replicate 4>0, done"},
     {"a spare replica frees a better one", "aa bc cb a0", 1, 0,
      "replicate 6>2, replicate 3>0, done"},
@@ -314,6 +315,21 @@ static void spread_check(uint32_t shard)
         REQUIRE(layout.nodes[other].slots == 0 || copies_in(other, domain) > 0);
 }
 
+/* With three domains, the primaries vote only if no domain has half of them. */
+static void quorum_check(void)
+{
+    unsigned nodes[DOMAINS_MAX] = {0}, votes[DOMAINS_MAX] = {0}, domains = 0, total = 0;
+    for (const struct layout_node *n = layout.nodes; n < layout.nodes + layout.count; n++) {
+        if (n->standing != STANDING_LISTED)
+            continue;
+        domains += nodes[n->domain]++ == 0;
+        votes[n->domain] += n->slots > 0;
+        total += n->slots > 0;
+    }
+    for (unsigned domain = 0; domain < DOMAINS_MAX; domain++)
+        REQUIRE(layout.explicit_voters || domains < 3 || 2 * votes[domain] < total);
+}
+
 static void result_check(unsigned listed, unsigned first_shards)
 {
     unsigned size = layout.replicas + 1, wanted = listed / size, shards = 0;
@@ -331,6 +347,7 @@ static void result_check(unsigned listed, unsigned first_shards)
         REQUIRE(abs((int)(n->slots * wanted) - SLOTS) < SLOTS * 3 / 100);
         spread_check(i);
     }
+    quorum_check();
     REQUIRE(shards == (is_short ? first_shards : wanted));
     for (const struct layout_node *n = layout.nodes; n < layout.nodes + layout.count; n++)
         REQUIRE(!n->is_replica ||

@@ -27,6 +27,7 @@ def replicas_before_shards():
     with Writer(members):
         Run(members, "--dry-run").finish(DONE).expect_no_change()
         reconcile(members)
+        run("check", members[0])  # one zone has two of the four primaries
         for primary, _ in expect_cluster(members, [2, 2, 2, 2]):
             expect("the function on %r" % primary, primary.call("FCALL", "hello", 0), b"hello")
 
