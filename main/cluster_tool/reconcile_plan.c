@@ -644,10 +644,14 @@ static bool shortage_report(struct planner *p)
     return false;
 }
 
+/* An unlisted node that stays prevents a better spread, which must not hide the later rules. */
 static bool spreading(struct planner *p, bool decided)
 {
-    bool prunes = p->layout->prune && p->unlisted != NONE;
-    p->step->only_spreads = decided && p->shards == p->wanted_shards && !prunes;
+    if (p->unlisted != NONE && !p->layout->prune) {
+        (void)decide(p, STEP_NONE, NONE, NONE);
+        return false;
+    }
+    p->step->only_spreads = decided && p->shards == p->wanted_shards && p->unlisted == NONE;
     return decided;
 }
 
@@ -711,5 +715,5 @@ void reconcile_plan(const struct layout *layout, struct step *step)
         step->kind = STEP_TOO_FEW_NODES;
     else if (!roles_settle(&p) && reshape(&p) && p.unlisted != NONE && !layout->prune)
         /* This list may be older than that of the run which has added the node. */
-        (void)decide(&p, step->only_spreads ? STEP_NONE : STEP_UNLISTED, p.unlisted, NONE);
+        (void)decide(&p, STEP_UNLISTED, p.unlisted, NONE);
 }

@@ -160,6 +160,7 @@ static const struct {
     {"no spare replica, and no memory", "a$a b$c c$b", 1, 0, "done"},
     {"an unlisted shard without --prune", "ab bc ca a-b-", 1, 0, "done"},
     {"an older list moves nothing", "ab bc ca a0-b- c0 a0", 1, 0, "unlisted 6"},
+    {"uneven primaries do not hide a missing replica", "abc- ac b", 1, 0, "unlisted 2"},
     {"a failed unlisted node without --prune", "abc-! bc ca", 1, 0, "done"},
     {"a failed unlisted node", "abc-! bc ca", 1, PRUNE, "forget 2, done"},
     {"an unlisted shard", "ab bc ca a-b-", 1, PRUNE, "balance 0 2 4, forget 6 7, done"},
