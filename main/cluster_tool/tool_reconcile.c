@@ -93,7 +93,7 @@ static enum verdict obstacle_report(struct reconciler *r)
         return VERDICT_DOWN;
     case STEP_INCOMPLETE:
     case STEP_AWAIT_NODE:
-        return r->seen.is_busy ? VERDICT_PROGRESSES : VERDICT_WAITS;
+        return r->seen.is_busy && !r->previews ? VERDICT_PROGRESSES : VERDICT_WAITS;
     case STEP_NO_SUCCESSOR:
         return VERDICT_WAITS;
     default:
@@ -364,7 +364,9 @@ static enum tool_outcome reconciler_run(struct reconciler *r)
         enum verdict verdict = pass(r);
         if (verdict == VERDICT_MATCHES)
             return success_report(r);
-        if (verdict == VERDICT_REFUSED || (o->dry_run && verdict != VERDICT_PROGRESSES))
+        /* Nobody can agree to the removal of nodes that the preview has not named. */
+        bool needs_all_steps = o->dry_run || o->prune;
+        if (verdict == VERDICT_REFUSED || (needs_all_steps && verdict != VERDICT_PROGRESSES))
             return failure_report(r, verdict);
         if (o->dry_run)
             return TOOL_DONE;

@@ -98,6 +98,7 @@ def absent_is_not_forgotten():
     with Writer(members):
         replica.stop()
         await_failure(primary, name)
+        Run(members, "--prune").finish(FAILED).expect_no_change()
         with watching(members, "--prune") as watcher:
             time.sleep(15)
             watcher.expect_no_change()
