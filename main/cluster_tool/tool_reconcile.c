@@ -156,10 +156,12 @@ static bool observation_discard(struct reconciler *r)
     return is_stale;
 }
 
+/* A dead unlisted node that has lost its address looks like the old identity of a member. */
 static bool has_unlisted(const struct layout *l)
 {
     for (const struct layout_node *n = l->nodes; n < l->nodes + l->count; n++)
-        if (n->standing == STANDING_UNLISTED && !n->joins)
+        if ((n->standing == STANDING_UNLISTED && !n->joins) ||
+            (n->standing == STANDING_REPLACED && n->slots > 0))
             return true;
     return false;
 }

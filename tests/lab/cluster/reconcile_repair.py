@@ -82,6 +82,7 @@ def old_identity_owns_slots():
             lose_volume(primary)
         with watching(members, "--prune"):
             await_failure(replica, old)
+            refusal(members, "--prune-only")
             time.sleep(15)
             for node in members:
                 if node is not primary:
