@@ -64,6 +64,7 @@ static bool address_parse(struct listed_node *node, char *text)
 
 static void flags_parse(struct listed_node *node, char *text)
 {
+    bool is_confirmed = false;
     while (text) {
         const char *flag = strsep(&text, ",");
         node->myself |= strcmp(flag, "myself") == 0;
@@ -71,11 +72,12 @@ static void flags_parse(struct listed_node *node, char *text)
         node->handshake |= strcmp(flag, "handshake") == 0;
         node->no_failover |= strcmp(flag, "nofailover") == 0;
         node->failing |= strncmp(flag, "fail", 4) == 0;
-        node->suspected |= strcmp(flag, "fail?") == 0;
+        is_confirmed |= strcmp(flag, "fail") == 0;
         /* Arbiters have this flag so that clients ignore them, but they keep their address. */
         if (strcmp(flag, "noaddr") == 0)
             *(node->ip[0] && node->primary ? &node->arbiter : &node->failing) = true;
     }
+    node->suspected = node->failing && !is_confirmed;
 }
 
 /* [SLOT->-ID] or [SLOT-<-ID] */

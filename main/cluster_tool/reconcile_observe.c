@@ -48,6 +48,18 @@ static enum standing standing_guess(const struct roster *r, const struct listed_
     return is_anonymous && all_answer ? STANDING_REPLACED : STANDING_UNLISTED;
 }
 
+/* A primary that has forgotten a node without an address never hears of it again, and so cannot
+ * confirm its failure. */
+static bool has_failed(const struct roster *r, const struct listed_node *node)
+{
+    if (!node->suspected || node->ip[0])
+        return node->failing && !node->suspected;
+    for (const struct roster_entry *e = r->entries; e < r->entries + r->count; e++)
+        if (e->presence == PRESENCE_MEMBER && entry_self(e)->slots > 0 && !entry_knows(e, node->id))
+            return true;
+    return false;
+}
+
 static bool replica_is_synced(const struct observation *o, uint32_t index)
 {
     const struct member *m = &o->survey.members[index];
@@ -86,7 +98,7 @@ static void node_describe(struct observation *o, const struct roster *r, uint32_
                               .is_replica = !node->primary,
                               .arbiter = node->arbiter,
                               .works = works && !node->failing,
-                              .failed = node->failing && !node->suspected && !e,
+                              .failed = !e && has_failed(r, node),
                               .electable = place->electable,
                               .voter = o->survey.explicit_voters && place->voter != 0};
     if (e)

@@ -191,5 +191,18 @@ def no_spare_replica():
         expect_spread(expect_cluster(members, [2, 2, 2]))
 
 
+def forgets_only_after_the_verdict():
+    """A node that has lost its address may be running at another one."""
+    members = created(6, "abcabc")
+    primary, replica = shards_of(members[0])[0]
+    old = replica.id()
+    for node in members:
+        ok(node, "CONFIG", "SET", "cluster-node-timeout", 60000)
+    lose_volume(replica)
+    refusal(members)
+    expect("the flags of the old identity", view(primary)[old].flags, {"slave", "noaddr"})
+
+
 run_cases(all_addresses_change, reconnects_without_majority, returns_empty, old_identity_owns_slots, absent_is_not_forgotten,
-          member_misses_forget, synchronous_shard, voters_return_empty, uneven_primaries, shard_in_one_domain, no_spare_replica)
+          member_misses_forget, synchronous_shard, voters_return_empty, uneven_primaries, shard_in_one_domain, no_spare_replica,
+          forgets_only_after_the_verdict)
