@@ -48,7 +48,7 @@ static enum standing standing_guess(const struct roster *r, const struct listed_
     return is_anonymous && all_answer ? STANDING_REPLACED : STANDING_UNLISTED;
 }
 
-/* A primary that has forgotten a node without an address never hears of it again, and so cannot
+/* A primary that has forgotten a node without an address gets no more gossip about it, so cannot
  * confirm its failure. */
 static bool has_failed(const struct roster *r, const struct listed_node *node)
 {

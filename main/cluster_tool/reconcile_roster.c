@@ -188,7 +188,7 @@ static enum presence presence_of(const struct roster *r, const struct roster_ent
         return PRESENCE_SILENT;
     if (!r->reference)
         return PRESENCE_NEW;
-    /* The reference may not have heard of a new member yet. */
+    /* The reference may not know a new member yet. */
     LISTED_EACH (r, other)
         if (answers(other) && entry_knows(r->reference, entry_self(other)->id) &&
             entry_knows(other, entry_self(e)->id))

@@ -60,7 +60,7 @@ bool entry_is_barred(const struct roster *r, const struct roster_entry *e);
 /* Returns true if all members are new, or are as an interrupted creation has left them. */
 bool roster_needs_creation(const struct roster *r);
 
-/* Returns false if the node has no mark, or does not tell. */
+/* Returns false if the node has no mark, or does not answer. */
 bool node_is_marked(struct tool_client *c);
 /* Sends a command that replies with a status. Returns false with the client's error set. */
 bool member_order(struct member *m, const char *format, ...) __attribute__((format(printf, 2, 3)));

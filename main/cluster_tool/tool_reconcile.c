@@ -366,7 +366,7 @@ static enum tool_outcome reconciler_run(struct reconciler *r)
         enum verdict verdict = pass(r);
         if (verdict == VERDICT_MATCHES)
             return success_report(r);
-        /* Nobody can agree to the removal of nodes that the preview has not named. */
+        /* The user cannot agree to the removal of nodes that the preview has not named. */
         bool needs_all_steps = o->dry_run || o->prune;
         if (verdict == VERDICT_REFUSED || (needs_all_steps && verdict != VERDICT_PROGRESSES))
             return failure_report(r, verdict);
