@@ -309,16 +309,15 @@ def full():
         raise Failed("%d keys were acknowledged, %d are there" % (acknowledged + 11, client.call("DBSIZE")))
 
 
-def gap():
-    """After the log was discarded for lack of memory, appendfsync always refuses writes until the AOF is rewritten."""
-    client = kept()
-    client.call("DEBUG", "POPULATE", "20000", "gap")
-    rewrite(client)
-    expect("CONFIG SET", client.call("CONFIG", "SET", "appendfsync", "always"), b"OK")
-    allocator = failing_allocator.allocator_of(Ours(1), None)
-    for nth in range(1, 100):
+def write_that_loses_the_log(allocator):
+    """Fails each allocation of a large write in turn, until the log is discarded. Syncs then hang.
+
+    Returns the writer and its reply. Other threads' allocations shift the positions, so one sweep can miss the log's."""
+    nth = 1
+    for _ in range(500):
         writer = connect()
         lab("hang_syncs")  # or the rewrite could finish before the checks
+        failures = allocator.failures
         allocator.fail(nth, run=2)
         with contextlib.suppress(OSError):
             writer.send("SET", "large", "v" * 300000)
@@ -326,9 +325,24 @@ def gap():
         allocator.stop()
         client = Client(HOST)
         if info(client, "slotwire")["replication_log_lost"] != "0":
-            break
+            return writer, reply
         lab("free_disk")
         expect("a synced write", client.call("SET", "large", "v"), b"OK")
+        client.close()
+        writer.close()
+        past_the_last_allocation = allocator.failures == failures
+        nth = 1 if past_the_last_allocation else nth + 1
+    raise Failed("no failed allocation discarded the log")
+
+
+def gap():
+    """After the log was discarded for lack of memory, appendfsync always refuses writes until the AOF is rewritten."""
+    client = kept()
+    client.call("DEBUG", "POPULATE", "20000", "gap")
+    rewrite(client)
+    expect("CONFIG SET", client.call("CONFIG", "SET", "appendfsync", "always"), b"OK")
+    writer, reply = write_that_loses_the_log(failing_allocator.allocator_of(Ours(1), None))
+    client = Client(HOST)
     time.sleep(0.2)
     expect("aof_has_dataset", persistence(client)["aof_has_dataset"], "0")
     expect("the reply to the write that the log has lost", reply, held.HELD)
