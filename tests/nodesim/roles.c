@@ -4,7 +4,7 @@
 #include "list_history.h"
 #include "votes.h"
 
-/* What the tool has told a node in this episode. */
+/* What the tool has requested of a node in this episode. */
 static struct orders {
     bool follows[NODES_MAX]; /* it was to become a replica of that node */
     bool detaches;           /* it was to become an empty primary, which can start a new shard */
@@ -19,12 +19,31 @@ void roles_episode_begin(struct server *n)
     n->deposed_ns = 0;
 }
 
+static bool shard_has_slots(const struct server *shard)
+{
+    each_node (n) {
+        if (n->shard == shard && n->primary_until_ns == NEVER)
+            return true;
+    }
+    return false;
+}
+
+/* When the primary of a drained shard moves, its replicas follow it. */
+static void move_note(const struct server *moved, const struct server *target)
+{
+    bool is_drained = !shard_has_slots(moved->shard);
+    each_node (n) {
+        if (n == moved || (is_drained && n->shard == moved->shard))
+            all_orders[n - nodes].follows[target - nodes] = true;
+    }
+}
+
 void roles_note_command(struct server *n, const char *command)
 {
     struct orders *orders = &all_orders[n - nodes];
     char id[sizeof(n->id)];
     if (sscanf(command, "CLUSTER REPLICATE %40s", id) == 1 && node_with_id(id) != NULL)
-        orders->follows[node_with_id(id) - nodes] = true;
+        move_note(n, node_with_id(id));
     orders->detaches |= strcmp(command, "CLUSTER REPLICATE NO ONE") == 0;
     if (strcmp(command, "CLUSTER FAILOVER") == 0) {
         orders->failover = ASKED;

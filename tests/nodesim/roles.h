@@ -10,5 +10,5 @@ void roles_note_command(struct server *n, const char *command);
 void roles_note_log(struct server *n, const char *line);
 /* The node has saved this nodes.conf. */
 void roles_note_conf(struct server *n, const char *text);
-/* Moves the node to the shard of the primary, if the tool has told it to go there. */
+/* Moves the node to the shard of the primary, if the tool has requested that move. */
 void roles_note_primary(struct server *n, const struct server *primary);
