@@ -49,6 +49,8 @@ unsigned votes_members(const struct server *primary)
     struct shard_register newest = {0};
     char label[80], shard[BUS_NAME_SIZE + 1] = "";
     unsigned members = 0;
+    if (primary->is_new && stored_nodes_conf(primary, AFTER_KILL) == NULL)
+        return 0; /* it has lost its identity, and has yet to store the next one */
     snprintf(label, sizeof(label), "vars shard-id:%s ", primary->id);
     if (sscanf(after(stored_nodes_conf(primary, AFTER_KILL), label), "%40s", shard) != 1)
         fail("no shard ID", "in the nodes.conf of %s", primary->name);
