@@ -5,7 +5,7 @@ With synchronous replication, that is every acknowledged write.
 import time
 
 from tests.kubernetes import layout
-from tests.kubernetes.installation import installation
+from tests.kubernetes.installation import TIMEOUT, installation
 from tests.kubernetes.writer import Writer
 from tests.lib.cluster import expect
 
@@ -20,6 +20,21 @@ def lost_volume(site, nodes, _writer):
     machine.run(*kill, "SIGSTOP", container)
     machine.run("find", site.get("persistentvolume", volume)["spec"]["local"]["path"], "-mindepth", "1", "-delete")
     machine.run(*kill, "SIGKILL", container)
+
+
+def all_pods_deleted(site, _nodes, _writer):
+    """This includes the keeper. Every node returns with another address."""
+    site.kubectl("delete", "pods", "--all", TIMEOUT)
+
+
+def frozen_machine(site, nodes, writer):
+    """The cluster must serve without the machine, which returns after Kubernetes has noticed its absence."""
+    machine = site.kubernetes.machines[-1]
+    expect("the machine has a primary", any(node.is_primary and node.machine == machine.name for node in nodes), True)
+    machine.freeze()
+    writer.await_progress()
+    site.kubectl("wait", "--for=condition=Ready=Unknown", f"node/{machine.name}", TIMEOUT)
+    machine.thaw()
 
 
 def survive(kubernetes, fault, synchronous):

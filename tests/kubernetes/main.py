@@ -6,14 +6,13 @@ from tests.kubernetes import changes, faults, features
 from tests.kubernetes.fixture import kubernetes
 from tests.lib.cluster import end_with
 
-TRIALS = {
-    "other_networks": features.other_networks,
-    "rollout": changes.rollout,
-    "rollout_dns_cache": changes.rollout_dns_cache,
-    "resize": changes.resize,
-    "lost_volume": functools.partial(faults.survive, fault=faults.lost_volume, synchronous=False),
-    "lost_volume_sync": functools.partial(faults.survive, fault=faults.lost_volume, synchronous=True),
-}
+TRIALS = {trial.__name__: trial for trial in (
+    features.first_starts, features.restricted, features.tls, features.other_networks,
+    changes.rollout, changes.rollout_dns_cache, changes.resize, changes.rollback, changes.failing_hook, changes.drain,
+    changes.upgrade)}
+for fault in faults.lost_volume, faults.all_pods_deleted, faults.frozen_machine:
+    TRIALS[fault.__name__] = functools.partial(faults.survive, fault=fault, synchronous=False)
+    TRIALS[fault.__name__ + "_sync"] = functools.partial(faults.survive, fault=fault, synchronous=True)
 
 
 def main():
