@@ -41,6 +41,10 @@ kind: ConfigMap
 metadata:
   name: slotwire
 data:
+  # Only the hook of `helm rollback` reads these three.
+  shards: "3"
+  pods: "3"
+  syncReplication: "false"
   directives.conf: |
     cluster-enabled yes
     cluster-secret-file /etc/slotwire-bus/secret

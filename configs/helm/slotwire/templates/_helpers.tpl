@@ -88,3 +88,12 @@ containers:
 volumes: [{name: tls, secret: {secretName: {{ include "slotwire.tlsSecret" .root }}}}]
 {{- end }}
 {{- end }}
+
+{{/* The reasons for refusing an upgrade or a rollback. */}}
+{{- define "slotwire.refusal.shards" -}}
+Shards are drained only when pods are removed. Lower `shards` in one upgrade, and raise `replicas` in the next
+{{- end }}
+
+{{- define "slotwire.refusal.sync" -}}
+Switching syncReplication off would also remove pods, while the nodes may still be synchronous. Switch it off on the nodes, set `replicas` to its current number, and remove the pods in a later upgrade
+{{- end }}

@@ -4,6 +4,10 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}
 data:
+  # Only the hook of `helm rollback` reads these three.
+  shards: "{{ int .Values.shards }}"
+  pods: "{{ include "slotwire.podCount" . }}"
+  syncReplication: "{{ .Values.syncReplication }}"
   {{- dict "directives.conf" (include "slotwire.directives" . | trimPrefix "\n" | printf "%s\n") | toYaml | nindent 2 }}
   {{- if eq .Values.network.type "sriov" }}
   {{- range $i, $address := .Values.network.addresses }}

@@ -1,4 +1,5 @@
-{{- /* Refuses the changes that a running cluster cannot follow. It renders no object. */}}
+{{- /* Refuses the changes that a running cluster cannot follow. It renders no object. A rollback renders nothing,
+     so rollback-checks.yaml repeats these checks. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "slotwire.name" .) }}
 {{- $hasTls := false }}
 {{- range .spec.template.spec.volumes }}{{ $hasTls = or $hasTls (eq .name "tls") }}{{ end }}
@@ -7,14 +8,14 @@
 {{- end }}
 {{- $removesShards := lt (int $.Values.shards) (dig "annotations" "slotwire/shards" "0" .metadata | int) }}
 {{- if and $removesShards (ge (include "slotwire.podCount" $ | int) (int .spec.replicas)) }}
-{{- fail "Shards are drained only when pods are removed. Lower `shards` in one upgrade, and raise `replicas` in the next" }}
+{{- fail (include "slotwire.refusal.shards" $) }}
 {{- end }}
 {{- $name := include "slotwire.name" $ }}
 {{- $config := lookup "v1" "ConfigMap" $.Release.Namespace $name }}
 {{- $wasSynchronous := dig "data" "directives.conf" "" $config | contains "sync-replication yes" }}
 {{- $removesPods := lt (include "slotwire.podCount" $ | int) (int .spec.replicas) }}
 {{- if and $wasSynchronous (not $.Values.syncReplication) $removesPods }}
-{{- fail "Switching syncReplication off would also remove pods, while the nodes may still be synchronous. Switch it off on the nodes, set `replicas` to its current number, and remove the pods in a later upgrade" }}
+{{- fail (include "slotwire.refusal.sync" $) }}
 {{- end }}
 {{- $password := dict "value" "passwordSecret" "key" "password" "new" ($.Values.passwordSecret | default $name) }}
 {{- range (first .spec.template.spec.containers).env }}
