@@ -5,6 +5,8 @@
 #   openssl rand -hex 32 | kubectl create secret generic slotwire-bus --from-file=secret=/dev/stdin
 #
 # FILE must not end with a newline, which would become part of the password.
+# The keeper only creates the cluster and reconnects its nodes, as in 0.4.0. Without its --connect-only, it also replaces
+# lost nodes, adds new ones, separates the copies of a shard and evens out the slots.
 # Over 0.4.0, first follow docs/operations/upgrading.md: this file resets the number of pods, without draining any.
 # scripts/kubernetes-examples has rendered this file from the chart, with configs/helm/examples/pod-network.yaml.
 ---
@@ -43,6 +45,10 @@ kind: ConfigMap
 metadata:
   name: slotwire
 data:
+  # Only the hook of `helm rollback` reads these three.
+  shards: "3"
+  pods: "6"
+  syncReplication: "false"
   directives.conf: |
     cluster-enabled yes
     cluster-preferred-endpoint-type hostname
@@ -111,6 +117,7 @@ spec:
             - "1"
             - --yes
             - --watch
+            - --connect-only
             - slotwire-0.slotwire.$(NAMESPACE).svc
             - slotwire-1.slotwire.$(NAMESPACE).svc
             - slotwire-2.slotwire.$(NAMESPACE).svc

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Renders the Helm chart with each of its options, and gives the directives to the node. It needs no Kubernetes."""
 import base64
+import itertools
 import json
 import os
 import re
@@ -58,7 +59,7 @@ class Release(dict):
         self.directives = self.files["directives.conf"].splitlines()
 
     def arguments(self, key):
-        return " ".join(self.pods[key]["containers"][0]["args"])
+        return " ".join(self.pods[key]["containers"][0].get("args", []))
 
     def as_live(self):
         live = {}
@@ -128,7 +129,7 @@ def test_defaults(release):
     version = re.search(r'SLOTWIRE_VERSION "(.*?)"', (ROOT / "common/version.h").read_text())[1]
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
     expect("the chart's versions", (chart["version"], chart["appVersion"]), (version, version))
-    expect("the pods", sorted(release.pods), ["Deployment-keeper", "Job-drain", "Job-join", "Pod-test", "StatefulSet"])
+    expect("the pods", sorted(release.pods), ["Deployment-keeper", "Job-drain", "Job-join", "Pod-check", "Pod-test", "StatefulSet"])
     for key, pod in release.pods.items():
         expect(key, (is_restricted(pod), pod["serviceAccountName"], pod["containers"][0]["terminationMessagePolicy"]),
                (True, release["ServiceAccount"]["metadata"]["name"], "FallbackToLogsOnError"))
@@ -142,6 +143,8 @@ def test_defaults(release):
     expect("the keeper, whose list may be outdated, neither prunes nor readmits",
            [sorted(key for key in release.pods if option in release.arguments(key)) for option in ("--prune", "--readmit")],
            [["Job-drain"], ["Job-drain", "Job-join"]])
+    expect("the retries of the join Job, which would readmit nodes that were pruned meanwhile",
+           release["Job-join"]["spec"]["backoffLimit"], 0)
     helm_timeout_s, grace_period_s = 300, 30
     expect("the hook ends before Helm gives up by default",
            0 < release["Job-drain"]["spec"]["activeDeadlineSeconds"] <= helm_timeout_s - grace_period_s, True)
@@ -233,6 +236,24 @@ def test_leaving_sync_replication():
     expect("a synchronous cluster can shrink", Release(live, syncReplication=True, shards=2).pod_count, 6)
 
 
+def test_rollbacks():
+    """The hook refuses a rollback if, and only if, the upgrade to the same values is refused."""
+    shapes = [{}, {"shards": 2, "replicas": 2}, {"syncReplication": True}, {"replicas": 2}]
+    releases = [Release(**values) for values in shapes]
+    refusals = 0
+    for (_, deployed), (values, target) in itertools.permutations(zip(shapes, releases), 2):
+        hook = target.pods["Pod-check"]["containers"][0]
+        environment = {item["name"]: deployed.files[item["valueFrom"]["configMapKeyRef"]["key"]]
+                       for item in hook["env"] if "configMapKeyRef" in item["valueFrom"]}
+        rollback = subprocess.run(hook["command"], env={**os.environ, **environment}, capture_output=True, text=True)
+        upgrade = template(values, deployed.as_live())
+        expect(f"a rollback from {environment} to {values}: {rollback.stdout}",
+               (rollback.returncode, rollback.stderr, rollback.stdout.strip() in upgrade.stderr), (upgrade.returncode, "", True))
+        refusals += rollback.returncode
+    expect("the number of refusals", refusals, 3)
+    expect("the check precedes the drain", int(target["Pod-check"]["metadata"]["annotations"]["helm.sh/hook-weight"]) < 0, True)
+
+
 def test_other_secrets(default):
     live = default.as_live()
     other = base64.b64encode(b"other").decode()
@@ -256,6 +277,7 @@ def test_tls():
            release["Secret-tls"])
     release = Release(tls={"enabled": True, "existingSecret": "1"}, passwordSecret="2", clusterSecret="3", filesSecret="4")
     expect("generated Secrets", [key for key in release if key.startswith("Secret")], [])
+    del release.pods["Pod-check"]  # connects to no node
     for key, pod in release.pods.items():
         secrets = {volume["secret"]["secretName"] for volume in pod["volumes"] if "secret" in volume}
         is_node = key == "StatefulSet"
@@ -293,7 +315,8 @@ def test_monitoring_and_policy(default):
     expect("the operator's objects", (release["PrometheusRule-alerts"]["spec"], "PodMonitor" in release), (rules, True))
     clients, bus, scrapers = (rule["from"] for rule in release["NetworkPolicy"]["spec"]["ingress"])
     expect("the peers", (clients[1:], bus, scrapers), ([peer], [{"podSelector": {"matchLabels": {"app": NAME}}}], [peer]))
-    apps = {release[key]["spec"].get("template", release[key])["metadata"]["labels"]["app"] for key in release.pods}
+    apps = {release[key]["spec"].get("template", release[key])["metadata"]["labels"]["app"]
+            for key in release.pods.keys() - {"Pod-check"}}
     expect("the chart's own pods remain clients", {*clients[0]["podSelector"]["matchExpressions"][0]["values"]}, apps)
     release = Release(metrics={"alerts": False}, networkPolicy={"enabled": False})
     expect("the optional objects", default.keys() - release.keys(), {"ConfigMap-alerts", "NetworkPolicy"})
@@ -320,8 +343,7 @@ def test_examples():
                 {"secretKeyRef": {"name": "slotwire", "key": "password"}} in [item["valueFrom"] for item in node["env"]],
                 {"name": "data", "mountPath": "/var/lib/slotwire"} in node["volumeMounts"]), (True, True, True))
         keeper = objects["Deployment", "slotwire-keeper"]["template"]["spec"]["containers"][0]["args"]
-        expect("a keeper with --replicas 0 does not make shards of the nodes that a user has added as replicas",
-               "--connect-only" in keeper, keeper[keeper.index("--replicas") + 1] == "0")
+        expect("the keeper moves no slots and changes no roles, as in 0.4.0", "--connect-only" in keeper, True)
         expect("pods that start in order cannot wait for the cluster",
                node["readinessProbe"]["httpGet"]["path"] == "/readyz/local", policy == "OrderedReady")
 
@@ -335,6 +357,7 @@ def main():
     test_zones()
     test_upgrades(default)
     test_leaving_sync_replication()
+    test_rollbacks()
     test_other_secrets(default)
     test_tls()
     test_networks()
