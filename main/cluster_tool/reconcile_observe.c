@@ -35,7 +35,7 @@ const char *observed_id(const struct observation *o, uint32_t index)
 static enum standing standing_guess(const struct roster *r, const struct listed_node *node)
 {
     bool all_answer = roster_count(r, PRESENCE_SILENT) == 0, lists_names = false;
-    for (const struct roster_entry *e = r->entries; e < r->entries + r->count; e++) {
+    LISTED_EACH (r, e) {
         lists_names |= bus_host_is_name(slice_str(e->host));
         if (!entry_names(e, node) || (node->ip[0] && node->port != e->port))
             continue;
@@ -54,7 +54,7 @@ static bool has_failed(const struct roster *r, const struct listed_node *node)
 {
     if (!node->suspected || node->ip[0])
         return node->failing && !node->suspected;
-    for (const struct roster_entry *e = r->entries; e < r->entries + r->count; e++)
+    LISTED_EACH (r, e)
         if (e->presence == PRESENCE_MEMBER && entry_self(e)->slots > 0 && !entry_knows(e, node->id))
             return true;
     return false;
@@ -224,7 +224,7 @@ static bool layout_fill(struct observation *o, struct roster *r, struct text *pr
     l->count = o->survey.list.count;
     for (uint32_t i = 0; i < l->count; i++)
         node_describe(o, r, i);
-    for (struct roster_entry *e = r->entries; e < r->entries + r->count; e++) {
+    LISTED_EACH (r, e) {
         bool is_usable = e->presence != PRESENCE_SILENT && !entry_is_barred(r, e);
         if (is_usable && node_list_find(&o->survey.list, entry_self(e)->id) != NODE_NONE)
             continue;

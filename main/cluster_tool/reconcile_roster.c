@@ -9,9 +9,6 @@
 #define QUERIES_MAX 128
 #define COMMAND_SIZE ((DOMAIN_WITNESSES_MAX + 1) * NODE_ID_SIZE) /* for CLUSTER VOTERS SET */
 
-#define LISTED_EACH(r, e) \
-    for (struct roster_entry *e = (r)->entries; e < (r)->entries + (r)->count; e++)
-
 static int address_order(const void *a, const void *b)
 {
     const struct roster_entry *first = a, *second = b;
@@ -147,6 +144,19 @@ static bool is_empty_primary(const struct roster_entry *e)
            member_key_count(e->member) == 0 && !member_shows(e->member, "loading", "1");
 }
 
+bool entry_lacks_role(const struct roster_entry *e)
+{
+    return is_empty_primary(e) && !member_shows(e->member, "cluster_my_arbiter", "1");
+}
+
+bool roster_has_all_roles(const struct roster *r)
+{
+    LISTED_EACH (r, e)
+        if (e->presence != PRESENCE_MEMBER || entry_lacks_role(e))
+            return false;
+    return true;
+}
+
 static bool is_blank(const struct roster_entry *e)
 {
     unsigned known = 0;
@@ -197,8 +207,7 @@ static enum presence presence_of(const struct roster *r, const struct roster_ent
     for (unsigned i = 0; i < e->view.count; i++)
         knows_cluster |= entry_knows(r->reference, e->view.nodes[i].id);
     /* A crash may have undone the cluster's half of a handshake. */
-    bool is_joining = knows_cluster && is_empty_primary(e) && entry_self(e)->epoch == 0 &&
-                      !member_shows(e->member, "cluster_my_arbiter", "1");
+    bool is_joining = knows_cluster && entry_lacks_role(e) && entry_self(e)->epoch == 0;
     if (is_blank(e) || is_joining)
         return PRESENCE_NEW;
     return knows_cluster ? PRESENCE_PRUNED : PRESENCE_FOREIGN;

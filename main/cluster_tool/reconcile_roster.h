@@ -37,6 +37,9 @@ struct roster {
     struct roster_entry *reference; /* its view is the cluster's; NULL if all are new or silent */
 };
 
+#define LISTED_EACH(r, e) \
+    for (struct roster_entry *e = (r)->entries; e < (r)->entries + (r)->count; e++)
+
 static inline const struct listed_node *entry_self(const struct roster_entry *e)
 {
     return &e->view.nodes[e->view.myself];
@@ -59,6 +62,10 @@ bool entry_names(const struct roster_entry *e, const struct listed_node *node);
 bool entry_is_barred(const struct roster *r, const struct roster_entry *e);
 /* Returns true if all members are new, or are as an interrupted creation has left them. */
 bool roster_needs_creation(const struct roster *r);
+/* Returns true for a primary without slots that is not an arbiter. The entry must have answered. */
+bool entry_lacks_role(const struct roster_entry *e);
+/* Returns true if all entries are members, and none lacks a role. */
+bool roster_has_all_roles(const struct roster *r);
 
 /* Returns false if the node has no mark, or does not answer. */
 bool node_is_marked(struct tool_client *c);

@@ -32,6 +32,7 @@ struct reconciler {
     uint64_t spreading_due_ms;   /* for --watch; 0 unless such a step is pending */
     uint64_t began_ms, discarded_ms; /* this pass; the age of the last plan, if it was too old */
     bool has_barred;                 /* the last pass has found a pruned node in the list */
+    bool resumes_creation;           /* with --connect-only, after an attempt has failed */
     bool previews;                   /* it prints the steps and changes nothing */
 };
 
@@ -218,19 +219,35 @@ static bool list_is_outdated(struct reconciler *r)
     const struct roster *roster = &r->roster;
     bool had_barred = r->has_barred || r->previews;
     r->has_barred = false;
-    for (const struct roster_entry *e = roster->entries; e < roster->entries + roster->count; e++)
+    LISTED_EACH (roster, e)
         r->has_barred |= entry_is_barred(roster, e);
     return had_barred && r->has_barred;
 }
 
-static enum verdict connections_judge(struct reconciler *r)
+static void roleless_report(struct reconciler *r)
 {
-    const struct roster *roster = &r->roster;
-    for (const struct roster_entry *e = roster->entries; e < roster->entries + roster->count; e++)
-        if (e->presence == PRESENCE_NEW && !r->options->readmit)
+    LISTED_EACH (&r->roster, e) {
+        const char *name = e->member->client.name;
+        if (e->presence == PRESENCE_NEW)
             text_printf(&r->problems, "%s is new. Add it with 'slotwire cluster reconcile'.\n",
-                        e->member->client.name);
-    return r->problems.len > 0 ? VERDICT_WAITS : VERDICT_MATCHES;
+                        name);
+        else if (e->presence == PRESENCE_MEMBER && entry_lacks_role(e))
+            text_printf(
+                &r->problems,
+                "%s is an empty primary. Give it a role with 'slotwire cluster reconcile'.\n",
+                name);
+    }
+}
+
+/* Without --connect-only, the planner completes a creation that has failed after the nodes met. */
+static enum verdict cluster_create(struct reconciler *r)
+{
+    text_printf(&r->action, "Create the cluster.\n");
+    enum verdict verdict = action_take(r, true);
+    /* Once all nodes have roles, a failure may mean that an operator has chosen other ones. */
+    r->resumes_creation =
+        r->options->connect_only && verdict == VERDICT_FAILED && !roster_has_all_roles(&r->roster);
+    return verdict;
 }
 
 static enum verdict members_pass(struct reconciler *r)
@@ -238,11 +255,13 @@ static enum verdict members_pass(struct reconciler *r)
     const struct tool_options *o = r->options;
     struct roster *roster = &r->roster;
     if (roster_needs_creation(roster)) {
-        if (o->prune_only || (o->connect_only && o->readmit))
-            return VERDICT_MATCHES;
-        text_printf(&r->action, "Create the cluster.\n");
-        return action_take(r, true);
+        bool may_create = !o->prune_only && !(o->connect_only && o->readmit);
+        return may_create ? cluster_create(r) : VERDICT_MATCHES;
     }
+    LISTED_EACH (roster, e)
+        r->resumes_creation &= !e->marked;
+    if (r->resumes_creation && roster_count(roster, PRESENCE_SILENT) == 0)
+        return cluster_create(r);
     if (!roster->reference)
         return VERDICT_WAITS;
     if (roster_count(roster, PRESENCE_FOREIGN) > 0)
@@ -251,8 +270,10 @@ static enum verdict members_pass(struct reconciler *r)
         return VERDICT_REFUSED;
     if (roster_readmit(roster, r->previews) && (!r->previews || o->connect_only))
         return r->previews ? VERDICT_PROGRESSES : VERDICT_DOWN;
+    if (o->connect_only && !o->readmit)
+        roleless_report(r);
     if (o->connect_only)
-        return connections_judge(r);
+        return r->problems.len > 0 ? VERDICT_WAITS : VERDICT_MATCHES;
     if (!r->previews)
         roster_tidy(roster);
     return cluster_pass(r);

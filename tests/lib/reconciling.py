@@ -72,6 +72,12 @@ class Run:
             self.require(self.process.runs() and time.monotonic() < end, "the tool has not sent %s" % words)
             time.sleep(0.001)
 
+    def await_output(self, pattern):
+        end = time.monotonic() + PATIENCE_S
+        while not re.search(pattern, self.output()):
+            self.require(self.process.runs() and time.monotonic() < end, "the output lacks %r" % pattern)
+            time.sleep(0.1)
+
     @contextlib.contextmanager
     def paused(self):
         self.process.send(signal.SIGSTOP)

@@ -1,6 +1,7 @@
 """slotwire cluster reconcile creates a cluster if every listed member answers and is new, and only then."""
 import time
 
+from tests.lib import partition
 from tests.lib.cluster import expect, ok, promote
 from tests.lib.cluster_cli import run
 from tests.lib.reconciling import (DONE, MISUSED, Run, Writer, created, eventually, expect_cluster, expect_spread, fresh,
@@ -103,6 +104,17 @@ def interruptions():
     expect_spread(expect_cluster(members, [2, 2, 2]))
 
 
+def keeper_resumes():
+    """The bus of a future replica, or of a future primary, is cut for longer than one attempt waits."""
+    for cut in 6, 3:
+        members = fresh(NODES[:6], "abcabc")
+        others = [node.number for node in members if node.number != cut]
+        with watching(members, "--connect-only") as keeper:
+            with partition.dropping("bus", [(others, [cut]), ([cut], others)], *partition.BUS):
+                keeper.await_output("The cluster is incomplete")
+            expect_spread(eventually(expect_cluster, members, [2, 2, 2]))
+
+
 def two_runs():
     """The second list has another order."""
     for delay_s in 0, 0.01, 0.3:
@@ -114,4 +126,4 @@ def two_runs():
 
 
 run_cases(over_domains, one_machine, only_on_request, waits_for_all, not_over_remains, not_over_keys, site, interruptions,
-          two_runs)
+          keeper_resumes, two_runs)
