@@ -185,14 +185,12 @@ static void member_check(struct observation *o, uint32_t index, struct text *pro
     const struct member *m = &o->survey.members[index];
     const struct roster_entry *e = o->entries[index];
     const char *name = observed_member(o, index)->client.name, *obstacle = NULL;
-    bool migrates = member_number(m, "cluster_slot_migrations_active") > 0;
-    o->is_busy |= migrates || member_shows(m, "master_sync_in_progress", "1") ||
-                  member_shows(m, "loading", "1");
+    o->is_in_doubt |= member_number(m, "cluster_slots_in_doubt") > 0;
     if (l->nodes[index].works)
         l->supports_voters &= member_has(m, "sync_replication_enabled");
     if (e && !l->nodes[index].works)
         obstacle = "answers, but does not work as a member yet";
-    else if (migrates)
+    else if (member_number(m, "cluster_slot_migrations_active") > 0)
         obstacle = "is migrating slots";
     else if (m->has_open_slot)
         obstacle = "has an open slot; run diagnose";
@@ -263,7 +261,7 @@ bool observe(struct observation *o, struct roster *r, struct text *problems)
     const struct node_list *list = &o->survey.list;
     if (strcmp(list->nodes[list->myself].id, entry_self(r->reference)->id) != 0)
         return false;
-    o->is_busy = false;
+    o->is_in_doubt = false;
     o->layout = (struct layout){.replicas = options->replicas,
                                 .threshold_percent = options->threshold_percent,
                                 .prune = options->prune,

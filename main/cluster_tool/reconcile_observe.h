@@ -11,7 +11,7 @@ struct observation {
     struct tool_options options;                    /* of the survey */
     struct survey survey;
     struct domain_map map;
-    bool is_busy; /* a resync, a load or a slot migration is running */
+    bool is_in_doubt; /* a node does not know whether it has handed slots over */
 };
 
 /* The roster must have a reference. Returns false if the cluster cannot be described. Appends a

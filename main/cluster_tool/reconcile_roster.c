@@ -224,6 +224,37 @@ bool entry_is_barred(const struct roster *r, const struct roster_entry *e)
     return is_pruned(e) && (!r->options->readmit || e->was_member);
 }
 
+/* Work that stalls, or that fails and starts again, does not exceed its earlier measures. */
+static bool work_advances(struct roster_entry *e)
+{
+    const struct member *m = e->member;
+    bool migrates = member_number(m, "cluster_slot_migrations_active") > 0 &&
+                    member_number(m, "cluster_slots_in_doubt") == 0;
+    e->migration_passes = migrates ? e->migration_passes + 1 : 0;
+    const uint64_t done[WORK_KINDS] = {
+        [WORK_RESYNC_BYTES] = member_number(m, "master_sync_read_bytes"),
+        [WORK_LOADED_BYTES] = member_number(m, "loading_loaded_bytes"),
+        [WORK_MIGRATION_PASSES] = e->migration_passes};
+    if (answers(e) && entry_self(e)->slots != e->slots) {
+        e->slots = entry_self(e)->slots;
+        memset(e->furthest, 0, sizeof(e->furthest));
+    }
+    bool advances = false;
+    for (enum work kind = 0; kind < WORK_KINDS; kind++) {
+        if (done[kind] > e->furthest[kind]) {
+            e->furthest[kind] = done[kind];
+            advances = true;
+        }
+    }
+    return advances;
+}
+
+void roster_work_reset(struct roster *r)
+{
+    LISTED_EACH (r, e)
+        memset(e->furthest, 0, sizeof(e->furthest));
+}
+
 void roster_read(struct roster *r, SSL_CTX *tls, struct text *problems)
 {
     LISTED_EACH (r, e) {
@@ -236,9 +267,11 @@ void roster_read(struct roster *r, SSL_CTX *tls, struct text *problems)
         if (answers(e))
             identity_check(r, e);
     reference_choose(r);
+    r->work_advances = false;
     LISTED_EACH (r, e) {
         const struct tool_client *c = &e->member->client;
         e->presence = presence_of(r, e);
+        r->work_advances |= work_advances(e);
         if (e->presence == PRESENCE_SILENT)
             text_printf(problems, "%s.\n", c->error);
         else if (entry_is_barred(r, e))

@@ -18,6 +18,9 @@ enum presence {
     PRESENCE_FOREIGN, /* in another cluster, or alone with slots or keys */
 };
 
+/* The measures of a node's long-running work. */
+enum work { WORK_RESYNC_BYTES, WORK_LOADED_BYTES, WORK_MIGRATION_PASSES, WORK_KINDS };
+
 struct roster_entry {
     const char *address; /* as on the command line */
     char host[NODE_HOST_SIZE];
@@ -26,7 +29,10 @@ struct roster_entry {
     struct node_list view; /* empty if it is silent */
     enum presence presence;
     bool marked;
-    bool was_member; /* or new, and without a mark, in any pass of this run */
+    bool was_member;               /* or new, and without a mark, in any pass of this run */
+    unsigned slots;                /* when it last answered */
+    uint64_t migration_passes;     /* consecutive ones in which it was migrating slots */
+    uint64_t furthest[WORK_KINDS]; /* since its slots changed, or roster_work_reset() */
 };
 
 struct roster {
@@ -35,6 +41,7 @@ struct roster {
     struct roster_entry *entries;   /* sorted by address, so that all runs create one layout */
     struct member *members;         /* same indexes */
     struct roster_entry *reference; /* its view is the cluster's; NULL if all are new or silent */
+    bool work_advances; /* a resync, load or migration has got further than any earlier attempt */
 };
 
 #define LISTED_EACH(r, e) \
@@ -51,6 +58,8 @@ void roster_free(struct roster *r);
 /* Queries all members concurrently. Appends a line to the problems for each one that is silent, in
  * another cluster, or pruned. */
 void roster_read(struct roster *r, SSL_CTX *tls, struct text *problems);
+/* Makes the next attempt at each kind of work count as the first. */
+void roster_work_reset(struct roster *r);
 
 /* Returns the entry that has answered with this ID, or NULL. */
 struct roster_entry *roster_find(const struct roster *r, const char *id);

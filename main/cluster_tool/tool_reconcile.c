@@ -30,6 +30,7 @@ struct reconciler {
     struct text problems, shown; /* of this pass, and those that were printed last */
     struct text action, failed;  /* the description of this step, and of the last if it failed */
     uint64_t spreading_due_ms;   /* for --watch; 0 unless such a step is pending */
+    uint64_t dns_due_ms; /* waiting for DNS is progress until then; 0 unless a step has waited */
     uint64_t began_ms, discarded_ms; /* this pass; the age of the last plan, if it was too old */
     bool has_barred;                 /* the last pass has found a pruned node in the list */
     bool resumes_creation;           /* with --connect-only, after an attempt has failed */
@@ -77,6 +78,8 @@ static enum verdict action_take(struct reconciler *r, bool creates)
         r->spreading_due_ms = 0;
         return outcome == TOOL_MISUSED ? VERDICT_REFUSED : VERDICT_FAILED;
     }
+    roster_work_reset(&r->roster);
+    r->dns_due_ms = 0;
     if (repeats)
         lines_print(&r->action);
     if (creates && !r->previews)
@@ -94,7 +97,9 @@ static enum verdict obstacle_report(struct reconciler *r)
         return VERDICT_DOWN;
     case STEP_INCOMPLETE:
     case STEP_AWAIT_NODE:
-        return r->seen.is_busy && !r->previews ? VERDICT_PROGRESSES : VERDICT_WAITS;
+        if (r->seen.is_in_doubt)
+            return VERDICT_DOWN;
+        return r->roster.work_advances && !r->previews ? VERDICT_PROGRESSES : VERDICT_WAITS;
     case STEP_NO_SUCCESSOR:
         return VERDICT_WAITS;
     default:
@@ -131,6 +136,8 @@ static bool awaits_dns(struct reconciler *r)
         if (gains && e && entry_self(e)->hostname[0] &&
             member_number(e->member, "uptime_in_seconds") < least_s) {
             text_printf(&r->problems, "Waiting for cached DNS records of %s to expire.\n", e->host);
+            if (r->dns_due_ms == 0)
+                r->dns_due_ms = tool_now_ms() + least_s * 1000;
             return true;
         }
     }
@@ -205,7 +212,7 @@ static enum verdict cluster_pass(struct reconciler *r)
     if (spreading_is_postponed(r))
         return VERDICT_WAITS;
     if (awaits_dns(r))
-        return VERDICT_PROGRESSES;
+        return tool_now_ms() < r->dns_due_ms ? VERDICT_PROGRESSES : VERDICT_WAITS;
     if (observation_discard(r))
         return VERDICT_WAITS;
     step_describe(&r->seen, &r->step, &r->action);

@@ -1,10 +1,11 @@
 """slotwire cluster reconcile adds members while a client writes."""
 import time
 
+from tests.lib import partition
 from tests.lib.cluster import expect, ok, within
 from tests.lib.cluster_cli import run
-from tests.lib.reconciling import (BRIEFLY, DONE, FAILED, Copies, Run, Writer, created, expect_cluster, fresh, reconcile,
-                                   shards_of, view, voters)
+from tests.lib.reconciling import (BRIEFLY, DONE, FAILED, Copies, Run, Writer, created, eventually, expect_cluster,
+                                   expect_members, fresh, lose_volume, reconcile, refusal, shards_of, view, voters)
 from tests.lib.sites import DURABLE, NODES, run_cases, site
 from tests.lib.standby import await_equal, clusters
 
@@ -68,6 +69,55 @@ def receiver_loses_its_replica():
     expect("at most one more batch has moved", view(receiver)[receiver.id()].slots <= slots + batch, True)
 
 
+def handover_is_in_doubt():
+    """The new shard dies after its primary has claimed a slot, which the source has not learned."""
+    members = created(6, "abcabc")
+    source, extra = shards_of(members[0])[0][0], fresh(NODES[6:8], "ab")
+    for node in extra:
+        ok(source, "CLUSTER", "MEET", node.host, 6379)
+    eventually(expect_members, members + extra)
+    old, new = [node.number for node in members], [node.number for node in extra]
+    with partition.dropping("bus", [(old, new), (new, old)], *partition.BUS):
+        ok(source, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, 0, "NODE", extra[0].id())
+        within(30, "the target claims the slot", lambda: view(extra[0])[extra[0].id()].slots)
+        for node in extra:
+            node.kill()
+        within(60, "the handover is in doubt", lambda: source.info()["cluster_slots_in_doubt"] == "1")
+        refusal(members + extra, shows=["migration is in doubt"]).expect_only_meetings(members)
+
+
+def resync_never_ends():
+    """A load that outlasts --wait is progress. The same load, interrupted again and again, is not."""
+    members = created(3, "abc", replicas=0)
+    primary = shards_of(members[0])[0][0]
+    primary.pipeline([("SET", "{b}%d" % number, bytes(4096)) for number in range(200)])
+    slow = "key-load-delay 50000"
+    members += fresh(NODES[3:6], "bca", slow)
+    reconcile(members, *BRIEFLY)
+    replica = shards_of(members[0])[0][1]
+    lose_volume(replica)
+    repairer = Run(members, "--yes", *BRIEFLY)
+    repairer.await_change("CLUSTER REPLICATE")
+    for _ in range(20):
+        if not repairer.process.await_exit(2):
+            replica.kill()
+            replica.start()
+    repairer.require(not repairer.process.runs(), "--wait has not expired")
+    repairer.finish(FAILED)
+
+
+def receiver_keeps_restarting():
+    """A node with a host name gets no slots until it has run for --wait seconds, which this one never does."""
+    members = created(3, "abc", replicas=0) + fresh(NODES[3:4], "d", "cluster-announce-hostname node4.test")
+    grower = Run(members, "--yes", "--wait", "10", replicas=0)
+    for _ in range(10):
+        if not grower.process.await_exit(5):
+            members[-1].stop()
+            members[-1].start()
+    grower.require(not grower.process.runs(), "--wait has not expired")
+    grower.finish(FAILED, shows=["cached DNS records"])
+
+
 def site_resizes():
     """A pruned voter must not leave the site unable to survive the loss of a server."""
     small = site(*DURABLE)
@@ -97,5 +147,5 @@ def standby_resizes():
     expect("a write at the standby", standby.call("SET", "key", "value").split()[0], b"READONLY")
 
 
-run_cases(replicas_before_shards, too_few_for_a_shard, no_slots_for_a_single_copy, receiver_loses_its_replica, site_resizes,
-          standby_resizes)
+run_cases(replicas_before_shards, too_few_for_a_shard, no_slots_for_a_single_copy, receiver_loses_its_replica,
+          handover_is_in_doubt, resync_never_ends, receiver_keeps_restarting, site_resizes, standby_resizes)
