@@ -2,6 +2,9 @@
 #include "bus_host.h"
 
 #define SYNC_MEMBERS_MAX 8
+/* The first versions with CLUSTER REPLICATE NO ONE. */
+#define SLOTWIRE_DETACHES_SINCE "0.5"
+#define VALKEY_DETACHES_SINCE 9
 
 void survey_at_reference(struct survey *s, struct tool_options *options, const struct roster *r)
 {
@@ -84,6 +87,12 @@ static void memory_read(const struct member *m, struct layout_node *n)
     n->bytes = member_key_count(m) > 0 ? member_number(m, "used_memory_dataset") : 0;
 }
 
+static bool version_is_old(const struct member *m)
+{
+    return strverscmp(member_field(m, "slotwire_version"), SLOTWIRE_DETACHES_SINCE) < 0 &&
+           member_number(m, "valkey_version") < VALKEY_DETACHES_SINCE;
+}
+
 static void node_describe(struct observation *o, const struct roster *r, uint32_t index)
 {
     const struct listed_node *node = &o->survey.list.nodes[index];
@@ -100,6 +109,7 @@ static void node_describe(struct observation *o, const struct roster *r, uint32_
                               .works = works && !node->failing,
                               .failed = !e && has_failed(r, node),
                               .electable = place->electable,
+                              .is_old = version_is_old(m),
                               .voter = o->survey.explicit_voters && place->voter != 0};
     if (e)
         n->standing = entry_is_barred(r, e) ? STANDING_UNLISTED : STANDING_LISTED;
@@ -134,7 +144,8 @@ static void joiner_describe(struct observation *o, struct roster_entry *e, const
                               .arbiter = member_shows(e->member, "cluster_my_arbiter", "1"),
                               .joins = true,
                               .works = true,
-                              .electable = !entry_self(e)->no_failover};
+                              .electable = !entry_self(e)->no_failover,
+                              .is_old = version_is_old(e->member)};
     memory_read(e->member, n);
 }
 

@@ -20,6 +20,7 @@ struct planner {
     unsigned shards, wanted_shards;  /* with slots */
     uint32_t unlisted, dead;         /* one such member that works, and one that does not */
     uint32_t next[LAYOUT_NODES_MAX]; /* the list of a shard's nodes, which starts at its primary */
+    uint32_t old;                    /* a node whose version has prevented shard_dissolve() */
     bool is_new_shard[LAYOUT_NODES_MAX];
     unsigned primaries[LAYOUT_NODES_MAX]; /* with slots, by domain */
 };
@@ -150,6 +151,8 @@ static int spare_cost(const struct planner *p, uint32_t i, uint32_t taker)
 /* The taker NONE stands for a shard of the node's own. */
 static bool move(struct planner *p, uint32_t i, uint32_t taker)
 {
+    if (taker == NONE && p->nodes[i].is_old)
+        return decide(p, STEP_TOO_OLD, i, NONE);
     if (has_slots(p, i))
         return decide(p, STEP_FAILOVER, successor(p, i), i);
     return decide(p, taker == NONE ? STEP_DETACH : STEP_REPLICATE, i, taker);
@@ -517,6 +520,12 @@ static bool shard_dissolve(struct planner *p)
     if (found == NONE || !all_full || p->dead != NONE ||
         overfilled_find(p, p->shards - 1, SPREAD_ROOM_FACTOR) != NONE)
         return false;
+    /* The freed nodes become replicas, and any replica may be chosen to lead the new shard. */
+    each_node (p, i)
+        if (stays(p, i) && p->nodes[i].is_old && !p->nodes[i].arbiter)
+            p->old = i;
+    if (p->old != NONE)
+        return false;
     if (voters_introduce(p, p->shards - 1))
         return true;
     each_node (p, i)
@@ -664,7 +673,8 @@ static bool reshape(struct planner *p)
     if (p->layout->prune && (unlisted_replace(p) || unlisted_forget(p)))
         return true;
     return (p->shards == p->wanted_shards && spreading(p, shard_dissolve(p))) || slots_balance(p) ||
-           spreading(p, primaries_spread(p) || voters_spread(p)) || shortage_report(p);
+           spreading(p, primaries_spread(p) || voters_spread(p)) || shortage_report(p) ||
+           spreading(p, p->old != NONE && decide(p, STEP_TOO_OLD, p->old, NONE));
 }
 
 /* Returns false if the cluster is down. */
@@ -701,7 +711,8 @@ void reconcile_plan(const struct layout *layout, struct step *step)
                         .step = step,
                         .size = layout->replicas + 1,
                         .unlisted = NONE,
-                        .dead = NONE};
+                        .dead = NONE,
+                        .old = NONE};
     *step = (struct step){.kind = STEP_NONE, .node = NONE, .target = NONE};
     if (!planner_fill(&p)) {
         step->kind = STEP_DOWN;

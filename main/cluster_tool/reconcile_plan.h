@@ -27,6 +27,7 @@ struct layout_node {
     bool failed; /* it does not work, and the cluster has confirmed that */
     bool synced; /* it has the data of its role: the primary's, its slots', or none without slots */
     bool electable;
+    bool is_old;  /* its version cannot stop replicating with CLUSTER REPLICATE NO ONE */
     bool voter;   /* in the explicit set */
     bool witness; /* of a synchronous shard */
 };
@@ -52,6 +53,7 @@ enum step_kind {
     STEP_NO_SUCCESSOR,  /* the node must leave its shard, but no replica could be elected */
     STEP_NO_ROOM,       /* the node lacks the memory for its share of the slots */
     STEP_TOO_FEW_NODES, /* for one shard, or for the copies of the present ones */
+    STEP_TOO_OLD,       /* the node's version cannot become the primary of a new shard */
 
     STEP_JOIN,      /* the chosen nodes */
     STEP_REPLICATE, /* the node becomes a replica of the target */

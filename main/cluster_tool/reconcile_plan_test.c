@@ -56,7 +56,7 @@ static void slots_deal(void)
 /* Each word is a shard: the domain of its primary, and those of its replicas. Signs follow a node:
  *   0 no slots   + joins     - unlisted   ! failed   ~ replaced    ? not synced   ^ arbiter
  *   * voter      # witness   / not electable         $ has data, but no room for more
- *   > has also half of the other shards' slots */
+ *   > has also half of the other shards' slots        < has an old version */
 static void layout_parse(const char *text)
 {
     uint32_t primary = NONE;
@@ -79,6 +79,7 @@ static void layout_parse(const char *text)
             n->synced &= n->works && *at != '?';
             n->arbiter |= *at == '^';
             n->voter |= *at == '*';
+            n->is_old |= *at == '<';
             n->witness |= *at == '#';
             n->electable &= *at != '/';
             n->bytes += *at == '$';
@@ -98,10 +99,9 @@ static void layout_parse(const char *text)
 /* Returns all steps, up to the first that is no action, with the indexes of their nodes. */
 static const char *steps_text(void)
 {
-    static const char *const names[] = {"done",     "down",         "incomplete", "await",
-                                        "unlisted", "no-successor", "no-room",    "too-few",
-                                        "join",     "replicate",    "detach",     "failover",
-                                        "voters",   "balance",      "forget"};
+    static const char *const names[] = {
+        "done",    "down", "incomplete", "await",  "unlisted", "no-successor", "no-room", "too-few",
+        "too-old", "join", "replicate",  "detach", "failover", "voters",       "balance", "forget"};
     static char text[4096];
     FILE *out = fmemopen(text, sizeof(text), "w");
     for (unsigned steps = 0; steps < STEPS_MAX; steps++) {
@@ -157,6 +157,12 @@ static const struct {
      "replicate 6>2, replicate 3>0, done"},
     {"no spare replica", "aa bc cb", 1, 0,
      "voters 0 2 4, balance 2 4, detach 0, replicate 5>0, balance 0 2 4, done"},
+    {"an old version prevents the exchange", "aa< bc cb", 1, 0, "too-old 1"},
+    {"an old version prevents only the exchange", "a<>a< b<c< c<b<", 1, 0,
+     "balance 0 2 4, too-old 5"},
+    {"an old replica cannot lead a new shard", "ab<c< bc<a< ca<", 1, 0, "too-old 1"},
+    {"old versions grow with new nodes", "a<b< b<c< c<a< d<+ e<+", 1, 0,
+     "join 6 7, replicate 7>6, balance 0 2 4 6, done"},
     {"no spare replica, and no memory", "a$a b$c c$b", 1, 0, "done"},
     {"an unlisted shard without --prune", "ab bc ca a-b-", 1, 0, "done"},
     {"an older list moves nothing", "ab bc ca a0-b- c0 a0", 1, 0, "unlisted 6"},

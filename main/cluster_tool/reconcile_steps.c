@@ -39,6 +39,8 @@ void step_describe(struct observation *o, const struct step *step, struct text *
         [STEP_NO_ROOM] = {"", " lacks the memory for its share of the slots. Raise its maxmemory"},
         [STEP_TOO_FEW_NODES] = {"There are too few data nodes for the shards and their replicas. "
                                 "List more, lower --replicas, or remove shards with --prune"},
+        [STEP_TOO_OLD] = {"To form a new shard, a replica must become an empty primary, but ",
+                          " lacks CLUSTER REPLICATE NO ONE. Upgrade it, or list further new nodes"},
         [STEP_JOIN] = {"Add"},
         [STEP_REPLICATE] = {"Make ", " a replica of "},
         [STEP_DETACH] = {"Make the spare replica ", " an empty primary"},
