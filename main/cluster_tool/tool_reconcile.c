@@ -59,18 +59,20 @@ static void diagnosis_print(struct reconciler *r)
 
 /* ---- one pass ---- */
 
-/* Takes the step, or creates the cluster. The repetition of a failed attempt prints nothing unless
- * it succeeds. */
+/* Takes the step, or creates the cluster. Its errors join the problems, so each is printed once.
+ * The repetition of a failed attempt prints nothing else unless it succeeds. */
 static enum verdict action_take(struct reconciler *r, bool creates)
 {
     bool repeats = strcmp(r->action.data, r->failed.data) == 0;
     enum tool_outcome outcome = TOOL_FAILED;
     (void)tool_mute(repeats);
+    tool_errors_collect(&r->problems);
     lines_print(&r->action);
     if (creates)
         outcome = roster_create(&r->roster, r->previews);
     else if (step_run(&r->seen, &r->roster, &r->step))
         outcome = TOOL_DONE;
+    tool_errors_collect(NULL);
     (void)tool_mute(false);
     text_clear(&r->failed);
     if (outcome != TOOL_DONE) {
@@ -362,6 +364,7 @@ static enum tool_outcome converge(struct reconciler *r)
 static enum tool_outcome watch(struct reconciler *r)
 {
     uint64_t wait_ms = r->options->wait_s * UINT64_C(1000), diagnosis_ms = tool_now_ms() + wait_ms;
+    tool_timestamps_enable();
     while (!tool_interrupted()) {
         enum verdict verdict = pass(r);
         /* Most outages end with a failover, and need no advice. */

@@ -11,10 +11,12 @@
 
 #define BAR_WIDTH 20
 #define LINE_INTERVAL_MS 10000
+#define ERROR_LINE_SIZE 4096
 #define ERASE_LINE "\r\033[K"
 
 static volatile sig_atomic_t interrupted;
-static bool bar_is_shown, muted;
+static bool bar_is_shown, muted, has_timestamps;
+static struct text *collected_errors;
 static uint64_t last_line_ms;
 
 static void bar_erase(void)
@@ -32,12 +34,32 @@ bool tool_mute(bool mutes)
     return was_muted;
 }
 
+void tool_errors_collect(struct text *errors)
+{
+    collected_errors = errors;
+}
+
+void tool_timestamps_enable(void)
+{
+    has_timestamps = true;
+}
+
+static void line_begin(FILE *stream)
+{
+    char stamp[32];
+    struct tm utc;
+    bar_erase();
+    time_t now = has_timestamps ? time(NULL) : 0;
+    if (now != 0 && gmtime_r(&now, &utc) && strftime(stamp, sizeof(stamp), "%FT%TZ ", &utc) > 0)
+        fputs(stamp, stream);
+}
+
 void tool_print(const char *format, ...)
 {
     va_list args;
     if (muted)
         return;
-    bar_erase();
+    line_begin(stdout);
     va_start(args, format);
     vprintf(format, args);
     va_end(args);
@@ -49,14 +71,18 @@ void tool_print(const char *format, ...)
 void tool_error(const char *format, ...)
 {
     va_list args;
-    if (muted)
-        return;
-    bar_erase();
-    fputs("slotwire: ", stderr);
     va_start(args, format);
-    vfprintf(stderr, format, args);
+    if (collected_errors) {
+        char line[ERROR_LINE_SIZE];
+        vsnprintf(line, sizeof(line), format, args);
+        text_printf(collected_errors, "%s\n", line);
+    } else if (!muted) {
+        line_begin(stderr);
+        fputs("slotwire: ", stderr);
+        vfprintf(stderr, format, args);
+        fputc('\n', stderr);
+    }
     va_end(args);
-    fputc('\n', stderr);
 }
 
 /* Returns 0 if standard output cannot show a bar. */

@@ -3,6 +3,7 @@
 #pragma once
 #include <stdbool.h>
 #include <stdint.h>
+#include "text.h"
 
 /* The exit status. */
 enum tool_outcome { TOOL_DONE, TOOL_FAILED, TOOL_MISUSED, TOOL_STOPPED, TOOL_AT_RISK };
@@ -16,6 +17,10 @@ void tool_error(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 /* Discards all output from now on, or stops doing so. Returns the previous setting. */
 bool tool_mute(bool mutes);
+/* Appends the errors to the text from now on, even while muted. NULL prints them again. */
+void tool_errors_collect(struct text *errors);
+/* From now on, each line starts with the time in UTC. */
+void tool_timestamps_enable(void);
 
 /* Redraws the bar on a terminal. Otherwise it prints a line, if milestone is set or after ten
  * seconds without one. */

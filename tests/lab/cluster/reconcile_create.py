@@ -1,4 +1,5 @@
 """slotwire cluster reconcile creates a cluster if every listed member answers and is new, and only then."""
+import re
 import time
 
 from tests.lib import partition
@@ -115,6 +116,19 @@ def keeper_resumes():
             expect_spread(eventually(expect_cluster, members, [2, 2, 2]))
 
 
+def keeper_logs():
+    """Each line has the time. A failure is logged once, and again when its cause changes."""
+    members = fresh(NODES[:1], "a", *DURABLE) + fresh(NODES[1:3], "bc")
+    with watching(members, "--connect-only", replicas=0) as keeper:
+        keeper.await_output("has sync-replication yes")
+        time.sleep(5)
+        expect("the reports of the first cause", keeper.output().count("has sync-replication yes"), 1)
+        ok(members[1], "ACL", "SETUSER", "default", "-cluster|voters")
+        keeper.await_output("NOPERM")
+    expect("the lines without a time", [line for line in keeper.output().splitlines()
+                                        if not re.match(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ ", line)], [])
+
+
 def two_runs():
     """The second list has another order."""
     for delay_s in 0, 0.01, 0.3:
@@ -126,4 +140,4 @@ def two_runs():
 
 
 run_cases(over_domains, one_machine, only_on_request, waits_for_all, not_over_remains, not_over_keys, site, interruptions,
-          keeper_resumes, two_runs)
+          keeper_resumes, keeper_logs, two_runs)
