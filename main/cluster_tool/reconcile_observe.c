@@ -1,5 +1,4 @@
 #include "reconcile_observe.h"
-#include "bus_host.h"
 
 #define SYNC_MEMBERS_MAX 8
 /* The first versions with CLUSTER REPLICATE NO ONE. */
@@ -39,7 +38,7 @@ static enum standing standing_guess(const struct roster *r, const struct listed_
 {
     bool all_answer = roster_count(r, PRESENCE_SILENT) == 0, lists_names = false;
     LISTED_EACH (r, e) {
-        lists_names |= bus_host_is_name(slice_str(e->host));
+        lists_names |= e->is_name;
         if (!entry_names(e, node) || (node->ip[0] && node->port != e->port))
             continue;
         /* Members may exchange IP addresses, but not names. */

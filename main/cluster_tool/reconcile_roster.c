@@ -2,11 +2,13 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/socket.h>
 #include "beside.h"
-#include "bus_host.h"
+#include "ip_addr.h"
+#include "name_lookup.h"
 
-/* Threads, and so connections, at a time. Only threads can wait concurrently for the resolver. */
-#define QUERIES_MAX 128
+#define QUERIES_MAX 128 /* threads, and so connections, at a time */
+#define LOOKUP_POLL_MS 5
 #define COMMAND_SIZE ((DOMAIN_WITNESSES_MAX + 1) * NODE_ID_SIZE) /* for CLUSTER VOTERS SET */
 
 static int address_order(const void *a, const void *b)
@@ -28,6 +30,8 @@ bool roster_init(struct roster *r, const struct tool_options *options)
     LISTED_EACH (r, e) {
         e->member = &r->members[e - r->entries];
         (void)tool_address_parse(e->address, e->host, &e->port);
+        struct ip_addr ip;
+        e->is_name = !strchr(e->host, ':') && !ip_addr_parse(e->host, &ip, NULL);
     }
     return true;
 }
@@ -36,6 +40,7 @@ void roster_free(struct roster *r)
 {
     LISTED_EACH (r, e) {
         node_list_free(&e->view);
+        name_lookup_end(e->lookup);
         free(e->member->report.data);
     }
     free(r->entries);
@@ -70,14 +75,18 @@ bool entry_knows(const struct roster_entry *e, const char *id)
     return node_list_find(&e->view, id) != NODE_NONE;
 }
 
-/* A search domain may complete the host. */
 bool entry_names(const struct roster_entry *e, const struct listed_node *node)
 {
     size_t len = strlen(e->host);
     len -= e->host[len - 1] == '.';
-    bool starts_name = strncasecmp(node->hostname, e->host, len) == 0 &&
-                       (node->hostname[len] == '\0' || node->hostname[len] == '.');
-    return starts_name || strcmp(node->ip, e->host) == 0;
+    if (strcmp(node->ip, e->host) == 0)
+        return true;
+    if (strncasecmp(node->hostname, e->host, len) != 0)
+        return false;
+    const char *rest = node->hostname + len;
+    if (e->member->client.options->connect_only)
+        return rest[0] == '\0' || strcmp(rest, ".") == 0;
+    return rest[0] == '\0' || rest[0] == '.';
 }
 
 bool node_is_marked(struct tool_client *c)
@@ -86,16 +95,53 @@ bool node_is_marked(struct tool_client *c)
     return strcmp(reply_text(values, MARK_DIRECTIVE), PRUNE_MARK) == 0;
 }
 
+/* Returns NULL with the client's error set. A lookup that exceeds the timeout continues, so that a
+ * later pass gets its answer. */
+static const struct name_answer *lookup_await(struct roster_entry *e)
+{
+    struct tool_client *c = &e->member->client;
+    uint64_t until_ms = tool_now_ms() + c->options->timeout_s * UINT64_C(1000);
+    if (!e->lookup)
+        e->lookup = name_lookup_begin(slice_str(e->host), AF_UNSPEC, c->options->address_count);
+    const struct name_answer *answer = NULL;
+    while (e->lookup && !(answer = name_lookup_answer(e->lookup)) && tool_now_ms() < until_ms)
+        tool_sleep_ms(LOOKUP_POLL_MS);
+    if (answer && answer->count > 0)
+        return answer;
+    const char *cause = e->lookup ? "The resolver has not answered" : "Cannot start a lookup";
+    snprintf(c->error, sizeof(c->error), "Cannot resolve %s: %s", c->name,
+             answer ? answer->why : cause);
+    return NULL;
+}
+
+/* Reads the node's report, at the first address of its name that accepts a connection. */
+static bool named_member_refresh(struct roster_entry *e)
+{
+    struct tool_client *c = &e->member->client;
+    const struct name_answer *answer = lookup_await(e);
+    bool has_report = false;
+    e->member->report.len = 0;
+    memcpy(c->certificate_name, e->host, NODE_HOST_SIZE);
+    for (unsigned i = 0; answer && i < answer->count && (i == 0 || c->unreachable); i++) {
+        struct ip_addr ip;
+        memcpy(ip.b, answer->addresses[i], sizeof(ip.b));
+        ip_addr_format(&ip, c->host);
+        has_report = member_refresh(e->member);
+    }
+    if (e->lookup && name_lookup_answer(e->lookup)) {
+        name_lookup_end(e->lookup);
+        e->lookup = NULL;
+    }
+    return has_report;
+}
+
 /* Runs on a thread of its own, and touches only its entry. */
 static void *entry_query(void *entry)
 {
     struct roster_entry *e = entry;
     struct tool_client *c = &e->member->client;
-    if (member_refresh(e->member) && survey_view(c, &e->view)) {
-        char ip[NODE_HOST_SIZE];
-        client_peer_ip(c, ip);
-        memcpy(c->host, ip, sizeof(ip));
-        memcpy(c->certificate_name, e->host, NODE_HOST_SIZE);
+    bool has_report = e->is_name ? named_member_refresh(e) : member_refresh(e->member);
+    if (has_report && survey_view(c, &e->view)) {
         e->marked = node_is_marked(c);
         if (!c->reader) /* the connection has failed */
             node_list_free(&e->view);
@@ -126,7 +172,7 @@ static void identity_check(const struct roster *r, struct roster_entry *e)
     struct tool_client *c = &e->member->client;
     const struct roster_entry *first = roster_find(r, entry_self(e)->id);
     bool is_checked = entry_self(e)->hostname[0] || r->options->connect_only;
-    if (is_checked && bus_host_is_name(slice_str(e->host)) && !entry_names(e, entry_self(e)))
+    if (is_checked && e->is_name && !entry_names(e, entry_self(e)))
         snprintf(c->error, sizeof(c->error), "%s: the node at %s announces another host name",
                  c->name, c->host);
     else if (first != e)

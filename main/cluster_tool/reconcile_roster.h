@@ -25,8 +25,10 @@ struct roster_entry {
     const char *address; /* as on the command line */
     char host[NODE_HOST_SIZE];
     unsigned port;
-    struct member *member; /* its client has the numeric address that has answered */
-    struct node_list view; /* empty if it is silent */
+    bool is_name;               /* the host is not an IP address */
+    struct name_lookup *lookup; /* one that has outlasted a pass, or NULL */
+    struct member *member;      /* its client has the numeric address that has answered */
+    struct node_list view;      /* empty if it is silent */
     enum presence presence;
     bool marked;
     bool was_member;               /* or new, and without a mark, in any pass of this run */
@@ -65,7 +67,8 @@ void roster_work_reset(struct roster *r);
 struct roster_entry *roster_find(const struct roster *r, const char *id);
 unsigned roster_count(const struct roster *r, enum presence presence);
 bool entry_knows(const struct roster_entry *e, const char *id);
-/* Returns true if the entry's host is the node's IP address or its announced host name. */
+/* Returns true if the entry's host is the node's IP address or its announced host name. Except with
+ * --connect-only, a search domain may complete the host. */
 bool entry_names(const struct roster_entry *e, const struct listed_node *node);
 /* Returns true if the node has been pruned, or is being pruned, and this run may not undo that. */
 bool entry_is_barred(const struct roster *r, const struct roster_entry *e);

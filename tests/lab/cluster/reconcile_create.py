@@ -1,9 +1,10 @@
 """slotwire cluster reconcile creates a cluster if every listed member answers and is new, and only then."""
 import re
 import time
+import types
 
 from tests.lib import partition
-from tests.lib.cluster import expect, ok, promote
+from tests.lib.cluster import SLOTS, expect, ok, promote
 from tests.lib.cluster_cli import run
 from tests.lib.reconciling import (DONE, MISUSED, Run, Writer, created, eventually, expect_cluster, expect_spread, fresh,
                                    interrupted, lose_volume, reconcile, refusal, view, voters, watching, zones)
@@ -129,6 +130,24 @@ def keeper_logs():
                                         if not re.match(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ ", line)], [])
 
 
+def keeper_checks_names():
+    """A node must announce exactly its listed name, however long. A name that hangs does not stop the others' checks."""
+    fresh(NODES[:1], "a", "cluster-announce-hostname node1.test.other")
+    fresh(NODES[1:2], "b", "cluster-announce-hostname node2.test")
+    names = "node1.test", "node2.test." + "long" * 10, "hanging.test"
+    with watching([types.SimpleNamespace(host=name) for name in names], "--connect-only", replicas=0) as keeper:
+        keeper.await_output("Cannot resolve hanging.test")
+        for name in names[:2]:
+            keeper.await_output(name + ":6379: .* announces another host name")
+
+
+def by_short_names():
+    """Without --connect-only, a search domain may complete a name."""
+    (node,) = fresh(NODES[:1], "a", "cluster-announce-hostname node1.test.other")
+    reconcile([types.SimpleNamespace(host="node1.test")], replicas=0)
+    expect("the node's slots", view(node)[node.id()].slots, SLOTS)
+
+
 def two_runs():
     """The second list has another order."""
     for delay_s in 0, 0.01, 0.3:
@@ -140,4 +159,4 @@ def two_runs():
 
 
 run_cases(over_domains, one_machine, only_on_request, waits_for_all, not_over_remains, not_over_keys, site, interruptions,
-          keeper_resumes, keeper_logs, two_runs)
+          keeper_resumes, keeper_logs, keeper_checks_names, by_short_names, two_runs)

@@ -114,14 +114,19 @@ int os_kill(pid_t pid, int signal)
 
 const struct host *named_hosts[HOSTS_MAX];
 
-/* The only names are node_I.test, for the nodes of a simulated lab, and those of named_hosts. */
+/* The only names are node_I.test and those that start with nodeI, for the nodes of a simulated lab,
+ * and those of named_hosts. A lookup of hanging.test never ends. */
 int os_getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
                    struct addrinfo **found)
 {
     struct addrinfo numeric = *hints;
     char address[] = "10.77.0.I";
     int end = 0;
+    while (name && strcmp(name, "hanging.test") == 0)
+        sleep_ns(1000 * SECONDS);
     if (name && sscanf(name, "node_%1[1-9].test%n", &address[8], &end) == 1 && name[end] == '\0')
+        name = address;
+    if (name && sscanf(name, "node%1[1-9]", &address[8]) == 1)
         name = address;
     for (unsigned i = 0; name && i < HOSTS_MAX; i++) {
         char known[16];
