@@ -132,7 +132,9 @@ static bool voters_plan(struct creation *c, uint32_t shards)
     if (needed && c->old_node)
         return TOOL_FAIL("%s does not support CLUSTER VOTERS, which %s needs", c->old_node,
                          has_arbiter ? "an arbiter" : "sync-replication with under three shards");
-    if (c->old_node || (!needed && quorum_is_safe(&c->map)))
+    /* The keeper leaves that choice to the operator, even if the quorum is at risk. */
+    bool prefers_primaries = c->survey->options->connect_only || quorum_is_safe(&c->map);
+    if (c->old_node || (!needed && prefers_primaries))
         return true;
     c->explicit_voters = create_plan_voters(&c->map, c->arbiters);
     if (c->explicit_voters || !needed)

@@ -148,6 +148,14 @@ def by_short_names():
     expect("the node's slots", view(node)[node.id()].slots, SLOTS)
 
 
+def keeper_sets_no_voters():
+    """One zone has two of the four primaries, but explicit voters would keep Redis nodes from joining."""
+    for options, state in ((), "stable"), (("--connect-only",), "implicit"):
+        members = fresh(NODES[:4], "abca")
+        reconcile(members, *options, replicas=0)
+        expect("the voters' state", members[0].info().get("cluster_voters_state", "implicit"), state)
+
+
 def two_runs():
     """The second list has another order."""
     for delay_s in 0, 0.01, 0.3:
@@ -159,4 +167,4 @@ def two_runs():
 
 
 run_cases(over_domains, one_machine, only_on_request, waits_for_all, not_over_remains, not_over_keys, site, interruptions,
-          keeper_resumes, keeper_logs, keeper_checks_names, by_short_names, two_runs)
+          keeper_resumes, keeper_logs, keeper_checks_names, by_short_names, keeper_sets_no_voters, two_runs)
