@@ -362,6 +362,11 @@ bool member_order(struct member *m, const char *format, ...)
     return done;
 }
 
+bool member_may_run(struct member *m, const char *command)
+{
+    return client_may_run(&m->client, command) || TOOL_FAIL("%s", m->client.error);
+}
+
 bool entry_meet(struct roster_entry *from, const struct roster_entry *to)
 {
     return member_order(from->member, "CLUSTER MEET %s %u %u", to->member->client.host,
@@ -398,6 +403,13 @@ static void entry_readmit(const struct roster *r, struct roster_entry *e)
     (void)entry_meet(r->reference, e);
 }
 
+static bool readmission_is_permitted(const struct roster *r, struct roster_entry *e)
+{
+    if (e->marked && !member_may_run(e->member, "CONFIG SET " MARK_DIRECTIVE " name"))
+        return false;
+    return e->presence != PRESENCE_PRUNED || member_may_run(r->reference->member, MEET_SAMPLE);
+}
+
 bool roster_readmit(struct roster *r, bool dry_run)
 {
     bool any = false;
@@ -408,7 +420,9 @@ bool roster_readmit(struct roster *r, bool dry_run)
         if (!serves(r->reference))
             continue;
         tool_print("Readmit %s.", e->member->client.name);
-        if (!dry_run)
+        if (dry_run)
+            r->lacks_permission |= !readmission_is_permitted(r, e);
+        else
             entry_readmit(r, e);
     }
     return any;
@@ -446,6 +460,8 @@ bool roster_reconnect(struct roster *r, bool dry_run)
         if (peers > 0)
             tool_print("Connect %s to %u node%s.", from->member->client.name, peers,
                        peers == 1 ? "" : "s");
+        if (peers > 0 && dry_run)
+            r->lacks_permission |= !member_may_run(from->member, MEET_SAMPLE);
         any |= peers > 0;
     }
     return any;

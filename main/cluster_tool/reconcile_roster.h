@@ -9,6 +9,7 @@
 
 #define MARK_DIRECTIVE "cluster-announce-human-nodename"
 #define PRUNE_MARK "pruned"
+#define MEET_SAMPLE "CLUSTER MEET ip port" /* for member_may_run() */
 
 enum presence {
     PRESENCE_SILENT, /* no answer, or one from another node */
@@ -43,6 +44,7 @@ struct roster {
     struct roster_entry *entries;   /* sorted by address, so that all runs create one layout */
     struct member *members;         /* same indexes */
     struct roster_entry *reference; /* its view is the cluster's; NULL if all are new or silent */
+    bool lacks_permission;          /* for a command that a dry run has foreseen */
     bool work_advances; /* a resync, load or migration has got further than any earlier attempt */
 };
 
@@ -83,6 +85,8 @@ bool roster_has_all_roles(const struct roster *r);
 bool node_is_marked(struct tool_client *c);
 /* Sends a command that replies with a status. Returns false with the client's error set. */
 bool member_order(struct member *m, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* As client_may_run(), but prints the error. */
+bool member_may_run(struct member *m, const char *command);
 /* Sends CLUSTER MEET. Returns false after printing an error. */
 bool entry_meet(struct roster_entry *from, const struct roster_entry *to);
 /* Repeats CLUSTER FORGET for the members that have missed it. Gossip brings a node that has an

@@ -105,14 +105,19 @@ bool unlisted_mark(struct observation *o, bool *is_news)
 
 /* ---- steps ---- */
 
-/* If its only contact crashed during the handshake, the node could be taken for a pruned one. */
+/* If its only contact crashed during the handshake, a new node could be taken for a pruned one. */
+static struct roster_entry *second_contact(const struct observation *o, const struct roster *r)
+{
+    for (uint32_t i = o->survey.list.count; i-- > 0;)
+        if (o->entries[i] && o->entries[i] != r->reference && o->layout.nodes[i].synced)
+            return o->entries[i];
+    return r->reference;
+}
+
 static bool nodes_join(struct observation *o, struct roster *r, const struct step *step)
 {
-    struct roster_entry *second = r->reference;
+    struct roster_entry *second = second_contact(o, r);
     bool joined = true;
-    for (uint32_t i = 0; i < o->survey.list.count; i++)
-        if (o->entries[i] && o->entries[i] != r->reference && o->layout.nodes[i].synced)
-            second = o->entries[i];
     for (uint32_t i = 0; i < o->layout.count; i++)
         if (step->chosen[i])
             joined &= entry_meet(r->reference, o->entries[i]) && entry_meet(second, o->entries[i]);
@@ -345,6 +350,58 @@ static bool slots_balance(struct observation *o, const struct roster *r, const s
     free(b->plan.nodes);
     free(b);
     return done;
+}
+
+/* ---- permissions ---- */
+
+/* Returns the command that the step would send to this node to change it, or NULL. */
+static const char *command_for(const struct observation *o, const struct roster *r,
+                               const struct step *step, uint32_t i)
+{
+    switch (step->kind) {
+    case STEP_JOIN:
+        return o->entries[i] == r->reference || o->entries[i] == second_contact(o, r) ? MEET_SAMPLE
+                                                                                      : NULL;
+    case STEP_VOTERS:
+        return o->entries[i] == r->reference ? "CLUSTER VOTERS SET id" : NULL;
+    case STEP_REPLICATE:
+        return i == step->node ? "CLUSTER REPLICATE id" : NULL;
+    case STEP_DETACH:
+        return i == step->node ? "CLUSTER REPLICATE NO ONE" : NULL;
+    case STEP_FAILOVER:
+        return i == step->node ? "CLUSTER FAILOVER" : NULL;
+    case STEP_BALANCE:
+        return o->layout.nodes[i].slots > 0 ? "CLUSTER MIGRATESLOTS SLOTSRANGE first last NODE id"
+                                            : NULL;
+    case STEP_FORGET:
+        return step->chosen[i] ? "CLUSTER REPLICATE NO ONE" : "CLUSTER FORGET id";
+    default:
+        return NULL;
+    }
+}
+
+bool step_is_permitted(struct observation *o, const struct roster *r, const struct step *step)
+{
+    bool has_libraries = false;
+    for (uint32_t i = 0; i < o->layout.count; i++) {
+        const struct member *m = observed_member(o, i);
+        has_libraries |=
+            member_number(m, "number_of_libraries") > 0 && !member_shows(m, "site_role", "standby");
+    }
+    for (uint32_t i = 0; i < o->layout.count; i++) {
+        struct member *m = observed_member(o, i);
+        const char *command = command_for(o, r, step, i);
+        bool shares = step->kind == STEP_BALANCE && (command || step->chosen[i]);
+        if (!o->layout.nodes[i].works)
+            continue;
+        if ((command && !member_may_run(m, command)) ||
+            (shares && !member_may_run(m, "CLUSTER GETSLOTMIGRATIONS")) ||
+            (shares && has_libraries && !member_may_run(m, "FUNCTION LIST")) ||
+            (shares && has_libraries && step->chosen[i] &&
+             !member_may_run(m, "FUNCTION LOAD code")))
+            return false;
+    }
+    return true;
 }
 
 bool step_run(struct observation *o, struct roster *r, const struct step *step)

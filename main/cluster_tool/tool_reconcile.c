@@ -118,6 +118,8 @@ static enum verdict steps_preview(struct reconciler *r)
         text_clear(&r->action);
         step_describe(&r->seen, &r->step, &r->action);
         lines_print(&r->action);
+        if (!step_is_permitted(&r->seen, &r->roster, &r->step))
+            return VERDICT_REFUSED;
         verdict = VERDICT_PROGRESSES;
         if (r->step.kind == STEP_AWAIT_NODE && !r->seen.layout.nodes[r->step.node].works)
             r->seen.layout.nodes[r->step.node].failed = true;
@@ -310,6 +312,8 @@ static enum verdict pass(struct reconciler *r)
     bool reconnects = roster_reconnect(&r->roster, r->previews);
     enum verdict verdict = members_pass(r);
     problems_print(r);
+    if (r->roster.lacks_permission)
+        return VERDICT_REFUSED;
     if (verdict != VERDICT_MATCHES || !reconnects || r->options->prune_only)
         return verdict;
     return r->previews ? VERDICT_PROGRESSES : VERDICT_WAITS;

@@ -118,6 +118,32 @@ def receiver_keeps_restarting():
     grower.finish(FAILED, shows=["cached DNS records"])
 
 
+def dry_run_checks_permissions():
+    """It fails for each command that the real run would need, and not for the others."""
+    def expect_needs(listed, options, needed, unneeded):
+        for command in *needed, unneeded:
+            for node in large:
+                ok(node, "ACL", "SETUSER", "default", "+@all", "-" + command)
+            preview = Run(listed, "--dry-run", *options)
+            if command in needed:
+                preview.finish(FAILED, shows=["(?i)NOPERM.*" + command.replace("|", r"\|")])
+            else:
+                preview.finish(DONE)
+            preview.expect_no_change()
+        reconcile(listed, *options)
+
+    small = created(6, "abcabc")
+    large = small + fresh(NODES[6:8], "ab")
+    for primary, _ in shards_of(small[0]):
+        primary.call("FUNCTION", "LOAD", LIBRARY)
+    migration = "cluster|migrateslots", "cluster|getslotmigrations", "function|list", "function|load"
+    expect_needs(large, [], ["cluster|meet", "cluster|replicate", "cluster|voters", *migration], "cluster|forget")
+    expect_needs(small, ["--prune"], ["cluster|replicate", "cluster|forget"], "cluster|reset")
+    for node in small:
+        ok(node, "ACL", "SETUSER", "default", "-cluster|meet")
+    Run(large, "--dry-run", "--readmit", "--connect-only").finish(FAILED, shows=["NOPERM"]).expect_no_change()
+
+
 def site_resizes():
     """A pruned voter must not leave the site unable to survive the loss of a server."""
     small = site(*DURABLE)
@@ -148,4 +174,5 @@ def standby_resizes():
 
 
 run_cases(replicas_before_shards, too_few_for_a_shard, no_slots_for_a_single_copy, receiver_loses_its_replica,
-          handover_is_in_doubt, resync_never_ends, receiver_keeps_restarting, site_resizes, standby_resizes)
+          handover_is_in_doubt, resync_never_ends, receiver_keeps_restarting, dry_run_checks_permissions, site_resizes,
+          standby_resizes)
