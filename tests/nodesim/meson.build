@@ -49,3 +49,5 @@ test('nodesim/repeatable', files('repeatable.sh'), args: nodesim_program, suite:
   depends: [node_image, lab_library], timeout: 300)
 test('nodesim/mutants', files('mutants.py'), args: meson.project_build_root(), suite: 'nodesim',
   depends: [nodesim_program, node_image, lab_library], timeout: 1800)
+test('nodesim/mutants_apply', files('mutants.py'), args: [meson.project_build_root(), '--apply'], suite: 'nodesim',
+  depends: node_image, timeout: 120)

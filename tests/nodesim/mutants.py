@@ -1,14 +1,20 @@
 #!/usr/bin/env python3
 """mutants.py BUILD_DIR [TEST]: builds nodes with a defect, such as a reply before the AOF has the write. Each must fail
-a simulated lab test that the real node passes, or one of the seeds. TEST selects the rows of one test."""
+a simulated lab test that the real node passes, or one of the seeds. TEST selects the rows of one test.
+
+mutants.py BUILD_DIR --apply: only checks that each row still names a test, changes its source file, and compiles."""
+import functools
 import json
 import os
 import pathlib
+import re
 import shlex
 import shutil
 import subprocess
 import sys
 import tempfile
+
+from tests.table import rows as table
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
 RUN = pathlib.Path(__file__).resolve().parents[1] / "run"
@@ -54,19 +60,53 @@ def run(command, **options):
     return subprocess.run(command, cwd=BUILD, check=True, **options)
 
 
-def build(directory, name, text, replacement):
-    """The mutated object precedes the libraries, so the linker ignores the original."""
-    linker = shlex.split(run(["ninja", "-t", "commands", "-s", IMAGE], capture_output=True, text=True).stdout)
-    # Benchmarks compile some of these files again, into libraries that the node does not link.
-    entry, = (e for e in json.loads((BUILD / "compile_commands.json").read_text())
-              if e["file"].endswith("/" + name) and e["output"].partition(".a.p/")[0] + ".a" in linker)
-    source = (BUILD / entry["file"]).read_text()
+@functools.cache
+def link_command():
+    return shlex.split(run(["ninja", "-t", "commands", "-s", IMAGE], capture_output=True, text=True).stdout)
+
+
+@functools.cache
+def compile_commands():
+    """Benchmarks compile some of the node's files again, into libraries that the node does not link."""
+    entries = json.loads((BUILD / "compile_commands.json").read_text())
+    return [entry for entry in entries if entry["output"].partition(".a.p/")[0] + ".a" in link_command()]
+
+
+def mutate(directory, name, text, replacement):
+    """Writes the mutated source file into the directory. Returns the command that compiles it, without an output."""
+    entries = [entry for entry in compile_commands() if entry["file"].endswith("/" + name)]
+    assert len(entries) == 1, "the node's libraries have %d files named %s" % (len(entries), name)
+    source = (BUILD / entries[0]["file"]).read_text()
     assert text in source, "%s no longer contains %r" % (name, text)
     (directory / name).write_text(source.replace(text, replacement))
-    compiler = shlex.split(entry["command"])
-    run([*compiler[:compiler.index("-MD")], "-w", "-c", directory / name, "-o", directory / "mutant.o"])
+    compiler = shlex.split(entries[0]["command"])
+    # A mutant may cause warnings. The call of a renamed function would link, and fail only when the node runs.
+    return [*compiler[:compiler.index("-MD")], "-Wno-error", "-Werror=implicit-function-declaration", "-c", directory / name]
+
+
+def compile_quietly(command):
+    done = subprocess.run(command, cwd=BUILD, stderr=subprocess.PIPE, text=True)
+    assert done.returncode == 0, "a mutant does not compile:\n" + done.stderr
+
+
+def build(directory, *mutant):
+    """The mutated object precedes the libraries, so the linker ignores the original."""
+    compile_quietly([*mutate(directory, *mutant), "-o", directory / "mutant.o"])
+    linker = link_command()
     at = linker.index(IMAGE)
     run([*linker[:at], directory / "node.so", directory / "mutant.o", *linker[at + 1:]])
+
+
+def check_that_all_apply():
+    rows = table.load()
+    for test, *mutant in MUTANTS:
+        if test not in SEEDS:
+            name, case = test.split()
+            script, = rows["nodesim/" + name].files.values()
+            assert re.search(rf"^def {case}\(", script.read_text(), re.M), "%s no longer has the case %s" % (script, case)
+        with tempfile.TemporaryDirectory() as directory:
+            compile_quietly([*mutate(pathlib.Path(directory), *mutant), "-fsyntax-only"])
+    print("all %d mutants apply" % len(MUTANTS))
 
 
 def main():
@@ -87,4 +127,7 @@ def main():
     sys.exit(survivors)
 
 
-main()
+if sys.argv[2:] == ["--apply"]:
+    check_that_all_apply()
+else:
+    main()
