@@ -126,6 +126,11 @@ def full_tier(catalog: Catalog, lists: Mapping[str, list[str]]) -> list[Job]:
                   ["*", *("-" + s for s in lists["long"])])
 
 
+def after_full(catalog: Catalog, lists: Mapping[str, list[str]]) -> list[Job]:
+    """Returns the tests of tests/long.txt, in the builds in which the full tier would otherwise run them."""
+    return select(full_tier(catalog, {**lists, "long": []}), lists["long"])
+
+
 def fixed_part(full: Sequence[Job], lists: Mapping[str, list[str]]) -> list[Job]:
     always = select(full, ["script:check", *("plain:" + s for s in lists["quick"])])
     return always + without(select(full, lists["fixed"]), always)

@@ -235,6 +235,8 @@ def dispatch(run: Run, options: set[str], names: Sequence[str], extra_args: Sequ
         run.test(plan.without(jobs if names else jobs + run.named("programs"), omitted))
     elif options & {"--full", "--after-quick"}:
         run.full(omitted, measure_builds="--record" in options)
+    elif "--after-full" in options:
+        run.test(plan.after_full(run.catalog, run.lists))
     elif "--record" in options:
         full = plan.full_tier(run.catalog, run.lists)
         unmeasured = {job.build for job in full if job.targets and f"compile:{job.build}" not in run.durations}

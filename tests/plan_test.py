@@ -57,6 +57,8 @@ class Tiers(unittest.TestCase):
             plain:interop plain:programs plain:quick plain:heavy plain:manual asan:unit asan:port asan:quick asan:usual
             tsan:race-tsan nodesim:nodesim""".split())
         self.assertEqual(keys(plan.fixed_part(full, lists)), ["script:check", "plain:quick", "plain:unit"])
+        self.assertEqual(keys(plan.after_full(catalog, lists)), ["asan:long"])
+        self.assertRaises(plan.PlanError, plan.after_full, catalog, {**lists, "long": ["long", "renamed"]})
 
 
 class Recording(unittest.TestCase):
