@@ -16,7 +16,8 @@ build_packages=(gcc libc6-dev make mold meson ninja-build pkg-config python3 lib
   libjansson-dev libpcap-dev libibverbs-dev zlib1g-dev libhiredis-dev liblzf-dev liblz4-dev libisal-dev liblua5.1-0-dev
   libmnl-dev libpcre2-dev)
 run_packages=(redis-server redis-tools iproute2 procps)
-test_packages=(curl openssl python3-scapy python3-redis python3-yaml iputils-ping dnsmasq-base e2fsprogs ethtool keepalived nftables)
+test_packages=(curl openssl python3-scapy python3-redis python3-yaml iputils-ping dnsmasq-base e2fsprogs ethtool keepalived nftables
+  tcpdump)
 # What tests/interop/applications has run on the node.
 application_packages=(python3-celery python3-redis python3-django-redis python3-channels-redis ruby-sidekiq
   php-cli php-redis kamailio kamailio-redis-modules)

@@ -65,7 +65,8 @@ expect 0 field dropped
 expect 600 stat -c %a "$dir/talk.pcapng"
 read_file "$dir/talk.pcapng" "$(field packets)" || fail "the file"
 if command -v tcpdump > /dev/null; then
-  expect "$(field packets)" bash -c "tcpdump -nr '$dir/talk.pcapng' 2> /dev/null | wc -l"
+  # An AppArmor profile may forbid the file, and a user namespace lacks the user to which tcpdump would change.
+  expect "$(field packets)" bash -c "cat '$dir/talk.pcapng' | tcpdump -Z root -nr - 2> /dev/null | wc -l"
 fi
 
 echo "a load, while it is captured and cut"
