@@ -57,6 +57,8 @@ foreach name, args : {
   '_94e635a': ['94e635a', 'redis-compatibility 7.4;aof-write-before-reply yes', 'shards'],
   '_94e635a_arbiter': ['94e635a', synchronous, 'arbiter'],
   '_94e635a_standby': ['94e635a', '', 'standby'],
+  '_9390eec': ['9390eec', 'redis-compatibility 7.4;aof-write-before-reply yes', 'shards'],
+  '_9390eec_arbiter': ['9390eec', synchronous, 'arbiter'],
   '_9390eec_sites': ['9390eec', '', 'sites'],
 }
   test('package/rolling_upgrade' + name, files('package/rolling_upgrade.sh'), args: args, suite: 'package', env: tests_env,

@@ -1,12 +1,14 @@
 """slotwire cluster backup and restore, while the clusters change. The files are on the simulated host of the tool."""
+import pathlib
 import time
 
-from tests.lib.cluster import expect, key_slot, ok, promote, within
+from tests.lib.cluster import ROOT, expect, key_slot, ok, promote, within
 from tests.lib.cluster_cli import run, running
 from tests.lib.redis_source import LIBRARY, await_values, fill_varied, values
 from tests.lib.sites import run_cases
 from tests.lib.standby import await_equal, await_site, clusters, link_down, site_field
 from tests.lib.stock import info
+from tests.nodesim.lab.files import copy_to_tool_host
 
 
 def move(source, target, first, last):
@@ -265,5 +267,15 @@ def exit_status():
     run(*restore, shows=[str(replica_b), "is complete"], timeout=("--timeout", "4"))
 
 
+def released():
+    """The backup of three shards that 0.4.0 has written."""
+    target, = clusters((2, 0))
+    copy_to_tool_host(pathlib.Path(ROOT, "tests/released/9390eec/backup"), "/released")
+    run("restore", target.nodes[0], "/released")
+    expect("keys", len(target.data()), 30)
+    for n in range(1, 31):
+        expect("saved:%d" % n, target.call("GET", "saved:%d" % n), b"%d" % n)
+
+
 run_cases(other_shape, changing_source, changing_target, refusals, own_backup, encodings, expired_keys, outdated_sites,
-          exit_status)
+          exit_status, released)

@@ -200,8 +200,10 @@ def released():
             slots = {line.split()[0]: line.split()[8:] for line in shown.splitlines()}
             expect("%s of %s" % (name, version), slots,
                    {line.split()[0]: line.split()[8:] for line in nodes.splitlines() if b"connected" in line})
-    users = released_file("b852728", "users.acl")
-    expect("users.acl of b852728", start_with({"users.acl": users}, "aclfile users.acl").call("ACL", "LIST"), users.splitlines())
+    for version in "b852728", "9390eec":
+        users = released_file(version, "users.acl")
+        shown = start_with({"users.acl": users}, "aclfile users.acl").call("ACL", "LIST")
+        expect("users.acl of " + version, shown, users.splitlines())
     start_with({})  # leaves cluster mode, so the node contacts no peers
 
 

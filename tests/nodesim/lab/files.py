@@ -45,6 +45,16 @@ def tool_files():
             if not entry.is_directory}
 
 
+def copy_to_tool_host(directory, path):
+    """Gives "slotwire cluster" the files of a real directory under this path."""
+    c.lab_file_put(TOOL_HOST, ctypes.byref(Entry(os.fsencode(path), is_directory=True, modified_ns=c.lab_wall_ns())))
+    for file in sorted(directory.iterdir()):
+        data = file.read_bytes()
+        entry = Entry(os.fsencode(path + "/" + file.name), ctypes.cast(data, ctypes.c_void_p), len=len(data),
+                      modified_ns=c.lab_wall_ns())
+        c.lab_file_put(TOOL_HOST, ctypes.byref(entry))
+
+
 class Mirror:
     def __init__(self, number):
         self.host, self.root, self.copies = number - 1, "%s/node-%d" % (LAB, number), {}
