@@ -375,7 +375,8 @@ static bool args_include(const struct loading *loading, const char *path)
     glob_t found;
     if (strpbrk(path, "*?[") == NULL || access(path, F_OK) == 0)
         return config_file_load(loading->config, path, loading->trace, loading->err);
-    int status = glob(path, 0, NULL, &found);
+    /* A missing file whose name only has brackets is more likely a mistake than a pattern. */
+    int status = glob(path, strpbrk(path, "*?") ? 0 : GLOB_NOCHECK, NULL, &found);
     if (status == GLOB_NOMATCH)
         return true;
     if (status != 0) {

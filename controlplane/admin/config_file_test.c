@@ -365,6 +365,7 @@ static void test_command_line(void **state)
     assert_int_equal(config->timeout_s, 9);
     assert_false(load_args(config, "--include", err));
     assert_false(load_args(config, "--include /no/such/file", err));
+    assert_false(load_args(config, "--include /no/such/file[1]", err));
     config_free(config);
 }
 
