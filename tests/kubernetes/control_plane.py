@@ -10,6 +10,8 @@ API = f"https://{ADDRESS}:6443"
 ETCD, ETCD_PEER = "http://127.0.0.1:2379", "http://127.0.0.1:2380"
 # The DNS server caches the names of this Kubernetes namespace for 30 s, and no others.
 CACHED_NAMESPACE = "dns-cache"
+# Kubernetes notices a failed machine after this time. The default of 50 s would only prolong the trials.
+MACHINE_TIMEOUT_S = 25
 # Without a forwarder, no query leaves the fixture.
 COREFILE = """.:53 {{
     bind {address}
@@ -58,7 +60,8 @@ class ControlPlane(Host):
     def start_api_clients(self):
         common = [f"--kubeconfig={self.kubeconfig}", "--leader-elect=false", "--secure-port=0"]
         self.start("kube-controller-manager", *common, "--cloud-provider=", "--service-account-private-key-file=api.key",
-                   "--root-ca-file=api.crt", "--flex-volume-plugin-dir=/var/lib/volume-plugins")
+                   "--root-ca-file=api.crt", "--flex-volume-plugin-dir=/var/lib/volume-plugins",
+                   f"--node-monitor-grace-period={MACHINE_TIMEOUT_S}s", "--node-monitor-period=2s")
         self.start("kube-scheduler", *common)
         self.write("Corefile", COREFILE.format(address=ADDRESS, kubeconfig=self.kubeconfig, cached=CACHED_NAMESPACE))
         self.start("coredns", "-conf", "Corefile")

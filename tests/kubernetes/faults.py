@@ -1,57 +1,72 @@
-"""Trials of faults. The cluster must heal without an operator, and keep every write that its replicas had received.
+"""Trials of faults. The cluster must heal without an operator.
 
-With synchronous replication, that is every acknowledged write.
+With synchronous replication, it must keep every acknowledged write. Otherwise, it must keep those that the replicas had
+received before the fault, and those that were acknowledged after the healing.
 """
+import contextlib
 import time
 
 from tests.kubernetes import layout
-from tests.kubernetes.installation import TIMEOUT, installation
+from tests.kubernetes.fixture import eventually
+from tests.kubernetes.installation import TIMEOUT
 from tests.kubernetes.writer import Writer
-from tests.lib.cluster import expect
+from tests.lib.cluster import Failed, expect
 
 
-def lost_volume(site, nodes, _writer):
+@contextlib.contextmanager
+def surviving(site, what, new_nodes=0):
+    """Yields the Writer to a block that injects the fault. `new_nodes` is the number of nodes that lose their ID."""
+    before = layout.settle(site)
+    with Writer(site) as writer:
+        replicated = len(writer.acknowledged)
+        layout.await_replication(site)
+        start = time.monotonic()
+        yield writer
+        writer.await_progress()
+        after = layout.settle(site)
+        healed = len(writer.acknowledged)
+        print(f"{what}: healed after {time.monotonic() - start:.0f} s")
+    at_risk = set() if site.is_synchronous else set(writer.acknowledged[replicated:healed])
+    expect("the lost writes", [key for key in writer.report(what) if key not in at_risk], [])
+    expect("the number of new node IDs", len({node.id for node in after} - {node.id for node in before}), new_nodes)
+
+
+def find_primary(site, machines):
+    """Returns a primary that runs on one of these machines, and that machine."""
+    def find():
+        for node in layout.read_nodes(site):
+            for machine in machines:
+                if node.is_primary and node.machine == machine.name:
+                    return node, machine
+        raise Failed("there is none")
+    return eventually("one of the machines has a primary", find)
+
+
+def lost_volume(site):
     """A primary crashes, and restarts at once with an empty volume, at the same address."""
-    victim = next(node for node in nodes if node.is_primary)
-    machine = next(machine for machine in site.kubernetes.machines if machine.name == victim.machine)
-    container = victim.pod["status"]["containerStatuses"][0]["containerID"].removeprefix("containerd://")
-    volume = site.get("persistentvolumeclaim", f"data-{victim.name}")["spec"]["volumeName"]
-    kill = ["ctr", "--namespace=k8s.io", "tasks", "kill", "--signal"]
-    machine.run(*kill, "SIGSTOP", container)
-    machine.run("find", site.get("persistentvolume", volume)["spec"]["local"]["path"], "-mindepth", "1", "-delete")
-    machine.run(*kill, "SIGKILL", container)
+    with surviving(site, "a lost volume", new_nodes=1):
+        victim, machine = find_primary(site, site.kubernetes.machines)
+        container = victim.pod["status"]["containerStatuses"][0]["containerID"].removeprefix("containerd://")
+        volume = site.get("persistentvolumeclaim", f"data-{victim.name}")["spec"]["volumeName"]
+        directory = site.get("persistentvolume", volume)["spec"]["local"]["path"]
+        kill = ["ctr", "--namespace=k8s.io", "tasks", "kill", "--signal"]
+        machine.run(*kill, "SIGSTOP", container)
+        machine.run("find", directory, "-mindepth", "1", "-delete")
+        machine.run(*kill, "SIGKILL", container)
 
 
-def all_pods_deleted(site, _nodes, _writer):
+def all_pods_deleted(site):
     """This includes the keeper. Every node returns with another address."""
-    site.kubectl("delete", "pods", "--all", TIMEOUT)
+    with surviving(site, "all pods deleted"):
+        site.kubectl("delete", "pods", "--all", TIMEOUT)
 
 
-def frozen_machine(site, nodes, writer):
+def frozen_machine(site):
     """The cluster must serve without the machine, which returns after Kubernetes has noticed its absence."""
-    machine = site.kubernetes.machines[-1]
-    expect("the machine has a primary", any(node.is_primary and node.machine == machine.name for node in nodes), True)
-    machine.freeze()
-    writer.await_progress()
-    site.kubectl("wait", "--for=condition=Ready=Unknown", f"node/{machine.name}", TIMEOUT)
-    machine.thaw()
-
-
-def survive(kubernetes, fault, synchronous):
-    name = fault.__name__ + ("_sync" if synchronous else "")
-    replicas = 2 if synchronous else 1  # the chart's defaults
-    with installation(kubernetes, name.replace("_", "-")) as site:
-        site.install({"syncReplication": str(synchronous).lower()})
-        nodes = layout.settle(site, replicas=replicas)
-        with Writer(site) as writer:
-            replicated = set(writer.acknowledged)
-            layout.await_replication(site)
-            start = time.monotonic()
-            fault(site, nodes, writer)
+    layout.settle(site, layout.SPREAD)  # a machine with two of the three primaries would take the majority with it
+    with surviving(site, "a frozen machine") as writer:
+        _, machine = find_primary(site, site.kubernetes.machines[1:])  # the first routes to the Services
+        with machine.frozen():
             writer.await_progress()
-            healed = layout.settle(site, replicas=replicas)
-            print(f"{name}: healed after {time.monotonic() - start:.0f} s")
-        lost = writer.report(name)
-        expect("the lost writes", [key for key in lost if synchronous or key in replicated], [])
-        new_nodes = {node.id for node in healed} - {node.id for node in nodes}
-        expect("the number of new node IDs", len(new_nodes), int(fault is lost_volume))
+            site.kubectl("wait", "--for=condition=Ready=Unknown", f"node/{machine.name}", TIMEOUT)
+        site.kubectl("wait", "--for=condition=Ready", f"node/{machine.name}", TIMEOUT)

@@ -3,7 +3,7 @@ import time
 import urllib.request
 
 from tests.kubernetes import layout
-from tests.kubernetes.changes import WITHOUT_DNS_CACHE, identities, undisturbed
+from tests.kubernetes.changes import identities, undisturbed
 from tests.kubernetes.fixture import refusal
 from tests.kubernetes.installation import CHART, NAME, TIMEOUT, installation, settings
 from tests.lib.cluster import expect
@@ -15,7 +15,7 @@ METRICS_PORT = 9121
 def first_starts(kubernetes):
     """The placement is checked as soon as Helm returns, so that a later repair does not count."""
     for number in range(1, FIRST_STARTS + 1):
-        with installation(kubernetes, f"start-{number}") as site:
+        with installation(kubernetes, "start") as site:
             start = time.monotonic()
             site.install()
             print(f"start {number}: ready after {time.monotonic() - start:.0f} s")
@@ -30,44 +30,40 @@ def http_get(pod, path):
         return response.read().decode()
 
 
-def restricted(kubernetes):
+def restricted(site):
     """The nodes, the keeper, the hook and "helm test" run under Pod Security, and protected mode admits HTTP clients."""
-    with installation(kubernetes, "restricted") as site:
-        site.install()
-        error = refusal("a pod without a security context", lambda: site.kubectl(
-            "run", "plain", "--image=localhost/slotwire:current", "--dry-run=server"))
-        expect(f"the reason in {error!r}", "violates PodSecurity" in error, True)
-        nodes, options = layout.settle(site), site.client_options
-        for node in nodes:
-            container, status = node.pod["spec"]["containers"][0], node.pod["status"]["containerStatuses"][0]
-            for probe in "startupProbe", "livenessProbe", "readinessProbe":
-                http_get(node.pod, container[probe]["httpGet"]["path"])
-            expect(f"the restarts of {node.name}", status["restartCount"], 0)
-            expect(f"{node.name} exports metrics", "\nslotwire_connected_clients" in http_get(node.pod, "/metrics"), True)
-            expect("protected mode", "yes" in str(layout.call(site, options, node.pod, "CONFIG", "GET", "protected-mode")), True)
-        refusal("a command without the password", lambda: layout.call(site, {}, nodes[0].pod, "DBSIZE"))
-        site.helm("test", NAME, TIMEOUT)
-        site.upgrade({})
-        expect("the pods after an upgrade without changes", identities(layout.settle(site)), identities(nodes))
+    error = refusal("a pod without a security context", lambda: site.kubectl(
+        "run", "plain", "--image=localhost/slotwire:current", "--dry-run=server"))
+    expect(f"the reason in {error!r}", "violates PodSecurity" in error, True)
+    nodes = layout.settle(site)
+    for node in nodes:
+        container, status = node.pod["spec"]["containers"][0], node.pod["status"]["containerStatuses"][0]
+        for probe in "startupProbe", "livenessProbe", "readinessProbe":
+            http_get(node.pod, container[probe]["httpGet"]["path"])
+        expect(f"the restarts of {node.name}", status["restartCount"], 0)
+        expect(f"{node.name} exports metrics", "\nslotwire_connected_clients" in http_get(node.pod, "/metrics"), True)
+        expect("protected mode", "yes" in str(layout.call(site, node.pod, "CONFIG", "GET", "protected-mode")), True)
+    refusal("a command without the password", lambda: layout.call(site, nodes[0].pod, "DBSIZE", options={}))
+    site.helm("test", NAME, TIMEOUT)
+    site.upgrade({})
+    expect("the pods after an upgrade without changes", identities(layout.settle(site)), identities(nodes))
 
 
-def tls(kubernetes):
+def tls(site):
     """The client verifies the generated certificates. All generated secrets survive an upgrade that replaces the pods."""
     def generated():
         return [site.get("secret", name)["data"] for name in (NAME, f"{NAME}-bus", f"{NAME}-tls")]
 
-    with installation(kubernetes, "tls") as site:
-        site.install({"tls.enabled": "true", **WITHOUT_DNS_CACHE})
-        before, secrets = layout.settle(site), generated()
-        plaintext = {"password": site.secret(NAME, "password")}
-        refusal("a command without TLS", lambda: layout.call(site, plaintext, before[0].pod, "PING"))
-        with undisturbed(site, "an upgrade with TLS"):
-            site.upgrade({"directives.maxmemory-policy": "volatile-lru"})
-            site.await_rollout()
-            after = layout.settle(site)
-        expect("the pods that were not replaced", identities(before) & identities(after), set())
-        expect("the secrets are unchanged", generated() == secrets, True)
-        site.helm("test", NAME, TIMEOUT)
+    before, secrets = layout.settle(site), generated()
+    plaintext = {"password": site.secret(NAME, "password")}
+    refusal("a command without TLS", lambda: layout.call(site, before[0].pod, "PING", options=plaintext))
+    with undisturbed(site, "an upgrade with TLS"):
+        site.upgrade({"directives.maxmemory-policy": "volatile-lru"})
+        site.await_rollout()
+        after = layout.settle(site)
+    expect("the pods that were not replaced", identities(before) & identities(after), set())
+    expect("the secrets are unchanged", generated() == secrets, True)
+    site.helm("test", NAME, TIMEOUT)
 
 
 def other_networks(kubernetes):

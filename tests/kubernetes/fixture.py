@@ -6,6 +6,7 @@ import contextlib
 import json
 import os
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from tests.kubernetes import volumes
@@ -31,7 +32,7 @@ def eventually(what, check):
         except Failed as failure:
             if time.monotonic() > deadline:
                 raise Failed(f"not within {PATIENCE_S} s: {what}: {failure}") from None
-        time.sleep(2)
+        time.sleep(1)
 
 
 def refusal(what, action):
@@ -75,8 +76,8 @@ class Kubernetes:
 
     def load_image(self, archive):
         if archive not in self.images:
-            for machine in self.machines:
-                machine.load_image(archive)
+            with ThreadPoolExecutor() as pool:
+                list(pool.map(lambda machine: machine.load_image(archive), self.machines))
             self.images.add(archive)
 
     def tool(self, *command, stdin=None):

@@ -3,9 +3,11 @@ import base64
 import contextlib
 import functools
 import json
+import secrets
 from pathlib import Path
 
 from tests.kubernetes import volumes
+from tests.kubernetes.control_plane import CACHED_NAMESPACE
 from tests.kubernetes.fixture import IMAGES, PATIENCE_S
 from tests.lib.cluster import Failed
 
@@ -26,6 +28,19 @@ def settings(values):
 class Installation:
     def __init__(self, kubernetes, namespace):
         self.kubernetes, self.namespace, self.values = kubernetes, namespace, {}
+        self.has_dataset = False
+
+    @property
+    def is_synchronous(self):
+        return bool(self.values.get("syncReplication"))
+
+    @property
+    def shards(self):
+        return self.values.get("shards", 3)
+
+    @property
+    def replicas(self):
+        return self.values.get("replicas", 2 if self.is_synchronous else 1)
 
     def kubectl(self, *arguments, stdin=None):
         return self.kubernetes.kubectl(f"--namespace={self.namespace}", *arguments, stdin=stdin)
@@ -43,6 +58,16 @@ class Installation:
     def upgrade(self, changes):
         self.helm("upgrade", NAME, CHART, "--wait", TIMEOUT, *settings({**self.values, **changes}))
         self.values = {**self.values, **changes}
+
+    def revision(self):
+        """Returns the number of the latest revision, even if it has failed."""
+        return json.loads(self.helm("history", NAME, "--max=1", "--output=json"))[0]["revision"]
+
+    def rollback(self, revision):
+        """The values of that revision may differ only in the number of shards."""
+        self.helm("rollback", NAME, revision, "--wait", TIMEOUT)
+        shards = json.loads(self.helm("get", "values", NAME, "--all", "--output=json"))["shards"]
+        self.values = {**self.values, "shards": shards}
 
     def await_rollout(self):
         self.kubectl("rollout", "status", f"statefulset/{NAME}", f"--timeout={3 * PATIENCE_S}s")
@@ -80,17 +105,32 @@ class Installation:
 
 
 @contextlib.contextmanager
-def installation(kubernetes, namespace, storage_class=volumes.LOCAL):
-    """Yields an Installation whose namespace is still empty. Prints the pods' logs after a failure."""
+def installation(kubernetes, prefix, storage_class=volumes.LOCAL):
+    """Yields an Installation with a new, empty namespace. Prints the pods' logs after a failure."""
     kubernetes.load_image(IMAGES / "current.tar")
+    namespace = unique = f"{prefix}-{secrets.token_hex(3)}"
+    if prefix == CACHED_NAMESPACE:  # its name is fixed, so an earlier installation may have used it
+        namespace = prefix
+        kubernetes.kubectl("delete", "namespace", namespace, "--ignore-not-found", TIMEOUT)
     kubernetes.create({"apiVersion": "v1", "kind": "Namespace",
                        "metadata": {"name": namespace, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}},
-                      *volumes.supply(namespace, storage_class, kubernetes.machines))
+                      *volumes.supply(unique, storage_class, kubernetes.machines))
     site = Installation(kubernetes, namespace)
     try:
         yield site
     except Exception:
         site.print_diagnosis()
         raise
-    site.kubectl("delete", "statefulsets,deployments,jobs", "--all")
-    site.kubectl("delete", "pods", "--all", "--grace-period=1")
+    finally:
+        site.kubectl("delete", "deployments,jobs", "--all")
+        site.kubectl("delete", "statefulsets", "--all", "--cascade=orphan")  # the nodes need no orderly shutdown
+        site.kubectl("delete", "pods", "--all", "--grace-period=1", TIMEOUT)
+        volumes.empty_all(kubernetes.machines[0])
+
+
+@contextlib.contextmanager
+def installed(kubernetes, prefix, values):
+    """Yields an Installation of the chart."""
+    with installation(kubernetes, prefix, values.get("storage.className", volumes.LOCAL)) as site:
+        site.install(values)
+        yield site

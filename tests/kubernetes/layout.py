@@ -28,12 +28,18 @@ class Node(NamedTuple):
         return self.pod["spec"]["nodeName"]
 
     @property
+    def offset(self):
+        return int(self.replication["master_repl_offset"])
+
+    @property
     def is_primary(self):
         return self.shard == self.id
 
 
-def call(site, options, pod, *command):
-    """Sends a command to one pod, and returns the reply without redis-py's conversions."""
+def call(site, pod, *command, options=None):
+    """Sends a command to one pod, and returns the reply without redis-py's conversions. `options` replace the site's."""
+    if options is None:
+        options = site.client_options
     name = pod["metadata"]["name"]
     try:
         with redis.Redis(site.host(f"{name}.{NAME}"), socket_timeout=5, socket_connect_timeout=5, retry=None,
@@ -44,12 +50,12 @@ def call(site, options, pod, *command):
         raise Failed(f"{name}: {' '.join(command)}: {error}") from None
 
 
-def read_node(site, options, pod):
-    rows = [line.split() for line in call(site, options, pod, "CLUSTER", "NODES").splitlines()]
+def read_node(site, pod):
+    rows = [line.split() for line in call(site, pod, "CLUSTER", "NODES").splitlines()]
     own_id, _, _, primary, _, _, _, _, *ranges = next(row for row in rows if "myself" in row[2])
     expect(f"the open slots of {pod['metadata']['name']}", [word for word in ranges if word.startswith("[")], [])
     bounds = [word.split("-") for word in ranges]
-    info = call(site, options, pod, "INFO", "replication")
+    info = call(site, pod, "INFO", "replication")
     return Node(pod, own_id, own_id if primary == "-" else primary, sum(int(b[-1]) - int(b[0]) + 1 for b in bounds),
                 frozenset(row[0] for row in rows), dict(line.split(":", 1) for line in info.splitlines() if ":" in line))
 
@@ -60,9 +66,9 @@ def is_ready(pod):
 
 
 def read_nodes(site):
-    pods, options = site.pods(), site.client_options
+    pods = site.pods()
     expect("the pods that are not ready", [pod["metadata"]["name"] for pod in pods if not is_ready(pod)], [])
-    return [read_node(site, options, pod) for pod in pods]
+    return [read_node(site, pod) for pod in pods]
 
 
 def by_shard(nodes):
@@ -96,8 +102,14 @@ def check_spread(nodes):
         raise Failed(f"the primaries are spread unevenly: {primaries}")
 
 
-def settle(site, shards=3, replicas=1, placement=(check_separated, check_spread)):
-    """Waits until the cluster has this shape and nothing is left for the keeper to do. Returns the nodes."""
+# The checks of the placement. The keeper waits for a minute before it spreads the primaries.
+ANYWHERE, SEPARATED, SPREAD = (), (check_separated,), (check_separated, check_spread)
+
+
+def settle(site, placement=SEPARATED):
+    """Waits until the cluster has the shape that the installation's values ask for. Returns the nodes."""
+    shards, replicas = site.shards, site.replicas
+
     def settled():
         nodes = read_nodes(site)
         check_complete(nodes, shards, replicas)
@@ -109,6 +121,7 @@ def settle(site, shards=3, replicas=1, placement=(check_separated, check_spread)
 
 def await_replication(site):
     """Waits until the replicas have every write that was acknowledged before this call."""
-    offsets = {node.id: int(node.replication["master_repl_offset"]) for node in read_nodes(site) if node.is_primary}
+    nodes = settle(site)
+    latest = {node.id: max(other.offset for other in nodes if other.shard == node.shard) for node in nodes}
     eventually("the replicas have caught up", lambda: expect("the replicas that lag", [
-        node.name for node in read_nodes(site) if int(node.replication["master_repl_offset"]) < offsets[node.shard]], []))
+        node.name for node in read_nodes(site) if node.offset < latest[node.id]], []))

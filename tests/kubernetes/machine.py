@@ -1,4 +1,5 @@
 """A machine of the Kubernetes cluster: a host with containerd, the kubelet and kube-proxy."""
+import contextlib
 import json
 
 from tests.kubernetes import control_plane
@@ -23,6 +24,7 @@ KUBELET = {
     "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
     "authorization": {"mode": "AlwaysAllow"},
     "clusterDNS": [control_plane.ADDRESS], "clusterDomain": "cluster.local", "resolvConf": "",
+    "nodeLeaseDurationSeconds": control_plane.MACHINE_TIMEOUT_S,
     "makeIPTablesUtilChains": False,
     # A deleted image could not be pulled again, and a full disk of the real host is no reason to evict pods.
     "imageGCHighThresholdPercent": 100, "evictionHard": {"memory.available": "100Mi"},
@@ -68,11 +70,13 @@ class Machine(Host):
                    "--masquerade-all", "--oom-score-adj=0", "--conntrack-max-per-core=0",
                    "--conntrack-tcp-timeout-established=0", "--conntrack-tcp-timeout-close-wait=0")
 
-    def freeze(self):
+    @contextlib.contextmanager
+    def frozen(self):
         """Stops all processes. The link is removed from the bridge, because the kernel would still answer packets."""
         run("ip", "link", "set", self.name, "nomaster")
         self.cgroup.set_frozen(True)
-
-    def thaw(self):
-        self.cgroup.set_frozen(False)
-        run("ip", "link", "set", self.name, "master", "hosts")
+        try:
+            yield
+        finally:
+            self.cgroup.set_frozen(False)
+            run("ip", "link", "set", self.name, "master", "hosts")

@@ -1,27 +1,73 @@
-"""Runs the named trials one after the other on a new Kubernetes. Start it with tests/kubernetes/run."""
-import functools
+"""Runs the named trials, or all, one after the other on a new Kubernetes. Start it with tests/kubernetes/run."""
+import contextlib
 import sys
+import time
+import traceback
 
-from tests.kubernetes import changes, faults, features
+from tests.kubernetes import changes, faults, features, resizing, volumes
+from tests.kubernetes.control_plane import CACHED_NAMESPACE
 from tests.kubernetes.fixture import kubernetes
-from tests.lib.cluster import end_with
+from tests.kubernetes.installation import installed
+from tests.lib.cluster import end_with, expect
 
-TRIALS = {trial.__name__: trial for trial in (
-    features.first_starts, features.restricted, features.tls, features.other_networks,
-    changes.rollout, changes.rollout_dns_cache, changes.resize, changes.rollback, changes.failing_hook, changes.drain,
-    changes.upgrade)}
-for fault in faults.lost_volume, faults.all_pods_deleted, faults.frozen_machine:
-    TRIALS[fault.__name__] = functools.partial(faults.survive, fault=fault, synchronous=False)
-    TRIALS[fault.__name__ + "_sync"] = functools.partial(faults.survive, fault=fault, synchronous=True)
+# The chart's default waits for DNS caches after each pod of a rollout.
+NO_CACHE = {"minReadySeconds": 0}
+# The namespace and the values of an installation.
+DEFAULT = CACHED_NAMESPACE, {}
+ASYNCHRONOUS = "asynchronous", NO_CACHE
+SYNCHRONOUS = "synchronous", {**NO_CACHE, "syncReplication": "true"}
+TLS = "tls", {**NO_CACHE, "tls.enabled": "true"}
+MOVABLE = "movable", {**NO_CACHE, "storage.className": volumes.MOVABLE}
+# A trial without an installation gets the Kubernetes instead. To save time, consecutive trials share an installation.
+# A frozen machine comes first, because it would have to wait until the keeper has spread the primaries again.
+TRIALS = {
+    "frozen_machine": (faults.frozen_machine, ASYNCHRONOUS),
+    "rollout": (changes.rollout, ASYNCHRONOUS),
+    "resize": (resizing.resize, ASYNCHRONOUS),
+    "failing_hook": (resizing.failing_hook, ASYNCHRONOUS),
+    "rollback": (resizing.rollback, ASYNCHRONOUS),
+    "lost_volume": (faults.lost_volume, ASYNCHRONOUS),
+    "all_pods_deleted": (faults.all_pods_deleted, ASYNCHRONOUS),
+    "frozen_machine_sync": (faults.frozen_machine, SYNCHRONOUS),
+    "lost_volume_sync": (faults.lost_volume, SYNCHRONOUS),
+    "all_pods_deleted_sync": (faults.all_pods_deleted, SYNCHRONOUS),
+    "upgrade": (changes.upgrade, None),
+    "drain": (changes.drain, MOVABLE),
+    "restricted": (features.restricted, DEFAULT),
+    "rollout_dns_cache": (changes.rollout_dns_cache, DEFAULT),
+    "first_starts": (features.first_starts, None),
+    "tls": (features.tls, TLS),
+    "other_networks": (features.other_networks, None),
+}
+
+
+def run_trials(started, names):
+    """Returns the names of the trials that have failed. After a failure, the next trial gets a new installation."""
+    failed, waiting = [], list(names)
+    while waiting:
+        name, start = waiting.pop(0), time.monotonic()
+        setup = TRIALS[name][1]
+        try:
+            with installed(started, *setup) if setup else contextlib.nullcontext(started) as subject:
+                while True:
+                    TRIALS[name][0](subject)
+                    print(f"{time.strftime('%T')} PASS {name} in {time.monotonic() - start:.0f} s")
+                    if not waiting or TRIALS[waiting[0]][1] is not setup:
+                        break
+                    name, start = waiting.pop(0), time.monotonic()
+        except Exception:
+            traceback.print_exc()
+            print(f"{time.strftime('%T')} FAIL {name} in {time.monotonic() - start:.0f} s")
+            failed.append(name)
+    return failed
 
 
 def main():
-    names = sys.argv[1:]
-    if not names or not TRIALS.keys() >= set(names):
-        sys.exit(f"usage: tests/kubernetes/run TRIAL...\nThe trials are: {' '.join(TRIALS)}")
+    names = sys.argv[1:] or TRIALS
+    if not TRIALS.keys() >= set(names):
+        sys.exit(f"usage: tests/kubernetes/run [TRIAL...]\nThe trials are: {' '.join(TRIALS)}")
     with kubernetes() as started:
-        for name in names:
-            TRIALS[name](started)
+        expect("the trials that have failed", run_trials(started, names), [])
 
 
 if __name__ == "__main__":

@@ -32,3 +32,8 @@ def supply(prefix, storage_class, machines):
         users = machines if storage_class == MOVABLE else [machine]
         volumes += [volume(directory, storage_class, users) for directory in directories]
     return volumes
+
+
+def empty_all(machine):
+    """Frees the memory of all volumes, which any machine can reach. No pod may be running."""
+    machine.run("find", machine.work / "volumes", "-mindepth", "2", "-delete")

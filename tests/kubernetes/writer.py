@@ -7,6 +7,7 @@ import time
 import redis
 from redis.exceptions import RedisClusterException
 
+from tests.kubernetes import dataset
 from tests.kubernetes.fixture import PATIENCE_S, eventually
 from tests.kubernetes.installation import NAME
 from tests.lib.cluster import Failed, expect, within
@@ -16,21 +17,26 @@ TIMEOUT_S = 2  # of the client's sockets
 PAUSE_S = 0.02  # between writes
 STALL_GOAL_S = 2
 ENOUGH_WRITES = 100  # to reach every shard
-BATCH = 1000
 
 
 class Writer:
-    """Writes while its "with" block runs, from before the block's first statement until after its last."""
+    """Writes while its "with" block runs, from before the block's first statement until after its last.
+
+    The first Writer of an installation stores the dataset.
+    """
 
     def __init__(self, site, service=f"{NAME}-ready"):
-        self.prefix = f"{time.monotonic_ns()}:"
+        self.site, self.prefix = site, f"{time.monotonic_ns()}:"
         self.options = {"host": site.host(service), "socket_timeout": TIMEOUT_S, "socket_connect_timeout": TIMEOUT_S,
-                        "decode_responses": True, **site.client_options}
+                        **site.client_options}
         self.acknowledged, self.errors, self.longest_stall_s = [], collections.Counter(), 0
         self.stopped, self.thread = threading.Event(), threading.Thread(target=self.write, daemon=True)
 
     def __enter__(self):
         self.client = eventually("the client connects", self.connect)
+        if not self.site.has_dataset:
+            dataset.store(self.client)
+            self.site.has_dataset = True
         self.thread.start()
         self.await_progress()
         return self
@@ -78,14 +84,10 @@ class Writer:
         within(PATIENCE_S, f"{ENOUGH_WRITES} writes in a row succeed", progressed)
 
     def report(self, what):
-        """Reads every acknowledged key with a new client, and prints the figures. Returns the keys that are lost."""
-        lost = []
+        """Checks the dataset with a new client, and prints the figures. Returns the acknowledged keys that are lost."""
         with eventually("the client connects", self.connect) as client:
-            for keys in itertools.batched(self.acknowledged, BATCH):
-                pipeline = client.pipeline()
-                for key in keys:
-                    pipeline.get(key)
-                lost += [key for key, value in zip(keys, pipeline.execute(), strict=True) if value != key]
+            expect(f"{what}: the number of lost keys of the dataset", len(dataset.missing(client, dataset.items())), 0)
+            lost = dataset.missing(client, ((key, key.encode()) for key in self.acknowledged))
         print(f"{what}: {len(self.acknowledged)} writes acknowledged, {len(lost)} lost, {self.errors.total()} failed",
               f"{dict(self.errors)}, longest stall {self.longest_stall_s:.2f} s")
         return lost
