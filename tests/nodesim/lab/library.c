@@ -161,3 +161,10 @@ void lab_file_remove(unsigned host, const char *path)
     disk_link(hosts[host].disk, path, NULL, NULL);
     disk_sync_directory(hosts[host].disk, NULL);
 }
+
+/* Moves one name, durably. The caller also moves those below a directory. */
+void lab_file_rename(unsigned host, const char *from, const char *to)
+{
+    disk_link(hosts[host].disk, to, disk_find(hosts[host].disk, from), from);
+    disk_sync_directory(hosts[host].disk, NULL);
+}

@@ -150,6 +150,13 @@ class Node:
     def power_cut(self):
         c.lab_power_cut(self.number - 1)
 
+    def rename_directory(self, old, new):
+        """Keeps the inodes, unlike a rename in the mirror. The paths are absolute on the simulated disk."""
+        files.store()
+        for path in files.entries_of(self.number - 1):
+            if path == old or path.startswith(old + "/"):
+                c.lab_file_rename(self.number - 1, os.fsencode(path), os.fsencode(new + path[len(old):]))
+
     def pid(self):
         return b"%d\n" % self.process.pid if self.process.runs() else b"\n"
 

@@ -48,12 +48,23 @@ static struct inode *inode_of(int fd)
     return entered != NULL ? entered : disk_find(host()->disk, "/");
 }
 
-/* A directory that was deleted stays empty, even if another one has its path now. */
+/* A directory that was deleted stays empty, even if another one has its path now. Updates the
+ * stored path of a directory that was renamed. */
 static bool is_deleted(int directory)
 {
-    const char *path =
+    char *path =
         directory == AT_FDCWD ? current->process->directory : open_file_get(directory)->path;
-    return path[0] != '\0' && disk_find(host()->disk, path) != inode_of(directory);
+    const struct inode *inode = inode_of(directory);
+    if (path[0] == '\0' || disk_find(host()->disk, path) == inode)
+        return false;
+    const struct names *names = &host()->disk->current;
+    for (unsigned i = 0; i < names->count; i++) {
+        if (names->list[i].inode == inode) {
+            strcpy(path, names->list[i].path);
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Stores the absolute path, and returns its inode. Returns NULL and sets errno if there is none.
