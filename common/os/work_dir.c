@@ -8,9 +8,12 @@
 #include <string.h>
 #include <unistd.h>
 #include "beside.h"
+#include "dir_sync.h"
 #include "log.h"
+#include "outdated_file.h"
 
 #define NAME_COUNT 3
+#define NAME_RDB 0
 #define NAME_SIZE (2 * NAME_MAX + 16)
 
 struct place {
@@ -67,6 +70,26 @@ static int replacement_open(const struct place *seen, char error[DIR_RESTORE_ERR
     return fd;
 }
 
+/* Marks the RDB file in the working directory, which is about to be left. The AOF and nodes.conf
+ * are marked by their owners. Returns that directory, or -1. */
+static int former_mark(const struct place *seen)
+{
+    if (seen->names[NAME_RDB][0] == '\0')
+        return -1;
+    int fd = dir_open(AT_FDCWD, ".");
+    if (fd >= 0)
+        outdated_file_mark(fd, seen->names[NAME_RDB], seen->path);
+    return fd;
+}
+
+/* The directory is still in use if fchdir() has failed, or CONFIG SET dir has named it. */
+static void former_close(const struct place *seen, int fd)
+{
+    if (path_check(AT_FDCWD, ".", fd) == PATH_SAME)
+        outdated_file_unmark(fd, seen->names[NAME_RDB]);
+    close(fd);
+}
+
 /* Under the lock. */
 static void blocked_set(bool now, const char *error)
 {
@@ -105,6 +128,7 @@ bool work_dir_restore(char error[DIR_RESTORE_ERROR_SIZE])
         pthread_mutex_unlock(&lock);
         bool same = seen.path[0] == '\0' || path_check(AT_FDCWD, seen.path, AT_FDCWD) == PATH_SAME;
         int fd = same ? -1 : replacement_open(&seen, error);
+        int former_fd = fd < 0 ? -1 : former_mark(&seen);
         pthread_mutex_lock(&lock);
         outdated = place.entries != seen.entries;
         if (!outdated) {
@@ -112,6 +136,8 @@ bool work_dir_restore(char error[DIR_RESTORE_ERROR_SIZE])
             blocked_set(!usable, error);
         }
         pthread_mutex_unlock(&lock);
+        if (former_fd >= 0)
+            former_close(&seen, former_fd);
         if (fd >= 0)
             close(fd);
     }

@@ -19,6 +19,7 @@
 #include "dir_sync.h"
 #include "file_write.h"
 #include "log.h"
+#include "outdated_file.h"
 #include "rdb_crc.h"
 #include "rdb_temporary.h"
 #include "startup_retry.h"
@@ -27,6 +28,8 @@
 #define MANIFEST_MAX_BYTES ((off_t)8 << 20)
 #define COPY_BYTES ((size_t)64 << 20)
 #define MANIFEST_NAME_SIZE (AOF_NAME_SIZE + 32)
+
+_Static_assert(AOF_ERROR_SIZE >= OUTDATED_FILE_ERROR_SIZE, "error is passed on");
 
 /* ---- the manifest ---- */
 
@@ -55,6 +58,7 @@ bool aof_manifest_write(struct aof *a)
     if (!good || renameat(a->folder_fd, temporary, a->folder_fd, name) != 0)
         return false;
     a->manifest_checksum = checksum;
+    outdated_file_unmark(a->folder_fd, name);
     return true;
 }
 
@@ -287,6 +291,8 @@ static bool files_begin(struct aof *a, enum aof_purpose purpose, char error[AOF_
         return false;
     if (purpose == AOF_TO_DETACH)
         return true;
+    if (starts && source == a->saved && !outdated_file_check(AT_FDCWD, source, error))
+        return false;
     if (starts)
         aof_moved_warn_lost(a);
     if ((!starts || base_from(a, source)) && aof_incr_new(a) && aof_manifest_write(a) &&
@@ -307,6 +313,8 @@ static bool files_begin_late(struct aof *a, char error[AOF_ERROR_SIZE])
     bool good = aof_manifest_seq(&old, AOF_BASE) == 0 && aof_is_empty(a, 0);
     if (!good || access(a->saved, F_OK) != 0)
         return true;
+    if (!outdated_file_check(AT_FDCWD, a->saved, error))
+        return false;
     aof_unlisted_clear(a); /* an unlisted base may have the name of the copy */
     a->manifest = (struct aof_manifest){0};
     good = base_from(a, a->saved);
@@ -636,6 +644,13 @@ static bool listed_files_exist(const struct aof *a, char error[AOF_ERROR_SIZE])
     return true;
 }
 
+static bool manifest_is_current(const struct aof *a, char error[AOF_ERROR_SIZE])
+{
+    char manifest[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE];
+    manifest_names(a, manifest, temporary);
+    return outdated_file_check(a->folder_fd, manifest, error);
+}
+
 bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE])
 {
     bool starts = purpose == AOF_TO_LOAD;
@@ -643,8 +658,8 @@ bool aof_files_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERRO
         aof_files_close(a);
         return false;
     }
-    if (starts && (!listed_files_exist(a, error) || !files_begin_late(a, error) ||
-                   !detached_is_current(a, error))) {
+    if (starts && (!manifest_is_current(a, error) || !listed_files_exist(a, error) ||
+                   !files_begin_late(a, error) || !detached_is_current(a, error))) {
         aof_files_close(a);
         return false;
     }

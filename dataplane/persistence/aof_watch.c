@@ -12,6 +12,7 @@
 #include "aof_thread.h"
 #include "clock.h"
 #include "log.h"
+#include "outdated_file.h"
 #include "rdb_crc.h"
 #include "work_dir.h"
 
@@ -297,6 +298,14 @@ static bool is_open_directory(const struct aof *a, int folder_fd)
            stat_is_same_file(&opened, &other);
 }
 
+/* A directory that is still at its path is left because of other files, which are not outdated. */
+static void former_mark(const struct aof *a, const char *successor)
+{
+    char manifest[NAME_SIZE];
+    if (path_check(AT_FDCWD, a->watch.home, a->folder_fd) != PATH_SAME)
+        outdated_file_mark(a->folder_fd, name_with(a, "manifest", manifest), successor);
+}
+
 /* Takes folder_fd, which is at path, and continues in it unless it has another AOF. */
 static bool directory_adopt(struct aof *a, int folder_fd, const char *path,
                             char error[AOF_ERROR_SIZE])
@@ -314,6 +323,7 @@ static bool directory_adopt(struct aof *a, int folder_fd, const char *path,
         close(folder_fd);
         return false;
     }
+    former_mark(a, path);
     close(a->folder_fd);
     a->folder_fd = folder_fd;
     aof_path_set(a, realpath(path, real) ? real : "");

@@ -16,6 +16,7 @@
 #include "dir_sync.h"
 #include "file_write.h"
 #include "log.h"
+#include "outdated_file.h"
 #include "persistence_worker.h"
 #include "rdb_save.h"
 #include "rdb_temporary.h"
@@ -42,6 +43,7 @@ struct rdb_writer_thread {
     int place_fd, folder_fd, fd;
     uint64_t unsynced;
     uint64_t dir_changes; /* work_dir_changes() when the file was created */
+    bool was_outdated;    /* its name had a marker then; a later marker also applies to this file */
     char name[RDB_WRITER_NAME_SIZE], temporary[64];
     char manifest[2 * 256 + 16]; /* of the AOF, if dbfilename is saved with appendonly yes */
     char error[RDB_WRITER_ERROR_SIZE];
@@ -91,6 +93,7 @@ static void file_open(struct rdb_writer_thread *t)
     if (!dir_is_usable(t))
         return;
     t->dir_changes = work_dir_changes();
+    t->was_outdated = outdated_file_is_marked(t->place_fd, t->name);
     t->folder_fd = dir_open(t->place_fd, ".");
     if (t->folder_fd >= 0)
         t->fd = openat(t->folder_fd, t->temporary, flags, 0644);
@@ -162,6 +165,8 @@ static void file_finish(struct rdb_writer_thread *t)
         fail(t, "can't rename the temporary file");
     if (!t->error[0] && !dir_sync(t->folder_fd))
         fail(t, "can't sync the directory");
+    if (!t->error[0] && t->was_outdated)
+        outdated_file_unmark(t->folder_fd, t->name);
     /* So the next start does not take this file for a backup: aof_warn_newer_rdb(). */
     if (!t->error[0] && t->manifest[0])
         (void)utimensat(t->folder_fd, t->manifest, NULL, 0);

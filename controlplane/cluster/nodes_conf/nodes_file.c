@@ -12,6 +12,7 @@
 #include "file_write.h"
 #include "log.h"
 #include "nodes_conf.h"
+#include "outdated_file.h"
 #include "rdb_crc.h"
 #include "startup_retry.h"
 #include "reserve.h"
@@ -173,14 +174,24 @@ static struct nodes_file *file_new(bool (*open_it)(struct nodes_file *f, const c
     return NULL;
 }
 
+/* Returns f, or closes it and returns NULL if a start must not use the file. */
+static struct nodes_file *unless_outdated(struct nodes_file *f, char *err)
+{
+    _Static_assert(NODES_FILE_ERROR_SIZE >= OUTDATED_FILE_ERROR_SIZE, "err is passed on");
+    if (!f || outdated_file_check(f->folder_fd, f->name, err))
+        return f;
+    nodes_file_close(f);
+    return NULL;
+}
+
 struct nodes_file *nodes_file_open(const char *path, char err[NODES_FILE_ERROR_SIZE])
 {
-    return file_new(open_all, path, err);
+    return unless_outdated(file_new(open_all, path, err), err);
 }
 
 struct nodes_file *nodes_file_look(const char *path, char err[NODES_FILE_ERROR_SIZE])
 {
-    return file_new(look_at_all, path, err);
+    return unless_outdated(file_new(look_at_all, path, err), err);
 }
 
 void nodes_file_close(struct nodes_file *f)
@@ -303,6 +314,7 @@ static bool place_restore(struct nodes_file *f, char *err)
         close_fd(&fd);
         return false;
     }
+    outdated_file_mark(f->folder_fd, f->name, f->home);
     close_fd(&f->folder_fd);
     f->folder_fd = fd;
     return lock_restore(f, err);
@@ -356,7 +368,10 @@ static bool replace(struct nodes_file *f, struct slice text, char *err)
     }
     (void)fstat(f->current_fd, &f->current);
     f->checksum = rdb_crc(0, text.data, text.len);
-    return dir_sync(f->folder_fd) || fail(f, err, "can't sync the directory");
+    if (!dir_sync(f->folder_fd))
+        return fail(f, err, "can't sync the directory");
+    outdated_file_unmark(f->folder_fd, f->name);
+    return true;
 }
 
 /* ---- the copy after CONFIG SET dir ---- */
@@ -392,7 +407,7 @@ static struct nodes_file *copy_open(const char *path, struct slice text, char *e
 {
     char *found = NULL;
     size_t len = 0;
-    struct nodes_file *present = nodes_file_look(path, err);
+    struct nodes_file *present = file_new(look_at_all, path, err);
     bool ours = present && nodes_file_read(present, &found, &len, err);
     if (ours && len > 0 && !slice_equal(own_id(slice_from(found, len)), own_id(text))) {
         snprintf(err, NODES_FILE_ERROR_SIZE, "%.300s belongs to another node", path);
@@ -400,7 +415,7 @@ static struct nodes_file *copy_open(const char *path, struct slice text, char *e
     }
     free(found);
     nodes_file_close(present);
-    return ours ? nodes_file_open(path, err) : NULL;
+    return ours ? file_new(open_all, path, err) : NULL;
 }
 
 /* The copies form a stack, because the data may be in any directory that the node has passed. A

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Files are deleted or replaced under a running node, on simulated disks. lost_files_real.py has renames and mounts."""
+"""Files are deleted, renamed or replaced under a running node, on simulated disks. lost_files_real.py has mounts."""
 import shutil
 import time
 
 from tests.lib.cluster import expect, ok, within
 from tests.lib.held import CLOSED, HELD, disk, field, reply, send
 from tests.lib.sites import DURABLE, NODES, await_reply, boot, run_cases, site
+from tests.nodesim.lab.nodes import nodes as simulated
 
 NODE, OTHER = NODES[:2]
 PLAIN = "cluster-enabled no", "lcores 2", "repl-diskless-sync-delay 0", "enable-protected-configs yes"
@@ -269,6 +270,107 @@ def dir_with_other_rdb():
     expect("the data", NODE.call("GET", "before"), b"1")
 
 
+def rename(old, new):
+    """Then writes the key "after", which the renamed directory lacks."""
+    simulated[NODE.number].rename_directory(old, new)
+    time.sleep(1)
+    await_reply(NODE, b"OK", "SET", "after", 1)
+
+
+def start_is_refused(current, marker):
+    """The refusal names the newer file and the marker."""
+    output = NODE.refusal()
+    expect("the cause and the remedy in " + output, [text in output for text in ("is outdated", current, marker)], [True] * 3)
+
+
+def start_finds(*values):
+    NODE.forget()
+    NODE.start()
+    within(30, "the data is %r" % (values,), lambda: (NODE.call("GET", "before"), NODE.call("GET", "after")) == values)
+
+
+def renamed_dir():
+    """A start in the new name is refused until the markers are deleted, even if the newer files are gone."""
+    for directives, names in ((ALWAYS, ["appendonlydir/appendonly.aof.manifest"]), ((*PLAIN, "save 3600 1"), ["dump.rdb"]),
+                              (AOF, ["nodes.conf", "appendonlydir/appendonly.aof.manifest"])):
+        move_to_subdirectory(*directives)
+        if "nodes.conf" in names:
+            ok(NODE, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+        await_reply(NODE, b"OK", "SET", "before", 1)
+        ok(NODE, "SAVE")
+        rename("/data/node", "/data/new")
+        NODE.stop()
+        NODE.lab("power_cut")
+        start_finds(b"1", b"1")
+        NODE.stop()
+        NODE.append("slotwire.conf", "dir /data/new")
+        for name in names:
+            start_is_refused("/data/node/" + name, name.split("/")[-1] + ".outdated")
+            if NODE.file("data/node").exists():
+                remove(NODE, "data/node")
+            start_is_refused("/data/node/" + name, name.split("/")[-1] + ".outdated")
+            remove(NODE, "data/new/%s.outdated" % name)
+        start_finds(b"1", None)
+
+
+def renamed_aof():
+    """The same for appendonlydir. An earlier copy and dump.rdb.restore are still loaded."""
+    boot(NODE, *ALWAYS)
+    ok(NODE, "SET", "before", 1)
+    ok(NODE, "SAVE")
+    shutil.copytree(NODE.file("appendonlydir"), NODE.file("backup"))
+    rename("/appendonlydir", "/new")
+    NODE.lab("power_cut")
+    start_finds(b"1", b"1")
+    NODE.stop()
+    NODE.append("slotwire.conf", "appenddirname new")
+    start_is_refused("/appendonlydir/appendonly.aof.manifest", "appendonly.aof.manifest.outdated")
+    shutil.copy(NODE.file("dump.rdb"), NODE.file("dump.rdb.restore"))
+    start_finds(b"1", None)
+    survives(NODE, "before")
+    NODE.stop()
+    NODE.append("slotwire.conf", "appenddirname backup")
+    start_finds(b"1", None)
+
+
+def renamed_rdb():
+    """An outdated or absent RDB file becomes no AOF's base, but a backup replaces it. A cache has nothing to lose."""
+    move_to_subdirectory(*PLAIN)
+    ok(NODE, "SET", "before", 1)
+    rename("/data/node", "/data/new")
+    NODE.stop()
+    NODE.append("slotwire.conf", "dir /data/new")
+    start_finds(None, None)
+    NODE.stop()
+    NODE.append("slotwire.conf", "dir /data/node")
+    NODE.start()
+    ok(NODE, "SET", "before", 1)
+    ok(NODE, "SAVE")
+    NODE.stop()
+    NODE.append("slotwire.conf", "dir /data/new", *AOF)
+    start_is_refused("/data/node/dump.rdb", "dump.rdb.outdated")
+    shutil.copy(NODE.file("data/node/dump.rdb"), NODE.file("data/new/dump.rdb.restore"))
+    start_finds(b"1", None)
+
+
+def renamed_and_followed():
+    """After CONFIG SET dir, the node makes the files in the new name current again."""
+    for directives, command in (AOF, "BGREWRITEAOF"), (PLAIN, "SAVE"):
+        move_to_subdirectory("enable-protected-configs yes", *directives)
+        if directives == AOF:
+            ok(NODE, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+        await_reply(NODE, b"OK", "SET", "before", 1)
+        ok(NODE, "SAVE")
+        rename("/data/node", "/data/new")
+        ok(NODE, "CONFIG", "SET", "dir", "/data/new")
+        NODE.call(command)
+        time.sleep(1)
+        ok(NODE, "CONFIG", "REWRITE")
+        NODE.lab("power_cut")
+        remove(NODE, "data/node")
+        start_finds(b"1", b"1")
+
+
 def cluster_files():
     """A primary, its in-sync replica and the arbiter lose everything, and keep their identities."""
     nodes = site(*DURABLE, "repl-diskless-sync-delay 0")
@@ -312,4 +414,5 @@ def other_nodes_conf():
 
 
 run_cases(deleted, unrestorable, idle, during_rewrite, full_disk, replaced, later_names, escape, shutdown, reload,
-          left_behind, whole_dir, dir_with_other_rdb, cluster_files, other_nodes_conf)
+          left_behind, whole_dir, dir_with_other_rdb, renamed_dir, renamed_aof, renamed_rdb, renamed_and_followed,
+          cluster_files, other_nodes_conf)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What the simulated disk of lost_files.py lacks: renamed directories, other mounts, and the locks of other processes."""
+"""What the simulated disk of lost_files.py lacks: the kernel's renames, other mounts, and the locks of other processes."""
 import fcntl
 import os
 import shutil
