@@ -14,6 +14,7 @@ static void role_set(struct layout_node *n, uint32_t primary)
     n->primary = primary;
     n->is_replica = primary != DOMAIN_NONE;
     n->slots = 0;
+    n->is_deposed = false;
 }
 
 /* A shard that gives up its last slot follows the primary that has received it. */

@@ -109,6 +109,7 @@ static void node_describe(struct observation *o, const struct roster *r, uint32_
                               .failed = !e && has_failed(r, node),
                               .electable = place->electable,
                               .is_old = version_is_old(m),
+                              .is_deposed = member_shows(m, "sync_replication_state", "not-member"),
                               .voter = o->survey.explicit_voters && place->voter != 0};
     if (e)
         n->standing = entry_is_barred(r, e) ? STANDING_UNLISTED : STANDING_LISTED;

@@ -79,6 +79,16 @@ static unsigned working_count(const struct planner *p, uint32_t shard)
     return count;
 }
 
+/* Returns the shard with slots that has the fewest working nodes. */
+static uint32_t smallest_shard(const struct planner *p)
+{
+    uint32_t best = NONE;
+    each_node (p, i)
+        if (has_slots(p, i) && (best == NONE || working_count(p, i) < working_count(p, best)))
+            best = i;
+    return best;
+}
+
 /* Returns the pairs of staying nodes that share a domain, among the best spread p->size nodes of a
  * shard, after one node has left and another has joined. Either may be NONE. */
 static int crowding(const struct planner *p, uint32_t shard, uint32_t leaving, uint32_t joining)
@@ -284,11 +294,8 @@ static int needy_neighbours(const struct planner *p, uint32_t domain)
 /* Of equally good empty nodes, the shard takes the one that suits the other shards least. */
 static bool copy_add(struct planner *p)
 {
-    uint32_t shard = NONE, best = NONE;
+    uint32_t shard = smallest_shard(p), best = NONE;
     int best_cost = 0;
-    each_node (p, i)
-        if (has_slots(p, i) && (shard == NONE || working_count(p, i) < working_count(p, shard)))
-            shard = i;
     if (working_count(p, shard) >= p->size)
         return false;
     each_node (p, i) {
@@ -558,15 +565,11 @@ static bool shards_add(struct planner *p)
 static bool leftovers_attach(struct planner *p)
 {
     each_node (p, i) {
-        uint32_t own = shard_of(p, i), best = NONE;
+        uint32_t own = shard_of(p, i);
         if (!may_change(p, i) || p->nodes[i].arbiter || has_slots(p, own) || p->is_new_shard[own] ||
             (own == i && working_count(p, i) > 1))
             continue;
-        each_node (p, shard)
-            if (has_slots(p, shard) &&
-                (best == NONE || working_count(p, shard) < working_count(p, best)))
-                best = shard;
-        return move(p, i, best);
+        return move(p, i, smallest_shard(p));
     }
     return false;
 }
@@ -619,6 +622,9 @@ static bool roles_settle(struct planner *p)
 {
     each_node (p, i) {
         const struct layout_node *n = &p->nodes[i], *primary = &p->nodes[shard_of(p, i)];
+        /* It refuses replicas until it has left its former shard, so it cannot lead a new one. */
+        if (may_change(p, i) && n->is_deposed && is_empty_primary(p, i))
+            return move(p, i, smallest_shard(p));
         if (!may_change(p, i) || !n->is_replica)
             continue;
         if (n->primary == NONE || !primary->works)

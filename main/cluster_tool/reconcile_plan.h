@@ -27,9 +27,10 @@ struct layout_node {
     bool failed; /* it does not work, and the cluster has confirmed that */
     bool synced; /* it has the data of its role: the primary's, its slots', or none without slots */
     bool electable;
-    bool is_old;  /* its version cannot stop replicating with CLUSTER REPLICATE NO ONE */
-    bool voter;   /* in the explicit set */
-    bool witness; /* of a synchronous shard */
+    bool is_deposed; /* a synchronous primary that is not in its shard's in-sync set */
+    bool is_old;     /* its version cannot stop replicating with CLUSTER REPLICATE NO ONE */
+    bool voter;      /* in the explicit set */
+    bool witness;    /* of a synchronous shard */
 };
 
 struct layout {

@@ -56,7 +56,7 @@ static void slots_deal(void)
 /* Each word is a shard: the domain of its primary, and those of its replicas. Signs follow a node:
  *   0 no slots   + joins     - unlisted   ! failed   ~ replaced    ? not synced   ^ arbiter
  *   * voter      # witness   / not electable         $ has data, but no room for more
- *   > has also half of the other shards' slots        < has an old version */
+ *   > has also half of the other shards' slots        < has an old version        % deposed */
 static void layout_parse(const char *text)
 {
     uint32_t primary = NONE;
@@ -80,6 +80,7 @@ static void layout_parse(const char *text)
             n->arbiter |= *at == '^';
             n->voter |= *at == '*';
             n->is_old |= *at == '<';
+            n->is_deposed |= *at == '%';
             n->witness |= *at == '#';
             n->electable &= *at != '/';
             n->bytes += *at == '$';
@@ -137,6 +138,10 @@ static const struct {
      "join 5 6, replicate 5>4, replicate 6>0, done"},
     {"a new shard is spread before it has slots", "ab bc ca a0 a0", 1, 0,
      "replicate 7>6, replicate 7>2, replicate 3>6, balance 0 2 4 6, voters 0 2 4, done"},
+    {"a deposed primary cannot lead a new shard", "ab bc ca d0% e0", 1, 0,
+     "replicate 6>0, replicate 6>7, balance 0 2 4 7, done"},
+    {"nor can it if it has a replica", "ab bc ca d0%e?", 1, 0,
+     "replicate 6>0, replicate 7>0, detach 1, replicate 6>1, balance 0 1 2 4, done"},
     {"a new shard of spare replicas", "abc bca ca", 1, 0,
      "detach 1, replicate 4>1, balance 0 1 3 6, voters 0 1 6, done"},
     {"a lost volume", "ab~ bc ca b+", 1, 0, "join 6, replicate 6>0, forget 1, done"},

@@ -8,6 +8,7 @@ from tests.lib.reconciling import (BRIEFLY, DONE, FAILED, Copies, Run, Writer, c
                                    expect_members, fresh, lose_volume, reconcile, refusal, shards_of, view, voters)
 from tests.lib.sites import DURABLE, NODES, run_cases, site
 from tests.lib.standby import await_equal, clusters
+from tests.lib.stock import info
 
 LIBRARY = "#!lua name=greetings\nredis.register_function('hello', function() return 'hello' end)"
 
@@ -144,6 +145,23 @@ def dry_run_checks_permissions():
     Run(large, "--dry-run", "--readmit", "--connect-only").finish(FAILED, shows=["NOPERM"]).expect_no_change()
 
 
+def deposed_primary_returns():
+    """A synchronous primary is down while its shard is pruned. Once readmitted, it still has that shard's ID."""
+    members = created(8, "abcabcab", *DURABLE)
+    primary, replica = shards_of(members[0])[-1]
+    listed = [node for node in members if node not in (primary, replica)]
+    primary.kill()
+    within(60, "the replica takes over", lambda: replica.call("ROLE")[0] == b"master")
+    reconcile(listed, "--prune")
+    primary.start()
+    reconcile(members, "--readmit", "--connect-only")
+    within(60, "the primary has lost its slots", lambda: view(primary)[primary.id()].slots == 0)
+    expect("its state", info(primary)["sync_replication_state"], "not-member")
+    ok(replica, "CLUSTER", "REPLICATE", primary.id())
+    reconcile(members)
+    expect_cluster(members, [2, 2, 2, 2])
+
+
 def site_resizes():
     """A pruned voter must not leave the site unable to survive the loss of a server."""
     small = site(*DURABLE)
@@ -174,5 +192,5 @@ def standby_resizes():
 
 
 run_cases(replicas_before_shards, too_few_for_a_shard, no_slots_for_a_single_copy, receiver_loses_its_replica,
-          handover_is_in_doubt, resync_never_ends, receiver_keeps_restarting, dry_run_checks_permissions, site_resizes,
-          standby_resizes)
+          handover_is_in_doubt, resync_never_ends, receiver_keeps_restarting, dry_run_checks_permissions,
+          deposed_primary_returns, site_resizes, standby_resizes)
