@@ -188,7 +188,8 @@ static void failed_zones_read(struct survey *s, const struct domain_map *map,
 }
 
 /* A link can fail while the nodes at both of its ends look well to all others. Returns false if
- * another node answers at the member's address, unless that claims slots and so may be a rival. */
+ * another node answers at the member's address, unless that is a stranger that claims slots, and so
+ * may be a rival. Another member is read at its own address, and must not count twice. */
 static bool view_read(struct survey *s, uint32_t index)
 {
     struct tool_client *c = &s->members[index].client;
@@ -198,8 +199,10 @@ static bool view_read(struct survey *s, uint32_t index)
         return true;
     }
     s->members[index].has_open_slot = view.open_slot < SLOTS;
-    bool is_member = strcmp(view.nodes[view.myself].id, s->list.nodes[index].id) == 0;
-    if (!is_member && view.nodes[view.myself].slots == 0) {
+    uint32_t answering = index_of(s, view.nodes[view.myself].id);
+    bool is_member = answering == index;
+    bool may_be_rival = answering == DOMAIN_NONE && view.nodes[view.myself].slots > 0;
+    if (!is_member && !may_be_rival) {
         node_list_free(&view);
         return false;
     }

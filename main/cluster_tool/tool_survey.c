@@ -5,6 +5,7 @@
 #include "tool_terminal.h"
 
 #define RETRY_MS 200
+#define PROBE_TIMEOUT_S 2 /* behind NAT, an announced address may be unreachable */
 #define REASON_SIZE (CLIENT_ERROR_SIZE + 256)
 
 enum health { HEALTHY, BUSY, UNSETTLED, BROKEN };
@@ -120,6 +121,35 @@ static bool seed_find_again(struct survey *s, struct tool_client *seed)
     return false;
 }
 
+static void client_aim(struct tool_client *c, const struct listed_node *node)
+{
+    client_address_set(c, node->ip, node->port);
+    memcpy(c->certificate_name, node->hostname, NODE_HOST_SIZE);
+}
+
+/* Returns true if the seed answers at an announced address that differs from the given one. That
+ * is preferable, because a load balancer or a DNS name may lead each connection to another node. */
+static bool seed_has_own_address(const struct survey *s, const struct tool_client *seed)
+{
+    const struct listed_node *node = &s->list.nodes[s->list.myself];
+    bool is_given = strcmp(seed->host, node->ip) == 0 && seed->port == node->port;
+    if (is_given || !node->ip[0] || s->contacts)
+        return false;
+    struct tool_options brief = *s->options;
+    if (brief.timeout_s > PROBE_TIMEOUT_S)
+        brief.timeout_s = PROBE_TIMEOUT_S;
+    struct tool_client probe = {.options = &brief, .tls = s->tls};
+    struct node_list view;
+    client_aim(&probe, node);
+    bool answers = survey_view(&probe, &view);
+    client_close(&probe);
+    if (!answers)
+        return false;
+    bool is_seed = strcmp(view.nodes[view.myself].id, node->id) == 0;
+    node_list_free(&view);
+    return is_seed;
+}
+
 static enum health members_list(struct survey *s, char *reason)
 {
     struct tool_client seed = {.options = s->options, .tls = s->tls};
@@ -127,14 +157,13 @@ static enum health members_list(struct survey *s, char *reason)
         return VERDICT(BROKEN, reason, "%s", seed.error);
     if (!(s->members = calloc(s->list.count, sizeof(*s->members))))
         return VERDICT(BROKEN, reason, "Out of memory");
+    memcpy(s->seed_name, seed.name, sizeof(s->seed_name));
     for (unsigned i = 0; i < s->list.count; i++) {
         const struct listed_node *node = &s->list.nodes[i];
         struct member *m = &s->members[i];
         m->client = seed;
-        if (!node->myself) {
-            client_address_set(&m->client, node->ip, node->port);
-            memcpy(m->client.certificate_name, node->hostname, NODE_HOST_SIZE);
-        }
+        if (!node->myself || seed_has_own_address(s, &seed))
+            client_aim(&m->client, node);
         m->usable = node->primary && !node->failing && !node->handshake && !node->arbiter;
         unsigned primary = node_list_find(&s->list, node->primary_id);
         if (primary != NODE_NONE && !node->failing)
@@ -315,7 +344,9 @@ unsigned survey_find(const struct survey *s, const char *name)
         const struct listed_node *n = &s->list.nodes[i];
         bool is_listed_so = is_address ? port == n->port && has_host(n, host)
                                        : name[0] && strncmp(n->id, name, strlen(name)) == 0;
-        if (is_listed_so || has_host(n, name) || strcmp(name, s->members[i].client.name) == 0) {
+        bool is_called_so = strcmp(name, s->members[i].client.name) == 0 ||
+                            (n->myself && strcmp(name, s->seed_name) == 0);
+        if (is_listed_so || has_host(n, name) || is_called_so) {
             found = i;
             matches++;
         }

@@ -30,6 +30,8 @@ struct survey {
     SSL_CTX *tls;
     struct node_list list;  /* as the first node on the command line that answers sees it */
     struct member *members; /* same indexes as the list */
+    /* The address by which that node was found. Its member has the announced one, if that works. */
+    char seed_name[CLIENT_NAME_SIZE];
     /* If set, discovery starts at any of these members, from seed_turn on. The caller owns it. */
     const struct node_list *seeds;
     unsigned seed_turn;
