@@ -56,6 +56,16 @@ static void delete_all(void *arg)
     slot_drop_order(&seat->machine->lcores[0]->worker, SLOTS);
 }
 
+/* The lcore opens the AOF's gap before it ends the discard, so they are read in that order. */
+static bool is_deleting_all(void *arg)
+{
+    const struct node *node = &((const struct cluster_seat *)arg)->machine->node;
+    if (rdb_discard_is_pending(node))
+        return true;
+    return aof_is_on(node->persistence->aof) && aof_state(node) == AOF_STATE_GAP &&
+           !aof_fails(node);
+}
+
 /* Concurrent migrations use different lcores. */
 static void export_assign(void *arg, struct export_job *job)
 {
@@ -136,6 +146,7 @@ struct cluster_host cluster_host_make(struct cluster_seat *seat)
                                  .delete_migrated = delete_migrated,
                                  .export_start = export_assign,
                                  .delete_all = delete_all,
+                                 .is_deleting_all = is_deleting_all,
                                  .refuse = refuse,
                                  .files = files,
                                  .aof_vouch = vouch,

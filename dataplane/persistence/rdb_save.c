@@ -1,7 +1,12 @@
 #include "rdb_save.h"
+#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
 #include "barrier.h"
+#include "beside.h"
+#include "dir_sync.h"
 #include "functions.h"
 #include "last_save.h"
 #include "log.h"
@@ -122,7 +127,8 @@ static enum save_start start_failed(struct worker *w, bool background)
 
 static bool save_must_wait(const struct worker *w, bool last)
 {
-    return !has_data_set(w) || snapshot_runs(w->node) || (!last && rdb_last_save_runs(w->node));
+    bool is_held = rdb_last_save_runs(w->node) || rdb_discard_is_pending(w->node);
+    return !has_data_set(w) || snapshot_runs(w->node) || (!last && is_held);
 }
 
 static enum save_start save_start(struct worker *w, bool last, const char *copy,
@@ -202,6 +208,85 @@ uint64_t rdb_changes_unsaved(const struct node *node)
            atomic_load_explicit(&node->persistence->rdb_saves->changes_saved, memory_order_relaxed);
 }
 
+/* ---- discarding the file ---- */
+
+/* Takes the place of a save, so that no writer can put an older snapshot back. */
+struct removal {
+    struct rdb_saves *saves;
+    uint32_t discards;
+    char name[];
+};
+
+static void *removal_run(void *arg)
+{
+    struct removal *r = arg;
+    struct rdb_saves *s = r->saves;
+    if (unlink(r->name) == 0 && dir_sync_of(r->name))
+        log_notice("Removed %s, whose keys this node has deleted", r->name);
+    else if (errno != ENOENT)
+        log_warning("Cannot remove %s: %s. Its keys may return at the next start", r->name,
+                    strerror(errno));
+    atomic_store_explicit(&s->running, false, memory_order_release);
+    atomic_fetch_sub_explicit(&s->discards, r->discards, memory_order_release);
+    free(r);
+    atomic_fetch_sub_explicit(&s->threads, 1, memory_order_release);
+    return NULL;
+}
+
+static bool removal_start(struct worker *w)
+{
+    struct rdb_saves *s = saves_of(w);
+    size_t size = strlen(w->config->db_filename) + 1;
+    struct removal *r = malloc(sizeof(*r) + size);
+    if (!r)
+        return false;
+    r->saves = s;
+    r->discards = s->discards_due;
+    memcpy(r->name, w->config->db_filename, size);
+    atomic_fetch_add_explicit(&s->threads, 1, memory_order_relaxed);
+    if (beside_start(NULL, removal_run, r))
+        return true;
+    atomic_fetch_sub_explicit(&s->threads, 1, memory_order_relaxed);
+    free(r);
+    return false;
+}
+
+/* If the removal cannot start yet, rdb_save_cron() tries again. */
+static void removal_try(struct worker *w)
+{
+    struct rdb_saves *s = saves_of(w);
+    if (s->discards_due == 0 || rdb_last_save_runs(w->node) ||
+        atomic_load_explicit(&s->threads_stop, memory_order_acquire) ||
+        atomic_exchange_explicit(&s->running, true, memory_order_acquire))
+        return;
+    if (removal_start(w))
+        s->discards_due = 0;
+    else
+        atomic_store_explicit(&s->running, false, memory_order_release);
+}
+
+void rdb_discard_announce(const struct node *node)
+{
+    atomic_fetch_add_explicit(&node->persistence->rdb_saves->discards, 1, memory_order_relaxed);
+}
+
+void rdb_discard(struct worker *w)
+{
+    struct rdb_saves *s = saves_of(w);
+    if (w->config->appendonly) {
+        atomic_fetch_sub_explicit(&s->discards, 1, memory_order_release);
+        return;
+    }
+    s->discards_due++;
+    (void)rdb_save_cancel(w);
+    removal_try(w);
+}
+
+bool rdb_discard_is_pending(const struct node *node)
+{
+    return atomic_load_explicit(&node->persistence->rdb_saves->discards, memory_order_acquire) > 0;
+}
+
 /* ---- save points ---- */
 
 int64_t rdb_last_save_ms(const struct node *node)
@@ -257,6 +342,8 @@ void rdb_save_cron(struct worker *w)
     struct save_point point;
     (void)rdb_save_refusal_update(w);
     cancellation_follow(w);
+    if (w->id == 0)
+        removal_try(w);
     /* Acquire: the save points must be checked against the results of the last save. */
     if (w->id != 0 || atomic_load_explicit(&s->running, memory_order_acquire) ||
         save_must_wait(w, false))

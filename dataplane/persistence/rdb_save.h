@@ -27,6 +27,9 @@ struct rdb_saves {
     _Atomic(uint32_t) threads;       /* running threads of rdb_file_writer.h */
     _Atomic(bool) threads_stop;      /* asks those threads to exit */
     _Atomic(int) cancellation;       /* of the running save: enum rdb_cancellation */
+    /* Calls of rdb_discard_announce() that are not complete. Decremented with release. */
+    _Atomic(uint32_t) discards;
+    uint32_t discards_due; /* those whose file can be removed now; the first lcore's */
     /* The running save's snapshot, until it ends. Only the lcore of snapshot_owner accesses it. */
     _Atomic(struct worker *) snapshot_owner;
     struct snapshot *snapshot;
@@ -53,6 +56,14 @@ enum save_start rdb_save_copy_start(struct worker *w, const char *name,
  * the file. Returns true if the file will stay as it is. The save ends shortly afterwards, and does
  * not count as failed. Any lcore. */
 bool rdb_save_cancel(struct worker *w);
+/* For a deletion of all keys that must survive a crash: announce it on any thread, and call
+ * rdb_discard() on the first lcore when the keys are gone. Unless the node starts from its AOF, a
+ * helper thread then removes dbfilename. Only the final save can start in between. An empty
+ * snapshot would not do, because a restarted node would take it for a copy of its dataset. */
+void rdb_discard_announce(const struct node *node);
+void rdb_discard(struct worker *w);
+/* Any thread. Returns true from the announcement until the removal is durable or has failed. */
+bool rdb_discard_is_pending(const struct node *node);
 /* Returns the wall-clock time of the last successful save, or of the node's start if there was
  * none. */
 int64_t rdb_last_save_ms(const struct node *node);

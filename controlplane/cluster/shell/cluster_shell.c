@@ -236,6 +236,7 @@ static void act(struct cluster_shell *s, struct cluster_action *a, uint64_t now_
         return;
     case CLUSTER_ACTION_FLUSH:
         sync_shell_flush(s);
+        s->role_reply.has_flushed = true;
         repl_shell_empty(s->replication, s->host.delete_all, s->host.arg);
         return;
     case CLUSTER_ACTION_DELIVER:

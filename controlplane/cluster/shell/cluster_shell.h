@@ -34,6 +34,9 @@ struct cluster_host {
     /* Hands the job to an lcore. */
     void (*export_start)(void *arg, struct export_job *job);
     void (*delete_all)(void *arg);
+    /* After delete_all() on a node that is now a primary: returns true until a restart could not
+     * bring the keys back, or the disk has failed. */
+    bool (*is_deleting_all)(void *arg);
     /* Clients and replicas are told -LOADING, or served again. */
     void (*refuse)(void *arg, bool refuses);
     struct data_files (*files)(void *arg);

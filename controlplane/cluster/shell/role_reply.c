@@ -23,6 +23,7 @@ static void held_send(struct role_reply *r)
 void role_reply_begin(struct cluster_shell *s)
 {
     snprintf(s->role_reply.before, sizeof(s->role_reply.before), "%s", role_of(s->cluster));
+    s->role_reply.has_flushed = false;
 }
 
 void role_reply_end(struct cluster_shell *s, uint64_t request_id)
@@ -31,6 +32,7 @@ void role_reply_end(struct cluster_shell *s, uint64_t request_id)
         return;
     held_send(&s->role_reply);
     s->role_reply.request_id = request_id;
+    s->role_reply.deletes_keys = s->role_reply.has_flushed;
 }
 
 void role_reply_send(struct cluster_shell *s, struct admin_request *request)
@@ -41,13 +43,19 @@ void role_reply_send(struct cluster_shell *s, struct admin_request *request)
         admin_request_answer(request);
 }
 
+static bool is_promoted(const struct cluster_shell *s)
+{
+    return !repl_shell_is_replica(s->replication) &&
+           !(s->role_reply.deletes_keys && s->host.is_deleting_all(s->host.arg));
+}
+
 static bool is_due(const struct cluster_shell *s, const struct admin_request *request)
 {
     const char *primary_id = cluster_primary_id(s->cluster);
     struct cluster_peer primary;
     /* A promotion needs a write barrier, which waits for the end of EXEC. */
     if (cluster_is_primary(s->cluster))
-        return request->in_exec || !repl_shell_is_replica(s->replication);
+        return request->in_exec || is_promoted(s);
     /* A primary without an address cannot be followed. */
     if (primary_id == NULL || !cluster_peer_get(s->cluster, primary_id, &primary) ||
         primary.ip[0] == '\0')

@@ -1,6 +1,7 @@
 /* Delays the reply to a CLUSTER command that changes the node's role or primary until replication
  * has followed. ROLE, INFO and HELLO report the state of replication, so they agree with the
- * command as soon as its client has the reply.
+ * command as soon as its client has the reply. If the command deletes all keys, the reply also
+ * waits until they are gone from the files.
  *
  * Only the last such command waits, because the role of an earlier one is obsolete. Owner: the
  * control thread. */
@@ -14,8 +15,10 @@ struct cluster_shell;
 
 struct role_reply {
     char before[BUS_NAME_SIZE + 1]; /* the role before the current command */
+    bool has_flushed;               /* the current command has ordered the deletion of all keys */
     uint64_t request_id;            /* of the last command that changed the role */
     struct admin_request *held;     /* that command, once it has its reply; NULL: none */
+    bool deletes_keys;              /* has_flushed of that command */
 };
 
 /* Call these before and after the step that executes a command. */

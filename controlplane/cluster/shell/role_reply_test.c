@@ -38,6 +38,13 @@ static void host_delete_all(void *arg)
     b.emptied++;
 }
 
+static bool deleting;
+
+static bool host_is_deleting_all(void *arg)
+{
+    return deleting;
+}
+
 static void on_reply(struct mail *mail, void *receiver)
 {
     struct admin_request *request = container_from(mail, struct admin_request, mail);
@@ -80,6 +87,7 @@ static int set_up(void **state)
     const struct cluster_host host = {.shared = &shared,
                                       .key_count = host_keys,
                                       .delete_all = host_delete_all,
+                                      .is_deleting_all = host_is_deleting_all,
                                       .files = host_files,
                                       .aof_vouch = host_vouch};
     char err[CLUSTER_SHELL_ERROR_SIZE];
@@ -126,7 +134,13 @@ static void a_promotion_is_answered_after_its_barrier(void **state)
         replicate();
         command(commands[i][0], commands[i][1], false);
         assert_int_equal(replies(), 0);
+        deleting = true; /* only a command that has emptied the node waits for that */
         role_changes();
+        if (b.emptied > 0)
+            assert_int_equal(replies(), 0);
+        else
+            assert_int_equal(replies(), 1);
+        deleting = false;
         assert_int_equal(replies(), 1);
         assert_false(replica_at_reply);
         assert_int_equal(b.emptied, i);

@@ -10,6 +10,7 @@
 #include "keyhash.h"
 #include "keyspace.h"
 #include "persistence_worker.h"
+#include "rdb_save.h"
 #include "repl_feed.h"
 #include "reserve.h"
 #include "tracking.h"
@@ -135,6 +136,7 @@ static bool drop_all(struct slot_drop *d, struct ks *ks)
     site_slots_load(&d->worker->node->persistence->site, slice_str(""));
     ks_flush_all(ks);
     aof_replace(d->worker);
+    rdb_discard(d->worker);
     tracking_flush(d->worker);
     ks_claim_release(ks, d->claim);
     claim_free(d->claim);
@@ -226,6 +228,8 @@ void slot_drop_order(struct worker *w, unsigned slot)
     d->worker = w;
     if (slot < SLOTS)
         atomic_fetch_add_explicit(&w->node->slot_drops[slot], 1, memory_order_relaxed);
+    else
+        rdb_discard_announce(w->node);
     mail_post(&w->mailbox, &d->mail);
 }
 

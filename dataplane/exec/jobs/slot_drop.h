@@ -9,7 +9,8 @@
 #include "worker.h"
 
 /* Any thread. slot SLOTS: all keys at once. Keys that come into the slot meanwhile go, too: it is
- * not served here. Once the node is a replica the rest of a slot stays: it may be its primary's. */
+ * not served here. Once the node is a replica the rest of a slot stays: it may be its primary's.
+ * An order for all keys must go to the first lcore, and also discards them from the files. */
 void slot_drop_order(struct worker *w, unsigned slot);
 
 /* Any thread. Returns true until all orders for the hash slot have been carried out. The acquire
