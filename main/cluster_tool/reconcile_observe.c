@@ -1,9 +1,7 @@
 #include "reconcile_observe.h"
 
 #define SYNC_MEMBERS_MAX 8
-/* The first versions with CLUSTER REPLICATE NO ONE. */
-#define SLOTWIRE_DETACHES_SINCE "0.5"
-#define VALKEY_DETACHES_SINCE 9
+#define VALKEY_DETACHES_SINCE 9 /* the first version with CLUSTER REPLICATE NO ONE */
 
 void survey_at_reference(struct survey *s, struct tool_options *options, const struct roster *r)
 {
@@ -88,7 +86,7 @@ static void memory_read(const struct member *m, struct layout_node *n)
 
 static bool version_is_old(const struct member *m)
 {
-    return strverscmp(member_field(m, "slotwire_version"), SLOTWIRE_DETACHES_SINCE) < 0 &&
+    return !member_has_replicate_options(m) &&
            member_number(m, "valkey_version") < VALKEY_DETACHES_SINCE;
 }
 

@@ -7,6 +7,7 @@
 #include "ip_addr.h"
 #include "name_lookup.h"
 
+#define REPLICATE_OPTIONS_SINCE "0.5"
 #define QUERIES_MAX 128 /* threads, and so connections, at a time */
 #define LOOKUP_POLL_MS 5
 #define COMMAND_SIZE ((DOMAIN_WITNESSES_MAX + 1) * NODE_ID_SIZE) /* for CLUSTER VOTERS SET */
@@ -349,6 +350,11 @@ bool roster_needs_creation(const struct roster *r)
 }
 
 /* ---- reconnecting ---- */
+
+bool member_has_replicate_options(const struct member *m)
+{
+    return strverscmp(member_field(m, "slotwire_version"), REPLICATE_OPTIONS_SINCE) >= 0;
+}
 
 bool member_order(struct member *m, const char *format, ...)
 {

@@ -83,6 +83,8 @@ bool roster_has_all_roles(const struct roster *r);
 
 /* Returns false if the node has no mark, or does not answer. */
 bool node_is_marked(struct tool_client *c);
+/* Returns true if the member's CLUSTER REPLICATE takes both NO ONE and KEEP-LAST-COPY. */
+bool member_has_replicate_options(const struct member *m);
 /* Sends a command that replies with a status. Returns false with the client's error set. */
 bool member_order(struct member *m, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* As client_may_run(), but prints the error. */

@@ -141,6 +141,13 @@ static bool voters_set(struct observation *o, struct member *contact, const stru
     return done || failure(contact);
 }
 
+/* The replica's primary may have failed since the observation. */
+static bool replica_move(struct member *m, const char *primary_id)
+{
+    const char *guard = member_has_replicate_options(m) ? " KEEP-LAST-COPY" : "";
+    return member_order(m, "CLUSTER REPLICATE %s%s", primary_id, guard) || failure(m);
+}
+
 /* A forgotten replica would still count for WAIT, but could not be elected. Older versions cannot
  * stop replicating. */
 static bool replication_stop(struct member *m)
@@ -421,7 +428,7 @@ bool step_run(struct observation *o, struct roster *r, const struct step *step)
     struct member *m = observed_member(o, step->node);
     const char *id = observed_id(o, step->node);
     if (step->kind == STEP_REPLICATE)
-        return member_order(m, "CLUSTER REPLICATE %s", observed_id(o, step->target)) || failure(m);
+        return replica_move(m, observed_id(o, step->target));
     if (step->kind == STEP_FAILOVER && node_is_marked(&m->client)) {
         client_close(&m->client);
         return TOOL_FAIL("%s is being pruned", m->client.name);

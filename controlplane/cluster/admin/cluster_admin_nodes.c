@@ -108,6 +108,17 @@ static bool may_hold_last_copy(const struct cluster *c)
            (has_dataset && !c->replication.link_up);
 }
 
+/* Returns true after it has replied with an error. */
+static bool last_copy_refuses(struct cluster *c, const struct cluster_admin *admin)
+{
+    if (!may_hold_last_copy(c))
+        return false;
+    cluster_admin_error(c, admin,
+                        "This replica has lost its primary, so it may hold the last copy of its "
+                        "keys. Fail over to it, or delete them with CLUSTER RESET");
+    return true;
+}
+
 /* CLUSTER REPLICATE NO ONE. Unlike after a reset, the node keeps redirecting clients and voting. */
 static void replicate_no_one(struct cluster *c, const struct cluster_admin *admin)
 {
@@ -117,14 +128,8 @@ static void replicate_no_one(struct cluster *c, const struct cluster_admin *admi
         return;
     }
     if (!node_is_primary(c->self)) {
-        if (admin_sync_refuses_drop(c, admin, NULL))
+        if (admin_sync_refuses_drop(c, admin, NULL) || last_copy_refuses(c, admin))
             return;
-        if (may_hold_last_copy(c)) {
-            cluster_admin_error(c, admin,
-                                "This replica has lost its primary, so it may hold the last copy "
-                                "of its keys. Fail over to it, or delete them with CLUSTER RESET");
-            return;
-        }
         replication_abandon(c);
         cluster_id_random(c, shard_id);
         cluster_node_set_shard_id(c, c->self, shard_id);
@@ -138,7 +143,8 @@ static void replicate_no_one(struct cluster *c, const struct cluster_admin *admi
 
 void admin_replicate(struct cluster *c, const struct cluster_admin *admin)
 {
-    if (admin->argc == 3) {
+    bool keeps_last_copy = admin->argc == 3 && slice_equal_word(admin->argv[2], "keep-last-copy");
+    if (admin->argc == 3 && !keeps_last_copy) {
         replicate_no_one(c, admin);
         return;
     }
@@ -163,6 +169,8 @@ void admin_replicate(struct cluster *c, const struct cluster_admin *admin)
         return;
     }
     if (admin_sync_refuses_drop(c, admin, n))
+        return;
+    if (keeps_last_copy && c->self->primary != n && last_copy_refuses(c, admin))
         return;
     if (c->self->primary != n || c->replication.stuck) {
         c->follow_by_command = true;

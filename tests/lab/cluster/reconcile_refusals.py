@@ -2,11 +2,14 @@
 import time
 
 from tests.lib.cluster import expect, ok, within
-from tests.lib.reconciling import (Writer, await_failure, created, eventually, expect_cluster, expect_members, fresh,
-                                   lose_volume, refusal, shards_of, view, watching)
+from tests.lib.reconciling import (BRIEFLY, FAILED, Run, Writer, await_failure, created, eventually, expect_cluster,
+                                   expect_members, fresh, lose_volume, refusal, shards_of, view, watching)
 from tests.lib.sites import DURABLE, NODES, run_cases, site
 from tests.lib.standby import await_equal, clusters
 from tests.lib.stock import info
+from tests.nodesim.lab.library import c
+
+TOOL_HOST = -1
 
 
 def expect_refusals(listed, known, shows, replicas=1):
@@ -125,5 +128,32 @@ def last_copy_is_not_detached():
     expect_refusal()
 
 
+def last_copy_is_not_moved():
+    """The same for a spare replica that a run is about to give to another shard. An operator can still move it."""
+    members = created(6, "abcdef", "cluster-allow-replica-migration no", "cluster-replica-no-failover yes")
+    (primary, replica), (needy, other), _ = shards_of(members[0])
+    ok(other, "CLUSTER", "REPLICATE", primary.id())
+    eventually(expect_cluster, members, [1, 2, 3])
+    with Writer(members):
+        pass
+    spares, keys = (replica, other), primary.call("DBSIZE")
+    for node in spares:
+        c.lab_delay(TOOL_HOST, node.number - 1, 20)  # the run stops while it connects
+    run = Run(members, "--yes", *BRIEFLY)
+    while "a replica of" not in run.output():
+        run.require(run.process.runs(), "the tool has moved no replica")
+        time.sleep(0.001)
+    with run.paused():
+        name = primary.id()
+        primary.kill()
+        for node in spares:
+            await_failure(node, name)
+    run.finish(FAILED, shows=["last copy"])
+    expect("the keys of the replicas", [node.call("DBSIZE") for node in spares], [keys, keys])
+    ok(other, "CLUSTER", "REPLICATE", needy.id())
+    for node in spares:
+        c.lab_delay(TOOL_HOST, node.number - 1, 0)
+
+
 run_cases(shard_without_copy, last_copy_is_absent, unlisted_shard_is_down, without_majority, site_without_majority,
-          another_cluster, its_standby, writes_need_the_replicas, last_copy_is_not_detached)
+          another_cluster, its_standby, writes_need_the_replicas, last_copy_is_not_detached, last_copy_is_not_moved)
