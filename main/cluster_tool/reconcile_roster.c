@@ -93,7 +93,13 @@ bool entry_names(const struct roster_entry *e, const struct listed_node *node)
 bool node_is_marked(struct tool_client *c)
 {
     const redisReply *values = client_call(c, REDIS_REPLY_ARRAY, "CONFIG GET " MARK_DIRECTIVE);
-    return strcmp(reply_text(values, MARK_DIRECTIVE), PRUNE_MARK) == 0;
+    const char *name = reply_text(values, MARK_DIRECTIVE);
+    if (strncmp(name, PRUNE_MARK, strlen(PRUNE_MARK)) != 0)
+        return false;
+    char line[sizeof("\nrun_id:\r") + NODE_ID_SIZE];
+    snprintf(line, sizeof(line), "\nrun_id:%s\r", name + strlen(PRUNE_MARK));
+    const redisReply *info = client_call(c, REDIS_REPLY_STRING, "INFO server");
+    return info && strstr(info->str, line);
 }
 
 /* Returns NULL with the client's error set. A lookup that exceeds the timeout continues, so that a

@@ -2,13 +2,14 @@
  * lead to them even when the cluster has lost their addresses.
  *
  * Two marks protect a pruned node from a run with an older list. While it is being drained, it has
- * PRUNE_MARK as its MARK_DIRECTIVE. Afterwards it knows the cluster and has a config epoch, but the
- * cluster has forgotten it. Its nodes.conf keeps that state across restarts. */
+ * PRUNE_MARK and its run ID as its MARK_DIRECTIVE. The run ID keeps a mark that CONFIG REWRITE has
+ * stored from taking effect again. Afterwards the node knows the cluster and has a config epoch,
+ * but the cluster has forgotten it. Its nodes.conf keeps that state across restarts. */
 #pragma once
 #include "tool_inspect.h"
 
 #define MARK_DIRECTIVE "cluster-announce-human-nodename"
-#define PRUNE_MARK "pruned"
+#define PRUNE_MARK "pruned-"
 #define MEET_SAMPLE "CLUSTER MEET ip port" /* for member_may_run() */
 
 enum presence {

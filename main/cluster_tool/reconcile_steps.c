@@ -94,7 +94,9 @@ bool unlisted_mark(struct observation *o, bool *is_news)
         if (o->entries[i] || !o->layout.nodes[i].works)
             continue;
         if (!node_is_marked(&m->client)) {
-            if (!member_order(m, "CONFIG SET " MARK_DIRECTIVE " " PRUNE_MARK) && !m->client.refused)
+            const char *run_id = member_field(m, "run_id");
+            if (!member_order(m, "CONFIG SET " MARK_DIRECTIVE " " PRUNE_MARK "%s", run_id) &&
+                !m->client.refused)
                 return failure(m);
             *is_news |= node_is_marked(&m->client);
         }

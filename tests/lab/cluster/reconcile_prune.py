@@ -1,7 +1,7 @@
 """slotwire cluster reconcile --prune removes members while a client writes, and no shard has fewer copies meanwhile."""
 import time
 
-from tests.lib.cluster import expect, promote
+from tests.lib.cluster import expect, ok, promote
 from tests.lib.reconciling import (DONE, Copies, Run, Writer, created, expect_cluster, expect_outside, expect_spread, fresh,
                                    reconcile, refusal, shards_of)
 from tests.lib.sites import DURABLE, NODES, run_cases
@@ -93,5 +93,18 @@ def libraries_follow_the_slots():
         expect("the function on %r" % primary, primary.call("FCALL", "hello", 0), b"hello")
 
 
+def rewritten_mark():
+    """CONFIG REWRITE stores the mark of a pruned node. It must not take effect again after the node is readmitted."""
+    members = created(7, "abcabca")
+    spare = next(shard for shard in shards_of(members[0]) if len(shard) == 3)[-1]
+    reconcile([node for node in members if node is not spare], "--prune")
+    ok(spare, "CONFIG", "REWRITE")
+    reconcile(members, "--readmit")
+    spare.stop()
+    spare.start()
+    reconcile(members)
+    expect_cluster(members, [2, 2, 3])
+
+
 run_cases(prunes_only_on_request, replaces_a_machine, there_and_back, there_and_back_synchronous, prunes_across_shards,
-          promoted_before_it_is_forgotten, libraries_follow_the_slots)
+          promoted_before_it_is_forgotten, libraries_follow_the_slots, rewritten_mark)
