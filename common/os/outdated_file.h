@@ -1,4 +1,4 @@
-/* Keeps a start from loading a data file that the node has left behind.
+/* Keeps a start from loading a data file that the node no longer updates.
  *
  * If a directory is renamed, the node writes its files at the old path again (dir_restore.h).
  * Before it does, the owner of each file creates the marker <name>.outdated in the renamed

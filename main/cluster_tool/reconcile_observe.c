@@ -149,7 +149,7 @@ static void joiner_describe(struct observation *o, struct roster_entry *e, const
 
 /* ---- the whole cluster ---- */
 
-/* Returns true if the member has heard of all others, and of their roles and slots. */
+/* Returns true if the member knows all others, and their roles and slots. */
 static bool view_agrees(const struct observation *o, const struct roster_entry *e)
 {
     for (uint32_t i = 0; i < o->survey.list.count; i++) {

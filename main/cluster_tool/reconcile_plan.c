@@ -144,42 +144,42 @@ static bool can_move(const struct planner *p, uint32_t i)
     return p->nodes[i].is_replica || staying_count(p, i) == 1;
 }
 
-/* Returns the crowding that the node's shard gains if it gives the node to the taker, or -1 if it
+/* Returns the crowding that the node's shard gains if it gives the node to the target, or -1 if it
  * cannot spare it. Shards with slots take precedence over new ones. */
-static int spare_cost(const struct planner *p, uint32_t i, uint32_t taker)
+static int spare_cost(const struct planner *p, uint32_t i, uint32_t target)
 {
     uint32_t shard = shard_of(p, i);
-    if (shard == taker || !can_move(p, i))
+    if (shard == target || !can_move(p, i))
         return -1;
-    if (!has_slots(p, shard) && (!p->is_new_shard[shard] || (taker != NONE && has_slots(p, taker))))
+    if (!has_slots(p, shard) && (!p->is_new_shard[shard] || (target != NONE && has_slots(p, target))))
         return 0;
     if (staying_count(p, shard) <= p->size)
         return -1;
     return crowding(p, shard, i, NONE) - crowding(p, shard, NONE, NONE);
 }
 
-/* The taker NONE stands for a shard of the node's own. */
-static bool move(struct planner *p, uint32_t i, uint32_t taker)
+/* The target NONE stands for a shard of the node's own. */
+static bool move(struct planner *p, uint32_t i, uint32_t target)
 {
-    if (taker == NONE && p->nodes[i].is_old)
+    if (target == NONE && p->nodes[i].is_old)
         return decide(p, STEP_TOO_OLD, i, NONE);
     if (has_slots(p, i))
         return decide(p, STEP_FAILOVER, successor(p, i), i);
-    return decide(p, taker == NONE ? STEP_DETACH : STEP_REPLICATE, i, taker);
+    return decide(p, target == NONE ? STEP_DETACH : STEP_REPLICATE, i, target);
 }
 
-/* Returns the spare node that crowds the taker and its own shard least, or NONE. Of equal ones, it
+/* Returns the spare node that crowds the target and its own shard least, or NONE. Of equal ones, it
  * prefers one that needs no failover, and then one without data. */
-static uint32_t spare_find(const struct planner *p, uint32_t taker, int *cost)
+static uint32_t spare_find(const struct planner *p, uint32_t target, int *cost)
 {
-    bool may_cost = taker != NONE && has_slots(p, taker);
+    bool may_cost = target != NONE && has_slots(p, target);
     uint32_t best = NONE;
     int best_effort = 0;
     each_node (p, i) {
-        int own = spare_cost(p, i, taker);
+        int own = spare_cost(p, i, target);
         if (own < 0 || (own > 0 && !may_cost))
             continue;
-        int total = own + crowding(p, taker, NONE, i);
+        int total = own + crowding(p, target, NONE, i);
         int effort = has_slots(p, i) + has_slots(p, shard_of(p, i));
         if (best == NONE || total < *cost || (total == *cost && effort < best_effort)) {
             best = i;
@@ -382,19 +382,19 @@ static uint64_t keeping_rank(const struct planner *p, uint32_t shard)
            p->nodes[shard].slots;
 }
 
-/* Returns true if no receiver has fewer copies than a giver, when the chosen primaries get the
+/* Returns true if no receiver has fewer copies than a source, when the chosen primaries get the
  * wanted shares. */
 static bool sharing_keeps_copies(const struct planner *p)
 {
-    unsigned givers_copies = 0, receivers_copies = p->size;
+    unsigned sources_copies = 0, receivers_copies = p->size;
     each_node (p, i) {
         double share = p->step->chosen[i] ? (double)SLOTS / p->wanted_shards : 0;
-        if (p->nodes[i].slots > share && needed_copies(p, i) > givers_copies)
-            givers_copies = needed_copies(p, i);
+        if (p->nodes[i].slots > share && needed_copies(p, i) > sources_copies)
+            sources_copies = needed_copies(p, i);
         if (p->nodes[i].slots < share && needed_copies(p, i) < receivers_copies)
             receivers_copies = needed_copies(p, i);
     }
-    return receivers_copies >= givers_copies;
+    return receivers_copies >= sources_copies;
 }
 
 /* The shards that stay first get their missing copies, as far as there are spare nodes. */

@@ -126,7 +126,7 @@ static bool nodes_join(struct observation *o, struct roster *r, const struct ste
     for (uint32_t i = 0; joined && i < o->layout.count; i++)
         if (step->chosen[i] && !view_await(r->reference->member, observed_id(o, i), true,
                                            r->options->timeout_s * UINT64_C(1000)))
-            return TOOL_FAIL("%s has not heard from %s. Check that the nodes reach each other's "
+            return TOOL_FAIL("%s has no bus link to %s. Check that the nodes reach each other's "
                              "bus ports, and have the same cluster secret and tls-cluster",
                              r->reference->address, name_of(o, i));
     return joined;
@@ -279,13 +279,13 @@ static bool libraries_spread(struct observation *o, const struct step *step,
                              const struct subcommand *b)
 {
     for (uint32_t from = 0; from < o->survey.list.count; from++) {
-        struct member *giver = &o->survey.members[from];
-        if (o->layout.nodes[from].slots == 0 || member_number(giver, "number_of_libraries") == 0 ||
-            member_shows(giver, "site_role", "standby"))
+        struct member *source = &o->survey.members[from];
+        if (o->layout.nodes[from].slots == 0 || member_number(source, "number_of_libraries") == 0 ||
+            member_shows(source, "site_role", "standby"))
             continue;
         for (uint32_t to = 0; to < o->survey.list.count; to++)
             if (step->chosen[to] && plan_moves_slots(b, observed_id(o, from), observed_id(o, to)) &&
-                !libraries_copy(giver, &o->survey.members[to], o->layout.nodes[to].slots == 0))
+                !libraries_copy(source, &o->survey.members[to], o->layout.nodes[to].slots == 0))
                 return false;
     }
     return true;
