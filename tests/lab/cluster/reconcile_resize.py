@@ -147,7 +147,7 @@ def dry_run_checks_permissions():
 
 def deposed_primary_returns():
     """A synchronous primary is down while its shard is pruned. Once readmitted, it still has that shard's ID."""
-    members = created(8, "abcabcab", *DURABLE)
+    members = created(8, "abcabcab", *DURABLE, "cluster-allow-replica-migration no")
     primary, replica = shards_of(members[0])[-1]
     listed = [node for node in members if node not in (primary, replica)]
     primary.kill()
