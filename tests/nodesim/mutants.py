@@ -20,7 +20,8 @@ BUILD = pathlib.Path(sys.argv[1]).resolve()
 RUN = pathlib.Path(__file__).resolve().parents[1] / "run"
 IMAGE = "tests/nodesim/node.so"
 SEEDS = {"seeds": ["--minutes", "4"],
-         "hot": "--seeds 20 --episodes 1 --with hot,replicated,aof,stalls,tiny_sizes --without all".split()}
+         "hot": "--seeds 20 --episodes 1 --with hot,replicated,aof,stalls,tiny_sizes --without all".split(),
+         "reconcile": "--seeds 4 --with reconcile --without audit".split()}
 
 # The test, the source file, a text in it, and its replacement.
 MUTANTS = (
@@ -38,6 +39,8 @@ MUTANTS = (
     ("hot", "repl_feed.c", "f->open.seq < stamp || ", ""),
     ("hot", "watch.c", "w->prev->rest_dirty = false;", "w->prev->rest_dirty = w->rest_dirty = true;"),
     ("hot", "blocking_ready.c", "block_note(arg, key, type, 0);", "if (((struct worker *)arg)->now_us % 8) block_note(arg, key, type, 0);"),
+    ("reconcile", "reconcile_plan.c", "if (from > to + 1)", "if (from > to)"),
+    ("reconcile_resize deposed_primary_returns", "reconcile_plan.c", "n->is_deposed && ", "false && "),
     ("durable power_cuts", "aof_commit.c", "? &a->synced :", "? &a->written :"),
     ("durable power_cuts", "aof_sync.c", "sync_end(a, s->point,", "sync_end(a, (struct aof_point){a->fd_size, a->log.offset},"),
     ("durable overlapping_syncs", "aof_syncer.c", "s->point = point;", "s->point = all->ring[all->first].point = point;"),
