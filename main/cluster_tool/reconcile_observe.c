@@ -177,6 +177,13 @@ static void shard_describe(struct observation *o, uint32_t index, struct text *p
     const struct domain_node *n = &o->map.nodes[index];
     l->is_down |= member_shows(m, "cluster_state", "fail") || member_shows(m, "loading", "1") ||
                   member_shows(m, "sync_replication_stopped", "1");
+    /* If no other listed member answers, the reference may be a pruned node. */
+    uint32_t reference = o->survey.list.myself;
+    if (m->lacks_seed && l->nodes[reference].slots == 0) {
+        text_printf(problems, "%s does not know %s, which may have been pruned.\n", m->client.name,
+                    observed_member(o, reference)->client.name);
+        l->is_down = true;
+    }
     l->synchronous |= n->synchronous;
     for (uint32_t i = 0; i < n->witness_count; i++)
         if (n->witnesses[i] != DOMAIN_NONE)

@@ -223,13 +223,18 @@ static bool serves(const struct roster_entry *e)
     return entry_self(e)->slots > 0 && member_shows(e->member, "cluster_state", "ok");
 }
 
-/* A pruned node knows more members than the cluster does, but it serves no slots. */
+/* A pruned node knows more members than the cluster does, but it serves no slots, and fewer members
+ * know it. */
 static unsigned authority_of(const struct roster *r, const struct roster_entry *e)
 {
-    unsigned rank = (unsigned)(serves(e) + (entry_self(e)->slots > 0)) * (r->count + 1);
-    LISTED_EACH (r, other)
-        rank += answers(other) && entry_knows(e, entry_self(other)->id);
-    return rank;
+    bool has_slots = entry_self(e)->slots > 0;
+    unsigned known = 0, known_by = 0, base = r->count + 1;
+    LISTED_EACH (r, other) {
+        known += answers(other) && entry_knows(e, entry_self(other)->id);
+        known_by += answers(other) && entry_knows(other, entry_self(e)->id);
+    }
+    unsigned rank = has_slots ? base + serves(e) : known_by;
+    return rank * base + known;
 }
 
 static void reference_choose(struct roster *r)
@@ -429,7 +434,7 @@ bool roster_readmit(struct roster *r, bool dry_run)
         if (!is_pruned(e) || entry_is_barred(r, e))
             continue;
         any = true;
-        if (!serves(r->reference))
+        if (!member_shows(r->reference->member, "cluster_state", "ok"))
             continue;
         tool_print("Readmit %s.", e->member->client.name);
         if (dry_run)

@@ -206,6 +206,8 @@ static bool view_read(struct survey *s, uint32_t index)
         node_list_free(&view);
         return false;
     }
+    s->members[index].lacks_seed =
+        node_list_find(&view, s->list.nodes[s->list.myself].id) == NODE_NONE;
     for (uint32_t i = 0; i < s->list.count; i++) {
         unsigned seen = node_list_find(&view, s->list.nodes[i].id);
         if (seen == NODE_NONE || view.nodes[seen].failing)

@@ -20,6 +20,7 @@ struct member {
     bool has_open_slot;    /* for diagnose */
     bool disowns_slot;     /* the list gives it a slot that its own view gives to another node */
     bool disagrees;        /* its view and the list give some slot to different nodes */
+    bool lacks_seed;       /* its view does not have the node that the list is from */
     unsigned claim_end;    /* 1 + the last slot that it owns in its own view; 0: none */
     struct text report;    /* for member_field(); empty if it has not answered */
     uint64_t used_memory, maxmemory; /* the use that counts against the limit; 0 if unknown */

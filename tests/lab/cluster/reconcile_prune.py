@@ -2,9 +2,9 @@
 import time
 
 from tests.lib.cluster import expect, ok, promote
-from tests.lib.reconciling import (DONE, Copies, Run, Writer, created, expect_cluster, expect_outside, expect_spread, fresh,
-                                   reconcile, refusal, shards_of)
-from tests.lib.sites import DURABLE, NODES, run_cases
+from tests.lib.reconciling import (DONE, Copies, Run, Writer, await_failure, created, expect_cluster, expect_members,
+                                   expect_outside, expect_spread, fresh, reconcile, refusal, shards_of)
+from tests.lib.sites import DURABLE, NODES, run_cases, site
 
 
 def prunes_only_on_request():
@@ -106,5 +106,34 @@ def rewritten_mark():
     expect_cluster(members, [2, 2, 3])
 
 
+def only_a_pruned_node_answers():
+    """After a restart it has no mark, and no other member of the older list can say that the cluster has forgotten it."""
+    (pruned, kept), = shards_of(created(2, "ab")[0])
+    new, = fresh(NODES[2:3], "c")
+    with Writer([pruned, kept]):
+        pass
+    reconcile([kept, new], "--prune")
+    if shards_of(new)[0][0] is kept:
+        promote(new)
+    pruned.stop()
+    pruned.start()
+    time.sleep(5)
+    kept.kill()
+    time.sleep(30)
+    refusal([pruned, kept], shows=["may have been pruned"]).expect_only_meetings([pruned, kept])
+    expect("its keys", pruned.call("DBSIZE"), 0)
+
+
+def pruned_node_replaces_the_primary():
+    """No listed member has slots."""
+    pruned, kept, arbiter = site(*DURABLE)
+    new, = fresh(NODES[3:4], "a", *DURABLE)
+    reconcile([kept, new, arbiter], "--prune")
+    (_, replica), = shards_of(kept)
+    reconcile([replica, pruned, arbiter], "--prune", "--readmit")
+    expect_members([replica, pruned, arbiter])
+
+
 run_cases(prunes_only_on_request, replaces_a_machine, there_and_back, there_and_back_synchronous, prunes_across_shards,
-          promoted_before_it_is_forgotten, libraries_follow_the_slots, rewritten_mark)
+          promoted_before_it_is_forgotten, libraries_follow_the_slots, rewritten_mark, only_a_pruned_node_answers,
+          pruned_node_replaces_the_primary)
