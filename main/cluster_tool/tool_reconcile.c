@@ -253,6 +253,9 @@ static void roleless_report(struct reconciler *r)
 /* Without --connect-only, the planner completes a creation that has failed after the nodes met. */
 static enum verdict cluster_create(struct reconciler *r)
 {
+    if (r->options->prune)
+        text_printf(&r->action, "Warning: all listed nodes are new, so they form an empty cluster. "
+                                "To replace machines, list at least one present member.\n");
     text_printf(&r->action, "Create the cluster.\n");
     enum verdict verdict = action_take(r, true);
     /* Once all nodes have roles, a failure may mean that an operator has chosen other ones. */

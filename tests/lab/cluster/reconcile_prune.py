@@ -134,6 +134,11 @@ def pruned_node_replaces_the_primary():
     expect_members([replica, pruned, arbiter])
 
 
+def all_machines_are_new():
+    """The tool cannot find the cluster that they were meant to replace."""
+    Run(fresh(NODES[:2], "ab"), "--prune", "--dry-run").finish(DONE, shows=["list at least one present member"])
+
+
 run_cases(prunes_only_on_request, replaces_a_machine, there_and_back, there_and_back_synchronous, prunes_across_shards,
           promoted_before_it_is_forgotten, libraries_follow_the_slots, rewritten_mark, only_a_pruned_node_answers,
-          pruned_node_replaces_the_primary)
+          pruned_node_replaces_the_primary, all_machines_are_new)
