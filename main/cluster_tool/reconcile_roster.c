@@ -391,12 +391,15 @@ bool entry_meet(struct roster_entry *from, const struct roster_entry *to)
            TOOL_FAIL("%s", from->member->client.error);
 }
 
-/* Makes the node forget those that the cluster has forgotten: all, or those without an address. */
+/* Makes the node forget those that the reference does not know: all, or those that gossip would not
+ * bring into the reference's view. */
 static void strangers_forget(const struct roster *r, struct roster_entry *e, bool all)
 {
     for (unsigned i = 0; i < e->view.count; i++) {
         const struct listed_node *node = &e->view.nodes[i];
-        if ((all || !node->ip[0]) && !node->handshake && !entry_knows(r->reference, node->id) &&
+        bool has_failed = node->failing && !node->suspected && node->slots == 0;
+        bool goes = all || !node->ip[0] || (r->options->prune && has_failed);
+        if (goes && !node->handshake && !entry_knows(r->reference, node->id) &&
             !roster_find(r, node->id))
             (void)member_order(e->member, "CLUSTER FORGET %s", node->id);
     }

@@ -92,8 +92,8 @@ bool member_order(struct member *m, const char *format, ...) __attribute__((form
 bool member_may_run(struct member *m, const char *command);
 /* Sends CLUSTER MEET. Returns false after printing an error. */
 bool entry_meet(struct roster_entry *from, const struct roster_entry *to);
-/* Repeats CLUSTER FORGET for the members that have missed it. Gossip brings a node that has an
- * address back into the reference's view instead, where the planner finds it. */
+/* Repeats CLUSTER FORGET for the members that have missed it. Gossip brings a running node back
+ * into the reference's view instead, where the planner finds it. A failed one needs --prune. */
 void roster_tidy(struct roster *r);
 /* Takes back the pruned nodes that are not barred, or for a dry run only prints that. Returns true
  * if there are any. */

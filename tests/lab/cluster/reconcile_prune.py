@@ -139,6 +139,19 @@ def all_machines_are_new():
     Run(fresh(NODES[:2], "ab"), "--prune", "--dry-run").finish(DONE, shows=["list at least one present member"])
 
 
+def failed_before_the_primary_joined():
+    """Gossip does not introduce a failed node to the new primary, but the other members must forget it."""
+    kept, dead, arbiter = site(*DURABLE)
+    name = dead.id()
+    dead.kill()
+    await_failure(kept, name)
+    new, = fresh(NODES[3:4], "b", *DURABLE)
+    reconcile([kept, new, arbiter])
+    promote(new)
+    reconcile([kept, new, arbiter], "--prune")
+    expect_members([kept, new, arbiter])
+
+
 run_cases(prunes_only_on_request, replaces_a_machine, there_and_back, there_and_back_synchronous, prunes_across_shards,
           promoted_before_it_is_forgotten, libraries_follow_the_slots, rewritten_mark, only_a_pruned_node_answers,
-          pruned_node_replaces_the_primary, all_machines_are_new)
+          pruned_node_replaces_the_primary, all_machines_are_new, failed_before_the_primary_joined)
