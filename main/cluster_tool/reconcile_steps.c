@@ -423,7 +423,8 @@ bool step_run(struct observation *o, struct roster *r, const struct step *step)
     case STEP_BALANCE:
         return slots_balance(o, r, step);
     case STEP_FORGET:
-        return nodes_forget(o, step);
+        /* After a refusal, the next pass would refill the emptied node with a full resync. */
+        return step_is_permitted(o, r, step) && nodes_forget(o, step);
     default:
         break;
     }

@@ -152,6 +152,17 @@ def failed_before_the_primary_joined():
     expect_members([kept, new, arbiter])
 
 
+def forgetting_is_forbidden():
+    """The run must not empty and refill the node for ever."""
+    members = created(7, "abcabca")
+    spare = next(shard for shard in shards_of(members[0]) if len(shard) == 3)[-1]
+    for node in members:
+        ok(node, "ACL", "SETUSER", "default", "-cluster|forget")
+    run = refusal([node for node in members if node is not spare], "--prune", shows=["NOPERM"])
+    run.require(not any("REPLICATE" in command for _, command in run.changes()), "the node was emptied")
+
+
 run_cases(prunes_only_on_request, replaces_a_machine, there_and_back, there_and_back_synchronous, prunes_across_shards,
           promoted_before_it_is_forgotten, libraries_follow_the_slots, rewritten_mark, only_a_pruned_node_answers,
-          pruned_node_replaces_the_primary, all_machines_are_new, failed_before_the_primary_joined)
+          pruned_node_replaces_the_primary, all_machines_are_new, failed_before_the_primary_joined,
+          forgetting_is_forbidden)
