@@ -33,7 +33,7 @@ struct reconciler {
     uint64_t dns_due_ms; /* waiting for DNS is progress until then; 0 unless a step has waited */
     uint64_t began_ms, discarded_ms; /* this pass; the age of the last plan, if it was too old */
     bool has_barred;                 /* the last pass has found a pruned node in the list */
-    bool resumes_creation;           /* with --connect-only, after an attempt has failed */
+    bool resumes_creation;           /* after an attempt has failed */
     bool previews;                   /* it prints the steps and changes nothing */
 };
 
@@ -250,7 +250,6 @@ static void roleless_report(struct reconciler *r)
     }
 }
 
-/* Without --connect-only, the planner completes a creation that has failed after the nodes met. */
 static enum verdict cluster_create(struct reconciler *r)
 {
     if (r->options->prune)
@@ -259,8 +258,7 @@ static enum verdict cluster_create(struct reconciler *r)
     text_printf(&r->action, "Create the cluster.\n");
     enum verdict verdict = action_take(r, true);
     /* Once all nodes have roles, a failure may mean that an operator has chosen other ones. */
-    r->resumes_creation =
-        r->options->connect_only && verdict == VERDICT_FAILED && !roster_has_all_roles(&r->roster);
+    r->resumes_creation = verdict == VERDICT_FAILED && !roster_has_all_roles(&r->roster);
     return verdict;
 }
 
@@ -272,8 +270,11 @@ static enum verdict members_pass(struct reconciler *r)
         bool may_create = !o->prune_only && !(o->connect_only && o->readmit);
         return may_create ? cluster_create(r) : VERDICT_MATCHES;
     }
-    LISTED_EACH (roster, e)
-        r->resumes_creation &= !e->marked;
+    /* Without --connect-only, the planner completes a creation whose primaries have met. */
+    LISTED_EACH (roster, e) {
+        bool has_all_slots = member_number(e->member, "cluster_slots_assigned") == SLOTS;
+        r->resumes_creation &= !e->marked && (o->connect_only || !has_all_slots);
+    }
     if (r->resumes_creation && roster_count(roster, PRESENCE_SILENT) == 0)
         return cluster_create(r);
     if (!roster->reference)
