@@ -281,6 +281,7 @@ bool observe(struct observation *o, struct roster *r, struct text *problems)
     o->layout = (struct layout){.replicas = options->replicas,
                                 .threshold_percent = options->threshold_percent,
                                 .prune = options->prune,
+                                .prune_only = options->prune_only,
                                 .is_complete = true,
                                 .supports_voters = true,
                                 .explicit_voters = o->survey.explicit_voters};

@@ -706,6 +706,8 @@ static bool planner_fill(struct planner *p)
     p->wanted_shards = data_nodes / p->size;
     if (!p->layout->prune && p->wanted_shards < p->shards)
         p->wanted_shards = p->shards;
+    if (p->layout->prune_only && p->wanted_shards > p->shards)
+        p->wanted_shards = p->shards;
     return !is_down && p->shards > 0;
 }
 

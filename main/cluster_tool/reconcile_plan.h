@@ -38,6 +38,7 @@ struct layout {
     uint32_t count;
     unsigned replicas, threshold_percent;
     bool prune;
+    bool prune_only;  /* it adds no shards, which a run with an older list might undo meanwhile */
     bool is_down;     /* for another reason than an owner of slots that does not work */
     bool is_complete; /* every listed member answers and agrees, and no slot is moving */
     bool synchronous, supports_voters, explicit_voters;

@@ -123,7 +123,7 @@ static const char *steps_text(void)
     return text;
 }
 
-enum { PRUNE = 1, INCOMPLETE = 2, SYNCHRONOUS = 4, DOWN = 8 };
+enum { PRUNE = 1, INCOMPLETE = 2, SYNCHRONOUS = 4, DOWN = 8, PRUNE_ONLY = 16 };
 
 static const struct {
     const char *title, *layout;
@@ -174,6 +174,7 @@ static const struct {
     {"uneven primaries do not hide a missing replica", "abc- ac b", 1, 0, "unlisted 2"},
     {"a failed unlisted node without --prune", "abc-! bc ca", 1, 0, "done"},
     {"a failed unlisted node", "abc-! bc ca", 1, PRUNE, "forget 2, done"},
+    {"--prune-only adds no shard", "abc bca cab-", 1, PRUNE | PRUNE_ONLY, "forget 8, done"},
     {"an unlisted shard", "ab bc ca a-b-", 1, PRUNE, "balance 0 2 4, forget 6 7, done"},
     {"unlisted nodes in two shards", "ab- bc ca a-b", 1, PRUNE,
      "balance 0 2 4, replicate 7>0, forget 1 6, done"},
@@ -202,6 +203,7 @@ static void each_case_has_its_steps(void **state)
         layout.is_complete = !(cases[i].flags & INCOMPLETE);
         layout.synchronous = cases[i].flags & SYNCHRONOUS;
         layout.is_down = cases[i].flags & DOWN;
+        layout.prune_only = cases[i].flags & PRUNE_ONLY;
         layout_parse(cases[i].layout);
         const char *steps = steps_text();
         if (strcmp(steps, cases[i].steps) != 0) {
