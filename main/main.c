@@ -342,7 +342,9 @@ static void dir_loss_follow(struct run *run)
         return;
     run->dir_changes = changes;
     struct rdb_saves *saves = run->machine->node.persistence->rdb_saves;
-    if (config_get()->save[0] || atomic_load_explicit(&saves->count, memory_order_relaxed) > 0)
+    bool had_file =
+        run->boot.size > 0 || atomic_load_explicit(&saves->count, memory_order_relaxed) > 0;
+    if (config_get()->save[0] || had_file)
         atomic_store_explicit(&saves->scheduled, true, memory_order_relaxed);
 }
 

@@ -353,6 +353,21 @@ def renamed_rdb():
     start_finds(b"1", None)
 
 
+def renamed_after_loading():
+    """The node has only loaded its RDB file, and still writes the newer one that the marker names."""
+    move_to_subdirectory(*PLAIN)
+    ok(NODE, "SET", "before", 1)
+    ok(NODE, "SAVE")
+    NODE.stop()
+    start_finds(b"1", None)
+    rename("/data/node", "/data/new")
+    time.sleep(1)
+    NODE.stop()
+    NODE.forget()
+    NODE.start()
+    await_reply(NODE, b"1", "GET", "before")
+
+
 def renamed_and_followed():
     """After CONFIG SET dir, the node makes the files in the new name current again."""
     for directives, command in (AOF, "BGREWRITEAOF"), (PLAIN, "SAVE"):
@@ -414,5 +429,6 @@ def other_nodes_conf():
 
 
 run_cases(deleted, unrestorable, idle, during_rewrite, full_disk, replaced, later_names, escape, shutdown, reload,
-          left_behind, whole_dir, dir_with_other_rdb, renamed_dir, renamed_aof, renamed_rdb, renamed_and_followed,
+          left_behind, whole_dir, dir_with_other_rdb, renamed_dir, renamed_aof, renamed_rdb, renamed_after_loading,
+          renamed_and_followed,
           cluster_files, other_nodes_conf)
