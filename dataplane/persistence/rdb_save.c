@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include "aof_commit.h"
 #include "barrier.h"
 #include "beside.h"
 #include "dir_sync.h"
@@ -273,7 +274,8 @@ void rdb_discard_announce(const struct node *node)
 void rdb_discard(struct worker *w)
 {
     struct rdb_saves *s = saves_of(w);
-    if (w->config->appendonly) {
+    /* An AOF that was enabled at run time replaces the RDB file only once it has a base. */
+    if (w->config->appendonly && aof_state(w->node) != AOF_STATE_NONE) {
         atomic_fetch_sub_explicit(&s->discards, 1, memory_order_release);
         return;
     }

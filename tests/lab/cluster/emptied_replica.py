@@ -60,4 +60,14 @@ def in_transaction():
     within(30, "the RDB file is gone", lambda: not replica.file("dump.rdb").exists())
 
 
-run_cases(save_points, manual_snapshot, append_only_file, running_snapshot, in_transaction)
+def before_the_first_rewrite():
+    """The AOF has just been enabled, so a start would still load the RDB file."""
+    for replica, command in zip(replicas_with_keys("appendonly no"), COMMANDS):
+        replica.lab("slow_syncs")
+        ok(replica, "CONFIG", "SET", "appendonly", "yes")
+        ok(replica, *command)
+        expect("the RDB file exists", replica.file("dump.rdb").exists(), False)
+        replica.lab("free_disk")
+
+
+run_cases(save_points, manual_snapshot, append_only_file, running_snapshot, in_transaction, before_the_first_rewrite)
