@@ -196,8 +196,8 @@ spec:
               intel.com/sriov_vfio: 1
           # A node that is loading its data is alive. A script may stall an lcore for two minutes.
           # /healthz fails while the link is down, which a restart would not repair.
-          startupProbe: {exec: {command: [redis-cli, -s, /var/lib/slotwire/slotwire.sock, ping]}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 150}
-          livenessProbe: {exec: {command: [redis-cli, -s, /var/lib/slotwire/slotwire.sock, ping]}, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 12}
+          startupProbe: {httpGet: {path: /healthz/lcores, port: metrics}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 150}
+          livenessProbe: {httpGet: {path: /healthz/lcores, port: metrics}, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 12}
           readinessProbe:
             # The next pod starts only when this one is ready, so readiness cannot depend on the cluster.
             httpGet: {path: /readyz/local, port: metrics}

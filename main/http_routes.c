@@ -111,12 +111,12 @@ static const char *shard_copy_failure(const struct http_routes *routes)
     return NULL;
 }
 
-/* Runs the checks before `end`, and appends a line for each failure. Any line in body fails the
- * request. */
-static enum http_status checks_run(const struct http_routes *routes, enum health_check end,
-                                   struct text *body)
+/* Runs the checks from `first` to the one before `end`, and appends a line for each failure. Any
+ * line in body fails the request. */
+static enum http_status checks_run(const struct http_routes *routes, enum health_check first,
+                                   enum health_check end, struct text *body)
 {
-    for (enum health_check check = 0; check < end; check++) {
+    for (enum health_check check = first; check < end; check++) {
         const char *failure = health_check_failure(routes, check);
         if (failure != NULL)
             text_printf(body, "%s: %s\n", health_check_name(check), failure);
@@ -130,19 +130,25 @@ static enum http_status checks_run(const struct http_routes *routes, enum health
 static enum http_status serve_healthz(void *routes, const struct http_request *request,
                                       struct text *body)
 {
-    return checks_run(routes, HEALTH_LOADING, body);
+    return checks_run(routes, HEALTH_LINK, HEALTH_LOADING, body);
+}
+
+static enum http_status serve_healthz_lcores(void *routes, const struct http_request *request,
+                                             struct text *body)
+{
+    return checks_run(routes, HEALTH_LCORES, HEALTH_LCORES + 1, body);
 }
 
 static enum http_status serve_readyz(void *routes, const struct http_request *request,
                                      struct text *body)
 {
-    return checks_run(routes, HEALTH_CHECKS, body);
+    return checks_run(routes, HEALTH_LINK, HEALTH_CHECKS, body);
 }
 
 static enum http_status serve_readyz_local(void *routes, const struct http_request *request,
                                            struct text *body)
 {
-    return checks_run(routes, HEALTH_CLUSTER, body);
+    return checks_run(routes, HEALTH_LINK, HEALTH_CLUSTER, body);
 }
 
 static enum http_status serve_readyz_shard(void *routes, const struct http_request *request,
@@ -151,7 +157,7 @@ static enum http_status serve_readyz_shard(void *routes, const struct http_reque
     const char *failure = shard_copy_failure(routes);
     if (failure != NULL)
         text_printf(body, "shard: %s\n", failure);
-    return checks_run(routes, HEALTH_CHECKS, body);
+    return checks_run(routes, HEALTH_LINK, HEALTH_CHECKS, body);
 }
 
 /* ---- the routes ---- */
@@ -162,6 +168,7 @@ static const struct http_route table[] = {
     {"/nodes", PLAIN_TEXT, .costly = true, .serve = http_serve_nodes},
     {"/metrics", PROMETHEUS_CONTENT_TYPE, .costly = true, .serve = http_serve_metrics},
     {"/healthz", PLAIN_TEXT, .serve = serve_healthz},
+    {"/healthz/lcores", PLAIN_TEXT, .serve = serve_healthz_lcores},
     {"/readyz", PLAIN_TEXT, .serve = serve_readyz},
     {"/readyz/local", PLAIN_TEXT, .serve = serve_readyz_local},
     {"/readyz/shard", PLAIN_TEXT, .serve = serve_readyz_shard},

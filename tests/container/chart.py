@@ -297,11 +297,8 @@ def test_networks():
     expect("SR-IOV", (sriov.node["securityContext"]["capabilities"]["add"], sriov.node["resources"]["limits"]["cpu"],
                       "Service-ready" in sriov, sriov.arguments("Pod-test")),
            (["IPC_LOCK"], 3, False, "slotwire cluster diagnose [fd00::a]:6379 [fd00::b]:6379"))
-    ping = {"command": ["redis-cli", "-s", "/var/lib/slotwire/slotwire.sock", "ping"]}
-    expect("a link outage restarts no node", [sriov.node[kind + "Probe"].get("exec") for kind in ("startup", "liveness")], [ping] * 2)
-    expect("the image's configuration has that socket",
-           "unixsocket @data@/slotwire.sock" in (ROOT / "configs/slotwire.conf.in").read_text().splitlines(), True)
-    refused("directives.unixsocket cannot be set", shards=1, network=network, directives={**SCRAPERS, "unixsocket": "/tmp/socket"})
+    expect("a link outage restarts no node", [sriov.node[kind + "Probe"]["httpGet"]["path"] for kind in ("startup", "liveness")],
+           ["/healthz/lcores"] * 2)
     for release in shared, sriov:
         expect("the privileged pods", [key for key, pod in release.pods.items() if not is_restricted(pod)], ["StatefulSet"])
         release.test_config()

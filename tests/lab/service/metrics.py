@@ -258,6 +258,7 @@ def dead_link():
     changes = Metrics(LOOPBACK).value("link_changes_total")
     subprocess.run(["ip", "link", "set", "sw1", "down"], check=True)
     await_checks(LOOPBACK, "link:", "link:")
+    within(PATIENCE_S, "/healthz/lcores ignores the link", lambda: get(LOOPBACK, "/healthz/lcores") == (200, "ok\n"))
     m = Metrics(LOOPBACK)
     expect("without a link", [m.value("link_up"), m.value("check_ok", check="link")], [0, 0])
     within(PATIENCE_S, "the log reports the link", lambda: b"tap:sw1: link is down" in ONE.lab("log"))

@@ -37,7 +37,6 @@
 {{- $reserved := list "nic" "ip" "ip6" "bind" "port" "tls-port" "tls-cluster" "tls-replication" "dir" "lcores" "requirepass"
     "masterauth" "primaryauth" "metrics-port" "metrics-bind" "sync-replication" "availability-zone" "cluster-enabled" "cluster-port"
     "cluster-arbiter" "cluster-secret-file" "cluster-announce-ip" "cluster-announce-hostname" }}
-{{- if eq .Values.network.type "sriov" }}{{ $reserved = append $reserved "unixsocket" }}{{ end }}
 {{- range $name, $value := .Values.directives }}
 {{- if has $name $reserved }}{{ fail (printf "directives.%s cannot be set, because the chart's objects depend on it" $name) }}{{ end }}
 {{- $all = set $all $name $value }}

@@ -103,7 +103,7 @@ spec:
           {{- $isAlive := "httpGet: {path: /healthz, port: metrics}" }}
           {{- if $sriov }}
           # /healthz fails while the link is down, which a restart would not repair.
-          {{- $isAlive = "exec: {command: [redis-cli, -s, /var/lib/slotwire/slotwire.sock, ping]}" }}
+          {{- $isAlive = "httpGet: {path: /healthz/lcores, port: metrics}" }}
           {{- end }}
           startupProbe: {{ "{" }}{{ $isAlive }}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 150}
           livenessProbe: {{ "{" }}{{ $isAlive }}, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 12}
