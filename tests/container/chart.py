@@ -275,6 +275,11 @@ def test_tls():
                        cwd=WORK / "etc/slotwire-tls", check=True, stdout=subprocess.DEVNULL)
     expect("an upgrade keeps the certificate", Release(release.as_live(), tls={"enabled": True})["Secret-tls"],
            release["Secret-tls"])
+    live = release.as_live()
+    live["Secret"].update({"other": {"data": {"ca.crt": base64.b64encode(b"other").decode()}},
+                           "copy": {"data": release["Secret-tls"]["data"]}})
+    refused("tls.existingSecret cannot change", live, tls={"enabled": True, "existingSecret": "other"})
+    expect("a Secret with the same CA", "Secret-tls" in Release(live, tls={"enabled": True, "existingSecret": "copy"}), False)
     release = Release(tls={"enabled": True, "existingSecret": "1"}, passwordSecret="2", clusterSecret="3", filesSecret="4")
     expect("generated Secrets", [key for key in release if key.startswith("Secret")], [])
     del release.pods["Pod-check"]  # connects to no node

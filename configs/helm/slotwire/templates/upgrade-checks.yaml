@@ -22,10 +22,12 @@
 {{- if eq .name "SLOTWIRE_PASSWORD" }}{{ $password = set $password "old" (dig "valueFrom" "secretKeyRef" "name" "" .) }}{{ end }}
 {{- end }}
 {{- $bus := dict "value" "clusterSecret" "key" "secret" "new" ($.Values.clusterSecret | default (print $name "-bus")) }}
+{{- $tls := dict "value" "tls.existingSecret" "key" "ca.crt" "new" ($.Values.tls.existingSecret | default (print $name "-tls")) }}
 {{- range .spec.template.spec.volumes }}
 {{- if eq .name "bus" }}{{ $bus = set $bus "old" (dig "secret" "secretName" "" .) }}{{ end }}
+{{- if eq .name "tls" }}{{ $tls = set $tls "old" (dig "secret" "secretName" "" .) }}{{ end }}
 {{- end }}
-{{- range $secret := list $password $bus }}
+{{- range $secret := list $password $bus $tls }}
 {{- if and $secret.old (ne $secret.old $secret.new) }}
 {{- $old := lookup "v1" "Secret" $.Release.Namespace $secret.old | dig "data" $secret.key "" }}
 {{- $new := lookup "v1" "Secret" $.Release.Namespace $secret.new | dig "data" $secret.key "" }}
