@@ -151,7 +151,8 @@ static int spare_cost(const struct planner *p, uint32_t i, uint32_t target)
     uint32_t shard = shard_of(p, i);
     if (shard == target || !can_move(p, i))
         return -1;
-    if (!has_slots(p, shard) && (!p->is_new_shard[shard] || (target != NONE && has_slots(p, target))))
+    if (!has_slots(p, shard) &&
+        (!p->is_new_shard[shard] || (target != NONE && has_slots(p, target))))
         return 0;
     if (staying_count(p, shard) <= p->size)
         return -1;
