@@ -4,7 +4,7 @@ import time
 import types
 
 from tests.lib import partition
-from tests.lib.cluster import SLOTS, expect, ok, promote
+from tests.lib.cluster import SLOTS, expect, ok, promote, within
 from tests.lib.cluster_cli import run
 from tests.lib.reconciling import (DONE, MISUSED, Run, Writer, created, eventually, expect_cluster, expect_spread, fresh,
                                    interrupted, lose_volume, reconcile, refusal, view, voters, watching, zones)
@@ -117,6 +117,17 @@ def keeper_resumes():
             expect_spread(eventually(expect_cluster, members, [2, 2, 2]))
 
 
+def written_during_creation():
+    """A key in a part of the cluster is not the remains of another one."""
+    members = fresh(NODES[:6], "abcabc", "cluster-require-full-coverage no")
+    others, cut = [1, 2, 4, 5, 6], 3
+    with watching(members) as keeper:
+        with partition.dropping("bus", [(others, [cut]), ([cut], others)], *partition.BUS):
+            within(30, "a write succeeds", lambda: members[0].call("SET", "b", 1) == b"OK")
+            keeper.await_output("The cluster is incomplete")
+        eventually(expect_cluster, members, [2, 2, 2])
+
+
 def keeper_logs():
     """Each line has the time. A failure is logged once, and again when its cause changes."""
     members = fresh(NODES[:1], "a", *DURABLE) + fresh(NODES[1:3], "bc")
@@ -167,4 +178,5 @@ def two_runs():
 
 
 run_cases(over_domains, one_machine, only_on_request, waits_for_all, not_over_remains, not_over_keys, site, interruptions,
-          keeper_resumes, keeper_logs, keeper_checks_names, by_short_names, keeper_sets_no_voters, two_runs)
+          keeper_resumes, written_during_creation,
+          keeper_logs, keeper_checks_names, by_short_names, keeper_sets_no_voters, two_runs)
