@@ -178,10 +178,9 @@ static void shard_describe(struct observation *o, uint32_t index, struct text *p
     l->is_down |= member_shows(m, "cluster_state", "fail") || member_shows(m, "loading", "1") ||
                   member_shows(m, "sync_replication_stopped", "1");
     /* If no other listed member answers, the reference may be a pruned node. */
-    uint32_t reference = o->survey.list.myself;
-    if (m->lacks_seed && l->nodes[reference].slots == 0) {
+    if (m->lacks_seed) {
         text_printf(problems, "%s does not know %s, which may have been pruned.\n", m->client.name,
-                    observed_member(o, reference)->client.name);
+                    observed_member(o, o->survey.list.myself)->client.name);
         l->is_down = true;
     }
     l->synchronous |= n->synchronous;

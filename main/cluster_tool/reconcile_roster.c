@@ -223,17 +223,22 @@ static bool serves(const struct roster_entry *e)
     return entry_self(e)->slots > 0 && member_shows(e->member, "cluster_state", "ok");
 }
 
-/* A pruned node knows more members than the cluster does, but it serves no slots, and fewer members
- * know it. */
+/* A pruned node knows more members than the cluster does, but fewer members know it. It has no
+ * slots, unless it was pruned while it was down, so the slots of a forgotten node do not count. */
 static unsigned authority_of(const struct roster *r, const struct roster_entry *e)
 {
-    bool has_slots = entry_self(e)->slots > 0;
     unsigned known = 0, known_by = 0, base = r->count + 1;
+    bool is_forgotten = false;
     LISTED_EACH (r, other) {
-        known += answers(other) && entry_knows(e, entry_self(other)->id);
-        known_by += answers(other) && entry_knows(other, entry_self(e)->id);
+        if (!answers(other))
+            continue;
+        bool knows = entry_knows(e, entry_self(other)->id);
+        bool is_known = entry_knows(other, entry_self(e)->id);
+        known += knows;
+        known_by += is_known;
+        is_forgotten |= knows && !is_known && !is_blank(other);
     }
-    unsigned rank = has_slots ? base + serves(e) : known_by;
+    unsigned rank = entry_self(e)->slots > 0 && !is_forgotten ? base + serves(e) : known_by;
     return rank * base + known;
 }
 
@@ -337,6 +342,11 @@ void roster_read(struct roster *r, SSL_CTX *tls, struct text *problems)
                         "%s was pruned, or is being pruned. Omit it, or take it back with "
                         "--readmit.\n",
                         c->name);
+        else if (e->presence == PRESENCE_PRUNED && member_awaits_replicas(e->member))
+            text_printf(problems,
+                        "%s was pruned, and has lost the data of its former slots. Restart it "
+                        "with an empty dir.\n",
+                        c->name);
         else if (e->presence == PRESENCE_FOREIGN && !roster_needs_creation(r))
             text_printf(problems, "%s is in another cluster than %s, or has data of its own.\n",
                         c->name, r->reference->address);
@@ -430,6 +440,15 @@ static bool readmission_is_permitted(const struct roster *r, struct roster_entry
     return e->presence != PRESENCE_PRUNED || member_may_run(r->reference->member, MEET_SAMPLE);
 }
 
+/* Of two nodes that do not know each other, either may be the one that was pruned. */
+static bool remembers_member(const struct roster *r, const struct roster_entry *e)
+{
+    LISTED_EACH (r, other)
+        if (other->presence == PRESENCE_MEMBER && entry_knows(e, entry_self(other)->id))
+            return true;
+    return false;
+}
+
 bool roster_readmit(struct roster *r, bool dry_run)
 {
     bool any = false;
@@ -437,7 +456,7 @@ bool roster_readmit(struct roster *r, bool dry_run)
         if (!is_pruned(e) || entry_is_barred(r, e))
             continue;
         any = true;
-        if (!member_shows(r->reference->member, "cluster_state", "ok"))
+        if (!member_shows(r->reference->member, "cluster_state", "ok") || !remembers_member(r, e))
             continue;
         tool_print("Readmit %s.", e->member->client.name);
         if (dry_run)
