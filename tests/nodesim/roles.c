@@ -12,6 +12,9 @@ static struct orders {
     const struct process *asked; /* for that failover */
 } all_orders[NODES_MAX];
 
+/* The primary that each node's nodes.conf names, or NULL. */
+static const struct server *primaries[NODES_MAX];
+
 void roles_episode_begin(struct server *n)
 {
     all_orders[n - nodes] = (struct orders){0};
@@ -110,7 +113,11 @@ void roles_note_conf(struct server *n, const char *text)
         all_orders[n - nodes].detaches = false;
         n->shard = n;
         n->has_moved = true;
+        /* A replica that was pruned while it was down still follows the node. */
+        each_node (other)
+            all_orders[other - nodes].follows[n - nodes] |= primaries[other - nodes] == n;
     }
+    primaries[n - nodes] = node_with_id(primary_id);
     node_role_note(n, has_slots);
     if (node_with_id(primary_id) != NULL)
         roles_note_primary(n, node_with_id(primary_id));
