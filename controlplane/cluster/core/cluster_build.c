@@ -300,6 +300,9 @@ static void forgotten_write(const struct cluster *c, struct bus_writer *w)
         const struct cluster_forgotten *f = &c->forgotten[i];
         if (f->until_us < c->now_us + 2 * SECOND)
             continue;
+        /* A MEET has brought it back. A peer that restarts would forget it again. */
+        if (cluster_node_find(c, f->id))
+            continue;
         /* Less than is left, whatever the way takes: else nodes would remind each other for ever.
          */
         struct bus_extension forgotten = {.type = BUS_EXT_FORGOTTEN,

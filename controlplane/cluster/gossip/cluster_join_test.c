@@ -203,6 +203,24 @@ static void forgotten_node_that_is_back_stays(void **state)
     test_net_free(net);
 }
 
+/* A restarted node does not remember that it had forgotten the node, so it would do so again. */
+static void forgotten_node_that_is_back_survives_a_restart(void **state)
+{
+    struct test_net *net = test_net_new(4, 6);
+    test_net_join(net);
+    const char *id = cluster_self_id(test_net_node(net, 3));
+    for (unsigned i = 0; i < 3; i++)
+        assert_string_equal(test_net_command(net, i, "forget %s", id), "+OK\r\n");
+    for (unsigned i = 0; i < 3; i++)
+        test_net_command(net, i, "meet 10.0.0.4 6379");
+    test_net_run(net, 5000);
+    test_net_crash(net, 0);
+    test_net_restart(net, 0);
+    test_net_run(net, 5000);
+    assert_int_equal(test_net_flags(net, 0, 3), BUS_NODE_MASTER);
+    test_net_free(net);
+}
+
 /* A replica does not forget its primary: its gossip brings it back, after the minute. */
 static void forgotten_node_comes_back(void **state)
 {
@@ -549,6 +567,7 @@ int main(void)
         cmocka_unit_test(forgotten_node_is_forgotten_by_all),
         cmocka_unit_test(forgotten_node_can_join_anew),
         cmocka_unit_test(forgotten_node_that_is_back_stays),
+        cmocka_unit_test(forgotten_node_that_is_back_survives_a_restart),
         cmocka_unit_test(forgotten_node_comes_back),
         cmocka_unit_test(reset_clears_the_forgotten_nodes),
         cmocka_unit_test(moved_node_is_followed),
