@@ -50,7 +50,10 @@ class Release(dict):
         expect(f"helm template with {values}: {done.stderr}", done.returncode, 0)
         for item in filter(None, yaml.load_all(done.stdout, getattr(yaml, "CSafeLoader", yaml.SafeLoader))):
             suffix = re.sub(r"^-join-.{5}$", "-join", item["metadata"]["name"].removeprefix(NAME))
-            self[item["kind"] + suffix] = item
+            if suffix == "-join" and "annotations" in item["metadata"]:
+                self.join_removal = item
+            else:
+                self[item["kind"] + suffix] = item
         self.pods = {key: item["spec"].get("template", item)["spec"] for key, item in self.items()
                      if item["kind"] in ("StatefulSet", "Deployment", "Job", "Pod")}
         self.pod_count = self["StatefulSet"]["spec"]["replicas"]
@@ -145,6 +148,9 @@ def test_defaults(release):
            [["Job-drain"], ["Job-drain", "Job-join"]])
     expect("the retries of the join Job, which would readmit nodes that were pruned meanwhile",
            release["Job-join"]["spec"]["backoffLimit"], 0)
+    removal = release.join_removal
+    expect("the hook that removes a completed join Job", (removal["metadata"]["name"], removal["spec"]["completions"]),
+           (release["Job-join"]["metadata"]["name"], 0))
     helm_timeout_s, grace_period_s = 300, 30
     expect("the hook ends before Helm gives up by default",
            0 < release["Job-drain"]["spec"]["activeDeadlineSeconds"] <= helm_timeout_s - grace_period_s, True)

@@ -1,13 +1,14 @@
 {{- $name := include "slotwire.name" . }}
 {{- $command := list "reconcile" "--replicas" (include "slotwire.replicas" .) "--yes" "--readmit" "--connect-only" "--wait" "900" }}
-{{- $pod := include "slotwire.tool" (dict "root" . "role" "join" "command" $command) -}}
+{{- $pod := include "slotwire.tool" (dict "root" . "role" "join" "command" $command) }}
+{{- $job := printf "%s-join-%s" $name (print .Release.Revision .Values.keeperAnnotations $pod | sha256sum | trunc 5) -}}
 # Takes back drained nodes whose volumes have returned. The keeper must not, because its list may be outdated. This is no
 # hook, because `helm --wait` would wait for those pods first. A Job is immutable, so each revision has its own.
 # It has no TTL, because `helm --wait` waits for an object that has disappeared.
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $name }}-join-{{ print .Release.Revision .Values.keeperAnnotations $pod | sha256sum | trunc 5 }}
+  name: {{ $job }}
 spec:
   # A second run would not know that a node was pruned after the first began, and would take it back.
   backoffLimit: 0
@@ -15,6 +16,23 @@ spec:
     metadata:
       labels: {app: {{ $name }}-join}
       annotations: {{ toJson .Values.keeperAnnotations }}
+    spec:
+      restartPolicy: Never
+      {{- $pod | nindent 6 }}
+---
+# After a failed upgrade, Helm can lose track of that Job, and a rollback to its revision would not run it again. This hook
+# starts no pod. It has the same name, so that Helm deletes the completed Job first.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $job }}
+  annotations:
+    helm.sh/hook: pre-rollback
+    helm.sh/hook-weight: "1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  completions: 0
+  template:
     spec:
       restartPolicy: Never
       {{- $pod | nindent 6 }}
