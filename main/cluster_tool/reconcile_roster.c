@@ -440,6 +440,12 @@ static bool readmission_is_permitted(const struct roster *r, struct roster_entry
     return e->presence != PRESENCE_PRUNED || member_may_run(r->reference->member, MEET_SAMPLE);
 }
 
+/* Unlike serves(), this also holds for a reference without slots. */
+static bool cluster_is_up(const struct roster *r)
+{
+    return r->reference && member_shows(r->reference->member, "cluster_state", "ok");
+}
+
 /* Of two nodes that do not know each other, either may be the one that was pruned. */
 static bool remembers_member(const struct roster *r, const struct roster_entry *e)
 {
@@ -456,7 +462,7 @@ bool roster_readmit(struct roster *r, bool dry_run)
         if (!is_pruned(e) || entry_is_barred(r, e))
             continue;
         any = true;
-        if (!member_shows(r->reference->member, "cluster_state", "ok") || !remembers_member(r, e))
+        if (!cluster_is_up(r) || !remembers_member(r, e))
             continue;
         tool_print("Readmit %s.", e->member->client.name);
         if (dry_run)
@@ -479,9 +485,11 @@ static bool needs_meeting(const struct roster *r, const struct roster_entry *fro
         const struct listed_node *peer = &from->view.nodes[seen];
         return (!peer->connected || peer->failing) && entry_knows(to, entry_self(from)->id);
     }
+    bool may_introduce = r->options->readmit
+                             ? cluster_is_up(r)
+                             : r->reference && serves(r->reference) && !r->options->connect_only;
     return from->presence == PRESENCE_MEMBER && to->presence == PRESENCE_MEMBER && !from->marked &&
-           !to->marked && serves(r->reference) &&
-           (!r->options->connect_only || r->options->readmit);
+           !to->marked && may_introduce;
 }
 
 bool roster_reconnect(struct roster *r, bool dry_run)

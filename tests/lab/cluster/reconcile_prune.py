@@ -129,6 +129,7 @@ def pruned_node_replaces_the_primary():
     pruned, kept, arbiter = site(*DURABLE)
     new, = fresh(NODES[3:4], "a", *DURABLE)
     reconcile([kept, new, arbiter], "--prune")
+    time.sleep(60)  # until then, the unlisted primary ignores gossip about the forgotten node
     (_, replica), = shards_of(kept)
     reconcile([replica, pruned, arbiter], "--prune", "--readmit")
     expect_members([replica, pruned, arbiter])
