@@ -115,7 +115,8 @@ class Constants(unittest.TestCase):
             used.update(found)
         for path in ROOT.glob(TOOL + "*.c"):
             used.update(re.findall(r'\bmember_(?:number|field)\([^,"]+, "(\w+)"\)', path.read_text()))
-        others = {"tcp_lost_segments", "cluster_slot_migration_active_tasks"}  # a sum of fields, and a field of Redis 8
+        # A sum of fields, a field of Redis 8, and one of Valkey.
+        others = {"tcp_lost_segments", "cluster_slot_migration_active_tasks", "valkey_version"}
         self.assertEqual(used - others - known, set())
 
 
