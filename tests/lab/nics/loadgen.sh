@@ -71,16 +71,22 @@ expect 0 "^loadgen answered 84 requests" "${transactions[@]}" --lcores 2 --pipel
 expect 0 "^loadgen pending 0 commands" --template PING --seconds 0.05 --await-replies
 cli del 'a b:'{1..14}
 
+# expect_no_answer ARGUMENT...: the timeout also applies to opening the connections, which a busy machine may delay.
+expect_no_answer() {
+  local timeout code
+  for timeout in 1 5 30; do
+    code=0
+    timeout 200 "${loadgen[@]}" "$@" --timeout "$timeout" &> "$out" || code=$?
+    grep -q "established only" "$out" || break
+  done
+  if [ "$code" != 1 ] || ! grep -q "has not answered for $timeout s" "$out"; then fail "exit code $code after no reply"; fi
+}
+
 echo "--fill gives up on a server that keeps its connections and does not answer"
 cli client pause 600000 write
-for timeout in 1 5 30; do # the limit also applies to opening the connections, which a busy machine may delay
-  code=0
-  timeout 200 "${loadgen[@]}" --fill --keys 100 --timeout "$timeout" &> "$out" || code=$?
-  grep -q "established only" "$out" || break
-done
-if [ "$code" != 1 ] || ! grep -q "has not answered for $timeout s" "$out"; then fail "exit code $code after no reply"; fi
+expect_no_answer --fill --keys 100
 echo "so does a closed loop, although it ends before the timeout"
-expect 1 "has not answered for $((timeout + 1)) s" --command set --keys 100 --seconds 0.1 --timeout $((timeout + 1))
+expect_no_answer --command set --keys 100 --seconds 0.1
 cli client unpause
 
 echo "the generator needs the hugepages that doctor prescribes"
