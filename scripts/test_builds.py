@@ -64,7 +64,8 @@ def scripts(work: Path) -> list[Job]:
         Job("script", "debian13/start", ("debian13",), (platforms, "--start-only", "optimised"), tree, compiles=True),
         # It starts later because it runs alone, and reuses that build.
         Job("script", "debian13/tests", ("debian13",), (platforms, "optimised"), tree, alone=True),
-        Job("script", "platforms", ("platforms",), (platforms,), {"SLOTWIRE_LABS": ""}, alone=True),
+        *(Job("script", f"platforms/{name}", ("platforms",), (platforms, name), {"SLOTWIRE_LABS": ""}, alone=True)
+          for name in ("arm64", "clang", "debian13", "sid")),
         Job("script", "vm", ("vm",), (str(ROOT / "scripts/vm"), "test"), {"SLOTWIRE_LABS": ""}, alone=True),
     ]
 

@@ -3,6 +3,7 @@
 # usage: tests/platforms.sh [--build-only | --start-only] [PLATFORM...]    (as root; default: all)
 # --build-only builds the node, and --start-only also starts it once.
 # SLOTWIRE_PLATFORMS_DIR keeps the root file systems and their builds for the next run.
+# A platform whose packages cannot be downloaded is skipped. The exit status is 77 if all were skipped.
 # shellcheck source=scripts/lib.sh disable=SC2154
 . "$(dirname "$0")/../scripts/lib.sh"
 
@@ -63,11 +64,11 @@ platform_test() {
   read -r suite architecture compiler options <<< "${platforms[$1]}"
   local run=(inside "$tree" "CC=$compiler" "SLOTWIRE_LAB=platform-$1" ${NODE_EXTRA_CA_CERTS:+NODE_EXTRA_CA_CERTS=/extra-ca.crt}
     "SLOTWIRE_MESON_OPTIONS=-Dstrict=true $options ${SLOTWIRE_MESON_OPTIONS:-}")
+  rm -f "$tree"/tmp/slotwire-apt.*
   tree_create "$tree" "$suite" > "$work/$1.log" 2>&1 || { tail "$work/$1.log"; return 1; }
   tree_update "$tree" || return 1
   # need_packages tolerates a failed update, and would then install from the package lists that debootstrap left.
-  inside "$tree" apt-get update -qq --error-on=any < /dev/null ||
-    { say "apt cannot update the package lists of $suite from $(mirror); set SLOTWIRE_VM_MIRROR to use another mirror"; return 1; }
+  inside "$tree" apt-get update -qq --error-on=any < /dev/null >> "$work/$1.log" 2>&1 || { tail "$work/$1.log"; return 1; }
   if [ "$architecture" = arm64 ]; then
     "${run[@]}" tests/arm64.sh < /dev/null
     return
@@ -84,6 +85,11 @@ platform_test() {
   [ "$suite" = bookworm ] || tests=(bash -ec 'scripts/test; scripts/test port')
   [ "$1" != optimised ] || tests=(meson test -C build --no-rebuild --print-errorlogs -t 3 "${optimised_tests[@]}")
   "${run[@]}" bash -ec 'scripts/quickstart; scripts/quickstart --stop; "$@"' - "${tests[@]}" < /dev/null
+}
+
+# download_has_failed NAME: reads the logs of debootstrap and apt. need_packages keeps its log only after a failure.
+download_has_failed() {
+  grep -qsE "^E: (Failed getting|Couldn't download|Failed to fetch)" "$work/$1.log" "$work/$1"/tmp/slotwire-apt.*
 }
 
 only=
@@ -106,16 +112,25 @@ fi
 running=
 trap '[ -z "$running" ] || kill -KILL "$running"; exit 130' INT TERM
 
-passed=0 failed=0
+passed=0 failed=0 skipped=0
 for name in "${names[@]}"; do
   say "== platform $name: ${platforms[$name]} =="
   if platform_test "$name"; then
     say "ok   $name"
     passed=$((passed + 1))
-  else
-    say "FAIL $name"
-    failed=$((failed + 1))
+    continue
   fi
+  if download_has_failed "$name"; then
+    say "The packages for $name cannot be downloaded from $(mirror); set SLOTWIRE_VM_MIRROR to use another mirror."
+    if [ "$name" != optimised ]; then # the full tier and CI must not pass without it
+      say "SKIP $name"
+      skipped=$((skipped + 1))
+      continue
+    fi
+  fi
+  say "FAIL $name"
+  failed=$((failed + 1))
 done
-printf 'Ok: %s\nFail: %s\n' $passed $failed
-[ $failed = 0 ]
+printf 'Ok: %s\nFail: %s\nSkipped: %s\n' $passed $failed $skipped
+[ $failed = 0 ] || exit 1
+[ $passed != 0 ] || exit 77
