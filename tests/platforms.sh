@@ -89,7 +89,8 @@ platform_test() {
 
 # download_has_failed NAME: reads the logs of debootstrap and apt. need_packages keeps its log only after a failure.
 download_has_failed() {
-  grep -qsE "^E: (Failed getting|Couldn't download|Failed to fetch)" "$work/$1.log" "$work/$1"/tmp/slotwire-apt.*
+  grep -qsE "^E: (Failed getting|Couldn't download|Failed to fetch|Release file .* is expired)" \
+    "$work/$1.log" "$work/$1"/tmp/slotwire-apt.*
 }
 
 only=
