@@ -105,17 +105,6 @@ def test_bad_files(node):
     expect("the secret is required", number(node, "cluster_secret_required"), 1)
 
 
-def shutdown_counts_as_crash(node, observer):
-    time.sleep(3)
-    before = observer.lab("log").count(b"has died")
-    node.stop()
-    time.sleep(1)
-    counts = observer.lab("log").count(b"has died") > before
-    node.start()
-    await_run("check", observer)
-    return counts
-
-
 def rotation():
     *members, outsider = [Ours(i) for i in range(1, 7)]
     run("create", *members, "--yes")
@@ -153,8 +142,12 @@ def rotation():
         await_run("check", primary)
     run("reshard", primary, "--to", primary.id(), "--slots", "0-9", "--yes")
 
-    # The kernel resets a link that is closed with an unread message, which looks like a crash.
-    expect("each of two shutdowns counts as a crash", all(shutdown_counts_as_crash(other, primary) for _ in range(2)), False)
+    time.sleep(3)
+    other.stop()
+    time.sleep(1)
+    expect("a shutdown counts as a crash", b"has died" in primary.lab("log"), False)
+    other.start()
+    await_run("check", primary)
     primary.kill()
     within(15, "a failover before the node timeout", lambda: replica.call("ROLE")[0] == b"master")
     primary.file("secret").unlink()

@@ -122,6 +122,21 @@ static void data_arrives(struct socket *s)
         queue_clear(&s->unsent);
 }
 
+/* As in Linux, a reset after the peer's FIN is reported as a broken pipe. */
+static void reset_arrives(struct socket *s)
+{
+    socket_die(s, s->fin_received ? EPIPE : ECONNRESET);
+}
+
+/* A reset takes the same path as the FIN that its sender has sent before, and cannot overtake it.
+ */
+static void fin_precedes_reset(struct socket *s)
+{
+    if (s->state == OPEN && s->fin_queued && s->peer->state == OPEN &&
+        reaches(s, s->host, s->peer_host))
+        data_arrives(s);
+}
+
 static void packet_arrives(struct timer *timer)
 {
     struct socket *s = container_from(timer, struct socket, timer), *peer = s->peer;
@@ -129,7 +144,7 @@ static void packet_arrives(struct timer *timer)
     bool answered = arrives && reaches(s, s->peer_host, s->host);
     if (s->reset_queued) {
         if (arrives && peer->state == OPEN)
-            socket_die(peer, ECONNRESET);
+            reset_arrives(peer);
         return;
     }
     bool unwanted =
@@ -139,12 +154,14 @@ static void packet_arrives(struct timer *timer)
         return;
     }
     s->rto_ns = 0;
-    if (s->state == CONNECTING)
+    if (s->state == CONNECTING) {
         syn_arrives(s);
-    else if (unwanted)
-        socket_die(s, ECONNRESET);
-    else
+    } else if (unwanted) {
+        fin_precedes_reset(peer);
+        reset_arrives(s);
+    } else {
         data_arrives(s);
+    }
 }
 
 static struct socket *socket_new(struct host *host)
@@ -280,8 +297,10 @@ static void socket_close(struct file *f)
         waiting->resets_on_close = true;
         socket_close(&waiting->file);
     }
-    s->closed = s->fin_queued = true;
     s->reset_queued = open && (s->resets_on_close || queue_len(&s->received) > 0);
+    if (s->reset_queued)
+        fin_precedes_reset(s);
+    s->closed = s->fin_queued = true;
     queue_clear(&s->received);
     if (!open || s->reset_queued)
         socket_die(s, 0);
