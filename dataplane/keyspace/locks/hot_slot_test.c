@@ -11,7 +11,7 @@ static struct ks *lcores[LCORES];
 
 static uint64_t at_us(uint64_t us)
 {
-    return (1000000 + us) * (clock_tsc_hz() / 1000000 + 1);
+    return (1000000 + us) * clock_tsc_hz() / 1000000;
 }
 
 static void mark(struct ks *ks, uint16_t slot)

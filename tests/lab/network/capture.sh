@@ -65,8 +65,10 @@ expect 0 field dropped
 expect 600 stat -c %a "$dir/talk.pcapng"
 read_file "$dir/talk.pcapng" "$(field packets)" || fail "the file"
 if command -v tcpdump > /dev/null; then
-  # An AppArmor profile may forbid the file, and a user namespace lacks the user to which tcpdump would change.
-  expect "$(field packets)" bash -c "cat '$dir/talk.pcapng' | tcpdump -Z root -nr - 2> /dev/null | wc -l"
+  # An AppArmor profile may forbid the file. As root, tcpdump sets its groups, which a user namespace may deny.
+  reader='tcpdump -Z root'
+  [ "$(cat /proc/self/setgroups)" = allow ] || reader='unshare --user tcpdump'
+  expect "$(field packets)" bash -c "cat '$dir/talk.pcapng' | $reader -nr - 2> /dev/null | wc -l"
 fi
 
 echo "a load, while it is captured and cut"
