@@ -6,20 +6,23 @@
 #define POLLERS 5
 #define PIPELINE 32 /* so that a poller's next claim does not wait for the network */
 #define ELEMENTS 3000
+/* With tiny slices on a slow CPU, the pollers' reads of ELEMENTS would take as long as the bound.
+ */
+#define SLOW_ELEMENTS 500
 #define DELETION_BOUND_NS (2 * SECONDS)
 
 /* Each case is a script that stores the data, a long read, and a command that sets a TTL under that
  * load. */
 static const struct overdue_case {
     const char *store, *poll, *expire;
-    const char *counter; /* in INFO */
-    long deletions;
+    const char *counter;   /* in INFO */
+    bool deletes_elements; /* and not one key */
 } cases[] = {
     {"for i = 1, ARGV[1] do redis.call('HSETEX', KEYS[1], 'PX', 1, 'FIELDS', 1, i, i) end",
-     "HLEN {a}due\r\n", NULL, "expired_subkeys", ELEMENTS},
+     "HLEN {a}due\r\n", NULL, "expired_subkeys", true},
     {"for i = 1, ARGV[1] do redis.call('SADD', KEYS[2], 'm' .. i) end "
      "redis.call('COPY', KEYS[2], KEYS[3]) redis.call('SADD', KEYS[1], 'm')",
-     "SDIFF {a}due-all {a}due {a}due-copy\r\n", "PEXPIRE {a}due 5", "expired_keys", 1},
+     "SDIFF {a}due-all {a}due {a}due-copy\r\n", "PEXPIRE {a}due 5", "expired_keys", false},
 };
 
 static const struct server *server;
@@ -58,10 +61,11 @@ static long counter_read(struct client *c, const char *name)
 static void case_run(struct client *c, const struct overdue_case *x)
 {
     const struct host *host = server->host;
-    long wanted = counter_read(c, x->counter) + x->deletions;
+    int elements = server->tiny_slices && has(slow_cpus) ? SLOW_ELEMENTS : ELEMENTS;
+    long wanted = counter_read(c, x->counter) + (x->deletes_elements ? elements : 1);
     reply_require(client_call(c, host, "DEBUG SET-ACTIVE-EXPIRE 0"));
     reply_require(
-        client_call(c, host, "EVAL \"%s\" 3 {a}due {a}due-all {a}due-copy %d", x->store, ELEMENTS));
+        client_call(c, host, "EVAL \"%s\" 3 {a}due {a}due-all {a}due-copy %d", x->store, elements));
     sleep_ns(2 * MS);
     polls = true;
     pollers_served = 0;
