@@ -8,6 +8,7 @@
 . "$(dirname "$0")/../scripts/lib.sh"
 
 # Name: Debian suite, target architecture, native compiler (also its package), further options of meson setup.
+# scripts/test_builds.py lists those of the suite "platforms".
 declare -A platforms=(
   [debian13]='trixie amd64 gcc'
   [optimised]='trixie amd64 gcc -Dbuildtype=release -Dtests=disabled'
