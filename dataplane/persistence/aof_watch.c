@@ -155,7 +155,7 @@ static bool manifest_restore(struct aof *a, const char *name)
 static struct finding files_check(struct aof *a)
 {
     char manifest[NAME_SIZE], lock[NAME_SIZE], error[AOF_ERROR_SIZE];
-    struct finding f = {PATH_SAME};
+    struct finding f = {.state = PATH_SAME};
     if (a->watch.home[0] != '\0')
         finding_add(&f, path_check(AT_FDCWD, a->watch.home, a->folder_fd), "the directory");
     data_files_check(a, &f);
@@ -253,7 +253,7 @@ static void later_file_note(void *arg, const char *name)
 static bool has_replaced_files(struct aof *a, char error[AOF_ERROR_SIZE])
 {
     char manifest[NAME_SIZE];
-    struct finding f = {PATH_SAME};
+    struct finding f = {.state = PATH_SAME};
     data_files_check(a, &f);
     finding_add(&f, manifest_check(a, name_with(a, "manifest", manifest)), manifest);
     /* Without a replaced file, these are the leftovers of an interrupted rewrite. */
