@@ -284,6 +284,21 @@ static void serve_ready(struct worker *w)
         continue;
 }
 
+/* Returns true if an earlier client has been handed over for this key. That client serves the rest
+ * of the queue after itself. [under the claim of the wait] */
+static bool is_promised_to_earlier(struct ks *ks, const struct ready_key *r,
+                                   const struct block_wait *wait)
+{
+    bool locked = block_slot_enter(ks, r->key.slot);
+    const struct block_place *first = place_first(ks, r);
+    bool is_promised =
+        first && first->owner != wait && first->stopped &&
+        atomic_load_explicit(&first->owner->status, memory_order_acquire) == BLOCK_HANDED;
+    if (locked)
+        ks_unlock(ks, r->key.slot);
+    return is_promised;
+}
+
 /* The key that did it first, then the others: they may have become ready meanwhile. [under its
  * claim] */
 static enum call_verdict run_any(struct worker *w, struct block_wait *wait)
@@ -291,7 +306,11 @@ static enum call_verdict run_any(struct worker *w, struct block_wait *wait)
     for (uint32_t i = 0; i <= wait->place_count; i++) {
         uint32_t key = i == 0 ? wait->ready : wait->places[i - 1].key;
         struct ready_key r = {.key = wait->call.keys[key], .type = wait->type};
-        enum call_verdict verdict = worth_it(w->ks, &r, wait) ? run_for(w, wait, key) : CALL_WAITS;
+        if (!worth_it(w->ks, &r, wait))
+            continue;
+        if (key != wait->ready && is_promised_to_earlier(w->ks, &r, wait))
+            continue;
+        enum call_verdict verdict = run_for(w, wait, key);
         if (verdict == CALL_WAITS)
             continue;
         wait->ready = key;

@@ -336,6 +336,19 @@ static void test_pushed_and_gone_in_exec(void **state)
     expect(f->c[0], "*2\r\n$1\r\nk\r\n$1\r\n2\r\n");
 }
 
+/* FLUSHALL interrupts the transaction, so the later client is handed over for the flushed key. */
+static void test_flushed_key_gives_no_priority(void **state)
+{
+    struct fixture *f = *state;
+    TEST_SAYS(f->c[0], "BLPOP b c 0\r\n", "");
+    TEST_SAYS(f->c[1], "BLPOP a b 0\r\n", "");
+    TEST_SAYS(f->writer, "MULTI\r\nRPUSH a 0\r\nFLUSHALL\r\nRPUSH b 1 2\r\nEXEC\r\n",
+              "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n:1\r\n+OK\r\n:2\r\n");
+    expect(f->c[0], "*2\r\n$1\r\nb\r\n$1\r\n1\r\n");
+    expect(f->c[1], "*2\r\n$1\r\nb\r\n$1\r\n2\r\n");
+    expect_blocked(f, 0);
+}
+
 static void test_chain(void **state)
 {
     struct fixture *f = *state;
@@ -739,6 +752,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_expired_while_another_had_it, setup, teardown),
         cmocka_unit_test_setup_teardown(test_handed_over_for_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_pushed_and_gone_in_exec, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_flushed_key_gives_no_priority, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_read_after_the_demotion_keeps_waiting, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_chain, setup, teardown),
