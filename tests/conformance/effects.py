@@ -211,8 +211,10 @@ def with_member_ranges(ours, theirs):
 
 
 def has_unportable_number(command):
-    """Redis 7.0 propagates numbers that later versions reject. We propagate an equivalent, which the replay checks."""
+    """Redis 7.0 propagates numbers that later versions reject or misread. We propagate an equivalent, which the replay checks."""
     name = command[0].upper()
+    if name == b"ZRANGESTORE" and re.search(rb" LIMIT -\d", b" ".join(command[4:]).upper()):
+        return True
     if name in (b"ZREMRANGEBYSCORE", b"ZRANGESTORE"):
         return any(re.fullmatch(rb"\(?( .*|0x.*|.*\0.*|)", word) for word in command[2 + (name == b"ZRANGESTORE"):][:2])
     return name.startswith((b"ZADD", b"ZINCRBY", b"ZUNION", b"ZINTER", b"GEO")) and any(w[:2] == b"0x" for w in command[2:])

@@ -220,7 +220,10 @@ void cmd_zrangestore(struct call *c)
     if (call_is_long(c, span.count))
         return;
     struct zset *copy = a.object ? span_copy(c, a.object, span, r.by == BY_RANK) : zset_new();
-    bool arbitrary = span_is_arbitrary(a.object, &r) || !bounds_are_portable(c, &r, 3);
+    /* In a skiplist, Valkey 9.1 counts a negative offset from the end, and stores members. */
+    bool has_negative_offset = r.by != BY_RANK && r.offset < 0;
+    bool arbitrary =
+        span_is_arbitrary(a.object, &r) || !bounds_are_portable(c, &r, 3) || has_negative_offset;
     if (!copy)
         reply_error(c->reply, REPLY_OOM);
     else

@@ -661,7 +661,7 @@ static void test_long_name(void **state)
     free(text);
 }
 
-/* Redis 8 and Valkey would reject these numbers, and so skip the write. */
+/* Redis 8 and Valkey would reject these numbers, or interpret them differently. */
 static void test_numbers_are_decimal(void **state)
 {
     static const char *const cases[][2] = {
@@ -669,6 +669,8 @@ static void test_numbers_are_decimal(void **state)
         {"ZINCRBY z 0x1.8 b\r\n", "ZINCRBY z 1.5 b\n"},
         {"ZUNIONSTORE u 1 z WEIGHTS 0x2\r\n", "MULTI\nDEL u\nZADD u 2 0x1 35 b\nEXEC\n"},
         {"ZRANGESTORE u z \" 1\" 2 BYSCORE\r\n", "ZRANGESTORE u z 0 0\n"},
+        {"ZRANGESTORE u z 1 2 BYSCORE LIMIT -1 1\r\n", "ZRANGESTORE u z 1 0\n"},
+        {"ZADD u 1 a\r\n", "ZADD u 1 a\n"},
         {"GEORADIUS z 0x1 1 1 m STORE u\r\n", "DEL u\n"},
         {"RPUSH l 0x10\r\nSORT l STORE u\r\n", "RPUSH l 0x10\nMULTI\nDEL u\nRPUSH u 0x10\nEXEC\n"},
         {"ZREMRANGEBYSCORE z (0x1 +inf\r\n", "ZREMRANGEBYRANK z 1 1\n"},
