@@ -63,9 +63,9 @@ class Rules:
 
 
 def normalise(reply):
-    """Redacts the passwords that Redis shows in errors."""
-    if isinstance(reply, Error):
-        return Error(re.sub(rb"modifier '[<>#!][^']*'", b"modifier '(redacted)'", reply))
+    """Redacts the passwords that Redis shows in errors, also those among the words of a selector."""
+    if isinstance(reply, Error) and b"modifier '" in reply:
+        return Error(re.sub(rb"(?<=[' ])[<>#!][^' ]*", b"(redacted)", reply))
     return reply
 
 
