@@ -157,6 +157,10 @@ static void redis_identity_follow(struct standby *s, const struct site_remote *r
 
 static void source_take(struct standby *s, struct site_remote *remote)
 {
+    /* The first answer starts the feeds, even if it comes too early for addresses_follow(). Once
+     * they are current, the status must show whether a promotion would fence the source. */
+    if (!s->has_source && s->record.role == SITE_STANDBY && s->record.kind == SITE_SLOTWIRE)
+        source_peers_take(s, remote->record.peers);
     if (memcmp(s->source.list.owners, remote->list.owners, sizeof(remote->list.owners)) != 0)
         s->source_since_us = s->now_us;
     node_list_free(&s->source.list);
