@@ -1,6 +1,7 @@
 /* Sorted sets by ranges of ranks, scores and members: ZRANGE and its family, ZRANGESTORE,
  * ZREMRANGEBY…, ZCOUNT, ZLEXCOUNT. */
 #include "families.h"
+#include "module_keys.h"
 #include "propagate.h"
 #include "propagate_stored.h"
 #include "zset_args.h"
@@ -208,6 +209,19 @@ static struct zset *span_copy(struct call *c, const struct zset *z, struct zset_
     return copy;
 }
 
+/* In a skiplist, Valkey 9.1 counts a negative offset from the end of the range. Its replicas must
+ * store the same members. The JSON rules tell whether the data comes from Valkey. */
+static void offset_adapt_to_valkey(const struct call *c, const struct zset *z, struct range_args *r)
+{
+    bool is_from_valkey = call_is_applied(c) && ks_json_rules(c->ks->shared) != JSON_RULES_REDIS;
+    if (!is_from_valkey || zset_encoding(z) != ENC_SKIPLIST)
+        return;
+    struct range_args whole = *r;
+    whole.offset = 0;
+    whole.limit = -1;
+    r->offset += (int64_t)range_span(z, &whole).count;
+}
+
 void cmd_zrangestore(struct call *c)
 {
     struct range_args r = {.store = true};
@@ -215,13 +229,14 @@ void cmd_zrangestore(struct call *c)
     struct aggregate a;
     if (!range_parse(c, &r, 2) || !zset_find(c, &c->keys[1], &a))
         return;
+    bool has_negative_offset = r.by != BY_RANK && r.offset < 0;
+    if (a.object && has_negative_offset)
+        offset_adapt_to_valkey(c, a.object, &r);
     if (a.object)
         span = range_span(a.object, &r);
     if (call_is_long(c, span.count))
         return;
     struct zset *copy = a.object ? span_copy(c, a.object, span, r.by == BY_RANK) : zset_new();
-    /* In a skiplist, Valkey 9.1 counts a negative offset from the end, and stores members. */
-    bool has_negative_offset = r.by != BY_RANK && r.offset < 0;
     bool arbitrary =
         span_is_arbitrary(a.object, &r) || !bounds_are_portable(c, &r, 3) || has_negative_offset;
     if (!copy)

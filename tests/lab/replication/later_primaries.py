@@ -2,6 +2,7 @@
 """later_primaries.py PROGRAM [SEED]: node 1 follows a Redis 8 or Valkey 9 primary through all of its write commands and
 options, with equal data and no alarm. Node 2 repeatedly does a full resync from the same primary. Finally, a server of
 the primary's kind follows node 1."""
+import itertools
 import os
 import random
 import sys
@@ -86,6 +87,21 @@ def far_field_ttl(primary, node):
     primary.call("DEL", "far")
 
 
+def negative_offsets(primary, node):
+    """Valkey counts a negative offset from the end of the range, but only in a skiplist. Redis stores nothing."""
+    ranges = (["[b", "[d", "BYLEX"], ["[d", "[b", "BYLEX", "REV"], [0, 0, "BYSCORE"], [0, 0, "BYSCORE", "REV"])
+    limits = ((-1, -1), (-2, 1), (-3, -1), (-4, 2), (-2**63, -1))
+    primary.pipeline([["CONFIG", "SET", "zset-max-listpack-entries", 128], ["FLUSHALL"]])
+    for source, last_member in (("listpack", "e"), ("skiplist", "e" * 100)):
+        primary.call("ZADD", source, 0, "a", 0, "b", 0, "c", 0, "d", 0, last_member)
+        expect("the encoding", primary.call("OBJECT", "ENCODING", source), source.encode())
+        for number, (bounds, limit) in enumerate(itertools.product(ranges, limits)):
+            stored = "%s-%d" % (source, number)
+            primary.call("ZADD", stored, 1, "old")
+            primary.call("ZRANGESTORE", stored, source, *bounds, "LIMIT", *limit)
+    expect_equal("negative offsets", primary, node)
+
+
 def node_log(number):
     with open(os.path.join(os.environ["LAB_DIR"], "node-%d" % number, "slotwire.log"), encoding="utf-8", errors="replace") as f:
         return f.read()
@@ -123,6 +139,7 @@ def main():
             within(20, "the first full resync", lambda r=replica: caught_up(primary, r))
         random_writes(primary, twin.client, nodes, random.Random(seed))
         far_field_ttl(primary, nodes[0])
+        negative_offsets(primary, nodes[0])
         for node in nodes:
             state = info(node, "everything")
             expect("alarms and failed commands", (state["replication_alarms"], state["primary_commands_refused"]), ("0", "0"))
