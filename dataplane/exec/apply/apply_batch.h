@@ -5,9 +5,10 @@
  * takes one partition at a time and runs its commands in order (apply_run.h). Commands in different
  * partitions have no key in common, so the result is that of serial execution.
  *
- * A batch that has started runs to its end, even after a command has failed. It holds an intention
- * claim (claim.h), so a write barrier sees all of it or none. An isolated batch is also atomic for
- * the clients of a replica.
+ * A batch that has started runs to its end, even after a command has failed. Only a failure for
+ * lack of memory ends its partition early, so the owner must not continue the stream after one.
+ * A batch holds an intention claim (claim.h), so a write barrier sees all of it or none. An
+ * isolated batch is also atomic for the clients of a replica.
  *
  * Owner: one lcore, which calls all functions here. A node runs one batch at a time. */
 #pragma once

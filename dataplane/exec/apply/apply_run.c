@@ -24,6 +24,7 @@ struct apply_lcore {
     uint32_t next;                 /* index of its next command */
     const struct command *running; /* the last command, until its result is checked */
     uint32_t oom_count;            /* reply_oom_count before that command */
+    bool abandons;                 /* the rest of the partition, for lack of memory */
     bool skips_turn;
 
     struct command_hint hints[APPLY_BURST_COMMANDS];
@@ -96,8 +97,12 @@ void apply_skip_turn(struct worker *w)
 
 /* ---- one command ---- */
 
-static void failure_note(struct apply_batch *b, const struct command *command, bool no_memory)
+/* A lack of memory ends the stream. Until a full resync, clients must not read keys that have
+ * skipped a write and taken a later one. */
+static void failure_note(struct apply_lcore *a, const struct command *command, bool no_memory)
 {
+    struct apply_batch *b = a->batch;
+    a->abandons = no_memory;
     atomic_fetch_add_explicit(&b->failures, 1, memory_order_relaxed);
     atomic_store_explicit(&b->failed, command, memory_order_relaxed);
     if (no_memory)
@@ -110,7 +115,7 @@ static bool result_check(struct apply_lcore *a)
     if (a->session.flags & SESSION_PARKED)
         return false;
     if (likely_false(a->session.reply.failed) && a->running)
-        failure_note(a->batch, a->running, reply_oom_count != a->oom_count);
+        failure_note(a, a->running, reply_oom_count != a->oom_count);
     a->running = NULL;
     return true;
 }
@@ -121,7 +126,7 @@ static void execute(struct apply_lcore *a, const struct command_hint *hint)
     /* Data must not fill the reserve (lcore/low_memory.h). */
     if (likely_false(s->worker->write_limits & WRITES_NO_MEMORY) &&
         hint->command->flags & CMD_DENYOOM) {
-        failure_note(a->batch, hint->command, true);
+        failure_note(a, hint->command, true);
         return;
     }
     a->running = hint->command;
@@ -194,7 +199,7 @@ static void burst_run(struct apply_lcore *a, uint64_t until_tsc)
         if (sets == 0)
             execute(a, &hints[done]);
         done += sets > 0 ? sets : 1;
-    } while (result_check(a) && done < count && w->tsc < until_tsc);
+    } while (result_check(a) && !a->abandons && done < count && w->tsc < until_tsc);
     w->ks->applying = false;
     command_burst_end(w);
     for (uint32_t i = 0; a->batch->on_key && i < done; i++) {
@@ -229,6 +234,7 @@ static bool partition_take(struct apply_lcore *a)
                                                   memory_order_acquire, memory_order_relaxed)) {
             a->batch = node->batch;
             a->next = 0;
+            a->abandons = false;
             return true;
         }
     }
@@ -253,7 +259,7 @@ bool apply_run_slow(struct worker *w)
     a->skips_turn = false;
     apply_readers_follow(w);
     while ((a->batch || (takes && partition_take(a))) && result_check(a)) {
-        if (a->next == a->batch->counts[a->partition]) {
+        if (a->next == a->batch->counts[a->partition] || a->abandons) {
             partition_end(a);
         } else if (until_tsc == 0 || w->tsc < until_tsc) {
             int64_t used = ks_own_used_bytes(w->ks);

@@ -530,6 +530,17 @@ static void test_no_memory_in_a_batch(void **state)
     assert_int_equal(primary_applied(p), 0);
 }
 
+/* Clients read until the full resync, and must not see a key that has skipped a write. */
+static void test_no_memory_ends_the_partition(void **state)
+{
+    batch_stall("DEL {a}");
+    memory_runs_out();
+    batch_resume();
+    assert_true(p->link.spoilt);
+    TEST_SAYS(client, "GET {a}later\r\n", "$-1\r\n");
+    TEST_SAYS(client, "GET {a}\r\n", "$1\r\n1\r\n");
+}
+
 static void test_no_memory_before_a_batch(void **state)
 {
     memory_runs_out();
@@ -637,6 +648,7 @@ int main(void)
         TEST(test_failure_during_promotion),
         TEST(test_writable_replica_tolerates_failures),
         TEST(test_no_memory_in_a_batch),
+        TEST(test_no_memory_ends_the_partition),
         TEST(test_no_memory_before_a_batch),
         TEST(test_maxmemory_does_not_apply),
         TEST(test_notifications_keep_their_order),
