@@ -117,12 +117,19 @@ bool rdb_load_is_own(const struct rdb_load_info *info)
     return !info->is_aof_base && strcmp(info->writer, RDB_OWN_WRITER) == 0;
 }
 
+/* Valkey 7.2 cannot load valkey-json, and runs commands as Redis 7.2 does. */
+static bool is_valkey_8_or_later(struct slice name, struct slice text)
+{
+    bool is_7 = text.len >= 2 && memcmp(text.data, "7.", 2) == 0;
+    return slice_equal(name, slice_str("valkey-ver")) && !is_7;
+}
+
 /* Selects the rules for the JSON commands that follow the file. */
 static void aux_json_take(const struct rdb_load *l, struct keyspace *k)
 {
     uint64_t version;
     long major = strtol(l->info.writer, NULL, 10);
-    if (slice_equal(l->file.name, slice_str("valkey-ver")))
+    if (is_valkey_8_or_later(l->file.name, l->file.text))
         ks_set_json_rules(k, JSON_RULES_VALKEY_ASSUMED);
     else if (slice_equal(l->file.name, slice_str(VALKEY_RULES_AUX)))
         ks_set_json_rules(k, JSON_RULES_VALKEY);

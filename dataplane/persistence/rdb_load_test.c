@@ -8,6 +8,7 @@
 #include <sys/resource.h>
 #include <cmocka.h>
 #include "config.h"
+#include "module_keys.h"
 #include "qsbr.h"
 #include "rdb_crc.h"
 #include "test_load.h"
@@ -198,6 +199,18 @@ static void test_position_without_its_database(void **state)
         assert_int_equal(t.load.info.repl_offset, i >= 3 ? 12345 : -1);
         test_load_end(&t);
     }
+}
+
+/* Valkey 7.2 runs commands as Redis 7.2 does, and valkey-json needs version 8. */
+static void test_rules_of_valkey(void **state)
+{
+    struct test_load t;
+    PARTS(&t, "REDIS0011", "\xfa\x0avalkey-ver\0057.2.5", false, NULL);
+    assert_int_equal(ks_json_rules(t.keyspace), JSON_RULES_REDIS);
+    test_load_end(&t);
+    PARTS(&t, "REDIS0011", "\xfa\x0avalkey-ver\0058.0.0", false, NULL);
+    assert_int_equal(ks_json_rules(t.keyspace), JSON_RULES_VALKEY_ASSUMED);
+    test_load_end(&t);
 }
 
 static void test_old_versions(void **state)
@@ -458,6 +471,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_files_of_redis),
         cmocka_unit_test(test_all_encodings),
         cmocka_unit_test(test_attributes),
+        cmocka_unit_test(test_rules_of_valkey),
         cmocka_unit_test(test_old_versions),
         cmocka_unit_test(test_position_without_its_database),
         cmocka_unit_test(test_expired),
