@@ -18,6 +18,7 @@ node_test_options = {
   'exec/failed_allocation': ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'],
   'scrub/repair': ['-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'],
   'effects/propagate': ['-Wl,--wrap=malloc,--wrap=mallocx'],
+  'replica/follower_errors': ['-Wl,--wrap=malloc,--wrap=mallocx'],
   'persistence/aof': ['-Wl,--wrap=fsync', '-Wl,--wrap=writev'],
   'gate/gate_limits': ['-Wl,--wrap=malloc,--wrap=calloc'],
   'dispatch/hot_read': ['-Wl,--wrap=mover_wants,--wrap=mover_move'],

@@ -175,12 +175,21 @@ static bool may_run(struct call *c)
     return false;
 }
 
+/* A replica that runs out of memory stays readable until its full resync. Its keys must not skip
+ * a write and take a later one. A standby hides its slots instead. */
+static bool replica_abandons(const struct call *c, uint32_t oom_count)
+{
+    return reply_oom_count != oom_count && c->session->flags & SESSION_PRIMARY &&
+           c->worker->follower;
+}
+
 /* l is NULL in a time-sliced EXEC, where SWAPDB may move the keys. */
 static void exec_queue(struct call *c, const struct transaction *t, struct key_list *l)
 {
     unsigned index = 0, first_key = 0;
     struct worker *w = c->worker;
     uint64_t start_tsc = w->tsc;
+    uint32_t oom_count = reply_oom_count;
     c->reply->failed_within = false;
     reply_array(c->reply, t->count);
     for (const struct queued_command *q = t->first; q; q = exec_next(c, q)) {
@@ -198,6 +207,8 @@ static void exec_queue(struct call *c, const struct transaction *t, struct key_l
         c->tracks = nested.tracks; /* CLIENT TRACKING and CACHING hold for those behind them */
         c->reply->failed_within |= c->reply->failed && q->command->flags & CMD_WRITE;
         reply_follow_session(c);
+        if (likely_false(c->reply->failed_within) && replica_abandons(c, oom_count))
+            break;
     }
     /* EXEC's own duration is that of the whole; its commands' errors are theirs. */
     w->tsc = start_tsc;

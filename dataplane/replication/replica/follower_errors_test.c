@@ -4,6 +4,42 @@
 #include "metrics.h"
 #include "testing/follower_fixture.h"
 
+static bool memory_is_short;
+
+/* Selects the allocation for a string of 2,600 bytes, in its size class. */
+static bool fails(size_t size)
+{
+    return memory_is_short && size >= 2600 && size <= 3072;
+}
+
+/* Values come from mallocx(), except in builds without jemalloc. */
+__attribute__((weak)) void *__real_mallocx(size_t size, int flags);
+void *__wrap_mallocx(size_t size, int flags);
+void *__wrap_mallocx(size_t size, int flags)
+{
+    return fails(size) ? NULL : __real_mallocx(size, flags);
+}
+
+void *__real_malloc(size_t size);
+void *__wrap_malloc(size_t size);
+void *__wrap_malloc(size_t size)
+{
+    return fails(size) ? NULL : __real_malloc(size);
+}
+
+/* Clients read until the full resync, and must not see a key that has skipped a write. */
+static void test_no_memory_ends_the_transaction(void **state)
+{
+    memory_is_short = true;
+    begin("*1\r\n$5\r\nMULTI\r\n" SET_A_B
+          "*4\r\n$8\r\nSETRANGE\r\n$1\r\na\r\n$4\r\n2600\r\n$1\r\nc\r\n"
+          "*3\r\n$6\r\nAPPEND\r\n$1\r\na\r\n$1\r\nd\r\n*1\r\n$4\r\nEXEC\r\n");
+    memory_is_short = false;
+    assert_true(link.lost && link.spoilt);
+    assert_string_equal(link.why, "out of memory while applying the command 'exec'");
+    TEST_SAYS(client, "GET a\r\n", "$1\r\nb\r\n");
+}
+
 static void test_arguments_can_be_hidden_from_the_log(void **state)
 {
     log_hide_user_data(true);
@@ -188,6 +224,7 @@ static void test_protocol_errors(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_no_memory_ends_the_transaction),
         TEST(test_arguments_can_be_hidden_from_the_log),
         TEST(test_subcommands_that_do_not_write_are_skipped),
         TEST(test_failed_commands_stop_replication),
