@@ -176,11 +176,12 @@ static bool may_run(struct call *c)
 }
 
 /* A replica that runs out of memory stays readable until its full resync. Its keys must not skip
- * a write and take a later one. A standby hides its slots instead. */
-static bool replica_abandons(const struct call *c, uint32_t oom_count)
+ * a write and take a later one. The other commands still run, since a standby's record
+ * (site_record_log.h) must hide the slots. */
+static bool replica_skips(const struct call *c, const struct queued_command *q, uint32_t oom_count)
 {
-    return reply_oom_count != oom_count && c->session->flags & SESSION_PRIMARY &&
-           c->worker->follower;
+    bool is_replica = c->session->flags & SESSION_PRIMARY && c->worker->follower;
+    return is_replica && reply_oom_count != oom_count && q->command->flags & CMD_WRITE;
 }
 
 /* l is NULL in a time-sliced EXEC, where SWAPDB may move the keys. */
@@ -195,7 +196,8 @@ static void exec_queue(struct call *c, const struct transaction *t, struct key_l
     for (const struct queued_command *q = t->first; q; q = exec_next(c, q)) {
         struct call nested = call_within(c, q->command, q->argv, q->argc, q->database);
         unsigned key_count = l ? l->key_counts[index++] : 0;
-        bool permitted = may_run(&nested);
+        bool skipped = likely_false(c->reply->failed_within) && replica_skips(c, q, oom_count);
+        bool permitted = !skipped && may_run(&nested);
         if (permitted && l && !q->command->other_database) {
             nested.keys = l->keys + first_key;
             nested.key_count = key_count;
@@ -207,8 +209,6 @@ static void exec_queue(struct call *c, const struct transaction *t, struct key_l
         c->tracks = nested.tracks; /* CLIENT TRACKING and CACHING hold for those behind them */
         c->reply->failed_within |= c->reply->failed && q->command->flags & CMD_WRITE;
         reply_follow_session(c);
-        if (likely_false(c->reply->failed_within) && replica_abandons(c, oom_count))
-            break;
     }
     /* EXEC's own duration is that of the whole; its commands' errors are theirs. */
     w->tsc = start_tsc;
