@@ -54,6 +54,8 @@ struct primary_link {
     bool stuck;       /* with gone: it would end so again, an operator must look */
     bool lost;   /* with gone: another link needs all data, of which the primary makes a payload */
     bool spoilt; /* with lost: some commands after the offset have been applied */
+    /* With released: the same, for a command that failed after the link had begun to end. */
+    bool spoilt_late;
     char why[PRIMARY_WHY_SIZE]; /* with gone */
     void *control_state;
     bool end_asked; /* control's */

@@ -72,6 +72,12 @@ static void on_synced(struct mail *mail, void *control)
     repl_replica_step(s, &event);
 }
 
+static void damage_report(struct repl_shell *s)
+{
+    if (!s->sync.resyncs && s->sync.damaged && s->sync.damaged(s->sync.damaged_arg))
+        s->following.known = false;
+}
+
 static void on_gone(struct mail *mail, void *control)
 {
     struct primary_link *link = container_from(mail, struct primary_link, gone);
@@ -83,8 +89,8 @@ static void on_gone(struct mail *mail, void *control)
     /* Files would say, too, that the stream goes on from here. */
     if (link->spoilt || (link->stuck && link->lost))
         s->following.known = false;
-    if (link->lost && !s->sync.resyncs && s->sync.damaged && s->sync.damaged(s->sync.damaged_arg))
-        s->following.known = false;
+    if (link->lost)
+        damage_report(s);
     link_end(&s->following);
     if (asked)
         return;
@@ -97,6 +103,10 @@ static void on_released(struct mail *mail, void *control)
 {
     struct primary_link *link = container_from(mail, struct primary_link, released);
     struct repl_shell *s = shell_of(link);
+    if (link->spoilt_late) {
+        s->following.known = false;
+        damage_report(s);
+    }
     s->following.link = NULL;
     s->sync.resyncs = false;
     if (link->emptied) {

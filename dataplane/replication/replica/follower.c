@@ -210,8 +210,11 @@ void follower_fail(struct follower *f, enum follower_end end, const char *format
     va_list args;
     bool lost = end == FOLLOWER_LOST || end == FOLLOWER_SPOILT;
     bool in_batch = follower_batch_is_active(f);
-    if (f->phase == FOLLOWER_ENDS && !(in_batch && lost))
+    if (f->phase == FOLLOWER_ENDS && !(in_batch && lost)) {
+        /* A time-sliced command outlasts the link, and gone can be posted only once. */
+        f->link->spoilt_late |= end == FOLLOWER_SPOILT || (lost && f->link->spoilt);
         return;
+    }
     va_start(args, format);
     vsnprintf(f->link->why, sizeof(f->link->why), format, args);
     va_end(args);

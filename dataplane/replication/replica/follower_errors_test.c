@@ -4,6 +4,10 @@
 #include "metrics.h"
 #include "testing/follower_fixture.h"
 
+#define SETRANGE_A "*4\r\n$8\r\nSETRANGE\r\n$1\r\na\r\n$4\r\n2600\r\n$1\r\nc\r\n"
+#define PUBLISH "*3\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n$1\r\nm\r\n"
+#define EXEC "*1\r\n$4\r\nEXEC\r\n"
+
 static bool memory_is_short;
 
 /* Selects the allocation for a string of 2,600 bytes, in its size class. */
@@ -27,17 +31,42 @@ void *__wrap_malloc(size_t size)
     return fails(size) ? NULL : __real_malloc(size);
 }
 
-/* Clients read until the full resync, and must not see a key that has skipped a write. */
+/* Clients read until the full resync, and must not see a key that has skipped a write. Commands
+ * that do not write must still run, because a standby's record is one of them. */
 static void test_no_memory_ends_the_transaction(void **state)
 {
+    struct test_client *listener = test_connect(node, 1);
+    TEST_SAYS(listener, "SUBSCRIBE c\r\n", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n");
     memory_is_short = true;
-    begin("*1\r\n$5\r\nMULTI\r\n" SET_A_B
-          "*4\r\n$8\r\nSETRANGE\r\n$1\r\na\r\n$4\r\n2600\r\n$1\r\nc\r\n"
-          "*3\r\n$6\r\nAPPEND\r\n$1\r\na\r\n$1\r\nd\r\n*1\r\n$4\r\nEXEC\r\n");
+    begin("*1\r\n$5\r\nMULTI\r\n" SET_A_B SETRANGE_A
+          "*3\r\n$6\r\nAPPEND\r\n$1\r\na\r\n$1\r\nd\r\n" PUBLISH EXEC);
     memory_is_short = false;
     assert_true(link.lost && link.spoilt);
     assert_string_equal(link.why, "out of memory while applying the command 'exec'");
+    assert_string_equal(test_replies(listener, NULL),
+                        "*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$1\r\nm\r\n");
     TEST_SAYS(client, "GET a\r\n", "$1\r\nb\r\n");
+}
+
+/* A partial resync would apply the first part of the transaction a second time. */
+static void test_no_memory_after_the_link_has_ended(void **state)
+{
+    static const char increment[] = "*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n";
+    begin("*1\r\n$5\r\nMULTI\r\n");
+    for (unsigned i = 0; i < 5000; i++)
+        feed(increment);
+    feed(SETRANGE_A);
+    test_node_job_budget(node, 0);
+    test_stream_push(tcp, EXEC, strlen(EXEC));
+    for (unsigned i = 0; i < 10; i++)
+        test_lcore_run(node, i % 2);
+    memory_is_short = true;
+    end();
+    memory_is_short = false;
+    TEST_SAYS(client, "GET n\r\nEXISTS a\r\n", "$4\r\n5000\r\n:0\r\n");
+    assert_int_equal(applied(), 0);
+    assert_int_equal(gone, 0);
+    assert_true(link.spoilt_late);
 }
 
 static void test_arguments_can_be_hidden_from_the_log(void **state)
@@ -57,7 +86,6 @@ static void test_subcommands_that_do_not_write_are_skipped(void **state)
 }
 
 #define SELECT_99 "*2\r\n$6\r\nSELECT\r\n$2\r\n99\r\n" /* 24 bytes */
-#define PUBLISH "*3\r\n$7\r\nPUBLISH\r\n$1\r\nc\r\n$1\r\nm\r\n"
 
 /* A database that this node does not have stops replication only when keys are written to it. */
 static void test_missing_database_matters_only_for_writes(void **state)
@@ -225,6 +253,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_no_memory_ends_the_transaction),
+        TEST(test_no_memory_after_the_link_has_ended),
         TEST(test_arguments_can_be_hidden_from_the_log),
         TEST(test_subcommands_that_do_not_write_are_skipped),
         TEST(test_failed_commands_stop_replication),
