@@ -12,7 +12,7 @@ import time
 from tests.conformance import arguments, oracle
 from tests.conformance.generate import Generator, KEYS
 from tests.conformance.generate_sort import HASHES
-from tests.conformance.generate_stream import STREAM_KEYS
+from tests.conformance.generate_stream import ENTRIES_READ_MAX, STREAM_KEYS
 from tests.conformance.normalise import equal
 from tests.lib.resp import Client, Error, Map
 
@@ -26,6 +26,16 @@ LIMITS = {b"hash-max-listpack-entries": (1, 3, 512), b"hash-max-listpack-value":
 
 class Difference(Exception):
     pass
+
+
+def lag_as_redis_8(ours, theirs):
+    """Redis 8 limits ENTRIESREAD to the entries added so far. Redis 7 keeps the excess, and subtracts it from every later lag."""
+    lag, our_read, their_read = theirs[b"lag"], ours[b"entries-read"], theirs[b"entries-read"]
+    if not isinstance(lag, int):
+        return lag
+    if isinstance(our_read, int) and isinstance(their_read, int) and 0 < their_read - our_read <= ENTRIES_READ_MAX:
+        lag += their_read - our_read
+    return max(lag, 0)
 
 
 class Pair:
@@ -77,10 +87,7 @@ class Pair:
                 a, b = (dict(x if isinstance(x, Map) else zip(x[::2], x[1::2])) for x in (a, b))
                 behind = self.clients[0].call("XRANGE", key, b"(" + a[b"last-delivered-id"], "+")
                 left = len(behind) if isinstance(behind, list) else 0  # there is no id behind it
-                said = b[b"lag"]
-                if isinstance(said, int):
-                    said = max(said, 0)  # of a group made with more ENTRIESREAD than there were: as Redis 8
-                if a[b"lag"] not in (left, said):
+                if a[b"lag"] not in (left, lag_as_redis_8(a, b)):
                     raise Difference("lag of %r in %r: %r, %d entries are left, theirs %r" % (a, key, a[b"lag"], left, b[b"lag"]))
 
     def deep_check(self):

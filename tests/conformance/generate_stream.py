@@ -1,6 +1,7 @@
 """Random commands on streams: few ids, so that entries, groups and what is pending meet. (generate.py)"""
 from tests.conformance import oracle
 
+ENTRIES_READ_MAX = 5
 GROUPS = [b"g1", b"g2", b"g3"]
 CONSUMERS = [b"alice", b"bob", b"", b"c\x00d"]
 IDS = [b"%d-%d" % (ms, seq) for ms in (1, 2, 3, 5, 8) for seq in (0, 1, 2)] + [b"%d" % ms for ms in range(1, 12)]
@@ -95,7 +96,7 @@ class StreamGenerator:
         c, k = self.rng.choice, self.key
         return c((
             lambda: [b"XGROUP", self.base.case(b"CREATE"), k(), c(GROUPS), c((b"$", b"0", self.id()))] + self.base.maybe(0.3, b"MKSTREAM") +
-            self.base.maybe(0.2, b"ENTRIESREAD", c((b"0", b"5", b"-1", b"-2", b"x"))),
+            self.base.maybe(0.2, b"ENTRIESREAD", c((b"0", b"%d" % ENTRIES_READ_MAX, b"-1", b"-2", b"x"))),
             lambda: [b"XGROUP", b"CREATE", k(), c(GROUPS), b"0", b"MKSTREAM"],
             lambda: [b"XGROUP", b"SETID", k(), c(GROUPS), c((b"$", b"0", b"-", b"+", self.id()))] + self.base.maybe(0.3, b"ENTRIESREAD", c((b"2", b"-1", b"x"))),
             lambda: [b"XGROUP", b"DESTROY", k(), c(GROUPS)],
