@@ -140,6 +140,15 @@ static bool groups_select(struct psync *p, struct slice info)
     return true;
 }
 
+/* For a source without RedisJSON. A replica of that source selects the same rules. */
+static enum json_rules rules_of(struct slice info)
+{
+    if (psync_field(info, "\nmodule:name=json")[0] == ',')
+        return JSON_RULES_VALKEY;
+    long major = strtol(psync_field(info, "\nvalkey_version:"), NULL, 10);
+    return major >= 8 ? JSON_RULES_VALKEY_ASSUMED : JSON_RULES_REDIS;
+}
+
 static bool history_read(struct psync *p)
 {
     const char *reply = EXCHANGE(p, WORD("INFO"));
@@ -148,10 +157,8 @@ static bool history_read(struct psync *p)
     struct slice info = WORD(reply);
     if (strncmp(p->job->replid, psync_field(info, "\nmaster_replid:"), strlen(p->job->replid)) != 0)
         return false; /* without an error, so that the new history is checked immediately */
-    bool has_valkey_json = psync_field(info, "\nmodule:name=json")[0] == ',';
-    ks_set_json_rules(p->worker->ks->shared,
-                      has_valkey_json ? JSON_RULES_VALKEY : JSON_RULES_REDIS);
     const char *version = psync_field(info, "\nmodule:name=ReJSON,ver=");
+    ks_set_json_rules(p->worker->ks->shared, version[0] ? JSON_RULES_REDIS : rules_of(info));
     ks_set_json_version(p->worker->ks->shared, (uint32_t)strtoul(version, NULL, 10));
     return groups_select(p, info);
 }

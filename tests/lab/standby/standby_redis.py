@@ -224,6 +224,11 @@ def every_write():
             writes.run(60)
             within(30, "the replica has caught up", lambda: caught_up(server, twin))
             await_values(standby, values(source), 10, values(RedisCluster([twin])))
+        ok(server, "CONFIG", "SET", "zset-max-listpack-value", 64)
+        server.call("ZADD", "skiplist", 0, "a", 0, "b" * 100)
+        server.call("ZRANGESTORE", "last", "skiplist", 0, 0, "BYSCORE", "LIMIT", -1, 1)  # only Valkey stores a member
+        within(30, "the replica has caught up", lambda: caught_up(server, twin))
+        await_values(standby, values(source), 10, values(RedisCluster([twin])))
         expect("full resyncs", full_resyncs(source), 2)
 
 
