@@ -124,4 +124,6 @@ def untold(words):
         return b"FAIL" in upper
     if name == b"SORT":
         return b"STORE" in upper
+    if name == b"PFADD" and rest:  # string commands may have damaged any other key
+        return b"hll" not in rest[0]
     return makes_minus_0(words) or not name.startswith(b"PF") and any(b"hll" in w for w in rest)

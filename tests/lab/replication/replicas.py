@@ -17,6 +17,7 @@ import time
 
 from tests.lib import random_load
 from tests.lib.cluster import expect
+from tests.lib.contents import READ
 from tests.lib.resp import Client, Closed, Error, encode
 from tests.lib.seed import default_seed
 from tests.lib.size import test_size
@@ -75,11 +76,19 @@ def contents(client):
     return found
 
 
+def described(client, database, key):
+    _, kind, encoding, expiry = client.pipeline([("SELECT", database), ("TYPE", key), ("OBJECT", "ENCODING", key),
+                                                 ("PEXPIRETIME", key)])
+    value = client.call(*READ[kind](key)) if kind in READ else None
+    client.call("SELECT", 0)
+    return "%.3000r" % ((kind, encoding, expiry, value),)
+
+
 def different(one, other):
     """The first keys that two servers have otherwise, as text."""
     ours, theirs = contents(one), contents(other)
     keys = [k for k in sorted({*ours, *theirs}) if ours.get(k) != theirs.get(k)]
-    return ["%r: %r and %r" % (k, ours.get(k), theirs.get(k)) for k in keys[:5]]
+    return ["%r: %s and %s" % (k, described(one, *k), described(other, *k)) for k in keys[:5]]
 
 
 def same(node, r, what):
