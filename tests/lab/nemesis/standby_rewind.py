@@ -116,6 +116,8 @@ class Run:
         sides = [[self.spare], list(self.standby.nodes)]
         if self.outage:
             self.outage.enter_context(dropping("spare", [sides, sides[::-1]]))
+        for crash in self.ledger.crashes:
+            crash.loses_witness |= old in crash.restarted  # only its nodes.conf has the record of that restart
         self.active.replace(old, self.spare)
         self.spare = old
 
@@ -206,7 +208,8 @@ class Run:
                              {probe: held[probe] for probe in shard.probes if probe in held},
                              dict.fromkeys(shard.probes, EMPTY),
                              imported={probe: at for probe, at in site.moved.items() if probe in shard.probes},
-                             loses_witness=not amnesiacs.isdisjoint(shard.nodes))
+                             loses_witness=not amnesiacs.isdisjoint(shard.nodes),
+                             restarted=victims.keys() & set(shard.nodes))
                        for shard in struck]
             self.ledger.crashes += crashes
             self.complete(self.restore_service(site, crashes), victims)

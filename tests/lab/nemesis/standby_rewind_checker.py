@@ -47,6 +47,7 @@ class Crash:
     tail_seconds: float = NO_TAIL  # the manual's bound on the writes that the standby then drops too
     imported: dict = field(default_factory=dict)  # when each probe had last migrated, if it had
     loses_witness: bool = False  # a nodes.conf has lost the record of an earlier restart, failover or migration
+    restarted: set = field(default_factory=set)  # the nodes
 
 
 @dataclass
