@@ -438,6 +438,8 @@ def older_snapshot():
         time.sleep(pause)
         ok(source, "SET", "unsaved", 1)
         await_equal(active, standby)
+        # After the restart, the standby may copy every slot again. The data is equal before that copy has ended.
+        await_site(standby, "current", 1)
         data = standby.data()
         with link_down(active, standby):
             restart(active, source)
