@@ -308,23 +308,19 @@ void outbuf_truncate(struct outbuf *out, size_t len)
     CHECK(len <= out->len);
     out->len -= len;
     if (out->len == 0) {
-        for (struct outbuf_block *b = out->tail; b && len > 0; b = b->prev) {
-            CHECK(!block_is_ref(b) || block_is_shared(b));
-            len -= len < b->len ? len : b->len;
-        }
         outbuf_clear(out);
         return;
     }
-    while (len > 0) {
+    while (len > 0 && out->tail->len <= len) {
+        len -= out->tail->len;
+        block_free(out, out->tail);
+    }
+    if (len > 0) {
         struct outbuf_block *block = out->tail;
         CHECK(!block_is_ref(block) || block_is_shared(block));
-        size_t piece = len < block->len ? len : block->len;
-        block->len -= (uint32_t)piece;
+        block->len -= (uint32_t)len;
         if (block_is_shared(block))
             block->capacity = block->len;
-        len -= piece;
-        if (block->len == 0)
-            block_free(out, block);
     }
     if (likely_false(out->failed))
         outbuf_fail(out);

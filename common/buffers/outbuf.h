@@ -128,7 +128,8 @@ void outbuf_append_ref(struct outbuf *out, const uint8_t *data, size_t len,
 void outbuf_splice(struct outbuf *out, struct outbuf *from);
 
 /* Takes back the newest len bytes (a reply that is replaced by an error before it left). len <=
- * bytes queued; only bytes that were appended by copy. */
+ * bytes queued. What one outbuf_append_ref() has queued must either stay or go entirely, and is
+ * released if it goes. */
 void outbuf_truncate(struct outbuf *out, size_t len);
 
 /* Moves the newest len bytes, which the transport has not seen yet, to the empty queue `to`. Whole

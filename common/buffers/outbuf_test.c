@@ -80,6 +80,28 @@ static void test_truncate_replaces_a_reply(void **state)
     assert_int_equal(out.mem_bytes, 0);
 }
 
+static void test_truncate_releases_references(void **state)
+{
+    static const char *const earlier[] = {"", "+OK\r\n"};
+    for (size_t i = 0; i < count_of(earlier); i++) {
+        struct outbuf out;
+        int one = 1;
+        outbuf_init(&out);
+        released = 0;
+        outbuf_append(&out, earlier[i], strlen(earlier[i]));
+        size_t len = out.len, mem_bytes = out.mem_bytes;
+        outbuf_append(&out, "ab", 2);
+        outbuf_append_ref(&out, (const uint8_t *)"cd", 2, count_release, &one);
+        outbuf_append_ref(&out, (const uint8_t *)"ef", 2, count_release, &one);
+        outbuf_append(&out, "gh", 2);
+        outbuf_truncate(&out, out.len - len);
+        assert_int_equal(released, 2);
+        assert_int_equal(out.mem_bytes, mem_bytes);
+        expect_bytes(&out, earlier[i]);
+        outbuf_clear(&out);
+    }
+}
+
 static void test_reference_is_released_once(void **state)
 {
     struct outbuf out;
@@ -150,7 +172,7 @@ static void test_cursor_at_the_front_stays_valid(void **state)
 /* The queue as a plain array. */
 struct model {
     uint8_t bytes[MODEL_SIZE];
-    bool copied[MODEL_SIZE]; /* may be truncated */
+    bool copied[MODEL_SIZE]; /* may be truncated at any byte */
     size_t len;
     size_t cursor;
     int refs_live;
@@ -550,6 +572,7 @@ int main(void)
         cmocka_unit_test(test_empty_holds_nothing),
         cmocka_unit_test(test_reserve_exact_is_contiguous),
         cmocka_unit_test(test_truncate_replaces_a_reply),
+        cmocka_unit_test(test_truncate_releases_references),
         cmocka_unit_test(test_reference_is_released_once),
         cmocka_unit_test(test_headers_between_references_are_small),
         cmocka_unit_test(test_cursor_at_the_front_stays_valid),

@@ -1,4 +1,5 @@
 #include "one_client.h"
+#include "claim.h"
 #include "metrics.h"
 
 #define TWO(a, b) "*2\r\n$1\r\n" a "\r\n$1\r\n" b "\r\n"
@@ -126,6 +127,38 @@ static void test_patterns_lock(void **state)
     assert_int_equal(metric_sum(METRIC_long_commands), claims + 1);
 }
 
+/* The first value is queued by reference before the command finds the second key claimed. */
+static void test_retry_discards_a_large_value(void **state)
+{
+    static const char *const requests[][2] = {
+        {"SORT l GET w_*\r\n", "*2\r\n$50000\r\n"},
+        {"MULTI\r\nSORT_RO l GET w_*\r\nEXEC\r\n", OK "+QUEUED\r\n*1\r\n*2\r\n$50000\r\n"},
+        {"EVAL \"return redis.call('SORT', KEYS[1], 'GET', 'w_*')\" 1 l\r\n", "*2\r\n$50000\r\n"},
+    };
+    static const char ending[] = "x\r\n" ONE("y");
+    struct ks *ks = test_worker(node, 0)->ks;
+    struct key key = key_of(slice_str("w_2"));
+    SAYS("RPUSH l 1 2", ":2\r\n");
+    SAYS("SETRANGE w_1 49999 x", ":50000\r\n");
+    SAYS("SET w_2 y", OK);
+    for (size_t i = 0; i < count_of(requests); i++) {
+        struct claim *claim = claim_new(1);
+        claim_add_key(claim, &key, true);
+        assert_true(ks_claim(ks, claim, NULL, NULL));
+        test_send(client, requests[i][0], strlen(requests[i][0]));
+        assert_true(test_is_waiting(client));
+        ks_claim_release(ks, claim);
+        claim_free(claim);
+        test_node_run(node);
+
+        size_t len, beginning = strlen(requests[i][1]);
+        const char *reply = test_replies(client, &len);
+        assert_int_equal(len, beginning + 49999 + strlen(ending));
+        assert_memory_equal(reply, requests[i][1], beginning);
+        assert_string_equal(reply + beginning + 49999, ending);
+    }
+}
+
 static void test_store(void **state)
 {
     SAYS("SADD s c a b", ":3\r\n");
@@ -192,6 +225,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_sorted_sets, setup, teardown),
         cmocka_unit_test_setup_teardown(test_patterns, setup, teardown),
         cmocka_unit_test_setup_teardown(test_patterns_lock, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_retry_discards_a_large_value, setup, teardown),
         cmocka_unit_test_setup_teardown(test_store, setup, teardown),
         cmocka_unit_test_setup_teardown(test_refused, setup, teardown),
         cmocka_unit_test_setup_teardown(test_large, setup, teardown),
