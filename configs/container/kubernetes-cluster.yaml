@@ -101,7 +101,7 @@ spec:
       securityContext: {runAsNonRoot: true, runAsUser: 10001, runAsGroup: 10001, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: keeper
-          image: "registry.example.org/slotwire:0.5.0"
+          image: "registry.example.org/slotwire:0.6.0-dev"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           env:
@@ -173,7 +173,7 @@ spec:
               podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: slotwire}}}
       containers:
         - name: slotwire
-          image: "registry.example.org/slotwire:0.5.0"
+          image: "registry.example.org/slotwire:0.6.0-dev"
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           env:
