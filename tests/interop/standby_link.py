@@ -12,7 +12,7 @@ from tests.lib.cluster import Failed, end_with, expect, ok, within
 from tests.lib.cluster_cli import AT_RISK, run
 from tests.lib.resp import Client, Error
 from tests.lib.sites import boot
-from tests.lib.standby import await_equal, clusters
+from tests.lib.standby import await_equal, clusters, site_status
 from tests.lib.stock import info
 
 # Neither Debian nor conda-forge has pybreaker. redis.multidb imports it, but does not use it with a Circuit of our own.
@@ -89,15 +89,17 @@ def tool_without_tls(active, standby):
     active.configure("site-tls", "yes")
     for options in ["--dry-run"], []:
         run("follow", node, *words, *options, code=AT_RISK, shows=["not fenced", "add --tls"], timeout=())
-    expect("the polled addresses", info(source, "site")["site_peers"], "")
+    expect("the polled addresses", site_status(source)["site_peers"], "")
     run("follow", "%s:%d" % (node.host, TLS_PORT), *words, "--tls", "--cacert", tls.path("ca.crt"),
         "--cert", tls.path("client.crt"), "--key", tls.path("client.key"))
-    expect("the polled addresses", info(source, "site")["site_peers"], "%s:%d" % (node.host, TLS_PORT))
+    expect("the polled addresses", site_status(source)["site_peers"], "%s:%d" % (node.host, TLS_PORT))
 
 
 def transport(active, standby):
-    active.load(("SET", "text:%d" % n, "a value that repeats, %d; " % n * 5000) for n in range(40))
+    values = ["a value that repeats, %d; " % n * 5000 for n in range(40)]
+    active.load(("SET", "text:%d" % n, value) for n, value in enumerate(values))
     await_equal(active, standby)
+    within(10, "the counters include the values", lambda: standby.total("site_input_bytes") > sum(map(len, values)))
     expect("compressed", standby.total("site_input_wire_bytes") * 5 < standby.total("site_input_bytes"), True)
     sockets = subprocess.check_output(["nsenter", "-n", "-t", str(active.nodes[1].pid()), "ss", "-Htin", "sport", str(TLS_PORT)])
     expect("feeds with the sender's site-congestion-control", sockets.split().count(b"reno"), 1)

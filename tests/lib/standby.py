@@ -14,7 +14,7 @@ import time
 from tests.lib import partition
 from tests.lib.cluster import SLOTS, Failed, all_ok, await_link, key_slot, ok, within
 from tests.lib.resp import Closed, Error
-from tests.lib.stock import info
+from tests.lib.stock import info, info_fields
 
 TRANSIENT = b"MOVED", b"TRYAGAIN", b"CLUSTERDOWN", b"LOADING"
 tables = itertools.count()
@@ -111,7 +111,7 @@ class Cluster:
 
     def total(self, field):
         """Returns the sum of a field of INFO site over the primaries."""
-        return sum(int(info(node, "site")[field]) for node in self.primaries())
+        return sum(int(site_status(node)[field]) for node in self.primaries())
 
     def data(self):
         """Returns {(database, key): (expiry time, digest)}. Raises Failed for an error or a key on two primaries."""
@@ -177,6 +177,11 @@ def await_equal(active, standby, seconds=30):
                 raise Failed("not equal within %d s: %s" % (seconds, error)) from error
         time.sleep(pause)
         pause = min(2 * pause, 2)
+
+
+def site_status(node):
+    """Returns the fields of INFO site with current counters. INFO itself returns a snapshot that can be 100 ms old."""
+    return info_fields(node.call("CLUSTER", "SITE", "STATUS"))
 
 
 def site_field(node, name):

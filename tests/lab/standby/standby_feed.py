@@ -7,7 +7,7 @@ from tests.lib.cluster import Failed, Node, all_agree, await_link, expect, key_s
 from tests.lib.cluster_cli import run
 from tests.lib.resp import Closed, Error
 from tests.lib.sites import is_primary, run_cases
-from tests.lib.standby import Cluster, await_equal, await_site, clusters, link_delay, link_down
+from tests.lib.standby import Cluster, await_equal, await_site, clusters, link_delay, link_down, site_status
 from tests.lib.standby_traffic import TAGS, traffic
 from tests.lib.stock import info
 
@@ -33,7 +33,7 @@ def following(*shapes, directives=(), keys=300):
 
 
 def reconciled(node):
-    return int(info(node, "site")["site_reconciled_slots"])
+    return int(site_status(node)["site_reconciled_slots"])
 
 
 def await_error(node, text):
