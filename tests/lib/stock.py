@@ -57,6 +57,11 @@ def info(client, section="replication"):
     return info_fields(client.call("INFO", section))
 
 
+def await_sample():
+    """Waits until INFO has renewed the allocator's and the port's counters, which a node samples once a second."""
+    time.sleep(1.3)
+
+
 def info_fields(text):
     return dict(line.split(":", 1) for line in text.decode("latin1").split("\r\n") if ":" in line)
 

@@ -6,6 +6,7 @@ import sys
 import time
 
 from tests.lib.resp import Client
+from tests.lib.stock import await_sample
 
 PING = b"*1\r\n$4\r\nPING\r\n"
 GET = b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"
@@ -167,11 +168,12 @@ def main():
 
     # Announced sizes that never come cost nothing and hold nobody up.
     used = lambda: int([l for l in neighbour.call("INFO", "memory").split(b"\r\n") if l.startswith(b"used_memory:")][0].split(b":")[1])
+    await_sample()
     before = used()
     hungry = [socket.create_connection((host, 6379), 10) for _ in range(50)]
     for i, s in enumerate(hungry):
         s.sendall(b"*1048576\r\n" if i % 2 else b"*2\r\n$3\r\nGET\r\n$536870912\r\n")
-    time.sleep(0.2)
+    await_sample()
     check("nothing is allocated ahead of the data", used() - before < 8 << 20, "%d bytes" % (used() - before))
     for s in hungry:
         s.close()

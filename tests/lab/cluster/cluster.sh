@@ -97,13 +97,21 @@ heard() { for f in "$work"/sub-*; do grep -q from-ours "$f" && grep -q from-stoc
 within 20 "both heard both" heard
 
 echo "a node is stopped for longer than the timeout: it looks around before it serves"
+# A paused node cannot complete a TCP handshake, so the client connects first. Its SET then waits in the node's RX queue.
+mkfifo "$work/commands"
+lab exec timeout 60 redis-cli -h 10.77.0.3 < "$work/commands" > "$work/late" &
+late_client=$!
+exec {commands}> "$work/commands"
+echo ping >&"$commands"
+within 20 "a client has connected" grep -q PONG "$work/late"
 lab node 3 pause
 within 20 "nodes, stock ones too, call it failed" all_know "*,fail *"
-cli 3 set foo bar > "$work/late" & # waits for it since before it goes on
+echo set foo bar >&"$commands"
+exec {commands}>&-
 sleep 0.3
 lab node 3 resume
-wait $!
-[[ $(cat "$work/late") == "CLUSTERDOWN The cluster is down" ]] || fail "it served at once: $(cat "$work/late")"
+wait "$late_client"
+[[ $(tail -n +2 "$work/late") == "CLUSTERDOWN The cluster is down" ]] || fail "it served at once: $(cat "$work/late")"
 within 30 "it is back" all_know "*master - *connected*"
 for n in 1 2 3; do within 30 "node $n says that the cluster is ok" is_ok $n; done
 [ "$(cli 3 set foo bar)" = OK ] || fail "it does not serve again"

@@ -1,6 +1,7 @@
 """Nodes without maxmemory whose process reaches its data limit (prlimit --data). Clients get errors or are closed; the
 operator's commands work; a replica and the AOF end up with the primary's data."""
 import os
+import re
 import resource
 import shutil
 import subprocess
@@ -201,10 +202,11 @@ def replica():
     copy.call("CONFIG", "SET", "replica-read-only", "no")
     copy.call("REPLICAOF", "10.77.0.1", 6379)
     same_data()
+    logged = len(lab(2, "log"))
     limit(2)
     for i in range(0, 10000, 100):
         client.pipeline([("RPUSH", n % 50, VALUE * 4, VALUE * 4) for n in range(i, i + 100)])
-    within(30, "the replica logs it", lambda: "memory" in lab(2, "log"))
+    within(30, "the replica logs it", lambda: re.search("[Oo]ut of memory|no memory", lab(2, "log")[logged:]))
     expect("INFO", info(connect(2))["role"], "slave")
     limit(2, None)
     # It gives up after two full synchronisations that do not fit, and the second may still be ending. REPLICAOF

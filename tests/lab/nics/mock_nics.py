@@ -23,6 +23,7 @@ from tests.lib import mock_nic
 from tests.lib.cluster import ROOT, Failed, end_with, expect, within
 from tests.lib.resp import Client
 from tests.lib.scrape import PORT, Metrics
+from tests.lib.stock import await_sample
 
 BINARY = os.environ.get("SLOTWIRE_BINARY", os.path.join(ROOT, "build/main/slotwire")) + "-mock"
 PATIENCE_S = int(os.environ.get("SLOTWIRE_WAIT_SECONDS", 120))
@@ -157,6 +158,7 @@ JUMBO_RX_BURSTS = {"bnxt": "Vector", "bnxt_p5": "Vector", "mlx5": "Vector", "i40
 def profile(name, mtu, lcores):
     with Node(name, mtu=mtu, lcores=lcores, buffers=16384 if mtu == 9000 and name in JUMBO_RX_BURSTS else 8192) as node:
         traffic(node)
+        await_sample()
         fields = node.info()
         expect("the MTU", int(fields["port_mtu"]), min(mtu, 2030) if name in WITHOUT_SCATTER else mtu)
         expect("TSO", bool(int(fields["port_caps"], 16) & 2), name != "gve")
@@ -247,7 +249,7 @@ def refusal(*nics, refused, stalls=False):
         expect("the refused offloads", fields["port_offloads_refused"], refused)
         expect("their number", int(fields["port_offload_fallbacks"]), len(refused.split(",")))
         expect("stalls and resets", (fields["port_tx_stalls"] != "0", fields["port_resets"]), (stalls, "0"))
-        expect("the packet in the log", bool(re.search(r"refuses .*\d+ bytes in \d+ mbufs", node.log())), True)
+        within(PATIENCE_S, "the packet in the log", lambda: re.search(r"refuses .*\d+ bytes in \d+ mbufs", node.log()))
         if len(nics) == 1:
             node.configure("raise_event=%d" % EVENT_RESET)
             within(PATIENCE_S, "the reset", lambda: "reset complete" in node.log())

@@ -8,7 +8,7 @@ import struct
 
 from tests.lib.cluster import expect
 from tests.lib.resp import Client, encode
-from tests.lib.stock import info
+from tests.lib.stock import await_sample, info
 
 NODE = "10.77.0.1"
 WRITERS, WRITES, VALUE = 48, 120, b"v" * 1400  # 5,760 segments for a pool of 2,048 mbufs
@@ -43,6 +43,7 @@ def main():
             writer.send_raw(encode(("APPEND", "key%d" % number, VALUE)))
         expect("PING during the pause", admin.call("PING"), b"PONG")
 
+    await_sample()
     counters = info(admin, "slotwire")
     expect("most packets were forwarded", int(counters["rx_steered"]) > int(counters["rx_packets"]) // 2, True)
     expect("failed mbuf allocations", (counters["port_rx_no_buffer"], counters["mbuf_alloc_failures"]), ("0", "0"))

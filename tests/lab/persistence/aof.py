@@ -450,10 +450,21 @@ def synchronised():
     client = kept()
     client.call("FLUSHALL")
     fill(client, "ours")
+    flushed(client)
     ours, seen = digest(client), []
     with Stock(HERE, 7405, "--repl-diskless-sync-delay", "0") as primary:
         fill(primary.client, "theirs", 50000)
         theirs = digest(primary.client)
+        # The timed kills below can all miss the interval between the load and the new base.
+        pid = int(node_pid())
+        obstacle = os.path.join(FOLDER, "temp-%d.rdb" % pid)
+        os.mkdir(obstacle)
+        expect("REPLICAOF", client.call("REPLICAOF", HERE, "7405"), b"OK")
+        within(30, "the rewrite fails", lambda: persistence(client)["aof_last_bgrewrite_status"] == "err")
+        os.kill(pid, signal.SIGKILL)
+        client = start()
+        os.rmdir(obstacle)
+        expect("the digest after a crash before the new base", digest(client), ours)
         for wait_ms in (0, 50, 100, 150, 200, 300):
             pid = int(node_pid())
             expect("REPLICAOF", client.call("REPLICAOF", HERE, "7405"), b"OK")

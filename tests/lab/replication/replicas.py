@@ -200,8 +200,8 @@ def chain(node, args):
         expect("the backlog of a replica", said["repl_backlog_active"], "1")
         begin, length = (int(said["repl_backlog_" + field]) for field in ("first_byte_offset", "histlen"))
         expect("the end of its backlog", begin + length - 1, int(said["master_repl_offset"]))
-        node.call("REPLICAOF", "NO", "ONE")
         full = counters(node)[0]
+        node.call("REPLICAOF", "NO", "ONE")
         node.call("SET", "mine", "now")
         wait_for("a write of the promoted one", lambda: last.client.call("GET", "mine") == b"now")
         expect("full synchronisations", counters(node)[0], full)
@@ -581,7 +581,7 @@ def emptied(_, args):
             watcher = wait_for("Sentinel", lambda: connected(HERE, 26400))
             prevent_tilt(watcher)
             wait_for("Sentinel to know the replica", lambda: watcher.call("SENTINEL", "REPLICAS", "lab"))
-            time.sleep(1)
+            wait_for_marker()
             node = node_starts_anew()
             wait_for("Sentinel to make the replica the primary", lambda: anew(HERE, 7522)["role"] == "master")
             wait_for("the node to follow it", lambda: anew(*NODE).get("master_link_status") == "up", 60)

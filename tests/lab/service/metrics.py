@@ -87,7 +87,7 @@ def values_and_units():
     ONE.pipeline([("SET", "key:%d" % i, "value", "EX", 1000) for i in range(5)] + [("GET", "missing")] * 3)
     ONE.call("LPUSH", "key:1", "x")
     # A fixed amount of work: time that passes between a script's time slices is not counted as its own.
-    expect("a long script", ONE.call("EVAL", "local n = 0 for i = 1, 5e6 do n = n + 1 end return n", 0), 5000000)
+    expect("a long script", ONE.call("EVAL", "local n = 0 for i = 1, 2e7 do n = n + 1 end return n", 0), 20000000)
     expect("REPLICAOF", TWO.call("REPLICAOF", ONE.host, 6379), b"OK")
     within(PATIENCE_S, "the replica is online", lambda: Metrics(TWO.host).value("master_link_up") == 1)
     for host in [ONE.host, "fd77::1", LOOPBACK, "::1"]:
