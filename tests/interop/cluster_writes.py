@@ -257,7 +257,9 @@ def run(nodes):
         w.start()
     within(30, "the first SSUBSCRIBE", lambda: shard_listener.connection)
     clients = start_clients()
+    counters = [b"%s:incr:{%s}" % (prefix, TAGS[0]) for prefix in (b"io", b"hi")[:len(clients)]]
     try:
+        within(30, "the client libraries write", lambda: all(on_owners(nodes, [(k, "EXISTS", k) for k in counters])))
         go_round(nodes, 3 if os.environ.get("SLOTWIRE_LONG") else 1, shard_listener)
         for client in clients:
             finish_client(client)

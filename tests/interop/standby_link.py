@@ -55,17 +55,18 @@ def certificate_use(node, name):
 
 def access(active, standby):
     def refused(reason):
+        logged = len(node.lab("log"))
         reply = node.call("CLUSTER", "SITE", "FOLLOW", source.host, TLS_PORT)
         if not isinstance(reply, Error):
             raise Failed("FOLLOW was accepted despite: %s" % reason)
-        within(10, "%r or the log has %r" % (reply, reason), lambda: reason in reply + node.lab("log"))
+        within(10, "%r or the log has %r" % (reply, reason), lambda: reason in reply + node.lab("log")[logged:])
 
     source, node = active.nodes[0], standby.nodes[0]
     standby.configure("site-tls", "yes", "site-tls-name", "elsewhere.lab")
     refused(b"hostname mismatch")
     standby.configure("site-tls-name", "")
-    certificate_use(source, "ca")  # trusted, but without the node's address
-    refused(b"certificate verify failed")
+    certificate_use(source, "foreign")
+    refused(b"certificate verify failed (IP address mismatch)")
     certificate_use(source, "stranger")
     refused(b"unable to get local issuer")
     certificate_use(source, "node")
