@@ -71,16 +71,9 @@ expect 0 "^loadgen answered 84 requests" "${transactions[@]}" --lcores 2 --pipel
 expect 0 "^loadgen pending 0 commands" --template PING --seconds 0.05 --await-replies
 cli del 'a b:'{1..14}
 
-# expect_no_answer ARGUMENT...: the timeout also applies to opening the connections, which a busy machine may delay.
-expect_no_answer() {
-  local timeout code
-  for timeout in 1 5 30; do
-    code=0
-    timeout 200 "${loadgen[@]}" "$@" --timeout "$timeout" &> "$out" || code=$?
-    grep -q "established only" "$out" || break
-  done
-  if [ "$code" != 1 ] || ! grep -q "has not answered for $timeout s" "$out"; then fail "exit code $code after no reply"; fi
-}
+# The timeout also applies to opening the connections. Linux can take 1 s to notice the TAP's carrier, and the bridge drops
+# ARP requests until then. They are 1 s apart, so the first reply can take 2 s.
+expect_no_answer() { expect 1 "has not answered for 5 s" "$@" --timeout 5; }
 
 echo "--fill gives up on a server that keeps its connections and does not answer"
 cli client pause 600000 write
