@@ -86,7 +86,7 @@ static _Atomic(bool) over;
 static void *reader_main(void *arg)
 {
     static const char *const passwords[] = {"x", "y"};
-    uint64_t *seen = arg;
+    _Atomic(bool) *has_read = arg;
     qsbr_register();
     while (!atomic_load(&over)) {
         const struct users *users = users_get();
@@ -96,7 +96,7 @@ static void *reader_main(void *arg)
             CHECK(users_authenticate(users, cat->name, slice_str(passwords[reads])) == cat);
             CHECK(!users_authenticate(users, cat->name, slice_str(passwords[!reads])));
             CHECK(users_row_of(users, users_row_index(users, cat), users->version) == cat);
-            (*seen)++;
+            atomic_store_explicit(has_read, true, memory_order_relaxed);
         }
         qsbr_quiescent();
     }
@@ -107,15 +107,17 @@ static void *reader_main(void *arg)
 static void test_readers(void **state)
 {
     pthread_t readers[2];
-    uint64_t seen[2] = {0};
+    _Atomic(bool) has_read[2] = {false, false};
     char err[USERS_ERROR_SIZE];
     const struct slice cat = slice_str("cat"),
                        x[] = {slice_str("reset"), slice_str("on"), slice_str(">x")},
                        y[] = {slice_str("reset"), slice_str("on"), slice_str(">y"),
                               slice_str("+get")};
     for (size_t i = 0; i < count_of(readers); i++)
-        assert_int_equal(pthread_create(&readers[i], NULL, reader_main, &seen[i]), 0);
-    for (unsigned i = 0; i < 3000; i++) {
+        assert_int_equal(pthread_create(&readers[i], NULL, reader_main, &has_read[i]), 0);
+    /* The changes can take less time than a reader needs to get a CPU. */
+    for (unsigned i = 0; i < 3000 || !atomic_load(&has_read[0]) || !atomic_load(&has_read[1]);
+         i++) {
         assert_true(users_change(cat, i % 2 ? x : y, i % 2 ? 3 : 4, false, err));
         if (i % 7 == 0)
             assert_int_equal(users_remove(&cat, 1), 1);
@@ -126,7 +128,6 @@ static void test_readers(void **state)
     for (size_t i = 0; i < count_of(readers); i++)
         assert_int_equal(pthread_join(readers[i], NULL), 0);
     qsbr_online();
-    assert_true(seen[0] + seen[1] > 0);
 }
 
 int main(void)
