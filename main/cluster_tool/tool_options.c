@@ -1,4 +1,5 @@
 #include "tool_options.h"
+#include <ctype.h>
 #include <errno.h>
 #include <getopt.h>
 #include <limits.h>
@@ -123,6 +124,10 @@ static const char options_help[] =
     "  --accept-loss         Also if some slots have no complete copy.\n"
     "  --wait SECONDS        How long to wait for the promotion (default 60).\n"
     "\n"
+    "create, reconcile, drain, rebalance and reshard refuse a node that is unfit:\n"
+    "  --allow-eviction      Accept one that would have to evict keys.\n"
+    "  --allow-mismatch      Accept one whose configuration differs.\n"
+    "\n"
     "Common options:\n"
     "  --dry-run             Print the plan and exit.\n"
     "  -y, --yes             Do not ask for confirmation.\n"
@@ -185,6 +190,8 @@ enum option_id {
     OPT_READMIT,
     OPT_CONNECT_ONLY,
     OPT_WATCH,
+    OPT_ALLOW_EVICTION, /* those that give nodes a part */
+    OPT_ALLOW_MISMATCH,
     OPT_DRY_RUN, /* all */
     OPT_TIMEOUT,
     OPT_USER,
@@ -226,6 +233,8 @@ static const struct option table[] = {
     {"readmit", no_argument, NULL, OPT_READMIT},
     {"connect-only", no_argument, NULL, OPT_CONNECT_ONLY},
     {"watch", no_argument, NULL, OPT_WATCH},
+    {"allow-eviction", no_argument, NULL, OPT_ALLOW_EVICTION},
+    {"allow-mismatch", no_argument, NULL, OPT_ALLOW_MISMATCH},
     {"dry-run", no_argument, NULL, OPT_DRY_RUN},
     {"batch", required_argument, NULL, OPT_BATCH},
     {"timeout", required_argument, NULL, OPT_TIMEOUT},
@@ -243,6 +252,17 @@ static const struct option table[] = {
     {"help", no_argument, NULL, 'h'},
     {NULL, 0, NULL, 0},
 };
+
+/* A word of $(cat FILE) keeps the file's byte order mark and its line's CR. Removes them. */
+static char *word_clean(char *word)
+{
+    struct slice rest = slice_str(word), line = file_line_take(&rest);
+    if (rest.len > 0)
+        return word;
+    char *clean = word + ((const char *)line.data - word);
+    clean[line.len] = '\0';
+    return clean;
+}
 
 static bool number_take(const char *name, unsigned min, unsigned max, unsigned *value)
 {
@@ -265,7 +285,7 @@ static bool node_take(struct tool_options *o, double weight)
 {
     if (o->node_count == TOOL_NODE_OPTIONS_MAX)
         return TOOL_FAIL("At most %d nodes can be named", TOOL_NODE_OPTIONS_MAX);
-    o->nodes[o->node_count++] = (struct node_option){.name = optarg, .weight = weight};
+    o->nodes[o->node_count++] = (struct node_option){.name = word_clean(optarg), .weight = weight};
     return true;
 }
 
@@ -324,6 +344,8 @@ static void plain_take(struct tool_options *o, int id)
     o->readmit |= id == OPT_READMIT;
     o->connect_only |= id == OPT_CONNECT_ONLY;
     o->watch |= id == OPT_WATCH;
+    o->allow_eviction |= id == OPT_ALLOW_EVICTION;
+    o->allow_mismatch |= id == OPT_ALLOW_MISMATCH;
     o->fill_empty |= id == OPT_FILL_EMPTY;
     o->ask_password |= id == OPT_ASKPASS;
     o->any_name |= id == OPT_ANY_NAME;
@@ -346,6 +368,8 @@ static const char *commands_of(int id)
 {
     if (id < OPT_BY || id >= OPT_DRY_RUN)
         return NULL;
+    if (id >= OPT_ALLOW_EVICTION)
+        return "create, reconcile, drain, rebalance and reshard";
     if (id >= OPT_PRUNE)
         return "reconcile";
     if (id == OPT_THRESHOLD)
@@ -376,6 +400,8 @@ static bool option_take(struct tool_options *o, int id, const char *name)
         return TOOL_FAIL("--%s is an option of %s", name, commands);
     if (id == OPT_DOMAIN && o->domain)
         return TOOL_FAIL("Give only one --domain; --node adds further nodes");
+    if (id == OPT_TO || id == OPT_SOURCE || id == OPT_ZONE || id == OPT_DOMAIN)
+        optarg = word_clean(optarg);
     switch (id) {
     case OPT_ZONE:
         return zone_take(o);
@@ -414,6 +440,11 @@ static bool option_take(struct tool_options *o, int id, const char *name)
 bool tool_address_parse(const char *text, char host[NODE_HOST_SIZE], unsigned *port)
 {
     char with_port[NODE_HOST_SIZE + 16];
+    for (const char *at = text; *at; at++)
+        if (!isgraph((unsigned char)*at))
+            return TOOL_FAIL("Invalid address: '%.*s' is followed by the character \\x%02x. Save a "
+                             "list as UTF-8, and pass each address as an argument of its own",
+                             (int)(at - text), text, (unsigned char)*at);
     const char *colon = strrchr(text, ':');
     /* An IPv6 address has a port only after brackets. */
     bool has_port = colon && (colon == strchr(text, ':') || colon[-1] == ']');
@@ -504,14 +535,23 @@ static bool command_take(struct tool_options *o, const char *name)
     return false;
 }
 
+/* Removes the empty lines of a list, but not an empty argument. Returns the new count. */
+static int addresses_clean(int count, char **words)
+{
+    int kept = 0;
+    for (int i = 0; i < count; i++) {
+        bool was_empty = words[i][0] == '\0';
+        char *word = word_clean(words[i]);
+        if (word[0] || was_empty)
+            words[kept++] = word;
+    }
+    return kept;
+}
+
 static bool addresses_take(struct tool_options *o, int count, char **words)
 {
     char host[NODE_HOST_SIZE];
     unsigned port;
-    bool lists_all = o->command == COMMAND_CREATE || o->command == COMMAND_RECONCILE;
-    if (lists_all && (count < 1 || count > CREATE_NODES_MAX))
-        return TOOL_FAIL("%s needs the addresses of 1 to %d nodes; see 'slotwire cluster --help'",
-                         o->command_name, CREATE_NODES_MAX);
     if (o->command == COMMAND_BACKUP || o->command == COMMAND_RESTORE) {
         if (count < 2)
             return TOOL_FAIL("%s needs an address and a path; see 'slotwire cluster --help'",
@@ -520,6 +560,11 @@ static bool addresses_take(struct tool_options *o, int count, char **words)
         count -= (int)o->path_count;
         o->paths = words + count;
     }
+    count = addresses_clean(count, words);
+    bool lists_all = o->command == COMMAND_CREATE || o->command == COMMAND_RECONCILE;
+    if (lists_all && (count < 1 || count > CREATE_NODES_MAX))
+        return TOOL_FAIL("%s needs the addresses of 1 to %d nodes; see 'slotwire cluster --help'",
+                         o->command_name, CREATE_NODES_MAX);
     bool takes_several = o->command > COMMAND_RESHARD;
     if (count < 1 || (count > 1 && !takes_several))
         return TOOL_FAIL("%s needs the address of one node; see 'slotwire cluster --help'",

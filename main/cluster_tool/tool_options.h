@@ -39,6 +39,7 @@ struct tool_options {
     char **addresses; /* at least one, all valid; only one for rebalance and reshard */
     unsigned address_count;
     bool dry_run, yes;
+    bool allow_eviction, allow_mismatch;
     unsigned batch_slots, timeout_s;
     struct node_option nodes[TOOL_NODE_OPTIONS_MAX];
     unsigned node_count;
