@@ -59,7 +59,8 @@ static bool address_parse(struct listed_node *node, char *text)
         *bus_port++ = '\0';
         (void)number_parse(bus_port, strlen(bus_port), UINT16_MAX, &node->bus_port);
     }
-    return node_address_parse(address, node->ip, &node->port);
+    return node_address_parse(address, node->ip, &node->port) &&
+           node_address_parse(address, node->internal_ip, &node->internal_port);
 }
 
 static void flags_parse(struct listed_node *node, char *text)
@@ -152,6 +153,23 @@ bool node_list_parse(struct node_list *list, const char *text, size_t len)
         return true;
     node_list_free(list);
     return false;
+}
+
+void node_list_internal_read(struct node_list *list, const char *cluster_info)
+{
+    static const char field[] = "\ncluster_internal_addresses:"; /* ID=IP:PORT,... */
+    const char *at = strstr(cluster_info, field);
+    if (!at)
+        return;
+    at += strlen(field);
+    for (size_t len; (len = strcspn(at, ",\r\n")) > 0; at += len + (at[len] == ',')) {
+        char item[NODE_ID_SIZE + NODE_HOST_SIZE], *address = item;
+        snprintf(item, sizeof(item), "%.*s", (int)len, at);
+        unsigned index = node_list_find(list, strsep(&address, "="));
+        if (address && index != NODE_NONE)
+            (void)node_address_parse(address, list->nodes[index].internal_ip,
+                                     &list->nodes[index].internal_port);
+    }
 }
 
 void node_list_free(struct node_list *list)

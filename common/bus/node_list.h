@@ -16,6 +16,9 @@ struct listed_node {
     char ip[NODE_HOST_SIZE];       /* empty if unknown */
     char hostname[NODE_HOST_SIZE]; /* empty unless announced */
     unsigned port, bus_port;
+    /* Where the other nodes reach it. Until node_list_internal_read(), the address for clients. */
+    char internal_ip[NODE_HOST_SIZE];
+    unsigned internal_port;
     unsigned slots;
     uint64_t epoch;
     bool myself, primary, failing, handshake, no_failover, connected;
@@ -41,6 +44,8 @@ static inline bool node_list_has(const uint8_t bitmap[SLOTS / 8], unsigned slot)
 /* Overwrites the list. Returns false, and leaves it empty, if the text is malformed or if memory is
  * exhausted. */
 bool node_list_parse(struct node_list *list, const char *text, size_t len);
+/* Takes the nodes' internal addresses from the CLUSTER INFO of the node that has sent the list. */
+void node_list_internal_read(struct node_list *list, const char *cluster_info);
 void node_list_free(struct node_list *list);
 /* Returns the node's index, or NODE_NONE. */
 unsigned node_list_find(const struct node_list *list, const char *id);

@@ -9,6 +9,8 @@ void survey_at_reference(struct survey *s, struct tool_options *options, const s
     options->address_count = 1;
     s->options = options;
     s->contacts = r->reference->member;
+    s->known = r->members;
+    s->known_count = r->count;
     s->tls = s->contacts->client.tls;
 }
 
@@ -37,10 +39,11 @@ static enum standing standing_guess(const struct roster *r, const struct listed_
     bool all_answer = roster_count(r, PRESENCE_SILENT) == 0, lists_names = false;
     LISTED_EACH (r, e) {
         lists_names |= e->is_name;
-        if (!entry_names(e, node) || (node->ip[0] && node->port != e->port))
+        bool has_port = node->port == e->port || node->internal_port == e->port;
+        if (!entry_names(e, node) || (node->ip[0] && !has_port))
             continue;
         /* Members may exchange IP addresses, but not names. */
-        bool is_named = node->ip[0] && strcmp(node->ip, e->host) != 0;
+        bool is_named = node->ip[0] && e->is_name && strcmp(node->internal_ip, e->host) != 0;
         bool is_succeeded = all_answer || (is_named && e->presence != PRESENCE_SILENT);
         return is_succeeded ? STANDING_REPLACED : STANDING_LISTED;
     }

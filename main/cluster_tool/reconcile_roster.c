@@ -80,7 +80,7 @@ bool entry_names(const struct roster_entry *e, const struct listed_node *node)
 {
     size_t len = strlen(e->host);
     len -= e->host[len - 1] == '.';
-    if (strcmp(node->ip, e->host) == 0)
+    if (strcmp(node->ip, e->host) == 0 || strcmp(node->internal_ip, e->host) == 0)
         return true;
     if (strncasecmp(node->hostname, e->host, len) != 0)
         return false;
@@ -334,6 +334,7 @@ void roster_read(struct roster *r, SSL_CTX *tls, struct text *problems)
     LISTED_EACH (r, e) {
         const struct tool_client *c = &e->member->client;
         e->presence = presence_of(r, e);
+        snprintf(e->member->id, NODE_ID_SIZE, "%s", answers(e) ? entry_self(e)->id : "");
         r->work_advances |= work_advances(e);
         if (e->presence == PRESENCE_SILENT)
             text_printf(problems, "%s.\n", c->error);
@@ -396,8 +397,8 @@ bool member_may_run(struct member *m, const char *command)
 
 bool entry_meet(struct roster_entry *from, const struct roster_entry *to)
 {
-    return member_order(from->member, "CLUSTER MEET %s %u %u", to->member->client.host,
-                        entry_self(to)->port, entry_self(to)->bus_port) ||
+    return member_order(from->member, "CLUSTER MEET %s %u %u", to->member->client.host, to->port,
+                        entry_self(to)->bus_port) ||
            TOOL_FAIL("%s", from->member->client.error);
 }
 

@@ -57,7 +57,7 @@ static bool adoption_print(const struct survey *s, const struct domain_map *map,
 {
     /* A lost shard cannot report its mode. If that differs, CLUSTER FORGET names the remedy. */
     bool synchronous = member_number(heir_choose(s), "sync_replication_enabled");
-    const struct tool_client announced = member_announced(s, heir_choose(s));
+    const struct listed_node *contact = &s->list.nodes[heir_choose(s) - s->members];
     struct hash_slot_set slots = {0};
     slots_add(&slots, s, NODE_NONE);
     bool adopts = hash_slot_set_ranges(&slots) > 0;
@@ -70,7 +70,8 @@ static bool adoption_print(const struct survey *s, const struct domain_map *map,
                 "    Start an empty node NEW, and repeat the second command until it succeeds:\n"
                 "    redis-cli -h NEW -e CLUSTER MEET %s %u\n"
                 "    redis-cli -h NEW -e CLUSTER SYNC ACCEPT-LOSS %s",
-                announced.host, announced.port, s->list.nodes[head].id);
+                contact->internal_ip[0] ? contact->internal_ip : heir->host, contact->internal_port,
+                s->list.nodes[head].id);
             continue;
         }
         for (uint32_t i = head; i != DOMAIN_NONE; i = map->nodes[i].next_member) {

@@ -326,7 +326,7 @@ enum tool_outcome tool_backup(struct survey *s)
             hash_slot_set_add(&omitted, slot, slot);
     if (s->options->dry_run)
         return shards_check(&b) ? TOOL_DONE : TOOL_FAILED;
-    if (survey_view(&s->members[s->list.myself].client, &seeds))
+    if (survey_addresses_view(&s->members[s->list.myself].client, &seeds))
         s->seeds = &seeds;
     tool_catch_signals();
     text_printf(&b.manifest, BACKUP_MANIFEST_HEAD "\n");

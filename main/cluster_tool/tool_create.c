@@ -48,10 +48,6 @@ static bool abilities_read(struct creation *c, uint32_t index)
         return TOOL_FAIL("%s", client->error);
     zone_from_info(m, reply->str);
     c->has_keys[index] = strstr(reply->str, ":keys=") != NULL;
-    if (!(reply = client_call(client, REDIS_REPLY_STRING, "CLUSTER INFO")))
-        return TOOL_FAIL("%s", client->error);
-    c->arbiters[index] = strstr(reply->str, "cluster_my_arbiter:1") != NULL;
-    c->data_nodes += !c->arbiters[index];
     if (client_call(client, REDIS_REPLY_ARRAY, "CLUSTER VOTERS"))
         return true;
     c->old_node = client->name;
@@ -66,13 +62,15 @@ static bool node_read(struct creation *c, uint32_t index)
     struct listed_node *node = &s->list.nodes[index];
     struct node_list view;
     survey_client_init(s, index, client);
-    if (!survey_view(client, &view))
+    if (!survey_addresses_view(client, &view))
         return TOOL_FAIL("%s", client->error);
     *node = view.nodes[view.myself];
     node_list_free(&view);
-    /* A container may report an address that is only for clients, or that it no longer has. */
-    if (!node->ip[0] || s->contacts)
-        client_peer_ip(client, node->ip);
+    c->arbiters[index] = strstr(client->reply->str, "cluster_my_arbiter:1") != NULL;
+    c->data_nodes += !c->arbiters[index];
+    /* A container may report an address that it no longer has. */
+    if (!node->internal_ip[0] || s->contacts)
+        client_peer_ip(client, node->internal_ip);
     unsigned first = node_list_find(&s->list, node->id);
     if (first != index)
         return TOOL_FAIL("%s and %s are the same node, or have copies of one nodes.conf",
@@ -157,7 +155,8 @@ static bool plan_make(struct creation *c)
             "A shard with --replicas %u needs %u data node(s), but the command lists %u",
             s->options->replicas, s->options->replicas + 1, c->data_nodes);
     for (uint32_t i = 0; i < c->map.count; i++)
-        c->map.nodes[i].domain_name = domain_name_of(s->members[i].zone, s->list.nodes[i].ip);
+        c->map.nodes[i].domain_name =
+            domain_name_of(s->members[i].zone, s->list.nodes[i].internal_ip);
     create_plan_shards(&c->map, c->arbiters, shards);
     for (uint32_t i = 0; i < c->map.count; i++) {
         if (!c->map.nodes[i].has_slots)

@@ -405,9 +405,34 @@ static void options_remind(const struct survey *s)
         tool_print("Add your options for TLS and authentication to each command.");
 }
 
+/* Returns true if a node that only the tool may be unable to reach could change the diagnosis. */
+static bool out_of_reach_report(const struct survey *s, const struct domain_map *map)
+{
+    bool has_quorum = domain_quorum_survives(map, DOMAIN_NONE), any = false;
+    for (uint32_t i = 0; i < map->count; i++) {
+        uint32_t head = map->nodes[i].primary == DOMAIN_NONE ? i : map->nodes[i].primary;
+        if (!member_is_out_of_reach(&s->members[i]))
+            continue;
+        bool seems_stopped = map->nodes[head].has_slots && !serves(shard_of(s, map, head).primary);
+        if (has_quorum && !seems_stopped)
+            continue;
+        tool_print("This host cannot reach %s, but other members have a link to it.",
+                   name_of(s, i));
+        any = true;
+    }
+    if (any)
+        tool_print(
+            "  Next:  run diagnose again after cluster-node-timeout. If the links remain, the "
+            "nodes are running and need no recovery: check the route and the firewall to "
+            "their client ports, or run diagnose on a node's machine.");
+    return any;
+}
+
 static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map)
 {
     unsigned stopped = rivals_report(s), unowned = SLOTS;
+    if (out_of_reach_report(s, map))
+        return TOOL_AT_RISK;
     for (uint32_t i = 0; i < map->count; i++) /* such a node is silent on the bus */
         map->nodes[i].works &= !member_awaits_replicas(&s->members[i]);
     for (uint32_t i = 0; i < map->count; i++) {

@@ -294,6 +294,7 @@ static bool member_read(struct survey *s, struct domain_map *map, uint32_t index
     tool_print("Warning: the node at %s has another ID than the member %s, which counts as failed.",
                m->client.name, s->list.nodes[index].id);
     m->report.len = 0;
+    m->is_displaced = !s->is_outside;
     n->works = false;
     return true;
 }
@@ -312,6 +313,10 @@ static bool members_read(struct survey *s, struct domain_map *map)
     /* --zone excuses a node that only this host cannot reach. */
     for (uint32_t i = 0; i < map->count; i++) {
         const struct member *m = &s->members[i];
+        if (!map->nodes[i].works && member_is_out_of_reach(m))
+            tool_print("Warning: other members have a link to %s, so only this host may be unable "
+                       "to reach it.",
+                       m->client.name);
         if (map->nodes[i].works && m->report.len == 0 && !m->linked) {
             tool_print("Warning: no member has a link to %s, so it counts as failed.",
                        m->client.name);
@@ -353,7 +358,7 @@ static bool map_read(struct survey *s, struct domain_map *map)
     failed_zones_read(s, map, info->str);
     for (uint32_t i = 0; i < map->count; i++) {
         const struct member *m = &s->members[i];
-        const char *ip = s->list.nodes[i].ip;
+        const char *ip = s->list.nodes[i].internal_ip;
         map->nodes[i].domain_name = domain_name_of(m->zone, ip[0] ? ip : m->client.host);
     }
     domain_map_index(map);

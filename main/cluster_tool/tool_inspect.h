@@ -33,6 +33,12 @@ static inline bool member_awaits_replicas(const struct member *m)
     return strstr(member_field(m, "cluster_lead_override"), "empty-primary-restart") != NULL;
 }
 
+/* Returns true if the tool has no report from a node that another member still has a link to. */
+static inline bool member_is_out_of_reach(const struct member *m)
+{
+    return m->report.len == 0 && m->linked && !m->is_displaced;
+}
+
 /* Sets the members' zones that --zone names. Returns false after printing an error. */
 bool zones_from_options(struct survey *s);
 /* Sets a member's zone from the text of its INFO, unless it has one. */

@@ -56,7 +56,7 @@ static bool slots_add(struct creation *c, uint32_t index, struct tool_client *cl
 static void first_name_resolve(const struct survey *s, char ip[NODE_HOST_SIZE])
 {
     struct tool_client probe = {.options = s->options, .tls = s->tls};
-    client_address_set(&probe, s->list.nodes[0].ip, s->list.nodes[0].port);
+    client_address_set(&probe, s->list.nodes[0].internal_ip, s->list.nodes[0].internal_port);
     client_peer_ip(order(&probe, "PING") ? &probe : &s->members[0].client, ip);
     client_close(&probe);
 }
@@ -67,10 +67,10 @@ static bool first_meet(struct creation *c, uint32_t index, struct tool_client *c
     char ip[NODE_HOST_SIZE];
     if (index == 0)
         return true;
-    memcpy(ip, first->ip, sizeof(ip));
+    memcpy(ip, first->internal_ip, sizeof(ip));
     if (bus_host_is_name(slice_str(ip)))
         first_name_resolve(c->survey, ip);
-    return order(client, "CLUSTER MEET %s %u %u", ip, first->port, first->bus_port);
+    return order(client, "CLUSTER MEET %s %u %u", ip, first->internal_port, first->bus_port);
 }
 
 /* Succeeds if the node knows all others, and with `roles` also their planned roles. */

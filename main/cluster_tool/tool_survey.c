@@ -6,6 +6,7 @@
 
 #define RETRY_MS 200
 #define PROBE_TIMEOUT_S 2 /* behind NAT, an announced address may be unreachable */
+#define ROUTE_PROBES_MAX 3
 #define REASON_SIZE (CLIENT_ERROR_SIZE + 256)
 
 enum health { HEALTHY, BUSY, UNSETTLED, BROKEN };
@@ -20,6 +21,18 @@ bool survey_view(struct tool_client *c, struct node_list *view)
         return reply != NULL;
     snprintf(c->error, sizeof(c->error), "Cannot parse CLUSTER NODES from %s", c->name);
     return false;
+}
+
+bool survey_addresses_view(struct tool_client *c, struct node_list *view)
+{
+    if (!survey_view(c, view))
+        return false;
+    const redisReply *info = client_call(c, REDIS_REPLY_STRING, "CLUSTER INFO");
+    if (info)
+        node_list_internal_read(view, info->str);
+    else
+        node_list_free(view);
+    return info != NULL;
 }
 
 static unsigned first_wanted(const struct tool_options *o, const uint8_t *bitmap)
@@ -74,11 +87,9 @@ void survey_client_init(const struct survey *s, unsigned position, struct tool_c
 /* Returns false with the client's error set. */
 static bool seed_read(struct survey *s, struct tool_client *seed)
 {
-    if (!survey_view(seed, &s->list))
+    if (!survey_addresses_view(seed, &s->list))
         return false;
-    const redisReply *info = client_call(seed, REDIS_REPLY_STRING, "CLUSTER INFO");
-    if (!info)
-        return false;
+    const redisReply *info = seed->reply;
     s->list.nodes[s->list.myself].arbiter = strstr(info->str, "cluster_my_arbiter:1") != NULL;
     s->explicit_voters = strstr(info->str, "cluster_voters_state:") &&
                          !strstr(info->str, "cluster_voters_state:implicit");
@@ -101,6 +112,15 @@ static bool seed_find(struct survey *s, struct tool_client *seed)
     return false;
 }
 
+static void client_aim(struct tool_client *c, const struct listed_node *node, bool is_outside)
+{
+    if (is_outside)
+        client_address_set(c, node->ip, node->port);
+    else
+        client_address_set(c, node->internal_ip, node->internal_port);
+    memcpy(c->certificate_name, node->hostname, NODE_HOST_SIZE);
+}
+
 /* Tries the members of an earlier list, since the node on the command line may have failed. */
 static bool seed_find_again(struct survey *s, struct tool_client *seed)
 {
@@ -108,8 +128,7 @@ static bool seed_find_again(struct survey *s, struct tool_client *seed)
         const struct listed_node *node = &s->seeds->nodes[s->seed_turn % s->seeds->count];
         if (node->failing || node->handshake)
             continue;
-        client_address_set(seed, node->ip, node->port);
-        snprintf(seed->certificate_name, NODE_HOST_SIZE, "%s", node->myself ? "" : node->hostname);
+        client_aim(seed, node, s->is_outside);
         bool listed = node->myself ? seed_find(s, seed) : seed_read(s, seed);
         client_close(seed);
         if (listed && node_list_find(s->seeds, s->list.nodes[s->list.myself].id) != NODE_NONE)
@@ -121,10 +140,49 @@ static bool seed_find_again(struct survey *s, struct tool_client *seed)
     return false;
 }
 
-static void client_aim(struct tool_client *c, const struct listed_node *node)
+static bool is_at(const struct tool_client *c, const char *ip, unsigned port)
 {
-    client_address_set(c, node->ip, node->port);
-    memcpy(c->certificate_name, node->hostname, NODE_HOST_SIZE);
+    return strcmp(c->host, ip) == 0 && c->port == port;
+}
+
+bool survey_probe(const struct tool_client *at, const char *id)
+{
+    struct tool_options brief = *at->options;
+    if (brief.timeout_s > PROBE_TIMEOUT_S)
+        brief.timeout_s = PROBE_TIMEOUT_S;
+    struct tool_client probe = {.options = &brief, .tls = at->tls};
+    struct node_list view;
+    client_address_set(&probe, at->host, at->port);
+    memcpy(probe.certificate_name, at->certificate_name, NODE_HOST_SIZE);
+    bool answers = at->host[0] && survey_view(&probe, &view);
+    client_close(&probe);
+    if (!answers)
+        return false;
+    bool is_node = strcmp(view.nodes[view.myself].id, id) == 0;
+    node_list_free(&view);
+    return is_node;
+}
+
+/* The tool reaches the nodes as they reach each other, unless it runs on the clients' side of a
+ * NAT. A node that has two addresses shows which is the case. The seed is tried first. */
+static bool tool_is_outside(const struct survey *s, const struct tool_client *seed)
+{
+    struct tool_client c = *seed;
+    for (unsigned turn = 0, probes = 0; turn < s->list.count && probes < ROUTE_PROBES_MAX; turn++) {
+        const struct listed_node *node = &s->list.nodes[(s->list.myself + turn) % s->list.count];
+        client_aim(&c, node, false);
+        if (is_at(&c, node->ip, node->port) || node->failing || !node->connected)
+            continue;
+        if (node->myself && is_at(seed, node->ip, node->port))
+            return true;
+        if ((node->myself && is_at(seed, c.host, c.port)) || survey_probe(&c, node->id))
+            return false;
+        client_aim(&c, node, true);
+        if (survey_probe(&c, node->id))
+            return true;
+        probes++;
+    }
+    return false;
 }
 
 /* Returns true if the seed answers at an announced address that differs from the given one. That
@@ -132,22 +190,25 @@ static void client_aim(struct tool_client *c, const struct listed_node *node)
 static bool seed_has_own_address(const struct survey *s, const struct tool_client *seed)
 {
     const struct listed_node *node = &s->list.nodes[s->list.myself];
-    bool is_given = strcmp(seed->host, node->ip) == 0 && seed->port == node->port;
-    if (is_given || !node->ip[0] || s->contacts)
-        return false;
-    struct tool_options brief = *s->options;
-    if (brief.timeout_s > PROBE_TIMEOUT_S)
-        brief.timeout_s = PROBE_TIMEOUT_S;
-    struct tool_client probe = {.options = &brief, .tls = s->tls};
-    struct node_list view;
-    client_aim(&probe, node);
-    bool answers = survey_view(&probe, &view);
-    client_close(&probe);
-    if (!answers)
-        return false;
-    bool is_seed = strcmp(view.nodes[view.myself].id, node->id) == 0;
-    node_list_free(&view);
-    return is_seed;
+    struct tool_client own = *seed;
+    client_aim(&own, node, s->is_outside);
+    return !s->contacts && !is_at(seed, own.host, own.port) && survey_probe(&own, node->id);
+}
+
+/* Valkey and earlier versions report no internal addresses, so a known one is better. A node that
+ * the cluster has lost keeps its listed address, and does not pass for a working member. */
+static void member_aim(struct survey *s, unsigned index)
+{
+    const struct listed_node *node = &s->list.nodes[index];
+    struct tool_client *c = &s->members[index].client;
+    client_aim(c, node, s->is_outside);
+    for (const struct member *m = s->known; m && m < s->known + s->known_count; m++) {
+        if (node->connected && strcmp(m->id, node->id) == 0 &&
+            !is_at(c, m->client.host, m->client.port)) {
+            client_address_set(c, m->client.host, m->client.port);
+            memcpy(c->certificate_name, m->client.certificate_name, NODE_HOST_SIZE);
+        }
+    }
 }
 
 static enum health members_list(struct survey *s, char *reason)
@@ -158,12 +219,13 @@ static enum health members_list(struct survey *s, char *reason)
     if (!(s->members = calloc(s->list.count, sizeof(*s->members))))
         return VERDICT(BROKEN, reason, "Out of memory");
     memcpy(s->seed_name, seed.name, sizeof(s->seed_name));
+    s->is_outside = tool_is_outside(s, &seed);
     for (unsigned i = 0; i < s->list.count; i++) {
         const struct listed_node *node = &s->list.nodes[i];
         struct member *m = &s->members[i];
         m->client = seed;
         if (!node->myself || seed_has_own_address(s, &seed))
-            client_aim(&m->client, node);
+            member_aim(s, i);
         m->usable = node->primary && !node->failing && !node->handshake && !node->arbiter;
         unsigned primary = node_list_find(&s->list, node->primary_id);
         if (primary != NODE_NONE && !node->failing)
@@ -332,7 +394,16 @@ bool survey_discover(struct survey *s)
 
 static bool has_host(const struct listed_node *n, const char *host)
 {
-    return host[0] && (strcmp(host, n->ip) == 0 || strcmp(host, n->hostname) == 0);
+    return host[0] && (strcmp(host, n->ip) == 0 || strcmp(host, n->hostname) == 0 ||
+                       strcmp(host, n->internal_ip) == 0);
+}
+
+static bool has_address(const struct listed_node *n, const char *host, unsigned port)
+{
+    bool is_named = strcmp(host, n->hostname) == 0;
+    return host[0] &&
+           ((port == n->port && (is_named || strcmp(host, n->ip) == 0)) ||
+            (port == n->internal_port && (is_named || strcmp(host, n->internal_ip) == 0)));
 }
 
 unsigned survey_find(const struct survey *s, const char *name)
@@ -342,7 +413,7 @@ unsigned survey_find(const struct survey *s, const char *name)
     bool is_address = node_address_parse(name, host, &port);
     for (unsigned i = 0; i < s->list.count; i++) {
         const struct listed_node *n = &s->list.nodes[i];
-        bool is_listed_so = is_address ? port == n->port && has_host(n, host)
+        bool is_listed_so = is_address ? has_address(n, host, port)
                                        : name[0] && strncmp(n->id, name, strlen(name)) == 0;
         bool is_called_so = strcmp(name, s->members[i].client.name) == 0 ||
                             (n->myself && strcmp(name, s->seed_name) == 0);

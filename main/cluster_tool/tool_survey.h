@@ -16,13 +16,15 @@ struct member {
     char zone[ZONE_SIZE];  /* for check and create; empty if unknown */
     const char *unseen_by; /* for check: a member that suspects or lacks it, or NULL */
     bool linked;           /* for check: some member has a link to it, and does not suspect it */
-    bool warned;           /* the user has been told that it does not answer */
-    bool has_open_slot;    /* for diagnose */
-    bool disowns_slot;     /* the list gives it a slot that its own view gives to another node */
-    bool disagrees;        /* its view and the list give some slot to different nodes */
-    bool lacks_seed;       /* its view does not have the node that the list is from */
-    unsigned claim_end;    /* 1 + the last slot that it owns in its own view; 0: none */
-    struct text report;    /* for member_field(); empty if it has not answered */
+    bool is_displaced;  /* another node answers at its internal address, where those links lead */
+    bool warned;        /* the user has been told that it does not answer */
+    bool has_open_slot; /* for diagnose */
+    bool disowns_slot;  /* the list gives it a slot that its own view gives to another node */
+    bool disagrees;     /* its view and the list give some slot to different nodes */
+    bool lacks_seed;    /* its view does not have the node that the list is from */
+    unsigned claim_end; /* 1 + the last slot that it owns in its own view; 0: none */
+    struct text report; /* for member_field(); empty if it has not answered */
+    char id[NODE_ID_SIZE];           /* of a known member that has answered; otherwise empty */
     uint64_t used_memory, maxmemory; /* the use that counts against the limit; 0 if unknown */
 };
 
@@ -38,6 +40,11 @@ struct survey {
     unsigned seed_turn;
     /* If set, the addresses of these members replace those of the command line. Borrowed. */
     const struct member *contacts;
+    /* Members that the tool has already reached, and reaches at the same address again. Borrowed.
+     */
+    const struct member *known;
+    unsigned known_count;
+    bool is_outside; /* the tool reaches the nodes only at the addresses for clients */
     /* If set, it is asked before each migration. It returns false after printing an error. */
     bool (*target_check)(void *context, struct tool_client *target, const char *target_id);
     void *target_context;
@@ -67,6 +74,10 @@ unsigned survey_find(const struct survey *s, const char *name);
 unsigned survey_shard_primary(struct survey *s, unsigned index);
 /* Reads a node's CLUSTER NODES. Returns false with the client's error set, and prints nothing. */
 bool survey_view(struct tool_client *c, struct node_list *view);
+/* The same, with the internal addresses. The client's reply is then the node's CLUSTER INFO. */
+bool survey_addresses_view(struct tool_client *c, struct node_list *view);
+/* Returns true if the node with this ID answers at the client's address within a short time. */
+bool survey_probe(const struct tool_client *at, const char *id);
 /* Returns an open slot of a node's view that prevents the command, or SLOTS. A backup or restore of
  * some slots only needs their owners to have all keys that clients can see. */
 unsigned survey_open_slot(const struct tool_options *o, const struct node_list *view);

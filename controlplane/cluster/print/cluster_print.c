@@ -181,6 +181,24 @@ static void messages_print(struct text *text, const uint64_t *counts, const char
                     (unsigned long long)total);
 }
 
+/* Lists the nodes that CLUSTER NODES shows this client at another address than their own. */
+static void internal_addresses_print(const struct cluster *c, struct text *text)
+{
+    bool any = false;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        uint16_t port = c->asker & CLUSTER_OTHER_PORT && n->pport ? n->pport : n->port;
+        if (port == node_client_port(c, n, c->asker) &&
+            strcmp(n->ip, node_client_ip(n, c->asker)) == 0)
+            continue;
+        text_try_printf(text, "%s%s=%s:%u", any ? "," : "cluster_internal_addresses:", n->id, n->ip,
+                        port);
+        any = true;
+    }
+    if (any)
+        text_try_printf(text, "\r\n");
+}
+
 void cluster_print_info(const struct cluster *c, struct text *text)
 {
     struct slot_counts slots = slot_counts_make(c);
@@ -206,4 +224,5 @@ void cluster_print_info(const struct cluster *c, struct text *text)
     cluster_domains_print_info(c, text);
     voters_print_info(c, text);
     cluster_readiness_print(c, text);
+    internal_addresses_print(c, text);
 }
