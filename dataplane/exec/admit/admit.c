@@ -553,12 +553,14 @@ static enum admit_result check_pause(struct call *c)
     bool waits = kind == PAUSE_ALL ||
                  (kind == PAUSE_WRITES &&
                   (effective_flags(c) & (CMD_WRITE | CMD_MAY_REPLICATE) || may_publish(c)));
-    /* Held replies need the replicas' acknowledgements. */
-    if (!waits || (c->session->flags & SESSION_REPLICA && gate_replicates(c->worker)))
+    bool is_replica = c->session->flags & SESSION_REPLICA;
+    /* Held replies need the replicas' acknowledgements, even during HOLD_ALL. */
+    if (!waits || (is_replica && gate_replicates(c->worker)))
         return ADMIT_RUN;
     if (atomic_load_explicit(&c->worker->node->holds, memory_order_relaxed) & HOLD_ALL)
         return retry_soon(c); /* it lasts for some microseconds */
-    return retry_after_pause(c);
+    /* Without its acknowledgements, a healthy replica would time out. */
+    return is_replica ? ADMIT_RUN : retry_after_pause(c);
 }
 
 static enum admit_result enqueue(struct call *c)
