@@ -143,7 +143,8 @@ static void pause_until(struct worker *w, uint64_t until_us, bool all)
 }
 
 /* The reply to CLIENT PAUSE is delayed until every lcore has finished the commands that it admitted
- * before the pause. A client that has received the reply therefore sees no further writes. */
+ * before the pause. A client that has received the reply therefore sees no further writes. The
+ * reply to CLIENT UNPAUSE likewise follows the release of the postponed commands. */
 struct pause_wait {
     uint64_t session_id;
 };
@@ -159,16 +160,19 @@ static void pause_holds(struct worker *w, void *arg)
     free(wait);
 }
 
-static void pause_reply(struct call *c)
+/* Calls each_lcore, unless it is NULL, on every lcore. EXEC does not wait for the other lcores. */
+static void pause_reply(struct call *c, void (*each_lcore)(struct worker *w))
 {
     if (call_is_nested(c) || c->worker->node->lcore_count == 1) {
+        if (each_lcore)
+            each_lcore(c->worker);
         reply_ok(c->reply);
         return;
     }
     struct pause_wait *wait = must_malloc(sizeof(*wait));
     wait->session_id = c->session->id;
     session_park(c->session, &park_for_mail, wait);
-    workers_visit(c->worker, NULL, pause_holds, wait);
+    workers_visit(c->worker, each_lcore, pause_holds, wait);
 }
 
 void cmd_client_pause(struct call *c)
@@ -192,13 +196,13 @@ void cmd_client_pause(struct call *c)
         __builtin_add_overflow(until_us, c->worker->now_us, &until_us))
         until_us = UINT64_MAX;
     pause_until(c->worker, until_us, all);
-    pause_reply(c);
+    pause_reply(c, NULL);
 }
 
 void cmd_client_unpause(struct call *c)
 {
     atomic_store_explicit(&c->worker->node->pause_until_us, 0, memory_order_release);
-    reply_ok(c->reply);
+    pause_reply(c, sessions_readmit_paused);
 }
 
 void cmd_client_help(struct call *c)

@@ -157,8 +157,8 @@ static void clients_describe_themselves(void **state)
         "id=1 addr=10.0.0.1:1001 laddr=10.77.0.1:6379 fd=-1 name=x age=5 idle=0 "
         "flags=N db=0 sub=0 psub=0 ssub=0 multi=-1 qbuf=";
     assert_memory_equal(line, start, sizeof(start) - 1);
-    assert_non_null(strstr(
-        line, " cmd=client|info user=default redir=-1 resp=2 lib-name= lib-ver=\n\r\n"));
+    assert_non_null(
+        strstr(line, " cmd=client|info user=default redir=-1 resp=2 lib-name= lib-ver=\n\r\n"));
     TEST_SEND(b, "MULTI\r\nPING\r\n");
     TEST_SEND(far, "SUBSCRIBE x\r\n");
     TEST_SEND(a, "CLIENT LIST\r\n");
@@ -348,8 +348,7 @@ static void a_pause_is_told_when_it_holds(void **state)
     test_lcore_run(node, 2);
     test_lcore_run(node, 0);
     assert_string_equal(test_replies(a, NULL), "+OK\r\n");
-    TEST_SAYS(b, "MULTI\r\nCLIENT PAUSE 1000 WRITE\r\nEXEC\r\n",
-              "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
+    TEST_SAYS(b, "MULTI\r\nCLIENT PAUSE 1000 WRITE\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n");
 }
 
 /* What expires or is evicted would be a change that replicas must have, too. */
@@ -382,6 +381,15 @@ static void paused_clients_count_as_blocked(void **state)
     test_node_run(node);
     test_send(a, "INFO clients\r\n", 14);
     assert_non_null(strstr(test_replies(a, NULL), "\r\nblocked_clients:0\r\n"));
+}
+
+static void unpause_releases_commands_before_it_replies(void **state)
+{
+    TEST_SAYS(a, "CLIENT PAUSE 100000 WRITE\r\n", "+OK\r\n");
+    TEST_SAYS(b, "BLPOP l 0\r\n", "");
+    TEST_SAYS(far, "BLPOP l 0\r\n", "");
+    TEST_SAYS(a, "CLIENT UNPAUSE\r\n", "+OK\r\n");
+    TEST_SAYS(a, "CLIENT UNBLOCK 2\r\nCLIENT UNBLOCK 3\r\n", ":1\r\n:1\r\n");
 }
 
 /* FAILOVER holds writes back, the operator whatever he likes: each for himself. */
@@ -592,6 +600,7 @@ int main(void)
         WITH_NODE(pauses_hold_commands_back),
         WITH_NODE(nothing_expires_in_a_pause),
         WITH_NODE(paused_clients_count_as_blocked),
+        WITH_NODE(unpause_releases_commands_before_it_replies),
         WITH_NODE(pauses_are_apart),
         WITH_NODE(too_many_clients_are_told),
         WITH_NODE(idle_clients_time_out),
