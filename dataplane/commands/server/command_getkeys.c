@@ -41,7 +41,9 @@ static uint32_t *getkeys_find(struct call *c, const struct command *cmd, int *co
 {
     uint32_t *at = must_malloc(c->argc * sizeof(*at));
     *count = command_keys(cmd, c->argv + 2, c->argc - 2, at, c->argc);
-    if (*count < 0 || (*count == 0 && !(cmd->flags & CMD_NO_MANDATORY_KEYS))) {
+    if (*count <= 0 && cmd->flags & CMD_NO_MANDATORY_KEYS) {
+        *count = 0; /* also for an invalid number of keys, as in Redis */
+    } else if (*count <= 0) {
         reply_error(c->reply, "ERR Invalid arguments specified for command");
         *count = -1;
     }
