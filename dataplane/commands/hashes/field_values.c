@@ -158,9 +158,14 @@ static void propagate_fields(struct call *c, const struct hash *h, const struct 
 static void set_expired(struct call *c, struct aggregate *a, const struct field_args *f,
                         struct field_results *r)
 {
-    bool deleted = fields_delete(c, a, f, r, false);
+    bool deleted = fields_delete(c, a, f, r, false), is_gone = hash_count(a->object) == 0;
+    if (a->fresh)
+        call_notify(c, NOTIFY_NEW, "new", a->key);
+    aggregate_close(c, a, deleted);
     call_notify(c, NOTIFY_HASH, "hset", a->key);
-    aggregate_close_event(c, a, deleted, NOTIFY_HASH, "hdel");
+    call_notify(c, NOTIFY_HASH, "hdel", a->key);
+    if (is_gone)
+        call_notify_del(c, a->key);
     propagate_hdel(c, f, r);
 }
 

@@ -59,6 +59,15 @@ static void events_of_lists(void **state)
     HEARD("lpushx l 1", "");
 }
 
+static void events_of_fields_set_in_the_past(void **state)
+{
+    HEARD("hsetex h PXAT 1 FIELDS 1 a 1", "new h,hset h,hdel h,del h");
+    HEARD("hset h a 1 b 2", "new h,hset h");
+    HEARD("hsetex h PXAT 1 FIELDS 1 c 3", "hset h,hdel h");
+    HEARD("hsetex h PXAT 1 FIELDS 1 a 1", "hset h,hdel h");
+    HEARD("hsetex h PXAT 1 FIELDS 2 b 2 c 3", "hset h,hdel h,del h");
+}
+
 static void events_of_who_waited(void **state)
 {
     struct test_client *waits = test_connect(node, 0);
@@ -168,6 +177,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(events_of_lists, setup_listening, teardown),
+        cmocka_unit_test_setup_teardown(events_of_fields_set_in_the_past, setup_listening,
+                                        teardown),
         cmocka_unit_test_setup_teardown(events_of_who_waited, setup_listening, teardown),
         cmocka_unit_test_setup_teardown(events_of_strings, setup_listening, teardown),
         cmocka_unit_test_setup_teardown(events_of_keys, setup_listening, teardown),
