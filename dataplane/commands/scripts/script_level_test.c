@@ -124,7 +124,10 @@ static void cjson_keeps_empty_arrays_on_request(void **state)
     EVAL("return cjson.encode(setmetatable({}, {__is_cjson_array = true}))", "$2\r\n[]\r\n");
     EVAL("return cjson.encode(setmetatable({}, {__is_cjson_array = false}))", "$2\r\n{}\r\n");
     /* A script cannot change the metatable for later ones. */
-    EVAL("getmetatable(cjson.decode('[]')).__is_cjson_array = nil", NIL);
+    EVAL("local mt = getmetatable(cjson.decode('[]')) "
+         "return {pcall(function() mt.__is_cjson_array = nil end) or pcall(rawset, mt, 'x', 1), "
+         "mt.__is_cjson_array, cjson.encode(setmetatable({}, mt))}",
+         "*3\r\n" NIL TRUE "$2\r\n[]\r\n");
     EVAL("return cjson.encode(cjson.decode('[]'))", "$2\r\n[]\r\n");
 }
 

@@ -1,4 +1,5 @@
 #include "json.h"
+#include "sandbox.h"
 #include "script_buffer.h"
 #include "script_pace.h"
 #include <lauxlib.h>
@@ -336,16 +337,31 @@ static bool store_value(struct decoder *d)
     return false;
 }
 
+/* Pushes the metatable that marks arrays. All scripts share it, so they see it as read-only. */
+static void push_array_metatable(lua_State *L)
+{
+    lua_getfield(L, LUA_REGISTRYINDEX, JSON_ARRAY_MARK);
+    if (!lua_isnil(L, -1))
+        return;
+    lua_pop(L, 1);
+    lua_createtable(L, 0, 1);
+    lua_pushboolean(L, true);
+    lua_setfield(L, -2, JSON_ARRAY_MARK);
+    lua_pushvalue(L, -1);
+    sandbox_protect(L); /* registers a proxy for getmetatable() to return */
+    lua_pop(L, 1);
+    lua_pushvalue(L, -1);
+    lua_setfield(L, LUA_REGISTRYINDEX, JSON_ARRAY_MARK);
+}
+
 void json_decode(lua_State *L, const struct json_settings *settings, const char *text)
 {
     struct decoder d = {.L = L, .settings = settings, .text = text, .at = text};
     int bottom = lua_gettop(L);
     script_buffer_open(&d.unescaped, L);
     script_buffer_open(&d.levels, L);
-    if (settings->mark_arrays) { /* a new metatable for each call, so that scripts share none */
-        lua_createtable(L, 0, 1);
-        lua_pushboolean(L, true);
-        lua_setfield(L, -2, JSON_ARRAY_MARK);
+    if (settings->mark_arrays) {
+        push_array_metatable(L);
         d.array_metatable = lua_gettop(L);
     }
     next_token(&d);

@@ -1,6 +1,7 @@
 #include "json.h"
 #include "number_cast.h"
 #include "numbers.h"
+#include "sandbox.h"
 #include "script_buffer.h"
 #include "script_pace.h"
 #include <lauxlib.h>
@@ -128,10 +129,13 @@ static int array_length(struct encoder *e)
 /* Returns true if the metatable of the table on top of the stack marks it as an array. */
 static bool is_marked_array(lua_State *L)
 {
-    if (!luaL_getmetafield(L, -1, JSON_ARRAY_MARK))
+    if (!lua_getmetatable(L, -1))
         return false;
+    sandbox_unwrap_proxy(L, lua_gettop(L)); /* a script may reuse a decoded array's metatable */
+    lua_pushliteral(L, JSON_ARRAY_MARK);
+    lua_rawget(L, -2);
     bool marked = lua_toboolean(L, -1);
-    lua_pop(L, 1);
+    lua_pop(L, 2);
     return marked;
 }
 
