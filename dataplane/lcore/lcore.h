@@ -33,8 +33,8 @@ struct lcore_config {
     unsigned id;
     struct node *node;
     struct keyspace *keyspace;
-    struct port_queue *queue; /* NULL: all connections use kernel sockets (no_port.h) */
-    struct host_net *host;    /* NULL unless the queue belongs to a shared interface */
+    struct port_queue *queue;             /* NULL: all connections use kernel sockets (no_port.h) */
+    struct host_net *host;                /* NULL unless the queue belongs to a shared interface */
     const struct flow_steering *steering; /* for net and tcp, too */
     struct netif_config net;
     struct tcp_config tcp;
@@ -44,7 +44,8 @@ struct lcore_config {
     /* Connections of the node that was here before: their peers are told. Lives as long. */
     const struct tcp_orphan *left;
     uint32_t left_count;
-    /* Runs on the control thread for each struct address_conflict (addresses.h); NULL: nobody is told.
+    /* Runs on the control thread for each struct address_conflict (addresses.h); NULL: nobody is
+     * told.
      */
     void (*address_claimed)(struct mail *mail, void *control);
     uint64_t seed;
@@ -59,30 +60,31 @@ struct lcore {
     struct lcore **peers;     /* all lcores, by id */
     struct batch *batch;
     struct idle *idle;
-    struct session_queue ready;       /* sessions with bytes to parse */
+    struct session_queue ready;                            /* sessions with bytes to parse */
     LIST_HEAD(link_stream_list, link_stream) link_streams; /* link_stream.h: all of this lcore */
-    struct bus_links *bus;            /* bus/bus_link.h; NULL: no cluster */
-    struct bus_auth *bus_auth;        /* bus/bus_auth.h; NULL: no cluster */
-    uint16_t port, tls_port;          /* where clients come (listeners.h); 0: nowhere */
-    bool refuses;                     /* nowhere any more */
-    bool no_port;                     /* config.queue is from no_port.h */
+    struct bus_links *bus;                                 /* bus/bus_link.h; NULL: no cluster */
+    struct bus_auth *bus_auth;                             /* bus/bus_auth.h; NULL: no cluster */
+    uint16_t port, tls_port; /* where clients come (listeners.h); 0: nowhere */
+    bool refuses;            /* nowhere any more */
+    bool no_port;            /* config.queue is from no_port.h */
     struct local_streams local;
     struct low_memory low_memory;
     struct defrag_cycle defrag;
     uint64_t cron_due_us;
-    bool cron_goes_on; /* with the sessions of this background round */
+    bool cron_goes_on;    /* with the sessions of this background round */
+    bool reclaims_lua;    /* script_reclaim_run() has more to do */
     uint32_t turn_rounds; /* for which deferred input has prolonged the turn of the clients */
     uint64_t wall_read_us;
-    uint64_t keepalive_s;   /* as last told to TCP */
-    uint64_t expire_due_us; /* the next piece of expiry; UINT64_MAX: the next background round */
+    uint64_t keepalive_s;    /* as last told to TCP */
+    uint64_t expire_due_us;  /* the next piece of expiry; UINT64_MAX: the next background round */
     uint64_t expire_paid_us; /* when its share of the time will have covered the slices so far */
-    uint32_t expire_pieces; /* of this background round that are still to come */
-    uint64_t stage_tsc;     /* end of the last stage of this round */
-    bool link_up;           /* as last seen */
-    bool addresses_moved;   /* and connections to them do not know yet */
-    uint32_t left_told;     /* of config.left, each LEFT_TIMES times */
+    uint32_t expire_pieces;  /* of this background round that are still to come */
+    uint64_t stage_tsc;      /* end of the last stage of this round */
+    bool link_up;            /* as last seen */
+    bool addresses_moved;    /* and connections to them do not know yet */
+    uint32_t left_told;      /* of config.left, each LEFT_TIMES times */
     void (*autoconf_received)(struct mail *mail, void *control); /* autoconf_mail.h */
-    struct mail probes_done; /* posted once, when the floating IPs have been probed */
+    struct mail probes_done;  /* posted once, when the floating IPs have been probed */
     struct mail host_changed; /* host_mail.h */
     _Atomic(bool) host_change_posted;
     struct ticket_fetch ticket_fetch;

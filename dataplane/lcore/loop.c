@@ -30,6 +30,7 @@
 #include "reclaim_budget.h"
 #include "repl_feed.h"
 #include "script_log.h"
+#include "script_reclaim.h"
 #include "aof_rewrite.h"
 #include "rdb_save.h"
 #include "replica_link.h"
@@ -256,7 +257,9 @@ static bool lcore_cron(struct lcore *l)
     if (l->worker.now_us < l->cron_due_us) {
         if (likely_false(l->cron_goes_on))
             l->cron_goes_on = session_cron_go_on(&l->worker);
-        return l->cron_goes_on;
+        if (likely_false(l->reclaims_lua))
+            l->reclaims_lua = script_reclaim_run(&l->worker);
+        return l->cron_goes_on || l->reclaims_lua;
     }
     l->cron_due_us = l->worker.now_us + 1000000 / (uint64_t)config->hz;
     bool paused = atomic_load_explicit(&l->worker.node->cron_paused, memory_order_relaxed);
@@ -281,6 +284,7 @@ static bool lcore_cron(struct lcore *l)
     slot_stats_follow(&l->worker);
     hotkeys_cron(&l->worker);
     recent_trim(&l->worker);
+    l->reclaims_lua = script_reclaim_run(&l->worker);
     defrag_cycle_cron(&l->defrag, l->worker.ks, l->config.id, l->worker.now_us);
     if (!paused &&
         !atomic_load_explicit(&l->worker.node->active_expire_off, memory_order_relaxed)) {

@@ -13,7 +13,7 @@ sandbox_lib = static_library('sandbox',
 sandbox_dep = declare_dependency(include_directories: inc_scripts, link_with: sandbox_lib, dependencies: lua)
 
 scripts_sources = files('declared_keys.c', 'function_env.c', 'function_register.c', 'lua_from_reply.c', 'lua_to_reply.c',
-  'protected_calls.c', 'redis_api.c', 'registry.c', 'script_call.c', 'script_flags.c', 'script_libraries.c',
+  'protected_calls.c', 'redis_api.c', 'registry.c', 'script_call.c', 'script_flags.c', 'script_libraries.c', 'script_reclaim.c',
   'script_run.c', 'script_running.c', 'script_state.c', 'script_store.c', 'script_yield.c', 'script_undo.c', 'small_blocks.c')
 scripts_lib = static_library('scripts', scripts_sources,
   include_directories: inc_scripts,

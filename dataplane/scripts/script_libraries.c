@@ -264,6 +264,7 @@ static void library_drop(struct script_libraries *all, struct script_library **a
     *at = library->next;
     /* The library may have held memory that raised the collection threshold, so reset it. */
     library->state->collect_at_bytes = library->state->limit_bytes / 2;
+    library->state->reclaim.live_bytes = 0;
     script_library_free(library);
 }
 

@@ -180,6 +180,7 @@ bool script_run_begin(struct script_run *run)
         return false;
     }
     run->state->running = run;
+    run->state->run_count++;
     return true;
 }
 
@@ -191,26 +192,15 @@ int64_t script_frozen_time_us(const struct call *c, int64_t now_us)
     return run->time_us;
 }
 
-/* Changes in Lua memory are reported to INFO once they add up to this size. */
-#define REPORT_BYTES 65536
-
-static void report_memory(struct script_state *state, struct script_store *store)
-{
-    int64_t more = (int64_t)(state->used_bytes - state->reported_bytes);
-    if (more < REPORT_BYTES && more > -REPORT_BYTES)
-        return;
-    script_store_vm(store, more);
-    state->reported_bytes = state->used_bytes;
-}
-
 void script_run_end(struct script_run *run)
 {
     struct script_state *state = run->state;
     thread_release(state, run);
+    state->run_count--;
     if (state->running == run)
         state->running = NULL;
     script_state_collect(state, run->call);
-    report_memory(state, run->call->worker->node->scripts);
+    script_state_report(state, run->call->worker->node->scripts);
 }
 
 static void publish_monitor_lines(struct script_run *run)

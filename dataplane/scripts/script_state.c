@@ -257,6 +257,7 @@ static void compiled_forget(struct script_state *state)
     state->forgotten = state->compiled;
     state->forgotten_at = UINT32_MAX;
     state->compiled = (struct chain_table){0};
+    state->reclaim.live_bytes = 0;
     recent_forget(state);
 }
 
@@ -276,18 +277,24 @@ static bool collect_some(struct script_state *state, struct collector *collector
     return good;
 }
 
+bool script_state_collect_step(struct script_state *state, struct collector *collector)
+{
+    bool done = false;
+    if (state->forgotten.count > 0)
+        forgotten_drop(state, FORGOTTEN_PER_CALL);
+    else if (!collect_some(state, collector, &done))
+        (void)collect_some(state, NULL,
+                           &done); /* unlike the steps, a whole cycle needs no memory */
+    return done;
+}
+
 static hot_noinline void collect_all(struct script_state *state, struct call *c)
 {
     /* Compiled scripts can be recompiled from the store. */
     compiled_forget(state);
-    for (; state->forgotten.count > 0; call_pace(c, WORK_SLICE))
-        forgotten_drop(state, FORGOTTEN_PER_CALL);
     struct collector collector = {0};
-    for (bool done = false; !done; call_pace(c, WORK_SLICE)) {
-        /* The incremental collector needs a little memory; a whole cycle does not. */
-        if (!collect_some(state, &collector, &done))
-            (void)collect_some(state, NULL, &done);
-    }
+    for (bool done = false; !done; call_pace(c, WORK_SLICE))
+        done = script_state_collect_step(state, &collector);
     state->refused = false;
     size_t half = state->limit_bytes / 2;
     state->collect_at_bytes = half + (state->used_bytes < half ? 0 : state->used_bytes / 2);
@@ -297,6 +304,18 @@ void script_state_collect(struct script_state *state, struct call *c)
 {
     if (likely_false(state->used_bytes >= state->collect_at_bytes || state->refused))
         collect_all(state, c);
+}
+
+/* Changes in Lua memory are reported to INFO once they add up to this size. */
+#define REPORT_BYTES 65536
+
+void script_state_report(struct script_state *state, struct script_store *store)
+{
+    int64_t more = (int64_t)(state->used_bytes - state->reported_bytes);
+    if (more < REPORT_BYTES && more > -REPORT_BYTES)
+        return;
+    script_store_vm(store, more);
+    state->reported_bytes = state->used_bytes;
 }
 
 void script_state_free(struct script_state *state)

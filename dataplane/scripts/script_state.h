@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include "collector.h"
 #include "lua_layout.h"
 #include "outbuf.h"
 #include "scratch.h"
@@ -50,6 +51,12 @@ struct script_state {
     uint32_t heap_failures; /* allocations that failed below the limit */
     int last_reference;     /* registry.h */
     lua_State *resumer;     /* the Lua thread that last resumed a coroutine */
+    uint32_t run_count;     /* runs that have begun and not ended, including suspended ones */
+    struct {
+        struct collector collector;
+        size_t start_bytes; /* used_bytes when the current collection started; 0 if there is none */
+        size_t live_bytes;  /* what the last one could not free; 0 if that may be garbage by now */
+    } reclaim;              /* script_reclaim.h */
 };
 
 /* A script that this lcore has compiled. function is its registry reference. */
@@ -65,6 +72,11 @@ void script_state_free(struct script_state *state);
 /* If memory is short or an allocation has failed, drops the compiled scripts and runs a full
  * collection, so that the next script can use the memory. Yields if the call is time-sliced. */
 void script_state_collect(struct script_state *state, struct call *c);
+/* Frees some invalidated scripts, or advances the collection by about 100 us. Returns true when
+ * the collection is complete. */
+bool script_state_collect_step(struct script_state *state, struct collector *collector);
+/* Reports a change of used_bytes to INFO, unless it is small. */
+void script_state_report(struct script_state *state, struct script_store *store);
 /* Returns the state that a Lua thread belongs to. */
 struct script_state *script_state_of(lua_State *L);
 

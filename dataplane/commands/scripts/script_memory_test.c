@@ -1,8 +1,9 @@
 /* Lua's allocations fail from the n-th on, for each n: the client gets an error, and the same
- * command succeeds once there is memory again. */
+ * command succeeds once there is memory again. The garbage of a large script is freed. */
 #include "functions.h"
 #include "keyspace.h"
 #include "one_client.h"
+#include "script_reclaim.h"
 #include "script_state.h"
 
 static lua_Alloc real_allocate;
@@ -158,14 +159,64 @@ static void test_first_function_call(void **state)
     sweep(library_arrives, "FCALL f 0", ":1\r\n");
 }
 
+#define FILL "local t = {} for i = 1, 300000 do t[i] = 'element' .. i end "
+enum { LITTLE_BYTES = 4 << 20, MUCH_BYTES = 12 << 20, CRON_TICKS = 5 };
+
+/* Returns the number of time slices in which the lcore has collected. */
+static unsigned reclaim(void)
+{
+    unsigned slices = 0;
+    for (unsigned tick = 0; tick < CRON_TICKS; tick++) {
+        while (script_reclaim_run(test_worker(node, 0)))
+            slices++;
+    }
+    return slices;
+}
+
+static size_t lua_bytes(void)
+{
+    return test_worker(node, 0)->scripts->used_bytes;
+}
+
+static void test_garbage_is_freed_without_further_scripts(void **state)
+{
+    assert_int_equal(reclaim(), 0);
+    for (int i = 0; i < 2; i++) {
+        SAYS("EVAL \"" FILL "return 1\" 0", ":1\r\n");
+        assert_true(lua_bytes() > MUCH_BYTES);
+        assert_true(reclaim() > 10);
+        assert_true(lua_bytes() < LITTLE_BYTES);
+        assert_int_equal(reclaim(), 0);
+    }
+}
+
+static void test_live_data_is_not_collected_repeatedly(void **state)
+{
+    SAYS("FUNCTION LOAD \"#!lua name=l\\nlocal kept redis.register_function('f', function() " FILL
+         "kept = t return #kept end)\"",
+         ONE("l"));
+    SAYS("FCALL f 0", ":300000\r\n");
+    assert_true(reclaim() > 0);
+    assert_true(lua_bytes() > MUCH_BYTES);
+    assert_int_equal(reclaim(), 0);
+    SAYS("FUNCTION FLUSH", OK);
+    assert_true(reclaim() > 0);
+    assert_true(lua_bytes() < LITTLE_BYTES);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup_lua, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_eval),          TEST(test_the_keys_of_a_call_do_not_leak),
-        TEST(test_coroutines),    TEST(test_a_coroutine_that_resumes_an_active_one),
-        TEST(test_function_load), TEST(test_first_function_call),
+        TEST(test_eval),
+        TEST(test_the_keys_of_a_call_do_not_leak),
+        TEST(test_coroutines),
+        TEST(test_a_coroutine_that_resumes_an_active_one),
+        TEST(test_function_load),
+        TEST(test_first_function_call),
+        TEST(test_garbage_is_freed_without_further_scripts),
+        TEST(test_live_data_is_not_collected_repeatedly),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
