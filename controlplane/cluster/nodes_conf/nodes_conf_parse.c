@@ -631,26 +631,46 @@ static bool read_file(struct reader *r)
         r->line++;
         if (r->line == 1 && (starts_with(line, "\xff\xfe") || starts_with(line, "\xfe\xff")))
             return refuse(r, "the file is in UTF-16; save it as UTF-8");
-        if (!rest.data)
-            return refuse(r, "the file ends in the middle of the line");
-        if (!read_line(r, line))
+        bool read = read_line(r, line);
+        /* Only the checksum proves that a line without a newline is complete. */
+        if (!rest.data && !(read && r->conf->has_checksum))
+            return refuse(r, "the file ends in the middle of the line; if the line is complete, "
+                             "end it with a newline");
+        if (!read)
             return false;
     }
+    if (r->conf->node_count == 0)
+        return refuse(r, "the file is empty");
     if (!r->complete)
         return refuse(r, "the file ends without vars currentEpoch and lastVoteEpoch");
     return check_primaries(r);
 }
 
-/* Copies the text with LF line ends and without byte-order marks, which is the form that the
- * checksum covers. Returns the length of the copy, which is at most that of the text. */
+/* Copies the words of a line with one space between them. Returns the length of the copy. */
+static size_t words_normalize(uint8_t *to, struct slice line)
+{
+    size_t len = 0;
+    bool after_blank = false;
+    for (size_t i = 0; i < line.len; i++) {
+        bool is_blank = line.data[i] == ' ' || line.data[i] == '\t';
+        if (!is_blank && after_blank && len > 0)
+            to[len++] = ' ';
+        if (!is_blank)
+            to[len++] = line.data[i];
+        after_blank = is_blank;
+    }
+    return len;
+}
+
+/* Copies the text with LF line ends, and without byte-order marks and extra blanks, which is the
+ * form that the checksum covers. Returns the length of the copy, at most that of the text. */
 static size_t lines_normalize(uint8_t *to, struct slice text)
 {
     size_t len = 0;
     while (text.len > 0) {
         struct slice line = file_line_take(&text);
         bool has_line_end = line.data + line.len != text.data;
-        memcpy(to + len, line.data, line.len);
-        len += line.len;
+        len += words_normalize(to + len, line);
         if (has_line_end)
             to[len++] = '\n';
     }

@@ -164,6 +164,10 @@ uint64_t nodes_conf_checksum(struct slice text)
     XXH64_state_t sum;
     XXH64_reset(&sum, 0);
     while (text.len > 0) {
+        if (text.data[0] == '\n') { /* an empty line, which only an editor adds */
+            text = slice_from(text.data + 1, text.len - 1);
+            continue;
+        }
         const uint8_t *newline = memchr(text.data, '\n', text.len);
         size_t len = newline ? (size_t)(newline - text.data) + 1 : text.len;
         struct slice address = address_in(slice_from(text.data, len));

@@ -215,15 +215,37 @@ static void test_line_ends_and_byte_order_marks_keep_the_checksum(void **state)
     free(want.data);
 }
 
+static void test_blanks_and_empty_lines_keep_the_checksum(void **state)
+{
+    static const char *const blanks[] = {" ", "\t", "  \t "};
+    struct text want = ours(STOCK);
+    for (size_t at = 0; at <= want.len; at++) {
+        bool starts_line = at == 0 || want.data[at - 1] == '\n';
+        if (!starts_line && want.data[at] != ' ' && want.data[at] != '\n')
+            continue;
+        for (size_t i = 0; i < 2 * count_of(blanks); i++) {
+            struct text saved = {0};
+            text_printf(&saved, "%.*s%s%s%s", (int)at, want.data, blanks[i / 2],
+                        i % 2 && starts_line ? "\r\n" : "", want.data + at);
+            expect_read_as(saved.data, want.data);
+            free(saved.data);
+        }
+    }
+    expect_read_as(LINE_A " \n" VARS "\n\t", LINE_A "\n" VARS "\n");
+    free(want.data);
+}
+
 /* ---- damaged files ---- */
 
 #define MYSELF(address, flags, rest) A " " address " " flags " " rest "\n" VARS "\n"
+#define CUT_LINE \
+    "the file ends in the middle of the line; if the line is complete, end it with a newline"
 #define GOOD "1.2.3.4:1@2"
 
 static void test_nodes_refused(void **state)
 {
-    expect_refused("", "line 0: the file ends without vars currentEpoch and lastVoteEpoch");
-    expect_refused("\n", "line 1: the file ends without vars currentEpoch and lastVoteEpoch");
+    expect_refused("", "line 0: the file is empty");
+    expect_refused(" \n", "line 1: the file is empty");
     expect_refused("\xff\xfe" VARS "\n", "line 1: the file is in UTF-16; save it as UTF-8");
     expect_refused(VARS "\n", "line 1: no node has the flag myself");
     expect_refused(LINE_B "\n" VARS "\n", "line 2: no node has the flag myself");
@@ -298,7 +320,7 @@ static void test_slots_refused(void **state)
                    "line 1: the end of a slot range is not greater than its start");
     expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected 1-5 3"),
                    "line 1: slot 3 is assigned twice");
-    expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected "),
+    expect_refused(MYSELF(GOOD, "myself,master", "- 0 0 0 connected 1- 5"),
                    "line 1: invalid slot number");
     expect_refused(LINE_A "\n" B " " GOOD " master - 0 0 0 connected 5460\n" VARS "\n",
                    "line 2: slot 5460 is assigned twice");
@@ -333,9 +355,8 @@ static void test_vars_refused(void **state)
                    "line 2: expected pairs of name and value after vars");
     expect_refused(LINE_A "\nvars currentEpoch 2 lastVoteEp\n",
                    "line 2: expected pairs of name and value after vars");
-    expect_refused(LINE_A "\nvars currentEpoch 2 lastVoteEpoch 1",
-                   "line 2: the file ends in the middle of the line");
-    expect_refused(LINE_A "\nvars", "line 2: the file ends in the middle of the line");
+    expect_refused(LINE_A "\nvars currentEpoch 2 lastVoteEpoch 1", "line 2: " CUT_LINE);
+    expect_refused(LINE_A "\nvars", "line 2: " CUT_LINE);
     expect_refused(LINE_A "\nvars currentEpoch 9223372036854775808 lastVoteEpoch 0\n",
                    "line 2: invalid epoch");
     expect_refused(LINE_A "\nvars currentEpoch 99999999999999999999999 lastVoteEpoch 0\n",
@@ -396,8 +417,12 @@ static void expect_no_change(const char *text, size_t len, const struct text *wa
 static void test_every_truncation(void **state)
 {
     struct text want = ours(STOCK);
-    for (size_t len = 0; len < want.len; len++)
+    for (size_t len = 0; len < want.len - 1; len++)
         assert_null(parse(want.data, len));
+    struct text without_newline = {0};
+    text_printf(&without_newline, "%.*s", (int)want.len - 1, want.data);
+    expect_read_as(without_newline.data, want.data);
+    free(without_newline.data);
     for (size_t len = 0; len < strlen(STOCK); len++)
         assert_null(parse(STOCK, len));
     free(want.data);
@@ -475,6 +500,7 @@ int main(void)
         cmocka_unit_test(test_what_stock_nodes_leave),
         cmocka_unit_test(test_redis_3_has_no_bus_ports),
         cmocka_unit_test(test_line_ends_and_byte_order_marks_keep_the_checksum),
+        cmocka_unit_test(test_blanks_and_empty_lines_keep_the_checksum),
         cmocka_unit_test(test_nodes_refused),
         cmocka_unit_test(test_slots_refused),
         cmocka_unit_test(test_moves_refused),
