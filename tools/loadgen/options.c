@@ -81,7 +81,7 @@ static const char usage[] =
     "  --repeat COUNT       Send the preceding template this often in each cycle.\n"
     "  --key-order ORDER    How the preceding template draws each __key__: random\n"
     "                       (default), sequential, gaussian or zipf.\n"
-    "  --key-range MIN-MAX  The numbers for __key__ (default 1-100000).\n"
+    "  --key-range MIN-MAX  The numbers for __key__ (default: 1 to --keys).\n"
     "  --key-slices         Give each connection its own share of that range.\n"
     "  --stagger            Start the connections at different points of the cycle.\n"
     "  --random-values      Fill the templates' values with random bytes.\n"
@@ -115,7 +115,7 @@ static const char usage[] =
 struct texts {
     const char *server, *gateway, *pass_file;
     const char *template_option; /* the name of an option that requires --template */
-    bool askpass, each, help, version, weighted;
+    bool askpass, each, help, version, weighted, has_keys, has_key_range;
 };
 
 /* One of the pointers after the name is set. The limits apply to numbers, reals and ranges. */
@@ -128,6 +128,7 @@ struct option_row {
     struct mix_plan *command, *weight;
     struct cycle_plan *step, *repeat, *key_order;
     bool *flag;
+    bool *given; /* set if the option appears; may be NULL */
     bool needs_template;
 };
 
@@ -244,7 +245,8 @@ static void rows_apply(int argc, char **argv, const struct option_row *rows, uns
             usage_fail("invalid arguments");
         const struct option_row *row = &rows[c == 'h' ? 0 : c - FIRST];
         option_store(row, optarg);
-        t->weighted |= row->weight != NULL;
+        if (row->given != NULL)
+            *row->given = true;
         if (row->needs_template)
             t->template_option = row->name;
     }
@@ -277,8 +279,8 @@ static void arguments_read(int argc, char **argv, struct loadgen_options *o, str
         {"seconds", .real = &o->seconds, .max = 1000000000},
         {"warmup", .real = &o->warmup_s, .max = 1000000000},
         {"command", .command = &o->plan.mix},
-        {"weight", .weight = &o->plan.mix, .min = 1, .max = 1000000},
-        {"keys", .number = &o->plan.mix.keys, 1, MIX_KEYS_MAX},
+        {"weight", .weight = &o->plan.mix, .min = 1, .max = 1000000, .given = &t->weighted},
+        {"keys", .number = &o->plan.mix.keys, 1, MIX_KEYS_MAX, .given = &t->has_keys},
         {"zipf", .real = &o->plan.mix.zipf, .max = 10},
         {"value-bytes", .range = &o->plan.mix.value_bytes, .max = 512u << 20},
         {"ttl", .range = &o->plan.mix.ttl_s, .min = 1, .max = 1000000000},
@@ -289,7 +291,8 @@ static void arguments_read(int argc, char **argv, struct loadgen_options *o, str
         {"template", .step = cycle},
         {"repeat", .repeat = cycle, .min = 1, .max = 1000000},
         {"key-order", .key_order = cycle},
-        {"key-range", .range = &cycle->keys, .max = CYCLE_KEY_MAX, .needs_template = true},
+        {"key-range", .range = &cycle->keys, .max = CYCLE_KEY_MAX, .given = &t->has_key_range,
+         .needs_template = true},
         {"key-slices", .flag = &cycle->key_slices, .needs_template = true},
         {"stagger", .flag = &cycle->stagger, .needs_template = true},
         {"random-values", .flag = &cycle->random_values, .needs_template = true},
@@ -387,6 +390,19 @@ static void templates_check(const struct loadgen_options *o, const struct texts 
         usage_fail("--print requires --requests");
 }
 
+/* Applies the options that templates share with commands. Those without an effect are no error,
+ * because a script may pass the same options to all its runs. */
+static void templates_complete(struct load_plan *plan, const struct texts *t)
+{
+    plan->cycle.value_bytes = plan->mix.value_bytes;
+    if (!t->has_key_range)
+        plan->cycle.keys = (struct mix_range){1, plan->mix.keys};
+    else if (t->has_keys)
+        fputs("slotwire-loadgen: ignoring --keys, because --key-range is given\n", stderr);
+    if (plan->cycle.step_count > 0 && plan->mix.ttl_s.max > 0)
+        fputs("slotwire-loadgen: ignoring --ttl; write the TTL into the --template\n", stderr);
+}
+
 static void combinations_check(const struct loadgen_options *o)
 {
     const struct mix_plan *mix = &o->plan.mix;
@@ -440,7 +456,6 @@ void loadgen_options_parse(int argc, char **argv, struct loadgen_options *o)
                                   .packet_buffers = (unsigned)node_defaults->packet_buffers,
                                   .seconds = 5,
                                   .plan = {.mix = {.keys = 100000, .value_bytes = {32, 32}},
-                                           .cycle = {.keys = {1, 100000}},
                                            .port = 6379,
                                            .connections = 50,
                                            .pipeline = 1,
@@ -458,7 +473,7 @@ void loadgen_options_parse(int argc, char **argv, struct loadgen_options *o)
         exit(0);
     }
     templates_check(o, &t);
-    o->plan.cycle.value_bytes = o->plan.mix.value_bytes;
+    templates_complete(&o->plan, &t);
     if (o->print)
         return;
     if (t.each && !o->plan.mix.fill)

@@ -65,6 +65,10 @@ transactions=(--template MULTI --template 'INCR "a b:__key__"' --key-order seque
   --key-range 1-14 --key-slices --requests 12)
 expect 2 "unbalanced quotes" --template 'GET "a'
 expect 2 "--key-slices requires --template" --key-slices
+expect 0 '^k:5' --template 'GET k:__key__' --keys 5 --requests 100 --print
+[ "$(grep ^k: "$out" | sort -u | wc -l)" = 5 ] || fail "--keys does not limit the keys of a template"
+expect 0 "ignoring --keys" "${transactions[@]}" --keys 5 --print
+expect 0 "ignoring --ttl" "${transactions[@]}" --ttl 5 --print
 expect 0 '^a b:14' "${transactions[@]}" --print
 expect 0 "^loadgen answered 84 requests" "${transactions[@]}" --lcores 2 --pipeline 5 --seconds 600
 [ "$(cli mget 'a b:'{1..14} | sort -u)" = 3 ] || fail "the templates have not reached each key three times"
