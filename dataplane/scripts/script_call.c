@@ -142,6 +142,13 @@ static bool may_wait(const struct command *command)
     return command->flags & CMD_BLOCKING || strcmp(command->full_name, "wait") == 0;
 }
 
+static bool allowed_in_script(const struct command *command)
+{
+    if (likely_false(command->flags & CMD_NOSCRIPT))
+        return compat(COMPAT_SCRIPT_BLOCKING) && may_wait(command);
+    return command->nesting != NESTING_REFUSED;
+}
+
 /* Returns Redis's error if a script may not call this command, or NULL. */
 static const char *refusal(const struct script_run *run, const struct command *command,
                            const struct slice *argv, uint32_t argc)
@@ -150,8 +157,7 @@ static const char *refusal(const struct script_run *run, const struct command *c
         return "ERR Unknown Redis command called from script";
     if (!command_arity_fits(command, argc))
         return "ERR Wrong number of args calling Redis command from script";
-    if (likely_false(command->flags & CMD_NOSCRIPT) &&
-        !(compat(COMPAT_SCRIPT_BLOCKING) && may_wait(command)))
+    if (!allowed_in_script(command))
         return "ERR This Redis command is not allowed from script";
     if (!(command->flags & CMD_STALE) && admit_is_stale(run->call))
         return "ERR Can not execute the command on a stale replica";
@@ -336,14 +342,22 @@ static bool changes_keys(const struct call *call)
     return flags & CMD_WRITE || ((flags & caches) == caches && call->key_count == 1);
 }
 
+/* Returns true if the call needs the whole keyspace: it may access any key, or it is an
+ * administrative command, whose effect a rollback could not undo. */
+static bool needs_whole(const struct call *call)
+{
+    const struct command *command = call->command;
+    return command->flags & (CMD_LOCK_ALL | CMD_ADMIN) || command->other_database ||
+           (command->any_key && command->any_key(call->argv, call->argc));
+}
+
 /* Checks that the run holds every key of the call, and saves the old values of those that the call
  * may change. Returns SCRIPT_NOT_KEPT if the run must be restarted. */
 static enum script_kept claim_keys(struct script_run *run, struct call *call)
 {
     struct ks *ks = call->ks;
     bool writes = changes_keys(call);
-    bool any = call->command->flags & CMD_LOCK_ALL || call->command->other_database ||
-               (call->command->any_key && call->command->any_key(call->argv, call->argc));
+    bool any = needs_whole(call);
     bool whole = run->whole;
     bool written[KS_LOCK_MANY_MAX],
         some = call->key_count > 1 && call->key_count <= KS_LOCK_MANY_MAX;
@@ -503,6 +517,9 @@ static bool execute(struct script_run *run, lua_State *L, const struct command *
         run->end = SCRIPT_KILLED;
         script_run_check(run, L);
     }
+    /* The command may give the declared slot away, and the script must not restart after it. */
+    if (likely_false(command->flags & CMD_ADMIN) && command->flags & CMD_PARKS)
+        run->settled = false;
     run->reply.failed = false;
     run_command(run, &call);
     if (likely_false(call.verdict == CALL_NEEDS_CLAIM)) {

@@ -1,7 +1,6 @@
 #include "admin_ask.h"
 #include <stdatomic.h>
 #include <stdlib.h>
-#include <string.h>
 #include "account.h"
 #include "check.h"
 #include "clock.h"
@@ -148,23 +147,12 @@ static struct admin_request *ask_new(const struct call *c, enum admin_kind kind,
 
 /* ---- before their turn ---- */
 
-static bool changes_slots(const struct command *cmd)
-{
-    static const char *const names[] = {"addslots",      "addslotsrange", "bumpepoch", "delslots",
-                                        "delslotsrange", "flushslots",    "setslot"};
-    for (size_t i = 0; i < count_of(names); i++) {
-        if (strcmp(cmd->name, names[i]) == 0)
-            return true;
-    }
-    return false;
-}
-
 /* Those of the queue that follow the call without another between. */
 static void ask_ahead(struct call *c, struct admin_request *first)
 {
     struct admin_request **also = &first->also, **ahead = work_early_request(c->work);
     const struct queued_command *q = c->session->transaction->first;
-    for (q = q->next; q && changes_slots(q->command); q = q->next) {
+    for (q = q->next; q && q->command->nesting == NESTING_BATCHED; q = q->next) {
         struct admin_request *request = ask_new(c, ADMIN_CLUSTER, q->argv + 1, q->argc - 1);
         if (!request)
             return; /* it is asked for in its turn */
@@ -212,7 +200,7 @@ void admin_ask(struct call *c, enum admin_kind kind, const struct slice *words, 
     }
     if (c->nested) {
         CHECK(c->work);
-        if (kind == ADMIN_CLUSTER && changes_slots(c->command))
+        if (c->nested == NESTED_IN_EXEC && c->command->nesting == NESTING_BATCHED)
             ask_ahead(c, request);
         admin_request_post(c->worker->node->control, request);
         ask_in_exec(c, request);

@@ -48,6 +48,7 @@
     "error."
 
 #define REPLY_NOREPLICAS "NOREPLICAS Not enough good replicas to write."
+#define REPLY_NO_MULTI "ERR Command not allowed inside a transaction"
 
 /* ---- refusing ---- */
 
@@ -576,14 +577,12 @@ static enum admit_result enqueue(struct call *c)
     return ADMIT_DONE;
 }
 
-/* MIGRATE has its own claim, which it would have to get inside EXEC's. A reply that is silenced
- * would be missing from EXEC's array. */
+/* A reply that is silenced would be missing from EXEC's array. */
 static bool allowed_in_multi(const struct call *c)
 {
-    const uint32_t migrates = CMD_PARKS | CMD_WRITE, flags = c->command->flags;
     if (c->command->role == ROLE_CLIENT_REPLY && !slice_equal_word(c->argv[2], "on"))
         return false;
-    return !(flags & CMD_NO_MULTI) && (flags & migrates) != migrates;
+    return !(c->command->flags & CMD_NO_MULTI) && c->command->nesting != NESTING_REFUSED;
 }
 
 /* Many bytes are copied in pieces, like many arguments. */
@@ -628,7 +627,9 @@ static enum admit_result admit_primary(struct call *c)
         TRY(check_pause(c));
     if (likely_false(s->flags & (SESSION_MULTI | SESSION_QUERY_LONG)))
         TRY(check_working_memory(c));
-    return s->flags & SESSION_MULTI ? enqueue(c) : admit_long(c);
+    if (!(s->flags & SESSION_MULTI))
+        return admit_long(c);
+    return c->command->nesting == NESTING_REFUSED ? refuse(c, REPLY_NO_MULTI) : enqueue(c);
 }
 
 /* The cluster's view has this node as a primary already; the write barrier behind which it is one
@@ -761,7 +762,7 @@ enum admit_result admit(struct call *c)
     if (likely_false(c->command->flags & CMD_PROTECTED))
         TRY(check_protected(c));
     if (likely_false(s->flags & SESSION_MULTI) && !allowed_in_multi(c))
-        return refuse(c, "ERR Command not allowed inside a transaction");
+        return refuse(c, REPLY_NO_MULTI);
     if (likely_false(!session_is_unrestricted(s)))
         TRY(check_user(c));
     /* Each check of the node's state needs an enum admit_check, or the fast paths would skip it. */

@@ -119,7 +119,7 @@ enum command_flags {
     CMD_LOCK_SELF = 1 << 26, /* the handler calls call_enter(), after preparing (hot writes) */
     CMD_LOCK_ALL = 1 << 27,  /* the whole keyspace */
     /* Answered by the control thread: the connection is parked until the reply comes by mail. EXEC
-     * then waits for each of them; one that writes (MIGRATE) is not allowed inside MULTI. */
+     * and scripts wait for each of them on their fiber, unless the row has NESTING_REFUSED. */
     CMD_PARKS = 1 << 28,
     /* For dispatch alone. */
     CMD_ONE_KEY = 1 << 29,    /* set at start: exactly one key, at a fixed index */
@@ -231,6 +231,14 @@ enum command_reveals {
     REVEALS_SCRIPTS,   /* the script cache, which only synchronous replication logs */
 };
 
+/* How a command runs inside a transaction or a script. CMD_NO_MULTI and CMD_NOSCRIPT also apply;
+ * COMMAND INFO shows those, so they must equal Redis's flags. */
+enum command_nesting {
+    NESTING_ALLOWED,
+    NESTING_REFUSED, /* it takes a claim of its own, which would wait for the enclosing one */
+    NESTING_BATCHED, /* EXEC sends consecutive ones to the control thread together (admin_ask.h) */
+};
+
 struct command_stats;
 
 struct command {
@@ -244,6 +252,7 @@ struct command {
     uint8_t databases; /* enum command_databases */
     uint8_t undo_log;  /* enum command_undo_log */
     uint8_t reveals;   /* enum command_reveals */
+    uint8_t nesting;   /* enum command_nesting */
     struct key_spec keys[KEY_SPECS_MAX];
     /* As command_keys(), where the specifications cannot describe it; NULL: they can. All keys are
      * then written. */
