@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the Promela models of synchronous replication, the voter set, ACCEPT-LOSS and the switchover with spin.
+"""Checks the Promela models of failover, synchronous replication, the voter set, ACCEPT-LOSS and the switchover.
 
 Each configuration must be searched completely without a violation, each REACHED state must occur in one of them, and
 each mutant must violate the property that its rule protects.
@@ -61,6 +61,18 @@ def site(**changes: int) -> dict:
     return {**bounds, **changes}
 
 
+def election(**changes: int) -> dict:
+    bounds = {
+        "SHARDS": 3, "EPOCHS": 2,  # at most 5 and 3
+        "CANDIDATES": 0b111, "DOUBTERS": 0b111,  # sets of shards; only the doubters ask for vouches
+        "FOREIGN": 0,  # the primaries that are Redis or Valkey nodes
+        # Switches. With CHAIN, two shards have elections before the last epoch.
+        "FORCES": 0, "CHAIN": 0,
+    }
+    assert changes.keys() <= bounds.keys()
+    return {**bounds, **changes}
+
+
 EVERYTHING = {"DATA_LOSSES": 1, "LEASES": 1, "RESYNCS": 1}
 
 # For each model: the configurations of every run, and those that --long adds.
@@ -99,6 +111,20 @@ CONFIGURATIONS = {
         "concurrent_majorities": voters(LIST_SIZE=3, LIST_SHIFT=2, BALLOTS=2, PROPOSERS=0b10001),
         "survivor_of_three": voters(LIST_SIZE=3, BALLOTS=2, LOSSES=2, FORCES=1),
     }),
+    "election": ({
+        "three_shards": election(),
+        "manual_failover": election(FORCES=1),
+        "five_shards": election(SHARDS=5, CANDIDATES=0b101, DOUBTERS=0b100, FORCES=1),
+        "foreign_voter": election(FOREIGN=0b010, CANDIDATES=0b101, DOUBTERS=0b101),
+        "two_replacements": election(EPOCHS=3, CHAIN=1, DOUBTERS=0b100),
+        "manual_failovers": election(EPOCHS=3, DOUBTERS=0b100, FORCES=1),
+    }, {}),
+    # STALE is a set of nodes. Without MESH, the other voters have no links among themselves.
+    "failure": ({
+        "every_cut": {"VOTERS": 3, "MESH": 1, "STALE": 0b1111, "RESIGNS": 0},
+        "four_voters": {"VOTERS": 4, "MESH": 0, "STALE": 0b10010, "RESIGNS": 0},
+        "resignation": {"VOTERS": 3, "MESH": 1, "STALE": 0b1000, "RESIGNS": 1},
+    }, {}),
     # FAULTY is a set of sites: 1 is the old site, 2 the new one.
     "switchover": ({
         "old_site_fails": {"FAULTS": 2, "FAULTY": 1, "ABORTS": 0, "FULL_DISK": 0},
@@ -169,6 +195,27 @@ MUTANTS = {
     "election_survives_change": ("change_and_elections", "one_winner_per_epoch"),
     "record_without_epoch": ("change_and_elections", "one_winner_per_epoch"),
     "candidate_votes_for_rival": ("change_and_elections", "one_winner_per_epoch"),
+
+    "no_doubt": ("three_shards", "one_winner_per_epoch"),
+    "vouch_for_replaced_primary": ("three_shards", "one_winner_per_epoch"),
+    "vouch_despite_open_vote": ("three_shards", "one_winner_per_epoch"),
+    "open_vote_expires": ("three_shards", "one_winner_per_epoch"),
+    "vouch_without_promise": ("three_shards", "one_winner_per_epoch"),
+    "winner_votes_in_old_epoch": ("three_shards", "one_vote_per_shard"),
+    "count_self_despite_open_vote": ("manual_failover", "one_vote_per_shard"),
+    "count_doubtful_voucher": ("two_replacements", "one_vote_per_shard"),
+    "older_vote_after_doubt": ("manual_failover", "one_vote_per_shard"),
+    "foreign_vote_vouches": ("foreign_voter", "one_vote_per_shard"),
+    "two_unheard_replacements": ("manual_failovers", "one_vote_per_shard"),
+
+    "believe_any_fail": ("every_cut", "fail_needs_quorum"),
+    "only_contact_clears_fail": ("every_cut", "no_stale_fail"),
+    "records_not_relayed": ("every_cut", "no_stale_fail"),
+    "vote_on_hearsay": ("every_cut", "keeps_role"),
+    "stand_without_quorum": ("every_cut", "epochs_rest"),
+    "doubt_denies_vote": ("every_cut", "is_replaced"),
+    "no_vouch_in_doubt": ("every_cut", "is_replaced"),
+    "resignation_ignored": ("resignation", "is_replaced"),
 
     "force_with_quorum": ("sync_site", "no_lost_write"),
     "list_only_receiver": ("async_siblings", "survivor_keeps_shard"),
