@@ -238,6 +238,66 @@ static void removed_replica_is_not_elected(void **state)
     AWAIT(6000, serves(0) && replicas(0) == 1);
 }
 
+/* Node 3 has left the in-sync set. It would stand for election only with an outdated record, so the
+ * tests of the voter's own check write the requests themselves. */
+static void begin_with_outsider(void)
+{
+    begin_on(7, 1);
+    struct cluster_config config = *test_net_config(net, 6);
+    config.replica_no_failover = true;
+    test_net_configure(net, 6, &config);
+    test_net_replica_stop(net, 3, true);
+    AWAIT(1000, replicas(0) == 1);
+    test_net_run(net, 500);
+    assert_null(sync_record_member(status(0).record, id(3)));
+}
+
+/* Sends a replica's request for a new epoch to node 1. Returns true if the vote is granted. */
+static bool is_granted(unsigned replica, uint8_t mflags)
+{
+    const struct cluster *candidate = test_net_node(net, replica);
+    const struct cluster *voter = test_net_node(net, 1);
+    uint8_t slots[BUS_SLOTS_SIZE] = {0}, frame[BUS_SIZE_PLAIN];
+    for (unsigned slot = 0; slot < SLOTS; slot++)
+        bus_slot_set(slots, slot, test_net_owner(net, replica, slot) == 0);
+    struct bus_header header = {.type = BUS_AUTH_REQUEST,
+                                .port = 6379,
+                                .cport = 16379,
+                                .flags = BUS_NODE_SLAVE,
+                                .mflags = mflags,
+                                .current_epoch = cluster_current_epoch(voter) + 1,
+                                .config_epoch = cluster_config_epoch(candidate),
+                                .offset = test_net_offset(net, replica),
+                                .sender = (const uint8_t *)cluster_self_id(candidate),
+                                .replica_of = (const uint8_t *)cluster_primary_id(candidate),
+                                .slots = slots};
+    struct bus_writer writer;
+    bus_write_begin(&writer, frame, sizeof(frame), &header);
+    uint64_t votes_before = cluster_counts_get(voter)->votes_given;
+    assert_true(test_net_inject(net, replica, 1, slice_from(frame, bus_write_end(&writer))));
+    test_net_run(net, 10);
+    return cluster_counts_get(voter)->votes_given > votes_before;
+}
+
+static void only_a_member_gets_an_automatic_vote(void **state)
+{
+    (void)state;
+    begin_with_outsider();
+    test_net_crash(net, 0);
+    test_net_run(net, 2000);
+    assert_true(test_net_flags(net, 1, 0) & BUS_NODE_FAIL);
+    assert_false(is_granted(3, 0));
+    assert_true(is_granted(6, 0));
+}
+
+static void only_a_member_gets_a_forced_vote(void **state)
+{
+    (void)state;
+    begin_with_outsider();
+    assert_false(is_granted(3, BUS_MFLAG_FORCEACK));
+    assert_true(is_granted(6, BUS_MFLAG_FORCEACK));
+}
+
 static void empty_primary_yields(void **state)
 {
     (void)state;
@@ -599,6 +659,8 @@ int main(void)
         cmocka_unit_test_teardown(failover_is_barely_slower, end),
         cmocka_unit_test_teardown(witnesses_follow_the_voters, end),
         cmocka_unit_test_teardown(removed_replica_is_not_elected, end),
+        cmocka_unit_test_teardown(only_a_member_gets_an_automatic_vote, end),
+        cmocka_unit_test_teardown(only_a_member_gets_a_forced_vote, end),
         cmocka_unit_test_teardown(empty_primary_yields, end),
         cmocka_unit_test_teardown(primary_that_evicts_yields, end),
         cmocka_unit_test_teardown(unsent_removal_is_forgotten, end),
