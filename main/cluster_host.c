@@ -113,9 +113,14 @@ static const char *write_obstacle(void *arg)
     const struct config *config = config_get();
     if (machine->node.persistence == NULL)
         return NULL;
-    const struct aof *aof = machine->node.persistence->aof;
-    if (aof_is_on(aof) && atomic_load_explicit(&aof->failed, memory_order_relaxed))
-        return "its AOF cannot be written";
+    struct aof *aof = machine->node.persistence->aof;
+    if (aof_is_on(aof) && atomic_load_explicit(&aof->failed, memory_order_relaxed)) {
+        static char text[AOF_ERROR_SIZE + 32];
+        pthread_mutex_lock(&aof->path_lock);
+        snprintf(text, sizeof(text), "its AOF cannot be written: %s", aof->trouble);
+        pthread_mutex_unlock(&aof->path_lock);
+        return text;
+    }
     if (aof_stalled_us(&machine->node) != 0)
         return "the disk of its AOF is stalled";
     if (aof_has_gap(&machine->node))

@@ -268,19 +268,10 @@ static void writable_replica_check(const struct run *run)
         aof_resume_forbid(&run->machine->node);
 }
 
-static void data_names_follow(const struct config *config)
-{
-    char manifest[PATH_MAX];
-    snprintf(manifest, sizeof(manifest), "%s/%s.manifest", config->appenddirname,
-             config->appendfilename);
-    work_dir_names_set(config->db_filename, manifest,
-                       config->cluster_enabled ? config->cluster_config_file : "");
-}
-
 static void on_configured(void *arg)
 {
     aof_dir_check(((struct run *)arg)->machine->node.persistence->aof);
-    data_names_follow(config_get());
+    work_dir_rdb_set(config_get()->db_filename);
     writable_replica_check(arg);
     warn_of_new_lockout(arg);
     resources_check_maxmemory(config_get()->maxmemory_bytes);
@@ -355,6 +346,7 @@ static void on_tick(void *arg, uint64_t now_us)
     machine_addresses_tick(run->machine, now_us);
     machine_shared_follow_listeners(run->machine, run->control); /* one may have been retried */
     reload_aof_tick(&run->reload, now_us);
+    config_apply_dir_follow();
     dir_loss_follow(run);
     resync_progress_tick(&run->resyncs, &run->machine->node.repl, now_us);
     crash_report_configuration(config_get());
@@ -607,7 +599,7 @@ static int process_run(struct config *config, const char *path, struct config_tr
     clock_init();
     metrics_attach(LCORES_MAX - 1);
     config_publish(config);
-    data_names_follow(config);
+    work_dir_rdb_set(config->db_filename);
     bool guarded = machine_guard(&machine, config, port_err);
     crash_report_begin();
     crash_report_configuration(config);

@@ -1,11 +1,11 @@
 #include "dir_restore.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 #include "dir_sync.h"
+#include "log.h"
 
 bool path_error_is_loss(int error)
 {
@@ -36,6 +36,35 @@ void path_absolute(char *to, size_t size, const char *path)
         len = snprintf(to, size, "%s/%s", strcmp(directory, "/") == 0 ? "" : directory, path);
     if (len < 0 || (size_t)len >= size)
         to[0] = '\0';
+}
+
+bool dir_locate(const char *home, int fd, char path[PATH_MAX])
+{
+    char link[32];
+    snprintf(path, PATH_MAX, "%s", home);
+    if (home[0] == '\0' || path_check(AT_FDCWD, home, fd) == PATH_SAME)
+        return true;
+    snprintf(link, sizeof(link), fd == AT_FDCWD ? "/proc/self/cwd" : "/proc/self/fd/%d", fd);
+    ssize_t len = readlink(link, path, PATH_MAX - 1);
+    path[len > 0 ? len : 0] = '\0';
+    return access(path, F_OK) == 0 && path_check(AT_FDCWD, path, fd) == PATH_SAME;
+}
+
+/* A link leaves the name in place until it is replaced. Linux refuses one to another user's file.
+ */
+bool foreign_file_keep(int dir_fd, const char *name)
+{
+    char kept[PATH_MAX];
+    struct stat file;
+    if (fstatat(dir_fd, name, &file, AT_SYMLINK_NOFOLLOW) != 0)
+        return errno == ENOENT;
+    snprintf(kept, sizeof(kept), "%s.foreign-%llu", name, (unsigned long long)file.st_ino);
+    if (linkat(dir_fd, name, dir_fd, kept, 0) != 0 && renameat(dir_fd, name, dir_fd, kept) != 0)
+        return false;
+    log_warning("%s was edited or replaced while the node was running. That file is kept as %s, "
+                "and the node writes its own again",
+                name, kept);
+    return true;
 }
 
 /* The ID distinguishes bind mounts of one file system. Linux reports it since 5.8. */

@@ -1,6 +1,7 @@
-/* Detects that a path no longer leads to an open file or directory, and creates a lost directory
- * again. Any thread that may block. */
+/* Detects that a path no longer leads to an open file or directory, finds a renamed directory, and
+ * creates a lost one again. Any thread that may block. */
 #pragma once
+#include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <sys/stat.h>
@@ -25,6 +26,13 @@ enum path_state path_check(int at_fd, const char *path, int fd);
 /* Stores the path with the working directory in front, unless it is absolute. Symbolic links are
  * kept. Stores "" if the working directory has no name, or if the result does not fit. */
 void path_absolute(char *to, size_t size, const char *path);
+
+/* Stores the current path of the open directory fd, which may be AT_FDCWD: home if that leads to
+ * it, otherwise its new name. Returns false if no path does, as after its deletion. */
+bool dir_locate(const char *home, int fd, char path[PATH_MAX]);
+/* Call it before replacing a file that the node has not written: keeps the file as
+ * NAME.foreign-INODE, and logs that. Returns false, with errno, on failure. */
+bool foreign_file_keep(int dir_fd, const char *name);
 
 /* Opens the directory at an absolute path, after creating it and its parents durably if they are
  * missing. It must be on the mount of former_fd, the directory that was there before, because

@@ -1,85 +1,124 @@
 #include "outdated_file.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
-#include "dir_restore.h"
+#include "check.h"
 #include "dir_sync.h"
 #include "file_write.h"
 #include "log.h"
 
-static const char *marker_name(const char *name, char marker[PATH_MAX])
+#define TEXT_SIZE (PATH_MAX + 32)
+
+static const char *const suffixes[] = {".renamed-to", "/.renamed-to"};
+
+static const char *marker_name(const char *name, const char *suffix, char marker[TEXT_SIZE])
 {
-    snprintf(marker, PATH_MAX, "%s.outdated", name);
+    snprintf(marker, TEXT_SIZE, "%s%s", name, suffix);
     return marker;
 }
 
-/* Uses its own descriptor, so that a sync of dir_fd still reports any error to the owner. */
-static bool names_sync(int dir_fd)
+/* Stores the marker's first line, and returns the rest. Returns NULL if there is no marker. */
+static const char *marker_read(int dir_fd, const char *marker, char text[TEXT_SIZE])
 {
-    int fd = dir_open(dir_fd, ".");
+    if (faccessat(dir_fd, marker, F_OK, 0) != 0)
+        return NULL;
+    memset(text, 0, TEXT_SIZE);
+    int fd = openat(dir_fd, marker, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)!read(fd, text, TEXT_SIZE - 2);
+        close(fd);
+    }
+    size_t len = strcspn(text, "\r\n");
+    text[len] = '\0';
+    return text + len + 1;
+}
+
+/* The name is synced first: on a full disk, an empty marker still prevents the start. */
+static bool marker_write(const char *marker, const char *current)
+{
+    char text[TEXT_SIZE];
+    struct stat directory = {0};
+    (void)stat(current, &directory);
+    snprintf(text, sizeof(text), "%s\n%llu\n", current, (unsigned long long)directory.st_ino);
+    int fd = open(marker, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
     if (fd < 0)
         return false;
-    bool synced = dir_sync(fd);
-    int error = errno;
+    bool written = dir_sync_of(marker) && file_write_all(fd, slice_str(text)) && fsync(fd) == 0;
     close(fd);
-    errno = error;
-    return synced;
+    return written;
 }
 
-void outdated_file_mark(int dir_fd, const char *name, const char *successor)
+void outdated_path_record(struct outdated_path *seen, const char *home, const char *current)
 {
-    char marker[PATH_MAX], text[2 * PATH_MAX];
-    if (path_check(AT_FDCWD, successor, dir_fd) == PATH_SAME)
+    char marker[TEXT_SIZE];
+    bool changed = strcmp(current, seen->current) != 0, renamed = strcmp(current, home) != 0;
+    if (home[0] == '\0' || !(changed || seen->unmarked))
         return;
-    snprintf(text, sizeof(text), "%s/%s\n", successor, name);
-    int fd = openat(dir_fd, marker_name(name, marker),
-                    O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
-    /* The name first: on a full disk, an empty marker still prevents the start. */
-    bool marked =
-        fd >= 0 && names_sync(dir_fd) && file_write_all(fd, slice_str(text)) && fsync(fd) == 0;
-    if (!marked && !path_error_is_loss(errno))
-        log_warning("Cannot write %s in the renamed directory: %s. Do not start the node there, "
-                    "because it continues in %s",
-                    marker, strerror(errno), successor);
-    if (fd >= 0)
-        close(fd);
+    strcpy(seen->current, current);
+    seen->unmarked = renamed;
+    if (changed && renamed)
+        log_warning("The directory %s was renamed to %s, and the node continues there. Before the "
+                    "next start, rename it back or configure the new name",
+                    home, current);
+    for (size_t i = 0; i < count_of(suffixes); i++) {
+        marker_name(home, suffixes[i], marker);
+        if (!renamed && access(marker, F_OK) == 0 && unlink(marker) == 0)
+            (void)dir_sync_of(marker);
+        seen->unmarked = seen->unmarked && !marker_write(marker, current);
+        if (changed && seen->unmarked && i == 0)
+            log_warning("Cannot write %s: %s. A start at the old path may not notice that the "
+                        "data is elsewhere",
+                        marker, strerror(errno));
+    }
 }
 
-bool outdated_file_is_marked(int dir_fd, const char *name)
+bool outdated_path_check(const char *home, char error[OUTDATED_FILE_ERROR_SIZE])
 {
-    char marker[PATH_MAX];
-    return faccessat(dir_fd, marker_name(name, marker), F_OK, 0) == 0;
-}
-
-/* A marker that remains after a failure only makes a start ask for its deletion. */
-void outdated_file_unmark(int dir_fd, const char *name)
-{
-    char marker[PATH_MAX];
-    if (outdated_file_is_marked(dir_fd, name) && names_sync(dir_fd) &&
-        unlinkat(dir_fd, marker_name(name, marker), 0) == 0)
-        (void)names_sync(dir_fd);
+    char marker[TEXT_SIZE], current[TEXT_SIZE];
+    struct stat found;
+    for (size_t i = 0; i < count_of(suffixes); i++) {
+        const char *inode = marker_read(AT_FDCWD, marker_name(home, suffixes[i], marker), current);
+        if (!inode || (stat(home, &found) == 0 && found.st_ino == strtoull(inode, NULL, 10)))
+            continue;
+        snprintf(error, OUTDATED_FILE_ERROR_SIZE,
+                 "the directory was renamed while the node was running, and the current data is in "
+                 "'%.140s'. Configure that name, or rename it back with mv -T. Only if that data "
+                 "is lost or unwanted, delete %.160s",
+                 current, marker);
+        return false;
+    }
+    return true;
 }
 
 bool outdated_file_check(int dir_fd, const char *name, char error[OUTDATED_FILE_ERROR_SIZE])
 {
-    char marker[PATH_MAX], newer[PATH_MAX] = "";
-    if (!outdated_file_is_marked(dir_fd, name))
-        return true;
-    int fd = openat(dir_fd, marker_name(name, marker), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    if (fd >= 0) {
-        (void)!read(fd, newer, sizeof(newer) - 1);
-        close(fd);
-    }
-    newer[strcspn(newer, "\r\n")] = '\0';
-    if (faccessat(dir_fd, name, F_OK, 0) != 0 && access(newer, F_OK) != 0)
+    char marker[TEXT_SIZE], newer[TEXT_SIZE];
+    if (!marker_read(dir_fd, marker_name(name, ".outdated", marker), newer) ||
+        (faccessat(dir_fd, name, F_OK, 0) != 0 && access(newer, F_OK) != 0))
         return true;
     snprintf(error, OUTDATED_FILE_ERROR_SIZE,
-             "%.64s is outdated: its directory was renamed while the node was running, and the "
-             "node continued at the old path, in '%.170s'. Start with that newer file. If it is "
-             "lost, delete %.80s to accept the older one",
+             "%.40s is outdated: its directory was renamed while the node was running, and the "
+             "node continued at the old path, in '%.140s'. Start with that newer file. If it is "
+             "lost, replace a node of a running cluster; otherwise delete %.60s to accept the "
+             "older one",
              name, newer, marker);
     return false;
+}
+
+/* Syncs through its own descriptor, so that a sync of dir_fd still reports any error to the owner.
+ * A marker that remains after a failure only makes a start ask for its deletion. */
+void outdated_file_unmark(int dir_fd, const char *name)
+{
+    char marker[TEXT_SIZE];
+    bool marked = faccessat(dir_fd, marker_name(name, ".outdated", marker), F_OK, 0) == 0;
+    int fd = marked ? dir_open(dir_fd, ".") : -1;
+    if (fd < 0)
+        return;
+    if (dir_sync(fd) && unlinkat(fd, marker, 0) == 0)
+        (void)dir_sync(fd);
+    close(fd);
 }

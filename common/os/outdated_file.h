@@ -1,22 +1,33 @@
-/* Keeps a start from loading a data file that the node no longer updates.
+/* Keeps a start from missing the node's current data after a directory was renamed.
  *
- * If a directory is renamed, the node writes its files at the old path again (dir_restore.h).
- * Before it does, the owner of each file creates the marker <name>.outdated in the renamed
- * directory, with the absolute path of the newer file on one line. The outdated file stays
- * unchanged. An owner that writes the current file there again deletes the marker.
+ * The node continues in a renamed directory, and leaves the old path free, so that the rename can
+ * be undone. It creates the marker <old path>.renamed-to, with the directory's new path and its
+ * inode number on two lines. If the parent is not writable, but another directory has taken the old
+ * path, the marker is .renamed-to in that directory.
+ *
+ * Version 0.5.0 continued at the old path instead. It left <name>.outdated next to each file in the
+ * renamed directory, with the absolute path of the newer file on one line.
  *
  * Any thread that may block. Each name is relative to dir_fd, which may be AT_FDCWD. */
 #pragma once
+#include <limits.h>
 #include <stdbool.h>
 
 #define OUTDATED_FILE_ERROR_SIZE 512
 
-/* Durably records that the file continues in the directory at the absolute path `successor`. Does
- * nothing if dir_fd is that directory, or was deleted. Logs any other failure. */
-void outdated_file_mark(int dir_fd, const char *name, const char *successor);
-/* If there is a marker, makes the replacement of the file durable, and then deletes the marker. */
-void outdated_file_unmark(int dir_fd, const char *name);
-bool outdated_file_is_marked(int dir_fd, const char *name);
-/* Returns false, with the cause and the remedy in error, if a start must not use the file. A marker
- * does not count if the file exists in neither directory, as with a node that never saves. */
+/* What outdated_path_record() has seen last. Initially zero. */
+struct outdated_path {
+    char current[PATH_MAX];
+    bool unmarked; /* the marker could not be written */
+};
+
+/* Records that the directory which a start expects at `home` is at `current`, or deletes the marker
+ * if they are equal. Both are absolute. Only acts on a change, or to retry a logged failure. */
+void outdated_path_record(struct outdated_path *seen, const char *home, const char *current);
+/* Returns false, with the cause and the remedy in error, if a start must not use that directory. */
+bool outdated_path_check(const char *home, char error[OUTDATED_FILE_ERROR_SIZE]);
+
+/* The same for a marker of 0.5.0. It does not count if the file exists in neither directory. */
 bool outdated_file_check(int dir_fd, const char *name, char error[OUTDATED_FILE_ERROR_SIZE]);
+/* If there is such a marker, makes the replacement of the file durable, and deletes the marker. */
+void outdated_file_unmark(int dir_fd, const char *name);

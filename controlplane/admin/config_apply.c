@@ -16,6 +16,7 @@
 #include "config_clamp.h"
 #include "config_log.h"
 #include "log.h"
+#include "outdated_file.h"
 #include "redis_directives.h"
 #include "tls_context.h"
 #include "acceptor.h"
@@ -54,12 +55,30 @@ static bool dir_name(struct config *config)
     return config_set(config, slice_str("dir"), &word, 1, true, reason);
 }
 
+void config_apply_dir_follow(void)
+{
+    char path[PATH_MAX];
+    if (!getcwd(path, sizeof(path)) || strcmp(path, config_get()->dir) == 0)
+        return;
+    struct config *next = config_copy(config_get());
+    if (dir_name(next))
+        config_publish(next);
+    else
+        config_free(next);
+}
+
 static bool dir_enter(const struct config *config, char err[CONFIG_APPLY_ERROR_SIZE])
 {
-    if (work_dir_enter(config->dir))
-        return true;
-    return refuse(err, "can't change to dir '%.256s': %s; create it, or set another dir",
-                  config->dir, strerror(errno));
+    char path[PATH_MAX], why[OUTDATED_FILE_ERROR_SIZE];
+    bool entered = work_dir_enter(config->dir);
+    int error = errno;
+    path_absolute(path, sizeof(path), entered ? "." : config->dir);
+    if (!outdated_path_check(path, why))
+        return refuse(err, "dir: %s", why);
+    return entered || refuse(err,
+                             "can't change to dir '%.256s': %s; set dir to the directory with "
+                             "the node's data, or create it for a new node",
+                             config->dir, strerror(error));
 }
 
 /* A file can be made or written there; what: the error's beginning. An empty path is none. */

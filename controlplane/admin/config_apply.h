@@ -17,6 +17,9 @@ bool config_apply_test(const struct config *config, char err[CONFIG_APPLY_ERROR_
 /* After that: without its pidfile a node starts as well. False: err says what the log will. */
 bool config_apply_test_pidfile(const struct config *config, char err[CONFIG_APPLY_ERROR_SIZE]);
 
+/* The control thread: publishes the new name of dir if the directory was renamed. */
+void config_apply_dir_follow(void);
+
 /* Decides on what depends on the node's state. allows() is called with a valid configuration that
  * is about to be published, and returns false with a reason to reject it. If it knows which
  * directive has failed, it stores the name in *culprit. */

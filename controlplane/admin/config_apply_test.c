@@ -237,10 +237,10 @@ static void test_certificates_change_as_a_whole(void **state)
     /* Nothing speaks TLS: one after the other, as in Redis. */
     snprintf(words, sizeof(words), "tls-cert-file|%s", test_path(&folder, "a.crt"));
     assert_true(set(words, false, err));
-    expect_refused(
-        "tls-replication|yes",
-        FAILED("tls-replication", "Unable to update TLS configuration: TLS is enabled, but "
-                                  "tls-key-file is not set"));
+    expect_refused("tls-replication|yes",
+                   FAILED("tls-replication",
+                          "Unable to update TLS configuration: TLS is enabled, but "
+                          "tls-key-file is not set"));
     assert_string_equal(name_shown(), "");
     snprintf(words, sizeof(words), "tls-key-file|%s|tls-ca-cert-file|%s|tls-replication|yes",
              test_path(&folder, "a.key"), test_path(&folder, "a.crt"));
@@ -355,7 +355,8 @@ static void test_boot_refusals(void **state)
     config->dir = strdup("/no/such/folder");
     assert_false(config_apply_boot(config, err));
     assert_string_equal(err, "can't change to dir '/no/such/folder': No such file or directory; "
-                             "create it, or set another dir");
+                             "set dir to the directory with the node's data, or create it for a "
+                             "new node");
     free(config->dir);
     config->dir = strdup(folder.path);
     free(config->logfile);

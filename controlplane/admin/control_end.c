@@ -8,7 +8,6 @@
 #include "control_serve.h"
 #include "log.h"
 #include "replication_shell.h"
-#include "work_dir.h"
 
 /* Most ends have begun by then; of the others the log says what they wait for. */
 #define TELL_US 200000
@@ -210,24 +209,14 @@ static enum control_end_file file_of(const struct control_end *end)
     return file;
 }
 
-/* With appendfsync always, a complete AOF also fails while dir or nodes.conf is lost. */
-static void file_refusal_log(void)
-{
-    if (work_dir_state() == FILES_BLOCKED)
-        log_warning("The next start would not find this node's dir or cluster-config-file, can't "
-                    "exit. Use SHUTDOWN FORCE to exit anyway.");
-    else
-        log_warning("The append-only file does not contain the whole dataset, can't exit. Use "
-                    "SHUTDOWN FORCE to exit anyway.");
-}
-
 static void file_round(struct control_server *server)
 {
     enum control_end_file file = file_of(&server->end);
     if (file == CONTROL_FILE_WHOLE) {
         hold_or_leave(server);
     } else if (file == CONTROL_FILE_FAILED) {
-        file_refusal_log();
+        log_warning("The append-only file does not contain the whole dataset, can't exit. Use "
+                    "SHUTDOWN FORCE to exit anyway.");
         stay(server, failed);
     } else if (file == CONTROL_FILE_GROWS && !server->end.file_awaited) {
         log_notice("Waiting for the AOF rewrite to finish before shutting down.");

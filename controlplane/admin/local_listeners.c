@@ -297,7 +297,7 @@ static void unix_socket_restore(struct local_listeners *listeners)
 {
     char err[2 * REASON_SIZE];
     uint64_t changes = work_dir_changes();
-    if (changes == listeners->dir_changes || work_dir_state() == FILES_BLOCKED)
+    if (changes == listeners->dir_changes || work_dir_is_lost())
         return;
     listeners->dir_changes = changes;
     const struct acceptor_options options = unix_options(listeners);

@@ -59,8 +59,12 @@ void aof_fatal(const struct aof *a, const char *what)
 bool aof_trouble(struct aof *a, const char *what, const char *why)
 {
     uint64_t now_us = clock_now_us();
+    pthread_mutex_lock(&a->path_lock);
+    bool is_new = strcmp(a->trouble, why) != 0;
+    snprintf(a->trouble, sizeof(a->trouble), "%s", why);
+    pthread_mutex_unlock(&a->path_lock);
     atomic_store_explicit(&a->failed, true, memory_order_relaxed);
-    if (a->told_us == 0 || now_us - a->told_us > TELL_US) {
+    if (is_new || a->told_us == 0 || now_us - a->told_us > TELL_US) {
         a->told_us = now_us;
         log_warning("The append-only file cannot be %s: %s. Write commands are refused until a "
                     "retry succeeds",

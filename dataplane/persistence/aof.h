@@ -21,6 +21,7 @@
 #include "aof_syncer.h"
 #include "byte_chain.h"
 #include "outbuf.h"
+#include "outdated_file.h"
 #include "worker.h"
 
 #define AOF_BEHIND_BYTES ((uint64_t)256 << 20)
@@ -60,6 +61,7 @@ struct aof_stamp {
 /* See aof_watch.h. The AOF thread writes all fields except `requested`. */
 struct aof_watch {
     char home[PATH_MAX]; /* where a start looks for the open directory; absolute; empty: unknown */
+    struct outdated_path marked;
     uint64_t checked_us;
     bool replaced; /* the last loss was to other files */
     _Atomic(bool) lost, restoring;
@@ -122,6 +124,8 @@ struct aof {
     struct mailbox orders;
     struct aof_note *note_taken; /* the thread's */
     struct aof_note *note_last;  /* the follower's */
+
+    char trouble[AOF_ERROR_SIZE]; /* the cause of `failed`; under path_lock */
 
     _Atomic(bool) stop;        /* w: who ends it */
     _Atomic(bool) unwanted;    /* appendonly is no: nobody waits for room; w: the first lcore */

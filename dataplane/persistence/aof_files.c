@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
+#include "aof_kept.h"
 #include "aof_leftovers.h"
 #include "aof_move.h"
 #include "aof_repair.h"
@@ -40,7 +41,7 @@ static void manifest_names(const struct aof *a, char name[MANIFEST_NAME_SIZE],
     snprintf(temporary, MANIFEST_NAME_SIZE, AOF_TEMPORARY_MANIFEST, a->name);
 }
 
-bool aof_manifest_write(struct aof *a)
+bool aof_manifest_put(struct aof *a, bool keeps_other)
 {
     char name[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE];
     size_t len;
@@ -55,21 +56,22 @@ bool aof_manifest_write(struct aof *a)
     free(text);
     if (fd >= 0)
         close(fd);
-    if (!good || renameat(a->folder_fd, temporary, a->folder_fd, name) != 0)
+    if (!good || (keeps_other && !foreign_file_keep(a->folder_fd, name)) ||
+        renameat(a->folder_fd, temporary, a->folder_fd, name) != 0)
         return false;
     a->manifest_checksum = checksum;
     outdated_file_unmark(a->folder_fd, name);
     return true;
 }
 
+bool aof_manifest_write(struct aof *a)
+{
+    return aof_manifest_put(a, false);
+}
+
 bool aof_directory_sync(const struct aof *a)
 {
     return dir_sync(a->folder_fd);
-}
-
-/* One wrong letter makes a file history, so aof_unlisted_clear() decides by its name instead. */
-static void history_keep(void *arg, const char *name)
-{
 }
 
 /* Returns false on failure; error is empty if there is no manifest. */
@@ -93,8 +95,7 @@ static bool manifest_read(struct aof *a, char error[AOF_ERROR_SIZE])
         snprintf(why, sizeof(why), "cannot read the manifest: %s",
                  len < 0 ? strerror(errno) : "short read");
     else
-        good =
-            aof_manifest_parse(&a->manifest, slice_from(text, (size_t)len), history_keep, a, why);
+        good = aof_manifest_parse(&a->manifest, slice_from(text, (size_t)len), why);
     if (good)
         a->manifest_checksum = rdb_crc(0, text, (size_t)len);
     else
@@ -166,8 +167,9 @@ static bool has_data(const struct aof *a, const char *source, char error[AOF_ERR
     aof_each_name(a, data_note, &search);
     if (search.name[0] != '\0')
         snprintf(error, AOF_ERROR_SIZE,
-                 "%.128s contains %.200s but no manifest: restore the manifest, or move the AOF "
-                 "files to another directory",
+                 "%.100s contains %.100s but no manifest: put the manifest back, or use a complete "
+                 "copy of the directory, such as one that was renamed. Only to start WITHOUT this "
+                 "data, from the RDB file or as an empty replica, move the AOF files away",
                  a->folder, search.name);
     return search.name[0] != '\0';
 }
@@ -614,14 +616,16 @@ static bool moves_follow(struct aof *a, char path[PATH_MAX], char error[AOF_ERRO
 
 static bool manifest_open(struct aof *a, enum aof_purpose purpose, char error[AOF_ERROR_SIZE])
 {
-    char path[PATH_MAX];
+    char path[PATH_MAX], home[PATH_MAX];
     /* DEBUG LOADAOF loads the files that were in use, even if dir has changed. */
     bool again = purpose == AOF_TO_LOAD && a->path[0] != '\0' && access(a->path, F_OK) == 0;
     /* At run time, a reference to files that this process has not used may be another node's. */
     bool follows =
         purpose == AOF_TO_LOAD || (purpose == AOF_TO_ENABLE && aof_leads_to(a, a->folder, a->path));
     strcpy(path, again ? a->path : a->folder);
-    if (!directory_open(a, path, !again, error))
+    path_absolute(home, sizeof(home), path);
+    if ((purpose == AOF_TO_LOAD && !outdated_path_check(home, error)) ||
+        !directory_open(a, path, !again, error))
         return false;
     if (follows && aof_moved_to(a, path))
         return moves_follow(a, path, error);
@@ -709,7 +713,10 @@ bool aof_incr_create(struct aof *a, uint64_t seq)
     if (snprintf(file.name, sizeof(file.name), "%.200s.%llu.incr.aof", a->name,
                  (unsigned long long)file.seq) < 0)
         return false;
-    return incr_open(a, &file, O_CREAT | O_TRUNC) && aof_manifest_add(&a->manifest, &file);
+    /* The open file has that name if the base that it was begun for has failed. */
+    bool is_own = a->fd >= 0 && a->fd_seq == seq;
+    return (is_own || aof_keep_unlisted(a, file.name)) && incr_open(a, &file, O_CREAT | O_TRUNC) &&
+           aof_manifest_add(&a->manifest, &file);
 }
 
 bool aof_incr_last(struct aof *a)

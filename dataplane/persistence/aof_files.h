@@ -18,6 +18,8 @@ void aof_files_close(struct aof *a);
 void aof_import_undo(const struct aof *a);
 /* Replaces the manifest: temporary file, fsync, rename. False: the old one is there. */
 bool aof_manifest_write(struct aof *a);
+/* The same. With keeps_other, the old one is not this node's, and is kept under another name. */
+bool aof_manifest_put(struct aof *a, bool keeps_other);
 /* Then it is sure to be found. */
 bool aof_directory_sync(const struct aof *a);
 /* Closes a file that has no name. Freeing its blocks can take seconds, so a helper thread does that

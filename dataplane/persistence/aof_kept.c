@@ -17,7 +17,8 @@
 static bool name_select(const struct aof *a, const char *kind, char selected[KEPT_NAME_SIZE])
 {
     off_t smallest = 0;
-    for (unsigned number = 1; number <= AOF_KEPT_MAX; number++) {
+    bool is_bounded = strcmp(kind, "tail") == 0;
+    for (unsigned number = 1; number <= AOF_KEPT_MAX || !is_bounded; number++) {
         char name[KEPT_NAME_SIZE];
         struct stat file;
         snprintf(name, sizeof(name), "%s.%s-%u", a->name, kind, number);
@@ -78,14 +79,20 @@ void aof_keep_tail(const struct aof *a, const char *name, int fd, uint64_t offse
         close(copy);
 }
 
-void aof_keep_unlisted(const struct aof *a, const char *name)
+bool aof_keep_unlisted(const struct aof *a, const char *name)
 {
     char kept[KEPT_NAME_SIZE];
-    if (keep(a, name, "unlisted", kept))
+    struct stat file;
+    if (fstatat(a->folder_fd, name, &file, 0) != 0 || !S_ISREG(file.st_mode) || file.st_size == 0)
+        return true;
+    bool renamed = keep(a, name, "unlisted", kept);
+    int error = errno;
+    if (renamed)
         log_warning("%s is not in the manifest and was not loaded. It is kept as %s/%s", name,
                     a->folder, kept);
     else
-        log_warning("%s is not in the manifest and cannot be renamed: %s. Move it out of %s, or a "
-                    "rewrite may overwrite it",
-                    name, strerror(errno), a->folder);
+        log_warning("%s is not in the manifest and cannot be renamed: %s. Move it out of %s", name,
+                    strerror(error), a->folder);
+    errno = error;
+    return renamed;
 }

@@ -1,15 +1,16 @@
 /* Keeps data that the node removes from the AOF without having loaded it, for the operator.
  *
- * The files are named APPENDFILENAME.KIND-N, in the AOF's directory. Crashes also produce them, so
- * each kind has at most AOF_KEPT_MAX. After that, a new file replaces the smallest one. Every
- * outcome is logged, and a failure does not stop the caller. The thread that owns the AOF's
- * files. */
+ * The files are named APPENDFILENAME.KIND-N, in the AOF's directory. Every outcome is logged. The
+ * thread that owns the AOF's files, or the writer of a base. */
 #pragma once
 #include "aof.h"
 
 #define AOF_KEPT_MAX 16
 
-/* Copies the file `name`, open as fd, from the offset to its end, durably. The kind is "tail". */
+/* Copies the file `name`, open as fd, from the offset to its end, durably. The kind is "tail". With
+ * AOF_KEPT_MAX such copies, a new one replaces the smallest. */
 void aof_keep_tail(const struct aof *a, const char *name, int fd, uint64_t offset);
-/* Renames a file that the manifest does not list. The kind is "unlisted". */
-void aof_keep_unlisted(const struct aof *a, const char *name);
+/* Frees a name that the manifest does not list, if a file with data has it. The kind is "unlisted".
+ * The node may not have written these files, so it overwrites none. Returns false, with errno, on
+ * failure. */
+bool aof_keep_unlisted(const struct aof *a, const char *name);

@@ -9,9 +9,7 @@ bool aof_name_parse(const struct aof *a, const char *name, struct aof_file *file
 void aof_each_name(const struct aof *a, void (*found)(void *arg, const char *name), void *arg);
 /* Deletes partly written manifests and snapshots. */
 void aof_temporaries_remove(const struct aof *a);
-/* Deletes the files that a rewrite has replaced, unless a file of the manifest is missing. Keeps
- * any other unlisted base or incremental file under a new name (aof_kept.h), because its own will
- * be used again. At startup, call it only after the AOF has loaded: if the manifest or its files
- * are wrong, the unlisted files may be the only copy of the data. Deletes nothing, and may be
- * called earlier, if the manifest has no base. */
+/* Keeps each unlisted base or incremental file under a new name (aof_kept.h). It deletes none,
+ * because a name does not prove that this node wrote the file. At startup, call it only after the
+ * AOF has loaded, or if the manifest has no base: a wrong manifest may need these names. */
 void aof_unlisted_clear(const struct aof *a);

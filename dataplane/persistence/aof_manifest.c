@@ -80,9 +80,7 @@ static const char *line_take(struct aof_manifest *m, const struct aof_file *file
     return aof_manifest_add(m, file) ? NULL : "too many files";
 }
 
-bool aof_manifest_parse(struct aof_manifest *m, struct slice text,
-                        void (*history)(void *arg, const char *name), void *arg,
-                        char error[AOF_ERROR_SIZE])
+bool aof_manifest_parse(struct aof_manifest *m, struct slice text, char error[AOF_ERROR_SIZE])
 {
     const char *why = text.len == 0 ? "the manifest is empty" : NULL;
     unsigned number = 0;
@@ -105,9 +103,7 @@ bool aof_manifest_parse(struct aof_manifest *m, struct slice text,
             continue;
         if (!line_parse(line, &file))
             why = "invalid manifest line";
-        else if (file.type == AOF_HISTORY)
-            history(arg, file.name);
-        else
+        else if (file.type != AOF_HISTORY)
             why = line_take(m, &file);
     }
     if (!why)

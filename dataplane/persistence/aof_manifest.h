@@ -49,11 +49,8 @@ static inline bool aof_manifest_is_detached(const struct aof_manifest *m)
 }
 
 void aof_manifest_free(struct aof_manifest *m);
-/* What it lists, without history, whose names history(arg, name) is told. False: error says why,
- * and m is empty. */
-bool aof_manifest_parse(struct aof_manifest *m, struct slice text,
-                        void (*history)(void *arg, const char *name), void *arg,
-                        char error[AOF_ERROR_SIZE]);
+/* What it lists, without history. False: error says why, and m is empty. */
+bool aof_manifest_parse(struct aof_manifest *m, struct slice text, char error[AOF_ERROR_SIZE]);
 /* Its text, to be freed; NULL: out of memory. */
 char *aof_manifest_print(const struct aof_manifest *m, size_t *len);
 /* The base comes first, an increment last. Returns false if there are AOF_FILES_MAX. */

@@ -6,17 +6,9 @@
 #include <string.h>
 #include <cmocka.h>
 
-static char gone[256];
-
-static void history(void *arg, const char *name)
-{
-    strcat(gone, name);
-}
-
 static bool parse(struct aof_manifest *m, const char *text, char error[AOF_ERROR_SIZE])
 {
-    gone[0] = '\0';
-    return aof_manifest_parse(m, slice_str(text), history, NULL, error);
+    return aof_manifest_parse(m, slice_str(text), error);
 }
 
 /* As redis-server 7.0.15 wrote it. */
@@ -30,7 +22,6 @@ static void test_files_are_listed_as_they_stand(void **state)
     size_t len;
     snprintf(text, sizeof(text), "# a comment\n%sfile old seq 1 type h\n", kept);
     assert_true(parse(&m, text, error));
-    assert_string_equal(gone, "old");
     assert_int_equal(aof_manifest_seq(&m, AOF_INCR), 4);
     char *printed = aof_manifest_print(&m, &len);
     assert_int_equal(len, strlen(kept));

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include "aof_files.h"
+#include "aof_kept.h"
 #include "aof_repair.h"
 #include "aof_thread.h"
 #include "aof_watch.h"
@@ -181,12 +182,12 @@ static bool dir_has_reference(const struct aof *a)
     return aof_leads_to(a, a->folder, a->path);
 }
 
-/* Returns true if the open directory is not appenddirname in the current dir. A directory that has
- * lost its own path is restored instead (aof_watch.h). */
+/* Returns true if the open directory is not appenddirname in the current dir. A directory that was
+ * deleted is restored instead (aof_watch.h). */
 static bool is_elsewhere(const struct aof *a)
 {
     return a->folder_fd >= 0 && !is_directory(a->folder_fd, a->folder) &&
-           path_check(AT_FDCWD, a->watch.home, a->folder_fd) == PATH_SAME;
+           path_check(AT_FDCWD, a->path, a->folder_fd) == PATH_SAME;
 }
 
 /* A running rewrite may be a move to the previous dir, so the check waits for its end. */
@@ -210,7 +211,10 @@ int aof_base_place(struct aof *a, char name[AOF_NAME_SIZE], char error[AOF_ERROR
     bool requested = atomic_exchange_explicit(&a->may_move, false, memory_order_relaxed);
     if (!is_elsewhere(a) || !(requested || dir_has_reference(a))) {
         aof_base_name(a, name);
-        return a->folder_fd;
+        if (aof_keep_unlisted(a, name))
+            return a->folder_fd;
+        snprintf(error, AOF_ERROR_SIZE, "cannot rename %s: %s", name, strerror(errno));
+        return -1;
     }
     struct aof *to = a->destination = aof_new();
     if (!to) {

@@ -140,6 +140,7 @@ static bool base_take(struct aof *a)
         if (old.files[i].type == AOF_BASE || old.files[i].seq < a->rewrite_seq)
             aof_file_remove(a, old.files[i].name);
     }
+    (void)aof_directory_sync(a); /* a start would keep files that a power cut has brought back */
     aof_manifest_free(&old);
     aof_doubt_end(a);
     return true;

@@ -8,6 +8,7 @@
 #include <unistd.h>
 #include "aof_commit.h"
 #include "aof_files.h"
+#include "aof_kept.h"
 #include "aof_thread.h"
 #include "aof_watch.h"
 #include "log.h"
@@ -43,7 +44,8 @@ static bool file_link(const struct aof *a, int fd)
     snprintf(source, sizeof(source), "/proc/self/fd/%d", fd);
     if (fstat(a->fd, &incr) == 0)
         (void)fchmod(fd, incr.st_mode & PERMISSION_BITS);
-    (void)unlinkat(a->folder_fd, name, 0);
+    if (!aof_keep_unlisted(a, name))
+        return false;
     bool is_linked = linkat(AT_FDCWD, source, a->folder_fd, name, AT_SYMLINK_FOLLOW) == 0;
     if (is_linked && fsync(fd) == 0 && aof_directory_sync(a))
         return true;

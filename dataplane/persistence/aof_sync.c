@@ -170,7 +170,7 @@ static void sync_end(struct aof *a, struct aof_point point, bool synced)
     else if (a->tail.len > unsynced)
         outbuf_drop(&a->tail, a->tail.len - (size_t)unsynced);
     a->synced_size = point.size;
-    if (!synced || !aof_watch_confirm(a))
+    if (!synced || !aof_watch_poll(a))
         return;
     if (!a->disjoint) {
         position_write(a);

@@ -1,6 +1,7 @@
 #include "aof_watch.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,12 +13,10 @@
 #include "aof_thread.h"
 #include "clock.h"
 #include "log.h"
-#include "outdated_file.h"
 #include "rdb_crc.h"
 #include "work_dir.h"
 
 #define NAME_SIZE (AOF_NAME_SIZE + 16)
-#define RESTORING_REST_US 1000
 
 _Static_assert(AOF_ERROR_SIZE >= DIR_RESTORE_ERROR_SIZE, "the buffer is passed to dir_restore()");
 
@@ -142,12 +141,31 @@ static bool lock_restore(struct aof *a, int folder_fd, char error[AOF_ERROR_SIZE
 
 /* ---- noticing a loss ---- */
 
-/* While the AOF is disjoint, the manifest in memory is not the one on disk. */
-static bool manifest_restore(struct aof *a, const char *name)
+/* Records a new name of the directory. Returns false if it was deleted, or no path leads to it. */
+static bool directory_follow(struct aof *a)
 {
-    if (a->disjoint || !aof_manifest_write(a) || !aof_directory_sync(a))
+    char path[PATH_MAX], real[PATH_MAX];
+    path_absolute(path, sizeof(path), a->folder);
+    /* A rename of dir itself is marked by work_dir.h. */
+    if (path_check(AT_FDCWD, path, a->folder_fd) == PATH_SAME)
+        memcpy(a->watch.home, path, sizeof(path));
+    else if (!dir_locate(a->watch.home, a->folder_fd, path))
         return false;
-    log_warning("%s was deleted or renamed, and has been written again", name);
+    outdated_path_record(&a->watch.marked, a->watch.home, path);
+    /* A rewrite's writer thread reads a->path. */
+    if (path_check(AT_FDCWD, a->path, a->folder_fd) != PATH_SAME &&
+        !atomic_load_explicit(&a->rewriting, memory_order_seq_cst) && realpath(path, real))
+        aof_path_set(a, real);
+    return true;
+}
+
+/* While the AOF is disjoint, the manifest in memory is not the one on disk. */
+static bool manifest_restore(struct aof *a, const char *name, enum path_state state)
+{
+    if (a->disjoint || aof_is_restoring(a) || !aof_manifest_put(a, state == PATH_REPLACED) ||
+        !aof_directory_sync(a))
+        return false;
+    log_warning("%s was deleted or replaced, and has been written again", name);
     return true;
 }
 
@@ -156,16 +174,15 @@ static struct finding files_check(struct aof *a)
 {
     char manifest[NAME_SIZE], lock[NAME_SIZE], error[AOF_ERROR_SIZE];
     struct finding f = {.state = PATH_SAME};
-    if (a->watch.home[0] != '\0')
-        finding_add(&f, path_check(AT_FDCWD, a->watch.home, a->folder_fd), "the directory");
+    if (!directory_follow(a))
+        finding_add(&f, PATH_MISSING, "the directory");
     data_files_check(a, &f);
     enum path_state listed = manifest_check(a, name_with(a, "manifest", manifest));
-    if (listed == PATH_REPLACED)
-        finding_add(&f, listed, manifest);
     if (f.state == PATH_SAME && a->lock_fd >= 0 && !lock_restore(a, a->folder_fd, error))
         finding_add(&f, PATH_REPLACED, name_with(a, "lock", lock));
-    if (f.state == PATH_SAME && listed == PATH_MISSING && !aof_is_restoring(a) &&
-        !manifest_restore(a, manifest))
+    if (listed == PATH_SAME || (listed == PATH_MISSING && aof_is_restoring(a)))
+        return f;
+    if (f.state != PATH_SAME || !manifest_restore(a, manifest, listed))
         finding_add(&f, listed, manifest);
     return f;
 }
@@ -189,7 +206,7 @@ bool aof_watch_check(struct aof *a)
     atomic_fetch_add_explicit(&a->breaks, 1, memory_order_release);
     log_warning("The append-only file in %s is lost: %s was %s. It lacks the dataset until a "
                 "rewrite has restored it",
-                a->watch.home, f.name, a->watch.replaced ? "replaced" : "deleted or renamed");
+                a->path, f.name, a->watch.replaced ? "replaced" : "deleted or renamed");
     return false;
 }
 
@@ -197,24 +214,6 @@ bool aof_watch_poll(struct aof *a)
 {
     if (clock_now_us() - a->watch.checked_us >= PATH_CHECK_US)
         return aof_watch_check(a);
-    return !aof_is_lost(a);
-}
-
-bool aof_watch_confirm(struct aof *a)
-{
-    bool refused = false;
-    while (aof_watch_poll(a) && config_aof_hold() == AOF_HOLD_SYNCED) {
-        enum files_state state = work_dir_state();
-        if (state == FILES_PRESENT || atomic_load_explicit(&a->stop, memory_order_relaxed))
-            break;
-        refused |= state == FILES_BLOCKED;
-        if (state == FILES_RESTORING)
-            usleep(RESTORING_REST_US);
-        else if (!aof_trouble(a, "used", "dir or cluster-config-file is lost"))
-            break;
-    }
-    if (refused)
-        aof_error_clear(a);
     return !aof_is_lost(a);
 }
 
@@ -232,23 +231,6 @@ static void appending_stop(struct aof *a)
     a->fd = -1;
 }
 
-struct later_files {
-    const struct aof *a;
-    struct finding *finding;
-};
-
-/* Adds a file with data whose name a later rewrite would use. */
-static void later_file_note(void *arg, const char *name)
-{
-    const struct later_files *later = arg;
-    const struct aof *a = later->a;
-    struct aof_file file;
-    struct stat found;
-    if (aof_name_parse(a, name, &file) && file.seq > aof_manifest_seq(&a->manifest, file.type) &&
-        fstatat(a->folder_fd, name, &found, 0) == 0 && found.st_size > 0)
-        finding_add(later->finding, PATH_REPLACED, name);
-}
-
 /* Returns true, and sets error, if the open directory has files that have replaced this node's. */
 static bool has_replaced_files(struct aof *a, char error[AOF_ERROR_SIZE])
 {
@@ -256,15 +238,11 @@ static bool has_replaced_files(struct aof *a, char error[AOF_ERROR_SIZE])
     struct finding f = {.state = PATH_SAME};
     data_files_check(a, &f);
     finding_add(&f, manifest_check(a, name_with(a, "manifest", manifest)), manifest);
-    /* Without a replaced file, these are the leftovers of an interrupted rewrite. */
-    if (a->watch.replaced)
-        aof_each_name(a, later_file_note, &(struct later_files){a, &f});
     if (f.state != PATH_REPLACED)
         return false;
     a->watch.replaced = true;
     snprintf(error, AOF_ERROR_SIZE,
-             "%.200s/%.200s is not the file that this node wrote. Move it away", a->watch.home,
-             f.name);
+             "%.200s/%.200s is not the file that this node wrote. Move it away", a->path, f.name);
     return true;
 }
 
@@ -291,68 +269,44 @@ static bool has_other_aof(const struct aof *a, int folder_fd)
            (aof_moved_to(&other, target) && strcmp(target, a->path) != 0);
 }
 
-static bool is_open_directory(const struct aof *a, int folder_fd)
-{
-    struct stat opened, other;
-    return fstat(a->folder_fd, &opened) == 0 && fstat(folder_fd, &other) == 0 &&
-           stat_is_same_file(&opened, &other);
-}
-
-/* A directory that is still at its path is left because of other files, which are not outdated. */
-static void former_mark(const struct aof *a, const char *successor)
-{
-    char manifest[NAME_SIZE];
-    if (path_check(AT_FDCWD, a->watch.home, a->folder_fd) != PATH_SAME)
-        outdated_file_mark(a->folder_fd, name_with(a, "manifest", manifest), successor);
-}
-
-/* Takes folder_fd, which is at path, and continues in it unless it has another AOF. */
-static bool directory_adopt(struct aof *a, int folder_fd, const char *path,
+/* Continues in the directory at path, on the mount of former_fd, unless it has another AOF. */
+static bool directory_adopt(struct aof *a, const char *path, int former_fd,
                             char error[AOF_ERROR_SIZE])
 {
-    char real[PATH_MAX];
-    /* CONFIG SET dir may have followed a rename of the directory. */
-    bool taken = is_open_directory(a, folder_fd) ? has_replaced_files(a, error)
-                                                 : has_other_aof(a, folder_fd);
+    int fd = dir_restore(path, former_fd, error);
+    if (fd < 0)
+        return false;
+    bool taken = has_other_aof(a, fd);
     if (taken)
         snprintf(error, AOF_ERROR_SIZE,
-                 "%.200s is now another directory with AOF files. Move it away, or restore the "
-                 "previous one",
-                 path);
-    if (taken || !lock_restore(a, folder_fd, error)) {
-        close(folder_fd);
+                 "%.200s is now another directory with AOF files. Move it away", path);
+    if (taken || !lock_restore(a, fd, error)) {
+        close(fd);
         return false;
     }
-    former_mark(a, path);
     close(a->folder_fd);
-    a->folder_fd = folder_fd;
-    aof_path_set(a, realpath(path, real) ? real : "");
+    a->folder_fd = fd;
     return true;
 }
 
-static bool home_restore(struct aof *a, char error[AOF_ERROR_SIZE])
+/* After CONFIG SET dir, the AOF continues in the new dir if the previous one was deleted, which
+ * must not return. BGREWRITEAOF also moves it there from a place that stays unusable. */
+static bool place_restore(struct aof *a, char error[AOF_ERROR_SIZE])
 {
+    char path[PATH_MAX];
     const char *home = a->watch.home;
-    if (home[0] == '\0' || path_check(AT_FDCWD, home, a->folder_fd) == PATH_SAME)
-        return !has_replaced_files(a, error) && lock_restore(a, a->folder_fd, error);
-    int fd = dir_restore(home, a->folder_fd, error);
-    return fd >= 0 && directory_adopt(a, fd, home, error);
-}
-
-/* After CONFIG SET dir, BGREWRITEAOF moves the AOF even if its previous place is unusable. */
-static bool home_change(struct aof *a)
-{
-    char path[PATH_MAX], error[AOF_ERROR_SIZE];
+    bool exists = directory_follow(a);
+    bool may_stay = exists || access(dirname(strcpy(path, home)), F_OK) == 0;
+    if (exists ? !has_replaced_files(a, error) && lock_restore(a, a->folder_fd, error)
+               : may_stay && directory_adopt(a, home, a->folder_fd, error))
+        return true;
     path_absolute(path, sizeof(path), a->folder);
-    if (!atomic_load_explicit(&a->may_move, memory_order_relaxed) || path[0] == '\0' ||
-        strcmp(path, a->watch.home) == 0)
+    bool requested = atomic_load_explicit(&a->may_move, memory_order_relaxed);
+    if ((may_stay && (!requested || strcmp(path, home) == 0)) ||
+        !directory_adopt(a, path, AT_FDCWD, error))
         return false;
-    int fd = dir_restore(path, AT_FDCWD, error);
-    if (fd < 0 || !directory_adopt(a, fd, path, error))
-        return false;
-    memcpy(a->watch.home, path, sizeof(path));
-    log_warning("The append-only file continues in %s. Run CONFIG REWRITE, because a start in the "
-                "previous dir does not find it",
+    log_warning("The append-only file continues in %s. If dir has changed, run CONFIG REWRITE, "
+                "because a start in the previous dir does not find it",
                 path);
     return true;
 }
@@ -363,11 +317,12 @@ static void restore(struct aof *a)
     appending_stop(a);
     if (atomic_load_explicit(&a->rewriting, memory_order_seq_cst))
         return; /* the first lcore aborts that rewrite */
-    if (!work_dir_restore(error) || !(home_restore(a, error) || home_change(a))) {
+    if (!work_dir_restore(error) || !place_restore(a, error)) {
         atomic_store_explicit(&a->error, 0, memory_order_relaxed);
         (void)aof_trouble(a, "restored", error);
         return;
     }
+    (void)directory_follow(a);
     atomic_store_explicit(&a->scheduled, true, memory_order_relaxed);
     atomic_store_explicit(&a->watch.lost, false, memory_order_seq_cst);
     aof_error_clear(a);
@@ -376,6 +331,8 @@ static void restore(struct aof *a)
 void aof_watch_run(struct aof *a)
 {
     bool requested = atomic_load_explicit(&a->watch.requested, memory_order_relaxed);
+    if (requested) /* a shutdown must not precede the marker of a renamed dir */
+        (void)work_dir_restore((char[DIR_RESTORE_ERROR_SIZE]){0});
     bool intact = requested ? aof_watch_check(a) : aof_watch_poll(a);
     if (requested)
         atomic_store_explicit(&a->watch.requested, false, memory_order_release);

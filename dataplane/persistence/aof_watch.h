@@ -1,9 +1,10 @@
 /* Notices that the AOF's files were deleted, renamed or replaced, and restores them.
  *
- * A lost lock file or manifest is written again directly. Any other loss opens a gap (aof_commit.h)
- * and stops the appending. The thread then creates and locks the directory, and a rewrite fills it,
- * as after a full resync. While the path leads to another mount or to other files, nothing is
- * written, and writes are refused as after a disk error.
+ * The thread continues in a renamed directory, and marks the old path (outdated_file.h). A lost
+ * lock file or manifest is written again directly, and another manifest is set aside. Any other
+ * loss opens a gap (aof_commit.h) and stops the appending. The thread then creates and locks the
+ * directory, and a rewrite fills it, as after a full resync. While the path leads to another mount
+ * or to other files, nothing is written, and writes are refused as after a disk error.
  *
  * Owner: the AOF thread, unless stated otherwise.
  *
@@ -20,9 +21,6 @@ void aof_watch_reset(struct aof *a);
 bool aof_watch_check(struct aof *a);
 /* The same, but at most once per PATH_CHECK_US. */
 bool aof_watch_poll(struct aof *a);
-/* Call it before publishing a sync. With appendfsync always, it waits while dir or nodes.conf is
- * lost, because the node could not start with its data then. Returns false if the AOF is lost. */
-bool aof_watch_confirm(struct aof *a);
 /* In each iteration of the thread's loop: checks the files, and restores them if they are lost. */
 void aof_watch_run(struct aof *a);
 /* Call it when the manifest has got a new base. */

@@ -42,8 +42,6 @@ struct rdb_writer_thread {
     /* The thread's, until the mail. */
     int place_fd, folder_fd, fd;
     uint64_t unsynced;
-    uint64_t dir_changes; /* work_dir_changes() when the file was created */
-    bool was_outdated;    /* its name had a marker then; a later marker also applies to this file */
     char name[RDB_WRITER_NAME_SIZE], temporary[64];
     char manifest[2 * 256 + 16]; /* of the AOF, if dbfilename is saved with appendonly yes */
     char error[RDB_WRITER_ERROR_SIZE];
@@ -77,14 +75,6 @@ static bool dir_is_usable(struct rdb_writer_thread *t)
     return false;
 }
 
-/* A start would not find a file in a directory that was renamed during the save. */
-static void dir_confirm(struct rdb_writer_thread *t)
-{
-    if (!t->error[0] && t->place_fd == AT_FDCWD && dir_is_usable(t) &&
-        work_dir_changes() != t->dir_changes)
-        snprintf(t->error, sizeof(t->error), "dir was deleted or renamed during the save");
-}
-
 static void file_open(struct rdb_writer_thread *t)
 {
     const int flags = O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC;
@@ -92,8 +82,6 @@ static void file_open(struct rdb_writer_thread *t)
         return;
     if (!dir_is_usable(t))
         return;
-    t->dir_changes = work_dir_changes();
-    t->was_outdated = outdated_file_is_marked(t->place_fd, t->name);
     t->folder_fd = dir_open(t->place_fd, ".");
     if (t->folder_fd >= 0)
         t->fd = openat(t->folder_fd, t->temporary, flags, 0644);
@@ -159,13 +147,12 @@ static void file_finish(struct rdb_writer_thread *t)
 {
     if (!t->error[0] && fsync(t->fd) != 0)
         fail(t, "can't sync the temporary file");
-    dir_confirm(t);
     cancellation_check(t, true);
     if (!t->error[0] && renameat(t->folder_fd, t->temporary, t->folder_fd, t->name) != 0)
         fail(t, "can't rename the temporary file");
     if (!t->error[0] && !dir_sync(t->folder_fd))
         fail(t, "can't sync the directory");
-    if (!t->error[0] && t->was_outdated)
+    if (!t->error[0])
         outdated_file_unmark(t->folder_fd, t->name);
     /* So the next start does not take this file for a backup: aof_warn_newer_rdb(). */
     if (!t->error[0] && t->manifest[0])

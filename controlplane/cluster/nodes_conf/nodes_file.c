@@ -20,15 +20,14 @@
 
 struct nodes_file {
     int folder_fd, lock_fd;
-    int current_fd;      /* holds the lock of the file itself; -1: there is none yet */
-    char path[PATH_MAX]; /* as it was given, for messages */
+    int current_fd; /* holds the lock of the file itself; -1: there is none yet */
+    char path[PATH_MAX], folder[PATH_MAX]; /* as they were given */
     char name[NAME_MAX + 1], tmp_name[NAME_MAX + 1], lock_name[NAME_MAX + 1];
-    struct nodes_file *copy; /* in the next working directory; NULL: there was none */
-    struct stat refused;     /* the last directory that could not get a copy */
-    char home[PATH_MAX];     /* the absolute path of folder_fd; empty: unknown */
-    struct stat current;     /* of current_fd, when its text was last read or written */
-    uint64_t checksum;       /* of that text */
-    bool abandoned;          /* a copy whose last replacement has failed */
+    struct nodes_file *copy;     /* in the next working directory; NULL: there was none */
+    struct stat refused;         /* the last directory that could not get a copy */
+    struct outdated_path marked; /* the directory of an absolute path */
+    uint64_t checksum;           /* of the text that was last read or written */
+    bool abandoned;              /* a copy whose last replacement has failed */
 };
 
 static bool fail(const struct nodes_file *f, char *err, const char *what)
@@ -52,7 +51,7 @@ static bool name_join(char to[NAME_MAX + 1], const char *name, const char *suffi
     return snprintf(to, NAME_MAX + 1, "%s%s", name, suffix) <= NAME_MAX;
 }
 
-static bool split_path(struct nodes_file *f, const char *path, char folder[PATH_MAX])
+static bool split_path(struct nodes_file *f, const char *path)
 {
     const char *slash = strrchr(path, '/');
     const char *name = slash ? slash + 1 : path;
@@ -61,8 +60,8 @@ static bool split_path(struct nodes_file *f, const char *path, char folder[PATH_
     if (strlen(path) >= PATH_MAX || !name_join(f->name, name, "") ||
         !name_join(f->tmp_name, name, ".tmp") || !name_join(f->lock_name, name, ".lock"))
         return false;
-    memcpy(folder, path, folder_len);
-    strcpy(folder + folder_len, slash == path ? "/" : folder_len == 0 ? "." : "");
+    memcpy(f->folder, path, folder_len);
+    strcpy(f->folder + folder_len, slash == path ? "/" : folder_len == 0 ? "." : "");
     strcpy(f->path, path);
     errno = EISDIR;
     return name[0] != '\0';
@@ -116,11 +115,9 @@ static bool open_current(struct nodes_file *f, bool locks, char *err)
 
 static bool open_folder(struct nodes_file *f, const char *path, char *err)
 {
-    char folder[PATH_MAX];
-    if (!split_path(f, path, folder))
+    if (!split_path(f, path))
         return fail(f, err, "invalid file name");
-    path_absolute(f->home, sizeof(f->home), folder);
-    f->folder_fd = dir_open(AT_FDCWD, folder);
+    f->folder_fd = dir_open(AT_FDCWD, f->folder);
     return f->folder_fd >= 0 || fail(f, err, "can't open the directory");
 }
 
@@ -130,9 +127,10 @@ static bool checksum_read(int fd, uint64_t *checksum)
     uint8_t chunk[4096];
     ssize_t len;
     *checksum = 0;
-    for (off_t at = 0; (len = pread(fd, chunk, sizeof(chunk), at)) > 0; at += len)
+    for (off_t at = 0; (len = pread(fd, chunk, sizeof(chunk), at)) > 0 && at <= NODES_CONF_SIZE_MAX;
+         at += len)
         *checksum = rdb_crc(*checksum, chunk, (size_t)len);
-    return len == 0;
+    return len >= 0;
 }
 
 static bool open_all(struct nodes_file *f, const char *path, char *err)
@@ -144,8 +142,7 @@ static bool open_all(struct nodes_file *f, const char *path, char *err)
         return fail(f, err, "can't open the lock file");
     if (!lock(f, f->lock_name, &f->lock_fd, err) || !open_current(f, true, err))
         return false;
-    if (f->current_fd >= 0 && fstat(f->current_fd, &f->current) == 0 &&
-        f->current.st_size <= NODES_CONF_SIZE_MAX)
+    if (f->current_fd >= 0)
         (void)checksum_read(f->current_fd, &f->checksum);
     (void)unlinkat(f->folder_fd, f->tmp_name, 0);
     return true;
@@ -178,7 +175,8 @@ static struct nodes_file *file_new(bool (*open_it)(struct nodes_file *f, const c
 static struct nodes_file *unless_outdated(struct nodes_file *f, char *err)
 {
     _Static_assert(NODES_FILE_ERROR_SIZE >= OUTDATED_FILE_ERROR_SIZE, "err is passed on");
-    if (!f || outdated_file_check(f->folder_fd, f->name, err))
+    if (!f ||
+        (outdated_path_check(f->folder, err) && outdated_file_check(f->folder_fd, f->name, err)))
         return f;
     nodes_file_close(f);
     return NULL;
@@ -236,55 +234,47 @@ bool nodes_file_read(struct nodes_file *f, char **text, size_t *len,
 
 /* ---- files that were deleted, renamed or replaced ---- */
 
-static bool is_at_home(const struct nodes_file *f)
+static bool is_missing(const struct nodes_file *f)
 {
-    return f->home[0] == '\0' || path_check(AT_FDCWD, f->home, f->folder_fd) == PATH_SAME;
+    return faccessat(f->folder_fd, f->name, F_OK, 0) != 0 && path_error_is_loss(errno);
 }
 
-/* Returns true if the name in that directory leads to the file that this node last wrote. */
-static bool is_unchanged(const struct nodes_file *f, int folder_fd)
+/* Returns true if the name leads to the file that this node last wrote, with the same text. */
+static bool is_unchanged(const struct nodes_file *f)
 {
-    struct stat found;
-    if (fstatat(folder_fd, f->name, &found, 0) != 0)
-        return f->current_fd < 0 || !path_error_is_loss(errno);
-    return stat_is_same_file(&found, &f->current) && found.st_size == f->current.st_size &&
-           found.st_mtim.tv_sec == f->current.st_mtim.tv_sec &&
-           found.st_mtim.tv_nsec == f->current.st_mtim.tv_nsec;
+    uint64_t checksum;
+    if (f->current_fd < 0)
+        return is_missing(f);
+    return path_check(f->folder_fd, f->name, f->current_fd) == PATH_SAME &&
+           (!checksum_read(f->current_fd, &checksum) || checksum == f->checksum);
 }
 
-static bool is_intact(const struct nodes_file *f)
+bool nodes_file_is_intact(struct nodes_file *f)
 {
-    return is_at_home(f) && is_unchanged(f, f->folder_fd) &&
-           path_check(f->folder_fd, f->lock_name, f->lock_fd) == PATH_SAME;
-}
-
-bool nodes_file_is_intact(const struct nodes_file *f)
-{
+    char current[PATH_MAX];
+    if (f->path[0] == '/' && dir_locate(f->folder, f->folder_fd, current))
+        outdated_path_record(&f->marked, f->folder, current);
     for (; f; f = f->copy) {
-        if (!f->abandoned && !is_intact(f))
+        bool locked = path_check(f->folder_fd, f->lock_name, f->lock_fd) == PATH_SAME;
+        if (!f->abandoned && !(locked && is_unchanged(f)))
             return false;
     }
     return true;
 }
 
-/* An empty file, or one with this node's last text, holds nothing that could be lost. */
-static bool may_overwrite(const struct nodes_file *f, int folder_fd, char *err)
+/* Sets aside a file that this node has not written, unless a Redis or Valkey node has locked it. */
+static bool foreign_keep(struct nodes_file *f, char *err)
 {
-    struct stat found;
-    uint64_t checksum;
-    if (is_unchanged(f, folder_fd))
+    if (is_unchanged(f))
         return true;
-    int fd = openat(folder_fd, f->name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-    if (fd < 0)
-        return errno == ENOENT || fail(f, err, "can't open the file");
-    bool ours = fstat(fd, &found) == 0 && S_ISREG(found.st_mode) &&
-                (found.st_size == 0 || (found.st_size == f->current.st_size &&
-                                        checksum_read(fd, &checksum) && checksum == f->checksum));
-    close(fd);
-    if (!ours)
-        snprintf(err, NODES_FILE_ERROR_SIZE,
-                 "%.300s is not the file that this node wrote. Move it away", f->path);
-    return ours;
+    bool edited =
+        f->current_fd >= 0 && path_check(f->folder_fd, f->name, f->current_fd) == PATH_SAME;
+    int fd = edited ? -1 : openat(f->folder_fd, f->name, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    bool kept = (fd < 0 || lock(f, f->name, &fd, err)) &&
+                (foreign_file_keep(f->folder_fd, f->name) ||
+                 fail(f, err, "can't set aside the file that has replaced it"));
+    close_fd(&fd);
+    return kept;
 }
 
 static bool lock_restore(struct nodes_file *f, char *err)
@@ -301,23 +291,6 @@ static bool lock_restore(struct nodes_file *f, char *err)
     close_fd(&f->lock_fd);
     f->lock_fd = fd;
     return true;
-}
-
-/* Prepares a replacement: the directory is at its path and locked, and has no other node's file. */
-static bool place_restore(struct nodes_file *f, char *err)
-{
-    _Static_assert(NODES_FILE_ERROR_SIZE >= DIR_RESTORE_ERROR_SIZE, "err is passed on");
-    if (is_at_home(f))
-        return may_overwrite(f, f->folder_fd, err) && lock_restore(f, err);
-    int fd = work_dir_restore(err) ? dir_restore(f->home, f->folder_fd, err) : -1;
-    if (fd < 0 || !may_overwrite(f, fd, err)) {
-        close_fd(&fd);
-        return false;
-    }
-    outdated_file_mark(f->folder_fd, f->name, f->home);
-    close_fd(&f->folder_fd);
-    f->folder_fd = fd;
-    return lock_restore(f, err);
 }
 
 /* ---- replacing ---- */
@@ -359,14 +332,12 @@ static bool rename_tmp(struct nodes_file *f, char *err)
 
 static bool replace(struct nodes_file *f, struct slice text, char *err)
 {
-    if (!place_restore(f, err))
+    if (!lock_restore(f, err))
         return false;
-    /* The file may also have been replaced during the sync. */
-    if (!write_tmp(f, text, err) || !may_overwrite(f, f->folder_fd, err) || !rename_tmp(f, err)) {
+    if (!write_tmp(f, text, err) || !foreign_keep(f, err) || !rename_tmp(f, err)) {
         (void)unlinkat(f->folder_fd, f->tmp_name, 0);
         return false;
     }
-    (void)fstat(f->current_fd, &f->current);
     f->checksum = rdb_crc(0, text.data, text.len);
     if (!dir_sync(f->folder_fd))
         return fail(f, err, "can't sync the directory");
@@ -379,8 +350,7 @@ static bool replace(struct nodes_file *f, struct slice text, char *err)
 /* A start from an outdated copy could vote twice in an epoch, so the copy is deleted. */
 static void copy_delete(const struct nodes_file *copy)
 {
-    if (may_overwrite(copy, copy->folder_fd, (char[NODES_FILE_ERROR_SIZE]){0}) &&
-        unlinkat(copy->folder_fd, copy->name, 0) == 0)
+    if (is_unchanged(copy) && unlinkat(copy->folder_fd, copy->name, 0) == 0)
         (void)dir_sync(copy->folder_fd);
 }
 
@@ -410,91 +380,105 @@ static struct nodes_file *copy_open(const char *path, struct slice text, char *e
     struct nodes_file *present = file_new(look_at_all, path, err);
     bool ours = present && nodes_file_read(present, &found, &len, err);
     if (ours && len > 0 && !slice_equal(own_id(slice_from(found, len)), own_id(text))) {
-        snprintf(err, NODES_FILE_ERROR_SIZE, "%.300s belongs to another node", path);
+        snprintf(err, NODES_FILE_ERROR_SIZE,
+                 "%.300s belongs to another node. Move it away if that node is not running", path);
         ours = false;
     }
     free(found);
     nodes_file_close(present);
-    return ours ? file_new(open_all, path, err) : NULL;
+    struct nodes_file *copy = ours ? file_new(open_all, path, err) : NULL;
+    if (copy) /* a file that is already there may be a backup, so it counts as foreign */
+        close_fd(&copy->current_fd);
+    return copy;
+}
+
+/* Returns true if the configured path leads to the directory of that file. */
+static bool is_current(const struct nodes_file *f)
+{
+    return path_check(AT_FDCWD, f->folder, f->folder_fd) == PATH_SAME;
 }
 
 /* The copies form a stack, because the data may be in any directory that the node has passed. A
- * return to one of them removes the later ones. */
-static void copies_follow(struct nodes_file *f, struct slice text)
+ * return to one of them removes the later ones. Returns false, with the reason in err, if the
+ * current directory cannot get a copy. */
+static bool copies_follow(struct nodes_file *f, struct slice text, char *err)
 {
     enum { COPIES_MAX = 8 };
-    char folder[PATH_MAX], err[NODES_FILE_ERROR_SIZE] = "dir has changed too often";
-    struct nodes_file names, *last = f;
-    struct stat now, known;
+    struct nodes_file *at = f;
     unsigned count = 0;
-    if (!split_path(&names, f->path, folder) || stat(folder, &now) != 0)
-        return;
-    for (struct nodes_file *at = f; at; last = at, at = at->copy, count++) {
-        if (fstat(at->folder_fd, &known) != 0 || !stat_is_same_file(&now, &known))
-            continue;
-        for (const struct nodes_file *later = at->copy; later; later = later->copy)
-            copy_delete(later);
-        nodes_file_close(at->copy);
-        at->copy = NULL;
-        return;
+    bool found;
+    for (; !(found = is_current(at)) && at->copy; at = at->copy)
+        count++;
+    if (!found) {
+        snprintf(err, NODES_FILE_ERROR_SIZE, "dir has changed too often");
+        return count < COPIES_MAX && (at->copy = copy_open(f->path, text, err));
     }
-    if (count <= COPIES_MAX && (last->copy = copy_open(f->path, text, err)))
-        return;
-    if (!stat_is_same_file(&now, &f->refused))
-        copy_warn(err);
-    f->refused = now;
+    for (struct nodes_file *later = at->copy; later; later = later->copy)
+        copy_delete(later);
+    nodes_file_close(at->copy);
+    at->copy = NULL;
+    return true;
 }
 
-/* Continues in the first copy's directory, once that has the text. */
-static bool copy_promote(struct nodes_file *f, struct slice text)
+/* Closes f, and continues with the next copy in its place. */
+static void copy_promote(struct nodes_file *f)
 {
     struct nodes_file *copy = f->copy;
-    if (!copy || !replace(copy, text, (char[NODES_FILE_ERROR_SIZE]){0}))
-        return false;
-    copy_delete(f);
     const struct nodes_file former = *f;
     *f = *copy;
     f->abandoned = false;
     *copy = former;
     copy->copy = NULL;
     nodes_file_close(copy);
-    return true;
 }
 
-/* After CONFIG SET dir, leaves a directory that cannot be restored. Returns true if it has. */
-static bool home_change(struct nodes_file *f, struct slice text)
+/* Creates the directory of the configured path if it is missing. */
+static bool folder_restore(const struct nodes_file *f, char *err)
 {
-    char folder[PATH_MAX], home[PATH_MAX];
-    struct nodes_file names;
-    struct stat now, opened;
-    if (is_at_home(f) || !work_dir_restore((char[DIR_RESTORE_ERROR_SIZE]){0}) ||
-        !split_path(&names, f->path, folder))
+    _Static_assert(NODES_FILE_ERROR_SIZE >= DIR_RESTORE_ERROR_SIZE, "err is passed on");
+    char path[PATH_MAX];
+    if (f->path[0] != '/' && !work_dir_restore(err))
         return false;
-    path_absolute(home, sizeof(home), folder);
-    if (strcmp(home, f->home) == 0 || stat(home, &now) != 0)
-        return false;
-    if (fstat(f->folder_fd, &opened) == 0 && stat_is_same_file(&now, &opened)) {
-        memcpy(f->home, home, sizeof(home)); /* dir is the directory's new name */
-    } else {
-        copies_follow(f, text);
-        if (!copy_promote(f, text))
+    if (strcmp(f->folder, ".") == 0 || is_current(f))
+        return true;
+    path_absolute(path, sizeof(path), f->folder);
+    int fd = dir_restore(path, f->folder_fd, err);
+    return fd >= 0 && close(fd) == 0;
+}
+
+/* Leaves each directory whose file was deleted, unless the configured path leads to it. */
+static bool deleted_leave(struct nodes_file *f, struct slice text, char *err)
+{
+    for (struct nodes_file *at = f; at;) {
+        bool is_unwritten =
+            at->current_fd < 0 && faccessat(at->folder_fd, at->lock_name, F_OK, 0) == 0;
+        bool missing = !is_unwritten && is_missing(at);
+        if (missing && !folder_restore(f, err))
             return false;
+        if (!missing || is_current(at)) {
+            at = at->copy;
+            continue;
+        }
+        if (!at->copy && !(at->copy = copy_open(f->path, text, err)))
+            return at != f;
+        copy_promote(at);
+        log_warning("cluster-config-file was deleted from an earlier directory, and continues in "
+                    "the current one. If dir has changed, run CONFIG REWRITE");
     }
-    log_warning("cluster-config-file continues in %s. Run CONFIG REWRITE, because a start in the "
-                "previous dir does not find it",
-                f->home);
     return true;
 }
 
 bool nodes_file_replace(struct nodes_file *f, struct slice text, char err[NODES_FILE_ERROR_SIZE])
 {
-    if (!replace(f, text, err) && !(home_change(f, text) && replace(f, text, err)))
-        return false;
     char why[NODES_FILE_ERROR_SIZE];
-    /* First, so that a restored dir is not taken for one more directory. */
-    for (struct nodes_file *copy = f->copy; copy; copy = copy->copy)
-        (void)place_restore(copy, why);
-    copies_follow(f, text);
+    struct stat now;
+    if (!deleted_leave(f, text, err) || !replace(f, text, err))
+        return false;
+    if (stat(f->folder, &now) == 0 && !copies_follow(f, text, why)) {
+        if (!stat_is_same_file(&now, &f->refused))
+            copy_warn(why);
+        f->refused = now;
+    }
     for (struct nodes_file *copy = f->copy; copy; copy = copy->copy) {
         copy->abandoned = !replace(copy, text, why);
         if (copy->abandoned) {

@@ -11,9 +11,10 @@
  * The file stays in the directory in which it was opened. After a change of the working directory,
  * each replacement also writes a copy there, so that the node can restart in either one.
  *
- * A replacement first restores the directory and the lock file if they were deleted or renamed. It
- * fails if the path leads to another mount, or to a file with another text than this node's. If the
- * directory cannot be restored and the working directory has changed, the file moves there. */
+ * A replacement first restores the lock file. While it holds that lock, it sets a file with another
+ * text than this node's aside. A file that was deleted is written again only at the configured
+ * path, not in an earlier working directory, where a start might find the node's ID without its
+ * data. */
 #pragma once
 #include <stdbool.h>
 #include <stddef.h>
@@ -36,7 +37,7 @@ bool nodes_file_read(struct nodes_file *f, char **text, size_t *len,
 /* False: the old text is still there, or (when only the folder could not be fsynced) either; err
  * names the step that failed and why. May be tried again. */
 bool nodes_file_replace(struct nodes_file *f, struct slice text, char err[NODES_FILE_ERROR_SIZE]);
-/* Returns false if the file, a copy, or their directory or lock file is no longer at its path. */
-bool nodes_file_is_intact(const struct nodes_file *f);
+/* Returns false if the file, a copy or a lock file was deleted, edited or replaced. */
+bool nodes_file_is_intact(struct nodes_file *f);
 /* Unlocks. */
 void nodes_file_close(struct nodes_file *f);

@@ -201,20 +201,39 @@ static void test_moves_with_its_folder_not_with_ours(void **state)
     nodes_file_close(f);
 }
 
-/* Only the text tells an operator's file from a copy of the node's own. */
+static void expect_set_aside(struct nodes_file *f)
+{
+    char name[64];
+    struct stat foreign;
+    assert_int_equal(stat(path(), &foreign), 0);
+    assert_false(nodes_file_is_intact(f));
+    assert_true(nodes_file_replace(f, old, err));
+    assert_true(nodes_file_is_intact(f));
+    assert_true(holds(f, old));
+    snprintf(name, sizeof(name), "nodes.conf.foreign-%llu", (unsigned long long)foreign.st_ino);
+    char *kept = test_file_read(test_path(&folder, name));
+    assert_memory_equal(kept, new_text, 100);
+    free(kept);
+}
+
+/* Only the text tells an edit from a touch. */
 static void test_replaced_by_another_file(void **state)
 {
     struct nodes_file *f = open_file();
     assert_true(nodes_file_replace(f, old, err));
+    assert_int_equal(utimensat(AT_FDCWD, path(), (struct timespec[2]){{1, 0}, {1, 0}}, 0), 0);
     assert_true(nodes_file_is_intact(f));
-    assert_int_equal(unlink(path()), 0);
     test_file_write(path(), new_text, old.len);
-    assert_false(nodes_file_is_intact(f));
+    expect_set_aside(f);
+
+    assert_int_equal(unlink(path()), 0);
+    test_file_write(path(), new_text, 100);
+    int redis = open(path(), O_RDONLY);
+    assert_int_equal(flock(redis, LOCK_EX), 0);
     assert_false(nodes_file_replace(f, old, err));
-    assert_non_null(strstr(err, "is not the file that this node wrote"));
-    test_file_write(path(), old_text, old.len);
-    assert_true(nodes_file_replace(f, new, err));
-    assert_true(nodes_file_is_intact(f));
+    assert_non_null(strstr(err, "in use by another node"));
+    close(redis);
+    expect_set_aside(f);
     nodes_file_close(f);
 }
 

@@ -5,10 +5,10 @@
 #include <string.h>
 #include "beside.h"
 #include "check.h"
+#include "dir_restore.h"
 #include "log.h"
 #include "metrics.h"
 #include "reserve.h"
-#include "work_dir.h"
 
 struct save {
     uint64_t ticket;
@@ -30,8 +30,8 @@ struct nodes_writer {
     struct mail end; /* control -> helper, once */
     bool end_seen;   /* helper */
     /* Helper. */
-    struct save last; /* text NULL: there is no file yet */
-    enum files_state state;
+    struct save last;   /* text NULL: there is no file yet */
+    _Atomic(bool) lost; /* relaxed; the control thread clears it */
     /* Control. */
     struct save next; /* text NULL: none waits */
     bool busy, stopped;
@@ -42,38 +42,14 @@ struct nodes_writer {
 
 static void on_saved(struct mail *mail, void *control);
 
-static void state_set(struct nodes_writer *w, enum files_state state)
-{
-    w->state = state;
-    work_dir_cluster_file_set(state);
-}
-
-/* Returns true if the file is lost, now or still. */
-static bool loss_check(struct nodes_writer *w)
-{
-    if (w->state == FILES_PRESENT && !nodes_file_is_intact(w->file))
-        state_set(w, FILES_RESTORING);
-    return w->state != FILES_PRESENT;
-}
-
 static bool last_write(struct nodes_writer *w, char error[NODES_FILE_ERROR_SIZE])
 {
-    bool lost = loss_check(w);
-    bool ok = nodes_file_replace(w->file, slice_from(w->last.text, w->last.len), error);
-    if (!lost)
-        return ok;
-    if (ok)
-        log_warning("cluster-config-file or its lock file was lost, and has been written again");
-    else if (w->state != FILES_BLOCKED)
-        log_warning("Cannot restore cluster-config-file: %s", error);
-    state_set(w, ok ? FILES_PRESENT : FILES_BLOCKED);
-    return ok;
+    return nodes_file_replace(w->file, slice_from(w->last.text, w->last.len), error);
 }
 
-static void file_watch(struct nodes_writer *w)
+static bool is_lost(struct nodes_writer *w)
 {
-    if (w->last.text && loss_check(w))
-        (void)last_write(w, (char[NODES_FILE_ERROR_SIZE]){0});
+    return w->last.text && !nodes_file_is_intact(w->file);
 }
 
 static void on_work(struct mail *mail, void *helper)
@@ -103,10 +79,11 @@ static void *helper_main(void *arg)
             continue;
         bool idle = poll(&wake, 1, PATH_CHECK_US / 1000) == 0;
         mailbox_sleep_end(&w->helper);
-        if (idle)
-            file_watch(w);
+        if (idle && is_lost(w))
+            atomic_store_explicit(&w->lost, true, memory_order_relaxed);
     }
-    file_watch(w);
+    if (is_lost(w) && !last_write(w, w->error))
+        log_warning("Cannot restore cluster-config-file: %s", w->error);
     free(w->last.text);
     return NULL;
 }
@@ -172,6 +149,11 @@ void nodes_writer_save(struct nodes_writer *w, uint64_t ticket, char *text, size
     }
     free(w->next.text);
     w->next = save;
+}
+
+bool nodes_writer_take_loss(struct nodes_writer *w)
+{
+    return atomic_exchange_explicit(&w->lost, false, memory_order_relaxed);
 }
 
 uint64_t nodes_writer_waiting_us(const struct nodes_writer *w, uint64_t now_us)

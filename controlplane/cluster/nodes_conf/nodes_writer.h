@@ -6,8 +6,8 @@
  * three texts, and the last one that the helper keeps. A disk that is slow or fails is told, never
  * waited for.
  *
- * The helper also checks the file periodically and before it exits. If the file is lost, it writes
- * the last text again, and reports the state to work_dir.h meanwhile.
+ * The helper also checks the file periodically, for nodes_writer_take_loss(). If the file is lost
+ * when the helper exits, it writes the last text again.
  *
  * Memory ordering: a save belongs to one thread at a time and changes hands by mail_post() and its
  * receiver's acquire. */
@@ -30,6 +30,8 @@ struct nodes_writer *nodes_writer_start(struct nodes_file *file, struct mailbox 
 /* Takes text (malloc). Tickets rise. */
 void nodes_writer_save(struct nodes_writer *w, uint64_t ticket, char *text, size_t len,
                        uint64_t now_us);
+/* Returns true if the file was found lost since the last call. A new save restores it. */
+bool nodes_writer_take_loss(struct nodes_writer *w);
 /* How long the save under way has taken so far; 0: none is. For an alarm about a slow disk. */
 uint64_t nodes_writer_waiting_us(const struct nodes_writer *w, uint64_t now_us);
 /* Lets the save under way end (the one that waits is dropped), then the thread. Nothing more is

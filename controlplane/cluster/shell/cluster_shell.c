@@ -568,6 +568,8 @@ void cluster_shell_round(struct cluster_shell *s, uint64_t now_us)
     }
     if (cluster_shell_succeeds(s, now_us))
         take_over(s);
+    if (nodes_writer_take_loss(s->writer))
+        cluster_shell_save(s);
     if (now_us >= s->tick_due_us)
         tick(s, now_us);
     if (s->standby)

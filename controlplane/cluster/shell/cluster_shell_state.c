@@ -85,7 +85,8 @@ static struct nodes_conf *conf_read(struct nodes_file *file, const char *path, b
     if (!*ok)
         snprintf(err, CLUSTER_SHELL_ERROR_SIZE,
                  "cluster-config-file '%s' is damaged: %s. The file holds this node's id and votes "
-                 "and was not changed: correct that line, or restore the file from a backup",
+                 "and was not changed: correct that line, or replace this node with an empty one. "
+                 "An older copy of the file lacks votes, and can elect two primaries",
                  path, why);
     return conf;
 }

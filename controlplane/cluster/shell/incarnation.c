@@ -2,11 +2,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
+#include "check.h"
 #include "config.h"
 #include "dir_restore.h"
+#include "dir_sync.h"
 #include "log.h"
 #include "rng.h"
 
@@ -30,9 +33,26 @@ static void path_make(char path[PATH_MAX], const char *dir, const char *name, co
         path[0] = '\0';
 }
 
+/* Updates the path, because a proof that is left in a renamed directory would become false. */
+static void proof_follow(struct incarnation_proof *proof)
+{
+    char copy[PATH_MAX], current[PATH_MAX];
+    const char *home_dir = dirname(strcpy(copy, proof->home)), *name = strrchr(proof->home, '/');
+    if (name && proof->dir_fd >= 0 && dir_locate(home_dir, proof->dir_fd, current)) {
+        path_make(proof->path, current, name + 1, "");
+        return;
+    }
+    if (proof->dir_fd >= 0)
+        close(proof->dir_fd);
+    proof->dir_fd = dir_open(AT_FDCWD, home_dir);
+    strcpy(proof->path, proof->home);
+}
+
 static void proof_init(struct incarnation_proof *proof, const char *dir, const char *name)
 {
-    path_make(proof->path, dir, name, INCARNATION_FILE_SUFFIX);
+    path_make(proof->home, dir, name, INCARNATION_FILE_SUFFIX);
+    proof->dir_fd = -1;
+    proof_follow(proof);
     proof->may_exist = stat(proof->path, &proof->written) == 0;
 }
 
@@ -51,6 +71,8 @@ static bool proof_is_foreign(const struct incarnation_proof *proof)
 
 static bool proof_remove(struct incarnation_proof *proof)
 {
+    if (proof->may_exist)
+        proof_follow(proof);
     if (proof->may_exist && !proof_is_foreign(proof) && !incarnation_file_remove(proof->path)) {
         log_warning("Cannot remove %s: %s", proof->path, strerror(errno));
         return false;
@@ -63,6 +85,7 @@ static bool proof_write(struct incarnation *inc, struct incarnation_proof *proof
                         const char *subject)
 {
     proof->may_exist = true;
+    proof_follow(proof);
     bool written = incarnation_file_write(proof->path, inc->value, subject);
     if (!written && !inc->write_failed)
         log_warning("Cannot write %s: %s. A restart will remove this node from the in-sync set",
@@ -75,6 +98,11 @@ static bool proof_write(struct incarnation *inc, struct incarnation_proof *proof
 
 static void position_begin(struct incarnation *inc, uint64_t position)
 {
+    /* The position file is next to the proof of the RDB file. */
+    proof_follow(&inc->rdb);
+    int stem = (int)strlen(inc->rdb.path) - (int)strlen(INCARNATION_FILE_SUFFIX);
+    if (stem > 0)
+        snprintf(inc->position_path, PATH_MAX, "%.*s" POSITION_FILE_SUFFIX, stem, inc->rdb.path);
     if (inc->position_fd >= 0 &&
         path_check(AT_FDCWD, inc->position_path, inc->position_fd) == PATH_MISSING) {
         if (inc->former_position_fd >= 0)
@@ -125,6 +153,7 @@ bool incarnation_resume(struct incarnation *inc, const struct incarnation_data *
     char subject[INCARNATION_SUBJECT_SIZE];
     uint64_t value = 0;
     bool touched = false;
+    proof_follow(&inc->aof); /* the start may have created its directory */
     if (data->aof && !inc->dir_changed) {
         aof_subject(subject, data->node_id);
         value = incarnation_file_read(inc->aof.path, subject, &touched);
@@ -221,9 +250,10 @@ void incarnation_exit(struct incarnation *inc)
     if (inc->exit_proof != NULL)
         (void)proof_write(inc, inc->exit_proof, inc->exit_subject);
     inc->exit_proof = NULL;
-    if (inc->position_path[0] != '\0' && inc->position_fd >= 0)
-        close(inc->position_fd);
-    if (inc->position_path[0] != '\0' && inc->former_position_fd >= 0)
-        close(inc->former_position_fd);
-    inc->position_fd = inc->former_position_fd = -1;
+    int *fds[] = {&inc->position_fd, &inc->former_position_fd, &inc->aof.dir_fd, &inc->rdb.dir_fd};
+    for (size_t i = 0; i < count_of(fds); i++) {
+        if (inc->position_path[0] != '\0' && *fds[i] >= 0)
+            close(*fds[i]);
+        *fds[i] = -1;
+    }
 }

@@ -30,7 +30,8 @@ struct data_files {
 };
 
 struct incarnation_proof {
-    char path[PATH_MAX];
+    char home[PATH_MAX], path[PATH_MAX]; /* as configured, and after a rename of its directory */
+    int dir_fd;                          /* -1: not open */
     bool may_exist;
     struct stat written; /* st_ino is 0 if the file is unknown */
 };

@@ -158,6 +158,25 @@ static void test_renumbered_proof_is_removed(void **state)
     assert_int_equal(access(inc.aof.path, F_OK), -1);
 }
 
+/* Otherwise the proof would outlast its truth, and a start in the new name would believe it. */
+static void test_proof_follows_a_renamed_directory(void **state)
+{
+    assert_int_equal(mkdir("old", 0700), 0);
+    test_file_write("old/aof.manifest", "", 0);
+    config.appenddirname = "old";
+    assert_false(restart(&always));
+    prove_aof();
+    assert_int_equal(rename("old", "new") | mkdir("old", 0700), 0);
+    assert_int_equal(access("new/aof" INCARNATION_FILE_SUFFIX, F_OK), 0);
+    assert_true(incarnation_proofs_remove(&inc));
+    assert_int_equal(access("new/aof" INCARNATION_FILE_SUFFIX, F_OK), -1);
+    prove_aof();
+    config.appenddirname = "new";
+    assert_true(restart(&always));
+    assert_true(incarnation_proofs_remove(&inc));
+    assert_int_equal(unlink("new/aof.manifest") | rmdir("new") | rmdir("old"), 0);
+}
+
 static void test_aof_proof_ends(void **state)
 {
     prove_aof();
@@ -240,6 +259,7 @@ int main(void)
         TEST(test_aof_proof_is_written_again),
         TEST(test_foreign_proof_stays),
         TEST(test_renumbered_proof_is_removed),
+        TEST(test_proof_follows_a_renamed_directory),
         TEST(test_aof_proof_ends),
         TEST(test_replaced_aof),
         TEST(test_older_aof_is_rejected),

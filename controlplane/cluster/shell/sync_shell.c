@@ -277,8 +277,10 @@ void cluster_shell_config_set(struct cluster_shell *s, const struct slice *words
     int directive = config_option_find(slice_str("sync-replication"));
     int minimum = config_option_find(slice_str("min-sync-replicas"));
     for (uint32_t i = 0; i < count; i += 2) {
-        if (slice_equal_word(words[i], "dir"))
+        if (slice_equal_word(words[i], "dir")) {
+            y->incarnation.dir_changed |= strcmp(config_get()->dir, y->dir) != 0;
             cluster_shell_save(s);
+        }
         /* With an inherited mode, the state machine would keep the record's minimum. */
         if (config_option_find(words[i]) == minimum && cluster_is_primary(s->cluster))
             y->inherited = false;
@@ -290,7 +292,6 @@ void cluster_shell_config_set(struct cluster_shell *s, const struct slice *words
         if (ends && !y->switch_off)
             log_notice("Synchronous replication stays on until it is switched off on the primary");
     }
-    y->incarnation.dir_changed |= strcmp(config_get()->dir, y->dir) != 0;
     y->review_us = 0;
     sync_shell_round(s, clock_now_us());
 }

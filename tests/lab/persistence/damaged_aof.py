@@ -140,6 +140,7 @@ def wrong_manifests():
     install({**older, MANIFEST: listing(2, 2) + history, BASE % 2: SET, INCR % 2: b""})
     expect("the keys", start(), 1)
     expect("the replaced files", older.keys() & files().keys(), set())
+    expect("they are kept, because they may be a backup", unlisted_files(), sorted(older.values()))
     for manifest, unlisted in (listing(1), [WHOLE]), (listing(1) + history, [WHOLE]), (listing(None, 2), [SET, WHOLE]):
         install({**older, MANIFEST: manifest, INCR % 2: b""})
         expect("the start", start() is not None, True)

@@ -58,6 +58,16 @@ def move_to_subdirectory(*directives):
     NODE.start()
 
 
+def slots_and_key_add():
+    ok(NODE, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    await_reply(NODE, b"OK", "SET", "before", 1)
+
+
+def boot_with_slots(*directives):
+    boot(NODE, *directives)
+    slots_and_key_add()
+
+
 def writes_are_refused(node):
     """The first write may have run before the node noticed, and is then held."""
     time.sleep(1)
@@ -140,7 +150,7 @@ def full_disk():
 def replaced():
     """Other files stay unchanged, whether they have new inodes or were copied over the node's."""
     for name in "*.base.rdb", "*.incr.aof", "*.manifest":
-        for how in "in place", "new file", "new directory":
+        for how in ("new directory",) if name == "*.manifest" else ("in place", "new file", "new directory"):
             boot_with_base(*ALWAYS)
             path, = NODE.file("appendonlydir").glob(name)
             if how == "new file":
@@ -159,25 +169,56 @@ def replaced():
             survives(NODE, "base", "incr")
 
 
-def later_names():
-    """Another AOF has the names that the next rewrite would use, and the operator moves away only its manifest."""
-    for name in "2.base.rdb", "3.incr.aof":
+def kept(pattern):
+    return sorted(path.read_bytes() for path in NODE.file("").glob(pattern))
+
+
+def rewrite():
+    count = int(field(NODE, "persistence", "aof_rewrites"))
+    NODE.call("BGREWRITEAOF")
+    within(5, "the rewrite ends", lambda: int(field(NODE, "persistence", "aof_rewrites")) > count)
+
+
+def other_names():
+    """The files of another AOF survive rewrites and starts, whether their numbers are lower or higher. Its manifest is
+    set aside without a rewrite."""
+    for manifests in [], [FOREIGN]:
         boot_with_base(*ALWAYS)
-        path = NODE.file("appendonlydir/appendonly.aof." + name)
+        rewrite()
+        names = "1.base.rdb", "1.incr.aof", "3.base.rdb", "4.incr.aof", *("%d.incr.aof" % n for n in range(10, 30))
+        for name in names:
+            NODE.file("appendonlydir/appendonly.aof." + name).write_text(name)
+        for text in manifests:
+            NODE.file("appendonlydir/appendonly.aof.manifest").write_bytes(text)
+        time.sleep(1)
+        ok(NODE, "SET", "meanwhile", 1)
+        expect("rewrites", field(NODE, "persistence", "aof_rewrites"), "2")
+        rewrite()
+        survives(NODE, "base", "incr", "meanwhile")
+        expect("the other files", kept("appendonlydir/*.unlisted-*"), sorted(name.encode() for name in names))
+        expect("the other manifest", kept("appendonlydir/*.manifest.foreign-*"), manifests)
+
+
+def next_obstacle():
+    """Each file that blocks the writes is named in turn, in the log and in CLUSTER INFO."""
+    boot_with_slots(*AOF)
+    rewrite()
+    paths = sorted(NODE.file("appendonlydir").glob("*.*.*.*.*"))
+    expect("a base and an incremental file", len(paths), 2)
+    for path in paths:
         path.write_bytes(FOREIGN)
-        NODE.file("appendonlydir/appendonly.aof.manifest").write_bytes(FOREIGN)
-        writes_are_refused(NODE)
-        remove(NODE, "appendonlydir/*.manifest")
-        writes_are_refused(NODE)
-        expect(name, path.read_bytes(), FOREIGN)
+    for path in paths:
+        time.sleep(1)
+        advice = path.name.encode() + b" is not the file that this node wrote. Move it away"
+        expect("the advice", (advice in NODE.call("CLUSTER", "INFO"), advice in simulated[NODE.number].log()), (True, True))
         path.unlink()
-        survives(NODE, "base", "incr")
+    survives(NODE, "before")
 
 
 def escape():
     """CONFIG SET dir and BGREWRITEAOF leave a place that stays unusable."""
     boot_with_base(*ALWAYS)
-    NODE.file("appendonlydir/appendonly.aof.manifest").write_bytes(FOREIGN)
+    NODE.file("appendonlydir/appendonly.aof.1.base.rdb").write_bytes(FOREIGN)
     before = contents(NODE.file("appendonlydir"))
     writes_are_refused(NODE)
     NODE.file("new").mkdir()
@@ -217,7 +258,7 @@ def reload():
 
 def left_behind():
     """A crash during the repair, and a failed repair by version 0.4.0."""
-    for name, remedy in ("", "move the AOF files"), ("/*.base.rdb", "move the directory"):
+    for name, remedy in ("", "Only to start WITHOUT this data"), ("/*.base.rdb", "move the directory"):
         boot_with_base(*ALWAYS)
         ok(NODE, "SAVE")
         remove(NODE, "appendonlydir" + name)
@@ -270,17 +311,21 @@ def dir_with_other_rdb():
     expect("the data", NODE.call("GET", "before"), b"1")
 
 
-def rename(old, new):
-    """Then writes the key "after", which the renamed directory lacks."""
+def move(old, new):
     simulated[NODE.number].rename_directory(old, new)
+
+
+def rename(old, new):
+    """Then writes the key "after". The old path stays free."""
+    move(old, new)
     time.sleep(1)
-    await_reply(NODE, b"OK", "SET", "after", 1)
+    ok(NODE, "SET", "after", 1)
+    expect(old + " exists", NODE.file(old[1:]).exists(), False)
 
 
-def start_is_refused(current, marker):
-    """The refusal names the newer file and the marker."""
+def start_is_refused(*texts):
     output = NODE.refusal()
-    expect("the cause and the remedy in " + output, [text in output for text in ("is outdated", current, marker)], [True] * 3)
+    expect("the cause and the remedy in " + output, [text for text in texts if text not in output], [])
 
 
 def start_finds(*values):
@@ -289,101 +334,115 @@ def start_finds(*values):
     within(30, "the data is %r" % (values,), lambda: (NODE.call("GET", "before"), NODE.call("GET", "after")) == values)
 
 
+def subdirectory_with_key(*directives):
+    move_to_subdirectory("enable-protected-configs yes", *directives)
+    if "cluster-enabled no" in directives:
+        ok(NODE, "SET", "before", 1)
+    else:
+        slots_and_key_add()
+
+
 def renamed_dir():
-    """A start in the new name is refused until the markers are deleted, even if the newer files are gone."""
-    for directives, names in ((ALWAYS, ["appendonlydir/appendonly.aof.manifest"]), ((*PLAIN, "save 3600 1"), ["dump.rdb"]),
-                              (AOF, ["nodes.conf", "appendonlydir/appendonly.aof.manifest"])):
-        move_to_subdirectory(*directives)
-        if "nodes.conf" in names:
-            ok(NODE, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-        await_reply(NODE, b"OK", "SET", "before", 1)
-        ok(NODE, "SAVE")
-        rename("/data/node", "/data/new")
-        NODE.stop()
-        NODE.lab("power_cut")
-        start_finds(b"1", b"1")
-        NODE.stop()
-        NODE.append("slotwire.conf", "dir /data/new")
-        for name in names:
-            start_is_refused("/data/node/" + name, name.split("/")[-1] + ".outdated")
-            if NODE.file("data/node").exists():
+    """The node needs no second copy. A start at the old path is refused, even if that exists again, and each remedy
+    finds all data."""
+    for directives in ALWAYS, (*PLAIN, "save 3600 1"), AOF:
+        for remedy in "configure", "rename back":
+            subdirectory_with_key(*directives)
+            rename("/data/node", "/data/first")
+            rename("/data/first", "/data/new")
+            expect("dir", NODE.call("CONFIG", "GET", "dir")[1], b"/data/new")
+            expect("copies", [field(NODE, "persistence", name) for name in ("aof_rewrites", "rdb_saves")], ["0", "0"])
+            NODE.stop()
+            NODE.lab("power_cut")
+            start_is_refused("'/data/new'", "/data/node.renamed-to")
+            NODE.file("data/node").mkdir()
+            start_is_refused("'/data/new'", "/data/node.renamed-to")
+            expect("the old path", list(NODE.file("data/node").iterdir()), [])
+            if remedy == "configure":
+                NODE.append("slotwire.conf", "dir /data/new")
+            else:
                 remove(NODE, "data/node")
-            start_is_refused("/data/node/" + name, name.split("/")[-1] + ".outdated")
-            remove(NODE, "data/new/%s.outdated" % name)
-        start_finds(b"1", None)
+                move("/data/new", "/data/node")
+            start_finds(b"1", b"1")
+            time.sleep(1)
+            expect("the marker exists", NODE.file("data/node.renamed-to").exists(), remedy == "configure")
 
 
 def renamed_aof():
-    """The same for appendonlydir. An earlier copy and dump.rdb.restore are still loaded."""
+    """The same for appendonlydir. An earlier copy in its place is loaded only after the marker's deletion."""
     boot(NODE, *ALWAYS)
     ok(NODE, "SET", "before", 1)
-    ok(NODE, "SAVE")
     shutil.copytree(NODE.file("appendonlydir"), NODE.file("backup"))
     rename("/appendonlydir", "/new")
     NODE.lab("power_cut")
-    start_finds(b"1", b"1")
+    start_is_refused("'/new'", "/appendonlydir.renamed-to")
+    move("/backup", "/appendonlydir")
+    start_is_refused("'/new'", "/appendonlydir.renamed-to")
+    remove(NODE, "appendonlydir.renamed-to")
+    start_finds(b"1", None)
     NODE.stop()
     NODE.append("slotwire.conf", "appenddirname new")
-    start_is_refused("/appendonlydir/appendonly.aof.manifest", "appendonly.aof.manifest.outdated")
-    shutil.copy(NODE.file("dump.rdb"), NODE.file("dump.rdb.restore"))
-    start_finds(b"1", None)
-    survives(NODE, "before")
-    NODE.stop()
-    NODE.append("slotwire.conf", "appenddirname backup")
-    start_finds(b"1", None)
+    start_finds(b"1", b"1")
 
 
-def renamed_rdb():
-    """An outdated or absent RDB file becomes no AOF's base, but a backup replaces it. A cache has nothing to lose."""
-    move_to_subdirectory(*PLAIN)
-    ok(NODE, "SET", "before", 1)
-    rename("/data/node", "/data/new")
-    NODE.stop()
-    NODE.append("slotwire.conf", "dir /data/new")
-    start_finds(None, None)
-    NODE.stop()
-    NODE.append("slotwire.conf", "dir /data/node")
-    NODE.start()
-    ok(NODE, "SET", "before", 1)
-    ok(NODE, "SAVE")
-    NODE.stop()
-    NODE.append("slotwire.conf", "dir /data/new", *AOF)
-    start_is_refused("/data/node/dump.rdb", "dump.rdb.outdated")
-    shutil.copy(NODE.file("data/node/dump.rdb"), NODE.file("data/new/dump.rdb.restore"))
-    start_finds(b"1", None)
+def renamed_and_repaired():
+    """After each of these steps under the running node, an ordinary restart finds all data."""
+    for old, steps in (("/data/node", ("rename back", "delete", "CONFIG REWRITE")),
+                       ("/data/node/appendonlydir", ("rename back", "delete", "CONFIG REWRITE", "BGREWRITEAOF"))):
+        for step in steps:
+            subdirectory_with_key(*AOF)
+            identity = NODE.call("CLUSTER", "MYID")
+            rename(old, "/data/new")
+            if step == "rename back":
+                move("/data/new", old)
+            elif step == "delete":
+                remove(NODE, "data/new")
+            else:
+                NODE.call(*step.split())
+            time.sleep(2)
+            NODE.lab("power_cut")
+            start_finds(b"1", b"1")
+            expect("the ID after " + step, NODE.call("CLUSTER", "MYID"), identity)
 
 
-def renamed_after_loading():
-    """The node has only loaded its RDB file, and still writes the newer one that the marker names."""
-    move_to_subdirectory(*PLAIN)
-    ok(NODE, "SET", "before", 1)
-    ok(NODE, "SAVE")
-    NODE.stop()
-    start_finds(b"1", None)
-    rename("/data/node", "/data/new")
-    time.sleep(1)
-    NODE.stop()
-    NODE.forget()
-    NODE.start()
-    await_reply(NODE, b"1", "GET", "before")
-
-
-def renamed_and_followed():
-    """After CONFIG SET dir, the node makes the files in the new name current again."""
-    for directives, command in (AOF, "BGREWRITEAOF"), (PLAIN, "SAVE"):
-        move_to_subdirectory("enable-protected-configs yes", *directives)
-        if directives == AOF:
-            ok(NODE, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-        await_reply(NODE, b"OK", "SET", "before", 1)
-        ok(NODE, "SAVE")
-        rename("/data/node", "/data/new")
+def former_dir():
+    """After CONFIG SET dir, the previous directory does not return, whether the AOF has left it or not."""
+    for is_moved in True, False:
+        subdirectory_with_key(*AOF)
+        identity = NODE.call("CLUSTER", "MYID")
+        NODE.file("data/new").mkdir()
         ok(NODE, "CONFIG", "SET", "dir", "/data/new")
-        NODE.call(command)
+        if is_moved:
+            rewrite()
         time.sleep(1)
-        ok(NODE, "CONFIG", "REWRITE")
-        NODE.lab("power_cut")
         remove(NODE, "data/node")
+        time.sleep(2)
+        ok(NODE, "SET", "after", 1)
+        ok(NODE, "CLUSTER", "SAVECONFIG")
+        NODE.stop()
+        start_is_refused("can't change to dir", "the directory with the node's data")
+        NODE.append("slotwire.conf", "dir /data/new")
         start_finds(b"1", b"1")
+        expect("the ID", NODE.call("CLUSTER", "MYID"), identity)
+
+
+def markers_of_0_5_0():
+    """That version left a renamed directory, and marked its files. A backup replaces a marked file."""
+    for directives, names in ((ALWAYS, ["appendonlydir/appendonly.aof.manifest"]), (PLAIN, ["dump.rdb"]),
+                              (AOF, ["nodes.conf", "appendonlydir/appendonly.aof.manifest"])):
+        subdirectory_with_key(*directives)
+        ok(NODE, "SAVE")
+        NODE.stop()
+        for name in names:
+            NODE.file("data/node/%s.outdated" % name).write_text("/newer/%s\n" % name)
+        for name in names:
+            start_is_refused("is outdated", "/newer/" + name, name.split("/")[-1] + ".outdated")
+            if directives == AOF:
+                remove(NODE, "data/node/%s.outdated" % name)
+            else:
+                shutil.copy(NODE.file("data/node/dump.rdb"), NODE.file("data/node/dump.rdb.restore"))
+        start_finds(b"1", None)
+        expect("the markers", kept("data/**/*.outdated"), [])
 
 
 def cluster_files():
@@ -411,16 +470,12 @@ def cluster_files():
 
 
 def other_nodes_conf():
-    """always acknowledges nothing while a start would not be this node's."""
-    boot(NODE, *AOF)
-    ok(NODE, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
-    await_reply(NODE, b"OK", "SET", "before", 1)
+    """An edited file is set aside. A deletion directly before the shutdown is repaired too."""
+    boot_with_slots(*AOF)
     identity = NODE.call("CLUSTER", "MYID")
     NODE.file("nodes.conf").write_bytes(FOREIGN)
-    writes_are_refused(NODE)
-    expect("CLUSTER SAVECONFIG succeeds", reply(send(NODE, "CLUSTER SAVECONFIG"), 1) == b"OK", False)
-    expect("the other file", NODE.file("nodes.conf").read_bytes(), FOREIGN)
-    remove(NODE, "nodes.conf")
+    time.sleep(1)
+    expect("the other file", kept("nodes.conf.foreign-*"), [FOREIGN])
     survives(NODE, "before")
     remove(NODE, "nodes.conf")
     NODE.stop()
@@ -428,7 +483,25 @@ def other_nodes_conf():
     expect("the ID", NODE.call("CLUSTER", "MYID"), identity)
 
 
-run_cases(deleted, unrestorable, idle, during_rewrite, full_disk, replaced, later_names, escape, shutdown, reload,
-          left_behind, whole_dir, dir_with_other_rdb, renamed_dir, renamed_aof, renamed_rdb, renamed_after_loading,
-          renamed_and_followed,
-          cluster_files, other_nodes_conf)
+def unsaved_nodes_conf():
+    """A file that cannot be restored is an obstacle to votes, and to nothing else."""
+    def abstains():
+        return b"cluster_vote_obstacle:cluster-config-file" in NODE.call("CLUSTER", "INFO")
+
+    boot_with_slots(*AOF)
+    for ending in "repair", "shutdown":
+        NODE.file("nodes.conf.tmp").mkdir()
+        NODE.append("nodes.conf", "")
+        within(2, "the obstacle is reported", abstains)
+        expect("failures are counted", field(NODE, "everything", "nodes_conf_save_failures") != "0", True)
+        ok(NODE, "SET", "before", 1)
+        if ending == "shutdown":
+            expect("SHUTDOWN", reply(send(NODE, "SHUTDOWN"), 5), CLOSED)
+        else:
+            remove(NODE, "nodes.conf.tmp")
+            within(3, "the obstacle is gone", lambda: not abstains())
+
+
+run_cases(deleted, unrestorable, idle, during_rewrite, full_disk, replaced, other_names, next_obstacle, escape, shutdown,
+          reload, left_behind, whole_dir, dir_with_other_rdb, renamed_dir, renamed_aof, renamed_and_repaired, former_dir,
+          markers_of_0_5_0, cluster_files, other_nodes_conf, unsaved_nodes_conf)

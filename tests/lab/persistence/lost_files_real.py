@@ -54,33 +54,45 @@ def socket_answers():
 
 
 def edited_nodes_conf():
-    """The refusal of a shutdown names the file that causes it."""
     with open(DIR / "nodes.conf", "a", encoding="ascii") as file:
         file.write("edited\n")
-    await_refusal()
-    expect("SHUTDOWN", NODE.call("SHUTDOWN"), b"ERR Errors trying to SHUTDOWN. Check logs.")
-    within(30, "the cause is logged", lambda: b"cluster-config-file, can't exit" in NODE.file("slotwire.log").read_bytes())
-    (DIR / "nodes.conf").unlink()
+    within(30, "the edit is set aside", lambda: b"edited" not in (DIR / "nodes.conf").read_bytes())
+    expect("the kept file", [path.read_bytes()[-7:] for path in DIR.glob("nodes.conf.foreign-*")], [b"edited\n"])
     restored("an edit of nodes.conf")
 
 
+def renamed(directory):
+    """The node continues in the new name. Only that directory can be started at the old path."""
+    new, marker = NODE.file("renamed"), directory.with_name(directory.name + ".renamed-to")
+    directory.rename(new)
+    within(30, "the old path is marked", lambda: marker.exists() and str(new) in marker.read_text())
+    within(30, "a write succeeds", lambda: NODE.call("SET", "renamed " + directory.name, 1) == b"OK")
+    digest = NODE.call("DEBUG", "DIGEST")
+    NODE.kill()
+    directory.mkdir()
+    expect("the refusal names the new path", str(new) in NODE.refusal(), True)
+    new.rename(directory)
+    NODE.start()
+    expect("the data", NODE.call("DEBUG", "DIGEST"), digest)
+    within(30, "the marker is deleted", lambda: not marker.exists())
+
+
 def escapes():
-    """CONFIG SET dir leaves a path that cannot be restored, for the directory's new name or for an empty directory."""
-    renamed, empty = NODE.file("new-name"), NODE.file("empty")
+    """CONFIG SET dir leaves a path that cannot be restored."""
+    empty = NODE.file("empty")
     empty.mkdir()
-    for old, aside, new in (DIR, renamed, renamed), (renamed, NODE.file("aside"), empty):
-        NODE.lab("pause")
-        old.rename(aside)
-        old.touch()
-        NODE.lab("resume")
-        await_refusal()
-        expect("CONFIG SET", NODE.call("CONFIG", "SET", "dir", str(new)), b"OK")
-        NODE.call("BGREWRITEAOF")
-        within(30, "writes continue in " + new.name, lambda: field(NODE, "persistence", "aof_has_dataset") == "1" and
-               NODE.call("SAVE") == b"OK" and reply(send(NODE, "SET %s 1" % new.name), 1) == b"OK")
-        ok(NODE, "CONFIG", "REWRITE")
-        restart_keeps_all("the move to " + new.name)
-    expect("an outdated nodes.conf remains", NODE.file("aside/nodes.conf").exists(), False)
+    NODE.lab("pause")
+    shutil.rmtree(DIR)
+    DIR.touch()
+    NODE.lab("resume")
+    await_refusal()
+    expect("CONFIG SET", NODE.call("CONFIG", "SET", "dir", str(empty)), b"OK")
+    NODE.call("BGREWRITEAOF")
+    within(30, "writes continue", lambda: field(NODE, "persistence", "aof_has_dataset") == "1" and
+           NODE.call("SAVE") == b"OK" and reply(send(NODE, "SET moved 1"), 1) == b"OK")
+    ok(NODE, "CLUSTER", "SAVECONFIG")
+    ok(NODE, "CONFIG", "REWRITE")
+    restart_keeps_all("the move")
 
 
 def main():
@@ -92,13 +104,16 @@ def main():
     ok(NODE, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     restored("the start")
 
-    AOF.rename(DIR / "renamed")
-    restored("a rename of appendonlydir")
+    renamed(AOF)
+    renamed(DIR)
 
-    DIR.rename(NODE.file("renamed"))
+    ok(NODE, "SAVE")
+    NODE.lab("pause")
+    shutil.rmtree(DIR)
+    NODE.lab("resume")
     within(30, "the RDB file returns", (DIR / "dump.rdb").exists)
     within(30, "the unix socket returns", socket_answers)
-    restored("a rename of dir")
+    restored("the deletion of dir")
 
     for directory in AOF, DIR:
         with tempfile.TemporaryDirectory(dir="/dev/shm") as other_mount:
@@ -111,11 +126,12 @@ def main():
             directory.unlink()
         restored("another mount at " + directory.name)
 
-    for path in LOCKS[:2]:
+    for path, obstacle in (LOCKS[0], b"cluster_write_obstacle:"), (LOCKS[1], b"cluster_vote_obstacle:"):
         with open(DIR / "other.lock", "wb") as other:
             fcntl.flock(other, fcntl.LOCK_EX)
             os.rename(other.name, path)
-            await_refusal()
+            within(30, "the obstacle is reported", lambda obstacle=obstacle: obstacle in NODE.call("CLUSTER", "INFO"))
+        within(30, "the obstacle is gone", lambda: b"_obstacle:" not in NODE.call("CLUSTER", "INFO"))
         restored("another holder of " + path.name)
 
     edited_nodes_conf()

@@ -484,7 +484,16 @@ char *os_realpath(const char *name, char *path)
 
 ssize_t os_readlink(const char *path, char *to, size_t size)
 {
-    return refuse(ENOENT);
+    char found[PATH_SIZE];
+    int fd = AT_FDCWD;
+    bool is_directory = strcmp(path, "/proc/self/cwd") == 0 ||
+                        (sscanf(path, "/proc/self/fd/%d", &fd) == 1 && open_file_get(fd) != NULL &&
+                         inode_of(fd)->is_directory);
+    if (!is_directory || resolve(fd, ".", found) == NULL)
+        return refuse(ENOENT);
+    size = smaller(size, strlen(found));
+    memcpy(to, found, size);
+    return (ssize_t)size;
 }
 
 int os_chdir(const char *name)

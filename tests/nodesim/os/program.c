@@ -23,7 +23,7 @@ static const char pure[] =
     "__ctype_* to[lu]* "
     "__errno_location __stack_chk_fail *setjmp __longjmp_chk __tls_get_addr __cxa_finalize _ITM_* "
     "__gmon_start__ __sched_cpucount qsort* localeconv timegm gmtime_r inet_?to? getopt_long opt* "
-    "bsearch program_invocation_name sigaddset sigemptyset sigfillset getpagesize gai_strerror "
+    "bsearch dirname program_invocation_name sigaddset sigemptyset sigfillset getpagesize gai_strerror "
     "freeaddrinfo getnameinfo open_memstream fopencookie fclose fflush feof ferror fgets fputc "
     "fputs fread fwrite getc putc ungetc setvbuf a[cst]*[ns] atan2 cbrtf cos* sin* tan* exp floor "
     "fm[aio]* frexp ldexp llround log log10 modf pow sqrt _ZSt8to_chars* crc64_* lzf_* __mem*_chk "
