@@ -156,6 +156,8 @@ static void aux_take(struct rdb_load *l)
         aux_number(text, &l->info.written_s);
     else if (slice_equal(name, slice_str("used-mem")))
         aux_number(text, &l->info.used_mem);
+    else if (slice_equal(name, slice_str(RDB_PARTIAL_AUX)))
+        l->info.is_partial = true;
     else if (slice_equal_word(name, "aof-base") || slice_equal_word(name, "aof-preamble"))
         l->info.is_aof_base = slice_equal(text, slice_str("1"));
     if (l->options.ks)

@@ -29,6 +29,8 @@
  * apply to the keys before them. A field may end inside a command, but no key follows it then. The
  * first one precedes all keys. */
 #define RDB_COMMANDS_AUX "slotwire-commands"
+/* Marks a standby's partial copy, which has only some keys of its slots. */
+#define RDB_PARTIAL_AUX "slotwire-partial"
 
 struct rdb_load_options {
     struct ks *ks; /* now_ms set; NULL: the file is only looked at */
@@ -79,6 +81,7 @@ struct rdb_load_info {
     int64_t repl_database;     /* that its primary's stream is in; -1: none */
     char writer[32];           /* the server's version; empty: unknown */
     bool is_aof_base;          /* marked as such, which only Redis and Valkey do */
+    bool is_partial;           /* it has RDB_PARTIAL_AUX */
     int64_t written_s;         /* Unix time; 0: unknown */
     int64_t used_mem;          /* of the server at that time; 0: unknown */
     uint64_t keys, expired;    /* stored or found good; left out */

@@ -48,6 +48,8 @@ static const char *records_read(FILE *file, struct rdb_load *load, EVP_MD_CTX *h
     }
     if (result == RDB_LOAD_FAILED)
         return load->error;
+    if (load->info.is_partial)
+        return NULL; /* a crash can leave further keys, which the standby had not replaced yet */
     return rest.len > 0 || getc(file) != EOF ? "other data follows the RDB data, as in an AOF"
                                              : NULL;
 }

@@ -49,6 +49,7 @@ struct restore {
     unsigned library_count;
     int64_t clock_offset_ms; /* of the node on the command line */
     bool has_strings, has_objects, has_libraries;
+    const struct backup_file *partial; /* the last partial copy among the files */
     bool overlaps, rehearsing, failed;
     uint16_t last_database;
     uint64_t keys, sent_keys, keepalive_ms;
@@ -285,6 +286,8 @@ static bool files_read(struct restore *r)
             tool_print("Warning: %s is from a node that is or was a standby. A slot that it was "
                        "copying at the time is incomplete.",
                        r->file->path);
+        if (info->is_partial)
+            r->partial = r->file;
         r->has_libraries |= info->functions != NULL;
         if (with_code && !r->targets)
             libraries_collect(r, info->functions);
@@ -462,6 +465,21 @@ static bool rehearse(struct restore *r)
     return ok;
 }
 
+/* The keys that a partial copy lacks are not obsolete, so it cannot replace a slot's data. */
+static bool partial_check(const struct restore *r)
+{
+    if (!r->partial)
+        return true;
+    if (r->survey->options->flush)
+        return TOOL_FAIL("%s is a partial copy, so --flush would delete keys that it cannot "
+                         "restore. Restore it into an empty cluster, or pass --replace",
+                         r->partial->path);
+    tool_print("Warning: %s is a partial copy. It has only the keys that a standby has deleted or "
+               "overwritten, and the active site may have newer values.",
+               r->partial->path);
+    return true;
+}
+
 static bool restore_check(struct restore *r)
 {
     struct survey *s = r->survey;
@@ -480,7 +498,7 @@ static bool restore_check(struct restore *r)
     if (!restore_encodings_read(&seed->client, &r->encodings))
         return false;
     client_close(&seed->client); /* it would be idle for as long as the files are read */
-    if (!files_read(r))
+    if (!files_read(r) || !partial_check(r))
         return false;
     tool_print("The files are valid, and have %" PRIu64 " keys to restore.", r->keys);
     /* An empty cluster has nothing to lose, and is needed urgently. */
