@@ -12,13 +12,12 @@
 #include "keyhash.h"
 #include "mailbox.h"
 #include "replication_shared.h"
+#include "site_mail.h"
 #include "stream.h"
 
 #define FEED_TEXT_SIZE 256
-/* As the seal of a position: a diverged-*.rdb file has this state of the slot. Real seals are odd.
- */
-#define FEED_SEAL_SAVED UINT64_C(2)
-/* The same: the feed was catching up, so the slot may have writes from long after its time. */
+/* As the seal of a position: the feed was catching up, so the slot may have writes from long after
+ * its time. Real seals are odd, and version 0.5 has also stored 2. */
 #define FEED_SEAL_UNDATED UINT64_C(4)
 
 struct worker;
@@ -28,8 +27,11 @@ struct feed_job {
     uint8_t address[16]; /* IPv4 as ::ffff:a.b.c.d */
     uint16_t port;
     uint64_t slots[SLOTS / 64]; /* those that are moving at either site are left out meanwhile */
-    uint64_t saved[SLOTS / 64]; /* those of them whose positions get FEED_SEAL_SAVED */
-    bool version_1;             /* the source lacks version 2 of feed_wire.h */
+    /* The keys that a reconciliation replaces in these slots are first saved to that file. */
+    uint64_t unproved[SLOTS / 64];
+    char save_name[SITE_FILE_SIZE];
+    bool save_refused; /* the feed ends instead */
+    bool version_1;    /* the source lacks version 2 of feed_wire.h */
     /* The history that has been checked. The feed ends if the source has another one by now. */
     char replid[REPL_ID_SIZE + 1];
     /* NULL for a slotwire source. Otherwise it runs on the lcore and returns a stream that speaks
@@ -42,9 +44,11 @@ struct feed_job {
     struct mail ended; /* the control thread sets `run` */
 
     char error[FEED_TEXT_SIZE]; /* valid with `ended`; "": stopped, or it needs a new connection */
+    bool save_failed;           /* valid with `ended`: that is the error */
 
     /* w: the lcore, r: any. */
     _Atomic(bool) up;                    /* a mark has been applied */
+    _Atomic(bool) has_saved;             /* the file save_name exists */
     _Atomic(bool) library_conflict;      /* the node lacks a source's function library */
     _Atomic(uint64_t) bytes, wire_bytes; /* received, after and before decompression */
     _Atomic(uint64_t) output_bytes;

@@ -21,6 +21,5 @@ struct site_task {
     struct mailbox *control;
     void (*done)(struct mail *mail, void *control);
     bool ok;      /* the result */
-    bool busy;    /* the save has not started, because another snapshot is running */
     void *worker; /* the lcore's */
 };

@@ -7,15 +7,12 @@
 
 /* The last mark of a slot's old owner and its arrival at the new one are dated by two clocks. */
 #define CLOCK_SKEW_MS 5000
-/* No shard can get a slot, lose its data, and pass it on faster: a restarted primary waits as long
- * before it serves. */
-#define RELAY_MIN_MS 2000
 
 /* ---- text ---- */
 
-static const char *const kind_names[BREAK_KINDS] = {"rename",   "failover", "aof",     "snapshot",
-                                                    "empty",    "followed", "relayed", "import",
-                                                    "adoption", "unknown"};
+static const char *const kind_names[BREAK_KINDS] = {"rename", "failover", "aof",    "snapshot",
+                                                    "empty",  "followed", "abort",  "relayed",
+                                                    "import", "adoption", "unknown"};
 
 void site_break_print(struct text *out, const struct site_break *b)
 {
@@ -96,6 +93,14 @@ static bool has_arrived(const struct site_evidence *e, unsigned slot, int64_t si
     return false;
 }
 
+static bool has_aborted(const struct site_evidence *e, unsigned slot, int64_t since_ms)
+{
+    for (unsigned i = 0; i < e->count; i++)
+        if (e->breaks[i].kind == BREAK_ABORT && concerns(&e->breaks[i], slot, since_ms))
+            return true;
+    return false;
+}
+
 /* ---- proofs by replication ID ---- */
 
 /* Judges a position in the fork's parent. */
@@ -145,14 +150,6 @@ static bool position_lift(const struct site_evidence *e, struct site_position *a
 
 /* ---- proofs by time ---- */
 
-/* Returns true if a node that is removed or silent may have had the slot before this migration. */
-static bool may_hide_relay(const struct site_evidence *e, const struct site_break *migration,
-                           const struct site_position *at)
-{
-    return (migration->kind == BREAK_RELAYED || e->lacks_node) &&
-           migration->time_ms - RELAY_MIN_MS > at->time_ms;
-}
-
 /* Judges a break that follows the position. If the slot has moved, a shard's files or its replica
  * may be newer than the position and still be older than the slot's arrival. */
 static enum site_verdict break_judge(const struct site_evidence *e, const struct site_break *b,
@@ -165,9 +162,10 @@ static enum site_verdict break_judge(const struct site_evidence *e, const struct
     bool exceeds = b->limit_ms != 0 && at->time_ms > b->limit_ms;
     bool is_linked = fork_find(e, b->parent) != NULL; /* no fork before it is missing */
     switch (b->kind) {
+    case BREAK_ABORT:
     case BREAK_IMPORT:
     case BREAK_RELAYED:
-        return may_hide_relay(e, b, at) ? SITE_UNPROVED : SITE_CONTAINED;
+        return SITE_MOVED;
     case BREAK_EMPTY:
     case BREAK_ADOPTION:
         return SITE_EMPTIED;
@@ -196,13 +194,18 @@ static enum site_verdict position_judge(const struct site_evidence *e,
     for (unsigned steps = 0; !related && steps < e->count && position_lift(e, &lifted); steps++)
         related = ancestry_judge(e, &lifted, &verdict);
     bool moved = has_arrived(e, slot, at->time_ms - (related ? 0 : CLOCK_SKEW_MS));
+    if (related && verdict == SITE_CONTAINED && !moved && has_aborted(e, slot, at->time_ms))
+        return SITE_MOVED;
     if (related && !moved)
         return verdict;
 
-    /* Any shard may have had the slot since the position, and all of them must testify. */
-    bool has_witness = related || !at->source.id[0] || (moved && fork_find(e, at->source.id));
-    if (verdict == SITE_CONTAINED && !(e->complete && has_witness))
+    /* Any shard may have had the slot since the position, and may know of a loss. A feed leaves a
+     * position without an ID when a migration starts, so only a sealed one can be contained. */
+    bool is_explained = e->complete && (moved || !at->source.id[0]);
+    if (verdict == SITE_CONTAINED && !is_explained)
         verdict = SITE_UNPROVED;
+    else if (verdict == SITE_CONTAINED && (moved || at->state != SITE_SLOT_SEALED))
+        verdict = SITE_MOVED;
     for (const struct site_break *b = e->breaks; b < e->breaks + e->count; b++) {
         if (!concerns(b, slot, at->time_ms))
             continue;
@@ -242,7 +245,7 @@ enum site_verdict site_proof_judge(const struct site_evidence *e, const struct s
                                    unsigned slot)
 {
     enum site_verdict verdict = position_judge(e, at, slot);
-    if (verdict != SITE_CONTAINED && at->state == SITE_SLOT_NONE)
+    if (verdict > SITE_UNPROVED && at->state == SITE_SLOT_NONE)
         return SITE_UNPROVED;
     if (verdict == SITE_LOST && !lacks_write(e, at, slot))
         return SITE_UNPROVED;

@@ -15,8 +15,9 @@ enum site_break_kind {
     BREAK_SNAPSHOT, /* it serves files that end exactly at the offset */
     BREAK_EMPTY,    /* it has started without data */
     BREAK_FOLLOWED, /* a fork of unknown cause, as a replica or a reply to INFO shows it */
+    BREAK_ABORT,    /* neither: a key-by-key migration has ended, and the slots have stayed */
     /* Arrivals. */
-    BREAK_RELAYED,  /* by a migration, but a node has been removed since, with its breaks */
+    BREAK_RELAYED,  /* an import before the removal of a node; for standbys of version 0.5 */
     BREAK_IMPORT,   /* by a migration */
     BREAK_ADOPTION, /* from no owner or a failing one, without their data */
     BREAK_UNKNOWN,  /* by other means; also stands for breaks that have been forgotten */
@@ -37,7 +38,7 @@ struct site_break {
 
 static inline bool site_break_is_arrival(const struct site_break *b)
 {
-    return b->kind > BREAK_FOLLOWED;
+    return b->kind > BREAK_ABORT;
 }
 
 /* Appends "KIND/TIME/KEYS/LIMIT/OFFSET/RANGES/ID/PARENT;". */
@@ -52,7 +53,6 @@ struct site_evidence {
     char replid[REPL_ID_SIZE + 1]; /* of the slots' present owner */
     uint64_t inherited;            /* as in struct site_remote */
     bool complete;                 /* every shard of the source has reported its breaks */
-    bool lacks_node;               /* some node has not, and it may have had slots earlier */
 };
 
 /* Adds a break, or improves the fork with its ID. The caller frees e->breaks. Returns false when
@@ -63,13 +63,15 @@ bool site_evidence_add(struct site_evidence *e, const struct site_break *b);
 /* In the order of their severity. */
 enum site_verdict {
     SITE_CONTAINED, /* apart from the tail that a failover or the end of an AOF may lose */
+    SITE_MOVED,     /* unproved only because keys of the slot may have migrated */
     SITE_UNPROVED,
     SITE_EMPTIED, /* the source has continued the slot without any of its data */
     SITE_LOST,    /* it has continued from an earlier state */
 };
 
-/* Judges a slot's position. Without a replication ID, only its time counts. A slot without a
- * complete copy cannot be recovered, so it is at worst unproved. */
+/* Judges a slot's position. Without a replication ID, only its time counts. A slot that has moved
+ * at the source is never contained. A slot without a complete copy cannot be recovered, so it is at
+ * worst unproved. */
 enum site_verdict site_proof_judge(const struct site_evidence *e, const struct site_position *at,
                                    unsigned slot);
 

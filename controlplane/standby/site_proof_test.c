@@ -106,20 +106,21 @@ static void an_arrival_concerns_only_its_slots_and_earlier_positions(void **stat
     EXPECT(SITE_UNPROVED, A, ARRIVAL("unknown", 60000));
 }
 
-static void a_migrated_slot_needs_every_witness(void **state)
+static void a_moved_slot_is_never_contained(void **state)
 {
-    EXPECT(SITE_CONTAINED, C, MIGRATED);
-    EXPECT(SITE_CONTAINED, C, START_OF_A OTHER_SHARD ARRIVAL("import", 49000));
-    EXPECT(SITE_UNPROVED, C, OTHER_SHARD ARRIVAL("import", 60000));
+    EXPECT(SITE_MOVED, C, MIGRATED);
+    EXPECT(SITE_MOVED, C, START_OF_A OTHER_SHARD ARRIVAL("import", 49000));
+    EXPECT(SITE_MOVED, C, START_OF_A OTHER_SHARD ARRIVAL("relayed", 50001));
+    EXPECT(SITE_MOVED, C, OTHER_SHARD ARRIVAL("import", 60000));
+    EXPECT(SITE_MOVED, A, MIGRATED); /* it has returned */
+    EXPECT(SITE_MOVED, A, ARRIVAL("abort", 60000));
+    EXPECT(SITE_CONTAINED, A, ARRIVAL("abort", 40000));
     assert_int_equal(judge_in((struct site_evidence){.replid = C}, MIGRATED, &position, 7),
                      SITE_UNPROVED);
     EXPECT(SITE_LOST, C, MIGRATED FORK("snapshot", 55000, 0, 499, B, A));
-    EXPECT(SITE_CONTAINED, C, MIGRATED FORK("snapshot", 55000, 0, 500, B, A));
-    EXPECT(SITE_CONTAINED, C, MIGRATED FORK("failover", 55000, 0, 500, B, A));
-    EXPECT(SITE_CONTAINED, C, START_OF_A OTHER_SHARD ARRIVAL("relayed", 52000));
-    EXPECT(SITE_UNPROVED, C, START_OF_A OTHER_SHARD ARRIVAL("relayed", 52001));
-    const struct site_evidence silent = {.replid = C, .complete = true, .lacks_node = true};
-    assert_int_equal(judge_in(silent, MIGRATED, &position, 7), SITE_UNPROVED);
+    EXPECT(SITE_LOST, B, FORK("snapshot", 55000, 0, 499, B, A) ARRIVAL("abort", 60000));
+    EXPECT(SITE_MOVED, C, MIGRATED FORK("snapshot", 55000, 0, 500, B, A));
+    EXPECT(SITE_MOVED, C, MIGRATED FORK("failover", 55000, 0, 500, B, A));
     /* This replica and these files may be from before the slot's arrival. */
     EXPECT(SITE_UNPROVED, D, MIGRATED FORK("failover", 70000, 0, 9, D, C));
     EXPECT(SITE_UNPROVED, D, MIGRATED FORK("snapshot", 70000, 55000, 9, D, C));
@@ -130,17 +131,17 @@ static void positions_without_an_id_are_judged_by_time(void **state)
 {
     const struct site_position stale = {.state = SITE_SLOT_STALE, .time_ms = 50000};
     const struct site_position sealed = {.state = SITE_SLOT_SEALED, .final_generation = 3};
-    EXPECT_AT(SITE_CONTAINED, A, START_OF_A, &stale, 7);
+    EXPECT_AT(SITE_MOVED, A, START_OF_A, &stale, 7);
     EXPECT_AT(SITE_LOST, B, START_OF_A FORK("snapshot", 60000, 49999, 9, B, A), &stale, 7);
     assert_int_equal(judge_in((struct site_evidence){.replid = A}, "", &stale, 7), SITE_UNPROVED);
     assert_int_equal(judge_in((struct site_evidence){.inherited = 3}, "", &sealed, 7),
                      SITE_CONTAINED);
 
     struct site_position at = stale;
-    EXPECT_AT(SITE_CONTAINED, B, START_OF_A FORK("failover", 60000, 55000, 9, B, A), &at, 7);
+    EXPECT_AT(SITE_MOVED, B, START_OF_A FORK("failover", 60000, 55000, 9, B, A), &at, 7);
     at.seal = FEED_SEAL_UNDATED;
     EXPECT_AT(SITE_UNPROVED, B, START_OF_A FORK("failover", 60000, 55000, 9, B, A), &at, 7);
-    EXPECT_AT(SITE_CONTAINED, C, MIGRATED, &at, 7);
+    EXPECT_AT(SITE_MOVED, C, MIGRATED, &at, 7);
     at.local = position.local;
     EXPECT_AT(SITE_LOST, B, START_OF_A FORK("snapshot", 60000, 49999, 499, B, A), &at, 7);
     EXPECT_AT(SITE_UNPROVED, B, START_OF_A FORK("snapshot", 60000, 49999, 500, B, A), &at, 7);
@@ -167,6 +168,8 @@ static void an_incomplete_copy_is_at_worst_unproved(void **state)
     EXPECT_AT(SITE_CONTAINED, B, FORK("snapshot", 60000, 0, 500, B, A), &at, 7);
     EXPECT_AT(SITE_UNPROVED, B, FORK("snapshot", 60000, 0, 499, B, A), &at, 7);
     EXPECT_AT(SITE_UNPROVED, B, FORK("empty", 60000, 0, 0, B, ""), &at, 7);
+    at = (struct site_position){.state = SITE_SLOT_NONE}; /* its partial copy was interrupted */
+    EXPECT_AT(SITE_MOVED, A, "", &at, 7);
 }
 
 static void breaks_survive_their_text(void **state)
@@ -194,7 +197,7 @@ int main(void)
         cmocka_unit_test(a_missing_link_proves_nothing),
         cmocka_unit_test(an_abandoned_history_is_lost_unless_it_has_no_writes),
         cmocka_unit_test(an_arrival_concerns_only_its_slots_and_earlier_positions),
-        cmocka_unit_test(a_migrated_slot_needs_every_witness),
+        cmocka_unit_test(a_moved_slot_is_never_contained),
         cmocka_unit_test(positions_without_an_id_are_judged_by_time),
         cmocka_unit_test(a_loss_needs_a_missing_write),
         cmocka_unit_test(an_incomplete_copy_is_at_worst_unproved),

@@ -216,8 +216,6 @@ static bool record_follow(struct standby *s)
         s->addresses.added = 0;
     if (saved->role != SITE_SAVING || saved->epoch != s->record.epoch)
         s->saving = SAVING_WAITS;
-    if (saved->epoch != s->record.epoch)
-        s->copies.failures = 0;
     s->record = *saved;
     s->error[0] = '\0';
     s->due_us = s->polled_us = 0;

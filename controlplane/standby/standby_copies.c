@@ -12,10 +12,7 @@
 
 #define FILE_PREFIX "diverged-"
 #define FILE_SUFFIX ".rdb"
-#define SAVE_RETRY_US 2000000
-#define SAVE_ATTEMPTS 3
 #define SCAN_PERIOD_US 2000000
-#define NOT_IN_FILE UINT64_MAX /* as a mark */
 
 static bool is_copy(const char *name)
 {
@@ -49,38 +46,22 @@ void standby_copies_scan(struct standby *s)
     closedir(directory);
 }
 
-bool standby_copies_are_refused(struct standby *s)
+bool standby_copies_are_full(struct standby *s)
 {
-    struct standby_copies *c = &s->copies;
-    if (c->saves)
-        return false;
-    c->scan_due_us = 0;
+    s->copies.scan_due_us = 0;
     standby_copies_scan(s);
-    return c->failures >= SAVE_ATTEMPTS ||
-           c->bytes >= (uint64_t)config_get()->site_saved_copies_limit_bytes;
+    return s->copies.bytes >= (uint64_t)config_get()->site_saved_copies_limit_bytes;
 }
 
-/* Returns a number that changes whenever a feed advances the slot. */
-static uint64_t mark_of(const struct site_position *at)
+/* With the time, a node that restarts empty cannot overwrite its earlier files. */
+void standby_copies_name(struct standby *s, bool partial, char name[SITE_FILE_SIZE])
 {
-    return (uint64_t)at->time_ms + at->source.offset;
-}
-
-bool standby_copies_cover(const struct standby *s, const uint64_t slots[SLOTS / 64])
-{
-    const struct standby_copies *c = &s->copies;
-    bool has_marks = c->saved && c->epoch == s->record.epoch;
-    for (unsigned slot = 0; slot < SLOTS;) {
-        struct site_position at;
-        unsigned last = site_slots_get(s->host.positions(s->host.arg), slot, &at);
-        bool was_saved = at.epoch == s->record.epoch && at.seal == FEED_SEAL_SAVED;
-        for (; slot <= last; slot++) {
-            bool is_in_last_file = has_marks && c->marks[slot] == mark_of(&at);
-            if (slots_have(slots, slot) && !was_saved && !is_in_last_file)
-                return false;
-        }
-    }
-    return true;
+    const struct cluster_view *view = cluster_view_get(s->cluster.shared);
+    struct standby_copies *c = &s->copies;
+    int64_t now_ms = clock_wall_ms();
+    c->named_ms = now_ms > c->named_ms ? now_ms : c->named_ms + 1;
+    snprintf(name, SITE_FILE_SIZE, FILE_PREFIX "%" PRId64 "-%.8s%s" FILE_SUFFIX, c->named_ms,
+             view->nodes[CLUSTER_VIEW_SELF].id, partial ? "-partial" : "");
 }
 
 static void save_done(struct mail *mail, void *control)
@@ -91,37 +72,25 @@ static void save_done(struct mail *mail, void *control)
     c->saved = c->task.ok;
     s->due_us = c->scan_due_us = 0;
     if (c->saved) {
-        c->failures = 0;
         s->error[0] = '\0';
         log_warning("Saved this shard's data, including any writes that the active site lacks, "
                     "to %s",
                     c->task.file);
     } else {
-        c->failures += !c->task.busy;
-        c->due_us = s->now_us + SAVE_RETRY_US;
+        c->due_us = s->now_us + STANDBY_SAVE_RETRY_US;
         snprintf(s->error, sizeof(s->error), "cannot save %s yet: see the log", c->task.file);
     }
 }
 
 void standby_copies_save(struct standby *s)
 {
-    const struct cluster_view *view = cluster_view_get(s->cluster.shared);
     struct standby_copies *c = &s->copies;
     if (c->saves || s->now_us < c->due_us)
         return;
-    for (unsigned slot = 0; slot < SLOTS;) {
-        struct site_position at;
-        unsigned last = site_slots_get(s->host.positions(s->host.arg), slot, &at);
-        for (; slot <= last; slot++)
-            c->marks[slot] = slots_have(s->slots, slot) ? mark_of(&at) : NOT_IN_FILE;
-    }
-    c->epoch = s->record.epoch;
     c->saves = true;
     c->saved = false;
     c->task = (struct site_task){
         .kind = SITE_TASK_SAVE, .control = s->cluster.control, .done = save_done};
-    /* With the time, a node that restarts empty cannot overwrite its earlier file. */
-    snprintf(c->task.file, sizeof(c->task.file), FILE_PREFIX "%" PRId64 "-%.8s" FILE_SUFFIX,
-             clock_wall_ms(), view->nodes[CLUSTER_VIEW_SELF].id);
+    standby_copies_name(s, false, c->task.file);
     s->host.task_start(s->host.arg, &c->task);
 }

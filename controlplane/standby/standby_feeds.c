@@ -22,8 +22,9 @@ struct standby_feed {
     uint64_t slots[SLOTS / 64];
     struct site_query probe;
     struct feed_job job;
-    bool runs;     /* an lcore has the job */
-    bool obsolete; /* freed once the job has ended */
+    bool runs;            /* an lcore has the job */
+    bool obsolete;        /* freed once the job has ended */
+    bool copy_is_counted; /* INFO shows the job's partial copy */
     unsigned attempts, failed_jobs;
     uint64_t due_us;
     struct standby_guard guard;
@@ -94,10 +95,13 @@ static void on_ended(struct mail *mail, void *control)
         f->attempts = f->failed_jobs = 0;
     f->runs = false;
     s->due_us = 0;
+    f->guard.failed_saves = f->job.save_failed ? f->guard.failed_saves + 1 : 0;
     counts_add(&s->ended, &f->job);
     retry_later(f, f->job.error);
     if (!f->job.error[0])
         f->due_us = 0;
+    else if (f->job.save_failed)
+        f->due_us = s->now_us + (f->job.save_refused ? 0 : STANDBY_SAVE_RETRY_US);
     else if (s->record.kind != SITE_SLOTWIRE)
         f->due_us = s->now_us + ((uint64_t)REDIS_RETRY_US << f->failed_jobs);
     f->failed_jobs += f->failed_jobs < REDIS_DOUBLINGS;
@@ -141,14 +145,17 @@ static void job_start(struct standby_feed *f)
     struct standby *s = f->owner;
     f->job = (struct feed_job){.port = (uint16_t)f->to.port,
                                .version_1 = f->probe.remote.feed_version < 2,
+                               .save_refused = f->guard.save_refused,
                                .control = s->cluster.control,
                                .ended.run = on_ended};
     memcpy(f->job.address, f->probe.address, sizeof(f->job.address));
     memcpy(f->job.slots, f->slots, sizeof(f->slots));
-    memcpy(f->job.saved, f->guard.saved, sizeof(f->job.saved));
+    memcpy(f->job.unproved, f->guard.unproved, sizeof(f->job.unproved));
+    standby_copies_name(s, true, f->job.save_name);
     memcpy(f->job.replid, f->guard.evidence.replid, sizeof(f->job.replid));
     standby_guard_forget(&f->guard);
     f->runs = true;
+    f->copy_is_counted = false;
     s->host.feed_start(s->host.arg, &f->job, s->record.kind);
 }
 
@@ -237,6 +244,10 @@ static void feed_round(struct standby_feed *f)
     struct standby *s = f->owner;
     if (s->record.role == SITE_HALTED)
         feed_stop(&f->job);
+    if (!f->copy_is_counted && atomic_load_explicit(&f->job.has_saved, memory_order_relaxed)) {
+        f->copy_is_counted = true;
+        s->copies.scan_due_us = 0;
+    }
     if (has_conflict(f))
         standby_complain(s, &f->to,
                          "the function libraries of the source's shards conflict. Load the same "

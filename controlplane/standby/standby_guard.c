@@ -3,6 +3,7 @@
 #include "standby_private.h"
 
 #define RESUME_MS 5000 /* after a node timeout: the election, and finding the new primary */
+#define SAVE_ATTEMPTS 3
 
 uint64_t standby_guard_grace_us(void)
 {
@@ -29,7 +30,6 @@ void standby_guard_collect(struct standby_guard *g, const struct site_remote *an
     struct site_break b;
     g->has_gaps |= has_slots && !(answer && answer->breaks_replid[0]);
     g->has_silent_node |= !answer || (answer->breaks.data && !answer->breaks_replid[0]);
-    g->evidence.lacks_node |= !answer;
     if (answer && !answer->breaks.data)
         info_collect(g, answer);
     for (struct slice rest = answer ? answer->breaks : slice_str(""); rest.len > 0;)
@@ -160,21 +160,22 @@ static bool witness_is_awaited(const struct standby *s, struct standby_guard *g)
     return g->has_silent_node && s->now_us < g->silent_since_us + standby_guard_grace_us();
 }
 
-/* Returns NULL once a file has the present state of the slots. */
+/* Returns NULL if the feed may start. A slot that has only moved seldom needs a copy, so the limit
+ * halts the site only once a feed has had a key to save. */
 static const char *unproved_obstacle(struct standby *s, struct standby_guard *g,
-                                     const uint64_t *slots)
+                                     const struct site_remote *owner, const struct findings *found)
 {
-    if (standby_copies_cover(s, slots)) {
-        memcpy(g->saved, slots, sizeof(g->saved));
-        return NULL;
-    }
-    if (witness_is_awaited(s, g))
+    bool is_doubted = is_at_stake(s, owner, found, SITE_UNPROVED);
+    if (is_doubted && witness_is_awaited(s, g))
         return "the check for lost data waits for another node of the source";
-    if (standby_copies_are_refused(s))
-        halt(s, &(struct site_loss){.epoch = s->record.epoch});
-    else
-        standby_copies_save(s);
-    return "it cannot prove that its history contains this site's data, which is saved first";
+    for (unsigned i = 0; i < SLOTS / 64; i++)
+        g->unproved[i] = found->slots[SITE_MOVED][i] | found->slots[SITE_UNPROVED][i];
+    g->save_refused = standby_slots_first(g->unproved) < SLOTS && standby_copies_are_full(s);
+    bool needs_copy = is_doubted || g->failed_saves > 0;
+    if (g->failed_saves < SAVE_ATTEMPTS && !(g->save_refused && needs_copy))
+        return NULL;
+    halt(s, &(struct site_loss){.epoch = s->record.epoch});
+    return "it cannot prove that its history contains this site's data, which cannot be saved";
 }
 
 enum guard_result standby_guard_check(struct standby *s, struct standby_guard *g,
@@ -195,13 +196,12 @@ enum guard_result standby_guard_check(struct standby *s, struct standby_guard *g
 
     bool halted = s->record.role == SITE_HALTED;
     g->checked = halted && !(found.any[SITE_UNPROVED] && witness_is_awaited(s, g));
-    memset(g->saved, 0, sizeof(g->saved));
     if (loss_find(s, owner, &found, &loss)) {
         obstacle = loss_obstacle(s, g, &loss);
     } else {
         g->lost_since_us = 0;
-        if (!halted && is_at_stake(s, owner, &found, SITE_UNPROVED))
-            obstacle = unproved_obstacle(s, g, found.slots[SITE_UNPROVED]);
+        if (!halted)
+            obstacle = unproved_obstacle(s, g, owner, &found);
     }
     if (s->record.role == SITE_HALTED)
         return GUARD_HOLDS;

@@ -1,5 +1,5 @@
 /* Applies the verdicts of site_proof.h before a feed starts: it collects the source's breaks, and
- * then lets the feed start, has this shard's data saved first, or halts the site.
+ * then halts the site, or lets the feed start and names the slots that need a partial copy.
  *
  * Owner: the control thread. Bound: SITE_EVIDENCE_MAX breaks for each feed. */
 #pragma once
@@ -15,8 +15,11 @@ struct standby_guard {
     bool has_silent_node;   /* any node has not answered during this attempt */
     uint64_t lost_since_us; /* 0: the last check has found no loss */
     uint64_t silent_since_us;
-    bool checked;               /* while the site is halted: the lost slots have been recorded */
-    uint64_t saved[SLOTS / 64]; /* after GUARD_PASSES: the unproved slots that a file has */
+    bool checked;          /* while the site is halted: the lost slots have been recorded */
+    unsigned failed_saves; /* consecutive jobs that could not save their partial copy */
+    /* After GUARD_PASSES, for struct feed_job. */
+    uint64_t unproved[SLOTS / 64];
+    bool save_refused;
 };
 
 enum guard_result {

@@ -13,6 +13,7 @@ enum {
     OWNED = 1,    /* this shard is its owner, or was the last one */
     ORPHANED = 2, /* it has no owner, or a failing one */
     IMPORTED = 4, /* this shard is the target of its migration */
+    EXPORTED = 8, /* this node is the source of its key-by-key migration */
 };
 
 static uint8_t state_of(const struct cluster_view *view, unsigned slot, uint8_t before)
@@ -25,6 +26,8 @@ static uint8_t state_of(const struct cluster_view *view, unsigned slot, uint8_t 
         state |= ORPHANED;
     if (view->slots[slot] & CLUSTER_VIEW_IMPORTING || view->incoming[slot / 8] >> slot % 8 & 1)
         state |= IMPORTED;
+    if (view->slots[slot] & CLUSTER_VIEW_MIGRATING)
+        state |= EXPORTED;
     return state;
 }
 
@@ -73,7 +76,8 @@ static void slots_join(uint64_t to[SLOTS / 64], const struct site_break *from)
 static void break_keep(struct standby *s, struct site_break *b)
 {
     struct standby_history *h = &s->history;
-    if (b->kind == BREAK_IMPORT && h->count > 0 && h->kept[h->count - 1].what.kind == b->kind)
+    bool is_migration = b->kind == BREAK_IMPORT || b->kind == BREAK_ABORT;
+    if (is_migration && h->count > 0 && h->kept[h->count - 1].what.kind == b->kind)
         slots_join(b->slots, &h->kept[--h->count].what); /* a reshard has many batches */
     if (h->count == HISTORY_BREAKS_MAX) {
         struct site_break forgotten = {.kind = BREAK_UNKNOWN, .time_ms = h->kept[1].what.time_ms};
@@ -97,7 +101,7 @@ static enum site_break_kind arrival_kind(uint8_t before, uint8_t now, bool leads
     return imported ? BREAK_IMPORT : BREAK_UNKNOWN;
 }
 
-/* A removed node can no longer report what has happened to the slots that it has passed on. */
+/* A standby of version 0.5 trusts an import, unless a node that may have relayed it is gone. */
 static void members_follow(struct standby_history *h, const struct cluster_view *view)
 {
     for (unsigned i = 0; view->node_count < h->node_count && i < h->count; i++) {
@@ -114,9 +118,12 @@ static void view_follow(struct standby *s, const struct cluster_view *view)
     struct standby_history *h = &s->history;
     struct site_break arrivals[] = {
         {.kind = BREAK_IMPORT}, {.kind = BREAK_ADOPTION}, {.kind = BREAK_UNKNOWN}};
+    struct site_break aborted = {.kind = BREAK_ABORT};
     for (unsigned slot = 0; slot < SLOTS; slot++) {
         uint8_t before = h->states[slot], now = state_of(view, slot, before);
         h->states[slot] = now;
+        if (before & EXPORTED && (now & (OWNED | EXPORTED)) == OWNED && view->primary)
+            aborted.slots[slot / 64] |= UINT64_C(1) << slot % 64;
         if (before & OWNED || !(now & OWNED))
             continue;
         enum site_break_kind kind = arrival_kind(before, now, h->primary && view->primary);
@@ -133,6 +140,8 @@ static void view_follow(struct standby *s, const struct cluster_view *view)
         else
             break_keep(s, &arrivals[i]);
     }
+    if (standby_slots_first(aborted.slots) < SLOTS)
+        break_keep(s, &aborted);
     members_follow(h, view);
     memcpy(h->primary_id, primary_id, sizeof(h->primary_id));
     h->primary = view->primary;

@@ -29,7 +29,7 @@ static void window_await(struct export *x)
 
 /* Expired keys are sent too: the log has their deletion, and an lcore whose clock is behind may
  * still extend their TTL. */
-static const struct entry *claimed_entry(struct ks *ks, struct claim *claim, const struct key *key)
+const struct entry *export_claimed_entry(struct ks *ks, struct claim *claim, const struct key *key)
 {
     bool applying = ks->applying;
     ks_claim_enter(ks, claim, ks->now_ms);
@@ -47,7 +47,7 @@ static struct held_value *claimed_hold(struct export *x, struct claim *claim, ui
     struct held_value *first = NULL, **last = &first;
     for (uint32_t i = 0; i < count && !x->failed; i++) {
         const struct pending_key *k = x->pending.first;
-        *last = export_value_hold(x, k, claimed_entry(x->worker->ks, claim, &k->key));
+        *last = export_value_hold(x, k, export_claimed_entry(x->worker->ks, claim, &k->key));
         if (*last)
             last = &(*last)->next;
         pending_drop_first(&x->pending);
@@ -77,7 +77,8 @@ static void claimed_send(struct export *x, struct claim *claim, uint32_t count)
 static void claimed_compare(struct export *x, struct claim *claim)
 {
     const struct pending_key *k = x->pending.first;
-    if (!x->kind->key_matches(x, claimed_entry(x->worker->ks, claim, &k->key), k->database) &&
+    if (!x->kind->key_matches(x, export_claimed_entry(x->worker->ks, claim, &k->key),
+                              k->database) &&
         !pending_add(&x->pending, &k->key, k->database, true))
         export_fail(x, "Out of memory on the source");
     pending_drop_first(&x->pending);

@@ -246,6 +246,8 @@ bool pending_add(struct pending_keys *p, const struct key *key, uint16_t databas
 void pending_drop_first(struct pending_keys *p);
 
 /* ---- export_keys.c ---- */
+/* Returns the entry of a claimed key even if it has expired, or NULL. */
+const struct entry *export_claimed_entry(struct ks *ks, struct claim *claim, const struct key *key);
 /* [fiber] Sends all keys. */
 void export_keys(struct export *x);
 /* [fiber] Its two steps for the hash slot x->slot: all keys, and those that have become stale. */

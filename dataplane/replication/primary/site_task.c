@@ -32,11 +32,8 @@ static void task_run(struct mail *mail, void *worker)
         write_barrier(worker, in_barrier, task);
         return;
     }
-    enum save_start start = rdb_save_copy_start(worker, task->file, answer, task);
-    if (start != SAVE_STARTED) {
-        task->busy = start == SAVE_LATER;
+    if (rdb_save_copy_start(worker, task->file, answer, task) != SAVE_STARTED)
         answer(task, false);
-    }
 }
 
 void site_task_start(struct worker *w, struct site_task *task)

@@ -88,6 +88,12 @@ void digest_set_fill(struct feed_link *l, struct digest_set *set, struct slice w
     }
 }
 
+bool digest_set_has(const struct digest_set *set, uint64_t digest)
+{
+    const uint64_t *cell = cell_find(set, digest);
+    return cell && *cell == digest;
+}
+
 bool digest_set_take(struct digest_set *set, uint64_t digest)
 {
     uint64_t *cell = cell_find(set, digest);

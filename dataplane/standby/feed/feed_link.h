@@ -106,6 +106,7 @@ struct digest_set {
 };
 /* [fiber] Fills an empty set from little-endian words. */
 void digest_set_fill(struct feed_link *l, struct digest_set *set, struct slice words);
+bool digest_set_has(const struct digest_set *set, uint64_t digest);
 /* Removes the digest. Returns false if the set does not have it. */
 bool digest_set_take(struct digest_set *set, uint64_t digest);
 /* [fiber] Writes the remaining digests as the last word of a message. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include "barrier.h"
 #include "cluster_view.h"
+#include "hash_slots.h"
 #include "import_session.h"
 #include "log.h"
 #include "lz4_stream.h"
@@ -186,6 +187,7 @@ static bool mark_take(struct receiver *r, const struct slice *words)
     receiver_functions_merged(r);
     if (becomes_final && !x->failed && pause_now(x->worker) == PAUSE_NONE)
         shard_ack_request(x->worker->node);
+    receiver_save_end(r, &r->live);
     r->position = p;
     r->wrote = r->copied = r->changed = false;
     slots_add(&r->needed, &r->requested);
@@ -218,6 +220,30 @@ static void live_take(struct receiver *r, const struct hash_slot_set *slots)
     r->position.final_generation = 0;
 }
 
+static void hide_take(struct receiver *r, const struct hash_slot_set *slots)
+{
+    const struct keyspace *k = r->link.export.worker->ks->shared;
+    struct hash_slot_set empty = {0}, immediate = {0};
+    unsigned first = slots_next(slots, 0);
+    if (r->groups_ahead > 0 && !(first < SLOTS && hash_slot_set_has(&r->shrunk, first)))
+        receiver_memory_check(r, GROUP_EXCESS_PERCENT);
+    r->groups_ahead -= r->groups_ahead > 0;
+    SLOTS_EACH (slot, slots) {
+        bool is_unproved = hash_slot_set_has(&r->save.unproved, slot);
+        bool is_empty = is_unproved && ks_hash_slot_total(k, (uint16_t)slot) == 0;
+        if (is_empty)
+            hash_slot_set_add(&empty, slot, slot);
+        if (!is_unproved || is_empty || hash_slot_set_has(&r->live, slot))
+            hash_slot_set_add(&immediate, slot, slot);
+    }
+    receiver_save_end(r, &empty);
+    slots_remove(&r->live, slots);
+    slots_remove(&r->shrunk, slots);
+    slots_remove(&r->replaced, slots);
+    slots_add(&r->hidden, slots);
+    receiver_invalidate(r, &immediate, SITE_SLOT_NONE);
+}
+
 static bool prune_take(struct receiver *r, const struct resp_command *m)
 {
     struct digest_set digests = {0};
@@ -242,15 +268,7 @@ static bool slots_take(struct receiver *r, const struct resp_command *m)
     if (feed_message_is(m, "LIVE", 1)) {
         live_take(r, &slots);
     } else if (feed_message_is(m, "HIDE", 1)) {
-        unsigned first = slots_next(&slots, 0);
-        if (r->groups_ahead > 0 && !(first < SLOTS && hash_slot_set_has(&r->shrunk, first)))
-            receiver_memory_check(r, GROUP_EXCESS_PERCENT);
-        r->groups_ahead -= r->groups_ahead > 0;
-        slots_remove(&r->live, &slots);
-        slots_remove(&r->shrunk, &slots);
-        slots_remove(&r->replaced, &slots);
-        slots_add(&r->hidden, &slots);
-        receiver_invalidate(r, &slots, SITE_SLOT_NONE);
+        hide_take(r, &slots);
     } else if (feed_message_is(m, "STALE", 1)) {
         slots_remove(&r->live, &slots);
         slots_remove(&r->hidden, &slots);
@@ -302,7 +320,7 @@ static void receiver_main(void *export)
     struct export *x = export;
     struct receiver *r = receiver_of(x);
     struct resp_command m;
-    receiver_saved_record(r);
+    receiver_save_open(r);
     while (!r->link.connected && !x->failed)
         input_await(r);
     if (!x->failed && !r->job->open)
@@ -328,6 +346,7 @@ static void receiver_main(void *export)
             input_await(r);
         export_pace(x);
     }
+    receiver_save_close(r);
 }
 
 /* ---- the kind ---- */
@@ -377,6 +396,7 @@ static void receiver_end(struct export *x, bool stopped)
     struct receiver *r = receiver_of(x);
     feed_link_fini(&r->link);
     receiver_functions_close(r);
+    receiver_save_free(r);
     if (!stopped)
         mail_post(r->job->control, &r->job->ended);
     free(r);

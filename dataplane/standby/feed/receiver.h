@@ -3,13 +3,29 @@
  * and the AOF. */
 #pragma once
 #include "feed_link.h"
+#include "partial_file.h"
 
 struct receiver_functions {
     struct function_library *known; /* the source has these */
     /* It may have these: Redis does not repeat its libraries when a feed resumes. */
     struct function_library *possible;
     struct hash_slot_set slots;
+    bool is_unproved; /* the feed has started with unproved slots */
     struct receiver *next;
+};
+
+/* The partial copy. Meanwhile, export.pending has the keys of unproved slots whose old state is in
+ * it, or that did not exist. */
+struct receiver_save {
+    /* These slots may have keys that the source lacks and the file does not have yet. HIDE takes
+     * effect only with their first change, so a failed save leaves them readable. */
+    struct hash_slot_set unproved;
+    struct hash_slot_set changed;    /* by the unit */
+    struct hash_slot_set incomplete; /* they have been made unreadable */
+    struct held_value *held;         /* not in `records` yet */
+    struct outbuf records;           /* not in the file yet */
+    uint16_t database;               /* that the records have selected */
+    struct partial_file file;
 };
 
 struct receiver {
@@ -34,6 +50,7 @@ struct receiver {
     struct hash_slot_set replaced; /* those of them without room for both old and new keys */
 
     struct receiver_functions functions;
+    struct receiver_save save;
 
     uint64_t database;
     bool wrote;                    /* the unit has a command of the source */
@@ -63,13 +80,12 @@ void receiver_command(struct receiver *r, const struct resp_command *m);
 void receiver_queue(struct receiver *r, const struct command *command, const struct slice *argv,
                     uint32_t argc, uint64_t database);
 /* [fiber] Applies the unit, and gives the live slots the position unless that is NULL. Hidden slots
- * get it with SITE_SLOT_NONE, which shows the history that their keys are from. */
+ * get it with SITE_SLOT_NONE, which shows the history that their keys are from, unless they are
+ * unproved. It syncs the partial copy first. */
 void receiver_commit(struct receiver *r, const struct site_position *position);
 /* [fiber] Records that those of the slots that are readable are stale or unreadable. */
 void receiver_invalidate(struct receiver *r, const struct hash_slot_set *slots,
                          enum site_slot_state state);
-/* [fiber] Gives the job's saved slots FEED_SEAL_SAVED, so that a restart causes no further copy. */
-void receiver_saved_record(struct receiver *r);
 /* Returns the time of the oldest readable one of the slots, or 0 if there is none. */
 int64_t receiver_oldest_ms(const struct receiver *r, const struct hash_slot_set *slots);
 /* Ends the feed if the keyspace exceeds maxmemory by more than so many percent. A standby must not
@@ -89,6 +105,25 @@ void receiver_functions_take(struct receiver *r, const struct resp_command *m);
 void receiver_functions_merge(struct receiver *r);
 void receiver_functions_merged(struct receiver *r);
 void receiver_functions_close(struct receiver *r);
+
+/* ---- receiver_save.c ---- */
+void receiver_save_open(struct receiver *r);
+/* [fiber] Before a command is queued: saves those of its keys that are in hidden unproved slots. */
+void receiver_save_keys(struct receiver *r, const struct command *command, const struct slice *argv,
+                        uint32_t argc);
+/* Holds a claimed entry that is about to be deleted. With `names`, later commands do not save the
+ * key again. Call receiver_save_held() after releasing the claim. */
+void receiver_save_entry(struct receiver *r, const struct entry *e, uint16_t database, bool names);
+/* [fiber] Saves the held values. */
+void receiver_save_held(struct receiver *r);
+void receiver_save_library(struct receiver *r, struct slice code);
+/* [fiber] Returns once the disk has everything that has been saved, or the feed has failed. */
+void receiver_save_sync(struct receiver *r);
+/* [fiber] Stops saving for slots in which no unproved key is left. */
+void receiver_save_end(struct receiver *r, const struct hash_slot_set *slots);
+/* [fiber] Removes what the file has of a unit that was not applied. */
+void receiver_save_close(struct receiver *r);
+void receiver_save_free(struct receiver *r);
 
 /* ---- receiver_room.c ---- */
 bool receiver_is_full(const struct receiver *r);

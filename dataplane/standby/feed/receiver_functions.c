@@ -18,6 +18,7 @@ static struct {
     const struct receiver *merger; /* its unit has a merge that has not been applied yet */
     bool changed;                  /* since the last merge */
     bool conflict;
+    bool is_unproved; /* a source may have lost libraries, so a merge saves those that it deletes */
 } listed = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 static struct slice code_of(const struct function_library *f)
@@ -68,6 +69,10 @@ void receiver_functions_open(struct receiver *r)
     functions_unuse(&used);
     if (!ok)
         feed_out_of_memory(&r->link);
+    r->functions.is_unproved = slots_any(&r->save.unproved);
+    pthread_mutex_lock(&listed.lock);
+    listed.is_unproved |= r->functions.is_unproved && r->functions.possible;
+    pthread_mutex_unlock(&listed.lock);
 }
 
 void receiver_functions_take(struct receiver *r, const struct resp_command *m)
@@ -134,6 +139,8 @@ static void change_queue(struct receiver *r, const struct function_library *f, b
     const struct resp_command m = {.argv = argv, .argc = count_of(argv)};
     tolerant[loads] = *export_command_find(&m);
     tolerant[loads].handler = tolerant_run;
+    if (!loads && listed.is_unproved)
+        receiver_save_library(r, code_of(f));
     r->wrote = true;
     receiver_queue(r, &tolerant[loads], argv, m.argc, 0);
 }
@@ -182,6 +189,15 @@ static bool conflict_find(struct receiver *r)
     return missing != NULL;
 }
 
+/* Returns true if the node has the libraries that its unproved sources have listed. */
+static bool unproved_are_merged(const struct worker *w)
+{
+    LISTED_EACH (r)
+        if (r->functions.is_unproved && r->functions.possible)
+            return false;
+    return !listed.merger && !listed.changed && all_are_listed(w);
+}
+
 void receiver_functions_merge(struct receiver *r)
 {
     struct export *x = &r->link.export;
@@ -207,6 +223,8 @@ void receiver_functions_merged(struct receiver *r)
         listed.merger = NULL;
         listed.conflict = conflict_find(r);
     }
+    if (listed.is_unproved && unproved_are_merged(r->link.export.worker))
+        listed.is_unproved = false;
     atomic_store_explicit(&r->job->library_conflict, listed.conflict, memory_order_relaxed);
     pthread_mutex_unlock(&listed.lock);
 }

@@ -58,6 +58,7 @@ static bool visit_step(struct visit *v, struct slot_walk *walk)
         v->each(v, e);
     }
     export_release(x, claim);
+    receiver_save_held(v->receiver);
     if (v->entries.failed || v->digests.failed)
         feed_out_of_memory(&v->receiver->link);
     export_pace(x);
@@ -72,6 +73,13 @@ static void key_delete(struct visit *v, const struct entry *e)
     if (hash_slot_set_has(&r->owned, v->slot) &&
         (!v->only || digest_set_take(v->only, feed_key_digest(&r->link, e, v->database, true))))
         receiver_queue(r, export_command_find(&command), argv, command.argc, v->database);
+}
+
+static void key_save(struct visit *v, const struct entry *e)
+{
+    struct receiver *r = v->receiver;
+    if (!v->only || digest_set_has(v->only, feed_key_digest(&r->link, e, v->database, true)))
+        receiver_save_entry(r, e, (uint16_t)v->database, v->only != NULL);
 }
 
 static void slot_visit(struct visit *v, int64_t only_database)
@@ -94,19 +102,52 @@ static void slot_visit(struct visit *v, int64_t only_database)
 
 void receiver_prune(struct receiver *r, unsigned slot, struct digest_set *digests)
 {
-    struct visit v = {
-        .receiver = r, .slot = slot, .each = key_delete, .only = digests, .commits = true};
+    struct visit v = {.receiver = r, .slot = slot, .each = key_save, .only = digests};
+    if (hash_slot_set_has(&r->save.unproved, slot)) { /* in a pass of its own, for a single sync */
+        slot_visit(&v, -1);
+        hash_slot_set_add(&r->save.changed, slot, slot);
+    }
+    v.each = key_delete;
+    v.commits = true;
     slot_visit(&v, -1);
     free(v.entries.data);
+}
+
+static void slots_visit(struct visit *v, const struct hash_slot_set *slots, int64_t database)
+{
+    SLOTS_EACH (slot, slots) {
+        v->slot = slot;
+        slot_visit(v, database);
+    }
+}
+
+/* [fiber] Saves and deletes the keys in those of the slots that are hidden and unproved. */
+static void unproved_clear(struct receiver *r, struct hash_slot_set slots, int64_t database)
+{
+    struct visit v = {.receiver = r, .each = key_save};
+    slots_keep(&slots, &r->hidden);
+    slots_keep(&slots, &r->save.unproved);
+    if (!slots_any(&slots))
+        return;
+    slots_visit(&v, &slots, database);
+    slots_add(&r->save.changed, &slots);
+    v.each = key_delete;
+    v.commits = true;
+    slots_visit(&v, &slots, database);
+    free(v.entries.data);
+    receiver_commit(r, NULL);
+    if (database < 0)
+        receiver_save_end(r, &slots);
 }
 
 void receiver_clear(struct receiver *r, const struct hash_slot_set *slots, int64_t database)
 {
     const struct keyspace *k = r->link.export.worker->ks->shared;
-    struct hash_slot_set accepted = r->live, live = r->live, filled = {0};
-    uint64_t total = 0;
     if (database >= ks_databases(k))
         return;
+    unproved_clear(r, *slots, database);
+    struct hash_slot_set accepted = r->live, live = r->live, filled = {0};
+    uint64_t total = 0;
     slots_add(&accepted, &r->hidden);
     slots_keep(&accepted, slots);
     SLOTS_EACH (slot, &accepted) {
@@ -121,10 +162,7 @@ void receiver_clear(struct receiver *r, const struct hash_slot_set *slots, int64
     r->wrote = r->changed = slots_any(&live);
     if (v.commits)
         receiver_invalidate(r, &live, SITE_SLOT_NONE);
-    SLOTS_EACH (slot, &filled) {
-        v.slot = slot;
-        slot_visit(&v, database);
-    }
+    slots_visit(&v, &filled, database);
     free(v.entries.data);
 }
 

@@ -45,6 +45,8 @@ static void write_take(struct receiver *r, const struct command *command, const 
         atomic_fetch_add_explicit(&r->job->copied_commands, 1, memory_order_relaxed);
     else if (!hash_slot_set_has(&r->live, slot))
         return;
+    if (hash_slot_set_has(&r->save.unproved, slot))
+        receiver_save_keys(r, command, argv, argc);
     r->wrote = true;
     receiver_queue(r, command, argv, argc, r->database);
 }
@@ -60,6 +62,8 @@ static void several_take(struct receiver *r, const struct command *command,
     if (!slots_any(&slots->written))
         return;
     if (!slots_any(&slots->all)) {
+        if (slots_any(&r->save.unproved))
+            receiver_save_keys(r, command, m->argv, m->argc);
         write_take(r, command, m->argv, m->argc, slots_next(&slots->written, 0));
         return;
     }
@@ -149,9 +153,25 @@ static struct site_offset last_write(const struct receiver *r)
     return r->written.id[0] ? r->written : start;
 }
 
+/* [fiber] The unproved ones of the slots get no history, so the next feed cannot prove them either.
+ */
+static void unproved_hide(struct receiver *r, struct hash_slot_set slots)
+{
+    slots_keep(&slots, &r->save.unproved);
+    slots_keep(&slots, &r->owned);
+    slots_remove(&slots, &r->save.incomplete);
+    if (!slots_any(&slots))
+        return;
+    slots_add(&r->save.incomplete, &slots);
+    record_log(r, &(struct site_position){.state = SITE_SLOT_NONE, .epoch = r->epoch}, &slots);
+    export_visit(&r->link.export);
+}
+
 void receiver_invalidate(struct receiver *r, const struct hash_slot_set *slots,
                          enum site_slot_state state)
 {
+    if (state == SITE_SLOT_NONE)
+        unproved_hide(r, *slots);
     struct site_position position = {
         .state = state, .epoch = r->epoch, .time_ms = receiver_oldest_ms(r, slots)};
     struct hash_slot_set readable = {0};
@@ -170,25 +190,6 @@ void receiver_invalidate(struct receiver *r, const struct hash_slot_set *slots,
             hash_slot_set_add(&readable, slot, slot);
     record_log(r, &position, &readable);
     export_visit(&r->link.export); /* reads that were admitted before have ended then */
-}
-
-void receiver_saved_record(struct receiver *r)
-{
-    struct hash_slot_set saved;
-    struct site_position position;
-    memcpy(saved.words, r->job->saved, sizeof(saved.words));
-    slots_keep(&saved, &r->owned);
-    SLOTS_EACH (slot, &saved) {
-        struct hash_slot_set range = {0};
-        unsigned first = slot;
-        slot = site_slots_get(feed_table(r->link.export.worker), first, &position);
-        hash_slot_set_add(&range, first, slot);
-        slots_keep(&range, &saved);
-        if (position.epoch != r->epoch)
-            position = (struct site_position){.state = SITE_SLOT_NONE, .epoch = r->epoch};
-        position.seal = FEED_SEAL_SAVED;
-        record_log(r, &position, &range);
-    }
 }
 
 /* ---- slot migrations at the standby ---- */
@@ -311,8 +312,10 @@ static bool transaction_apply(struct receiver *r, const struct site_position *po
         record_queue(r, position, &r->live);
     if (position && r->copied) {
         struct site_position incomplete = *position;
+        struct hash_slot_set proved = r->hidden;
         incomplete.state = SITE_SLOT_NONE;
-        record_queue(r, &incomplete, &r->hidden);
+        slots_remove(&proved, &r->save.unproved);
+        record_queue(r, &incomplete, &proved);
     }
     /* A full cache exceeds its limit with each write, and evicts before the next one. */
     bool cache = x->worker->config->maxmemory_policy != POLICY_NOEVICTION;
@@ -344,6 +347,11 @@ static bool transaction_apply(struct receiver *r, const struct site_position *po
 void receiver_commit(struct receiver *r, const struct site_position *position)
 {
     struct export *x = &r->link.export;
+    receiver_save_sync(r);
+    if (position) /* this transaction completes them */
+        slots_remove(&r->save.changed, &r->live);
+    unproved_hide(r, r->save.changed);
+    r->save.changed = (struct hash_slot_set){0};
     while (!x->failed) {
         if (!view_follow(r))
             continue;

@@ -16,6 +16,8 @@ struct sender {
 
     struct hash_slot_set wanted; /* by the standby */
     struct hash_slot_set owned;  /* those of them that are at rest on this node */
+    struct hash_slot_set away;   /* those that are not */
+    uint64_t opened_offset;      /* the log's end when the standby named them */
     struct hash_slot_set live;
     struct hash_slot_set needed; /* their digests have been requested */
     uint64_t view_version;

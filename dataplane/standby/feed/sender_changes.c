@@ -106,6 +106,19 @@ static void slots_lose(struct sender *s, struct hash_slot_set slots)
         feed_message_put(&s->staged, &slots, 0, "%s", s->in_transaction ? "HIDE" : "STALE");
 }
 
+/* missed: the sender has not seen every view. */
+static bool slot_has_returned(const struct sender *s, bool missed)
+{
+    const struct export *x = &s->link.export;
+    uint64_t read = x->changes.reader.offset;
+    uint64_t since = read > s->opened_offset ? read : s->opened_offset;
+    SLOTS_EACH (slot, &s->owned)
+        if (hash_slot_set_has(&s->away, slot) ||
+            (missed && !feed_slot_stayed(x->worker->node, slot, since)))
+            return true;
+    return false;
+}
+
 /* A slot's keys are deleted only after the view has shown that it leaves, so a check after reading
  * a command keeps those deletions from the standby. After a failover the positions stay valid. */
 void sender_view_follow(struct sender *s)
@@ -122,9 +135,10 @@ void sender_view_follow(struct sender *s)
         export_fail(x, "The source is no longer a primary with slots");
     slots_keep(&s->owned, &s->wanted);
     slots_remove(&others, &s->owned);
-    SLOTS_EACH (slot, &s->live)
-        if (missed && !feed_slot_stayed(x->worker->node, slot, x->changes.reader.offset))
-            hash_slot_set_add(&others, slot, slot);
+    /* It may lack keys now, and the standby checks for lost data only before a feed starts. */
+    if (slot_has_returned(s, missed))
+        export_fail(x, "A slot has stopped migrating or has returned, and must be checked again");
+    s->away = others;
     slots_lose(s, others);
     s->seal = 0;
 }

@@ -155,6 +155,7 @@ static void feed_open(struct sender *s)
         }
     }
     s->offset = x->changes.reader.offset;
+    s->opened_offset = repl_log_end(node->repl_log);
     s->view_version = cluster_view_get(node->cluster)->version - 1;
     s->functions_generation = functions_generation(node->persistence) - 1;
     unsigned resumed = backlog_replay(s, resume);

@@ -613,7 +613,7 @@ def minority():
 
 
 def return_during_stall():
-    """A stalled sender does not forward the deletion and the import of a slot that has left and returned."""
+    """A stalled sender ends its feed, and does not forward the deletion and the import of a slot that has left and returned."""
     active, = clusters((2, 0, "repl-backlog-size 32mb"))
     source, slot = active.nodes[0], key_slot(b"b")
     ok(source, "SET", "b", 1)
@@ -625,9 +625,12 @@ def return_during_stall():
         move_by_key(active, slot, *pair)
         all_agree(active.nodes)
     ok(source, "SET", "{c}end", 1)
-    words = read_until(feed, b"{c}end")
-    expect("the slot is stale, and unchanged", [b"STALE" in words, b"b" in words], [True, False])
-    expect("the sender had stalled", b"c" in words[words.index(b"STALE"):], True)
+    words = []
+    with contextlib.suppress(Closed):
+        while b"{c}end" not in words:
+            words.append(feed.read()[1])
+    expect("the slot's keys, and later writes", [b"b" in words, b"{c}end" in words], [False, False])
+    expect("the sender had stalled", 0 < words.count(b"c") < 140, True)
 
 
 def failed_command():

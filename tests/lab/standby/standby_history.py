@@ -182,7 +182,7 @@ def lose_witness(active, standby):
 
 
 def saved_copies():
-    """One file covers all feeds, stays until the operator removes it, and counts towards the limit."""
+    """A file stays until the operator removes it, and counts towards the limit."""
     active, standby = pair((2, 0, AOF), (1, 0, "rdbcompression no"))
     node, = standby.nodes
     run("follow", node, "--source", active.nodes[0])  # diagnose finds only a standby that the site polls
@@ -192,8 +192,8 @@ def saved_copies():
     expect_follows(active, standby, 1)
     path, = copies(standby)
     expect("the key is in the file", b"only in the copy" in path.read_bytes(), True)
-    expect("the status", [site_field(node, "saved_" + name) for name in ("copies", "copies_bytes", "copy_last")],
-           ["1", str(path.stat().st_size), path.name])
+    await_site(standby, "saved_copies_bytes", path.stat().st_size)
+    expect("the status", [site_field(node, "saved_" + name) for name in ("copies", "copy_last")], ["1", path.name])
 
     standby.configure("site-saved-copies-limit", path.stat().st_size)
     data = standby.data()
@@ -240,7 +240,7 @@ def move(cluster, first, last, source, target):
 
 
 def migrations():
-    """They need no copy at either site, and do not hide a loss."""
+    """Without writes they need no copy at either site, and they do not hide a loss."""
     active, standby = pair((2, 0, 'save ""'), (2, 0))
     for cluster in active, standby:
         move(cluster, 0, 999, 0, 1)
@@ -353,9 +353,11 @@ def interrupted_reconciliation():
 
 
 def restart_during_resynchronisation():
-    """The slots that still await their reconciliation are in the first copy."""
-    active, standby = pair((1, 0, AOF), (1, 0, AOF, "site-copy-rate 30kb"))
+    """The slots that still await their reconciliation stay unproved."""
+    active, standby = pair((1, 0, AOF), (1, 0, AOF, "rdbcompression no", "site-copy-rate 30kb"))
     node, = standby.nodes
+    ok(active, "SET", "precious", "only in the copy")
+    await_equal(active, standby)
     node.stop()
     change_slowly_copied(active, "b", "x")
     lose_witness(active, standby)
@@ -363,7 +365,8 @@ def restart_during_resynchronisation():
     await_reply(node, b"TRYAGAIN", "GET", "{b}0")
     node.stop()
     node.start()
-    expect_follows(active, standby, 1)
+    await_equal(active, standby)
+    expect("a file has the key", any(b"only in the copy" in path.read_bytes() for path in copies(standby)), True)
 
 
 def idle_restarts():
@@ -491,7 +494,7 @@ def snapshot_before_migration():
         if writes:
             expect_halt(standby, data, "0-8191")
         else:
-            expect_follows(active, standby, 1)
+            expect_follows(active, standby)
 
 
 def snapshot_before_heartbeats():
@@ -511,7 +514,7 @@ def snapshot_before_heartbeats():
         if writes:
             expect_halt(standby, data, "0-16383")
         else:
-            expect_follows(active, standby, 1)
+            expect_follows(active, standby)
 
     active, standby = pair((1, 1, 'save ""', "repl-backlog-size 16kb"), (1, 0))
     primary, replica = active.nodes
@@ -522,7 +525,7 @@ def snapshot_before_heartbeats():
     restart(primary)
     replica.start()
     all_ok(active.nodes)
-    expect_follows(active, standby, 1)
+    expect_follows(active, standby)
 
 
 run_cases(replica_with_old_snapshot, aof_tails, failover_tails, replica_without_data, replaced_machines, saved_copies,
