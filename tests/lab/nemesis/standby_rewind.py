@@ -144,6 +144,26 @@ class Run:
             victims[self.rng.choice(site.nodes)] = "no data"
         self.crash(site, victims, self.rng.choice(["kill", "power_cut", "stop"]))
 
+    def strike_during_move(self):
+        """The probes of a range move key by key, and nodes at either end lose their data. The move is completed or aborted."""
+        site = self.active
+        if len(site.shards) == 1 or site.synchronous:  # which refuses SETSLOT
+            self.strike()
+            return
+        source = max(site.shards, key=lambda shard: len(shard.probes))
+        target, slots = self.rng.choice([s for s in site.shards if s is not source]), RANGE_OF[self.rng.choice(source.probes)]
+        probes, completes = sorted(probe for probe in TAGS if probe in slots), self.rng.random() < 0.7
+        report("move %s key by key to node %d, and %s" % (probes, target.nodes[0], "complete that" if completes else "abort"))
+        time.sleep(FEED_SECONDS)
+        site.begin_by_key(self.rng, probes, target.nodes[0])
+        time.sleep(self.rng.choice([0, 1, FAILOVER_TAIL_SECONDS + 2]))
+        shard = self.rng.choice([target, target, source])
+        nodes = shard.nodes if self.rng.random() < 0.6 else shard.nodes[:1]
+        self.tally["crashes during a move"] += 1
+        self.crash(site, {node: self.rng.choice(["current", "old data", "no data"]) for node in nodes},
+                   self.rng.choice(["kill", "power_cut"]), moving=probes,
+                   when_serving=lambda: site.end_by_key(probes, target.nodes, completes))
+
     def depose(self):
         """A primary of the active site dies while its replicas lag, by less or more than the bound."""
         shard = self.rng.choice(self.active.shards)
@@ -176,8 +196,9 @@ class Run:
         since = 0 if kind == "current" and not site.has_aof else self.equal_at
         return since, kind == "nothing" and self.equal_at < site.repaired_at
 
-    def crash(self, site, victims, action, while_down=lambda: None):
-        """Ends the nodes with that action of the lab, gives each its kind of files, and restores the service."""
+    def crash(self, site, victims, action, while_down=lambda: None, moving=(), when_serving=lambda: None):
+        """Ends the nodes with that action of the lab, gives each its kind of files, and restores the service. The moving probes
+        may have keys on those nodes too."""
         report("%s at the %s site: %s" % (action, "active" if site is self.active else "standby", victims))
         self.observe()
         self.data.read_saved_files(self.standby)
@@ -204,15 +225,18 @@ class Run:
             self.data.held = {probe: state for probe, state in held.items() if probe not in probes}
             self.restore_service(site, [])
         else:
-            crashes = [Crash(ended_at, {probe: written[probe] for probe in shard.probes},
-                             {probe: held[probe] for probe in shard.probes if probe in held},
-                             dict.fromkeys(shard.probes, EMPTY),
-                             imported={probe: at for probe, at in site.moved.items() if probe in shard.probes},
+            probes = [[*(probe for probe in shard.probes if probe not in moving), *moving] for shard in struck]
+            crashes = [Crash(ended_at, {probe: written[probe] for probe in own},
+                             {probe: held[probe] for probe in own if probe in held},
+                             dict.fromkeys(own, EMPTY),
+                             imported={probe: at for probe, at in site.moved.items() if probe in own},
                              loses_witness=not amnesiacs.isdisjoint(shard.nodes),
                              restarted=victims.keys() & set(shard.nodes))
-                       for shard in struck]
+                       for shard, own in zip(struck, probes)]
             self.ledger.crashes += crashes
-            self.complete(self.restore_service(site, crashes), victims)
+            crashes = self.restore_service(site, crashes)
+            when_serving()
+            self.complete(crashes, victims)
         site.make_whole()
         self.write()
 
@@ -224,7 +248,7 @@ class Run:
         for crash in crashes:
             crash.survived = {probe: states[probe] for probe in crash.survived}
             self.tally["losses"] += crash.survived != crash.written
-            heir = self.active.shard_of(min(crash.survived)).nodes[0]
+            heir = self.active.shard_of(next(iter(crash.survived))).nodes[0]
             if set(crash.survived.values()) == {EMPTY}:
                 continue
             if heir not in victims:
@@ -356,7 +380,8 @@ class Run:
 
     def resolve_unsaved(self, advice):
         """The standby could not prove anything, so the active site must stay as it is."""
-        if self.may_save or not any(event.time >= self.round_at for event in self.ledger.crashes + self.ledger.rewinds):
+        has_restarted = any(event.time >= self.round_at for event in self.ledger.crashes + self.ledger.rewinds)
+        if self.may_save or not (has_restarted or self.active.moved):
             raise Failed("the standby has halted for a copy that it could save, or did not need")
         if [line.split()[:3] for line in advice.procedure] != [["slotwire", "cluster", "follow"]]:
             raise Failed("without a proven loss, diagnose advises %s" % advice.procedure)
@@ -431,7 +456,7 @@ class Run:
 
     def round(self):
         planned = self.copy_files, self.copy_files, self.wait, self.fail_over, self.move_slots, self.restart, self.replace_machine
-        losses = self.rng.choices([self.strike, self.depose], [4, 1], k=self.rng.choice([0, 1, 1, 1, 2]))
+        losses = self.rng.choices([self.strike, self.strike_during_move, self.depose], [4, 3, 1], k=self.rng.choice([0, 1, 1, 1, 2]))
         steps = losses + self.rng.sample(planned, self.rng.randint(1, 3)) + [self.cut_link] * (self.rng.random() < 0.6)
         self.rng.shuffle(steps)
         self.round_at = time.monotonic()

@@ -91,6 +91,7 @@ class Ledger:
     writes: list = field(default_factory=list)
     served: list = field(default_factory=list)
     saved: list = field(default_factory=list)
+    replaced: list = field(default_factory=list)  # a Sighting for the pairs that a partial copy has of a probe
     accepted: list = field(default_factory=list)  # the states that the operator has discarded with --replace
     crashes: list = field(default_factory=list)
     rewinds: list = field(default_factory=list)
@@ -153,9 +154,30 @@ def _is_saved(ledger, held, until):
     return any(_applies(ledger, copy, held.probe, until) and _contains(ledger, copy.state, held) for copy in ledger.saved)
 
 
+def _ancestors(ledger, probe, state):
+    """Returns a state, and those from which it results by acknowledged writes."""
+    reached = {state}
+    for write in reversed(ledger.writes):
+        if write.probe == probe and write.after in reached:
+            reached.add(write.before)
+    return reached
+
+
+def _is_saved_by_key(ledger, held, state, until):
+    """Returns whether partial copies have each pair that a reconciliation has taken from the held state, or from a later one.
+    They do not show the keys that it has only added, so the copies of any probe excuse those until the sites are equal."""
+    since = max((equal_at for equal_at in ledger.settled if equal_at < until), default=-math.inf)
+    copies = [copy for copy in ledger.replaced if since < copy.time <= until]
+    pairs = {pair for copy in copies if copy.probe == held.probe for pair in copy.state}
+    later = {write.after for write in ledger.writes
+             if write.probe == held.probe and write.after & pairs and _contains(ledger, write.after, held)}
+    return bool(copies) and any(old - new <= pairs for old in later | {held.state} for new in _ancestors(ledger, held.probe, state))
+
+
 def _may_replace(ledger, held, state, time):
     held = _first_sighting(ledger, held)
-    return _contains(ledger, state, held) or _is_saved(ledger, held, time) or _may_be_tail(ledger, state, held)
+    return (_contains(ledger, state, held) or _is_saved(ledger, held, time) or _may_be_tail(ledger, state, held)
+            or _is_saved_by_key(ledger, held, state, time))
 
 
 def _check_changes(ledger):

@@ -63,6 +63,13 @@ class Changes(unittest.TestCase):
         for copy in Sighting(LATER, LOST, MIDDLE), Sighting(LATER, HEALTHY, NEW), Sighting(LATER + 1, LOST, NEW):
             self.assertEqual(change(NEW, OLD, saved=[copy]), {"vanished"})
 
+    def test_partial_copies_must_have_each_replaced_pair(self):
+        kept, lost = frozenset({("kept", "value")}), frozenset({("lost", "value")})
+        self.assertEqual(change(NEW | kept | lost, OLD | kept, replaced=[Sighting(LATER, LOST, NEW | lost)]), set())
+        self.assertEqual(change(MIDDLE, OLD, replaced=[Sighting(LATER, LOST, NEW)]), set())
+        for copy in Sighting(LATER, LOST, NEW), Sighting(LATER, HEALTHY, NEW | lost), Sighting(LATER + 1, LOST, NEW | lost):
+            self.assertEqual(change(NEW | kept | lost, OLD | kept, replaced=[copy]), {"vanished"})
+
     def test_a_tail_is_bounded(self):
         self.assertEqual(change(NEW, MIDDLE, crashes=[crash(MIDDLE, tail_seconds=6)]), set())
         self.assertEqual(change(NEW, BRANCH, [Write(20, LOST, MIDDLE, BRANCH)], crashes=[crash(MIDDLE, tail_seconds=6)]), set())

@@ -19,6 +19,7 @@ KINDS = (STRING, LIST, Kind(b"hash", "HSET", (None, b"x"), ("HGETALL",)), Kind(b
          Kind(b"zset", "ZADD", (b"1", None), ("ZRANGE", 0, -1, "WITHSCORES")))
 KEYS = {probe: [tag.encode() + kind.name for kind in KINDS] for probe, tag in TAGS.items()}
 KIND_OF = {key: kind for keys in KEYS.values() for key, kind in zip(keys, KINDS)}
+PARTIAL = "-partial.rdb"
 # One probe of each range gets a new value with every write, so its state shows how far a copy has come. The other one also
 # has deletions, and is often empty.
 CLOCK_OF = {probe: min(other for other in TAGS if other in RANGE_OF[probe]) for probe in TAGS}
@@ -63,6 +64,14 @@ def states_in_file(content):
     """Returns the states of the ranges that an RDB file has."""
     values = rdb_strings(content)
     return {probe: state_of(probe, values) for probe in TAGS if state_of(CLOCK_OF[probe], values) != EMPTY}
+
+
+def has_kept(name, before, now):
+    """Compares two contents of a saved file, which is None if it is gone. A partial copy may grow, or vanish without keys."""
+    if not name.endswith(PARTIAL):
+        return now == before
+    values = rdb_strings(now) if now else {}
+    return all(values.get(key) == value for key, value in rdb_strings(before).items())
 
 
 def readable_states(site):
@@ -124,11 +133,15 @@ class Data:
         found = {(node, name): content for node in standby.nodes for name, content in read_files(node, ("diverged-",)).items()
                  if name.endswith(".rdb")}
         for (node, name), content in self.files.items():
-            if found.get((node, name)) != content:
+            if not has_kept(name, content, found.get((node, name))):
                 raise Failed("node %d has deleted or overwritten %s" % (node, name))
-        for place in sorted(found.keys() - self.files.keys()):
-            print("  %.3f node %d has saved %s" % (time.monotonic(), *place), flush=True)
-            self.ledger.saved += [Sighting(time.monotonic(), *entry) for entry in states_in_file(found[place]).items()]
+        for (node, name), content in sorted(found.items() - self.files.items()):
+            print("  %.3f node %d has saved %s" % (time.monotonic(), node, name), flush=True)
+            if name.endswith(PARTIAL):
+                values = rdb_strings(content)
+                self.ledger.replaced += [Sighting(time.monotonic(), probe, state_of(probe, values)) for probe in TAGS if values]
+            else:
+                self.ledger.saved += [Sighting(time.monotonic(), *entry) for entry in states_in_file(content).items()]
         self.files = found
 
     def remove_saved_files(self, nodes):

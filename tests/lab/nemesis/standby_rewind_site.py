@@ -1,5 +1,6 @@
 """A site whose nodes restart from earlier states of their files, and the operator's work that makes it whole again. The
 shards have no fixed members, because a lost one is rebuilt from whichever nodes are free."""
+import itertools
 import shutil
 import time
 from dataclasses import dataclass
@@ -16,6 +17,7 @@ from tests.lib.standby import Cluster
 RANGES = [range(sixth * SLOTS // 6, (sixth + 1) * SLOTS // 6) for sixth in range(6)]
 TAGS = {key_slot(tag.encode()): tag for slots in RANGES for tag in tags_in(slots, 2)}
 RANGE_OF = {probe: slots for probe in TAGS for slots in RANGES if probe in slots}
+KEYS_MAX = 5  # of a probe
 DATA, STATE = ("dump.rdb", "appendonlydir"), ("nodes.conf",)  # prefixes of file names
 
 
@@ -222,6 +224,48 @@ class RewindSite:
 
         eventually("the migration starts", lambda: self.start_move(self.shard_of(probe).nodes[0], probe, target))
         eventually("the slots move", has_moved)
+        self.make_whole()
+
+    def move_keys(self, probe, source, target, count):
+        """Opens the probe's slot, and moves at most so many of its keys."""
+        call(target, "CLUSTER", "SETSLOT", probe, "IMPORTING", call(source, "CLUSTER", "MYID"))
+        call(source, "CLUSTER", "SETSLOT", probe, "MIGRATING", call(target, "CLUSTER", "MYID"))
+        for key in call(source, "CLUSTER", "GETKEYSINSLOT", probe, count):
+            call(source, "MIGRATE", address(target), 6379, key, 0, 5000, "REPLACE")
+
+    def begin_by_key(self, rng, probes, target):
+        """Starts to move the probes of one range key by key."""
+        self.drop_states()
+        for probe in probes:
+            self.moved[probe] = time.monotonic()
+            self.move_keys(probe, self.shard_of(probe).nodes[0], target, rng.randint(1, KEYS_MAX))
+
+    def end_by_key(self, probes, importers, completes):
+        """Completes or aborts that move, after any failovers. The range's other slots, which are empty, follow atomically."""
+        def close(probe):
+            self.shards = self.serving_shards()
+            source = self.shard_of(probe).nodes[0]
+            target = next((shard.nodes[0] for shard in self.shards if shard.nodes[0] in importers), source)
+            if completes and source != target:
+                self.move_keys(probe, source, target, KEYS_MAX)
+                for node in target, source:
+                    call(node, "CLUSTER", "SETSLOT", probe, "NODE", call(target, "CLUSTER", "MYID"))
+            call(source, "CLUSTER", "SETSLOT", probe, "STABLE")
+
+        def gather(first, last):
+            owner, target = self.cluster().owner(first), self.shard_of(probes[0]).nodes[0]
+            if owner is None or owner.number != target:
+                require(owner, "slot %d has no owner" % first)
+                call(owner.number, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", first, last, "NODE", call(target, "CLUSTER", "MYID"))
+                require(False, "the slots from %d are moving" % first)
+
+        for probe in probes:
+            eventually("slot %d is closed" % probe, lambda p=probe: close(p))
+        self.make_whole()  # which deletes the keys of an aborted import
+        borders = RANGE_OF[probes[0]].start - 1, *probes, RANGE_OF[probes[0]].stop
+        for before, after in itertools.pairwise(borders):
+            if before + 1 < after:
+                eventually("the range is in one shard", lambda b=before, a=after: gather(b + 1, a - 1))
         self.make_whole()
 
     def fail_over(self, replica):
