@@ -25,6 +25,16 @@ static void collection_end(struct script_state *state)
     state->reclaim.start_bytes = 0;
 }
 
+/* The globals KEYS and ARGV keep the last run's tables alive. Overwriting them cannot allocate. */
+static void arguments_drop(struct script_state *state)
+{
+    lua_State *L = state->L;
+    lua_pushboolean(L, false);
+    layout_field_set(L, state->keys_global, lua_gettop(L));
+    layout_field_set(L, state->argv_global, lua_gettop(L));
+    lua_pop(L, 1);
+}
+
 bool script_reclaim_run(struct worker *w)
 {
     struct script_state *state = w->scripts;
@@ -34,6 +44,7 @@ bool script_reclaim_run(struct worker *w)
         script_state_follow(state, w->node->scripts); /* another lcore may have run SCRIPT FLUSH */
         if (!is_due(state))
             return false;
+        arguments_drop(state);
         state->reclaim.collector = (struct collector){0};
         state->reclaim.start_bytes = state->used_bytes;
     }

@@ -170,9 +170,12 @@ static int collect_protected(lua_State *L)
     return 1;
 }
 
-/* The registry keeps the globals table and the name alive. */
+/* Creates the global, so that setting it later cannot allocate. The registry keeps the globals
+ * table and the name alive. */
 static struct layout_field global_field(lua_State *L, const char *name)
 {
+    lua_pushboolean(L, false);
+    sandbox_set_global(L, name);
     sandbox_push_globals(L);
     lua_pushstring(L, name);
     struct layout_field field = layout_field_at(L, lua_gettop(L) - 1, lua_gettop(L));

@@ -190,6 +190,15 @@ static void test_garbage_is_freed_without_further_scripts(void **state)
     }
 }
 
+static void test_the_last_arguments_are_freed(void **state)
+{
+    SAYS("EVAL \"ARGV[1] = string.rep('x', 2e7) KEYS[1] = ARGV[1] return 1\" 0", ":1\r\n");
+    assert_true(lua_bytes() > MUCH_BYTES);
+    assert_true(reclaim() > 0);
+    assert_true(lua_bytes() < LITTLE_BYTES);
+    SAYS("EVAL \"return {KEYS[1], ARGV[1]}\" 1 k a", "*2\r\n" ONE("k") ONE("a"));
+}
+
 static void test_live_data_is_not_collected_repeatedly(void **state)
 {
     SAYS("FUNCTION LOAD \"#!lua name=l\\nlocal kept redis.register_function('f', function() " FILL
@@ -216,6 +225,7 @@ int main(void)
         TEST(test_function_load),
         TEST(test_first_function_call),
         TEST(test_garbage_is_freed_without_further_scripts),
+        TEST(test_the_last_arguments_are_freed),
         TEST(test_live_data_is_not_collected_repeatedly),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
