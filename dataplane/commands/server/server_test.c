@@ -356,6 +356,7 @@ static void test_command_getkeys(void **state)
     SAYS("COMMAND GETKEYS EVAL x 2147483647 k", "*0\r\n");
     SAYS("COMMAND GETKEYSANDFLAGS FCALL f -1 k", "*0\r\n");
     SAYS("COMMAND GETKEYS ZUNION 2 k", "-ERR Invalid arguments specified for command\r\n");
+    SAYS("COMMAND GETKEYS ZUNIONSTORE d 0 k", "-ERR Invalid arguments specified for command\r\n");
     SAYS("COMMAND GETKEYS PING a", "-ERR The command has no key arguments\r\n");
     SAYS("COMMAND GETKEYS SET a", "-ERR Invalid number of arguments specified for command\r\n");
     SAYS("COMMAND GETKEYSANDFLAGS SET a 1", "*1\r\n*2\r\n$1\r\na\r\n*2\r\n+OW\r\n+update\r\n");

@@ -47,6 +47,8 @@ static bool spec_keys(const struct key_spec *spec, const struct slice *argv, int
         if (first + spec->keynum_index >= argc ||
             !parse_i64(argv[first + spec->keynum_index], &count) || count < 0 || count > argc)
             return false;
+        if (count == 0 && sink->count > 0) /* a destination without sources */
+            return false;
         first += spec->keynum_first;
         step = spec->keynum_step;
         last = first + (count - 1) * step;
