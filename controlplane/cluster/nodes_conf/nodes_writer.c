@@ -55,10 +55,13 @@ static bool is_lost(struct nodes_writer *w)
 static void on_work(struct mail *mail, void *helper)
 {
     struct nodes_writer *w = helper;
+    bool was_lost = is_lost(w);
     free(w->last.text);
     w->last = w->save;
     w->save.text = NULL;
     w->ok = last_write(w, w->error);
+    if (was_lost && w->ok)
+        log_warning("cluster-config-file or its lock file was lost, and has been written again");
     w->work.run = on_saved;
     mail_post(w->control, &w->work);
 }

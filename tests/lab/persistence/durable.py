@@ -146,6 +146,7 @@ def impatient_clients():
     boot(NODE, *ALWAYS, "maxclients 20")
     with disk(NODE, "hang_disk"):
         writer = send(NODE, "SET k 1")
+        expect("SET", reply(writer, 0.2), HELD)  # so that it precedes the first read
         for command in ("GET k", "SET k 2") * 30:
             client = send(NODE, command)
             expect(command, reply(client, 0.2), HELD)
