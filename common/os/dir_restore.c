@@ -41,13 +41,16 @@ void path_absolute(char *to, size_t size, const char *path)
 bool dir_locate(const char *home, int fd, char path[PATH_MAX])
 {
     char link[32];
+    struct stat opened;
     snprintf(path, PATH_MAX, "%s", home);
     if (home[0] == '\0' || path_check(AT_FDCWD, home, fd) == PATH_SAME)
         return true;
     snprintf(link, sizeof(link), fd == AT_FDCWD ? "/proc/self/cwd" : "/proc/self/fd/%d", fd);
     ssize_t len = readlink(link, path, PATH_MAX - 1);
     path[len > 0 ? len : 0] = '\0';
-    return access(path, F_OK) == 0 && path_check(AT_FDCWD, path, fd) == PATH_SAME;
+    /* The node may lack the permission to look up the new path. */
+    return fstatat(fd, "", &opened, AT_EMPTY_PATH) == 0 && opened.st_nlink > 0 && len > 0 &&
+           path_check(AT_FDCWD, path, fd) == PATH_SAME;
 }
 
 /* A link leaves the name in place until it is replaced. Linux refuses one to another user's file.

@@ -77,6 +77,21 @@ def renamed(directory):
     within(30, "the marker is deleted", lambda: not marker.exists())
 
 
+def unmarkable():
+    """If the marker cannot be created next to the old path, it goes into the directory that takes that path."""
+    new, marker = NODE.file("renamed"), DIR / ".renamed-to"
+    NODE.file("data.renamed-to").symlink_to("nothing")
+    DIR.rename(new)
+    within(30, "the failure is logged", lambda: b"data.renamed-to: Too many levels" in NODE.file("slotwire.log").read_bytes())
+    DIR.mkdir()
+    within(30, "the old path is marked", lambda: marker.exists() and str(new) in marker.read_text())
+    NODE.kill()
+    expect("the refusal names the new path", str(new) in NODE.refusal(), True)
+    marker.unlink()
+    new.rename(DIR)
+    NODE.start()
+
+
 def escapes():
     """CONFIG SET dir leaves a path that cannot be restored."""
     empty = NODE.file("empty")
@@ -106,6 +121,7 @@ def main():
 
     renamed(AOF)
     renamed(DIR)
+    unmarkable()
 
     ok(NODE, "SAVE")
     NODE.lab("pause")
