@@ -9,6 +9,7 @@ enum field {
     FIELD_ADDRESS,
     FIELD_FLAGS,
     FIELD_PRIMARY,
+    FIELD_PING_SENT,
     FIELD_EPOCH = 6,
     FIELD_LINK,
     FIELDS_BEFORE_SLOTS
@@ -119,6 +120,7 @@ static bool line_parse(struct node_list *list, char *line)
     memcpy(node->id, fields[FIELD_ID], NODE_ID_SIZE);
     snprintf(node->primary_id, sizeof(node->primary_id), "%s", fields[FIELD_PRIMARY]);
     flags_parse(node, fields[FIELD_FLAGS]);
+    node->ping_sent_ms = strtoull(fields[FIELD_PING_SENT], NULL, 10);
     node->epoch = strtoull(fields[FIELD_EPOCH], NULL, 10);
     node->connected = strcmp(fields[FIELD_LINK], "connected") == 0;
     if (node->myself)

@@ -21,6 +21,7 @@ struct listed_node {
     unsigned internal_port;
     unsigned slots;
     uint64_t epoch;
+    uint64_t ping_sent_ms; /* of the oldest unanswered PING, or 0 */
     bool myself, primary, failing, handshake, no_failover, connected;
     bool suspected; /* failing, but no majority has confirmed it */
     bool arbiter;   /* this text reveals it only for other nodes */
