@@ -28,7 +28,7 @@ static enum tool_outcome plan_run(struct tool *t)
         tool_print("Nothing to move.");
         return TOOL_DONE;
     }
-    if (!tool_plan_is_supported(&t->survey, &t->plan))
+    if (!tool_plan_is_feasible(&t->survey, &t->plan))
         return TOOL_FAILED;
     if (o->dry_run)
         return tool_migrate_check(&t->survey, &t->plan) ? TOOL_DONE : TOOL_FAILED;

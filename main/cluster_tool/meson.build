@@ -6,14 +6,15 @@ cluster_tool_lib = static_library('cluster_tool',
   'tool_diagnose.c', 'tool_drain.c', 'tool_inspect.c', 'tool_site.c', 'site_client.c', 'site_verify.c', 'tool_switchover.c',
   'backup_files.c', 'tool_backup.c', 'tool_restore.c', 'tool_cutover.c', 'standby_search.c', 'recovery_advice.c',
   'restore_layout.c', 'slot_advice.c', 'tool_reconcile.c', 'reconcile_roster.c', 'reconcile_observe.c',
-  'reconcile_plan.c', 'reconcile_forecast.c', 'reconcile_steps.c',
+  'reconcile_plan.c', 'reconcile_forecast.c', 'reconcile_steps.c', 'reconcile_fitness.c', 'node_fitness.c',
+  'tool_fitness.c', 'reconcile_voters.c',
   dependencies: [common_dep, repl_primary_dep, ssl, crypto, dependency('hiredis', include_type: 'system')])
 
 cluster_tool_dep = declare_dependency(include_directories: inc_cluster_tool, link_with: cluster_tool_lib,
   dependencies: common_dep)
 
 if cmocka.found()
-  foreach name : ['create_plan', 'reconcile_plan', 'slot_plan']
+  foreach name : ['create_plan', 'node_fitness', 'reconcile_plan', 'slot_plan']
     test('cluster_tool/' + name,
       executable(name + '_test', name + '_test.c', dependencies: [cluster_tool_dep, cmocka]),
       suite: 'unit', timeout: 120)

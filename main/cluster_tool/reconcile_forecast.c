@@ -43,7 +43,10 @@ void reconcile_forecast(struct layout *l, const struct step *step)
 {
     if (step->kind == STEP_REPLICATE || step->kind == STEP_DETACH)
         role_set(&l->nodes[step->node], step->target);
+    if (step->kind == STEP_DETACH)
+        l->nodes[step->node].profile.used_bytes = 0;
     if (step->kind == STEP_FAILOVER) {
+        l->nodes[step->node].profile.used_bytes = l->nodes[step->target].profile.used_bytes;
         replicas_redirect(l, step->target, step->node);
         role_set(&l->nodes[step->node], DOMAIN_NONE);
         l->nodes[step->node].slots = l->nodes[step->target].slots;

@@ -1,4 +1,6 @@
 #include "reconcile_observe.h"
+#include "reconcile_fitness.h"
+#include "tool_fitness.h"
 
 #define SYNC_MEMBERS_MAX 8
 #define VALKEY_DETACHES_SINCE 9 /* the first version with CLUSTER REPLICATE NO ONE */
@@ -76,17 +78,6 @@ static bool replica_is_synced(const struct observation *o, uint32_t index)
     return n->in_sync || !primary->synchronous || !primary->has_slots || set_is_full;
 }
 
-static void memory_read(const struct member *m, struct layout_node *n)
-{
-    uint64_t used = member_number(m, "used_memory"), limit = member_number(m, "maxmemory");
-    uint64_t not_counted = member_number(m, "mem_not_counted_for_evict");
-    used -= not_counted < used ? not_counted : used;
-    n->room = LAYOUT_ROOM_UNLIMITED;
-    if (limit > 0)
-        n->room = limit > used ? limit - used : 0;
-    n->bytes = member_key_count(m) > 0 ? member_number(m, "used_memory_dataset") : 0;
-}
-
 static bool version_is_old(const struct member *m)
 {
     return !member_has_replicate_options(m) &&
@@ -126,7 +117,6 @@ static void node_describe(struct observation *o, const struct roster *r, uint32_
         n->synced = replica_is_synced(o, index);
     else
         n->synced = n->slots > 0 || (member_key_count(m) == 0 && member_shows(m, "role", "master"));
-    memory_read(m, n);
 }
 
 /* Nodes that join have no domain in the map, and may share one with each other. */
@@ -147,7 +137,6 @@ static void joiner_describe(struct observation *o, struct roster_entry *e, const
                               .works = true,
                               .electable = !entry_self(e)->no_failover,
                               .is_old = version_is_old(e->member)};
-    memory_read(e->member, n);
 }
 
 /* ---- the whole cluster ---- */
@@ -260,6 +249,7 @@ static bool layout_fill(struct observation *o, struct roster *r, struct text *pr
     }
     l->is_down |= slots < SLOTS || !domain_quorum_survives(&o->map, DOMAIN_NONE);
     site_check(l, r->reference->member, problems);
+    layout_profiles_read(o, problems);
     return true;
 }
 
@@ -279,9 +269,12 @@ bool observe(struct observation *o, struct roster *r, struct text *problems)
     const struct node_list *list = &o->survey.list;
     if (strcmp(list->nodes[list->myself].id, entry_self(r->reference)->id) != 0)
         return false;
-    o->is_in_doubt = false;
+    o->is_in_doubt = o->has_sizes = false;
+    memcpy(o->owners, list->owners, sizeof(o->owners));
+    memset(o->survey.bytes, 0, sizeof(o->survey.bytes));
     o->layout = (struct layout){.replicas = options->replicas,
                                 .threshold_percent = options->threshold_percent,
+                                .waivers = waivers_of(options),
                                 .prune = options->prune,
                                 .prune_only = options->prune_only,
                                 .is_complete = true,

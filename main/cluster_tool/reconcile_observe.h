@@ -11,7 +11,9 @@ struct observation {
     struct tool_options options;                    /* of the survey */
     struct survey survey;
     struct domain_map map;
-    bool is_in_doubt; /* a node does not know whether it has handed slots over */
+    uint16_t owners[SLOTS]; /* indexes into the layout, which follow its forecasts */
+    bool has_sizes;         /* the survey has the bytes of the slots */
+    bool is_in_doubt;       /* a node does not know whether it has handed slots over */
 };
 
 /* The roster must have a reference. Returns false if the cluster cannot be described. Appends a

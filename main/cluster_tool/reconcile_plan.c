@@ -2,55 +2,30 @@
  *
  * A shard is named by the index of its primary. A new shard is a primary without slots that will
  * receive some. A node stays if it is listed and works. */
-#include "reconcile_plan.h"
-#include <string.h>
 #include "keyhash.h"
-
-#define NONE DOMAIN_NONE
-#define VOTERS_LEAST 3
-/* The sizes are estimates, so a drain that only improves the spread needs twice the memory. */
-#define SPREAD_ROOM_FACTOR 2
-
-struct planner {
-    const struct layout *layout;
-    const struct layout_node *nodes;
-    uint32_t count;
-    struct step *step;
-    unsigned size;                   /* the nodes that a shard should have */
-    unsigned shards, wanted_shards;  /* with slots */
-    uint32_t unlisted, dead;         /* one such member that works, and one that does not */
-    uint32_t next[LAYOUT_NODES_MAX]; /* the list of a shard's nodes, which starts at its primary */
-    uint32_t old;                    /* a node whose version has prevented shard_dissolve() */
-    bool is_new_shard[LAYOUT_NODES_MAX];
-    unsigned primaries[LAYOUT_NODES_MAX]; /* with slots, by domain */
-};
-
-#define each_node(p, i) for (uint32_t i = 0; i < (p)->count; i++)
-#define each_copy(p, shard, i) for (uint32_t i = (shard); i != NONE; i = (p)->next[i])
-
-static bool decide(struct planner *p, enum step_kind kind, uint32_t node, uint32_t target)
-{
-    p->step->kind = kind;
-    p->step->node = node;
-    p->step->target = target;
-    return true;
-}
+#include "reconcile_planner.h"
 
 /* ---- shards ---- */
-
-static bool stays(const struct planner *p, uint32_t i)
-{
-    return p->nodes[i].standing == STANDING_LISTED && p->nodes[i].works && !p->nodes[i].joins;
-}
 
 static bool may_change(const struct planner *p, uint32_t i)
 {
     return stays(p, i) || (p->nodes[i].works && p->layout->prune);
 }
 
-static bool has_slots(const struct planner *p, uint32_t i)
+/* An unlisted node gets a role only in order to be forgotten. */
+static bool fits(const struct planner *p, uint32_t i, uint32_t shard, enum part part)
 {
-    return p->nodes[i].slots > 0;
+    if (shard == NONE || p->nodes[i].standing != STANDING_LISTED)
+        return true;
+    struct candidacy c = layout_candidacy(p->layout, i, shard, part);
+    return fitness_fault(&c) == FAULT_NONE;
+}
+
+/* Returns true, and has set the step, if the node is unfit. */
+static bool refuse_unfit(struct planner *p, uint32_t i, uint32_t shard, enum part part)
+{
+    p->step->part = part;
+    return !fits(p, i, shard, part) && decide(p, STEP_UNFIT, i, shard);
 }
 
 static uint32_t shard_of(const struct planner *p, uint32_t i)
@@ -71,6 +46,15 @@ static unsigned staying_count(const struct planner *p, uint32_t shard)
     return count;
 }
 
+/* Counts the staying nodes, without the replicas that are unfit. */
+static unsigned fit_count(const struct planner *p, uint32_t shard)
+{
+    unsigned count = 0;
+    each_copy (p, shard, i)
+        count += stays(p, i) && (i == shard || fits(p, i, shard, PART_REPLICA));
+    return count;
+}
+
 static unsigned working_count(const struct planner *p, uint32_t shard)
 {
     unsigned count = 0;
@@ -79,13 +63,19 @@ static unsigned working_count(const struct planner *p, uint32_t shard)
     return count;
 }
 
-/* Returns the shard with slots that has the fewest working nodes. */
-static uint32_t smallest_shard(const struct planner *p)
+/* Returns the shard with slots that has the fewest working nodes, among those that the node fits
+ * into if there are any. */
+static uint32_t smallest_shard(const struct planner *p, uint32_t node)
 {
     uint32_t best = NONE;
-    each_node (p, i)
-        if (has_slots(p, i) && (best == NONE || working_count(p, i) < working_count(p, best)))
+    unsigned best_rank = UINT32_MAX;
+    each_node (p, i) {
+        unsigned rank = (unsigned)!fits(p, node, i, PART_REPLICA) << 16 | working_count(p, i);
+        if (has_slots(p, i) && rank < best_rank) {
             best = i;
+            best_rank = rank;
+        }
+    }
     return best;
 }
 
@@ -116,7 +106,8 @@ static int crowding(const struct planner *p, uint32_t shard, uint32_t leaving, u
 
 static bool may_lead(const struct planner *p, uint32_t i)
 {
-    return stays(p, i) && p->nodes[i].is_replica && p->nodes[i].electable;
+    return stays(p, i) && p->nodes[i].is_replica && p->nodes[i].electable &&
+           fits(p, i, p->nodes[i].primary, PART_PRIMARY);
 }
 
 /* Returns the electable replica whose domain has the fewest other primaries, or NONE. */
@@ -154,7 +145,8 @@ static int spare_cost(const struct planner *p, uint32_t i, uint32_t target)
     if (!has_slots(p, shard) &&
         (!p->is_new_shard[shard] || (target != NONE && has_slots(p, target))))
         return 0;
-    if (staying_count(p, shard) <= p->size)
+    bool is_needed = fit_count(p, shard) <= p->size && fits(p, i, shard, PART_REPLICA);
+    if (staying_count(p, shard) <= p->size || is_needed)
         return -1;
     return crowding(p, shard, i, NONE) - crowding(p, shard, NONE, NONE);
 }
@@ -169,6 +161,13 @@ static bool move(struct planner *p, uint32_t i, uint32_t target)
     return decide(p, target == NONE ? STEP_DETACH : STEP_REPLICATE, i, target);
 }
 
+/* Gives a node that no shard needs to the smallest one. */
+static bool attach(struct planner *p, uint32_t i)
+{
+    uint32_t shard = smallest_shard(p, i);
+    return refuse_unfit(p, i, shard, PART_REPLICA) || move(p, i, shard);
+}
+
 /* Returns the spare node that crowds the target and its own shard least, or NONE. Of equal ones, it
  * prefers one that needs no failover, and then one without data. */
 static uint32_t spare_find(const struct planner *p, uint32_t target, int *cost)
@@ -178,7 +177,7 @@ static uint32_t spare_find(const struct planner *p, uint32_t target, int *cost)
     int best_effort = 0;
     each_node (p, i) {
         int own = spare_cost(p, i, target);
-        if (own < 0 || (own > 0 && !may_cost))
+        if (own < 0 || (own > 0 && !may_cost) || !fits(p, i, target, PART_REPLICA))
             continue;
         int total = own + crowding(p, target, NONE, i);
         int effort = has_slots(p, i) + has_slots(p, shard_of(p, i));
@@ -189,95 +188,6 @@ static uint32_t spare_find(const struct planner *p, uint32_t target, int *cost)
         }
     }
     return best;
-}
-
-/* ---- voters ---- */
-
-/* Returns the best further voter, or NONE. With `keeps`, the present ones come first unless they
- * leave. Then the domain with the fewest votes counts, and in it an arbiter, or else a primary. */
-static uint32_t voter_next(const struct planner *p, const unsigned *votes, bool keeps)
-{
-    uint32_t best = NONE;
-    unsigned best_rank = UINT32_MAX;
-    each_node (p, i) {
-        const struct layout_node *n = &p->nodes[i];
-        bool leaves = n->standing == STANDING_REPLACED ||
-                      (n->standing == STANDING_UNLISTED && p->layout->prune);
-        bool is_kept = keeps && n->voter && !leaves;
-        unsigned rank =
-            (unsigned)!is_kept << 16 | votes[n->domain] << 2 | (unsigned)!n->arbiter << 1;
-        rank |= !has_slots(p, i);
-        if (!p->step->chosen[i] && (is_kept || stays(p, i)) && rank < best_rank) {
-            best = i;
-            best_rank = rank;
-        }
-    }
-    return best;
-}
-
-/* Chooses that many voters, or else an odd number, because an even one tolerates no more failures.
- * Returns true if no domain has half of the votes. */
-static bool voters_choose(struct planner *p, unsigned size, bool keeps)
-{
-    unsigned votes[LAYOUT_NODES_MAX] = {0}, count = 0;
-    uint32_t last = NONE;
-    bool is_safe = true;
-    memset(p->step->chosen, 0, sizeof(p->step->chosen));
-    for (uint32_t next; count < size && (next = voter_next(p, votes, keeps)) != NONE; count++) {
-        p->step->chosen[last = next] = true;
-        votes[p->nodes[last].domain]++;
-    }
-    if (count < size && count % 2 == 0 && last != NONE) {
-        p->step->chosen[last] = false;
-        votes[p->nodes[last].domain]--;
-        count--;
-    }
-    each_node (p, i)
-        is_safe &= 2 * votes[p->nodes[i].domain] < count;
-    return is_safe;
-}
-
-static unsigned voter_count(const struct planner *p)
-{
-    unsigned count = 0;
-    each_node (p, i)
-        count += p->nodes[i].voter;
-    return count;
-}
-
-/* As in create, the primaries remain the voters where that many of them are enough. The change
- * needs an answer from every member. */
-static bool voters_introduce(struct planner *p, unsigned shards)
-{
-    const struct layout *l = p->layout;
-    bool has_arbiter = false;
-    each_node (p, i)
-        has_arbiter |= stays(p, i) && p->nodes[i].arbiter;
-    if (l->explicit_voters || !l->supports_voters || p->dead != NONE)
-        return false;
-    bool is_safe = voters_choose(p, VOTERS_LEAST, false);
-    bool needed = has_arbiter || (shards < VOTERS_LEAST && (is_safe || l->synchronous));
-    return needed && decide(p, STEP_VOTERS, NONE, NONE);
-}
-
-/* Returns true if one domain has half of the votes. */
-static bool votes_are_crowded(struct planner *p)
-{
-    if (p->layout->explicit_voters)
-        return voter_count(p) > 0 && !voters_choose(p, voter_count(p), true);
-    bool is_crowded = false;
-    each_node (p, i)
-        is_crowded |= 2 * p->primaries[p->nodes[i].domain] >= p->shards;
-    return is_crowded;
-}
-
-static bool voters_spread(struct planner *p)
-{
-    unsigned count = voter_count(p);
-    bool may_set = p->layout->explicit_voters || p->layout->supports_voters;
-    return may_set && p->dead == NONE && votes_are_crowded(p) &&
-           voters_choose(p, count < VOTERS_LEAST ? VOTERS_LEAST : count, false) &&
-           decide(p, STEP_VOTERS, NONE, NONE);
 }
 
 /* ---- repairs, which only add copies and so need no complete view ---- */
@@ -292,15 +202,33 @@ static int needy_neighbours(const struct planner *p, uint32_t domain)
     return count;
 }
 
+static bool is_unused(const struct planner *p, uint32_t i)
+{
+    return stays(p, i) && is_empty_primary(p, i) && p->nodes[i].synced && p->next[i] == NONE;
+}
+
+/* Returns the smallest shard that an unused node fits into, or NONE. */
+static uint32_t repairable_shard(const struct planner *p)
+{
+    uint32_t best = NONE;
+    each_node (p, i) {
+        uint32_t shard = is_unused(p, i) ? smallest_shard(p, i) : NONE;
+        if (shard != NONE && fits(p, i, shard, PART_REPLICA) &&
+            (best == NONE || working_count(p, shard) < working_count(p, best)))
+            best = shard;
+    }
+    return best;
+}
+
 /* Of equally good empty nodes, the shard takes the one that suits the other shards least. */
 static bool copy_add(struct planner *p)
 {
-    uint32_t shard = smallest_shard(p), best = NONE;
+    uint32_t shard = repairable_shard(p), best = NONE;
     int best_cost = 0;
-    if (working_count(p, shard) >= p->size)
+    if (shard == NONE || working_count(p, shard) >= p->size)
         return false;
     each_node (p, i) {
-        if (!stays(p, i) || !is_empty_primary(p, i) || !p->nodes[i].synced || p->next[i] != NONE)
+        if (!is_unused(p, i) || !fits(p, i, shard, PART_REPLICA))
             continue;
         int cost = crowding(p, shard, NONE, i) * LAYOUT_NODES_MAX -
                    needy_neighbours(p, p->nodes[i].domain);
@@ -312,11 +240,34 @@ static bool copy_add(struct planner *p)
     return best != NONE && move(p, best, shard);
 }
 
+/* Returns true, and has set the step, if a new node could have no part in the cluster. One that may
+ * form a new shard needs no room for the data of a present one. */
+static bool joiner_refuse(struct planner *p, uint32_t i)
+{
+    uint32_t shard = smallest_shard(p, i);
+    bool will_replicate = !p->nodes[i].arbiter && p->wanted_shards <= p->shards;
+    return refuse_unfit(p, i, shard, PART_MEMBER) ||
+           (will_replicate && refuse_unfit(p, i, shard, PART_REPLICA));
+}
+
+static bool is_joiner(const struct planner *p, uint32_t i)
+{
+    return p->nodes[i].joins && p->nodes[i].standing == STANDING_LISTED;
+}
+
+static bool joiners_refuse(struct planner *p)
+{
+    each_node (p, i)
+        if (is_joiner(p, i) && joiner_refuse(p, i))
+            return true;
+    return false;
+}
+
 static bool members_join(struct planner *p)
 {
     bool any = false;
     each_node (p, i) {
-        p->step->chosen[i] = p->nodes[i].joins && p->nodes[i].standing == STANDING_LISTED;
+        p->step->chosen[i] = is_joiner(p, i) && !joiner_refuse(p, i);
         any |= p->step->chosen[i];
     }
     return any && decide(p, STEP_JOIN, NONE, NONE);
@@ -344,31 +295,6 @@ static bool nodes_forget(struct planner *p, bool working)
 }
 
 /* ---- slots ---- */
-
-/* Returns a chosen primary whose share of the slots would not fit into its memory, or NONE. */
-static uint32_t overfilled_find(const struct planner *p, unsigned shares, unsigned factor)
-{
-    double share = (double)SLOTS / shares, slots = 0, bytes = 0;
-    each_node (p, i) {
-        double given = p->nodes[i].slots - (p->step->chosen[i] ? share : 0);
-        if (given <= 0)
-            continue;
-        slots += given;
-        bytes += (double)p->nodes[i].bytes * given / p->nodes[i].slots;
-    }
-    each_node (p, i) {
-        double received = p->step->chosen[i] ? share - p->nodes[i].slots : 0;
-        if (received > 0 && bytes * received / slots * factor > (double)p->nodes[i].room)
-            return i;
-    }
-    return NONE;
-}
-
-static bool slots_share(struct planner *p, unsigned shares)
-{
-    uint32_t overfilled = overfilled_find(p, shares, 1);
-    return decide(p, overfilled == NONE ? STEP_BALANCE : STEP_NO_ROOM, overfilled, NONE);
-}
 
 static unsigned needed_copies(const struct planner *p, uint32_t shard)
 {
@@ -420,7 +346,7 @@ static bool shards_remove(struct planner *p)
     }
     if (!sharing_keeps_copies(p))
         return decide(p, STEP_TOO_FEW_NODES, NONE, NONE);
-    return slots_share(p, p->wanted_shards);
+    return decide(p, STEP_BALANCE, NONE, NONE);
 }
 
 static bool slots_balance(struct planner *p)
@@ -435,7 +361,7 @@ static bool slots_balance(struct planner *p)
             continue;
         is_even &= slots > 0 && slots >= share - tolerance && slots <= share + tolerance;
     }
-    return !is_even && sharing_keeps_copies(p) && slots_share(p, p->wanted_shards);
+    return !is_even && sharing_keeps_copies(p) && decide(p, STEP_BALANCE, NONE, NONE);
 }
 
 /* ---- the members of the shards ---- */
@@ -450,6 +376,7 @@ static uint32_t partner_find(const struct planner *p, uint32_t needy, uint32_t o
         uint32_t shard = shard_of(p, i);
         bool may_give = has_slots(p, shard) || (p->is_new_shard[shard] && p->is_new_shard[needy]);
         if (may_give && shard != needy && shard != shard_of(p, offered) && can_move(p, i) &&
+            fits(p, i, needy, PART_REPLICA) && fits(p, offered, shard, PART_REPLICA) &&
             crowding(p, needy, leaving, i) < before &&
             crowding(p, shard, i, offered) <= crowding(p, shard, NONE, NONE))
             return shard;
@@ -472,6 +399,13 @@ static bool shards_fill(struct planner *p, bool is_new)
         uint32_t spare = spare_find(p, shard, &cost);
         if (spare != NONE)
             return move(p, spare, shard);
+    }
+    each_node (p, shard) {
+        if (!is_of_kind(p, shard, is_new) || staying_count(p, shard) >= p->size)
+            continue;
+        each_node (p, i)
+            if (spare_cost(p, i, shard) >= 0 && refuse_unfit(p, i, shard, PART_REPLICA))
+                return true;
         if (is_new)
             return decide(p, STEP_NO_SUCCESSOR, NONE, NONE);
     }
@@ -507,6 +441,23 @@ static bool spares_exchange(struct planner *p, bool is_new)
     return false;
 }
 
+/* Returns true if each node could lead any shard, even with all data of the dissolved one. */
+static bool nodes_are_interchangeable(const struct planner *p, uint32_t dissolved)
+{
+    each_node (p, i) {
+        each_node (p, shard) {
+            if (!stays(p, i) || p->nodes[i].arbiter || !has_slots(p, shard))
+                continue;
+            struct candidacy c = layout_candidacy(p->layout, i, shard, PART_RECEIVER);
+            c.bytes += shard == dissolved ? 0 : p->nodes[dissolved].profile.used_bytes;
+            c.waivers.eviction = false;
+            if (fitness_fault(&c) != FAULT_NONE)
+                return false;
+        }
+    }
+    return true;
+}
+
 /* Without a spare node, an exchange would leave a shard short of a copy. So a shard in one domain
  * gives its slots away, which frees its nodes. The other rules then make a new shard of them. */
 static bool shard_dissolve(struct planner *p)
@@ -525,8 +476,8 @@ static bool shard_dissolve(struct planner *p)
         p->step->chosen[i] = has_slots(p, i) && i != found;
         all_full &= !has_slots(p, i) || staying_count(p, i) >= p->size;
     }
-    if (found == NONE || !all_full || p->dead != NONE ||
-        overfilled_find(p, p->shards - 1, SPREAD_ROOM_FACTOR) != NONE)
+    if (found == NONE || !all_full || p->dead != NONE || p->layout->keeps_shards ||
+        !nodes_are_interchangeable(p, found))
         return false;
     /* The freed nodes become replicas, and any replica may be chosen to lead the new shard. */
     each_node (p, i)
@@ -538,7 +489,7 @@ static bool shard_dissolve(struct planner *p)
         return true;
     each_node (p, i)
         p->step->chosen[i] = has_slots(p, i) && i != found;
-    return slots_share(p, p->shards - 1);
+    return decide(p, STEP_BALANCE, NONE, NONE);
 }
 
 /* Prefers the empty primaries that have the most replicas, which an earlier step has chosen. */
@@ -570,7 +521,7 @@ static bool leftovers_attach(struct planner *p)
         if (!may_change(p, i) || p->nodes[i].arbiter || has_slots(p, own) || p->is_new_shard[own] ||
             (own == i && working_count(p, i) > 1))
             continue;
-        return move(p, i, smallest_shard(p));
+        return attach(p, i);
     }
     return false;
 }
@@ -580,9 +531,14 @@ static bool leftovers_attach(struct planner *p)
 static bool unlisted_replace(struct planner *p)
 {
     each_node (p, i) {
-        if (has_slots(p, i) && !stays(p, i))
-            return successor(p, i) == NONE ? decide(p, STEP_NO_SUCCESSOR, i, NONE)
-                                           : decide(p, STEP_FAILOVER, successor(p, i), i);
+        if (!has_slots(p, i) || stays(p, i))
+            continue;
+        if (successor(p, i) != NONE)
+            return decide(p, STEP_FAILOVER, successor(p, i), i);
+        each_copy (p, i, replica)
+            if (refuse_unfit(p, replica, i, PART_PRIMARY))
+                return true;
+        return decide(p, STEP_NO_SUCCESSOR, i, NONE);
     }
     return false;
 }
@@ -625,7 +581,7 @@ static bool roles_settle(struct planner *p)
         const struct layout_node *n = &p->nodes[i], *primary = &p->nodes[shard_of(p, i)];
         /* It refuses replicas until it has left its former shard, so it cannot lead a new one. */
         if (may_change(p, i) && n->is_deposed && is_empty_primary(p, i))
-            return move(p, i, smallest_shard(p));
+            return attach(p, i);
         if (!may_change(p, i) || !n->is_replica)
             continue;
         if (n->primary == NONE || !primary->works)
@@ -636,9 +592,22 @@ static bool roles_settle(struct planner *p)
     each_node (p, i) {
         const struct layout_node *n = &p->nodes[i];
         bool goes = n->standing == STANDING_REPLACED || p->layout->prune;
+        if (stays(p, i) && !n->synced && n->profile.cannot_replicate &&
+            refuse_unfit(p, i, n->primary, PART_REPLICA))
+            return true;
         if (!n->joins && (n->works ? stays(p, i) && !n->synced : goes))
             return decide(p, STEP_AWAIT_NODE, i, NONE);
     }
+    return false;
+}
+
+/* Returns true, and has set the step, if the shard has enough staying nodes only with unfit ones.
+ */
+static bool remainder_refuse(struct planner *p, uint32_t shard)
+{
+    each_copy (p, shard, i)
+        if (i != shard && fit_count(p, shard) < p->size && refuse_unfit(p, i, shard, PART_REPLICA))
+            return true;
     return false;
 }
 
@@ -646,9 +615,14 @@ static bool unlisted_forget(struct planner *p)
 {
     if (!nodes_forget(p, true))
         return false;
-    each_node (p, i)
-        if (p->step->kind == STEP_FORGET && p->step->chosen[i] && p->nodes[i].witness)
+    each_node (p, i) {
+        if (p->step->kind != STEP_FORGET || !p->step->chosen[i])
+            continue;
+        if (p->nodes[i].witness)
             return decide(p, STEP_AWAIT_NODE, i, NONE);
+        if (remainder_refuse(p, shard_of(p, i)))
+            break;
+    }
     return true;
 }
 
@@ -727,7 +701,7 @@ void reconcile_plan(const struct layout *layout, struct step *step)
         step->kind = STEP_DOWN;
         return;
     }
-    if (copy_add(&p) || members_join(&p) || nodes_forget(&p, false))
+    if (copy_add(&p) || members_join(&p) || nodes_forget(&p, false) || joiners_refuse(&p))
         return;
     if (!layout->is_complete)
         step->kind = STEP_INCOMPLETE;

@@ -2,12 +2,13 @@
  *
  * The step follows from the present layout alone, so another run continues an interrupted one, and
  * concurrent runs choose the same step. No step takes a copy from a slot that has replicas + 1 or
- * fewer, and a finite number of steps leads to a layout that needs none. */
+ * fewer, and a finite number of steps leads to a layout that needs none. No node joins, follows or
+ * replaces a primary unless it is fit for that. The caller checks the receivers of slots. */
 #pragma once
 #include "create_plan.h"
+#include "node_fitness.h"
 
 #define LAYOUT_NODES_MAX CREATE_NODES_MAX
-#define LAYOUT_ROOM_UNLIMITED UINT64_MAX
 
 enum standing {
     STANDING_LISTED,
@@ -20,7 +21,7 @@ struct layout_node {
     uint32_t domain;  /* below the number of nodes */
     uint32_t primary; /* a replica's primary, if the cluster knows it; otherwise DOMAIN_NONE */
     unsigned slots;
-    uint64_t bytes, room; /* the size of its keys, and its free memory */
+    struct node_profile profile;
     bool is_replica, arbiter;
     bool joins; /* listed, but not a member of the cluster yet */
     bool works;
@@ -37,6 +38,8 @@ struct layout {
     struct layout_node nodes[LAYOUT_NODES_MAX];
     uint32_t count;
     unsigned replicas, threshold_percent;
+    struct waivers waivers;
+    bool keeps_shards; /* no shard may give up its slots for a better spread */
     bool prune;
     bool prune_only;  /* it adds no shards, which a run with an older list might undo meanwhile */
     bool is_down;     /* for another reason than an owner of slots that does not work */
@@ -53,7 +56,7 @@ enum step_kind {
     STEP_AWAIT_NODE,    /* the node is not synced, has not failed yet, or is still a witness */
     STEP_UNLISTED,      /* the cluster needs changes, but the node is not listed */
     STEP_NO_SUCCESSOR,  /* the node must leave its shard, but no replica could be elected */
-    STEP_NO_ROOM,       /* the node lacks the memory for its share of the slots */
+    STEP_UNFIT,         /* the node is needed for a part in the target's shard */
     STEP_TOO_FEW_NODES, /* for one shard, or for the copies of the present ones */
     STEP_TOO_OLD,       /* the node's version cannot become the primary of a new shard */
 
@@ -69,6 +72,7 @@ enum step_kind {
 struct step {
     enum step_kind kind;
     uint32_t node, target;
+    enum part part;    /* of STEP_UNFIT */
     bool only_spreads; /* its only purpose is a better spread over the failure domains */
     bool chosen[LAYOUT_NODES_MAX];
 };
@@ -76,6 +80,15 @@ struct step {
 static inline bool step_is_action(const struct step *step)
 {
     return step->kind >= STEP_JOIN;
+}
+
+/* Describes the node as a candidate for a part, with the data that the model has now. */
+static inline struct candidacy layout_candidacy(const struct layout *l, uint32_t node,
+                                                uint32_t model, enum part part)
+{
+    const struct node_profile *primary = &l->nodes[model].profile;
+    return (struct candidacy){part, &l->nodes[node].profile, primary, primary->used_bytes,
+                              l->waivers};
 }
 
 void reconcile_plan(const struct layout *layout, struct step *step);

@@ -14,6 +14,7 @@
 #define STEPS_MAX 200
 #define SEEDS 4000
 #define DOMAINS_MAX 5
+#define DATA_BYTES 1000
 
 static struct layout layout;
 static struct step step;
@@ -23,7 +24,6 @@ static struct layout_node *node_add(uint32_t domain, uint32_t primary)
     layout.nodes[layout.count] = (struct layout_node){.domain = domain,
                                                       .primary = primary,
                                                       .is_replica = primary != NONE,
-                                                      .room = LAYOUT_ROOM_UNLIMITED,
                                                       .works = true,
                                                       .synced = true,
                                                       .electable = true};
@@ -56,7 +56,8 @@ static void slots_deal(void)
 /* Each word is a shard: the domain of its primary, and those of its replicas. Signs follow a node:
  *   0 no slots   + joins     - unlisted   ! failed   ~ replaced    ? not synced   ^ arbiter
  *   * voter      # witness   / not electable         $ has data, but no room for more
- *   > has also half of the other shards' slots        < has an old version        % deposed */
+ *   > has also half of the other shards' slots        < has an old version        % deposed
+ *   @ has data   _ has no room for any                & cannot replicate */
 static void layout_parse(const char *text)
 {
     uint32_t primary = NONE;
@@ -83,8 +84,9 @@ static void layout_parse(const char *text)
             n->is_deposed |= *at == '%';
             n->witness |= *at == '#';
             n->electable &= *at != '/';
-            n->bytes += *at == '$';
-            n->room *= *at != '$';
+            n->profile.used_bytes += strchr("$@", *at) ? DATA_BYTES : 0;
+            n->profile.maxmemory += *at == '$' ? DATA_BYTES : *at == '_';
+            n->profile.cannot_replicate |= *at == '&';
             large = *at == '>' ? n : large;
             layout.explicit_voters |= n->voter;
         }
@@ -101,7 +103,7 @@ static void layout_parse(const char *text)
 static const char *steps_text(void)
 {
     static const char *const names[] = {
-        "done",    "down", "incomplete", "await",  "unlisted", "no-successor", "no-room", "too-few",
+        "done",    "down", "incomplete", "await",  "unlisted", "no-successor", "unfit",   "too-few",
         "too-old", "join", "replicate",  "detach", "failover", "voters",       "balance", "forget"};
     static char text[4096];
     FILE *out = fmemopen(text, sizeof(text), "w");
@@ -185,7 +187,18 @@ static const struct {
      "join 6, replicate 6>0, failover 6, forget 0, done"},
     {"a witness is not forgotten", "abc-# bc ca", 1, PRUNE, "await 2"},
     {"an unlisted primary without a successor", "a-b/c/ bc ca", 1, PRUNE, "no-successor 0"},
-    {"the rest lacks memory", "a$b b$c c$a a$-b-", 1, PRUNE, "no-room 0"},
+    {"a small node does not join", "a@b- b_+", 1, PRUNE, "unfit 2"},
+    {"nor does one that cannot replicate", "ab bc ca a+& b+", 1, 0, "join 7, unfit 6"},
+    {"an unfit node does not delay a repair", "a@ b@c c@a b_+ c+", 1, 0,
+     "join 6, replicate 6>0, unfit 5"},
+    {"a small node gets the shard that it fits", "a@ b c@a c_0 b0", 1, 0,
+     "replicate 4>1, replicate 5>0, done"},
+    {"a small spare fills no shard", "a@b- b@cc_", 1, PRUNE, "voters 0 2 3, unfit 4"},
+    {"a small replica is not promoted", "a@-b_c_", 1, PRUNE, "unfit 1"},
+    {"a small replica does not replace a copy", "a@b_b-", 1, PRUNE, "unfit 1"},
+    {"the spread does not need a small replica", "a@b_ bc a@c_", 1, 0, "voters 0 2 3, done"},
+    {"an unfit node can be pruned", "a@b b@c c@a a_0-&", 1, PRUNE, "replicate 6>0, forget 6, done"},
+    {"a replica that cannot replicate is not awaited", "ab?& bc ca", 1, 0, "unfit 1"},
     {"two synchronous shards need voters", "ab ba a-b-", 1, PRUNE | SYNCHRONOUS,
      "voters 0 1 2, balance 0 2, forget 4 5, done"},
     {"a single voter gets company", "a*b bc ca", 1, 0, "voters 0 2 4, done"},
@@ -404,10 +417,51 @@ static void random_layouts_converge_and_keep_their_copies(void **state)
         assert_true(taken[kind] > SEEDS / 10);
 }
 
+/* Each replica fits at first, as in a cluster that the tool has built. */
+static void profiles_draw(void)
+{
+    for (struct layout_node *n = layout.nodes; n < layout.nodes + layout.count; n++) {
+        n->profile.used_bytes = n->slots > 0 ? below(4) * DATA_BYTES : 0;
+        uint64_t least = n->is_replica ? layout.nodes[n->primary].profile.used_bytes : 0;
+        if (below(3) == 0)
+            n->profile.maxmemory = n->profile.used_bytes + least + below(3) * DATA_BYTES + 1;
+        n->profile.cannot_replicate = n->joins && below(10) == 0;
+    }
+}
+
+static void unequal_nodes_get_only_data_that_fits(void **state)
+{
+    unsigned refusals = 0, successes = 0;
+    for (seed = 1; seed <= SEEDS; seed++) {
+        random_state = seed;
+        (void)layout_draw();
+        profiles_draw();
+        reconcile_plan(&layout, &step);
+        for (unsigned steps = 0; step_is_action(&step); reconcile_plan(&layout, &step)) {
+            REQUIRE(++steps < STEPS_MAX);
+            step_check();
+            for (uint32_t i = 0; i < layout.count; i++) {
+                const struct layout_node *n = &layout.nodes[i];
+                bool gets_data = step.kind == STEP_REPLICATE || step.kind == STEP_FAILOVER;
+                REQUIRE(step.kind != STEP_JOIN || !step.chosen[i] || !n->profile.cannot_replicate);
+                if (!gets_data || step.node != i || n->standing != STANDING_LISTED)
+                    continue;
+                REQUIRE(n->profile.maxmemory == 0 ||
+                        n->profile.maxmemory >= layout.nodes[step.target].profile.used_bytes);
+            }
+            step_take();
+        }
+        refusals += step.kind == STEP_UNFIT;
+        successes += step.kind == STEP_NONE;
+    }
+    assert_true(refusals > SEEDS / 20 && successes > SEEDS / 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_case_has_its_steps),
+        cmocka_unit_test(unequal_nodes_get_only_data_that_fits),
         cmocka_unit_test(random_layouts_converge_and_keep_their_copies),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,6 +8,7 @@
 #include "name_lookup.h"
 
 #define REPLICATE_OPTIONS_SINCE "0.5"
+#define INTERNAL_ADDRESSES_SINCE "0.6"
 #define QUERIES_MAX 128 /* threads, and so connections, at a time */
 #define LOOKUP_POLL_MS 5
 #define COMMAND_SIZE ((DOMAIN_WITNESSES_MAX + 1) * NODE_ID_SIZE) /* for CLUSTER VOTERS SET */
@@ -318,6 +319,12 @@ void roster_work_reset(struct roster *r)
         memset(e->furthest, 0, sizeof(e->furthest));
 }
 
+static bool may_be_behind_nat(const struct member *m)
+{
+    return member_has(m, "cluster_internal_addresses") ||
+           strverscmp(member_field(m, "slotwire_version"), INTERNAL_ADDRESSES_SINCE) < 0;
+}
+
 void roster_read(struct roster *r, SSL_CTX *tls, struct text *problems)
 {
     LISTED_EACH (r, e) {
@@ -334,7 +341,7 @@ void roster_read(struct roster *r, SSL_CTX *tls, struct text *problems)
     LISTED_EACH (r, e) {
         const struct tool_client *c = &e->member->client;
         e->presence = presence_of(r, e);
-        snprintf(e->member->id, NODE_ID_SIZE, "%s", answers(e) ? entry_self(e)->id : "");
+        e->member->self = answers(e) && may_be_behind_nat(e->member) ? entry_self(e) : NULL;
         r->work_advances |= work_advances(e);
         if (e->presence == PRESENCE_SILENT)
             text_printf(problems, "%s.\n", c->error);

@@ -1,5 +1,6 @@
 #include "reconcile_steps.h"
 #include <stdlib.h>
+#include "reconcile_fitness.h"
 #include "request.h"
 #include "tool_create.h"
 #include "tool_migrate.h"
@@ -36,7 +37,6 @@ void step_describe(struct observation *o, const struct step *step, struct text *
         [STEP_UNLISTED] = {"No replicas or slots move while ",
                            " is not listed. List it, or pass --prune"},
         [STEP_NO_SUCCESSOR] = {"", " must leave its shard, but no listed replica can be elected"},
-        [STEP_NO_ROOM] = {"", " lacks the memory for its share of the slots. Raise its maxmemory"},
         [STEP_TOO_FEW_NODES] = {"There are too few data nodes for the shards and their replicas. "
                                 "List more, lower --replicas, or remove shards with --prune"},
         [STEP_TOO_OLD] = {"To form a new shard, a replica must become an empty primary, but ",
@@ -49,6 +49,8 @@ void step_describe(struct observation *o, const struct step *step, struct text *
         [STEP_BALANCE] = {"Share the slots among"},
         [STEP_FORGET] = {"Forget"},
     };
+    if (step->kind == STEP_UNFIT)
+        unfit_explain(o, step, text);
     if (!words[step->kind][0])
         return;
     text_printf(text, "%s", words[step->kind][0]);
@@ -335,7 +337,7 @@ static bool rebalance_run(struct observation *o, const struct step *step, struct
                 (struct node_option){.name = observed_id(o, i), .weight = step->chosen[i]};
     }
     if (!survey_discover(s) || !slots_are_as_observed(o, &s->list) || !survey_measure(s) ||
-        !tool_plan_make(s, &b->plan) || !tool_plan_is_supported(s, &b->plan))
+        !tool_plan_make(s, &b->plan) || !tool_plan_is_feasible(s, &b->plan))
         return false;
     return libraries_spread(o, step, b) && tool_migrate(s, &b->plan, tool_plan_print(s, &b->plan));
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "tool_check.h"
+#include "tool_fitness.h"
 
 #define SYNC_VOTERS_LEAST 3
 
@@ -209,6 +210,35 @@ static bool nodes_fit(struct creation *c)
     return true;
 }
 
+/* Either node of a shard may be its primary later. Returns false after printing the reasons. */
+static bool parts_check(struct creation *c)
+{
+    struct survey *s = c->survey;
+    struct text problems = {0};
+    for (uint32_t i = 0; i < c->map.count; i++) {
+        if (!member_refresh(&s->members[i]))
+            return TOOL_FAIL("%s", s->members[i].client.error);
+        profile_read(&s->members[i]);
+    }
+    for (uint32_t i = 0; i < c->map.count; i++) {
+        uint32_t primary = c->map.nodes[i].primary;
+        struct member *m = &s->members[i];
+        struct candidacy candidacy = {PART_MEMBER, &m->profile, &s->members[0].profile, 0,
+                                      waivers_of(s->options)};
+        if (!fitness_check(&candidacy, m, &s->members[0], &problems) || primary == DOMAIN_NONE)
+            continue;
+        struct member *model = &s->members[primary];
+        m->profile.has_own_library = has_own_library(m, model);
+        candidacy.part = PART_REPLICA;
+        candidacy.model = &model->profile;
+        candidacy.bytes = model->profile.used_bytes;
+        if (fitness_check(&candidacy, m, model, &problems) &&
+            link_check(m, model, PART_REPLICA, &problems) && !s->options->allow_mismatch)
+            (void)link_check(model, m, PART_REPLICA, &problems);
+    }
+    return problems_flush(&problems);
+}
+
 /* For a dry run. The arguments are not evaluated. */
 static bool commands_check(struct creation *c)
 {
@@ -283,7 +313,7 @@ static enum tool_outcome creation_run(struct creation *c)
     if (!zones_from_options(c->survey) || !plan_make(c))
         return TOOL_MISUSED;
     plan_print(c);
-    if (!nodes_fit(c))
+    if (!nodes_fit(c) || !parts_check(c))
         return TOOL_FAILED;
     if (!domains_print(c->survey, &c->map) && !o->force) {
         remedies_print(c);

@@ -1,6 +1,7 @@
 #include "tool_drain.h"
 #include <stdlib.h>
 #include "tool_check.h"
+#include "tool_fitness.h"
 
 #define POLL_MS 300
 #define TIMEOUT_DIRECTIVE "cluster-manual-failover-timeout"
@@ -41,6 +42,32 @@ static bool stays(const struct drain *d, uint32_t index)
     return d->map.nodes[index].domain != d->domain && d->map.nodes[index].works;
 }
 
+static bool could_take_over(const struct drain *d, uint32_t index, uint32_t primary)
+{
+    const struct domain_node *nodes = d->map.nodes;
+    return stays(d, index) && nodes[index].electable &&
+           (nodes[index].in_sync || !nodes[primary].synchronous) &&
+           member_shows(&d->survey->members[index], "master_link_status", "up");
+}
+
+/* Makes the replicas unelectable that are unfit to replace a drained primary. */
+static void unfit_exclude(struct drain *d, struct text *problems)
+{
+    struct survey *s = d->survey;
+    profiles_read(s, problems);
+    for (uint32_t i = 0; i < d->map.count; i++) {
+        uint32_t primary = d->map.nodes[i].primary;
+        if (primary == DOMAIN_NONE || !d->map.nodes[primary].has_slots || stays(d, primary) ||
+            !could_take_over(d, i, primary))
+            continue;
+        struct member *m = &s->members[i], *model = &s->members[primary];
+        struct candidacy c = {PART_PRIMARY, &m->profile, &model->profile, model->profile.used_bytes,
+                              waivers_of(s->options)};
+        d->map.nodes[i].electable =
+            fitness_check(&c, m, model, problems) && followers_check(s, primary, m, problems);
+    }
+}
+
 /* Returns the remaining replica with the greatest offset, or NULL. */
 static struct member *successor_find(const struct drain *d, uint32_t primary)
 {
@@ -48,9 +75,7 @@ static struct member *successor_find(const struct drain *d, uint32_t primary)
     struct member *best = NULL;
     for (uint32_t i = nodes[primary].next_member; i != DOMAIN_NONE; i = nodes[i].next_member) {
         struct member *m = &d->survey->members[i];
-        if (stays(d, i) && nodes[i].electable &&
-            (nodes[i].in_sync || !nodes[primary].synchronous) &&
-            member_shows(m, "master_link_status", "up") &&
+        if (could_take_over(d, i, primary) &&
             (!best ||
              member_number(m, "master_repl_offset") > member_number(best, "master_repl_offset")))
             best = m;
@@ -134,6 +159,11 @@ static enum tool_outcome drain_step(struct drain *d, bool last)
     bool dry_run = d->survey->options->dry_run;
     if (!nodes_select(d))
         return TOOL_MISUSED;
+    struct text problems = {0};
+    unfit_exclude(d, &problems);
+    if (last && problems.len > 0)
+        tool_print("%.*s", (int)problems.len - 1, problems.data);
+    free(problems.data);
     if (!is_safe(d, last))
         return TOOL_AT_RISK;
     for (uint32_t i = 0; i < d->map.count; i++) {

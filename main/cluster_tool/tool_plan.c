@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "text.h"
-#include "tool_terminal.h"
+#include "tool_fitness.h"
 
 #define RANGES_SHOWN 4
 #define CELL_SIZE 80
@@ -160,7 +160,7 @@ bool tool_plan_make(struct survey *s, struct slot_plan *plan)
     return planned && witnesses_check(s, plan);
 }
 
-bool tool_plan_is_supported(const struct survey *s, const struct slot_plan *plan)
+bool tool_plan_is_feasible(struct survey *s, const struct slot_plan *plan)
 {
     for (unsigned slot = 0; slot < SLOTS; slot++) {
         unsigned from = s->list.owners[slot], to = plan->owners[slot];
@@ -170,7 +170,7 @@ bool tool_plan_is_supported(const struct survey *s, const struct slot_plan *plan
                              "'redis-cli --cluster reshard'",
                              name_of(s, s->members[from].migrates ? to : from));
     }
-    return true;
+    return receivers_check(s, plan);
 }
 
 /* ---- presentation ---- */
@@ -269,25 +269,15 @@ static void move_print(const struct survey *s, const struct slot_plan *plan, uns
 static void warnings_print(const struct survey *s, const struct slot_plan *plan, unsigned index)
 {
     const struct member *m = &s->members[index];
-    char size[TEXT_SIZE_ROOM], unused[TEXT_SIZE_ROOM];
-    uint64_t incoming = 0;
     bool loses_copy = false;
     for (unsigned slot = 0; slot < SLOTS; slot++) {
         if (plan->owners[slot] != index || s->list.owners[slot] == index)
             continue;
-        incoming += s->bytes[slot];
         loses_copy |= m->replicas == 0 && s->members[s->list.owners[slot]].replicas > 0;
     }
     if (loses_copy)
         tool_print("Warning: %s has no working replica, so the moved keys will have one copy.",
                    name_of(s, index));
-    uint64_t free_bytes = m->maxmemory > m->used_memory ? m->maxmemory - m->used_memory : 0;
-    if (incoming > 0 && m->maxmemory > 0)
-        tool_print("%s: %s has %s free and receives an estimated %s, which %s its maxmemory. "
-                   "The estimate uses the source's average key size, so it misses large keys.",
-                   incoming > free_bytes ? "Warning" : "Note", name_of(s, index),
-                   text_size(unused, free_bytes), text_size(size, incoming),
-                   incoming > free_bytes ? "would exceed" : "would fit into");
     if (s->list.nodes[index].slots > 0 && share_of(s, plan->owners, index).slots == 0)
         tool_print("%s gives up its last slot. It then becomes a replica, unless "
                    "cluster-allow-replica-migration is no.",

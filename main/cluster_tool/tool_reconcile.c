@@ -1,6 +1,7 @@
 #include "tool_reconcile.h"
 #include <openssl/ssl.h>
 #include <stdlib.h>
+#include "reconcile_fitness.h"
 #include "reconcile_steps.h"
 #include "tool_check.h"
 #include "tool_diagnose.h"
@@ -123,8 +124,9 @@ static enum verdict steps_preview(struct reconciler *r)
         verdict = VERDICT_PROGRESSES;
         if (r->step.kind == STEP_AWAIT_NODE && !r->seen.layout.nodes[r->step.node].works)
             r->seen.layout.nodes[r->step.node].failed = true;
-        reconcile_forecast(&r->seen.layout, &r->step);
-        reconcile_plan(&r->seen.layout, &r->step);
+        step_forecast(&r->seen, &r->step);
+        if (!step_choose(&r->seen, &r->step, &r->problems))
+            return VERDICT_REFUSED;
     }
     return r->step.kind == STEP_NONE ? verdict : obstacle_report(r);
 }
@@ -193,7 +195,8 @@ static enum verdict cluster_pass(struct reconciler *r)
         return VERDICT_DOWN;
     if (r->options->prune_only && !has_unlisted(l))
         return VERDICT_MATCHES;
-    reconcile_plan(l, &r->step);
+    if (!step_choose(&r->seen, &r->step, &r->problems))
+        return VERDICT_REFUSED;
     if (r->step.kind == STEP_NONE && has_stopped_shard(&r->seen.map)) {
         text_printf(&r->problems, "A shard rejects writes.\n");
         return VERDICT_DOWN;
@@ -337,6 +340,7 @@ static enum tool_outcome success_report(struct reconciler *r)
         if (l->nodes[i].standing == STANDING_UNLISTED && !l->nodes[i].joins)
             tool_print("Warning: %s is not listed. --prune would remove it.",
                        observed_member(&r->seen, i)->client.name);
+    unfit_replicas_print(&r->seen);
     if (!domains_print(&r->seen.survey, &r->seen.map))
         tool_print("Warning: the loss of one failure domain can stop a shard or the cluster.");
     tool_print("The cluster matches the list.");

@@ -145,11 +145,17 @@ static bool is_at(const struct tool_client *c, const char *ip, unsigned port)
     return strcmp(c->host, ip) == 0 && c->port == port;
 }
 
-bool survey_probe(const struct tool_client *at, const char *id)
+struct tool_options survey_brief_options(const struct tool_options *o)
 {
-    struct tool_options brief = *at->options;
+    struct tool_options brief = *o;
     if (brief.timeout_s > PROBE_TIMEOUT_S)
         brief.timeout_s = PROBE_TIMEOUT_S;
+    return brief;
+}
+
+bool survey_probe(const struct tool_client *at, const char *id)
+{
+    struct tool_options brief = survey_brief_options(at->options);
     struct tool_client probe = {.options = &brief, .tls = at->tls};
     struct node_list view;
     client_address_set(&probe, at->host, at->port);
@@ -203,8 +209,8 @@ static void member_aim(struct survey *s, unsigned index)
     struct tool_client *c = &s->members[index].client;
     client_aim(c, node, s->is_outside);
     for (const struct member *m = s->known; m && m < s->known + s->known_count; m++) {
-        if (node->connected && strcmp(m->id, node->id) == 0 &&
-            !is_at(c, m->client.host, m->client.port)) {
+        if (m->self && node->connected && strcmp(m->self->id, node->id) == 0 &&
+            is_at(c, m->self->ip, m->self->port) && !is_at(c, m->client.host, m->client.port)) {
             client_address_set(c, m->client.host, m->client.port);
             memcpy(c->certificate_name, m->client.certificate_name, NODE_HOST_SIZE);
         }
@@ -492,25 +498,21 @@ static uint64_t info_sum(const char *info, const char *label)
     return sum;
 }
 
-static bool sizes_read(struct survey *s, unsigned index)
+bool survey_sizes_read(struct survey *s, unsigned index)
 {
-    struct member *m = &s->members[index];
-    if (!stats_read(s, index, "key-count", s->keys))
-        return false;
-    const redisReply *info = client_call(&m->client, REDIS_REPLY_STRING, "INFO memory keyspace");
+    const redisReply *info =
+        client_call(&s->members[index].client, REDIS_REPLY_STRING, "INFO memory keyspace");
     if (!info)
         return false;
-    m->used_memory = info_sum(info->str, "\nused_memory:");
-    uint64_t not_counted = info_sum(info->str, "\nmem_not_counted_for_evict:");
-    m->used_memory -= not_counted < m->used_memory ? not_counted : m->used_memory;
-    m->maxmemory = info_sum(info->str, "\nmaxmemory:");
     /* Unlike the slots' counts, these include keys that a past migration has yet to delete. */
     uint64_t keys = info_sum(info->str, ":keys=");
-    uint64_t key_bytes = keys ? info_sum(info->str, "\nused_memory_dataset:") / keys : 0;
+    uint64_t bytes = keys ? info_sum(info->str, "\nused_memory_dataset:") : 0;
+    bool has_counts = stats_read(s, index, "key-count", s->keys);
     for (unsigned slot = 0; slot < SLOTS; slot++)
-        if (s->list.owners[slot] == index)
-            s->bytes[slot] = s->keys[slot] * key_bytes;
-    return true;
+        if (s->list.owners[slot] == index && keys > 0)
+            s->bytes[slot] =
+                has_counts ? s->keys[slot] * (bytes / keys) : bytes / s->list.nodes[index].slots;
+    return has_counts;
 }
 
 static bool cpu_read(struct survey *s, uint64_t *values)
@@ -545,7 +547,7 @@ bool survey_measure(struct survey *s)
     enum tool_metric metric = s->options->metric;
     s->has_keys = true;
     for (unsigned i = 0; i < s->list.count; i++) {
-        if (!s->members[i].usable || sizes_read(s, i))
+        if (!s->members[i].usable || survey_sizes_read(s, i))
             continue;
         if (metric == BY_KEYS || metric == BY_MEMORY)
             return TOOL_FAIL("%s", s->members[i].client.error);

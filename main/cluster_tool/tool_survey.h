@@ -1,6 +1,7 @@
 /* Discovers the cluster, checks that slots can be moved in it, and measures the slots. The
  * functions that return false have printed the reason. */
 #pragma once
+#include "node_fitness.h"
 #include "text.h"
 #include "tool_client.h"
 
@@ -24,8 +25,9 @@ struct member {
     bool lacks_seed;    /* its view does not have the node that the list is from */
     unsigned claim_end; /* 1 + the last slot that it owns in its own view; 0: none */
     struct text report; /* for member_field(); empty if it has not answered */
-    char id[NODE_ID_SIZE];           /* of a known member that has answered; otherwise empty */
-    uint64_t used_memory, maxmemory; /* the use that counts against the limit; 0 if unknown */
+    /* Of a known member: its own line, if that may have an address that is only for clients. */
+    const struct listed_node *self;
+    struct node_profile profile; /* see tool_fitness.h */
 };
 
 struct survey {
@@ -65,6 +67,9 @@ bool survey_list(struct survey *s);
 bool survey_discover(struct survey *s);
 /* Fails only if the chosen metric is unavailable. */
 bool survey_measure(struct survey *s);
+/* Measures the keys and bytes of one primary's slots. Returns false with the client's error set if
+ * it does not count their keys; its bytes are then spread evenly. */
+bool survey_sizes_read(struct survey *s, unsigned index);
 void survey_free(struct survey *s);
 
 /* Returns the index of the node with this address, host, ID or ID prefix. Prints an error and
@@ -76,6 +81,8 @@ unsigned survey_shard_primary(struct survey *s, unsigned index);
 bool survey_view(struct tool_client *c, struct node_list *view);
 /* The same, with the internal addresses. The client's reply is then the node's CLUSTER INFO. */
 bool survey_addresses_view(struct tool_client *c, struct node_list *view);
+/* Returns the options for a connection to an address that may lead nowhere. */
+struct tool_options survey_brief_options(const struct tool_options *o);
 /* Returns true if the node with this ID answers at the client's address within a short time. */
 bool survey_probe(const struct tool_client *at, const char *id);
 /* Returns an open slot of a node's view that prevents the command, or SLOTS. A backup or restore of

@@ -199,6 +199,22 @@ static void internal_addresses_print(const struct cluster *c, struct text *text)
         text_try_printf(text, "\r\n");
 }
 
+/* Lists the IDs that two running nodes use, for as long as both send pings. */
+static void alternating_ids_print(const struct cluster *c, struct text *text)
+{
+    bool any = false;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        bool has_returned_twice = n->returns >= 2;
+        if (!has_returned_twice || c->now_us - n->moved_us > cluster_timeout_us(c))
+            continue;
+        text_try_printf(text, "%s%s", any ? "," : "cluster_alternating_ids:", n->id);
+        any = true;
+    }
+    if (any)
+        text_try_printf(text, "\r\n");
+}
+
 void cluster_print_info(const struct cluster *c, struct text *text)
 {
     struct slot_counts slots = slot_counts_make(c);
@@ -225,4 +241,5 @@ void cluster_print_info(const struct cluster *c, struct text *text)
     voters_print_info(c, text);
     cluster_readiness_print(c, text);
     internal_addresses_print(c, text);
+    alternating_ids_print(c, text);
 }

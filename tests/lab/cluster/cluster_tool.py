@@ -176,11 +176,12 @@ def by_memory(nodes):
     large = [slot for slot, owner in enumerate(slot_owners(a, nodes)) if owner is a][:60]
     a.pipeline([["SET", "%s%d" % (TAGS[slot], i), "x" * 2000] for slot in large for i in range(50)])
     b.call("CONFIG", "SET", "maxmemory", 1)
-    output = tool("reshard", a, "--to", b, "--slots", ",".join(map(str, large)), "--dry-run", shows="would exceed its maxmemory")
+    output = tool("reshard", a, "--to", b, "--slots", ",".join(map(str, large)), "--dry-run", code=1,
+                  shows="would exceed its maxmemory")
     expect("a dry run moves nothing", "Moved" in output, False)
     # used_memory includes buffers that do not count against maxmemory.
     b.call("CONFIG", "SET", "maxmemory", int(re.search(rb"used_memory_dataset:(\d+)", b.call("INFO", "memory"))[1]) + 300000)
-    tool("reshard", a, "--to", b, "--slots", large[0], "--dry-run", shows="would fit into its maxmemory")
+    tool("reshard", a, "--to", b, "--slots", large[0], "--dry-run", shows="Move 1 slot")
     b.call("CONFIG", "SET", "maxmemory", 0)
     tool("rebalance", a, "--by", "memory", "--yes", "--batch", SLOTS, shows="can make the balance worse")
     owners = slot_owners(a, nodes)
@@ -341,7 +342,8 @@ def dead_target():
 def full_target(a, b, nodes):
     owners = slot_owners(a, nodes)
     b.call("CONFIG", "SET", "maxmemory", 1)
-    tool("reshard", a, "--from", a, "--to", b, "--batch", SLOTS, "--yes", code=1, shows="The target %r reports" % b)
+    tool("reshard", a, "--from", a, "--to", b, "--batch", SLOTS, "--yes", "--allow-eviction", code=1,
+         shows="The target %r reports" % b)
     b.call("CONFIG", "SET", "maxmemory", 0)
     expect("the slots have stayed", slot_owners(a, nodes) == owners, True)
 

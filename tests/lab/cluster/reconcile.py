@@ -99,6 +99,15 @@ def keeper_creates():
             expect("FUNCTION LOAD", node.call("FUNCTION", "LOAD", LIBRARY), b"lib")
 
 
+def refuses_an_unfit_shard():
+    for node in LARGE[4:]:
+        ok(node, "CONFIG", "SET", "maxmemory", "1gb", "maxmemory-policy", "allkeys-lru")
+    reconcile(LARGE, "--dry-run", code=1, shows=["is unfit to receive slots"])
+    reconcile(LARGE, "--dry-run", "--allow-eviction", shows=["Share the slots"])
+    for node in LARGE[4:]:
+        ok(node, "CONFIG", "SET", "maxmemory-policy", "noeviction")
+
+
 def grows(*options):
     reconcile(LARGE, "--dry-run", *options, shows=["Share the slots"])
     expect_cluster(SMALL)
@@ -140,6 +149,7 @@ def main():
         boot_empty(node)
     usage()
     keeper_creates()
+    refuses_an_unfit_shard()
     grows()
     shrinks_under_an_old_watcher()
     grows("--readmit")
