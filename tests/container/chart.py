@@ -146,6 +146,8 @@ def test_defaults(release):
     expect("the keeper, whose list may be outdated, neither prunes nor readmits",
            [sorted(key for key in release.pods if option in release.arguments(key)) for option in ("--prune", "--readmit")],
            [["Job-drain"], ["Job-drain", "Job-join"]])
+    expect("a rollout that changes directives and adds pods can finish",
+           "--allow-mismatch" in release.arguments("Deployment-keeper"), True)
     expect("the retries of the join Job, which would readmit nodes that were pruned meanwhile",
            release["Job-join"]["spec"]["backoffLimit"], 0)
     removal = release.join_removal

@@ -73,6 +73,10 @@ containers:
     {{- include "slotwire.container" .root | nindent 4 }}
     args:
       {{- concat (list "slotwire" "cluster") .command | toYaml | nindent 6 }}
+      {{- /* The pods differ only during a rollout, which waits for the new ones to get their roles. 0.5 lacks the option. */}}
+      {{- if and (eq (first .command) "reconcile") (not (has "--connect-only" .command)) (not (regexMatch "^v?0\\.[0-5]\\." (toString $values.image.tag))) }}
+      - --allow-mismatch
+      {{- end }}
       {{- include "slotwire.members" .root | trim | nindent 6 }}
       {{- if $values.tls.enabled }}
       {{- list "--cacert" "/etc/slotwire-tls/ca.crt" "--cert" "/etc/slotwire-tls/tls.crt" "--key" "/etc/slotwire-tls/tls.key" | toYaml | nindent 6 }}
