@@ -127,6 +127,14 @@ static const char *site_problem(void)
     return is_whole ? NULL : "the site lacks voters";
 }
 
+bool described_has_slots(const struct server *n)
+{
+    struct view v = {0};
+    (void)view_read(&v, n);
+    const struct server *primary = v.primary[n - nodes] ?: n;
+    return v.slots[primary - nodes] > 0;
+}
+
 const char *described_problem(void)
 {
     each_node (n) {

@@ -12,6 +12,7 @@
 #define DISTURBANCE_GAP_MAX_NS (3 * SECONDS)
 #define DISTURBANCE_MAX_NS (4 * SECONDS)
 #define QUIET_NS SECONDS
+#define UNFIT_NS (5 * SECONDS) /* at least, after the faults */
 #define OPTIONS_MAX 10
 
 struct runner {
@@ -98,6 +99,8 @@ static struct process *tool_start(const char *name, const char *mode)
         count++;
     snprintf(replicas, sizeof(replicas), "--replicas=%u", plan.replicas);
     argv[count++] = replicas;
+    if (has(maxmemory))
+        argv[count++] = "--allow-eviction";
     each_node (n) {
         if (n->is_listed)
             argv[count++] = n->hostname;
@@ -223,10 +226,31 @@ void reconcile_disturb(void)
     spawn(runners_disturb, NULL);
 }
 
+/* The tool has had time to misuse the node. It may have joined, as part of a shard without slots.
+ */
+static void unfit_correct(void *arg)
+{
+    struct server *n = arg;
+    struct client c = {0};
+    sleep_ns(UNFIT_NS + below(UNFIT_NS));
+    if (described_has_slots(n))
+        fail("reconcile uses an unfit node", "%s is in a shard with slots", n->name);
+    note("the operator corrects the unfit %s", n->name);
+    n->is_unfit = false;
+    while (!reply_is_good(client_call(&c, n->host, "CONFIG SET maxmemory %s maxmemory-policy %s",
+                                      n->maxmemory, n->policy)))
+        sleep_ns(POLL_NS);
+    client_close(&c);
+}
+
 /* The second keeper may keep its older list. */
 void reconcile_calm(void)
 {
     disturbs = false;
+    each_node (n) {
+        if (n->is_unfit && n->is_listed)
+            spawn(unfit_correct, n);
+    }
     if (keeper.list != list_now())
         runner_kill(&keeper);
 }

@@ -65,9 +65,11 @@ static void node_configure(struct server *n, struct rng *rng)
     text_printf(&t, "save %s\n", has(rdb) && !n->is_arbiter ? "2 100" : "\"\"");
     if (has(written))
         text_printf(&t, "aof-write-before-reply yes\n");
-    if (has(maxmemory))
-        text_printf(&t, "maxmemory 3mb\nmaxmemory-policy %s\n",
-                    evicts ? "volatile-lru" : "noeviction");
+    static const char *const unequal_sizes[] = {"0", "64mb", "1gb"};
+    n->maxmemory = has(maxmemory) ? "3mb" : "0";
+    if (has(reconcile) && !has(maxmemory))
+        n->maxmemory = unequal_sizes[(index + lcores) % count_of(unequal_sizes)];
+    n->policy = evicts && has(maxmemory) ? "volatile-lru" : "noeviction";
     if (has(secret)) {
         secret_install(n);
         text_printf(&t, "cluster-secret-file " SECRET_PATH "\n");
@@ -101,6 +103,8 @@ void node_start(struct server *n)
         "--dir", n->directory[0] != '\0' ? n->directory : "/",
         "--appendonly", has(aof) && !n->is_arbiter ? "yes" : "no",
         "--appendfsync", has(always) ? "always" : "everysec",
+        "--maxmemory", n->is_unfit ? "1kb" : n->maxmemory,
+        "--maxmemory-policy", n->is_unfit ? "allkeys-lru" : n->policy,
         last[0], last[1], last[2], NULL};
     // clang-format on
     bool has_saved = n->process != NULL && process_status(n->process) == EXIT_SUCCESS &&
@@ -256,6 +260,8 @@ void world_create(void)
             n->domain %= DOMAINS;
         n->is_listed = n->is_arbiter || i < plan.shards * (1 + plan.replicas);
         snprintf(n->hostname, sizeof(n->hostname), "node-%u.test", i + 1);
+        /* A synchronous node cannot be a cache, and with maxmemory the tool may evict. */
+        n->is_unfit = !n->is_listed && !has(sync) && !has(maxmemory) && rng_below(&rng, 2);
         node_configure(n, &rng);
         node_start(n);
     }

@@ -13,8 +13,9 @@ struct server {
     struct host *host;
     struct process *process;
     unsigned domain;
-    const struct server *shard;    /* its first primary; NULL: not known yet, or no cluster */
-    const struct server *upstream; /* outside a cluster: as the operator has configured it */
+    const char *maxmemory, *policy; /* unless it is unfit */
+    const struct server *shard;     /* its first primary; NULL: not known yet, or no cluster */
+    const struct server *upstream;  /* outside a cluster: as the operator has configured it */
     const char *directory, *next_directory; /* "" is the root; the next is NULL except in a move */
     uint64_t primary_until_ns;              /* NEVER: it is a primary */
     uint64_t replaced_ns;                   /* when it last became a replica */
@@ -30,6 +31,7 @@ struct server {
     bool is_arbiter;
     bool is_listed;           /* it is meant to be in the cluster; only reconcile omits nodes */
     bool is_new;              /* it has been outside the cluster in this episode */
+    bool is_unfit;            /* a small cache among other nodes, until the operator corrects it */
     bool has_moved;           /* to another shard, in this episode */
     bool was_primary;         /* when the episode began */
     bool busy;                /* a fault owns it, and starts it again */
