@@ -42,7 +42,8 @@ static void file_create(struct receiver *r)
         return;
     }
     memcpy(r->save.file.state.name, r->job->save_name, SITE_FILE_SIZE);
-    rdb_record_head(x->worker, &writer, RDB_VERSION_TTL);
+    bool has_field_ttls = ks_may_have_times(x->worker->ks->shared);
+    rdb_record_head(x->worker, &writer, has_field_ttls ? RDB_VERSION_TTL : RDB_VERSION_WRITTEN);
     rdb_record_aux(&writer, RDB_PARTIAL_AUX, "1");
     if (head.failed)
         feed_out_of_memory(&r->link);

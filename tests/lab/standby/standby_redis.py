@@ -2,6 +2,7 @@
 import os
 import pathlib
 import random
+import subprocess
 import tempfile
 import time
 
@@ -116,9 +117,15 @@ def lost_shard():
         within(30, "the feed ends", lambda: info(node, "site")["site_link_up"] == "0")
         ok(heir, "CLUSTER", "FORGET", name)
         ok(heir, "CLUSTER", "ADDSLOTSRANGE", 8192, 16383)
-        within(30, "the standby follows", lambda: node.call("GET", "a") is None)
+        within(30, "the standby follows", lambda: node.call("GET", "a") is None and len(node.call("FUNCTION", "LIST")) == 0)
         path, = node.file("").glob("diverged-*.rdb")
         expect("its copy", [text in path.read_bytes() for text in (b"only in the copy", b"name=second")], [True, True])
+        report = subprocess.run(["redis-check-rdb", path], stdout=subprocess.PIPE, errors="replace", check=True).stdout
+        expect("Redis reads only the lost key", ["Checksum OK" in report, " 1 keys read" in report], [True, True])
+        run("promote", node, "--detach", "--yes")
+        run("restore", node, path, "--flush", "--yes", code=1, shows=["is a partial copy"])
+        run("restore", node, path, "--replace", "--yes", shows=["is a partial copy"])
+        expect("the restored data", [node.call("GET", key) for key in "ab"], [b"only in the copy", b"2"])
 
 
 def scale_in(reset=False):
