@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include "recovery_advice.h"
 #include "slot_advice.h"
+#include "tool_check.h"
 
 #define LOSES_NEWER "the writes that this copy lacks; the other copies are overwritten"
 
@@ -222,8 +223,8 @@ static void primary_advise(const struct shard *shard)
     if (member_has(m, "cluster_write_obstacle")) {
         tool_print("  Cause: the primary rejects writes: %s.",
                    member_field(m, "cluster_write_obstacle"));
-        tool_print(
-            "  Next:  free disk space or memory there, or raise the limit, which loses nothing.");
+        tool_print("  Next:  remove that cause, and keep the node running, because its files may "
+                   "lack data. Freeing disk space or memory, or raising the limit, loses nothing.");
     } else if (member_shows(m, "sync_replication_state", "few-replicas")) {
         replicas_advise(shard, "min-sync-replicas", "sync_replication_replicas");
     } else if (lacks_good_replicas(m)) {
@@ -453,6 +454,7 @@ static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map
     struct standbys standbys;
     standby_search(s, &standbys);
     stopped += rival_site_report(s, &standbys);
+    obstacles_print(s);
     if (stopped + unowned == 0 && !has_forgotten && !standbys_first_halted(&standbys)) {
         if (has_strays)
             options_remind(s);
@@ -464,10 +466,6 @@ static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map
         return TOOL_DONE;
     }
     (void)inactive_source_report(s);
-    for (const struct member *m = s->members; m < s->members + s->list.count; m++)
-        if (member_has(m, "cluster_vote_obstacle"))
-            tool_print("%s cannot vote: %s.", m->client.name,
-                       member_field(m, "cluster_vote_obstacle"));
     if (!has_forgotten && !standbys.rival[0])
         recovery_advise(s, map, &standbys);
     options_remind(s);

@@ -4,6 +4,7 @@ import shutil
 import time
 
 from tests.lib.cluster import expect, ok, within
+from tests.lib.cluster_cli import AT_RISK, run
 from tests.lib.held import CLOSED, HELD, disk, field, reply, send
 from tests.lib.sites import DURABLE, NODES, await_reply, boot, run_cases, site
 from tests.nodesim.lab.nodes import nodes as simulated
@@ -200,7 +201,7 @@ def other_names():
 
 
 def next_obstacle():
-    """Each file that blocks the writes is named in turn, in the log and in CLUSTER INFO."""
+    """Each file that blocks the writes is named in turn, in the log, in CLUSTER INFO and by the tools."""
     boot_with_slots(*AOF)
     rewrite()
     paths = sorted(NODE.file("appendonlydir").glob("*.*.*.*.*"))
@@ -211,6 +212,8 @@ def next_obstacle():
         time.sleep(1)
         advice = path.name.encode() + b" is not the file that this node wrote. Move it away"
         expect("the advice", (advice in NODE.call("CLUSTER", "INFO"), advice in simulated[NODE.number].log()), (True, True))
+        for tool in "check", "diagnose":
+            run(tool, NODE.host + ":6379", code=AT_RISK, shows=[advice.decode()])
         path.unlink()
     survives(NODE, "before")
 
@@ -494,6 +497,8 @@ def unsaved_nodes_conf():
         NODE.append("nodes.conf", "")
         within(2, "the obstacle is reported", abstains)
         expect("failures are counted", field(NODE, "everything", "nodes_conf_save_failures") != "0", True)
+        for tool, code in ("check", AT_RISK), ("diagnose", 0):
+            run(tool, NODE.host + ":6379", code=code, shows=["cannot vote: cluster-config-file cannot be written"])
         ok(NODE, "SET", "before", 1)
         if ending == "shutdown":
             expect("SHUTDOWN", reply(send(NODE, "SHUTDOWN"), 5), CLOSED)
