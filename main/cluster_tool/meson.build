@@ -3,6 +3,7 @@ inc_cluster_tool = include_directories('.')
 cluster_tool_lib = static_library('cluster_tool',
   'cluster_tool.c', 'restore_limits.c', 'slot_plan.c', 'tool_client.c', 'tool_migrate.c', 'tool_options.c', 'tool_plan.c',
   'tool_survey.c', 'tool_terminal.c', 'create_plan.c', 'tool_check.c', 'tool_create.c', 'tool_join.c',
+  'link_survey.c',
   'tool_diagnose.c', 'tool_drain.c', 'tool_inspect.c', 'tool_site.c', 'site_client.c', 'site_verify.c', 'tool_switchover.c',
   'backup_files.c', 'tool_backup.c', 'tool_restore.c', 'tool_cutover.c', 'standby_search.c', 'recovery_advice.c',
   'restore_layout.c', 'slot_advice.c', 'tool_reconcile.c', 'reconcile_roster.c', 'reconcile_observe.c',

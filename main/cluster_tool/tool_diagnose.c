@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include "link_survey.h"
 #include "recovery_advice.h"
 #include "slot_advice.h"
 #include "tool_check.h"
@@ -248,7 +249,7 @@ static void primary_advise(const struct shard *shard)
     }
 }
 
-static void shard_advise(const struct shard *shard)
+static void shard_advise(const struct shard *shard, const struct link_survey *links)
 {
     each_copy (i, shard) {
         const struct member *m = &shard->survey->members[i];
@@ -257,9 +258,14 @@ static void shard_advise(const struct shard *shard)
             return;
         }
     }
+    bool has_quorum = domain_quorum_survives(shard->map, DOMAIN_NONE);
+    uint32_t primary =
+        shard->primary ? (uint32_t)(shard->primary - shard->survey->members) : shard->head;
+    if (has_quorum && link_survey_advise(links, shard->head, primary))
+        return;
     if (!shard->best)
         replacement_advise(shard);
-    else if (!domain_quorum_survives(shard->map, DOMAIN_NONE) &&
+    else if (!has_quorum &&
              (shard->survey->explicit_voters || !member_awaits_replicas(shard->best)))
         quorum_advise(shard);
     else if (!shard->primary || member_has(shard->primary, "cluster_lead_obstacle"))
@@ -278,14 +284,14 @@ static bool serves(const struct member *m)
 }
 
 /* Returns true if the shard does not serve all its slots. */
-static bool shard_report(const struct shard *shard)
+static bool shard_report(const struct shard *shard, const struct link_survey *links)
 {
     const char *name = name_of(shard->survey, shard->head);
     if (!serves(shard->primary) || !domain_quorum_survives(shard->map, DOMAIN_NONE)) {
         tool_print("The shard of %s (%u slots) has stopped.", name,
                    shard->survey->list.nodes[shard->head].slots);
         copies_print(shard);
-        shard_advise(shard);
+        shard_advise(shard, links);
         return true;
     }
     const char *reason = member_field(shard->primary, "sync_replication_reason");
@@ -429,18 +435,22 @@ static bool out_of_reach_report(const struct survey *s, const struct domain_map 
     return any;
 }
 
-static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map)
+static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map,
+                                        struct link_survey *links)
 {
     unsigned stopped = rivals_report(s), unowned = SLOTS;
     if (out_of_reach_report(s, map))
         return TOOL_AT_RISK;
     for (uint32_t i = 0; i < map->count; i++) /* such a node is silent on the bus */
         map->nodes[i].works &= !member_awaits_replicas(&s->members[i]);
+    if (!link_survey_read(links, s, map))
+        return TOOL_FAILED;
+    link_survey_print(links);
     for (uint32_t i = 0; i < map->count; i++) {
         if (!map->nodes[i].has_slots)
             continue;
         const struct shard shard = shard_of(s, map, i);
-        stopped += shard_report(&shard);
+        stopped += shard_report(&shard, links);
         unowned -= s->list.nodes[i].slots;
     }
     if (unowned > 0)
@@ -476,9 +486,11 @@ static enum tool_outcome cluster_report(struct survey *s, struct domain_map *map
 enum tool_outcome tool_diagnose(struct survey *s)
 {
     struct domain_map map;
+    struct link_survey links = {0};
     enum tool_outcome outcome = tool_inspect(s, &map);
     if (outcome == TOOL_DONE)
-        outcome = cluster_report(s, &map);
+        outcome = cluster_report(s, &map, &links);
+    link_survey_free(&links);
     domain_map_free(&map);
     return outcome;
 }
