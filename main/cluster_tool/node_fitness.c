@@ -113,10 +113,11 @@ void fitness_explain(const struct candidacy *c, const char *node, const char *mo
     if (fault >= FAULT_SETTING)
         setting_explain(c, (enum setting)(fault - FAULT_SETTING), model, text);
     else if (fault == FAULT_MACHINE_MEMORY)
-        text_printf(text, "about %s of data would exceed its machine's memory of %s",
+        text_printf(text, FITNESS_SIZE_PREFIX "%s of data would exceed its machine's memory of %s",
                     text_size(bytes, c->bytes), text_size(limit, c->node->machine_memory));
     else if (fault == FAULT_MAXMEMORY)
-        text_printf(text, "about %s of data would exceed its maxmemory of %s. Raise that%s",
+        text_printf(text,
+                    FITNESS_SIZE_PREFIX "%s of data would exceed its maxmemory of %s. Raise that%s",
                     text_size(bytes, c->bytes), text_size(limit, c->node->maxmemory),
                     is_waivable ? ", or pass --allow-eviction" : "");
     else if (fault != FAULT_NONE)

@@ -5,6 +5,8 @@
 #include <stdint.h>
 #include "text.h"
 
+#define FITNESS_SIZE_PREFIX "about " /* precedes the size of the data in an explanation */
+
 enum part {
     PART_MEMBER, /* it joins the cluster */
     PART_REPLICA,

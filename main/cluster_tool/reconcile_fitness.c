@@ -25,7 +25,7 @@ static void newcomer_examine(struct observation *o, uint32_t index, struct text 
         !o->layout.nodes[model].works || model == index)
         return;
     struct member *primary = observed_member(o, model);
-    if (o->layout.replicas > 0 || n->is_replica)
+    if (o->layout.replicas > 0 || o->layout.prune || n->is_replica) /* it may have to replicate */
         n->profile.cannot_replicate = !link_check(m, primary, PART_REPLICA, problems);
     n->profile.has_own_library = !n->is_replica && has_own_library(m, primary);
 }

@@ -302,7 +302,10 @@ static void problems_print(struct reconciler *r)
 {
     for (const char *line = r->problems.data; *line;) {
         size_t len = strcspn(line, "\n") + 1;
-        if (!memmem(r->shown.data, r->shown.len, line, len))
+        /* A size changes with every write, which makes no new problem. */
+        const char *size = memmem(line, len, FITNESS_SIZE_PREFIX, strlen(FITNESS_SIZE_PREFIX));
+        size_t compared = size ? (size_t)(size - line) + strlen(FITNESS_SIZE_PREFIX) : len;
+        if (!memmem(r->shown.data, r->shown.len, line, compared))
             tool_print("%.*s", (int)len - 1, line);
         line += len;
     }

@@ -1,0 +1,194 @@
+"""slotwire cluster gives a node only a part that it is fit for. A refusal changes nothing, and a dry run foresees it."""
+import shutil
+import time
+
+from tests.lib.cluster import expect, key_slot, ok, within
+from tests.lib.cluster_cli import AT_RISK, run
+from tests.lib.reconciling import (FAILED, Run, created, eventually, expect_cluster, fresh, reconcile, refusal, shards_of,
+                                   watching)
+from tests.lib.sites import DURABLE, NODES, is_primary, run_cases
+from tests.lib.standby import Cluster
+from tests.lib.stock import info
+
+CACHE = "maxmemory-policy allkeys-lru"
+LIBRARY = "#!lua name=own\nredis.register_function('one', function() return 1 end)"
+
+
+def fill(nodes, prefix, count, size=1000):
+    Cluster(nodes).load(("SET", "%s%d" % (prefix, number), "v" * size) for number in range(count))
+
+
+def tag_in(first, last):
+    return next(tag for tag in map("{%d}".__mod__, range(100000)) if first <= key_slot(tag.encode()) <= last)
+
+
+def key_count(nodes):
+    return sum(node.call("DBSIZE") for node in nodes if is_primary(node))
+
+
+def expect_refusal(members, *options, cause, replicas=1):
+    Run(members, "--dry-run", *options, replicas=replicas).finish(FAILED, shows=[cause]).expect_no_change()
+    refusal(members, *options, replicas=replicas, shows=[cause]).expect_no_change()
+
+
+def unfit_replacements():
+    """Each row has the directives of the cluster and of the new node, the cause, and the option that waives it."""
+    for present, new, cause, waiver in (
+            ([CACHE], [CACHE, "maxmemory 1mb"], "exceed its maxmemory", "--allow-eviction"),
+            ([], ["maxmemory 1mb"], "exceed its maxmemory", None),
+            ([], [CACHE, "maxmemory 1gb"], "maxmemory-policy", "--allow-eviction"),
+            (["cluster-databases 4"], [], "cluster-databases 1", "--allow-mismatch"),
+            ([], ["masterauth wrong", "masteruser nobody"], "masterauth or masteruser is refused", None),
+            (["user copy on >secret +ping"], ["masterauth secret", "masteruser copy"], "(?i)no permissions.*psync", None)):
+        members = created(2, "ab", *present)
+        fill(members, "key", 2000)
+        listed = members[:1] + fresh(NODES[2:3], "b", *new)
+        expect_refusal(listed, "--prune", cause=cause)
+        reconcile(members).expect_no_change()
+        if waiver:
+            reconcile(listed, "--prune", waiver)
+        else:
+            expect_refusal(listed, "--prune", "--allow-eviction", "--allow-mismatch", cause=cause)
+
+
+def watcher_reports_once():
+    members = created(2, "ab")
+    fill(members, "key", 2000)
+    new, = fresh(NODES[2:3], "b", "maxmemory 1mb")
+    with watching([*members, new]) as watcher:
+        for prefix in "abc":
+            fill(members, prefix, 100)
+            time.sleep(3)
+        ok(new, "CONFIG", "SET", "maxmemory", 0)
+        eventually(expect_cluster, [*members, new], [3])
+    expect("the reports", watcher.output().count("is unfit"), 1)
+
+
+def without_masterauth():
+    members = created(2, "ab")
+    new, = fresh(NODES[2:3], "b")
+    for node in members:
+        ok(node, "CONFIG", "SET", "masterauth", "secret")
+    for node in *members, new:
+        ok(node, "CONFIG", "SET", "requirepass", "secret")
+    for option in "--dry-run", "--yes":
+        run("reconcile", members[0], new, "--replicas", 1, "--prune", "--pass", "secret", option, code=FAILED,
+            shows=["no masterauth"])
+    run("reconcile", *members, "--replicas", 1, "--pass", "secret", "--yes", shows=["matches the list"])
+
+
+def asynchronous_newcomer():
+    members = created(6, "abcabc", *DURABLE)
+    expect_refusal(members[:-1] + fresh(NODES[6:7], "c"), "--prune", cause="sync-replication no")
+
+
+def newcomer_with_a_library():
+    members = created(2, "ab")
+    new, = fresh(NODES[2:3], "b")
+    expect("FUNCTION LOAD", new.call("FUNCTION", "LOAD", LIBRARY), b"own")
+    expect_refusal([members[0], new], "--prune", cause="function library")
+    expect("FUNCTION LOAD", members[0].call("FUNCTION", "LOAD", LIBRARY), b"own")
+    reconcile([members[0], new], "--prune")
+
+
+def unfit_successor():
+    """The replica has become unfit after it joined."""
+    for directives, cause in (("maxmemory", "1mb"), "exceed its maxmemory"), (("appendonly", "no"), "appendonly no"):
+        primary, replica = members = created(2, "ab", CACHE, "appendonly yes")
+        fill(members, "key", 2000)
+        ok(replica, "CONFIG", "SET", *directives)
+        reconcile(members, shows=["Warning: .*" + cause]).expect_no_change()
+        expect_refusal([replica], "--prune", cause=cause, replicas=0)
+        for option in ["--dry-run"], ["--wait", 1]:
+            run("drain", primary, "--node", primary, *option, code=AT_RISK, shows=[cause])
+        expect("the primary and its keys", (is_primary(primary), primary.call("DBSIZE")), (True, 2000))
+
+
+def full_cache_fails_over():
+    """Nodes of equal size can replace each other, however full they are."""
+    primary, replica = members = created(2, "ab", CACHE, "maxmemory 2mb")
+    fill(members, "key", 4000)
+    listed = [replica, *fresh(NODES[2:3], "a", CACHE, "maxmemory 2mb")]
+    reconcile(listed, "--prune")
+    eventually(expect_cluster, listed, [2])
+
+
+def keys_in_few_slots():
+    """Half of the removed shard's data would fit into either receiver, but one of them would get it all."""
+    members = created(3, "abc", CACHE, "maxmemory 5mb", replicas=0)
+    for first, count in (0, 2200), (6000, 2200), (12000, 3000):
+        fill(members, tag_in(first, first + 1000), count)
+    cause = "exceed its maxmemory"
+    expect_refusal(members[:2], "--prune", cause=cause, replicas=0)
+    for option in "--dry-run", "--yes":
+        run("rebalance", members[0], "--drain", members[2], option, code=FAILED, shows=[cause])
+    expect("the keys", key_count(members), 7400)
+    reconcile(members[:2], "--prune", "--allow-eviction", replicas=0)
+
+
+def small_replica_of_the_receiver():
+    members = created(4, "abab", CACHE)
+    (source, _), (target, replica) = shards_of(members[0])
+    fill(members, tag_in(0, 100), 2000)
+    ok(replica, "CONFIG", "SET", "maxmemory", "1mb")
+    run("reshard", source, "--slots", "0-100", "--to", target, "--yes", code=FAILED, shows=["%r is unfit" % replica])
+
+
+def large_keys():
+    """The estimate misses them, so the target itself must refuse."""
+    source, target = members = created(2, "ab", CACHE, replicas=0)
+    tag = tag_in(0, 100)
+    fill(members, tag_in(1000, 2000), 5000, size=10)
+    fill(members, tag, 20, size=100000)
+    fill(members, tag_in(9000, 10000), 1000)
+    ok(target, "CONFIG", "SET", "maxmemory", "2500kb")
+    move = "reshard", source, "--slots", key_slot(tag.encode()), "--to", target, "--yes"
+    run(*move, code=FAILED, shows=["do not fit into its maxmemory", "--allow-eviction"])
+    expect("the keys", key_count(members), 6020)
+    run(*move, "--allow-eviction")
+    expect("the target has evicted keys", int(info(target)["evicted_keys"]) > 0, True)
+
+
+def unfit_new_shard():
+    """The dry run checks a move that only its earlier steps make possible."""
+    members = created(2, "ab", CACHE)
+    fill(members, "key", 4000)
+    listed = members + fresh(NODES[2:4], "ab", CACHE, "maxmemory 1mb")
+    Run(listed, "--dry-run").finish(FAILED, shows=["Add ", "exceed its maxmemory"]).expect_no_change()
+    refusal(listed, shows=["exceed its maxmemory"])
+    for node in listed[2:]:
+        ok(node, "CONFIG", "SET", "maxmemory", "3mb")
+    reconcile(listed)
+    expect("the keys", key_count(listed), 4000)
+
+
+def unfit_at_creation():
+    nodes = fresh(NODES[:1], "a", "cluster-databases 4") + fresh(NODES[1:2], "b")
+    run("create", *nodes, "--yes", "--force", code=FAILED, shows=["cluster-databases 1"])
+    expect_refusal(nodes, cause="cluster-databases 1")
+
+
+def copied_directory():
+    """A machine was started from a disk image of a replica, or of a primary."""
+    for role in 1, 0:
+        members = created(6, "abcabc", "appendonly yes", "appendfsync always")
+        fill(members, "key", 30)
+        shard, (witness, _), _ = shards_of(members[0])
+        original = shard[role]
+        copy, = fresh(NODES[6:7], "abcabc"[members.index(original)], "appendonly yes")
+        copy.kill()
+        shutil.rmtree(copy.file("appendonlydir"))
+        shutil.copytree(original.file(""), copy.file(""), ignore=shutil.ignore_patterns("slotwire.*"), dirs_exist_ok=True)
+        copy.start()
+        within(30, "the address alternates", lambda: "cluster_alternating_ids" in witness.info())
+        listed = [copy if node is original else node for node in members]
+        for _ in range(3):
+            refusal(listed, "--prune", shows=["different nodes with one ID"])
+        run("reshard", witness, "--slots", 6000, "--to", shard[0].id(), "--yes", code=FAILED)
+        original.kill()
+        reconcile(listed, "--prune")
+
+
+run_cases(unfit_replacements, without_masterauth, asynchronous_newcomer, newcomer_with_a_library, unfit_successor,
+          full_cache_fails_over, keys_in_few_slots, small_replica_of_the_receiver, unfit_new_shard,
+          unfit_at_creation, watcher_reports_once, copied_directory)
