@@ -54,6 +54,8 @@ static const struct stream_ops sink_ops = {
 
 void follower_apply_begin(struct follower *f)
 {
+    /* The data is current, although an idle primary sends nothing until its next PING. */
+    follower_heard(f);
     f->phase = FOLLOWER_APPLIES;
     f->offset = f->link->offset;
     f->sink = (struct stream){.ops = &sink_ops, .kind = STREAM_MEMORY};
