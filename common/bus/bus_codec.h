@@ -103,10 +103,11 @@ struct bus_header {
     const uint8_t *replica_of;                    /* BUS_NAME_SIZE; NULL: a primary */
     const uint8_t *slots;                         /* BUS_SLOTS_SIZE */
     struct slice ip;                              /* without the NUL; empty: use the connection's */
-    uint64_t voters_stamp;                        /* these five are 0 without BUS_MFLAG_VOTERS */
+    uint64_t voters_stamp;                        /* from here on, 0 without BUS_MFLAG_VOTERS */
     bool arbiter, succeeds;
     uint16_t known_slots;
-    uint32_t peers[4];
+    uint32_t peers[3];
+    uint64_t record_version, records_digest;
 };
 
 struct bus_message {

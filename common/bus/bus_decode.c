@@ -318,8 +318,12 @@ static void read_header(const uint8_t *at, struct bus_header *h)
     h->arbiter = h->mflags & BUS_MFLAG_VOTERS && at[BUS_AT_ARBITER] == 1;
     h->succeeds = h->mflags & BUS_MFLAG_VOTERS && at[BUS_AT_SUCCEEDS] == 1;
     h->known_slots = h->mflags & BUS_MFLAG_VOTERS ? bus_load16(at + BUS_AT_KNOWN_SLOTS) : 0;
+    bool is_ours = h->mflags & BUS_MFLAG_VOTERS, is_ping = bus_load16(at + BUS_AT_TYPE) == BUS_PING;
     for (size_t i = 0; i < count_of(h->peers); i++)
-        h->peers[i] = h->mflags & BUS_MFLAG_VOTERS ? bus_load32(at + BUS_AT_PEERS + 4 * i) : 0;
+        h->peers[i] = is_ours && !is_ping ? bus_load32(at + BUS_AT_PEERS + 4 * i) : 0;
+    h->records_digest = is_ours && is_ping ? bus_load64(at + BUS_AT_RECORDS_DIGEST) : 0;
+    uint64_t version = bus_load64(at + BUS_AT_RECORD_VERSION) >> 16;
+    h->record_version = is_ours && version < BUS_RECORD_VERSION_LIMIT ? version : 0;
     h->current_epoch = bus_load64(at + BUS_AT_CURRENT_EPOCH);
     h->config_epoch = bus_load64(at + BUS_AT_CONFIG_EPOCH);
     h->offset = bus_load64(at + BUS_AT_OFFSET);

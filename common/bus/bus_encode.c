@@ -56,6 +56,10 @@ void bus_write_begin(struct bus_writer *w, uint8_t *buf, size_t size, const stru
     bus_store16(at + BUS_AT_KNOWN_SLOTS, h->known_slots);
     for (size_t i = 0; i < count_of(h->peers); i++)
         bus_store32(at + BUS_AT_PEERS + 4 * i, h->peers[i]);
+    if (h->type == BUS_PING)
+        bus_store64(at + BUS_AT_RECORDS_DIGEST, h->records_digest);
+    bus_store16(at + BUS_AT_RECORD_VERSION, (uint16_t)(h->record_version >> 32));
+    bus_store32(at + BUS_AT_RECORD_VERSION + 2, (uint32_t)h->record_version);
     bus_store64(at + BUS_AT_CURRENT_EPOCH, h->current_epoch);
     bus_store64(at + BUS_AT_CONFIG_EPOCH, h->config_epoch);
     bus_store64(at + BUS_AT_OFFSET, h->offset);

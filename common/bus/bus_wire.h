@@ -15,6 +15,8 @@
 #define BUS_SLOTS 16384
 #define BUS_SLOTS_SIZE 2048 /* bit slot & 7 of byte slot / 8 */
 
+#define BUS_RECORD_VERSION_LIMIT (UINT64_C(1) << 47)
+
 /* The header of every message but the light ones. */
 enum bus_header_offset {
     BUS_AT_SIGNATURE = 0,
@@ -31,18 +33,21 @@ enum bus_header_offset {
     BUS_AT_REPLICA_OF = 2128, /* zeros: the sender is a primary */
     BUS_AT_IP = 2168,
     BUS_AT_EXTENSIONS = 2214, /* how many */
-    /* The next five need BUS_MFLAG_VOTERS. */
+    /* The next seven need BUS_MFLAG_VOTERS. */
     BUS_AT_VOTERS_STAMP = 2216, /* u64: which set of voters the sender has (voter_record.h) */
     BUS_AT_ARBITER = 2224,      /* u8, 1: the sender is an arbiter */
     BUS_AT_SUCCEEDS = 2225,     /* u8, 1: the sender knows the message ELECTION_SUCCEED */
     BUS_AT_KNOWN_SLOTS = 2226,  /* u16: the assigned slots in its cluster; 0: it may merge */
-    BUS_AT_PEERS = 2228,        /* 4 x u32: digests of the IDs of some of its peers; 0: none */
-    BUS_AT_UNUSED = 2244,       /* 2 bytes */
-    BUS_AT_PPORT = 2246,        /* the plain port, when port is TLS's */
-    BUS_AT_CPORT = 2248,        /* of the bus */
-    BUS_AT_FLAGS = 2250,        /* of the sender: enum bus_node_flags */
-    BUS_AT_STATE = 2252,        /* u8, 0: the cluster is ok */
-    BUS_AT_MFLAGS = 2253,       /* 3 bytes, the first: enum bus_message_flags */
+    BUS_AT_PEERS = 2228,        /* MEET, PONG: 3 x u32, digests of the IDs of some peers; 0: none */
+    BUS_AT_RECORDS_DIGEST = 2228, /* PING: u64, of the node records that the sender has; 0: none */
+    /* u48: of the sender's node record; 0: none. Releases up to 0.5.0 may have a fourth peer here,
+     * whose top bit is set. */
+    BUS_AT_RECORD_VERSION = 2240,
+    BUS_AT_PPORT = 2246,  /* the plain port, when port is TLS's */
+    BUS_AT_CPORT = 2248,  /* of the bus */
+    BUS_AT_FLAGS = 2250,  /* of the sender: enum bus_node_flags */
+    BUS_AT_STATE = 2252,  /* u8, 0: the cluster is ok */
+    BUS_AT_MFLAGS = 2253, /* 3 bytes, the first: enum bus_message_flags */
     BUS_HEADER_SIZE = 2256
 };
 

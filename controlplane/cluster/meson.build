@@ -2,18 +2,18 @@
 cluster_layers = {
   'nodes_conf': ['handover_record', 'nodes_conf_parse', 'nodes_conf_print', 'nodes_file', 'nodes_writer',
     'site_record', 'sync_record', 'voter_record'],
-  'state': ['cluster_types'],
+  'state': ['cluster_types', 'node_record'],
   'core': ['cluster_actions', 'cluster_build', 'cluster_death', 'cluster_epoch', 'cluster_handovers', 'cluster_health', 'cluster_links',
-    'cluster_nodes', 'cluster_pending', 'cluster_probe', 'cluster_quorum', 'cluster_self', 'cluster_slots'],
+    'cluster_nodes', 'cluster_pending', 'cluster_probe', 'cluster_quorum', 'cluster_reach', 'cluster_self', 'cluster_slots'],
   'sync': ['sync', 'sync_bus', 'sync_compare', 'sync_election', 'sync_lease', 'sync_members', 'sync_message', 'sync_ownership',
     'sync_propose', 'sync_quorum', 'sync_registers', 'sync_restart', 'sync_slots', 'sync_spread', 'sync_status',
     'sync_term', 'sync_witness', 'lead_verdict'],
   'migration': ['absent_replicas', 'open_slots', 'slot_export', 'slot_handover', 'slot_handover_bus', 'slot_import',
     'slot_jobs'],
   'election': ['cluster_concurrent', 'cluster_diverged', 'cluster_election', 'cluster_manual', 'cluster_migration',
-    'cluster_domains', 'cluster_eligibility', 'cluster_vote'],
+    'cluster_domains', 'cluster_eligibility', 'cluster_vote', 'cluster_vouch'],
   'gossip': ['cluster_claim', 'cluster_failure', 'cluster_forget', 'cluster_gossip', 'cluster_handshake',
-    'cluster_ping', 'site_spread', 'voters_change'],
+    'cluster_ping', 'cluster_records', 'cluster_role', 'site_spread', 'voters_change'],
   'print': ['cluster_fingerprint', 'cluster_print', 'cluster_reply', 'cluster_save', 'voters_status'],
   'admin': ['cluster_admin', 'cluster_admin_jobs', 'cluster_admin_nodes', 'cluster_admin_slots', 'cluster_admin_sync',
     'cluster_admin_voters', 'sync_loss', 'voters_loss'],
@@ -53,7 +53,7 @@ if cmocka.found()
                   'gossip/cluster_failure', 'gossip/cluster_join', 'migration/open_slots', 'migration/slot_handover',
                   'migration/slot_jobs', 'print/cluster_fingerprint', 'print/cluster_ports', 'step/cluster_input',
                   'sync/sync', 'sync/sync_slots',
-                  'gossip/cluster_address']
+                  'gossip/cluster_address', 'gossip/cluster_records']
     test('cluster/' + fs.name(path),
       executable(fs.name(path) + '_test', path + '_test.c', link_with: cluster_test_lib,
         dependencies: [cluster_dep, cmocka]),
@@ -66,7 +66,7 @@ if cmocka.found()
 endif
 
 if get_option('fuzz')
-  foreach name : ['nodes_conf', 'sync_message', 'handover_record', 'cluster']
+  foreach name : ['nodes_conf', 'sync_message', 'handover_record', 'node_record', 'cluster']
     fuzzers += executable(name + '_fuzz', 'testing' / name + '_fuzz.c', dependencies: [cluster_dep, libfuzzer])
   endforeach
   fuzzers += executable('incarnation_file_fuzz', 'testing/incarnation_file_fuzz.c', 'shell/incarnation_file.c',

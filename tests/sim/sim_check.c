@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include "check.h"
+#include "cluster_records.h"
 #include "sim_judge.h"
 #include "stock_model.h"
 
@@ -90,6 +91,7 @@ void sim_check_started(struct sim_node *node)
     j->shown_image = j->image_count ? j->image_count - 1 : 0;
     memset(j->reported_us, 0, sizeof(j->reported_us));
     memset(j->fail_told_us, 0, sizeof(j->fail_told_us));
+    memset(j->records, 0, sizeof(j->records));
     memset(j->death_us, 0, sizeof(j->death_us));
     for (unsigned i = 0; i < sim->count; i++)
         j->heard_us[i] = j->known_us[i] = j->vouched_us[i] = sim->now_us;
@@ -238,7 +240,8 @@ static void check_fail(struct sim_node *node, const uint8_t *name)
     unsigned count = sim_node_is_primary(node);
     for (unsigned by = 0; by < sim->count; by++) {
         uint64_t at_us = j->reported_us[subject->index][by];
-        count += at_us != 0 && now_us <= at_us + valid_us;
+        count += (at_us != 0 && now_us <= at_us + valid_us) ||
+                 j->records[by].suspects >> subject->index & 1;
     }
     if (count < judge_quorum(node))
         sim_fail(sim, "(7) node %u declares %u failed on the word of %u of %u", node->index,
@@ -302,6 +305,27 @@ static void reports_take(struct sim *sim, struct judge_node *j, const struct sim
     }
 }
 
+/* A voter's record reports its suspects until a later one arrives. */
+static void records_note(struct sim *sim, struct judge_node *j, const struct bus_message *m)
+{
+    struct node_record record;
+    struct slice rest = m->module.payload;
+    while (m->module.type == RECORDS && node_record_decode(&rest, &record)) {
+        const struct sim_node *by = sim_node_by_id(sim, record.id);
+        if (!by || record.version <= j->records[by->index].version)
+            continue;
+        j->records[by->index].version = record.version;
+        /* The node itself takes a withdrawal only when its control plane runs. */
+        for (unsigned i = 0; i < sim->count; i++)
+            if (j->records[by->index].suspects >> i & 1)
+                j->reported_us[i][by->index] = sim->now_us;
+        j->records[by->index].suspects = 0;
+        for (unsigned i = 0; i < sim->count; i++)
+            if (node_record_suspects(&record, sim->nodes[i].id))
+                j->records[by->index].suspects |= 1u << i;
+    }
+}
+
 static void ack_take(struct judge_node *j, const struct sim_node *by, uint64_t epoch)
 {
     for (unsigned i = 0; i < JUDGE_ACKS; i++)
@@ -334,6 +358,10 @@ void sim_check_received(struct sim_node *node, cluster_link_id link, const struc
     const struct sim_node *by = sim_node_by_id(sim, m->header.sender);
     if (!by)
         return;
+    if (records_is_message(m)) {
+        records_note(sim, j, m);
+        return;
+    }
     j->heard_us[by->index] = sim->now_us;
     if (sim->now_us > j->death_us[by->index])
         j->death_us[by->index] = 0;

@@ -4,6 +4,7 @@
 #include <string.h>
 #include "check.h"
 #include "cluster_quorum.h"
+#include "cluster_records.h"
 #include "stock_model.h"
 
 #define PROBE_LONGEST_US(sim) (sim_timeout_us(sim) / 2)
@@ -172,7 +173,10 @@ void judge_suspects(struct sim_node *node, const struct bus_message *m)
         if (j->suspected >> subject->index & 1 || node->is_stock)
             continue;
         sim_probe(sim, PROBE_PFAIL);
-        uint64_t heard_us = j->heard_us[subject->index];
+        /* The end of FAIL uncovers an older suspicion, which a frame in the queue cannot have
+         * ended. */
+        bool had_failed = j->failed >> subject->index & 1;
+        uint64_t heard_us = (had_failed ? j->known_us : j->heard_us)[subject->index];
         if (awake_since(node, heard_us) >= sim_timeout_us(sim))
             continue;
         sim_probe(sim, PROBE_PFAIL_SOONER);
@@ -183,6 +187,10 @@ void judge_suspects(struct sim_node *node, const struct bus_message *m)
                 (unsigned long long)(awake_since(node, heard_us) / MS));
     }
     j->suspected = suspected;
+    j->failed = 0;
+    for (unsigned i = 0; i < sim->count; i++)
+        if (sim_node_flags(node, &sim->nodes[i]) & BUS_NODE_FAIL)
+            j->failed |= 1u << i;
 }
 
 /* ---- roles ---- */
@@ -280,7 +288,7 @@ void sim_check_stepped(struct sim_node *node, const struct cluster_event *event)
     const struct sim_node *by = event->kind == CLUSTER_EVENT_FRAME
                                     ? sim_node_by_id(sim, event->frame.message->header.sender)
                                     : NULL;
-    if (by)
+    if (by && !records_is_message(event->frame.message))
         j->known_us[by->index] = event->now_us;
     if (sim_node_is_primary(node) != j->primary || !j->known_role || !j->primary)
         role_check(node, event);

@@ -48,6 +48,11 @@ struct judge_node {
     uint64_t fail_told_us[SIM_FAULTY_MAX]; /* FAIL about it arrived */
     uint64_t death_us[SIM_FAULTY_MAX];     /* a link told it, and nothing came since; 0: none did */
     uint64_t reported_us[SIM_FAULTY_MAX][SIM_FAULTY_MAX]; /* [subject][by] */
+    struct {
+        uint64_t version;
+        uint32_t suspects;     /* bits */
+    } records[SIM_FAULTY_MAX]; /* the newest that has arrived of each node */
+    uint32_t failed;           /* bits: FAIL when it built its PONG */
     uint32_t suspected;                                   /* bits: PFAIL in its PONG */
     struct {
         uint64_t from_us, to_us;

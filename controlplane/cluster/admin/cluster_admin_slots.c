@@ -32,6 +32,13 @@ static bool slot_parse(struct cluster *c, const struct cluster_admin *admin, uin
     return true;
 }
 
+/* As in Redis, a new node can be given the slots of a primary that it has never heard. */
+static bool slot_is_busy(const struct cluster *c, unsigned slot)
+{
+    const struct cluster_node *owner = cluster_slot_node(c, slot);
+    return owner && !(owner->records.relayed_slots && owner->data_received_us == 0);
+}
+
 /* All slots that the arguments name; false: the error was sent, nothing may be changed. */
 static bool slots_parse(struct cluster *c, const struct cluster_admin *admin, bool unassign,
                         uint8_t *set)
@@ -57,7 +64,7 @@ static bool slots_parse(struct cluster *c, const struct cluster_admin *admin, bo
             const char *fault = NULL;
             if (unassign && !c->slots[slot])
                 fault = "is already unassigned";
-            else if (!unassign && c->slots[slot])
+            else if (!unassign && slot_is_busy(c, slot))
                 fault = "is already busy";
             else if (handover_pins(c, slot))
                 fault = "is being handed over by a slot migration";

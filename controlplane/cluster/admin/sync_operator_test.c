@@ -227,7 +227,8 @@ static void commands_cannot_reassign_a_listed_slot(void **state)
     configure(SPARE, false);
     spare_joins();
     REFUSED(SPARE, why, "addslotsrange 0 %d", LAST_OF_0);
-    REFUSED(SPARE, why, "setslot 0 node %s", ids[SPARE]);
+    REFUSED(SPARE, "reassigned in a shard with synchronous replication", "setslot 0 node %s",
+            ids[SPARE]);
     REFUSED(1, why, "setslot 0 node %s", ids[2]);
     REFUSED(4, why, "delslots 0");
     REFUSED(1, "last member", "forget %s", ids[0]);

@@ -82,9 +82,10 @@ void cluster_send_durable(struct cluster *c, cluster_link_id link, struct cluste
 void cluster_message_send(struct cluster *c, const struct cluster_node *to,
                           enum cluster_message type, struct slice payload)
 {
-    if (!to->link || !to->link->up || to->handover.unable)
+    const struct cluster_link *link = cluster_link_to(to);
+    if (!link || to->handover.unable)
         return;
-    cluster_send_take(c, to->link->id, cluster_build_module(c, type, payload));
+    cluster_send_take(c, link->id, cluster_build_module(c, type, payload));
 }
 
 void cluster_held_release(struct cluster *c)
@@ -113,26 +114,36 @@ void cluster_held_drop(struct cluster *c, cluster_link_id link)
     c->held_count = kept;
 }
 
-void cluster_ping(struct cluster *c, struct cluster_node *n, uint32_t random)
+void cluster_ping_on(struct cluster *c, struct cluster_link *link, uint32_t random)
 {
-    if (!n->link || !n->link->up)
-        return;
+    struct cluster_node *n = link->node;
     unsigned type = BUS_PING;
-    if (node_has(n, BUS_NODE_MEET) && !n->link->met) {
+    if (node_has(n, BUS_NODE_MEET) && link == n->link && !link->met) {
         type = BUS_MEET;
-        n->link->met = true;
+        link->met = true;
     }
-    cluster_send_take(c, n->link->id, cluster_build_ping(c, type, n->dialect, random));
+    link->pinged = true;
+    cluster_send_take(c, link->id, cluster_build_ping(c, type, n->dialect, random));
     if (n->ping_sent_us == 0)
         n->ping_sent_us = cluster_probe_counts_from_us(c, n);
+}
+
+void cluster_ping(struct cluster *c, struct cluster_node *n, uint32_t random)
+{
+    struct cluster_link *link = cluster_link_to(n);
+    if (link)
+        cluster_ping_on(c, link, random);
+    else if (n->ping_sent_us == 0 && n->pong_received_us != 0)
+        n->ping_sent_us = c->now_us; /* it answered on its own link, which has ended since */
 }
 
 void cluster_broadcast(struct cluster *c, struct cluster_frame *frame)
 {
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
-        if (n->link && n->link->up && !node_has(n, BUS_NODE_HANDSHAKE))
-            cluster_send(c, n->link->id, frame);
+        const struct cluster_link *link = cluster_link_to(n);
+        if (link && !node_has(n, BUS_NODE_HANDSHAKE))
+            cluster_send(c, link->id, frame);
     }
 }
 
@@ -143,11 +154,12 @@ void cluster_broadcast_pong(struct cluster *c)
     struct cluster_frame *frames[CLUSTER_DIALECTS] = {NULL};
     for (uint32_t i = 0; i < c->node_count; i++) {
         const struct cluster_node *n = c->nodes[i];
-        if (!n->link || !n->link->up || node_has(n, BUS_NODE_HANDSHAKE))
+        const struct cluster_link *link = cluster_link_to(n);
+        if (!link || node_has(n, BUS_NODE_HANDSHAKE))
             continue;
         if (!frames[n->dialect])
             frames[n->dialect] = cluster_build_ping(c, BUS_PONG, n->dialect, CLUSTER_GOSSIP_USUAL);
-        cluster_send(c, n->link->id, frames[n->dialect]);
+        cluster_send(c, link->id, frames[n->dialect]);
     }
     for (unsigned i = 0; i < count_of(frames); i++)
         if (frames[i])

@@ -57,6 +57,8 @@ static void header_fill(struct cluster *c, unsigned type, unsigned mflags, struc
     h->succeeds = true;
     if (type == BUS_MEET || type == BUS_PONG)
         peers_fill(c, h);
+    h->record_version = c->records.version;
+    h->records_digest = type == BUS_PING ? cluster_records_digest(c) : 0;
     h->state = c->ok ? 0 : 1;
     h->current_epoch = c->current_epoch;
     h->offset = cluster_offset_told(c);
@@ -210,7 +212,8 @@ static bool gossip_fits(const struct cluster *c, const struct cluster_node *n)
     /* Its replicas may have missed the FAIL message. */
     if (node_has(n, BUS_NODE_NOADDR))
         return node_has(n, BUS_NODE_FAIL) && n->slot_count > 0;
-    return (n->link && n->link->up) || n->slot_count > 0 || failure_is_missed(c, n);
+    bool is_relayed = n->records.bytes && !node_has(n, BUS_NODE_FAIL);
+    return cluster_link_to(n) || n->slot_count > 0 || is_relayed || failure_is_missed(c, n);
 }
 
 static uint32_t gossip_wanted(const struct cluster *c, uint32_t random)

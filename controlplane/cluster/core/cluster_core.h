@@ -26,14 +26,18 @@ void cluster_message_send(struct cluster *c, const struct cluster_node *to,
                           enum cluster_message type, struct slice payload);
 void cluster_held_release(struct cluster *c);
 void cluster_held_drop(struct cluster *c, cluster_link_id link); /* 0: of all links */
-/* PING (MEET until the node knows us) on our link, if it is up. */
+/* PING (MEET until the node knows us), if there is a link. */
 void cluster_ping(struct cluster *c, struct cluster_node *n, uint32_t random);
-/* To all nodes on our links. */
+/* The same on a link that is up and bound to a node. */
+void cluster_ping_on(struct cluster *c, struct cluster_link *link, uint32_t random);
+/* To all nodes to which there is a link. */
 void cluster_broadcast(struct cluster *c, struct cluster_frame *frame);
 void cluster_broadcast_pong(struct cluster *c);
 
 /* ---- cluster_nodes.c: the table ---- */
 struct cluster_node *cluster_node_find(const struct cluster *c, const void *id);
+/* The same, but the temporary ID of a handshake names no node. */
+struct cluster_node *cluster_member_find(const struct cluster *c, const void *id);
 /* Place in c->nodes of the first id that is greater; c->node_count: there is none. */
 uint32_t cluster_node_after(const struct cluster *c, const void *id);
 /* The next TICK looks at it (NULL: at all). */
@@ -80,7 +84,8 @@ struct cluster_node *cluster_slot_importing(const struct cluster *c, unsigned sl
 void cluster_slot_set_migrating(struct cluster *c, unsigned slot, struct cluster_node *to);
 void cluster_slot_set_importing(struct cluster *c, unsigned slot, struct cluster_node *from);
 void cluster_slots_close_moves(struct cluster *c, const struct cluster_node *with); /* NULL: all */
-/* The slot was ours, and a claim takes it: what keys it has go, but not at once (CLUSTER_QUIET_US).
+/* The slot was this shard's, and a claim takes it: what keys it has go, but not at once
+ * (CLUSTER_QUIET_US).
  */
 void cluster_slot_lose(struct cluster *c, unsigned slot);
 /* Cancels that deletion. */
@@ -128,6 +133,9 @@ void cluster_self_tick(struct cluster *c);
 void cluster_self_init(struct cluster *c, bool is_new);
 
 /* ---- cluster_epoch.c ---- */
+/* Takes the epochs and the arbiter role from a header or a record. */
+void cluster_epoch_take(struct cluster *c, struct cluster_node *n, const struct bus_header *h);
+/* The same, and the sender's offset and abilities. */
 void cluster_epoch_adopt(struct cluster *c, struct cluster_node *sender,
                          const struct bus_header *h);
 uint64_t cluster_epoch_max(const struct cluster *c);
@@ -150,6 +158,28 @@ void cluster_links_free(struct cluster *c);
 /* env.link_moved, no later than now. */
 uint64_t cluster_link_taken_us(const struct cluster *c, const struct cluster_link *link);
 uint64_t cluster_link_heard_us(const struct cluster *c, const struct cluster_link *link);
+
+/* ---- cluster_reach.c: which nodes reach each other ---- */
+#define RESIGN_REPEAT_US SECOND
+/* Returns this node's own link if it is up. Otherwise returns the link that n has opened if n has
+ * a record and is not suspected, or else NULL. */
+struct cluster_link *cluster_link_to(const struct cluster_node *n);
+/* Returns the time from which n's silence counts while a PING is unanswered. */
+uint64_t node_life_us(const struct cluster_node *n);
+/* Returns true if a PING is unanswered, and n has sent nothing for half a node timeout or has died.
+ */
+bool node_is_silent(const struct cluster *c, const struct cluster_node *n);
+/* Returns true if the primary n asks to be replaced. */
+bool node_has_resigned(const struct cluster *c, const struct cluster_node *n);
+enum voter_verdict { VERDICT_UNKNOWN, VERDICT_REACHES, VERDICT_SUSPECTS };
+/* Returns what the voter knows first-hand of n. For another voter, that comes from its record. */
+enum voter_verdict voter_verdict(const struct cluster *c, const struct cluster_node *voter,
+                                 const struct cluster_node *n);
+/* Raises the version of this node's record. Call it before a header can show the change. urgent:
+ * the record is sent to all nodes at the end of the step. */
+void cluster_record_changed(struct cluster *c, bool urgent);
+/* Returns the digest of the known nodes and the versions of their records. It is never 0. */
+uint64_t cluster_records_digest(struct cluster *c);
 
 /* ---- cluster_build.c: frames out; each returns one reference ---- */
 /* AUTH_REQUEST, MFSTART. */

@@ -1,18 +1,29 @@
 #include <string.h>
 #include "cluster_core.h"
 
-/* The decoder has refused epochs of 2^63 and above. */
-void cluster_epoch_adopt(struct cluster *c, struct cluster_node *sender, const struct bus_header *h)
+/* The decoders have refused epochs of 2^63 and above. */
+void cluster_epoch_take(struct cluster *c, struct cluster_node *n, const struct bus_header *h)
 {
     if (h->current_epoch > c->current_epoch) {
         c->current_epoch = h->current_epoch;
         c->pong_want = CLUSTER_WANT_NOW;
         cluster_persist_soon(c);
     }
-    if (h->config_epoch > sender->config_epoch) {
-        sender->config_epoch = h->config_epoch;
+    /* A demoted primary shows its successor's epoch, with which its slots could not be claimed. */
+    bool is_demoted = h->replica_of && node_has_slots(n);
+    if (h->config_epoch > n->config_epoch && !is_demoted) {
+        n->config_epoch = h->config_epoch;
         cluster_persist_soon(c);
     }
+    if (n->arbiter != h->arbiter) {
+        n->arbiter = h->arbiter;
+        cluster_persist_soon(c);
+    }
+}
+
+void cluster_epoch_adopt(struct cluster *c, struct cluster_node *sender, const struct bus_header *h)
+{
+    cluster_epoch_take(c, sender, h);
     /* Also when it is smaller: it is what the sender has now. */
     sender->offset = h->offset;
     sender->offset_us = c->now_us;
@@ -21,10 +32,6 @@ void cluster_epoch_adopt(struct cluster *c, struct cluster_node *sender, const s
     sender->sync.able = h->mflags & BUS_MFLAG_SYNC;
     sender->sync.unable = !sender->sync.able;
     sender->voters.able = h->mflags & BUS_MFLAG_VOTERS;
-    if (sender->arbiter != h->arbiter) {
-        sender->arbiter = h->arbiter;
-        cluster_persist_soon(c);
-    }
 }
 
 uint64_t cluster_epoch_max(const struct cluster *c)

@@ -58,6 +58,7 @@ static void table_insert(struct cluster *c, struct cluster_node *n)
     c->node_keys[at] = id_key(n->id);
     c->node_due_us[at] = 0;
     c->node_count++;
+    c->records.digest = 0;
 }
 
 static void table_take_out(struct cluster *c, const struct cluster_node *n)
@@ -66,6 +67,7 @@ static void table_take_out(struct cluster *c, const struct cluster_node *n)
     uint32_t at = table_place(c, n->id, &found);
     CHECK(found && c->nodes[at] == n);
     uint32_t after = --c->node_count - at;
+    c->records.digest = 0;
     memmove(c->nodes + at, c->nodes + at + 1, after * sizeof(*c->nodes));
     memmove(c->node_keys + at, c->node_keys + at + 1, after * sizeof(*c->node_keys));
     memmove(c->node_due_us + at, c->node_due_us + at + 1, after * sizeof(*c->node_due_us));
@@ -92,6 +94,12 @@ struct cluster_node *cluster_node_find(const struct cluster *c, const void *id)
     bool found;
     uint32_t at = table_place(c, id, &found);
     return found ? c->nodes[at] : NULL;
+}
+
+struct cluster_node *cluster_member_find(const struct cluster *c, const void *id)
+{
+    struct cluster_node *n = cluster_node_find(c, id);
+    return n && !node_has(n, BUS_NODE_HANDSHAKE) ? n : NULL;
 }
 
 uint32_t cluster_node_after(const struct cluster *c, const void *id)
@@ -132,6 +140,7 @@ struct cluster_node *cluster_node_add(struct cluster *c, const void *id, unsigne
 static void node_free(struct cluster_node *n)
 {
     free(n->reports);
+    free(n->records.bytes);
     free(n->hostname);
     free(n->announced);
     free(n);
@@ -157,6 +166,8 @@ void cluster_node_remove(struct cluster *c, struct cluster_node *n)
     }
     if (node_has(n, BUS_NODE_HANDSHAKE))
         c->handshake_count--;
+    if (n->suspected)
+        cluster_record_changed(c, false);
     cluster_pfail_set(c, n, false);
     table_take_out(c, n);
     c->handles[n->handle] = NULL;

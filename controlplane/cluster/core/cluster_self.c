@@ -105,6 +105,11 @@ void cluster_self_promote(struct cluster *c, uint64_t epoch)
     if (old)
         cluster_slots_take_all(c, old, self);
     c->up->promoted(c);
+    for (unsigned slot = 0; c->lost_count > 0 && slot < SLOTS; slot++)
+        if (handover_covers(c, slot))
+            cluster_slot_keep(c, slot);
+    c->lost_version = 0;
+    c->lost_until_us = c->now_us + CLUSTER_QUIET_US;
     cluster_emit(c, CLUSTER_ACTION_REPLICATE_STOP);
     c->following_id[0] = 0;
     c->up->role_changed(c);

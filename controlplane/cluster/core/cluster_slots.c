@@ -178,10 +178,20 @@ void cluster_slots_of(const struct cluster *c, const struct cluster_node *n, uin
             bus_slot_set(bits, slot, true);
 }
 
+/* A replica leaves the deletion to its primary, but takes it over if it is promoted before the
+ * primary has had the time. */
+static bool primary_has_deleted(const struct cluster *c)
+{
+    const struct cluster_node *primary = c->self->primary;
+    return !primary || primary->data_received_us > c->lost_until_us + CLUSTER_QUIET_US;
+}
+
 void cluster_slots_delete_lost(struct cluster *c)
 {
     if (c->lost_count == 0 || c->lost_version == 0 || c->view_settled < c->lost_version ||
         c->now_us < c->lost_until_us)
+        return;
+    if (!node_is_primary(c->self) && !primary_has_deleted(c))
         return;
     uint64_t keys = 0;
     for (unsigned slot = 0; slot < SLOTS; slot++)

@@ -228,6 +228,8 @@ static void slots_added_are_not_told_at_once(void **state)
 static void imported_slot_is_told_at_once(void **state)
 {
     struct test_net *net = primaries(3, 22);
+    test_net_command(net, 2, "bumpepoch"); /* so that node 1 does not have the greatest epoch */
+    test_net_run(net, 1500);
     test_net_command(net, 1, "setslot 6 importing %s", id_of(net, 0));
     test_net_partition(net, 1 << 1); /* no header of the owner comes between the commands */
     take_slot_quietly(net, 1, 5);

@@ -24,7 +24,7 @@
 #define OVERTAKEN_US SECOND /* for the vote of a node that has moved on to a later epoch */
 #define TIMEOUT_SHORTEST_US (2 * SECOND)
 #define TIMEOUTS 2 /* node timeouts to get the votes in */
-#define RESIGN_REPEAT_US SECOND
+#define STUCK_US (60 * SECOND) /* the longest pause after an attempt that failed for a doubt */
 #define RETRY_SPREAD_US (500 * MS)
 
 /* ---- the epoch of the next election ---- */
@@ -55,13 +55,47 @@ uint64_t election_saved_epoch(const struct cluster *c)
 
 /* ---- whether, and when ---- */
 
+static bool may_vote(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    const struct cluster_node *primary = c->self->primary;
+    if (n == c->self)
+        return election_may_replace(c, primary);
+    bool is_reached = n != primary && election_reaches(n) && !n->suspected;
+    return is_reached &&
+           (voter_verdict(c, n, primary) != VERDICT_REACHES || node_has_resigned(c, primary));
+}
+
+/* Changes whenever a voter's record does. */
+static uint64_t voters_versions(const struct cluster *c)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < c->node_count; i++)
+        if (c->nodes[i] != c->self && node_votes(c, c->nodes[i]))
+            sum += c->nodes[i]->records.view.version;
+    return sum;
+}
+
+/* Returns why an election would fail, and only raise the epoch, or NULL. */
+static const char *voters_obstacle(const struct cluster *c)
+{
+    const struct election *e = &c->election;
+    if (!node_has(c->self->primary, BUS_NODE_FAIL))
+        return NULL;
+    if (!cluster_is_quorum(c, may_vote, NULL))
+        return "this replica does not reach a majority of voters that have lost the primary";
+    if (c->now_us < e->stuck_until_us && voters_versions(c) == e->voters_versions)
+        return "a voter is in a minority, and too few of the others can vouch for it";
+    return NULL;
+}
+
 /* Why this node cannot be elected in its primary's place; NULL: it can. */
 static const char *obstacle(const struct cluster *c)
 {
     const struct cluster_node *primary = c->self->primary;
     if (primary->slot_count == 0 && !handover_needs_primary(c))
         return "the primary has no slots";
-    return lead_verdict_text(lead_verdict(c, LEAD_BY_ELECTION));
+    const char *unfit = lead_verdict_text(lead_verdict(c, LEAD_BY_ELECTION));
+    return unfit ? unfit : voters_obstacle(c);
 }
 
 static bool stands(struct cluster *c)
@@ -110,7 +144,11 @@ static struct rank rank_of(struct cluster *c)
             (!cluster_sync_on(c) || sync_is_member(c, n))) {
             int damage = node_has_diverged(c, c->self) - node_has_diverged(c, n);
             rank.ahead += damage != 0 ? damage > 0 : n->offset > c->replication.offset;
-            rank.ties += damage == 0 && n->offset == c->replication.offset && smaller;
+            /* Across a cut link each of two siblings has an old offset of the other. */
+            bool may_tie =
+                n->offset == c->replication.offset ||
+                (n->offset < c->replication.offset && n->offset_us < c->election.down_us);
+            rank.ties += damage == 0 && may_tie && smaller;
         }
         rank.shards += node_has_slots(n) && node_has(n, BUS_NODE_FAIL | BUS_NODE_PFAIL) &&
                        n->election.working_replicas > 0 &&
@@ -166,23 +204,18 @@ void election_abandon(struct cluster *c)
 static bool primary_is_silent(const struct cluster *c)
 {
     const struct cluster_node *n = c->self->primary;
-    if (!node_has(n, BUS_NODE_FAIL) || n->ping_sent_us == 0)
-        return false;
-    if (c->now_us >= cluster_death_us(c, n))
-        return true;
-    uint64_t life_us =
-        n->ping_sent_us > n->data_received_us ? n->ping_sent_us : n->data_received_us;
-    return c->now_us - life_us > cluster_timeout_us(c) / 2;
+    return node_has(n, BUS_NODE_FAIL) && node_is_silent(c, n);
 }
 
 /* On each link FAIL first: a voter that has not heard of it would refuse. */
 static void ask(struct cluster *c, const struct cluster_node *n, struct cluster_frame *fail)
 {
+    cluster_link_id link = cluster_link_to(n)->id;
     if (fail)
-        cluster_send(c, n->link->id, fail);
+        cluster_send(c, link, fail);
     if (node_votes(c, n))
         sync_record_tell(c, n, c->self); /* its own copy may not list this node yet */
-    cluster_send(c, n->link->id, c->election.request);
+    cluster_send(c, link, c->election.request);
 }
 
 static bool can_ask(const struct cluster *c, const struct cluster_node *n)
@@ -222,6 +255,9 @@ static void election_begin(struct cluster *c, bool forced)
     e->state = ELECTION_ASKING;
     e->forced = forced;
     e->rival = false;
+    e->voters_versions = voters_versions(c);
+    e->stuck_until_us = 0;
+    cluster_record_changed(c, false);
     uint64_t margin;
     e->epoch = c->current_epoch = election_epoch_choose(c, &margin);
     e->claim_offset = cluster_offset_told(c);
@@ -329,6 +365,11 @@ static void election_again(struct cluster *c, uint64_t delay_us)
     e->ready_us = c->now_us + delay_us;
 }
 
+static bool voted_or_doubts(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    return vote_of(c, n) & VOTE_GIVEN || c->now_us - n->election.doubted_us < 2 * REPEAT_US;
+}
+
 static void asking_advance(struct cluster *c)
 {
     struct election *e = &c->election;
@@ -350,6 +391,8 @@ static void asking_advance(struct cluster *c)
     }
     if (!e->forced && c->now_us >= e->asked_us + attempt_us(c)) {
         cluster_log(c, LOG_LEVEL_WARNING, "Failover attempt expired.");
+        if (!election_votes_suffice(c) && cluster_is_quorum(c, voted_or_doubts, NULL))
+            e->stuck_until_us = c->now_us + STUCK_US;
         election_again(c, rng_below(&c->rng, RETRY_SPREAD_US));
         return;
     }
@@ -373,8 +416,7 @@ static bool role_is_shown(const struct cluster *c)
 static bool failure_is_stale(const struct cluster *c)
 {
     const struct cluster_node *primary = c->self->primary;
-    if (primary->election.resigned_us != 0 &&
-        c->now_us - primary->election.resigned_us < 2 * RESIGN_REPEAT_US)
+    if (node_has_resigned(c, primary))
         return false;
     return sync_primary_leads(c) && c->sync.follow.heard_us > primary->fail_us &&
            primary->report_count == 0;
@@ -417,10 +459,10 @@ static void failure_advance(struct cluster *c)
     }
     if (e->down_us == 0) {
         e->down_us = c->now_us;
-        if (!stands(c))
-            return;
-        election_epoch_reserve(c);
-        siblings_ping(c);
+        if (stands(c)) {
+            election_epoch_reserve(c);
+            siblings_ping(c);
+        }
     }
     if (!node_has(primary, BUS_NODE_FAIL)) {
         election_abandon(c);
@@ -459,6 +501,9 @@ void election_init(struct cluster *c)
 {
     c->election.reserved_epoch = c->current_epoch;
     election_votes_forget(c);
+    /* The file does not name the candidates that have had a vote. */
+    for (uint32_t i = 0; i < c->node_count; i++)
+        c->nodes[i]->election.supported_epoch = c->last_vote_epoch;
 }
 
 void election_fini(struct cluster *c)
@@ -623,7 +668,7 @@ void election_on_role(struct cluster *c)
     manual_on_role(c);
     sync_on_role(c);
     election_abandon(c);
-    c->election.down_us = 0;
+    c->election.down_us = c->election.stuck_until_us = c->election.probed_us = 0;
     c->election.obstacle = NULL;
 }
 
@@ -657,6 +702,7 @@ void election_reset(struct cluster *c)
     election_on_role(c);
     election_votes_forget(c);
     e->reserved_epoch = e->reserved_ticket = 0;
+    e->promised_epoch = e->promised_ticket = 0;
 }
 
 void election_validate(const struct cluster *c)

@@ -55,13 +55,25 @@ cluster_message_handler election_withdraw_take;
 /* Frees the votes. From now on this node votes only in epochs after c->last_vote_epoch. */
 void election_votes_forget(struct cluster *c);
 
+/* ---- cluster_vouch.c ---- */
+
+/* Asks the candidate to collect vouchers for this voter. */
+void vouch_request(struct cluster *c, const struct cluster_node *candidate, uint64_t epoch);
+/* Returns true if a quorum, this voter included, has vouched for it in the epoch. */
+bool vouch_suffices(const struct cluster *c, uint64_t epoch);
+cluster_message_handler vouch_message_take;
+
 /* ---- cluster_manual.c ---- */
 
 /* link: where it came from; the PING that answers it leaves there. */
 void election_on_mfstart(struct cluster *c, struct cluster_node *sender, cluster_link_id link);
 /* Returns this primary's best replica for a manual failover, or NULL. */
 const struct cluster_node *election_successor(const struct cluster *c);
-/* Asks that replica to start one. */
+/* Pings the replicas, so that the choice has current offsets and avoids a stalled replica. */
+void election_replicas_probe(struct cluster *c);
+/* Returns true if there is no choice to make, or if every working replica has answered. */
+bool election_successor_is_known(const struct cluster *c);
+/* Asks the best replica to start a manual failover. */
 void election_step_down(struct cluster *c);
 cluster_message_handler manual_succeed_take;
 cluster_message_handler manual_long_pause_take;

@@ -3,10 +3,16 @@
 #pragma once
 #include "lead_verdict.h"
 
-/* Requests for votes, and votes, travel only on the link that their sender has opened. */
+/* Returns true if there is a link for requests for votes, and for votes. */
 static inline bool election_reaches(const struct cluster_node *n)
 {
-    return n->link && n->link->up && !node_has(n, BUS_NODE_HANDSHAKE);
+    return cluster_link_to(n) && !node_has(n, BUS_NODE_HANDSHAKE);
+}
+
+/* Returns true if this voter's own experience lets it vote for a replica of the primary. */
+static inline bool election_may_replace(const struct cluster *c, const struct cluster_node *primary)
+{
+    return node_is_silent(c, primary) || node_has_resigned(c, primary);
 }
 
 /* Returns true if voters deny an asynchronous replica, because it has missed a slot migration. */

@@ -29,9 +29,9 @@
 static void mfstart_send(struct cluster *c)
 {
     const struct cluster_node *primary = c->self->primary;
-    if (!primary || !primary->link)
+    if (!primary || !cluster_link_to(primary))
         return;
-    cluster_send_take(c, primary->link->id, cluster_build_plain(c, BUS_MFSTART, 0));
+    cluster_send_take(c, cluster_link_to(primary)->id, cluster_build_plain(c, BUS_MFSTART, 0));
 }
 
 /* The election needs its epoch on the disk. Saving that first keeps a slow disk of this node from
@@ -109,8 +109,7 @@ static const char *failover_obstacle(const struct cluster *c, enum lead_way mode
     if (verdict == LEAD_OUTSIDER)
         return "This replica is not in the in-sync set, so it may lack acknowledged writes. If no "
                "member has its data any more, use CLUSTER SYNC ACCEPT-LOSS";
-    if (mode == LEAD_BY_FAILOVER &&
-        (node_has(primary, BUS_NODE_FAIL) || !primary->link || !primary->link->up))
+    if (mode == LEAD_BY_FAILOVER && (node_has(primary, BUS_NODE_FAIL) || !cluster_link_to(primary)))
         return "Master is down or failed, please use CLUSTER FAILOVER FORCE";
     if (verdict != LEAD_ALLOWED)
         return "This replica has no data from its master yet, please use CLUSTER FAILOVER TAKEOVER";
@@ -224,19 +223,54 @@ void manual_on_linked(struct cluster *c, const struct cluster_node *node)
 
 /* ---- the primary ---- */
 
+static bool may_succeed(const struct cluster *c, const struct cluster_node *n)
+{
+    return cluster_link_to(n) &&
+           !node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL | BUS_NODE_NOFAILOVER) &&
+           (!cluster_sync_on(c) || sync_is_member(c, n));
+}
+
+static bool has_answered_probe(const struct cluster *c, const struct cluster_node *n)
+{
+    return n->pong_received_us >= c->election.probed_us;
+}
+
+static bool is_better_successor(const struct cluster *c, const struct cluster_node *n,
+                                const struct cluster_node *best)
+{
+    if (node_has_diverged(c, n) != node_has_diverged(c, best))
+        return node_has_diverged(c, best);
+    if (has_answered_probe(c, n) != has_answered_probe(c, best))
+        return has_answered_probe(c, n);
+    return n->offset > best->offset;
+}
+
 const struct cluster_node *election_successor(const struct cluster *c)
 {
     const struct cluster_node *n, *best = NULL;
-    uint32_t i = 0;
-    while (node_has_slots(c->self) && (n = cluster_replica_next(c, c->self, &i))) {
-        bool works = n->link && n->link->up && !node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL);
-        works &= !cluster_sync_on(c) || sync_is_member(c, n);
-        int damage = best ? node_has_diverged(c, best) - node_has_diverged(c, n) : 1;
-        bool better = damage != 0 ? damage > 0 : n->offset > best->offset;
-        if (works && !node_has(n, BUS_NODE_NOFAILOVER) && better)
+    for (uint32_t i = 0; node_has_slots(c->self) && (n = cluster_replica_next(c, c->self, &i));)
+        if (may_succeed(c, n) && (!best || is_better_successor(c, n, best)))
             best = n;
-    }
     return best;
+}
+
+void election_replicas_probe(struct cluster *c)
+{
+    struct cluster_node *n;
+    c->election.probed_us = c->now_us;
+    for (uint32_t i = 0; (n = cluster_replica_next(c, c->self, &i));)
+        cluster_ping(c, n, 0);
+}
+
+bool election_successor_is_known(const struct cluster *c)
+{
+    const struct cluster_node *n;
+    uint32_t candidates = 0, silent = 0;
+    for (uint32_t i = 0; (n = cluster_replica_next(c, c->self, &i));) {
+        candidates += may_succeed(c, n);
+        silent += may_succeed(c, n) && !has_answered_probe(c, n);
+    }
+    return candidates <= 1 || silent == 0;
 }
 
 void election_step_down(struct cluster *c)
@@ -268,7 +302,7 @@ static void pause_ping(struct cluster *c)
     }
     const struct cluster_link *link = cluster_link_find(c, e->pause_link);
     if (!link || !link->up)
-        link = replica->link;
+        link = cluster_link_to(replica);
     if (!link)
         return;
     cluster_send_take(c, link->id, cluster_build_ping(c, BUS_PING, replica->dialect, 0));

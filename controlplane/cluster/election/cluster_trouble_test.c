@@ -88,14 +88,14 @@ static void an_overtaken_election_is_still_won(void **state)
     begin(5, 10);
     name_shards(5);
     unsigned first = 5 + smaller(0, 1);
-    struct loss loss = {first, 99, -1, UINT32_MAX, 0};
+    struct loss loss = {first, 99, BUS_AUTH_REQUEST, UINT32_MAX, 0};
     trace_filter(trace, lose, &loss);
     trace_begin(trace);
     test_net_crash(net, 0);
     test_net_crash(net, 1);
     test_net_run(net, 990);
-    loss.until_ms = test_net_now_ms(net) + 150; /* nobody hears a ask, so b does not know */
-    test_net_run(net, 140);
+    loss.until_ms = test_net_now_ms(net) + 200; /* nobody hears a ask, so b does not know */
+    test_net_run(net, 190);
     assert_int_equal(counts(11 - first, true), 1);
     assert_int_equal(counts(first, false), 1);
     test_net_run(net, 600);
@@ -140,6 +140,7 @@ static void an_epoch_that_the_candidate_never_heard(void **state)
     begin(3, 6);
     struct loss loss = {0, 3, -1, UINT32_MAX, UINT64_MAX};
     trace_filter(trace, lose, &loss);
+    test_net_withhold_records(net, 3, true);
     test_net_command(net, 0, "bumpepoch");
     test_net_run(net, 1200); /* until it is shown */
     trace_begin(trace);
@@ -232,19 +233,12 @@ static void the_primary_comes_back(void **state)
     trace_begin(trace);
     test_net_pause(net, 0, 1500);
     test_net_run(net, 2900);
-    /* FAIL only while it is silent to us: the requests after its return do not fail it again. */
     assert_true(trace_is(trace, "3",
                          "[   0] 3 reserves +1\n"
                          "[   2] 3 > 1 2 4 5: fail 0, auth-req +1\n"
                          "[ 202] 3 > 1 2: fail 0, auth-req +1\n"
                          "[ 402] 3 > 1 2: fail 0, auth-req +1\n"
-                         "[ 602] 3 > 1 2: auth-req +1\n"
-                         "[ 802] 3 > 1 2: auth-req +1\n"
-                         "[1002] 3 > 1 2: auth-req +1\n"
-                         "[1202] 3 > 1 2: auth-req +1\n"
-                         "[1402] 3 > 1 2: auth-req +1\n"
-                         "[1602] 3 > 1 2: auth-req +1\n"
-                         "[1802] 3 > 1 2: auth-req +1\n"));
+                         "[ 505] 3 ends: the master is back\n"));
     test_net_run(net, 5000);
     uint64_t asked = counts(3, false);
     assert_int_equal(test_net_flags(net, 3, 0) & (BUS_NODE_PFAIL | BUS_NODE_FAIL), 0);

@@ -1,8 +1,9 @@
-/* Votes. A voter gives one vote per epoch, durable before it is told, to a replica
- * whose primary is FAIL and whose claims are not older than what is known. Redis 7.0's rules and
- * their order, but for four that are stricter: no vote where it could not be told at once; none by
- * a primary that may have lost its slots unheard, since its successor votes too; none to a replica
- * that shows another primary than we know; none to one without data while a sibling has some.
+/* Votes. A voter gives one vote per epoch, durable before it is sent, to a replica whose primary
+ * has failed and whose claims are not older than what is known. These are Redis 7.0's rules, and
+ * five stricter ones. There is no vote without a link for it; for a primary that this voter still
+ * hears; by a primary that may have been replaced, unless a majority vouches for it
+ * (cluster_vouch.c); for a replica that shows another primary than the known one; or for a replica
+ * without data while a sibling has some.
  *
  * Two rules are more lenient, so that the elections of several failed shards can overlap. A replica
  * of a failed primary may get a vote in an epoch below the current one, if this node has not voted
@@ -15,6 +16,19 @@
 #include "sync.h"
 
 #define VOTE_PAUSE 2 /* node timeouts between two votes for replicas of one failed primary */
+
+/* The candidate knows of a quorum. This voter may still lack the other voters' records. */
+static bool is_down(const struct cluster_node *primary)
+{
+    return node_has(primary, BUS_NODE_FAIL | BUS_NODE_PFAIL);
+}
+
+/* A listed voter has no successor that would vote in its place. */
+static bool may_be_replaced(const struct cluster *c)
+{
+    return cluster_may_be_succeeded(c) && node_has_slots(c->self) &&
+           voter_record_uses_implicit(cluster_voters(c));
+}
 
 /* A sibling of the candidate lives and has data, which the candidate has not. */
 static bool sibling_has_data(const struct cluster *c, const struct cluster_node *candidate)
@@ -53,7 +67,7 @@ static unsigned vote_find(const struct cluster *c, uint64_t epoch)
 static bool epoch_is_usable(const struct cluster *c, const struct cluster_node *primary,
                             uint64_t epoch)
 {
-    if (!primary || !node_has(primary, BUS_NODE_FAIL) || epoch <= primary->config_epoch ||
+    if (!primary || !is_down(primary) || epoch <= primary->config_epoch ||
         epoch <= c->self->config_epoch)
         return false;
     for (uint32_t i = 0; i < c->node_count; i++)
@@ -71,7 +85,8 @@ static bool voted_for_sibling(const struct cluster *c, const struct cluster_node
 
 bool election_votes_for_self(const struct cluster *c)
 {
-    return (c->election.forced || !voted_for_sibling(c, c->self)) &&
+    bool is_due = election_may_replace(c, c->self->primary) && !voted_for_sibling(c, c->self);
+    return (c->election.forced || is_due) &&
            (cluster_sync_on(c) || !election_bars_absent(c, c->self));
 }
 
@@ -90,17 +105,16 @@ static const char *vote_obstacle(const struct cluster *c, const struct cluster_n
     if (c->election.state == ELECTION_ASKING &&
         (h->current_epoch == c->election.epoch || primary == c->self->primary))
         return "this node is a candidate in the same epoch or shard";
-    /* A listed voter has no successor that would vote in its place. */
-    if (cluster_may_be_succeeded(c) && node_has_slots(c->self) &&
-        voter_record_uses_implicit(cluster_voters(c)))
-        return "this node has just started, stalled or been in a minority, and may itself have "
-               "been replaced";
     if (node_is_primary(sender))
         return "it is a master";
     if (!primary || !h->replica_of || memcmp(primary->id, h->replica_of, BUS_NAME_SIZE) != 0)
         return "its master is unknown or differs from the one on record";
-    if (!node_has(primary, BUS_NODE_FAIL) && !forced)
+    if (!is_down(primary) && !forced)
         return "its master is up";
+    if (!election_may_replace(c, primary) && !forced)
+        return "this node still reaches its master";
+    if (h->current_epoch <= primary->election.promised_epoch)
+        return "this node has vouched for its master in this epoch";
     if (!forced && voted_for_sibling(c, sender))
         return "already voted for a replica of the same master within two node timeouts";
     bool member;
@@ -116,7 +130,7 @@ static const char *vote_obstacle(const struct cluster *c, const struct cluster_n
 static void vote_send(struct cluster *c, struct election_vote *vote,
                       const struct cluster_node *candidate)
 {
-    vote->link = candidate->link->id;
+    vote->link = cluster_link_to(candidate)->id;
     cluster_send_durable(c, vote->link, vote->frame, vote->ticket);
 }
 
@@ -144,7 +158,9 @@ static void vote_give(struct cluster *c, struct cluster_node *sender, uint64_t e
     struct election_node *shard = &sender->primary->election;
     if (epoch > c->last_vote_epoch)
         c->last_vote_epoch = epoch;
-    if (node_has(sender->primary, BUS_NODE_FAIL)) {
+    if (epoch > sender->election.supported_epoch)
+        sender->election.supported_epoch = epoch;
+    if (is_down(sender->primary)) {
         shard->voted_us = c->now_us;
         shard->voted_epoch = epoch > shard->voted_epoch ? epoch : shard->voted_epoch;
         memcpy(shard->voted_for, sender->id, sizeof(shard->voted_for));
@@ -170,8 +186,8 @@ static bool vote_repeat(struct cluster *c, const struct cluster_node *sender,
     if (at == ELECTION_VOTES_KEPT || strcmp(c->election.votes[at].candidate, sender->id) != 0)
         return false;
     struct election_vote *vote = &c->election.votes[at];
-    bool held =
-        vote->ticket > c->ticket_durable && vote->link == sender->link->id && c->held_count > 0;
+    bool held = vote->ticket > c->ticket_durable && vote->link == cluster_link_to(sender)->id &&
+                c->held_count > 0;
     if (!held)
         vote_send(c, vote, sender);
     return true;
@@ -208,16 +224,22 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
     if (vote_repeat(c, sender, h))
         return;
     const char *obstacle = vote_obstacle(c, sender, h);
-    if (!obstacle) {
-        const struct cluster_node *owner = newer_owner(c, h);
-        if (!owner) {
-            vote_give(c, sender, h->current_epoch);
-            return;
-        }
+    const struct cluster_node *owner = obstacle ? NULL : newer_owner(c, h);
+    if (owner) {
         obstacle = "it claims slots whose owner has a newer config epoch";
         /* Its primary may have told only us of its last epoch: the next request can have it. */
         if (owner != c->self)
-            cluster_send_take(c, sender->link->id, cluster_build_update(c, owner));
+            cluster_send_take(c, cluster_link_to(sender)->id, cluster_build_update(c, owner));
+    } else if (!obstacle && may_be_replaced(c) && !vouch_suffices(c, h->current_epoch)) {
+        obstacle = "this node has just started, stalled or been in a minority, and may itself have "
+                   "been replaced";
+        vouch_request(c, sender, h->current_epoch);
+    } else if (!obstacle) {
+        vote_give(c, sender, h->current_epoch);
+        /* An earlier epoch could elect a voucher's successor, which has made no promise. */
+        if (may_be_replaced(c))
+            c->election.vote_floor = h->current_epoch;
+        return;
     }
     denial_log(c, sender, h->current_epoch, obstacle);
 }

@@ -44,7 +44,7 @@ static void slot_claimed(struct cluster *c, struct claim *claim, unsigned slot)
     bool reopens = owner == c->self && open_slots_reclaimed(c, slot, claim->claimant);
     if (owner && owner == claim->our_primary && !reopens)
         claim->taken_from_us++;
-    if (owner == c->self && sync_ownership_may_delete(c, claim->claimant, slot))
+    if (owner && owner == claim->our_primary && sync_ownership_may_delete(c, claim->claimant, slot))
         cluster_slot_lose(c, slot);
     cluster_slot_set(c, slot, claim->claimant);
     if (reopens) {
@@ -113,7 +113,8 @@ void cluster_claim_correct(struct cluster *c, struct cluster_node *sender,
                            const struct bus_header *h)
 {
     const struct cluster_node *shown = node_is_primary(sender) ? sender : sender->primary;
-    if (!shown || !sender->link || !sender->link->up)
+    const struct cluster_link *link = cluster_link_to(sender);
+    if (!shown || !link)
         return;
     if (shown->claim_hash != 0 &&
         shown->claim_hash == (key_hash(slice_from(h->slots, BUS_SLOTS_SIZE)) | 1))
@@ -130,7 +131,7 @@ void cluster_claim_correct(struct cluster *c, struct cluster_node *sender,
         cluster_log(c, LOG_LEVEL_VERBOSE,
                     "Node %s has old slots configuration, sending an UPDATE message about %s",
                     sender->id, owner->id);
-        cluster_send_take(c, sender->link->id, cluster_build_update(c, owner));
+        cluster_send_take(c, link->id, cluster_build_update(c, owner));
         return;
     }
 }

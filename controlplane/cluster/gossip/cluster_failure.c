@@ -1,6 +1,7 @@
-/* A node that does not answer is PFAIL to us; once a quorum of the voters says so
- * within two node timeouts it is FAIL, and everybody is told. Redis 7.0 counts reports of primaries
- * without slots too; a majority of those who do not vote means nothing, so we do not. */
+/* A node that does not answer is PFAIL to this one, and FAIL while a quorum of the voters suspects
+ * it. A voter's record lists its suspects until it withdraws them. Redis, Valkey and older slotwire
+ * voters report theirs by gossip, which counts for two node timeouts, and their silence proves
+ * nothing. Redis 7.0 also counts reports of primaries without slots, which this node does not. */
 #include <stdlib.h>
 #include <string.h>
 #include "cluster_election.h"
@@ -43,9 +44,33 @@ uint32_t cluster_report_count(const struct cluster *c, const struct cluster_node
     return count;
 }
 
-static bool is_reporter(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+static bool is_reporter(const struct cluster *c, const struct cluster_node *voter, const void *n)
 {
-    return n == c->self || n->voters.report_mark == c->voters.report_mark;
+    enum voter_verdict verdict = voter_verdict(c, voter, n);
+    return verdict == VERDICT_SUSPECTS ||
+           (verdict == VERDICT_UNKNOWN && voter->voters.report_mark == c->voters.report_mark);
+}
+
+static bool suspects(const struct cluster *c, const struct cluster_node *voter, const void *n)
+{
+    return voter_verdict(c, voter, n) == VERDICT_SUSPECTS;
+}
+
+static bool may_suspect(const struct cluster *c, const struct cluster_node *voter, const void *n)
+{
+    return voter_verdict(c, voter, n) != VERDICT_REACHES;
+}
+
+/* Returns true if the voters' own records show that n has failed. */
+static bool failure_is_proven(const struct cluster *c, const struct cluster_node *n)
+{
+    return node_has_resigned(c, n) || cluster_is_quorum(c, suspects, n);
+}
+
+/* Returns true if so many voters reach n that the others are no quorum. */
+static bool failure_is_refuted(const struct cluster *c, const struct cluster_node *n)
+{
+    return !node_has_resigned(c, n) && !cluster_may_be_quorum(c, may_suspect, n);
 }
 
 /* Marks the reporters first, because a search for each voter would take quadratic time. */
@@ -55,7 +80,7 @@ static bool quorum_suspects(struct cluster *c, const struct cluster_node *n)
     for (uint32_t i = 0; i < n->report_count; i++)
         if (report_counts(c, &n->reports[i]))
             n->reports[i].by->voters.report_mark = c->voters.report_mark;
-    return cluster_is_quorum(c, is_reporter, NULL);
+    return cluster_is_quorum(c, is_reporter, n);
 }
 
 static void failed(struct cluster *c, struct cluster_node *n)
@@ -69,8 +94,21 @@ static void failed(struct cluster *c, struct cluster_node *n)
     cluster_persist_soon(c);
 }
 
+static void suspected_set(struct cluster *c, struct cluster_node *n, bool suspected)
+{
+    if (n->suspected == suspected)
+        return;
+    n->suspected = suspected;
+    c->records.review = true;
+    if (node_votes(c, c->self))
+        cluster_record_changed(c, suspected);
+}
+
 void cluster_suspect(struct cluster *c, struct cluster_node *n)
 {
+    suspected_set(c, n, true);
+    if (node_has(n, BUS_NODE_FAIL))
+        return;
     cluster_log(c, LOG_LEVEL_DEBUG, "*** NODE %s possibly failing", n->id);
     cluster_pfail_set(c, n, true);
     c->health_want = true;
@@ -83,17 +121,39 @@ void cluster_suspect(struct cluster *c, struct cluster_node *n)
 void cluster_fail_if_majority(struct cluster *c, struct cluster_node *n)
 {
     /* After a stall the TICK decides: what is heard before it is of another time. */
-    if (!node_has(n, BUS_NODE_PFAIL) || node_has(n, BUS_NODE_FAIL) || cluster_stall_pending(c))
+    if (node_has(n, BUS_NODE_FAIL | BUS_NODE_MYSELF) || cluster_stall_pending(c))
         return;
-    if (!quorum_suspects(c, n))
+    /* A primary that this node still reaches fails too, or its replicas would never replace it. */
+    bool needs_no_timeout = n->slot_count > 0 || n == c->self->primary || node_is_silent(c, n);
+    if (!(n->suspected && quorum_suspects(c, n)) && !(needs_no_timeout && failure_is_proven(c, n)))
         return;
     cluster_log(c, LOG_LEVEL_NOTICE, "Marking node " NODE_FORMAT " as failing (quorum reached).",
                 NODE_ARGS(n));
     failed(c, n);
-    struct cluster_frame *frame = cluster_build_fail(c, n);
-    cluster_broadcast(c, frame);
-    cluster_frame_put(frame);
+    if (n->suspected) {
+        struct cluster_frame *frame = cluster_build_fail(c, n);
+        cluster_broadcast(c, frame);
+        cluster_frame_put(frame);
+    }
     election_on_failed(c, n);
+}
+
+void cluster_failure_on_record(struct cluster *c, struct cluster_node *n)
+{
+    struct slice ids = n->records.view.suspects;
+    if (node_record_says(n, NODE_RECORD_RESIGNED))
+        cluster_fail_if_majority(c, n);
+    for (size_t at = 0; at < ids.len; at += BUS_NAME_SIZE) {
+        struct cluster_node *suspect = cluster_member_find(c, ids.data + at);
+        if (suspect)
+            cluster_fail_if_majority(c, suspect);
+    }
+    /* A stale flag must not stop the cluster, or start an election, when n is promoted. */
+    if (n->slot_count > 0)
+        cluster_failure_refute(c, n);
+    /* The voter may be the last one that the election has waited for. */
+    if (c->election.state == ELECTION_WAITING)
+        election_advance(c);
 }
 
 void cluster_fail_learnt(struct cluster *c, struct cluster_node *n, const struct cluster_node *by)
@@ -101,6 +161,9 @@ void cluster_fail_learnt(struct cluster *c, struct cluster_node *n, const struct
     if (by == n)
         n->election.resigned_us = c->now_us;
     if (node_has(n, BUS_NODE_FAIL | BUS_NODE_MYSELF | BUS_NODE_HANDSHAKE))
+        return;
+    /* If the message has overtaken the voters' records, they will set the flag. */
+    if (failure_is_refuted(c, n))
         return;
     cluster_log(c, LOG_LEVEL_NOTICE,
                 "FAIL message received from " NODE_FORMAT " about " NODE_FORMAT, NODE_ARGS(by),
@@ -118,22 +181,61 @@ static void fail_end(struct cluster *c, struct cluster_node *n)
     cluster_persist_soon(c);
 }
 
-/* With many implicit voters, reports expire although their senders still suspect the node. */
+/* Without records, only explicit voters repeat their reports before they expire. */
+static bool reports_have_ended(struct cluster *c, const struct cluster_node *n)
+{
+    return cluster_voters_explicit(c) && n->ping_sent_us != 0 &&
+           c->now_us - n->fail_us > cluster_timeout_us(c) * FAIL_UNDO && !node_has_resigned(c, n) &&
+           !quorum_suspects(c, n);
+}
+
+static void fail_refuted(struct cluster *c, struct cluster_node *n)
+{
+    /* Its PONG may be on the way, or queued during a stall. Otherwise the next TICK suspects it. */
+    bool is_back = n->died_us == 0 && c->now_us - node_life_us(n) <= cluster_timeout_us(c);
+    if (is_back || cluster_stall_pending(c))
+        suspected_set(c, n, false);
+    cluster_log(c, LOG_LEVEL_NOTICE,
+                "Clear FAIL state for node " NODE_FORMAT ": %sno majority of the voters suspects "
+                "it any more.",
+                NODE_ARGS(n), n->suspected ? "this node cannot reach it, but " : "");
+    fail_end(c, n);
+    cluster_pfail_set(c, n, n->suspected);
+}
+
 void cluster_failure_refute(struct cluster *c, struct cluster_node *n)
 {
-    if (!node_has(n, BUS_NODE_FAIL) || !cluster_voters_explicit(c) || n->ping_sent_us == 0 ||
-        c->now_us - n->fail_us <= cluster_timeout_us(c) * FAIL_UNDO || quorum_suspects(c, n))
+    if (node_has(n, BUS_NODE_FAIL) && failure_is_refuted(c, n))
+        fail_refuted(c, n);
+}
+
+void cluster_failure_doubt(struct cluster *c, struct cluster_node *n)
+{
+    if (node_has(n, BUS_NODE_FAIL) && (failure_is_refuted(c, n) || reports_have_ended(c, n)))
+        fail_refuted(c, n);
+}
+
+/* A new view may have other voters. A node without slots may be unknown to some of them, so its
+ * flag needs the evidence of cluster_failure_doubt(). */
+void cluster_failure_review(struct cluster *c)
+{
+    struct records *r = &c->records;
+    if (!r->review && r->reviewed_view == c->view_version)
         return;
-    cluster_log(c, LOG_LEVEL_NOTICE,
-                "Clear FAIL state for node " NODE_FORMAT ": this node cannot reach it, but no "
-                "majority of the voters suspects it any more.",
-                NODE_ARGS(n));
-    fail_end(c, n);
-    cluster_pfail_set(c, n, true);
+    r->review = false;
+    r->reviewed_view = c->view_version;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        struct cluster_node *n = c->nodes[i];
+        if (n->slot_count > 0 || n == c->self->primary)
+            cluster_failure_refute(c, n);
+        if (n->suspected || n == c->self->primary)
+            cluster_fail_if_majority(c, n);
+    }
 }
 
 void cluster_failure_clear(struct cluster *c, struct cluster_node *n)
 {
+    suspected_set(c, n, false);
     if (node_has(n, BUS_NODE_PFAIL))
         cluster_pfail_set(c, n, false);
     else if (!node_has(n, BUS_NODE_FAIL))
@@ -142,7 +244,7 @@ void cluster_failure_clear(struct cluster *c, struct cluster_node *n)
         cluster_log(c, LOG_LEVEL_NOTICE,
                     "Clear FAIL state for node " NODE_FORMAT ": %s is reachable again.",
                     NODE_ARGS(n), node_is_primary(n) ? "master without slots" : "replica");
-    else if (c->now_us - n->fail_us > cluster_timeout_us(c) * FAIL_UNDO)
+    else if (c->now_us - n->fail_us > cluster_timeout_us(c) * FAIL_UNDO && !failure_is_proven(c, n))
         /* Nobody took its slots in all this time. */
         cluster_log(c, LOG_LEVEL_NOTICE,
                     "Clear FAIL state for node " NODE_FORMAT ": is reachable again and nobody is "

@@ -227,16 +227,17 @@ static void restarted_primary_waits_two_seconds(void **state)
     test_net_free(net);
 }
 
-/* FAIL of one that owns slots goes only after two timeouts; nobody has taken them. */
-static void failed_owner_comes_back_after_two_timeouts(void **state)
+/* The flag ends with the suspicion of either voter, because the other one is no majority. */
+static void failed_owner_comes_back(void **state)
 {
     struct test_net *net = three_primaries(10);
     test_net_crash(net, 2);
     test_net_until(net, 5000, first_sees_third_failed);
-    test_net_restart(net, 2);
-    test_net_run(net, TIMEOUT_MS);
-    assert_true(test_net_flags(net, 0, 2) & BUS_NODE_FAIL);
     test_net_run(net, 3 * TIMEOUT_MS);
+    assert_true(test_net_flags(net, 0, 2) & BUS_NODE_FAIL);
+    test_net_restart(net, 2);
+    test_net_run(net, TIMEOUT_MS / 2);
+    assert_int_equal(test_net_flags(net, 1, 2), BUS_NODE_MASTER);
     assert_int_equal(test_net_flags(net, 0, 2), BUS_NODE_MASTER);
     test_net_free(net);
 }
@@ -303,7 +304,7 @@ int main(void)
         cmocka_unit_test(silence_during_a_stall_does_not_count),
         cmocka_unit_test(primary_that_stood_still_looks_around),
         cmocka_unit_test(restarted_primary_waits_two_seconds),
-        cmocka_unit_test(failed_owner_comes_back_after_two_timeouts),
+        cmocka_unit_test(failed_owner_comes_back),
         cmocka_unit_test(failed_replica_comes_back_at_once),
         cmocka_unit_test(loss_makes_no_failure),
         cmocka_unit_test(coverage_is_not_needed_when_not_required),

@@ -124,7 +124,7 @@ void cluster_gossip_take(struct cluster *c, struct cluster_node *sender,
             continue;
         gossip_report(c, sender, n, entry.flags);
         if (!(entry.flags & (BUS_NODE_PFAIL | BUS_NODE_FAIL)) && entry.ping_sent_s == 0)
-            cluster_failure_refute(c, n);
+            cluster_failure_doubt(c, n);
         gossip_pong_time(c, n, &entry);
         gossip_address(c, n, &entry);
     }

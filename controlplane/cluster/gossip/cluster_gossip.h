@@ -71,9 +71,23 @@ void cluster_fail_if_majority(struct cluster *c, struct cluster_node *n);
 void cluster_fail_learnt(struct cluster *c, struct cluster_node *n, const struct cluster_node *by);
 /* A PONG came: PFAIL goes, FAIL when it may. */
 void cluster_failure_clear(struct cluster *c, struct cluster_node *n);
-/* Another node has a PONG from n. Turns an old FAIL into PFAIL unless a quorum still suspects n,
- * because no PONG can clear the flag across a cut link. */
+/* Clears FAIL if the voters' records refute it. No PONG can do that across a cut link. */
 void cluster_failure_refute(struct cluster *c, struct cluster_node *n);
+/* The same when another node has a PONG from n. It then suffices that the reports have ended. */
+void cluster_failure_doubt(struct cluster *c, struct cluster_node *n);
+/* This node has stored a new record of n. */
+void cluster_failure_on_record(struct cluster *c, struct cluster_node *n);
+/* Checks the flags again if the records or the voters have changed. Called once per TICK. */
+void cluster_failure_review(struct cluster *c);
+
+/* ---- cluster_role.c. h is n's header, or its record in that form with no sender. ---- */
+/* Returns true if h is older than what this node knows of n, and must be ignored. */
+bool cluster_header_is_late(struct cluster *c, struct cluster_node *n, const struct bus_header *h);
+/* Takes n's role and claims. */
+void cluster_role_take(struct cluster *c, struct cluster_node *n, const struct bus_header *h);
+void cluster_shard_take(struct cluster *c, struct cluster_node *n, const void *shard_id);
+/* Finds a primary to follow if this node's primary is a replica. */
+void cluster_role_tick(struct cluster *c);
 
 /* ---- cluster_claim.c ---- */
 /* What a primary's header or an UPDATE says of its slots. */

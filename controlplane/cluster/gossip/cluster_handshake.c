@@ -1,14 +1,13 @@
 /* How nodes become known, and how a known one changes its address. Each of our links begins with a
- * MEET until the other node has opened a link to us, which shows that it knows us; when that takes
- * longer than a handshake, ours is opened anew. So a MEET that is lost leaves no half-known node.
- * Never two on one link: stock nodes begin a handshake for each, and Valkey 8.0 ends by an
+ * MEET until the other node has used its link to us twice, which shows that it knows us; when that
+ * takes longer than a handshake, ours is opened anew. So a MEET that is lost leaves no half-known
+ * node. Never two on one link: stock nodes begin a handshake for each, and Valkey 8.0 ends by an
  * assertion. */
 #include <stdio.h>
 #include <string.h>
 #include "bus_host.h"
 #include "cluster_election.h"
 #include "cluster_gossip.h"
-#include "sync_ownership.h"
 
 #define HANDSHAKE_SHORTEST_US SECOND
 
@@ -358,10 +357,7 @@ void cluster_extensions_take(struct cluster *c, struct cluster_node *sender,
         if (extension.type == BUS_EXT_HOSTNAME) {
             hostname = extension.text;
         } else if (extension.type == BUS_EXT_SHARD_ID) {
-            cluster_node_set_shard_id(c, sender, extension.name);
-            /* A shard does not abandon its slots because its primary has been reset. */
-            if (c->self->primary == sender && !sync_ownership_has_slots(c))
-                cluster_node_set_shard_id(c, c->self, extension.name);
+            cluster_shard_take(c, sender, extension.name);
         } else if (extension.type == BUS_EXT_FORGOTTEN) {
             cluster_forgotten_hear(c, sender, extension.name, extension.ttl_s);
         } else if (extension.type == BUS_EXT_HUMAN_NAME ||

@@ -4,6 +4,7 @@
  * counts: later ones never make a dead node look alive. */
 #include <string.h>
 #include "cluster_gossip.h"
+#include "cluster_records.h"
 
 #define RING_SHORTEST_US (100 * MS)
 #define RING_ROUND_US (60 * SECOND)
@@ -33,7 +34,7 @@ void cluster_spread_suspicion(struct cluster *c)
     c->suspicion_due_us = c->now_us;
 }
 
-/* PINGs that hold only the nodes in PFAIL, to every voter. */
+/* PINGs that hold only the nodes in PFAIL, to every voter that gets no records. */
 static void suspicion_tick(struct cluster *c)
 {
     if (c->suspicion_us == 0)
@@ -53,7 +54,7 @@ static void suspicion_tick(struct cluster *c)
         if (!node_votes(c, n) || n == c->self)
             continue;
         primaries++;
-        if (suspicion_is_ours(c) && !node_has(n, BUS_NODE_HANDSHAKE))
+        if (suspicion_is_ours(c) && !node_has(n, BUS_NODE_HANDSHAKE) && !node_record_is_current(n))
             cluster_ping(c, n, 0);
     }
     c->suspicion_due_us = c->now_us + (primaries > 100 ? primaries * MS : SUSPICION_US);
@@ -70,7 +71,7 @@ static void ring_tick(struct cluster *c)
     uint32_t start = cluster_node_after(c, c->ring_id);
     for (uint32_t i = 0; i < c->node_count; i++) {
         struct cluster_node *n = c->nodes[(start + i) % c->node_count];
-        if (n == c->self || !n->link || !n->link->up || node_has(n, BUS_NODE_HANDSHAKE))
+        if (!cluster_link_to(n) || node_has(n, BUS_NODE_HANDSHAKE))
             continue;
         memcpy(c->ring_id, n->id, sizeof(c->ring_id));
         cluster_ping(c, n, CLUSTER_GOSSIP_USUAL);
@@ -128,20 +129,15 @@ static void life_look(const struct cluster *c, struct cluster_node *n)
     }
 }
 
-static uint64_t life_us(const struct cluster_node *n)
-{
-    return n->ping_sent_us > n->data_received_us ? n->ping_sent_us : n->data_received_us;
-}
-
 /* Silent for a node timeout; or dead, and not back in time. */
 static bool is_gone(struct cluster *c, struct cluster_node *n)
 {
     uint64_t timeout_us = cluster_timeout_us(c), death_us = cluster_death_us(c, n);
-    if (c->now_us - life_us(n) > timeout_us)
+    if (c->now_us - node_life_us(n) > timeout_us)
         life_look(c, n);
-    if (c->now_us - life_us(n) > timeout_us)
+    if (c->now_us - node_life_us(n) > timeout_us)
         return true;
-    due(c, life_us(n) + timeout_us + 1);
+    due(c, node_life_us(n) + timeout_us + 1);
     if (c->now_us >= death_us)
         return cluster_death_helps(c, n);
     due(c, death_us);
@@ -167,7 +163,7 @@ static void node_tick(struct cluster *c, struct cluster_node *n)
         else
             probe_later(c, next_us);
     }
-    if (n->ping_sent_us == 0 || node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL))
+    if (n->ping_sent_us == 0 || n->suspected)
         return;
     if (is_gone(c, n))
         cluster_suspect(c, n);
@@ -246,35 +242,6 @@ static void stall_forgive(struct cluster *c)
         stalled(c);
 }
 
-/* Our primary is a replica itself, for a node timeout: no slot's new owner will ever tell us whom
- * to follow. */
-static void chain_tick(struct cluster *c)
-{
-    struct cluster_node *primary = c->self->primary;
-    if (!primary || !primary->primary || primary->primary == primary) {
-        c->chain_us = 0;
-        return;
-    }
-    if (c->chain_us == 0)
-        c->chain_us = c->now_us;
-    if (c->now_us - c->chain_us <= cluster_timeout_us(c))
-        return;
-    c->chain_us = 0;
-    if (primary->primary != c->self) {
-        cluster_log(c, LOG_LEVEL_WARNING,
-                    "Reconfiguring this node as a replica of %s: its primary %s is itself a "
-                    "replica of that node",
-                    primary->primary->id, primary->id);
-        cluster_self_follow(c, primary->primary);
-    } else if (memcmp(c->self->id, primary->id, BUS_NAME_SIZE) < 0) {
-        cluster_log(
-            c, LOG_LEVEL_WARNING,
-            "Node %s and this node are replicas of each other: promoting this node to primary",
-            primary->id);
-        cluster_self_promote(c, 0);
-    }
-}
-
 bool cluster_tick_begin(struct cluster *c)
 {
     stall_forgive(c);
@@ -295,5 +262,7 @@ void cluster_gossip_tick(struct cluster *c, bool stalled_now)
         cluster_fail_if_majority(c, c->nodes[i]);
     suspicion_tick(c);
     ring_tick(c);
-    chain_tick(c);
+    cluster_role_tick(c);
+    records_tick(c);
+    cluster_failure_review(c);
 }

@@ -85,7 +85,7 @@ static bool list_stands(const struct cluster *c)
 
 bool absent_excused(const struct cluster *c, const struct cluster_node *n)
 {
-    if (!node_has(n, HANDOVER_EXCUSED))
+    if (!handover_misses(n))
         return false;
     return c->config.import_alone || n->handover.unable ||
            (n->handover.absent.listed && list_stands(c));
@@ -113,8 +113,7 @@ static void list_extend(struct cluster *c)
     bool extended = false;
     for (uint32_t i = 0; i < c->node_count; i++) {
         struct cluster_node *n = c->nodes[i];
-        if (!node_has(n, HANDOVER_EXCUSED) || n->handover.absent.listed ||
-            !handover_is_member(c, n))
+        if (!handover_misses(n) || n->handover.absent.listed || !handover_is_member(c, n))
             continue;
         cluster_log(c, LOG_LEVEL_WARNING,
                     "Node %s of this shard is missing a slot migration. It cannot be elected "
@@ -157,7 +156,7 @@ static void list_send(struct cluster *c)
 static bool has_caught_up(struct cluster *c, struct cluster_node *n)
 {
     struct absent_peer *a = &n->handover.absent;
-    if (node_has(n, HANDOVER_EXCUSED) || n->primary != c->self) {
+    if (handover_misses(n) || n->primary != c->self) {
         a->back_us = a->goal = 0;
         return false;
     }

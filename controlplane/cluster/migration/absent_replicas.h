@@ -1,7 +1,7 @@
 /* Keeps a replica that has missed a handover of slots (slot_handover.h) from being elected before
  * it has caught up. Part of the cluster state machine.
  *
- * A handover does not wait for a replica that is flagged FAIL, but first declares it absent. Every
+ * A handover does not wait for a replica that is unreachable, but first declares it absent. Every
  * slotwire node saves that mark in nodes.conf, and denies its vote to the replica. The primary
  * continues once so many voters have saved the mark that the others are no majority. When the
  * replica has the records and the data again, its primary removes the mark. */

@@ -234,7 +234,7 @@ static bool deletion_is_replicated(struct cluster *c, struct handover *h)
     if (h->offset == 0)
         h->offset = c->replication.offset;
     for (uint32_t i = 0; (n = cluster_replica_next(c, c->self, &i));)
-        if (!node_has(n, HANDOVER_EXCUSED) && n->offset < h->offset)
+        if (!node_has(n, HANDOVER_EXCUSED) && !absent_excused(c, n) && n->offset < h->offset)
             return false;
     return true;
 }

@@ -294,6 +294,7 @@ static void a_successor_claims_a_slot_whose_last_move_it_missed(void **state)
     (void)state;
     start(5, 6, false);
     cuts[5] = 1u << 2;
+    test_net_withhold_records(net, 5, true);
     slot_move(SLOT_OF_1, 1, 2);
     assert_int_equal(test_net_owner(net, 5, SLOT_OF_1), 1);
     claim_and_cut_off(SLOT_OF_1, 2);

@@ -323,6 +323,7 @@ static void a_replica_must_know_the_target_shard(void **state)
     (void)state;
     net_create(5, NOBODY);
     test_net_watch(net, not_between_3_and_4, NULL);
+    test_net_withhold_records(net, 3, true);
     test_net_command(net, 0, "addslotsrange 0 16383");
     for (unsigned i = 1; i < 5; i++)
         test_net_command(net, i, "meet 10.0.0.1 6379");

@@ -6,6 +6,7 @@
 #include "replication_cluster.h"
 
 #define SUCCESSOR_US 5000000 /* for a primary to exit after it has named its successor */
+#define PROBE_US 500000      /* for the replicas to answer before one is chosen */
 #define LEAVE_US 2000000     /* for a replica to be removed from the in-sync set */
 
 void cluster_shell_shutdown_set(struct cluster_shell *s, bool shuts_down)
@@ -19,6 +20,16 @@ bool cluster_shell_should_leave(const struct cluster_shell *s)
            !cluster_sync_may_drop(s->cluster);
 }
 
+static void successor_ask(struct cluster_shell *s, uint64_t now_us)
+{
+    if (!cluster_successor_is_known(s->cluster) && now_us < s->step_down.probe_until_us)
+        return;
+    s->step_down.probe_until_us = 0;
+    if (cluster_step_down_begin(&s->step_down, s->cluster, repl_shell_links(s->replication),
+                                now_us))
+        cluster_shell_step(s, &(struct cluster_event){.kind = CLUSTER_EVENT_STEP_DOWN});
+}
+
 void cluster_shell_step_down(struct cluster_shell *s, bool begin)
 {
     s->sync.leaves_until_us = 0;
@@ -27,14 +38,19 @@ void cluster_shell_step_down(struct cluster_shell *s, bool begin)
         s->sync.leaves_until_us = clock_now_us() + LEAVE_US;
     }
     cluster_step_down_end(&s->step_down);
-    if (begin && !s->loading && !s->handover.yield.on &&
-        cluster_step_down_begin(&s->step_down, s->cluster, repl_shell_links(s->replication),
-                                clock_now_us()))
-        cluster_shell_step(s, &(struct cluster_event){.kind = CLUSTER_EVENT_STEP_DOWN});
+    if (!begin || s->loading || s->handover.yield.on)
+        return;
+    s->step_down.probe_until_us = clock_now_us() + PROBE_US;
+    cluster_shell_step(s, &(struct cluster_event){.kind = CLUSTER_EVENT_PROBE_REPLICAS});
+    successor_ask(s, clock_now_us());
 }
 
 bool cluster_shell_steps_down(struct cluster_shell *s, uint64_t now_us)
 {
+    if (s->step_down.probe_until_us != 0)
+        successor_ask(s, now_us);
+    if (s->step_down.probe_until_us != 0)
+        return true;
     if (now_us < s->sync.leaves_until_us && cluster_shell_should_leave(s))
         return true;
     return cluster_step_down_waits(&s->step_down, s->following_id[0] != '\0', now_us);

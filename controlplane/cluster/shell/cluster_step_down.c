@@ -70,7 +70,7 @@ bool cluster_step_down_waits(struct cluster_step_down *d, bool follows, uint64_t
 
 void cluster_step_down_end(struct cluster_step_down *d)
 {
-    d->until_us = 0;
+    d->until_us = d->probe_until_us = 0;
     d->replaced = false;
     replica_query_cancel(&d->query);
 }

@@ -10,6 +10,8 @@ struct cluster;
 
 struct cluster_step_down {
     struct replica_query query;
+    uint64_t
+        probe_until_us; /* the replicas' answers are awaited before the start; 0: they are not */
     uint64_t until_us; /* 0: not in progress */
     bool replaced;     /* until_us is the end of the short wait after the failover */
 };

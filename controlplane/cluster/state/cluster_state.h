@@ -12,6 +12,7 @@
 #include "cluster_upcalls.h"
 #include "election_state.h"
 #include "migration_state.h"
+#include "records_state.h"
 #include "rng.h"
 #include "sync_state.h"
 #include "voters_state.h"
@@ -24,6 +25,7 @@ struct cluster_link {
     struct cluster_node *node; /* ours: always; a peer's: once a known sender spoke */
     bool up;
     bool met; /* by a MEET of ours */
+    bool pinged; /* a peer's link: this node awaits a PONG on it */
     uint64_t created_us;
     uint64_t created_wall_ms;
     char local_ip[BUS_IP_SIZE], peer_ip[BUS_IP_SIZE];
@@ -49,6 +51,7 @@ struct cluster_node {
     struct cluster_link *inbound;
     char shard_id[BUS_NAME_SIZE + 1]; /* empty: not known */
     bool heard;                       /* since our last long stall */
+    bool suspected; /* first-hand, until its next PONG. PFAIL shows it unless FAIL is set */
     uint16_t handle;                  /* in the slot table; stable for the node's life */
     uint32_t replica_count;
     uint32_t open_backoff_ms;
@@ -67,6 +70,7 @@ struct cluster_node {
     uint64_t succession;            /* which one that was of all that we saw */
     struct cluster_report *reports;
     uint32_t report_size;
+    struct records_peer records;
     struct election_node election;
     struct handover_peer handover;
     struct open_slots_peer open;
@@ -207,8 +211,10 @@ struct cluster {
     bool stalled; /* stood still for longer than the lease; not heard a majority since */
     uint64_t first_us, minority_us, ok_not_before_us;
 
+    /* cluster_role.c */
+    uint64_t chain_us; /* since when our primary is a replica */
+
     /* cluster_ping.c */
-    uint64_t chain_us;         /* since when our primary is a replica */
     uint64_t stall_noticed_us; /* the tick_due_us that it was noticed for */
     uint64_t tick_due_us, tick_next_us, ring_due_us, suspicion_due_us, suspicion_us;
     char ring_id[BUS_NAME_SIZE + 1];
@@ -220,6 +226,7 @@ struct cluster {
     uint64_t calm_seen_us; /* the last TICK at which it was calm; 0: none */
     bool rests;            /* TICKs before tick_due_us are skipped, until any event comes */
 
+    struct records records;
     struct election election;
     struct slot_jobs jobs;
     struct handovers handovers;
@@ -331,6 +338,17 @@ static inline bool node_has_slots(const struct cluster_node *n)
 static inline uint64_t node_shard_epoch(const struct cluster_node *n)
 {
     return n->primary ? n->primary->config_epoch : n->config_epoch;
+}
+
+static inline bool node_record_says(const struct cluster_node *n, enum node_record_flags flag)
+{
+    return n->records.view.flags & flag;
+}
+
+/* Returns true if this node has a record of n, and no header of n has shown a later version. */
+static inline bool node_record_is_current(const struct cluster_node *n)
+{
+    return n->records.bytes && n->records.view.version >= n->records.header_version;
 }
 
 /* On the link that we have to it now. */

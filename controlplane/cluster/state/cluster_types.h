@@ -128,6 +128,7 @@ enum cluster_event_kind {
     CLUSTER_EVENT_MIGRATION,
     CLUSTER_EVENT_STEP_DOWN, /* asks the replica of cluster_successor_get() to take over */
     CLUSTER_EVENT_SITE,
+    CLUSTER_EVENT_PROBE_REPLICAS, /* that choice then prefers a replica that has answered since */
 };
 
 struct cluster_event_link {

@@ -62,6 +62,14 @@ struct election {
     uint32_t vote_next;
     uint64_t vote_floor; /* this node may have voted in any epoch up to this one */
 
+    /* The latest epoch for which this node has vouched, and the save that covers it. */
+    uint64_t promised_epoch, promised_ticket;
+    /* After an attempt that failed for a voter's doubt, the next one waits until this time, or
+     * until the sum of the versions of the voters' records differs from that at the attempt's
+     * start. */
+    uint64_t stuck_until_us, voters_versions;
+    uint64_t probed_us; /* when this primary asked its replicas for their offsets, to step down */
+
     enum manual_state manual;
     uint64_t manual_begin_us, manual_end_us, manual_offset;
     uint64_t manual_limit_us;  /* manual_end_us is never extended beyond this */
@@ -84,6 +92,12 @@ struct election_node {
     uint64_t voted_us;    /* of a failed primary: when we last voted for one of its replicas */
     uint64_t voted_epoch; /* of that vote */
     char voted_for[BUS_NAME_SIZE + 1];
+    /* cluster_vouch.c */
+    uint64_t supported_epoch;  /* of a replica: this node's last vote for it, or a bound on that */
+    uint64_t promised_epoch;   /* of a voter: its replicas get no vote up to this epoch */
+    uint64_t voucher_epoch;    /* it has vouched for this node in that epoch */
+    uint64_t pressed_epoch;    /* this candidate has repeated its request after a vouch for it */
+    uint64_t doubted_us;       /* when it last answered this candidate with a doubt */
     bool concurrent;           /* its headers have BUS_MFLAG_CONCURRENT */
     uint64_t acked_epoch;      /* its last vote for us */
     uint64_t epoch;            /* currentEpoch of its last header */

@@ -83,6 +83,8 @@ void cluster_free(struct cluster *c)
 static void first_step(struct cluster *c)
 {
     c->started = true;
+    c->records.version = c->wall_ms % (BUS_RECORD_VERSION_LIMIT / 2);
+    cluster_record_changed(c, false);
     for (uint32_t i = 0; i < c->node_count; i++)
         if (node_has(c->nodes[i], BUS_NODE_FAIL))
             c->nodes[i]->fail_us = c->now_us;
@@ -201,6 +203,9 @@ static void event_take(struct cluster *c, const struct cluster_event *event)
         break;
     case CLUSTER_EVENT_REPLICATION:
         replication_take(c, &event->replication);
+        break;
+    case CLUSTER_EVENT_PROBE_REPLICAS:
+        election_replicas_probe(c);
         break;
     case CLUSTER_EVENT_STEP_DOWN:
         election_step_down(c);
@@ -343,6 +348,8 @@ static void peer_fill(const struct cluster *c, const struct cluster_node *n,
     peer->pport = n->pport;
     peer->cport = n->cport;
     peer->succeeds = n->election.succeeds;
+    if (n->primary)
+        memcpy(peer->primary_id, n->primary->id, sizeof(peer->primary_id));
 }
 
 bool cluster_peer_get(const struct cluster *c, const char *id, struct cluster_peer *peer)
@@ -364,6 +371,11 @@ bool cluster_successor_get(const struct cluster *c, struct cluster_peer *peer)
     if (best)
         peer_fill(c, best, peer);
     return best != NULL;
+}
+
+bool cluster_successor_is_known(const struct cluster *c)
+{
+    return election_successor_is_known(c);
 }
 
 const struct cluster_counts *cluster_counts_get(const struct cluster *c)

@@ -60,6 +60,7 @@ struct cluster_peer {
     uint32_t report_count; /* failure reports that count now */
     bool succeeds;         /* it takes part in CLUSTER_EVENT_STEP_DOWN */
     bool linked;           /* our own link to it is up */
+    char primary_id[BUS_NAME_SIZE + 1]; /* empty: none is known */
     char ip[BUS_IP_SIZE];
     uint16_t port, pport, cport;
 };
@@ -69,6 +70,8 @@ bool cluster_peer_get(const struct cluster *c, const char *id, struct cluster_pe
 /* Finds the working replica with the highest offset, to take over from this primary. Returns false
  * if there is none, or if this node has no slots. */
 bool cluster_successor_get(const struct cluster *c, struct cluster_peer *peer);
+/* Returns true if the choice of that replica awaits no answer to CLUSTER_EVENT_PROBE_REPLICAS. */
+bool cluster_successor_is_known(const struct cluster *c);
 /* Returns true if this node is a primary with slots. */
 bool cluster_self_has_slots(const struct cluster *c);
 

@@ -4,6 +4,7 @@
 #include "cluster.h"
 #include "cluster_election.h"
 #include "cluster_print.h"
+#include "cluster_records.h"
 #include "cluster_step.h"
 
 #define PERSIST_RETRY_US SECOND
@@ -131,6 +132,7 @@ static void shown_flush(struct cluster *c)
         c->settling_version = 0;
         c->pong_want = CLUSTER_WANT_NOW;
         c->broadcast_want |= telling;
+        cluster_record_changed(c, telling);
         election_on_shown(c);
         if (c->jobs.active || c->handovers.list)
             slot_jobs_due(c, c->now_us);
@@ -171,6 +173,7 @@ void cluster_self_flush(struct cluster *c, size_t first)
     cluster_pending_settled(c);
     shown_flush(c);
     follow_flush(c);
+    records_flush(c);
     if (c->broadcast_want) {
         c->broadcast_want = false;
         cluster_broadcast_pong(c);

@@ -3,6 +3,7 @@
 #include <string.h>
 #include "cluster_election.h"
 #include "cluster_gossip.h"
+#include "cluster_records.h"
 #include "cluster_step.h"
 #include "open_slots.h"
 #include "slot_handover.h"
@@ -43,61 +44,28 @@ static void pong_take(struct cluster *c, struct cluster_node *n)
     cluster_failure_clear(c, n);
 }
 
-/* Returns the node that a frame names, or NULL. The temporary id of a handshake names no node. */
-static struct cluster_node *member_find(const struct cluster *c, const void *id)
+/* While this node cannot connect to the peer, the peer's link carries the PINGs of both. */
+static void peer_link_probe(struct cluster *c, struct cluster_link *link, unsigned type)
 {
-    struct cluster_node *n = cluster_node_find(c, id);
-    return n && !node_has(n, BUS_NODE_HANDSHAKE) ? n : NULL;
-}
-
-/* A node is what its newest header says. */
-static void role_take(struct cluster *c, struct cluster_node *sender, const struct bus_header *h)
-{
-    if (!h->replica_of) {
-        cluster_node_set_primary(c, sender);
-        return;
+    struct cluster_node *n = link->node;
+    bool own_link_works = n->link && n->link->up;
+    if (type == BUS_PONG && link->pinged) {
+        link->pinged = false;
+        pong_take(c, n);
+    } else if (!own_link_works && n->ping_sent_us != 0 && !link->pinged) {
+        cluster_ping_on(c, link, CLUSTER_GOSSIP_USUAL);
     }
-    struct cluster_node *primary = member_find(c, h->replica_of);
-    cluster_node_set_replica(c, sender, primary == sender ? NULL : primary);
-}
-
-/* Two links carry a node's headers, with no order between them: an old one may come after a newer
- * one, and would turn its role back and set its slots free. What it shows now has no smaller
- * currentEpoch, and no smaller config epoch as a primary, or where it gives up slots. One that goes
- * on to show less, for a node timeout, means it: it was reset, or an operator moved its slots. */
-static bool header_is_late(struct cluster *c, struct cluster_node *sender,
-                           const struct bus_header *h)
-{
-    bool old = h->config_epoch < sender->config_epoch && (!h->replica_of || node_has_slots(sender));
-    if (h->current_epoch >= sender->current_epoch && !old) {
-        sender->doubt_us = 0;
-        return false;
-    }
-    if (sender->doubt_us == 0)
-        sender->doubt_us = c->now_us;
-    if (c->now_us - sender->doubt_us <= cluster_timeout_us(c)) {
-        c->counts.headers_late++;
-        return true;
-    }
-    sender->current_epoch = h->current_epoch;
-    if (!h->replica_of && !node_is_primary(sender))
-        sender->config_epoch = h->config_epoch; /* the other was its primary's */
-    return false;
 }
 
 static void header_take(struct cluster *c, struct cluster_node *sender, const struct bus_message *m)
 {
     const struct bus_header *h = &m->header;
-    bool late = header_is_late(c, sender, h);
-    if (h->current_epoch > sender->current_epoch)
-        sender->current_epoch = h->current_epoch;
+    bool late = cluster_header_is_late(c, sender, h);
     if (!late) {
-        sender->flags &= (uint16_t)~BUS_NODE_NOFAILOVER;
-        sender->flags |= h->flags & BUS_NODE_NOFAILOVER;
-        role_take(c, sender, h);
-        if (node_is_primary(sender))
-            cluster_claim(c, sender, h->config_epoch, h->slots);
+        records_on_header(c, sender, h);
+        cluster_role_take(c, sender, h);
     }
+    records_on_ping(c, sender, h);
     cluster_claim_correct(c, sender, h);
     if (late)
         return; /* what it tells of others is old, too, and was told in another role */
@@ -131,6 +99,8 @@ static void ping_take(struct cluster *c, struct cluster_link *link, struct clust
     }
     if (!sender)
         return;
+    if (!ours && link->node == sender && m->header.record_version != 0)
+        peer_link_probe(c, link, type);
     /* A primary that waits for its replicas sends no PONG, so a MEET is all that it receives from a
      * replica that has moved. */
     if (type != BUS_PONG && !ours)
@@ -140,7 +110,7 @@ static void ping_take(struct cluster *c, struct cluster_link *link, struct clust
 
 static void update_take(struct cluster *c, const struct bus_message *m)
 {
-    struct cluster_node *n = member_find(c, m->update.name);
+    struct cluster_node *n = cluster_member_find(c, m->update.name);
     if (!n || n->config_epoch >= m->update.config_epoch)
         return;
     if (n == c->self) {
@@ -272,10 +242,13 @@ void cluster_frame_take(struct cluster *c, const struct cluster_event_frame *eve
     bool tells = !m->light && !bus_type_is_publish(m->header.type);
     bool expected = known && ((link->id & CLUSTER_LINK_INBOUND) || link->node == sender);
     if (known && expected) {
-        life_take(c, sender, ping);
+        if (!records_is_message(m))
+            life_take(c, sender, ping);
         if (link->id & CLUSTER_LINK_INBOUND) {
+            /* The first PING may belong to a handshake that the peer will give up. */
+            if (link->node == sender)
+                sender->flags &= (uint16_t)~BUS_NODE_MEET;
             cluster_link_bind(c, link, sender);
-            sender->flags &= (uint16_t)~BUS_NODE_MEET;
             if (tells)
                 site_greet(c, sender);
         }

@@ -178,6 +178,10 @@ static void bench_befriend(struct bench *b, char id[BUS_NAME_SIZE + 1])
     bench_send(b, &h, NULL, 0);
     struct cluster_peer peer;
     assert_true(cluster_peer_get(b->c, id, &peer));
+    assert_int_equal(peer.flags,
+                     BUS_NODE_MASTER | BUS_NODE_MEET); /* its handshake may yet expire */
+    bench_send(b, &h, NULL, 0);
+    assert_true(cluster_peer_get(b->c, id, &peer));
     assert_int_equal(peer.flags, BUS_NODE_MASTER);
 }
 

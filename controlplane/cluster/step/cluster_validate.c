@@ -8,6 +8,7 @@ static void node_validate(const struct cluster *c, const struct cluster_node *n)
     CHECK(c->handles[n->handle] == n);
     CHECK(node_has(n, BUS_NODE_MYSELF) == (n == c->self));
     CHECK(!node_has(n, BUS_NODE_PFAIL) || !node_has(n, BUS_NODE_FAIL));
+    CHECK(node_has(n, BUS_NODE_PFAIL) == (n->suspected && !node_has(n, BUS_NODE_FAIL)));
     CHECK(!(node_is_primary(n) && node_has(n, BUS_NODE_SLAVE)));
     if (node_has(n, BUS_NODE_HANDSHAKE)) {
         CHECK(n->slot_count == 0 && !n->primary && n->replica_count == 0);

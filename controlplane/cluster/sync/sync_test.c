@@ -1,5 +1,6 @@
 /* Synchronous replication in the test network. Nodes 0, 1 and 2 are primaries, node 0 has the
  * replicas 3 and (with seven nodes) 6, and only node 0 is configured for the mode. T = 1000 ms. */
+#include "cluster_records.h"
 #include "testing/cluster_test_election.h"
 #include "sync.h"
 
@@ -86,7 +87,7 @@ static void begin_on(unsigned count, uint32_t minimum)
 static bool no_module_message(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
 {
     (void)ctx, (void)from, (void)to;
-    assert_int_not_equal(m->header.type, BUS_MODULE);
+    assert_true(m->header.type != BUS_MODULE || records_is_message(m));
     return true;
 }
 

@@ -6,6 +6,7 @@
 #include "check.h"
 #include "cluster.h"
 #include "cluster_quorum.h"
+#include "node_record.h"
 #include "nodes_conf.h"
 #include "open_slots.h"
 #include "slot_handover.h"
@@ -72,7 +73,7 @@ static void sent_note(struct world *w, const struct cluster_frame *frame)
     enum bus_reason why;
     if (bus_load16(frame->bytes + BUS_AT_TYPE) != BUS_MODULE ||
         bus_decode(slice_from(frame->bytes, frame->len), &limits, &m, &why) != BUS_OK ||
-        m.module.type < SYNC_PREPARE)
+        !cluster_message_is_sync(m.module.type))
         return;
     CHECK(sync_message_parse(m.module.type, m.module.payload, &sync));
     if (sync.type == SYNC_PREPARE || sync.type == SYNC_STORE || sync.type == SYNC_LEASE)
@@ -152,6 +153,35 @@ static void handover_write(struct world *w, struct bus_writer *writer)
     struct slice payload = slice_str(text);
     payload.len -= take(&w->in) % 4 ? 0 : take(&w->in) % payload.len;
     bus_write_module(writer, type ? CLUSTER_MODULE_ID : 1, (uint8_t)type, payload);
+}
+
+static void records_write(struct world *w, struct bus_writer *writer)
+{
+    struct text text = {0};
+    uint8_t slots[BUS_SLOTS_SIZE], version[8];
+    unsigned type = take(&w->in) % 7, bits = take(&w->in);
+    const char *id = ids[take(&w->in) % NODES];
+    type += type < 3 ? RECORDS_VERSIONS : ELECTION_DOUBT - 3;
+    if (type == RECORDS) {
+        struct node_record record = {.id = (const uint8_t *)id, .flags = (uint8_t)bits};
+        record.shard_id = (const uint8_t *)ids[take(&w->in) % NODES];
+        record.primary_id = bits & 128 ? (const uint8_t *)ids[take(&w->in) % NODES] : NULL;
+        record.version = take(&w->in);
+        record.current_epoch = take(&w->in);
+        record.config_epoch = take(&w->in);
+        record.suspects = slice_from(ids[take(&w->in) % NODES], bits & 64 ? BUS_NAME_SIZE : 0);
+        slots_fill(&w->in, slots);
+        node_record_encode(&text, &record, slots);
+    } else if (type < RECORDS) {
+        bus_store64(version, bits & 128 ? UINT64_MAX >> (bits & 31) : bits);
+        text_append(&text, id, BUS_NAME_SIZE);
+        text_append(&text, (const char *)version, sizeof(version));
+    } else {
+        text_printf(&text, "%u %s", bits, id);
+    }
+    size_t len = text.len < 4096 ? text.len : 4096;
+    bus_write_module(writer, CLUSTER_MODULE_ID, (uint8_t)type, slice_from(text.data, len));
+    free(text.data);
 }
 
 static void witnesses_fill(unsigned bits, struct sync_witnesses *witnesses)
@@ -260,6 +290,8 @@ static void frame_body(struct world *w, struct bus_writer *writer, unsigned type
         sync_write(w, writer, sender);
     } else if (type == BUS_MODULE && take(&w->in) & 1) {
         voters_write(w, writer);
+    } else if (type == BUS_MODULE && take(&w->in) & 1) {
+        records_write(w, writer);
     } else if (type == BUS_MODULE) {
         handover_write(w, writer);
     }
@@ -280,6 +312,8 @@ static void frame(struct world *w)
                                              BUS_MFLAG_CONCURRENT | BUS_MFLAG_VOTERS),
                            .voters_stamp = primary & 64 ? UINT64_MAX : 0,
                            .arbiter = (primary & 48) == 48,
+                           .record_version = primary & 8 ? bits : 0,
+                           .records_digest = bits,
                            .current_epoch = take(&w->in),
                            .config_epoch = take(&w->in),
                            .offset = take(&w->in),

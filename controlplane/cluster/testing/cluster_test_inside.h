@@ -1,6 +1,7 @@
 /* The inside of the test network, for its own files. */
 #pragma once
 #include "check.h"
+#include "cluster_records.h"
 #include "cluster_test_net.h"
 #include "nodes_conf.h"
 #include "rng.h"
@@ -63,7 +64,7 @@ struct box {
     uint64_t life, tick_at_us, paused_until_us, offset, contact_us;
     bool writes_paused, replica_stopped, unsynced, restored, loading, stuck, yields;
     uint64_t incarnation, progress, loaded_progress;
-    bool wants_resync, files_touched, diverged, shuts_down;
+    bool wants_resync, files_touched, diverged, shuts_down, gets_no_records;
     cluster_link_id inbound_next;
     uint64_t views_late_us;
     struct disk disk;

@@ -72,6 +72,8 @@ void test_net_restored(struct test_net *net, unsigned i, bool restored);
 void test_net_loading(struct test_net *net, unsigned i, bool loading);
 /* The node is an empty primary that waits for its replicas, and sends no PING or PONG. */
 void test_net_yields(struct test_net *net, unsigned i, bool yields);
+/* The node learns nothing second-hand, as if only Redis nodes connected it with the others. */
+void test_net_withhold_records(struct test_net *net, unsigned i, bool withheld);
 void test_net_stuck(struct test_net *net, unsigned i, bool stuck);
 void test_net_diverged(struct test_net *net, unsigned i, bool is);
 void test_net_shuts_down(struct test_net *net, unsigned i, bool does);

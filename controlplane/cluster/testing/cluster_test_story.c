@@ -135,3 +135,8 @@ bool test_net_inject(struct test_net *net, unsigned i, unsigned j, struct slice 
         }
     return false;
 }
+
+void test_net_withhold_records(struct test_net *net, unsigned i, bool withheld)
+{
+    net->boxes[i].gets_no_records = withheld;
+}

@@ -1,0 +1,79 @@
+/* Which nodes reach each other: the link for a message, and each voter's first-hand verdict on a
+ * node. */
+#include "cluster_core.h"
+
+struct cluster_link *cluster_link_to(const struct cluster_node *n)
+{
+    if (n->link && n->link->up)
+        return n->link;
+    /* A link that the peer has given up during a cut stays open at this end. */
+    bool usable = n->records.header_version != 0 && !n->suspected;
+    return usable ? n->inbound : NULL;
+}
+
+uint64_t node_life_us(const struct cluster_node *n)
+{
+    return n->ping_sent_us > n->data_received_us ? n->ping_sent_us : n->data_received_us;
+}
+
+bool node_is_silent(const struct cluster *c, const struct cluster_node *n)
+{
+    if (n->ping_sent_us == 0)
+        return false;
+    return c->now_us >= cluster_death_us(c, n) ||
+           c->now_us - node_life_us(n) > cluster_timeout_us(c) / 2;
+}
+
+bool node_has_resigned(const struct cluster *c, const struct cluster_node *n)
+{
+    uint64_t resigned_us = n->election.resigned_us;
+    return (resigned_us != 0 && c->now_us - resigned_us < 2 * RESIGN_REPEAT_US) ||
+           node_record_says(n, NODE_RECORD_RESIGNED);
+}
+
+enum voter_verdict voter_verdict(const struct cluster *c, const struct cluster_node *voter,
+                                 const struct cluster_node *n)
+{
+    if (voter == n)
+        return VERDICT_REACHES;
+    if (voter == c->self && n->suspected)
+        return VERDICT_SUSPECTS;
+    if (voter == c->self)
+        return n->data_received_us != 0 ? VERDICT_REACHES : VERDICT_UNKNOWN;
+    if (voter->records.bytes && node_record_suspects(&voter->records.view, n->id))
+        return VERDICT_SUSPECTS;
+    bool known = node_record_is_current(voter) && node_record_says(voter, NODE_RECORD_COMPLETE);
+    return known ? VERDICT_REACHES : VERDICT_UNKNOWN;
+}
+
+void cluster_record_changed(struct cluster *c, bool urgent)
+{
+    struct records *r = &c->records;
+    if (r->version + 1 < BUS_RECORD_VERSION_LIMIT)
+        r->version++;
+    r->outdated = true;
+    r->urgent |= urgent;
+    c->pong_want = CLUSTER_WANT_NOW;
+}
+
+/* The finaliser of SplitMix64. It is on the wire, so it cannot use the process's seeded hash. */
+static uint64_t mix(uint64_t x)
+{
+    x = (x ^ x >> 30) * UINT64_C(0xbf58476d1ce4e5b9);
+    x = (x ^ x >> 27) * UINT64_C(0x94d049bb133111eb);
+    return x ^ x >> 31;
+}
+
+uint64_t cluster_records_digest(struct cluster *c)
+{
+    if (c->records.digest != 0)
+        return c->records.digest;
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (!node_has(n, BUS_NODE_HANDSHAKE))
+            sum += mix(mix(node_digest(n)) + n->records.view.version);
+    }
+    c->records.digest = sum | 1;
+    return c->records.digest;
+}

@@ -1,0 +1,333 @@
+#include "cluster_records.h"
+#include <stdlib.h>
+#include <string.h>
+#include "cluster_gossip.h"
+
+#define COMPARE_SHORTEST_US (100 * MS)
+#define COMPARE_NODE_US MS
+#define ANSWER_US (50 * MS)
+#define ANSWER_BYTES (256u << 10)
+#define RETRY_US (200 * MS)
+#define RETRY_TIMEOUTS 2 /* longer than a late header is doubted */
+#define VERSION_ENTRY_SIZE (BUS_NAME_SIZE + 8)
+
+bool records_is_message(const struct bus_message *m)
+{
+    return m->header.type == BUS_MODULE && m->module.id == CLUSTER_MODULE_ID &&
+           m->module.type >= RECORDS_VERSIONS && m->module.type <= RECORDS;
+}
+
+/* Returns false if memory is short. The digests then still differ, so the record comes again. */
+static bool store(struct cluster *c, struct cluster_node *n, struct slice encoded)
+{
+    struct node_record view;
+    uint8_t *bytes = malloc(encoded.len);
+    if (!bytes)
+        return false;
+    memcpy(bytes, encoded.data, encoded.len);
+    if (!node_record_decode(&(struct slice){bytes, encoded.len}, &view)) {
+        free(bytes);
+        return false;
+    }
+    free(n->records.bytes);
+    n->records.bytes = bytes;
+    n->records.view = view;
+    c->records.digest = 0;
+    c->records.review = true;
+    return true;
+}
+
+/* ---- this node's record ---- */
+
+/* A primary that has lost its data gets no PONG, because it sends no PING. */
+static bool reports_suspects(const struct cluster *c)
+{
+    return node_votes(c, c->self) && !(c->env.yields && c->env.yields(c->env.ctx));
+}
+
+/* A promotion that was abandoned may still reach the disk. */
+static bool is_candidate(const struct cluster *c)
+{
+    bool may_lead = node_is_primary(c->self) || c->durable.primary ||
+                    (c->persist_in_flight && c->in_flight.primary);
+    return c->election.state == ELECTION_ASKING || (!c->shown.primary && may_lead);
+}
+
+static uint8_t own_flags(const struct cluster *c)
+{
+    bool resigned = c->self->election.resigned_us != 0 && c->shown.primary &&
+                    c->now_us - c->self->election.resigned_us < 2 * RESIGN_REPEAT_US;
+    return (node_has(c->self, BUS_NODE_NOFAILOVER) ? NODE_RECORD_NOFAILOVER : 0) |
+           (c->self->arbiter ? NODE_RECORD_ARBITER : 0) |
+           (c->records.complete && reports_suspects(c) ? NODE_RECORD_COMPLETE : 0) |
+           (resigned ? NODE_RECORD_RESIGNED : 0) | (is_candidate(c) ? NODE_RECORD_CANDIDATE : 0);
+}
+
+static void own_encode(const struct cluster *c, struct text *out)
+{
+    const struct cluster_image *shown = &c->shown;
+    const struct cluster_node *primary =
+        shown->primary ? NULL : cluster_node_find(c, shown->primary_id);
+    struct text suspects = {0};
+    bool reports = reports_suspects(c);
+    for (uint32_t i = 0; reports && i < c->node_count; i++)
+        if (c->nodes[i]->suspected)
+            text_try_printf(&suspects, "%s", c->nodes[i]->id);
+    const struct node_record record = {
+        .id = (const uint8_t *)c->self->id,
+        .shard_id = (const uint8_t *)shown->shard_id,
+        .primary_id = shown->primary ? NULL : (const uint8_t *)shown->primary_id,
+        .version = c->records.version,
+        .current_epoch = c->current_epoch,
+        .config_epoch = primary ? primary->config_epoch : shown->config_epoch,
+        .flags = own_flags(c),
+        .suspects = slice_from(suspects.data, suspects.len),
+    };
+    node_record_encode(out, &record, shown->primary ? shown->slots : NULL);
+    out->failed |= suspects.failed;
+    free(suspects.data);
+}
+
+static void own_broadcast(struct cluster *c)
+{
+    struct cluster_frame *frame = cluster_build_module(c, RECORDS, c->self->records.view.encoded);
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_link *link = cluster_link_to(c->nodes[i]);
+        if (link && c->nodes[i]->records.header_version != 0)
+            cluster_send(c, link->id, frame);
+    }
+    cluster_frame_put(frame);
+}
+
+void records_flush(struct cluster *c)
+{
+    struct records *r = &c->records;
+    /* A file of Redis 7.0 has no shard ID, and a replica's may name no primary. */
+    bool describable = c->shown.shard_id[0] && (c->shown.primary || c->shown.primary_id[0]);
+    if (!r->outdated || !describable)
+        return;
+    struct text text = {0};
+    own_encode(c, &text);
+    r->outdated = text.failed || !store(c, c->self, slice_from(text.data, text.len));
+    free(text.data);
+    if (r->outdated)
+        return;
+    if (r->urgent && c->config.spread != CLUSTER_SPREAD_RING)
+        own_broadcast(c);
+    r->urgent = false;
+}
+
+/* Versions start at the wall clock, which may have been ahead in an earlier run. */
+static void own_version_heard(struct cluster *c, uint64_t version)
+{
+    if (version <= c->records.version || version >= BUS_RECORD_VERSION_LIMIT)
+        return;
+    c->records.version = version;
+    cluster_record_changed(c, false);
+}
+
+static bool has_judged_all(const struct cluster *c)
+{
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (n != c->self && !node_has(n, BUS_NODE_HANDSHAKE) &&
+            voter_verdict(c, c->self, n) == VERDICT_UNKNOWN)
+            return false;
+    }
+    return true;
+}
+
+/* ---- the records of other nodes ---- */
+
+/* The record takes the place of a PING that has not arrived. */
+static void apply(struct cluster *c, struct cluster_node *n)
+{
+    const struct node_record *r = &n->records.view;
+    uint8_t slots[BUS_SLOTS_SIZE];
+    node_record_slots(r, slots);
+    const struct bus_header h = {
+        .flags = r->flags & NODE_RECORD_NOFAILOVER ? BUS_NODE_NOFAILOVER : 0,
+        .current_epoch = r->current_epoch,
+        .config_epoch = r->config_epoch,
+        .replica_of = r->primary_id,
+        .slots = slots,
+        .arbiter = r->flags & NODE_RECORD_ARBITER,
+        .record_version = r->version,
+    };
+    if (cluster_header_is_late(c, n, &h))
+        return;
+    n->records.relayed_slots |= n->slot_count == 0;
+    cluster_epoch_take(c, n, &h);
+    cluster_shard_take(c, n, r->shard_id);
+    cluster_role_take(c, n, &h);
+    cluster_epoch_collision(c, n);
+}
+
+static bool is_ahead_of_headers(const struct cluster_node *n)
+{
+    return n->records.bytes && n->records.view.version > n->records.header_version;
+}
+
+static void record_take(struct cluster *c, const struct node_record *record)
+{
+    struct cluster_node *n = cluster_member_find(c, record->id);
+    if (n == c->self)
+        own_version_heard(c, record->version);
+    if (!n || n == c->self || record->version <= n->records.view.version)
+        return;
+    /* The node has been downgraded. Its version still makes the digests agree. */
+    if (n->records.unable && !n->suspected) {
+        n->records.view.version = record->version;
+        c->records.digest = 0;
+        return;
+    }
+    if (!store(c, n, record->encoded))
+        return;
+    if (is_ahead_of_headers(n)) {
+        n->records.retry_until_us = c->now_us + RETRY_TIMEOUTS * cluster_timeout_us(c);
+        if (c->records.retry_us == 0)
+            c->records.retry_us = c->now_us + RETRY_US;
+        apply(c, n);
+    }
+    cluster_failure_on_record(c, n);
+}
+
+void records_take(struct cluster *c, struct cluster_node *sender, const struct bus_message *m)
+{
+    struct node_record record;
+    /* A demoted primary's slots must have their new owner before its own record frees them. */
+    for (int primaries = 1; primaries >= 0; primaries--) {
+        for (struct slice rest = m->module.payload; rest.len > 0;) {
+            if (!node_record_decode(&rest, &record)) {
+                c->counts.gossip_refused += primaries;
+                break;
+            }
+            if (primaries == !record.primary_id)
+                record_take(c, &record);
+        }
+    }
+}
+
+/* A claim may have to wait, for example for the end of an import, and a replica's record may name a
+ * primary that is not yet known. Repeated PINGs would cover that. A failed node's claims are not
+ * repeated, because an operator may be giving its slots away. */
+static void retry(struct cluster *c)
+{
+    c->records.retry_us = 0;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        struct cluster_node *n = c->nodes[i];
+        if (c->now_us >= n->records.retry_until_us || !is_ahead_of_headers(n) ||
+            node_has(n, BUS_NODE_FAIL))
+            continue;
+        c->records.retry_us = c->now_us + RETRY_US;
+        apply(c, n);
+    }
+}
+
+void records_tick(struct cluster *c)
+{
+    struct records *r = &c->records;
+    r->complete = r->complete || has_judged_all(c);
+    uint8_t flags = own_flags(c), changed = flags ^ c->self->records.view.flags;
+    if (changed)
+        cluster_record_changed(c, changed & NODE_RECORD_RESIGNED);
+    if (r->retry_us != 0 && c->now_us >= r->retry_us)
+        retry(c);
+}
+
+void records_on_header(struct cluster *c, struct cluster_node *sender, const struct bus_header *h)
+{
+    struct records_peer *p = &sender->records;
+    p->header_version = h->record_version;
+    p->unable = h->record_version == 0;
+    if (!p->unable || !p->bytes)
+        return;
+    free(p->bytes);
+    p->bytes = NULL;
+    p->view = (struct node_record){.version = p->view.version};
+    c->records.review = true;
+}
+
+/* ---- the exchange ---- */
+
+static void versions_send(struct cluster *c, const struct cluster_node *to,
+                          enum cluster_message type)
+{
+    uint8_t *entries = malloc((size_t)c->node_count * VERSION_ENTRY_SIZE);
+    size_t len = 0;
+    if (!entries)
+        return;
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[i];
+        if (node_has(n, BUS_NODE_HANDSHAKE))
+            continue;
+        memcpy(entries + len, n->id, BUS_NAME_SIZE);
+        bus_store64(entries + len + BUS_NAME_SIZE, n->records.view.version);
+        len += VERSION_ENTRY_SIZE;
+    }
+    cluster_message_send(c, to, type, slice_from(entries, len));
+    free(entries);
+}
+
+void records_on_ping(struct cluster *c, struct cluster_node *sender, const struct bus_header *h)
+{
+    struct records_peer *p = &sender->records;
+    if (h->records_digest == 0 || c->now_us < c->records.compare_us || !cluster_link_to(sender))
+        return;
+    uint64_t ours = cluster_records_digest(c), pair = h->records_digest - ours;
+    bool fruitless = pair == p->compared && c->now_us - p->compared_us < cluster_timeout_us(c);
+    if (h->records_digest == ours || fruitless)
+        return;
+    uint64_t pause_us = c->node_count * COMPARE_NODE_US;
+    c->records.compare_us =
+        c->now_us + (pause_us > COMPARE_SHORTEST_US ? pause_us : COMPARE_SHORTEST_US);
+    p->compared = pair;
+    p->compared_us = c->now_us;
+    versions_send(c, sender, RECORDS_VERSIONS);
+}
+
+/* The record of a node that may be dead keeps only the slots that this node still assigns to it. An
+ * operator may have given the others away without a greater epoch. */
+static void record_append(const struct cluster *c, const struct cluster_node *n, struct text *out)
+{
+    uint8_t slots[BUS_SLOTS_SIZE];
+    node_record_slots(&n->records.view, slots);
+    if (node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL) || node_is_silent(c, n))
+        SLOTS_EACH (slot, slots) {
+            bus_slot_set(slots, slot, c->slots[slot] == n->handle);
+        }
+    node_record_encode(out, &n->records.view, slots);
+}
+
+void records_versions_take(struct cluster *c, struct cluster_node *sender,
+                           const struct bus_message *m)
+{
+    struct slice entries = m->module.payload;
+    bool asks_back = m->module.type == RECORDS_VERSIONS, lacks = false;
+    uint64_t *answered_us = &sender->records.answered_us[asks_back];
+    if (entries.len % VERSION_ENTRY_SIZE != 0 ||
+        entries.len > CLUSTER_NODES_MAX * VERSION_ENTRY_SIZE) {
+        c->counts.gossip_refused++;
+        return;
+    }
+    if (*answered_us != 0 && c->now_us - *answered_us < ANSWER_US)
+        return;
+    *answered_us = c->now_us;
+    struct text newer = {0};
+    for (size_t at = 0; at < entries.len; at += VERSION_ENTRY_SIZE) {
+        const struct cluster_node *n = cluster_member_find(c, entries.data + at);
+        uint64_t version = bus_load64(entries.data + at + BUS_NAME_SIZE);
+        if (n == c->self)
+            own_version_heard(c, version);
+        if (!n)
+            continue;
+        lacks |= n != c->self && version > n->records.view.version;
+        if (n->records.bytes && version < n->records.view.version && newer.len < ANSWER_BYTES)
+            record_append(c, n, &newer);
+    }
+    if (newer.len > 0 && !newer.failed)
+        cluster_message_send(c, sender, RECORDS, slice_from(newer.data, newer.len));
+    free(newer.data);
+    if (lacks && asks_back)
+        versions_send(c, sender, RECORDS_VERSIONS_BACK);
+}

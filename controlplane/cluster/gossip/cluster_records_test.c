@@ -1,0 +1,222 @@
+/* Node records, and the rules for FAIL and votes that rest on them. tests/sim checks the promises
+ * for all cuts; these tests cover the cases that its model lacks. */
+#include <stdlib.h>
+#include "cluster_records.h"
+#include "cluster_test_election.h"
+
+static uint32_t cuts[TEST_NET_NODES_MAX]; /* bit j of [i]: the link between the two is cut */
+static unsigned exchanged;                /* messages of the exchange */
+
+static bool passes(void *ctx, unsigned from, unsigned to, const struct bus_message *m)
+{
+    exchanged += records_is_message(m);
+    return !(cuts[from] >> to & 1) && !(cuts[to] >> from & 1);
+}
+
+static void start(unsigned primaries, unsigned count)
+{
+    memset(cuts, 0, sizeof(cuts));
+    begin(primaries, count);
+    test_net_watch(net, passes, NULL);
+}
+
+static struct cluster *node(unsigned i)
+{
+    return test_net_node(net, i);
+}
+
+static struct cluster_node *entry(unsigned at, unsigned of)
+{
+    return cluster_node_find(node(at), cluster_self_id(node(of)));
+}
+
+static void inject(unsigned from, unsigned to, struct cluster_frame *frame)
+{
+    assert_true(test_net_inject(net, from, to, slice_from(frame->bytes, frame->len)));
+    cluster_frame_put(frame);
+}
+
+static void a_damaged_record_is_refused(void **state)
+{
+    static const uint8_t id[] = "0123456789012345678901234567890123456789";
+    uint8_t slots[BUS_SLOTS_SIZE] = {[0] = 0x0d, [BUS_SLOTS_SIZE - 1] = 0x80},
+            decoded[sizeof(slots)];
+    struct node_record record = {
+        .id = id, .shard_id = id, .version = 7, .suspects = slice_from(id, BUS_NAME_SIZE)};
+    struct text text = {0};
+    node_record_encode(&text, &record, slots);
+    struct slice input = slice_from(text.data, text.len);
+    assert_true(node_record_decode(&input, &record));
+    assert_int_equal(input.len, 0);
+    node_record_slots(&record, decoded);
+    assert_memory_equal(decoded, slots, sizeof(slots));
+    assert_true(node_record_suspects(&record, id));
+    uint8_t *last_slot = (uint8_t *)record.ranges.data + record.ranges.len - 2;
+    for (size_t len = 0; len < text.len; len++)
+        assert_false(node_record_decode(&(struct slice){(uint8_t *)text.data, len}, &record));
+    bus_store16(last_slot, BUS_SLOTS);
+    assert_false(node_record_decode(&(struct slice){(uint8_t *)text.data, text.len}, &record));
+    free(text.data);
+}
+
+static void a_cluster_at_rest_exchanges_nothing(void **state)
+{
+    start(3, 6);
+    cuts[1] = 1u << 2 | 1u << 3;
+    test_net_crash(net, 5);
+    test_net_run(net, 5000);
+    exchanged = 0;
+    test_net_run(net, 10000);
+    assert_int_equal(exchanged, 0);
+}
+
+/* Node 3 knows a node that the others do not. */
+static void digests_that_never_agree_cause_little_traffic(void **state)
+{
+    start(3, 5);
+    cluster_node_rename(node(3), entry(3, 4), "0000000000000000000000000000000000000000");
+    cuts[3] = 1u << 4;
+    test_net_run(net, 5000);
+    exchanged = 0;
+    test_net_run(net, 10000);
+    /* Three pairs repeat an exchange of up to four messages, both ways, once per node timeout. */
+    assert_in_range(exchanged, 1, 3 * 4 * 2 * 11);
+}
+
+static void news_travels_along_a_chain(void **state)
+{
+    start(3, 6);
+    /* The only path from 3 to 2 is 3, 1, 4, 5, 2. */
+    cuts[2] = ~(1u << 5);
+    cuts[5] = 1u << 0 | 1u << 1 | 1u << 3;
+    cuts[4] = 1u << 0 | 1u << 3;
+    test_net_run(net, 100);
+    assert_string_equal(test_net_command(net, 3, "failover"), "+OK\r\n");
+    test_net_run(net, 800);
+    assert_int_equal(test_net_owner(net, 2, 0), 3);
+    assert_ptr_equal(entry(2, 0)->primary, entry(2, 3));
+}
+
+static void versions_rise_although_the_clock_has_gone_back(void **state)
+{
+    start(3, 6);
+    node(3)->records.version += 1000000000;
+    cluster_record_changed(node(3), true);
+    test_net_run(net, 500);
+    uint64_t before = entry(2, 3)->records.view.version;
+    cuts[3] = 1u << 2;
+    test_net_crash(net, 3);
+    test_net_restart(net, 3);
+    test_net_run(net, 800);
+    assert_true(entry(2, 3)->records.view.version > before);
+}
+
+/* The operator has given a dead primary's slot to a node with a smaller epoch, which restarts. */
+static void a_dead_primary_does_not_regain_its_slots(void **state)
+{
+    start(3, 3);
+    test_net_command(net, 2, "bumpepoch");
+    test_net_run(net, 1500);
+    test_net_crash(net, 2);
+    test_net_run(net, 2000);
+    for (unsigned i = 0; i < 2; i++)
+        test_net_command(net, i, "setslot 16383 node %s", cluster_self_id(node(0)));
+    test_net_run(net, 2000);
+    test_net_crash(net, 0);
+    test_net_restart(net, 0);
+    test_net_run(net, 3000);
+    assert_int_equal(test_net_owner(net, 0, 16383), 0);
+    assert_int_equal(test_net_owner(net, 1, 16383), 0);
+}
+
+static void a_refuted_fail_message_is_ignored(void **state)
+{
+    start(3, 6);
+    cuts[0] = 1u << 1;
+    test_net_run(net, 2000);
+    inject(3, 1, cluster_build_fail(node(3), entry(3, 0)));
+    test_net_run(net, 5);
+    assert_int_equal(test_net_flags(net, 1, 0) & BUS_NODE_FAIL, 0);
+    assert_true(cluster_state_ok(node(1)));
+}
+
+/* The flags are planted, as a Redis majority's FAIL would set them. */
+static void a_voter_that_hears_the_primary_denies(void **state)
+{
+    start(3, 6);
+    entry(1, 0)->flags |= BUS_NODE_FAIL;
+    test_net_withhold_records(net, 1, true);
+    entry(1, 2)->records.view.flags = 0;
+    entry(1, 0)->fail_us = test_net_now_us(net);
+    node(3)->current_epoch++;
+    inject(3, 1, cluster_build_plain(node(3), BUS_AUTH_REQUEST, 0));
+    test_net_run(net, 5);
+    assert_string_equal(entry(1, 3)->election.denied_reason, "this node still reaches its master");
+}
+
+/* Nodes 1 and 2 are cut from each other, and each is in a minority once node 0 has crashed. */
+static void voters_in_a_minority_vouch_for_each_other(void **state)
+{
+    start(3, 6);
+    cuts[1] = 1u << 2;
+    test_net_run(net, 2000);
+    test_net_crash(net, 0);
+    assert_in_range(test_net_until(net, 1400, writes_again), 900, 1400);
+}
+
+/* Node 1 has voted for node 5, which has become silent and may have replaced node 2. */
+static void an_open_vote_prevents_a_vouch(void **state)
+{
+    start(3, 6);
+    cuts[1] = 1u << 2;
+    test_net_crash(net, 5);
+    test_net_run(net, 2000);
+    for (uint32_t i = 0; i < node(1)->node_count; i++)
+        if (node(1)->nodes[i]->primary == entry(1, 2))
+            node(1)->nodes[i]->election.supported_epoch = ++node(1)->current_epoch;
+    test_net_crash(net, 0);
+    test_net_run(net, 20000);
+    assert_int_equal(counts(3, true), 0);
+    assert_in_range(counts(3, false), 1, 2);
+    test_net_restart(net, 5);
+    cuts[1] = 0;
+    assert_in_range(test_net_until(net, 8000, writes_again), 0, 8000);
+}
+
+static void a_successor_deletes_the_keys_of_a_slot_that_its_primary_lost(void **state)
+{
+    for (unsigned dies = 0; dies < 2; dies++, end(state)) {
+        start(3, 6);
+        test_net_keys(net, 3, 0, 5);
+        if (dies)
+            test_net_crash(net, 0);
+        test_net_command(net, 1, "setslot 0 importing %s", cluster_slot_owner(node(1), 0));
+        test_net_command(net, 1, "setslot 0 node %s", cluster_self_id(node(1)));
+        test_net_run(net, 3000);
+        /* Keys that outlive a working primary's deletion are there on purpose. */
+        if (!dies)
+            test_net_crash(net, 0);
+        test_net_run(net, 4000);
+        assert_true(cluster_is_primary(node(3)));
+        assert_int_equal(test_net_deleted(net), dies);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_damaged_record_is_refused),
+        cmocka_unit_test_teardown(a_cluster_at_rest_exchanges_nothing, end),
+        cmocka_unit_test_teardown(digests_that_never_agree_cause_little_traffic, end),
+        cmocka_unit_test_teardown(news_travels_along_a_chain, end),
+        cmocka_unit_test_teardown(versions_rise_although_the_clock_has_gone_back, end),
+        cmocka_unit_test_teardown(a_dead_primary_does_not_regain_its_slots, end),
+        cmocka_unit_test_teardown(a_refuted_fail_message_is_ignored, end),
+        cmocka_unit_test_teardown(a_voter_that_hears_the_primary_denies, end),
+        cmocka_unit_test_teardown(voters_in_a_minority_vouch_for_each_other, end),
+        cmocka_unit_test_teardown(an_open_vote_prevents_a_vouch, end),
+        cmocka_unit_test_teardown(a_successor_deletes_the_keys_of_a_slot_that_its_primary_lost,
+                                  end),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
