@@ -1,7 +1,7 @@
 # The cluster's control plane in virtual time: needs neither root nor DPDK.
-sim_lib = static_library('sim', 'sim_check.c', 'sim_cluster.c', 'sim_data.c', 'sim_disk.c',
+sim_lib = static_library('sim', 'sim_check.c', 'sim_cluster.c', 'sim_cuts.c', 'sim_data.c', 'sim_disk.c',
   'sim_fault.c', 'sim_heap.c', 'sim_judge.c', 'sim_mutant.c', 'sim_net.c', 'sim_node.c',
-  'sim_random.c', 'sim_scenario.c', 'sim_shell.c', 'sim_trace.c', 'sim_world.c',
+  'sim_promises.c', 'sim_random.c', 'sim_scenario.c', 'sim_shell.c', 'sim_trace.c', 'sim_world.c',
   'stock_election.c', 'stock_frame.c', 'stock_node.c', 'stock_packet.c',
   dependencies: [cluster_dep, test_helpers])
 sim = executable('sim', 'sim_main.c', link_with: sim_lib, dependencies: [cluster_dep, test_program])
@@ -11,5 +11,8 @@ executable('cluster-sim-bench', '../../bench/cluster/sim/cluster_sim_bench.c', l
 test('sim/seeds', sim, args: ['--jobs', '2'], suite: 'sim', priority: 20, timeout: 900)
 test('sim/takeover_after_gossip', sim, args: ['--seed', '712403772', '--seconds', '60'], suite: 'sim')
 test('sim/scenarios', sim, args: ['--scenario', 'all'], suite: 'sim', timeout: 300)
+test('sim/cuts', sim, args: ['--cuts', 'cases', '--every', '97'], suite: 'sim', timeout: 300)
+test('sim/cuts_random', sim, args: ['--cuts', 'random', '--seeds', '60'], suite: 'sim', timeout: 300)
+test('sim/cuts_all', sim, args: ['--cuts', 'cases', '--jobs', '2'], suite: 'sim', timeout: 3600)
 test('sim/mutants', sim, args: ['--mutants'], suite: 'sim', timeout: 600)
 test('sim/same', sim, args: ['--same'], suite: 'sim', timeout: 120)

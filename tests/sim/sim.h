@@ -201,6 +201,8 @@ struct sim {
     uint64_t now_us, steps;
     /* the network */
     uint32_t blocked[SIM_FAULTY_MAX]; /* bit j of [i]: nothing gets from i to j */
+    /* Bit j of [i]: the connections that i opens to that port of j carry nothing. */
+    uint32_t bus_closed[SIM_FAULTY_MAX], clients_closed[SIM_FAULTY_MAX];
     uint64_t delay_us, jitter_us;
     unsigned loss_per_mille;
     unsigned deaths_unheard_per_mille; /* of links, whose resets are all lost */
@@ -265,6 +267,8 @@ void sim_net_break(struct sim *sim);
 /* Releases those that nobody holds. */
 void sim_net_sweep(struct sim *sim, bool all);
 bool sim_net_blocked(const struct sim *sim, unsigned from, unsigned to);
+/* Returns true if a bus connection that `from` opens works in both directions. */
+bool sim_net_connects(const struct sim *sim, unsigned from, unsigned to);
 uint64_t sim_net_delay(struct sim *sim);
 /* As struct cluster_env says. */
 void sim_net_moved(void *node, cluster_link_id id, uint64_t *taken_us, uint64_t *heard_us);

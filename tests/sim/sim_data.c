@@ -118,6 +118,9 @@ static void status_tell(struct sim_node *node)
 static bool reaches(const struct sim_node *node, const struct sim_node *other)
 {
     const struct sim *sim = node->sim;
+    if (other && node->index < SIM_FAULTY_MAX && other->index < SIM_FAULTY_MAX &&
+        sim->clients_closed[node->index] >> other->index & 1)
+        return false;
     return other && other->running && other->freeze != SIM_PAUSED &&
            !sim_net_blocked(sim, node->index, other->index) &&
            !sim_net_blocked(sim, other->index, node->index);

@@ -68,6 +68,8 @@ void sim_fault_partition(struct sim *sim, uint32_t side)
 void sim_fault_join(struct sim *sim)
 {
     memset(sim->blocked, 0, sizeof(sim->blocked));
+    memset(sim->bus_closed, 0, sizeof(sim->bus_closed));
+    memset(sim->clients_closed, 0, sizeof(sim->clients_closed));
 }
 
 static void fault_partition(struct sim *sim)

@@ -6,6 +6,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 #include "check.h"
+#include "sim_cuts.h"
 #include "sim_mutant.h"
 #include "sim_probe.h"
 #include "sim_random.h"
@@ -25,6 +26,9 @@ static const char usage_text[] =
     "sim --seed N [--seconds N] [--mutant WORD] [--trace]            one of them\n"
     "sim --same                     the same seed twice gives the same run\n"
     "sim --scenario NAME|all [--seed N] [--trace]\n"
+    "sim --cuts cases [--every N] [--jobs N]   lasting cuts in six nodes: every Nth case\n"
+    "sim --cuts random [--seeds N] [--first N] [--jobs N]            more cuts and nodes\n"
+    "sim --cuts cases|random --seed N [--mutant WORD] [--trace]      one of them\n"
     "sim --mutants [--mutant WORD]  each defect that is put in is found\n";
 
 struct arguments {
@@ -32,19 +36,34 @@ struct arguments {
     uint64_t seeds; /* 0: the default for the kind of run */
     unsigned jobs;
     unsigned mutant;
-    const char *scenario;
+    uint64_t every;
+    const char *scenario, *cuts;
     bool one, same, mutants, trace, probes;
 };
 
 /* ---- random runs ---- */
 
+/* Returns false if the case only mirrors another one. */
+static bool cuts_run(const struct arguments *a, uint64_t number)
+{
+    const struct sim_cuts_run run = {.number = number, .mutant = a->mutant, .trace = a->trace};
+    if (strcmp(a->cuts, "cases") == 0)
+        return sim_cuts_case_run(&run);
+    sim_cuts_random_run(&run);
+    return true;
+}
+
+/* After the probes, each job counts its runs with cuts. */
 static void runs_do(const struct arguments *a, unsigned job, uint32_t *probes)
 {
     for (uint64_t i = job; i < a->seeds; i += a->jobs) {
+        if (a->cuts) {
+            probes[PROBE_COUNT + job] += cuts_run(a, a->first + i * a->every);
+            continue;
+        }
         struct sim_run run = {
             .seed = a->first + i, .seconds = a->seconds, .mutant = a->mutant, .probes = probes};
         sim_random_run(&run);
-        probes[PROBE_COUNT]++;
     }
 }
 
@@ -87,7 +106,7 @@ static bool probes_report(const struct arguments *a, const uint32_t *probes)
 static int runs(const struct arguments *a)
 {
     pid_t pids[JOBS_MAX];
-    size_t size = (PROBE_COUNT + 1) * sizeof(uint32_t);
+    size_t size = (PROBE_COUNT + JOBS_MAX) * sizeof(uint32_t);
     uint32_t *probes = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     CHECK(probes != MAP_FAILED);
     fflush(stdout);
@@ -102,6 +121,13 @@ static int runs(const struct arguments *a)
     }
     if (!jobs_wait(pids, a->jobs))
         return 1;
+    if (a->cuts) {
+        uint32_t count = 0;
+        for (unsigned job = 0; job < a->jobs; job++)
+            count += probes[PROBE_COUNT + job];
+        printf("%u runs with lasting cuts: every promise and invariant held\n", count);
+        return count > 0 ? 0 : 1;
+    }
     printf("%llu seeds of %llu s: every invariant held\n", (unsigned long long)a->seeds,
            (unsigned long long)a->seconds);
     bool all = probes_report(a, probes);
@@ -164,7 +190,10 @@ static bool mutant_found(const struct arguments *a, unsigned mutant)
         dup2(fileno(said), STDERR_FILENO);
         for (uint64_t i = 0; i < MUTANT_SEEDS; i++) {
             struct sim_run run = {.seed = a->first + i, .seconds = SECONDS_USUAL, .mutant = mutant};
-            sim_random_run(&run);
+            if (mutant >= MUTANT_FIRST_OF_LIVENESS)
+                sim_cuts_random_run(&(struct sim_cuts_run){.number = run.seed, .mutant = mutant});
+            else
+                sim_random_run(&run);
         }
         _exit(0);
     }
@@ -232,6 +261,11 @@ static bool value_take(struct arguments *a, const char *word, const char *value)
         a->mutant = mutant_named(value);
     } else if (strcmp(word, "--scenario") == 0) {
         a->scenario = value;
+    } else if (strcmp(word, "--cuts") == 0) {
+        a->cuts = value;
+        return strcmp(value, "cases") == 0 || strcmp(value, "random") == 0;
+    } else if (strcmp(word, "--every") == 0) {
+        a->every = strtoull(value, NULL, 10);
     } else {
         return false;
     }
@@ -240,7 +274,7 @@ static bool value_take(struct arguments *a, const char *word, const char *value)
 
 int main(int argc, char **argv)
 {
-    struct arguments a = {.first = 1, .jobs = 1};
+    struct arguments a = {.first = 1, .jobs = 1, .every = 1};
     a.seconds = test_size(SECONDS_USUAL, SECONDS_LONG);
     for (int i = 1; i < argc; i++) {
         if (flag_take(&a, argv[i]))
@@ -251,7 +285,7 @@ int main(int argc, char **argv)
         }
         i++;
     }
-    if (a.jobs == 0 || a.jobs > JOBS_MAX || a.seconds < 30) {
+    if (a.jobs == 0 || a.jobs > JOBS_MAX || a.seconds < 30 || a.every == 0) {
         fputs(usage_text, stdout);
         return 2;
     }
@@ -261,6 +295,10 @@ int main(int argc, char **argv)
         return mutants(&a);
     if (a.same)
         return same(&a);
+    if (a.cuts && a.one)
+        return cuts_run(&a, a.seed) ? 0 : 1;
+    if (a.cuts && strcmp(a.cuts, "cases") == 0)
+        a.seeds = sim_cuts_case_count() / a.every;
     if (a.seeds == 0)
         a.seeds = a.seconds < SECONDS_LONG ? SEEDS_USUAL : SEEDS_LONG;
     return a.one ? one(&a) : runs(&a);

@@ -1,6 +1,7 @@
 #include "sim_mutant.h"
 #include <string.h>
 #include "check.h"
+#include "cluster_messages.h"
 
 #define EATEN_NEXT 1 /* whose frames are eaten: the next node's */
 
@@ -104,6 +105,17 @@ static bool epoch_raised(struct sim_node *node, struct slice *frame, uint8_t *me
     return true;
 }
 
+static bool is_lost(const struct sim *sim, cluster_link_id link, const uint8_t *frame)
+{
+    unsigned module = type_of(frame) == BUS_MODULE ? frame[BUS_HEADER_SIZE + BUS_MODULE_TYPE] : 0;
+    if (sim_mutant(sim, MUTANT_NO_RELAY))
+        return module == RECORDS_VERSIONS;
+    if (sim_mutant(sim, MUTANT_NO_VOUCH))
+        return module == ELECTION_VOUCH;
+    return sim_mutant(sim, MUTANT_OWN_LINKS) && type_of(frame) == BUS_AUTH_ACK &&
+           !(link & CLUSTER_LINK_INBOUND);
+}
+
 bool sim_mutant_frame(struct sim_node *node, cluster_link_id link, struct slice *frame,
                       uint8_t *memory)
 {
@@ -117,5 +129,5 @@ bool sim_mutant_frame(struct sim_node *node, cluster_link_id link, struct slice 
         ack_multiplied(node, link, *frame);
     else if (sim_mutant(sim, MUTANT_EPOCH_RAISED))
         epoch_raised(node, frame, memory);
-    return true;
+    return !is_lost(sim, link, frame->data);
 }

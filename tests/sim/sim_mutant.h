@@ -21,7 +21,10 @@
     X(SYNC_CLAIMED, "sync-claimed", "a replica without data says that it has all")         \
     X(VIEW_LOST, "view-lost", "lcores keep the view in which they were primary")           \
     X(FILE_TORN, "file-torn", "the file is cut short by a crash")                          \
-    X(DEATH_ALWAYS, "death-always", "every link that ends tells of a death")
+    X(DEATH_ALWAYS, "death-always", "every link that ends tells of a death")               \
+    X(NO_RELAY, "no-relay", "records come only from their own node")                       \
+    X(NO_VOUCH, "no-vouch", "no voter vouches for another")                                \
+    X(OWN_LINKS, "own-links", "votes arrive only on links that the voter has opened")
 
 enum sim_mutant {
 #define SIM_MUTANT_ENUM(name, word, text) MUTANT_##name,
@@ -29,6 +32,8 @@ enum sim_mutant {
 #undef SIM_MUTANT_ENUM
         MUTANT_COUNT
 };
+/* From here on, only lasting cuts show a defect. */
+#define MUTANT_FIRST_OF_LIVENESS MUTANT_NO_RELAY
 
 struct sim_mutant_row {
     const char *word, *text;

@@ -146,6 +146,17 @@ bool sim_net_blocked(const struct sim *sim, unsigned from, unsigned to)
     return from < SIM_FAULTY_MAX && to < SIM_FAULTY_MAX && sim->blocked[from] >> to & 1;
 }
 
+static bool port_is_closed(const struct sim *sim, unsigned from, unsigned to)
+{
+    return from < SIM_FAULTY_MAX && to < SIM_FAULTY_MAX && sim->bus_closed[from] >> to & 1;
+}
+
+bool sim_net_connects(const struct sim *sim, unsigned from, unsigned to)
+{
+    return !sim_net_blocked(sim, from, to) && !sim_net_blocked(sim, to, from) &&
+           !port_is_closed(sim, from, to);
+}
+
 uint64_t sim_net_delay(struct sim *sim)
 {
     return sim->delay_us + rng_below(&sim->rng, sim->jitter_us + 1);
@@ -252,8 +263,7 @@ void sim_net_open(struct sim_node *node, cluster_link_id id, const char *ip, uin
     *conn_place(node, id, true) = conn;
     bool there =
         to && (to->running || to->is_stock) && !(to->freeze == SIM_PAUSED && !to->is_stock);
-    bool way = to && !sim_net_blocked(sim, node->index, to->index) &&
-               !sim_net_blocked(sim, to->index, node->index);
+    bool way = to && sim_net_connects(sim, node->index, to->index);
     uint64_t delay_us = sim_net_delay(sim);
     if (!there || !way) {
         plan(sim, conn, 0, SIM_REFUSED, sim->now_us + CONNECT_US);
@@ -357,10 +367,9 @@ void sim_net_break(struct sim *sim)
 /* The other end knows nothing of the connection, and says so when it lives and hears of it. */
 static void reset_push(struct sim *sim, struct sim_conn *conn, unsigned end)
 {
-    const struct sim_node *node = conn->node[end], *peer = conn->node[1 - end];
+    const struct sim_node *peer = conn->node[1 - end];
     if (peer->running && peer->freeze != SIM_PAUSED && !conn->head[end] &&
-        !sim_net_blocked(sim, node->index, peer->index) &&
-        !sim_net_blocked(sim, peer->index, node->index))
+        sim_net_connects(sim, conn->node[0]->index, conn->node[1]->index))
         fin_push(sim, conn, end);
 }
 
@@ -434,7 +443,8 @@ static void deliver(struct sim *sim, struct sim_conn *conn, unsigned end)
     if (!segment)
         return;
     unsigned from = conn->node[1 - end]->index, to = conn->node[end]->index;
-    if (conn->state[end] == END_WAITS || sim_net_blocked(sim, from, to)) {
+    if (conn->state[end] == END_WAITS || sim_net_blocked(sim, from, to) ||
+        port_is_closed(sim, conn->node[0]->index, conn->node[1]->index)) {
         conn->planned[end] = true;
         segment->died = false; /* the guard does not repeat it for long */
         plan(sim, conn, end, SIM_DELIVER, sim->now_us + RETRY_US + rng_below(&sim->rng, RETRY_US));
