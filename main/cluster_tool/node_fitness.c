@@ -6,10 +6,11 @@
 
 #define BIT(part) (1u << (part))
 #define SERVING (BIT(PART_PRIMARY) | BIT(PART_RECEIVER))
-#define HOLDING (BIT(PART_REPLICA) | SERVING)
+#define HOLDING (BIT(PART_REPLICA) | BIT(PART_RECEIVER_REPLICA) | SERVING)
 
 /* A replica without an AOF is better than none, so only a node that is to serve needs one. Another
- * timeout must prevent neither a repair nor the rolling restart that changes it. */
+ * timeout must prevent neither a repair nor the rolling restart that changes it. A replica that
+ * is in a synchronous shard already has the mode from the shard's record. */
 static const struct {
     const char *name;
     unsigned parts;
@@ -17,7 +18,8 @@ static const struct {
 } rules[SETTINGS] = {
     [SETTING_DATABASES] = {"cluster-databases", HOLDING, false, false},
     [SETTING_BULK_LEN] = {"proto-max-bulk-len", SERVING, false, false},
-    [SETTING_SYNC_REPLICATION] = {"sync-replication", HOLDING, true, false},
+    [SETTING_SYNC_REPLICATION] = {"sync-replication", BIT(PART_REPLICA) | BIT(PART_RECEIVER), true,
+                                  false},
     [SETTING_APPENDONLY] = {"appendonly", SERVING, true, false},
     [SETTING_NODE_TIMEOUT] = {"cluster-node-timeout", BIT(PART_RECEIVER), false, true},
     [SETTING_TLS_CLUSTER] = {"tls-cluster", BIT(PART_MEMBER), true, true},
@@ -97,6 +99,7 @@ void fitness_explain(const struct candidacy *c, const char *node, const char *mo
         [PART_REPLICA] = "be a replica of",
         [PART_PRIMARY] = "take over from",
         [PART_RECEIVER] = "receive slots from",
+        [PART_RECEIVER_REPLICA] = "hold the new slots of",
     };
     static const char *const causes[FAULT_SETTING] = {
         [FAULT_TWIN] = "another running node has its ID",

@@ -12,6 +12,7 @@ enum part {
     PART_REPLICA,
     PART_PRIMARY,  /* it replaces its primary */
     PART_RECEIVER, /* of slots */
+    PART_RECEIVER_REPLICA,
 };
 
 /* The directives that must not be lower than the model's, or must be equal. */

@@ -10,7 +10,8 @@
 #define BYTES 6400
 
 enum { EVICTION = 1, MISMATCH = 2 };
-enum { MEMBER = 1, REPLICA = 2, PRIMARY = 4, RECEIVER = 8, HOLDING = 14, ALL = 15 };
+enum { MEMBER = 1, REPLICA = 2, PRIMARY = 4, RECEIVER = 8, FOLLOWER = 16 };
+enum { HOLDING = REPLICA | PRIMARY | RECEIVER | FOLLOWER, ALL = MEMBER | HOLDING };
 
 #define CACHE(limit)                                      \
     {                                                     \
@@ -28,7 +29,7 @@ static const struct {
 } cases[] = {
     {{.maxmemory = BYTES}, {0}, 0, 0, ""},
     {{.maxmemory = BYTES - 1}, {0}, MISMATCH, HOLDING, "exceed its maxmemory"},
-    {{.maxmemory = BYTES - 1}, {0}, EVICTION, REPLICA | PRIMARY, "exceed its maxmemory"},
+    {{.maxmemory = BYTES - 1}, {0}, EVICTION, HOLDING & ~RECEIVER, "exceed its maxmemory"},
     {CACHE(BYTES - 1), CACHE(BYTES), 0, HOLDING, "--allow-eviction"},
     {CACHE(BYTES - 1), CACHE(BYTES), EVICTION, 0, ""},
     {CACHE(BYTES - 1), CACHE(BYTES - 1), 0, RECEIVER, "exceed its maxmemory"},
@@ -45,7 +46,8 @@ static const struct {
     {WITH(DATABASES, 4), WITH(DATABASES, 1), 0, 0, ""},
     {{0}, WITH(DATABASES, 4), 0, 0, ""},
     {WITH(BULK_LEN, 1), WITH(BULK_LEN, 2), 0, PRIMARY | RECEIVER, "proto-max-bulk-len"},
-    {WITH(SYNC_REPLICATION, 0), WITH(SYNC_REPLICATION, 1), 0, HOLDING, "sync-replication no"},
+    {WITH(SYNC_REPLICATION, 0), WITH(SYNC_REPLICATION, 1), 0, REPLICA | RECEIVER,
+     "sync-replication no"},
     {WITH(APPENDONLY, 0), WITH(APPENDONLY, 1), 0, PRIMARY | RECEIVER, "appendonly no"},
     {WITH(NODE_TIMEOUT, 2), WITH(NODE_TIMEOUT, 1), 0, RECEIVER, "cluster-node-timeout"},
     {WITH(TLS_CLUSTER, 1), WITH(TLS_CLUSTER, 0), 0, MEMBER, "tls-cluster yes"},
@@ -54,7 +56,7 @@ static const struct {
 static void each_fault_excludes_its_parts(void **state)
 {
     for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
-        for (enum part part = PART_MEMBER; part <= PART_RECEIVER; part++) {
+        for (enum part part = PART_MEMBER; part <= PART_RECEIVER_REPLICA; part++) {
             struct waivers waivers = {cases[i].waivers & EVICTION, cases[i].waivers & MISMATCH};
             struct candidacy c = {part, &cases[i].node, &cases[i].model, BYTES, waivers};
             bool is_unfit = fitness_fault(&c) != FAULT_NONE;

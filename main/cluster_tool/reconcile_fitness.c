@@ -122,7 +122,7 @@ static bool receiver_is_fit(struct observation *o, const struct slot_plan *plan,
             continue;
         uint32_t node = follows ? i : target, model = follows ? target : i;
         struct candidacy c =
-            layout_candidacy(l, node, model, follows ? PART_REPLICA : PART_RECEIVER);
+            layout_candidacy(l, node, model, follows ? PART_RECEIVER_REPLICA : PART_RECEIVER);
         c.bytes = incoming > 0 ? l->nodes[target].profile.used_bytes + incoming : 0;
         if (!candidacy_check(o, &c, node, model, problems) ||
             (gives[i] && !link_check(observed_member(o, i), observed_member(o, target),

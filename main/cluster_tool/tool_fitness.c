@@ -288,7 +288,7 @@ static void receiver_check(struct survey *s, const struct slot_plan *plan, unsig
                           link_check(&s->members[i], target, PART_RECEIVER, problems)))
             return;
     }
-    c.part = PART_REPLICA;
+    c.part = PART_RECEIVER_REPLICA;
     c.model = &target->profile;
     for (unsigned i = 0; receives && i < s->list.count; i++) {
         c.node = &s->members[i].profile;
