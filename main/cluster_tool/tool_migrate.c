@@ -3,8 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include "text.h"
-#include "tool_terminal.h"
+#include "tool_inspect.h"
 
+#define NOEVICT_SINCE "0.6"
 #define POLL_MIN_MS 5
 #define POLL_MAX_MS 200
 /* How long the target gets to show the slots as its own if the source reports no success. */
@@ -107,6 +108,13 @@ static bool refusal_is_transient(const struct tool_client *c)
                           strstr(c->error, "already migrating"));
 }
 
+/* The sizes of slots are estimates, so only the target can ensure that it evicts nothing. */
+static bool forbids_eviction(const struct batch *b)
+{
+    const char *version = member_field(&b->survey->members[b->from], "slotwire_version");
+    return !b->survey->options->allow_eviction && strverscmp(version, NOEVICT_SINCE) >= 0;
+}
+
 static bool batch_start(struct batch *b)
 {
     struct tool_client *source = client_of(b, b->from);
@@ -118,7 +126,7 @@ static bool batch_start(struct batch *b)
             i++;
         text_printf(&command, " %u %u", first, b->slots[i]);
     }
-    text_printf(&command, " NODE %s", target_id(b));
+    text_printf(&command, " NODE %s%s", target_id(b), forbids_eviction(b) ? " NOEVICT" : "");
     /* A node may have closed an idle connection, and this command must not be sent twice. */
     (void)client_call(source, REDIS_REPLY_STRING, "CLUSTER INFO");
     uint64_t until_ms = tool_now_ms() + b->survey->options->timeout_s * UINT64_C(1000);
@@ -230,6 +238,9 @@ static void failure_report(struct batch *b)
         tool_error("%s", target->error);
     else if (message[0])
         tool_error("The target %s reports: %s", target->name, message);
+    if (jobs && strstr(message, "maxmemory") && forbids_eviction(b) &&
+        b->survey->members[b->to].profile.eviction != EVICTS_NOTHING)
+        tool_error("Raise its maxmemory, or pass --allow-eviction");
 }
 
 /* Returns true, after printing it, if a primary of the plan has failed or has been replaced. */

@@ -14,6 +14,7 @@
 struct request {
     const struct cluster_node *target;
     uint8_t slots[BUS_SLOTS_SIZE];
+    bool no_evict;
 };
 
 struct parser {
@@ -146,6 +147,10 @@ static uint32_t requests_parse(struct parser *p, struct request *requests)
             ok = REFUSE(p, "Too many slot migrations: the limit is %d", MIGRATION_JOBS_MAX);
         else
             ok = ranges_parse(p, r) && slots_check(p, r) && target_parse(p, r);
+        if (ok && p->at < p->admin->argc && slice_equal_word(p->admin->argv[p->at], "noevict")) {
+            r->no_evict = true;
+            p->at++;
+        }
     }
     return ok ? count : 0;
 }
@@ -165,7 +170,7 @@ void admin_migrateslots(struct cluster *c, const struct cluster_admin *admin)
     struct parser p = {.c = c, .admin = admin, .at = 1};
     uint32_t count = requests_parse(&p, requests);
     for (uint32_t i = 0; i < count; i++)
-        slot_export_start(c, requests[i].target, requests[i].slots);
+        slot_export_start(c, requests[i].target, requests[i].slots, requests[i].no_evict);
     if (count > 0)
         cluster_admin_ok(c, admin);
     free(requests);

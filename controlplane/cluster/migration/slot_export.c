@@ -44,7 +44,8 @@ static void fail(struct cluster *c, struct slot_job *job, const char *message)
     decide(c, job, JOB_FAILED, message);
 }
 
-void slot_export_start(struct cluster *c, const struct cluster_node *target, const uint8_t *slots)
+void slot_export_start(struct cluster *c, const struct cluster_node *target, const uint8_t *slots,
+                       bool no_evict)
 {
     char name[BUS_NAME_SIZE + 1];
     cluster_id_random(c, name);
@@ -58,6 +59,8 @@ void slot_export_start(struct cluster *c, const struct cluster_node *target, con
     order->port = other_port ? target->pport : target->port;
     order->slots = job->slots;
     order->fenced = job->fenced;
+    if (no_evict && job->fenced) /* the shell sends it as a capability, with the request */
+        slot_job_send(c, job, "noevict");
 }
 
 bool slot_export_cancel(struct cluster *c, struct slot_job *job)

@@ -48,7 +48,8 @@ void slot_jobs_print_info(const struct cluster *c, struct text *text);
 void slot_jobs_free(struct cluster *c);
 
 /* ---- slot_export.c ---- */
-void slot_export_start(struct cluster *c, const struct cluster_node *target, const uint8_t *slots);
+void slot_export_start(struct cluster *c, const struct cluster_node *target, const uint8_t *slots,
+                       bool no_evict);
 /* Returns false if it is too late. */
 bool slot_export_cancel(struct cluster *c, struct slot_job *job);
 void slot_export_event(struct cluster *c, struct slot_job *job,

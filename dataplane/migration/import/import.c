@@ -283,10 +283,10 @@ static void session_ended(struct session *s)
         report_broken(job, "The connection to the source was lost", sound);
 }
 
-static bool offers_extensions(const struct call *c)
+static bool offers(const struct call *c, const char *capability)
 {
     for (uint32_t i = 3; i < c->argc; i++)
-        if (slice_equal_word(c->argv[i], "slotwire"))
+        if (slice_equal_word(c->argv[i], capability))
             return true;
     return false;
 }
@@ -332,9 +332,11 @@ void import_command(struct call *c)
     } else if (!slice_equal_word(c->argv[2], "capa")) {
         reply_error(c->reply,
                     "ERR CLUSTER SYNCSLOTS should only be used by slot migration clients");
-    } else if (offers_extensions(c)) { /* CAPA has no reply */
+    } else if (offers(c, "slotwire")) { /* CAPA has no reply */
         job = job ? job : import_new(c->worker, c->session->id);
         job->ours = true;
+    } else if (job && offers(c, "noevict")) {
+        job->no_evict = true;
     }
 }
 

@@ -1,6 +1,7 @@
 /* An import into a full node. An allkeys policy evicts the node's own keys until the imported ones
  * have their share, and imported keys beyond that. A volatile policy cannot evict an imported key,
- * which may have no TTL by the end. It evicts own keys while there are any, and then fails.
+ * which may have no TTL by the end. It evicts own keys while there are any, and then fails. After
+ * CAPA noevict, the import fails before any policy would evict a key.
  *
  * The source does not know which of its keys are evicted, and its next RPUSH would create a partial
  * value. So an evicted key stays evicted: a command that names one is skipped, and its other keys
@@ -51,6 +52,12 @@ static bool is_standby(const struct worker *w)
     return atomic_load_explicit(&w->node->persistence->site.epoch, memory_order_relaxed) != 0;
 }
 
+static bool may_evict(const struct import *job)
+{
+    const struct worker *w = job->worker;
+    return w->config->maxmemory_policy != POLICY_NOEVICTION && !job->no_evict && !is_standby(w);
+}
+
 static enum ks_room room_make(struct import *job, const struct call *c)
 {
     struct worker *w = job->worker;
@@ -64,7 +71,8 @@ static enum ks_room room_make(struct import *job, const struct call *c)
     }
     if (is_standby(w))
         return KS_ROOM_NONE;
-    if (w->config->maxmemory_policy != POLICY_NOEVICTION && !is_within_share(job, max))
+    if (w->config->maxmemory_policy != POLICY_NOEVICTION &&
+        (job->no_evict || !is_within_share(job, max)))
         return KS_ROOM_NONE;
     enum ks_room room = ks_make_room(c->ks, bytes);
     if (room != KS_ROOM_LATER)
@@ -121,7 +129,7 @@ static bool command_skip(struct import *job, const struct call *of, bool always)
 static void no_room(struct import *job, const struct call *c)
 {
     const struct config *config = job->worker->config;
-    bool evicts = config->maxmemory_policy != POLICY_NOEVICTION && !is_standby(job->worker);
+    bool evicts = may_evict(job);
     if (!evicts || eviction_is_volatile(config->maxmemory_policy)) {
         import_break(job,
                      "The target is out of memory: the slots do not fit into its maxmemory of "

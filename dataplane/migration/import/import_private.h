@@ -28,6 +28,7 @@ struct import {
     char source[IMPORT_ID_SIZE], name[IMPORT_ID_SIZE];
     struct hash_slot_set slots;
     bool ours;
+    bool no_evict; /* the source has sent CAPA noevict */
     bool step_posted;
     bool reserved;  /* is in the node's list of migrations */
     bool announced; /* replicas have received ESTABLISH */

@@ -8,7 +8,6 @@ from tests.lib.reconciling import (FAILED, Run, created, eventually, expect_clus
                                    watching)
 from tests.lib.sites import DURABLE, NODES, is_primary, run_cases
 from tests.lib.standby import Cluster
-from tests.lib.stock import info
 
 CACHE = "maxmemory-policy allkeys-lru"
 LIBRARY = "#!lua name=own\nredis.register_function('one', function() return 1 end)"
@@ -146,7 +145,7 @@ def large_keys():
     run(*move, code=FAILED, shows=["do not fit into its maxmemory", "--allow-eviction"])
     expect("the keys", key_count(members), 6020)
     run(*move, "--allow-eviction")
-    expect("the target has evicted keys", int(info(target)["evicted_keys"]) > 0, True)
+    expect("the target has evicted keys", key_count(members) < 6020, True)
 
 
 def unfit_new_shard():
@@ -190,5 +189,5 @@ def copied_directory():
 
 
 run_cases(unfit_replacements, without_masterauth, asynchronous_newcomer, newcomer_with_a_library, unfit_successor,
-          full_cache_fails_over, keys_in_few_slots, small_replica_of_the_receiver, unfit_new_shard,
+          full_cache_fails_over, keys_in_few_slots, small_replica_of_the_receiver, large_keys, unfit_new_shard,
           unfit_at_creation, watcher_reports_once, copied_directory)
