@@ -492,6 +492,10 @@ def unsaved_nodes_conf():
         return b"cluster_vote_obstacle:cluster-config-file" in NODE.call("CLUSTER", "INFO")
 
     boot_with_slots(*AOF)
+    with disk(NODE, "hang_disk"):
+        NODE.append("nodes.conf", "")
+        within(5, "a save that hangs is reported", abstains)
+    within(3, "the obstacle is gone", lambda: not abstains())
     for ending in "repair", "shutdown":
         NODE.file("nodes.conf.tmp").mkdir()
         NODE.append("nodes.conf", "")
