@@ -281,11 +281,14 @@ static void run_script(struct script_run *run, struct arguments *a)
     script_undo_begin(run);
     lua_pushvalue(run->thread, RUN);
     lua_pushlightuserdata(run->thread, a);
+    /* READONLY and READWRITE in a script last only until it ends. */
+    uint32_t readonly = run->call->session->flags & SESSION_READONLY;
     int error = lua_pcall(run->thread, 1, 0, HANDLER);
     run->frame = NULL;
     if (likely_false(error))
         lua_sethook(run->thread, NULL, 0, 0);
     struct call *c = run->call;
+    c->session->flags = (c->session->flags & ~(uint32_t)SESSION_READONLY) | readonly;
     script_running_remove(c->worker->node, &run->running);
     if (run->end == SCRIPT_NEEDS_WHOLE && script_running_is_killed(&run->running))
         run->end = SCRIPT_KILLED; /* SCRIPT KILL has already replied OK, so do not restart */

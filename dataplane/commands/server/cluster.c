@@ -298,30 +298,27 @@ void cmd_cluster_help(struct call *c)
         command_reply_help(c, lines);
 }
 
-/* A script's commands are routed as its caller's are, and must not change the caller's connection.
- */
-static void routing_flag_set(struct call *c, uint32_t flag, bool on)
-{
-    struct session *s = c->session;
-    if (!call_is_of_script(c))
-        s->flags = on ? s->flags | flag : s->flags & ~flag;
-    reply_ok(c->reply);
-}
-
 void cmd_asking(struct call *c)
 {
-    if (cluster_is_enabled(c))
-        routing_flag_set(c, SESSION_ASKING, true);
+    if (!cluster_is_enabled(c))
+        return;
+    if (!call_is_of_script(c)) /* it would apply to the caller's next command */
+        c->session->flags |= SESSION_ASKING;
+    reply_ok(c->reply);
 }
 
 void cmd_readonly(struct call *c)
 {
-    if (c->session->flags & SESSION_REDIRECTS || cluster_is_enabled(c))
-        routing_flag_set(c, SESSION_READONLY, true);
+    if (!(c->session->flags & SESSION_REDIRECTS) && !cluster_is_enabled(c))
+        return;
+    c->session->flags |= SESSION_READONLY;
+    reply_ok(c->reply);
 }
 
 void cmd_readwrite(struct call *c)
 {
-    if (c->session->flags & SESSION_REDIRECTS || cluster_is_enabled(c))
-        routing_flag_set(c, SESSION_READONLY, false);
+    if (!(c->session->flags & SESSION_REDIRECTS) && !cluster_is_enabled(c))
+        return;
+    c->session->flags &= ~(uint32_t)SESSION_READONLY;
+    reply_ok(c->reply);
 }

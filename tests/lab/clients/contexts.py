@@ -291,6 +291,16 @@ def script_gives_its_slot_away(node):
         ok(node, "CLUSTER", "ADDSLOTS", slot)
 
 
+def readonly_lasts_for_the_script(replica):
+    """READONLY in a script lets that script read, and leaves the caller's connection as it was."""
+    read = "return redis.pcall('GET', ARGV[1])"
+    with contextlib.closing(Client(replica.host, replica.port)) as client:
+        for work in "", "", "for i = 1, 20000 do end ":
+            expect("the script's read", client.call("EVAL", "redis.call('READONLY') " + work + read, 0, TAG + "string"), b"text")
+            expect("the next script's read", client.call("EVAL", read, 0, TAG + "string"),
+                   b"ERR Script attempted to access a non local key in a cluster node")
+
+
 def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("kinds", nargs="*", default=[kind.__name__ for kind in kinds.KINDS])
@@ -304,6 +314,8 @@ def main():
         if walk.kind is kinds.cluster_primary:
             slot_changes_keep_their_order(walk.node)
             script_gives_its_slot_away(walk.node)
+        if walk.kind is kinds.cluster_replica:
+            readonly_lasts_for_the_script(walk.node)
         for example in examples:
             text = " ".join(example.command)
             if text.startswith(options.only):
