@@ -19,7 +19,8 @@ struct script_libraries {
     struct script_library *first;
     bool brief; /* skip libraries that are slow to load (LOAD_STEPS_BRIEF) */
     struct chain_table functions;
-    uint64_t generation; /* the node's functions_generation() that this list matches */
+    uint64_t generation;        /* the node's functions_generation() that this list matches */
+    uint64_t pruned_generation; /* the last one whose deleted libraries were dropped */
 };
 
 /* ---- lookup ---- */
@@ -264,7 +265,7 @@ static void library_drop(struct script_libraries *all, struct script_library **a
     *at = library->next;
     /* The library may have held memory that raised the collection threshold, so reset it. */
     library->state->collect_at_bytes = library->state->limit_bytes / 2;
-    library->state->reclaim.live_bytes = 0;
+    script_state_reclaim_reset(library->state);
     script_library_free(library);
 }
 
@@ -379,6 +380,26 @@ static bool is_used(const struct functions_used *used, const struct function_lib
     return false;
 }
 
+static void deleted_drop(struct script_libraries *all, const struct functions_used *used)
+{
+    for (struct script_library **at = &all->first; *at;)
+        if (is_used(used, (*at)->source))
+            at = &(*at)->next;
+        else
+            library_drop(all, at);
+    all->pruned_generation = used->generation;
+}
+
+void script_libraries_prune(struct script_state *state, struct persistence_node *p)
+{
+    struct script_libraries *all = state->libraries;
+    struct functions_used used;
+    if (!all || all->pruned_generation == functions_generation(p) || !functions_use(p, &used))
+        return;
+    deleted_drop(all, &used);
+    functions_unuse(&used);
+}
+
 static bool is_compiled(const struct script_libraries *all, const struct function_library *source)
 {
     const struct script_library *l = all->first;
@@ -439,11 +460,7 @@ bool script_libraries_follow(struct call *c)
     while (!script_libraries_are_current(c)) {
         if (!functions_use(c->worker->node->persistence, &used))
             return false;
-        for (struct script_library **at = &all->first; *at;)
-            if (is_used(&used, (*at)->source))
-                at = &(*at)->next;
-            else
-                library_drop(all, at);
+        deleted_drop(all, &used);
         bool good = true;
         for (uint32_t i = 0; good && i < used.count; i++)
             good = is_compiled(all, used.libraries[i]) || library_import(c, used.libraries[i]);

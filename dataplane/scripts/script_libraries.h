@@ -11,6 +11,7 @@
 #include "rdb_load.h"
 #include "script_state.h"
 
+struct persistence_node;
 struct script_library;
 
 struct script_function {
@@ -37,6 +38,8 @@ bool script_libraries_are_current(const struct call *c);
 /* Brings the lcore's libraries up to date with the node's. Yields if the call is time-sliced.
  * Returns false if out of memory. */
 bool script_libraries_follow(struct call *c);
+/* Drops the libraries that the node no longer has, but compiles none and does not yield. */
+void script_libraries_prune(struct script_state *state, struct persistence_node *p);
 /* Lookups by name, which return NULL if there is no match. Only function names ignore case. */
 struct script_function *script_function_find(const struct script_state *state, struct slice name);
 struct script_library *script_library_find(const struct script_state *state, struct slice name);

@@ -1,15 +1,14 @@
 #include "script_reclaim.h"
+#include "script_libraries.h"
 #include "script_state.h"
 
 /* Scripts that run steadily keep the heap below twice the live data, or below this size if they
  * have little. They therefore cause no extra collections. */
 #define GARBAGE_MIN_BYTES ((size_t)4 << 20)
 
-/* The data of a suspended run is live, and soon will not be. */
 static bool is_due(const struct script_state *state)
 {
-    return state->run_count == 0 &&
-           state->used_bytes >= 2 * state->reclaim.live_bytes + GARBAGE_MIN_BYTES;
+    return state->used_bytes >= 2 * state->reclaim.live_bytes + GARBAGE_MIN_BYTES;
 }
 
 /* Each cycle only halves Lua's string table, stacks and buffers. A collection that has freed much
@@ -41,7 +40,11 @@ bool script_reclaim_run(struct worker *w)
     if (!state)
         return false;
     if (state->reclaim.start_bytes == 0) {
-        script_state_follow(state, w->node->scripts); /* another lcore may have run SCRIPT FLUSH */
+        if (state->run_count > 0) /* the data of a suspended run is live, and soon will not be */
+            return false;
+        /* Another lcore may have deleted scripts or libraries. */
+        script_state_follow(state, w->node->scripts);
+        script_libraries_prune(state, w->node->persistence);
         if (!is_due(state))
             return false;
         arguments_drop(state);

@@ -260,7 +260,7 @@ static void compiled_forget(struct script_state *state)
     state->forgotten = state->compiled;
     state->forgotten_at = UINT32_MAX;
     state->compiled = (struct chain_table){0};
-    state->reclaim.live_bytes = 0;
+    script_state_reclaim_reset(state);
     recent_forget(state);
 }
 

@@ -75,6 +75,12 @@ void script_state_collect(struct script_state *state, struct call *c);
 /* Frees some invalidated scripts, or advances the collection by about 100 us. Returns true when
  * the collection is complete. */
 bool script_state_collect_step(struct script_state *state, struct collector *collector);
+/* Call it when live data has become garbage. A collection in progress may have marked that data,
+ * so the next one starts from the beginning. */
+static inline void script_state_reclaim_reset(struct script_state *state)
+{
+    state->reclaim.live_bytes = state->reclaim.start_bytes = 0;
+}
 /* Reports a change of used_bytes to INFO, unless it is small. */
 void script_state_report(struct script_state *state, struct script_store *store);
 /* Returns the state that a Lua thread belongs to. */

@@ -199,15 +199,51 @@ static void test_the_last_arguments_are_freed(void **state)
     SAYS("EVAL \"return {KEYS[1], ARGV[1]}\" 1 k a", "*2\r\n" ONE("k") ONE("a"));
 }
 
-static void test_live_data_is_not_collected_repeatedly(void **state)
+static void function_keeps_much(void)
 {
     SAYS("FUNCTION LOAD \"#!lua name=l\\nlocal kept redis.register_function('f', function() " FILL
          "kept = t return #kept end)\"",
          ONE("l"));
     SAYS("FCALL f 0", ":300000\r\n");
+}
+
+static void test_live_data_is_not_collected_repeatedly(void **state)
+{
+    function_keeps_much();
     assert_true(reclaim() > 0);
     assert_true(lua_bytes() > MUCH_BYTES);
     assert_int_equal(reclaim(), 0);
+    SAYS("FUNCTION FLUSH", OK);
+    assert_true(reclaim() > 0);
+    assert_true(lua_bytes() < LITTLE_BYTES);
+}
+
+/* Another lcore, or a full resync, changes only the node's libraries. */
+static void test_a_library_deleted_elsewhere_is_freed(void **state)
+{
+    function_keeps_much();
+    SAYS("FUNCTION LOAD \"#!lua name=m\\nlocal n = 0 "
+         "redis.register_function('count', function() n = n + 1 return n end)\"",
+         ONE("m"));
+    SAYS("FCALL count 0", ":1\r\n");
+    assert_true(reclaim() > 0);
+    const struct slice argv[] = {slice_str("FUNCTION"), slice_str("DELETE"), slice_str("l")};
+    assert_true(functions_apply_node(test_worker(node, 0)->node->persistence, argv, 3));
+    assert_true(reclaim() > 0);
+    assert_true(lua_bytes() < LITTLE_BYTES);
+    SAYS("FCALL f 0", "-ERR Function not found\r\n");
+    SAYS("FCALL count 0", ":2\r\n");
+}
+
+static void test_a_library_deleted_during_a_collection_is_freed(void **state)
+{
+    struct worker *w = test_worker(node, 0);
+    enum { LAST_PASS = 3 }; /* of collector_step() */
+    function_keeps_much();
+    while (w->scripts->reclaim.collector.passes < LAST_PASS)
+        assert_true(script_reclaim_run(w));
+    for (int i = 0; i < 10; i++)
+        assert_true(script_reclaim_run(w));
     SAYS("FUNCTION FLUSH", OK);
     assert_true(reclaim() > 0);
     assert_true(lua_bytes() < LITTLE_BYTES);
@@ -227,6 +263,8 @@ int main(void)
         TEST(test_garbage_is_freed_without_further_scripts),
         TEST(test_the_last_arguments_are_freed),
         TEST(test_live_data_is_not_collected_repeatedly),
+        TEST(test_a_library_deleted_elsewhere_is_freed),
+        TEST(test_a_library_deleted_during_a_collection_is_freed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
