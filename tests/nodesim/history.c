@@ -113,6 +113,9 @@ void fail(const char *kind, const char *format, ...)
     char path[4096];
     va_list args;
     snprintf(outcome->failure, sizeof(outcome->failure), "%s", kind);
+    va_start(args, format);
+    vsnprintf(outcome->details, sizeof(outcome->details), format, args);
+    va_end(args);
     outcome->simulated_ns = now_ns;
     outcome->trace_hash = trace_hash;
     if (verbosity == FAILURE_ONLY)

@@ -8,6 +8,7 @@
 /* In memory that the run shares with its parent. */
 struct outcome {
     char failure[96]; /* the kind; "": none */
+    char details[256];
     uint64_t trace_hash, simulated_ns, requests;
     uint64_t reached[SITUATIONS_MAX];
     uint64_t succeeded[COMMANDS_MAX]; /* by the index in data_commands() */

@@ -19,13 +19,23 @@ simulated_os = static_library('simulated_os',
   'os/openssl.c', 'os/sched.c', 'os/shadow.c', 'os/stdio.c', 'os/threads.c',
   c_args: nodesim_args, include_directories: '../../dataplane/testing', dependencies: os_deps)
 
-nodesim_program = executable('nodesim',
-  'churn.c', 'client.c', 'copies.c', 'faults.c', 'history.c', 'lists.c', 'main.c', 'operator.c', 'plan.c', 'scenario.c', 'traffic.c',
+scenario_deps = [commands_dep, dependency('hiredis', include_type: 'system')]
+scenario_includes = include_directories('.', 'os', '../../dataplane/testing')
+scenario_parts = static_library('scenario_parts',
+  'churn.c', 'client.c', 'copies.c', 'faults.c', 'history.c', 'lists.c', 'operator.c', 'plan.c', 'traffic.c',
   'durable.c', 'hot_clients.c', 'hot_commands.c', 'hot_history.c', 'list_history.c', 'overdue.c', 'reconfigure.c', 'stored.c', 'votes.c',
   'described.c', 'reconcile.c', 'roles.c',
   'audit.c', 'audit_traffic.c', 'invariants.c', 'secrets.c', 'world.c', '../../dataplane/testing/random_command.c',
-  c_args: nodesim_args, export_dynamic: true, link_whole: simulated_os, include_directories: ['os', '../../dataplane/testing'],
-  dependencies: [commands_dep, dependency('hiredis', include_type: 'system')])
+  c_args: nodesim_args, include_directories: scenario_includes, dependencies: scenario_deps)
+
+nodesim_program = executable('nodesim', 'main.c', 'scenario.c',
+  c_args: nodesim_args, export_dynamic: true, link_whole: simulated_os, link_with: scenario_parts,
+  include_directories: scenario_includes, dependencies: scenario_deps)
+
+cuts_program = executable('cutsim',
+  'cuts/cases.c', 'cuts/main.c', 'cuts/promises.c', 'cuts/reach.c', 'cuts/steps.c', 'cuts/views.c',
+  c_args: nodesim_args, export_dynamic: true, link_whole: simulated_os, link_with: scenario_parts,
+  include_directories: scenario_includes, dependencies: scenario_deps)
 
 lab_library = shared_module('lab', 'lab/library.c', name_prefix: '', c_args: nodesim_args, link_whole: simulated_os,
   include_directories: ['os', '../../dataplane/testing'], dependencies: os_deps)
@@ -45,9 +55,19 @@ nodesim_tests = {
 foreach name, args : nodesim_tests
   test('nodesim/' + name, nodesim_program, args: args, suite: 'nodesim', depends: node_image, timeout: 300)
 endforeach
+
+cuts_tests = {
+  'cuts': ['--known', '--cuts', '2', '--sample', '1'],
+  'cuts_single': ['--cuts', '1', '--sample', '50', '--keep-going'],
+  'cuts_pairs': ['--cuts', '2', '--sample', '50', '--keep-going'],
+  'cuts_random': ['--random', '15', '--keep-going'],
+}
+foreach name, args : cuts_tests
+  test('nodesim/' + name, cuts_program, args: args, suite: 'nodesim', depends: node_image, timeout: 1200)
+endforeach
 test('nodesim/repeatable', files('repeatable.sh'), args: nodesim_program, suite: 'nodesim',
   depends: [node_image, lab_library], timeout: 300)
 test('nodesim/mutants', files('mutants.py'), args: meson.project_build_root(), suite: 'nodesim',
-  depends: [nodesim_program, node_image, lab_library], timeout: 1800)
+  depends: [nodesim_program, cuts_program, node_image, lab_library], timeout: 1800)
 test('nodesim/mutants_apply', files('mutants.py'), args: [meson.project_build_root(), '--apply'], suite: 'nodesim',
   depends: node_image, timeout: 120)

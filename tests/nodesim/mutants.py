@@ -21,7 +21,8 @@ RUN = pathlib.Path(__file__).resolve().parents[1] / "run"
 IMAGE = "tests/nodesim/node.so"
 SEEDS = {"seeds": ["--minutes", "4"],
          "hot": "--seeds 20 --episodes 1 --with hot,replicated,aof,stalls,tiny_sizes --without all".split(),
-         "reconcile": "--seeds 4 --with reconcile --without audit".split()}
+         "reconcile": "--seeds 4 --with reconcile --without audit".split(),
+         "cuts": ["--known"]}
 
 # The test, the source file, a text in it, and its replacement.
 MUTANTS = (
@@ -39,6 +40,13 @@ MUTANTS = (
     ("hot", "repl_feed.c", "f->open.seq < stamp || ", ""),
     ("hot", "watch.c", "w->prev->rest_dirty = false;", "w->prev->rest_dirty = w->rest_dirty = true;"),
     ("hot", "blocking_ready.c", "block_note(arg, key, type, 0);", "if (((struct worker *)arg)->now_us % 8) block_note(arg, key, type, 0);"),
+    ("cuts", "cluster_records.c", "h->records_digest == ours || fruitless", "true"),
+    ("cuts", "cluster_reach.c", "usable ? n->inbound : NULL", "NULL"),
+    ("cuts", "cluster_failure.c", "!cluster_may_be_quorum(c, may_suspect, n)", "false"),
+    ("cuts", "cluster_vouch.c", "cluster_is_quorum(c, has_vouched, &epoch)", "false"),
+    ("cuts", "cluster_election.c", "!cluster_is_quorum(c, may_vote, NULL)", "false"),
+    ("cuts", "cluster_manual.c", "candidates <= 1 || silent == 0", "true"),
+    ("cuts", "absent_replicas.c", "handover_misses(n)", "node_has(n, HANDOVER_EXCUSED)"),
     ("reconcile", "reconcile_plan.c", "if (from > to + 1)", "if (from > to)"),
     ("reconcile_resize deposed_primary_returns", "reconcile_plan.c", "n->is_deposed && ", "false && "),
     ("durable power_cuts", "aof_commit.c", "? &a->synced :", "? &a->written :"),
@@ -120,7 +128,7 @@ def main():
         with tempfile.TemporaryDirectory() as directory:
             build(pathlib.Path(directory), *mutant)
             os.symlink(BUILD / "tests/nodesim/lab.so", directory + "/lab.so")
-            program = shutil.copy(BUILD / "tests/nodesim/nodesim", directory)
+            program = shutil.copy(BUILD / "tests/nodesim" / ("cutsim" if test == "cuts" else "nodesim"), directory)
             command = [program, *SEEDS[test]] if test in SEEDS else [RUN, *f"nodesim/{test}".split()]
             done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                                   env={"SLOTWIRE_SEED": "1", **os.environ, "SLOTWIRE_NODESIM": directory})

@@ -44,7 +44,8 @@ static bool reaches(const struct socket *s, const struct host *from, const struc
     if (to == NULL || to->off)
         return false;
     bool on_bus = s->port == BUS_PORT || s->peer_port == BUS_PORT;
-    bool cut = from->cut_to[to->index] > 0 || (on_bus && from->bus_cut_to[to->index] > 0);
+    const unsigned *port_cut_to = on_bus ? from->bus_cut_to : from->client_cut_to;
+    bool cut = from->cut_to[to->index] > 0 || port_cut_to[to->index] > 0;
     cut |= (to == s->host ? s->port : s->peer_port) == BUS_PORT &&
            from->bus_port_cut_to[to->index] > 0;
     packets_dropped += cut;

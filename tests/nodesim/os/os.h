@@ -35,6 +35,7 @@ struct host {
     unsigned cut_to[HOSTS_MAX];          /* nonzero: packets to that host are lost */
     unsigned bus_cut_to[HOSTS_MAX];      /* the same for the cluster bus alone */
     unsigned bus_port_cut_to[HOSTS_MAX]; /* the same for the links that this host opens */
+    unsigned client_cut_to[HOSTS_MAX];   /* the same for all connections but those of the bus */
     uint64_t extra_latency_ns;           /* for packets from this host */
     uint64_t latency_to_ns[HOSTS_MAX];   /* the same for those to one host */
     struct disk *disk;
