@@ -48,6 +48,7 @@ MUTANTS = (
     ("cuts", "cluster_manual.c", "candidates <= 1 || silent == 0", "true"),
     ("cuts", "absent_replicas.c", "handover_misses(n)", "node_has(n, HANDOVER_EXCUSED)"),
     ("reconcile", "reconcile_plan.c", "if (from > to + 1)", "if (from > to)"),
+    ("reconcile", "tool_options.c", "o->allow_eviction |= id == OPT_ALLOW_EVICTION;", "o->allow_eviction = true;"),
     ("reconcile_resize deposed_primary_returns", "reconcile_plan.c", "n->is_deposed && ", "false && "),
     ("durable power_cuts", "aof_commit.c", "? &a->synced :", "? &a->written :"),
     ("durable power_cuts", "aof_sync.c", "sync_end(a, s->point,", "sync_end(a, (struct aof_point){a->fd_size, a->log.offset},"),
