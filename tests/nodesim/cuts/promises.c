@@ -107,11 +107,20 @@ static unsigned electable_replicas(unsigned shard)
 
 /* ---- 1. News travels by any path ---- */
 
+/* As in Redis, a new node does not learn of a failed node without slots. */
+static bool may_be_unknown(unsigned node, unsigned one, unsigned other)
+{
+    const struct entry *for_others = &views[one == NEWCOMER ? other : one].entries[node];
+    return (one == NEWCOMER || other == NEWCOMER) && !views[NEWCOMER].entries[node].is_known &&
+           for_others->slots[0] == '\0' && !(reach_connected(NEWCOMER) >> node & 1);
+}
+
 static const char *disagreement(unsigned one, unsigned other)
 {
     const struct view *a = &views[one], *b = &views[other];
     each_place (node) {
-        if (memcmp(&a->entries[node], &b->entries[node], sizeof(struct entry)) != 0)
+        if (memcmp(&a->entries[node], &b->entries[node], sizeof(struct entry)) != 0 &&
+            !may_be_unknown(node, one, other))
             return problem_set("%s is %s for %s, but %s for %s", name_of(node),
                                entry_text(&a->entries[node]), name_of(one),
                                entry_text(&b->entries[node]), name_of(other));
