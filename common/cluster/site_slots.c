@@ -227,6 +227,20 @@ unsigned site_slots_get(struct site_slots *t, unsigned first, struct site_positi
     return last;
 }
 
+bool site_slot_move_get(struct site_slots *t, unsigned slot, struct site_position *move)
+{
+    const struct site_slot *all = slots_of(t);
+    if (!all)
+        return false;
+    pthread_mutex_lock(&t->lock);
+    const struct shared_position *s = all[slot].shared;
+    bool is_move = s && s->position.epoch == SITE_EPOCH_MOVE;
+    if (is_move)
+        *move = s->position;
+    pthread_mutex_unlock(&t->lock);
+    return is_move;
+}
+
 void site_slots_save(struct site_slots *t, struct text *to)
 {
     pthread_mutex_lock(&t->lock);
@@ -255,6 +269,17 @@ void site_slots_load(struct site_slots *t, struct slice lines)
     while (lines.len > 0)
         if (site_record_parse(part_take(&lines, '\n'), &position, slots))
             site_slots_put(t, &position, slots);
+}
+
+bool site_lines_have_position(struct slice lines)
+{
+    struct site_position position;
+    uint64_t slots[SLOTS / 64];
+    while (lines.len > 0)
+        if (site_record_parse(part_take(&lines, '\n'), &position, slots) &&
+            position.epoch != SITE_EPOCH_MOVE)
+            return true;
+    return false;
 }
 
 void site_slots_init(struct site_slots *t)

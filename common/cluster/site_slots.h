@@ -49,6 +49,10 @@ struct site_position {
     struct site_offset local;
 };
 
+/* The epoch of a *move*, which no standby has. It is a record of the active site, with
+ * SITE_SLOT_NONE: keys of these slots have left the shard, at about `time_ms` and `source`. */
+#define SITE_EPOCH_MOVE 1
+
 /* How far a dataset reaches in the history of its own shard. A primary with outgoing feeds logs a
  * stamp twice per second, so that a replica or an AOF can show how much it lacks. */
 struct site_stamp {
@@ -95,6 +99,9 @@ int64_t site_slot_time_ms(const struct site_slots *t, unsigned slot);
  * A position of another epoch has SITE_SLOT_NONE, but keeps its other fields. */
 unsigned site_slots_get(struct site_slots *t, unsigned first, struct site_position *position);
 
+/* Returns true, and stores it, if the slot's record is a move. */
+bool site_slot_move_get(struct site_slots *t, unsigned slot, struct site_position *move);
+
 /* ---- records ---- */
 
 /* Appends a set of slots as "0-99,200-200", or "-" if it is empty. */
@@ -115,6 +122,8 @@ void site_slots_put(struct site_slots *t, const struct site_position *position,
 void site_slots_save(struct site_slots *t, struct text *to);
 /* Replaces the table with such lines, and clears the stamp. Invalid lines are ignored. */
 void site_slots_load(struct site_slots *t, struct slice lines);
+/* Returns true if such lines have a record other than a move. */
+bool site_lines_have_position(struct slice lines);
 
 /* ---- stamps ---- */
 

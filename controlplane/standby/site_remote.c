@@ -41,7 +41,9 @@ static bool field_take(struct site_remote *r, struct slice name, struct slice va
     }
     if (slice_equal_word(name, "record"))
         return site_record_decode(value, &r->record);
-    if (slice_equal_word(name, "stored"))
+    if (slice_equal_word(name, "moves"))
+        r->moves = value;
+    else if (slice_equal_word(name, "stored"))
         r->stored = number;
     else if (slice_equal_word(name, "settled"))
         r->settled = number;

@@ -22,6 +22,7 @@ struct site_remote {
     char obstacle[SITE_ERROR_SIZE];
     /* With SITE_WITH_HISTORY (standby_history.h). */
     struct slice breaks; /* points into the replies; data is NULL for Redis and up to 0.4 */
+    struct slice moves;  /* the same; one further break, or empty */
     char breaks_replid[NODE_ID_SIZE]; /* the history that they lead to; empty: it has no data yet */
     /* From INFO. */
     bool loading; /* or it is a replica whose link is down */

@@ -24,16 +24,24 @@ static void info_collect(struct standby_guard *g, const struct site_remote *node
     g->has_gaps |= !site_evidence_add(&g->evidence, &fork);
 }
 
+static void breaks_collect(struct standby_guard *g, struct slice rest)
+{
+    struct site_break b;
+    while (rest.len > 0)
+        g->has_gaps |= !site_break_take(&rest, &b) || !site_evidence_add(&g->evidence, &b);
+}
+
 void standby_guard_collect(struct standby_guard *g, const struct site_remote *answer,
                            bool has_slots)
 {
-    struct site_break b;
     g->has_gaps |= has_slots && !(answer && answer->breaks_replid[0]);
     g->has_silent_node |= !answer || (answer->breaks.data && !answer->breaks_replid[0]);
-    if (answer && !answer->breaks.data)
+    if (!answer)
+        return;
+    if (!answer->breaks.data)
         info_collect(g, answer);
-    for (struct slice rest = answer ? answer->breaks : slice_str(""); rest.len > 0;)
-        g->has_gaps |= !site_break_take(&rest, &b) || !site_evidence_add(&g->evidence, &b);
+    breaks_collect(g, answer->breaks);
+    breaks_collect(g, answer->moves);
 }
 
 void standby_guard_forget(struct standby_guard *g)

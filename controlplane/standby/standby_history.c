@@ -277,6 +277,23 @@ void standby_history_arrivals(const struct standby_history *h, int64_t since_ms,
     }
 }
 
+/* The dataset's moves reach every node that lacks their keys, even one that has not seen them. */
+static void moves_print(const struct standby *s, struct text *out)
+{
+    struct site_break moved = {.kind = BREAK_ABORT};
+    struct site_position move;
+    for (unsigned slot = 0; slot < SLOTS; slot++) {
+        if (!(s->history.states[slot] & OWNED) ||
+            !site_slot_move_get(s->host.positions(s->host.arg), slot, &move))
+            continue;
+        moved.slots[slot / 64] |= UINT64_C(1) << slot % 64;
+        if (move.time_ms > moved.time_ms)
+            moved.time_ms = move.time_ms;
+    }
+    if (moved.time_ms > 0)
+        site_break_print(out, &moved);
+}
+
 /* A standby up to version 0.4 knows restarts and adoptions, and waits until there is a load. */
 static void earlier_format_print(const struct standby_history *h, bool ready, struct text *out)
 {
@@ -304,6 +321,8 @@ void standby_history_print(const struct standby *s, struct text *out)
     standby_siteinfo_print(s, out);
     text_printf(out, "breaks:%s;", ready ? h->replid : "");
     breaks_print(h, wall_ms_at(h->started_us), out);
+    text_printf(out, "\r\nmoves:");
+    moves_print(s, out);
     text_printf(out, "\r\n");
     earlier_format_print(h, ready, out);
     text_printf(out, "\r\n");

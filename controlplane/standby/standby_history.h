@@ -3,7 +3,9 @@
  *
  * The field `breaks` of CLUSTER SITEINFO HISTORY has the node's replication ID, ";", and each break
  * as site_break_print() writes it. The ID is empty until the node serves its data. The field
- * `history` repeats the losses for standbys up to version 0.4.
+ * `moves` has the dataset's moves (site_slots.h) as one abort. Version 0.5 ignores it, and would
+ * otherwise save a snapshot for each one. The field `history` repeats the losses for standbys up to
+ * version 0.4.
  *
  * Owner: the control thread. Bound: HISTORY_BREAKS_MAX, beyond which the oldest are forgotten. */
 #pragma once

@@ -8,6 +8,7 @@
 #include "backup_files.h"
 #include "request.h"
 #include "restore_limits.h"
+#include "site_slots.h"
 #include "tool_backup.h"
 
 /* The replies to a batch fit into the socket buffers, so sending it cannot deadlock. */
@@ -282,7 +283,8 @@ static bool files_read(struct restore *r)
     for (r->file = r->files; r->file; r->file = r->file->next) {
         const char *cause =
             backup_file_read(r->file, &r->reader, r->targets ? NULL : &r->encodings.limits);
-        if (!r->targets && !r->file->listed && info->site)
+        if (!r->targets && !r->file->listed && info->site &&
+            site_lines_have_position(slice_str(info->site)))
             tool_print("Warning: %s is from a node that is or was a standby. A slot that it was "
                        "copying at the time is incomplete.",
                        r->file->path);

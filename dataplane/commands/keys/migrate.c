@@ -16,6 +16,7 @@
 #include "propagate.h"
 #include "repl_pending.h"
 #include "reserve.h"
+#include "site_record_log.h"
 #include "stats.h"
 
 #define KEYS_PER_STEP 64
@@ -142,6 +143,8 @@ static enum migrate_step forget_some(struct migrate *m)
         m->deleted = true;
     }
     struct worker *w = m->job.worker;
+    for (uint32_t i = 1; w->node->cluster && i < gone_count; i++)
+        site_move_log(w, key_slot(gone[i]));
     if (gone_count > 1)
         repl_record(w, m->from_database, gone, gone_count);
     /* After the record, for which readers and events must wait. */

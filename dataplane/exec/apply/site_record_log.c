@@ -1,11 +1,14 @@
 #include "site_record_log.h"
 #include <stdlib.h>
+#include "cluster_view.h"
 #include "pause.h"
 #include "propagate.h"
 #include "repl_log.h"
 #include "request.h"
 #include "transaction.h"
 #include "turn.h"
+
+#define MOVE_REPEAT_MS 1000
 
 static void record_run(struct call *c)
 {
@@ -63,6 +66,48 @@ bool site_record_try(struct worker *w, const struct site_position *position,
         site_record_log(w, position, slots);
     ks_unlock(w->ks, key.slot);
     return allowed;
+}
+
+static bool moves_are_logged(const struct worker *w)
+{
+    struct node *node = w->node;
+    return node->cluster && repl_view_get(&node->repl) &&
+           atomic_load_explicit(&node->cluster->site, memory_order_relaxed) &&
+           atomic_load_explicit(&node->persistence->site.epoch, memory_order_relaxed) == 0;
+}
+
+static struct site_position move_now(const struct worker *w)
+{
+    struct site_position move = {.epoch = SITE_EPOCH_MOVE,
+                                 .time_ms = w->now_ms,
+                                 .seal = cluster_view_get(w->node->cluster)->version,
+                                 .source.offset = repl_log_end(w->node->repl_log)};
+    memcpy(move.source.id, repl_view_get(&w->node->repl)->replid, REPL_ID_SIZE);
+    return move;
+}
+
+void site_move_log(struct worker *w, unsigned slot)
+{
+    if (!moves_are_logged(w) ||
+        !(cluster_view_entry(cluster_view_get(w->node->cluster), slot) & CLUSTER_VIEW_MIGRATING))
+        return;
+    struct site_position move = move_now(w), last;
+    struct hash_slot_set slots = {0};
+    /* In the same view, no standby can have followed the slot since. Versions restart with the
+     * process, so the time must match too. */
+    if (site_slot_move_get(&w->node->persistence->site, slot, &last) && last.seal == move.seal &&
+        llabs(move.time_ms - last.time_ms) < MOVE_REPEAT_MS)
+        return;
+    hash_slot_set_add(&slots, slot, slot);
+    site_record_log(w, &move, &slots);
+}
+
+bool site_move_try(struct worker *w, const struct hash_slot_set *slots)
+{
+    if (!moves_are_logged(w))
+        return true;
+    struct site_position move = move_now(w);
+    return site_record_try(w, &move, slots);
 }
 
 bool site_stamp_try(struct worker *w)

@@ -20,6 +20,11 @@ void site_record_log(struct worker *w, const struct site_position *position,
  * or a pause is in the way. */
 bool site_record_try(struct worker *w, const struct site_position *position,
                      const struct hash_slot_set *slots);
-/* Logs a stamp for the log's present end, under the same conditions. Like the PING to replicas, it
- * continues during CLIENT PAUSE. */
+/* The next two log a move (SITE_EPOCH_MOVE), but only at an active site that has had a standby.
+ * Call this one right before MIGRATE logs the deletion of a key in that slot. */
+void site_move_log(struct worker *w, unsigned slot);
+/* For slots that have returned. Returns false if it must be repeated, like site_record_try(). */
+bool site_move_try(struct worker *w, const struct hash_slot_set *slots);
+/* Logs a stamp for the log's present end, under the conditions of site_record_try(). Like the PING
+ * to replicas, it continues during CLIENT PAUSE. */
 bool site_stamp_try(struct worker *w);

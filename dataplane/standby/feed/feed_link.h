@@ -117,7 +117,7 @@ void digest_set_free(struct digest_set *set);
 
 /* Returns false if the slot may have left this shard since that offset of the log, which would then
  * have the deletion and the import of its keys. */
-bool feed_slot_stayed(const struct node *node, unsigned slot, uint64_t offset);
+bool feed_slot_stayed(struct node *node, unsigned slot, uint64_t offset);
 /* Logs a stamp (site_slots.h) if an AOF or a replica would get it. Returns whether it has. */
 bool feed_log_stamp(struct worker *w);
 /* A standby takes a position long after the last stamp of an AOF or a replica for a loss. So the

@@ -17,7 +17,8 @@
 struct feed_watch {
     uint64_t view_version, log_restarts, stamp_due_us;
     struct hash_slot_set here;
-    bool seals; /* a write barrier has been requested */
+    struct hash_slot_set unlogged; /* they have returned, and the log lacks their move */
+    bool seals;                    /* a write barrier has been requested */
     /* Other lcores read these, under the mutex of the slot table, which also covers `here`. */
     struct hash_slot_set left; /* slots that have left since the log began */
     uint64_t returned_offset;  /* of the log, when the last of them returned */
@@ -34,14 +35,26 @@ static struct feed_watch *watch_of(const struct node *node)
 
 /* ---- slots that leave ---- */
 
-bool feed_slot_stayed(const struct node *node, unsigned slot, uint64_t offset)
+/* The watch misses a short migration, and those of an earlier primary or process. A feed can resume
+ * only in the last two histories, which share their offsets. */
+static bool has_logged_move(struct node *node, unsigned slot, uint64_t offset)
+{
+    const struct repl_view *repl = repl_view_get(&node->repl);
+    struct site_position move;
+    return site_slot_move_get(&node->persistence->site, slot, &move) &&
+           offset <= move.source.offset &&
+           (strcmp(move.source.id, repl->replid) == 0 ||
+            strcmp(move.source.id, repl->replid2) == 0);
+}
+
+bool feed_slot_stayed(struct node *node, unsigned slot, uint64_t offset)
 {
     const struct feed_watch *watch = watch_of(node);
     pthread_mutex_lock(&node->persistence->site.lock);
     bool stayed = !watch || !hash_slot_set_has(&watch->left, slot) ||
                   (hash_slot_set_has(&watch->here, slot) && offset >= watch->returned_offset);
     pthread_mutex_unlock(&node->persistence->site.lock);
-    return stayed;
+    return stayed && !has_logged_move(node, slot, offset);
 }
 
 static void view_follow(struct worker *w, struct feed_watch *watch, const struct cluster_view *view)
@@ -61,8 +74,16 @@ static void view_follow(struct worker *w, struct feed_watch *watch, const struct
         watch->returned_offset = repl_log_end(w->node->repl_log);
     watch->here = here;
     pthread_mutex_unlock(&feed_table(w)->lock);
+    slots_add(&watch->unlogged, &returned);
     watch->view_version = view->version;
     watch->log_restarts = restarts;
+}
+
+/* The arrival is only in nodes.conf, which a replica that joins later does not get. */
+static void returns_log(struct worker *w, struct feed_watch *watch)
+{
+    if (slots_any(&watch->unlogged) && (!feed_node_leads(w) || site_move_try(w, &watch->unlogged)))
+        watch->unlogged = (struct hash_slot_set){0};
 }
 
 /* A slot that returns has other data than its position describes. An import brings its own. */
@@ -198,6 +219,7 @@ void feeds_watch(struct worker *w)
         atomic_store_explicit(&w->node->persistence->feed_watch, watch, memory_order_release);
     }
     view_follow(w, watch, view);
+    returns_log(w, watch);
     stamps_continue(w, watch);
     if (atomic_load_explicit(&feed_table(w)->epoch, memory_order_relaxed) == 0 || !view->primary ||
         !feed_node_leads(w))

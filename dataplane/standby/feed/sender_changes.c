@@ -246,7 +246,7 @@ static void other_take(struct sender *s, const struct command *command,
     } else if (command->role == ROLE_PING && r->argc == 2) {
         /* This node has been a standby, and the log continues with a reconciliation. */
         if (site_record_parse(r->argv[1], &position, slots.words) &&
-            position.state == SITE_SLOT_NONE)
+            position.state == SITE_SLOT_NONE && position.epoch != SITE_EPOCH_MOVE)
             slots_lose(s, slots);
     } else if (strcmp(command->name, "replconf") == 0) {
         s->advances = false; /* or each GETACK would cause a mark, and that the next GETACK */

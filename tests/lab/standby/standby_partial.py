@@ -1,15 +1,16 @@
 """A standby saves exactly the keys that it replaces in a slot that has moved, before it replaces them."""
+import contextlib
 import itertools
 import pathlib
 import random
 import tempfile
 import time
 
-from tests.lib.cluster import all_ok, expect, key_slot, ok, promote, within
+from tests.lib.cluster import all_ok, await_link, expect, key_slot, ok, promote, within
 from tests.lib.cluster_cli import await_run, run
 from tests.lib.rdb_strings import rdb_strings
 from tests.lib.seed import default_seed
-from tests.lib.sites import NODES, boot, run_cases
+from tests.lib.sites import NODES, await_reply, boot, run_cases
 from tests.lib.standby import Cluster, await_equal, await_site, clusters, link_down, site_field
 from tests.nodesim.lab import files
 
@@ -83,6 +84,14 @@ def migrate(active, first, last, target):
     within(30, "the slots have moved", lambda: active.owner(first) is target)
 
 
+@contextlib.contextmanager
+def outage(active, standby):
+    """The feeds time out first. After a shorter cut, TCP would still deliver their news of a move."""
+    with link_down(active, standby):
+        within(30, "the feeds have ended", lambda: site_field(standby.nodes[0], "feeds") == "0")
+        yield
+
+
 def crashed_importer():
     """The target restarts without the keys that it has received. The operator restores them."""
     active, standby = pair((2, 0, VOLATILE), (1, 1, PLAIN))
@@ -115,17 +124,98 @@ def aborted_move():
     for has_outage, fails_over in itertools.product((False, True), repeat=2):
         active, standby = pair((2, 1), (1, 0, PLAIN))
         source, target, replica, _ = active.nodes
-        with link_down(active, standby if has_outage else Cluster(NODES[-1:])):
+        with outage(active, standby) if has_outage else contextlib.nullcontext():
             lost = move_keys(source, target, 30)
             time.sleep(1)
             if fails_over:
                 promote(replica)
                 time.sleep(1)
-            for node in active.primaries():
-                ok(node, "CLUSTER", "SETSLOT", SLOT, "STABLE")
-            ok(target, "CLUSTER", "FLUSHSLOT", SLOT)
+            abort(active, target)
         await_equal(active, standby)
         expect("the saved keys", saved(standby), dict.fromkeys(lost, b"old"))
+
+
+def abort(active, target):
+    for node in active.primaries():
+        ok(node, "CLUSTER", "SETSLOT", SLOT, "STABLE")
+    ok(target, "CLUSTER", "FLUSHSLOT", SLOT)
+
+
+def expect_only_moved_saved(active, standby, lost):
+    """Changes to the slots that have stayed are ordinary writes."""
+    await_equal(active, standby)
+    expect("the saved keys", saved(standby), dict.fromkeys(lost, b"old"))
+
+
+def short_move():
+    """During an outage, a move starts and ends between two periodic checks. A backup is not taken for a standby's file."""
+    active, standby = pair((2, 0, "hz 1", "dynamic-hz no"), (1, 0, PLAIN))
+    source, target = active.nodes
+    with outage(active, standby):
+        lost = move_keys(source, target, 30)
+        abort(active, target)
+    expect_only_moved_saved(active, standby, lost)
+    ok(source, "SAVE")
+    output = run("restore", source, *for_tool([source.file("dump.rdb")]), "--replace", "--yes")
+    expect("a warning about a standby", "was a standby" in output, False)
+
+
+def failover_after_abort():
+    """During an outage, a replica takes over that has not seen the abort. Its backlog has the deletions."""
+    active, standby = pair((2, 1), (1, 0, PLAIN))
+    source, target, replica, _ = active.nodes
+    with outage(active, standby):
+        lost = move_keys(source, target, 30)
+        abort(active, target)
+        store(active, {b"other%d" % n: b"new" for n in range(100)})
+        time.sleep(1)
+        source.kill()
+        promote(replica, "TAKEOVER")
+    expect_only_moved_saved(active, standby, lost)
+
+
+def later_replica():
+    """During an outage, keys leave and the slot stays or returns. A replica that has joined since then takes over."""
+    for returns in False, True:
+        active, standby = pair((2, 0), (1, 0, PLAIN))
+        (source, target), replica = active.nodes, NODES[3]
+        with outage(active, standby):
+            if returns:
+                lost = strings(b"b", range(100))
+                migrate(active, SLOT, SLOT, target)
+                ok(target, "CLUSTER", "FLUSHSLOT", SLOT)
+                migrate(active, SLOT, SLOT, source)
+            else:
+                lost = move_keys(source, target, 30)
+                abort(active, target)
+            store(active, {b"other%d" % n: b"new" for n in range(100)})
+            boot(replica)
+            ok(replica, "CLUSTER", "MEET", source.host, source.port)
+            active.nodes.append(replica)
+            all_ok(active.nodes)
+            await_reply(replica, b"OK", "CLUSTER", "REPLICATE", source.id())
+            await_link(replica)
+            time.sleep(1)
+            promote(replica)
+        expect_only_moved_saved(active, standby, lost)
+
+
+def forgotten_move():
+    """During an outage, the source restarts without the moved keys, and with a nodes.conf from before the move."""
+    for end in "kill", "stop":
+        active, standby = pair((2, 0, "appendonly yes", "appendfsync always"), (1, 0, PLAIN))
+        source, target = active.nodes
+        time.sleep(1)
+        with outage(active, standby):
+            conf = source.file("nodes.conf").read_bytes()
+            lost = move_keys(source, target, 30)
+            store(active, {b"other%d" % n: b"new" for n in range(100)})
+            getattr(source, end)()
+            source.file("nodes.conf").write_bytes(conf)
+            source.start()
+            all_ok(active.nodes)
+            abort(active, target)
+        expect_only_moved_saved(active, standby, lost)
 
 
 def quick_relay():
@@ -136,7 +226,7 @@ def quick_relay():
     ok(relay, "CLUSTER", "MEET", source.host, source.port)
     all_ok([*active.nodes, relay])
     name = relay.id()
-    with link_down(active, standby):
+    with outage(active, standby):
         finish_move(source, relay)
         ok(target, "CLUSTER", "SETSLOT", SLOT, "NODE", name)
         ok(relay, "FLUSHALL")
@@ -298,5 +388,5 @@ def interruptions():
     expect("the restored keys", len(spare_with(copies(standby)).data()), len(old))
 
 
-run_cases(crashed_importer, aborted_move, quick_relay, reshards, emptied_after_move, all_values, lost_library, unsaved,
-          shutdown_during_save, interruptions)
+run_cases(crashed_importer, aborted_move, short_move, failover_after_abort, later_replica, forgotten_move, quick_relay,
+          reshards, emptied_after_move, all_values, lost_library, unsaved, shutdown_during_save, interruptions)
