@@ -32,11 +32,14 @@ static bool slot_parse(struct cluster *c, const struct cluster_admin *admin, uin
     return true;
 }
 
-/* As in Redis, a new node can be given the slots of a primary that it has never heard. */
+/* As in Redis, a new node can be given the slots of a failed primary that it has never heard. */
 static bool slot_is_busy(const struct cluster *c, unsigned slot)
 {
     const struct cluster_node *owner = cluster_slot_node(c, slot);
-    return owner && !(owner->records.relayed_slots && owner->data_received_us == 0);
+    if (!owner)
+        return false;
+    bool is_hearsay = owner->records.relayed_slots && owner->data_received_us == 0;
+    return !(is_hearsay && node_has(owner, BUS_NODE_FAIL));
 }
 
 /* All slots that the arguments name; false: the error was sent, nothing may be changed. */

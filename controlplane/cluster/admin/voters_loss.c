@@ -283,7 +283,7 @@ static const struct cluster_node *probes_send(struct cluster *c)
             continue;
         if (due)
             number_send(c, n, VOTERS_PROBE, n->voters.appointed ? loss->stamp : 0);
-        bool linked = n->link && n->link->up;
+        bool linked = cluster_link_to(n) != NULL;
         if (forced || is_unsuspected(c, n) ||
             c->now_us < loss->since_us + (linked ? LINKED_US : SUSPECTS_US))
             awaited = n;

@@ -83,6 +83,8 @@ static const char *voters_obstacle(const struct cluster *c)
         return NULL;
     if (!cluster_is_quorum(c, may_vote, NULL))
         return "this replica does not reach a majority of voters that have lost the primary";
+    if (!sync_term_is_obtainable(c))
+        return "this replica does not reach a majority of its shard's witnesses";
     if (c->now_us < e->stuck_until_us && voters_versions(c) == e->voters_versions)
         return "a voter is in a minority, and too few of the others can vouch for it";
     return NULL;

@@ -79,18 +79,18 @@ static void two_die_at_once(void **state)
     test_net_crash(net, 1);
     test_net_run(net, 3000);
     assert_true(trace_is(trace, "ab",
-                         "[   0] b reserves +1\n"
-                         "[   0] a reserves +1\n"
-                         "[  10] a > 2 3 4 7 8 9 b: fail A, auth-req +1\n"
-                         "[  12] b > 2 3 4 7 8 9 a: fail B, auth-req +2\n"
-                         "[  13] a wins\n"
-                         "[  13] a follows nobody\n"
-                         "[  13] a persists vote +1\n"
-                         "[  15] b wins\n"
-                         "[  15] b follows nobody\n"
-                         "[  15] b persists vote +2\n"
-                         "[  15] a shows master +1\n"
-                         "[  17] b shows master +2\n"));
+                         "[   0] b reserves +7\n"
+                         "[   2] a reserves +6\n"
+                         "[   2] b > 2 3 4 7 8 9 a: fail B, auth-req +2\n"
+                         "[   4] a > 2 3 4 7 8 9 b: fail A, auth-req +6\n"
+                         "[   5] b wins\n"
+                         "[   5] b follows nobody\n"
+                         "[   5] b persists vote +2\n"
+                         "[   7] a wins\n"
+                         "[   7] a follows nobody\n"
+                         "[   7] a persists vote +6\n"
+                         "[   7] b shows master +2\n"
+                         "[   9] a shows master +6\n"));
     assert_true(test_net_all_ok(net));
 }
 

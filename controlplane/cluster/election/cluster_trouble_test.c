@@ -237,8 +237,8 @@ static void the_primary_comes_back(void **state)
                          "[   0] 3 reserves +1\n"
                          "[   2] 3 > 1 2 4 5: fail 0, auth-req +1\n"
                          "[ 202] 3 > 1 2: fail 0, auth-req +1\n"
-                         "[ 402] 3 > 1 2: fail 0, auth-req +1\n"
-                         "[ 505] 3 ends: the master is back\n"));
+                         "[ 402] 3 > 1 2: auth-req +1\n"
+                         "[ 474] 3 ends: the master is back\n"));
     test_net_run(net, 5000);
     uint64_t asked = counts(3, false);
     assert_int_equal(test_net_flags(net, 3, 0) & (BUS_NODE_PFAIL | BUS_NODE_FAIL), 0);

@@ -237,7 +237,7 @@ void election_on_auth_request(struct cluster *c, struct cluster_node *sender,
     } else if (!obstacle) {
         vote_give(c, sender, h->current_epoch);
         /* An earlier epoch could elect a voucher's successor, which has made no promise. */
-        if (may_be_replaced(c))
+        if (may_be_replaced(c) && h->current_epoch > c->election.vote_floor)
             c->election.vote_floor = h->current_epoch;
         return;
     }

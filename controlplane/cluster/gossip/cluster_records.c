@@ -57,7 +57,9 @@ static uint8_t own_flags(const struct cluster *c)
 {
     bool resigned = c->self->election.resigned_us != 0 && c->shown.primary &&
                     c->now_us - c->self->election.resigned_us < 2 * RESIGN_REPEAT_US;
-    return (node_has(c->self, BUS_NODE_NOFAILOVER) ? NODE_RECORD_NOFAILOVER : 0) |
+    bool in_doubt = node_has_slots(c->self) && cluster_may_be_succeeded(c);
+    return (in_doubt ? NODE_RECORD_IN_DOUBT : 0) |
+           (node_has(c->self, BUS_NODE_NOFAILOVER) ? NODE_RECORD_NOFAILOVER : 0) |
            (c->self->arbiter ? NODE_RECORD_ARBITER : 0) |
            (c->records.complete && reports_suspects(c) ? NODE_RECORD_COMPLETE : 0) |
            (resigned ? NODE_RECORD_RESIGNED : 0) | (is_candidate(c) ? NODE_RECORD_CANDIDATE : 0);
@@ -139,12 +141,34 @@ static bool has_judged_all(const struct cluster *c)
 
 /* ---- the records of other nodes ---- */
 
+static void retry_extend(struct cluster *c, struct cluster_node *n)
+{
+    n->records.retry_until_us = c->now_us + RETRY_TIMEOUTS * cluster_timeout_us(c);
+    if (c->records.retry_us == 0)
+        c->records.retry_us = c->now_us + RETRY_US;
+}
+
+/* The record of a node that may be dead takes no slot from an owner that claims it, unless its
+ * epoch is news, as for UPDATE. An operator may have given the slot away without a greater epoch.
+ */
+static void claim_limit(const struct cluster *c, const struct cluster_node *n, uint8_t *slots)
+{
+    bool may_be_dead = node_has(n, BUS_NODE_FAIL) || n->data_received_us == 0;
+    if (!may_be_dead || n->records.has_new_epoch)
+        return;
+    SLOTS_EACH (slot, slots) {
+        const struct cluster_node *owner = cluster_slot_node(c, slot);
+        bus_slot_set(slots, slot, !owner || owner == n || bus_slot_get(c->unclaimed, slot));
+    }
+}
+
 /* The record takes the place of a PING that has not arrived. */
 static void apply(struct cluster *c, struct cluster_node *n)
 {
     const struct node_record *r = &n->records.view;
     uint8_t slots[BUS_SLOTS_SIZE];
     node_record_slots(r, slots);
+    claim_limit(c, n, slots);
     const struct bus_header h = {
         .flags = r->flags & NODE_RECORD_NOFAILOVER ? BUS_NODE_NOFAILOVER : 0,
         .current_epoch = r->current_epoch,
@@ -161,11 +185,26 @@ static void apply(struct cluster *c, struct cluster_node *n)
     cluster_shard_take(c, n, r->shard_id);
     cluster_role_take(c, n, &h);
     cluster_epoch_collision(c, n);
+    if (n->sync.barred)
+        retry_extend(c, n);
 }
 
 static bool is_ahead_of_headers(const struct cluster_node *n)
 {
     return n->records.bytes && n->records.view.version > n->records.header_version;
+}
+
+/* A node that has been downgraded has no record. Its last version still makes the digests agree.
+ * Returns true if n is such a node. */
+static bool version_suffices(struct cluster *c, struct cluster_node *n, uint64_t version)
+{
+    if (!n->records.unable || n->suspected)
+        return false;
+    if (version > n->records.view.version) {
+        n->records.view.version = version;
+        c->records.digest = 0;
+    }
+    return true;
 }
 
 static void record_take(struct cluster *c, const struct node_record *record)
@@ -175,18 +214,14 @@ static void record_take(struct cluster *c, const struct node_record *record)
         own_version_heard(c, record->version);
     if (!n || n == c->self || record->version <= n->records.view.version)
         return;
-    /* The node has been downgraded. Its version still makes the digests agree. */
-    if (n->records.unable && !n->suspected) {
-        n->records.view.version = record->version;
-        c->records.digest = 0;
+    if (version_suffices(c, n, record->version))
         return;
-    }
     if (!store(c, n, record->encoded))
         return;
     if (is_ahead_of_headers(n)) {
-        n->records.retry_until_us = c->now_us + RETRY_TIMEOUTS * cluster_timeout_us(c);
-        if (c->records.retry_us == 0)
-            c->records.retry_us = c->now_us + RETRY_US;
+        bool retries_news = n->records.has_new_epoch && c->now_us < n->records.retry_until_us;
+        n->records.has_new_epoch = retries_news || record->config_epoch > n->config_epoch;
+        retry_extend(c, n);
         apply(c, n);
     }
     cluster_failure_on_record(c, n);
@@ -286,13 +321,14 @@ void records_on_ping(struct cluster *c, struct cluster_node *sender, const struc
     versions_send(c, sender, RECORDS_VERSIONS);
 }
 
-/* The record of a node that may be dead keeps only the slots that this node still assigns to it. An
- * operator may have given the others away without a greater epoch. */
+/* An outdated record, or that of a node that may be dead, keeps only the slots that this node still
+ * assigns to it. An operator may have given the others away without a greater epoch. */
 static void record_append(const struct cluster *c, const struct cluster_node *n, struct text *out)
 {
     uint8_t slots[BUS_SLOTS_SIZE];
     node_record_slots(&n->records.view, slots);
-    if (node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL) || node_is_silent(c, n))
+    if (node_has(n, BUS_NODE_PFAIL | BUS_NODE_FAIL) || node_is_silent(c, n) ||
+        !node_record_is_current(n))
         SLOTS_EACH (slot, slots) {
             bus_slot_set(slots, slot, c->slots[slot] == n->handle);
         }
@@ -303,7 +339,7 @@ void records_versions_take(struct cluster *c, struct cluster_node *sender,
                            const struct bus_message *m)
 {
     struct slice entries = m->module.payload;
-    bool asks_back = m->module.type == RECORDS_VERSIONS, lacks = false;
+    bool asks_back = m->module.type == RECORDS_VERSIONS, differs = false;
     uint64_t *answered_us = &sender->records.answered_us[asks_back];
     if (entries.len % VERSION_ENTRY_SIZE != 0 ||
         entries.len > CLUSTER_NODES_MAX * VERSION_ENTRY_SIZE) {
@@ -315,19 +351,23 @@ void records_versions_take(struct cluster *c, struct cluster_node *sender,
     *answered_us = c->now_us;
     struct text newer = {0};
     for (size_t at = 0; at < entries.len; at += VERSION_ENTRY_SIZE) {
-        const struct cluster_node *n = cluster_member_find(c, entries.data + at);
+        struct cluster_node *n = cluster_member_find(c, entries.data + at);
         uint64_t version = bus_load64(entries.data + at + BUS_NAME_SIZE);
         if (n == c->self)
             own_version_heard(c, version);
         if (!n)
             continue;
-        lacks |= n != c->self && version > n->records.view.version;
+        if (version < n->records.view.version && !n->records.bytes)
+            differs = true; /* the peer can take only the version, from this node's list */
+        if (version < BUS_RECORD_VERSION_LIMIT && version_suffices(c, n, version))
+            continue;
+        differs |= n != c->self && version > n->records.view.version;
         if (n->records.bytes && version < n->records.view.version && newer.len < ANSWER_BYTES)
             record_append(c, n, &newer);
     }
     if (newer.len > 0 && !newer.failed)
         cluster_message_send(c, sender, RECORDS, slice_from(newer.data, newer.len));
     free(newer.data);
-    if (lacks && asks_back)
+    if (differs && asks_back)
         versions_send(c, sender, RECORDS_VERSIONS_BACK);
 }

@@ -114,7 +114,7 @@ static void versions_rise_although_the_clock_has_gone_back(void **state)
 /* The operator has given a dead primary's slot to a node with a smaller epoch, which restarts. */
 static void a_dead_primary_does_not_regain_its_slots(void **state)
 {
-    start(3, 3);
+    start(3, 5); /* the replicas refuse SETSLOT, and keep the dead owner */
     test_net_command(net, 2, "bumpepoch");
     test_net_run(net, 1500);
     test_net_crash(net, 2);
@@ -122,9 +122,13 @@ static void a_dead_primary_does_not_regain_its_slots(void **state)
     for (unsigned i = 0; i < 2; i++)
         test_net_command(net, i, "setslot 16383 node %s", cluster_self_id(node(0)));
     test_net_run(net, 2000);
-    test_net_crash(net, 0);
-    test_net_restart(net, 0);
-    test_net_run(net, 3000);
+    cuts[0] = 1u << 1;
+    for (unsigned i = 0; i < 2; i++) {
+        test_net_crash(net, i);
+        test_net_restart(net, i);
+    }
+    test_net_run(net, 800);
+    assert_non_null(entry(0, 1)->records.bytes);
     assert_int_equal(test_net_owner(net, 0, 16383), 0);
     assert_int_equal(test_net_owner(net, 1, 16383), 0);
 }
@@ -183,6 +187,25 @@ static void an_open_vote_prevents_a_vouch(void **state)
     assert_in_range(test_net_until(net, 8000, writes_again), 0, 8000);
 }
 
+/* Node 2 stalls when the election starts, and no voter can vouch for it. */
+static void the_end_of_a_doubt_restarts_the_election(void **state)
+{
+    start(3, 6);
+    test_net_crash(net, 5);
+    test_net_run(net, 2000);
+    for (uint32_t i = 0; i < node(1)->node_count; i++)
+        if (node(1)->nodes[i]->primary == entry(1, 2))
+            node(1)->nodes[i]->election.supported_epoch = ++node(1)->current_epoch;
+    test_net_crash(net, 0);
+    for (unsigned i = 0; i < 10; i++) {
+        node(2)->minority_us = test_net_now_us(net);
+        test_net_run(net, 500);
+    }
+    assert_int_equal(counts(3, true), 0);
+    assert_int_not_equal(node(3)->election.stuck_until_us, 0);
+    assert_in_range(test_net_until(net, 2000, writes_again), 0, 2000);
+}
+
 static void a_successor_deletes_the_keys_of_a_slot_that_its_primary_lost(void **state)
 {
     for (unsigned dies = 0; dies < 2; dies++, end(state)) {
@@ -215,6 +238,7 @@ int main(void)
         cmocka_unit_test_teardown(a_voter_that_hears_the_primary_denies, end),
         cmocka_unit_test_teardown(voters_in_a_minority_vouch_for_each_other, end),
         cmocka_unit_test_teardown(an_open_vote_prevents_a_vouch, end),
+        cmocka_unit_test_teardown(the_end_of_a_doubt_restarts_the_election, end),
         cmocka_unit_test_teardown(a_successor_deletes_the_keys_of_a_slot_that_its_primary_lost,
                                   end),
     };

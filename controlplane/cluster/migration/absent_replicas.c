@@ -83,9 +83,19 @@ static bool list_stands(const struct cluster *c)
     return true;
 }
 
+/* A replica that only this primary cannot reach is still working, so only a mark that the voters
+ * enforce keeps it from being elected. */
+bool absent_is_missed(const struct cluster *c, const struct cluster_node *n)
+{
+    if (node_has(n, HANDOVER_EXCUSED))
+        return true;
+    return node_has(n, BUS_NODE_PFAIL) && !n->handover.unable && !c->config.import_alone &&
+           !cluster_may_be_quorum(c, is_unable, NULL);
+}
+
 bool absent_excused(const struct cluster *c, const struct cluster_node *n)
 {
-    if (!handover_misses(n))
+    if (!absent_is_missed(c, n))
         return false;
     return c->config.import_alone || n->handover.unable ||
            (n->handover.absent.listed && list_stands(c));
@@ -113,7 +123,7 @@ static void list_extend(struct cluster *c)
     bool extended = false;
     for (uint32_t i = 0; i < c->node_count; i++) {
         struct cluster_node *n = c->nodes[i];
-        if (!handover_misses(n) || n->handover.absent.listed || !handover_is_member(c, n))
+        if (!absent_is_missed(c, n) || n->handover.absent.listed || !handover_is_member(c, n))
             continue;
         cluster_log(c, LOG_LEVEL_WARNING,
                     "Node %s of this shard is missing a slot migration. It cannot be elected "
@@ -156,7 +166,7 @@ static void list_send(struct cluster *c)
 static bool has_caught_up(struct cluster *c, struct cluster_node *n)
 {
     struct absent_peer *a = &n->handover.absent;
-    if (handover_misses(n) || n->primary != c->self) {
+    if (absent_is_missed(c, n) || n->primary != c->self) {
         a->back_us = a->goal = 0;
         return false;
     }

@@ -8,6 +8,8 @@
 #pragma once
 #include "cluster_core.h"
 
+/* Returns true if a handover declares this replica absent instead of waiting for it. */
+bool absent_is_missed(const struct cluster *c, const struct cluster_node *n);
 /* Returns true if a handover may proceed without this node of the shard. */
 bool absent_excused(const struct cluster *c, const struct cluster_node *n);
 /* Makes this primary mark its failed replicas for the next second, even if it has no record. */

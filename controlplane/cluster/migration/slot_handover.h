@@ -21,13 +21,6 @@
 /* A node with one of these flags has failed for all nodes. NOADDR: another node has its address. */
 #define HANDOVER_EXCUSED (BUS_NODE_FAIL | BUS_NODE_NOADDR)
 
-/* Returns true if a handover declares the replica absent. That includes a slotwire replica that
- * only its primary cannot reach, which would otherwise hold the handover up for as long. */
-static inline bool handover_misses(const struct cluster_node *n)
-{
-    return node_has(n, HANDOVER_EXCUSED) || (node_has(n, BUS_NODE_PFAIL) && !n->handover.unable);
-}
-
 /* ---- slot_handover.c: the records ---- */
 void handover_load(struct cluster *c, const struct handover_record *records, uint32_t count);
 /* Restores the records and the marks of absent replicas from nodes.conf. */

@@ -120,7 +120,7 @@ void slot_job_record_explain(const struct cluster *c, char message[MIGRATION_TEX
     const char *laggard = handover_laggard(c);
     const struct cluster_node *n = laggard ? cluster_node_find(c, laggard) : NULL;
     const char *why = "cluster-config-file was not saved, or an earlier handover is open";
-    bool failed = n && handover_misses(n);
+    bool failed = n && absent_is_missed(c, n);
     if (laggard)
         why = failed ? "too few primaries have recorded the absence of node "
                      : "no acknowledgement from node ";

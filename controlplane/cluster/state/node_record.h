@@ -13,6 +13,7 @@ enum node_record_flags {
     NODE_RECORD_COMPLETE = 1 << 2,
     NODE_RECORD_RESIGNED = 1 << 3,  /* a primary that asks to be replaced */
     NODE_RECORD_CANDIDATE = 1 << 4, /* a replica that is in an election, or has just won it */
+    NODE_RECORD_IN_DOUBT = 1 << 5,  /* a primary with slots that may have been replaced */
 };
 
 struct node_record {

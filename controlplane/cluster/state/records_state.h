@@ -9,6 +9,7 @@ struct records_peer {
     uint64_t header_version; /* in its last PING or PONG that was not late */
     bool unable;             /* that message had no version: the node has no record */
     bool relayed_slots;      /* its first slots came from a record */
+    bool has_new_epoch;      /* the record raised the config epoch that this node knew */
     uint64_t retry_until_us; /* a relayed record is applied again until then */
     /* The two digests of the last exchange that this node has started with it, and when. */
     uint64_t compared, compared_us;

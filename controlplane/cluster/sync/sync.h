@@ -67,6 +67,8 @@ bool sync_primary_leads(const struct cluster *c);
 /* ---- sync_election.c: the link to failover ---- */
 /* Returns true if this replica needs no term, or has won one. */
 bool sync_may_promote(const struct cluster *c);
+/* Returns false if this node needs a term to lead, but reaches too few of its shard's witnesses. */
+bool sync_term_is_obtainable(const struct cluster *c);
 /* Returns true if the mode is on in the replica's shard. Then *member tells whether it is listed.
  */
 bool sync_governs(const struct cluster *c, const struct cluster_node *replica, bool *member);

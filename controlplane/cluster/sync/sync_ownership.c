@@ -138,12 +138,28 @@ void sync_ownership_dispute(struct cluster *c, const struct cluster_node *to, co
     }
 }
 
+/* A claim that was relayed across a cut link is discussed with a random peer instead. */
+static const struct cluster_node *informant_of(struct cluster *c,
+                                               const struct cluster_node *claimant)
+{
+    if (cluster_link_to(claimant) && !node_is_silent(c, claimant))
+        return claimant;
+    uint32_t first = (uint32_t)rng_below(&c->rng, c->node_count);
+    for (uint32_t i = 0; i < c->node_count; i++) {
+        const struct cluster_node *n = c->nodes[(first + i) % c->node_count];
+        if (n->sync.able && cluster_link_to(n) && !node_is_silent(c, n))
+            return n;
+    }
+    return claimant;
+}
+
 void sync_ownership_object(struct cluster *c, struct cluster_node *claimant, const uint8_t *slots)
 {
+    const struct cluster_node *informant = informant_of(c, claimant);
     claimant->sync.barred = true;
-    sync_ownership_dispute(c, claimant, claimant->shard_id, slots);
+    sync_ownership_dispute(c, informant, claimant->shard_id, slots);
     /* Either side may have an outdated record of the claimant's own shard. */
-    sync_record_tell(c, claimant, claimant);
+    sync_record_tell(c, informant, claimant);
 }
 
 bool sync_ownership_may_delete(const struct cluster *c, const struct cluster_node *claimant,

@@ -88,7 +88,7 @@ static bool majority_is(const struct cluster *c, const struct sync_witnesses *wi
 
 static bool is_reachable(const struct cluster *c, const struct cluster_node *n, const void *ctx)
 {
-    return n == c->self || (n->sync.able && sync_node_works(n) && n->link && n->link->up);
+    return n == c->self || (n->sync.able && sync_node_works(n) && cluster_link_to(n));
 }
 
 bool sync_witnesses_reachable(const struct cluster *c, const struct sync_witnesses *witnesses)
@@ -99,6 +99,19 @@ bool sync_witnesses_reachable(const struct cluster *c, const struct sync_witness
 bool sync_witnesses_have_majority(const struct cluster *c, const struct sync_witnesses *witnesses)
 {
     return witnesses->count == 0 || cluster_is_majority(c, witnesses, is_reachable, NULL);
+}
+
+/* A witness that is flagged FAIL may still answer this node. */
+static bool may_answer(const struct cluster *c, const struct cluster_node *n, const void *ctx)
+{
+    return n == c->self || (cluster_link_to(n) && !n->suspected);
+}
+
+bool sync_term_is_obtainable(const struct cluster *c)
+{
+    const struct sync_record *record = sync_own_record(c);
+    return !record || (majority_is(c, &record->witnesses, may_answer) &&
+                       majority_is(c, &record->former, may_answer));
 }
 
 static bool is_self(const struct cluster *c, const struct cluster_node *n, const void *ctx)

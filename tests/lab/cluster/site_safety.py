@@ -18,16 +18,19 @@ def refused(node, text, *command):
 
 
 def firewall():
-    """Only the connections of one direction are blocked, so no node is suspected."""
-    a, b, arbiter = site(*DURABLE)
-    for node, peers, task in (arbiter, [1, 2], "vote"), (b, [3], "lead its shard"):
-        with partition.dropping("firewall", [([node.number], peers)], "tcp dport 16379"):
-            node.kill()
-            node.start()
+    """Only the connections of one direction are blocked. The others carry the votes, so the site is still safe."""
+    for blocked, peers in (3, [1, 2]), (2, [3]):
+        a, b, _ = nodes = site(*DURABLE)
+        with partition.dropping("firewall", [([blocked], peers)], "tcp dport 16379"):
+            nodes[blocked - 1].kill()
+            nodes[blocked - 1].start()
             time.sleep(8)
-            run("check", a, code=AT_RISK, shows=["%r cannot %s: this node cannot connect" % (node, task), "The loss of a"])
-            expect("the node's own analysis", "cluster_domain_a" in node.info(), True)
-        await_run("check", a, shows=SURVIVES)
+            run("check", a, shows=SURVIVES)
+            ok(a, "SET", "key", "value")
+            a.kill()
+            await_reply(b, b"value", "GET", "key")
+        a.start()
+        await_run("check", b, shows=SURVIVES)
 
 
 def unfit_successor():
@@ -91,8 +94,8 @@ def stale_flag():
     conf.write_text(re.sub(r" checksum \w+", "", text))
     b.start()
     await_reply(b, b"state:in-sync", "INFO", "replication")
-    await_reply(b, b"master,fail", "CLUSTER", "NODES")
     time.sleep(1)
+    expect("the flag, which the voters' records refute", b"fail" in b.call("CLUSTER", "NODES"), False)
     expect("requests for votes", b.info().get("cluster_stats_messages_auth-req_sent"), None)
 
 
