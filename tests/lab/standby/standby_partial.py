@@ -174,6 +174,21 @@ def failover_after_abort():
     expect_only_moved_saved(active, standby, lost)
 
 
+def restarted_replica():
+    """The replica that takes over has only its AOF as evidence of the move."""
+    active, standby = pair((2, 1, "lcores 2", "appendonly yes"), (1, 0, PLAIN))
+    source, target, replica, _ = active.nodes
+    with outage(active, standby):
+        lost = move_keys(source, target, 30)
+        abort(active, target)
+        time.sleep(1)
+        source.kill()
+        replica.stop()
+        replica.start()
+        promote(replica, "TAKEOVER")
+    expect_only_moved_saved(active, standby, lost)
+
+
 def later_replica():
     """During an outage, keys leave and the slot stays or returns. A replica that has joined since then takes over."""
     for returns in False, True:
@@ -388,5 +403,5 @@ def interruptions():
     expect("the restored keys", len(spare_with(copies(standby)).data()), len(old))
 
 
-run_cases(crashed_importer, aborted_move, short_move, failover_after_abort, later_replica, forgotten_move, quick_relay,
-          reshards, emptied_after_move, all_values, lost_library, unsaved, shutdown_during_save, interruptions)
+run_cases(crashed_importer, aborted_move, short_move, failover_after_abort, restarted_replica, later_replica, forgotten_move,
+          quick_relay, reshards, emptied_after_move, all_values, lost_library, unsaved, shutdown_during_save, interruptions)
