@@ -6,8 +6,8 @@
 
 static bool is_unsaved(const struct cluster *c)
 {
-    bool disk_hangs = c->persist_in_flight && c->now_us > c->persist_at_us + cluster_timeout_us(c);
-    return c->persist_retry_us != 0 || disk_hangs;
+    bool hangs = c->persist_in_flight && c->now_us > c->persist_began_us + cluster_timeout_us(c);
+    return c->persist_retry_us != 0 || hangs;
 }
 
 /* A node that connects to this one is not suspected, even if a firewall blocks the other way. */

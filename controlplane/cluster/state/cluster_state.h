@@ -24,7 +24,7 @@ struct cluster_link {
     cluster_link_id id;
     struct cluster_node *node; /* ours: always; a peer's: once a known sender spoke */
     bool up;
-    bool met; /* by a MEET of ours */
+    bool met;    /* by a MEET of ours */
     bool pinged; /* a peer's link: this node awaits a PONG on it */
     uint64_t created_us;
     uint64_t created_wall_ms;
@@ -51,8 +51,8 @@ struct cluster_node {
     struct cluster_link *inbound;
     char shard_id[BUS_NAME_SIZE + 1]; /* empty: not known */
     bool heard;                       /* since our last long stall */
-    bool suspected; /* first-hand, until its next PONG. PFAIL shows it unless FAIL is set */
-    uint16_t handle;                  /* in the slot table; stable for the node's life */
+    bool suspected;  /* first-hand, until its next PONG. PFAIL shows it unless FAIL is set */
+    uint16_t handle; /* in the slot table; stable for the node's life */
     uint32_t replica_count;
     uint32_t open_backoff_ms;
     char *hostname; /* NULL: none */
@@ -193,6 +193,7 @@ struct cluster {
     bool won_abandoned;    /* the next REPLICATE returns to won_from */
     enum cluster_want persist_want;
     uint64_t persist_at_us, persist_retry_us; /* not before: when it can wait; after a failure */
+    uint64_t persist_began_us;                /* of the save in flight */
     uint64_t view_version, view_settled, settling_version; /* 0: nothing is settling */
     enum cluster_want view_want, pong_want;
     bool broadcast_want;                            /* PONG to all at the end of the step */

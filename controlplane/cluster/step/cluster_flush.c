@@ -84,7 +84,7 @@ static void persist_flush(struct cluster *c)
     action->persist.text = cluster_save_text(c, &len);
     action->persist.len = len;
     action->persist.ticket = ++c->ticket_issued;
-    c->persist_at_us = c->now_us; /* from then on, this save can be overdue */
+    c->persist_began_us = c->now_us;
     c->persist_in_flight = true;
     c->in_flight_void = false;
     c->persist_want = CLUSTER_WANT_NOT;
