@@ -53,18 +53,18 @@ bool dir_locate(const char *home, int fd, char path[PATH_MAX])
            path_check(AT_FDCWD, path, fd) == PATH_SAME;
 }
 
-/* A link leaves the name in place until it is replaced. Linux refuses one to another user's file.
- */
+/* A link keeps the name until it is replaced. Linux refuses one to another user's file. */
 bool foreign_file_keep(int dir_fd, const char *name)
 {
     char kept[PATH_MAX];
     struct stat file;
-    if (fstatat(dir_fd, name, &file, AT_SYMLINK_NOFOLLOW) != 0)
-        return errno == ENOENT;
+    bool exists = fstatat(dir_fd, name, &file, AT_SYMLINK_NOFOLLOW) == 0;
+    if (!exists || S_ISDIR(file.st_mode)) /* a file cannot replace a directory */
+        return exists || errno == ENOENT;
     snprintf(kept, sizeof(kept), "%s.foreign-%llu", name, (unsigned long long)file.st_ino);
     if (linkat(dir_fd, name, dir_fd, kept, 0) != 0 && renameat(dir_fd, name, dir_fd, kept) != 0)
         return false;
-    log_warning("%s was edited or replaced while the node was running. That file is kept as %s, "
+    log_warning("%s was added or changed while the node was running. That file is kept as %s, "
                 "and the node writes its own again",
                 name, kept);
     return true;

@@ -1,4 +1,5 @@
 #include "outdated_file.h"
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -12,12 +13,15 @@
 #include "log.h"
 
 #define TEXT_SIZE (PATH_MAX + 32)
+#define BESIDE ".renamed-to"
+#define INSIDE "/.renamed-to"
+#define ORIGIN "/.renamed-from"
 
-static const char *const suffixes[] = {".renamed-to", "/.renamed-to"};
+static const char *const suffixes[] = {BESIDE, INSIDE, ORIGIN};
 
 static const char *marker_name(const char *name, const char *suffix, char marker[TEXT_SIZE])
 {
-    snprintf(marker, TEXT_SIZE, "%s%s", name, suffix);
+    snprintf(marker, TEXT_SIZE, "%.*s%s", PATH_MAX, name, suffix);
     return marker;
 }
 
@@ -38,12 +42,12 @@ static const char *marker_read(int dir_fd, const char *marker, char text[TEXT_SI
 }
 
 /* The name is synced first: on a full disk, an empty marker still prevents the start. */
-static bool marker_write(const char *marker, const char *current)
+static bool marker_write(const char *marker, const char *named, const char *current)
 {
     char text[TEXT_SIZE];
     struct stat directory = {0};
     (void)stat(current, &directory);
-    snprintf(text, sizeof(text), "%s\n%llu\n", current, (unsigned long long)directory.st_ino);
+    snprintf(text, sizeof(text), "%s\n%llu\n", named, (unsigned long long)directory.st_ino);
     int fd = open(marker, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
     if (fd < 0)
         return false;
@@ -58,40 +62,70 @@ void outdated_path_record(struct outdated_path *seen, const char *home, const ch
     bool changed = strcmp(current, seen->current) != 0, renamed = strcmp(current, home) != 0;
     if (home[0] == '\0' || !(changed || seen->unmarked))
         return;
+    if (changed && seen->marks_each_name && seen->current[0] && access(seen->current, F_OK) != 0)
+        (void)marker_write(marker_name(seen->current, BESIDE, marker), current, current);
     strcpy(seen->current, current);
-    seen->unmarked = renamed;
     if (changed && renamed)
         log_warning("The directory %s was renamed to %s, and the node continues there. Before the "
                     "next start, rename it back or configure the new name",
                     home, current);
-    for (size_t i = 0; i < count_of(suffixes); i++) {
-        marker_name(home, suffixes[i], marker);
-        if (!renamed && access(marker, F_OK) == 0 && unlink(marker) == 0)
-            (void)dir_sync_of(marker);
-        seen->unmarked = seen->unmarked && !marker_write(marker, current);
-        if (changed && seen->unmarked && i == 0)
-            log_warning("Cannot write %s: %s. A start at the old path may not notice that the "
-                        "data is elsewhere",
-                        marker, strerror(errno));
+    seen->unmarked = renamed && !marker_write(marker_name(home, BESIDE, marker), current, current);
+    if (changed && seen->unmarked) {
+        log_warning("Cannot write %s: %s. A start at the old path may not notice that the data is "
+                    "elsewhere",
+                    marker, strerror(errno));
+        (void)marker_write(marker_name(current, ORIGIN, marker), home, current);
     }
+    if (seen->unmarked)
+        seen->unmarked = !marker_write(marker_name(home, INSIDE, marker), current, current);
+    for (size_t i = 0; i < count_of(suffixes) && !renamed; i++)
+        if (access(marker_name(home, suffixes[i], marker), F_OK) == 0 && unlink(marker) == 0)
+            (void)dir_sync_of(marker);
+}
+
+/* A marker does not count after the directory was renamed back. */
+static bool marker_counts(const char *home, const char *marker, char named[TEXT_SIZE])
+{
+    struct stat found;
+    const char *inode = marker_read(AT_FDCWD, marker, named);
+    return inode && (stat(home, &found) != 0 || found.st_ino != strtoull(inode, NULL, 10));
+}
+
+/* Tries each part of home with a suffix. Any other neighbour might be a mount that hangs. */
+static bool origin_find(const char *home, char marker[TEXT_SIZE], char current[TEXT_SIZE])
+{
+    char former[TEXT_SIZE];
+    bool found = false;
+    for (const char *part = home, *rest; !found && *part == '/'; part = rest) {
+        int above = (int)(++part - home);
+        rest = strchrnul(part, '/');
+        snprintf(marker, TEXT_SIZE, "%.*s", above, home);
+        DIR *parent = opendir(marker);
+        for (const struct dirent *entry; !found && parent && (entry = readdir(parent));) {
+            snprintf(current, TEXT_SIZE, "%.*s%s%s", above, home, entry->d_name, rest);
+            found = strncmp(entry->d_name, part, (size_t)(rest - part)) == 0 &&
+                    marker_counts(home, marker_name(current, ORIGIN, marker), former) &&
+                    strcmp(former, home) == 0;
+        }
+        if (parent)
+            closedir(parent);
+    }
+    return found;
 }
 
 bool outdated_path_check(const char *home, char error[OUTDATED_FILE_ERROR_SIZE])
 {
     char marker[TEXT_SIZE], current[TEXT_SIZE];
-    struct stat found;
-    for (size_t i = 0; i < count_of(suffixes); i++) {
-        const char *inode = marker_read(AT_FDCWD, marker_name(home, suffixes[i], marker), current);
-        if (!inode || (stat(home, &found) == 0 && found.st_ino == strtoull(inode, NULL, 10)))
-            continue;
-        snprintf(error, OUTDATED_FILE_ERROR_SIZE,
-                 "the directory was renamed while the node was running, and the current data is in "
-                 "'%.140s'. Configure that name, or rename it back with mv -T. Only if that data "
-                 "is lost or unwanted, delete %.160s",
-                 current, marker);
-        return false;
-    }
-    return true;
+    if (!marker_counts(home, marker_name(home, BESIDE, marker), current) &&
+        !marker_counts(home, marker_name(home, INSIDE, marker), current) &&
+        !origin_find(home, marker, current))
+        return true;
+    snprintf(error, OUTDATED_FILE_ERROR_SIZE,
+             "the directory was renamed while the node was running, and the current data is in "
+             "'%.140s'. Configure that name, or rename it back with mv -T. Only if that data is "
+             "lost or unwanted, delete %.160s",
+             current, marker);
+    return false;
 }
 
 bool outdated_file_check(int dir_fd, const char *name, char error[OUTDATED_FILE_ERROR_SIZE])

@@ -2,8 +2,8 @@
  *
  * The node continues in a renamed directory, and leaves the old path free, so that the rename can
  * be undone. It creates the marker <old path>.renamed-to, with the directory's new path and its
- * inode number on two lines. If the parent is not writable, but another directory has taken the old
- * path, the marker is .renamed-to in that directory.
+ * inode number on two lines. If that fails, it creates .renamed-from, with the old path, in the
+ * renamed directory, and .renamed-to in any directory that takes the old path.
  *
  * Version 0.5.0 continued at the old path instead. It left <name>.outdated next to each file in the
  * renamed directory, with the absolute path of the newer file on one line.
@@ -15,10 +15,11 @@
 
 #define OUTDATED_FILE_ERROR_SIZE 512
 
-/* What outdated_path_record() has seen last. Initially zero. */
+/* What outdated_path_record() has seen last. */
 struct outdated_path {
     char current[PATH_MAX];
-    bool unmarked; /* the marker could not be written */
+    bool unmarked;        /* the marker could not be written */
+    bool marks_each_name; /* set by the owner if CONFIG REWRITE can store a later name */
 };
 
 /* Records that the directory which a start expects at `home` is at `current`, or deletes the marker

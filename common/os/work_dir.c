@@ -23,7 +23,7 @@ static char obstacle[DIR_RESTORE_ERROR_SIZE]; /* the last one that was logged; u
 static _Atomic(bool) blocked;                 /* w: under the lock, as changes */
 static _Atomic(uint64_t) changes;
 static pthread_mutex_t check_lock = PTHREAD_MUTEX_INITIALIZER;
-static struct outdated_path marked; /* under check_lock */
+static struct outdated_path marked = {.marks_each_name = true}; /* under check_lock */
 static _Atomic(bool) watch_stops;
 
 bool work_dir_enter(const char *path)

@@ -339,6 +339,9 @@ static bool set_secrets(const struct config *next, const struct slice *words, ui
 
 static bool set_dir(struct config *next, char *err)
 {
+    char path[PATH_MAX], why[OUTDATED_FILE_ERROR_SIZE];
+    if (realpath(next->dir, path) && !outdated_path_check(path, why))
+        return refuse_set(err, slice_str("dir"), why);
     if (!work_dir_enter(next->dir))
         return refuse_set(err, slice_str("dir"), strerror(errno));
     return dir_name(next) ||

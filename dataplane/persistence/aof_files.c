@@ -41,7 +41,7 @@ static void manifest_names(const struct aof *a, char name[MANIFEST_NAME_SIZE],
     snprintf(temporary, MANIFEST_NAME_SIZE, AOF_TEMPORARY_MANIFEST, a->name);
 }
 
-bool aof_manifest_put(struct aof *a, bool keeps_other)
+bool aof_manifest_write(struct aof *a)
 {
     char name[MANIFEST_NAME_SIZE], temporary[MANIFEST_NAME_SIZE];
     size_t len;
@@ -56,17 +56,11 @@ bool aof_manifest_put(struct aof *a, bool keeps_other)
     free(text);
     if (fd >= 0)
         close(fd);
-    if (!good || (keeps_other && !foreign_file_keep(a->folder_fd, name)) ||
-        renameat(a->folder_fd, temporary, a->folder_fd, name) != 0)
+    if (!good || renameat(a->folder_fd, temporary, a->folder_fd, name) != 0)
         return false;
     a->manifest_checksum = checksum;
     outdated_file_unmark(a->folder_fd, name);
     return true;
-}
-
-bool aof_manifest_write(struct aof *a)
-{
-    return aof_manifest_put(a, false);
 }
 
 bool aof_directory_sync(const struct aof *a)
@@ -158,9 +152,7 @@ static void data_note(void *arg, const char *name)
         memcpy(s->name, file.name, sizeof(s->name));
 }
 
-/* Returns true, and sets error, if AOF files with data exist. Called when the manifest is missing,
- * in which case new files would overwrite them. */
-static bool has_data(const struct aof *a, const char *source, char error[AOF_ERROR_SIZE])
+bool aof_has_data(const struct aof *a, const char *source, char error[AOF_ERROR_SIZE])
 {
     struct search search = {.a = a};
     (void)stat(source, &search.source);
@@ -289,7 +281,7 @@ static bool files_begin(struct aof *a, enum aof_purpose purpose, char error[AOF_
     bool starts = purpose == AOF_TO_LOAD;
     const char *source = starts && access(a->name, F_OK) == 0 ? a->name : a->saved;
     /* An interrupted move can leave files next to its reference. */
-    if (!aof_moved_to(a, (char[PATH_MAX]){0}) && has_data(a, source, error))
+    if (!aof_moved_to(a, (char[PATH_MAX]){0}) && aof_has_data(a, source, error))
         return false;
     if (purpose == AOF_TO_DETACH)
         return true;

@@ -16,10 +16,11 @@ void aof_files_close(struct aof *a);
 /* Reverts the import of a single-file AOF by aof_open(), so that the next start reads the original
  * again. Only for a node that has failed to load it, and exits. */
 void aof_import_undo(const struct aof *a);
+/* Returns true, and sets error, if the directory has AOF files with data, other than a copy of the
+ * file `source`. Without their manifest, new files would overwrite them. */
+bool aof_has_data(const struct aof *a, const char *source, char error[AOF_ERROR_SIZE]);
 /* Replaces the manifest: temporary file, fsync, rename. False: the old one is there. */
 bool aof_manifest_write(struct aof *a);
-/* The same. With keeps_other, the old one is not this node's, and is kept under another name. */
-bool aof_manifest_put(struct aof *a, bool keeps_other);
 /* Then it is sure to be found. */
 bool aof_directory_sync(const struct aof *a);
 /* Closes a file that has no name. Freeing its blocks can take seconds, so a helper thread does that

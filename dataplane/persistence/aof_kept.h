@@ -1,7 +1,7 @@
 /* Keeps data that the node removes from the AOF without having loaded it, for the operator.
  *
  * The files are named APPENDFILENAME.KIND-N, in the AOF's directory. Every outcome is logged. The
- * thread that owns the AOF's files, or the writer of a base. */
+ * thread that owns the AOF's files. */
 #pragma once
 #include "aof.h"
 

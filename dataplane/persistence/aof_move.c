@@ -6,7 +6,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 #include "aof_files.h"
-#include "aof_kept.h"
 #include "aof_repair.h"
 #include "aof_thread.h"
 #include "aof_watch.h"
@@ -30,8 +29,7 @@ static const char *name_with(const struct aof *a, const char *suffix, char name[
 static bool is_directory(int fd, const char *path)
 {
     struct stat opened, named;
-    return fstat(fd, &opened) == 0 && stat(path, &named) == 0 && opened.st_dev == named.st_dev &&
-           opened.st_ino == named.st_ino;
+    return fstat(fd, &opened) == 0 && stat(path, &named) == 0 && stat_is_same_file(&opened, &named);
 }
 
 /* As aof_moved_to(), for any directory. */
@@ -211,10 +209,7 @@ int aof_base_place(struct aof *a, char name[AOF_NAME_SIZE], char error[AOF_ERROR
     bool requested = atomic_exchange_explicit(&a->may_move, false, memory_order_relaxed);
     if (!is_elsewhere(a) || !(requested || dir_has_reference(a))) {
         aof_base_name(a, name);
-        if (aof_keep_unlisted(a, name))
-            return a->folder_fd;
-        snprintf(error, AOF_ERROR_SIZE, "cannot rename %s: %s", name, strerror(errno));
-        return -1;
+        return a->folder_fd;
     }
     struct aof *to = a->destination = aof_new();
     if (!to) {

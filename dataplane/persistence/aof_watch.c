@@ -8,7 +8,6 @@
 #include <sys/file.h>
 #include <unistd.h>
 #include "aof_files.h"
-#include "aof_leftovers.h"
 #include "aof_move.h"
 #include "aof_thread.h"
 #include "clock.h"
@@ -160,10 +159,10 @@ static bool directory_follow(struct aof *a)
 }
 
 /* While the AOF is disjoint, the manifest in memory is not the one on disk. */
-static bool manifest_restore(struct aof *a, const char *name, enum path_state state)
+static bool manifest_restore(struct aof *a, const char *name)
 {
-    if (a->disjoint || aof_is_restoring(a) || !aof_manifest_put(a, state == PATH_REPLACED) ||
-        !aof_directory_sync(a))
+    if (a->disjoint || aof_is_restoring(a) || !foreign_file_keep(a->folder_fd, name) ||
+        !aof_manifest_write(a) || !aof_directory_sync(a))
         return false;
     log_warning("%s was deleted or replaced, and has been written again", name);
     return true;
@@ -182,7 +181,7 @@ static struct finding files_check(struct aof *a)
         finding_add(&f, PATH_REPLACED, name_with(a, "lock", lock));
     if (listed == PATH_SAME || (listed == PATH_MISSING && aof_is_restoring(a)))
         return f;
-    if (f.state != PATH_SAME || !manifest_restore(a, manifest, listed))
+    if (f.state != PATH_SAME || !manifest_restore(a, manifest))
         finding_add(&f, listed, manifest);
     return f;
 }
@@ -246,26 +245,14 @@ static bool has_replaced_files(struct aof *a, char error[AOF_ERROR_SIZE])
     return true;
 }
 
-struct search {
-    const struct aof *a;
-    bool found;
-};
-
-static void data_file_note(void *arg, const char *name)
-{
-    struct search *search = arg;
-    search->found |= aof_name_parse(search->a, name, &(struct aof_file){0});
-}
-
 /* Returns true if that directory has an AOF, parts of one, or a reference to another than ours. */
 static bool has_other_aof(const struct aof *a, int folder_fd)
 {
     char manifest[NAME_SIZE], target[PATH_MAX];
     struct aof other = {.folder_fd = folder_fd};
-    struct search search = {.a = a};
     memcpy(other.name, a->name, sizeof(other.name));
-    aof_each_name(&other, data_file_note, &search);
-    return search.found || faccessat(folder_fd, name_with(a, "manifest", manifest), F_OK, 0) == 0 ||
+    return aof_has_data(&other, "", (char[AOF_ERROR_SIZE]){0}) ||
+           faccessat(folder_fd, name_with(a, "manifest", manifest), F_OK, 0) == 0 ||
            (aof_moved_to(&other, target) && strcmp(target, a->path) != 0);
 }
 

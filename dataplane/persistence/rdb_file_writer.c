@@ -147,6 +147,8 @@ static void file_finish(struct rdb_writer_thread *t)
 {
     if (!t->error[0] && fsync(t->fd) != 0)
         fail(t, "can't sync the temporary file");
+    if (!t->error[0] && t->ops && !foreign_file_keep(t->folder_fd, t->name))
+        fail(t, "can't set aside the file that has its name");
     cancellation_check(t, true);
     if (!t->error[0] && renameat(t->folder_fd, t->temporary, t->folder_fd, t->name) != 0)
         fail(t, "can't rename the temporary file");

@@ -17,7 +17,7 @@ struct rdb_writer_thread;
  * compare-and-swap, so exactly one of them succeeds. Relaxed: it publishes no other data. */
 enum rdb_cancellation { RDB_NOT_CANCELLABLE, RDB_CANCELLABLE, RDB_CANCELLED };
 
-/* For a place that needs file I/O to be found. The writer's thread calls both functions. */
+/* For a new file, which overwrites no other, in a place that the writer's thread must find. */
 struct rdb_place_ops {
     /* Returns the directory's descriptor and sets the file's name, or returns -1 and sets error. */
     int (*open)(void *arg, char name[RDB_WRITER_NAME_SIZE], char error[RDB_WRITER_ERROR_SIZE]);

@@ -474,7 +474,7 @@ bool nodes_file_replace(struct nodes_file *f, struct slice text, char err[NODES_
     struct stat now;
     if (!deleted_leave(f, text, err) || !replace(f, text, err))
         return false;
-    if (stat(f->folder, &now) == 0 && !copies_follow(f, text, why)) {
+    if (f->path[0] != '/' && stat(f->folder, &now) == 0 && !copies_follow(f, text, why)) {
         if (!stat_is_same_file(&now, &f->refused))
             copy_warn(why);
         f->refused = now;

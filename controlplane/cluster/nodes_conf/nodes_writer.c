@@ -5,10 +5,10 @@
 #include <string.h>
 #include "beside.h"
 #include "check.h"
-#include "dir_restore.h"
 #include "log.h"
 #include "metrics.h"
 #include "reserve.h"
+#include "work_dir.h"
 
 struct save {
     uint64_t ticket;
@@ -85,6 +85,7 @@ static void *helper_main(void *arg)
         if (idle && is_lost(w))
             atomic_store_explicit(&w->lost, true, memory_order_relaxed);
     }
+    (void)work_dir_restore(w->error); /* marks a dir that has just been renamed */
     if (is_lost(w) && !last_write(w, w->error))
         log_warning("Cannot restore cluster-config-file: %s", w->error);
     free(w->last.text);

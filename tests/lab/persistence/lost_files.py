@@ -196,8 +196,26 @@ def other_names():
         expect("rewrites", field(NODE, "persistence", "aof_rewrites"), "2")
         rewrite()
         survives(NODE, "base", "incr", "meanwhile")
-        expect("the other files", kept("appendonlydir/*.unlisted-*"), sorted(name.encode() for name in names))
+        expect("the other files", sorted(kept("appendonlydir/*.unlisted-*") + kept("appendonlydir/*.rdb.foreign-*")),
+               sorted(name.encode() for name in names))
         expect("the other manifest", kept("appendonlydir/*.manifest.foreign-*"), manifests)
+
+
+def next_base():
+    """A file gets the name of the base that is being written, with the AOF on or off."""
+    for directives in ALWAYS, PLAIN:
+        boot_with_base(*directives)
+        with disk(NODE, "slow_syncs"):
+            NODE.call("BGREWRITEAOF")
+            for _ in range(2000):
+                if list(NODE.file("appendonlydir").glob("temp-*.rdb")):
+                    break
+                time.sleep(0.001)
+            with open(NODE.file("appendonlydir/appendonly.aof.2.base.rdb"), "xb") as file:
+                file.write(FOREIGN)
+        within(5, "the rewrite ends", lambda: field(NODE, "persistence", "aof_rewrites") == "2")
+        expect("the status", field(NODE, "persistence", "aof_last_bgrewrite_status"), "ok")
+        expect("the other file", kept("appendonlydir/*.rdb.foreign-*"), [FOREIGN])
 
 
 def next_obstacle():
@@ -408,6 +426,68 @@ def renamed_and_repaired():
             expect("the ID after " + step, NODE.call("CLUSTER", "MYID"), identity)
 
 
+def renamed_and_configured():
+    """Commands that follow a rename leave no configured path at which the node starts without its data."""
+    for step in "CONFIG SET new", "CONFIG SET old", "CONFIG REWRITE":
+        subdirectory_with_key(*AOF)
+        configured, current = "data/node", "/data/new"
+        move("/data/node", current)
+        if step == "CONFIG SET new":
+            ok(NODE, "CONFIG", "SET", "dir", current)
+        time.sleep(1)
+        if step == "CONFIG SET old":
+            NODE.file(configured).mkdir()
+            expect(step, b"'/data/new'" in NODE.call("CONFIG", "SET", "dir", "/data/node"), True)
+        elif step == "CONFIG REWRITE":
+            ok(NODE, "CONFIG", "REWRITE")
+            configured, current = "data/new", "/data/last"
+            move("/data/new", current)
+        time.sleep(1)
+        NODE.lab("power_cut")
+        NODE.file(configured).mkdir(exist_ok=True)
+        start_is_refused("'%s'" % current)
+        remove(NODE, configured)
+        move(current, "/" + configured)
+        start_finds(b"1", None)
+
+
+def renamed_before_shutdown():
+    """A node that stores only nodes.conf also marks the old path."""
+    subdirectory_with_key('save ""')
+    move("/data/node", "/data/new")
+    NODE.stop()
+    expect("the marker exists", NODE.file("data/node.renamed-to").exists(), True)
+
+
+def renamed_with_absolute_path():
+    """A directory that takes the old path does not get the node's ID, and stays empty for mv -T."""
+    subdirectory_with_key(*AOF)
+    NODE.stop()
+    NODE.append("slotwire.conf", "cluster-config-file /data/node/nodes.conf")
+    NODE.start()
+    time.sleep(1)
+    move("/data/node", "/data/new")
+    NODE.file("data/node").mkdir()
+    time.sleep(1)
+    ok(NODE, "CLUSTER", "SAVECONFIG")
+    expect("the old path", list(NODE.file("data/node").iterdir()), [])
+
+
+def renamed_parent():
+    """There is no place for a marker next to the old path, which only returns after the node has stopped."""
+    subdirectory_with_key(*AOF)
+    rename("/data", "/data.old")
+    NODE.lab("power_cut")
+    NODE.file("data").mkdir()
+    NODE.file("data/node").mkdir()
+    start_is_refused("'/data.old/node'", "/data.old/node/.renamed-from")
+    remove(NODE, "data")
+    move("/data.old", "/data")
+    start_finds(b"1", b"1")
+    time.sleep(1)
+    expect("the marker exists", NODE.file("data/node/.renamed-from").exists(), False)
+
+
 def former_dir():
     """After CONFIG SET dir, the previous directory does not return, whether the AOF has left it or not."""
     for is_moved in True, False:
@@ -511,6 +591,7 @@ def unsaved_nodes_conf():
             within(3, "the obstacle is gone", lambda: not abstains())
 
 
-run_cases(deleted, unrestorable, idle, during_rewrite, full_disk, replaced, other_names, next_obstacle, escape, shutdown,
-          reload, left_behind, whole_dir, dir_with_other_rdb, renamed_dir, renamed_aof, renamed_and_repaired, former_dir,
-          markers_of_0_5_0, cluster_files, other_nodes_conf, unsaved_nodes_conf)
+run_cases(deleted, unrestorable, idle, during_rewrite, full_disk, replaced, other_names, next_base, next_obstacle,
+          escape, shutdown, reload, left_behind, whole_dir, dir_with_other_rdb, renamed_dir, renamed_aof,
+          renamed_and_repaired, renamed_and_configured, renamed_before_shutdown, renamed_with_absolute_path,
+          renamed_parent, former_dir, markers_of_0_5_0, cluster_files, other_nodes_conf, unsaved_nodes_conf)

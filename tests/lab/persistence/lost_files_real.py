@@ -78,7 +78,8 @@ def renamed(directory):
 
 
 def unmarkable():
-    """If the marker cannot be created next to the old path, it goes into the directory that takes that path."""
+    """If the marker cannot be created next to the old path, it goes into the directory that takes that path. A
+    start also finds the renamed directory among the neighbours."""
     new, marker = NODE.file("renamed"), DIR / ".renamed-to"
     NODE.file("data.renamed-to").symlink_to("nothing")
     DIR.rename(new)
@@ -88,6 +89,8 @@ def unmarkable():
     NODE.kill()
     expect("the refusal names the new path", str(new) in NODE.refusal(), True)
     marker.unlink()
+    new = new.rename(NODE.file("data.old"))
+    expect("the refusal names the neighbour", str(new) in NODE.refusal(), True)
     new.rename(DIR)
     NODE.start()
 
