@@ -46,7 +46,7 @@ MUTANTS = (
     ("cuts", "cluster_vouch.c", "cluster_is_quorum(c, has_vouched, &epoch)", "false"),
     ("cuts", "cluster_election.c", "!cluster_is_quorum(c, may_vote, NULL)", "false"),
     ("cuts", "cluster_manual.c", "candidates <= 1 || silent == 0", "true"),
-    ("cuts", "absent_replicas.c", "handover_misses(n)", "node_has(n, HANDOVER_EXCUSED)"),
+    ("cuts", "absent_replicas.c", "node_has(n, BUS_NODE_PFAIL) && !n->handover.unable", "false"),
     ("reconcile", "reconcile_plan.c", "if (from > to + 1)", "if (from > to)"),
     ("reconcile", "tool_options.c", "o->allow_eviction |= id == OPT_ALLOW_EVICTION;", "o->allow_eviction = true;"),
     ("reconcile_resize deposed_primary_returns", "reconcile_plan.c", "n->is_deposed && ", "false && "),

@@ -32,6 +32,8 @@ const char *const known_cases[] = {
     "uneven stall:a+sigterm:A",
     "uneven stall:a2+sigterm:A",
     "uneven stall:C link:B:C+start:C",
+    "pairs/sync link:C:B+link:A:B migrate:C:A",
+    "uneven/sync bus:A:b kill:B failover:a",
     NULL,
 };
 
