@@ -11,6 +11,9 @@
 #define REPORT_VALIDITY 2
 #define FAIL_UNDO 2
 
+/* Between two reviews, for each known node. A review counts all voters for each suspect. */
+#define REVIEW_NODE_US 250
+
 bool cluster_report_add(struct cluster *c, struct cluster_node *n, struct cluster_node *by)
 {
     for (uint32_t i = 0; i < n->report_count; i++)
@@ -100,8 +103,10 @@ static void suspected_set(struct cluster *c, struct cluster_node *n, bool suspec
         return;
     n->suspected = suspected;
     c->records.review = true;
-    if (node_votes(c, c->self))
-        cluster_record_changed(c, suspected);
+    if (!node_votes(c, c->self))
+        return;
+    cluster_record_changed(c, false);
+    c->records.reports_due |= suspected;
 }
 
 void cluster_suspect(struct cluster *c, struct cluster_node *n)
@@ -143,10 +148,13 @@ void cluster_failure_on_record(struct cluster *c, struct cluster_node *n)
     struct slice ids = n->records.view.suspects;
     if (node_record_says(n, NODE_RECORD_RESIGNED))
         cluster_fail_if_majority(c, n);
+    /* In a large outage each voter lists many nodes. Only a failover cannot wait for the review. */
     for (size_t at = 0; at < ids.len; at += BUS_NAME_SIZE) {
         struct cluster_node *suspect = cluster_member_find(c, ids.data + at);
-        if (suspect)
+        if (suspect && (suspect == c->self->primary || ids.len == BUS_NAME_SIZE))
             cluster_fail_if_majority(c, suspect);
+        if (suspect)
+            suspect->records.is_accused = true;
     }
     /* A stale flag must not stop the cluster, or start an election, when n is promoted. */
     if (n->slot_count > 0)
@@ -192,7 +200,8 @@ static bool reports_have_ended(struct cluster *c, const struct cluster_node *n)
 static void fail_refuted(struct cluster *c, struct cluster_node *n)
 {
     /* Its PONG may be on the way, or queued during a stall. Otherwise the next TICK suspects it. */
-    bool is_back = n->died_us == 0 && c->now_us - node_life_us(n) <= cluster_timeout_us(c);
+    bool is_back =
+        c->now_us < cluster_death_us(c, n) && c->now_us - node_life_us(n) <= cluster_timeout_us(c);
     if (is_back || cluster_stall_pending(c))
         suspected_set(c, n, false);
     cluster_log(c, LOG_LEVEL_NOTICE,
@@ -220,16 +229,18 @@ void cluster_failure_doubt(struct cluster *c, struct cluster_node *n)
 void cluster_failure_review(struct cluster *c)
 {
     struct records *r = &c->records;
-    if (!r->review && r->reviewed_view == c->view_version)
+    if ((!r->review && r->reviewed_view == c->view_version) || c->now_us < r->review_us)
         return;
+    r->review_us = c->now_us + c->node_count * REVIEW_NODE_US;
     r->review = false;
     r->reviewed_view = c->view_version;
     for (uint32_t i = 0; i < c->node_count; i++) {
         struct cluster_node *n = c->nodes[i];
         if (n->slot_count > 0 || n == c->self->primary)
             cluster_failure_refute(c, n);
-        if (n->suspected || n == c->self->primary)
+        if (n->suspected || n->records.is_accused || n == c->self->primary)
             cluster_fail_if_majority(c, n);
+        n->records.is_accused = false;
     }
 }
 

@@ -5,6 +5,7 @@
 
 #define COMPARE_SHORTEST_US (100 * MS)
 #define COMPARE_NODE_US MS
+#define REPORTS_NODE_US MS /* between two broadcasts of new suspects, for each known node */
 #define ANSWER_US (50 * MS)
 #define ANSWER_BYTES (256u << 10)
 #define RETRY_US (200 * MS)
@@ -266,6 +267,13 @@ void records_tick(struct cluster *c)
     uint8_t flags = own_flags(c), changed = flags ^ c->self->records.view.flags;
     if (changed)
         cluster_record_changed(c, changed & NODE_RECORD_RESIGNED);
+    if (r->reports_due && c->now_us >= r->reports_us) {
+        r->reports_due = false;
+        r->reports_us = c->now_us + c->node_count * REPORTS_NODE_US;
+        cluster_record_changed(c, true);
+    }
+    if (r->reports_due && r->reports_us < c->tick_next_us)
+        c->tick_next_us = r->reports_us;
     if (r->retry_us != 0 && c->now_us >= r->retry_us)
         retry(c);
 }

@@ -5,7 +5,8 @@
  * and suspects another node. Every PING has a digest of the versions that its sender holds. A
  * receiver with another digest sends its versions, and the two exchange the newer records.
  *
- * Bounds: one record for each known node. A node starts at most one exchange per 100 ms, or per
+ * Bounds: one record for each known node. New suspects are announced at most once per millisecond
+ * and known node. A node starts at most one exchange per 100 ms, or per
  * millisecond and known node if that is longer, and repeats a fruitless one once per node timeout.
  * It answers a peer at most once per 50 ms, with at most 256 KB and one more record. */
 #pragma once

@@ -126,7 +126,11 @@ bool node_record_suspects(const struct node_record *record, const void *id)
     size_t low = 0, high = record->suspects.len / BUS_NAME_SIZE;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        int order = memcmp(record->suspects.data + middle * BUS_NAME_SIZE, id, BUS_NAME_SIZE);
+        const uint8_t *listed = record->suspects.data + middle * BUS_NAME_SIZE;
+        /* The first bytes nearly always decide, which saves the call. */
+        uint64_t front = bus_load64(listed), wanted = bus_load64(id);
+        int order = front != wanted ? (front > wanted) - (front < wanted)
+                                    : memcmp(listed, id, BUS_NAME_SIZE);
         if (order == 0)
             return true;
         if (order < 0)

@@ -10,6 +10,7 @@ struct records_peer {
     bool unable;             /* that message had no version: the node has no record */
     bool relayed_slots;      /* its first slots came from a record */
     bool has_new_epoch;      /* the record raised the config epoch that this node knew */
+    bool is_accused;         /* a record has listed it since the last review */
     uint64_t retry_until_us; /* a relayed record is applied again until then */
     /* The two digests of the last exchange that this node has started with it, and when. */
     uint64_t compared, compared_us;
@@ -23,6 +24,9 @@ struct records {
     bool complete;    /* every node has answered or been suspected since the start */
     bool review;      /* the FAIL flags must be checked against the records */
     uint64_t digest;  /* 0: it must be computed again */
-    uint64_t reviewed_view;
+    uint64_t reviewed_view, review_us; /* of the last review; the earliest time of the next */
+    /* This voter has a new suspect, which all nodes are told of, but not before that time. */
+    bool reports_due;
+    uint64_t reports_us;
     uint64_t compare_us, retry_us; /* the next exchange; the next retry of relayed records */
 };
